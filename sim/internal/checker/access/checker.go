@@ -241,7 +241,8 @@ func (c *Checker) checkCode(m *cluster.Machine, request *tenantRequest, name str
 	switch {
 	case code == kerr.UnknownTopicID.Code, api == kmsg.DeleteTopics && code == kerr.UnknownTopicOrPartition.Code: // these take precedence
 	case denied && !mayDeny, !denied && !mayAllow:
-		c.Check.Violate(checkResponses, "%s returns code %d for %s of %q by %s; allowed: %t", m.Name, code, api.Name(), name, request.Principal, mayAllow)
+		c.Check.Violate(checkResponses, "%s returns code %d for %s of %q by %s; allowed: %t",
+			m.Name, code, api.Name(), name, request.Principal, mayAllow)
 	case denied:
 		c.Count("access: denied " + api.Name())
 	case code == 0:

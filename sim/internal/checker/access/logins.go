@@ -140,9 +140,11 @@ func (c *Checker) checkSession(m *cluster.Machine, req *broker.Request) {
 	case !loggedIn || login.principal != req.Principal:
 		c.Check.Violate(checkSessions, "%s admits a request of %s, who has not logged in", m.Name, req.Principal)
 	case c.Kernel.Now() > login.expires:
-		c.Check.Violate(checkSessions, "%s admits a request of %s %v after the session's end", m.Name, req.Principal, c.Kernel.Now().Sub(login.expires))
+		c.Check.Violate(checkSessions, "%s admits a request of %s %v after the session's end",
+			m.Name, req.Principal, c.Kernel.Now().Sub(login.expires))
 	case login.forbidden != "":
-		c.Check.Violate(checkCredentials, "%s admits a request of %s on listener %s, but the login %s", m.Name, req.Principal, req.Listener, login.forbidden)
+		c.Check.Violate(checkCredentials, "%s admits a request of %s on listener %s, but the login %s",
+			m.Name, req.Principal, req.Listener, login.forbidden)
 	default:
 		c.Count("access: request on listener " + req.Listener)
 	}

@@ -1,4 +1,7 @@
 // Package backups checks backups against the history of a run, and restored clusters against their backups.
+//
+// A backup's cut is the end offset up to which it has copied each partition. The caller uses Begin when a backup
+// starts, to note what the backup must contain, and CheckBackup when it has completed.
 package backups
 
 import (
@@ -80,7 +83,12 @@ func (c *Checker) CheckBackup(env *backup.Env, id string, began Beginning) {
 		c.Violate(CheckKept, "%v", err)
 		return
 	}
-	cut := transactions.Cut{Name: "backup " + id, Ends: map[history.Partition]record.Offset{}, Offsets: map[history.Partition]record.Offset{}, Required: began.committed}
+	cut := transactions.Cut{
+		Name:     "backup " + id,
+		Ends:     map[history.Partition]record.Offset{},
+		Offsets:  map[history.Partition]record.Offset{},
+		Required: began.committed,
+	}
 	for _, name := range c.Topics {
 		i := slices.IndexFunc(m.Topics, func(t backup.Topic) bool { return t.Name == name })
 		if i < 0 {
@@ -88,7 +96,8 @@ func (c *Checker) CheckBackup(env *backup.Env, id string, began Beginning) {
 			return
 		}
 		for index := range m.Topics[i].Partitions {
-			p, copied := history.Partition{Topic: name, Index: int32(index)}, &m.Topics[i].Partitions[index]
+			p := history.Partition{Topic: name, Index: int32(index)}
+			copied := &m.Topics[i].Partitions[index]
 			cut.Ends[p] = copied.End
 			if check, problem := c.checkPartition(env, p, copied, began.ends[p]); problem != "" {
 				c.Violate(check, "%s; %s [%d, %d) in backup %s", problem, p, copied.Start, copied.End, id)
@@ -108,13 +117,16 @@ func (c *Checker) CheckBackup(env *backup.Env, id string, began Beginning) {
 	}
 }
 
+// checkPartition compares the backup's copy of a partition with its committed records. knownEnd is the end offset that
+// clients had seen when the backup began. It returns the name of the failed check and the problem, or two empty
+// strings.
 func (c *Checker) checkPartition(env *backup.Env, p history.Partition, copied *backup.Partition, knownEnd record.Offset) (check, problem string) {
 	batches, err := committedBatches(env, copied)
 	model := c.History.Model(p)
 	switch {
 	case err != nil:
 		return CheckKept, err.Error()
-	case model != nil && model.Diverged:
+	case model != nil && model.Diverged: // after an unclean election there is no single log to compare with
 		return "", ""
 	case copied.End < knownEnd:
 		return CheckRecords, fmt.Sprintf("it ends before records that clients had seen: offset %d", knownEnd)
@@ -144,6 +156,7 @@ func compareWithModel(records []codec.Entry, copied *backup.Partition, model *cl
 	// last has each key's last record in the log, and kept that in the backup.
 	last, kept := map[string]*cleanup.Record{}, map[string]*cleanup.Record{}
 	var keys []string
+	// Walk the log and the backup together. records shrinks to those that have not been matched yet.
 	for _, r := range model.CommittedFrom(copied.Start) {
 		if !r.VisibleBelow(copied.End) {
 			continue
@@ -243,18 +256,7 @@ func (c *Checker) CheckNoOrphans(env *backup.Env) {
 			break
 		}
 		used["backups/"+s.ID] = true
-		if m.Schemas != nil {
-			for _, page := range m.Schemas.Pages {
-				used[page.Key] = true
-			}
-		}
-		for _, t := range m.Topics {
-			for _, p := range t.Partitions {
-				for _, chunk := range p.Chunks {
-					used[chunk.Key] = true
-				}
-			}
-		}
+		addObjectKeys(used, m)
 	}
 	if err := cmp.Or(listErr, err); err != nil {
 		c.Violate(CheckKept, "%v", err)
@@ -262,6 +264,22 @@ func (c *Checker) CheckNoOrphans(env *backup.Env) {
 	for _, o := range objects {
 		if !used[o.Key] {
 			c.Violate(CheckKept, "an object belongs to no backup: %s", o.Key)
+		}
+	}
+}
+
+// addObjectKeys adds the keys of the objects that a manifest refers to.
+func addObjectKeys(keys map[string]bool, m *backup.Manifest) {
+	if m.Schemas != nil {
+		for _, page := range m.Schemas.Pages {
+			keys[page.Key] = true
+		}
+	}
+	for _, t := range m.Topics {
+		for _, p := range t.Partitions {
+			for _, chunk := range p.Chunks {
+				keys[chunk.Key] = true
+			}
 		}
 	}
 }
@@ -274,26 +292,27 @@ func (c *Checker) CheckRestored(env *backup.Env, id string, readBack *backup.Env
 		c.Violate(CheckKept, "%v", err)
 		return
 	}
-	differs := func(what string, got, want any) bool {
+	requireEqual := func(what string, got, want any) bool {
 		equal := reflect.DeepEqual(got, want)
 		if !equal {
 			c.Violate(CheckRestored, "%s differ: %v, backup %s has %v", what, got, id, want)
 		}
-		return !equal
+		return equal
 	}
-	if differs("the partitions", extents(got), extents(want)) {
+	samePartitions := requireEqual("the partitions", extents(got), extents(want))
+	if !samePartitions {
 		return
 	}
-	differs("the offsets", offsets(got), offsets(want))
-	differs("the users", got.Users, want.Users)
-	differs("the numbers of quotas", len(got.Quotas), len(want.Quotas))
+	requireEqual("the offsets", offsets(got), offsets(want))
+	requireEqual("the users", got.Users, want.Users)
+	requireEqual("the numbers of quotas", len(got.Quotas), len(want.Quotas))
 	wantSchemas, err := backup.LoadSchemas(env, want)
 	gotSchemas, readErr := backup.LoadSchemas(readBack, got)
 	if err := cmp.Or(err, readErr); err != nil {
 		c.Violate(CheckKept, "%v", err)
 		return
 	}
-	differs("the schemas", gotSchemas, wantSchemas)
+	requireEqual("the schemas", gotSchemas, wantSchemas)
 	for i, t := range want.Topics {
 		for j := range t.Partitions {
 			wantBatches, err := committedBatches(env, &t.Partitions[j])
@@ -312,6 +331,7 @@ func (c *Checker) CheckRestored(env *backup.Env, id string, readBack *backup.Env
 	}
 }
 
+// extents describes the offset range of each partition in a backup.
 func extents(m *backup.Manifest) (list []string) {
 	for _, t := range m.Topics {
 		for i, p := range t.Partitions {

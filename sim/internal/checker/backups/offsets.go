@@ -42,13 +42,17 @@ func (b *Beginning) ObserveOffsets(resp kmsg.Response) {
 	}
 }
 
+// checkOffsets checks that no offset that the backup has read from a coordinator is beyond the end of its copy of that
+// partition.
 func (c *Checker) checkOffsets(m *backup.Manifest, offsets []readOffset) {
 	for _, o := range offsets {
 		i := slices.IndexFunc(m.Topics, func(t backup.Topic) bool { return t.ID == hex.EncodeToString(o.topicID[:]) })
-		if i < 0 || !slices.Contains(c.Topics, m.Topics[i].Name) || !o.share && !slices.Contains(c.Consumers, o.group) {
+		commitsOnlyWhatItRead := o.share || slices.Contains(c.Consumers, o.group)
+		if i < 0 || !slices.Contains(c.Topics, m.Topics[i].Name) || !commitsOnlyWhatItRead {
 			continue
 		}
-		p, end := history.Partition{Topic: m.Topics[i].Name, Index: o.partition}, int64(0)
+		p := history.Partition{Topic: m.Topics[i].Name, Index: o.partition}
+		var end int64 // 0 if the backup lacks the partition
 		if partitions := m.Topics[i].Partitions; int(o.partition) < len(partitions) {
 			end = int64(partitions[o.partition].End)
 		}

@@ -90,7 +90,8 @@ func (l *Log) Verify(b record.Batch) (*StoredBatch, *Failure) {
 			}
 		}
 		if original == nil || original.Bytes.NextOffset() <= offset || original.Bytes.NextOffset() > stored.next {
-			return nil, fail(CheckUnchanged, "no leader appended this batch: [%d, %d) of epoch %d, at %d", stored.base, stored.next, stored.epoch, offset)
+			return nil, fail(CheckUnchanged, "no leader appended this batch: [%d, %d) of epoch %d, at %d",
+				stored.base, stored.next, stored.epoch, offset)
 		}
 		stored.Originals = append(stored.Originals, original)
 		offset = original.Bytes.NextOffset()
@@ -139,7 +140,8 @@ func (s *StoredBatch) compareWithOriginal(b record.Batch, deletable record.Offse
 		}
 		r := &original.Records[e.Offset-s.base]
 		if contentHash(e) != contentHash(r.Entry) {
-			return fail(CheckUnchanged, "a record differs: offset %d has key %q and timestamp %d, had %q and %d", e.Offset, e.Key, e.Timestamp, r.Key, r.Timestamp)
+			return fail(CheckUnchanged, "a record differs: offset %d has key %q and timestamp %d, had %q and %d",
+				e.Offset, e.Key, e.Timestamp, r.Key, r.Timestamp)
 		}
 		// Compaction may clear the transactional flag only after the transaction has committed.
 		if r.State != Visible && !b.Transactional() && r.Offset >= deletable {
@@ -150,7 +152,8 @@ func (s *StoredBatch) compareWithOriginal(b record.Batch, deletable record.Offse
 		maxTimestamp = max(maxTimestamp, e.Timestamp)
 	}
 	if b.MaxTimestamp() != maxTimestamp {
-		return fail(CheckUnchanged, "a batch has the wrong maximum timestamp: [%d, %d) has %d, want %d", s.base, s.next, b.MaxTimestamp(), maxTimestamp)
+		return fail(CheckUnchanged, "a batch has the wrong maximum timestamp: [%d, %d) has %d, want %d",
+			s.base, s.next, b.MaxTimestamp(), maxTimestamp)
 	}
 	return nil
 }

@@ -35,7 +35,8 @@ func (l *Log) Expire(start record.Offset, config metadata.TopicConfig, view stor
 		}
 		laterBytes := max(bytesAfter(view, r.Offset), retainedBytes)
 		if config.RetentionBytes < 0 || laterBytes < config.RetentionBytes {
-			return fail(CheckRetention, "a record within retention is deleted: offset %d is %d ms old with %d bytes after its segment, retention is %d ms and %d bytes",
+			return fail(CheckRetention,
+				"a record within retention is deleted: offset %d is %d ms old with %d bytes after its segment, retention is %d ms and %d bytes",
 				r.Offset, age, laterBytes, config.RetentionMillis, config.RetentionBytes)
 		}
 	}

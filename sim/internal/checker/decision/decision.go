@@ -2,7 +2,9 @@
 // leader it elects, how it changes the ISR and ELR, where it places replicas, and when it fences a broker. Package
 // replication checks that the outcome is safe; this one checks that it is the best one, and that it has a cause.
 //
-// The rules compare the images before and after an entry, and share no code with the controller.
+// The rules compare the images before and after an entry, and share no code with the controller. An image is the
+// cluster metadata at one offset of that log. The ELR is the set of eligible leader replicas (KIP-966), which have left
+// the ISR but still have all committed records.
 package decision
 
 import (
@@ -58,7 +60,7 @@ func (e *entry) check() {
 	}
 }
 
-// fail reports a violation by the change. reason names the node, if one is at fault.
+// fail reports a violation by the change. node is the one that the reason refers to.
 func (c change) fail(check, reason string, node metadata.NodeID) {
 	c.violate(check, "%s; node %d, at offset %d, %s from %v to %v", reason, node, c.after.Offset(), c.topic.Name, c.old, c.next)
 }

@@ -6,6 +6,10 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
+// This file decides whether the controller may fence a broker yet. Each heartbeat response to an unfenced broker grants
+// it a lease. Fencing must wait until the last lease has expired, and needs a cause: silence for the session timeout,
+// which grows with the recent gaps between heartbeats, or an event such as a closed connection.
+
 // leaseGrace is how long after a heartbeat response the controller does not fence the broker.
 const leaseGrace = 550 * time.Millisecond
 
@@ -34,7 +38,7 @@ func (s *session) heartbeat(now clock.Instant) int {
 	if gap >= s.timeout() {
 		s.suspect()
 	}
-	// The controller remembers a gap for about a minute.
+	// The controller remembers a gap for about a minute. Here the peak decays linearly, to 0 after memoryMillis.
 	const memoryMillis = 50_000
 	decayed := s.peak - s.peak/memoryMillis*time.Duration(min(gap.Milliseconds()+1, memoryMillis))
 	s.peak = max(decayed, min(gap, s.timeout()))
@@ -46,16 +50,19 @@ func (s *session) heartbeat(now clock.Instant) int {
 // suspect records a cause for fencing, such as a closed connection.
 func (s *session) suspect() { s.causeAfter = s.heartbeats }
 
+// grant records that the response to the heartbeat with the given number has granted a lease.
 func (s *session) grant(heartbeat int, now clock.Instant) {
-	s.granted, s.lastLease = max(s.granted, heartbeat), now
+	s.granted = max(s.granted, heartbeat)
+	s.lastLease = now
 }
 
 // whyNotFenced returns the reason why the broker must not be fenced yet, or "".
 func (s *session) whyNotFenced(now clock.Instant) string {
+	suspectedSinceLease := s.causeAfter >= s.granted
 	switch {
 	case now.Sub(s.lastLease) < leaseGrace:
 		return "its lease has not expired"
-	case s.causeAfter < s.granted && now.Sub(s.lastHeartbeat) < s.timeout():
+	case !suspectedSinceLease && now.Sub(s.lastHeartbeat) < s.timeout():
 		return "it has not been silent for its session timeout"
 	}
 	return ""

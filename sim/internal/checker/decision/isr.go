@@ -70,7 +70,9 @@ func (e *entry) mayReportLostLog(node metadata.NodeID) bool {
 	return (len(e.delta.Brokers) == 0 || e.restarted(node)) && e.mayBeCorrupt(node)
 }
 
-// checkRestarts checks that a new process inherits no standing that depends on the files of the old one.
+// checkRestarts checks that the controller does not trust a restarted replica, whose files may have changed. In the
+// ELR, the replica must be marked (listed in Restarted) until the controller has compared the candidates' logs. It may
+// be in the ISR after its restart only as the leader of a new epoch.
 func (c change) checkRestarts() {
 	old, next := c.old, c.next
 	if len(next.Replicas) == 1 { // there is no other log to prefer

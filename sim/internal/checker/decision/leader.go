@@ -10,10 +10,10 @@ import (
 type fitness int
 
 const (
-	healthy fitness = iota
-	demoted
-	full
-	departing // a reassignment removes it
+	healthy   fitness = iota
+	demoted           // its node predicts its own failure
+	full              // its directory is full
+	departing         // a reassignment removes it
 	unavailable
 )
 
@@ -80,9 +80,12 @@ func (c change) isForced() bool {
 
 // isUnclean reports whether the change elects a leader that may lack committed records.
 func (c change) isUnclean() bool {
-	return c.next.Recovering && c.next.LeaderEpoch != c.old.LeaderEpoch && c.next.Leader != metadata.NoNode || c.isForced()
+	electsLeader := c.next.LeaderEpoch != c.old.LeaderEpoch && c.next.Leader != metadata.NoNode
+	return c.next.Recovering && electsLeader || c.isForced()
 }
 
+// checkEpochs checks that the partition epoch rises with every change, that the leader epoch rises when a replica is
+// removed and never without a cause, and that UncleanEpoch records the unclean elections and no others.
 func (c change) checkEpochs() {
 	old, next := c.old, c.next
 	rose := next.LeaderEpoch > old.LeaderEpoch
@@ -159,7 +162,8 @@ func (c change) checkElectionFromELR() {
 	if needsComparison && hasRestarted && len(c.delta.Brokers) > 0 {
 		c.fail("a restarted replica is not trusted", "it is elected without a comparison of logs", leader)
 	}
-	_, bestFitness := bestLeader(c.after, c.next, slices.DeleteFunc(minus(c.next.ELR, c.next.Restarted), c.restarted))
+	keptRunning := slices.DeleteFunc(minus(c.next.ELR, c.next.Restarted), c.restarted)
+	_, bestFitness := bestLeader(c.after, c.next, keptRunning)
 	if bestFitness < fitnessOf(c.after, c.next, leader) {
 		c.fail("the best replica is elected", "another eligible replica is a better leader", leader)
 	}

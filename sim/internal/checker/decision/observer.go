@@ -73,14 +73,18 @@ func (o *observer) Stepped(m *cluster.Machine, _ broker.Event) {
 		return
 	}
 	if q.Leader().Term != p.term {
-		p.term, p.electedAt, p.voterState = q.Leader().Term, m.Now(), voterState{}
-		p.sessions, p.heartbeats = map[brokerProcess]*session{}, map[broker.Caller]heartbeat{}
+		p.term = q.Leader().Term
+		p.electedAt = m.Now()
+		p.voterState = voterState{}
+		p.sessions = map[brokerProcess]*session{}
+		p.heartbeats = map[broker.Caller]heartbeat{}
 		p.leaving = map[brokerProcess]bool{}
 	}
 	o.checkVoters(m, q)
 }
 
-// Exiting implements cluster.Observer. The disks may be replaced before the next process reports a lost log.
+// Exiting implements cluster.Observer. It makes mayBeCorrupt remember the faults of the node's disks, which may be
+// replaced before the next process reports a lost log.
 func (o *observer) Exiting(m *cluster.Machine) { o.mayBeCorrupt(m.NodeID()) }
 
 // Stepping implements cluster.Tap.
@@ -102,6 +106,7 @@ func (o *observer) Stepping(m *cluster.Machine, ev broker.Event) {
 	}
 }
 
+// suspect records a cause for fencing in every session of a node.
 func (p *process) suspect(node metadata.NodeID) {
 	for b, s := range p.sessions { //pawl:unordered sessions are independent
 		if b.node == node {
@@ -111,7 +116,7 @@ func (p *process) suspect(node metadata.NodeID) {
 }
 
 func (p *process) heartbeat(caller broker.Caller, req *kmsg.BrokerHeartbeatRequest, now clock.Instant) {
-	if p.heartbeats == nil {
+	if p.heartbeats == nil { // this process has never been the controller
 		return
 	}
 	h := heartbeat{from: brokerProcess{metadata.NodeID(req.BrokerID), metadata.BrokerEpoch(req.BrokerEpoch)}}
@@ -141,10 +146,12 @@ func (o *observer) Replied(m *cluster.Machine, caller broker.Caller, resp wire.R
 		s.grant(h.number, m.Now())
 		return
 	}
-	// The session begins with a cause, because its heartbeats so far are unknown.
+	// The broker's earlier heartbeats are unknown, so the session begins as suspected: causeAfter equals granted.
 	p.sessions[h.from] = &session{
-		minTimeout: cluster.Millis(o.static.Int("pawl.session.min.timeout.ms")), maxTimeout: cluster.Millis(o.static.Int("broker.session.timeout.ms")),
-		lastHeartbeat: m.Now(), lastLease: m.Now(),
+		minTimeout:    cluster.Millis(o.static.Int("pawl.session.min.timeout.ms")),
+		maxTimeout:    cluster.Millis(o.static.Int("broker.session.timeout.ms")),
+		lastHeartbeat: m.Now(),
+		lastLease:     m.Now(),
 	}
 }
 
@@ -196,6 +203,7 @@ func (o *observer) rebalanceDue(m *cluster.Machine) bool {
 	return true
 }
 
+// checkFencing checks that a broker that has just been fenced was not fenced too early (see fencing.go).
 func (o *observer) checkFencing(controller *cluster.Machine, b brokerProcess) {
 	p := &o.processes[controller.Index]
 	s := p.sessions[b]
@@ -208,12 +216,15 @@ func (o *observer) checkFencing(controller *cluster.Machine, b brokerProcess) {
 	}
 }
 
+// mayBeCorrupt reports whether a fault may ever have made one of a node's logs unusable. It remembers a positive
+// result.
 func (o *observer) mayBeCorrupt(node metadata.NodeID) bool {
 	m := o.Machine(node)
 	corrupted := o.corrupted[m.Index] || m.Corrupted || o.Config.AltersFiles()
 	for _, disk := range m.Disks {
 		for fault := range simdisk.Faults {
-			corrupted = corrupted || fault != simdisk.PowerCut && fault != simdisk.NoSpace && disk.Hits(fault) > 0
+			canCorrupt := fault != simdisk.PowerCut && fault != simdisk.NoSpace
+			corrupted = corrupted || canCorrupt && disk.Hits(fault) > 0
 		}
 	}
 	o.corrupted[m.Index] = corrupted

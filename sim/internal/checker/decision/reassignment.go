@@ -39,7 +39,8 @@ func (c change) isRequestedTarget() bool {
 	return c.old.Reassigning() && slices.Equal(original(c.old), want) || c.requests.assigned(c.topic.Name, want)
 }
 
-// checkPlannedMoves checks the moves that the entry plans, starts or completes.
+// checkPlannedMoves checks the moves that the entry plans, starts or completes. A planned move is a reassignment that
+// the controller's balance planner has stored in the metadata, and that the controller starts when it can.
 func (e *entry) checkPlannedMoves() {
 	for move := range e.after.PlannedMoves() {
 		next, _ := e.after.Partition(move.Topic, move.Index)
@@ -89,17 +90,23 @@ func (c change) checkNewMove(move *metadata.PlannedMove) {
 // checkStartedCopies checks that a planned move starts to copy only to a node that is ready for it.
 func (c change) checkStartedCopies() {
 	for _, node := range minus(c.next.Replicas, c.old.Replicas) {
-		copies := int64(0)
-		for p := range c.after.Reassigning() {
-			if p.Leader != metadata.NoNode && slices.Contains(minus(p.Adding, p.ISR), node) {
-				copies++
-			}
-		}
+		copies := copiesTo(c.after, node)
 		b, _ := c.after.Broker(node)
-		if !isActive(c.after, node) || b.DiskFull || c.old.Leader == metadata.NoNode || copies > c.defaults.Int("pawl.rebalance.concurrent.copies") {
+		canCopy := isActive(c.after, node) && !b.DiskFull && c.old.Leader != metadata.NoNode
+		if !canCopy || copies > c.defaults.Int("pawl.rebalance.concurrent.copies") {
 			c.fail("planned moves start only when they can proceed", "there is no leader, or the destination is down, full or busy", node)
 		}
 	}
+}
+
+// copiesTo counts the partitions that reassignments are copying to a node.
+func copiesTo(image metadata.Image, node metadata.NodeID) (copies int64) {
+	for p := range image.Reassigning() {
+		if p.Leader != metadata.NoNode && slices.Contains(minus(p.Adding, p.ISR), node) {
+			copies++
+		}
+	}
+	return copies
 }
 
 // checkEndedMove checks a move that leaves the plan, although nothing was cancelled. It must be complete, with its

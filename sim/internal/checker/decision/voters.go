@@ -26,16 +26,26 @@ func (o *observer) checkVoters(m *cluster.Machine, q *quorum.Quorum) {
 	if q.Applied() != s.applied {
 		voters := m.Voters()
 		if s.idleAt != 0 && !slices.Equal(voters, s.voters) {
-			o.Count("changes of the voters checked")
-			since := s.idleAt.Add(-cluster.Millis(o.static.Int("controller.quorum.election.timeout.ms")) * 5 / 4)
-			silent := slices.DeleteFunc(slices.Clone(voters), func(node metadata.NodeID) bool { return node == m.NodeID() || p.heardAt[node] >= since })
-			if 2*len(silent) >= len(voters) {
-				o.Check.Violate("a change of the voters keeps an active majority", "the voters have changed; from %v to %v, of which %v are silent", s.voters, voters, silent)
-			}
+			o.checkActiveMajority(m, voters)
 		}
 		s.voters, s.applied = voters, q.Applied()
 	}
 	if q.Applied() == q.LastIndex() {
 		s.idleAt = m.Now()
+	}
+}
+
+// checkActiveMajority checks the new voters of the controller m. It proposed them after idleAt, so a voter counts as
+// silent if its last message came more than an election timeout before that, with a margin of a quarter.
+func (o *observer) checkActiveMajority(m *cluster.Machine, voters nodes) {
+	o.Count("changes of the voters checked")
+	p := &o.processes[m.Index]
+	electionTimeout := cluster.Millis(o.static.Int("controller.quorum.election.timeout.ms"))
+	since := p.voterState.idleAt.Add(-electionTimeout * 5 / 4)
+	wasHeard := func(node metadata.NodeID) bool { return node == m.NodeID() || p.heardAt[node] >= since }
+	silent := slices.DeleteFunc(slices.Clone(voters), wasHeard)
+	if 2*len(silent) >= len(voters) {
+		o.Check.Violate("a change of the voters keeps an active majority", "the voters have changed; from %v to %v, of which %v are silent",
+			p.voterState.voters, voters, silent)
 	}
 }

@@ -5,6 +5,10 @@
 // recovery time after their last disturbance, the wait must end within a bound that follows from the run's network and
 // disk delays. Faults elsewhere excuse nothing. In most runs the bound is far below the broker's timers, so a wait that
 // only a timer ends is a violation.
+//
+// The checker inspects the cluster at intervals (sample), and passes each wait that it finds to one of three methods:
+// waiting for a condition that must end, advancing for an offset that must reach a goal, and bound for a wait whose
+// start is known. Each takes a time limit, and a function that returns when all that the wait involves became quiet.
 package delay
 
 import (
@@ -64,7 +68,8 @@ func Attach(c *cluster.Cluster) {
 
 // Starting implements cluster.Observer.
 func (c *checker) Starting(m *cluster.Machine, cfg *broker.Config) {
-	c.static, c.lastStart = cfg.Broker, c.Kernel.Now()
+	c.static = cfg.Broker
+	c.lastStart = c.Kernel.Now()
 	c.requests.pending[m.Index] = nil
 	c.disturb(m)
 	c.restarted(m)
@@ -86,6 +91,7 @@ func (c *checker) Stepping(m *cluster.Machine, ev broker.Event) {
 	}
 }
 
+// sample inspects the cluster, and forgets the waits that it no longer finds.
 func (c *checker) sample() {
 	c.samples++
 	c.sampleDisturbances()
@@ -110,14 +116,17 @@ func (c *checker) setting(name string) time.Duration {
 	return withDrift(cluster.Millis(c.static.Int(name)))
 }
 
+// withDrift returns the longest simulated time in which a node's clock advances by d.
 func withDrift(d time.Duration) time.Duration { return d * 9 / 8 }
 
 // waiting records that a condition holds at this sample, and checks that it has not done so for too long.
 func (c *checker) waiting(key waitKey, limit time.Duration, quietSince func() clock.Instant) {
-	c.advancing(key, 0, 1, limit, quietSince)
+	const offset, unreachedGoal = 0, 1
+	c.advancing(key, offset, unreachedGoal, limit, quietSince)
 }
 
-// advancing checks that an offset reaches, within the limit, each value that its goal has had.
+// advancing checks that an offset keeps up with a moving goal, as a high watermark does with the log end. The offset
+// must reach the goal's value from the start of the wait within the limit. A new wait then starts for the present goal.
 func (c *checker) advancing(key waitKey, offset, goal int64, limit time.Duration, quietSince func() clock.Instant) {
 	if offset >= goal {
 		return
@@ -134,7 +143,8 @@ func (c *checker) advancing(key waitKey, offset, goal int64, limit time.Duration
 // bound reports a wait that has lasted for longer than the limit since it began and since all that it involves is quiet.
 func (c *checker) bound(key waitKey, since clock.Instant, limit time.Duration, quietSince func() clock.Instant) {
 	now := c.Kernel.Now()
-	if now.Sub(since) <= limit || c.Check.Beyond {
+	clocksDrifted := c.Check.Beyond
+	if now.Sub(since) <= limit || clocksDrifted {
 		return
 	}
 	if quiet := quietSince(); now.Sub(quiet) > limit {

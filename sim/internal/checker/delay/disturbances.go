@@ -22,8 +22,11 @@ const (
 )
 
 // disturbances tracks what may explain a wait. It reads the state of machines and links rather than the fault plan, so
-// it needs to know no kind of fault. Its methods return the instant from which something is quiet, which may be in the
-// future.
+// it needs to know no kind of fault.
+//
+// A node, link or partition is quiet once a recovery time has passed since its last disturbance. The methods whose
+// names end in Quiet return that instant, which may be in the future. Their maximum is when several things are all
+// quiet.
 type disturbances struct {
 	cluster    *cluster.Cluster
 	machines   []machineState
@@ -48,12 +51,13 @@ func newDisturbances(c *cluster.Cluster) disturbances {
 
 func (d *disturbances) now() clock.Instant { return d.cluster.Kernel.Now() }
 
-// notQuiet is the result for something that is disturbed now.
+// notQuiet returns an instant in the future, as the result for something that is disturbed now.
 func (d *disturbances) notQuiet() clock.Instant { return d.now().Add(changeRecovery) }
 
 func (d *disturbances) disturb(m *cluster.Machine) {
 	s := &d.machines[m.Index]
-	s.disturbedUntil, s.wasDisturbed = max(s.disturbedUntil, d.now()), true
+	s.disturbedUntil = max(s.disturbedUntil, d.now())
+	s.wasDisturbed = true
 }
 
 // restarted records the start of a process. A machine without power refuses no connection, so after a power cut
@@ -84,6 +88,7 @@ func (d *disturbances) sampleDisturbances() {
 	}
 }
 
+// sampleMachine extends a machine's disturbance if it is impaired now or was at the last sample.
 func (d *disturbances) sampleMachine(m *cluster.Machine) {
 	s := &d.machines[m.Index]
 	var diskErrors int64
@@ -92,8 +97,8 @@ func (d *disturbances) sampleMachine(m *cluster.Machine) {
 			diskErrors += disk.Hits(fault)
 		}
 	}
-	isDisturbed := !m.Serving() || m.Stopping || m.Paused() || m.CommitDelay > 0 || d.cluster.SyncDelay > 0 || diskErrors != s.diskErrors
-	isDisturbed = isDisturbed || m.Node.Table().Disk().Full
+	diskIsImpaired := m.CommitDelay > 0 || d.cluster.SyncDelay > 0 || diskErrors != s.diskErrors
+	isDisturbed := !m.Serving() || m.Stopping || m.Paused() || diskIsImpaired || m.Node.Table().Disk().Full
 	if isDisturbed || s.wasDisturbed {
 		d.disturb(m)
 	}
@@ -102,7 +107,8 @@ func (d *disturbances) sampleMachine(m *cluster.Machine) {
 	s.disturbedUntil = max(s.disturbedUntil, min(m.PausedUntil, d.now()), m.DiskHungUntil)
 	if m.DiskSlowUntil > 0 {
 		const slowDiskFactor = 50
-		s.disturbedUntil = max(s.disturbedUntil, m.DiskSlowUntil.Add(slowDiskFactor*time.Duration(d.cluster.Config.DiskMicros)*time.Microsecond))
+		slowJob := slowDiskFactor * time.Duration(d.cluster.Config.DiskMicros) * time.Microsecond
+		s.disturbedUntil = max(s.disturbedUntil, m.DiskSlowUntil.Add(slowJob))
 	}
 }
 
@@ -127,7 +133,7 @@ func logOf(p *metadata.Partition) storage.LogID {
 	return storage.LogID{Topic: p.Topic, Partition: p.Index}
 }
 
-// nodesQuiet is for some nodes and the links between them.
+// nodesQuiet returns the time from which some nodes and the links between them are quiet.
 func (d *disturbances) nodesQuiet(nodes ...metadata.NodeID) clock.Instant {
 	var until clock.Instant
 	for _, node := range nodes {
@@ -141,7 +147,8 @@ func (d *disturbances) nodesQuiet(nodes ...metadata.NodeID) clock.Instant {
 	return until.Add(faultRecovery)
 }
 
-// quorumQuiet is for the controller, a majority of the voters, and the links from the controller to some nodes.
+// quorumQuiet returns the time from which the controller, a majority of the voters, and the given nodes with their links to the
+// controller are quiet.
 func (d *disturbances) quorumQuiet(nodes ...metadata.NodeID) clock.Instant {
 	if d.controller == nil || d.controller != d.cluster.Controller() {
 		return d.notQuiet()
@@ -155,7 +162,8 @@ func (d *disturbances) quorumQuiet(nodes ...metadata.NodeID) clock.Instant {
 		return d.notQuiet()
 	}
 	slices.Sort(voters)
-	quiet := max(voters[len(voters)/2], d.electedAt.Add(changeRecovery))
+	majorityQuiet := voters[len(voters)/2]
+	quiet := max(majorityQuiet, d.electedAt.Add(changeRecovery))
 	for _, node := range nodes {
 		quiet = max(quiet, d.nodesQuiet(controller, node))
 	}
@@ -168,7 +176,8 @@ func (d *disturbances) quorumQuiet(nodes ...metadata.NodeID) clock.Instant {
 	return quiet
 }
 
-// partitionQuiet is for a partition and the replicas that a commit waits for. It must be able to commit.
+// partitionQuiet returns the time from which a partition and the replicas that a commit waits for are quiet. A partition that cannot
+// commit is not quiet.
 func (d *disturbances) partitionQuiet(p *metadata.Partition) clock.Instant {
 	image := d.cluster.Check.Newest()
 	if p.Leader == metadata.NoNode || len(p.ISR) < image.EffectiveMinISR(p) {
@@ -177,8 +186,8 @@ func (d *disturbances) partitionQuiet(p *metadata.Partition) clock.Instant {
 	return d.replicasQuiet(p)
 }
 
-// replicasQuiet is for a partition and its unfenced replicas. They may be waiting for the controller, if it has to add
-// one to the ISR or to record a replica's directory.
+// replicasQuiet returns the time from which a partition and its unfenced replicas are quiet. That includes the quorum if the
+// controller may have to add a replica to the ISR or to record its directory.
 func (d *disturbances) replicasQuiet(p *metadata.Partition) clock.Instant {
 	image := d.cluster.Check.Newest()
 	var replicas []metadata.NodeID

@@ -19,53 +19,79 @@ const leaseGrace = 550 * time.Millisecond
 // checkMetadata bounds the time of the controller's work, and that in which the nodes learn of it.
 func (c *checker) checkMetadata() {
 	image := c.Check.Newest()
-	key := func(what string, node metadata.NodeID) waitKey {
-		return waitKey{check: "the controller is not delayed", what: what, node: node, id: "waiting"}
-	}
-	allQuiet := func() clock.Instant { return c.nodesQuiet(c.NodeIDs()...) }
 	if c.controller == nil {
 		// A voter waits for up to two election timeouts, and the votes may split.
-		c.waiting(key("no controller is elected", metadata.NoNode), 6*c.setting("controller.quorum.election.timeout.ms"), allQuiet)
+		limit := 6 * c.setting("controller.quorum.election.timeout.ms")
+		allQuiet := func() clock.Instant { return c.nodesQuiet(c.NodeIDs()...) }
+		c.waiting(controllerWait("no controller is elected", metadata.NoNode), limit, allQuiet)
 		return
 	}
 	for _, m := range c.Machines {
-		node := m.NodeID()
-		quiet := func() clock.Instant { return c.quorumQuiet(node) }
-		b, registered := image.Broker(node)
-		if m.Node != nil {
-			// Raft repeats a lost or rejected append only after a heartbeat, of which an election timeout has several.
-			limit := c.roundTrip() + c.setting("controller.quorum.election.timeout.ms")/2
-			c.advancing(key("a node lacks committed metadata", node), appliedOffset(m), int64(image.Offset()), limit, quiet)
-		}
-		switch {
-		case !registered:
-		case b.Fenced:
-			c.waiting(key("a working broker stays fenced", node), 2*c.roundTrip()+2*c.setting("broker.heartbeat.interval.ms"), quiet)
-		case m != c.controller:
-			since, timeout := c.silence(node)
-			c.bound(key("a silent broker is not fenced", node), since, timeout+c.roundTrip(), func() clock.Instant { return c.quorumQuiet() })
-		}
+		c.checkBroker(image, m)
 	}
-
 	for p := range image.Leaderless() {
-		if len(p.ISR) == 0 && len(p.ELR) > 0 && !slices.ContainsFunc(p.ELR, func(node metadata.NodeID) bool { return image.Offline(node, p) }) {
-			k := key("a partition has no leader although its eligible replicas run", metadata.NoNode)
-			k.log = logOf(p)
-			// They report their logs in heartbeats.
-			c.waiting(k, 2*c.roundTrip()+2*c.setting("broker.heartbeat.interval.ms"), func() clock.Instant { return max(c.quorumQuiet(p.ELR...), c.partitions[k.log]) })
-		}
+		c.checkLeaderless(image, p)
 	}
 	for p := range image.Reassigning() {
-		isBehind := func(node metadata.NodeID) bool {
-			return !slices.Contains(p.Removing, node) && !slices.Contains(p.ISR, node)
-		}
-		if !slices.ContainsFunc(p.Replicas, isBehind) {
-			k := key("a reassignment with all its replicas in sync is not complete", p.Leader)
-			k.log = logOf(p)
-			// The controller looks at intervals of one lease, and then waits for one.
-			c.waiting(k, withDrift(2*leaseGrace)+c.roundTrip(), func() clock.Instant { return max(c.quorumQuiet(), c.partitions[k.log]) })
-		}
+		c.checkReassigning(p)
 	}
+}
+
+func controllerWait(what string, node metadata.NodeID) waitKey {
+	return waitKey{check: "the controller is not delayed", what: what, node: node, id: "waiting"}
+}
+
+// checkBroker bounds the time until a node has the newest metadata, is unfenced if it works, and is fenced if it is silent.
+func (c *checker) checkBroker(image metadata.Image, m *cluster.Machine) {
+	node := m.NodeID()
+	quiet := func() clock.Instant { return c.quorumQuiet(node) }
+	b, registered := image.Broker(node)
+	if m.Node != nil {
+		// Raft repeats a lost or rejected append only after a heartbeat, of which an election timeout has several.
+		limit := c.roundTrip() + c.setting("controller.quorum.election.timeout.ms")/2
+		c.advancing(controllerWait("a node lacks committed metadata", node), appliedOffset(m), int64(image.Offset()), limit, quiet)
+	}
+	switch {
+	case !registered:
+	case b.Fenced:
+		c.waiting(controllerWait("a working broker stays fenced", node), c.twoHeartbeats(), quiet)
+	case m != c.controller:
+		since, timeout := c.silence(node)
+		quorumQuiet := func() clock.Instant { return c.quorumQuiet() } // the broker's own faults are no excuse
+		c.bound(controllerWait("a silent broker is not fenced", node), since, timeout+c.roundTrip(), quorumQuiet)
+	}
+}
+
+// twoHeartbeats bounds the time in which a broker sends two heartbeats and the controller acts on each.
+func (c *checker) twoHeartbeats() time.Duration {
+	return 2*c.roundTrip() + 2*c.setting("broker.heartbeat.interval.ms")
+}
+
+// checkLeaderless bounds the time of an election among the eligible leader replicas, which report their logs in heartbeats.
+func (c *checker) checkLeaderless(image metadata.Image, p *metadata.Partition) {
+	isOffline := func(node metadata.NodeID) bool { return image.Offline(node, p) }
+	if len(p.ISR) > 0 || len(p.ELR) == 0 || slices.ContainsFunc(p.ELR, isOffline) {
+		return
+	}
+	key := controllerWait("a partition has no leader although its eligible replicas run", metadata.NoNode)
+	key.log = logOf(p)
+	quiet := func() clock.Instant { return max(c.quorumQuiet(p.ELR...), c.partitions[key.log]) }
+	c.waiting(key, c.twoHeartbeats(), quiet)
+}
+
+// checkReassigning bounds the time in which a reassignment completes once its target replicas are in sync.
+func (c *checker) checkReassigning(p *metadata.Partition) {
+	isBehind := func(node metadata.NodeID) bool {
+		return !slices.Contains(p.Removing, node) && !slices.Contains(p.ISR, node)
+	}
+	if slices.ContainsFunc(p.Replicas, isBehind) {
+		return
+	}
+	key := controllerWait("a reassignment with all its replicas in sync is not complete", p.Leader)
+	key.log = logOf(p)
+	quiet := func() clock.Instant { return max(c.quorumQuiet(), c.partitions[key.log]) }
+	// The controller looks for such reassignments once per leaseGrace, and then waits for a lease to expire.
+	c.waiting(key, withDrift(2*leaseGrace)+c.roundTrip(), quiet)
 }
 
 // appliedOffset returns how much of the metadata log a node has applied. Its image has a lower offset if the last
@@ -92,6 +118,7 @@ type heartbeatHistory struct {
 	suspectAt  clock.Instant // when a connection closed after the last heartbeat, or 0
 }
 
+// observeHeartbeats records the heartbeats and closed connections that the latest controller sees, for silence.
 func (c *checker) observeHeartbeats(m *cluster.Machine, ev broker.Event) {
 	h, now := &c.heartbeats, c.Kernel.Now()
 	q := m.Node.Quorum()
@@ -115,7 +142,9 @@ func (c *checker) observeHeartbeats(m *cluster.Machine, ev broker.Event) {
 		if b := h.brokers[node]; b == nil || b.epoch != req.BrokerEpoch {
 			h.brokers[node] = &heartbeatHistory{epoch: req.BrokerEpoch, last: now}
 		} else {
-			b.longestGap, b.last, b.suspectAt = max(b.longestGap, now.Sub(b.last)), now, 0
+			b.longestGap = max(b.longestGap, now.Sub(b.last))
+			b.last = now
+			b.suspectAt = 0
 		}
 	}
 }
@@ -133,7 +162,7 @@ func (c *checker) silence(node metadata.NodeID) (since clock.Instant, timeout ti
 		return b.suspectAt, max(withDrift(leaseGrace), interval*3/2)
 	case b.longestGap == 0: // the controller is patient until it has a history
 		timeout *= 4
-	default: // the mean of the gaps plus eight deviations is less than this
+	default: // the controller's timeout, the mean of the gaps plus eight deviations, is less than this
 		timeout = max(timeout, 6*withDrift(b.longestGap))
 	}
 	return b.last, max(min(timeout, c.setting("broker.session.timeout.ms")), withDrift(leaseGrace))

@@ -12,7 +12,7 @@ import (
 
 // checkReplication bounds the time in which each partition commits, and its followers learn of that or catch up.
 func (c *checker) checkReplication() {
-	if c.samples%2 != 0 {
+	if c.samples%2 != 0 { // only every second sample reads all partitions
 		c.keep("replication is not delayed")
 		return
 	}
@@ -26,7 +26,8 @@ func (c *checker) checkReplication() {
 	}
 }
 
-// status returns the state of a replica that can serve. Any other disturbs its partition.
+// status returns the state of a node's replica, or false if it cannot serve. If the node runs but the replica is not
+// open, is corrupt or has a full directory, it also records a disturbance of the partition.
 func (c *checker) status(node metadata.NodeID, p *metadata.Partition) (status partition.Glance, ok bool) {
 	if node == metadata.NoNode {
 		return status, false
@@ -78,6 +79,7 @@ func (c *checker) checkCatchUp(key waitKey, p *metadata.Partition, follower, lea
 		return max(c.replicasQuiet(p), c.quorumQuiet(p.Leader, key.node), c.nodesQuiet(p.Leader, key.node))
 	}
 	if follower.LogEnd < leader.HighWatermark {
+		// Any progress is enough, so the goal is one more offset.
 		c.advancing(key, int64(follower.LogEnd), int64(follower.LogEnd)+1, 2*c.roundTrip(), quiet)
 		return
 	}

@@ -18,6 +18,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
+// This file bounds the time in which a node responds. beginRequest gives each request a time limit and a scope, which
+// is what it may wait for. The limit runs from the time when all of that is quiet, or free of disturbances (requestQuiet).
+
 // requests holds the requests, of clients and of other nodes, that have no response yet.
 type requests struct {
 	pending [][]request // by machine
@@ -81,6 +84,15 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 	if q := m.Node.Quorum(); q != nil && m.Node.Connected() {
 		r.term = q.Leader().Term
 	}
+	c.addAPIWaits(&r, req)
+	c.addShareWaits(&r, req.Body)
+	c.addTieringWaits(&r, req.Body)
+	c.requests.pending[m.Index] = append(c.requests.pending[m.Index], r)
+}
+
+// addAPIWaits adds the partitions that a request names to r. It also adjusts r's scope and limit, which begin as
+// needsQuorum and one round trip, for the API.
+func (c *checker) addAPIWaits(r *request, req *broker.Request) {
 	switch body := req.Body.(type) {
 	case *kmsg.ProduceRequest:
 		r.scope = 0
@@ -92,8 +104,9 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 		if body.TransactionID != nil || slices.ContainsFunc(r.partitions, c.validatesSchemas) {
 			r.scope, r.limit = needsEverything, 3*r.limit
 		}
-		// Only a confirmed leader rejects a sequence.
-		if slices.ContainsFunc(req.Produce, func(e wire.ProduceEntry) bool { return e.Err == nil && e.Batch.ProducerID() >= 0 }) {
+		// A node confirms that it is still the leader before it rejects a sequence number.
+		isIdempotent := func(e wire.ProduceEntry) bool { return e.Err == nil && e.Batch.ProducerID() >= 0 }
+		if slices.ContainsFunc(req.Produce, isIdempotent) {
 			r.limit += c.confirmation()
 		}
 	case *kmsg.ListOffsetsRequest:
@@ -160,9 +173,6 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 			r.scope, r.limit = needsEverything, 2*r.limit+c.planningTime()
 		}
 	}
-	c.addShareWaits(&r, req.Body)
-	c.addTieringWaits(&r, req.Body)
-	c.requests.pending[m.Index] = append(c.requests.pending[m.Index], r)
 }
 
 func (r *request) add(topic string, id metadata.TopicID, index int32) {
@@ -213,6 +223,8 @@ func (c *checker) checkPendingRequests() {
 	}
 }
 
+// checkRequest checks that a request has not been pending at m for too long. If it came from another node, it also
+// records that the node's later requests may be waiting behind it.
 func (c *checker) checkRequest(m *cluster.Machine, r *request) {
 	if r.forwarder != metadata.NoNode && r.scope&needsEverything != 0 {
 		c.requests.blockedUntil[c.Machine(r.forwarder).Index] = c.Kernel.Now().Add(sampleInterval)
@@ -239,6 +251,7 @@ func (c *checker) staleCallsEnd(node metadata.NodeID) (end clock.Instant) {
 	return end
 }
 
+// requestQuiet returns the time from which the node, everything in the request's scope, and its partitions are all quiet.
 func (c *checker) requestQuiet(node metadata.NodeID, r *request) clock.Instant {
 	image := c.Check.Newest()
 	quiet := c.nodesQuiet(node)

@@ -54,7 +54,8 @@ func (c *checker) hasRemoteLog(name partitionName) bool {
 	return ok && (topic.Tiered() || image.RemoteLog(topic.ID, name.index) != nil)
 }
 
-// storeQuiet is for reads from the object store. They have no bound if a quota or a small cache makes them take turns.
+// storeQuiet returns the time from which no disturbance explains a slow read from the object store. Reads have no bound if a
+// quota or a small cache makes them take turns.
 func (d *disturbances) storeQuiet() clock.Instant {
 	if cfg := d.cluster.Config.Tiering; cfg.BytesPerSecond > 0 || cfg.CacheBytes > 0 {
 		return d.notQuiet()
@@ -65,7 +66,8 @@ func (d *disturbances) storeQuiet() clock.Instant {
 	return 0
 }
 
-// logStartQuiet is for a follower's log start offset. That of a tiered partition comes from the metadata.
+// logStartQuiet returns the time from which no disturbance explains an outdated log start offset on a follower. That of a tiered
+// partition comes from the metadata, and so also depends on the quorum.
 func (d *disturbances) logStartQuiet(p *metadata.Partition, follower metadata.NodeID) clock.Instant {
 	if d.cluster.Check.Newest().RemoteLog(p.Topic, p.Index) != nil {
 		return max(d.partitionQuiet(p), d.quorumQuiet(follower))

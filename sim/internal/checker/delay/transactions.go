@@ -24,7 +24,8 @@ func (c *checker) checkTransactions() {
 				continue
 			}
 			id := t.TransactionalID + " begun at " + strconv.FormatInt(t.StartTimestamp, 10)
-			c.waiting(waitKey{check: check, what: "a decided transaction is not complete", node: m.NodeID(), id: id}, 2*c.roundTrip(), func() clock.Instant {
+			key := waitKey{check: check, what: "a decided transaction is not complete", node: m.NodeID(), id: id}
+			c.waiting(key, 2*c.roundTrip(), func() clock.Instant {
 				quiet := max(c.quorumQuiet(m.NodeID()), c.topicQuiet(metadata.TransactionState, m.NodeID()), c.requests.markerLinkBusyAt[m.Index])
 				for _, topic := range t.Topics {
 					quiet = max(quiet, c.topicQuiet(topic.Topic, m.NodeID()))

@@ -40,6 +40,10 @@ func (c *Prober) CheckDescribeAPIs(actual ActualState) {
 		})
 		c.checkPagination(n, actual)
 	}
+	c.checkDescribeQuorum(actual)
+}
+
+func (c *Prober) checkDescribeQuorum(actual ActualState) {
 	eventually(c, "DescribeQuorum is accurate", c.anyBroker, client.DescribeQuorum(), func(r *kmsg.DescribeQuorumResponse) error {
 		p, err := quorumState(r)
 		if err != nil {
@@ -206,7 +210,8 @@ func (c *Prober) awaitFencedListed(stopped metadata.NodeID, registered bool) {
 		req := kmsg.NewPtrDescribeClusterRequest()
 		req.IncludeFencedBrokers = includeFenced
 		for _, n := range c.Nodes {
-			eventually(c, fmt.Sprintf("include fenced brokers: %t, node %d registered: %t", includeFenced, stopped, registered), c.node(n), req, func(r *kmsg.DescribeClusterResponse) error {
+			description := fmt.Sprintf("include fenced brokers: %t, node %d registered: %t", includeFenced, stopped, registered)
+			eventually(c, description, c.node(n), req, func(r *kmsg.DescribeClusterResponse) error {
 				want := registered && includeFenced && r.Version >= 2
 				got := slices.ContainsFunc(r.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return b.NodeID == int32(stopped) })
 				return expectEqual(r.ErrorCode, got, want)

@@ -95,7 +95,8 @@ func findInconsistency(resp kmsg.Response, nodes int) string {
 			for _, p := range t.Partitions {
 				notReplica := func(n int32) bool { return !slices.Contains(p.Replicas, n) }
 				if p.LeaderID >= 0 && notReplica(p.LeaderID) || slices.ContainsFunc(p.ISR, notReplica) || slices.ContainsFunc(p.EligibleLeaderReplicas, notReplica) {
-					return fmt.Sprintf("%s-%d has replicas %v, ISR %v, ELR %v, leader %d", *t.Topic, p.Partition, p.Replicas, p.ISR, p.EligibleLeaderReplicas, p.LeaderID)
+					return fmt.Sprintf("%s-%d has replicas %v, ISR %v, ELR %v, leader %d",
+						*t.Topic, p.Partition, p.Replicas, p.ISR, p.EligibleLeaderReplicas, p.LeaderID)
 				}
 			}
 		}
@@ -120,7 +121,8 @@ func findInconsistency(resp kmsg.Response, nodes int) string {
 				changing := slices.Concat(p.AddingReplicas, p.RemovingReplicas)
 				notReplica := func(n int32) bool { return !slices.Contains(p.Replicas, n) }
 				if t.Topic == "" || len(changing) == 0 || slices.ContainsFunc(changing, notReplica) {
-					return fmt.Sprintf("%q-%d is reassigning on %v: adding %v, removing %v", t.Topic, p.Partition, p.Replicas, p.AddingReplicas, p.RemovingReplicas)
+					return fmt.Sprintf("%q-%d is reassigning on %v: adding %v, removing %v",
+						t.Topic, p.Partition, p.Replicas, p.AddingReplicas, p.RemovingReplicas)
 				}
 			}
 		}

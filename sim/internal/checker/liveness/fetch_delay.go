@@ -51,7 +51,8 @@ func (c *Prober) checkFetchDelays() {
 				callback(resp, err)
 			})
 		}
-		description := fmt.Sprintf("fetch %v from %d of %d, %d to %d bytes and %d of a partition", c.partition(i), from, c.endOffsets[i], req.MinBytes, req.MaxBytes, *partitionMaxBytes)
+		description := fmt.Sprintf("fetch %v from %d of %d, %d to %d bytes and %d of a partition",
+			c.partition(i), from, c.endOffsets[i], req.MinBytes, req.MaxBytes, *partitionMaxBytes)
 		eventually(c, description, timedRoute, req, func(r *kmsg.FetchResponse) error {
 			if len(r.Topics) == 0 {
 				return errorFor(r.ErrorCode)

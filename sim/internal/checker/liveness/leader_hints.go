@@ -31,7 +31,8 @@ func (c *Prober) checkLeaderHints() {
 		if n == metadata.NodeID(leader) {
 			continue
 		}
-		eventually(c, fmt.Sprintf("node %d returns the current leader in Produce", n), c.node(n), c.produceRequest(p, c.endOffsets[0]), func(r *kmsg.ProduceResponse) error {
+		description := fmt.Sprintf("node %d returns the current leader in Produce", n)
+		eventually(c, description, c.node(n), c.produceRequest(p, c.endOffsets[0]), func(r *kmsg.ProduceResponse) error {
 			got := &r.Topics[0].Partitions[0]
 			var endpoints []string
 			for _, b := range r.Brokers {
@@ -39,7 +40,8 @@ func (c *Prober) checkLeaderHints() {
 			}
 			return c.checkLeaderHint(got.ErrorCode, r.Version >= produceLeaderHintVersion, got.CurrentLeader.LeaderID, got.CurrentLeader.LeaderEpoch, endpoints)
 		})
-		eventually(c, fmt.Sprintf("node %d returns the current leader in Fetch", n), c.node(n), c.fetchRequest(p, 0), func(r *kmsg.FetchResponse) error {
+		description = fmt.Sprintf("node %d returns the current leader in Fetch", n)
+		eventually(c, description, c.node(n), c.fetchRequest(p, 0), func(r *kmsg.FetchResponse) error {
 			if len(r.Topics) == 0 {
 				return errorFor(r.ErrorCode)
 			}

@@ -176,7 +176,8 @@ func (c *Prober) awaitReassignment(i int, expected string) {
 			got := ""
 			for _, t := range r.Topics {
 				for _, p := range t.Partitions {
-					got += fmt.Sprintf("%v on %v: adds %v, removes %v", history.Partition{Topic: t.Topic, Index: p.Partition}, p.Replicas, p.AddingReplicas, p.RemovingReplicas)
+					got += fmt.Sprintf("%v on %v: adds %v, removes %v",
+						history.Partition{Topic: t.Topic, Index: p.Partition}, p.Replicas, p.AddingReplicas, p.RemovingReplicas)
 				}
 			}
 			return expectEqual(r.ErrorCode, got, expected)

@@ -214,7 +214,8 @@ func (c *Prober) read(i int) {
 // AwaitOffset waits until ListOffsets on the partition's leader returns offset for a
 // timestamp.
 func (c *Prober) AwaitOffset(p history.Partition, timestamp record.Timestamp, offset record.Offset) {
-	eventually(c, "the offset of "+strconv.Itoa(int(timestamp))+" in "+p.String(), c.leader(p), client.ListOffset(p, timestamp, -1), func(r *kmsg.ListOffsetsResponse) error {
+	description := "the offset of " + strconv.Itoa(int(timestamp)) + " in " + p.String()
+	eventually(c, description, c.leader(p), client.ListOffset(p, timestamp, -1), func(r *kmsg.ListOffsetsResponse) error {
 		got := &r.Topics[0].Partitions[0]
 		if got.ErrorCode == 0 && got.Offset != int64(offset) {
 			return notYet(got.Offset, offset)

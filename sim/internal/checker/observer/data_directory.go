@@ -100,27 +100,13 @@ func ObsoleteFileAmong(c *cluster.Cluster, m *cluster.Machine, old FileSet) stri
 
 // obsoleteFileIn is ObsoleteFileAmong for one data directory. A file is obsolete if it is deleted but
 // still open, belongs to a partition that is not assigned there, is not a live segment, or holds
-// only offsets below the log start, as a spare does.
+// only offsets below the log start, as does a spare, which is a deleted segment that is kept for reuse.
 func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir, old FileSet) string {
 	if n := m.DiskAt(dir).UnlinkedBytes(); n > 0 {
 		return fmt.Sprintf("%s keeps %d bytes of deleted files open", m.Name, n)
 	}
 
-	// All three maps are keyed by log id.
-	logs := map[string]storage.LogID{} // the logs that are assigned to this directory
-	mayKeepCopy := map[string]bool{}   // whether the node may keep a copy of a log that is assigned elsewhere
-	segments := map[string][]string{}  // the live segment files of the logs that may be compacted
-	for p := range c.Check.Newest().PartitionsOf(m.NodeID()) {
-		id := storage.LogID{Topic: p.Topic, Partition: p.Index}
-		if assigned, ok := m.AssignedDir(c.Check.Newest(), id); ok && assigned != dir {
-			mayKeepCopy[id.String()] = c.Check.MayKeepCopy(m.Index, dir, id)
-			continue
-		}
-		logs[id.String()] = id
-		if t, _ := c.Check.Newest().TopicByID(p.Topic); c.CleanupTopics[t.Name] && m.Serving() {
-			segments[id.String()] = m.View(id).Files()
-		}
-	}
+	expected := expectedLogsIn(c, m, dir)
 
 	previousLog, previousFile := "", ""
 	for _, f := range m.DiskAt(dir).Files() { // sorted by name, and so by offset
@@ -129,8 +115,11 @@ func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir, old Fil
 			continue
 		}
 		log, rest, _ := strings.Cut(name, ".")
-		id, assigned := logs[log]
-		if mayKeepCopy[log] || !assigned && len(c.Machines) > 1 && c.DataLost() { // the node may not know of the deletion
+		if expected.mayKeepCopy[log] {
+			continue
+		}
+		id, assigned := expected.assigned[log]
+		if !assigned && len(c.Machines) > 1 && c.DataLost() { // the node may not know of the deletion
 			continue
 		}
 		if !assigned {
@@ -144,7 +133,7 @@ func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir, old Fil
 		if _, err := fmt.Sscanf(rest, "%d", &baseOffset); err != nil || !strings.HasSuffix(name, ".log") {
 			continue
 		}
-		live, compacted := segments[log]
+		live, compacted := expected.segments[log]
 		switch {
 		case !intact: // a corrupt log keeps its files
 		case compacted && f.Size > 0 && !slices.Contains(live, f.Name):
@@ -161,4 +150,28 @@ func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir, old Fil
 		previousLog, previousFile = log, f.Name
 	}
 	return ""
+}
+
+// expectedLogs describes the logs that may have files in a data directory. Its maps are keyed by log id, as file names
+// spell it.
+type expectedLogs struct {
+	assigned    map[string]storage.LogID // the logs that are assigned to this directory
+	mayKeepCopy map[string]bool          // whether the node may keep a copy of a log that is assigned elsewhere
+	segments    map[string][]string      // the live segment files of the logs that may be compacted
+}
+
+func expectedLogsIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir) expectedLogs {
+	logs := expectedLogs{assigned: map[string]storage.LogID{}, mayKeepCopy: map[string]bool{}, segments: map[string][]string{}}
+	for p := range c.Check.Newest().PartitionsOf(m.NodeID()) {
+		id := storage.LogID{Topic: p.Topic, Partition: p.Index}
+		if assigned, ok := m.AssignedDir(c.Check.Newest(), id); ok && assigned != dir {
+			logs.mayKeepCopy[id.String()] = c.Check.MayKeepCopy(m.Index, dir, id)
+			continue
+		}
+		logs.assigned[id.String()] = id
+		if t, _ := c.Check.Newest().TopicByID(p.Topic); c.CleanupTopics[t.Name] && m.Serving() {
+			logs.segments[id.String()] = m.View(id).Files()
+		}
+	}
+	return logs
 }

@@ -26,7 +26,10 @@ type heapWalker struct {
 // skippedTypes belong to the simulator, or grow up to a bound of their own: logs,
 // recordings, timers, counters per API, a week of written bytes, cached objects, and the metadata, which remembers
 // deletions.
-var skippedTypes = []string{"cluster.", "simdisk.", "vfs.", "storage.View", "quorum.", "metadata.Image", "clock.Deadlines", "recording.", "meter.apiMeter", "predict.writeHistory", "tier.cache"}
+var skippedTypes = []string{
+	"cluster.", "simdisk.", "vfs.", "storage.View", "quorum.", "metadata.Image", "clock.Deadlines", "recording.",
+	"meter.apiMeter", "predict.writeHistory", "tier.cache",
+}
 
 // typedPointer includes the type because a struct shares its address with its first field.
 type typedPointer struct {

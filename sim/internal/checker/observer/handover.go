@@ -13,7 +13,8 @@ func (c handoverChecker) StoppedCleanly(m *cluster.Machine) {
 		}
 		for _, other := range p.ISR {
 			if b, ok := image.Broker(other); ok && other != m.NodeID() && b.Active() {
-				c.Check.Violate("controlled shutdown transfers leadership", "%s still leads %v although %s is in sync", m.Name, p, c.Machine(other).Name)
+				c.Check.Violate("controlled shutdown transfers leadership", "%s still leads %v although %s is in sync",
+					m.Name, p, c.Machine(other).Name)
 			}
 		}
 	}

@@ -147,12 +147,8 @@ func (c *salvageChecker) salvageWithPowerCuts(disk *simdisk.Disk) (committed *st
 // plan must list its offset as lost, or place it beyond a start or end that it calls unknown.
 func (c *salvageChecker) compare(planned *storage.SalvagedLog, want, got []record.Batch, corrupt *corruptCopy) {
 	// If the log was compacted, the salvage may keep either a segment or the one that replaced it, so
-	// batches need not be identical. The third part of a segment's file name is its generation, which is at
-	// least 1<<31 for the output of compaction.
-	outputs := slices.DeleteFunc(slices.Sorted(maps.Keys(c.files)), func(name string) bool {
-		parts := strings.Split(name, ".")
-		return parts[0] != "logs/"+planned.ID.String() || len(parts[2]) < len("2147483648")
-	})
+	// batches need not be identical.
+	outputs := c.compactionOutputs(planned.ID)
 	compacted := len(outputs) > 0
 	// Without the checkpoint, the salvage cannot know that the newest output was not swapped in yet.
 	isInUnusedOutput := func(served record.Batch) bool {
@@ -177,13 +173,24 @@ func (c *salvageChecker) compare(planned *storage.SalvagedLog, want, got []recor
 		case b.Count() == 0 || survived:
 		case !listed && isInUnusedOutput(served):
 		case corrupt.hasIntact(planned.ID, b):
-			c.Check.Violate(checkSalvageLists, "after %s: log %s, offset %d; lost %v of [%d, %d)", corrupt, planned.ID, offset, planned.Lost, planned.Start, planned.End)
+			c.Check.Violate(checkSalvageLists, "after %s: log %s, offset %d; lost %v of [%d, %d)",
+				corrupt, planned.ID, offset, planned.Lost, planned.Start, planned.End)
 		case reported:
 		case compacted && served != nil: // compaction explains the difference
 		default:
-			c.Check.Violate(checkSalvageServes, "after %s: log %s, offset %d; lost %v of [%d, %d)", corrupt, planned.ID, offset, planned.Lost, planned.Start, planned.End)
+			c.Check.Violate(checkSalvageServes, "after %s: log %s, offset %d; lost %v of [%d, %d)",
+				corrupt, planned.ID, offset, planned.Lost, planned.Start, planned.End)
 		}
 	}
+}
+
+// compactionOutputs returns the sampled files of a log that compaction has written. The third part of a segment's
+// file name is its generation, which is at least 1<<31 for those.
+func (c *salvageChecker) compactionOutputs(id storage.LogID) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.files)), func(name string) bool {
+		parts := strings.Split(name, ".")
+		return parts[0] != "logs/"+id.String() || len(parts[2]) < len("2147483648")
+	})
 }
 
 // readLogs opens a store and reads every log. It adds the names of their segments to a set.

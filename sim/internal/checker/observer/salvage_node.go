@@ -104,7 +104,8 @@ func serveSalvaged(disk *simdisk.Disk, objects *simstore.Store, cfg broker.Confi
 		i := slices.IndexFunc(plan.Logs, func(l storage.SalvagedLog) bool { return l.ID == status.Log })
 		belowPlannedEnd := i >= 0 && status.HighWatermark < plan.Logs[i].End
 		if status.Damage != nil || !status.Leads || belowPlannedEnd {
-			return fmt.Errorf("%s-%d has high watermark %d, leads=%t, corruption=%v", status.Topic, status.Log.Partition, status.HighWatermark, status.Leads, status.Damage)
+			return fmt.Errorf("%s-%d has high watermark %d, leads=%t, corruption=%v",
+				status.Topic, status.Log.Partition, status.HighWatermark, status.Leads, status.Damage)
 		}
 	}
 	return nil

@@ -166,7 +166,8 @@ func (c *Checker) Assigned(m Member, resp Confirmation, partitions []int32) {
 		if !m.Mixed {
 			key := generationKey{partitionKey{m.Group, index}, resp.Generation}
 			if other, ok := c.owners[key]; ok && other != m.ownerName() {
-				c.Violate("a generation has one owner of a partition", "%s: partition %d is assigned to both %s and %s in generation %d", m.Group, index, other, m.ownerName(), resp.Generation)
+				c.Violate("a generation has one owner of a partition", "%s: partition %d is assigned to both %s and %s in generation %d",
+					m.Group, index, other, m.ownerName(), resp.Generation)
 			}
 			c.owners[key] = m.ownerName()
 		}
@@ -181,7 +182,9 @@ func (c *Checker) Assigned(m Member, resp Confirmation, partitions []int32) {
 		}
 		for _, existing := range state.claims {
 			if existing.owner != m.ownerName() && existing.until > resp.Heard && !c.Loose() {
-				c.Violate("a partition has one owner", "%s: partition %d is assigned to %s in generation %d, but %s owns it until at least %v", m.Group, index, m.ID, resp.Generation, existing.id, time.Duration(existing.until))
+				c.Violate("a partition has one owner",
+					"%s: partition %d is assigned to %s in generation %d, but %s owns it until at least %v",
+					m.Group, index, m.ID, resp.Generation, existing.id, time.Duration(existing.until))
 			}
 		}
 		state.setClaim(claim{m.ownerName(), m.ID, until})
@@ -218,7 +221,8 @@ func (c *Checker) resetGroup(group string) {
 // is a violation if its session, last confirmed by resp, cannot have expired.
 func (c *Checker) Evicted(m Member, resp Confirmation, received clock.Instant, errorName string) {
 	if !m.Twin && !resp.MayHaveExpired(received) && !c.Loose() {
-		c.Violate("live members are not evicted", "%s: %s, a member of generation %d until at least %v, received %s", m.Group, m.ID, resp.Generation, time.Duration(resp.earliestExpiry()), errorName)
+		c.Violate("live members are not evicted", "%s: %s, a member of generation %d until at least %v, received %s",
+			m.Group, m.ID, resp.Generation, time.Duration(resp.earliestExpiry()), errorName)
 	}
 }
 
@@ -273,7 +277,8 @@ func (c *Checker) checkStaticInstance(m Member, resp Confirmation) {
 		// The other id has fenced this one if it sent its first request after this one was first assigned.
 		// The violation is certain if this request was sent after the other id got its response.
 		if other.sent > current.received && resp.Asked > other.received {
-			c.Violate("one member per static instance", "%s: %s received an assignment in generation %d after %s became %s", m.Group, m.ID, resp.Generation, other.id, m.ownerName())
+			c.Violate("one member per static instance", "%s: %s received an assignment in generation %d after %s became %s",
+				m.Group, m.ID, resp.Generation, other.id, m.ownerName())
 		}
 	}
 	if !known {
@@ -308,6 +313,8 @@ func (c *Checker) CommitAccepted(m Member, resp Confirmation, index int32, sentA
 	// has a higher generation in a group whose generations are comparable.
 	isLater := next.response.Asked > resp.Heard || !m.Mixed && next.response.Generation > resp.Generation
 	if next.id != m.ID && isLater && next.response.Heard < sentAt {
-		c.Violate("former owners cannot commit", "%s: partition %d: a commit by %s in generation %d was accepted after the partition was assigned to %s in generation %d", m.Group, index, m.ID, resp.Generation, next.id, next.response.Generation)
+		c.Violate("former owners cannot commit",
+			"%s: partition %d: a commit by %s in generation %d was accepted after the partition was assigned to %s in generation %d",
+			m.Group, index, m.ID, resp.Generation, next.id, next.response.Generation)
 	}
 }

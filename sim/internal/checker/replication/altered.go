@@ -70,7 +70,8 @@ func (c *Checker) checkTruncation(node *nodeState, id storage.LogID, from record
 	dropsCommitted := max(from, replica.logStart) < replica.highWatermark
 	mayLoseCommitted := c.uncleanAllowed[p] || c.unsyncedAllowed[p]
 	if dropsCommitted && len(replica.truncations) == 0 && !mayLoseCommitted {
-		c.Violate("a follower keeps what it knows to be committed", "%s on node %d: truncates to %d, below its high watermark %d", p, node.id, from, replica.highWatermark)
+		c.Violate("a follower keeps what it knows to be committed", "%s on node %d: truncates to %d, below its high watermark %d",
+			p, node.id, from, replica.highWatermark)
 	}
 }
 
@@ -134,7 +135,13 @@ func (c *Checker) rebuildModel(node *nodeState, id storage.LogID, view storage.V
 
 	// Build the new model. The records before the log's first batch are gone, so assume that they were
 	// the committed ones, and continue their chain hash.
-	rebuilt := logModel{start: firstBase, origin: start, chainBeforeFirst: chainAt(committed, 0, firstBase), compacted: c.cleanupModel(id) != nil, rebuiltFromFiles: start > 0}
+	rebuilt := logModel{
+		start:            firstBase,
+		origin:           start,
+		chainBeforeFirst: chainAt(committed, 0, firstBase),
+		compacted:        c.cleanupModel(id) != nil,
+		rebuiltFromFiles: start > 0,
+	}
 	// If start is inside a batch, that batch is committed[i-1]. Keep the chain hash before it, which
 	// logModel.add needs if the replica fetches that batch later.
 	if i, _ := findEntry(committed, start); i > 1 {
@@ -143,7 +150,8 @@ func (c *Checker) rebuildModel(node *nodeState, id storage.LogID, view storage.V
 	for offset := start; offset < end; offset = rebuilt.end() {
 		e, ok := model.writtenBatchAt(offset, start, epochs)
 		if !ok {
-			c.Violate("a recovered log holds only written batches", "%s on node %d: offset %d of [%d, %d), epochs %v", replica.name(id), node.id, offset, start, end, epochs)
+			c.Violate("a recovered log holds only written batches", "%s on node %d: offset %d of [%d, %d), epochs %v",
+				replica.name(id), node.id, offset, start, end, epochs)
 			return
 		}
 		e.chain = e.chainAfter(rebuilt.chain())

@@ -352,7 +352,8 @@ func (c *Checker) OutOfRange(p history.Partition, offset record.Offset) {
 	observed := c.clientLog(p)
 	knownEnd := observed.observedEnd
 	if offset <= knownEnd && offset >= c.deletableOffset(p) && c.Damage[p] == "" {
-		c.Violate("an offset that was served is in range", "%s: %d is out of range, but clients saw offset %d and deleted only below %d", p, offset, knownEnd, c.deletableOffset(p))
+		c.Violate("an offset that was served is in range", "%s: %d is out of range, but clients saw offset %d and deleted only below %d",
+			p, offset, knownEnd, c.deletableOffset(p))
 	}
 }
 
@@ -451,7 +452,8 @@ func (c *Checker) checkSequences(p history.Partition, observed *clientLog) {
 		goesBack := (batch.sequence-want)&math.MaxInt32 > math.MaxInt32/2 // sequences wrap around
 		outOfOrder := goesBack || gapless && batch.sequence != want
 		if !stateLost && outOfOrder && !(known && c.producerMayHaveExpired(p, lastEnd[key]-1, base)) {
-			c.Violate("sequences are stored once, in order", "%s offset %d: producer %d epoch %d sequence %d, want %d (known %t)", p, base, key.id, key.epoch, batch.sequence, want, known)
+			c.Violate("sequences are stored once, in order", "%s offset %d: producer %d epoch %d sequence %d, want %d (known %t)",
+				p, base, key.id, key.epoch, batch.sequence, want, known)
 		}
 		nextSequence[key] = batch.sequence.Add(batch.count)
 		lastEnd[key] = batch.next

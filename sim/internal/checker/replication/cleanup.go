@@ -215,8 +215,12 @@ func (c *Checker) checkRaiseStart(node *nodeState, j job.RaiseStart) {
 	}
 	config := c.Host.TopicConfig(node.index(), j.Log.Topic)
 	failure := model.Expire(j.Start, config, view, retainedBytes)
-	if r := node.replica(j.Log); failure != nil && r.configAtMove != nil && model.Expire(j.Start, *r.configAtMove, view, retainedBytes) == nil {
-		failure = nil
+	// A move may have held the job back, so the settings from the time of the move can justify it too.
+	if configAtMove := node.replica(j.Log).configAtMove; failure != nil && configAtMove != nil {
+		failureAtMove := model.Expire(j.Start, *configAtMove, view, retainedBytes)
+		if failureAtMove == nil {
+			failure = nil
+		}
 	}
 	c.reportFailure(node, j.Log, failure)
 }
@@ -320,7 +324,8 @@ func (c *Checker) auditFiles(node *nodeState, id storage.LogID, view storage.Vie
 // be unchanged, and its files must match the model.
 func (c *Checker) checkSwap(node *nodeState, id storage.LogID, view storage.View) {
 	if replica := node.replica(id); view.Start() != replica.log.start || view.End() != replica.log.end() {
-		c.Violate("compaction keeps the offsets of a log", "%s on node %d: [%d, %d) became [%d, %d)", replica.name(id), node.id, replica.log.start, replica.log.end(), view.Start(), view.End())
+		c.Violate("compaction keeps the offsets of a log", "%s on node %d: [%d, %d) became [%d, %d)",
+			replica.name(id), node.id, replica.log.start, replica.log.end(), view.Start(), view.End())
 	}
 	c.auditFiles(node, id, view)
 	c.checkSegments(node, id, view)

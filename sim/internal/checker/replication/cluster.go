@@ -74,7 +74,8 @@ func (c *Checker) checkLogMatching(node *nodeState, id storage.LogID, replica *r
 	for _, e := range entries {
 		key := batchKey{e.epoch, e.base}
 		if chain, ok := model.chainHashes[key]; ok && chain != e.chain && node.modelsAreCurrent() {
-			c.Violate("logs match", "%s on node %d: the log up to offset %d of epoch %d differs from another replica's", replica.name(id), node.id, e.base, e.epoch)
+			c.Violate("logs match", "%s on node %d: the log up to offset %d of epoch %d differs from another replica's",
+				replica.name(id), node.id, e.base, e.epoch)
 		}
 		model.chainHashes[key] = e.chain
 	}
@@ -93,6 +94,7 @@ func (c *Checker) checkProducerState(node *nodeState, replica *replicaState, id 
 	model := c.partitionModel(id)
 	key := replica.log.chain() + uint64(replica.log.origin)
 	if replica.log.earlierProducers == producersReceived {
+		// This replica of a tiered partition was given the state from before its origin, so it counts as having origin 0.
 		// If any replica was rebuilt, the origin of the state that this one has received is unknown.
 		if c.clientLog(replica.name(id)).replicaRebuilt || end < replica.log.producersCompleteAt {
 			return
@@ -142,7 +144,8 @@ func (c *Checker) advanceCommitted(node *nodeState, replica *replicaState, id st
 	era.highWatermark = highWatermark
 	era.recordHighWatermark(replica.epoch)
 	if !ok || len(era.committed) == 0 || era.committed[len(era.committed)-1].id.next != highWatermark {
-		c.Violate("committed records are durable", "%s on node %d: high watermark %d exceeds the synced offset %d", p, node.id, highWatermark, replica.log.end())
+		c.Violate("committed records are durable", "%s on node %d: high watermark %d exceeds the synced offset %d",
+			p, node.id, highWatermark, replica.log.end())
 		return
 	}
 	c.checkElectable(id, p)
@@ -165,7 +168,8 @@ func (c *Checker) checkNewLeader(node *nodeState, replica *replicaState, id stor
 	replica.enterEra(model, replica.epoch, replica.log.end(), mayTruncateAgain)
 	committed := model.eras[eraIndex].committedBefore(replica.epoch)
 	if !replica.hasCommitted(model.eras[eraIndex], committed) {
-		c.Violate("leaders have all committed records", "%s: node %d leads epoch %d with log end %d, below the committed offset %d", p, node.id, replica.epoch, replica.log.end(), committed)
+		c.Violate("leaders have all committed records", "%s: node %d leads epoch %d with log end %d, below the committed offset %d",
+			p, node.id, replica.epoch, replica.log.end(), committed)
 	}
 }
 
@@ -254,7 +258,8 @@ func (c *Checker) checkDroppedTail(node *nodeState, id storage.LogID, end record
 		i, ok := findEntry(era.committed, e.base)
 		isCommitted := ok && era.committed[i].chain == e.chain
 		if isCommitted && node.modelsAreCurrent() && !replica.corrupt {
-			c.Violate("committed records are not truncated", "%s on node %d: truncated to %d in epoch %d, below the committed offset %d", replica.name(id), node.id, end, epoch, committed)
+			c.Violate("committed records are not truncated", "%s on node %d: truncated to %d in epoch %d, below the committed offset %d",
+				replica.name(id), node.id, end, epoch, committed)
 			break
 		}
 	}
@@ -491,23 +496,33 @@ func (c *Checker) DescribeDivergence() string {
 			if c.lostWhileEmpty(p) {
 				continue
 			}
-			if p.Leader == metadata.NoNode || len(p.ISR) != len(p.Replicas) || len(p.Adding) > 0 {
-				return fmt.Sprintf("%s: %v", name, p)
+			if divergence := c.partitionDivergence(name, storage.LogID{Topic: topic.ID, Partition: p.Index}, p); divergence != "" {
+				return divergence
 			}
-			id := storage.LogID{Topic: topic.ID, Partition: p.Index}
-			model := c.partitionModel(id)
-			currentEra := model.eras[model.eraOf(p.LeaderEpoch)]
-			for _, replicaID := range p.Replicas {
-				if !c.startCaughtUp(id, p.Leader, replicaID) {
-					return fmt.Sprintf("%s begins at %d on node %d, at %d on the leader %d", name, c.nodes[replicaID-1].replica(id).log.start, replicaID, c.nodes[p.Leader-1].replica(id).log.start, p.Leader)
-				}
-			}
-			for _, replicaID := range p.Replicas {
-				replica := c.nodes[replicaID-1].replica(id)
-				if replica.log.end() != currentEra.highWatermark || !replica.hasCommitted(currentEra, currentEra.highWatermark) || replica.highWatermark != currentEra.highWatermark {
-					return fmt.Sprintf("%s on node %d: log end %d, high watermark %d, committed offset %d", name, replicaID, replica.log.end(), replica.highWatermark, currentEra.highWatermark)
-				}
-			}
+		}
+	}
+	return ""
+}
+
+// partitionDivergence is DescribeDivergence for one partition.
+func (c *Checker) partitionDivergence(name history.Partition, id storage.LogID, p *metadata.Partition) string {
+	if p.Leader == metadata.NoNode || len(p.ISR) != len(p.Replicas) || len(p.Adding) > 0 {
+		return fmt.Sprintf("%s: %v", name, p)
+	}
+	model := c.partitionModel(id)
+	currentEra := model.eras[model.eraOf(p.LeaderEpoch)]
+	for _, replicaID := range p.Replicas {
+		if !c.startCaughtUp(id, p.Leader, replicaID) {
+			return fmt.Sprintf("%s begins at %d on node %d, at %d on the leader %d",
+				name, c.nodes[replicaID-1].replica(id).log.start, replicaID, c.nodes[p.Leader-1].replica(id).log.start, p.Leader)
+		}
+	}
+	committed := currentEra.highWatermark
+	for _, replicaID := range p.Replicas {
+		replica := c.nodes[replicaID-1].replica(id)
+		if replica.log.end() != committed || !replica.hasCommitted(currentEra, committed) || replica.highWatermark != committed {
+			return fmt.Sprintf("%s on node %d: log end %d, high watermark %d, committed offset %d",
+				name, replicaID, replica.log.end(), replica.highWatermark, committed)
 		}
 	}
 	return ""

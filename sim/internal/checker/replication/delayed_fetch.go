@@ -47,7 +47,8 @@ func (c *Checker) checkDelayedFetches(node *nodeState, table *partition.Table) {
 			}
 			if !inMemory {
 				// The records exist on disk, so the fetch should be reading them and not waiting.
-				c.Violate("fetch waits only for missing data", "%s-%d on node %d has to be read from %d", status.Topic, status.Log.Partition, node.id, part.Offset)
+				c.Violate("fetch waits only for missing data", "%s-%d on node %d has to be read from %d",
+					status.Topic, status.Log.Partition, node.id, part.Offset)
 				return
 			}
 			unlimited, _ := status.View.Find(part.Offset, end, math.MaxInt64)
@@ -60,7 +61,8 @@ func (c *Checker) checkDelayedFetches(node *nodeState, table *partition.Table) {
 			available += limited.Len
 		}
 		if available >= fetch.MinBytes || !canGrow {
-			c.Violate("fetch waits only for missing data", "%d bytes are available; the fetch wants %d to %d from %d partitions", available, fetch.MinBytes, fetch.MaxBytes, len(fetch.For))
+			c.Violate("fetch waits only for missing data", "%d bytes are available; the fetch wants %d to %d from %d partitions",
+				available, fetch.MinBytes, fetch.MaxBytes, len(fetch.For))
 		}
 	})
 }

@@ -88,10 +88,12 @@ func (c *Checker) applyRaisedStart(node *nodeState, id storage.LogID, newStart r
 	replica := node.replica(id)
 	era := c.partitionModel(id).newestEra()
 	if newStart > era.highWatermark && node.dataLoss == noUnreportedLoss {
-		c.Violate("only committed records are deleted", "%s on node %d: log start %d exceeds the committed offset %d", replica.name(id), node.id, newStart, era.highWatermark)
+		c.Violate("only committed records are deleted", "%s on node %d: log start %d exceeds the committed offset %d",
+			replica.name(id), node.id, newStart, era.highWatermark)
 	}
 	if deletable := c.deletableOffset(replica.name(id)); newStart > max(deletable, c.uploadedEnd(id)) {
-		c.Violate("no unrequested deletion", "%s on node %d: log start is %d, but deletion was requested only below %d", replica.name(id), node.id, newStart, deletable)
+		c.Violate("no unrequested deletion", "%s on node %d: log start is %d, but deletion was requested only below %d",
+			replica.name(id), node.id, newStart, deletable)
 	}
 	replica.log.raiseStart(newStart)
 }

@@ -95,9 +95,10 @@ func (c *Checker) hostsPartition(node *nodeState, id storage.LogID) bool {
 // ignore.
 func (c *Checker) trackResult(node *nodeState, result *job.Result) bool {
 	if j, ok := result.Job.(job.Import); ok && result.Err == nil {
-		node.replica(j.Log).imported = &importedLog{result.Dir, result.View}
-		node.replica(j.Log).wasMoved = true
-		node.replica(j.Log).configAtMove = new(c.Host.TopicConfig(node.index(), j.Log.Topic))
+		replica := node.replica(j.Log)
+		replica.imported = &importedLog{result.Dir, result.View}
+		replica.wasMoved = true
+		replica.configAtMove = new(c.Host.TopicConfig(node.index(), j.Log.Topic))
 	}
 	id, ok := modelledLog(result.Job)
 	if !ok {
@@ -149,7 +150,10 @@ func (c *Checker) relocate(node *nodeState, id storage.LogID, dir job.Dir) *repl
 
 	// Start a new model. The results of the old log's outstanding jobs must not be applied to it.
 	node.unmodelledJobs[logInDir{replica.dir, id}] += replica.outstandingJobs
-	replica = &replicaState{topic: replica.topic, corruptionEpoch: -1, dir: dir, mayLackCommitted: replica.mayLackCommitted, tailLost: replica.tailLost}
+	replica = &replicaState{
+		topic: replica.topic, corruptionEpoch: -1, dir: dir,
+		mayLackCommitted: replica.mayLackCommitted, tailLost: replica.tailLost,
+	}
 	node.replicas[id] = replica
 	if recovered := node.recoveredLogs[logInDir{dir, id}]; recovered != nil {
 		assert.Reached("checker: a log is opened in another directory after a restart")

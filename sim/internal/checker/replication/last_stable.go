@@ -18,9 +18,11 @@ func (c *Checker) checkLastStable(node *nodeState, status partition.Glance) {
 	// model.LastStable(from) is the first offset of an open transaction at or after from, or else the high
 	// watermark.
 	if atMost := model.LastStable(max(status.LogStart, c.localStart(status))); status.LastStable > atMost {
-		c.Violate(transactions.CheckUncommitted, "a replica's last stable offset is too high: %s on node %d has %d, want at most %d", replica.name(status.Log), node.id, status.LastStable, atMost)
+		c.Violate(transactions.CheckUncommitted, "a replica's last stable offset is too high: %s on node %d has %d, want at most %d",
+			replica.name(status.Log), node.id, status.LastStable, atMost)
 	}
 	if atLeast := model.LastStable(0); status.HighWatermark == model.HighWatermark() && status.LastStable < atLeast {
-		c.Violate(transactions.CheckLastStable, "a replica misses a marker: %s on node %d has %d, want at least %d", replica.name(status.Log), node.id, status.LastStable, atLeast)
+		c.Violate(transactions.CheckLastStable, "a replica misses a marker: %s on node %d has %d, want at least %d",
+			replica.name(status.Log), node.id, status.LastStable, atLeast)
 	}
 }

@@ -249,10 +249,12 @@ func (c *Checker) checkStatus(node *nodeState, replica *replicaState, status par
 	case replica.foundCorruption != "":
 		c.Violate("corrupt logs are not served", "%s on node %d: %s", p, node.id, replica.foundCorruption)
 	case localStart > status.HighWatermark || status.HighWatermark > status.OnDisk || status.OnDisk > status.LogEnd:
-		c.Violate("order of offsets", "%s: log start %d, high watermark %d, on disk %d, log end %d", p, status.LogStart, status.HighWatermark, status.OnDisk, status.LogEnd)
+		c.Violate("order of offsets", "%s: log start %d, high watermark %d, on disk %d, log end %d",
+			p, status.LogStart, status.HighWatermark, status.OnDisk, status.LogEnd)
 	// The view may end after OnDisk, because it covers all appends that were written to disk together.
 	case len(replica.truncations) == 0 && (c.knownLogStart(node, status) != status.LogStart || status.View.End() < status.OnDisk):
-		c.Violate("the node and its store agree", "%s: log start %d, on disk %d, in the store %d to %d", p, status.LogStart, status.OnDisk, status.View.Start(), status.View.End())
+		c.Violate("the node and its store agree", "%s: log start %d, on disk %d, in the store %d to %d",
+			p, status.LogStart, status.OnDisk, status.View.Start(), status.View.End())
 	case status.HighWatermark < replica.highWatermark:
 		c.Violate("high watermark is monotonic", "%s on node %d: from %d to %d", p, node.id, replica.highWatermark, status.HighWatermark)
 	case localStart < replica.logStart:
@@ -750,7 +752,13 @@ func (c *Checker) checkRecoveredLog(node *nodeState, log *storage.RecoveredLog) 
 	c.auditFiles(node, log.ID, log.View)
 	c.checkSegments(node, log.ID, log.View)
 
-	// If the log ends where the live producer state was last hashed, a replay must give that hash.
+	c.checkReplayedProducers(replica, log, p)
+}
+
+// checkReplayedProducers replays the producer state of a recovered log. If the log ends where the live state was
+// last hashed, the replay must give that hash.
+func (c *Checker) checkReplayedProducers(replica *replicaState, log *storage.RecoveredLog, p history.Partition) {
+	end := log.View.End()
 	hash, err := partition.ReplayedHash(log)
 	switch {
 	case err != nil:
@@ -766,7 +774,8 @@ func (c *Checker) applyReset(node *nodeState, j job.Reset, epoch record.LeaderEp
 	replica := node.replica(j.Log)
 	deletable := c.deletableOffset(replica.name(j.Log))
 	if j.Start > max(deletable, c.uploadedEnd(j.Log)) {
-		c.Violate("no unrequested deletion", "%s on node %d: reset to %d, but deletion was requested only below %d", replica.name(j.Log), node.id, j.Start, deletable)
+		c.Violate("no unrequested deletion", "%s on node %d: reset to %d, but deletion was requested only below %d",
+			replica.name(j.Log), node.id, j.Start, deletable)
 	}
 	// A follower of a compacted log may have to discard committed records and copy them again.
 	if cleanupLog := c.cleanupModel(j.Log); cleanupLog == nil || !cleanupLog.MayNeedRecopy(replica.log.end()) {
@@ -774,10 +783,10 @@ func (c *Checker) applyReset(node *nodeState, j job.Reset, epoch record.LeaderEp
 	}
 	replica.log = logModel{start: j.Start, origin: j.Start}
 	switch {
-	case j.Snapshot != "":
+	case j.Snapshot != "": // the job brings the producer state of the earlier records
 		replica.log.earlierProducers = producersReceived
 		replica.log.producersCompleteAt = c.partitionModel(j.Log).newestEra().highWatermark
-	case j.Start > deletable:
+	case j.Start > deletable: // earlier records remain in the object store
 		replica.log.earlierProducers = producersAwaited
 	default:
 		c.clientLog(replica.name(j.Log)).replicaRebuilt = true
@@ -785,17 +794,7 @@ func (c *Checker) applyReset(node *nodeState, j job.Reset, epoch record.LeaderEp
 	replica.modelInvalid = false
 	model := c.partitionModel(j.Log)
 	replica.era = model.eraOf(epoch)
-	// The empty log continues the committed records, so it takes their chain hash at the new start. If
-	// that is inside a batch, which is then committed[i-1], it also needs the hash before that batch.
-	replica.log.chainBeforeFirst = chainAt(model.eras[replica.era].committed, 0, j.Start)
-	committed := model.eras[replica.era].committed
-	i, _ := findEntry(committed, j.Start)
-	if i > 1 {
-		replica.log.chainBeforeOrigin = committed[i-2].chain
-	}
-	if i > 0 && committed[i-1].id.count == 0 && committed[i-1].id.next > j.Start {
-		replica.log.gapAtOrigin = new(committed[i-1])
-	}
+	replica.log.continueCommitted(model.eras[replica.era].committed)
 	replica.highWatermark, replica.maxHighWatermark, replica.logStart = 0, 0, 0
 	replica.hashedAt = -1
 	c.checkElectable(j.Log, replica.name(j.Log))
@@ -861,9 +860,14 @@ func (c *Checker) checkMissingLogs(node *nodeState, dir job.Dir, recovered *stor
 		replica.applyDeletion()
 		replica.log.inFlight = nil // submitted by the previous process
 	}
-	if !c.isSingleNode() {
-		return
+	if c.isSingleNode() {
+		c.checkAcknowledgedLogsExist(node, dir, recovered)
 	}
+}
+
+// checkAcknowledgedLogsExist checks that a single node has recovered each partition of a directory in which
+// clients have seen records.
+func (c *Checker) checkAcknowledgedLogsExist(node *nodeState, dir job.Dir, recovered *storage.Recovered) {
 	for _, p := range slices.SortedFunc(maps.Keys(c.clientLogs), history.Partition.Compare) { //pawl:total-order keys of a map are unique
 		present := slices.ContainsFunc(recovered.Logs, func(log storage.RecoveredLog) bool {
 			return log.ID.Partition == p.Index && node.replica(log.ID).topic == p.Topic

@@ -32,8 +32,9 @@ type remoteModel struct {
 	uploadedEnd   record.Offset   // the highest of those
 	maxLocalStart record.Offset   // the highest local start offset that a replica was given
 
-	// configs has the topic's configurations since the leader's last change of log, and earlierConfigs those before,
-	// since the change before that. The leader decides on its next change while the last is in flight.
+	// configs lists the configurations that the topic has had since the remote log last changed, and earlierConfigs
+	// those between the last two changes. Any of them may justify the next change, because the leader decides on it
+	// while the last is still in flight.
 	configs, earlierConfigs []metadata.TopicConfig
 	topic                   *metadata.Topic // the source of the last of configs
 
@@ -69,9 +70,11 @@ func (c *Checker) checkRemoteLogs(image metadata.Image) {
 	}
 }
 
+// updateRemote brings the model of partition p up to date with an image, and checks any change of its remote log.
 func (c *Checker) updateRemote(id storage.LogID, r *remoteModel, image metadata.Image, t *metadata.Topic, p *metadata.Partition) {
 	if t != r.topic {
-		r.topic, r.configs = t, append(r.configs, c.Host.ResolveConfig(image, t))
+		r.topic = t
+		r.configs = append(r.configs, c.Host.ResolveConfig(image, t))
 	}
 	next := image.RemoteLog(id.Topic, id.Partition)
 	if next == nil {
@@ -95,6 +98,7 @@ func (c *Checker) updateRemote(id storage.LogID, r *remoteModel, image metadata.
 // checkRemoteChange checks the step from r.log to next, and lets the models allow the deletions that it implies.
 func (c *Checker) checkRemoteChange(id storage.LogID, r *remoteModel, next *metadata.RemoteLog, tiered bool) {
 	old := r.log
+	goesBack := next.Version < old.Version || next.Start < old.Start || next.End() < old.End()
 	switch {
 	case c.lostQuorumOffset > 0 && next.Version < old.Version: // the recovered quorum has older metadata
 		clear(r.endWhenAssigned)
@@ -102,11 +106,12 @@ func (c *Checker) checkRemoteChange(id storage.LogID, r *remoteModel, next *meta
 		assert.Reached("checker: tiering disabled")
 		c.Deleting(r.name, old.End())
 		clear(r.endWhenAssigned)
-	case next.Version < old.Version || next.Generation != old.Generation || next.Start < old.Start || next.End() < old.End() || !tiered:
+	case goesBack || next.Generation != old.Generation || !tiered:
 		c.Violate(checkNameRemoteLog, "%s: from %v to %v, tiered: %t", r.name, old, next, tiered)
 	default:
 		c.checkRemoteStart(id, r, next.Start)
-		r.earlierConfigs, r.configs = r.configs, []metadata.TopicConfig{r.configs[len(r.configs)-1]}
+		r.earlierConfigs = r.configs
+		r.configs = []metadata.TopicConfig{r.configs[len(r.configs)-1]}
 	}
 }
 
@@ -122,7 +127,8 @@ func (c *Checker) checkRemoteStart(id storage.LogID, r *remoteModel, start recor
 		c.Violate("no unrequested deletion", "%s: the remote log starts at %d, but deletion was requested only below %d", r.name, start, deletable)
 		return
 	}
-	// Some records may go by size and later ones by time, so each object is judged by itself, and each batch that has none.
+	// Some records may expire by size and later ones by time, so advance the start in steps and check each. A step
+	// ends with the object that holds the next batch, or with that batch if it is in no object.
 	partition := c.partitionModel(id)
 	for _, e := range partition.newestEra().committed {
 		next := min(e.id.next, start)
@@ -138,7 +144,8 @@ func (c *Checker) checkRemoteStart(id storage.LogID, r *remoteModel, start recor
 		}
 	}
 	if start > model.Deletable {
-		c.Violate("only committed records are deleted", "%s: the remote log starts at %d, beyond the committed offset %d", r.name, start, model.Deletable)
+		c.Violate("only committed records are deleted", "%s: the remote log starts at %d, beyond the committed offset %d",
+			r.name, start, model.Deletable)
 	}
 	assert.Reached("checker: tiered records expired")
 }

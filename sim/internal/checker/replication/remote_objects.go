@@ -11,7 +11,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file checks the objects of tiered partitions when they are written, committed and deleted.
+// This file checks the objects of tiered partitions when they are written, committed and deleted. An object is
+// committed once the metadata refers to it. A data object (level 0) holds batches and their index, and a manifest
+// lists other objects.
 
 const (
 	checkNameObjectNames   = "object names are never reused"
@@ -75,6 +77,7 @@ func (c *Checker) checkCommittedObjects(id storage.LogID, r *remoteModel) {
 	visit(r.log.Objects)
 	r.live, r.data = live, data
 
+	// Follow the data objects that begin where the covered range ends. Only the first may begin below the log start.
 	covered := r.log.Start
 	for i, o := range data {
 		if o.Base == covered || i == 0 && o.Base < covered {
@@ -131,7 +134,8 @@ func (c *Checker) differsFromCommitted(id storage.LogID, b record.Batch) string 
 		e := newBatchEntry(original)
 		i, ok := findEntry(era.committed, e.base)
 		if !ok || era.committed[i].id != e.id || era.committed[i].epoch != e.epoch {
-			return fmt.Sprintf("this batch is not committed: [%d, %d) of epoch %d, with high watermark %d", e.base, e.id.next, e.epoch, era.highWatermark)
+			return fmt.Sprintf("this batch is not committed: [%d, %d) of epoch %d, with high watermark %d",
+				e.base, e.id.next, e.epoch, era.highWatermark)
 		}
 	}
 	return ""

@@ -17,7 +17,8 @@ import (
 
 // PendingUpload describes a sealed segment that is due for its upload.
 func (c *Checker) PendingUpload(nodeIndex int, id storage.LogID, horizon record.Timestamp) string {
-	tiering, end := c.Host.TopicConfig(nodeIndex, id.Topic).Tiering, c.remotes[id].log.End()
+	tiering := c.Host.TopicConfig(nodeIndex, id.Topic).Tiering
+	end := c.remotes[id].log.End()
 	for s := range c.Host.View(nodeIndex, id).Segments() {
 		if s.Next <= end {
 			continue
@@ -42,8 +43,11 @@ func (c *Checker) PendingLocalRetention(nodeIndex int, id storage.LogID, horizon
 	if len(segments) == 0 {
 		return ""
 	}
-	if first := segments[0]; expires(first.Newest, millis, horizon) || bytes >= 0 && bytesFromBase(segments, first.Next) >= bytes {
-		return fmt.Sprintf("a local segment remains: [%d, %d), with a local retention of %d ms and %d bytes, and %v", first.Base, first.Next, millis, bytes, c.remotes[id].log)
+	first := segments[0]
+	exceedsSize := bytes >= 0 && bytesFromBase(segments, first.Next) >= bytes
+	if expires(first.Newest, millis, horizon) || exceedsSize {
+		return fmt.Sprintf("a local segment remains: [%d, %d), with a local retention of %d ms and %d bytes, and %v",
+			first.Base, first.Next, millis, bytes, c.remotes[id].log)
 	}
 	return ""
 }
@@ -58,7 +62,9 @@ func (c *Checker) PendingRemoteRetention(nodeIndex int, id storage.LogID, horizo
 	for _, o := range r.data[1:] {
 		laterBytes += o.Bytes
 	}
-	if first := r.data[0]; expires(first.Newest, config.RetentionMillis, horizon) || config.RetentionBytes >= 0 && laterBytes >= config.RetentionBytes {
+	first := r.data[0]
+	exceedsSize := config.RetentionBytes >= 0 && laterBytes >= config.RetentionBytes
+	if expires(first.Newest, config.RetentionMillis, horizon) || exceedsSize {
 		return fmt.Sprintf("an expired object remains: [%d, %d) with %d bytes after it, and a retention of %d ms and %d bytes",
 			first.Base, first.Next, laterBytes, config.RetentionMillis, config.RetentionBytes)
 	}
@@ -107,6 +113,8 @@ func (c *Checker) Garbage(keys []string) []string {
 // maxAwaitedMillis is the longest retention or lag that a check waits for.
 const maxAwaitedMillis = 10_000
 
+// expires reports whether a time limit must take effect on records whose greatest timestamp is newest: they are not
+// after the horizon, and the limit is enabled and short enough to wait for.
 func expires(newest record.Timestamp, limitMillis int64, horizon record.Timestamp) bool {
 	return horizon > 0 && newest <= horizon && limitMillis >= 0 && limitMillis <= maxAwaitedMillis
 }

@@ -20,7 +20,8 @@ const (
 	checkNameProducers      = "a replica knows the producers of uploaded records"
 )
 
-// earlierProducers says what a replica knows of the producers that wrote below its origin.
+// earlierProducers says what a replica knows of the producers that wrote below its origin, the offset at
+// which its log was last empty.
 type earlierProducers uint8
 
 const (
@@ -112,6 +113,13 @@ func (c *Checker) checkLocalRemoval(node *nodeState, j job.RaiseStart) {
 	if !replica.isLeader || !config.Tiering.Enabled || c.spaceWasLow || replica.wasMoved {
 		return
 	}
+	c.checkLocalRetention(node, j, config)
+}
+
+// checkLocalRetention checks that each batch that a job removes from a leader's disk is beyond the local retention,
+// by time or by size.
+func (c *Checker) checkLocalRetention(node *nodeState, j job.RaiseStart, config metadata.TopicConfig) {
+	r, replica := c.remotes[j.Log], node.replica(j.Log)
 	millis, bytes := config.LocalRetention()
 	segments := slices.Collect(c.Host.View(node.index(), j.Log).Segments())
 	_, now := c.Host.Clock()
@@ -129,7 +137,8 @@ func (c *Checker) checkLocalRemoval(node *nodeState, j job.RaiseStart) {
 		byTime := millis >= 0 && age >= millis
 		bySize := bytes >= 0 && bytesFromBase(segments, e.id.next) >= bytes
 		if !byTime && !bySize {
-			c.Violate(checkNameLocalRetention, "%s on node %d: offset %d is %d ms old, and local retention is %d ms and %d bytes", r.name, node.id, e.base, age, millis, bytes)
+			c.Violate(checkNameLocalRetention, "%s on node %d: offset %d is %d ms old, and local retention is %d ms and %d bytes",
+				r.name, node.id, e.base, age, millis, bytes)
 			return
 		}
 	}
@@ -149,6 +158,7 @@ func (c *Checker) checkFirstCopy(node *nodeState, j job.Append) {
 	}
 	assert.Reached("checker: new replica of a tiered partition")
 	if first := j.Batches[0]; first.NextOffset() <= end {
-		c.Violate(checkNameFirstCopy, "%s on node %d: offset %d is copied, and the records below %d were uploaded", r.name, node.id, first.BaseOffset(), end)
+		c.Violate(checkNameFirstCopy, "%s on node %d: offset %d is copied, and the records below %d were uploaded",
+			r.name, node.id, first.BaseOffset(), end)
 	}
 }

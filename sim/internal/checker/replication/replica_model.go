@@ -38,8 +38,9 @@ type logModel struct {
 	rebuiltFromFiles bool // rebuilt from altered files, so its producer state is not checked
 
 	earlierProducers earlierProducers
-	// producersCompleteAt is the committed offset when it received them. Its leader had already dropped the earlier
-	// batches of producers that went on writing, so the state is complete only from this offset on.
+	// producersCompleteAt is the committed offset at the time when the replica received the state of the earlier
+	// producers. Its leader had already dropped the earlier batches of producers that went on writing, so that
+	// state is complete only from this offset on.
 	producersCompleteAt record.Offset
 }
 
@@ -70,7 +71,13 @@ func (e *batchEntry) chainAfter(chain uint64) uint64 {
 }
 
 func newBatchEntry(b record.Batch) batchEntry {
-	return batchEntry{base: b.BaseOffset(), epoch: b.LeaderEpoch(), id: batchIDOf(b, b.BaseOffset()), bytes: int64(len(b)), maxTimestamp: b.MaxTimestamp()}
+	return batchEntry{
+		base:         b.BaseOffset(),
+		epoch:        b.LeaderEpoch(),
+		id:           batchIDOf(b, b.BaseOffset()),
+		bytes:        int64(len(b)),
+		maxTimestamp: b.MaxTimestamp(),
+	}
 }
 
 func (m *logModel) end() record.Offset {
@@ -86,6 +93,19 @@ func (m *logModel) chain() uint64 {
 		return m.entries[n-1].chain
 	}
 	return m.chainBeforeFirst
+}
+
+// continueCommitted makes an empty log continue the committed batches: it takes their chain hash at its origin. If
+// the origin is inside a batch, which is then committed[i-1], the log also needs the hash before that batch.
+func (m *logModel) continueCommitted(committed []batchEntry) {
+	m.chainBeforeFirst = chainAt(committed, 0, m.origin)
+	i, _ := findEntry(committed, m.origin)
+	if i > 1 {
+		m.chainBeforeOrigin = committed[i-2].chain
+	}
+	if i > 0 && committed[i-1].id.count == 0 && committed[i-1].id.next > m.origin {
+		m.gapAtOrigin = new(committed[i-1])
+	}
 }
 
 // originIsWithin reports whether the log is compacted and empty, and its origin lies inside e. That happens

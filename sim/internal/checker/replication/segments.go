@@ -25,11 +25,13 @@ func (c *Checker) checkSegments(node *nodeState, id storage.LogID, view storage.
 			}
 			data, size = rest, size+int64(len(b))
 			if b.Count() > 0 && b.MaxTimestamp() > segment.Newest {
-				c.Violate("segments are described correctly", "the greatest timestamp is too low: %s on node %d has %d, and a batch at offset %d has %d",
+				c.Violate("segments are described correctly",
+					"the greatest timestamp is too low: %s on node %d has %d, and a batch at offset %d has %d",
 					name, node.id, segment.Newest, b.BaseOffset(), b.MaxTimestamp())
 			}
 			if size >= segment.Bytes && (size != segment.Bytes || b.NextOffset() != segment.Next) {
-				c.Violate("segments are described correctly", "the end is wrong: %s on node %d ends at offset %d and byte %d, and its last batch at %d and %d",
+				c.Violate("segments are described correctly",
+					"the end is wrong: %s on node %d ends at offset %d and byte %d, and its last batch at %d and %d",
 					name, node.id, segment.Next, segment.Bytes, b.NextOffset(), size)
 			}
 		}

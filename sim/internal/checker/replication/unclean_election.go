@@ -125,7 +125,8 @@ func (c *Checker) beginEra(model *partitionModel, i int, leader *replicaState, p
 	}
 	c.Forgone++ // counts the elections that lost committed records
 	if !leader.tailLost || len(newEra.alternatives) > 0 {
-		c.Violate("unsynced records survive while a replica has them", "%s: node %d leads epoch %d with log end %d, below the committed offset %d; tail lost in a power cut: %t; other candidates: %v",
+		c.Violate("unsynced records survive while a replica has them",
+			"%s: node %d leads epoch %d with log end %d, below the committed offset %d; tail lost in a power cut: %t; other candidates: %v",
 			p, newEra.electedLeader, newEra.firstEpoch, newEra.highWatermark, previousHighWatermark, leader.tailLost, newEra.alternatives)
 	}
 }

@@ -6,6 +6,10 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
+// This file searches for an order of the calls in which the model gives their results. A write with an unknown outcome
+// may take effect at any time after its start, or never. To express "never", the history gets an extra operation after
+// all completed calls, and whatever Porcupine orders after it is accepted without effect.
+
 // maxSteps bounds the search. Unlike a timeout, it gives the same verdict on every machine.
 const maxSteps = 100_000
 
@@ -67,12 +71,14 @@ func (s *search) step(from state, input any) (bool, state) {
 	next, result := from.apply(c.op)
 	to := state{model: next, depth: from.depth + 1}
 	if c.end == never {
-		// Where it would change nothing, it can as well come after the end. That prunes most of the search.
+		// A write with an unknown outcome that changes nothing here can as well come after the end. Rejecting it
+		// prunes most of the search.
 		return !next.equal(from.model), to
 	}
 	if result.equal(c.result) {
 		return true, to
 	}
+	// For the report, keep the mismatch after the longest legal prefix, and among those the call that returned first.
 	if s.blocked == nil || from.depth > s.depth || from.depth == s.depth && c.end < s.blocked.end {
 		s.depth, s.blocked, s.blockedBy = from.depth, c, result
 	}

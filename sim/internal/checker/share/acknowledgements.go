@@ -9,6 +9,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file checks acknowledgements in two steps. addAcks runs when the request arrives: it notes who held each record's
+// lock, and applies the acknowledgements to the model. endAcks runs with the response: it checks a success against those
+// notes (confirm), and undoes the acknowledgements if the error says that none was applied (undoAck).
+
 // AckType is the type of an acknowledgement in the protocol.
 type AckType int8
 
@@ -50,8 +54,7 @@ func (c *Checker) addAcks(x *Exchange, id storage.LogID, first, last int64, type
 	for offset := first; offset <= last && acks.epoch != nil; offset++ {
 		a := ack{offset: record.Offset(offset), kind: AckType(types[min(int(offset-first), len(types)-1)])}
 		r := acks.epoch.record(a.offset)
-		d := r.delivery
-		a.wasReleased = d.by == acks.by && d.span != nil && d.span.closed && d.count < p.group.minLimit && r.accepts+r.rejects == 0
+		a.wasReleased = r.isReleasedByClose(acks.by, p.group.minLimit)
 		r.countAck(a.kind, 1)
 		if r.lock.holds(acks.by, x.status.Now) {
 			a.lock = r.lock
@@ -61,6 +64,14 @@ func (c *Checker) addAcks(x *Exchange, id storage.LogID, first, last int64, type
 		}
 		acks.list = append(acks.list, a)
 	}
+}
+
+// isReleasedByClose reports whether a leader has certainly made the record available again: it last delivered the
+// record in a session that has closed, and neither an acknowledgement nor the delivery limit can have finished it.
+func (r *recordState) isReleasedByClose(by leader, deliveryLimit int16) bool {
+	last := r.delivery
+	sessionClosed := last.span != nil && last.span.closed
+	return last.by == by && sessionClosed && last.count < deliveryLimit && r.accepts+r.rejects == 0
 }
 
 func (r *recordState) countAck(kind AckType, n int) {
@@ -74,7 +85,7 @@ func (r *recordState) countAck(kind AckType, n int) {
 
 // endAcks checks the result of an exchange's acknowledgements in one partition.
 func (c *Checker) endAcks(x *Exchange, acks *partitionAcks, code int16) {
-	p, e := acks.partition, acks.epoch
+	p := acks.partition
 	notHeld := func(a ack) bool { return a.lock.session != x.session }
 	if code == kerr.InvalidRecordState.Code && len(acks.list) > 0 && !slices.ContainsFunc(acks.list, notHeld) {
 		c.host.Violate(CheckLocks, "a member loses its locks early: %v, %s acknowledges offsets from %d", p, x.session.member, acks.list[0].offset)
@@ -83,17 +94,24 @@ func (c *Checker) endAcks(x *Exchange, acks *partitionAcks, code int16) {
 		if code == 0 {
 			c.confirm(x, acks, a)
 		}
-		if !changesNothing(code) {
-			continue
+		if changesNothing(code) {
+			c.undoAck(x, acks, a)
 		}
-		r := e.record(a.offset)
-		r.countAck(a.kind, -1)
-		if !notHeld(a) && r.lock == (lock{}) && !x.isDisturbed() {
-			r.lock = a.lock
-		}
-		if r.storedAt > x.began && e.isFinished(a.offset) { // that needs another cause now
-			c.checkFinished(p, e, a.offset)
-		}
+	}
+}
+
+// undoAck takes an acknowledgement that the node has rejected out of the model.
+func (c *Checker) undoAck(x *Exchange, acks *partitionAcks, a ack) {
+	e := acks.epoch
+	r := e.record(a.offset)
+	r.countAck(a.kind, -1)
+	wasHeld := a.lock.session == x.session
+	if wasHeld && r.lock == (lock{}) && !x.isDisturbed() {
+		r.lock = a.lock
+	}
+	// If the record was finished during the exchange, this acknowledgement no longer explains that.
+	if r.storedAt > x.began && e.isFinished(a.offset) {
+		c.checkFinished(acks.partition, e, a.offset)
 	}
 }
 
@@ -111,7 +129,8 @@ func (c *Checker) confirm(x *Exchange, acks *partitionAcks, a ack) {
 	case a.wasReleased:
 		c.host.Violate(CheckLocks, "a lock outlasts its session: %v, offset %d by %s", p, a.offset, x.session.member)
 	case a.lock.session != nil && a.lock.session != x.session:
-		c.host.Violate(CheckLocks, "a member acknowledges another's record: %v, offset %d by %s, held by %s", p, a.offset, x.session.member, a.lock.session.member)
+		c.host.Violate(CheckLocks, "a member acknowledges another's record: %v, offset %d by %s, held by %s",
+			p, a.offset, x.session.member, a.lock.session.member)
 	case a.kind == Renew && a.lock.session != nil && r.lock == a.lock:
 		r.lock.expires = p.newLock(x.session, by, x.status.Now).expires
 		c.host.Count("renewed")
@@ -122,11 +141,21 @@ func (c *Checker) confirm(x *Exchange, acks *partitionAcks, a ack) {
 	if r.confirmedAt == 0 {
 		r.confirmedAt = c.now
 	}
-	wasFenced := e.endedAt != 0 && e.endedAt < x.began || e.leaderEpoch > by.epoch && e.leaderSince < x.began
+	c.checkAckStored(x, acks, a)
+}
+
+// checkAckStored checks that a confirmed Accept or Reject is in the stored state, and that its leader had not been
+// fenced before the request arrived.
+func (c *Checker) checkAckStored(x *Exchange, acks *partitionAcks, a ack) {
+	p, e, by := acks.partition, acks.epoch, acks.by
+	r := e.record(a.offset)
+	fencedByReset := e.endedAt != 0 && e.endedAt < x.began
+	fencedByNewLeader := e.leaderEpoch > by.epoch && e.leaderSince < x.began
 	switch {
-	case a.lock.session == nil:
-	case wasFenced:
-		c.host.Violate(CheckFencing, "a fenced leader confirms an acknowledgement: %v, offset %d in leader epoch %d and state epoch %d", p, a.offset, by.epoch, by.stateEpoch)
+	case a.lock.session == nil: // no lock was certainly in force
+	case fencedByReset || fencedByNewLeader:
+		c.host.Violate(CheckFencing, "a fenced leader confirms an acknowledgement: %v, offset %d in leader epoch %d and state epoch %d",
+			p, a.offset, by.epoch, by.stateEpoch)
 	case e.endedAt != 0: // the reset may have been stored in one record with the write
 	case r.stored != Archiving && !e.isFinished(a.offset):
 		c.host.Violate(CheckConfirmed, "an acknowledgement is confirmed before it is stored: %v, offset %d", p, a.offset)

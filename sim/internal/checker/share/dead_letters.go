@@ -16,7 +16,8 @@ const letterHeaderPrefix = "__dlq.errors."
 // letterHeaders is the number of those headers.
 const letterHeaders = 7
 
-// DeadLetterCommitted checks a committed record of the dead-letter topic.
+// DeadLetterCommitted checks a committed record of the dead-letter topic. Its headers must name a record that a share
+// partition has discarded, and it must be a faithful copy of that record.
 func (c *Checker) DeadLetterCommitted(letter record.Record) {
 	now := c.tick()
 	described, own := splitHeaders(letter)
@@ -30,8 +31,9 @@ func (c *Checker) DeadLetterCommitted(letter record.Record) {
 
 	isDiscarded, isFaithful := false, false
 	for _, p := range c.ordered {
-		if p.Group != described["group"] || p.topic != described["topic"] || metadata.TopicID(p.Log.Topic).String() != described["topic.id"] ||
-			int(p.Log.Partition) != index || !p.mayHaveLetter(offset) {
+		sameTopic := p.topic == described["topic"] && metadata.TopicID(p.Log.Topic).String() == described["topic.id"]
+		isNamed := p.Group == described["group"] && sameTopic && int(p.Log.Partition) == index
+		if !isNamed || !p.mayHaveLetter(offset) {
 			continue
 		}
 		isDiscarded = true

@@ -29,7 +29,8 @@ func (c *Checker) CheckDelivery(key Key, got *kmsg.ShareFetchResponseTopicPartit
 				c.host.Violate(CheckDelivered, "an uncommitted offset is acquired: %v, offset %d", p, offset)
 				return nil, false
 			case !isPresent && !p.maySkip(r):
-				c.host.Violate(CheckGaps, "a record looks like a gap: %v, offset %d of the acquired [%d, %d]", p, offset, acquired.FirstOffset, acquired.LastOffset)
+				c.host.Violate(CheckGaps, "a record looks like a gap: %v, offset %d of the acquired [%d, %d]",
+					p, offset, acquired.FirstOffset, acquired.LastOffset)
 			case !isPresent:
 				c.host.Count("gap delivered")
 			case !p.group.everReadUncommitted && r.State != cleanup.Visible:

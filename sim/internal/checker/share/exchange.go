@@ -13,6 +13,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file follows share sessions through their exchanges, each a request with its response. Begin applies a request's
+// acknowledgements to the model. End checks their results, and then the records that the response acquires. Sessions
+// matter because a member loses its locks when its session ends.
+
 // The session epochs that open and close a share session.
 const (
 	OpenSession  = 0
@@ -123,8 +127,10 @@ func (c *Checker) Begin(status NodeStatus, conn uint64, req kmsg.Request) *Excha
 	s.lastEvent = x.began
 	switch sessionEpoch {
 	case OpenSession:
-		x.replacedConns, s.conns = s.conns, nil
-		s.opener, s.span = conn, &sessionSpan{}
+		x.replacedConns = s.conns
+		s.conns = nil
+		s.opener = conn
+		s.span = &sessionSpan{}
 	case CloseSession:
 		s.ends++
 		s.close()
@@ -160,24 +166,7 @@ func (c *Checker) ConnClosed(process Process, conn uint64) {
 // End checks a node's response. The checker must already know what was committed up to that time.
 func (c *Checker) End(x *Exchange, status NodeStatus, resp kmsg.Response) {
 	c.tick()
-	var sessionCode int16
-	ackCodes := map[storage.LogID]int16{}
-	switch resp := resp.(type) {
-	case *kmsg.ShareFetchResponse:
-		sessionCode = resp.ErrorCode
-		for _, t := range resp.Topics {
-			for _, p := range t.Partitions {
-				ackCodes[storage.LogID{Topic: t.TopicID, Partition: p.Partition}] = p.AcknowledgeErrorCode
-			}
-		}
-	case *kmsg.ShareAcknowledgeResponse:
-		sessionCode = resp.ErrorCode
-		for _, t := range resp.Topics {
-			for _, p := range t.Partitions {
-				ackCodes[storage.LogID{Topic: t.TopicID, Partition: p.Partition}] = p.ErrorCode
-			}
-		}
-	}
+	sessionCode, ackCodes := errorCodes(resp)
 	if sessionCode != 0 && x.replacedConns != nil { // the old session remains, and may have ended meanwhile
 		x.session.conns = append(x.session.conns, x.replacedConns...)
 		x.session.ends++
@@ -204,6 +193,29 @@ func (c *Checker) End(x *Exchange, status NodeStatus, resp kmsg.Response) {
 			}
 		}
 	}
+}
+
+// errorCodes returns the top-level error code of a response, and that of each partition's acknowledgements.
+func errorCodes(resp kmsg.Response) (int16, map[storage.LogID]int16) {
+	var sessionCode int16
+	ackCodes := map[storage.LogID]int16{}
+	switch resp := resp.(type) {
+	case *kmsg.ShareFetchResponse:
+		sessionCode = resp.ErrorCode
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				ackCodes[storage.LogID{Topic: t.TopicID, Partition: p.Partition}] = p.AcknowledgeErrorCode
+			}
+		}
+	case *kmsg.ShareAcknowledgeResponse:
+		sessionCode = resp.ErrorCode
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				ackCodes[storage.LogID{Topic: t.TopicID, Partition: p.Partition}] = p.ErrorCode
+			}
+		}
+	}
+	return sessionCode, ackCodes
 }
 
 // isDisturbed reports whether another request of the member or the end of a connection has overtaken the exchange,

@@ -11,7 +11,7 @@ import (
 // the lock expires. The zero value is no lock.
 type lock struct {
 	session *session
-	ends    int // the session's count when the lock was granted
+	ends    int // session.ends when the lock was granted; a later increase ends the lock
 	by      leader
 	// expires is the earliest time at which the lock may expire, by its leader's clock.
 	expires clock.Instant
@@ -51,7 +51,8 @@ func (c *Checker) checkAcquired(x *Exchange, end NodeStatus, p *partition, range
 		for offset := record.Offset(acquired.FirstOffset); offset <= record.Offset(acquired.LastOffset); offset++ {
 			r := e.record(offset)
 			if r.lock.holds(by, end.Now) {
-				c.host.Violate(CheckLocks, "a locked record is acquired: %v, offset %d by %s, held by %s", p, offset, x.session.member, r.lock.session.member)
+				c.host.Violate(CheckLocks, "a locked record is acquired: %v, offset %d by %s, held by %s",
+					p, offset, x.session.member, r.lock.session.member)
 			}
 			c.checkRedelivery(x, p, e, by, offset, acquired.DeliveryCount)
 			r.lock = p.newLock(x.session, by, end.Now)

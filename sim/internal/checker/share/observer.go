@@ -52,7 +52,13 @@ type response struct {
 // Attach checks the named groups in a cluster that has not booted. Their topics and the dead-letter topic must be in
 // CleanupTopics.
 func Attach(c *cluster.Cluster, groups []string, deadLetterTopic string, count func(event string)) *Observer {
-	o := &Observer{cluster: c, groupIDs: groups, deadLetterTopic: deadLetterTopic, topicNames: map[metadata.TopicID]string{}, exchanges: map[exchangeKey]*Exchange{}}
+	o := &Observer{
+		cluster:         c,
+		groupIDs:        groups,
+		deadLetterTopic: deadLetterTopic,
+		topicNames:      map[metadata.TopicID]string{},
+		exchanges:       map[exchangeKey]*Exchange{},
+	}
 	o.Checker = New(Host{
 		Log: c.Check.ModelOf,
 		Topic: func(id metadata.TopicID) (string, bool) {
@@ -165,7 +171,8 @@ func statusOf(m *cluster.Machine) NodeStatus {
 // coordinatorCheckInterval is the number of steps, of all nodes, between two checks of a share coordinator's state.
 const coordinatorCheckInterval = 97
 
-// Stepping implements cluster.Tap.
+// Stepping implements cluster.Tap. It checks the responses of the previous step, and then tells the checker of a closed
+// connection or a share request.
 func (o *Observer) Stepping(m *cluster.Machine, ev broker.Event) {
 	if o.stopped {
 		return
@@ -242,7 +249,8 @@ func (o *Observer) CheckCoordinator(m *cluster.Machine) {
 			loaded[Key{key.Group, storage.LogID{Topic: key.TopicID, Partition: key.Partition}}] = s
 		}
 		o.CheckLoaded(loaded, func(k Key) bool {
-			return metadata.GroupPartition(fmt.Sprintf("%s:%s:%d", k.Group, metadata.TopicID(k.Log.Topic), k.Log.Partition), topic.Partitions) == id.Partition
+			coordinatorKey := fmt.Sprintf("%s:%s:%d", k.Group, metadata.TopicID(k.Log.Topic), k.Log.Partition)
+			return metadata.GroupPartition(coordinatorKey, topic.Partitions) == id.Partition
 		})
 		o.host.Count("coordinator compared with its log")
 	})

@@ -69,7 +69,8 @@ func (c *Checker) Unfinished(key Key) string {
 	}
 	for _, r := range p.log.CommittedFrom(e.start) {
 		if e.record(r.Offset).stored == Archiving || !e.isFinished(r.Offset) && !p.maySkip(r) {
-			return fmt.Sprintf("a record is not finished: %v, offset %d in state %d, start offset %d", p, r.Offset, e.record(r.Offset).stored, e.start)
+			return fmt.Sprintf("a record is not finished: %v, offset %d in state %d, start offset %d",
+				p, r.Offset, e.record(r.Offset).stored, e.start)
 		}
 	}
 	return ""

@@ -9,6 +9,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file checks the stored state of share partitions. Each committed record of __share_group_state is a whole
+// snapshot, which stateStored compares with the previous one. Nothing may go back unless an operator has requested a
+// reset, and each record that becomes finished (acknowledged, archived or below the start offset) needs a cause.
+
 // stateEpoch is the model of a share partition from one reset of its offsets to the next.
 type stateEpoch struct {
 	// numbers lists its stored state epochs. A repeated initialization raises the number and keeps the state.
@@ -95,10 +99,13 @@ func (c *Checker) ResetRequested(req kmsg.Request) {
 // delete it.
 func (c *Checker) mayReset(p *partition, start record.Offset) bool {
 	return slices.ContainsFunc(c.resets, func(r reset) bool {
-		return r.group == p.Group && (r.topic == "" || r.topic == p.topic) && (r.partition < 0 || r.partition == p.Log.Partition) && r.start == start
+		coversTopic := r.topic == "" || r.topic == p.topic
+		coversPartition := r.partition < 0 || r.partition == p.Log.Partition
+		return r.group == p.Group && coversTopic && coversPartition && r.start == start
 	})
 }
 
+// stateDeleted checks the tombstone of a share partition, and ends its state epoch.
 func (c *Checker) stateDeleted(p *partition) {
 	now := c.tick()
 	e := p.current()
@@ -108,7 +115,8 @@ func (c *Checker) stateDeleted(p *partition) {
 	if _, exists := c.host.Topic(p.Log.Topic); exists && !c.mayReset(p, noOffset) {
 		c.host.Violate(CheckFencing, "state is deleted without a request: %v", p)
 	}
-	e.endedAt, p.deleted = now, true
+	e.endedAt = now
+	p.deleted = true
 }
 
 // stateStored checks a share partition's next snapshot.
@@ -120,11 +128,13 @@ func (c *Checker) stateStored(p *partition, s Snapshot) {
 	}
 	old := &p.snapshot
 	if s.LeaderEpoch < old.LeaderEpoch || s.Start < old.Start {
-		c.host.Violate(CheckFencing, "the stored state goes back: %v has leader epoch %d and start offset %d after %d and %d", p, s.LeaderEpoch, s.Start, old.LeaderEpoch, old.Start)
+		c.host.Violate(CheckFencing, "the stored state goes back: %v has leader epoch %d and start offset %d after %d and %d",
+			p, s.LeaderEpoch, s.Start, old.LeaderEpoch, old.Start)
 		return
 	}
 	if s.end() > p.log.HighWatermark() {
-		c.host.Violate(CheckStartOffset, "the stored state passes the high watermark: %v reaches offset %d, want at most %d", p, s.end(), p.log.HighWatermark())
+		c.host.Violate(CheckStartOffset, "the stored state passes the high watermark: %v reaches offset %d, want at most %d",
+			p, s.end(), p.log.HighWatermark())
 		return
 	}
 	if s.LeaderEpoch > e.leaderEpoch {
@@ -137,7 +147,8 @@ func (c *Checker) stateStored(p *partition, s Snapshot) {
 	for offset := max(e.start, 0); offset < max(s.end(), old.end()); offset++ {
 		c.storeRecord(p, e, &s, offset)
 	}
-	e.start, p.snapshot = s.Start, s
+	e.start = s.Start
+	p.snapshot = s
 }
 
 // advanceEpoch handles a snapshot with a new state epoch number, and returns the epoch that it belongs to. If that is
@@ -148,7 +159,7 @@ func (c *Checker) advanceEpoch(p *partition, s *Snapshot) *stateEpoch {
 		c.host.Violate(CheckFencing, "a state epoch is reused or falls: %v has %d after %d", p, s.StateEpoch, p.snapshot.StateEpoch)
 	}
 	isRequested := len(s.Batches) == 0 && c.mayReset(p, s.Start)
-	if old != nil && !isRequested {
+	if old != nil && !isRequested { // a repeated initialization, which must keep the state
 		old.numbers = append(old.numbers, s.StateEpoch)
 		return old
 	}
@@ -160,14 +171,17 @@ func (c *Checker) advanceEpoch(p *partition, s *Snapshot) *stateEpoch {
 	if isRequested {
 		e.initial, e.start = s.Start, s.Start
 	}
-	p.epochs, p.deleted, p.snapshot = append(p.epochs, e), false, Snapshot{Start: noOffset}
+	p.epochs = append(p.epochs, e)
+	p.deleted = false
+	p.snapshot = Snapshot{Start: noOffset}
 	return e
 }
 
 // checkInitial checks the start offset that a leader has chosen by share.auto.offset.reset.
 func (c *Checker) checkInitial(p *partition, start record.Offset) {
 	if !p.group.everFromLatest && start > p.log.Deletable {
-		c.host.Violate(CheckStartOffset, "a group that starts at the earliest offset skips records: %v starts at %d, want at most %d", p, start, p.log.Deletable)
+		c.host.Violate(CheckStartOffset, "a group that starts at the earliest offset skips records: %v starts at %d, want at most %d",
+			p, start, p.log.Deletable)
 	}
 }
 
@@ -183,11 +197,13 @@ func (c *Checker) storeRecord(p *partition, e *stateEpoch, s *Snapshot, offset r
 	case next.State == r.stored && next.Count == r.storedCount:
 		return
 	case next.State < r.stored || next.Count < r.storedCount:
-		c.host.Violate(CheckFencing, "a stored record goes back: %v, offset %d has state %d and count %d after %d and %d", p, offset, next.State, next.Count, r.stored, r.storedCount)
+		c.host.Violate(CheckFencing, "a stored record goes back: %v, offset %d has state %d and count %d after %d and %d",
+			p, offset, next.State, next.Count, r.stored, r.storedCount)
 	case next.Count > r.attempts:
 		c.host.Violate(CheckDeliveryCount, "a stored count exceeds the deliveries: %v, offset %d has %d after %d", p, offset, next.Count, r.attempts)
 	}
-	r.stored, r.storedCount, r.storedAt, r.storedBy = next.State, next.Count, c.now, s.LeaderEpoch
+	r.stored, r.storedCount = next.State, next.Count
+	r.storedAt, r.storedBy = c.now, s.LeaderEpoch
 	r.wasArchiving = r.wasArchiving || r.stored == Archiving
 	if !wasFinished && r.stored != Available {
 		c.checkFinished(p, e, offset)
@@ -201,10 +217,11 @@ func (c *Checker) checkFinished(p *partition, e *stateEpoch, offset record.Offse
 	// Once it is archiving, a record gets its dead letter even if it is removed from the log.
 	mustHaveLetter := r.wasArchiving && committed.State != cleanup.Marker
 	switch {
-	case !mustHaveLetter && (r.accepts > 0 || p.maySkip(committed)):
+	case !mustHaveLetter && (r.accepts > 0 || p.maySkip(committed)): // it was processed, or did not have to be
 	case !p.isDiscarded(r):
-		c.host.Violate(CheckStartOffset, "a record is finished without a cause: %v, offset %d in state %d after %d deliveries", p, offset, r.stored, r.attempts)
-	case r.stored == Archiving:
+		c.host.Violate(CheckStartOffset, "a record is finished without a cause: %v, offset %d in state %d after %d deliveries",
+			p, offset, r.stored, r.attempts)
+	case r.stored == Archiving: // its dead letter is not due yet
 	case !p.group.everWithoutDeadLetters && p.letters[offset] < e.since:
 		c.host.Violate(CheckDeadLetters, "a record is archived without a dead letter: %v, offset %d", p, offset)
 	case r.rejects == 0:

@@ -38,20 +38,22 @@ func (c Cut) lacks(w *Write) bool {
 	return !c.has(w)
 }
 
-// CheckCut checks that a cut has every transaction whole or not at all, and that its outputs are exactly those of the
-// inputs that it has below the committed offsets.
+// inputRecord identifies a record that a consume-transform-produce client reads.
+type inputRecord struct {
+	source history.Partition
+	offset record.Offset
+}
+
+// CheckCut checks that a cut has every transaction whole or not at all, and that it preserves exactly-once processing.
 func (l *Ledger) CheckCut(c Cut, violate func(check, format string, args ...any)) {
-	type input struct {
-		source history.Partition
-		offset record.Offset
-	}
-	outputs := map[input]int{}
+	outputs := map[inputRecord]int{} // the number of outputs in the cut
 	var sources []history.Partition
 	required := map[*Transaction]bool{}
 	for _, t := range c.Required {
 		required[t] = true
 	}
 	for _, t := range l.transactions {
+		// The cut must have all of a transaction if it is required, or if the cut has any of its batches.
 		included := required[t]
 		for _, w := range t.writes {
 			if w.isOffset && !slices.Contains(sources, w.partition) {
@@ -60,25 +62,30 @@ func (l *Ledger) CheckCut(c Cut, violate func(check, format string, args ...any)
 			if !w.isOffset && c.has(w) {
 				included = true
 				for _, offset := range w.Inputs {
-					outputs[input{w.Source, offset}]++
+					outputs[inputRecord{w.Source, offset}]++
 				}
 			}
 		}
 		if i := slices.IndexFunc(t.writes, c.lacks); included && i >= 0 && !t.Ambiguous {
-			violate(CheckCut, "a transaction is not whole: %s lacks a write to %s (offset commit: %t) of %v", c.Name, t.writes[i].partition, t.writes[i].isOffset, t)
+			violate(CheckCut, "a transaction is not whole: %s lacks a write to %s (offset commit: %t) of %v",
+				c.Name, t.writes[i].partition, t.writes[i].isOffset, t)
 		}
 	}
+	// An input below the cut's committed offset must be in the cut, with one output. Any other must have no output.
 	for _, source := range sources {
 		for _, r := range l.logOf(source).CommittedFrom(0) {
-			want, consumed := 0, r.State == cleanup.Visible && r.Offset < c.Offsets[source]
+			consumed := r.State == cleanup.Visible && r.Offset < c.Offsets[source]
+			want := 0
 			if consumed {
 				want = 1
 			}
 			if consumed && !r.VisibleBelow(c.Ends[source]) {
-				violate(CheckCut, "a consumed record is missing: %s lacks %s offset %d, and has the committed offset %d", c.Name, source, r.Offset, c.Offsets[source])
+				violate(CheckCut, "a consumed record is missing: %s lacks %s offset %d, and has the committed offset %d",
+					c.Name, source, r.Offset, c.Offsets[source])
 			}
-			if got := outputs[input{source, r.Offset}]; got != want {
-				violate(CheckCut, "the outputs do not match the offset: %s has %d of %s offset %d, and the committed offset %d", c.Name, got, source, r.Offset, c.Offsets[source])
+			if got := outputs[inputRecord{source, r.Offset}]; got != want {
+				violate(CheckCut, "the outputs do not match the offset: %s has %d of %s offset %d, and the committed offset %d",
+					c.Name, got, source, r.Offset, c.Offsets[source])
 			}
 		}
 	}

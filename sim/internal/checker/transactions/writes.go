@@ -96,7 +96,8 @@ func (l *Ledger) checkAtomic(t *Transaction) {
 	for _, w := range t.writes {
 		// A write may still be open, because the markers reach the partitions one by one.
 		if !w.isVisible() && !w.hasCopyIn(cleanup.Open) {
-			l.violate(CheckAtomic, "a write of a committed transaction is lost: %v, %s (offset commit: %t, commit acknowledged: %t)", t, w.partition, w.isOffset, t.committed)
+			l.violate(CheckAtomic, "a write of a committed transaction is lost: %v, %s (offset commit: %t, commit acknowledged: %t)",
+				t, w.partition, w.isOffset, t.committed)
 		}
 	}
 }
@@ -124,7 +125,8 @@ func (l *Ledger) CheckOutputs(source history.Partition, committed record.Offset)
 		case len(writers) == 0 && needsOutput:
 			l.violate(CheckExactlyOnce, "lost output: %s offset %d, committed offset %d", source, r.Offset, committed)
 		case len(writers) == 1 && !needsOutput:
-			l.violate(CheckExactlyOnce, "output of an unconsumed record: %s offset %d, committed offset %d, by %v", source, r.Offset, committed, writers)
+			l.violate(CheckExactlyOnce, "output of an unconsumed record: %s offset %d, committed offset %d, by %v",
+				source, r.Offset, committed, writers)
 		}
 	}
 	return len(outputs)
