@@ -224,7 +224,8 @@ func (c *kafkaCheck) checkUnpolled(k *kafkaKey, maxPolled int) {
 		sender := k.writers[v]
 		if i, ok := k.lastIndex[v]; ok && i <= maxPolled && c.tookEffect(sender) {
 			k.add(Finding{Kind: LostWrite, Operations: []int{sender}, Offsets: []history.Offset{k.order[i].Offset}, Values: []history.Value{v},
-				Text: fmt.Sprintf("%d was sent to offset %d and never polled, though offset %d was", v, k.order[i].Offset, k.order[maxPolled].Offset)})
+				Text: fmt.Sprintf("%d was sent to offset %d and never polled, though offset %d was",
+					v, k.order[i].Offset, k.order[maxPolled].Offset)})
 		}
 		if c.ops[sender].Outcome == history.OK {
 			k.add(Finding{Kind: Unseen, Operations: []int{sender}, Values: []history.Value{v}, Text: fmt.Sprintf("%d was sent and never polled", v)})
@@ -325,16 +326,19 @@ func (k *kafkaKey) checkAdvance(from, to kafkaPosition, skip, backwards Kind) {
 	if !okFrom || !okTo {
 		return
 	}
-	f := Finding{Operations: []int{to.op}, Values: []history.Value{from.value, to.value},
-		Offsets: []history.Offset{k.order[fromIndex].Offset, k.order[toIndex].Offset}}
+	fromOffset, toOffset := k.order[fromIndex].Offset, k.order[toIndex].Offset
+	f := Finding{Operations: []int{to.op}, Values: []history.Value{from.value, to.value}, Offsets: []history.Offset{fromOffset, toOffset}}
 	if from.op != to.op {
 		f.Operations = append(f.Operations, from.op)
 	}
 	switch {
 	case toIndex <= fromIndex:
-		f.Kind, f.Text = backwards, fmt.Sprintf("after %d at %d came %d at %d", from.value, k.order[fromIndex].Offset, to.value, k.order[toIndex].Offset)
+		f.Kind = backwards
+		f.Text = fmt.Sprintf("after %d at %d came %d at %d", from.value, fromOffset, to.value, toOffset)
 	case toIndex > fromIndex+1 && skip != "":
-		f.Kind, f.Text = skip, fmt.Sprintf("after %d at %d came %d at %d, past offset %d", from.value, k.order[fromIndex].Offset, to.value, k.order[toIndex].Offset, k.order[fromIndex+1].Offset)
+		skipped := k.order[fromIndex+1].Offset
+		f.Kind = skip
+		f.Text = fmt.Sprintf("after %d at %d came %d at %d, past offset %d", from.value, fromOffset, to.value, toOffset, skipped)
 	default:
 		return
 	}

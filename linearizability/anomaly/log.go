@@ -93,6 +93,37 @@ func (c *logCheck) findWriters() {
 
 // buildSlots fills slots and slotOf, and reports conflicting and duplicate records.
 func (c *logCheck) buildSlots() {
+	// If two different records were seen at one offset, keep the first and report the conflict.
+	for _, r := range c.observedRecords() {
+		if n := len(c.slots); n > 0 && c.slots[n-1].Offset == r.Offset {
+			c.add(Finding{Kind: InconsistentOffsets, Offsets: []history.Offset{r.Offset},
+				Values:     []history.Value{c.slots[n-1].Value, r.Value},
+				Operations: append(c.firstOpShowing(r.Offset, c.slots[n-1].Value), c.firstOpShowing(r.Offset, r.Value)...),
+				Text:       fmt.Sprintf("offset %d is both %#x and %#x", r.Offset, uint64(c.slots[n-1].Value), uint64(r.Value))})
+			continue
+		}
+		c.slots = append(c.slots, r)
+	}
+	if c.final != nil {
+		c.slots = append(c.slots, c.final.Records...)
+	}
+
+	c.slotOf = make(map[history.Value]int, len(c.slots))
+	for i, r := range c.slots {
+		first, duplicate := c.slotOf[r.Value]
+		if !duplicate {
+			c.slotOf[r.Value] = i
+			continue
+		}
+		c.add(Finding{Kind: Duplicate, Values: []history.Value{r.Value}, Operations: c.writerOf(r.Value),
+			Offsets: []history.Offset{c.slots[first].Offset, r.Offset},
+			Text:    fmt.Sprintf("%#x is at %d and at %d", uint64(r.Value), c.slots[first].Offset, r.Offset)})
+	}
+}
+
+// observedRecords returns the distinct records that were read or acknowledged, sorted by offset and value. If there
+// is a final log, it returns only those below its start.
+func (c *logCheck) observedRecords() []history.Record {
 	var seen []history.Record
 	limit := history.Offset(math.MaxInt64) // records below it come from reads and acknowledgements
 	if c.final != nil {
@@ -121,32 +152,7 @@ func (c *logCheck) buildSlots() {
 		}
 		return seen[i].Value < seen[j].Value
 	})
-	// If two different records were seen at one offset, keep the first and report the conflict.
-	for _, r := range slices.Compact(seen) {
-		if n := len(c.slots); n > 0 && c.slots[n-1].Offset == r.Offset {
-			c.add(Finding{Kind: InconsistentOffsets, Offsets: []history.Offset{r.Offset},
-				Values:     []history.Value{c.slots[n-1].Value, r.Value},
-				Operations: append(c.firstOpShowing(r.Offset, c.slots[n-1].Value), c.firstOpShowing(r.Offset, r.Value)...),
-				Text:       fmt.Sprintf("offset %d is both %#x and %#x", r.Offset, uint64(c.slots[n-1].Value), uint64(r.Value))})
-			continue
-		}
-		c.slots = append(c.slots, r)
-	}
-	if c.final != nil {
-		c.slots = append(c.slots, c.final.Records...)
-	}
-
-	c.slotOf = make(map[history.Value]int, len(c.slots))
-	for i, r := range c.slots {
-		first, duplicate := c.slotOf[r.Value]
-		if !duplicate {
-			c.slotOf[r.Value] = i
-			continue
-		}
-		c.add(Finding{Kind: Duplicate, Values: []history.Value{r.Value}, Operations: c.writerOf(r.Value),
-			Offsets: []history.Offset{c.slots[first].Offset, r.Offset},
-			Text:    fmt.Sprintf("%#x is at %d and at %d", uint64(r.Value), c.slots[first].Offset, r.Offset)})
-	}
+	return slices.Compact(seen)
 }
 
 // firstOpShowing returns the ID of the first operation that shows v at an offset. It scans
@@ -297,7 +303,8 @@ func (c *logCheck) checkAckedRecord(o *history.Operation, want history.Record) {
 	if want.Offset < c.final.End {
 		f.Kind = LostWrite
 	}
-	f.Text = fmt.Sprintf("%#x was acknowledged at %d but is missing from the final log [%d, %d)", uint64(want.Value), want.Offset, c.final.Start, c.final.End)
+	f.Text = fmt.Sprintf("%#x was acknowledged at %d but is missing from the final log [%d, %d)",
+		uint64(want.Value), want.Offset, c.final.Start, c.final.End)
 	c.add(f)
 }
 
