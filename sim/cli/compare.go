@@ -58,7 +58,9 @@ func compareCommand() *cobra.Command {
 	}
 	c.addCommonFlags(cmd)
 	f := cmd.Flags()
-	f.StringArrayVar(&c.vary, "vary", nil, "KEY=A,B,C: a setting of --set, or faults, and its values; + joins a further setting to a value, or a further fault, which shares the fault rate; repeat the flag to compare all combinations")
+	f.StringArrayVar(&c.vary, "vary", nil, "KEY=A,B,C: a setting of --set, or faults, and its values; "+
+		"+ joins a further setting to a value, or a further fault, which shares the fault rate; "+
+		"repeat the flag to compare all combinations")
 	f.StringVar(&c.seeds, "seeds", "1-10", "the seeds to run, FROM-TO; at least two")
 	f.IntVar(&c.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
 	f.BoolVar(&c.asJSON, "json", false, "print one JSON object")
@@ -122,7 +124,8 @@ func (v variant) with(key, value string) variant {
 // prepare validates every variant before any is run. It returns a result to which measure adds the runs.
 func (c *compareFlags) prepare(keys []string, variants []variant) (*comparison.Result, error) {
 	result := &comparison.Result{Keys: keys, Command: c.command()}
-	if slices.ContainsFunc(c.vary, func(text string) bool { return strings.HasPrefix(text, faultsKey+"=") && strings.Contains(text, "+") }) {
+	joinsFaults := func(text string) bool { return strings.HasPrefix(text, faultsKey+"=") && strings.Contains(text, "+") }
+	if slices.ContainsFunc(c.vary, joinsFaults) {
 		result.Notes = append(result.Notes, strings.ReplaceAll(sharedRateNote, "\n", " "))
 	}
 	for _, v := range variants {
@@ -132,7 +135,8 @@ func (c *compareFlags) prepare(keys []string, variants []variant) (*comparison.R
 		}
 		for _, other := range result.Variants {
 			if other.Config == cfg.String() {
-				return nil, fmt.Errorf("%w: --vary: %s and %s are the same configuration", errUsage, strings.Join(other.Values, "/"), strings.Join(v.values, "/"))
+				return nil, fmt.Errorf("%w: --vary: %s and %s are the same configuration",
+					errUsage, strings.Join(other.Values, "/"), strings.Join(v.values, "/"))
 			}
 		}
 		result.Variants = append(result.Variants, &comparison.Variant{Values: v.values, Config: cfg.String(), Runs: map[uint64]*sim.Measurements{}})

@@ -88,7 +88,8 @@ func (o *predictOptions) validate() (tune, report seedRange, err error) {
 	// The range is inclusive, so this requires one full cycle.
 	tune, err = parseSeeds(o.tuneSeeds)
 	if err != nil || tune.to-tune.from < uint64(predict.Kinds) {
-		return tune, report, fmt.Errorf("%w: --tune-seeds %q: want A-B with at least %d seeds, to cover every fault", errUsage, o.tuneSeeds, predict.Kinds+1)
+		return tune, report, fmt.Errorf("%w: --tune-seeds %q: want A-B with at least %d seeds, to cover every fault",
+			errUsage, o.tuneSeeds, predict.Kinds+1)
 	}
 	report, err = parseSeeds(o.reportSeeds)
 	if err != nil {

@@ -48,7 +48,13 @@ type predictRow struct {
 // newPredictResult returns a row for each kind of failure and prediction method, followed by each
 // method's totals.
 func newPredictResult(o *predictOptions, report *evaluation.Report) *predictResult {
-	r := &predictResult{Backend: o.backend, TuneSeeds: o.tuneSeeds, Seeds: o.reportSeeds, Load: o.load, NodeDays: float64(report.NodeMinutes) / evaluation.Day}
+	r := &predictResult{
+		Backend:   o.backend,
+		TuneSeeds: o.tuneSeeds,
+		Seeds:     o.reportSeeds,
+		Load:      o.load,
+		NodeDays:  float64(report.NodeMinutes) / evaluation.Day,
+	}
 	r.SimulatedNodeDays = r.NodeDays * predictBackends[o.backend].minute.Minutes()
 	r.BenignSlowDisks = report.BenignSlowDisks
 	var totals [evaluation.Methods]evaluation.Tally
@@ -74,9 +80,17 @@ func (r *predictResult) add(kind string, method evaluation.Method, threshold *pr
 		return &share
 	}
 	r.Rows = append(r.Rows, predictRow{
-		Kind: kind, Method: method.String(), Threshold: threshold, Failures: t.Failures, Predicted: t.Predicted(), FalseAlarms: t.FalseAlarms,
-		Precision: shareOf(t.Predicted() + t.FalseAlarms), Recall: shareOf(t.Failures), PerNodeDay: float64(t.FalseAlarms) / r.NodeDays,
-		MedianLead: t.Lead(50), ShortLead: t.Lead(10),
+		Kind:        kind,
+		Method:      method.String(),
+		Threshold:   threshold,
+		Failures:    t.Failures,
+		Predicted:   t.Predicted(),
+		FalseAlarms: t.FalseAlarms,
+		Precision:   shareOf(t.Predicted() + t.FalseAlarms),
+		Recall:      shareOf(t.Failures),
+		PerNodeDay:  float64(t.FalseAlarms) / r.NodeDays,
+		MedianLead:  t.Lead(50),
+		ShortLead:   t.Lead(10),
 	})
 }
 
@@ -88,7 +102,8 @@ func (r *predictResult) print(out io.Writer) error {
 		return fmt.Sprintf("%.3f", *v)
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(w, "Simulated failures on the %s backend: %.1f node-days of scenario time (%.1f by the nodes' clocks).\n", r.Backend, r.NodeDays, r.SimulatedNodeDays)
+	fmt.Fprintf(w, "Simulated failures on the %s backend: %.1f node-days of scenario time (%.1f by the nodes' clocks).\n",
+		r.Backend, r.NodeDays, r.SimulatedNodeDays)
 	fmt.Fprintf(w, "A failure is predicted if a warning precedes it by %d minutes.\n", evaluation.MinLead)
 	fmt.Fprintf(w, "shipped: default thresholds; tuned: tuned on seeds %s; fixed: raw metrics, tuned likewise.\n\n", r.TuneSeeds)
 	fmt.Fprintln(w, "KIND\tMETHOD\tLEVEL/HOLD\tPREDICTED\tFALSE\tPRECISION\tRECALL\tFALSE/NODE-DAY\tLEAD P50\tLEAD P10")
@@ -102,6 +117,7 @@ func (r *predictResult) print(out io.Writer) error {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d/%d\t%d\t%s\t%s\t%.4f\t%d min\t%d min\n", row.Kind, row.Method, threshold,
 			row.Predicted, row.Failures, row.FalseAlarms, share(row.Precision), share(row.Recall), row.PerNodeDay, row.MedianLead, row.ShortLead)
 	}
-	fmt.Fprintf(w, "\ndisk-slow predicts nothing. It reported %d slowdowns that passed, %.4f per node-day.\n", r.BenignSlowDisks, float64(r.BenignSlowDisks)/r.NodeDays)
+	fmt.Fprintf(w, "\ndisk-slow predicts nothing. It reported %d slowdowns that passed, %.4f per node-day.\n",
+		r.BenignSlowDisks, float64(r.BenignSlowDisks)/r.NodeDays)
 	return w.Flush()
 }

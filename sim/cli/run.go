@@ -272,7 +272,8 @@ func (s *runSource) addFlags(cmd *cobra.Command, o *runOptions) {
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		for _, flag := range runFlags {
 			if s.bundle != "" && flag.Changed {
-				return fmt.Errorf("%w: --%s cannot be used with --bundle, which determines the whole run; to change the run, edit the plan", errUsage, flag.Name)
+				return fmt.Errorf("%w: --%s cannot be used with --bundle, which determines the whole run; to change the run, edit the plan",
+					errUsage, flag.Name)
 			}
 		}
 		o.setBaselineDefaults(cmd)

@@ -40,7 +40,8 @@ type shrinkSummary struct {
 func (s *shrinkSummary) String() string {
 	before, after := &s.Before, &s.After
 	return fmt.Sprintf("nodes %d -> %d, operations %d -> %d, faults %d -> %d, %d ms -> %d ms simulated, events %d -> %d; %d runs in %.1f s",
-		before.Nodes, after.Nodes, before.Operations, after.Operations, before.Faults, after.Faults, before.SimulatedMS, after.SimulatedMS, before.Events, after.Events, s.Runs, float64(s.WallMS)/1000)
+		before.Nodes, after.Nodes, before.Operations, after.Operations, before.Faults, after.Faults,
+		before.SimulatedMS, after.SimulatedMS, before.Events, after.Events, s.Runs, float64(s.WallMS)/1000)
 }
 
 func shrinkCommand() *cobra.Command {

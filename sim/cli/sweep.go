@@ -81,7 +81,10 @@ func sweepCommand() *cobra.Command {
 	f.IntVar(&s.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
 	f.BoolVar(&s.keepGoing, "keep-going", false, "continue after a failing seed")
 	f.BoolVar(&s.asJSON, "json", false, "print one JSON object for each seed, and a summary")
-	f.BoolVar(&s.requireCoverage, "require-marks", false, fmt.Sprintf("fail if an enabled fault never took effect (from %d seeds), or if a coverage point in sim/marks.txt was never reached or over %d%% of runs waived liveness (from %d seeds)", minSeedsForFaults, maxWaivedPercent, minSeedsForCoverage))
+	f.BoolVar(&s.requireCoverage, "require-marks", false, fmt.Sprintf(
+		"fail if an enabled fault never took effect (from %d seeds), "+
+			"or if a coverage point in sim/marks.txt was never reached or over %d%% of runs waived liveness (from %d seeds)",
+		minSeedsForFaults, maxWaivedPercent, minSeedsForCoverage))
 	return cmd
 }
 
@@ -260,13 +263,19 @@ func (s *sweepFlags) run(stdout, stderr io.Writer) error {
 		defer workers[i].stop()
 	}
 
+	return s.collect(workers, r, stdout, stderr)
+}
+
+// collect reads and prints the workers' reports, up to the first failure unless --keep-going is set, and then
+// prints their summary.
+func (s *sweepFlags) collect(workers []worker, r seedRange, stdout, stderr io.Writer) error {
 	sum := sweepSummary{Faults: map[string]int64{}, Reached: map[string]int64{}}
 	enabled := map[swarm.Fault]bool{} // the faults that some run has enabled
 	start := time.Now()
 	enc := json.NewEncoder(stdout)
 	progress := newProgress(stderr)
 	for seed := r.from; seed <= r.to; seed++ {
-		rep, err := workers[(seed-r.from)%uint64(numWorkers)].next()
+		rep, err := workers[(seed-r.from)%uint64(len(workers))].next()
 		if err != nil {
 			return err
 		}
@@ -413,7 +422,8 @@ func (s *sweepSummary) print(w io.Writer) {
 	simulatedMS := float64(s.SimulatedMS)
 	cpuMS := float64(max(s.CPUMS, 1))
 	operations := float64(s.Ops.OK + s.Ops.Failed + s.Ops.Unknown)
-	fmt.Fprintf(w, "per CPU second: %.0f s simulated at %.0f operations/s, %.1f seeds\n", simulatedMS/cpuMS, 1000*operations/max(simulatedMS, 1), 1000*float64(s.Seeds)/cpuMS)
+	fmt.Fprintf(w, "per CPU second: %.0f s simulated at %.0f operations/s, %.1f seeds\n",
+		simulatedMS/cpuMS, 1000*operations/max(simulatedMS, 1), 1000*float64(s.Seeds)/cpuMS)
 	fmt.Fprintf(w, "liveness waived in %d of %d runs (%d%%)\n", s.Waived, s.Seeds, s.WaivedPercent)
 	printCounts(w, "fault effects and events", s.Faults)
 	printCounts(w, "coverage points", s.Reached)

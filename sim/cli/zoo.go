@@ -136,34 +136,12 @@ func (z *zooFlags) run(stdout io.Writer) error {
 		return err
 	}
 
-	mutants, err := zoo.Load(filepath.Join(root, z.from))
+	mutants, err := z.selectMutants(root)
 	if err != nil {
 		return err
 	}
-	if len(mutants) == 0 {
-		return fmt.Errorf("%w: --from %s has no .mutant file", errUsage, z.from)
-	}
-	if z.ids != "" {
-		ids := strings.Split(z.ids, ",")
-		mutants = slices.DeleteFunc(mutants, func(m zoo.Mutant) bool { return !slices.Contains(ids, m.ID) })
-		if len(mutants) != len(ids) {
-			return fmt.Errorf("%w: --id %s: %d of them are in the zoo", errUsage, z.ids, len(mutants))
-		}
-	}
-	if z.sample > 0 {
-		mutants = sampleMutants(mutants, z.sample, z.sampleSeed)
-	}
-
 	if z.overlay != "" {
-		if err := os.MkdirAll(z.overlay, 0o755); err != nil {
-			return err
-		}
-		for _, m := range mutants {
-			if _, err := m.Overlay(root, z.overlay); err != nil {
-				return err
-			}
-		}
-		return nil
+		return z.writeOverlays(root, mutants)
 	}
 
 	dir, err := os.MkdirTemp("", "pawlsim-zoo")
@@ -184,6 +162,40 @@ func (z *zooFlags) run(stdout io.Writer) error {
 		return z.runSwarm(stdout, mutants, builder)
 	}
 	return z.runDirected(stdout, mutants, builder)
+}
+
+// selectMutants loads the mutants of --from, and keeps those that --id and --sample select.
+func (z *zooFlags) selectMutants(root string) ([]zoo.Mutant, error) {
+	mutants, err := zoo.Load(filepath.Join(root, z.from))
+	if err != nil {
+		return nil, err
+	}
+	if len(mutants) == 0 {
+		return nil, fmt.Errorf("%w: --from %s has no .mutant file", errUsage, z.from)
+	}
+	if z.ids != "" {
+		ids := strings.Split(z.ids, ",")
+		mutants = slices.DeleteFunc(mutants, func(m zoo.Mutant) bool { return !slices.Contains(ids, m.ID) })
+		if len(mutants) != len(ids) {
+			return nil, fmt.Errorf("%w: --id %s: %d of them are in the zoo", errUsage, z.ids, len(mutants))
+		}
+	}
+	if z.sample > 0 {
+		mutants = sampleMutants(mutants, z.sample, z.sampleSeed)
+	}
+	return mutants, nil
+}
+
+func (z *zooFlags) writeOverlays(root string, mutants []zoo.Mutant) error {
+	if err := os.MkdirAll(z.overlay, 0o755); err != nil {
+		return err
+	}
+	for _, m := range mutants {
+		if _, err := m.Overlay(root, z.overlay); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // runDirected runs each mutant with the faults and settings in its file. It fails if a mutant is not killed,
@@ -219,7 +231,8 @@ func (z *zooFlags) runDirected(stdout io.Writer, mutants []zoo.Mutant, builder *
 		}
 	}
 	if !z.asJSON {
-		fmt.Fprintf(stdout, "%d of %d killed, in %.1f times the baseline number of seeds on average\n", len(mutants)-survivors, len(mutants), overall.mean())
+		fmt.Fprintf(stdout, "%d of %d killed, in %.1f times the baseline number of seeds on average\n",
+			len(mutants)-survivors, len(mutants), overall.mean())
 	}
 	if z.save {
 		if err := zoo.SaveBaselines(filepath.Join(builder.root, "sim", "zoo"), baselines); err != nil {
@@ -358,7 +371,8 @@ func (z *zooFlags) buildAndSweep(m zoo.Mutant, builder *mutantBuilder, maxSeeds 
 			k.ExpectedFailure = cmp.Or(k.ExpectedFailure, failure)
 			kills++
 			k.SeedsPerKill = seeds / kills
-			if z.save && kills < 3 {
+			const killsPerBaseline = 3
+			if z.save && kills < killsPerBaseline {
 				continue
 			}
 		// An unexpected check failed, so go on to the next seed. The exception is an assertion or panic

@@ -243,5 +243,13 @@ func newGroupDescription(d kafka.GroupDescription) GroupDescription {
 	for id, m := range d.Members { //pawl:unordered copied into a map
 		members[id] = MemberDescription(m)
 	}
-	return GroupDescription{State: d.State, Members: members, Listed: d.Listed, As: d.ListedState, Offsets: d.Offsets, Assignor: d.Assignor, Moving: d.Unreconciled}
+	return GroupDescription{
+		State:    d.State,
+		Members:  members,
+		Listed:   d.Listed,
+		As:       d.ListedState,
+		Offsets:  d.Offsets,
+		Assignor: d.Assignor,
+		Moving:   d.Unreconciled,
+	}
 }

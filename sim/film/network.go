@@ -45,48 +45,62 @@ func (c *Recorder) Dialed(id simnet.ConnID, from, to simnet.Host, _ simnet.Port)
 }
 
 // Sent implements simnet.Watcher. It records a message; p must be exactly one frame. The side that dialed
-// sends the requests, and the other side the responses. A response takes its kind and its cause from the
-// request with the same correlation id.
+// sends the requests, and the other side the responses.
 func (c *Recorder) Sent(id simnet.ConnID, from simnet.Side, p []byte) {
 	conn := c.conns[id]
 	index := len(c.film.Messages)
 	m := Message{From: conn.hosts[from], To: conn.hosts[1-from], At: c.kernel.Now(), Bytes: len(p)}
 	frame := p[wire.PrefixSize:]
 	if from == simnet.Dialer {
-		// The request itself is the cause of its response, unless Reply names a later event.
-		e := exchange{message: index, replyCause: Cause(index + 1)}
-		e.req, m.Kind, e.correlation = readRequest(frame)
-		m.Partitions, m.Text = c.summarize(e.req)
-		// Only a request that a node sends while it handles an event has a known cause.
-		if m.From == c.steppingNode {
-			m.Cause = c.cause
-		}
-		conn.requests = append(conn.requests, e)
-	} else if i := slices.IndexFunc(conn.requests, func(e exchange) bool { return e.correlation == correlationID(frame) }); i >= 0 {
-		e := conn.requests[i]
-		// Responses are sent in order, so the earlier requests (such as acks=0) will get none.
-		conn.requests = conn.requests[i+1:]
-		request := &c.film.Messages[e.message]
-		m.Kind = request.Kind
-		m.Answers = e.message + 1 // links the response to its request; 0 would mean none
-		m.Cause = e.replyCause
-		m.Partitions, m.Text = c.summarize(readResponse(e.req, frame))
-		if len(request.Partitions) == 0 {
-			request.Partitions = m.Partitions // an incremental fetch names only the partitions that changed
-		}
-		for _, p := range request.Partitions {
-			if !slices.Contains(m.Partitions, p) {
-				m.Partitions = append(m.Partitions, p)
-			}
-		}
-		// The receiver is a node and not a client. Keep the response until ReceivePeerReply looks it up.
-		if m.To < c.film.Nodes {
-			e.message = index
-			conn.responses = append(conn.responses, e)
-		}
+		c.requestSent(conn, &m, index, frame)
+	} else {
+		c.responseSent(conn, &m, index, frame)
 	}
 	c.film.Messages = append(c.film.Messages, m)
 	conn.inTransit[from] = append(conn.inTransit[from], messageInTransit{index, len(p)})
+}
+
+// requestSent completes m, which will be Film.Messages[index], from a request's frame, and begins its exchange.
+func (c *Recorder) requestSent(conn *conn, m *Message, index int, frame []byte) {
+	// The request itself is the cause of its response, unless Reply names a later event.
+	e := exchange{message: index, replyCause: Cause(index + 1)}
+	e.req, m.Kind, e.correlation = readRequest(frame)
+	m.Partitions, m.Text = c.summarize(e.req)
+	// Only a request that a node sends while it handles an event has a known cause.
+	if m.From == c.steppingNode {
+		m.Cause = c.cause
+	}
+	conn.requests = append(conn.requests, e)
+}
+
+// responseSent completes m, which will be Film.Messages[index], from a response's frame. It takes the kind and the
+// cause from the request with the same correlation id.
+func (c *Recorder) responseSent(conn *conn, m *Message, index int, frame []byte) {
+	i := slices.IndexFunc(conn.requests, func(e exchange) bool { return e.correlation == correlationID(frame) })
+	if i < 0 {
+		return
+	}
+	e := conn.requests[i]
+	// Responses are sent in order, so the earlier requests (such as acks=0) will get none.
+	conn.requests = conn.requests[i+1:]
+	request := &c.film.Messages[e.message]
+	m.Kind = request.Kind
+	m.Answers = e.message + 1 // links the response to its request; 0 would mean none
+	m.Cause = e.replyCause
+	m.Partitions, m.Text = c.summarize(readResponse(e.req, frame))
+	if len(request.Partitions) == 0 {
+		request.Partitions = m.Partitions // an incremental fetch names only the partitions that changed
+	}
+	for _, p := range request.Partitions {
+		if !slices.Contains(m.Partitions, p) {
+			m.Partitions = append(m.Partitions, p)
+		}
+	}
+	// The receiver is a node and not a client. Keep the response until ReceivePeerReply looks it up.
+	if m.To < c.film.Nodes {
+		e.message = index
+		conn.responses = append(conn.responses, e)
+	}
 }
 
 // Arrived implements simnet.Watcher. It subtracts the bytes from the messages in transit, oldest first,

@@ -70,11 +70,18 @@ func (w *recordedWorkload) record(client history.Client, op workloads.Op, call, 
 
 // apisByKind lists the Kafka APIs that implement each kind of operation.
 var apisByKind = map[string][]string{
-	history.Append.String(): {"Produce"}, history.Read.String(): {"Fetch"}, history.ListEnd.String(): {"ListOffsets"},
-	history.ListStart.String(): {"ListOffsets"}, history.DeleteRecords.String(): {"DeleteRecords"}, history.Commit.String(): {"OffsetCommit"},
-	history.FetchCommitted.String(): {"OffsetFetch"}, history.DeleteCommitted.String(): {"OffsetDelete", "DeleteGroups"},
-	history.CreateTopic.String(): {"CreateTopics"}, history.DeleteTopic.String(): {"DeleteTopics"},
-	history.SetConfig.String(): {"IncrementalAlterConfigs", "AlterConfigs"}, history.GetConfig.String(): {"DescribeConfigs"},
+	history.Append.String():          {"Produce"},
+	history.Read.String():            {"Fetch"},
+	history.ListEnd.String():         {"ListOffsets"},
+	history.ListStart.String():       {"ListOffsets"},
+	history.DeleteRecords.String():   {"DeleteRecords"},
+	history.Commit.String():          {"OffsetCommit"},
+	history.FetchCommitted.String():  {"OffsetFetch"},
+	history.DeleteCommitted.String(): {"OffsetDelete", "DeleteGroups"},
+	history.CreateTopic.String():     {"CreateTopics"},
+	history.DeleteTopic.String():     {"DeleteTopics"},
+	history.SetConfig.String():       {"IncrementalAlterConfigs", "AlterConfigs"},
+	history.GetConfig.String():       {"DescribeConfigs"},
 }
 
 // linkMessages sets o.Messages to the requests from its host, and the responses to it, that
