@@ -37,7 +37,8 @@ type ListedBatch struct {
 
 // add appends a batch unless it breaks a limit of q, and reports whether another may follow.
 func (l *BatchList) add(b ListedBatch, q BatchQuery) (more bool) {
-	if b.Next > q.Limit || len(l.Batches) > 0 && l.Region.Len+b.Size > q.MaxBytes {
+	exceedsMaxBytes := len(l.Batches) > 0 && l.Region.Len+b.Size > q.MaxBytes
+	if b.Next > q.Limit || exceedsMaxBytes {
 		return false
 	}
 	l.Batches = append(l.Batches, b)
@@ -58,6 +59,8 @@ func (v View) FindBatches(q BatchQuery) (BatchList, bool) {
 			return BatchList{}, false
 		}
 	}
+	// s.tail has the offset and position at which each recent batch of the active segment begins. A batch ends
+	// where the following one begins, or with the log.
 	s := v.state
 	i := sort.Search(len(s.tail), func(i int) bool { return int64(s.tail[i].pos) >= first.Pos })
 	list := BatchList{Region: first, Base: s.active.base + record.Offset(s.tail[i].offsetDelta)}
@@ -75,7 +78,8 @@ func (v View) FindBatches(q BatchQuery) (BatchList, bool) {
 // ListBatches returns the batches that q selects. The list is empty if the first batch extends beyond q.Limit.
 // Its errors are those of Read.
 //
-// A reader skips empty and aborted batches on the word of their headers, so their CRCs are always checked.
+// The CRCs of empty and aborted batches are always checked. A reader skips those, so a corrupt header would
+// otherwise hide records.
 func (v View) ListBatches(q BatchQuery) (BatchList, error) {
 	first, err := v.Read(q.From, q.Limit, 0)
 	if err != nil || first.Len == 0 {
@@ -92,18 +96,20 @@ func (v View) ListBatches(q BatchQuery) (BatchList, error) {
 	list.Region.Len = 0
 	verifier := batchCursor{file: first.File, name: p.seg.name()}
 	next := q.From
-	_, err = p.forEachBatch(q.From, headersOnly, func(h record.Batch) (more bool, err error) {
+	_, err = p.forEachBatch(q.From, headersOnly, func(header record.Batch) (more bool, err error) {
 		isFirst := len(list.Batches) == 0
 		if isFirst {
-			list.Base = h.BaseOffset()
+			list.Base = header.BaseOffset()
 		}
-		size, _ := batchSize(h) // forEachBatch has checked it
-		b := ListedBatch{Next: h.NextOffset(), Size: size, Empty: h.Count() == 0, Aborted: filter.isAborted(h)}
+		size, _ := batchSize(header) // forEachBatch has checked it
+		b := ListedBatch{Next: header.NextOffset(), Size: size, Empty: header.Count() == 0, Aborted: filter.isAborted(header)}
 		verifier.pos = first.Pos + list.Region.Len
 		verifier.end = verifier.pos + size
+		// Offsets must be contiguous, but the first batch may begin before q.From.
+		contiguous := header.BaseOffset() == next || isFirst && header.BaseOffset() < next
 		switch {
-		case h.BaseOffset() > next, h.BaseOffset() < next && !isFirst:
-			err = fmt.Errorf("offsets from %d to %d, want %d", h.BaseOffset(), h.LastOffset(), next)
+		case !contiguous:
+			err = fmt.Errorf("offsets from %d to %d, want %d", header.BaseOffset(), header.LastOffset(), next)
 		case q.Verify || b.Empty || b.Aborted:
 			_, err = verifier.verifiedBatch()
 		}

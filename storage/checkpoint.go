@@ -40,9 +40,13 @@ type pendingCheckpoint struct {
 	// files back, they would look newer than its own.
 	deletesLogs bool
 
-	incremental bool          // payload refers to the base
-	becomesBase bool          // payload is also written to the base
-	finished    []*reusedFile // their stale tails are trimmed, and their markers removed
+	// The base is a copy of an earlier, full checkpoint; see checkpoint_incremental.go.
+	incremental bool // payload holds only the logs that have changed since the base
+	becomesBase bool // payload is also written to the base
+
+	// finished lists the reused segment files whose reuse this checkpoint ends. It trims the deleted data that
+	// they still hold (their stale tails), and removes their marker files; see reused_file.go.
+	finished []*reusedFile
 }
 
 // CheckpointOptions enable the parts of a checkpoint that older releases do not know. The zero value enables none.
@@ -67,16 +71,8 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 		return err
 	}
 	finished, budget := s.applyReusePolicy()
-	s.mu.Lock()
-	abandoned := s.abandonedCheckpoint
-	s.mu.Unlock()
-	// The previous checkpoint hit a full disk. Free space: reclaimObsolete removes the obsolete files that recovery
-	// does not need, and returns the others.
-	if abandoned != nil {
-		var err error
-		if abandoned.obsolete, err = s.reclaimObsolete(abandoned.obsolete); err != nil {
-			return s.failUnlessFull(err)
-		}
+	if err := s.reclaimAbandoned(); err != nil {
+		return s.failUnlessFull(err)
 	}
 	// Start a new journal file, so that the checkpoint supersedes whole files. If the disk is too full for
 	// that, free space for the next attempt.
@@ -101,14 +97,38 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 	}
 
 	s.lastBegun++
-	c := &pendingCheckpoint{firstJournalFile: s.journal.Seq(), dirty: s.dirtySegments, obsolete: s.obsolete, number: s.lastBegun, finished: finished}
+	c := &pendingCheckpoint{
+		firstJournalFile: s.journal.Seq(),
+		dirty:            s.dirtySegments,
+		obsolete:         s.obsolete,
+		number:           s.lastBegun,
+		finished:         finished,
+	}
 	s.encodePending(c)
 	s.checkpointBytes = int64(len(c.payload))
 	for _, seg := range s.dirtySegments {
 		seg.dirty = false
 	}
 	s.dirtySegments, s.obsolete = nil, nil
+	s.queueCheckpoint(c, budget)
+	return nil
+}
 
+// reclaimAbandoned frees space if the previous checkpoint has hit a full disk. It removes those of that
+// checkpoint's obsolete files that recovery does not need.
+func (s *Store) reclaimAbandoned() (err error) {
+	s.mu.Lock()
+	abandoned := s.abandonedCheckpoint
+	s.mu.Unlock()
+	if abandoned != nil {
+		abandoned.obsolete, err = s.reclaimObsolete(abandoned.obsolete)
+	}
+	return err
+}
+
+// queueCheckpoint leaves c for FinishCheckpoint, in place of any checkpoint that was not written. budget limits
+// the obsolete files that are kept for reuse.
+func (s *Store) queueCheckpoint(c *pendingCheckpoint, budget *reuseBudget) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// deletedGenerations makes a re-created log avoid the file names of the deleted one, which is needed
@@ -128,7 +148,6 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 	budget.chooseSpares(c.obsolete)
 	s.begunCheckpoint = c
 	s.abandonedCheckpoint = nil
-	return nil
 }
 
 // reclaimWithoutCheckpoint frees the space that recovery does not need: obsolete files, and the stale tails of the

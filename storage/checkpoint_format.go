@@ -202,7 +202,8 @@ func (s *Store) decodeCheckpoint(b []byte) (decodedCheckpoint, error) {
 	r := &payloadReader{rest: b}
 	version := r.u32()
 	if version < 1 || version > checkpointVersion {
-		return decodedCheckpoint{}, fmt.Errorf("%w: version %d, but this release reads 1 to %d; use the release that wrote it", errMalformedCheckpoint, version, incrementalVersion)
+		return decodedCheckpoint{}, fmt.Errorf("%w: version %d, but this release reads 1 to %d; use the release that wrote it",
+			errMalformedCheckpoint, version, incrementalVersion)
 	}
 	c := decodedCheckpoint{indexInterval: r.i64(), firstJournalFile: journal.Seq(r.i64()), lastGroup: uint64(r.i64())}
 	s.volume = &volume{fs: s.fs, indexInterval: c.indexInterval}

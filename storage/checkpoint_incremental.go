@@ -56,7 +56,12 @@ func (s *Store) encodePending(c *pendingCheckpoint) {
 	c.payload = s.encodeCheckpoint()
 	if minBytes := s.options.MinBaseBytes; minBytes > 0 && s.upgraded && int64(len(c.payload)) >= minBytes {
 		c.becomesBase = true
-		s.base = &checkpointBase{number: c.number, crc: crc32.Checksum(c.payload, castagnoli), bytes: int64(len(c.payload)), changed: map[LogID]struct{}{}}
+		s.base = &checkpointBase{
+			number:  c.number,
+			crc:     crc32.Checksum(c.payload, castagnoli),
+			bytes:   int64(len(c.payload)),
+			changed: map[LogID]struct{}{},
+		}
 	}
 }
 
@@ -64,13 +69,16 @@ func (s *Store) encodePending(c *pendingCheckpoint) {
 func (s *Store) mayBeIncremental() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b := s.base
-	return b != nil && b.number == s.durableBase && s.options.MinBaseBytes > 0 &&
-		len(b.changed) <= len(s.logs)/2 && b.incrementalBytes < maxIncrementalRatio*b.bytes
+	base := s.base
+	if base == nil || base.number != s.durableBase || s.options.MinBaseBytes <= 0 {
+		return false
+	}
+	fewLogsChanged := len(base.changed) <= len(s.logs)/2
+	return fewLogsChanged && base.incrementalBytes < maxIncrementalRatio*base.bytes
 }
 
-// encodeIncremental encodes the CRC of the base, the ids of the logs that it has wrong, and then a checkpoint of
-// those of them that exist.
+// encodeIncremental encodes the CRC of the base, the ids of the logs that have changed since the base, and then
+// a checkpoint of those of them that still exist.
 func (s *Store) encodeIncremental() []byte {
 	changed := sortedIDs(s.base.changed)
 	b := binary.BigEndian.AppendUint32(nil, incrementalVersion)
@@ -124,7 +132,7 @@ func decodeIncremental(b []byte) (c incrementalCheckpoint, ok bool) {
 
 // loadCheckpoint is decodeCheckpoint that completes an incremental checkpoint from its base in fsys. The error
 // matches errMalformedCheckpoint if a payload cannot be decoded. It is a *DamageError if the base is missing, corrupt
-// or another.
+// or not the one that the checkpoint names.
 func (s *Store) loadCheckpoint(fsys vfs.FS, payload []byte) (decodedCheckpoint, error) {
 	incremental, ok := decodeIncremental(payload)
 	if !ok {
@@ -145,7 +153,8 @@ func (s *Store) loadCheckpoint(fsys vfs.FS, payload []byte) (decodedCheckpoint, 
 	}
 	assert.Reached("storage: incremental checkpoint loaded")
 	base, err := s.decodeCheckpoint(payload)
-	c.logs = append(c.logs, slices.DeleteFunc(base.logs, func(l *Log) bool { return incremental.changed[l.state.log] })...)
+	unchanged := slices.DeleteFunc(base.logs, func(l *Log) bool { return incremental.changed[l.state.log] })
+	c.logs = append(c.logs, unchanged...)
 	slices.SortFunc(c.logs, func(a, b *Log) int { return compareLogIDs(a.state.log, b.state.log) })
 	return c, err
 }

@@ -183,7 +183,12 @@ func (s *Store) stageBatch(st *logStage, b record.Batch, w *Write) {
 		st.sealed = append(st.sealed, sealed)
 	}
 	if n := len(st.segmentWrites); n == 0 || st.segmentWrites[n-1].seg != state.active {
-		st.segmentWrites = append(st.segmentWrites, segmentWrite{seg: state.active, pos: state.size, from: len(st.batches), to: len(st.batches)})
+		st.segmentWrites = append(st.segmentWrites, segmentWrite{
+			seg:  state.active,
+			pos:  state.size,
+			from: len(st.batches),
+			to:   len(st.batches),
+		})
 	}
 	state.addBatch(b, state.active.indexInterval)
 	// Record the time of the append in the segment, for retention and time-based rolling.

@@ -157,8 +157,14 @@ func (s *Store) newPass(plan CompactionPlan) *compactionPass {
 	// because a segment stores 0 for none.
 	horizon := max(1, plan.Now+record.Timestamp(min(plan.DeleteRetentionMillis, maxHorizonMillis)))
 	p.cleaner.Reset(cleaner.Options{
-		Dirty: dirty, Limit: limit, PurgeLimit: min(plan.PurgeLimit, dirty), Now: plan.Now, Horizon: horizon,
-		KeepHeaders: plan.KeepHeaders, MaxBytes: plan.MemoryBytes, MaxBatchBytes: maxBatchBytes,
+		Dirty:         dirty,
+		Limit:         limit,
+		PurgeLimit:    min(plan.PurgeLimit, dirty),
+		Now:           plan.Now,
+		Horizon:       horizon,
+		KeepHeaders:   plan.KeepHeaders,
+		MaxBytes:      plan.MemoryBytes,
+		MaxBatchBytes: maxBatchBytes,
 	})
 	return p
 }
@@ -167,7 +173,8 @@ func (s *Store) newPass(plan CompactionPlan) *compactionPass {
 // ready to be swapped in.
 func (p *compactionPass) step() error {
 	p.progress = CompactionProgress{}
-	for p.readySwap == nil && p.progress.ReadBytes < buffersPerStep*p.plan.BufferBytes && (p.indexing || p.hasInput()) {
+	maxReadBytes := buffersPerStep * p.plan.BufferBytes
+	for p.readySwap == nil && p.progress.ReadBytes < maxReadBytes && !p.done() {
 		var err error
 		if p.indexing {
 			err = p.indexBuffer()
@@ -187,7 +194,7 @@ func (p *compactionPass) step() error {
 		}
 	}
 	p.progress.Swap = p.readySwap != nil
-	p.progress.Done = !p.indexing && !p.hasInput()
+	p.progress.Done = p.done()
 	if p.output != nil && p.readySwap == nil {
 		// Sync the unfinished output after every step, because a backlog of dirty pages would delay the
 		// journal's syncs.
@@ -195,6 +202,9 @@ func (p *compactionPass) step() error {
 	}
 	return nil
 }
+
+// done reports whether the second phase has read all its input.
+func (p *compactionPass) done() bool { return !p.indexing && !p.hasInput() }
 
 // hasInput reports whether the current phase has input left. cleaner.End is the offset below which the pass
 // compacts: the end of the last input, or lower if the offset map has filled up.

@@ -115,7 +115,8 @@ func describeRecord(b []byte) string {
 	case kindRoll:
 		return fmt.Sprintf("roll log=%s segment=%d.%d", r.log, r.base, r.generation)
 	case kindReplace:
-		return fmt.Sprintf("replace log=%s segment=%d.%d bytes=%d next=%d entries=%d max_timestamp=%d", r.log, r.base, r.generation, r.pos, r.offset, r.entries, r.maxTime)
+		return fmt.Sprintf("replace log=%s segment=%d.%d bytes=%d next=%d entries=%d max_timestamp=%d",
+			r.log, r.base, r.generation, r.pos, r.offset, r.entries, r.maxTime)
 	case kindCompaction:
 		return fmt.Sprintf("compaction log=%s %s", r.log, r.compaction.describe())
 	case kindDelete:
@@ -175,8 +176,9 @@ func dumpSegment(fsys vfs.FS, name string, w io.Writer) error {
 // findMarker returns the marker of a segment file that is reused, or nil.
 func findMarker(fsys vfs.FS, segmentName string) (*reusedFile, error) {
 	names, err := fsys.List(logsDir)
+	prefix := strings.TrimSuffix(segmentName, "log")
 	for _, name := range names {
-		if _, newestStale, ok := parseMarkerName(name); ok && strings.HasPrefix(logsDir+"/"+name, strings.TrimSuffix(segmentName, "log")) {
+		if _, newestStale, ok := parseMarkerName(name); ok && strings.HasPrefix(logsDir+"/"+name, prefix) {
 			return &reusedFile{newestStale: newestStale}, nil
 		}
 	}
@@ -216,7 +218,8 @@ func dumpCheckpoint(fsys vfs.FS, name string, w io.Writer) error {
 	for _, l := range c.logs {
 		v := l.state
 		// "deleted" is the partition snapshot at the log start offset, which covers the deleted records.
-		fmt.Fprintf(w, "log=%s offsets=[%d,%d) generation=%d epochs=%v snapshot=%d bytes at %d deleted=%d bytes", v.log, v.start, v.end, v.generation, v.epochs, len(l.snapshot), l.snapshotEnd, len(l.startSnapshot()))
+		fmt.Fprintf(w, "log=%s offsets=[%d,%d) generation=%d epochs=%v snapshot=%d bytes at %d deleted=%d bytes",
+			v.log, v.start, v.end, v.generation, v.epochs, len(l.snapshot), l.snapshotEnd, len(l.startSnapshot()))
 		if v.compaction != (Compaction{}) {
 			fmt.Fprintf(w, " %s", v.compaction.describe())
 		}

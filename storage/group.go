@@ -147,23 +147,7 @@ func (s *Store) Begin(writes []Write) *Group {
 		return g
 	}
 
-	// Install the new states before they are durable, so that the next group can build on them. A stage
-	// without segment writes had all its writes rejected.
-	for i := range g.stages {
-		if st := &g.stages[i]; len(st.segmentWrites) > 0 {
-			st.log.state = st.next
-			s.trackUnsynced(st)
-			s.markChanged(st.next.log)
-			for range st.sealed {
-				s.reuse.newRolls = append(s.reuse.newRolls, st.next.log)
-			}
-			if st.isNew {
-				s.logs[st.next.log] = st.log
-				s.sortedIDsCache = nil
-				delete(s.failedFirstAppends, st.next.log)
-			}
-		}
-	}
+	g.installStates()
 	for i := range g.results {
 		if g.results[i].Err == nil {
 			g.results[i].View = View{g.stages[g.stageOfWrite[i]].next}
@@ -180,6 +164,30 @@ func (s *Store) Begin(writes []Write) *Group {
 		g.early = inFlightBytes+g.maxJournalBytes <= s.journal.Room()
 	}
 	return g
+}
+
+// installStates gives each log its state after the group. That happens before the group is durable, so that the
+// next group can build on it.
+func (g *Group) installStates() {
+	s := g.store
+	for i := range g.stages {
+		st := &g.stages[i]
+		if len(st.segmentWrites) == 0 {
+			continue // all writes to this log were rejected
+		}
+		id := st.next.log
+		st.log.state = st.next
+		s.trackUnsynced(st)
+		s.markChanged(id)
+		for range st.sealed {
+			s.reuse.newRolls = append(s.reuse.newRolls, id)
+		}
+		if st.isNew {
+			s.logs[id] = st.log
+			s.sortedIDsCache = nil
+			delete(s.failedFirstAppends, id)
+		}
+	}
 }
 
 // Early returns the results of the group's writes before they are durable, or nil if the journal

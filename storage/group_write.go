@@ -184,7 +184,8 @@ func (g *Group) writeStage(i int) error {
 			return err
 		}
 		// Let the disk work on a large append while the other logs are written.
-		if st.waitsForWriteBack || st.durable && w.journalCopy == nil && len(g.stages) > 1 {
+		isLarge := st.durable && w.journalCopy == nil
+		if st.waitsForWriteBack || isLarge && len(g.stages) > 1 {
 			vfs.StartWriteBack(w.file, w.pos, w.bytes)
 		}
 	}

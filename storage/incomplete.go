@@ -51,7 +51,8 @@ func (l *replayedLog) markIncomplete() {
 // records in them. An incomplete log keeps only those that may hold its missing bytes. It will accept
 // appends again, and may then need the other names for new segments.
 func (l *replayedLog) keepsStrayFile(base record.Offset) bool {
-	return !l.state.incomplete || slices.ContainsFunc(l.lostSegments, func(p segmentView) bool { return p.seg.base <= base && base < p.next })
+	coversBase := func(p segmentView) bool { return p.seg.base <= base && base < p.next }
+	return !l.state.incomplete || slices.ContainsFunc(l.lostSegments, coversBase)
 }
 
 // dropStrayFiles schedules the removal of the stray files that recovery has kept for the offsets of the

@@ -96,5 +96,8 @@ func (r *runBuilder) add(b record.Batch, pos int64) {
 
 // entry returns the run's index entry, given that the segment ends at size.
 func (r runBuilder) entry(size int64, maxTime record.Timestamp) indexEntry {
-	return indexEntry{firstOffset: r.firstOffset, pos: r.pos, len: size - r.pos, maxTime: maxTime, numBatches: r.numBatches, framesCRC: r.framesCRC}
+	return indexEntry{
+		firstOffset: r.firstOffset, pos: r.pos, len: size - r.pos,
+		maxTime: maxTime, numBatches: r.numBatches, framesCRC: r.framesCRC,
+	}
 }

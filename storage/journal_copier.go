@@ -9,8 +9,8 @@ import (
 )
 
 // A journalCopier writes the journal's batches to their segments during recovery. It joins the batches of each
-// segment, and writes different segments in parallel. After a reboot that also saves most reads, which the kernel
-// makes for each page that a write covers in part.
+// segment, and writes different segments in parallel. Joining also saves reads when the page cache is cold, because
+// the kernel must read every page that a write covers only in part.
 type journalCopier struct {
 	store *Store
 	sizes map[*segment]int64 // of the files so far, including the pending writes
@@ -76,6 +76,24 @@ func (c *journalCopier) flush() error {
 	return err
 }
 
+// joinPatches joins the first patch with those that directly follow it in the file, as far as they fit in buf.
+// A first patch that is at least as large as buf is returned without a copy.
+func joinPatches(buf *[maxJoinBytes]byte, patches []patch) (joined patch, rest []patch) {
+	joined, rest = patches[0], patches[1:]
+	if len(joined.bytes) >= maxJoinBytes {
+		return joined, rest
+	}
+	joined.bytes = append(buf[:0], joined.bytes...)
+	for ; len(rest) > 0; rest = rest[1:] {
+		next := rest[0]
+		if next.pos != joined.end() || len(joined.bytes)+len(next.bytes) > maxJoinBytes {
+			break
+		}
+		joined.bytes = append(joined.bytes, next.bytes...)
+	}
+	return joined, rest
+}
+
 func (p pendingCopy) write() error {
 	f, err := p.seg.open()
 	if err != nil {
@@ -84,14 +102,8 @@ func (p pendingCopy) write() error {
 	buf := joinBuffers.Get().(*[maxJoinBytes]byte)
 	defer joinBuffers.Put(buf)
 	for rest := p.patches; len(rest) > 0; {
-		joined := rest[0]
-		rest = rest[1:]
-		if len(joined.bytes) < maxJoinBytes {
-			joined.bytes = append(buf[:0], joined.bytes...)
-			for ; len(rest) > 0 && rest[0].pos == joined.end() && len(joined.bytes)+len(rest[0].bytes) <= maxJoinBytes; rest = rest[1:] {
-				joined.bytes = append(joined.bytes, rest[0].bytes...)
-			}
-		}
+		var joined patch
+		joined, rest = joinPatches(buf, rest)
 		if err := writeSegment(f, p.seg, joined.bytes, joined.pos); err != nil {
 			return err
 		}

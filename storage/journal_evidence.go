@@ -15,7 +15,11 @@ import (
 func journalStart(fsys vfs.FS, c decodedCheckpoint, marker cleanMarker, clean bool) (journal.From, error) {
 	// The checkpoint and the marker each name a group that was synced. The marker's is also the journal's
 	// last (Exact), unless the marker is older than the checkpoint.
-	from := journal.From{Seq: c.firstJournalFile, Durable: max(marker.journal, c.lastGroup), Exact: clean && marker.journal >= c.lastGroup}
+	from := journal.From{
+		Seq:     c.firstJournalFile,
+		Durable: max(marker.journal, c.lastGroup),
+		Exact:   clean && marker.journal >= c.lastGroup,
+	}
 	if from.Durable > 0 {
 		return from, nil
 	}

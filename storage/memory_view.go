@@ -10,6 +10,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
+// This file gives batches that are in memory the read methods of a log, by presenting them as a View with one
+// segment. DescribeBatches computes their positions and index once, and MemoryView builds the view from that
+// description: an outline (see outline.go), followed by the index entries.
+
 // memoryIndexInterval is the index interval of a view in memory, in bytes.
 const memoryIndexInterval = 32 << 10
 
@@ -21,12 +25,12 @@ func DescribeBatches(batches []record.Batch) ([]byte, error) {
 		if s.rollsBySize(b, math.MaxInt64) {
 			return nil, fmt.Errorf("the batches from offset %d to %d do not fit in a segment", s.start, b.NextOffset())
 		}
-		// Unlike that of a log on disk, the tail is complete, so that Find always succeeds.
+		// A log on disk keeps the positions of only its last batches in tail. Keep all, so that Find always succeeds.
 		s.tail = append(s.tail, tailEntry{uint32(b.BaseOffset() - s.start), uint32(s.size)})
 		s.openRun.add(b, s.size)
 		s.advanceEnd(b, int64(len(b)), memoryIndexInterval)
 		if b.Count() == 0 {
-			s.compaction.Reach = s.end
+			s.compaction.Reach = s.end // so that View.MayHaveGaps covers this empty batch
 		}
 	}
 	s.finishRun()

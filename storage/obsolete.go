@@ -67,7 +67,8 @@ func (s *Store) reclaimObsolete(files []obsoleteFile) (kept []obsoleteFile, err 
 		// be safe, unless it is that of a spare.
 		id, _, _, _, ok := parseSegmentName(trimLogsDir(f.name))
 		neededByReplay := s.logs[id] != nil && f.neededUntil > durable
-		if !ok && !isSpareName(f.name) || neededByReplay {
+		unknownName := !ok && !isSpareName(f.name)
+		if unknownName || neededByReplay {
 			kept = append(kept, f)
 			continue
 		}

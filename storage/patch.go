@@ -35,27 +35,27 @@ func (s *Store) Patch(id LogID, damage RepairProgress, c Copy) (View, RepairProg
 	if !inLog || l.state.damage != nil && !l.state.incomplete {
 		return View{}, RepairProgress{}, fmt.Errorf("repair log %s: %w", id, ErrGone)
 	}
-	v := l.state
-	p := v.segmentFor(from)
+	state := l.state
+	p := state.segmentFor(from)
 	// Try to overwrite in place. If nothing was written, the copy did not match the index. Go on to a
 	// rewrite only if compaction can explain that; otherwise the copy is wrong.
 	if !damage.Rewrite {
-		progress, err := s.overwriteRuns(v, p, from, c.Batches)
-		if err != nil || progress.CopiedBytes > 0 || !v.copyMayDiffer(c, from) {
-			return View{v}, progress, err
+		progress, err := s.overwriteRuns(state, p, from, c.Batches)
+		if err != nil || progress.CopiedBytes > 0 || !state.copyMayDiffer(c, from) {
+			return View{state}, progress, err
 		}
 	}
 	// The segment must be rewritten. An empty range [from, damage.To) means that only the index is damaged,
 	// so no batches are needed. Otherwise begin only if the source has sent some, and they are safe to use.
-	if from < damage.To && (len(c.Batches) == 0 || !v.copyIsSafe(c, from, damage.To)) {
-		return View{v}, RepairProgress{}, nil
+	if from < damage.To && (len(c.Batches) == 0 || !state.copyIsSafe(c, from, damage.To)) {
+		return View{state}, RepairProgress{}, nil
 	}
 	// If recovery has taken the log offline because its files lack bytes (incomplete), put it back in
 	// service. Reads of the missing range still fail until the rewrite is done.
-	after := *v
+	after := *state
 	after.damage = nil
 	after.incomplete = false
-	if p.seg == v.active {
+	if p.seg == state.active {
 		if err := s.sealDamaged(&after); err != nil {
 			return View{}, RepairProgress{}, s.failUnlessFull(err)
 		}
@@ -82,15 +82,7 @@ func (s *Store) overwriteRuns(v *logState, p segmentView, from record.Offset, co
 		}
 		// Assemble the repaired run in memory: the stored batches before from, and then the copied bytes.
 		repaired := slices.Clone(stored)
-		keptBytes := 0
-		for offset := span.firstOffset; offset < from; {
-			b, _, err := record.Cut(repaired[keptBytes:])
-			if err != nil {
-				break
-			}
-			keptBytes += len(b)
-			offset = b.NextOffset()
-		}
+		keptBytes := bytesBefore(repaired, span.firstOffset, from)
 		n := copy(repaired[keptBytes:], copied)
 		if r.index.checkBytes(span.indexEntry, repaired) != nil {
 			break
@@ -117,6 +109,20 @@ func (s *Store) overwriteRuns(v *logState, p segmentView, from record.Offset, co
 	return progress, nil
 }
 
+// bytesBefore returns the size of the leading valid batches of a run that begin below the offset limit. first is
+// the run's first offset.
+func bytesBefore(run []byte, first, limit record.Offset) (n int) {
+	for offset := first; offset < limit; {
+		b, _, err := record.Cut(run[n:])
+		if err != nil {
+			break
+		}
+		n += len(b)
+		offset = b.NextOffset()
+	}
+	return n
+}
+
 // sealDamaged durably rolls the active segment, whose index may be missing or short, and updates v. Only a
 // sealed segment can be rewritten.
 func (s *Store) sealDamaged(v *logState) error {
@@ -125,7 +131,8 @@ func (s *Store) sealDamaged(v *logState) error {
 	if err := s.writeIndex(v.active, v.entriesOnFile, v.pendingEntries); errors.Is(err, ErrNoSpace) {
 		return err
 	}
-	if err := s.commitRecords(journalRecord{kind: kindRoll, segmentPos: segmentPos{log: v.log, base: v.end, generation: v.generation}}); err != nil {
+	roll := journalRecord{kind: kindRoll, segmentPos: segmentPos{log: v.log, base: v.end, generation: v.generation}}
+	if err := s.commitRecords(roll); err != nil {
 		return err
 	}
 	v.roll(s.newSegment(v.log, v.end, v.generation))

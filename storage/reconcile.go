@@ -120,9 +120,14 @@ func (r *replay) findUnchanged(present map[string]bool) map[*segment]bool {
 	var untouched []segmentView
 	for _, id := range r.store.sortedLogIDs() {
 		l := r.logs[id]
-		for i := 0; i < l.state.numSegments() && l.state.damage == nil; i++ {
+		if l.state.damage != nil {
+			continue
+		}
+		for i := range l.state.numSegments() {
 			p := l.state.segmentAt(i)
-			if _, newIndex := l.indexes[p.seg]; p.size > 0 && !newIndex && p.seg.file.Load() == nil {
+			_, indexChanged := l.indexes[p.seg]
+			wasOpened := p.seg.file.Load() != nil
+			if p.size > 0 && !indexChanged && !wasOpened {
 				untouched = append(untouched, p)
 			}
 		}

@@ -86,7 +86,12 @@ type indexState struct {
 }
 
 func newReplay(s *Store, c decodedCheckpoint) *replay {
-	r := &replay{store: s, logs: map[LogID]*replayedLog{}, extentFiles: map[string]bool{}, currentGroup: journal.Group{Number: c.lastGroup}}
+	r := &replay{
+		store:        s,
+		logs:         map[LogID]*replayedLog{},
+		extentFiles:  map[string]bool{},
+		currentGroup: journal.Group{Number: c.lastGroup},
+	}
 	for _, l := range c.logs {
 		s.logs[l.state.log] = l
 		r.logs[l.state.log] = &replayedLog{Log: l, batchesFrom: l.state.end, indexes: map[*segment]indexState{}}
@@ -139,6 +144,7 @@ func (r *replay) applyRecord(rec journalRecord) error {
 	l := r.logs[rec.log]
 	// The kinds from kindRoll on are written only by a store that uses the newest checkpoint format.
 	r.store.upgraded = r.store.upgraded || rec.kind >= kindRoll
+	// Consecutive unsynced extents are deferred, to be read together. Any other record of the log applies them first.
 	if l != nil {
 		if l.continuesDeferred(rec) {
 			return r.deferExtent(l, rec)
@@ -166,7 +172,11 @@ func (r *replay) applyRecord(rec journalRecord) error {
 	case l == nil:
 		return r.inconsistent("log " + rec.log.String() + " is unknown")
 	}
+	return r.applyToLog(l, rec)
+}
 
+// applyToLog applies a record that neither deletes nor resets its log.
+func (r *replay) applyToLog(l *replayedLog, rec journalRecord) error {
 	// A salvage, which rebuilds a corrupt store, marks the logs that may have lost records and so keeps
 	// them offline. A later record of such a log means that it was put back in service.
 	l.clearSalvageMark()

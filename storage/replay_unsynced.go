@@ -1,5 +1,8 @@
 package storage
 
+// An unsynced extent is a journal record that gives the position of batches in a segment that was not synced. A
+// power failure may have torn those batches, so recovery must verify them.
+//
 // Replay reads unsynced extents whole, which is most of its work under pawl.flush=os. It therefore defers them. The
 // consecutive extents of a segment are then read in large pieces, and different logs in parallel. A log's deferred
 // extents are applied before any other record of that log, so the result is that of the journal's order.
@@ -42,7 +45,8 @@ func (r *replay) applyAllDeferred() error {
 	})
 }
 
-// applyDeferred applies the log's deferred extents, up to a hole. It may run concurrently for different logs.
+// applyDeferred applies the log's deferred extents, and stops at the first whose batches are invalid or unreadable
+// (l.hole). It may run concurrently for different logs.
 func (l *replayedLog) applyDeferred() error {
 	extents := l.deferred
 	if len(extents) == 0 {

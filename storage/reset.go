@@ -22,7 +22,13 @@ func (s *Store) ResetWithSnapshot(id LogID, start record.Offset, snapshot []byte
 	}
 	// The generation of the new files must exceed that of any file left under this id,
 	// whether by the current log or by a deleted one.
-	r := journalRecord{kind: kindReset, segmentPos: segmentPos{log: id}, offset: start, startSnapshot: snapshot, nextGeneration: s.deletedGenerations[id]}
+	r := journalRecord{
+		kind:           kindReset,
+		segmentPos:     segmentPos{log: id},
+		offset:         start,
+		startSnapshot:  snapshot,
+		nextGeneration: s.deletedGenerations[id],
+	}
 	l := s.logs[id]
 	if l != nil {
 		r.nextGeneration = l.state.generation + 1

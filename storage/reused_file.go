@@ -79,7 +79,9 @@ func (r *reusedFile) append(f vfs.File, b []byte, pos int64) error {
 	// If b ends within a page that it begins, the kernel would read the stale rest of that page from the disk.
 	// Fill the page with zeros instead.
 	lastPage := end - end%pageBytes
-	if lastPage < pos || lastPage == end || lastPage+pageBytes > r.stale.to {
+	beginsPartialPage := pos <= lastPage && lastPage < end
+	pageIsStale := lastPage+pageBytes <= r.stale.to
+	if !beginsPartialPage || !pageIsStale {
 		return writeSegment(f, r.seg, b, pos)
 	}
 	if lastPage > pos {
@@ -162,8 +164,9 @@ func (r *replay) recoverReuse(names []string, wanted map[string]bool) error {
 		assert.Reached("storage: reused file found at recovery")
 		file := s.newSegment(key.log, record.Offset(key.base), key.generation).name()
 		l := r.logs[key.log]
+		logIsCorrupt := l != nil && l.state.damage != nil && !l.state.incomplete
 		switch {
-		case l != nil && l.state.damage != nil && !l.state.incomplete, slices.Contains(s.strayFiles[key.log], file):
+		case logIsCorrupt || slices.Contains(s.strayFiles[key.log], file):
 			// The file keeps its stale tail, so a salvage needs the marker.
 			s.strayFiles[key.log] = append(s.strayFiles[key.log], path)
 			continue

@@ -162,13 +162,14 @@ func (w *segmentRewrite) appendCopy(c Copy) (err error) {
 			}
 		}
 
-		// Try the second proof on one batch. The batch must also have a valid CRC, reach beyond the end of
-		// the output, and skip no offset at or above the log start.
+		// Try the second proof on one batch, which must have a valid CRC.
 		b, after, decodeErr := record.Cut(rest)
 		if decodeErr != nil || !w.log.hasEpochOf(b) {
 			break
 		}
-		if b.BaseOffset() > max(from, w.log.start) || b.NextOffset() <= from {
+		skipsRetainedOffsets := b.BaseOffset() > max(from, w.log.start)
+		alreadyWritten := b.NextOffset() <= from
+		if skipsRetainedOffsets || alreadyWritten {
 			break
 		}
 		if from < b.BaseOffset() { // the offsets before b are below the log start
@@ -176,32 +177,43 @@ func (w *segmentRewrite) appendCopy(c Copy) (err error) {
 			continue
 		}
 		to := min(b.NextOffset(), span.next)
-		// Only a gap batch can be trimmed to [from, to); any other must have exactly those offsets.
-		exact := b.BaseOffset() == from && b.NextOffset() == to
-		if !exact && !b.IsGap() {
+		if !w.canSupply(c, b, from, to) {
 			break
-		}
-		// Differences in compaction must not lose a key or bring a deleted one back.
-		if !w.log.copyIsSafe(c, from, to) {
-			break
-		}
-		if b.IsGap() && !w.log.copyMayDiffer(c, from) {
-			break // only compaction explains a gap
 		}
 		if b.NextOffset() == to { // otherwise the rest of this gap batch belongs to the next span
 			rest = after
 		}
-		if b.IsGap() { // the replicas may have merged removed batches differently
-			b = record.Gap(from, to, b.LeaderEpoch())
-		}
-		assert.Reached("storage: copy proved by its leader epoch")
-		// The log inherits what compaction has removed from these offsets on the other replica. The last
-		// argument says that this log is not empty.
-		w.compaction = w.compaction.Extended(c.Compaction, from, to, false)
-		w.progress.CopiedBytes += int64(len(b))
-		err = w.add(b)
+		err = w.addProvedByEpoch(c, b, from, to)
 	}
 	return err
+}
+
+// canSupply reports whether b, a batch of c with the right leader epoch, may stand for the offsets [from, to).
+func (w *segmentRewrite) canSupply(c Copy, b record.Batch, from, to record.Offset) bool {
+	// Only a gap batch can be trimmed to [from, to); any other must have exactly those offsets.
+	exact := b.BaseOffset() == from && b.NextOffset() == to
+	if !exact && !b.IsGap() {
+		return false
+	}
+	// Differences in compaction must not lose a key or bring a deleted one back.
+	if !w.log.copyIsSafe(c, from, to) {
+		return false
+	}
+	// Only compaction explains a gap.
+	return !b.IsGap() || w.log.copyMayDiffer(c, from)
+}
+
+// addProvedByEpoch appends b, a batch of c that canSupply has accepted for the offsets [from, to).
+func (w *segmentRewrite) addProvedByEpoch(c Copy, b record.Batch, from, to record.Offset) error {
+	if b.IsGap() { // the replicas may have merged removed batches differently
+		b = record.Gap(from, to, b.LeaderEpoch())
+	}
+	assert.Reached("storage: copy proved by its leader epoch")
+	// The log inherits what compaction has removed from these offsets on the other replica.
+	const logIsEmpty = false
+	w.compaction = w.compaction.Extended(c.Compaction, from, to, logIsEmpty)
+	w.progress.CopiedBytes += int64(len(b))
+	return w.add(b)
 }
 
 // SwapRewrite durably replaces the damaged segment by the finished rewrite, with one journal
@@ -217,7 +229,12 @@ func (s *Store) SwapRewrite() (View, error) {
 	}
 	// Store.commitSwap installs the output of a compaction pass, so wrap this output in an otherwise empty pass.
 	p := &compactionPass{output: w.output}
-	view, err := s.commitSwap(p, &pendingSwap{output: w.output.state.active, lastInput: w.reader.part.seg, generation: w.log.generation, compaction: w.compaction})
+	view, err := s.commitSwap(p, &pendingSwap{
+		output:     w.output.state.active,
+		lastInput:  w.reader.part.seg,
+		generation: w.log.generation,
+		compaction: w.compaction,
+	})
 	if err == nil {
 		assert.Reached("storage: damaged segment replaced")
 		s.dropStrayFiles(w.reader.part.seg)

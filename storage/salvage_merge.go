@@ -40,47 +40,9 @@ func mergeLog(fsys vfs.FS, l *logMetadata) (SalvagedLog, error) {
 	if !l.hasStart {
 		out.Start = noLimit // lowered below, to the base offset of the first source
 	}
-	for _, s := range sources {
-		limit := l.staleFrom(s)
-		// A compacted segment that is not live may predate a truncation. It may fill holes, but not
-		// extend the log.
-		if !s.live && s.isCompacted() && len(out.ranges) > 0 && l.hasGeneration {
-			limit = min(limit, max(out.End, out.ranges[len(out.ranges)-1].next))
-		}
-		// Skip a source that is wholly stale, wholly below the log start, or replaced by compaction.
-		if limit <= s.seg.base || l.hasStart && limit <= l.start || l.isSuperseded(s) {
-			continue
-		}
-
-		scan, err := scanSource(fsys, s, limit)
-		if err != nil {
+	for _, source := range sources {
+		if err := out.mergeSource(fsys, source); err != nil {
 			return out, err
-		}
-		before := len(out.ranges)
-		for _, r := range scan.ranges {
-			if err := out.insert(fsys, r); err != nil {
-				return out, err
-			}
-		}
-		used := len(out.ranges) > before
-
-		out.HasFiles = out.HasFiles || s.onDisk
-		// A source that contradicts its index or the journal may have contributed wrong batches.
-		if used && scan.mismatch {
-			out.isPrefix = false
-		}
-		if used && s.isCompacted() && !s.live {
-			out.isPrefix = false
-			l.revertToStartSnapshot() // it may list open transactions whose markers this source lacks
-		}
-		// If the log start is unknown, every source counts towards it, except a compacted one that is
-		// neither live nor used, which may never have been part of the log.
-		if !l.hasStart && (used || !s.isCompacted() || s.live) {
-			out.Start = min(out.Start, s.seg.base)
-		}
-		// Appends begin a segment at the log end, so the log reached this base even if no batch survives.
-		if !s.isCompacted() {
-			out.End = max(out.End, s.seg.base)
 		}
 	}
 	out.finish()
@@ -89,38 +51,105 @@ func mergeLog(fsys vfs.FS, l *logMetadata) (SalvagedLog, error) {
 	return out, nil
 }
 
-// usableSources returns the sources from the most trusted to the least: the live ones, then the other
-// uncompacted ones, and last the other compacted ones, which may be the output of an unfinished compaction.
-// It also adds to l the truncations that the sources' generations reveal.
-func (l *logMetadata) usableSources() []*salvageSource {
-	rank := func(s *salvageSource) int {
-		switch {
-		case s.live:
-			return 0
-		case !s.isCompacted():
-			return 1
-		}
-		return 2
+// mergeSource adds the intact batches of a source that are not stale and whose offsets the log still lacks.
+func (l *SalvagedLog) mergeSource(fsys vfs.FS, source *salvageSource) error {
+	meta := l.metadata
+	doubtful := source.trust() == trustDoubtful
+	limit := meta.staleFrom(source)
+	// A doubtful source may fill holes, but not extend the log.
+	if doubtful && len(l.ranges) > 0 && meta.hasGeneration {
+		limit = min(limit, max(l.End, l.ranges[len(l.ranges)-1].next))
 	}
-	// Within rank 2 the newest generation comes first. Otherwise sources ascend by base offset, and the
+	whollyStale := limit <= source.seg.base
+	belowLogStart := meta.hasStart && limit <= meta.start
+	if whollyStale || belowLogStart || meta.isSuperseded(source) {
+		return nil
+	}
+
+	scan, err := scanSource(fsys, source, limit)
+	if err != nil {
+		return err
+	}
+	before := len(l.ranges)
+	for _, r := range scan.ranges {
+		if err := l.insert(fsys, r); err != nil {
+			return err
+		}
+	}
+	used := len(l.ranges) > before
+
+	l.HasFiles = l.HasFiles || source.onDisk
+	// A source that contradicts its index or the journal may have contributed wrong batches.
+	if used && scan.mismatch {
+		l.isPrefix = false
+	}
+	if used && doubtful {
+		l.isPrefix = false
+		meta.revertToStartSnapshot() // the newer one may list open transactions whose markers this source lacks
+	}
+	// If the log start is unknown, every source counts towards it, except an unused doubtful one, which may
+	// never have been part of the log.
+	if !meta.hasStart && (used || !doubtful) {
+		l.Start = min(l.Start, source.seg.base)
+	}
+	// Appends begin a segment at the log end, so the log reached this base even if no batch survives.
+	if !source.isCompacted() {
+		l.End = max(l.End, source.seg.base)
+	}
+	return nil
+}
+
+// A sourceTrust ranks a source. Lower values are trusted more.
+type sourceTrust int
+
+const (
+	trustLive     sourceTrust = iota
+	trustAppended             // not live, and written by appends
+	// A doubtful source is compacted and not live. It may predate a truncation, or be the output of an
+	// unfinished compaction.
+	trustDoubtful
+)
+
+func (s *salvageSource) trust() sourceTrust {
+	switch {
+	case s.live:
+		return trustLive
+	case !s.isCompacted():
+		return trustAppended
+	}
+	return trustDoubtful
+}
+
+// usableSources returns the sources from the most trusted to the least. It also adds to l the truncations
+// that the sources' generations reveal.
+func (l *logMetadata) usableSources() []*salvageSource {
+	// Among doubtful sources the newest generation comes first. Otherwise sources ascend by base offset, and the
 	// newest generation comes first among equal ones.
 	//pawl:total-order base and generation are the key
 	sources := slices.SortedFunc(maps.Values(l.sources), func(a, b *salvageSource) int {
+		newestFirst := compareTieLess(int64(b.seg.generation), int64(a.seg.generation))
 		switch {
-		case rank(a) != rank(b):
-			return rank(a) - rank(b)
-		case rank(a) == 2 && a.seg.generation != b.seg.generation:
-			return compareTieLess(int64(b.seg.generation), int64(a.seg.generation))
+		case a.trust() != b.trust():
+			return int(a.trust() - b.trust())
+		case a.trust() == trustDoubtful && a.seg.generation != b.seg.generation:
+			return newestFirst
 		case a.seg.base != b.seg.base:
 			return compareOffsets(a.seg.base, b.seg.base)
 		}
-		return compareTieLess(int64(b.seg.generation), int64(a.seg.generation))
+		return newestFirst
 	})
 	// If the log's end is known, so is its final generation. A higher one then belongs to an earlier,
 	// deleted log with the same id.
 	sources = slices.DeleteFunc(sources, func(s *salvageSource) bool {
 		return l.endKnown && !s.isCompacted() && s.seg.generation > l.generation
 	})
+	l.inferTruncations(sources)
+	return sources
+}
+
+// inferTruncations adds the truncations that the generations of the uncompacted sources reveal, and raises the
+// log's generation to the newest of them.
+func (l *logMetadata) inferTruncations(sources []*salvageSource) {
 	newest := l.generation
 	for _, s := range sources {
 		if s.isCompacted() {
@@ -139,7 +168,6 @@ func (l *logMetadata) usableSources() []*salvageSource {
 		newest = max(newest, t.generation)
 	}
 	l.generation = newest
-	return sources
 }
 
 // isSuperseded reports whether a finished compaction has replaced the source. Such a source must not be used:
@@ -202,16 +230,21 @@ func (l *SalvagedLog) insert(fsys vfs.FS, r intactRange) error {
 	return err
 }
 
-// finish computes the log's start and end offsets, joins adjacent ranges of one source, and lists the lost
-// offsets. It then adjusts the compaction state and the partition snapshot in l.metadata to what is left.
+// finish completes the log once all its sources are merged.
 func (l *SalvagedLog) finish() {
-	m := l.metadata
 	if n := len(l.ranges); n > 0 {
 		l.End = max(l.End, l.ranges[n-1].next)
 	}
 	l.Start = min(l.Start, l.End)
-	l.EndUnknown = !m.endKnown
+	l.EndUnknown = !l.metadata.endKnown
+	l.joinRanges()
+	l.listLost()
+	l.adjustMetadata()
+}
 
+// joinRanges joins adjacent ranges of one source, and drops those below the log start. It also checks the order
+// of their leader epochs.
+func (l *SalvagedLog) joinRanges() {
 	var joined []intactRange
 	epoch := record.LeaderEpoch(math.MinInt32)
 	for _, r := range l.ranges {
@@ -230,15 +263,16 @@ func (l *SalvagedLog) finish() {
 		}
 	}
 	l.ranges = slices.DeleteFunc(joined, func(r intactRange) bool { return r.next <= l.Start })
+}
 
+// listLost sets l.Lost to the offsets that no range covers.
+func (l *SalvagedLog) listLost() {
 	next := l.Start
-	compacted := false
 	for _, r := range l.ranges {
 		if r.first > next {
 			l.Lost = append(l.Lost, OffsetRange{next, r.first})
 		}
 		next = r.next
-		compacted = compacted || r.compacted
 	}
 	if next < l.End {
 		l.Lost = append(l.Lost, OffsetRange{next, l.End})
@@ -247,7 +281,12 @@ func (l *SalvagedLog) finish() {
 		l.Damaged = true
 		l.isPrefix = false
 	}
+}
 
+// adjustMetadata fits the compaction state and the partition snapshot to what is left of the log.
+func (l *SalvagedLog) adjustMetadata() {
+	m := l.metadata
+	compacted := slices.ContainsFunc(l.ranges, func(r intactRange) bool { return r.compacted })
 	switch {
 	case m.exact: // no journal group is missing, so the compaction state is right
 	case compacted: // the log may have missed tombstones, so a follower must not continue it

@@ -266,7 +266,9 @@ func (m *salvageMetadata) applyRecord(rec journalRecord) {
 	appends := rec.kind == kindBatches || rec.isExtent()
 	// The log certainly does not exist if it is unknown or deleted, and no group is missing that could have
 	// created it.
-	certainlyAbsent := l == nil && m.complete || l != nil && l.deleted && l.exact
+	neverCreated := l == nil && m.complete
+	stillDeleted := l != nil && l.deleted && l.exact
+	certainlyAbsent := neverCreated || stillDeleted
 	switch {
 	case rec.kind == kindReset:
 		l = m.addCreatedLog(rec.log, rec.offset, rec.nextGeneration)
@@ -401,7 +403,8 @@ func (l *logMetadata) applyAppend(rec journalRecord) {
 			l.end = b.NextOffset()
 		}
 	default: // an extent
-		s.extentChecksums = append(s.extentChecksums, rangeChecksum{byteRange{rec.pos, rec.pos + rec.extentBytes}, record.HeaderSize, rec.headersCRC})
+		extent := byteRange{rec.pos, rec.pos + rec.extentBytes}
+		s.extentChecksums = append(s.extentChecksums, rangeChecksum{byteRange: extent, width: record.HeaderSize, crc: rec.headersCRC})
 		l.end = rec.offset
 	}
 }
@@ -455,8 +458,13 @@ func (m *salvageMetadata) listSegments(fsys vfs.FS) error {
 		s.onDisk = s.onDisk || !isIndex
 	}
 	for _, name := range names {
-		if key, newestStale, ok := parseMarkerName(name); ok && m.logs[key.log] != nil && m.logs[key.log].sources[key] != nil {
-			m.logs[key.log].sources[key].marker = &reusedFile{newestStale: newestStale}
+		// A marker file says that its segment overwrites a deleted one; see reused_file.go.
+		key, newestStale, ok := parseMarkerName(name)
+		if !ok || m.logs[key.log] == nil {
+			continue
+		}
+		if s := m.logs[key.log].sources[key]; s != nil {
+			s.marker = &reusedFile{newestStale: newestStale}
 		}
 	}
 	for _, l := range m.logs { //pawl:unordered a maximum

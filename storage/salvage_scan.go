@@ -77,58 +77,63 @@ type sourceScan struct {
 }
 
 // scanSource finds the intact batches of a source below an offset.
-func scanSource(fsys vfs.FS, s *salvageSource, limit record.Offset) (scan sourceScan, err error) {
-	runs, err := readIndexChecksums(fsys, s)
+func scanSource(fsys vfs.FS, source *salvageSource, limit record.Offset) (scan sourceScan, err error) {
+	runs, err := readIndexChecksums(fsys, source)
 	if err != nil {
 		return scan, err
 	}
-	f, err := openSource(fsys, s)
+	file, err := openSource(fsys, source)
 	if err != nil {
 		return scan, err
 	}
-	defer f.Close()
+	defer file.Close()
 	// Batches are compared with two series of checksums: those of the index, and those of the journal's extents.
-	cursors := []*checksumCursor{{remaining: runs}, {remaining: s.extentChecksums}}
-	w := f.cursor(byteRange{0, f.size})
-	w.marker = s.marker
-	next := s.seg.base
+	checksums := []*checksumCursor{{remaining: runs}, {remaining: source.extentChecksums}}
+	cursor := file.cursor(byteRange{0, file.size})
+	cursor.marker = source.marker
+	next := source.seg.base
 	// A segment has no offset more than maxOffsetDelta above its base. The inner min avoids an overflow.
-	limit = min(limit, s.seg.base+min(maxOffsetDelta+1, noLimit-s.seg.base))
-	for w.pos < w.end && next < limit && f.err == nil {
+	limit = min(limit, source.seg.base+min(maxOffsetDelta+1, noLimit-source.seg.base))
+	for cursor.pos < cursor.end && next < limit && file.err == nil {
 		// Expect the batch with the next offset. If it is corrupt, continue at an intact one with a
 		// higher offset.
-		b := intactBatch(w, next, next, limit)
+		b := intactBatch(cursor, next, next, limit)
 		if b == nil {
-			b = resynchronize(w, next+1, limit)
+			b = resynchronize(cursor, next+1, limit)
 		}
 		if b == nil {
 			break
 		}
-		for _, c := range cursors {
-			c.add(b, w.pos)
+		for _, c := range checksums {
+			c.add(b, cursor.pos)
 		}
-		scan.add(s, b, w.pos)
-		w.pos += int64(len(b))
+		scan.add(source, b, cursor.pos)
+		cursor.pos += int64(len(b))
 		next = b.NextOffset()
-		s.writtenBytes = w.pos
+		source.writtenBytes = cursor.pos
 	}
-	s.writtenBytes = max(s.writtenBytes, s.size)
-	for _, c := range slices.Concat(runs, s.extentChecksums) {
-		s.writtenBytes = max(s.writtenBytes, c.to)
+	source.writtenBytes = max(source.writtenBytes, source.size)
+	for _, c := range slices.Concat(runs, source.extentChecksums) {
+		source.writtenBytes = max(source.writtenBytes, c.to)
 	}
-	for _, c := range cursors {
+	for _, c := range checksums {
 		for _, mismatched := range c.mismatched {
 			scan.dropCorruptEpoch(mismatched)
 		}
 	}
-	return scan, f.err
+	return scan, file.err
 }
 
 // add extends the last range, or begins one after corruption or a change of the leader epoch.
 func (scan *sourceScan) add(s *salvageSource, b record.Batch, pos int64) {
 	n := len(scan.ranges)
 	if n == 0 || scan.ranges[n-1].to != pos || scan.ranges[n-1].epoch != b.LeaderEpoch() {
-		scan.ranges = append(scan.ranges, intactRange{source: s, byteRange: byteRange{from: pos}, first: b.BaseOffset(), epoch: b.LeaderEpoch()})
+		scan.ranges = append(scan.ranges, intactRange{
+			source:    s,
+			byteRange: byteRange{from: pos},
+			first:     b.BaseOffset(),
+			epoch:     b.LeaderEpoch(),
+		})
 	}
 	r := &scan.ranges[len(scan.ranges)-1]
 	r.to = pos + int64(len(b))
@@ -167,16 +172,16 @@ func (scan *sourceScan) dropCorruptEpoch(mismatched byteRange) {
 
 // intactBatch returns the batch at the cursor's position if it is intact, is not left from an earlier use of the
 // file, begins at an offset in [low, high] and ends at or below limit.
-func intactBatch(w *batchCursor, low, high, limit record.Offset) record.Batch {
-	h, _, err := w.header()
-	if err != nil || h.BaseOffset() < low || h.BaseOffset() > high || w.marker.rejects(h) {
+func intactBatch(cursor *batchCursor, low, high, limit record.Offset) record.Batch {
+	h, _, err := cursor.header()
+	if err != nil || h.BaseOffset() < low || h.BaseOffset() > high || cursor.marker.rejects(h) {
 		return nil
 	}
 	// Subtracting from limit avoids an overflow with a corrupt header.
 	if h.BaseOffset() >= limit-record.Offset(max(h.LastOffsetDelta(), 0)) {
 		return nil
 	}
-	b, err := w.verifiedBatch()
+	b, err := cursor.verifiedBatch()
 	if err != nil {
 		return nil
 	}
@@ -187,32 +192,32 @@ func intactBatch(w *batchCursor, low, high, limit record.Offset) record.Batch {
 // limit), and returns it, or nil. low is one more than the offset that the corrupt batch should have had.
 // A record's value may itself contain a whole batch, which must not be taken for part of the log. So the
 // position that the corrupt batch's length points to is tried before any byte-by-byte search.
-func resynchronize(w *batchCursor, low, limit record.Offset) record.Batch {
-	corruptPos := w.pos
-	if _, size, err := w.header(); err == nil {
-		w.pos += size
-		if b := intactBatch(w, low, limit, limit); b != nil {
+func resynchronize(cursor *batchCursor, low, limit record.Offset) record.Batch {
+	corruptPos := cursor.pos
+	if _, size, err := cursor.header(); err == nil {
+		cursor.pos += size
+		if b := intactBatch(cursor, low, limit, limit); b != nil {
 			return b
 		}
 	}
-	w.pos = corruptPos
-	if b := skipCorruptBatch(w, low, limit); b != nil {
+	cursor.pos = corruptPos
+	if b := skipCorruptBatch(cursor, low, limit); b != nil {
 		return b
 	}
-	for b := searchBatch(w, low, limit); b != nil; {
-		start := w.pos
+	for b := searchBatch(cursor, low, limit); b != nil; {
+		start := cursor.pos
 		end := start + int64(len(b))
 		next := b.NextOffset()
-		w.pos = end
+		cursor.pos = end
 		// Judge the candidate by the next intact batch. Accept it if there is none, or if that continues
 		// at later offsets and begins either directly after it or far enough away for a corrupt batch to
 		// lie between. Otherwise the candidate was inside a record, and the next batch becomes the
 		// candidate.
-		b = searchBatch(w, low, limit)
-		plausiblePos := w.pos == end || w.pos >= end+record.HeaderSize
+		b = searchBatch(cursor, low, limit)
+		plausiblePos := cursor.pos == end || cursor.pos >= end+record.HeaderSize
 		if b == nil || b.BaseOffset() >= next && plausiblePos {
-			w.pos = start
-			return intactBatch(w, low, limit, limit)
+			cursor.pos = start
+			return intactBatch(cursor, low, limit, limit)
 		}
 	}
 	return nil
@@ -222,12 +227,12 @@ func resynchronize(w *batchCursor, low, limit record.Offset) record.Batch {
 // and normally returns nil. If the header has the expected offset (low-1) and magic byte, its length is
 // believed and the batch's records are skipped. Otherwise the cursor advances by one byte. If the CRC
 // shows that the batch is really shorter and only its length is wrong, the result is the batch after it.
-func skipCorruptBatch(w *batchCursor, low, limit record.Offset) record.Batch {
+func skipCorruptBatch(cursor *batchCursor, low, limit record.Offset) record.Batch {
 	// crcFrom is the position in a batch from which its CRC is computed.
 	const crcFrom = 21
-	corruptPos := w.pos
-	header, err := w.peek(record.HeaderSize)
-	w.pos++
+	corruptPos := cursor.pos
+	header, err := cursor.peek(record.HeaderSize)
+	cursor.pos++
 	if err != nil {
 		return nil
 	}
@@ -240,39 +245,44 @@ func skipCorruptBatch(w *batchCursor, low, limit record.Offset) record.Batch {
 	want := record.Batch(header).CRC()
 	sum := crc32.New(castagnoli)
 	summed := corruptPos + crcFrom
-	for w.pos = corruptPos + record.HeaderSize; searchBatch(w, low, limit) != nil && w.pos < corruptPos+size; w.pos++ {
-		io.Copy(sum, io.NewSectionReader(w.file, summed, w.pos-summed)) // sourceFile.err keeps any read error
-		summed = w.pos
+	claimedEnd := corruptPos + size
+	for cursor.pos = corruptPos + record.HeaderSize; ; cursor.pos++ {
+		candidate := searchBatch(cursor, low, limit)
+		if candidate == nil || cursor.pos >= claimedEnd {
+			break
+		}
+		io.Copy(sum, io.NewSectionReader(cursor.file, summed, cursor.pos-summed)) // sourceFile.err keeps any read error
+		summed = cursor.pos
 		if sum.Sum32() == want {
-			return intactBatch(w, low, limit, limit)
+			return intactBatch(cursor, low, limit, limit)
 		}
 	}
-	w.pos = min(corruptPos+size, w.end)
+	cursor.pos = min(claimedEnd, cursor.end)
 	return nil
 }
 
 // searchBatch advances a cursor to an intact batch within the offsets [low, limit), and returns it.
-func searchBatch(w *batchCursor, low, limit record.Offset) record.Batch {
+func searchBatch(cursor *batchCursor, low, limit record.Offset) record.Batch {
 	// Only positions with Kafka's magic byte at the right place in the header are worth verifying.
 	const magicAt = 16
-	for ; w.pos+record.HeaderSize <= w.end; w.pos++ {
-		window, err := w.peek(min(minReadBytes, w.end-w.pos))
+	for ; cursor.pos+record.HeaderSize <= cursor.end; cursor.pos++ {
+		window, err := cursor.peek(min(minReadBytes, cursor.end-cursor.pos))
 		if err != nil {
 			return nil
 		}
 		i := bytes.IndexByte(window[magicAt:], batchMagic)
 		if i < 0 {
-			w.pos += int64(len(window)) - magicAt - 1 // with w.pos++, the first position not yet ruled out
+			cursor.pos += int64(len(window)) - magicAt - 1 // with cursor.pos++, the first position not yet ruled out
 			continue
 		}
-		w.pos += int64(i)
-		if b := intactBatch(w, low, limit, limit); b != nil {
+		cursor.pos += int64(i)
+		if b := intactBatch(cursor, low, limit, limit); b != nil {
 			return b
 		}
-		// Skip a stale batch whole, because its records may contain batches.
-		if h, size, err := w.header(); err == nil && w.marker.rejects(h) && size <= maxBatchBytes {
-			if _, err := w.verifiedBatch(); err == nil {
-				w.pos += size - 1
+		// If the batch is left from an earlier use of the file, skip all of it, because its records may contain batches.
+		if h, size, err := cursor.header(); err == nil && cursor.marker.rejects(h) && size <= maxBatchBytes {
+			if _, err := cursor.verifiedBatch(); err == nil {
+				cursor.pos += size - 1
 			}
 		}
 	}

@@ -46,7 +46,10 @@ type salvageWriter struct {
 func (p *Salvage) stageFiles(opts SalvageOptions) (replaced []string, err error) {
 	m := p.metadata
 	w := &salvageWriter{Salvage: p, opts: opts, inPlace: map[string]bool{}, store: &Store{
-		volume: &volume{p.fs, m.indexInterval}, logs: map[LogID]*Log{}, upgraded: m.upgraded, lastCompactedGeneration: m.lastCompactedGeneration,
+		volume:                  &volume{p.fs, m.indexInterval},
+		logs:                    map[LogID]*Log{},
+		upgraded:                m.upgraded,
+		lastCompactedGeneration: m.lastCompactedGeneration,
 	}}
 	defer func() { err = errors.Join(err, w.closeFiles()) }()
 	if err := resetStagingDir(p.fs); err != nil {
@@ -92,7 +95,8 @@ func (w *salvageWriter) writeCheckpoint() error {
 	if err := journal.CreateEmpty(w.fs, stagingDir, seq, lastGroup+1); err != nil {
 		return err
 	}
-	return checkpoint.Write(w.fs, path.Join(stagingDir, checkpointName), w.store.encodeCheckpointAt(w.metadata.indexInterval, seq, lastGroup))
+	payload := w.store.encodeCheckpointAt(w.metadata.indexInterval, seq, lastGroup)
+	return checkpoint.Write(w.fs, path.Join(stagingDir, checkpointName), payload)
 }
 
 // replacedFiles lists the files of the old store that the new one does not use in place: its checkpoint,
@@ -118,30 +122,35 @@ func (w *salvageWriter) replacedFiles() (replaced []string, err error) {
 // writeLog writes the files of one log and adds it to w.store. Every range becomes a sealed segment, and
 // appends continue in a new generation, so that no old file name gets new bytes.
 func (w *salvageWriter) writeLog(l *SalvagedLog) error {
-	m := l.metadata
+	meta := l.metadata
 	accepted := w.opts.Accept != nil && w.opts.Accept(l)
-	active := w.store.newSegment(l.ID, l.End, m.generation+1)
-	// v is the new log, which writeHole and writeRange extend. Its initial segment only sets the log start
+	active := w.store.newSegment(l.ID, l.End, meta.generation+1)
+	// state is the new log, which writeHole and writeRange extend. Its initial segment only sets the log start
 	// offset, and is discarded. For each segment, setActive starts it, addBatch accounts for a batch, and
-	// v.roll(nil) seals it and returns its index entries.
-	v := newLogState(w.store.newSegment(l.ID, l.Start, 0))
+	// state.roll(nil) seals it and returns its index entries.
+	state := newLogState(w.store.newSegment(l.ID, l.Start, 0))
 	for _, r := range l.ranges {
-		if err := w.writeHole(v, r.first, r.epoch, accepted); err != nil {
+		if err := w.writeHole(state, r.first, r.epoch, accepted); err != nil {
 			return err
 		}
-		if err := w.writeRange(v, r); err != nil {
+		if err := w.writeRange(state, r); err != nil {
 			return err
 		}
 	}
-	if err := w.writeHole(v, l.End, 0, accepted); err != nil {
+	if err := w.writeHole(state, l.End, 0, accepted); err != nil {
 		return err
 	}
-	v.setActive(active)
-	v.generation = active.generation
-	v.compaction = m.compaction
-	v.epochs = dropEpochsBefore(v.epochs, v.start)
-	setGapTimes(v.sealed)
-	log := &Log{state: v, snapshot: m.snapshot, snapshotEnd: m.snapshotEnd, rare: &rareLogState{startSnapshot: m.startSnapshot}}
+	state.setActive(active)
+	state.generation = active.generation
+	state.compaction = meta.compaction
+	state.epochs = dropEpochsBefore(state.epochs, state.start)
+	setGapTimes(state.sealed)
+	log := &Log{
+		state:       state,
+		snapshot:    meta.snapshot,
+		snapshotEnd: meta.snapshotEnd,
+		rare:        &rareLogState{startSnapshot: meta.startSnapshot},
+	}
 	if mark := w.markFor(l, accepted); mark != nil {
 		log.setSalvageMark(mark)
 	}
@@ -250,26 +259,26 @@ func setGapTimes(segments []*segment) {
 
 // writeRange appends a range to the log as one sealed segment. A range at the start of its file stays in
 // that file, and any other is copied to a new one.
-func (w *salvageWriter) writeRange(v *logState, r intactRange) error {
-	s := r.source
-	seg := w.store.newSegment(v.log, s.seg.base, s.seg.generation)
+func (w *salvageWriter) writeRange(state *logState, r intactRange) error {
+	source := r.source
+	seg := w.store.newSegment(state.log, source.seg.base, source.seg.generation)
 	if r.from > 0 {
-		seg = w.newSegment(v.log, r.first)
+		seg = w.newSegment(state.log, r.first)
 	}
-	v.setActive(seg)
+	state.setActive(seg)
 	err := eachBatchInRange(w.fs, r, func(b record.Batch, _ int64) error {
-		v.addBatch(b, seg.indexInterval)
+		state.addBatch(b, seg.indexInterval)
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	// The metadata recorded the time of the source's last append when the source had s.size bytes. That
+	// The metadata recorded the time of the source's last append when the source had source.size bytes. That
 	// time still applies if the range ends within those bytes.
-	if s.times.modified != 0 && r.to <= s.size {
-		v.times.modified = s.times.modified
+	if source.times.modified != 0 && r.to <= source.size {
+		state.times.modified = source.times.modified
 	}
-	file, err := openSource(w.fs, s)
+	file, err := openSource(w.fs, source)
 	if err != nil {
 		return err
 	}
@@ -282,7 +291,7 @@ func (w *salvageWriter) writeRange(v *logState, r intactRange) error {
 	if err != nil {
 		return err
 	}
-	entries := v.roll(nil)
+	entries := state.roll(nil)
 	return w.writeIndex(seg, entries)
 }
 

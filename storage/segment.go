@@ -40,7 +40,7 @@ type segment struct {
 	file  atomic.Pointer[vfs.File]
 	index atomic.Pointer[vfs.File]
 
-	reused *reusedFile // not nil if the file has had a marker; belongs to the log writer
+	reused *reusedFile // not nil if the file has had a reuse marker (see reused_file.go); belongs to the log writer
 
 	// verifyBelow is the position at which this process's own writes begin. Earlier bytes are
 	// verified before they are first served.
@@ -151,8 +151,20 @@ func (s *segment) openOnce(p *atomic.Pointer[vfs.File], name func(*segment) stri
 
 // truncatedTo returns a sealed segment for the first size bytes of the same file.
 func (s *segment) truncatedTo(size int64, next record.Offset, entries int64, maxTime record.Timestamp, times segmentTimes) *segment {
-	c := &segment{volume: s.volume, log: s.log, base: s.base, generation: s.generation, size: size, next: next,
-		numEntries: entries, maxTime: maxTime, times: times, neededUntil: s.neededUntil, unsynced: s.unsynced, verifyBelow: min(s.verifyBelow, size)}
+	c := &segment{
+		volume:      s.volume,
+		log:         s.log,
+		base:        s.base,
+		generation:  s.generation,
+		size:        size,
+		next:        next,
+		numEntries:  entries,
+		maxTime:     maxTime,
+		times:       times,
+		neededUntil: s.neededUntil,
+		unsynced:    s.unsynced,
+		verifyBelow: min(s.verifyBelow, size),
+	}
 	c.file.Store(s.file.Load())
 	c.index.Store(s.index.Load())
 	s.mu.Lock()

@@ -5,7 +5,10 @@ package storage
 //
 // A checkpoint turns such a file into a spare instead of removing it. A spare is used only by the log that it
 // came from, so a file never holds the records of two partitions. A log keeps at most as many spares as it has
-// recently begun segments. reused_file.go handles a spare once a segment has taken it.
+// recently begun segments.
+//
+// Once a segment has taken a spare, the part that it has not overwritten yet is the stale tail, and an empty marker
+// file records that the tail exists. reused_file.go handles both.
 
 import (
 	"errors"
@@ -70,7 +73,7 @@ type reusePool struct {
 	reused []*reusedFile // the segments whose markers exist
 }
 
-// ReuseStatus may be called on any goroutine.
+// ReuseStatus describes the deleted data that the store keeps. It may be called on any goroutine.
 func (s *Store) ReuseStatus() (status ReuseStatus) {
 	add := func(bytes int64, since time.Duration) {
 		if bytes > 0 && (status.Bytes == 0 || since < status.Since) {
@@ -120,7 +123,11 @@ func (b *reuseBudget) admit(bytes int64, since time.Duration) bool {
 func (b *reuseBudget) admitSpare(sp *spare) bool {
 	id := sp.seg.log
 	l := b.logs[id]
-	if l == nil || l.state.generation != sp.logGeneration || b.demand[id] == 0 || !b.admit(sp.seg.size, sp.since) {
+	usable := l != nil && l.state.generation == sp.logGeneration
+	if !usable || b.demand[id] == 0 {
+		return false
+	}
+	if !b.admit(sp.seg.size, sp.since) {
 		return false
 	}
 	b.demand[id]--
@@ -139,26 +146,35 @@ func (b *reuseBudget) chooseSpares(files []obsoleteFile) {
 	}
 }
 
+// countRecentRolls dates the new rolls, forgets those older than the policy's MaxAge, and returns the number that
+// each log has left.
+func (p *reusePool) countRecentRolls(policy ReusePolicy) map[LogID]int {
+	for _, id := range p.newRolls {
+		p.rolls = append(p.rolls, segmentRoll{id, policy.Now})
+	}
+	p.newRolls = nil
+	p.rolls = slices.DeleteFunc(p.rolls, func(r segmentRoll) bool { return policy.Now-r.at >= policy.MaxAge })
+	counts := map[LogID]int{}
+	for _, r := range p.rolls {
+		counts[r.log]++
+	}
+	return counts
+}
+
 // applyReusePolicy makes the spares that may not stay obsolete. It returns the reused files whose stale tails and
 // markers must go, and what is left for new spares.
 func (s *Store) applyReusePolicy() (finished []*reusedFile, budget *reuseBudget) {
 	pool := &s.reuse
-	budget = &reuseBudget{ReusePolicy: s.options.Reuse, logs: s.logs, demand: map[LogID]int{}}
-	for _, id := range pool.newRolls {
-		pool.rolls = append(pool.rolls, segmentRoll{id, budget.Now})
-	}
-	pool.newRolls = nil
-	pool.rolls = slices.DeleteFunc(pool.rolls, func(r segmentRoll) bool { return budget.Now-r.at >= budget.MaxAge })
-	for _, r := range pool.rolls {
-		budget.demand[r.log]++
-	}
+	budget = &reuseBudget{ReusePolicy: s.options.Reuse, logs: s.logs, demand: pool.countRecentRolls(s.options.Reuse)}
 
 	pool.mu.Lock()
 	defer pool.mu.Unlock()
 	for _, r := range pool.reused {
 		l := s.logs[r.seg.log]
 		isActive := l != nil && l.state.active == r.seg
-		if stale := r.staleBytes(); !isActive || stale == 0 || !budget.admit(stale, r.spareSince) {
+		stale := r.staleBytes()
+		keepsTail := isActive && stale > 0 && budget.admit(stale, r.spareSince)
+		if !keepsTail {
 			finished = append(finished, r)
 			s.markDirty(r.seg) // its marker may go only after a sync
 		}
@@ -211,6 +227,7 @@ func (p *reusePool) takeSpare(seg *segment, batches []record.Batch) *spare {
 		return nil
 	}
 	sp := p.spares[i]
+	// A salvage tells new batches from stale ones by their timestamps, so all must be newer than the spare's.
 	if slices.ContainsFunc(batches, func(b record.Batch) bool { return b.MaxTimestamp() <= sp.seg.maxTime }) {
 		return nil
 	}

@@ -126,7 +126,8 @@ func (sp *pendingSplit) copyTail(s *Store, p segmentView, progress *CompactionPr
 		progress.ReadBytes += int64(len(buf))
 		// The output is created after the first read, which yields its base offset.
 		if sp.output == nil {
-			sp.output = s.newSegmentWriter(&segment{log: p.seg.log, base: scanner.runs[0].firstOffset}, nil, readAheadBytes, &progress.WrittenBytes)
+			start := &segment{log: p.seg.log, base: scanner.runs[0].firstOffset}
+			sp.output = s.newSegmentWriter(start, nil, readAheadBytes, &progress.WrittenBytes)
 		}
 		for len(buf) > 0 {
 			var b record.Batch

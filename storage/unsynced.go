@@ -150,6 +150,17 @@ func (r *replay) recoverUnsynced() error {
 	if err := r.rewriteExtents(); err != nil {
 		return err
 	}
+	if err := r.truncateLostTails(); err != nil {
+		return err
+	}
+	if len(r.store.unsynced) == 0 {
+		return nil
+	}
+	return r.store.flush()
+}
+
+// truncateLostTails ends each log before its first lost extent. One journal group commits all the truncations.
+func (r *replay) truncateLostTails() error {
 	var truncations []journalRecord
 	for _, id := range r.store.sortedLogIDs() {
 		l := r.logs[id]
@@ -182,10 +193,7 @@ func (r *replay) recoverUnsynced() error {
 		}
 		l.trimBatches() // do not report the truncated batches in RecoveredLog.After
 	}
-	if len(r.store.unsynced) == 0 {
-		return nil
-	}
-	return r.store.flush()
+	return nil
 }
 
 // An unsyncedRange is the bytes of a segment from pos on, which are not known to be synced.
@@ -201,7 +209,10 @@ func (r *replay) rewriteExtents() error {
 	var ranges []unsyncedRange
 	for _, id := range r.store.sortedLogIDs() {
 		l := r.logs[id]
-		for i := 0; i < l.state.numSegments() && len(l.unsyncedFrom) > 0 && l.state.damage == nil; i++ {
+		if len(l.unsyncedFrom) == 0 || l.state.damage != nil {
+			continue
+		}
+		for i := range l.state.numSegments() {
 			p := l.state.segmentAt(i)
 			if pos, ok := l.unsyncedFrom[segmentKey{id, int64(p.seg.base), p.seg.generation}]; ok && pos < p.size {
 				ranges = append(ranges, unsyncedRange{segmentView: p, pos: pos})

@@ -130,10 +130,10 @@ func (p segmentView) read(from, limit record.Offset, maxBytes int64) (Region, er
 	if err != nil {
 		return Region{}, err
 	}
-	w := batchCursor{file: f, name: p.seg.name(), pos: e.pos, end: e.end()}
-	first, size, err := w.seek(from)
+	cursor := batchCursor{file: f, name: p.seg.name(), pos: e.pos, end: e.end()}
+	first, size, err := cursor.seek(from)
 	if err != nil {
-		return Region{}, p.recordDamage(w.pos, e.end(), err)
+		return Region{}, p.recordDamage(cursor.pos, e.end(), err)
 	}
 	if first.NextOffset() > limit {
 		// Either the batch extends beyond the limit, or its header was corrupted after it was
@@ -141,10 +141,10 @@ func (p segmentView) read(from, limit record.Offset, maxBytes int64) (Region, er
 		// error.
 		return Region{}, p.checkRuns(e)
 	}
-	r := Region{Log: p.seg.log, File: f, Pos: w.pos, Len: size}
-	w.pos += size
+	region := Region{Log: p.seg.log, File: f, Pos: cursor.pos, Len: size}
+	cursor.pos += size
 	// last is the last run that ends within both maxBytes and limit, or i-1 if not even run i does.
-	last, err := ix.lastWithin(i, r.Pos+maxBytes, limit)
+	last, err := ix.lastWithin(i, region.Pos+maxBytes, limit)
 	if err != nil {
 		return Region{}, err
 	}
@@ -152,21 +152,20 @@ func (p segmentView) read(from, limit record.Offset, maxBytes int64) (Region, er
 		if e, err = ix.verifyThrough(i, e, last); err != nil {
 			return Region{}, err
 		}
-		i = last
-		r.Len = e.end() - r.Pos
-		i++
+		region.Len = e.end() - region.Pos
+		i = last + 1
 		if i == ix.numEntries() {
-			return r, nil
+			return region, nil
 		}
 		if e, err = ix.entry(i); err != nil {
 			return Region{}, err
 		}
 		if e.numBatches == 1 { // this run does not fit, and has no smaller part to add
-			return r, nil
+			return region, nil
 		}
-		w.pos, w.end = e.pos, e.end()
+		cursor.pos, cursor.end = e.pos, e.end()
 	}
-	return p.extend(r, w, e, limit, maxBytes)
+	return p.extend(region, cursor, e, limit, maxBytes)
 }
 
 // extend grows r by the batches of the run e that fit, starting at w's position.

@@ -12,6 +12,10 @@ import (
 // This file checks that an LZ4 frame is portable: that the Java client and librdkafka can both read
 // it. They are stricter than the Go decoder. A block is a series of sequences, each with a token (a
 // literal length and a match length of four bits each), the literals, and a two-byte match offset.
+// Literals are copied to the output as they are, and a match repeats earlier output.
+//
+// lz4Violation checks any frame, in a second pass after decompression, and lz4BlockSize checks each of its
+// blocks. Those two define the rules. The functions before them are a fast path for the usual frames.
 
 // The reference decoder's rules for the end of a block.
 const (
@@ -96,14 +100,18 @@ func appendPortableBlock(dst, block []byte) ([]byte, bool) {
 // few literals. For each such pair of lengths, it checks whether the end of the block could encode them. It may
 // therefore report false positives.
 func mayMatchLate(block, out []byte) bool {
-	const lastStart, offsetBytes = lz4CommonBlockBytes - lz4LastMatch, 2
+	// A block ends with: token | literals | match offset | last token | last literals.
+	const offsetBytes = 2
+	const lastStart = lz4CommonBlockBytes - lz4LastMatch // the last position in out at which a match may start
 	for literals := lz4LastLiterals; len(out)-literals-lz4MinMatch > lastStart; literals++ {
 		tokenAt := len(block) - literals - 1
 		if int(block[tokenAt]>>4) != literals {
 			continue
 		}
 		for match := lz4MinMatch; len(out)-literals-match > lastStart; match++ {
-			if mayPrecedeMatch(block[:max(tokenAt-offsetBytes, 0)], out[:len(out)-literals-match], match) {
+			beforeOffset := block[:max(tokenAt-offsetBytes, 0)]
+			outBeforeMatch := out[:len(out)-literals-match]
+			if mayPrecedeMatch(beforeOffset, outBeforeMatch, match) {
 				return true
 			}
 		}
@@ -131,12 +139,15 @@ func mayPrecedeMatch(block, out []byte, match int) bool {
 // librdkafka fails on them.
 func lz4Violation(src []byte, size int) string {
 	flags, descriptor := src[lz4FlagsAt], src[lz4DescriptorAt]
+	const (
+		fixedFlagBits       = 0b1100_0011 // the version, a reserved bit and the dictionary bit
+		fixedDescriptorBits = 0b1100_1111 // the reserved bits, and the top bit of the block size code
+		validDescriptor     = 0b0100_0000 // no reserved bit, and a code of 4 to 7
+	)
 	switch {
 	case flags&lz4IndependentBit == 0:
 		return "linked blocks"
-	// 0xc3 selects the version, reserved and dictionary bits. The descriptor must have no reserved bit
-	// and a block size code of 4 to 7.
-	case flags&0xc3 != lz4Version || descriptor&0xcf != 0x40:
+	case flags&fixedFlagBits != lz4Version || descriptor&fixedDescriptorBits != validDescriptor:
 		return "a dictionary, a reserved bit or an unknown version in the frame header"
 	}
 	// The codes 4 to 7 stand for 64 KiB, 256 KiB, 1 MiB and 4 MiB.

@@ -115,9 +115,10 @@ func snappyBlockViolation(block []byte) string {
 	}
 	for pos < len(block)-1 {
 		tag := int(block[pos])
-		// This is a two-byte copy (the tag's low bits are 01) whose offset is zero. The offset is the tag's
-		// top three bits and the next byte.
-		if tag&0xe3|int(block[pos+1])<<8 == 1 {
+		// A two-byte copy has 01 in the tag's low bits. Its offset is the tag's top three bits and the next byte.
+		const kindAndOffsetBits, copyWithZeroOffset = 0b111_000_11, 0b01
+		kindAndOffset := tag&kindAndOffsetBits | int(block[pos+1])<<8
+		if kindAndOffset == copyWithZeroOffset {
 			return "an S2 repeat"
 		}
 		if size := snappyElementBytes[tag]; size > 0 {

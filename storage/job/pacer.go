@@ -23,13 +23,13 @@ const (
 	catchUpFactor = 8
 	// MaxPause is the longest pause.
 	MaxPause = 50 * time.Millisecond
-	// minPause is the shortest.
+	// minPause is the shortest pause. A shorter one is skipped.
 	minPause = 500 * time.Microsecond
 	// cachedTimePerMiB is the time within which a read must have come from the page cache. It then gets no pause.
 	cachedTimePerMiB = 150 * time.Microsecond
 )
 
-// Submitted takes each job that is submitted for the directory.
+// Submitted must be called with each job that is submitted for the directory. It counts the bytes of appends.
 func (p *Pacer) Submitted(j Job, now time.Duration) {
 	if a, ok := j.(Append); ok {
 		p.Appended(a.bytes(), now)
@@ -56,7 +56,8 @@ func (p *Pacer) advance(now time.Duration) {
 func (p *Pacer) Pause(r *Result, took, now time.Duration) time.Duration {
 	moved := backgroundBytes(r)
 	pause := p.Period(moved, took, now) - took
-	if pause < minPause || took < time.Duration(moved)*cachedTimePerMiB>>20 {
+	wasCached := took < (time.Duration(moved)*cachedTimePerMiB)>>20
+	if pause < minPause || wasCached {
 		return 0
 	}
 	return pause
@@ -71,8 +72,11 @@ func (p *Pacer) Period(moved int64, took, now time.Duration) time.Duration {
 	if appended == 0 {
 		return 0
 	}
-	allowed := time.Duration(min(moved, 1<<32)) * rateWindow / time.Duration(catchUpFactor*appended)
-	return min(took+min(pauseFactor*took, MaxPause), allowed)
+	yieldingPeriod := took + min(pauseFactor*took, MaxPause)
+	// With catchUpPeriod, the work runs at catchUpFactor times the append rate.
+	const maxMoved = 1 << 32 // keeps the product from overflowing
+	catchUpPeriod := time.Duration(min(moved, maxMoved)) * rateWindow / time.Duration(catchUpFactor*appended)
+	return min(yieldingPeriod, catchUpPeriod)
 }
 
 // backgroundBytes returns how many bytes a job has read if it is background work, and otherwise 0.

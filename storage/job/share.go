@@ -19,9 +19,9 @@ type (
 		storage.BatchQuery
 	}
 
-	// CopyRecords builds an uncompressed batch of copies of a log's records. It handles a prefix of Records, which
-	// has at least one element, and ends before the batch would exceed MaxBytes. Transaction markers are left out,
-	// so the batch is nil if the prefix has nothing else.
+	// CopyRecords builds an uncompressed batch of copies of a log's records, for a dead-letter topic. It handles
+	// Records in order, at least one, and stops before the batch would exceed MaxBytes. Transaction markers are left
+	// out, so the batch is nil if the job has handled nothing else.
 	CopyRecords struct {
 		Ticket      Ticket
 		View        storage.View
@@ -129,6 +129,7 @@ type recordReader struct {
 	readBytes int
 }
 
+// holds reports whether offset is in the current batch, so that find needs no read.
 func (r *recordReader) holds(offset record.Offset) bool {
 	return r.batch != nil && offset < r.batch.NextOffset()
 }

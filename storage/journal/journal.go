@@ -162,11 +162,12 @@ func (j *Journal) rollBack(cause error) error {
 }
 
 // preallocate extends the file with zeros to the next multiple of GrowBytes, after a group of groupBytes
-// was appended. It does nothing if the disk was full, if a quarter of GrowBytes is still free, if the file
-// has its final size, or if another such group would outgrow the new space anyway. A full disk is not an
-// error.
+// was appended. A full disk is not an error.
 func (j *Journal) preallocate(groupBytes int64) error {
-	if j.preallocFailed || j.size-j.pos >= j.cfg.GrowBytes/4 || j.size >= j.cfg.FileBytes || groupBytes > j.cfg.GrowBytes {
+	enoughFree := j.size-j.pos >= j.cfg.GrowBytes/4
+	hasFinalSize := j.size >= j.cfg.FileBytes
+	groupsTooLarge := groupBytes > j.cfg.GrowBytes // another such group would outgrow the new space anyway
+	if j.preallocFailed || enoughFree || hasFinalSize || groupsTooLarge {
 		return nil
 	}
 	newSize := min((j.size/j.cfg.GrowBytes+1)*j.cfg.GrowBytes, j.cfg.FileBytes)

@@ -262,16 +262,11 @@ func (s *scanner) scanGroups(buf []byte, seq Seq, durable uint64, isLast bool) e
 		pos += g.Size
 	}
 
-	// The next group, s.end.Next, could not be read at pos. Report corruption if anything proves that it
-	// was synced: durable, the header of a later group, or the size recorded in the file's header.
-	if s.end.Next <= durable {
-		return damageError(s.dir, seq, pos, fmt.Sprintf("group %d was durable and cannot be read", s.end.Next))
-	}
 	// If the scan has reached the group that the caller knows to be the last, any later bytes are
 	// ignored.
 	exact := s.from.Exact && s.end.Next == s.from.Durable+1
-	if !exact && provesSynced(buf[min(pos, int64(len(buf))):], seq, s.end.Next) {
-		return damageError(s.dir, seq, pos, fmt.Sprintf("group %d was durable and cannot be read", s.end.Next))
+	if err := s.checkNextUnsynced(buf, seq, pos, durable, exact); err != nil {
+		return err
 	}
 	if isLast && !exact {
 		if err := checkSize(buf, s.dir, seq, pos); err != nil {
@@ -304,6 +299,18 @@ func (s *scanner) scanGroups(buf []byte, seq Seq, durable uint64, isLast bool) e
 		s.end.unsyncedTail = slices.Clone(s.end.unsyncedTail)
 	}
 	s.end.Torn = !exact && hasGroupRemains(buf, pos, seq)
+	return nil
+}
+
+// checkNextUnsynced reports corruption if the group s.end.Next, which cannot be read at pos, was synced. The proof
+// is either durable or, unless exact is set, the header of a later group.
+func (s *scanner) checkNextUnsynced(buf []byte, seq Seq, pos int64, durable uint64, exact bool) error {
+	if s.end.Next <= durable {
+		return damageError(s.dir, seq, pos, fmt.Sprintf("group %d was durable and cannot be read", s.end.Next))
+	}
+	if !exact && provesSynced(buf[min(pos, int64(len(buf))):], seq, s.end.Next) {
+		return damageError(s.dir, seq, pos, fmt.Sprintf("group %d was durable and cannot be read", s.end.Next))
+	}
 	return nil
 }
 
@@ -360,43 +367,51 @@ func Open(fsys vfs.FS, dir string, cfg Config, from From, f func(Group) error) (
 	if j.file, err = fsys.Open(filePath(dir, end.Seq)); err != nil {
 		return nil, err
 	}
-	j.seq, j.pos, j.size, j.nextGroup = end.Seq, end.Pos, end.Size, end.Next
+	j.seq = end.Seq
+	j.pos, j.size = end.Pos, end.Size
+	j.syncedSize = end.syncedSize
+	j.nextGroup = end.Next
+	if err := j.repairEnd(end); err != nil {
+		return nil, err
+	}
+	j.durableGroup = j.nextGroup - 1
+	j.updateRoom()
+	// Older files may be released only now that the groups that supersede them are durable.
+	return j, j.collectSpares(end.unneededFiles)
+}
+
+// repairEnd makes the scanned groups of the last file durable, and removes the remains of a torn group.
+func (j *Journal) repairEnd(end End) error {
 	if len(end.unsyncedTail) > 0 {
 		// These groups may exist only in the page cache, if the last process died before its sync
 		// or that sync failed. Writing them again ensures that the next sync reaches the disk.
 		assert.Reached("journal: unsynced tail rewritten")
 		if _, err := j.file.WriteAt(end.unsyncedTail, end.Suspect); err != nil {
-			return nil, fmt.Errorf("rewrite %s: %w", filePath(dir, j.seq), err)
+			return fmt.Errorf("rewrite %s: %w", filePath(j.dir, j.seq), err)
 		}
 	}
-
-	j.syncedSize = end.syncedSize
 	if end.Torn {
 		assert.Reached("journal: torn tail truncated")
 	}
-	// Remove the remains of a torn group. Truncating also lowers the size recorded in the header, which a
-	// file that has lost preallocated space needs. It must follow the rewrite, which may restore the old
-	// header.
+	// Truncating also lowers the size recorded in the header, which a file that has lost preallocated space
+	// needs. It must follow the rewrite, which may restore the old header.
 	if end.Torn || j.size < j.syncedSize {
 		if err := j.truncate(); err != nil {
-			return nil, fmt.Errorf("truncate %s: %w", filePath(dir, j.seq), err)
+			return fmt.Errorf("truncate %s: %w", filePath(j.dir, j.seq), err)
 		}
 	}
-	j.durableGroup = j.nextGroup - 1
 	if end.Torn || len(end.unsyncedTail) > 0 {
 		if err := j.file.Sync(); err != nil {
-			return nil, fmt.Errorf("sync %s: %w", filePath(dir, j.seq), err)
+			return fmt.Errorf("sync %s: %w", filePath(j.dir, j.seq), err)
 		}
 	}
 	// If not even the header is known to be synced, the file's directory entry may not be durable either.
 	if end.Suspect == 0 {
-		if err := fsys.SyncDir(dir); err != nil {
-			return nil, fmt.Errorf("sync %s: %w", dir, err)
+		if err := j.fs.SyncDir(j.dir); err != nil {
+			return fmt.Errorf("sync %s: %w", j.dir, err)
 		}
 	}
-	j.updateRoom()
-	// Older files may be released only now that the groups that supersede them are durable.
-	return j, j.collectSpares(end.unneededFiles)
+	return nil
 }
 
 // collectSpares keeps some obsolete files for reuse, and removes the others. It never keeps an

@@ -40,13 +40,14 @@ func (s *osFS) PrepareOverwrite(name string, evict bool) error {
 func requireUncached(fd int, size int64) error {
 	const windowBytes = 64 << 20 // bounds the address space
 	pageBytes := os.Getpagesize()
-	resident := make([]byte, windowBytes/pageBytes) // one byte for each page
+	resident := make([]byte, windowBytes/pageBytes) // mincore sets the low bit of each cached page's byte
 	for pos := int64(0); pos < size; pos += windowBytes {
 		window, err := unix.Mmap(fd, pos, int(min(size-pos, windowBytes)), unix.PROT_READ, unix.MAP_SHARED)
 		if err != nil {
 			return err
 		}
-		_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&window[0])), uintptr(len(window)), uintptr(unsafe.Pointer(&resident[0])))
+		_, _, errno := unix.Syscall(unix.SYS_MINCORE,
+			uintptr(unsafe.Pointer(&window[0])), uintptr(len(window)), uintptr(unsafe.Pointer(&resident[0])))
 		pages := resident[:(len(window)+pageBytes-1)/pageBytes]
 		switch err := unix.Munmap(window); {
 		case err != nil:

@@ -3,6 +3,9 @@ package vfs
 // This file paces a large sync, such as a checkpoint's, because the sync of an append waits behind whatever is in
 // the device's queue. While other writes arrive, a large sync yields: it keeps only a fraction of SyncLimits in
 // flight. It stops yielding once those writes amount to half of its own work, so that it cannot fall behind them.
+//
+// A file's backlog is the bytes written to it since its last sync began. To write back is to
+// send dirty pages to the device without making them durable.
 
 import "errors"
 
@@ -13,7 +16,7 @@ const yieldDivisor = 8
 type syncPace struct {
 	*syncer
 	backlogBytes  int64 // of all its files
-	large         bool
+	large         bool  // it exceeds limits.BacklogBytes or limits.PacedFiles
 	writtenBefore int64 // syncer.bytesWritten when it began
 }
 
@@ -35,8 +38,9 @@ func backlogOf(file File) int64 {
 
 // yields reports whether the next step must be a small one.
 func (p syncPace) yields() bool {
-	written := p.bytesWritten.Load() - p.writtenBefore
-	return p.large && written > 0 && written < max(p.backlogBytes, p.limits.BacklogBytes)/2
+	otherWrites := p.bytesWritten.Load() - p.writtenBefore
+	ownWork := max(p.backlogBytes, p.limits.BacklogBytes)
+	return p.large && otherWrites > 0 && otherWrites < ownWork/2
 }
 
 // inChunks calls do with as many of the files at a time as may be in flight.
@@ -91,19 +95,27 @@ func (p syncPace) writeBackBacklog(f fileSyncer) error {
 			return nil
 		}
 		end := f.writeEnd.Load()
-		for pos := max(end-size, 0); pos < end; {
-			step := p.limits.StepBytes
-			if p.yields() {
-				step = max(2*step/yieldDivisor, 1)
-			} else {
-				// Start this step and the next, but wait only for this one, so that the device stays busy.
-				f.device.StartWriteBack(pos, 2*step)
-			}
-			if err := f.writeBackRange(pos, step); err != nil {
-				return err
-			}
-			pos += step
+		if err := p.writeBackInSteps(f, max(end-size, 0), end); err != nil {
+			return err
 		}
 		limit = size / 2
 	}
+}
+
+// writeBackInSteps writes back the bytes from pos to end, and waits for each step.
+func (p syncPace) writeBackInSteps(f fileSyncer, pos, end int64) error {
+	for pos < end {
+		step := p.limits.StepBytes
+		if p.yields() {
+			step = max(2*step/yieldDivisor, 1) // a fraction of the two steps that are otherwise in flight
+		} else {
+			// Start this step and the next, but wait only for this one, so that the device stays busy.
+			f.device.StartWriteBack(pos, 2*step)
+		}
+		if err := f.writeBackRange(pos, step); err != nil {
+			return err
+		}
+		pos += step
+	}
+	return nil
 }
