@@ -122,7 +122,9 @@ func (b *metadataBarrier) advance(target int) (done bool, err error) {
 		return false, fmt.Errorf("writing the metadata barrier: %s: %v", Format(resp), err)
 	}
 
-	read := &kmsg.DescribeClientQuotasRequest{Components: []kmsg.DescribeClientQuotasRequestComponent{{EntityType: "client-id", Match: &b.clientID}}}
+	read := &kmsg.DescribeClientQuotasRequest{
+		Components: []kmsg.DescribeClientQuotasRequestComponent{{EntityType: "client-id", Match: &b.clientID}},
+	}
 	err = b.client.poll(read, func(resp kmsg.Response) bool {
 		entries := resp.(*kmsg.DescribeClientQuotasResponse).Entries
 		return len(entries) == 1 && entries[0].Values[0].Value == value
@@ -132,17 +134,25 @@ func (b *metadataBarrier) advance(target int) (done bool, err error) {
 
 // changesMetadata has the APIs after which a sequence waits for the barrier.
 var changesMetadata = map[kmsg.Key]bool{
-	kmsg.CreateTopics: true, kmsg.DeleteTopics: true, kmsg.CreatePartitions: true, kmsg.AlterConfigs: true, kmsg.IncrementalAlterConfigs: true,
-	kmsg.CreateACLs: true, kmsg.DeleteACLs: true, kmsg.AlterClientQuotas: true, kmsg.AlterUserSCRAMCredentials: true, kmsg.UpdateFeatures: true,
+	kmsg.CreateTopics:              true,
+	kmsg.DeleteTopics:              true,
+	kmsg.CreatePartitions:          true,
+	kmsg.AlterConfigs:              true,
+	kmsg.IncrementalAlterConfigs:   true,
+	kmsg.CreateACLs:                true,
+	kmsg.DeleteACLs:                true,
+	kmsg.AlterClientQuotas:         true,
+	kmsg.AlterUserSCRAMCredentials: true,
+	kmsg.UpdateFeatures:            true,
 }
 
 // loadCoordinators makes a broker create its internal topics, and waits until it has loaded them.
 func loadCoordinators(c *client) error {
 	const name = "warm-up"
-	// CoordinatorType 0 is the group coordinator, and 1 is the transaction coordinator.
+	const transactionCoordinator, shareCoordinator = 1, 2 // values of CoordinatorType; the default is the group coordinator
 	for _, req := range []kmsg.Request{
 		&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: name},
-		&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: name, CoordinatorType: 1},
+		&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: name, CoordinatorType: transactionCoordinator},
 		&kmsg.OffsetFetchRequest{Version: 7, Group: name},
 		&kmsg.InitProducerIDRequest{ProducerID: -1, ProducerEpoch: -1},
 	} {
@@ -150,11 +160,16 @@ func loadCoordinators(c *client) error {
 			return err
 		}
 	}
-	// Type 2 is the share coordinator. It reports a topic as unknown only once it has loaded.
-	if err := c.poll(&kmsg.FindCoordinatorRequest{Version: 6, CoordinatorKeys: []string{name + ":AAAAAAAAAAAAAAAAAAAAAQ:0"}, CoordinatorType: 2}, succeeded); err != nil {
+	shareKey := name + ":AAAAAAAAAAAAAAAAAAAAAQ:0" // group:topic id:partition
+	findShare := &kmsg.FindCoordinatorRequest{Version: 6, CoordinatorKeys: []string{shareKey}, CoordinatorType: shareCoordinator}
+	if err := c.poll(findShare, succeeded); err != nil {
 		return err
 	}
-	unknown := []kmsg.ReadShareGroupStateSummaryRequestTopic{{TopicID: [16]byte{0xab}, Partitions: make([]kmsg.ReadShareGroupStateSummaryRequestTopicPartition, 1)}}
+	// The share coordinator reports a topic as unknown only once it has loaded.
+	unknown := []kmsg.ReadShareGroupStateSummaryRequestTopic{{
+		TopicID:    [16]byte{0xab},
+		Partitions: make([]kmsg.ReadShareGroupStateSummaryRequestTopicPartition, 1),
+	}}
 	err := c.poll(&kmsg.ReadShareGroupStateSummaryRequest{GroupID: name, Topics: unknown}, func(resp kmsg.Response) bool {
 		return resp.(*kmsg.ReadShareGroupStateSummaryResponse).Topics[0].Partitions[0].ErrorCode == kerr.UnknownTopicOrPartition.Code
 	})

@@ -129,12 +129,17 @@ func (r *Report) errorCount() int {
 func (r *Report) Failures() []string {
 	failures := slices.Clone(r.errors)
 	for _, kind := range slices.Sorted(maps.Keys(r.unexplained)) {
-		f := r.unexplained[kind]
-		d := f.example
-		failures = append(failures, fmt.Sprintf("%s %.100q: Kafka %.300s, pawl %.300s\n%d times in versions %v, as in sequence %s\nrequest %.1500s\nKafka   %.700s\npawl    %.700s",
-			d.Field, d.Keys, d.Kafka, d.Pawl, f.count, slices.Sorted(maps.Keys(f.versions)), f.sequence, f.request, Format(d.KafkaResponse), Format(d.PawlResponse)))
+		failures = append(failures, r.unexplained[kind].describe())
 	}
 	return failures
+}
+
+// describe formats the finding with its example. It truncates long values.
+func (f *finding) describe() string {
+	d := f.example
+	return fmt.Sprintf("%s %.100q: Kafka %.300s, pawl %.300s\n", d.Field, d.Keys, d.Kafka, d.Pawl) +
+		fmt.Sprintf("%d times in versions %v, as in sequence %s\n", f.count, slices.Sorted(maps.Keys(f.versions)), f.sequence) +
+		fmt.Sprintf("request %.1500s\nKafka   %.700s\npawl    %.700s", f.request, Format(d.KafkaResponse), Format(d.PawlResponse))
 }
 
 // CoverageGaps describes what a full run must not leave: advertised versions that were never compared,

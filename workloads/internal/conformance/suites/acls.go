@@ -67,7 +67,9 @@ func administerACLs(s *d.Sequence) {
 		switch s.IntN(5) {
 		case 0, 1:
 			req := d.New[kmsg.CreateACLsRequest](s)
-			req.Creations = d.RandomSlice(s, d.Mostly(s, 1, 0), 3, func() kmsg.CreateACLsRequestCreation { return a.randomBinding(principal()) })
+			req.Creations = d.RandomSlice(s, d.Mostly(s, 1, 0), 3, func() kmsg.CreateACLsRequestCreation {
+				return a.randomBinding(principal())
+			})
 			s.Send(req)
 		case 2:
 			req := d.New[kmsg.DeleteACLsRequest](s)

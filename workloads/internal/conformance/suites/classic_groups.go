@@ -32,7 +32,8 @@ const (
 
 var classicRules = []d.Rule{
 	{Name: "static-resubscription", Field: "JoinGroup.*", When: inSituation(situationResubscribing), Diverges: true},
-	{Name: "pending-member-leaves", Field: "Heartbeat.ErrorCode", Kafka: "REBALANCE_IN_PROGRESS", Pawl: "NONE", When: inSituation(situationPendingLeft), Diverges: true},
+	{Name: "pending-member-leaves", Field: "Heartbeat.ErrorCode", Kafka: "REBALANCE_IN_PROGRESS", Pawl: "NONE",
+		When: inSituation(situationPendingLeft), Diverges: true},
 }
 
 const groupTimeoutMillis = 300_000 // longer than any sequence
@@ -183,22 +184,28 @@ func (g *classicGroup) addMember() {
 		// The first JoinGroup only returns a member id, with MEMBER_ID_REQUIRED (KIP-394).
 		m.id = g.Send(req).(*kmsg.JoinGroupResponse).MemberID
 		if g.Chance(10) {
-			g.heartbeat(memberIdentity{m.id, nil, g.generation})
-			g.commit(memberIdentity{m.id, nil, g.generation})
-			g.describe()
-			g.Send(g.leaveRequest(m))
-			g.deleteIfUnused(g.group)
-			if len(g.members) > 0 {
-				g.Situation = situationPendingLeft
-				g.Send(&kmsg.HeartbeatRequest{Group: g.group, MemberID: g.members[0].id, Generation: g.generation})
-				g.Situation = ""
-			}
+			g.leaveBeforeJoining(m)
 			return
 		}
 		req.MemberID = m.id
 	}
 	g.members = append(g.members, m)
 	g.join(m, req)
+}
+
+// leaveBeforeJoining sends requests as a client that has a member id but has not joined, and then leaves.
+func (g *classicGroup) leaveBeforeJoining(m *classicMember) {
+	pending := memberIdentity{memberID: m.id, epoch: g.generation}
+	g.heartbeat(pending)
+	g.commit(pending)
+	g.describe()
+	g.Send(g.leaveRequest(m))
+	g.deleteIfUnused(g.group)
+	if len(g.members) > 0 {
+		g.Situation = situationPendingLeft
+		g.Send(&kmsg.HeartbeatRequest{Group: g.group, MemberID: g.members[0].id, Generation: g.generation})
+		g.Situation = ""
+	}
 }
 
 // rejoin joins a member again, perhaps with other protocols, or as a restarted static member.
@@ -299,14 +306,17 @@ func (g *classicGroup) sync() {
 		}
 		if s.Chance(90) {
 			leader.GroupAssignment = append(leader.GroupAssignment, kmsg.SyncGroupRequestGroupAssignment{
-				MemberID: d.Mostly(s, m.id, "unknown", g.members[0].id), MemberAssignment: d.Mostly(s, fmt.Append(nil, "assignment ", s.IntN(100)), nil),
+				MemberID:         d.Mostly(s, m.id, "unknown", g.members[0].id),
+				MemberAssignment: d.Mostly(s, fmt.Append(nil, "assignment ", s.IntN(100)), nil),
 			})
 		}
 	}
 	// When a static leader rejoins, pawl rebalances if the decoded assignments leave a partition
 	// unassigned. An opaque assignment turns that check off, so that the brokers agree.
 	if m := g.members[0]; m.instanceID != nil {
-		leader.GroupAssignment = append(leader.GroupAssignment, kmsg.SyncGroupRequestGroupAssignment{MemberID: m.id, MemberAssignment: []byte("opaque")})
+		leader.GroupAssignment = append(leader.GroupAssignment, kmsg.SyncGroupRequestGroupAssignment{
+			MemberID: m.id, MemberAssignment: []byte("opaque"),
+		})
 	}
 	s.Send(leader)
 	s.Situation = ""
@@ -323,12 +333,17 @@ func (g *classicGroup) leaveRequest(m *classicMember) *kmsg.LeaveGroupRequest {
 	req := d.New[kmsg.LeaveGroupRequest](s)
 	req.Group = g.group
 	req.MemberID = m.id
-	req.Members = []kmsg.LeaveGroupRequestMember{{MemberID: m.id, InstanceID: d.Pick(s, m.instanceID, nil), Reason: d.Pick(s, nil, new("a reason"))}}
+	req.Members = []kmsg.LeaveGroupRequestMember{{
+		MemberID:   m.id,
+		InstanceID: d.Pick(s, m.instanceID, nil),
+		Reason:     d.Pick(s, nil, new("a reason")),
+	}}
 	if req.Members[0].InstanceID != nil && s.Chance(50) {
 		req.Members[0].MemberID = ""
 	}
 	if s.Chance(20) {
-		req.Members = append(req.Members, d.Pick(s, req.Members[0], kmsg.LeaveGroupRequestMember{}, kmsg.LeaveGroupRequestMember{InstanceID: new("unknown")}))
+		unknown := kmsg.LeaveGroupRequestMember{InstanceID: new("unknown")}
+		req.Members = append(req.Members, d.Pick(s, req.Members[0], kmsg.LeaveGroupRequestMember{}, unknown))
 	}
 	return req
 }

@@ -35,13 +35,16 @@ func init() {
 			{Name: "fixed-features", Field: "ApiVersions.SupportedFeatures.MinVersion", Kafka: "0"},
 			{Name: "fixed-features", Field: "ApiVersions.SupportedFeatures.MinVersion", Kafka: "7", Pawl: "33"},
 			// In version 3, Kafka omits the features whose minimum level is 0.
-			{Name: "fixed-features", Field: "ApiVersions.SupportedFeatures", Kafka: d.Absent, When: func(diff d.Difference) bool { return diff.Request.GetVersion() == 3 }},
-			{Name: "fixed-features", Field: "UpdateFeatures.ErrorCode", Kafka: "NONE", Pawl: "INVALID_UPDATE_VERSION", When: changesFeatureLevel},
+			{Name: "fixed-features", Field: "ApiVersions.SupportedFeatures", Kafka: d.Absent,
+				When: func(diff d.Difference) bool { return diff.Request.GetVersion() == 3 }},
+			{Name: "fixed-features", Field: "UpdateFeatures.ErrorCode", Kafka: "NONE", Pawl: "INVALID_UPDATE_VERSION",
+				When: changesFeatureLevel},
 			{Name: "voter-listeners", Field: "AddRaftVoter.ErrorCode", Kafka: "INVALID_REQUEST", Pawl: "REQUEST_TIMED_OUT",
 				When: func(diff d.Difference) bool { return len(diff.Request.(*kmsg.AddRaftVoterRequest).Listeners) == 0 }},
-			{Name: "last-voter", Field: "RemoveRaftVoter.ErrorCode", Kafka: "VOTER_NOT_FOUND", Pawl: "INVALID_REQUEST", When: func(diff d.Difference) bool {
-				return strings.Contains(*diff.PawlResponse.(*kmsg.RemoveRaftVoterResponse).ErrorMessage, "last voter")
-			}},
+			{Name: "last-voter", Field: "RemoveRaftVoter.ErrorCode", Kafka: "VOTER_NOT_FOUND", Pawl: "INVALID_REQUEST",
+				When: func(diff d.Difference) bool {
+					return strings.Contains(*diff.PawlResponse.(*kmsg.RemoveRaftVoterResponse).ErrorMessage, "last voter")
+				}},
 			{Name: "no-peer-port", Field: "DescribeQuorum.Nodes", Pawl: d.Absent},
 		},
 	})
@@ -65,9 +68,13 @@ func hasAnyKey(keys ...string) func(d.Difference) bool {
 
 // finalizedFeatures are the finalized levels on both brokers.
 var finalizedFeatures = []kmsg.UpdateFeaturesRequestFeatureUpdate{
-	{Feature: "metadata.version", MaxVersionLevel: 33}, {Feature: "kraft.version", MaxVersionLevel: 1}, {Feature: "group.version", MaxVersionLevel: 1},
-	{Feature: "transaction.version", MaxVersionLevel: 2}, {Feature: "eligible.leader.replicas.version", MaxVersionLevel: 1},
-	{Feature: "share.version", MaxVersionLevel: 2}, {Feature: "streams.version", MaxVersionLevel: 1},
+	{Feature: "metadata.version", MaxVersionLevel: 33},
+	{Feature: "kraft.version", MaxVersionLevel: 1},
+	{Feature: "group.version", MaxVersionLevel: 1},
+	{Feature: "transaction.version", MaxVersionLevel: 2},
+	{Feature: "eligible.leader.replicas.version", MaxVersionLevel: 1},
+	{Feature: "share.version", MaxVersionLevel: 2},
+	{Feature: "streams.version", MaxVersionLevel: 1},
 }
 
 // changesFeatureLevel matches an UpdateFeatures request that names a level other than the finalized one.
@@ -95,8 +102,12 @@ type clusterState struct {
 func sendClusterRequests(s *d.Sequence) {
 	// A Kafka that was formatted with static voters cannot change them before this upgrade.
 	dynamicQuorum := kmsg.UpdateFeaturesRequestFeatureUpdate{Feature: "kraft.version", MaxVersionLevel: 1, UpgradeType: 1}
-	s.Await(&kmsg.UpdateFeaturesRequest{Version: 2, TimeoutMillis: 60_000, FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{dynamicQuorum}},
-		func(resp kmsg.Response) bool { return resp.(*kmsg.UpdateFeaturesResponse).ErrorCode == 0 })
+	upgrade := &kmsg.UpdateFeaturesRequest{
+		Version:        2,
+		TimeoutMillis:  60_000,
+		FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{dynamicQuorum},
+	}
+	s.Await(upgrade, func(resp kmsg.Response) bool { return resp.(*kmsg.UpdateFeaturesResponse).ErrorCode == 0 })
 	// Wait until Kafka's broker has applied the upgrade.
 	s.AwaitMetadata()
 
@@ -147,7 +158,10 @@ func (c clusterState) describeCluster() {
 func (c clusterState) describeQuorum() {
 	s := c.Sequence
 	req := d.New[kmsg.DescribeQuorumRequest](c.Sequence)
-	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}}
+	req.Topics = []kmsg.DescribeQuorumRequestTopic{{
+		Topic:      "__cluster_metadata",
+		Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1),
+	}}
 	if s.Chance(50) {
 		s.Mutate(req)
 	}

@@ -23,12 +23,16 @@ func configRules() []d.Rule {
 		configEntryRules("pawl-settings", d.Absent, "", `^pawl\.`, ""),
 		configEntryRules("unlisted-settings", "", d.Absent, kafkaOnlyKeysPattern, ""),
 		configEntryRules("unlisted-settings", d.Absent, "", pawlOnlyKeysPattern, ""),
-		configEntryRules("super-users", "", "", `^super\.users$`, ".Value", ".IsSensitive", ".Documentation", ".ConfigType", ".ConfigSynonyms.Value"),
-		configEntryRules("min-isr-source", "", "", `^min\.insync\.replicas$`, "", ".Source", ".ConfigSynonyms", ".ConfigSynonyms.Source"),
-		configEntryRules("broker-defaults", "", "", differentValuePattern, ".Value", ".Source", ".ConfigSynonyms", ".ConfigSynonyms.Value", ".ConfigSynonyms.Source", ".ConfigType"),
+		configEntryRules("super-users", "", "", `^super\.users$`,
+			".Value", ".IsSensitive", ".Documentation", ".ConfigType", ".ConfigSynonyms.Value"),
+		configEntryRules("min-isr-source", "", "", `^min\.insync\.replicas$`,
+			"", ".Source", ".ConfigSynonyms", ".ConfigSynonyms.Source"),
+		configEntryRules("broker-defaults", "", "", differentValuePattern,
+			".Value", ".Source", ".ConfigSynonyms", ".ConfigSynonyms.Value", ".ConfigSynonyms.Source", ".ConfigType"),
 		configEntryRules("dynamic-settings", "", "", differentReadOnlyPattern, ".ReadOnly"),
-		[]d.Rule{{Name: "dynamic-settings", Field: "IncrementalAlterConfigs.Resources.ErrorCode", Kafka: accepted, Pawl: "INVALID_REQUEST", When: isReadOnlyInPawl}},
-		configEntryRules("group-synonyms", "", d.Absent, `^(errors\.deadletterqueue\.(copy\.record\.enable|topic\.name)|share\.(auto\.offset\.reset|isolation\.level|renew\.acknowledge\.enable))$`, ".ConfigSynonyms"),
+		[]d.Rule{{Name: "dynamic-settings", Field: "IncrementalAlterConfigs.Resources.ErrorCode", Kafka: accepted, Pawl: "INVALID_REQUEST",
+			When: isReadOnlyInPawl}},
+		configEntryRules("group-synonyms", "", d.Absent, groupSynonymsPattern, ".ConfigSynonyms"),
 		configEntryRules("one-logger", "", "", `^root$`, ".Value"),
 		configEntryRules("one-logger", "", d.Absent, `^(org\.apache\.)?kafka\.[a-z.]*[A-Z]|^state\.change\.logger$`, ""),
 
@@ -74,22 +78,35 @@ func markRare(rules []d.Rule) []d.Rule {
 
 // Patterns of keys whose descriptions differ.
 const (
-	// kafkaOnlyKeysPattern matches keys that only Kafka lists, pawlOnlyKeysPattern those that only pawl
-	// lists, differentValuePattern those whose values differ, and differentReadOnlyPattern those whose
-	// ReadOnly flag differs.
+	// Only Kafka lists these keys.
 	kafkaOnlyKeysPattern = `^(remote|delegation\.token|sasl|ssl|metrics|kafka\.metrics|metadata|telemetry|listener\.name)\.` +
-		`|^(config\.providers|connection\.failed\.authentication\.delay\.ms|security\..*|.*\.policy\.class\.name|client\.quota\.callback\.class|principal\.builder\.class)$` +
+		`|^(config\.providers|connection\.failed\.authentication\.delay\.ms|security\..*` +
+		`|.*\.policy\.class\.name|client\.quota\.callback\.class|principal\.builder\.class)$` +
 		`|^group\.streams\.topology\.description\.plugin\.class$` +
 		`|^(controller\.quorum\.auto\.join|transaction\.two\.phase\.commit|(group\.)?(consumer|share|streams)\.assignor\.offload)\.enable$`
-	pawlOnlyKeysPattern   = `^((leader|follower)\.replication\.throttled\.rate|replica\.alter\.log\.dirs\.io\.max\.bytes\.per\.second|allow\.everyone\.if\.no\.acl\.found|super\.users|producer\.id\.expiration\.check\.interval\.ms)$`
-	differentValuePattern = `^(broker\.heartbeat\.interval\.ms|max\.connections|replica\.selector\.class|metric\.reporters|group\.coordinator\.rebalance\.protocols|sasl\.enabled\.mechanisms` +
+
+	// Only pawl lists these keys.
+	pawlOnlyKeysPattern = `^((leader|follower)\.replication\.throttled\.rate|replica\.alter\.log\.dirs\.io\.max\.bytes\.per\.second` +
+		`|allow\.everyone\.if\.no\.acl\.found|super\.users|producer\.id\.expiration\.check\.interval\.ms)$`
+
+	// The values of these keys differ.
+	differentValuePattern = `^(broker\.heartbeat\.interval\.ms|max\.connections|replica\.selector\.class|metric\.reporters` +
+		`|group\.coordinator\.rebalance\.protocols|sasl\.enabled\.mechanisms` +
 		`|follower\.fetch\.last\.tiered\.offset\.enable|remote\.log\.index\.file\.cache\.total\.size\.bytes` +
 		`|listeners|listener\.security\.protocol\.map|log\.dirs?|controller\.quorum\.voters|node\.id|broker\.id|process\.roles` +
-		`|controller\.quorum\.append\.linger\.ms|(group|share)\.coordinator\.append\.linger\.ms|(group\.)?(consumer|share|streams)\.(assignment\.interval\.ms|assignor\.offload\.enable))$`
+		`|controller\.quorum\.append\.linger\.ms|(group|share)\.coordinator\.append\.linger\.ms` +
+		`|(group\.)?(consumer|share|streams)\.(assignment\.interval\.ms|assignor\.offload\.enable))$`
+
+	// Kafka lists synonyms of these group settings that pawl does not.
+	groupSynonymsPattern = `^(errors\.deadletterqueue\.(copy\.record\.enable|topic\.name)` +
+		`|share\.(auto\.offset\.reset|isolation\.level|renew\.acknowledge\.enable))$`
+
+	// The ReadOnly flags of these keys differ.
 	differentReadOnlyPattern = `^((ssl|sasl)\..*|listeners|listener\.security\.protocol\.map|num\.partitions|default\.replication\.factor)$`
 )
 
-var configReadOnlyMessage = regexp.MustCompile(`: ((ssl|sasl)\.\S+|listeners|listener\.security\.protocol\.map) cannot be updated dynamically$`)
+var configReadOnlyMessage = regexp.MustCompile(
+	`: ((ssl|sasl)\.\S+|listeners|listener\.security\.protocol\.map) cannot be updated dynamically$`)
 
 // isReadOnlyInPawl matches a change of a listener or security key that pawl rejects as not
 // dynamic. It checks the message, so that a key unknown to pawl does not match.
@@ -121,32 +138,38 @@ func configEntryRules(name, kafka, pawl, pattern string, fields ...string) (rule
 
 // configAlterRules returns rules that accept a different error code for a resource of an AlterConfigs or
 // IncrementalAlterConfigs request, if matches returns true for one of that resource's changes.
-func configAlterRules(name, kafka, pawl string, matches func(kind kmsg.ConfigResourceType, key, value string) bool) (rules []d.Rule) {
+func configAlterRules(name, kafka, pawl string, matches changePredicate) (rules []d.Rule) {
 	for _, api := range []string{"AlterConfigs", "IncrementalAlterConfigs"} {
 		// A request with ValidateOnly changes nothing, so the sequence can continue. Without it the
 		// brokers' states diverge. Each case therefore has its own rule.
 		for _, applied := range []bool{true, false} {
 			when := func(diff d.Difference) bool {
 				resources, validateOnly := configResourcesOf(diff.Request)
-				if applied == validateOnly {
-					return false // the other rule applies
-				}
-				for _, r := range resources {
-					if diff.Keys[0] != resourceKey(r.ResourceType, r.ResourceName) {
-						continue
-					}
-					for _, c := range r.Configs {
-						if c.Value != nil && matches(r.ResourceType, c.Name, *c.Value) {
-							return true
-						}
-					}
-				}
-				return false
+				return applied != validateOnly && anyChangeMatches(resources, diff, matches)
 			}
-			rules = append(rules, d.Rule{Name: name, Field: api + ".Resources.ErrorCode", Kafka: kafka, Pawl: pawl, Diverges: applied, When: when})
+			rules = append(rules, d.Rule{Name: name, Field: api + ".Resources.ErrorCode", Kafka: kafka, Pawl: pawl, Diverges: applied,
+				When: when})
 		}
 	}
 	return rules
+}
+
+// A changePredicate selects changes of a setting.
+type changePredicate func(kind kmsg.ConfigResourceType, key, value string) bool
+
+// anyChangeMatches reports whether matches selects a change of the resource that diff is about.
+func anyChangeMatches(resources []configResource, diff d.Difference, matches changePredicate) bool {
+	for _, r := range resources {
+		if diff.Keys[0] != resourceKey(r.ResourceType, r.ResourceName) {
+			continue
+		}
+		for _, c := range r.Configs {
+			if c.Value != nil && matches(r.ResourceType, c.Name, *c.Value) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // configResourcesOf returns the resources of an AlterConfigs or IncrementalAlterConfigs request, in the

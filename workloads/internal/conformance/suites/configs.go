@@ -52,8 +52,10 @@ const (
 var boundaryValues = map[kmsg.ConfigType][]string{
 	kmsg.ConfigTypeBoolean: {"true", "false", "TRUE", " False ", "1"},
 	kmsg.ConfigTypeInt: {"-131073", "-131072", "-2", "-1", "0", "1", "3", "4", "9", "10", "13", "14", "17", "18", "22", "23", " +07 ", "1.0",
-		"4999", "5000", "15000", "15001", "44999", "45000", "60000", "60001", "1048575", "1048576", "2147483639", "2147483640", "2147483647", "2147483648"},
-	kmsg.ConfigTypeLong:   {"-9223372036854775808", "-3", "-2", "-1", "0", "1", " +07 ", "1e3", "86400000", "9223372036854775807", "9223372036854775808"},
+		"4999", "5000", "15000", "15001", "44999", "45000", "60000", "60001", "1048575", "1048576",
+		"2147483639", "2147483640", "2147483647", "2147483648"},
+	kmsg.ConfigTypeLong: {"-9223372036854775808", "-3", "-2", "-1", "0", "1", " +07 ", "1e3",
+		"86400000", "9223372036854775807", "9223372036854775808"},
 	kmsg.ConfigTypeDouble: {"-0.1", "0", "1", "1.1", "0.25", "1.0E-4", "+.5d", "1e-3", "NaN", "1.0000001"},
 	kmsg.ConfigTypeString: {"producer", "gzip", "uncompressed", "none", "ZSTD", "CreateTime", " LogAppendTime", "createtime"},
 	kmsg.ConfigTypeList:   {"delete", "compact", "compact , delete", "delete,delete", "delete,", "*", "0:1", "0:1,1:1", "0:1,*", "-1:1", "0"},
@@ -62,7 +64,10 @@ var boundaryValues = map[kmsg.ConfigType][]string{
 // describeConfigEntries describes a resource and returns Kafka's config entries: those named in only, or all of them
 // if only is empty.
 func describeConfigEntries(s *d.Sequence, kind kmsg.ConfigResourceType, name string, only ...string) []configEntry {
-	req := &kmsg.DescribeConfigsRequest{Version: 4, Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name, ConfigNames: only}}}
+	req := &kmsg.DescribeConfigsRequest{
+		Version:   4,
+		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name, ConfigNames: only}},
+	}
 	return s.Send(req).(*kmsg.DescribeConfigsResponse).Resources[0].Configs
 }
 
@@ -139,7 +144,11 @@ func alterTopicAndGroupConfigs(s *d.Sequence) {
 		roll := s.IntN(100)
 		switch {
 		case roll < 78:
-			return configResource{ResourceType: configTopic, ResourceName: d.Mostly(s, topic, "", s.Name("missing"), s.Name("a/b")), Configs: randomConfigChanges(s, topicKeys)}
+			return configResource{
+				ResourceType: configTopic,
+				ResourceName: d.Mostly(s, topic, "", s.Name("missing"), s.Name("a/b")),
+				Configs:      randomConfigChanges(s, topicKeys),
+			}
 		case roll < 96:
 			name := d.Mostly(s, group, "")
 			changes := randomConfigChanges(s, groupKeys)
@@ -150,7 +159,11 @@ func alterTopicAndGroupConfigs(s *d.Sequence) {
 			}
 			return configResource{ResourceType: configGroup, ResourceName: name, Configs: changes}
 		case roll < 98:
-			return configResource{ResourceType: configMetrics, ResourceName: d.Mostly(s, s.Name("m"), ""), Configs: randomConfigChanges(s, metricsKeys)}
+			return configResource{
+				ResourceType: configMetrics,
+				ResourceName: d.Mostly(s, s.Name("m"), ""),
+				Configs:      randomConfigChanges(s, metricsKeys),
+			}
 		}
 		// None of these resource types has a configuration.
 		return configResource{ResourceType: d.Pick[kmsg.ConfigResourceType](s, 0, 1, 64), ResourceName: s.Name("t")}
@@ -177,9 +190,11 @@ func alterBrokerConfigs(s *d.Sequence) {
 	const validateOnly, apply = true, false // the values of a request's ValidateOnly
 	self := strconv.Itoa(nodeID)
 	topic := s.CreateTopic("t", 1).Name
-	keys := describeConfigEntries(s, configBroker, self, "node.id", "log.retention.hours", "compression.type", "compression.zstd.level", "log.cleanup.policy",
-		"log.cleaner.backoff.ms", "log.cleaner.delete.retention.ms", "log.flush.interval.messages", "log.index.size.max.bytes", "log.message.timestamp.type",
-		"log.preallocate", "log.retention.bytes", "log.retention.ms", "log.segment.bytes", "max.connections", "message.max.bytes")
+	keys := describeConfigEntries(s, configBroker, self,
+		"node.id", "log.retention.hours", "compression.type", "compression.zstd.level", "log.cleanup.policy",
+		"log.cleaner.backoff.ms", "log.cleaner.delete.retention.ms", "log.flush.interval.messages", "log.index.size.max.bytes",
+		"log.message.timestamp.type", "log.preallocate", "log.retention.bytes", "log.retention.ms", "log.segment.bytes",
+		"max.connections", "message.max.bytes")
 	// Each broker setting is the default of the topic setting beside it.
 	harmless := []struct{ brokerKey, topicKey string }{
 		{"log.retention.ms", "retention.ms"},
@@ -202,7 +217,11 @@ func alterBrokerConfigs(s *d.Sequence) {
 		// there.
 		name := d.Mostly(s, d.Pick(s, self, ""), "2", "-1", "x")
 		incremental := name == "" || s.Chance(70)
-		alterConfigs(s, incremental, validateOnly, configResource{ResourceType: configBroker, ResourceName: name, Configs: randomConfigChanges(s, keys)})
+		alterConfigs(s, incremental, validateOnly, configResource{
+			ResourceType: configBroker,
+			ResourceName: name,
+			Configs:      randomConfigChanges(s, keys),
+		})
 
 		// Set or delete a harmless setting, and describe it together with the topic setting that
 		// inherits it. The value is too large to have an effect.
@@ -212,16 +231,28 @@ func alterBrokerConfigs(s *d.Sequence) {
 		incremental = changed.ResourceName == "" || s.Chance(70)
 		alterConfigs(s, incremental, apply, changed)
 		changed.ResourceName = name // describe it under the first name, which may be invalid
-		describeConfigs(s, changed, configResource{ResourceType: configTopic, ResourceName: topic, Configs: []configChange{{Name: setting.topicKey}}})
+		describeConfigs(s, changed, configResource{
+			ResourceType: configTopic,
+			ResourceName: topic,
+			Configs:      []configChange{{Name: setting.topicKey}},
+		})
 
-		// Validate a change of a log level.
-		level := configChange{Name: d.Mostly(s, "root", "unknown"), Op: d.Mostly(s, opSet, opDelete, opAppend, opSubtract, opInvalid),
-			Value: d.Mostly(s, new(d.Pick(s, "TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL")), new("info"), new("OFF"), nil)}
-		logger := configResource{ResourceType: configLogger, ResourceName: d.Mostly(s, self, "", "2"), Configs: []configChange{level}}
-		incremental = s.Chance(90)
-		alterConfigs(s, incremental, validateOnly, logger)
-		describeConfigs(s, logger)
+		validateLogLevel(s, self)
 	}
+}
+
+// validateLogLevel validates a change of a log level, usually on the broker self, and describes the logger.
+func validateLogLevel(s *d.Sequence, self string) {
+	const validateOnly = true
+	level := configChange{
+		Name:  d.Mostly(s, "root", "unknown"),
+		Op:    d.Mostly(s, opSet, opDelete, opAppend, opSubtract, opInvalid),
+		Value: d.Mostly(s, new(d.Pick(s, "TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL")), new("info"), new("OFF"), nil),
+	}
+	logger := configResource{ResourceType: configLogger, ResourceName: d.Mostly(s, self, "", "2"), Configs: []configChange{level}}
+	incremental := s.Chance(90)
+	alterConfigs(s, incremental, validateOnly, logger)
+	describeConfigs(s, logger)
 }
 
 // validateDynamicConfigs validates each key that Kafka can change, at its current value.
@@ -233,6 +264,10 @@ func validateDynamicConfigs(s *d.Sequence) {
 			continue
 		}
 		changes := []configChange{{Name: key.Name, Value: key.Value}}
-		alterConfigs(s, incremental, validateOnly, configResource{ResourceType: configBroker, ResourceName: d.Pick(s, self, self, ""), Configs: changes})
+		alterConfigs(s, incremental, validateOnly, configResource{
+			ResourceType: configBroker,
+			ResourceName: d.Pick(s, self, self, ""),
+			Configs:      changes,
+		})
 	}
 }

@@ -35,10 +35,14 @@ const (
 )
 
 var consumerRules = []d.Rule{
-	{Name: "first-member-epoch", Field: "ConsumerGroupHeartbeat.MemberEpoch", Kafka: "2", Pawl: "1", When: inSituation(situationFirstJoin), Diverges: true},
-	{Name: "heartbeat-without-group", Field: "ConsumerGroupHeartbeat.ErrorCode", Kafka: "GROUP_ID_NOT_FOUND", Pawl: "UNKNOWN_MEMBER_ID", When: inSituation(situationMissingGroup)},
-	{Name: "previous-epoch", Field: "ConsumerGroupHeartbeat.ErrorCode", Kafka: "FENCED_MEMBER_EPOCH", Pawl: "NONE", When: hasPreviousEpoch, Diverges: true},
-	{Name: "static-rejoin", Field: "ConsumerGroupHeartbeat.ErrorCode", Kafka: "UNRELEASED_INSTANCE_ID", When: inSituation(situationStaticRejoin), Diverges: true},
+	{Name: "first-member-epoch", Field: "ConsumerGroupHeartbeat.MemberEpoch", Kafka: "2", Pawl: "1",
+		When: inSituation(situationFirstJoin), Diverges: true},
+	{Name: "heartbeat-without-group", Field: "ConsumerGroupHeartbeat.ErrorCode", Kafka: "GROUP_ID_NOT_FOUND", Pawl: "UNKNOWN_MEMBER_ID",
+		When: inSituation(situationMissingGroup)},
+	{Name: "previous-epoch", Field: "ConsumerGroupHeartbeat.ErrorCode", Kafka: "FENCED_MEMBER_EPOCH", Pawl: "NONE",
+		When: hasPreviousEpoch, Diverges: true},
+	{Name: "static-rejoin", Field: "ConsumerGroupHeartbeat.ErrorCode", Kafka: "UNRELEASED_INSTANCE_ID",
+		When: inSituation(situationStaticRejoin), Diverges: true},
 }
 
 // hasPreviousEpoch selects a heartbeat that is one epoch behind and lists its partitions.
@@ -140,7 +144,8 @@ func runConsumerGroup(s *d.Sequence) {
 // names a missing one.
 func (g *consumerGroup) randomSubscription() []string {
 	a, b := g.topics[0].Name, g.topics[1].Name
-	return d.Mostly(g.Sequence, d.Pick(g.Sequence, []string{a}, []string{b}, []string{a, b}), []string{}, []string{b, a, b}, []string{a, g.Name("missing")})
+	usual := d.Pick(g.Sequence, []string{a}, []string{b}, []string{a, b})
+	return d.Mostly(g.Sequence, usual, []string{}, []string{b, a, b}, []string{a, g.Name("missing")})
 }
 
 // addPartition adds a partition to a topic, unless the group's current epoch has no assignment yet. In
@@ -152,7 +157,10 @@ func (g *consumerGroup) addPartition() {
 	}
 	topic := &g.topics[g.IntN(len(g.topics))]
 	topic.Partitions++
-	g.Send(&kmsg.CreatePartitionsRequest{TimeoutMillis: adminTimeoutMillis, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: topic.Name, Count: topic.Partitions}}})
+	g.Send(&kmsg.CreatePartitionsRequest{
+		TimeoutMillis: adminTimeoutMillis,
+		Topics:        []kmsg.CreatePartitionsRequestTopic{{Topic: topic.Name, Count: topic.Partitions}},
+	})
 }
 
 // heartbeatRequest returns a valid heartbeat, which joins if the member has no epoch. It sometimes changes
@@ -208,7 +216,9 @@ func (g *consumerGroup) sendUnusual(m *consumerMember) {
 	case 6:
 		req.SubscribedTopicRegex = d.Pick(s, new("("), new("a(?=b)"), new(""))
 	case 7:
-		req.Topics = d.Pick(s, nil, []kmsg.ConsumerGroupHeartbeatRequestTopic{{TopicID: d.Pick(s, g.topics...).ID, Partitions: []int32{0, 99}}})
+		req.Topics = d.Pick(s, nil, []kmsg.ConsumerGroupHeartbeatRequestTopic{{
+			TopicID: d.Pick(s, g.topics...).ID, Partitions: []int32{0, 99},
+		}})
 	case 8:
 		req.RebalanceTimeoutMillis = d.Pick[int32](s, -1, groupTimeoutMillis)
 		req.SubscribedTopicNames = nil
@@ -293,7 +303,9 @@ func (g *consumerGroup) send(m *consumerMember, req *kmsg.ConsumerGroupHeartbeat
 		if resp.Assignment != nil {
 			m.assigned = nil
 			for _, topic := range resp.Assignment.Topics {
-				m.assigned = append(m.assigned, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: topic.TopicID, Partitions: topic.Partitions})
+				m.assigned = append(m.assigned, kmsg.ConsumerGroupHeartbeatRequestTopic{
+					TopicID: topic.TopicID, Partitions: topic.Partitions,
+				})
 			}
 		}
 	}

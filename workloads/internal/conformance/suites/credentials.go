@@ -9,60 +9,91 @@ import (
 
 func init() {
 	register(d.Suite{Name: "scram-credentials", Weight: 2, Run: administerCredentials, Rules: []d.Rule{
-		// pawl rejects a user's credential if its salt is empty or above 255 bytes, or its salted password
-		// is empty.
-		{Name: "scram-limits", Field: "AlterUserSCRAMCredentials.Results.ErrorCode", Pawl: "UNACCEPTABLE_CREDENTIAL", Diverges: true, When: func(diff d.Difference) bool {
-			return slices.ContainsFunc(diff.Request.(*kmsg.AlterUserSCRAMCredentialsRequest).Upsertions, func(u kmsg.AlterUserSCRAMCredentialsRequestUpsertion) bool {
-				return u.Name == diff.Keys[0] && (len(u.Salt) == 0 || len(u.Salt) > 255 || len(u.SaltedPassword) == 0)
-			})
-		}},
+		{Name: "scram-limits", Field: "AlterUserSCRAMCredentials.Results.ErrorCode", Pawl: "UNACCEPTABLE_CREDENTIAL",
+			Diverges: true, When: breaksSCRAMLimits},
 	}})
 	register(d.Suite{Name: "sasl", Weight: 1, Run: authenticate})
 }
 
-// administerCredentials alters and describes SCRAM credentials. Mechanism 1 is SCRAM-SHA-256, and 2 is
-// SCRAM-SHA-512.
-func administerCredentials(s *d.Sequence) {
-	users := []string{s.Name("a"), s.Name("b"), s.Name("c=,é")}
-	user := func() string { return d.Mostly(s, d.Pick(s, users...), "") }
-	mechanism := func() int8 { return d.Mostly(s, d.Pick[int8](s, 1, 2), 0, 3, -1) }
-	s.Cleanup(func() {
-		for mechanism := range int8(2) {
-			req := &kmsg.AlterUserSCRAMCredentialsRequest{}
-			for _, user := range users {
-				req.Deletions = append(req.Deletions, kmsg.AlterUserSCRAMCredentialsRequestDeletion{Name: user, Mechanism: mechanism + 1})
-			}
-			s.SendUncompared(req)
-		}
+// breaksSCRAMLimits matches the result for a user whose new credential has a size that pawl rejects.
+func breaksSCRAMLimits(diff d.Difference) bool {
+	upsertions := diff.Request.(*kmsg.AlterUserSCRAMCredentialsRequest).Upsertions
+	return slices.ContainsFunc(upsertions, func(u kmsg.AlterUserSCRAMCredentialsRequestUpsertion) bool {
+		return u.Name == diff.Keys[0] && (len(u.Salt) == 0 || len(u.Salt) > 255 || len(u.SaltedPassword) == 0)
 	})
+}
+
+// The SCRAM mechanisms.
+const (
+	scramSHA256 int8 = 1
+	scramSHA512 int8 = 2
+)
+
+// credentialAdmin sends valid and invalid requests for the SCRAM credentials of a few users.
+type credentialAdmin struct {
+	*d.Sequence
+	users []string
+}
+
+func administerCredentials(s *d.Sequence) {
+	a := credentialAdmin{s, []string{s.Name("a"), s.Name("b"), s.Name("c=,é")}}
+	s.Cleanup(a.deleteAll)
 	for range 60 {
 		if s.Chance(50) {
-			req := d.New[kmsg.DescribeUserSCRAMCredentialsRequest](s)
-			if s.Chance(80) {
-				req.Users = d.RandomSlice(s, 0, 3, func() kmsg.DescribeUserSCRAMCredentialsRequestUser {
-					return kmsg.DescribeUserSCRAMCredentialsRequestUser{Name: user()}
-				})
-			}
-			s.Send(req)
-			continue
+			a.describe()
+		} else {
+			a.alter()
 		}
-		req := d.New[kmsg.AlterUserSCRAMCredentialsRequest](s)
-		req.Deletions = d.RandomSlice(s, 0, d.Mostly(s, 1, 2), func() kmsg.AlterUserSCRAMCredentialsRequestDeletion {
-			return kmsg.AlterUserSCRAMCredentialsRequestDeletion{Name: user(), Mechanism: mechanism()}
+	}
+}
+
+func (a credentialAdmin) randomUser() string {
+	return d.Mostly(a.Sequence, d.Pick(a.Sequence, a.users...), "")
+}
+
+func (a credentialAdmin) randomMechanism() int8 {
+	return d.Mostly(a.Sequence, d.Pick(a.Sequence, scramSHA256, scramSHA512), 0, 3, -1)
+}
+
+func (a credentialAdmin) describe() {
+	s := a.Sequence
+	req := d.New[kmsg.DescribeUserSCRAMCredentialsRequest](s)
+	if s.Chance(80) {
+		req.Users = d.RandomSlice(s, 0, 3, func() kmsg.DescribeUserSCRAMCredentialsRequestUser {
+			return kmsg.DescribeUserSCRAMCredentialsRequestUser{Name: a.randomUser()}
 		})
-		req.Upsertions = d.RandomSlice(s, 0, 2, func() kmsg.AlterUserSCRAMCredentialsRequestUpsertion {
-			m := mechanism()
-			// Kafka allows 4096 to 16384 iterations. A salted password has 32 bytes with SHA-256, and 64
-			// with SHA-512.
-			return kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
-				Name:           user(),
-				Mechanism:      m,
-				Iterations:     d.Mostly(s, d.Pick[int32](s, 4096, 16384), 4095, 16385, 0, -1),
-				Salt:           make([]byte, d.Mostly(s, 16, 0, 1, 255, 256)),
-				SaltedPassword: make([]byte, d.Mostly(s, 32*max(int(m), 1), 0, 20)),
-			}
-		})
-		s.Send(req)
+	}
+	s.Send(req)
+}
+
+func (a credentialAdmin) alter() {
+	s := a.Sequence
+	req := d.New[kmsg.AlterUserSCRAMCredentialsRequest](s)
+	req.Deletions = d.RandomSlice(s, 0, d.Mostly(s, 1, 2), func() kmsg.AlterUserSCRAMCredentialsRequestDeletion {
+		return kmsg.AlterUserSCRAMCredentialsRequestDeletion{Name: a.randomUser(), Mechanism: a.randomMechanism()}
+	})
+	req.Upsertions = d.RandomSlice(s, 0, 2, func() kmsg.AlterUserSCRAMCredentialsRequestUpsertion {
+		mechanism := a.randomMechanism()
+		hashBytes := 32 * max(int(mechanism), 1) // 32 with SHA-256, and 64 with SHA-512
+		// Kafka allows 4096 to 16384 iterations.
+		return kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
+			Name:           a.randomUser(),
+			Mechanism:      mechanism,
+			Iterations:     d.Mostly(s, d.Pick[int32](s, 4096, 16384), 4095, 16385, 0, -1),
+			Salt:           make([]byte, d.Mostly(s, 16, 0, 1, 255, 256)),
+			SaltedPassword: make([]byte, d.Mostly(s, hashBytes, 0, 20)),
+		}
+	})
+	s.Send(req)
+}
+
+func (a credentialAdmin) deleteAll() {
+	for _, mechanism := range []int8{scramSHA256, scramSHA512} {
+		req := &kmsg.AlterUserSCRAMCredentialsRequest{}
+		for _, user := range a.users {
+			req.Deletions = append(req.Deletions, kmsg.AlterUserSCRAMCredentialsRequestDeletion{Name: user, Mechanism: mechanism})
+		}
+		a.SendUncompared(req)
 	}
 }
 
@@ -81,7 +112,8 @@ func authenticate(s *d.Sequence) {
 		// A PLAIN token is the optional authorization id, the user and the password, separated by NUL (RFC
 		// 4616). The last of the invalid tokens below is an incomplete SCRAM message.
 		valid := "\x00" + plainUser + "\x00" + plainPassword
-		req.SASLAuthBytes = []byte(d.Pick(s, valid, valid, plainUser+valid, d.Pick(s, "other"+valid, valid+"x", valid+"\x00", "", "\x00\x00", "\x00unknown\x00x", "n,,n=unknown")))
+		invalid := d.Pick(s, "other"+valid, valid+"x", valid+"\x00", "", "\x00\x00", "\x00unknown\x00x", "n,,n=unknown")
+		req.SASLAuthBytes = []byte(d.Pick(s, valid, valid, plainUser+valid, invalid))
 		// After a successful login, sometimes repeat it or start a new handshake.
 		resp := s.Send(req).(*kmsg.SASLAuthenticateResponse)
 		if resp.ErrorCode == 0 && s.Chance(30) {

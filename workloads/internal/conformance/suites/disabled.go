@@ -12,9 +12,10 @@ import (
 // disabled.
 
 func init() {
-	rules := []d.Rule{{Name: "token-owner", Field: "CreateDelegationToken.ErrorCode", Kafka: "UNKNOWN_SERVER_ERROR", When: func(diff d.Difference) bool {
-		return diff.Request.(*kmsg.CreateDelegationTokenRequest).OwnerPrincipalType == nil
-	}}}
+	rules := []d.Rule{{Name: "token-owner", Field: "CreateDelegationToken.ErrorCode", Kafka: "UNKNOWN_SERVER_ERROR",
+		When: func(diff d.Difference) bool {
+			return diff.Request.(*kmsg.CreateDelegationTokenRequest).OwnerPrincipalType == nil
+		}}}
 	register(d.Suite{Name: "disabled", Weight: 1, Run: sendDisabledRequests, Rules: rules})
 }
 

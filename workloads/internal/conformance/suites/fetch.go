@@ -89,7 +89,9 @@ func (l *testLogs) deleteRecords() {
 		topic := kmsg.DeleteRecordsRequestTopic{Topic: t.Name}
 		for _, i := range partitions {
 			offset := l.randomOffset(t, i)
-			topic.Partitions = append(topic.Partitions, kmsg.DeleteRecordsRequestTopicPartition{Partition: i, Offset: d.Pick(l.s, offset, offset/2)})
+			topic.Partitions = append(topic.Partitions, kmsg.DeleteRecordsRequestTopicPartition{
+				Partition: i, Offset: d.Pick(l.s, offset, offset/2),
+			})
 		}
 		req.Topics = append(req.Topics, topic)
 	})
@@ -153,8 +155,11 @@ func fetchWithoutSession(s *d.Sequence) {
 			s.Send(req)
 		}
 	}
+	fetchDelayed(s)
+}
 
-	// A delayed fetch returns the next batch.
+// fetchDelayed starts a fetch of an empty log, and produces the batch that it must return.
+func fetchDelayed(s *d.Sequence) {
 	t := createLog(s, "c", 1)
 	req := kmsg.NewPtrFetchRequest()
 	p := kmsg.NewFetchRequestTopicPartition()
@@ -202,7 +207,9 @@ func fetchInSession(s *d.Sequence) {
 			}
 			if s.Chance(15) {
 				l.forRandomPartitions(func(t d.Topic, partitions []int32) {
-					req.ForgottenTopics = append(req.ForgottenTopics, kmsg.FetchRequestForgottenTopic{Topic: t.Name, TopicID: t.ID, Partitions: partitions})
+					req.ForgottenTopics = append(req.ForgottenTopics, kmsg.FetchRequestForgottenTopic{
+						Topic: t.Name, TopicID: t.ID, Partitions: partitions,
+					})
 				})
 			}
 			// Follow the session as a client would: open a new one after an error or if none is left, and
@@ -272,7 +279,11 @@ func (l *testLogs) offsetForLeaderEpoch() {
 		topic := kmsg.OffsetForLeaderEpochRequestTopic{Topic: t.Name}
 		for _, i := range partitions {
 			topic.Partitions = append(topic.Partitions,
-				kmsg.OffsetForLeaderEpochRequestTopicPartition{Partition: i, CurrentLeaderEpoch: l.randomLeaderEpoch(), LeaderEpoch: l.randomLeaderEpoch()})
+				kmsg.OffsetForLeaderEpochRequestTopicPartition{
+					Partition:          i,
+					CurrentLeaderEpoch: l.randomLeaderEpoch(),
+					LeaderEpoch:        l.randomLeaderEpoch(),
+				})
 		}
 		req.Topics = append(req.Topics, topic)
 	})

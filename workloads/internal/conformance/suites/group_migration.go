@@ -22,8 +22,10 @@ const situationEarlyDowngrade = "the group became classic before its classic mem
 
 func init() {
 	register(d.Suite{Name: "group-migration", Weight: 2, Run: migrateGroup, Rules: []d.Rule{
-		{Name: "downgrade", Field: "DescribeGroups.Groups.Members.MemberAssignment", When: inSituation(situationEarlyDowngrade), Diverges: true},
-		{Name: "downgrade", Field: "Heartbeat.ErrorCode", Kafka: "ILLEGAL_GENERATION", Pawl: "REBALANCE_IN_PROGRESS", When: inSituation(situationEarlyDowngrade), Diverges: true},
+		{Name: "downgrade", Field: "DescribeGroups.Groups.Members.MemberAssignment",
+			When: inSituation(situationEarlyDowngrade), Diverges: true},
+		{Name: "downgrade", Field: "Heartbeat.ErrorCode", Kafka: "ILLEGAL_GENERATION", Pawl: "REBALANCE_IN_PROGRESS",
+			When: inSituation(situationEarlyDowngrade), Diverges: true},
 	}})
 }
 
@@ -36,7 +38,9 @@ func migrateGroup(s *d.Sequence) {
 	topic := client.topics[0].Name
 	classic := &classicGroup{groupClient: client, protocolType: d.Mostly(s, "consumer", "connect")}
 	consumer := &consumerGroup{groupClient: client, assignor: new("range"), exists: true}
-	oldMember := &classicMember{protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: encodeSubscription(int16(s.IntN(4)), topic)}}}
+	oldMember := &classicMember{
+		protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: encodeSubscription(int16(s.IntN(4)), topic)}},
+	}
 	// The range assignor orders members by id. This id sorts after the one that either broker generates for
 	// the classic member, so both compute the same assignment.
 	newMember := &consumerMember{memberIdentity: memberIdentity{memberID: "member"}, topics: []string{topic}}
@@ -58,7 +62,9 @@ func migrateGroup(s *d.Sequence) {
 		}
 		classic.awaitJoin(oldMember, s.Start(req))
 		sync := classic.syncRequest(classic.identity(oldMember))
-		assignment := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: topic, Partitions: []int32{0, 1, 2}}}}
+		assignment := kmsg.ConsumerMemberAssignment{
+			Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: topic, Partitions: []int32{0, 1, 2}}},
+		}
 		sync.GroupAssignment = []kmsg.SyncGroupRequestGroupAssignment{{MemberID: oldMember.id, MemberAssignment: assignment.AppendTo(nil)}}
 		s.Send(sync)
 	}

@@ -13,7 +13,13 @@ import (
 // This file has the suites for committed offsets, and the requests that all group suites share.
 
 func init() {
-	register(d.Suite{Name: "offsets", Weight: 6, Rules: groupRules, Fields: offsetFields, Run: func(s *d.Sequence) { commitWithoutMembers(s, s.Name("group")) }})
+	register(d.Suite{
+		Name:   "offsets",
+		Weight: 6,
+		Rules:  groupRules,
+		Fields: offsetFields,
+		Run:    func(s *d.Sequence) { commitWithoutMembers(s, s.Name("group")) },
+	})
 	register(d.Suite{Name: "empty-group-id", Weight: 1, Serial: true, Run: func(s *d.Sequence) { commitWithoutMembers(s, "") }})
 }
 
@@ -44,7 +50,8 @@ var offsetFields = map[string]d.Field{
 	"OffsetCommit.Topics": {Convert: func(value any) any {
 		var topics []kmsg.OffsetCommitResponseTopic
 		for _, t := range value.([]kmsg.OffsetCommitResponseTopic) {
-			if i := slices.IndexFunc(topics, func(u kmsg.OffsetCommitResponseTopic) bool { return u.Topic == t.Topic && u.TopicID == t.TopicID }); i >= 0 {
+			sameTopic := func(u kmsg.OffsetCommitResponseTopic) bool { return u.Topic == t.Topic && u.TopicID == t.TopicID }
+			if i := slices.IndexFunc(topics, sameTopic); i >= 0 {
 				topics[i].Partitions = slices.Concat(topics[i].Partitions, t.Partitions)
 			} else if len(t.Partitions) > 0 {
 				topics = append(topics, t)
@@ -118,7 +125,8 @@ func (g *groupClient) deleteIfUnused(groups ...string) {
 		kafka, _ := g.SendUncompared(describe)
 		// A classic group gets its protocol type from its first member. Compare the descriptions once, to
 		// trigger the rule unused-group, before the group is deleted.
-		if described := kafka.(*kmsg.DescribeGroupsResponse).Groups[0]; described.ProtocolType == "" && !g.isConsumerGroup(group) && !g.isStreamsGroup(group) {
+		described := kafka.(*kmsg.DescribeGroupsResponse).Groups[0]
+		if described.ProtocolType == "" && !g.isConsumerGroup(group) && !g.isStreamsGroup(group) {
 			previousSituation := g.Situation
 			g.Situation = situationUnusedGroup
 			g.Send(describe)
@@ -229,7 +237,11 @@ func (g *groupClient) fetchOffsets(id memberIdentity) {
 		if s.Chance(70) {
 			group.Topics = d.RandomSlice(s, 0, 2, func() kmsg.OffsetFetchRequestGroupTopic {
 				topic := g.randomTopic()
-				return kmsg.OffsetFetchRequestGroupTopic{Topic: topic.Name, TopicID: topic.ID, Partitions: d.RandomSlice(s, 0, 3, g.randomPartition)}
+				return kmsg.OffsetFetchRequestGroupTopic{
+					Topic:      topic.Name,
+					TopicID:    topic.ID,
+					Partitions: d.RandomSlice(s, 0, 3, g.randomPartition),
+				}
 			})
 		}
 		return group
@@ -242,9 +254,12 @@ func (g *groupClient) deleteOffsets() {
 	req := d.New[kmsg.OffsetDeleteRequest](s)
 	req.Group = g.randomGroupID()
 	req.Topics = d.RandomSlice(s, 0, 2, func() kmsg.OffsetDeleteRequestTopic {
-		return kmsg.OffsetDeleteRequestTopic{Topic: g.randomTopic().Name, Partitions: d.RandomSlice(s, 0, 2, func() kmsg.OffsetDeleteRequestTopicPartition {
-			return kmsg.OffsetDeleteRequestTopicPartition{Partition: g.randomPartition()}
-		})}
+		return kmsg.OffsetDeleteRequestTopic{
+			Topic: g.randomTopic().Name,
+			Partitions: d.RandomSlice(s, 0, 2, func() kmsg.OffsetDeleteRequestTopicPartition {
+				return kmsg.OffsetDeleteRequestTopicPartition{Partition: g.randomPartition()}
+			}),
+		}
 	})
 	// The request may have deleted the group's last offsets.
 	resp := s.Send(req).(*kmsg.OffsetDeleteResponse)
@@ -277,12 +292,21 @@ func (g *groupClient) deleteGroups() {
 	g.Send(req)
 }
 
+// deleteConfigs deletes all of the group's settings, through an AlterConfigs without entries.
+func (g *groupClient) deleteConfigs() {
+	resource := kmsg.AlterConfigsRequestResource{ResourceType: configGroup, ResourceName: g.group}
+	g.SendUncompared(&kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{resource}})
+}
+
 func (g *groupClient) list() {
 	s := g.Sequence
 	req := d.New[kmsg.ListGroupsRequest](s)
 	req.StatesFilter = d.RandomSlice(s, 0, 2, func() string {
-		return d.Pick(s, "Stable", "stable", "EMPTY", " Empty ", "PreparingRebalance", "CompletingRebalance", "Reconciling", "Assigning", "Dead", "", "unknown")
+		return d.Pick(s, "Stable", "stable", "EMPTY", " Empty ",
+			"PreparingRebalance", "CompletingRebalance", "Reconciling", "Assigning", "Dead", "", "unknown")
 	})
-	req.TypesFilter = d.RandomSlice(s, 0, 2, func() string { return d.Pick(s, "classic", "Classic", "CONSUMER", " consumer", "share", "", "unknown") })
+	req.TypesFilter = d.RandomSlice(s, 0, 2, func() string {
+		return d.Pick(s, "classic", "Classic", "CONSUMER", " consumer", "share", "", "unknown")
+	})
 	s.Send(req)
 }

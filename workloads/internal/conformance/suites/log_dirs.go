@@ -42,7 +42,8 @@ func sendLogDirRequests(s *d.Sequence) {
 	s.Await(&kmsg.DescribeLogDirsRequest{Version: 4, Topics: []kmsg.DescribeLogDirsRequestTopic{{Topic: b.Name, Partitions: []int32{0}}}},
 		func(resp kmsg.Response) bool { return len(resp.(*kmsg.DescribeLogDirsResponse).Dirs[0].Topics) == 1 })
 	// This is the path of Kafka's only log directory. The comparison pairs it with pawl's.
-	dir := s.Send(&kmsg.DescribeLogDirsRequest{Version: 4, Topics: []kmsg.DescribeLogDirsRequestTopic{}}).(*kmsg.DescribeLogDirsResponse).Dirs[0].Dir
+	noTopics := &kmsg.DescribeLogDirsRequest{Version: 4, Topics: []kmsg.DescribeLogDirsRequestTopic{}}
+	dir := s.Send(noTopics).(*kmsg.DescribeLogDirsResponse).Dirs[0].Dir
 	topic := func() string { return d.Mostly(s, d.Pick(s, a.Name, b.Name), "", s.Name(logDirTopicPrefix+"missing")) }
 	partitions := func() []int32 { return d.RandomSlice(s, 0, 3, func() int32 { return d.Mostly(s, s.Int32N(2), -1, 2) }) }
 	for range 50 {

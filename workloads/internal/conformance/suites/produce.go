@@ -43,26 +43,7 @@ func produceBatches(s *d.Sequence) {
 			// Neither broker supports versions 0 to 2.
 			req.Version = int16(s.IntN(3))
 		}
-		var targets []batchTarget
-		for range d.Mostly(s, 1, 0, 2, 3) {
-			t := batchTarget{topic: randomTopicOrMissing(s, topics), batch: newTestBatch(s)}
-			if s.Chance(1) {
-				t.topic = d.Topic{Name: d.Pick(s, "__consumer_offsets", "__transaction_state"), Partitions: 1}
-			}
-			t.partition = randomPartitionOrInvalid(s, t.topic)
-			t.batch.header.Attributes = int16(d.Pick(s, 0, s.IntN(5))) // no compression, or a random codec
-			if s.Chance(45) {
-				mutate := d.Pick(s, batchMutations...)
-				mutate(s, t.batch)
-			}
-			// Kafka ignores all but one entry for a partition.
-			isDuplicate := slices.ContainsFunc(targets, func(other batchTarget) bool {
-				return (other.topic.ID == t.topic.ID || other.topic.Name == t.topic.Name) && other.partition == t.partition
-			})
-			if !isDuplicate {
-				targets = append(targets, t)
-			}
-		}
+		targets := randomBatchTargets(s, topics)
 		// Kafka fails a whole request for a format or a codec that it does not know, so such a batch is
 		// sent alone, in an otherwise valid request.
 		i := slices.IndexFunc(targets, func(t batchTarget) bool {
@@ -74,15 +55,39 @@ func produceBatches(s *d.Sequence) {
 		}
 		sendBatches(s, req, targets...)
 	}
-	// Compare what was stored, with the isolation level read_uncommitted (0).
+	// Compare what was stored.
 	for _, t := range topics {
-		fetchAll(s, t, 0)
+		fetchAll(s, t, readUncommitted)
 	}
 	// With acks=0 the only visible outcome is that an error closes the connection. Partition 2 does not
 	// exist.
 	req := newProduce(s)
 	req.Acks = 0
 	sendBatches(s, req, batchTarget{topics[0], d.Pick[int32](s, 0, 2), newTestBatch(s)})
+}
+
+// randomBatchTargets returns the batches of one request, usually one. Any batch or partition may be invalid.
+func randomBatchTargets(s *d.Sequence, topics []d.Topic) (targets []batchTarget) {
+	for range d.Mostly(s, 1, 0, 2, 3) {
+		t := batchTarget{topic: randomTopicOrMissing(s, topics), batch: newTestBatch(s)}
+		if s.Chance(1) {
+			t.topic = d.Topic{Name: d.Pick(s, "__consumer_offsets", "__transaction_state"), Partitions: 1}
+		}
+		t.partition = randomPartitionOrInvalid(s, t.topic)
+		t.batch.header.Attributes = int16(d.Pick(s, 0, s.IntN(5))) // no compression, or a random codec
+		if s.Chance(45) {
+			mutate := d.Pick(s, batchMutations...)
+			mutate(s, t.batch)
+		}
+		// Kafka ignores all but one entry for a partition.
+		isDuplicate := slices.ContainsFunc(targets, func(other batchTarget) bool {
+			return (other.topic.ID == t.topic.ID || other.topic.Name == t.topic.Name) && other.partition == t.partition
+		})
+		if !isDuplicate {
+			targets = append(targets, t)
+		}
+	}
+	return targets
 }
 
 func randomRecord(s *d.Sequence, b *testBatch) *kmsg.Record {
@@ -156,13 +161,8 @@ var batchMutations = []func(*d.Sequence, *testBatch){
 
 // produceIdempotently sends batches in and out of sequence, and repeats them.
 func produceIdempotently(s *d.Sequence) {
-	topic := createLog(s, "t", 2, "message.timestamp.type="+d.Pick(s, "CreateTime", "LogAppendTime"), "compression.type="+d.Pick(s, "producer", "lz4"))
-	type producer struct {
-		id    int64
-		epoch int16
-		next  [2]int32      // by partition, the next sequence number
-		sent  []batchTarget // the acknowledged batches, oldest first
-	}
+	topic := createLog(s, "t", 2,
+		"message.timestamp.type="+d.Pick(s, "CreateTime", "LogAppendTime"), "compression.type="+d.Pick(s, "producer", "lz4"))
 	initID := func() (int64, bool) {
 		req := d.New[kmsg.InitProducerIDRequest](s)
 		if s.Chance(30) {
@@ -172,11 +172,11 @@ func produceIdempotently(s *d.Sequence) {
 		return resp.ProducerID, resp.ErrorCode == 0
 	}
 
-	var producers []*producer
+	var producers []*idempotentProducer
 	acked := ackedBatches{} // sends batches and remembers those that were acknowledged
 	for len(producers) < 3 {
 		if id, ok := initID(); ok {
-			producers = append(producers, &producer{id: id})
+			producers = append(producers, &idempotentProducer{id: id})
 		}
 	}
 
@@ -195,38 +195,59 @@ func produceIdempotently(s *d.Sequence) {
 			i := max(0, len(p.sent)-1-s.IntN(12))
 			acked.send(s, req, p.sent[i])
 		default:
-			t := batchTarget{topic, s.Int32N(2), newTestBatch(s)}
-			header := &t.batch.header
-			next := p.next[t.partition]
-			// The epoch is usually the current one, and otherwise the next, the previous or a very high
-			// one.
-			header.ProducerID = p.id
-			header.ProducerEpoch = d.Mostly(s, p.epoch, min(p.epoch, math.MaxInt16-1)+1, max(p.epoch-1, 0), math.MaxInt16-1)
-			header.FirstSequence = d.Mostly(s, next, 0, next+1, next-1, -1, math.MaxInt32-1)
-			// A new epoch must start at sequence 0.
-			if header.ProducerEpoch != p.epoch && s.Chance(60) {
-				header.FirstSequence = 0
-			}
-			// If the batch is acknowledged, the producer continues from it. Sequence numbers wrap to 0
-			// after MaxInt32.
+			t := p.nextBatch(s, topic)
 			if ok := acked.send(s, newProduce(s), t); ok {
-				if header.ProducerEpoch > p.epoch {
-					p.epoch = header.ProducerEpoch
-					p.next = [2]int32{}
-				}
-				p.next[t.partition] = (header.FirstSequence + header.NumRecords) & math.MaxInt32
-				p.sent = append(p.sent, t)
+				p.continueAfter(t)
 			}
 		}
 	}
-	fetchAll(s, topic, 0)
+	fetchAll(s, topic, readUncommitted)
+}
+
+// idempotentProducer is the state of one producer of a topic with two partitions.
+type idempotentProducer struct {
+	id    int64
+	epoch int16
+	next  [2]int32      // by partition, the next sequence number
+	sent  []batchTarget // the acknowledged batches, oldest first
+}
+
+// nextBatch returns a batch for a random partition. It usually has the current epoch and the next sequence number.
+func (p *idempotentProducer) nextBatch(s *d.Sequence, topic d.Topic) batchTarget {
+	t := batchTarget{topic, s.Int32N(2), newTestBatch(s)}
+	header := &t.batch.header
+	next := p.next[t.partition]
+	nextEpoch := min(p.epoch, math.MaxInt16-1) + 1
+	previousEpoch := max(p.epoch-1, 0)
+	header.ProducerID = p.id
+	header.ProducerEpoch = d.Mostly(s, p.epoch, nextEpoch, previousEpoch, math.MaxInt16-1)
+	header.FirstSequence = d.Mostly(s, next, 0, next+1, next-1, -1, math.MaxInt32-1)
+	// A new epoch must start at sequence 0.
+	if header.ProducerEpoch != p.epoch && s.Chance(60) {
+		header.FirstSequence = 0
+	}
+	return t
+}
+
+// continueAfter adopts the epoch and sequence of an acknowledged batch.
+func (p *idempotentProducer) continueAfter(t batchTarget) {
+	header := &t.batch.header
+	if header.ProducerEpoch > p.epoch {
+		p.epoch = header.ProducerEpoch
+		p.next = [2]int32{}
+	}
+	p.next[t.partition] = (header.FirstSequence + header.NumRecords) & math.MaxInt32 // wraps to 0
+	p.sent = append(p.sent, t)
 }
 
 func describeProducers(s *d.Sequence, topic d.Topic) {
 	req := d.New[kmsg.DescribeProducersRequest](s)
 	req.Topics = d.RandomSlice(s, 0, 2, func() kmsg.DescribeProducersRequestTopic {
 		t := randomTopicOrMissing(s, []d.Topic{topic})
-		return kmsg.DescribeProducersRequestTopic{Topic: t.Name, Partitions: d.RandomSlice(s, 0, 2, func() int32 { return randomPartitionOrInvalid(s, t) })}
+		return kmsg.DescribeProducersRequestTopic{
+			Topic:      t.Name,
+			Partitions: d.RandomSlice(s, 0, 2, func() int32 { return randomPartitionOrInvalid(s, t) }),
+		}
 	})
 	s.Send(req)
 }

@@ -43,46 +43,72 @@ func repeatsQuotaEntity(diff d.Difference) bool {
 // administerQuotas alters and describes client quotas with valid and invalid entities, keys and
 // values.
 func administerQuotas(s *d.Sequence) {
-	name := func() *string { return d.Mostly(s, d.Pick(s, quotaNames(s)...), new("")) }
-	entityType := func() string { return d.Mostly(s, d.Pick(s, "user", "client-id"), "ip", "", "unknown") }
 	s.Cleanup(func() { removeQuotas(s) })
 	for range 100 {
 		if s.Chance(50) {
-			req := d.New[kmsg.DescribeClientQuotasRequest](s)
-			req.Strict = s.Chance(50)
-			req.Components = d.RandomSlice(s, 0, 2, func() kmsg.DescribeClientQuotasRequestComponent {
-				// Match types 0 to 2 are valid. Only the exact match may have a name.
-				c := kmsg.DescribeClientQuotasRequestComponent{EntityType: entityType(), MatchType: kmsg.QuotasMatchType(d.Mostly(s, s.IntN(3), 3, -1))}
-				if c.MatchType == kmsg.QuotasMatchTypeExact || s.Chance(5) {
-					c.Match = name()
-				}
-				return c
-			})
-			s.Send(req)
-			continue
+			describeQuotas(s)
+		} else {
+			alterQuotas(s)
 		}
-		req := d.New[kmsg.AlterClientQuotasRequest](s)
-		req.ValidateOnly = s.Chance(20)
-		req.Entries = d.RandomSlice(s, d.Mostly(s, 1, 0), d.Pick(s, 1, 1, 2), func() kmsg.AlterClientQuotasRequestEntry {
-			entity := quotaEntity{{Type: entityType(), Name: name()}}
-			if entity[0].Type == "ip" {
-				entity[0].Name = d.Pick(s, nil, new("")) // Kafka would resolve a host name
-			}
-			// Use a user with a second component or, sometimes, an entity without components.
-			if s.Chance(30) {
-				entity = quotaEntity{{Type: "user", Name: name()}, {Type: d.Mostly(s, "client-id", "user", "ip"), Name: name()}}
-				entity = entity[:d.Mostly(s, 2, 0)]
-			}
-			return kmsg.AlterClientQuotasRequestEntry{Entity: entity, Ops: d.RandomSlice(s, 0, 2, func() kmsg.AlterClientQuotasRequestEntryOp {
-				return kmsg.AlterClientQuotasRequestEntryOp{
-					Key: d.Mostly(s, d.Pick(s, quotaKeys...), "connection_creation_rate", "", "unknown"), Remove: s.Chance(30),
-					// Valid quotas are too high to throttle the test.
-					Value: d.Mostly(s, d.Pick(s, 1e9, 2e9), 0, -1, 1e9+0.5, 1e18, 1e19, math.Inf(1)),
-				}
-			})}
-		})
-		s.Send(req)
 	}
+}
+
+func describeQuotas(s *d.Sequence) {
+	req := d.New[kmsg.DescribeClientQuotasRequest](s)
+	req.Strict = s.Chance(50)
+	req.Components = d.RandomSlice(s, 0, 2, func() kmsg.DescribeClientQuotasRequestComponent {
+		// Match types 0 to 2 are valid. Only the exact match may have a name.
+		c := kmsg.DescribeClientQuotasRequestComponent{
+			EntityType: randomEntityType(s),
+			MatchType:  kmsg.QuotasMatchType(d.Mostly(s, s.IntN(3), 3, -1)),
+		}
+		if c.MatchType == kmsg.QuotasMatchTypeExact || s.Chance(5) {
+			c.Match = randomEntityName(s)
+		}
+		return c
+	})
+	s.Send(req)
+}
+
+func alterQuotas(s *d.Sequence) {
+	randomOp := func() kmsg.AlterClientQuotasRequestEntryOp {
+		return kmsg.AlterClientQuotasRequestEntryOp{
+			Key:    d.Mostly(s, d.Pick(s, quotaKeys...), "connection_creation_rate", "", "unknown"),
+			Remove: s.Chance(30),
+			// Valid quotas are too high to throttle the test.
+			Value: d.Mostly(s, d.Pick(s, 1e9, 2e9), 0, -1, 1e9+0.5, 1e18, 1e19, math.Inf(1)),
+		}
+	}
+	req := d.New[kmsg.AlterClientQuotasRequest](s)
+	req.ValidateOnly = s.Chance(20)
+	req.Entries = d.RandomSlice(s, d.Mostly(s, 1, 0), d.Pick(s, 1, 1, 2), func() kmsg.AlterClientQuotasRequestEntry {
+		return kmsg.AlterClientQuotasRequestEntry{Entity: randomQuotaEntity(s), Ops: d.RandomSlice(s, 0, 2, randomOp)}
+	})
+	s.Send(req)
+}
+
+func randomQuotaEntity(s *d.Sequence) quotaEntity {
+	entity := quotaEntity{{Type: randomEntityType(s), Name: randomEntityName(s)}}
+	if entity[0].Type == "ip" {
+		entity[0].Name = d.Pick(s, nil, new("")) // Kafka would resolve a host name
+	}
+	// Use a user with a second component or, sometimes, an entity without components.
+	if s.Chance(30) {
+		entity = quotaEntity{
+			{Type: "user", Name: randomEntityName(s)},
+			{Type: d.Mostly(s, "client-id", "user", "ip"), Name: randomEntityName(s)},
+		}
+		entity = entity[:d.Mostly(s, 2, 0)]
+	}
+	return entity
+}
+
+func randomEntityType(s *d.Sequence) string {
+	return d.Mostly(s, d.Pick(s, "user", "client-id"), "ip", "", "unknown")
+}
+
+func randomEntityName(s *d.Sequence) *string {
+	return d.Mostly(s, d.Pick(s, quotaNames(s)...), new(""))
 }
 
 // removeQuotas removes the quotas of every entity that a sequence can create.

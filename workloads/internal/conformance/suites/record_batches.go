@@ -52,7 +52,11 @@ func randomTopicOrMissing(s *d.Sequence, topics []d.Topic) d.Topic {
 	if s.Chance(93) {
 		return d.Pick(s, topics...)
 	}
-	return d.Topic{Name: d.Pick(s, s.Name("missing"), s.Name("a b"), "", "__cluster_metadata"), ID: d.Pick(s, [16]byte{0xab}, [16]byte{}), Partitions: 1}
+	return d.Topic{
+		Name:       d.Pick(s, s.Name("missing"), s.Name("a b"), "", "__cluster_metadata"),
+		ID:         d.Pick(s, [16]byte{0xab}, [16]byte{}),
+		Partitions: 1,
+	}
 }
 
 // randomPartitionOrInvalid returns one of the topic's partitions or, sometimes, an index that is out of range.
@@ -209,22 +213,32 @@ func decodeFetched(value any) any {
 			}
 			return batches
 		}
-		fetched := fetchedBatch{ProducerID: int64(b.ProducerID()), Header: fmt.Sprintf("offsets=%d-%d epoch=%d attributes=%#x max=%s producer=%d/%d",
-			b.BaseOffset(), b.LastOffset(), b.LeaderEpoch(), b.Attributes(), normalizeTimestamp(int64(b.MaxTimestamp())), b.ProducerEpoch(), b.BaseSequence())}
-		for entry, err := range codec.Records(b, 1<<20) {
-			// The brokers are known to differ in a marker's headers and coordinator epoch. Move them to
-			// fields of their own, which rules can name. Of the value, keep the two bytes of its version.
-			if m, ok := b.Marker(); ok {
-				fetched.MarkerHeaders = entry.HeaderCount
-				fetched.CoordinatorEpoch = m.CoordinatorEpoch
-				entry.RawHeaders = nil
-				entry.Value = entry.Value[:2]
-			}
-			fetched.Records = append(fetched.Records, fmt.Sprint(entry.Offset, " ", normalizeTimestamp(int64(entry.Timestamp)), " ", fmt.Sprintf("%#v %q %v %x", entry.Key, entry.Value, entry.Value == nil, entry.RawHeaders), err))
-		}
-		batches = append(batches, fetched)
+		batches = append(batches, describeFetched(b))
 		rest = after
 	}
+}
+
+func describeFetched(b record.Batch) fetchedBatch {
+	maxTimestamp := normalizeTimestamp(int64(b.MaxTimestamp()))
+	fetched := fetchedBatch{
+		ProducerID: int64(b.ProducerID()),
+		Header: fmt.Sprintf("offsets=%d-%d epoch=%d attributes=%#x max=%s producer=%d/%d",
+			b.BaseOffset(), b.LastOffset(), b.LeaderEpoch(), b.Attributes(), maxTimestamp, b.ProducerEpoch(), b.BaseSequence()),
+	}
+	for entry, err := range codec.Records(b, 1<<20) {
+		// The brokers are known to differ in a marker's headers and coordinator epoch. Move them to
+		// fields of their own, which rules can name. Of the value, keep the two bytes of its version.
+		if m, ok := b.Marker(); ok {
+			fetched.MarkerHeaders = entry.HeaderCount
+			fetched.CoordinatorEpoch = m.CoordinatorEpoch
+			entry.RawHeaders = nil
+			entry.Value = entry.Value[:2]
+		}
+		timestamp := normalizeTimestamp(int64(entry.Timestamp))
+		contents := fmt.Sprintf("%#v %q %v %x", entry.Key, entry.Value, entry.Value == nil, entry.RawHeaders)
+		fetched.Records = append(fetched.Records, fmt.Sprint(entry.Offset, " ", timestamp, " ", contents, err))
+	}
+	return fetched
 }
 
 // mergeTopics joins the entries that a Fetch response has for the same topic. Kafka repeats a topic to keep
@@ -240,6 +254,12 @@ func mergeTopics(value any) any {
 	}
 	return merged
 }
+
+// Isolation levels.
+const (
+	readUncommitted = 0
+	readCommitted   = 1
+)
 
 // fetchAll compares the whole contents of a topic.
 func fetchAll(s *d.Sequence, t d.Topic, isolation int8) {

@@ -30,10 +30,12 @@ var produceRules = []d.Rule{
 	{Name: "old-produce", Field: "Produce", Kafka: d.Closed, When: func(diff d.Difference) bool { return diff.Request.GetVersion() < 3 }},
 	{Name: "malformed-batch", Field: produceCode, Kafka: serverError, Pawl: "INVALID_RECORD"},
 	{Name: "malformed-batch", Field: produceCode, Kafka: serverError, Pawl: "UNSUPPORTED_COMPRESSION_TYPE"},
-	{Name: "malformed-batch", Field: produceCode, Kafka: "CORRUPT_MESSAGE", Pawl: "INVALID_RECORD", When: anyBatchMatches(func(b record.Batch, _ []byte) bool { return b.Magic() != 2 })},
+	{Name: "malformed-batch", Field: produceCode, Kafka: "CORRUPT_MESSAGE", Pawl: "INVALID_RECORD",
+		When: anyBatchMatches(func(b record.Batch, _ []byte) bool { return b.Magic() != 2 })},
 	{Name: "strict-batches", Field: produceCode, When: anyBatchMatches(isIrregular), Diverges: true},
 	{Name: "strict-batches", Field: "Produce.Topics.Partitions.ErrorRecords", Pawl: d.Absent, When: anyBatchMatches(isIrregular)},
-	{Name: "duplicate-timestamp", Field: "Produce.Topics.Partitions.LogAppendTime", Pawl: `"-1"`, When: func(diff d.Difference) bool { return isResend(diff) && diff.Kafka != `"now"` }},
+	{Name: "duplicate-timestamp", Field: "Produce.Topics.Partitions.LogAppendTime", Pawl: `"-1"`,
+		When: func(diff d.Difference) bool { return isResend(diff) && diff.Kafka != `"now"` }},
 	{Name: "old-duplicate", Field: produceCode, Pawl: "NONE", When: isResend},
 	{Name: "first-sequence", Field: produceCode, Kafka: "NONE", Pawl: "OUT_OF_ORDER_SEQUENCE_NUMBER", Diverges: true, Rare: true,
 		When: anyBatchMatches(func(b record.Batch, _ []byte) bool { return b.BaseSequence() > 0 })},
@@ -142,10 +144,14 @@ func findsDeletedMaxTimestamp(diff d.Difference) bool {
 
 var transactionRules = []d.Rule{
 	{Name: "init-during-transaction", Field: "InitProducerID.ErrorCode", Kafka: "CONCURRENT_TRANSACTIONS", Diverges: true},
-	{Name: "abortable-by-version", Field: produceCode, Kafka: "TRANSACTION_ABORTABLE", Pawl: "INVALID_TXN_STATE", When: versionInRange(3, 10)},
-	{Name: "abortable-by-version", Field: produceCode, Kafka: "INVALID_TXN_STATE", Pawl: "TRANSACTION_ABORTABLE", When: versionInRange(11, 11)},
-	{Name: "abortable-by-version", Field: txnCommitCode, Kafka: "TRANSACTION_ABORTABLE", Pawl: "INVALID_TXN_STATE", When: versionInRange(0, 3)},
-	{Name: "abortable-by-version", Field: txnCommitCode, Kafka: "INVALID_TXN_STATE", Pawl: "TRANSACTION_ABORTABLE", When: versionInRange(4, 4)},
+	{Name: "abortable-by-version", Field: produceCode, Kafka: "TRANSACTION_ABORTABLE", Pawl: "INVALID_TXN_STATE",
+		When: versionInRange(3, 10)},
+	{Name: "abortable-by-version", Field: produceCode, Kafka: "INVALID_TXN_STATE", Pawl: "TRANSACTION_ABORTABLE",
+		When: versionInRange(11, 11)},
+	{Name: "abortable-by-version", Field: txnCommitCode, Kafka: "TRANSACTION_ABORTABLE", Pawl: "INVALID_TXN_STATE",
+		When: versionInRange(0, 3)},
+	{Name: "abortable-by-version", Field: txnCommitCode, Kafka: "INVALID_TXN_STATE", Pawl: "TRANSACTION_ABORTABLE",
+		When: versionInRange(4, 4)},
 	// The suite sets this timeout on a batch that has the expected sequence number, if the producer has
 	// earlier sent the partition a number that was too low. Kafka may remember that one, and reject this
 	// batch.
@@ -156,7 +162,8 @@ var transactionRules = []d.Rule{
 	{Name: "group-without-offsets", Field: txnCommitCode, Kafka: "UNKNOWN_MEMBER_ID", Pawl: "ILLEGAL_GENERATION"},
 	{Name: "group-without-offsets", Field: txnCommitCode, Kafka: "UNKNOWN_MEMBER_ID", Pawl: "GROUP_ID_NOT_FOUND"},
 	{Name: "empty-transactional-id", Field: "AddPartitionsToTxn.Topics.Partitions.ErrorCode", Pawl: "INVALID_REQUEST", When: addsWithoutID},
-	{Name: "empty-transactional-id", Field: "AddPartitionsToTxn.Transactions.Topics.Partitions.ErrorCode", Pawl: "INVALID_REQUEST", When: addsWithoutID},
+	{Name: "empty-transactional-id", Field: "AddPartitionsToTxn.Transactions.Topics.Partitions.ErrorCode", Pawl: "INVALID_REQUEST",
+		When: addsWithoutID},
 	{Name: "client-markers", Field: markerCode, Pawl: "CLUSTER_AUTHORIZATION_FAILED", Diverges: true},
 	// The suite also sends markers with the coordinator epochs 5 and -1. Kafka stores the request's epoch,
 	// while pawl keeps the partition's.

@@ -13,6 +13,9 @@ import (
 
 // This suite covers ShareFetch and ShareAcknowledge. Two consumers, which need not be members, work on one
 // partition. The sequence is over before a lock can expire.
+//
+// Each consumer tracks the records that it holds from Kafka's responses, so that it can acknowledge them. The
+// released records are tracked too, because the brokers may redeliver different numbers of them in one fetch.
 
 func init() {
 	register(d.Suite{Name: "share-fetch", Weight: 6, Run: runShareConsumers, Rules: shareFetchRules, Fields: map[string]d.Field{
@@ -25,19 +28,28 @@ const situationLimitedRedelivery = "a fetch may get only some of the released re
 var shareFetchRules = []d.Rule{
 	{Name: "share-current-leader", Field: "ShareFetch.Topics.Partitions.CurrentLeader.*", Kafka: "0", Pawl: "-1"},
 	{Name: "share-current-leader", Field: "ShareAcknowledge.Topics.Partitions.CurrentLeader.*", Kafka: "0", Pawl: "-1"},
-	{Name: "share-empty-group", Field: "ShareFetch.ErrorCode", Kafka: "SHARE_SESSION_NOT_FOUND", Pawl: "INVALID_REQUEST", When: func(diff d.Difference) bool {
-		group := diff.Request.(*kmsg.ShareFetchRequest).GroupID
-		return group != nil && *group == ""
-	}},
-	{Name: "share-redelivery-size", Field: "ShareFetch.Topics.Partitions.AcquiredRecords", When: inSituation(situationLimitedRedelivery), Diverges: true},
+	{Name: "share-empty-group", Field: "ShareFetch.ErrorCode", Kafka: "SHARE_SESSION_NOT_FOUND", Pawl: "INVALID_REQUEST",
+		When: fetchesEmptyGroup},
+	{Name: "share-redelivery-size", Field: "ShareFetch.Topics.Partitions.AcquiredRecords",
+		When: inSituation(situationLimitedRedelivery), Diverges: true},
 	{Name: "share-redelivery-size", Field: "ShareFetch.Topics.Partitions.Records", When: inSituation(situationLimitedRedelivery)},
-	{Name: "share-first-response", Field: "ShareFetch.Topics", Kafka: d.Absent, Rare: true, When: func(diff d.Difference) bool {
-		p := diff.PawlResponse.(*kmsg.ShareFetchResponse).Topics[0].Partitions[0]
-		return diff.Request.(*kmsg.ShareFetchRequest).ShareSessionEpoch == openSessionEpoch && p.ErrorCode == 0 && len(p.AcquiredRecords) == 0
-	}},
-	{Name: "share-repeated-offset", Field: "ShareAcknowledge.Topics.Partitions.ErrorCode", Kafka: "INVALID_RECORD_STATE", Pawl: "INVALID_REQUEST", When: repeatsOffset, Rare: true},
-	{Name: "share-repeated-offset", Field: "ShareAcknowledge.Topics.Partitions.ErrorCode", Kafka: "NONE", Pawl: "INVALID_REQUEST", When: repeatsOffset, Diverges: true, Rare: true},
+	{Name: "share-first-response", Field: "ShareFetch.Topics", Kafka: d.Absent, Rare: true, When: opensSessionWithoutRecords},
+	{Name: "share-repeated-offset", Field: "ShareAcknowledge.Topics.Partitions.ErrorCode", Kafka: "INVALID_RECORD_STATE", Pawl: "INVALID_REQUEST",
+		When: repeatsOffset, Rare: true},
+	{Name: "share-repeated-offset", Field: "ShareAcknowledge.Topics.Partitions.ErrorCode", Kafka: "NONE", Pawl: "INVALID_REQUEST",
+		When: repeatsOffset, Diverges: true, Rare: true},
 	{Name: "share-start-offset", Field: "DescribeShareGroupOffsets.Groups.Topics.Partitions.StartOffset", When: isLowerInKafka},
+}
+
+func fetchesEmptyGroup(diff d.Difference) bool {
+	group := diff.Request.(*kmsg.ShareFetchRequest).GroupID
+	return group != nil && *group == ""
+}
+
+func opensSessionWithoutRecords(diff d.Difference) bool {
+	p := diff.PawlResponse.(*kmsg.ShareFetchResponse).Topics[0].Partitions[0]
+	opensSession := diff.Request.(*kmsg.ShareFetchRequest).ShareSessionEpoch == openSessionEpoch
+	return opensSession && p.ErrorCode == 0 && len(p.AcquiredRecords) == 0
 }
 
 // repeatsOffset matches an acknowledgement whose last batch begins where the one before it ends.
@@ -55,6 +67,12 @@ const (
 
 // allRecords is more than a sequence produces.
 const allRecords = 500
+
+// Values of ShareAcquireMode.
+const (
+	acquireBatchOptimized int8 = 0 // a fetch may exceed MaxRecords
+	acquireRecordLimit    int8 = 1
+)
 
 // Acknowledge types.
 const (
@@ -96,9 +114,20 @@ func runShareConsumers(s *d.Sequence) {
 	var consumers []*shareConsumer
 	released := map[int64]int16{}
 	for i := range 2 {
-		c := &shareConsumer{shareGroup: g, id: fmt.Sprint("consumer-", i), held: map[int64]int16{}, released: released, deliveryLimit: deliveryLimit}
+		c := &shareConsumer{
+			shareGroup:    g,
+			id:            fmt.Sprint("consumer-", i),
+			held:          map[int64]int16{},
+			released:      released,
+			deliveryLimit: deliveryLimit,
+		}
 		s.Cleanup(func() {
-			s.SendUncompared(&kmsg.ShareAcknowledgeRequest{Version: 1, GroupID: &g.group, MemberID: &c.id, ShareSessionEpoch: closeSessionEpoch})
+			s.SendUncompared(&kmsg.ShareAcknowledgeRequest{
+				Version:           1,
+				GroupID:           &g.group,
+				MemberID:          &c.id,
+				ShareSessionEpoch: closeSessionEpoch,
+			})
 		})
 		consumers = append(consumers, c)
 	}
@@ -136,9 +165,13 @@ func (g shareGroup) produce() {
 // fetchRequest returns a valid fetch that does not wait.
 func (c *shareConsumer) fetchRequest() *kmsg.ShareFetchRequest {
 	req := d.New[kmsg.ShareFetchRequest](c.Sequence)
-	req.GroupID, req.MemberID, req.ShareSessionEpoch = &c.group, &c.id, c.epoch
-	req.MaxBytes, req.MaxRecords, req.BatchSize = 1<<20, d.Pick[int32](c.Sequence, 1, 3, allRecords), d.Pick[int32](c.Sequence, 2, allRecords)
-	req.ShareAcquireMode = d.Pick[int8](c.Sequence, 0, 1)
+	req.GroupID = &c.group
+	req.MemberID = &c.id
+	req.ShareSessionEpoch = c.epoch
+	req.MaxBytes = 1 << 20
+	req.MaxRecords = d.Pick[int32](c.Sequence, 1, 3, allRecords)
+	req.BatchSize = d.Pick[int32](c.Sequence, 2, allRecords)
+	req.ShareAcquireMode = d.Pick(c.Sequence, acquireBatchOptimized, acquireRecordLimit)
 	req.Topics = []kmsg.ShareFetchRequestTopic{{TopicID: c.topics[0].ID, Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}}
 	return req
 }
@@ -155,7 +188,7 @@ func (c *shareConsumer) fetch() {
 		defer func() { c.Situation = "" }()
 	}
 	switch {
-	case c.epoch == openSessionEpoch:
+	case c.epoch == openSessionEpoch: // must name the partition, and must not acknowledge
 	case c.Chance(30):
 		req.Topics = nil // the session has the partition
 	case c.Chance(50):
@@ -168,7 +201,7 @@ func (c *shareConsumer) fetch() {
 }
 
 func isBatchOptimized(req *kmsg.ShareFetchRequest) bool {
-	return req.Version < 2 || req.ShareAcquireMode == 0
+	return req.Version < 2 || req.ShareAcquireMode == acquireBatchOptimized
 }
 
 // limitsRedelivery reports whether the brokers may choose how many of the released records req gets: because it may
@@ -184,7 +217,8 @@ func (c *shareConsumer) limitsRedelivery(req *kmsg.ShareFetchRequest) bool {
 
 // fetchInvalid sends a fetch with one invalid field.
 func (c *shareConsumer) fetchInvalid() {
-	s, req := c.Sequence, c.fetchRequest()
+	s := c.Sequence
+	req := c.fetchRequest()
 	switch s.IntN(5) {
 	case 0:
 		req.GroupID = d.Pick(s, nil, new(""))
@@ -194,13 +228,16 @@ func (c *shareConsumer) fetchInvalid() {
 		req.ShareSessionEpoch = d.Pick(s, c.epoch+1, -2)
 	case 3:
 		req.ShareSessionEpoch = openSessionEpoch
-		req.Topics[0].Partitions[0].AcknowledgementBatches = []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{{AcknowledgeTypes: []int8{ackAccept}}}
+		req.Topics[0].Partitions[0].AcknowledgementBatches = []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{{
+			AcknowledgeTypes: []int8{ackAccept},
+		}}
 	case 4:
-		req.Version, req.IsRenewAck = 2, true // with limits that are not zero
+		req.Version, req.IsRenewAck = 2, true // invalid, because a renewal's fetch limits must be zero
 	}
 	c.sendFetch(req)
 }
 
+// sendFetch sends a fetch and, if it succeeds, updates the session epoch and the held records.
 func (c *shareConsumer) sendFetch(req *kmsg.ShareFetchRequest) {
 	resp := c.Send(req).(*kmsg.ShareFetchResponse)
 	if resp.ErrorCode != 0 {
@@ -227,9 +264,10 @@ func (c *shareConsumer) sendFetch(req *kmsg.ShareFetchRequest) {
 // randomAcknowledgements acknowledges some of the held records, with the given types.
 func (c *shareConsumer) randomAcknowledgements(types ...int8) (batches []acknowledgement) {
 	for _, offset := range slices.Sorted(maps.Keys(c.held)) {
-		last, ackType := len(batches)-1, d.Pick(c.Sequence, types...)
+		last := len(batches) - 1
+		ackType := d.Pick(c.Sequence, types...)
 		switch {
-		case c.Chance(30):
+		case c.Chance(30): // keep holding this record
 		case last >= 0 && batches[last].LastOffset == offset-1:
 			batches[last].LastOffset++
 			batches[last].AcknowledgeTypes = append(batches[last].AcknowledgeTypes, ackType)
@@ -248,6 +286,7 @@ func (c *shareConsumer) randomAcknowledgements(types ...int8) (batches []acknowl
 // forget drops the records that a successful acknowledgement has given up.
 func (c *shareConsumer) forget(b acknowledgement) {
 	for offset := b.FirstOffset; offset <= b.LastOffset; offset++ {
+		// A batch has either one type for each offset, or one for all.
 		ackType := b.AcknowledgeTypes[min(int(offset-b.FirstOffset), len(b.AcknowledgeTypes)-1)]
 		if deliveries, ok := c.held[offset]; ok && ackType == ackRelease && deliveries < c.deliveryLimit {
 			c.released[offset] = deliveries
@@ -258,9 +297,12 @@ func (c *shareConsumer) forget(b acknowledgement) {
 	}
 }
 
+// acknowledge sends a ShareAcknowledge with the given session epoch, and updates c from the response.
 func (c *shareConsumer) acknowledge(epoch int32, batches []acknowledgement) {
 	req := d.New[kmsg.ShareAcknowledgeRequest](c.Sequence)
-	req.GroupID, req.MemberID, req.ShareSessionEpoch = &c.group, &c.id, epoch
+	req.GroupID = &c.group
+	req.MemberID = &c.id
+	req.ShareSessionEpoch = epoch
 	req.IsRenewAck = slices.ContainsFunc(batches, func(b acknowledgement) bool { return slices.Contains(b.AcknowledgeTypes, ackRenew) })
 	if len(batches) > 0 {
 		req.Topics = []kmsg.ShareAcknowledgeRequestTopic{{
@@ -281,7 +323,8 @@ func (c *shareConsumer) acknowledge(epoch int32, batches []acknowledgement) {
 
 // acknowledgeInvalid sends valid acknowledgements with a wrong epoch, or followed by an invalid one.
 func (c *shareConsumer) acknowledgeInvalid() {
-	s, batches := c.Sequence, c.randomAcknowledgements(ackAccept)
+	s := c.Sequence
+	batches := c.randomAcknowledgements(ackAccept)
 	if s.Chance(20) {
 		c.acknowledge(d.Pick(s, openSessionEpoch, c.epoch+1), batches)
 		return
@@ -289,7 +332,11 @@ func (c *shareConsumer) acknowledgeInvalid() {
 	offset := s.Int64N(40)
 	c.acknowledge(c.epoch, append(batches, d.Pick(s,
 		acknowledgement{FirstOffset: offset, LastOffset: offset, AcknowledgeTypes: []int8{ackAccept}}, // probably not held
-		acknowledgement{FirstOffset: offset, LastOffset: offset, AcknowledgeTypes: d.Pick(s, nil, []int8{5}, []int8{-1}, []int8{ackAccept, ackAccept})},
+		acknowledgement{
+			FirstOffset:      offset,
+			LastOffset:       offset,
+			AcknowledgeTypes: d.Pick(s, nil, []int8{5}, []int8{-1}, []int8{ackAccept, ackAccept}),
+		},
 		acknowledgement{FirstOffset: offset + 1, LastOffset: offset, AcknowledgeTypes: []int8{ackAccept}},
 	)))
 }

@@ -24,7 +24,8 @@ func init() {
 const situationMissingTopic = "a share consumer adds a missing topic to its subscription, or drops it"
 
 var shareGroupRules = []d.Rule{
-	{Name: "share-missing-topic", Field: "ShareGroupHeartbeat.MemberEpoch", When: inSituation(situationMissingTopic), Diverges: true, Rare: true},
+	{Name: "share-missing-topic", Field: "ShareGroupHeartbeat.MemberEpoch",
+		When: inSituation(situationMissingTopic), Diverges: true, Rare: true},
 	{Name: "private-tags", Field: "ShareGroupDescribe.Groups.UnknownTags", Kafka: "tags[]", Pawl: "tags[20848]"},
 	{Name: "share-assignment-epoch", Field: "ShareGroupDescribe.Groups.AssignmentEpoch", When: isLowerInKafka},
 	{Name: "share-topic-id", Field: "DeleteShareGroupOffsets.Topics.TopicID", Kafka: strings.Repeat("0", 32)},
@@ -50,18 +51,21 @@ func newShareGroup(s *d.Sequence, topics []string, configs ...string) shareGroup
 		g.topics = append(g.topics, createLog(s, name, 1))
 	}
 	if len(configs) > 0 {
-		resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: g.group}
-		for _, config := range configs {
-			key, value, _ := strings.Cut(config, "=")
-			resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Value: &value})
-		}
-		s.Send(&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}})
-		s.Cleanup(func() {
-			s.SendUncompared(&kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{ResourceType: resource.ResourceType, ResourceName: g.group}}})
-		})
+		g.configure(configs)
 	}
 	g.reset(0)
 	return g
+}
+
+// configure applies group settings, given as key=value, until the sequence ends.
+func (g shareGroup) configure(configs []string) {
+	resource := configResource{ResourceType: configGroup, ResourceName: g.group}
+	for _, config := range configs {
+		key, value, _ := strings.Cut(config, "=")
+		resource.Configs = append(resource.Configs, configChange{Name: key, Value: &value})
+	}
+	g.Send(&kmsg.IncrementalAlterConfigsRequest{Resources: []configResource{resource}})
+	g.Cleanup(g.deleteConfigs)
 }
 
 // reset sets the start offset in every topic.
@@ -121,7 +125,8 @@ func runShareGroup(s *d.Sequence) {
 			g.Send(&kmsg.DeleteGroupsRequest{Version: s.Version(kmsg.DeleteGroups, 0), Groups: []string{g.randomGroupID()}})
 			g.reset(0)
 		default: // the APIs of the other types of group
-			d.Pick(s, g.describe, g.describeConsumer, g.list, func() { g.fetchOffsets(nonMember) })()
+			send := d.Pick(s, g.describe, g.describeConsumer, g.list, func() { g.fetchOffsets(nonMember) })
+			send()
 		}
 	}
 }
@@ -137,7 +142,9 @@ func (g shareGroup) randomSubscription() []string {
 // heartbeatRequest returns a valid heartbeat. It sometimes changes m's subscription.
 func (g shareGroup) heartbeatRequest(m *shareMember) *kmsg.ShareGroupHeartbeatRequest {
 	req := d.New[kmsg.ShareGroupHeartbeatRequest](g.Sequence)
-	req.GroupID, req.MemberID, req.MemberEpoch = g.group, m.id, max(m.epoch, joinEpoch)
+	req.GroupID = g.group
+	req.MemberID = m.id
+	req.MemberEpoch = max(m.epoch, joinEpoch)
 	if g.Chance(20) {
 		m.topics = g.randomSubscription()
 		req.SubscribedTopicNames = m.topics
@@ -151,18 +158,21 @@ func (g shareGroup) heartbeatRequest(m *shareMember) *kmsg.ShareGroupHeartbeatRe
 
 // sendUnusualHeartbeat sends a heartbeat with one invalid or unusual field.
 func (g shareGroup) sendUnusualHeartbeat(m *shareMember) {
-	s, req := g.Sequence, g.heartbeatRequest(m)
+	s := g.Sequence
+	req := g.heartbeatRequest(m)
 	switch s.IntN(5) {
 	case 0:
 		req.GroupID = d.Pick(s, "", " ")
 	case 1:
 		req.MemberEpoch = d.Pick(s, m.epoch+1, -2, math.MaxInt32)
 	case 2:
-		req.MemberID, req.MemberEpoch = d.Pick(s, "", " ", "unknown"), d.Pick[int32](s, 1, leaveEpoch)
+		req.MemberID = d.Pick(s, "", " ", "unknown")
+		req.MemberEpoch = d.Pick[int32](s, 1, leaveEpoch)
 	case 3:
 		req.RackID = d.Pick(s, new(""), new(" "))
 	case 4:
-		req.MemberEpoch, req.SubscribedTopicNames = joinEpoch, d.Pick(s, nil, []string{}, m.topics)
+		req.MemberEpoch = joinEpoch
+		req.SubscribedTopicNames = d.Pick(s, nil, []string{}, m.topics)
 	}
 	g.sendHeartbeat(m, req)
 }
@@ -179,9 +189,10 @@ func (g shareGroup) sendHeartbeat(m *shareMember, req *kmsg.ShareGroupHeartbeatR
 	}
 	resp := g.Send(req).(*kmsg.ShareGroupHeartbeatResponse)
 	switch {
-	case req.MemberID != m.id:
+	case req.MemberID != m.id: // the id was wrong on purpose, so the response is not about m
 	case resp.ErrorCode == 0:
-		m.epoch, m.hasMissingTopic = resp.MemberEpoch, hasMissingTopic
+		m.epoch = resp.MemberEpoch
+		m.hasMissingTopic = hasMissingTopic
 	case resp.ErrorCode == kerr.UnknownMemberID.Code:
 		m.epoch = joinEpoch
 	}
@@ -203,13 +214,17 @@ func (g shareGroup) describeStartOffsets() {
 	g.Send(req)
 }
 
-// alterStartOffsets names no negative partition, after which Kafka can no longer delete the group.
+// alterStartOffsets sends a valid or invalid AlterShareGroupOffsets. It names no negative partition, after which
+// Kafka could no longer delete the group.
 func (g shareGroup) alterStartOffsets() {
 	req := d.New[kmsg.AlterShareGroupOffsetsRequest](g.Sequence)
 	req.GroupID = d.Mostly(g.Sequence, g.group, "")
-	req.Topics = []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: g.randomTopicName(), Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{
-		{Partition: d.Mostly[int32](g.Sequence, 0, 1), StartOffset: d.Mostly[int64](g.Sequence, 0, -1)},
-	}}}
+	req.Topics = []kmsg.AlterShareGroupOffsetsRequestTopic{{
+		Topic: g.randomTopicName(),
+		Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{
+			{Partition: d.Mostly[int32](g.Sequence, 0, 1), StartOffset: d.Mostly[int64](g.Sequence, 0, -1)},
+		},
+	}}
 	g.Send(req)
 }
 

@@ -13,6 +13,9 @@ import (
 
 // This suite covers streams groups (KIP-1071). An assignor may pick any balanced assignment, so a sequence has
 // either one member and a random topology, or two members and one task.
+//
+// At each step a sequence picks a member and a request at random. heartbeatRequest builds a valid heartbeat from the
+// member's state, sendUnusual changes one of its fields, and send updates the member from Kafka's response.
 
 func init() {
 	register(d.Suite{
@@ -24,7 +27,8 @@ func init() {
 		},
 		Rules: []d.Rule{
 			{Name: "private-tags", Field: "StreamsGroupDescribe.Groups.UnknownTags", Kafka: "tags[]", Pawl: "tags[20848]"},
-			{Name: "heartbeat-without-group", Field: "StreamsGroupHeartbeat.ErrorCode", Kafka: "GROUP_ID_NOT_FOUND", Pawl: "UNKNOWN_MEMBER_ID", When: inSituation(situationMissingGroup)},
+			{Name: "heartbeat-without-group", Field: "StreamsGroupHeartbeat.ErrorCode", Kafka: "GROUP_ID_NOT_FOUND", Pawl: "UNKNOWN_MEMBER_ID",
+				When: inSituation(situationMissingGroup)},
 			// Kafka fails to list the endpoints of a group whose source topics are missing or incorrectly partitioned.
 			{Name: "kafka-internal-error", Field: "StreamsGroupHeartbeat.ErrorCode", Kafka: "UNKNOWN_SERVER_ERROR", Pawl: "NONE", Diverges: true,
 				When: func(diff d.Difference) bool {
@@ -33,7 +37,8 @@ func init() {
 				}},
 			{Name: "streams-partition-counts", Field: "StreamsGroupDescribe.Groups.Topology.Subtopologies.StateChangelogTopics.NumPartitions", Kafka: "0"},
 			{Name: "streams-partition-counts", Field: "StreamsGroupDescribe.Groups.Topology.Subtopologies.RepartitionSourceTopics.NumPartitions", Kafka: "0"},
-			{Name: "static-rejoin", Field: "StreamsGroupHeartbeat.ErrorCode", Kafka: "UNRELEASED_INSTANCE_ID", When: inSituation(situationStaticRejoin), Diverges: true},
+			{Name: "static-rejoin", Field: "StreamsGroupHeartbeat.ErrorCode", Kafka: "UNRELEASED_INSTANCE_ID",
+				When: inSituation(situationStaticRejoin), Diverges: true},
 		},
 	})
 }
@@ -53,6 +58,7 @@ type streamsGroup struct {
 	exists   bool // the coordinator has the group
 }
 
+// streamsMember is one member of a streamsGroup. An epoch of 0 or less means that its next heartbeat joins.
 type streamsMember struct {
 	memberIdentity
 	process         string
@@ -97,7 +103,9 @@ func runStreamsGroup(s *d.Sequence) {
 			s.Send(&kmsg.StreamsGroupTopologyDescriptionUpdateRequest{Group: g.group, MemberID: m.memberID})
 		case roll < 76:
 			req := d.New[kmsg.StreamsGroupDescribeRequest](s)
-			req.Groups, req.IncludeAuthorizedOperations, req.IncludeTopologyDescription = g.randomGroupIDs(), s.Chance(50), s.Chance(50)
+			req.Groups = g.randomGroupIDs()
+			req.IncludeAuthorizedOperations = s.Chance(50)
+			req.IncludeTopologyDescription = s.Chance(50)
 			s.Send(req)
 		case g.exists:
 			g.sendNonMembershipRequest(g.maybeInvalidate(m.memberIdentity))
@@ -105,14 +113,20 @@ func runStreamsGroup(s *d.Sequence) {
 	}
 }
 
-// randomTopology reads topic a, and may join it with topic b, which has fewer partitions, or a missing one.
+// randomTopology draws a topology, and returns a function that builds it. The first subtopology repartitions
+// topic a. The second reads the result, and may join it with topic b, which has fewer partitions, or a missing topic.
 func (g *streamsGroup) randomTopology() func() *streamsTopology {
 	s := g.Sequence
 	other := d.Mostly(s, g.topics[1].Name, s.Name("missing"))
 	fixedPartitions := d.Pick[int32](s, 0, 0, 2, 4)
-	readsOther, copartitioned, stateful := s.Chance(60), s.Chance(60), s.Chance(70)
+	readsOther := s.Chance(60)
+	copartitioned := s.Chance(60)
+	stateful := s.Chance(70)
 	return func() *streamsTopology {
-		second := subtopology{SubtopologyID: "1", RepartitionSourceTopics: []kmsg.TopicInfo{{Topic: s.Name("repartition"), NumPartitions: fixedPartitions}}}
+		second := subtopology{
+			SubtopologyID:           "1",
+			RepartitionSourceTopics: []kmsg.TopicInfo{{Topic: s.Name("repartition"), NumPartitions: fixedPartitions}},
+		}
 		if readsOther {
 			second.SourceTopics = []string{other}
 		}
@@ -120,7 +134,11 @@ func (g *streamsGroup) randomTopology() func() *streamsTopology {
 			second.CopartitionGroups = []copartitionGroup{{SourceTopics: []int16{0}, RepartitionSourceTopics: []int16{0}}}
 		}
 		if stateful {
-			second.StateChangelogTopics = []kmsg.TopicInfo{{Topic: s.Name("changelog"), ReplicationFactor: 1, Configs: []kmsg.TopicInfoConfig{{Key: "cleanup.policy", Value: "compact"}}}}
+			second.StateChangelogTopics = []kmsg.TopicInfo{{
+				Topic:             s.Name("changelog"),
+				ReplicationFactor: 1,
+				Configs:           []kmsg.TopicInfoConfig{{Key: "cleanup.policy", Value: "compact"}},
+			}}
 		}
 		return &streamsTopology{Epoch: 1, Subtopologies: []subtopology{
 			{SubtopologyID: "0", SourceTopics: []string{g.topics[0].Name}, RepartitionSinkTopics: []string{s.Name("repartition")}}, second,
@@ -128,21 +146,25 @@ func (g *streamsGroup) randomTopology() func() *streamsTopology {
 	}
 }
 
-// singleTaskTopology has one stateful task, and may give it a standby.
+// singleTaskTopology is like randomTopology for one stateful task. It creates the topics, and may configure a standby.
 func (g *streamsGroup) singleTaskTopology() func() *streamsTopology {
 	s := g.Sequence
 	g.topics[1] = s.CreateTopic("single", 1)
 	s.CreateTopic("changelog", 1) // the first member gets the task at once
 	s.Send(&kmsg.IncrementalAlterConfigsRequest{Resources: []configResource{{
-		ResourceType: configGroup, ResourceName: g.group, Configs: []configChange{{Name: "streams.num.standby.replicas", Value: new(d.Pick(s, "0", "1", "1", "3"))}},
+		ResourceType: configGroup,
+		ResourceName: g.group,
+		Configs:      []configChange{{Name: "streams.num.standby.replicas", Value: new(d.Pick(s, "0", "1", "1", "3"))}},
 	}}})
 	s.AwaitMetadata()
-	s.Cleanup(func() {
-		s.SendUncompared(&kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{ResourceType: configGroup, ResourceName: g.group}}})
-	})
+	s.Cleanup(g.deleteConfigs)
 	return func() *streamsTopology {
 		return &streamsTopology{Epoch: 1, Subtopologies: []subtopology{
-			{SubtopologyID: "0", SourceTopics: []string{g.topics[1].Name}, StateChangelogTopics: []kmsg.TopicInfo{{Topic: s.Name("changelog")}}},
+			{
+				SubtopologyID:        "0",
+				SourceTopics:         []string{g.topics[1].Name},
+				StateChangelogTopics: []kmsg.TopicInfo{{Topic: s.Name("changelog")}},
+			},
 		}}
 	}
 }
@@ -158,7 +180,10 @@ func (g *streamsGroup) internalTopics() (names []string) {
 
 func (g *streamsGroup) newHeartbeat(m *streamsMember, epoch int32) *kmsg.StreamsGroupHeartbeatRequest {
 	req := d.New[kmsg.StreamsGroupHeartbeatRequest](g.Sequence)
-	req.Group, req.MemberID, req.InstanceID, req.MemberEpoch = g.group, m.memberID, m.instanceID, epoch
+	req.Group = g.group
+	req.MemberID = m.memberID
+	req.InstanceID = m.instanceID
+	req.MemberEpoch = epoch
 	req.EndpointInformationEpoch = -1
 	return req
 }
@@ -167,21 +192,28 @@ func (g *streamsGroup) newHeartbeat(m *streamsMember, epoch int32) *kmsg.Streams
 func (g *streamsGroup) heartbeatRequest(m *streamsMember) *kmsg.StreamsGroupHeartbeatRequest {
 	s := g.Sequence
 	req := g.newHeartbeat(m, max(m.epoch, joinEpoch))
-	if m.epoch <= 0 {
+	joins := m.epoch <= 0
+	if joins {
 		m.active, m.standby = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
-		req.Topology, req.ProcessID, req.RebalanceTimeoutMillis = g.topology(), &m.process, groupTimeoutMillis
+		req.Topology = g.topology()
+		req.ProcessID = &m.process
+		req.RebalanceTimeoutMillis = groupTimeoutMillis
 		req.RackID = d.Mostly(s, nil, new("rack"))
-		req.ClientTags = d.Pick(s, []kmsg.StreamsGroupHeartbeatRequestClientTag{}, []kmsg.StreamsGroupHeartbeatRequestClientTag{{Key: "zone", Value: "a"}})
+		type tags = []kmsg.StreamsGroupHeartbeatRequestClientTag
+		req.ClientTags = d.Pick(s, tags{}, tags{{Key: "zone", Value: "a"}})
 	}
-	if m.epoch <= 0 && s.Chance(40) || s.Chance(2) {
+	if (joins && s.Chance(40)) || s.Chance(2) {
 		req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: m.process, Port: d.Pick[uint16](s, 80, 65535)}
 	}
-	if m.epoch <= 0 || s.Chance(70) {
-		req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = m.active, m.standby, []kmsg.TaskIDs{}
+	if joins || s.Chance(70) {
+		req.ActiveTasks = m.active
+		req.StandbyTasks = m.standby
+		req.WarmupTasks = []kmsg.TaskIDs{}
 	}
-	// Kafka may lose the request of a joining member, and keeps any while a static member is away.
+	// Avoid two cases: Kafka may lose the shutdown request of a joining member, and it keeps a shutdown request while a
+	// static member is away.
 	hasStatic := slices.ContainsFunc(g.members, func(m *streamsMember) bool { return m.instanceID != nil })
-	req.ShutdownApplication = s.Chance(2) && m.epoch > 0 && !hasStatic
+	req.ShutdownApplication = s.Chance(2) && !joins && !hasStatic
 	return req
 }
 
@@ -198,9 +230,11 @@ func (g *streamsGroup) sendUnusual(m *streamsMember) {
 	case 2:
 		req.MemberID = d.Pick(s, "", " ")
 	case 3:
-		req.InstanceID, req.RackID = d.Pick(s, nil, new("")), new(" ")
+		req.InstanceID = d.Pick(s, nil, new(""))
+		req.RackID = new(" ")
 	case 4:
-		req.ActiveTasks, req.WarmupTasks = []kmsg.TaskIDs{}, nil
+		req.ActiveTasks = []kmsg.TaskIDs{}
+		req.WarmupTasks = nil
 	case 5:
 		req.RebalanceTimeoutMillis = -1
 	default:
@@ -261,13 +295,16 @@ func (g *streamsGroup) send(m *streamsMember, req *kmsg.StreamsGroupHeartbeatReq
 			m.epoch = joinEpoch
 		}
 	case 0:
-		m.epoch, m.inGroup, g.exists = resp.MemberEpoch, resp.MemberEpoch > 0, true
+		m.epoch = resp.MemberEpoch
+		m.inGroup = resp.MemberEpoch > 0
+		g.exists = true
 		if resp.ActiveTasks != nil {
 			m.active, m.standby = resp.ActiveTasks, resp.StandbyTasks
 		}
 	}
 	const missingInternalTopics = 3
-	if slices.ContainsFunc(resp.Status, func(s kmsg.StreamsGroupHeartbeatResponseStatus) bool { return s.StatusCode == missingInternalTopics }) {
+	lacksTopics := func(s kmsg.StreamsGroupHeartbeatResponseStatus) bool { return s.StatusCode == missingInternalTopics }
+	if slices.ContainsFunc(resp.Status, lacksTopics) {
 		g.awaitInternalTopics()
 	}
 }

@@ -63,15 +63,27 @@ type Configuration struct {
 
 // Configurations are compared one after another.
 var Configurations = []Configuration{
-	{Name: "secured", Listeners: []string{differential.Plaintext, differential.SASL}, Settings: slices.Concat(securitySettings, coordinatorSettings, shareSettings), Exhaustive: true},
+	{
+		Name:       "secured",
+		Listeners:  []string{differential.Plaintext, differential.SASL},
+		Settings:   slices.Concat(securitySettings, coordinatorSettings, shareSettings),
+		Exhaustive: true,
+	},
 	{Name: "default", Listeners: []string{differential.Plaintext}, Settings: slices.Concat(coordinatorSettings, shareSettings)},
 }
 
 // coordinatorSettings keep the internal topics small, and the first rebalance of a group quick.
-var coordinatorSettings = []string{"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0", "group.streams.initial.rebalance.delay.ms=0"}
+var coordinatorSettings = []string{
+	"offsets.topic.num.partitions=1",
+	"transaction.state.log.num.partitions=1",
+	"group.initial.rebalance.delay.ms=0",
+	"group.streams.initial.rebalance.delay.ms=0",
+}
 
 var shareSettings = []string{
-	"share.coordinator.state.topic.num.partitions=1", "share.coordinator.state.topic.replication.factor=1", "share.coordinator.state.topic.min.isr=1",
+	"share.coordinator.state.topic.num.partitions=1",
+	"share.coordinator.state.topic.replication.factor=1",
+	"share.coordinator.state.topic.min.isr=1",
 }
 
 var securitySettings = []string{

@@ -25,12 +25,17 @@ func timeoutRules() (rules []d.Rule) {
 	pawlWasSlow := func(diff d.Difference) bool {
 		return expired(diff) && strings.Contains(d.Format(diff.PawlResponse), "ErrorCode="+timedOut)
 	}
-	for _, api := range []string{"CreateTopics", "CreatePartitions", "DeleteTopics", "ElectLeaders", "AlterPartitionAssignments", "ListPartitionReassignments", "UpdateFeatures"} {
+	controllerAPIs := []string{
+		"CreateTopics", "CreatePartitions", "DeleteTopics", "ElectLeaders",
+		"AlterPartitionAssignments", "ListPartitionReassignments", "UpdateFeatures",
+	}
+	for _, api := range controllerAPIs {
 		rules = append(rules,
 			d.Rule{Name: "expired-timeout", Field: api + ".*", Kafka: timedOut, Pawl: "NONE", When: expired},
 			d.Rule{Name: "expired-timeout", Field: api + ".*", When: pawlWasSlow})
 	}
-	return append(rules, d.Rule{Name: "expired-timeout", Field: "ElectLeaders.*", Kafka: timedOut, Pawl: "ELECTION_NOT_NEEDED", When: expired})
+	return append(rules, d.Rule{Name: "expired-timeout", Field: "ElectLeaders.*", Kafka: timedOut, Pawl: "ELECTION_NOT_NEEDED",
+		When: expired})
 }
 
 // timeoutClient sends requests that are valid but for their timeout.
@@ -102,7 +107,10 @@ func (c *timeoutClient) deleteRecords(timeout int32) {
 	c.logStart++
 	req := d.New[kmsg.DeleteRecordsRequest](c.Sequence)
 	req.TimeoutMillis = timeout
-	req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: c.topic.Name, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: c.logStart}}}}
+	req.Topics = []kmsg.DeleteRecordsRequestTopic{{
+		Topic:      c.topic.Name,
+		Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: c.logStart}},
+	}}
 	c.Send(req)
 }
 
@@ -125,7 +133,11 @@ func (c *timeoutClient) joinGroup(timeout int32) {
 			ProtocolType: "connect", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range"}},
 		}
 		c.Send(req)
-		c.SendUncompared(&kmsg.LeaveGroupRequest{Version: 3, Group: req.Group, Members: []kmsg.LeaveGroupRequestMember{{InstanceID: req.InstanceID}}})
+		c.SendUncompared(&kmsg.LeaveGroupRequest{
+			Version: 3,
+			Group:   req.Group,
+			Members: []kmsg.LeaveGroupRequestMember{{InstanceID: req.InstanceID}},
+		})
 	}
 }
 

@@ -18,16 +18,19 @@ func init() {
 }
 
 var topicRules = []d.Rule{
-	{Name: "auto-creation", Field: "Metadata.Topics.ErrorCode", Kafka: "UNKNOWN_TOPIC_OR_PARTITION", Pawl: "NONE", When: func(diff d.Difference) bool {
-		req := diff.Request.(*kmsg.MetadataRequest)
-		return req.Version < 4 || req.AllowAutoTopicCreation
-	}},
+	{Name: "auto-creation", Field: "Metadata.Topics.ErrorCode", Kafka: "UNKNOWN_TOPIC_OR_PARTITION", Pawl: "NONE",
+		When: func(diff d.Difference) bool {
+			req := diff.Request.(*kmsg.MetadataRequest)
+			return req.Version < 4 || req.AllowAutoTopicCreation
+		}},
 	{Name: "names-beside-ids", Field: "Metadata.Topics", Kafka: d.Absent, When: mixesNamesAndIDs},
 	{Name: "partition-limit", Field: "CreateTopics.Topics*", When: exceedsPartitionLimit, Diverges: true},
-	{Name: "colliding-topics", Field: "CreateTopics.Topics.ErrorCode", Pawl: "INVALID_TOPIC_EXCEPTION", When: createsCollidingTopics, Diverges: true},
-	{Name: "internal-partitions", Field: "CreatePartitions.Topics.ErrorCode", Kafka: "NONE", Pawl: "INVALID_PARTITIONS", When: func(diff d.Difference) bool {
-		return diff.Keys[0] == "__consumer_offsets" || diff.Keys[0] == "__transaction_state"
-	}},
+	{Name: "colliding-topics", Field: "CreateTopics.Topics.ErrorCode", Pawl: "INVALID_TOPIC_EXCEPTION",
+		When: createsCollidingTopics, Diverges: true},
+	{Name: "internal-partitions", Field: "CreatePartitions.Topics.ErrorCode", Kafka: "NONE", Pawl: "INVALID_PARTITIONS",
+		When: func(diff d.Difference) bool {
+			return diff.Keys[0] == "__consumer_offsets" || diff.Keys[0] == "__transaction_state"
+		}},
 	{Name: "kafka-internal-error", Field: "DescribeTopicPartitions.*", When: func(diff d.Difference) bool {
 		hasEmptyName := func(t kmsg.DescribeTopicPartitionsRequestTopic) bool { return t.Topic == "" }
 		return slices.ContainsFunc(diff.Request.(*kmsg.DescribeTopicPartitionsRequest).Topics, hasEmptyName) && isInternalError(diff)
@@ -51,7 +54,9 @@ func mixesNamesAndIDs(diff d.Difference) bool {
 }
 
 func exceedsPartitionLimit(diff d.Difference) bool {
-	return slices.ContainsFunc(diff.Request.(*kmsg.CreateTopicsRequest).Topics, func(t kmsg.CreateTopicsRequestTopic) bool { return t.NumPartitions > 10_000 })
+	return slices.ContainsFunc(diff.Request.(*kmsg.CreateTopicsRequest).Topics, func(t kmsg.CreateTopicsRequestTopic) bool {
+		return t.NumPartitions > 10_000
+	})
 }
 
 // createsCollidingTopics matches a topic if the same request creates another whose name differs only in '.'
@@ -75,8 +80,8 @@ type topicAdmin struct {
 func administerTopics(s *d.Sequence) {
 	a := &topicAdmin{s, [][16]byte{{0xab}, s.CreateTopic("a", 2).ID, s.CreateTopic("b", 3).ID}}
 	for range 100 {
-		send := d.Pick(s, a.create, a.create, a.delete, a.addPartitions, a.metadata, a.metadata, a.metadata, a.describePartitions, a.describePartitions,
-			a.elect, a.reassign, a.listReassignments)
+		send := d.Pick(s, a.create, a.create, a.delete, a.addPartitions, a.metadata, a.metadata, a.metadata,
+			a.describePartitions, a.describePartitions, a.elect, a.reassign, a.listReassignments)
 		send()
 	}
 }
@@ -127,7 +132,10 @@ func (a *topicAdmin) create() {
 			}
 		}
 		topic.Configs = d.RandomSlice(s, 0, 1, func() kmsg.CreateTopicsRequestTopicConfig {
-			return kmsg.CreateTopicsRequestTopicConfig{Name: d.Mostly(s, "retention.ms", "unknown"), Value: d.Mostly(s, new("86400000"), nil, new("soon"))}
+			return kmsg.CreateTopicsRequestTopicConfig{
+				Name:  d.Mostly(s, "retention.ms", "unknown"),
+				Value: d.Mostly(s, new("86400000"), nil, new("soon")),
+			}
 		})
 		return topic
 	})
@@ -148,7 +156,9 @@ func (a *topicAdmin) delete() {
 	req.Topics = d.RandomSlice(s, 1, 3, func() kmsg.DeleteTopicsRequestTopic {
 		byName := kmsg.DeleteTopicsRequestTopic{Topic: new(a.randomName())}
 		byID := kmsg.DeleteTopicsRequestTopic{TopicID: a.randomID()}
-		return d.Mostly(s, d.Pick(s, byName, byID), kmsg.DeleteTopicsRequestTopic{}, kmsg.DeleteTopicsRequestTopic{Topic: byName.Topic, TopicID: byID.TopicID})
+		byNeither := kmsg.DeleteTopicsRequestTopic{}
+		byBoth := kmsg.DeleteTopicsRequestTopic{Topic: byName.Topic, TopicID: byID.TopicID}
+		return d.Mostly(s, d.Pick(s, byName, byID), byNeither, byBoth)
 	})
 	a.send(req)
 }
@@ -169,7 +179,10 @@ func (a *topicAdmin) addPartitions() {
 	// Internal topics are shared by all sequences, so a change to one is only validated, and the request is
 	// not mutated.
 	if req.ValidateOnly && s.Chance(10) {
-		req.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: d.Pick(s, "__consumer_offsets", "__transaction_state", "__cluster_metadata"), Count: 2}}
+		req.Topics = []kmsg.CreatePartitionsRequestTopic{{
+			Topic: d.Pick(s, "__consumer_offsets", "__transaction_state", "__cluster_metadata"),
+			Count: 2,
+		}}
 		s.Send(req)
 		return
 	}
@@ -233,7 +246,10 @@ func (a *topicAdmin) describePartitions() {
 	if len(req.Topics) > 0 { // pages of all topics would depend on other sequences
 		req.ResponsePartitionLimit = d.Pick[int32](s, 1, 2, 3, 5, 2000, 0, -1, math.MaxInt32)
 		if s.Chance(40) {
-			req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: d.Mostly(s, d.Pick(s, req.Topics...).Topic, a.randomName()), Partition: a.randomPartition()}
+			req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{
+				Topic:     d.Mostly(s, d.Pick(s, req.Topics...).Topic, a.randomName()),
+				Partition: a.randomPartition(),
+			}
 		}
 	}
 	s.Send(req)
@@ -257,9 +273,12 @@ func (a *topicAdmin) reassign() {
 	req := d.New[kmsg.AlterPartitionAssignmentsRequest](s)
 	req.AllowReplicationFactorChange = s.Chance(50)
 	req.Topics = d.RandomSlice(s, 1, 2, func() kmsg.AlterPartitionAssignmentsRequestTopic {
-		return kmsg.AlterPartitionAssignmentsRequestTopic{Topic: a.randomName(), Partitions: d.RandomSlice(s, 0, 2, func() kmsg.AlterPartitionAssignmentsRequestTopicPartition {
-			return kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: a.randomPartition(), Replicas: a.randomReplicas()}
-		})}
+		return kmsg.AlterPartitionAssignmentsRequestTopic{
+			Topic: a.randomName(),
+			Partitions: d.RandomSlice(s, 0, 2, func() kmsg.AlterPartitionAssignmentsRequestTopicPartition {
+				return kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: a.randomPartition(), Replicas: a.randomReplicas()}
+			}),
+		}
 	})
 	a.send(req)
 }

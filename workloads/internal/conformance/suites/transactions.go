@@ -88,11 +88,11 @@ func runTransactions(s *d.Sequence) {
 		}
 	}
 	// The markers come last, because the brokers often differ on them, which ends the sequence. After each,
-	// compare the log with read_uncommitted (0) and read_committed (1).
+	// compare the log at both isolation levels.
 	for range 3 {
 		d.Pick(s, clients...).writeMarker()
-		fetchAll(s, topic, 0)
-		fetchAll(s, topic, 1)
+		fetchAll(s, topic, readUncommitted)
+		fetchAll(s, topic, readCommitted)
 	}
 }
 
@@ -275,7 +275,7 @@ func (c *txnClient) readOffsets() {
 	p := kmsg.NewListOffsetsRequestTopicPartition()
 	p.Partition = c.s.Int32N(2)
 	p.Timestamp = d.Pick[int64](c.s, -1, pastMillis+10)
-	c.s.Send(&kmsg.ListOffsetsRequest{Version: c.s.Version(kmsg.ListOffsets, 2), ReplicaID: -1, IsolationLevel: 1,
+	c.s.Send(&kmsg.ListOffsetsRequest{Version: c.s.Version(kmsg.ListOffsets, 2), ReplicaID: -1, IsolationLevel: readCommitted,
 		Topics: []kmsg.ListOffsetsRequestTopic{{Topic: c.topic.Name, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}})
 	c.s.Send(&kmsg.OffsetFetchRequest{Version: 7, Group: c.transactionalID + "-group", RequireStable: c.s.Chance(50),
 		Topics: []kmsg.OffsetFetchRequestTopic{{Topic: c.topic.Name, Partitions: []int32{0, 1}}}})
