@@ -155,7 +155,11 @@ func parseFetch(op workloads.Read, partitionResp *kmsg.FetchResponseTopicPartiti
 		return workloads.Result{}, fmt.Errorf("fetch %s: %w", op.Partition, fetched.Err)
 	}
 	// Next is the offset for the following read, which must not move backwards.
-	r := workloads.Result{Next: max(op.From, history.Offset(next)), End: history.Offset(fetched.HighWatermark), Start: history.Offset(fetched.LogStartOffset)}
+	r := workloads.Result{
+		Next:  max(op.From, history.Offset(next)),
+		End:   history.Offset(fetched.HighWatermark),
+		Start: history.Offset(fetched.LogStartOffset),
+	}
 	for _, rec := range fetched.Records {
 		v, err := workloads.ParsePayload(rec.Value)
 		if err == nil && string(rec.Key) != string(workloads.RecordKey(v)) {

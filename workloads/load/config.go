@@ -39,7 +39,7 @@ type Config struct {
 	Keyed bool
 	// LZ4 makes Produce send compressible values in LZ4 batches.
 	LZ4 bool
-	// Zstd is LZ4 for zstd batches. At most one of them may be set.
+	// Zstd makes Produce send compressible values in zstd batches. It excludes LZ4.
 	Zstd bool
 	// Acks is how many replicas must have a record: 0, 1, or -1 for all in sync.
 	Acks int16

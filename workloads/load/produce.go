@@ -78,13 +78,20 @@ func newProducer(conn *brokerConn, cfg Config, batch []byte, roundRobin roundRob
 	frame := formatter.AppendRequest(nil, produceRequest(cfg, batch, 0), 0)
 	// other differs from frame only in the partition, which locates that field.
 	other := formatter.AppendRequest(nil, produceRequest(cfg, batch, -1), 0)
+	batchPos := bytes.Index(frame, batch[:batchHeaderBytes])
 	return &producer{
-		batch: frame[bytes.Index(frame, batch[:batchHeaderBytes]):][:len(batch)], stampedAt: time.Now(),
-		conn: conn, lastResponseID: conn.correlationID, roundRobin: roundRobin, frame: frame, partitionPos: firstDifference(frame, other),
+		conn:           conn,
+		roundRobin:     roundRobin,
+		frame:          frame,
+		batch:          frame[batchPos:][:len(batch)],
+		stampedAt:      time.Now(),
+		lastResponseID: conn.correlationID,
+		partitionPos:   firstDifference(frame, other),
 		// The error code follows the header's tagged fields, the topic count, the name with its
 		// length, the partition count and the partition.
 		errorCodePos: 1 + 1 + 1 + len(cfg.Topic) + 1 + 4,
-		records:      int64(cfg.Records), bytes: int64(cfg.Records) * int64(cfg.RecordSize),
+		records:      int64(cfg.Records),
+		bytes:        int64(cfg.Records) * int64(cfg.RecordSize),
 	}
 }
 

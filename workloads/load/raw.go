@@ -88,31 +88,39 @@ func (w *worker) run(win window) error {
 	}
 }
 
-// runRaw opens the connections, keeps cfg.Depth requests in flight on each, and adds up what they measured.
-// newDriver creates the driver of connection number connIndex, given the partitions that it may use and the
+// A driverFactory creates the driver of connection number connIndex, given the partitions that it may use and the
 // number of earlier connections that have the same ones.
-func runRaw(ctx context.Context, cfg Config, newDriver func(conn *brokerConn, connIndex int, partitions []int32, earlier int) driver) (Result, error) {
+type driverFactory func(conn *brokerConn, connIndex int, partitions []int32, earlier int) driver
+
+// A connTarget is a leader, and those of its partitions that a connection may use.
+type connTarget struct {
+	addr       string
+	partitions []int32
+}
+
+// connTargets returns the targets to which connections are assigned in turn. There is one for each leader, with
+// all of its partitions or, with perPartition, one for each partition.
+func connTargets(byLeader map[string][]int32, perPartition bool) (targets []connTarget) {
+	for addr, partitions := range byLeader {
+		size := len(partitions)
+		if perPartition {
+			size = 1
+		}
+		for share := range slices.Chunk(partitions, size) {
+			targets = append(targets, connTarget{addr, share})
+		}
+	}
+	slices.SortFunc(targets, func(a, b connTarget) int { return cmp.Compare(a.addr, b.addr) })
+	return targets
+}
+
+// runRaw opens the connections, keeps cfg.Depth requests in flight on each, and adds up what they measured.
+func runRaw(ctx context.Context, cfg Config, newDriver driverFactory) (Result, error) {
 	byLeader, err := awaitLeaders(ctx, cfg)
 	if err != nil {
 		return Result{}, err
 	}
-	// Connections are assigned to these entries in turn. There is one for each leader, with all of its
-	// partitions or, with cfg.Once, one for each partition.
-	type target struct {
-		addr       string
-		partitions []int32
-	}
-	var targets []target
-	for addr, partitions := range byLeader {
-		size := len(partitions)
-		if cfg.Once {
-			size = 1
-		}
-		for share := range slices.Chunk(partitions, size) {
-			targets = append(targets, target{addr, share})
-		}
-	}
-	slices.SortFunc(targets, func(a, b target) int { return cmp.Compare(a.addr, b.addr) })
+	targets := connTargets(byLeader, cfg.Once)
 
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -132,7 +140,12 @@ func runRaw(ctx context.Context, cfg Config, newDriver func(conn *brokerConn, co
 		if int64(i) < cfg.Count%int64(cfg.Connections) {
 			share++
 		}
-		workers[i] = &worker{conn: conn, driver: newDriver(conn, i, leader.partitions, i/len(targets)), depth: cfg.Depth, remainingRequests: share}
+		workers[i] = &worker{
+			conn:              conn,
+			driver:            newDriver(conn, i, leader.partitions, i/len(targets)),
+			depth:             cfg.Depth,
+			remainingRequests: share,
+		}
 	}
 
 	win := cfg.window()

@@ -115,7 +115,9 @@ const rebalanceRate = 32 << 20
 
 // throttledReassignment is reassignment with the copy throttled to rebalanceRate.
 func throttledReassignment(ctx context.Context, t *topic) (results.Sample, error) {
-	_, err := t.admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: "follower.replication.throttled.rate", Value: new(fmt.Sprint(rebalanceRate))}}, 2)
+	const targetNode = 2
+	throttle := kadm.AlterConfig{Name: "follower.replication.throttled.rate", Value: new(fmt.Sprint(rebalanceRate))}
+	_, err := t.admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{throttle}, targetNode)
 	if err := errors.Join(err, t.setConfig(ctx, t.name, "follower.replication.throttled.replicas", "*")); err != nil {
 		return nil, err
 	}

@@ -22,8 +22,16 @@ import (
 var presets = map[string]map[string]string{
 	"short": {},
 	"full": {
-		"modes": "synced,unsynced,defaults", "rounds": "5", "slow-rounds": "3", "baseline-rounds": "5", "duration": "4s", "latency-duration": "15s",
-		"sustained-duration": "60s", "jvm-warmup": "60s", "data-mib": "2048", "timeout": "15m",
+		"modes":              "synced,unsynced,defaults",
+		"rounds":             "5",
+		"slow-rounds":        "3",
+		"baseline-rounds":    "5",
+		"duration":           "4s",
+		"latency-duration":   "15s",
+		"sustained-duration": "60s",
+		"jvm-warmup":         "60s",
+		"data-mib":           "2048",
+		"timeout":            "15m",
 	},
 }
 
@@ -63,14 +71,19 @@ func (o *options) register(f *pflag.FlagSet) {
 	f.StringSliceVar(&o.systemNames, "systems", nil, "pawl, baseline, kafka, null (default all that are available)")
 	f.IntVar(&o.rounds, "rounds", 3, "rounds of each row; the median is reported")
 	f.IntVar(&o.slowRounds, "slow-rounds", 1, "rounds of the sustained rows and of those with Kafka's tools")
-	f.IntVar(&o.baselineRounds, "baseline-rounds", 2, "the baseline takes part in only this many of the last rounds; --rounds changes the default")
+	f.IntVar(&o.baselineRounds, "baseline-rounds", 2,
+		"the baseline takes part in only this many of the last rounds; --rounds changes the default")
 	f.DurationVar(&o.duration, "duration", 800*time.Millisecond, "length of a burst")
-	f.DurationVar(&o.latencyDuration, "latency-duration", 1500*time.Millisecond, "length of live traffic beside background work; the latency rows take a multiple")
-	f.DurationVar(&o.sustainedDuration, "sustained-duration", 6*time.Second, "length of a sustained measurement, after twice the retention size is written")
-	f.DurationVar(&o.jvmWarmup, "jvm-warmup", 20*time.Second, "load on a new Kafka cluster before the first row; 0 also omits the warm-up round of each row")
+	f.DurationVar(&o.latencyDuration, "latency-duration", 1500*time.Millisecond,
+		"length of live traffic beside background work; the latency rows take a multiple")
+	f.DurationVar(&o.sustainedDuration, "sustained-duration", 6*time.Second,
+		"length of a sustained measurement, after twice the retention size is written")
+	f.DurationVar(&o.jvmWarmup, "jvm-warmup", 20*time.Second,
+		"load on a new Kafka cluster before the first row; 0 also omits the warm-up round of each row")
 	f.DurationVar(&o.timeout, "timeout", 3*time.Minute, "limit for one cell, with its preparation")
 	f.Int64Var(&o.dataMiB, "data-mib", 512, "size of the topics that are read, and of the disk measurement")
-	f.Int64Var(&o.retentionMiB, "retention-mib", 0, "retention size of a sustained row, over all replicas (default the kernel's limit on dirty pages)")
+	f.Int64Var(&o.retentionMiB, "retention-mib", 0,
+		"retention size of a sustained row, over all replicas (default the kernel's limit on dirty pages)")
 	f.IntVar(&o.rate, "rate", 5000, "records per second of live traffic beside background work; the latency rows offer a multiple")
 	f.BoolVar(&o.measureDisk, "disk", true, "measure the disk's limits first")
 }

@@ -119,46 +119,68 @@ func partitionsRow(n int) row {
 func allRows() []row {
 	const keyed, unkeyed = true, false // whether franzProduce gives the records keys
 	var (
-		bulk      = newRow("bulk", "franz-go, 1 KiB records, 8 partitions", franzProduce(1_000_000, unkeyed), allModes, writeBound)
-		keyed16k  = newRow("keyed-16k", "franz-go, 1 KiB records keyed over 256 partitions, 16 KiB batches", franzProduce(16<<10, keyed), allModes, writeBound, partitions(256))
-		keyed1m   = newRow("keyed-1m", "franz-go, 1 KiB records keyed over 256 partitions, batches of up to 1 MB", franzProduce(1_000_000, keyed), allModes, writeBound, partitions(256))
-		single    = newRow("single", "franz-go, one record of 100 B at a time", singleProduce, allModes, inRecords, partitions(1))
-		latency   = newRow("latency", "franz-go producer and consumer, 1 KiB records at four times --rate", endToEndLatency(4, 3), allModes, noThroughput)
+		bulk = newRow("bulk", "franz-go, 1 KiB records, 8 partitions",
+			franzProduce(1_000_000, unkeyed), allModes, writeBound)
+		keyed16k = newRow("keyed-16k", "franz-go, 1 KiB records keyed over 256 partitions, 16 KiB batches",
+			franzProduce(16<<10, keyed), allModes, writeBound, partitions(256))
+		keyed1m = newRow("keyed-1m", "franz-go, 1 KiB records keyed over 256 partitions, batches of up to 1 MB",
+			franzProduce(1_000_000, keyed), allModes, writeBound, partitions(256))
+		single  = newRow("single", "franz-go, one record of 100 B at a time", singleProduce, allModes, inRecords, partitions(1))
+		latency = newRow("latency", "franz-go producer and consumer, 1 KiB records at four times --rate",
+			endToEndLatency(4, 3), allModes, noThroughput)
 		sustained = newRow("sustained", "raw-1m with retention deleting segments", sustainedProduce(bulkLoad), slow, writeBound)
-		pipelined = newRow("sustained-deep", "sustained, with 5 requests in flight on each connection", sustainedProduce(pipelinedLoad), slow, writeBound)
+		pipelined = newRow("sustained-deep", "sustained, with 5 requests in flight on each connection",
+			sustainedProduce(pipelinedLoad), slow, writeBound)
 	)
 	return []row{
 		bulk, single,
 		newRow("raw-1m", "raw produce, 1 MB batches, 4 connections", rawProduce(bulkLoad), allModes, withNull, writeBound),
 		newRow("raw-lz4", "raw produce, LZ4 batches of 1 MB before compression, 4 connections", rawProduce(lz4Load), allModes),
 		newRow("raw-zstd", "raw-lz4 with zstd", rawProduce(zstdLoad), allModes),
-		newRow("raw-small", "raw produce, one record of 100 B per request, 64 connections with 4 requests each", rawProduce(smallLoad), allModes, withNull, inRecords),
+		newRow("raw-small", "raw produce, one record of 100 B per request, 64 connections with 4 requests each",
+			rawProduce(smallLoad), allModes, withNull, inRecords),
 		latency,
-		newRow("fetch-16k", "raw fetch from the page cache, 16 KiB batches, 4 partitions", cachedFetch, readOnly, withNull, partitions(4), prefilled(smallBatchRecords, 2)),
-		newRow("fetch-1m", "raw fetch from the page cache, 1 MB batches, 4 partitions", cachedFetch, readOnly, withNull, partitions(4), prefilled(largeBatchRecords, 2)),
-		newRow("cold-16k", "raw fetch of evicted data, 16 KiB batches, 4 partitions", coldFetch, readOnly, readBound, partitions(4), prefilled(smallBatchRecords, 1)),
-		newRow("cold-1m", "raw fetch of evicted data, 1 MB batches, 4 partitions", coldFetch, readOnly, readBound, partitions(4), prefilled(largeBatchRecords, 1)),
-		newRow("catch-up", "the reader of cold-16k beside live traffic at --rate", catchUp, readBound, partitions(4), prefilled(smallBatchRecords, 1)),
+		newRow("fetch-16k", "raw fetch from the page cache, 16 KiB batches, 4 partitions",
+			cachedFetch, readOnly, withNull, partitions(4), prefilled(smallBatchRecords, 2)),
+		newRow("fetch-1m", "raw fetch from the page cache, 1 MB batches, 4 partitions",
+			cachedFetch, readOnly, withNull, partitions(4), prefilled(largeBatchRecords, 2)),
+		newRow("cold-16k", "raw fetch of evicted data, 16 KiB batches, 4 partitions",
+			coldFetch, readOnly, readBound, partitions(4), prefilled(smallBatchRecords, 1)),
+		newRow("cold-1m", "raw fetch of evicted data, 1 MB batches, 4 partitions",
+			coldFetch, readOnly, readBound, partitions(4), prefilled(largeBatchRecords, 1)),
+		newRow("catch-up", "the reader of cold-16k beside live traffic at --rate",
+			catchUp, readBound, partitions(4), prefilled(smallBatchRecords, 1)),
 		newRow("compaction", "the compaction of a log that has each key twice, beside live traffic", compaction, partitions(1)),
-		newRow("groups", "ten franz-go consumer groups, each reading one topic of 8 partitions", consumerGroups, readOnly, prefilled(smallBatchRecords, 8)),
-		newRow("share", "ten franz-go share consumers accept 1 KiB records from 8 partitions", shareGroup, allModes, inRecords, prefilled(smallBatchRecords, 2)),
+		newRow("groups", "ten franz-go consumer groups, each reading one topic of 8 partitions",
+			consumerGroups, readOnly, prefilled(smallBatchRecords, 8)),
+		newRow("share", "ten franz-go share consumers accept 1 KiB records from 8 partitions",
+			shareGroup, allModes, inRecords, prefilled(smallBatchRecords, 2)),
 		newRow("tls-produce", "raw-1m over TLS", rawProduce(bulkLoad), overTLS, syncedMode, writeBound),
 		newRow("tls-fetch", "fetch-1m over TLS", cachedFetch, overTLS, readOnly, partitions(4), prefilled(largeBatchRecords, 4)),
-		newRow("txn-small", "franz-go, 16 producers, transactions of two 100 B records", smallTransactions, syncedMode, inTransactions, partitions(2)),
-		newRow("txn-bulk", "franz-go, one producer, 1 KiB records, a commit every 100 ms", bulkTransactions, syncedMode, writeBound),
+		newRow("txn-small", "franz-go, 16 producers, transactions of two 100 B records",
+			smallTransactions, syncedMode, inTransactions, partitions(2)),
+		newRow("txn-bulk", "franz-go, one producer, 1 KiB records, a commit every 100 ms",
+			bulkTransactions, syncedMode, writeBound),
 		newRow("java-produce", "kafka-producer-perf-test, 1 KiB records, 8 partitions", producerPerf, javaTool),
-		newRow("java-consume", "kafka-consumer-perf-test, 1 KiB records, 8 partitions", consumerPerf, javaTool, readOnly, prefilled(smallBatchRecords, 1)),
-		newRow("java-latency", "kafka-e2e-latency, one record of 1 KiB at a time", javaLatency, javaTool, noThroughput, partitions(1)),
+		newRow("java-consume", "kafka-consumer-perf-test, 1 KiB records, 8 partitions",
+			consumerPerf, javaTool, readOnly, prefilled(smallBatchRecords, 1)),
+		newRow("java-latency", "kafka-e2e-latency, one record of 1 KiB at a time",
+			javaLatency, javaTool, noThroughput, partitions(1)),
 		sustained, pipelined, keyed16k, keyed1m,
-		newRow("latency-256", "latency over 256 partitions, for three times as long", endToEndLatency(4, 9), slow, noThroughput, partitions(256)),
+		newRow("latency-256", "latency over 256 partitions, for three times as long",
+			endToEndLatency(4, 9), slow, noThroughput, partitions(256)),
 		partitionsRow(1), partitionsRow(1000), partitionsRow(10000),
 		// These come last, because Kafka's JVM is cold after them.
-		newRow("cold-restart", "one pass of cold-16k after kill -9", coldFetchAfterRestart, slow, readOnly, readBound, partitions(4), prefilled(smallBatchRecords, 1)),
+		newRow("cold-restart", "one pass of cold-16k after kill -9",
+			coldFetchAfterRestart, slow, readOnly, readBound, partitions(4), prefilled(smallBatchRecords, 1)),
 		newRow("restart-1m", "kill -9 after the load of raw-1m", restartAfter(bulkLoad), slow, allModes, noThroughput),
-		newRow("restart-1000", "kill -9 after the load of partitions-1000", restartAfter(spreadLoad), slow, allModes, noThroughput, partitions(1000)),
+		newRow("restart-1000", "kill -9 after the load of partitions-1000",
+			restartAfter(spreadLoad), slow, allModes, noThroughput, partitions(1000)),
 
-		bulk.replicated(), single.replicated(), latency.replicated(), sustained.replicated(), pipelined.replicated(), keyed16k.replicated(), keyed1m.replicated(),
-		newRow("reassign", "the copy of 8 partitions to a new replica at 32 MiB/s, beside live traffic", throttledReassignment).replicated(),
+		bulk.replicated(), single.replicated(), latency.replicated(), sustained.replicated(), pipelined.replicated(),
+		keyed16k.replicated(), keyed1m.replicated(),
+		newRow("reassign", "the copy of 8 partitions to a new replica at 32 MiB/s, beside live traffic",
+			throttledReassignment).replicated(),
 		newRow("reassign-unthrottled", "reassign without a throttle", reassignment).replicated(),
 		partitionsRow(1).replicated(), partitionsRow(1000).replicated(),
 	}

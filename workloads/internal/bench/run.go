@@ -23,7 +23,8 @@ import (
 	"github.com/pawlbroker/pawl/workloads/internal/procstat"
 )
 
-// suite runs the selected rows.
+// suite runs the selected rows, which are workloads. It measures each for every contender (a system with one
+// durability setting) in several rounds. One such measurement is a cell.
 type suite struct {
 	*options
 	workDir       string
@@ -66,7 +67,11 @@ func run(ctx context.Context, o *options, progress io.Writer) (err error) {
 		}
 	}
 
-	header := results.Run{Started: s.started, Command: strings.Join(append([]string{"bench"}, os.Args[1:]...), " "), Machine: describeMachine()}
+	header := results.Run{
+		Started: s.started,
+		Command: strings.Join(append([]string{"bench"}, os.Args[1:]...), " "),
+		Machine: describeMachine(),
+	}
 	if o.measureDisk {
 		if header.DiskWrite, header.DiskRead, err = disk.Limits(ctx, s.workDir, o.dataMiB<<20); err != nil {
 			return err
@@ -235,7 +240,11 @@ func summarize(r row, cell results.Cell) string {
 		return "failed: " + cell.Error
 	}
 	var parts []string
-	for _, m := range []results.Metric{r.Throughput, results.P50, results.P99, results.P99Alone, results.RestartSeconds, results.MeanRoundTrip, results.CPUSecondsPerGB, results.PeakMiB, results.WrittenPerByte} {
+	metrics := []results.Metric{
+		r.Throughput, results.P50, results.P99, results.P99Alone, results.RestartSeconds, results.MeanRoundTrip,
+		results.CPUSecondsPerGB, results.PeakMiB, results.WrittenPerByte,
+	}
+	for _, m := range metrics {
 		if v, ok := cell.Sample[m]; ok {
 			parts = append(parts, fmt.Sprintf("%s=%s", m, results.Figure{Median: v, Rounds: 1}))
 		}

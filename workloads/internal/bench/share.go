@@ -39,7 +39,7 @@ func shareGroup(ctx context.Context, t *topic) (results.Sample, error) {
 			return nil, err
 		}
 		defer client.Close()
-		client.PauseFetchTopics(t.name)
+		client.PauseFetchTopics(t.name) // join now, but fetch only once the measurement begins
 		client.AddConsumeTopics(t.name)
 		clients[i] = client
 	}
@@ -47,6 +47,7 @@ func shareGroup(ctx context.Context, t *topic) (results.Sample, error) {
 		return nil, err
 	}
 
+	// The first consumer to see that all records are accepted, or to fail, interrupts the polls of the others.
 	pollCtx, stopPolling := context.WithCancel(ctx)
 	defer stopPolling()
 	var accepted atomic.Int64

@@ -71,7 +71,8 @@ func producerPerf(ctx context.Context, t *topic) (results.Sample, error) {
 // consumerPerf reads the whole topic with kafka-consumer-perf-test.
 func consumerPerf(ctx context.Context, t *topic) (results.Sample, error) {
 	s, _, err := t.meter(ctx, reading, func() (load.Result, error) {
-		numbers, err := t.runTool(ctx, "ConsumerPerformance", t.ackedRecords, consumerSummary, "--timeout", fmt.Sprint(t.options.timeout.Milliseconds()))
+		numbers, err := t.runTool(ctx, "ConsumerPerformance", t.ackedRecords, consumerSummary,
+			"--timeout", fmt.Sprint(t.options.timeout.Milliseconds()))
 		if err != nil {
 			return load.Result{}, err
 		}
@@ -87,7 +88,8 @@ func consumerPerf(ctx context.Context, t *topic) (results.Sample, error) {
 // javaLatency sends one record for each millisecond of --latency-duration.
 func javaLatency(ctx context.Context, t *topic) (results.Sample, error) {
 	records := max(t.options.latencyDuration.Milliseconds(), 1)
-	numbers, err := t.runTool(ctx, "EndToEndLatency", records, latencySummary, "--producer-acks", "all", "--record-size", fmt.Sprint(recordBytes))
+	numbers, err := t.runTool(ctx, "EndToEndLatency", records, latencySummary,
+		"--producer-acks", "all", "--record-size", fmt.Sprint(recordBytes))
 	if err != nil {
 		return nil, err
 	}

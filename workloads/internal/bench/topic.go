@@ -40,7 +40,9 @@ type topic struct {
 func (d *deployment) createTopic(ctx context.Context, r row) (t *topic, err error) {
 	d.topicCount++
 	t = &topic{deployment: d, options: d.suite.options, name: fmt.Sprintf("bench%06d", d.topicCount), partitions: r.partitions}
-	if t.client, err = t.newClient(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.RequestTimeoutOverhead(time.Minute)); err != nil {
+	t.client, err = t.newClient(
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.RequestTimeoutOverhead(time.Minute))
+	if err != nil {
 		return nil, err
 	}
 	t.admin = kadm.NewClient(t.client)

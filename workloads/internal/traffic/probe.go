@@ -33,18 +33,23 @@ type Probe struct {
 // StartProbe starts a probe of ProbeTopic, which must exist.
 func StartProbe(t *testing.T, c *testcluster.Cluster, partitions int) *Probe {
 	ctx, cancel := context.WithCancel(t.Context())
-	p, client := &Probe{t: t, stop: cancel}, c.Client(kgo.ProducerLinger(0))
-	go func() {
-		for i, tick := 0, time.Tick(probeEvery); ctx.Err() == nil; i++ {
-			due := <-tick
-			client.Produce(ctx, &kgo.Record{Topic: ProbeTopic, Partition: int32(i % partitions)}, func(_ *kgo.Record, err error) {
-				p.mu.Lock()
-				defer p.mu.Unlock()
-				p.latencies, p.err = append(p.latencies, time.Since(due)), cmp.Or(p.err, err)
-			})
-		}
-	}()
+	p := &Probe{t: t, stop: cancel}
+	go p.run(ctx, c.Client(kgo.ProducerLinger(0)), partitions)
 	return p
+}
+
+// run produces to the partitions in turn until ctx ends.
+func (p *Probe) run(ctx context.Context, client *kgo.Client, partitions int) {
+	tick := time.Tick(probeEvery)
+	for i := 0; ctx.Err() == nil; i++ {
+		due := <-tick
+		client.Produce(ctx, &kgo.Record{Topic: ProbeTopic, Partition: int32(i % partitions)}, func(_ *kgo.Record, err error) {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.latencies = append(p.latencies, time.Since(due))
+			p.err = cmp.Or(p.err, err)
+		})
+	}
 }
 
 // Stop stops sending.
@@ -65,7 +70,8 @@ func (p *Probe) Take() (latencies []time.Duration) {
 func (p *Probe) Next(n int) (latencies []time.Duration) {
 	p.Take()
 	testcluster.Await(p.t, func() error {
-		if latencies = append(latencies, p.Take()...); len(latencies) < n {
+		latencies = append(latencies, p.Take()...)
+		if len(latencies) < n {
 			return fmt.Errorf("%d of %d records are acknowledged", len(latencies), n)
 		}
 		return nil
