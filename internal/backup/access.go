@@ -35,7 +35,7 @@ func (c *client) describeUsers() (users []User, err error) {
 			users = append(users, User{Text(r.User), info.Mechanism, info.Iterations, keys.Salt, keys.StoredKey, keys.ServerKey})
 		}
 	}
-	return users, about(brokerError(resp.ErrorCode, resp.ErrorMessage), "read the users")
+	return users, wrapf(brokerError(resp.ErrorCode, resp.ErrorMessage), "read the users")
 }
 
 // addUsers creates the missing credentials. It skips a user who has a credential that the backup lacks, because the
@@ -45,18 +45,21 @@ func (c *client) addUsers(users []User) error {
 	if err != nil {
 		return err
 	}
-	restored := map[string]bool{}
+	inBackup := map[string]bool{} // by fingerprint
 	for _, u := range users {
-		restored[u.fingerprint()] = true
+		inBackup[u.fingerprint()] = true
 	}
-	present, changed := map[string]bool{}, map[Text]bool{}
+	present := map[string]bool{} // by fingerprint
+	changed := map[Text]bool{}   // by user name
 	for _, u := range existing {
 		present[u.fingerprint()] = true
-		changed[u.Name] = changed[u.Name] || !restored[u.fingerprint()]
+		if !inBackup[u.fingerprint()] {
+			changed[u.Name] = true
+		}
 	}
 	return c.env.forEach(len(users), requestWorkers, func(i int) error {
 		if u := users[i]; !present[u.fingerprint()] && !changed[u.Name] {
-			return about(c.addUser(u), "restore user %q", u.Name)
+			return wrapf(c.addUser(u), "restore user %q", u.Name)
 		}
 		return nil
 	})
@@ -95,10 +98,13 @@ func (c *client) describeACLs() (acls []ACL, enforced bool, err error) {
 	}
 	for _, r := range resp.Resources {
 		for _, a := range r.ACLs {
-			acls = append(acls, ACL{r.ResourceType, Text(r.ResourceName), r.ResourcePatternType, Text(a.Principal), Text(a.Host), a.Operation, a.PermissionType})
+			acls = append(acls, ACL{
+				ResourceType: r.ResourceType, Resource: Text(r.ResourceName), PatternType: r.ResourcePatternType,
+				Principal: Text(a.Principal), Host: Text(a.Host), Operation: a.Operation, Permission: a.PermissionType,
+			})
 		}
 	}
-	return acls, true, about(err, "read the ACLs")
+	return acls, true, wrapf(err, "read the ACLs")
 }
 
 // addACLs creates ACLs. Those on the cluster come last, since they may take away the permission to continue.
@@ -115,14 +121,16 @@ func (c *client) addACLs(acls []ACL) error {
 			others = append(others, creation)
 		}
 	}
-	for _, batch := range slices.AppendSeq(slices.Collect(slices.Chunk(others, aclsPerRequest)), slices.Chunk(onCluster, aclsPerRequest)) {
+	batches := slices.Collect(slices.Chunk(others, aclsPerRequest))
+	batches = slices.AppendSeq(batches, slices.Chunk(onCluster, aclsPerRequest))
+	for _, batch := range batches {
 		resp, err := send[*kmsg.CreateACLsResponse](c, c.node, &kmsg.CreateACLsRequest{Creations: batch})
 		if err != nil {
 			return err
 		}
 		for _, r := range resp.Results {
 			if err := brokerError(r.ErrorCode, r.ErrorMessage); err != nil {
-				return about(err, "restore the ACLs")
+				return wrapf(err, "restore the ACLs")
 			}
 		}
 	}
@@ -143,7 +151,7 @@ func (c *client) describeQuotas() (quotas []Quota, err error) {
 			quotas = append(quotas, Quota{entity, v.Key, v.Value})
 		}
 	}
-	return quotas, about(brokerError(resp.ErrorCode, resp.ErrorMessage), "read the quotas")
+	return quotas, wrapf(brokerError(resp.ErrorCode, resp.ErrorMessage), "read the quotas")
 }
 
 // name identifies a quota, whatever its value.
@@ -163,7 +171,7 @@ func (c *client) addQuotas(quotas []Quota) error {
 	}
 	return c.env.forEach(len(quotas), requestWorkers, func(i int) error {
 		if q := quotas[i]; !present[q.name()] {
-			return about(c.addQuota(q), "restore quota %s", q.name())
+			return wrapf(c.addQuota(q), "restore quota %s", q.name())
 		}
 		return nil
 	})

@@ -11,7 +11,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// appender restores the records of one partition. Gap batches stand for the offsets without a committed record.
+// appender restores the records of one partition at their original offsets. It fills the offsets that have no committed
+// record with gap batches, which span a range of offsets and hold no records.
 type appender struct {
 	*restoration
 	partition partitionRef
@@ -21,7 +22,7 @@ type appender struct {
 	batches    int
 }
 
-// run appends the part of a copy that the log lacks, and then sets the log start offset.
+// run appends the part of the backed-up partition p that the log lacks, and then sets the log start offset.
 func (a *appender) run(p *Partition) error {
 	if a.next > p.End {
 		return errForeignRecords
@@ -51,6 +52,7 @@ func (a *appender) run(p *Partition) error {
 
 var errForeignRecords = errors.New("it has records that are not from the backup; delete the topic and repeat the command")
 
+// skipTo adds gap batches up to an offset.
 func (a *appender) skipTo(offset record.Offset) error {
 	for a.next < offset {
 		if err := a.add(record.Gap(a.next, min(offset, a.next+backupwire.MaxRestoreOffsets), record.NoEpoch)); err != nil {
@@ -60,8 +62,12 @@ func (a *appender) skipTo(offset record.Offset) error {
 	return nil
 }
 
+// add buffers a batch. It sends the buffer first if the batch would exceed a limit of one request.
 func (a *appender) add(b record.Batch) error {
-	if len(a.buffer)+len(b) > a.options.RequestBytes || a.batches == backupwire.MaxRestoreBatches || b.NextOffset()-a.sent > backupwire.MaxRestoreOffsets {
+	full := len(a.buffer)+len(b) > a.options.RequestBytes ||
+		a.batches == backupwire.MaxRestoreBatches ||
+		b.NextOffset()-a.sent > backupwire.MaxRestoreOffsets
+	if full {
 		if err := a.flush(); err != nil {
 			return err
 		}

@@ -9,6 +9,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file reads chunks, the objects that each hold a run of one partition's batches. They include markers and
+// aborted or open transactions, which are filtered out here.
+
 // getBatches returns the verified batches of a chunk.
 func (r repository) getBatches(c Chunk) ([]record.Batch, error) {
 	data, err := r.getChunk(c)
@@ -32,7 +35,8 @@ func decodeChunk(c Chunk, data []byte) (batches []record.Batch, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("%w: %s at position %d: %v", objstore.ErrCorrupt, c.Key, len(data)-len(rest), err)
 		}
-		batches, next, rest = append(batches, b), b.NextOffset(), after
+		batches = append(batches, b)
+		next, rest = b.NextOffset(), after
 	}
 	if next != c.Next {
 		return nil, fmt.Errorf("%w: %s ends at offset %d instead of %d", objstore.ErrCorrupt, c.Key, next, c.Next)
@@ -40,8 +44,8 @@ func decodeChunk(c Chunk, data []byte) (batches []record.Batch, err error) {
 	return batches, nil
 }
 
-// uncommitted has, by producer, the transactions of a partition that are not committed below its end, and that
-// continue beyond a chunk.
+// uncommitted has, by producer, the transactions that must be dropped although a chunk with their batches does not show
+// it: those that are aborted in a later chunk, and those still open at the end of the backup.
 type uncommitted map[record.ProducerID][]Transaction
 
 func uncommittedOf(p *Partition) uncommitted {
@@ -58,13 +62,22 @@ func uncommittedOf(p *Partition) uncommitted {
 	return u
 }
 
+// contains reports whether a batch belongs to one of the transactions.
+func (u uncommitted) contains(b record.Batch) bool {
+	return slices.ContainsFunc(u[b.ProducerID()], func(t Transaction) bool {
+		return t.First <= b.BaseOffset() && b.BaseOffset() < t.Marker
+	})
+}
+
 // committed reduces the batches of a chunk, in place, to those that a read_committed consumer gets.
 func (u uncommitted) committed(batches []record.Batch) []record.Batch {
-	// commits has the outcome of each producer's next marker in the chunk.
+	// Walking backward finds each marker before the batches that it decides. commits has the outcome of each
+	// producer's next marker in the chunk. Batches to drop are set to nil.
 	commits := map[record.ProducerID]bool{}
 	for i, b := range slices.Backward(batches) {
 		if marker, ok := b.Marker(); ok {
-			commits[b.ProducerID()], batches[i] = marker.Commit, nil
+			commits[b.ProducerID()] = marker.Commit
+			batches[i] = nil
 			continue
 		}
 		if !b.Transactional() {
@@ -72,7 +85,7 @@ func (u uncommitted) committed(batches []record.Batch) []record.Batch {
 		}
 		commit, known := commits[b.ProducerID()]
 		if !known {
-			commit = !slices.ContainsFunc(u[b.ProducerID()], func(t Transaction) bool { return t.First <= b.BaseOffset() && b.BaseOffset() < t.Marker })
+			commit = !u.contains(b)
 		}
 		if !commit {
 			batches[i] = nil

@@ -23,7 +23,7 @@ type client struct {
 	env *Env
 	// node serves the requests that any broker can.
 	node     int32
-	connects int
+	connects int // calls of connect, which rotates through the brokers
 
 	// Env.Lock guards the remaining fields.
 
@@ -124,8 +124,8 @@ type describedError struct {
 func (e *describedError) Error() string { return e.code.Message + ": " + e.message }
 func (e *describedError) Unwrap() error { return e.code }
 
-// about adds the subject to an error, which may be nil.
-func about(err error, format string, args ...any) error {
+// wrapf prefixes an error with its formatted subject. It returns nil for nil.
+func wrapf(err error, format string, args ...any) error {
 	if err == nil {
 		return nil
 	}
@@ -150,12 +150,13 @@ func (c *client) connect() (*topology, error) {
 	return c.describe()
 }
 
-// describe returns metadata with every change that was committed before the call. So are later responses of c.node.
+// describe returns metadata with every change that was committed before the call. Later responses of c.node reflect
+// those changes too.
 func (c *client) describe() (*topology, error) {
 	// A broker responds to a request for the controller only when its own metadata has caught up.
 	const validateOnly = true
 	if err := c.alterSettings(kmsg.ConfigResourceTypeBroker, "", nil, validateOnly); err != nil {
-		return nil, about(err, "reach the controller")
+		return nil, wrapf(err, "reach the controller")
 	}
 	resp, err := send[*kmsg.MetadataResponse](c, c.node, kmsg.NewPtrMetadataRequest())
 	if err != nil {
@@ -165,7 +166,7 @@ func (c *client) describe() (*topology, error) {
 	for _, t := range resp.Topics {
 		info := &topicInfo{name: orEmpty(t.Topic), id: t.TopicID}
 		if err := brokerError(t.ErrorCode, nil); err != nil {
-			return nil, about(err, "topic %s", info.name)
+			return nil, wrapf(err, "topic %s", info.name)
 		}
 		slices.SortStableFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) })
 		for i, p := range t.Partitions {
@@ -188,7 +189,8 @@ func (c *client) describe() (*topology, error) {
 	return topo, nil
 }
 
-// isInternal reports whether an existing topic is a coordinator's. Below LevelSchemas, the registry's name is a user's.
+// isInternal reports whether an existing topic belongs to a coordinator. Below the feature level LevelSchemas, a topic
+// with the name of the schema registry's is an ordinary one.
 func (c *client) isInternal(topic string) (bool, error) {
 	if topic != metadata.Schemas {
 		return metadata.IsInternal(topic), nil
@@ -245,33 +247,48 @@ type listedOffset struct {
 	epoch  record.LeaderEpoch
 }
 
-// listOffsets returns an offset of each partition. Those of one topic must be adjacent.
-func (c *client) listOffsets(partitions []partitionRef, query offsetQuery) ([]listedOffset, error) {
-	type key struct {
-		topic string
-		index int32
-	}
+// listOffsetsRequests returns the leaders of the partitions, in order of appearance, and the request for each.
+func listOffsetsRequests(partitions []partitionRef, query offsetQuery) ([]int32, map[int32]*kmsg.ListOffsetsRequest, error) {
 	var leaders []int32
-	requests, positions := map[int32]*kmsg.ListOffsetsRequest{}, map[key]int{}
-	for i, p := range partitions {
+	requests := map[int32]*kmsg.ListOffsetsRequest{}
+	for _, p := range partitions {
 		if p.leader() < 0 {
-			return nil, about(kerr.LeaderNotAvailable, "%s", p)
+			return nil, nil, wrapf(kerr.LeaderNotAvailable, "%s", p)
 		}
 		req := requests[p.leader()]
 		if req == nil {
 			req = kmsg.NewPtrListOffsetsRequest()
 			req.IsolationLevel, req.TimeoutMillis = query.isolation, brokerTimeoutMillis
-			requests[p.leader()], leaders = req, append(leaders, p.leader())
+			requests[p.leader()] = req
+			leaders = append(leaders, p.leader())
 		}
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.topic.name {
 			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.topic.name})
 		}
 		t := &req.Topics[len(req.Topics)-1]
-		t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p.index, CurrentLeaderEpoch: -1, Timestamp: query.timestamp})
+		t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{
+			Partition: p.index, CurrentLeaderEpoch: -1, Timestamp: query.timestamp,
+		})
+	}
+	return leaders, requests, nil
+}
+
+// listOffsets returns an offset of each partition, in the same order. The partitions of one topic must be adjacent.
+func (c *client) listOffsets(partitions []partitionRef, query offsetQuery) ([]listedOffset, error) {
+	leaders, requests, err := listOffsetsRequests(partitions, query)
+	if err != nil {
+		return nil, err
+	}
+	type key struct {
+		topic string
+		index int32
+	}
+	positions := map[key]int{}
+	for i, p := range partitions {
 		positions[key{p.topic.name, p.index}] = i
 	}
 	offsets := slices.Repeat([]listedOffset{{offset: -1}}, len(partitions))
-	err := c.env.forEach(len(leaders), requestWorkers, func(i int) error {
+	err = c.env.forEach(len(leaders), requestWorkers, func(i int) error {
 		resp, err := send[*kmsg.ListOffsetsResponse](c, leaders[i], requests[leaders[i]])
 		if err != nil {
 			return err
@@ -279,7 +296,7 @@ func (c *client) listOffsets(partitions []partitionRef, query offsetQuery) ([]li
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
 				if err := brokerError(p.ErrorCode, nil); err != nil {
-					return about(err, "partition %s-%d", t.Topic, p.Partition)
+					return wrapf(err, "partition %s-%d", t.Topic, p.Partition)
 				}
 				if position, ok := positions[key{t.Topic, p.Partition}]; ok {
 					offsets[position] = listedOffset{record.Offset(p.Offset), record.LeaderEpoch(p.LeaderEpoch)}

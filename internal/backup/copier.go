@@ -17,6 +17,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file copies one partition to the store, much as a follower would: it fetches from the leader, buffers the
+// batches, and stores each full buffer as an object, a chunk. A partition is copied first to catch up, and then up to
+// the cut, the consistent set of end offsets that the backup describes (cut.go).
+//
+// The leader's log may change meanwhile. If that makes the copy wrong, the copy is discarded. If it only puts the cut
+// out of reach, the copy is kept. Both give a retriable error, after which Create takes a new cut.
+
 const (
 	fetchWaitMillis = 500
 	// A chunk is rewritten with the batches that follow it if it has less than 1/smallChunkDivisor of the full size.
@@ -28,17 +35,18 @@ const (
 type copyTarget struct {
 	partitionRef
 	end listedOffset // a high watermark
-	// atCut says that end belongs to the cut, so that the copy must end exactly there. stable is then the last stable
-	// offset of the cut. Otherwise start is the log start offset.
-	atCut         bool
-	start, stable record.Offset
+	// atCut says that end belongs to the cut, so that the copy must end exactly there.
+	atCut  bool
+	start  record.Offset // the log start offset; set unless atCut
+	stable record.Offset // the last stable offset of the cut; set if atCut
 }
 
 // copier extends the copy of one partition.
 type copier struct {
 	*creation
 	target copyTarget
-	// copy includes the batches in buffer, except in its Chunks. It is published only when buffer is empty.
+	// The offsets and transactions of copy already count the batches in buffer, but copy.Chunks does not. So copy is
+	// published to the creation only when buffer is empty.
 	copy   Partition
 	buffer []byte
 	chunk  Chunk // describes buffer
@@ -53,7 +61,7 @@ func (c *copier) run() error {
 	if errors.Is(err, kerr.KafkaStorageError) {
 		err = fmt.Errorf("node %d cannot read offset %d; see pawl cluster health: %w", c.target.leader(), c.copy.End, err)
 	}
-	return about(err, "%s", c.target.partitionRef)
+	return wrapf(err, "%s", c.target.partitionRef)
 }
 
 func (c *copier) copyToTarget() error {
@@ -64,7 +72,7 @@ func (c *copier) copyToTarget() error {
 	if !c.target.atCut {
 		c.advanceStart(c.target.start)
 	}
-	if c.isUnchecked() && c.copy.LastCRC != 0 {
+	if c.isUnchecked() && c.copy.LastCRC != 0 { // the CRC is 0 if the last batch has no records
 		if err := c.checkLastBatch(); err != nil {
 			return err
 		}
@@ -110,9 +118,9 @@ func (c *copier) advanceStart(start record.Offset) {
 	}
 }
 
-// request fetches from an offset. It names the target's leader epoch, so that all responses come from the log that the
-// target describes. A response without an error or divergence has records if the offset is below the target.
-func (c *copier) request(offset record.Offset, maxBytes int64, lastEpoch record.LeaderEpoch) (*kmsg.FetchResponseTopicPartition, error) {
+// newFetchRequest names the target's leader epoch, so that all responses come from the log that the target describes.
+// The request waits for records only if offset is below the target.
+func (c *copier) newFetchRequest(offset record.Offset, maxBytes int64, lastEpoch record.LeaderEpoch) *kmsg.FetchRequest {
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = c.target.index, int64(offset), int32(maxBytes)
 	p.CurrentLeaderEpoch, p.LastFetchedEpoch = int32(c.target.end.epoch), int32(lastEpoch)
@@ -123,7 +131,15 @@ func (c *copier) request(offset record.Offset, maxBytes int64, lastEpoch record.
 	}
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: c.target.topic.name, TopicID: c.target.topic.id, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	backupwire.WantCompaction.Set(&req.UnknownTags)
-	for began := c.env.Now(); ; {
+	return req
+}
+
+// request fetches from an offset, and repeats the request while it is throttled or lacks the expected records. So a
+// result without an error or divergence has records if the offset is below the target.
+func (c *copier) request(offset record.Offset, maxBytes int64, lastEpoch record.LeaderEpoch) (*kmsg.FetchResponseTopicPartition, error) {
+	req := c.newFetchRequest(offset, maxBytes, lastEpoch)
+	began := c.env.Now()
+	for {
 		resp, err := send[*kmsg.FetchResponse](c.client, c.target.leader(), req)
 		wait := minBackoff
 		switch {
@@ -133,15 +149,16 @@ func (c *copier) request(offset record.Offset, maxBytes int64, lastEpoch record.
 			return nil, brokerError(resp.ErrorCode, nil)
 		case len(resp.Topics) == 0 && resp.ThrottleMillis > 0:
 			wait = time.Duration(resp.ThrottleMillis) * time.Millisecond
-			began = c.env.Now().Add(wait)
+			began = c.env.Now().Add(wait) // throttling restarts the timeout below
 		case len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1:
 			return nil, errIncomplete
 		default:
-			// The leader responds without records while it waits for tiered storage.
 			result := &resp.Topics[0].Partitions[0]
-			if len(result.RecordBatches) > 0 || req.MinBytes == 0 || result.ErrorCode != 0 || result.DivergingEpoch.Epoch >= 0 {
+			lacksRecords := len(result.RecordBatches) == 0 && req.MinBytes != 0
+			if !lacksRecords || result.ErrorCode != 0 || result.DivergingEpoch.Epoch >= 0 {
 				return result, nil
 			}
+			// The leader responds without records while it waits for tiered storage.
 			if c.env.Now().Sub(began) >= c.env.RetryFor/4 {
 				return nil, transient("the leader returns no records at offset %d", offset)
 			}
@@ -165,7 +182,8 @@ func (c *copier) checkLastBatch() error {
 		return err
 	}
 	source, _ := backupwire.CompactionOf(&p.UnknownTags)
-	if p.ErrorCode != 0 || max(source.Reach, source.Clean) >= int64(c.copy.End) { // compaction rewrites batches
+	mayBeRewritten := max(source.Reach, source.Clean) >= int64(c.copy.End) // by compaction, which changes the CRC
+	if p.ErrorCode != 0 || mayBeRewritten {
 		return nil
 	}
 	b, _, err := record.Cut(p.RecordBatches)
@@ -178,6 +196,7 @@ func (c *copier) checkLastBatch() error {
 	return c.meter.throttle(int64(len(b)))
 }
 
+// fetch extends the copy by one response, or adjusts it if the leader has deleted or replaced records.
 func (c *copier) fetch() error {
 	lastEpoch := c.copy.LastEpoch
 	if c.isEmpty() {
@@ -209,29 +228,54 @@ func (c *copier) fetch() error {
 	return c.addFetched(p)
 }
 
-// addFetched adds the batches of a response, unless compaction has made them inconsistent with the copy or the cut.
-func (c *copier) addFetched(p *kmsg.FetchResponseTopicPartition) error {
+// trackCompaction returns an error if the leader's compaction has made a response inconsistent with the copy or the
+// cut. Otherwise it updates the copy's compaction state.
+func (c *copier) trackCompaction(p *kmsg.FetchResponseTopicPartition) error {
 	tag, ok := backupwire.CompactionOf(&p.UnknownTags)
-	source := storage.Compaction{Clean: record.Offset(tag.Clean), Purged: record.Offset(tag.Purged), Reach: record.Offset(tag.Reach)}
-	own, from, wasEmpty := storage.Compaction{Clean: c.copy.Clean}, c.copy.End, c.isEmpty()
-	switch {
-	case !ok:
+	if !ok {
 		return errIncomplete
+	}
+	source := storage.Compaction{Clean: record.Offset(tag.Clean), Purged: record.Offset(tag.Purged), Reach: record.Offset(tag.Reach)}
+	own := storage.Compaction{Clean: c.copy.Clean}
+	from := c.copy.End
+	wasEmpty := c.isEmpty()
+	switch {
 	case !wasEmpty && own.MissesTombstones(source, from):
 		assert.Reached("backup: copy begins again after purged tombstones")
 		return c.discard(errMissedTombstones)
 	case c.target.atCut && source.Reach > max(c.target.stable, from):
+		// Compaction has looked beyond the cut, and may have removed a value in favor of one that the backup lacks.
 		assert.Reached("backup: compaction passes the cut")
 		return errCompactedAfterCut
 	}
 	c.copy.Clean = own.Extended(source, from, from, wasEmpty).Clean
+	return nil
+}
+
+// checkOffsets checks the base offset of a fetched batch, which its CRC does not cover. Only the first batch of a
+// response may follow a hole, where empty ones were skipped.
+func (c *copier) checkOffsets(b record.Batch, isFirst bool, highWatermark int64) error {
+	inSequence := isFirst || b.BaseOffset() == c.copy.End
+	if !inSequence || int64(b.NextOffset()) > highWatermark {
+		return fmt.Errorf("%w: base offset %d", record.ErrCorrupt, b.BaseOffset())
+	}
+	return nil
+}
+
+func (c *copier) reachedCut() bool { return c.target.atCut && c.copy.End >= c.target.end.offset }
+
+// addFetched adds the batches of a response, up to the cut, and stores the buffer if it is full.
+func (c *copier) addFetched(p *kmsg.FetchResponseTopicPartition) error {
+	if err := c.trackCompaction(p); err != nil {
+		return err
+	}
+	from := c.copy.End
 	rest := p.RecordBatches
-	for len(rest) > 0 && (!c.target.atCut || c.copy.End < c.target.end.offset) {
-		batch, after, err := record.Cut(rest)
-		// The CRC does not cover the base offset. Only the first batch may follow a hole, where empty ones were skipped.
-		isFirst := len(rest) == len(p.RecordBatches)
-		if err == nil && (!isFirst && batch.BaseOffset() != c.copy.End || int64(batch.NextOffset()) > p.HighWatermark) {
-			err = fmt.Errorf("%w: base offset %d", record.ErrCorrupt, batch.BaseOffset())
+	for len(rest) > 0 && !c.reachedCut() {
+		batch, after, err := record.Cut(rest) // splits off one batch and checks its CRC
+		if err == nil {
+			isFirst := len(rest) == len(p.RecordBatches)
+			err = c.checkOffsets(batch, isFirst, p.HighWatermark)
 		}
 		if err != nil {
 			return transient("batch after offset %d: %w", c.copy.End, err)
@@ -316,7 +360,8 @@ func (c *copier) beginChunk(base record.Offset) error {
 	if err != nil {
 		return err
 	}
-	c.buffer, c.chunk, c.copy.Chunks = data, last, c.copy.Chunks[:n-1]
+	c.copy.Chunks = c.copy.Chunks[:n-1]
+	c.buffer, c.chunk = data, last
 	c.chunk.Aborted = slices.Clone(last.Aborted)
 	return nil
 }
@@ -324,7 +369,9 @@ func (c *copier) beginChunk(base record.Offset) error {
 // flush stores the buffer as a chunk, and publishes the copy.
 func (c *copier) flush() error {
 	if len(c.buffer) > 0 {
-		c.chunk.Key, c.chunk.Bytes, c.chunk.SHA256 = c.newChunkKey(c.target.partitionRef), int64(len(c.buffer)), checksum(c.buffer)
+		c.chunk.Key = c.newChunkKey(c.target.partitionRef)
+		c.chunk.Bytes = int64(len(c.buffer))
+		c.chunk.SHA256 = checksum(c.buffer)
 		if err := c.repository.put(c.chunk.Key, c.buffer); err != nil {
 			return err
 		}

@@ -15,6 +15,14 @@ import (
 	"github.com/pawlbroker/pawl/internal/objstore"
 )
 
+// This file creates a backup:
+//  1. Adopt the previous backup's copies of the partitions, which are lists of stored objects, the chunks.
+//  2. Catch up: extend each copy to its partition's high watermark.
+//  3. Take the cut: end offsets and group offsets that are read while no transaction commits.
+//  4. Extend the copies to the cut. A retriable failure in steps 2 to 4 repeats them.
+//  5. Copy the schemas, and store the manifest, which completes the backup.
+//  6. Delete what no kept backup needs.
+
 // CreateOptions configure Create.
 type CreateOptions struct {
 	// Nonce is the random part of the backup's id.
@@ -113,7 +121,7 @@ func Create(env *Env, options CreateOptions) (*Created, error) {
 	created := &Created{Summary: m.summary(), CopiedBytes: c.meter.bytes()}
 	recordErr := c.recordTime(m.TimeMillis)
 	created.Deleted, err = c.repository.prune(c.id, options.Keep)
-	return created, about(cmp.Or(recordErr, err), "backup %s is complete, but the cleanup has failed", c.id)
+	return created, wrapf(cmp.Or(recordErr, err), "backup %s is complete, but the cleanup has failed", c.id)
 }
 
 // beginCreation prepares a backup and saves its progress. From then on, no older command deletes chunks.
@@ -141,17 +149,8 @@ func (c *creation) attempt() (*Manifest, error) {
 	if err := c.env.Sleep(max(c.cutAfter.Sub(c.env.Now()), 0)); err != nil {
 		return nil, err
 	}
-	// Rounds are repeated while they get shorter, so that little is left to copy after the cut.
-	for previous := time.Duration(0); ; {
-		began := c.env.Now()
-		if err := c.catchUp(); err != nil {
-			return nil, err
-		}
-		elapsed := c.env.Now().Sub(began)
-		if elapsed < catchUpGoal || previous > 0 && elapsed > previous*3/4 {
-			break
-		}
-		previous = elapsed
+	if err := c.catchUpRepeatedly(); err != nil {
+		return nil, err
 	}
 	topo, err := c.client.describe()
 	if err != nil {
@@ -167,6 +166,24 @@ func (c *creation) attempt() (*Manifest, error) {
 		return nil, err
 	}
 	return c.copyCut(cut)
+}
+
+// catchUpRepeatedly runs rounds of catchUp until one is short, or they stop getting shorter, so that little is left
+// to copy after the cut.
+func (c *creation) catchUpRepeatedly() error {
+	var previous time.Duration
+	for {
+		began := c.env.Now()
+		if err := c.catchUp(); err != nil {
+			return err
+		}
+		elapsed := c.env.Now().Sub(began)
+		stoppedShrinking := previous > 0 && elapsed > previous*3/4
+		if elapsed < catchUpGoal || stoppedShrinking {
+			return nil
+		}
+		previous = elapsed
+	}
 }
 
 // catchUp copies every partition up to its current high watermark.
@@ -202,10 +219,13 @@ func (c *creation) copyCut(cut *cut) (*Manifest, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A restored topic counts only if it was already whole before the cut.
+	// A topic that comes from a restore is left out, unless that restore had finished before the cut.
 	isPartial := func(t *topicInfo) bool {
+		now := settings[t.name]
 		before, known := c.settings[t.name]
-		return settings[t.name].value(metadata.RestoreIDConfig) != "" && (!known || before.restorePending()) || settings[t.name].restorePending()
+		fromRestore := now.value(metadata.RestoreIDConfig) != ""
+		wasComplete := known && !before.restorePending()
+		return (fromRestore && !wasComplete) || now.restorePending()
 	}
 	// Compacted topics go first, since compaction may invalidate the cut.
 	var compacted, others []copyTarget
@@ -270,6 +290,7 @@ func (c *creation) addClusterState(m *Manifest, offsets []groupOffset) error {
 	return err
 }
 
+// copyAll runs a copier for each target, and reports the progress in offsets under the name step.
 func (c *creation) copyAll(step string, targets []copyTarget) error {
 	total := int64(0)
 	for _, t := range targets {

@@ -30,10 +30,9 @@ func PlanCreate(env *Env, options CreateOptions) (*CreatePlan, error) {
 	return newCreation(env, options).prepare()
 }
 
-// prepare chooses the id, and loads the copies to continue.
-func (c *creation) prepare() (*CreatePlan, error) {
-	var topo *topology
-	err := c.env.retry(retriable, func() (err error) {
+// checkCluster checks that the cluster supports backups and hides no topics or schemas, and sets c.settings.
+func (c *creation) checkCluster() (topo *topology, err error) {
+	err = c.env.retry(retriable, func() (err error) {
 		if topo, err = c.client.connect(); err != nil {
 			return err
 		}
@@ -43,6 +42,13 @@ func (c *creation) prepare() (*CreatePlan, error) {
 		c.settings, err = c.client.describeTopicSettings(topo.topics)
 		return err
 	})
+	return topo, err
+}
+
+// prepare chooses the backup's id, and loads the copies to continue: those of the newest readable backup, or of a
+// later attempt, which is an unfinished backup that has saved its progress.
+func (c *creation) prepare() (*CreatePlan, error) {
+	topo, err := c.checkCluster()
 	if err != nil {
 		return nil, err
 	}
@@ -54,11 +60,14 @@ func (c *creation) prepare() (*CreatePlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	plan := &CreatePlan{Topics: len(topo.topics), Delete: expiredIDs(append(slices.Clip(complete), manifestObject{}), c.options.Keep)}
+	withNew := append(slices.Clip(complete), manifestObject{}) // the new backup counts toward Keep
+	plan := &CreatePlan{Topics: len(topo.topics), Delete: expiredIDs(withNew, c.options.Keep)}
 	// A manifest sorts after the progress of the same backup.
 	all := slices.Concat(attempts, complete)
 	slices.SortStableFunc(all, func(a, b manifestObject) int { return cmp.Compare(a.id, b.id) })
-	c.id, c.previousID = nextID(newestID(all), c.options.Nonce), newestID(complete)
+	c.id = nextID(newestID(all), c.options.Nonce)
+	c.previousID = newestID(complete)
+
 	base, err := c.newestIntact(complete)
 	if err == nil && base != nil {
 		err = c.checkContinues(base, topo)
@@ -95,7 +104,7 @@ func (c *creation) hasPreviousTopic(topo *topology) bool {
 	return slices.ContainsFunc(topo.topics, func(t *topicInfo) bool { return c.previousTopics[t.hexID()] })
 }
 
-// checkNotWiped returns an error if the cluster knows neither a topic of the newest backup nor the time of any. It has
+// checkNotWiped returns an error if the cluster has none of the newest backup's topics, and no record of any backup. It has
 // then been started again on empty disks, which may give it the same id, and its backups must not displace the old ones.
 func (c *creation) checkNotWiped(topo *topology) error {
 	if len(c.previousTopics) == 0 || c.hasPreviousTopic(topo) {
@@ -127,7 +136,7 @@ func (c *creation) checkVisible(topo *topology) error {
 	}
 	for _, t := range resp.Topics {
 		if t.ErrorCode == kerr.TopicAuthorizationFailed.Code {
-			return about(kerr.TopicAuthorizationFailed, "topic %s", orEmpty(t.Topic))
+			return wrapf(kerr.TopicAuthorizationFailed, "topic %s", orEmpty(t.Topic))
 		}
 	}
 	return nil
@@ -141,7 +150,8 @@ func (c *creation) newestIntact(list []manifestObject) (*Manifest, error) {
 		case isDamage(err):
 			c.env.Warn(fmt.Sprintf("%v; ignoring it", err))
 		case err == nil && m.ClusterID != c.clusterID:
-			return nil, fmt.Errorf("%w: %s is from cluster %s, and this is cluster %s; choose another prefix", objstore.ErrForeign, o.Key, m.ClusterID, c.clusterID)
+			return nil, fmt.Errorf("%w: %s is from cluster %s, and this is cluster %s; choose another prefix",
+				objstore.ErrForeign, o.Key, m.ClusterID, c.clusterID)
 		default:
 			return m, err
 		}
@@ -162,7 +172,9 @@ func (c *creation) adopt(base *Manifest) error {
 				c.env.Warn(fmt.Sprintf("%v; copying partition %s-%d again", err, t.Name, i))
 				*p = Partition{}
 			}
-			if c.settings[t.Name].hasPolicy("compact") && p.FullBytes > 0 && p.Bytes() > 2*p.FullBytes+c.options.ChunkBytes {
+			// A copy keeps the records that compaction has since removed from the log.
+			hasDoubled := p.FullBytes > 0 && p.Bytes() > 2*p.FullBytes+c.options.ChunkBytes
+			if c.settings[t.Name].hasPolicy("compact") && hasDoubled {
 				assert.Reached("backup: compacted partition copied again")
 				*p = Partition{}
 			}

@@ -17,7 +17,8 @@ import (
 // markerPollInterval is the pause between requests while decided commits get their markers.
 const markerPollInterval = 2 * time.Millisecond
 
-// cut is the offsets that a backup describes. DESIGN.md explains the order in which they are read.
+// cut is the point that a backup describes: an end offset for every partition, and the offsets of the groups. It is
+// consistent: each committed transaction is wholly inside or outside it, and no group is ahead of the records.
 type cut struct {
 	at      record.Timestamp
 	topo    *topology
@@ -26,7 +27,13 @@ type cut struct {
 	stable, ends []listedOffset
 }
 
-// takeCut reads a cut while no transaction commits. It pauses commits for at most maxPause.
+// takeCut reads a cut while no transaction commits.
+//  1. Read the start offsets of the share groups.
+//  2. Pause commits for at most maxPause, and wait for the markers of those already decided.
+//  3. Read the committed offsets, the topics and the end offsets.
+//  4. End the pause. It may have expired, so fail if the state of any coordinator's commits has changed since step 2.
+//
+// DESIGN.md explains why the result is consistent.
 func (c *client) takeCut(topo *topology, maxPause time.Duration) (*cut, error) {
 	const share = true
 	startOffsets, err := c.readOffsets(topo, share)
@@ -82,7 +89,7 @@ func (c *client) pauseCommits(topo *topology, pause time.Duration) ([]backupwire
 			err = brokerError(resp.ErrorCode, nil)
 		}
 		if err != nil {
-			return about(err, "pause the commits of %s-%d", metadata.TransactionState, shard)
+			return wrapf(err, "pause the commits of %s-%d", metadata.TransactionState, shard)
 		}
 		state, ok := backupwire.CommitsOf(&resp.UnknownTags)
 		if !ok {
@@ -113,8 +120,9 @@ func (c *client) readCut(topo *topology, result *cut) error {
 	return err
 }
 
-// checkSameCluster returns an error if the cut, which began with the topology before and has read during, may have
-// missed a coordinator, or has listed the offsets of another topic of the same name.
+// checkSameCluster compares the current topology with those read before and during the cut. It returns an error if a
+// coordinator's topic has appeared, whose shards the cut has missed, or if a topic has been deleted, since the listed
+// offsets may then be those of a new topic with the same name.
 func (c *client) checkSameCluster(before, during *topology) error {
 	after, err := c.describe()
 	if err != nil {

@@ -109,16 +109,21 @@ func (e *Env) retry(isRetriable func(error) bool, attempt func() error) error {
 // forEach calls task for each index below n, on several workers. After an error that is not retriable it starts no
 // further task, and returns that error. Otherwise it returns the first error.
 func (e *Env) forEach(n, workers int, task func(i int) error) (result error) {
-	next, fatal := 0, false
+	next := 0
+	fatal := false // result is not retriable
 	// take records the outcome of a worker's last task, and returns its next.
 	take := func(err error) (i int, ok bool) {
 		e.Lock()
 		defer e.Unlock()
-		if err != nil && !fatal && (result == nil || !retriable(err)) {
-			result, fatal = err, !retriable(err)
+		if err != nil && !fatal {
+			fatal = !retriable(err)
+			if fatal || result == nil {
+				result = err
+			}
 		}
+		i = next
 		next++
-		return next - 1, next <= n && !fatal
+		return i, i < n && !fatal
 	}
 	e.Parallel(min(n, workers), func() {
 		i, ok := take(nil)
@@ -136,7 +141,7 @@ type meter struct {
 	// Env.Lock guards the remaining fields.
 
 	progress Progress
-	paidAt   clock.Instant // when the bytes so far are within the rate
+	paidAt   clock.Instant // when the transfer of all bytes so far would end at the allowed rate
 }
 
 func (m *meter) beginStep(step string, total int64) {

@@ -38,7 +38,7 @@ func (c *client) readOffsets(topo *topology, share bool) ([]groupOffset, error) 
 	err := c.env.forEach(len(coordinators), requestWorkers, func(shard int) error {
 		groups, err := c.listGroups(coordinators[shard], int32(shard), share)
 		if err != nil {
-			return about(err, "list the groups of %s-%d", metadata.ConsumerOffsets, shard)
+			return wrapf(err, "list the groups of %s-%d", metadata.ConsumerOffsets, shard)
 		}
 		for batch := range slices.Chunk(groups, groupsPerRequest) {
 			offsets, err := read(coordinators[shard], batch)
@@ -89,7 +89,7 @@ func (c *client) readCommittedOffsets(node int32, groups []string) (offsets []gr
 			}
 		}
 		if err != nil {
-			return nil, about(err, "read the offsets of group %q", g.Group)
+			return nil, wrapf(err, "read the offsets of group %q", g.Group)
 		}
 	}
 	return offsets, nil
@@ -117,7 +117,7 @@ func (c *client) readStartOffsets(node int32, groups []string) (offsets []groupO
 			}
 		}
 		if err != nil {
-			return nil, about(err, "read the offsets of share group %q", g.GroupID)
+			return nil, wrapf(err, "read the offsets of share group %q", g.GroupID)
 		}
 	}
 	return offsets, nil
@@ -208,7 +208,7 @@ func (c *client) writeOffsets(group string, share bool, topic *topicInfo, offset
 	if errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.NonEmptyGroup) || errors.Is(err, kerr.RebalanceInProgress) {
 		return fmt.Errorf("group %q has members; stop them and repeat the command, or add --skip-offsets", group)
 	}
-	return about(err, "restore the offsets of group %q", group)
+	return wrapf(err, "restore the offsets of group %q", group)
 }
 
 // commitOffsets commits without leader epochs, since those of the restored partitions start again.

@@ -1,7 +1,7 @@
 package backup
 
-// This file holds the copies of a creation. Its copiers publish them concurrently, and they are saved now and then,
-// so that an interrupted backup resumes.
+// This file tracks how far a running backup has copied each partition. The copiers publish their results here
+// concurrently. These are saved periodically as a progress object, from which an interrupted backup resumes.
 
 import (
 	"fmt"
@@ -45,7 +45,9 @@ func (c *creation) publish(p partitionRef, copied Partition) error {
 	c.env.Lock()
 	c.topics[c.byID[p.topic.hexID()]].Partitions[p.index] = copied.clone()
 	due := !c.saving && c.env.Now() >= c.saveAt
-	c.saving = c.saving || due
+	if due {
+		c.saving = true
+	}
 	c.env.Unlock()
 	if !due {
 		return nil

@@ -28,19 +28,27 @@ type restoration struct {
 	hasAuthorizer bool
 }
 
+// steps returns the steps of the restore. Each is safe to repeat.
+func (r *restoration) steps() (steps []func(*topology) error) {
+	if r.hasSchemas() {
+		steps = append(steps, r.restoreSchemas)
+	}
+	if r.options.isWhole() {
+		steps = append(steps, r.restoreBrokerSettings)
+	}
+	steps = append(steps, r.createTopics, r.appendRecords, r.restoreOffsets, r.restoreGroupSettings, r.openTopics)
+	if r.options.isWhole() {
+		steps = append(steps, r.restoreAccess)
+	}
+	return steps
+}
+
 // Apply carries out the plan. Schemas come first, so that no record is readable without its schema. The topics open to
 // producers only when all have their records and offsets. Quotas and ACLs come last, since they may apply to the
 // restore itself.
 func (p *RestorePlan) Apply() error {
 	r := p.restoration
-	steps := []func(*topology) error{r.createTopics, r.appendRecords, r.restoreOffsets, r.restoreGroupSettings, r.openTopics}
-	if r.options.isWhole() {
-		steps = slices.Concat([]func(*topology) error{r.restoreBrokerSettings}, steps, []func(*topology) error{r.restoreAccess})
-	}
-	if r.hasSchemas() {
-		steps = slices.Insert(steps, 0, r.restoreSchemas)
-	}
-	for _, step := range steps {
+	for _, step := range r.steps() {
 		err := r.runStep(step)
 		if isDamage(err) {
 			return fmt.Errorf("backup %s is damaged, so the restore cannot finish: %w; find an intact backup with pawl backup verify, "+
@@ -82,7 +90,7 @@ func (r *restoration) topicsIn(state TopicState) (topics []*TopicPlan) {
 
 func (r *restoration) forTopics(state TopicState, task func(*TopicPlan) error) error {
 	topics := r.topicsIn(state)
-	return r.env.forEach(len(topics), copyWorkers, func(i int) error { return about(task(topics[i]), "topic %s", topics[i].Name) })
+	return r.env.forEach(len(topics), copyWorkers, func(i int) error { return wrapf(task(topics[i]), "topic %s", topics[i].Name) })
 }
 
 // checkNoneMissing returns an error if a topic was deleted after the restore had created it.
@@ -93,17 +101,20 @@ func (r *restoration) checkNoneMissing() error {
 	return nil
 }
 
+// createTopics creates the missing topics. RestorePendingConfig keeps them closed to producers until openTopics.
 func (r *restoration) createTopics(*topology) error {
 	r.meter.beginStep("creating topics", 0)
 	return r.forTopics(TopicMissing, func(t *TopicPlan) error {
 		settings, err := r.validateTopic(t)
-		if err == nil {
-			maps.DeleteFunc(settings, func(name string, value Text) bool {
-				return slices.Contains(validationSettings, name) && strings.EqualFold(strings.TrimSpace(string(value)), "true")
-			})
-			const validateOnly = false
-			_, err = r.createTopic(t, settings, validateOnly)
+		if err != nil {
+			return err
 		}
+		// Schema validation could reject old records, so it is left for openTopics to turn on.
+		maps.DeleteFunc(settings, func(name string, value Text) bool {
+			return slices.Contains(validationSettings, name) && strings.EqualFold(strings.TrimSpace(string(value)), "true")
+		})
+		const validateOnly = false
+		_, err = r.createTopic(t, settings, validateOnly)
 		return err
 	})
 }
@@ -113,7 +124,8 @@ func (r *restoration) createTopics(*topology) error {
 func (r *restoration) validateTopic(t *TopicPlan) (Settings, error) {
 	const validateOnly = true
 	settings := maps.Clone(t.settings.own)
-	settings[metadata.RestoreIDConfig], settings[metadata.RestorePendingConfig] = Text(t.restoreID), "true"
+	settings[metadata.RestoreIDConfig] = Text(t.restoreID)
+	settings[metadata.RestorePendingConfig] = "true"
 	effective, err := r.createTopic(t, settings, validateOnly)
 	for name, value := range t.settings.inherited { //pawl:unordered each by itself
 		if _, isOwn := settings[name]; !isOwn && effective[name] != value {
@@ -149,7 +161,7 @@ func (r *restoration) createTopic(t *TopicPlan, settings Settings, validateOnly 
 		effective[c.Name] = Text(orEmpty(c.Value))
 	}
 	err = brokerError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
-	if errors.Is(err, kerr.TopicAlreadyExists) { // the next refresh shows whose it is
+	if errors.Is(err, kerr.TopicAlreadyExists) { // the next refresh shows whether this restore has created it
 		err = transientError{err}
 	}
 	return effective, err
@@ -161,7 +173,8 @@ func (r *restoration) appendRecords(topo *topology) error {
 	var copies []*Partition
 	for _, t := range r.topicsIn(TopicPartial) {
 		for i := range t.source.Partitions {
-			partitions, copies = append(partitions, partitionRef{topo.byName[t.Name], int32(i)}), append(copies, &t.source.Partitions[i])
+			partitions = append(partitions, partitionRef{topo.byName[t.Name], int32(i)})
+			copies = append(copies, &t.source.Partitions[i])
 		}
 	}
 	starts, err := r.client.listOffsets(partitions, logStart)
@@ -191,7 +204,7 @@ func (r *restoration) appendRecords(topo *topology) error {
 			assert.Reached("backup: restore resumes within a partition")
 		}
 		a := appender{restoration: r, partition: partitions[i], sent: ends[i].offset, next: ends[i].offset}
-		return about(a.run(copies[i]), "%s", partitions[i])
+		return wrapf(a.run(copies[i]), "%s", partitions[i])
 	})
 	// Failures count against Env.RetryFor only while nothing is appended.
 	if err == nil || retriable(err) && r.meter.bytes() > bytesBefore {
@@ -200,15 +213,17 @@ func (r *restoration) appendRecords(topo *topology) error {
 	return err
 }
 
-// restoreOffsets skips the topics that are already open, in which the groups may have moved on.
+// restoreOffsets writes the groups' offsets. It skips the topics that are already open, in which groups may have moved on.
 func (r *restoration) restoreOffsets(topo *topology) error {
 	r.meter.beginStep("restoring offsets", 0)
-	groups, partial := r.selectGroups(), map[string]*topicInfo{}
+	groups := r.selectGroups()
+	partial := map[string]*topicInfo{} // by the topic's name in the backup
 	for _, t := range r.topicsIn(TopicPartial) {
 		partial[t.source.Name] = topo.byName[t.Name]
 	}
 	return r.env.forEach(len(groups), copyWorkers, func(i int) error {
 		g := groups[i]
+		// The offsets are sorted by topic. Each iteration writes those of one topic, rest[:n].
 		for rest := g.Offsets; len(rest) > 0; {
 			n := 1
 			for n < len(rest) && rest[n].Topic == rest[0].Topic {
@@ -233,7 +248,8 @@ func (r *restoration) openTopics(*topology) error {
 	}))
 }
 
-// openingChanges include RestoreOptions.Settings again, since an earlier command may have created the topic.
+// openingChanges returns the changes that open a topic: they remove RestorePendingConfig, and add the validation settings
+// that createTopics has left out. They include RestoreOptions.Settings again, since an earlier command may have created it.
 func (r *restoration) openingChanges(t *TopicPlan) []settingChange {
 	settings := Settings{}
 	for _, name := range validationSettings {
@@ -283,7 +299,7 @@ func (r *restoration) addSettings(kind kmsg.ConfigResourceType, name string, set
 		r.env.Warn(fmt.Sprintf("the settings of %s are not restored: %v", subject, err))
 		return nil
 	}
-	return about(err, "restore the settings of %s", subject)
+	return wrapf(err, "restore the settings of %s", subject)
 }
 
 func (r *restoration) restoreAccess(*topology) error {

@@ -45,9 +45,9 @@ type TopicState string
 
 // The states.
 const (
-	TopicMissing  TopicState = "missing"
-	TopicPartial  TopicState = "partial"
-	TopicRestored TopicState = "restored"
+	TopicMissing  TopicState = "missing"  // not yet created
+	TopicPartial  TopicState = "partial"  // created, and still closed to producers
+	TopicRestored TopicState = "restored" // complete and open
 )
 
 // RestorePlan says what a restore will do.
@@ -94,37 +94,46 @@ func PlanRestore(env *Env, options RestoreOptions) (*RestorePlan, error) {
 	if err := r.selectSchemas(); err != nil {
 		return nil, err
 	}
-	brokers := 0
-	err = env.retry(retriable, func() error {
-		topo, err := r.refresh()
-		if err != nil {
-			return err
-		}
-		brokers = topo.brokers
-		if err := r.client.checkFeatureLevel(); err != nil {
-			return err
-		}
-		if _, r.hasAuthorizer, err = r.client.describeACLs(); err != nil && options.isWhole() {
-			return err
-		}
-		if err := cmp.Or(r.checkRestoredMatch(), r.checkGroupPermissions(), r.checkSchemas()); err != nil {
-			return err
-		}
-		return r.forTopics(TopicMissing, func(t *TopicPlan) error {
-			t.Replication = cmp.Or(options.Replication, min(t.source.Replication, int16(min(brokers, 1<<14))))
-			_, err := r.validateTopic(t)
-			return err
-		})
-	})
-	if err != nil {
+	if err := env.retry(retriable, r.checkCluster); err != nil {
 		return nil, err
 	}
-	plan := &RestorePlan{Backup: m.summary(), Topics: slices.Clone(r.topics), Groups: len(r.selectGroups()), Warnings: r.warnings(), restoration: r}
-	plan.Schemas = countSchemas(r.schemas)
+	plan := &RestorePlan{
+		Backup:      m.summary(),
+		Topics:      slices.Clone(r.topics),
+		Groups:      len(r.selectGroups()),
+		Warnings:    r.warnings(),
+		Schemas:     countSchemas(r.schemas),
+		restoration: r,
+	}
 	if options.isWhole() {
 		plan.Settings, plan.Users, plan.ACLs, plan.Quotas = len(m.Settings), len(m.Users), len(m.ACLs), len(m.Quotas)
 	}
 	return plan, nil
+}
+
+// checkCluster checks that the cluster would accept the restore. It sets r.hasAuthorizer, and the state and the
+// replication factor of each topic.
+func (r *restoration) checkCluster() error {
+	topo, err := r.refresh()
+	if err != nil {
+		return err
+	}
+	if err := r.client.checkFeatureLevel(); err != nil {
+		return err
+	}
+	_, r.hasAuthorizer, err = r.client.describeACLs()
+	if err != nil && r.options.isWhole() {
+		return err
+	}
+	if err := cmp.Or(r.checkRestoredMatch(), r.checkGroupPermissions(), r.checkSchemas()); err != nil {
+		return err
+	}
+	brokers := int16(min(topo.brokers, 1<<14)) // capped to fit the type
+	return r.forTopics(TopicMissing, func(t *TopicPlan) error {
+		t.Replication = cmp.Or(r.options.Replication, min(t.source.Replication, brokers))
+		_, err := r.validateTopic(t)
+		return err
+	})
 }
 
 // selectTopics sets r.topics, and checks that the store has their chunks.
@@ -141,7 +150,8 @@ func (r *restoration) selectTopics() error {
 	r.topics = []TopicPlan{}
 	for i := range r.manifest.Topics {
 		t := &r.manifest.Topics[i]
-		if r.options.OnlySchemas || len(r.options.Topics) > 0 && !slices.Contains(r.options.Topics, t.Name) {
+		selected := len(r.options.Topics) == 0 || slices.Contains(r.options.Topics, t.Name)
+		if r.options.OnlySchemas || !selected {
 			continue
 		}
 		if name := r.options.Prefix + t.Name; metadata.IsInternal(name) {
@@ -223,7 +233,7 @@ func (r *restoration) checkGroupPermissions() error {
 	}
 	groups := r.selectGroups()
 	return r.env.forEach(len(groups), copyWorkers, func(i int) error {
-		return about(r.client.checkMayRestore(groups[i]), "group %q", groups[i].ID)
+		return wrapf(r.client.checkMayRestore(groups[i]), "group %q", groups[i].ID)
 	})
 }
 
@@ -250,7 +260,8 @@ func (r *restoration) warnings() []string {
 	warnings := []string{}
 	for _, t := range r.topics {
 		if t.State == TopicMissing && r.options.Replication == 0 && t.Replication < t.source.Replication {
-			warnings = append(warnings, fmt.Sprintf("topic %s: the replication factor is lowered from %d to %d, the number of active brokers", t.Name, t.source.Replication, t.Replication))
+			warnings = append(warnings, fmt.Sprintf("topic %s: the replication factor is lowered from %d to %d, the number of active brokers",
+				t.Name, t.source.Replication, t.Replication))
 		}
 		if t.State == TopicPartial { // an earlier command may have had other options
 			t.settings = resourceSettings{maps.Clone(t.existing.own), t.existing.inherited}
@@ -259,7 +270,8 @@ func (r *restoration) warnings() []string {
 		if t.State != TopicRestored {
 			warnings = append(warnings, t.retentionWarnings(r.env.Wall())...)
 		}
-		if t.State == TopicPartial && (len(r.options.Settings) > 0 || r.options.Replication != 0 && r.options.Replication != t.Replication) {
+		otherReplication := r.options.Replication != 0 && r.options.Replication != t.Replication
+		if t.State == TopicPartial && (len(r.options.Settings) > 0 || otherReplication) {
 			warnings = append(warnings, fmt.Sprintf("topic %s: it exists already, so it keeps its replication factor, and gets --set when it is complete", t.Name))
 		}
 	}
@@ -289,8 +301,9 @@ func (t *TopicPlan) retentionWarnings(now record.Timestamp) (warnings []string) 
 	}
 	warn := func(bytes int64, setting string) {
 		if bytes > 0 {
+			percent := (100*bytes + t.Bytes - 1) / t.Bytes // rounded up
 			warnings = append(warnings, fmt.Sprintf("topic %s: %s=%s will delete up to %d%% of its records once it is restored; to keep them, add --set %[2]s=-1",
-				t.Name, setting, t.settings.value(setting), (100*bytes+t.Bytes-1)/t.Bytes))
+				t.Name, setting, t.settings.value(setting), percent))
 		}
 	}
 	warn(tooOld, "retention.ms")

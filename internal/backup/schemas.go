@@ -47,7 +47,7 @@ func (c *client) readRegistry(read func(context.Context, *registry.Client) error
 	if err == nil && exists {
 		err = c.useRegistry(read)
 	}
-	return about(err, "read the schemas in topic %s", metadata.Schemas)
+	return wrapf(err, "read the schemas in topic %s", metadata.Schemas)
 }
 
 // checkMayReadSchemas finds a missing permission before the records are copied.

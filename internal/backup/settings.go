@@ -79,7 +79,7 @@ func (c *client) describeSettings(kind kmsg.ConfigResourceType, names []string) 
 		}
 		for _, r := range resp.Resources {
 			if err := brokerError(r.ErrorCode, r.ErrorMessage); err != nil {
-				return nil, about(err, "read the settings of %s %q", strings.ToLower(kind.String()), r.ResourceName)
+				return nil, wrapf(err, "read the settings of %s %q", strings.ToLower(kind.String()), r.ResourceName)
 			}
 			s := resourceSettings{Settings{}, Settings{}}
 			for _, config := range r.Configs {
@@ -114,7 +114,7 @@ func (c *client) listResources(kind kmsg.ConfigResourceType) (names []string, er
 	for _, r := range resp.ConfigResources {
 		names = append(names, r.Name)
 	}
-	return names, about(brokerError(resp.ErrorCode, nil), "list the cluster's resources")
+	return names, wrapf(brokerError(resp.ErrorCode, nil), "list the cluster's resources")
 }
 
 // settingChange sets a setting, or deletes it if Value is nil.

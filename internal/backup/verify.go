@@ -54,7 +54,7 @@ func List(env *Env) ([]Summary, error) {
 			list = append(list, m.summary())
 		}
 	}
-	return list, env.Sleep(0)
+	return list, env.Sleep(0) // fails if the command was interrupted
 }
 
 // Load returns the manifest of a backup, or of the newest if id is empty.
@@ -115,24 +115,7 @@ func (v *verifier) verify(o manifestObject) (Verified, error) {
 	if err != nil {
 		return Verified{}, err
 	}
-	unchecked := slices.DeleteFunc(m.chunks(), func(c Chunk) bool {
-		_, checked := v.problems[c.identity()]
-		return checked
-	})
-	v.meter.beginStep("verifying "+o.id, int64(len(unchecked)))
-	problems := make([]string, len(unchecked))
-	err = v.env.forEach(len(unchecked), copyWorkers, func(i int) error {
-		err := v.verifyChunk(unchecked[i])
-		if isDamage(err) {
-			problems[i] = err.Error()
-		} else if err != nil {
-			return err
-		}
-		return v.meter.add(1, unchecked[i].Bytes)
-	})
-	for i, c := range unchecked {
-		v.problems[c.identity()] = problems[i]
-	}
+	err = v.verifyNewChunks(m)
 	result := Verified{m.summary(), []string{}}
 	for _, t := range m.Topics {
 		for i, p := range t.Partitions {
@@ -154,7 +137,30 @@ func (v *verifier) verify(o manifestObject) (Verified, error) {
 	return result, err
 }
 
-// verifyChunk also makes the checks that a broker makes in a restore, which decompress and parse every record.
+// verifyNewChunks verifies the chunks of a backup that are not yet in v.problems, and adds the results there.
+func (v *verifier) verifyNewChunks(m *Manifest) error {
+	unchecked := slices.DeleteFunc(m.chunks(), func(c Chunk) bool {
+		_, checked := v.problems[c.identity()]
+		return checked
+	})
+	v.meter.beginStep("verifying "+m.ID, int64(len(unchecked)))
+	problems := make([]string, len(unchecked))
+	err := v.env.forEach(len(unchecked), copyWorkers, func(i int) error {
+		err := v.verifyChunk(unchecked[i])
+		if isDamage(err) {
+			problems[i] = err.Error()
+		} else if err != nil {
+			return err
+		}
+		return v.meter.add(1, unchecked[i].Bytes)
+	})
+	for i, c := range unchecked {
+		v.problems[c.identity()] = problems[i]
+	}
+	return err
+}
+
+// verifyChunk verifies a chunk's checksums, and then decompresses and parses every record, as a broker does in a restore.
 func (v *verifier) verifyChunk(c Chunk) error {
 	batches, err := v.getBatches(c)
 	for _, b := range batches {
