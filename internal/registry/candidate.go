@@ -19,16 +19,16 @@ type Submission struct {
 	Normalize bool
 }
 
-// candidate is a parsed Submission, with the state of its subject when it was parsed.
+// candidate is a schema to register, look up or check: a parsed Submission, with the state of its subject at that time.
 type candidate struct {
 	subject   string
-	content   rw.Content // as it would be stored, but without what it inherits
+	content   rw.Content // as it would be stored, but without the metadata and rules that inherit adds
 	parsed    schema.Schema
 	normalize bool
-	targets   []rw.Version // of the references
-	// notNew, if set, is why the schema may be looked up but not registered: it parses only leniently, or references a
+	targets   []rw.Version // the version that each of content.References names
+	// registerErr, if set, is why the schema may be looked up but not registered: it parses only leniently, or references a
 	// deleted version.
-	notNew error
+	registerErr error
 
 	state    rw.SubjectState
 	settings Settings
@@ -47,7 +47,8 @@ func checkContent(subject string, content rw.Content) (rw.Content, error) {
 	return content, cmp.Or(metadataErr, rulesErr)
 }
 
-// resolveAndPin is resolve for a new content, in whose references it replaces schema.LatestVersion.
+// resolveAndPin fetches what a new content references, as resolve does. It also replaces schema.LatestVersion in
+// content.References, in place, with the actual version.
 func (c *Client) resolveAndPin(ctx context.Context, content rw.Content) (schema.Source, []rw.Version, error) {
 	source, targets, err := c.resolve(ctx, content)
 	for i, target := range targets {
@@ -56,6 +57,7 @@ func (c *Client) resolveAndPin(ctx context.Context, content rw.Content) (schema.
 	return source, targets, err
 }
 
+// prepare reads a submission's subject and references, and parses it into a candidate.
 func (c *Client) prepare(ctx context.Context, s Submission) (*candidate, error) {
 	content, err := checkContent(s.Subject, s.Content)
 	if err != nil {
@@ -72,17 +74,18 @@ func (c *Client) prepare(ctx context.Context, s Submission) (*candidate, error) 
 	cand := &candidate{subject: s.Subject, content: content, targets: targets, state: state, settings: settingsOf(state)}
 	cand.normalize = s.Normalize || cand.settings.Option(OptionNormalize) == "true"
 
+	// A new schema must parse strictly. One that parses only leniently may still match a stored version.
 	source.Lenient = false
-	cand.parsed, cand.notNew = c.parse(source)
-	if cand.notNew != nil {
+	cand.parsed, cand.registerErr = c.parse(source)
+	if cand.registerErr != nil {
 		source.Lenient = true
 		cand.parsed, err = c.parse(source)
 		if err != nil {
-			return nil, cand.notNew
+			return nil, cand.registerErr
 		}
 	}
 	if i := slices.IndexFunc(targets, func(v rw.Version) bool { return v.Deleted }); i >= 0 {
-		cand.notNew = invalidf("it references version %d of subject '%s', which is deleted", targets[i].Version, targets[i].Subject)
+		cand.registerErr = invalidf("it references version %d of subject '%s', which is deleted", targets[i].Version, targets[i].Subject)
 	}
 	cand.content.Text = cand.textOf(cand.parsed)
 	if content.Metadata != "" {
@@ -107,7 +110,7 @@ func (c *Client) Lookup(ctx context.Context, s Submission, deleted bool) (Regist
 	return c.find(ctx, cand, deleted)
 }
 
-// errFound ends a search.
+// errFound is returned by a visitor of EachSchema to stop early.
 var errFound = errors.New("found")
 
 // find is Lookup for a candidate. The coordinator compares texts as they are, so imported ones, which another registry
@@ -118,7 +121,9 @@ func (c *Client) find(ctx context.Context, cand *candidate, deleted bool) (Regis
 	if rw.CodeOf(notFound) != rw.SchemaNotFound {
 		return found, notFound
 	}
-	imported := slices.DeleteFunc(slices.Clone(cand.state.Versions), func(v rw.Version) bool { return !v.Imported || v.Deleted && !deleted })
+	imported := slices.DeleteFunc(slices.Clone(cand.state.Versions), func(v rw.Version) bool {
+		return !v.Imported || (v.Deleted && !deleted)
+	})
 	slices.Reverse(imported)
 	err := c.EachSchema(ctx, idsOf(imported), func(i int, stored rw.Schema) error {
 		same, err := c.isSpellingOf(ctx, cand, stored.Content)
@@ -136,6 +141,7 @@ func (c *Client) find(ctx context.Context, cand *candidate, deleted bool) (Regis
 
 // isSpellingOf reports whether an imported content is the candidate's in another form.
 func (c *Client) isSpellingOf(ctx context.Context, cand *candidate, stored rw.Content) (bool, error) {
+	// Compare everything but the text first, which needs no parsing.
 	respelled := stored
 	respelled.Text = cand.content.Text
 	if m, err := mergeMetadata(stored.Metadata); err == nil {
@@ -174,7 +180,7 @@ func (c *Client) inherit(ctx context.Context, cand *candidate) error {
 	if own.Metadata != "" {
 		return nil
 	}
-	inherited, _ := parseMetadata(latest.Metadata) // see property
+	inherited, _ := parseMetadata(latest.Metadata) // unknown fields are an error, but the known ones are decoded
 	delete(inherited.Properties, versionProperty)
 	var err error
 	own.Metadata, err = withConfigured(inherited.String(), cand.settings)

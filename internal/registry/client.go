@@ -47,14 +47,17 @@ func Delay(retry int) time.Duration {
 // call makes a request. It repeats a write only if that is certain to have no second effect.
 func (c *Client) call(ctx context.Context, req rw.Request) (rw.Response, error) {
 	repeatable := !req.Op.IsWrite() || req.Op == rw.OpRestore
-	uncertain := false
+	uncertain := false // a failed attempt of a write may have taken effect
 	for retry := 0; ; retry++ {
 		resp, err := c.attempt(ctx, &req)
 		if !isTransient(err) {
 			return resp, err
 		}
-		uncertain = uncertain || req.Op.IsWrite() && !errors.Is(err, rw.ErrNotExecuted)
-		if (repeatable || !uncertain) && c.Backoff(ctx, retry) == nil {
+		if req.Op.IsWrite() && !errors.Is(err, rw.ErrNotExecuted) {
+			uncertain = true
+		}
+		mayRetry := repeatable || !uncertain
+		if mayRetry && c.Backoff(ctx, retry) == nil {
 			continue
 		}
 		if uncertain {

@@ -23,8 +23,8 @@ func (c *Client) Check(ctx context.Context, s Submission, version int32) (proble
 	if err != nil {
 		return nil, err
 	}
-	if cand.notNew != nil {
-		return nil, cand.notNew
+	if cand.registerErr != nil {
+		return nil, cand.registerErr
 	}
 	versions := rw.Live(cand.state.Versions)
 	switch version {
@@ -103,7 +103,8 @@ func (c *Client) compareWith(ctx context.Context, cand *candidate, old Registere
 	}
 	report := func(reader, writer string, found []schema.Incompatibility) {
 		for _, p := range found {
-			problems = append(problems, fmt.Sprintf("%s at %.*q: %.*s (the reader is %s, the writer is %s)", p.Kind, maxProblemRunes, p.Path, maxProblemRunes, p.Reason, reader, writer))
+			problems = append(problems, fmt.Sprintf("%s at %.*q: %.*s (the reader is %s, the writer is %s)",
+				p.Kind, maxProblemRunes, p.Path, maxProblemRunes, p.Reason, reader, writer))
 		}
 	}
 	if level.isBackward() {

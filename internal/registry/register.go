@@ -10,6 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
+// Registration is optimistic. The client reads the subject, checks the schema against it, and sends the schema together
+// with the state that it has read. If that has changed, the coordinator responds with rw.Stale, and the client starts again.
+
 // Register adds a schema to its subject if it is compatible. If a live version has it already, it returns that one,
 // whatever the mode. The bool reports whether this call has, or may have, added the version.
 func (c *Client) Register(ctx context.Context, s Submission) (Registered, bool, error) {
@@ -20,7 +23,8 @@ func (c *Client) Register(ctx context.Context, s Submission) (Registered, bool, 
 		if err != nil {
 			return err
 		}
-		found, err = c.find(ctx, cand, false)
+		const includeDeleted = false
+		found, err = c.find(ctx, cand, includeDeleted)
 		if !errors.Is(err, schema.ErrNotFound) {
 			return err
 		}
@@ -37,7 +41,7 @@ func (c *Client) commit(ctx context.Context, cand *candidate) (Registered, error
 	if errors.Is(err, schema.ErrNotFound) {
 		return Registered{}, rw.Errorf(rw.Stale, "A version of subject '%s' was deleted during the registration", cand.subject)
 	}
-	if rw.CodeOf(err) != 0 {
+	if rw.CodeOf(err) != 0 { // a rejection by the registry's rules
 		return Registered{}, c.confirmRejection(ctx, cand, err)
 	}
 	if err != nil {
@@ -53,8 +57,8 @@ func (c *Client) checkNew(ctx context.Context, cand *candidate) error {
 	if err := cand.state.CheckMode(rw.ReadWrite); err != nil {
 		return err
 	}
-	if cand.notNew != nil {
-		return cand.notNew
+	if cand.registerErr != nil {
+		return cand.registerErr
 	}
 	if err := c.inherit(ctx, cand); err != nil {
 		return err
@@ -82,19 +86,21 @@ func (c *Client) confirmRejection(ctx context.Context, cand *candidate, rejectio
 
 // repeat runs an idempotent operation until it is not stale and, unless AtMostOnce is set, its outcome is known.
 func (c *Client) repeat(ctx context.Context, operation func() error) error {
-	var unknown error
+	var unknown error // of the last attempt whose response was lost
 	for retry := 0; ; retry++ {
 		err := operation()
-		lost, stale := errors.Is(err, ErrOutcomeUnknown), rw.CodeOf(err) == rw.Stale
+		lost := errors.Is(err, ErrOutcomeUnknown)
+		stale := rw.CodeOf(err) == rw.Stale
 		if lost {
 			unknown = err
 		}
-		if (stale || lost && !c.AtMostOnce) && c.Backoff(ctx, retry) == nil {
+		mayRetry := stale || (lost && !c.AtMostOnce)
+		if mayRetry && c.Backoff(ctx, retry) == nil {
 			continue
 		}
 		switch {
 		case unknown != nil && (stale || errors.Is(err, ErrUnavailable)):
-			return unknown
+			return unknown // ErrUnavailable would claim that nothing has changed
 		case stale:
 			return fmt.Errorf("%w: %v", ErrUnavailable, err)
 		}
@@ -109,7 +115,8 @@ func (c *Client) Import(ctx context.Context, subject string, version int32, s rw
 	if err != nil {
 		return Registered{}, err
 	}
-	if _, err := c.Settings(ctx, subject); err != nil { // see write
+	// As in Client.write, a read comes first, so that a broken connection does not leave the outcome unknown.
+	if _, err := c.Settings(ctx, subject); err != nil {
 		return Registered{}, err
 	}
 	source, _, err := c.resolveAndPin(ctx, content)

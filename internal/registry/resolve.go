@@ -31,7 +31,8 @@ func (c *Client) ByGUID(ctx context.Context, guid schema.GUID) (schema.ID, schem
 
 // ByVersion implements schema.Resolver.
 func (c *Client) ByVersion(ctx context.Context, subject string, version int32) (schema.ID, schema.Source, error) {
-	found, err := c.Version(ctx, subject, version, false)
+	const includeDeleted = false
+	found, err := c.Version(ctx, subject, version, includeDeleted)
 	if err != nil {
 		return 0, schema.Source{}, err
 	}
@@ -50,7 +51,8 @@ func (c *Client) resolve(ctx context.Context, content rw.Content) (schema.Source
 	r := resolution{client: c, totalBytes: len(content.Text), source: schema.Source{Format: content.Format, Text: content.Text, Lenient: true}}
 	var targets []rw.Version
 	for _, ref := range content.References {
-		target, err := r.visit(ctx, ref, true)
+		const direct = true
+		target, err := r.visit(ctx, ref, direct)
 		if err != nil {
 			return schema.Source{}, nil, err
 		}
@@ -67,14 +69,16 @@ type resolution struct {
 	totalBytes int
 }
 
-// visit adds a reference to the imports, after its own. Of several references with one name the first is used, as in
-// other registries. direct asks for the reference's target even then.
+// visit adds a referenced schema to the imports, after those that it references itself, and returns its version. Of
+// several references with one name only the first is imported, as in other registries. The version of a later one is
+// looked up only if direct is set, which marks the references of the root schema.
 func (r *resolution) visit(ctx context.Context, ref rw.Reference, direct bool) (rw.Version, error) {
 	visited := slices.Contains(r.visited, ref.Name)
 	if visited && !direct {
 		return rw.Version{}, nil
 	}
-	target, err := r.client.Version(ctx, ref.Subject, ref.Version, true)
+	const includeDeleted = true
+	target, err := r.client.Version(ctx, ref.Subject, ref.Version, includeDeleted)
 	switch {
 	case errors.Is(err, schema.ErrNotFound):
 		return rw.Version{}, invalidf("the reference %q names version %d of subject '%s', which does not exist", ref.Name, ref.Version, ref.Subject)

@@ -10,7 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
-// Snapshot is the whole registry at one instant. Its lists are in order, and Schemas includes the retired ids.
+// Snapshot is the whole registry at one instant. Its lists are in order, and Schemas includes the retired ids,
+// those of permanently deleted schemas.
 type Snapshot struct{ rw.Entries }
 
 // Pages returns the snapshot in encoded parts of at most 3 MiB. An empty registry has none.
@@ -88,28 +89,35 @@ func (c *Client) dump(ctx context.Context) (Snapshot, error) {
 	if err := checkComplete(versions, schemas); err != nil {
 		return Snapshot{}, err
 	}
-	missing := map[schema.ID]bool{}
-	for _, v := range versions {
-		missing[v.ID] = true
-	}
-	for i, s := range schemas {
-		if !missing[s.ID] { // newer than the versions; only its id stays reserved
-			schemas[i].Content = rw.Content{}
-		} else if !s.Retired() {
-			delete(missing, s.ID)
-		}
-	}
-	if len(missing) > 0 {
+	if complete := retireUnused(schemas, versions); !complete {
 		return Snapshot{}, changed
 	}
 	return Snapshot{rw.Entries{Schemas: schemas, Versions: versions, Settings: settings}}, nil
+}
+
+// retireUnused clears the content of the schemas that none of versions has, such as those registered after the versions
+// were read. Only their ids stay reserved. It reports false if a version's schema has been permanently deleted.
+func retireUnused(schemas []rw.Schema, versions []rw.Version) (complete bool) {
+	needed := map[schema.ID]bool{}
+	for _, v := range versions {
+		needed[v.ID] = true
+	}
+	for i, s := range schemas {
+		if !needed[s.ID] {
+			schemas[i].Content = rw.Content{}
+		} else if !s.Retired() {
+			delete(needed, s.ID)
+		}
+	}
+	return len(needed) == 0
 }
 
 // checkComplete returns an error if a version's schema has no record, which not even a permanent deletion removes.
 func checkComplete(versions []rw.Version, schemas []rw.Schema) error {
 	for _, v := range versions {
 		if _, found := slices.BinarySearchFunc(schemas, v.ID, func(s rw.Schema, id schema.ID) int { return cmp.Compare(s.ID, id) }); !found {
-			return fmt.Errorf("version %d of subject %q has schema id %d, which the registry's log has lost; delete that version permanently", v.Version, v.Subject, v.ID)
+			return fmt.Errorf("version %d of subject %q has schema id %d, which the registry's log has lost; delete that version permanently",
+				v.Version, v.Subject, v.ID)
 		}
 	}
 	return nil

@@ -22,6 +22,17 @@ func (e Entries) Encode() []byte { return encode(&e, (*coder).entries) }
 // DecodeEntries is the inverse of Entries.Encode. The result does not alias p.
 func DecodeEntries(p []byte) (Entries, error) { return decode(p, (*coder).entries) }
 
+// The smallest encodings of list elements. They bound what a malformed length can make the decoder allocate.
+const (
+	minIDBytes        = 1
+	minOptionBytes    = 2
+	minReferenceBytes = 3
+	minSettingsBytes  = 3
+	minVersionBytes   = 5
+	minSchemaBytes    = 22
+)
+
+// coder is given a pointer to each field in turn. It appends the field to buf or, if decoding, sets it from buf.
 type coder struct {
 	decoding  bool
 	malformed bool
@@ -71,6 +82,7 @@ func (c *coder) uint64(n *uint64) {
 	*n, c.buf = value, c.buf[size:]
 }
 
+// number codes an integer as the varint of its unsigned 32 bits. Decoding fails if the value does not fit T.
 func number[T ~int32 | ~uint8](c *coder, n *T) {
 	wide := uint64(uint32(*n))
 	c.uint64(&wide)
@@ -128,7 +140,7 @@ func (c *coder) schema(s *Schema) {
 	c.fixed(s.GUID[:])
 	text(c, &s.Format)
 	text(c, &s.Text)
-	list(c, &s.References, 3, func(c *coder, r *Reference) {
+	list(c, &s.References, minReferenceBytes, func(c *coder, r *Reference) {
 		text(c, &r.Name)
 		text(c, &r.Subject)
 		number(c, &r.Version)
@@ -140,7 +152,7 @@ func (c *coder) schema(s *Schema) {
 // versions codes a list in which a subject is omitted if it equals the previous one.
 func (c *coder) versions(versions *[]Version) {
 	previous := ""
-	list(c, versions, 5, func(c *coder, v *Version) {
+	list(c, versions, minVersionBytes, func(c *coder, v *Version) {
 		repeated := v.Subject == previous
 		c.boolean(&repeated)
 		if !repeated {
@@ -164,7 +176,7 @@ func (c *coder) option(o *Option) {
 func (c *coder) settings(s *Settings) {
 	text(c, &s.Subject)
 	text(c, &s.Mode)
-	list(c, &s.Config, 2, (*coder).option)
+	list(c, &s.Config, minOptionBytes, (*coder).option)
 }
 
 func (c *coder) entries(e *Entries) {
@@ -173,9 +185,9 @@ func (c *coder) entries(e *Entries) {
 	if format != entriesFormat {
 		c.fail()
 	}
-	list(c, &e.Schemas, 22, (*coder).schema)
+	list(c, &e.Schemas, minSchemaBytes, (*coder).schema)
 	c.versions(&e.Versions)
-	list(c, &e.Settings, 3, (*coder).settings)
+	list(c, &e.Settings, minSettingsBytes, (*coder).settings)
 }
 
 func (c *coder) state(s *SubjectState) {
@@ -193,12 +205,12 @@ func (c *coder) request(r *Request) {
 	text(c, &r.Subject)
 	number(c, &r.Version)
 	c.schema(&r.Schema)
-	list(c, &r.IDs, 1, number[schema.ID])
+	list(c, &r.IDs, minIDBytes, number[schema.ID])
 	text(c, &r.After.Subject)
 	number(c, &r.After.Version)
 	number(c, &r.After.ID)
 	c.state(&r.Expected)
-	list(c, &r.Config, 2, (*coder).option)
+	list(c, &r.Config, minOptionBytes, (*coder).option)
 	text(c, &r.Mode)
 	c.entries(&r.Entries)
 	c.boolean(&r.Deleted)
@@ -211,7 +223,7 @@ func (c *coder) response(r *Response) {
 	number(c, &r.Rejection.Code)
 	text(c, &r.Rejection.Message)
 	c.entries(&r.Entries)
-	list(c, &r.IDs, 1, number[schema.ID])
+	list(c, &r.IDs, minIDBytes, number[schema.ID])
 	c.state(&r.State)
 	c.boolean(&r.More)
 	c.uint64(&r.Digest)

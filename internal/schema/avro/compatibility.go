@@ -6,6 +6,10 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
+// This file decides whether a reader's schema can read a writer's data, by Avro's rules of schema resolution. It walks
+// both schemas together, and remembers the result for each pair of types. A pair that is met again while it is being
+// compared counts as compatible, which ends the walk of recursive types.
+
 // The limits of one comparison, which can visit every pair of a reader's and a writer's types.
 const (
 	maxCompareSteps = 1 << 23
@@ -19,9 +23,11 @@ func (s *avroSchema) CheckReads(writer schema.Schema) []schema.Incompatibility {
 	if !ok {
 		return []schema.Incompatibility{{Kind: typeMismatch, Reason: "The reader is an Avro schema, and the writer is not."}}
 	}
-	result := compareSchemas(s.root, w.root, false)
+	// Compare exactly as Java does and, if that takes too much work, again with a shortcut.
+	const exact, skipMisnamed = false, true
+	result := compareSchemas(s.root, w.root, exact)
 	if result != nil && result.kind == tooComplex {
-		result = compareSchemas(s.root, w.root, true)
+		result = compareSchemas(s.root, w.root, skipMisnamed)
 	}
 	return explain(s.root, result)
 }
