@@ -83,12 +83,19 @@ func parseS3(u *url.URL) (URL, error) {
 // ParseEndpoint validates the address of an S3 server, and returns it in the form of URL.Endpoint.
 func ParseEndpoint(text string) (string, error) {
 	u, err := url.Parse(text)
-	invalidInHost := func(r rune) bool { return invalidInKey(r) && !strings.ContainsRune(":[]", r) }
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || strings.ContainsFunc(u.Host, invalidInHost) ||
-		u.User != nil || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" {
+	if err != nil || !isEndpoint(u) {
 		return "", errors.New("invalid endpoint: expected https://host[:port] or http://host[:port]")
 	}
 	return u.Scheme + "://" + u.Host, nil
+}
+
+// isEndpoint reports whether u has an HTTP scheme, a host with an optional port, and nothing else.
+func isEndpoint(u *url.URL) bool {
+	invalidInHost := func(r rune) bool { return invalidInKey(r) && !strings.ContainsRune(":[]", r) }
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	validHost := u.Hostname() != "" && !strings.ContainsFunc(u.Host, invalidInHost)
+	hasMore := u.User != nil || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != ""
+	return isHTTP && validHost && !hasMore
 }
 
 // String returns the URL in the form that ParseURL accepts.

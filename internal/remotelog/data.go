@@ -13,6 +13,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// A data object holds a range of a tiered partition's log, in this layout:
+//
+//	header | record batches, grouped in chunks | index | producer state
+
 // Index is the index of a data object.
 type Index struct {
 	Chunks []Chunk
@@ -80,7 +84,10 @@ type Data struct {
 func EncodeData(p Partition, id ID, d Data, chunkBytes int64) (Object, [][]byte) {
 	first, last := d.Batches[0], d.Batches[len(d.Batches)-1]
 	id.Level, id.Base, id.Next = 0, first.BaseOffset(), last.NextOffset()
-	o := Object{ID: id, FirstEpoch: first.LeaderEpoch(), LastEpoch: last.LeaderEpoch(), MaxTimestamp: record.NoTimestamp, Oldest: record.NoTimestamp}
+	o := Object{
+		ID: id, FirstEpoch: first.LeaderEpoch(), LastEpoch: last.LeaderEpoch(),
+		MaxTimestamp: record.NoTimestamp, Oldest: record.NoTimestamp,
+	}
 	ix := Index{Aborted: slices.Clone(d.Aborted), Producers: Range{Bytes: int64(len(d.Producers)), CRC: checksum(d.Producers)}}
 	slices.SortStableFunc(ix.Aborted, func(a, b AbortedTxn) int { return cmp.Compare(a.Marker, b.Marker) })
 	parts := make([][]byte, 1, len(d.Batches)+3) // the first is for the header
@@ -150,31 +157,63 @@ func DecodeIndex(o Object, b []byte) (*Index, error) {
 	if err := verify("the index", b, int64(o.IndexBytes), o.IndexCRC); err != nil {
 		return nil, err
 	}
-	ix, r, valid := &Index{}, kbin.Reader{Src: b}, true
+	r := kbin.Reader{Src: b}
+	ix := readIndex(&r, o)
+	if !r.Ok() || len(r.Src) > 0 || !ix.describes(o) {
+		return nil, errors.New("the index does not match its descriptor")
+	}
+	return ix, nil
+}
+
+// readIndex is the inverse of Index.encode. Each chunk starts at the offset and position where the previous one ends.
+func readIndex(r *kbin.Reader, o Object) *Index {
+	ix := &Index{}
 	offset := func() record.Offset { return record.Offset(r.Int64()) }
 	next, pos := o.Base, HeaderBytes
 	for n := r.Uint32(); n > 0 && r.Ok(); n-- {
-		c := Chunk{Base: next, Next: offset(), RecordsEnd: offset(), MaxTimestamp: record.Timestamp(r.Int64()), Range: Range{pos, int64(r.Uint32()), r.Uint32()}}
-		valid = valid && c.Base < c.Next && c.Base <= c.RecordsEnd && c.RecordsEnd <= c.Next && c.Bytes >= record.HeaderSize
+		c := Chunk{
+			Base:         next,
+			Next:         offset(),
+			RecordsEnd:   offset(),
+			MaxTimestamp: record.Timestamp(r.Int64()),
+			Range:        Range{Pos: pos, Bytes: int64(r.Uint32()), CRC: r.Uint32()},
+		}
 		next, pos = c.Next, pos+c.Bytes
 		ix.Chunks = append(ix.Chunks, c)
 	}
 	for n := r.Uint32(); n > 0 && r.Ok(); n-- {
-		a := AbortedTxn{record.ProducerID(r.Int64()), offset(), offset()}
-		valid = valid && a.First < a.Marker && (ix.Aborted == nil || ix.Aborted[len(ix.Aborted)-1].Marker < a.Marker)
-		ix.Aborted = append(ix.Aborted, a)
+		ix.Aborted = append(ix.Aborted, AbortedTxn{Producer: record.ProducerID(r.Int64()), First: offset(), Marker: offset()})
 	}
 	for n := r.Uint32(); n > 0 && r.Ok(); n-- {
-		e := EpochStart{record.LeaderEpoch(r.Int32()), offset()}
-		valid = valid && (ix.Epochs == nil || ix.Epochs[len(ix.Epochs)-1].Start < e.Start)
-		ix.Epochs = append(ix.Epochs, e)
+		ix.Epochs = append(ix.Epochs, EpochStart{Epoch: record.LeaderEpoch(r.Int32()), Start: offset()})
 	}
-	ix.Producers = Range{o.IndexPos() + int64(o.IndexBytes), int64(r.Uint32()), r.Uint32()}
-	coversObject := next == o.Next && pos == o.IndexPos() && len(ix.Epochs) > 0 && ix.Epochs[0].Start == o.Base
-	if !valid || !r.Ok() || len(r.Src) > 0 || !coversObject || ix.Producers.Bytes > maxIndexBytes {
-		return nil, errors.New("the index does not match its descriptor")
+	ix.Producers = Range{Pos: o.IndexPos() + int64(o.IndexBytes), Bytes: int64(r.Uint32()), CRC: r.Uint32()}
+	return ix
+}
+
+// describes reports whether the index is in order, and covers exactly the offsets and batches of o.
+func (ix *Index) describes(o Object) bool {
+	next, pos := o.Base, HeaderBytes
+	for _, c := range ix.Chunks {
+		validOffsets := c.Base < c.Next && c.Base <= c.RecordsEnd && c.RecordsEnd <= c.Next
+		if !validOffsets || c.Bytes < record.HeaderSize {
+			return false
+		}
+		next, pos = c.Next, pos+c.Bytes
 	}
-	return ix, nil
+	for i, a := range ix.Aborted {
+		if a.First >= a.Marker || (i > 0 && ix.Aborted[i-1].Marker >= a.Marker) {
+			return false
+		}
+	}
+	for i, e := range ix.Epochs {
+		if i > 0 && ix.Epochs[i-1].Start >= e.Start {
+			return false
+		}
+	}
+	chunksCover := next == o.Next && pos == o.IndexPos()
+	epochsCover := len(ix.Epochs) > 0 && ix.Epochs[0].Start == o.Base
+	return chunksCover && epochsCover && ix.Producers.Bytes <= maxIndexBytes
 }
 
 // DecodeChunk verifies the bytes of a chunk, and returns its batches, which share them.

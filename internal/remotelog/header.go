@@ -12,6 +12,7 @@ import (
 const magic = "PAWLOBJ1"
 
 // HeaderBytes is the size of the header, which makes an object readable without the cluster's metadata.
+// It holds the magic, the topic id, the partition, the object's descriptor and a CRC of those.
 const HeaderBytes = int64(len(magic)) + 16 + 4 + DescriptorBytes + 4
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

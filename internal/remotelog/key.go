@@ -56,7 +56,10 @@ func ParseKey(key string) (p Partition, id ID, ok bool) {
 	topic, _ := hex.DecodeString(fields[0])
 	copy(p.Topic[:], topic)
 	p.Partition = int32(number(1))
-	id = ID{Next: record.Offset(number(2)), Base: record.Offset(number(3)), Level: uint8(number(4)), Generation: int32(number(5)), Epoch: record.LeaderEpoch(number(6))}
+	id = ID{
+		Next: record.Offset(number(2)), Base: record.Offset(number(3)), Level: uint8(number(4)),
+		Generation: int32(number(5)), Epoch: record.LeaderEpoch(number(6)),
+	}
 	id.Nonce, _ = strconv.ParseUint(fields[7], 16, 64)
 	if !id.valid() || p.Key(id) != key {
 		return Partition{}, ID{}, false

@@ -4,8 +4,11 @@ import (
 	"errors"
 )
 
-// summarize returns the descriptor of a manifest of children, which are not empty, apart from its ID.Epoch and
-// ID.Nonce. list is their encoding.
+// A manifest is an object that lists the descriptors of consecutive objects, its children, so that one descriptor can
+// stand for all of them.
+
+// summarize returns the descriptor of a manifest, with ID.Epoch and ID.Nonce left zero. It needs at least one child.
+// list is the encoding of children.
 func summarize(children []Object, list []byte) Object {
 	first, last := children[0], children[len(children)-1]
 	o := Object{
@@ -42,7 +45,7 @@ func DecodeManifest(o Object, list []byte) ([]Object, error) {
 	if err := CheckList(children); err != nil {
 		return nil, err
 	}
-	o.Epoch, o.Nonce = 0, 0
+	o.Epoch, o.Nonce = 0, 0 // as in the result of summarize
 	if len(children) == 0 || children[0].Level != children[len(children)-1].Level || summarize(children, list) != o {
 		return nil, errors.New("the list does not match its descriptor")
 	}

@@ -179,6 +179,7 @@ func (d dirStore) delete(key string) error {
 	if err != nil {
 		return err
 	}
+	// Remove the ancestors while they are empty, and sync the first that remains.
 	for dir := path.Dir(key); ; dir = path.Dir(dir) {
 		if dir != "." {
 			if err := os.Remove(d.path(dir)); err == nil {
@@ -222,8 +223,10 @@ func (d dirStore) list(dir, prefix, after string, page *objstore.Page) error {
 		if entry.IsDir() {
 			key += "/"
 		}
-		contains := func(other string) bool { return entry.IsDir() && strings.HasPrefix(other, key) }
-		if (strings.HasPrefix(key, prefix) || contains(prefix)) && (key > after || contains(after)) {
+		isAncestorOf := func(other string) bool { return entry.IsDir() && strings.HasPrefix(other, key) }
+		mayMatch := strings.HasPrefix(key, prefix) || isAncestorOf(prefix)
+		mayFollow := key > after || isAncestorOf(after)
+		if mayMatch && mayFollow {
 			keys = append(keys, key)
 		}
 	}
