@@ -53,8 +53,8 @@ type Config struct {
 	Producers, Idempotent, Readers int64
 	// Deleters is the number of clients that send DeleteRecords.
 	Deleters int64
-	// Pipelines is the number of idempotent producers with several batches in flight. Each
-	// has its own partition.
+	// Pipelines is the number of idempotent producers with several batches in flight. They
+	// share an extra partition of the main topic.
 	Pipelines int64
 	// Passers is the number of clients that repeatedly create and delete one topic: 0 or 1.
 	Passers int64
