@@ -79,15 +79,19 @@ func (l *loader) applyBitnamiVariables(variables map[string]string) error {
 	pop("KAFKA_CLIENT_SASL_MECHANISM")
 
 	settings := b.extract(variables)
-	inImage := variables[configDirVariable] != "" // pawl's container image sets this variable
-	// The environment is for Bitnami's image if one of its variables was removed above, or if pawl runs in
-	// its own image and finds a server.properties at Bitnami's path. Otherwise there is nothing to do.
-	isBitnami := len(variables) != countBefore || inImage && exists(filepath.Join(mountedDir, "server.properties"))
+	hadBitnamiVariables := len(variables) != countBefore // each was removed above
+	inPawlImage := variables[configDirVariable] != ""    // pawl's container image sets this variable
+	isBitnami := hadBitnamiVariables || (inPawlImage && exists(filepath.Join(mountedDir, "server.properties")))
 	if !isBitnami {
 		return nil
 	}
 	l.bitnami = b
+	return l.applyBitnamiSettings(volume, mountedDir, settings)
+}
 
+// applyBitnamiSettings applies, in ascending precedence, the data directory in Bitnami's volume, the server.properties
+// in mountedDir, and the settings from the image's variables.
+func (l *loader) applyBitnamiSettings(volume, mountedDir string, settings []setting) error {
 	// Put the data in Bitnami's volume if that exists and the operator has not chosen a directory. previous
 	// remembers the value of log.dirs up to here, because the node may already have data there.
 	_, hasLogDirs := l.values["log.dirs"]
@@ -148,13 +152,15 @@ func (b *bitnamiEnv) extract(variables map[string]string) []setting {
 // there and not in the new directory, keepUsedDataDir sets log.dirs back to previous.
 func (l *loader) keepUsedDataDir(previous setting) {
 	dir := l.value("log.dirs")
-	previousHasData := anyFormatted(previous.value)
-	// Keep the new value if the previous directory has no data, or if a different new one has data too.
-	if !previousHasData || dir != previous.value && anyFormatted(dir) {
-		return
+	if !anyFormatted(previous.value) {
+		return // no data would be left behind
 	}
 	if dir != previous.value {
-		l.warnings = append(l.warnings, fmt.Sprintf("%s: not using %s, because the node's data is in %s", l.values["log.dirs"].source, dir, previous.value))
+		if anyFormatted(dir) {
+			return // the node has used the new directory too
+		}
+		l.warnings = append(l.warnings, fmt.Sprintf("%s: not using %s, because the node's data is in %s",
+			l.values["log.dirs"].source, dir, previous.value))
 	}
 	l.values["log.dirs"] = previous
 }

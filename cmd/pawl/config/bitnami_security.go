@@ -45,7 +45,9 @@ func (l *loader) deriveBitnamiSecurity() error {
 	}
 	// Listeners that are configured by KAFKA_CFG_ variables also turn on the image's security defaults.
 	for _, key := range []string{"listeners", "listener.security.protocol.map"} {
-		b.securityDefaults = b.securityDefaults || strings.HasPrefix(l.values[key].source, environmentSource+bitnamiPrefix)
+		if strings.HasPrefix(l.values[key].source, environmentSource+bitnamiPrefix) {
+			b.securityDefaults = true
+		}
 	}
 	if !b.securityDefaults {
 		return nil
@@ -84,6 +86,23 @@ func (l *loader) setIfAbsent(s setting) {
 	}
 }
 
+// storeFile is a TLS key, and the name of the file from which Bitnami's image takes it.
+type storeFile struct{ key, name string }
+
+func bitnamiStoreFiles(storeType string) []storeFile {
+	if strings.EqualFold(storeType, "PEM") {
+		return []storeFile{
+			{"ssl.keystore.key", "kafka.keystore.key"},
+			{"ssl.keystore.certificate.chain", "kafka.keystore.pem"},
+			{"ssl.truststore.location", "kafka.truststore.pem"},
+		}
+	}
+	return []storeFile{
+		{"ssl.keystore.location", "kafka.keystore.jks"},
+		{"ssl.truststore.location", "kafka.truststore.jks"},
+	}
+}
+
 // deriveStores sets the TLS key store and trust store, if any of the named listeners uses TLS. It looks in the
 // certificate directories for the file names that the image expects. As in the image, a listener with the
 // protocol SSL makes client certificates required by default.
@@ -94,23 +113,11 @@ func (l *loader) deriveStores(listeners []string) error {
 	if slices.ContainsFunc(listeners, func(name string) bool { return l.protocol(name) == "SSL" }) {
 		l.setIfAbsent(setting{"ssl.client.auth", "required", bitnamiDefault})
 	}
-	type storeFile struct{ key, name string } // a key, and the name of the file that supplies it
-	files := []storeFile{
-		{"ssl.keystore.location", "kafka.keystore.jks"},
-		{"ssl.truststore.location", "kafka.truststore.jks"},
-	}
-	if strings.EqualFold(l.value("ssl.keystore.type"), "PEM") {
-		files = []storeFile{
-			{"ssl.keystore.key", "kafka.keystore.key"},
-			{"ssl.keystore.certificate.chain", "kafka.keystore.pem"},
-			{"ssl.truststore.location", "kafka.truststore.pem"},
-		}
-	}
 	// Leave a store alone if the operator has configured it. ssl.truststore.location needs no test here,
 	// because setIfAbsent does not replace a key that is set.
 	hasKeyStore := l.values["ssl.keystore.location"].value != "" || l.values["ssl.keystore.key"].value != ""
 	hasTrustStore := l.values["ssl.truststore.certificates"].value != ""
-	for _, file := range files {
+	for _, file := range bitnamiStoreFiles(l.value("ssl.keystore.type")) {
 		key := file.key
 		configured := hasTrustStore
 		if strings.HasPrefix(key, "ssl.keystore.") {
@@ -178,20 +185,32 @@ func (l *loader) deriveUsers(listeners []string, interBroker, controller string)
 			mechanisms += "," + enabled
 		}
 	}
+	return l.deriveSCRAMUsers(
+		accountGroup{mechanisms, clients},
+		accountGroup{interBrokerMechanism, broker},
+		accountGroup{controllerMechanism, voter},
+	)
+}
 
+// accountGroup is accounts that log in with the same SASL mechanisms.
+type accountGroup struct {
+	mechanisms string // separated by commas
+	accounts   []account
+}
+
+// deriveSCRAMUsers sets pawl.bootstrap.scram.users, if any of the accounts uses SCRAM.
+func (l *loader) deriveSCRAMUsers(groups ...accountGroup) error {
 	users := scramUsers{}
-	if err := users.add(mechanisms, clients); err != nil {
-		return err
-	}
-	if err := users.add(interBrokerMechanism, broker); err != nil {
-		return err
-	}
-	if err := users.add(controllerMechanism, voter); err != nil {
-		return err
+	var all []account
+	for _, g := range groups {
+		if err := users.add(g.mechanisms, g.accounts); err != nil {
+			return err
+		}
+		all = append(all, g.accounts...)
 	}
 	if len(users) > 0 {
 		// Messages attribute the setting to the password variable of the first account.
-		first := slices.Concat(clients, broker, voter)[0]
+		first := all[0]
 		entries := slices.Sorted(maps.Values(users))
 		l.setIfAbsent(setting{"pawl.bootstrap.scram.users", strings.Join(entries, ";"), environmentSource + first.passwordVariable})
 	}
@@ -234,7 +253,8 @@ func (b *bitnamiEnv) clientAccounts() (accounts []account, err error) {
 		users = []string{"user"}
 	}
 	if len(users) != len(passwords) {
-		return nil, fmt.Errorf("%w: %s has %d entries, and %s has %d; pawl has no default password", ErrValue, clientUsers, len(users), clientPasswords, len(passwords))
+		return nil, fmt.Errorf("%w: %s has %d entries, and %s has %d; pawl has no default password",
+			ErrValue, clientUsers, len(users), clientPasswords, len(passwords))
 	}
 	for i, user := range users {
 		accounts = append(accounts, account{user, passwords[i], clientPasswords})
@@ -263,30 +283,40 @@ var jaasEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 // which this node logs in.
 func (l *loader) deriveJAAS(prefix, mechanisms string, clients, node []account) {
 	for _, mechanism := range mechanismSet(mechanisms) {
-		// A SCRAM entry has only this node's login, since SCRAM users are stored in the metadata. A PLAIN
-		// entry also lists every user that it accepts. An entry without any account is not written.
-		entry := "scram.ScramLoginModule required"
-		accounts := node
-		addOption := func(name, value string) {
-			entry += ` "` + jaasEscaper.Replace(name) + `"="` + jaasEscaper.Replace(value) + `"`
-		}
-		if mechanism == "PLAIN" {
-			entry = "plain.PlainLoginModule required"
-			accounts = slices.Concat(clients, node)
-			for _, a := range accounts {
-				addOption("user_"+a.user, a.password)
-			}
-		} else if !strings.HasPrefix(mechanism, "SCRAM-SHA-") {
+		var module string
+		var accepted []account
+		switch {
+		case mechanism == "PLAIN":
+			module = "plain.PlainLoginModule"
+			accepted = slices.Concat(clients, node)
+		case strings.HasPrefix(mechanism, "SCRAM-SHA-"): // its users are stored in the metadata instead
+			module = "scram.ScramLoginModule"
+		default:
 			continue
 		}
-		for _, a := range node {
-			addOption("username", a.user)
-			addOption("password", a.password)
-		}
-		if len(accounts) > 0 {
-			l.setIfAbsent(setting{prefix + strings.ToLower(mechanism) + ".sasl.jaas.config", "org.apache.kafka.common.security." + entry + ";", environmentSource + accounts[0].passwordVariable})
+		if accounts := slices.Concat(accepted, node); len(accounts) > 0 {
+			l.setIfAbsent(setting{
+				key:    prefix + strings.ToLower(mechanism) + ".sasl.jaas.config",
+				value:  jaasEntry(module, accepted, node),
+				source: environmentSource + accounts[0].passwordVariable,
+			})
 		}
 	}
+}
+
+// jaasEntry formats the JAAS entry of a login module, with the users that it accepts and this node's own login, if any.
+func jaasEntry(module string, accepted, login []account) string {
+	option := func(name, value string) string {
+		return ` "` + jaasEscaper.Replace(name) + `"="` + jaasEscaper.Replace(value) + `"`
+	}
+	entry := "org.apache.kafka.common.security." + module + " required"
+	for _, a := range accepted {
+		entry += option("user_"+a.user, a.password)
+	}
+	for _, a := range login {
+		entry += option("username", a.user) + option("password", a.password)
+	}
+	return entry + ";"
 }
 
 // scramUsers has the entries of pawl.bootstrap.scram.users, by mechanism and user.
@@ -304,7 +334,8 @@ func (u scramUsers) add(mechanisms string, accounts []account) error {
 			entry := mechanism + `=[name="` + a.user + `",password="` + a.password + `"]`
 			switch {
 			case strings.Contains(a.user+a.password, `"`):
-				return fmt.Errorf("%s%s: %w: a SCRAM user that is created at startup cannot have a quotation mark in its name or password", environmentSource, a.passwordVariable, ErrValue)
+				return fmt.Errorf("%s%s: %w: a SCRAM user that is created at startup cannot have a quotation mark in its name or password",
+					environmentSource, a.passwordVariable, ErrValue)
 			case u[id] != "" && u[id] != entry:
 				return fmt.Errorf("%s%s: %w: the SCRAM user %q has two passwords", environmentSource, a.passwordVariable, ErrValue, a.user)
 			}

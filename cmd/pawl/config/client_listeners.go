@@ -3,7 +3,6 @@ package config
 import (
 	"cmp"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 )
@@ -26,36 +25,9 @@ func (l *loader) readListeners(s *Serve) error {
 	if err = cmp.Or(err, advertisedErr); err != nil {
 		return err
 	}
+	bound = l.alignListeners(bound, advertised)
+
 	source := l.values["advertised.listeners"].source
-	_, hasListeners := l.values["listeners"]
-	// fromImage means that advertised.listeners comes from a variable of Kafka's or Bitnami's container image.
-	fromImage := source == environmentSource+"KAFKA_ADVERTISED_LISTENERS" || source == environmentSource+bitnamiPrefix+"ADVERTISED_LISTENERS"
-
-	// solePair means that a sole listener and a sole advertised address belong together even if their names
-	// differ, as they may because --listen and --advertise name every address PLAINTEXT. The two must have
-	// the same protocol, unless the advertised address got the name PLAINTEXT from --advertise.
-	solePair := false
-	if len(bound) == 1 && len(advertised) == 1 {
-		sameProtocol := l.protocol(bound[0].name) == l.protocol(advertised[0].name)
-		namedByFlag := source == "--advertise" && advertised[0].name == "PLAINTEXT"
-		solePair = sameProtocol || namedByFlag
-	}
-	// Repair the two common configurations whose names do not pair up.
-	switch {
-	// Give a sole pair the same name. If listeners is unset and the advertised address comes from an image's
-	// variable, the next case applies instead.
-	case solePair && (hasListeners || !fromImage):
-		advertised[0].name = bound[0].name
-	// Addresses are advertised, but the operator has not chosen any to bind. Bind each advertised port on all
-	// interfaces, as Kafka's image does.
-	case len(advertised) > 0 && (!hasListeners || fromImage && l.value("listeners") == imageListeners):
-		bound = nil
-		for _, e := range advertised {
-			_, port, _ := net.SplitHostPort(e.addr)
-			bound = append(bound, endpoint{e.name, ":" + port})
-		}
-	}
-
 	var listeners []Listener
 	for _, e := range bound {
 		listeners = append(listeners, Listener{Name: e.name, Listen: e.addr})
@@ -85,6 +57,43 @@ func (l *loader) readListeners(s *Serve) error {
 		s.Listeners = listeners
 	}
 	return nil
+}
+
+// alignListeners repairs the two common configurations in which the names of the bound and the advertised endpoints do
+// not pair up. It returns the endpoints to bind, and may rename an advertised one in place.
+func (l *loader) alignListeners(bound, advertised []endpoint) []endpoint {
+	source := l.values["advertised.listeners"].source
+	_, hasListeners := l.values["listeners"]
+	// fromImage means that advertised.listeners comes from a variable of Kafka's or Bitnami's container image.
+	fromImage := source == environmentSource+"KAFKA_ADVERTISED_LISTENERS" ||
+		source == environmentSource+bitnamiPrefix+"ADVERTISED_LISTENERS"
+
+	// Give a sole pair the same name, unless it consists of an image's variable and the default of listeners.
+	if l.isSolePair(bound, advertised) && (hasListeners || !fromImage) {
+		advertised[0].name = bound[0].name
+		return bound
+	}
+	bindsDefault := !hasListeners || (fromImage && l.value("listeners") == imageListeners)
+	if len(advertised) == 0 || !bindsDefault {
+		return bound
+	}
+	// The operator has chosen only addresses to advertise. Bind their ports on all interfaces, as Kafka's image does.
+	var derived []endpoint
+	for _, e := range advertised {
+		derived = append(derived, endpoint{e.name, ":" + portOf(e.addr)})
+	}
+	return derived
+}
+
+// isSolePair reports whether there is one listener and one advertised address, and they belong together. Their names
+// may differ, because --listen and --advertise name every address PLAINTEXT.
+func (l *loader) isSolePair(bound, advertised []endpoint) bool {
+	if len(bound) != 1 || len(advertised) != 1 {
+		return false
+	}
+	sameProtocol := l.protocol(bound[0].name) == l.protocol(advertised[0].name)
+	namedByFlag := l.values["advertised.listeners"].source == "--advertise" && advertised[0].name == "PLAINTEXT"
+	return sameProtocol || namedByFlag
 }
 
 // checkAdvertised rejects a wildcard as the advertised address of a node that has or may have peers. For a

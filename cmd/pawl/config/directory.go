@@ -15,21 +15,29 @@ import (
 // elsewhere. pawl follows Kafka, except where that would make a node leave its data behind and start with an
 // empty directory. A directory is called formatted once a node has used it.
 
+// chooseLogDirs settles a difference between log.dir and log.dirs, and stores the result as log.dirs. As in Kafka,
+// log.dirs takes precedence. The exception is a node whose data is only in log.dir.
+func (l *loader) chooseLogDirs() {
+	logDir, hasLogDir := l.values["log.dir"]
+	logDirs, hasLogDirs := l.values["log.dirs"]
+	if !hasLogDir || slices.EqualFunc(SplitDirs(logDir.value), SplitDirs(logDirs.value), samePath) {
+		return
+	}
+	if !hasLogDirs {
+		l.values["log.dirs"] = logDir
+		return
+	}
+	used := logDirs
+	if anyFormatted(logDir.value) && !anyFormatted(logDirs.value) {
+		used = logDir
+	}
+	l.warnings = append(l.warnings, fmt.Sprintf("log.dir and log.dirs differ; using %s from %s", used.value, used.source))
+	l.values["log.dirs"] = used
+}
+
 // readDataDirs sets s.DataDir to the directory for the metadata log, and s.MoreDirs to the others.
 func (l *loader) readDataDirs(s *Serve) error {
-	logDirs, hasLogDirs := l.values["log.dirs"]
-	// As in Kafka, log.dirs takes precedence over log.dir. The exception is a node whose data is only in
-	// log.dir.
-	if logDir, ok := l.values["log.dir"]; ok && !slices.EqualFunc(SplitDirs(logDir.value), SplitDirs(logDirs.value), samePath) {
-		used := logDirs
-		if !hasLogDirs || anyFormatted(logDir.value) && !anyFormatted(logDirs.value) {
-			used = logDir
-		}
-		if hasLogDirs {
-			l.warnings = append(l.warnings, fmt.Sprintf("log.dir and log.dirs differ; using %s from %s", used.value, used.source))
-		}
-		l.values["log.dirs"] = used
-	}
+	l.chooseLogDirs()
 	const key = "metadata.log.dir"
 	paths := SplitDirs(l.value("log.dirs"))
 	// The switch puts metadataDir at the front of paths.

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -21,6 +22,11 @@ func parseEndpoints(list string) (all []endpoint) {
 		all = append(all, endpoint{name, addr})
 	}
 	return all
+}
+
+// hasEndpoint reports whether a list has a listener with the name, in any case.
+func hasEndpoint(list []endpoint, name string) bool {
+	return slices.ContainsFunc(list, func(e endpoint) bool { return strings.EqualFold(e.name, name) })
 }
 
 func splitList(list string) []string {

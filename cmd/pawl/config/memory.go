@@ -55,7 +55,8 @@ func (l *loader) fitMemoryDefaults(limitBytes int64) {
 	// still hold two requests of the size that has to be accepted: an explicit socket.request.max.bytes, or
 	// else the largest batch with its headers.
 	if _, set := l.values[memoryMaxKey]; !set {
-		request := max(l.explicitInt(requestMaxKey), min(l.intValue("message.max.bytes")+envelopeBytes, l.intValue(requestMaxKey)))
+		largestBatch := min(l.intValue("message.max.bytes")+envelopeBytes, l.intValue(requestMaxKey))
+		request := max(l.explicitInt(requestMaxKey), largestBatch)
 		budget := max(limitBytes/4, minRequestMemoryBytes, 2*request)
 		lower(memoryMaxKey, budget)
 		lower(requestMaxKey, budget/2)
@@ -64,7 +65,8 @@ func (l *loader) fitMemoryDefaults(limitBytes int64) {
 		lower(cleanerKey, limitBytes/8)
 	}
 	if budget := l.intValue(memoryMaxKey); budget > limitBytes/2 {
-		l.warnings = append(l.warnings, fmt.Sprintf("%s is %d, more than half of the memory limit of %d bytes: the process may be killed under load", memoryMaxKey, budget, limitBytes))
+		l.warnings = append(l.warnings, fmt.Sprintf("%s is %d, more than half of the memory limit of %d bytes: the process may be killed under load",
+			memoryMaxKey, budget, limitBytes))
 	}
 }
 
@@ -82,7 +84,8 @@ func (l *loader) maxDecompressedBytes(limitBytes int64) int {
 	}
 	if limitBytes > 0 && wanted > max(floor, limitBytes/4) {
 		wanted = max(floor, limitBytes/4)
-		l.warnings = append(l.warnings, fmt.Sprintf("a batch may decompress to only %d bytes because the process is limited to %d bytes of memory; %s raises that", wanted, limitBytes, requestMaxKey))
+		l.warnings = append(l.warnings, fmt.Sprintf("a batch may decompress to only %d bytes because the process is limited to %d bytes of memory; %s raises that",
+			wanted, limitBytes, requestMaxKey))
 	}
 	return int(min(max(floor, wanted), math.MaxInt32))
 }

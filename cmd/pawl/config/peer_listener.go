@@ -56,12 +56,18 @@ func (l *loader) readPeerListener(s *Serve) {
 	if !isVoter && bound != "" && s.PeerListen == bound && s.PeerAdvertise == "" {
 		s.PeerAdvertise = l.routableAddress(s, cmp.Or(advertised, bound))
 	}
-	// As in Kafka, a node of a cluster advertises a client listener without a host under the machine's name.
-	// This applies to a sole PLAINTEXT listener (s.Listeners is nil) with a fixed port and no advertised
-	// address, unless it was given with --listen.
+	if !singleNode {
+		l.advertiseHostname(s)
+	}
+}
+
+// advertiseHostname advertises a client listener without a host under the machine's name, as Kafka does. This applies
+// to a sole PLAINTEXT listener (s.Listeners is nil) with a fixed port and no advertised address, unless it was given
+// with --listen.
+func (l *loader) advertiseHostname(s *Serve) {
 	onlyFixedPort := strings.HasPrefix(s.Listen, ":") && portOf(s.Listen) != "0"
 	fromFlag := l.values["listeners"].source == "--listen"
-	if !singleNode && s.Listeners == nil && s.Advertise == "" && onlyFixedPort && !fromFlag {
+	if s.Listeners == nil && s.Advertise == "" && onlyFixedPort && !fromFlag {
 		s.Advertise = hostname() + s.Listen
 	}
 }
@@ -85,14 +91,20 @@ func (l *loader) checkControllerListeners() error {
 	names := splitList(strings.ToUpper(l.value(key)))
 	// bound lists the controller listener names that appear in listeners. The peer port takes its address
 	// from bound[0], but its security settings from names[0].
-	bound := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-		return !slices.ContainsFunc(parseEndpoints(l.value("listeners")), func(e endpoint) bool { return strings.EqualFold(e.name, name) })
-	})
-	if len(bound) > 0 && bound[0] != names[0] && (isSecure(l.protocol(bound[0])) || isSecure(l.protocol(names[0]))) {
-		return fmt.Errorf("%s: %w: %s: listeners has %s but not %s, whose settings would apply to it; name %[4]s first", l.values[key].source, ErrValue, key, bound[0], names[0])
+	var bound []string
+	for _, name := range names {
+		if hasEndpoint(parseEndpoints(l.value("listeners")), name) {
+			bound = append(bound, name)
+		}
+	}
+	mismatched := len(bound) > 0 && bound[0] != names[0]
+	if mismatched && (isSecure(l.protocol(bound[0])) || isSecure(l.protocol(names[0]))) {
+		return fmt.Errorf("%s: %w: %s: listeners has %s but not %s, whose settings would apply to it; name %[4]s first",
+			l.values[key].source, ErrValue, key, bound[0], names[0])
 	}
 	if len(bound) > 1 {
-		l.warnings = append(l.warnings, fmt.Sprintf("pawl has one peer port: it serves the controller listener %s, and not %s", bound[0], strings.Join(bound[1:], ", ")))
+		l.warnings = append(l.warnings, fmt.Sprintf("pawl has one peer port: it serves the controller listener %s, and not %s",
+			bound[0], strings.Join(bound[1:], ", ")))
 	}
 	return nil
 }

@@ -68,9 +68,8 @@ func (l *loader) checkSecurity() error {
 func (l *loader) downgrades(overridden, effective setting) bool {
 	oldEndpoints, newEndpoints := parseEndpoints(overridden.value), parseEndpoints(effective.value)
 	secure := func(e endpoint) bool { return isSecure(l.protocol(e.name)) }
-	return !slices.ContainsFunc(newEndpoints, secure) || slices.ContainsFunc(newEndpoints, func(e endpoint) bool {
-		return !secure(e) && !slices.ContainsFunc(oldEndpoints, func(old endpoint) bool { return strings.EqualFold(old.name, e.name) })
-	})
+	newPlaintext := func(e endpoint) bool { return !secure(e) && !hasEndpoint(oldEndpoints, e.name) }
+	return !slices.ContainsFunc(newEndpoints, secure) || slices.ContainsFunc(newEndpoints, newPlaintext)
 }
 
 func isSecure(p security.Protocol) bool { return p.TLS() || p.SASL() }
@@ -91,26 +90,22 @@ func jaasFileOption(options string) (path string) {
 	return path
 }
 
-// readSecurity collects the TLS and SASL settings in s.Security. To validate them and the files that they
-// name, it builds the node's security configuration once and discards it.
-func (l *loader) readSecurity(s *Serve) error {
+// securityOptions describes the node and its listeners to package security.
+func (l *loader) securityOptions(s *Serve) security.Options {
 	opts := security.Options{
-		Properties: security.Properties{}, Log: slog.New(slog.DiscardHandler),
-		Clustered:  s.PeerListen != "" || len(s.Controllers) > 1,
-		BrokerOnly: s.Role == metadata.BrokerRole, Controller: s.Role == metadata.ControllerRole, Controllers: l.otherBootstrapServers(s),
+		Properties:  security.Properties{},
+		Log:         slog.New(slog.DiscardHandler),
+		Clustered:   s.PeerListen != "" || len(s.Controllers) > 1,
+		BrokerOnly:  s.Role == metadata.BrokerRole,
+		Controller:  s.Role == metadata.ControllerRole,
+		Controllers: l.otherBootstrapServers(s),
 	}
 	for _, c := range s.Controllers {
 		opts.Controllers = append(opts.Controllers, net.JoinHostPort(c.Host, strconv.Itoa(int(c.Port))))
 	}
-	if err := l.checkControllerListeners(); err != nil {
-		return err
-	}
-	// Copy the keys that package security reads. s.Security becomes the same map as opts.Properties, or stays
-	// nil if there is no such key.
 	for key := range l.values {
 		if security.Reads(key) {
 			opts.Properties[key] = l.value(key)
-			s.Security = opts.Properties
 		}
 	}
 	clients, _ := l.clientEndpoints("listeners") // readListeners has checked them
@@ -121,7 +116,19 @@ func (l *loader) readSecurity(s *Serve) error {
 	if len(opts.Listeners) == 0 && len(clients) > 0 {
 		opts.Listeners = []string{string(security.Plaintext)}
 	}
+	return opts
+}
 
+// readSecurity collects the TLS and SASL settings in s.Security. To validate them and the files that they
+// name, it builds the node's security configuration once and discards it.
+func (l *loader) readSecurity(s *Serve) error {
+	if err := l.checkControllerListeners(); err != nil {
+		return err
+	}
+	opts := l.securityOptions(s)
+	if len(opts.Properties) > 0 {
+		s.Security = opts.Properties
+	}
 	node, err := security.New(opts)
 	if err != nil {
 		return l.securityError(err)
