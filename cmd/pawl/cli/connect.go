@@ -92,8 +92,7 @@ type seedFailure struct {
 	err  error
 }
 
-// bootstrap returns the first bootstrap broker that responds, and a client with it as its only seed. The
-// attempts start in order and overlap, beginning with the broker that responded to the previous call.
+// bootstrap returns the first bootstrap broker that responds, and a client with it as its only seed.
 func (a *App) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
 	const abortRequests = false
 	dialOpts, err := a.dialOptions(abortRequests)
@@ -126,6 +125,23 @@ func (a *App) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
 
 	ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
 	defer cancel()
+	winner, failures := a.pingSeeds(ctx, clients)
+	if winner >= 0 {
+		client := clients[winner]
+		clients[winner] = nil
+		a.lastSeed.Store(int32(winner))
+		return client, a.brokers[winner], nil
+	}
+	// If all attempts failed before the timeout, diagnose now instead of waiting for the scheduled start.
+	if ctx.Err() == nil {
+		return nil, "", a.explainBootstrap(failures, func() []NodeReport { return a.diagnoseNow(diagnosisCtx) })
+	}
+	return nil, "", a.explainBootstrap(failures, waitDiagnosis)
+}
+
+// pingSeeds returns the index of the first client whose broker responds, or -1 and the failure of each. clients has
+// one entry for each of a.brokers. The attempts start in order and overlap, beginning with a.lastSeed.
+func (a *App) pingSeeds(ctx context.Context, clients []*kgo.Client) (int, []seedFailure) {
 	type attempt struct {
 		seed int
 		err  error
@@ -146,22 +162,13 @@ func (a *App) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
 		select {
 		case <-startNext:
 		case result := <-attempts:
-			if result.err != nil {
-				failures = append(failures, seedFailure{a.brokers[result.seed], result.err})
-				continue
+			if result.err == nil {
+				return result.seed, nil
 			}
-			client := clients[result.seed]
-			clients[result.seed] = nil
-			a.lastSeed.Store(int32(result.seed))
-			return client, a.brokers[result.seed], nil
+			failures = append(failures, seedFailure{a.brokers[result.seed], result.err})
 		}
 	}
-
-	// If all attempts failed before the timeout, diagnose now instead of waiting for the scheduled start.
-	if ctx.Err() == nil {
-		return nil, "", a.explainBootstrap(failures, func() []NodeReport { return a.diagnoseNow(diagnosisCtx) })
-	}
-	return nil, "", a.explainBootstrap(failures, waitDiagnosis)
+	return -1, failures
 }
 
 // connect returns a client for a command that runs long enough for a broker to hang meanwhile. Requests in

@@ -196,8 +196,11 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 	if !a.json && len(decoder.parts) == 0 { // records and --format are the user's own bytes
 		out = terminal.Raw(out)
 	}
-	p := &printer{app: a, client: client, topic: topic, flags: f, format: parsedFormat, endOffsets: ends, nextOffsets: map[int32]int64{},
-		out: bufio.NewWriterSize(out, 64<<10), acks: &acks, decoder: decoder}
+	p := &printer{
+		app: a, client: client, topic: topic, flags: f, format: parsedFormat, decoder: decoder,
+		endOffsets: ends, nextOffsets: map[int32]int64{},
+		out: bufio.NewWriterSize(out, 64<<10), acks: &acks,
+	}
 	for partition := range ends {
 		p.nextOffsets[partition] = starts[partition].EpochOffset().Offset
 	}
@@ -283,7 +286,7 @@ type printer struct {
 	out         *bufio.Writer
 	unflushed   []consumedRecord  // in a group, the records consumed since out was last flushed
 	acks        *acknowledgements // with --share
-	printed     int64             // with the malformed ones
+	printed     int64             // records that count toward --count, including the malformed ones
 	malformed   int64             // records that could not be decoded
 	line        []byte            // reused buffer for one formatted record
 }
@@ -305,13 +308,8 @@ func (p *printer) run(ctx context.Context) error {
 		cancel()
 		done, err := p.print(ctx, fetches)
 		flushErr := p.flush()
-		if err == nil {
-			err = flushErr
-		}
 		commitErr := p.commit(ctx)
-		if err == nil {
-			err = commitErr
-		}
+		err = cmp.Or(err, flushErr, commitErr)
 		switch {
 		case err != nil:
 			return p.app.explain(err, p.topic)
@@ -361,18 +359,8 @@ func (p *printer) print(ctx context.Context, fetches kgo.Fetches) (done bool, er
 	}
 	for iter := fetches.RecordIter(); !iter.Done(); {
 		r := iter.Next()
-		// Track the partition's position, and stop it at its end. Records written after the command started
-		// and transaction markers are not printed.
 		if p.flags.untilEnd {
-			end, ok := p.endOffsets[r.Partition]
-			if !ok {
-				continue
-			}
-			p.nextOffsets[r.Partition] = r.Offset + 1
-			if r.Offset+1 >= end {
-				p.finishPartition(r.Partition)
-			}
-			if r.Offset >= end || r.Attrs.IsControl() {
+			if printable := p.advance(r); !printable {
 				continue
 			}
 		}
@@ -389,6 +377,20 @@ func (p *printer) print(ctx context.Context, fetches kgo.Fetches) (done bool, er
 		}
 	}
 	return p.flags.untilEnd && len(p.endOffsets) == 0, nil
+}
+
+// advance moves a partition's position past r, and stops the partition at its end, for --until-end. Transaction
+// markers and records written after the command started are not printable.
+func (p *printer) advance(r *kgo.Record) (printable bool) {
+	end, ok := p.endOffsets[r.Partition]
+	if !ok {
+		return false
+	}
+	p.nextOffsets[r.Partition] = r.Offset + 1
+	if r.Offset+1 >= end {
+		p.finishPartition(r.Partition)
+	}
+	return r.Offset < end && !r.Attrs.IsControl()
 }
 
 func (p *printer) printRecord(r *kgo.Record) error {

@@ -19,8 +19,9 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
-// This file implements `pawl group redrive`. It reads each partition of the dead-letter topic one fetch at a
-// time, produces the records, and only then stores its position.
+// This file implements `pawl group redrive`. A dead letter is a record that the broker writes to a share group's
+// dead-letter topic for a source record that the group has given up on (KIP-1191). The command reads each partition of
+// that topic one fetch at a time, produces the source records again, and only then stores its position.
 //
 // The positions are the start offsets of a share group without members, the progress group. Unlike committed
 // offsets they never expire, so a much later run does not start over.
@@ -115,7 +116,8 @@ type fetchedRange struct {
 }
 
 func (f fetchedRange) covers(a recordAddress) bool {
-	return a.topic == f.start.topic && a.topicID == f.start.topicID && a.partition == f.start.partition && a.offset >= f.start.offset && a.offset < f.end
+	samePartition := a.topic == f.start.topic && a.topicID == f.start.topicID && a.partition == f.start.partition
+	return samePartition && a.offset >= f.start.offset && a.offset < f.end
 }
 
 func (r *redriver) close() {
@@ -124,6 +126,8 @@ func (r *redriver) close() {
 		p.close()
 	}
 }
+
+func (r *redriver) isDryRun() bool { return !r.result.Done }
 
 func (r *redriver) progressGroup() string { return r.result.Group + progressGroupSuffix }
 
@@ -178,8 +182,12 @@ func (r *redriver) loadGroup(ctx context.Context) (err error) {
 	case d.Type != shareGroupType:
 		return fmt.Errorf("group %s: its type is %s, and only share groups have dead letters", group, d.Type)
 	}
-	if r.consumed, err = fetchShareOffsets(ctx, r.app.Admin(r.client), group); err != nil || r.result.Topic != "" {
+	r.consumed, err = fetchShareOffsets(ctx, r.app.Admin(r.client), group)
+	if err != nil {
 		return err
+	}
+	if r.result.Topic != "" { // from --topic
+		return nil
 	}
 	settings, err := describeGroupConfig(ctx, r.client, group)
 	if err != nil {
@@ -250,33 +258,46 @@ func (r *redriver) redriveFetch(ctx context.Context, partition int32, offset, en
 		}
 		if err := r.redriveLetter(ctx, letter); err != nil {
 			next = letter.Offset
-			letterErr = fmt.Errorf("the dead letter at %v: %w", recordAddress{topic: r.result.Topic, partition: partition, offset: next}, err)
-			if errors.As(err, &unusableLetterError{}) {
-				letterErr = fmt.Errorf("%w; to skip it, run: pawl group seek %s --share --topic %s --partition %d --to %d",
-					letterErr, r.progressGroup(), r.result.Topic, partition, next+1)
-			}
+			letterErr = r.explainLetterError(err, partition, next)
 			break
 		}
 	}
-	if !r.result.Done {
-		return next, letterErr
+	if !r.isDryRun() {
+		if err := r.storePosition(ctx, partition, next); err != nil {
+			return 0, err
+		}
 	}
+	return next, letterErr
+}
+
+// explainLetterError adds the dead letter's address to err and, if the letter itself is at fault, how to skip it.
+func (r *redriver) explainLetterError(err error, partition int32, offset int64) error {
+	err = fmt.Errorf("the dead letter at %v: %w", recordAddress{topic: r.result.Topic, partition: partition, offset: offset}, err)
+	if !errors.As(err, &unusableLetterError{}) {
+		return err
+	}
+	return fmt.Errorf("%w; to skip it, run: pawl group seek %s --share --topic %s --partition %d --to %d",
+		err, r.progressGroup(), r.result.Topic, partition, offset+1)
+}
+
+// storePosition waits until the records sent so far are acknowledged, and then stores next in the progress group.
+func (r *redriver) storePosition(ctx context.Context, partition int32, next int64) error {
 	for _, p := range r.producers {
 		flushErr := p.flush(ctx)
 		if err := cmp.Or(p.explainFailure(ctx), flushErr); err != nil {
-			return 0, err
+			return err
 		}
 	}
 	var position kadm.Offsets
 	position.AddOffset(r.result.Topic, partition, next, -1)
 	// The records have been sent, so the position is stored even after an interrupt.
-	err = r.call(context.WithoutCancel(ctx), "", func(ctx context.Context) error {
+	err := r.call(context.WithoutCancel(ctx), "", func(ctx context.Context) error {
 		return alterShareOffsets(ctx, r.app.Admin(r.client), r.progressGroup(), position)
 	})
 	if err != nil {
-		return 0, fmt.Errorf("store the position in group %s: %w", r.progressGroup(), err)
+		return fmt.Errorf("store the position in group %s: %w", r.progressGroup(), err)
 	}
-	return next, letterErr
+	return nil
 }
 
 // redriveLetter starts to send the record of a dead letter, unless it is another group's or a duplicate.
@@ -292,7 +313,8 @@ func (r *redriver) redriveLetter(ctx context.Context, letter *kgo.Record) error 
 		return nil
 	}
 	record, err := r.findRecord(ctx, letter, source)
-	if err != nil && !errors.Is(err, errTopicDeleted) {
+	topicDeleted := errors.Is(err, errTopicDeleted)
+	if err != nil && !topicDeleted {
 		return err
 	}
 	if len(r.sent) == maxRemembered {
@@ -302,14 +324,14 @@ func (r *redriver) redriveLetter(ctx context.Context, letter *kgo.Record) error 
 	if record == nil {
 		r.result.Missing++
 		fate := "was deleted or aborted"
-		if err != nil {
+		if topicDeleted {
 			fate = "was deleted with its topic"
 		}
 		fmt.Fprintf(r.app.Err, "warning: the record at %v %s, and its dead letter has no copy\n", source, fate)
 		return nil
 	}
 	r.result.Records[source.topic]++
-	if !r.result.Done {
+	if r.isDryRun() {
 		return nil
 	}
 	// The record gets a new timestamp, or retention could delete it before it is delivered.
@@ -326,7 +348,8 @@ func (r *redriver) findRecord(ctx context.Context, letter *kgo.Record, source re
 		}
 		return r.readSource(ctx, source)
 	}
-	// The group's offsets also lack the topics that the user may not describe.
+	// The source is not among the group's partitions, so nothing is sent. Look up its topic for the reason: it may have
+	// been deleted, or the user may not describe it.
 	err := r.call(ctx, source.topic, func(ctx context.Context) error {
 		_, err := r.topicOf(ctx, source)
 		return err
@@ -347,7 +370,8 @@ var errTopicDeleted = errors.New("the topic was deleted")
 func (r *redriver) topicOf(ctx context.Context, a recordAddress) (kadm.TopicDetail, error) {
 	topic, err := lookupTopic(ctx, r.app.Admin(r.client), a.topic)
 	isUnknown := errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.InvalidTopicException)
-	if isUnknown || err == nil && a.topicID != "" && a.topicID != formatTopicID(topic.ID) {
+	isRecreated := err == nil && a.topicID != "" && a.topicID != formatTopicID(topic.ID)
+	if isUnknown || isRecreated {
 		return kadm.TopicDetail{}, errTopicDeleted
 	}
 	return topic, err

@@ -293,9 +293,10 @@ func (p *producer) explainFailure(ctx context.Context) error {
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		return fmt.Errorf("topic %s: writing is not allowed (%w): an administrator can allow it with: pawl acl create --principal NAME --operation write --topic %[1]s", topic, err)
 	}
-	// franz-go drops the broker's message. Produce has no other policy.
+	// franz-go drops the broker's message. Only a pending restore gives a Produce this error.
 	if errors.Is(err, kerr.PolicyViolation) {
-		return fmt.Errorf("topic %s: it is being restored (%s): wait for pawl backup restore, or repeat that command if it has stopped", topic, kerr.PolicyViolation.Message)
+		return fmt.Errorf("topic %s: it is being restored (%s): wait for pawl backup restore, or repeat that command if it has stopped",
+			topic, kerr.PolicyViolation.Message)
 	}
 	if errors.Is(err, kerr.MessageTooLarge) {
 		p.loadLimit(ctx)
@@ -305,19 +306,30 @@ func (p *producer) explainFailure(ctx context.Context) error {
 				topic, size, kerr.MessageTooLarge.Message, suggested)
 		}
 	}
-	// Look for a full disk in the ISR, then for a health problem that a replica reports for the partition.
 	if errors.Is(err, kgo.ErrRecordTimeout) || errors.Is(err, kerr.KafkaStorageError) {
-		ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
-		defer cancel()
-		if detail, err := lookupTopic(ctx, p.app.Admin(p.admin), topic); err == nil {
-			disks := probe.DescribeDisks(ctx, p.admin, detail.Partitions[r.Partition].ISR, kadm.TopicsSet{topic: {r.Partition: {}}})
-			if full := disks.FullFor(topic, r.Partition); len(full) > 0 {
-				return fmt.Errorf("topic %s: partition %d: %v", topic, r.Partition, full[0])
-			}
-			if problem := probe.PartitionProblem(ctx, p.admin, detail.Partitions[r.Partition].Replicas, topic, r.Partition); problem != nil {
-				return fmt.Errorf("%s: %s (%s): %s", problem.Name(), problem.Text, problem.Cause, problem.NextStep)
-			}
+		if cause := p.diagnosePartition(ctx, topic, r.Partition); cause != nil {
+			return cause
 		}
 	}
 	return p.app.explain(err, topic)
+}
+
+// diagnosePartition returns why a partition accepts no records: a full disk in its ISR, or else a health problem that
+// a replica reports. It returns nil if it finds no cause.
+func (p *producer) diagnosePartition(ctx context.Context, topic string, partition int32) error {
+	ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
+	defer cancel()
+	detail, err := lookupTopic(ctx, p.app.Admin(p.admin), topic)
+	if err != nil {
+		return nil
+	}
+	state := detail.Partitions[partition]
+	disks := probe.DescribeDisks(ctx, p.admin, state.ISR, kadm.TopicsSet{topic: {partition: {}}})
+	if full := disks.FullFor(topic, partition); len(full) > 0 {
+		return fmt.Errorf("topic %s: partition %d: %v", topic, partition, full[0])
+	}
+	if problem := probe.PartitionProblem(ctx, p.admin, state.Replicas, topic, partition); problem != nil {
+		return fmt.Errorf("%s: %s (%s): %s", problem.Name(), problem.Text, problem.Cause, problem.NextStep)
+	}
+	return nil
 }

@@ -24,7 +24,11 @@ func Command(a *cli.App) *cobra.Command {
 	}
 	cli.RequireSubcommand(cmd)
 	a.ClientFlags(cmd)
-	cmd.AddCommand(infoCommand(a), healthCommand(a), alertsCommand(a), nodesCommand(a), moveCommand(a), movesCommand(a), drainCommand(a), leadersCommand(a), electCommand(a), votersCommand(a), unregisterCommand(a), upgradeCommand(a))
-	cmd.AddCommand(rebalance.Command(a), cordonCommand(a), uncordonCommand(a), configCommand(a), dirsCommand(a))
+	cmd.AddCommand(
+		infoCommand(a), healthCommand(a), alertsCommand(a), nodesCommand(a),
+		moveCommand(a), movesCommand(a), drainCommand(a), leadersCommand(a), electCommand(a),
+		votersCommand(a), unregisterCommand(a), upgradeCommand(a),
+		rebalance.Command(a), cordonCommand(a), uncordonCommand(a), configCommand(a), dirsCommand(a),
+	)
 	return cmd
 }

@@ -108,10 +108,32 @@ func (s *clusterState) problems(minISRs map[string]int, now time.Time) (found []
 	for i := range s.partitions {
 		// The effective min ISR is capped by the expected ISR size.
 		if p := &s.partitions[i]; p.Leader >= 0 && len(p.ISR) < min(minISRs[p.Topic], s.expectedISRSize(p)) {
-			addForPartition(health.UnderMinISR, p, fmt.Sprintf("%d in sync (%s), acks=all needs %d: produce requests are rejected", len(p.ISR), formatIDs(p.ISR), minISRs[p.Topic]))
+			addForPartition(health.UnderMinISR, p, fmt.Sprintf("%d in sync (%s), acks=all needs %d: produce requests are rejected",
+				len(p.ISR), formatIDs(p.ISR), minISRs[p.Topic]))
 		}
 	}
+	found = append(found, s.nodeProblems(now)...)
+	for i := range s.partitions {
+		if p := &s.partitions[i]; p.Leader >= 0 && s.isUnderReplicated(p) {
+			addForPartition(health.UnderReplicated, p, fmt.Sprintf("not in sync: %s", formatIDs(s.outOfSync(p))))
+		}
+	}
+	return found
+}
 
+// outOfSync returns the replicas outside the ISR, except those that a reassignment is still adding.
+func (s *clusterState) outOfSync(p *kadm.PartitionDetail) (missing []int32) {
+	adding := s.reassignments[p.Topic][p.Partition].AddingReplicas
+	for _, r := range p.Replicas {
+		if !slices.Contains(p.ISR, r) && !slices.Contains(adding, r) {
+			missing = append(missing, r)
+		}
+	}
+	return missing
+}
+
+// nodeProblems returns the full disks, offline directories, unreachable voters and fenced brokers.
+func (s *clusterState) nodeProblems(now time.Time) (found []problem) {
 	for _, d := range s.fullDisks {
 		found = append(found, problem{Kind: health.DiskFull, Resource: health.Resource{Node: &d.Node}, Text: d.String()})
 	}
@@ -128,19 +150,6 @@ func (s *clusterState) problems(minISRs map[string]int, now time.Time) (found []
 	for _, b := range s.brokers {
 		if b.fenced {
 			found = append(found, problem{Kind: health.NodeFenced, Resource: health.Resource{Node: &b.id}, Text: "the broker is down or cannot reach the controller"})
-		}
-	}
-
-	for i := range s.partitions {
-		if p := &s.partitions[i]; p.Leader >= 0 && s.isUnderReplicated(p) {
-			// Replicas that a reassignment is adding are not expected to be in sync yet.
-			var missing []int32
-			for _, r := range p.Replicas {
-				if !slices.Contains(p.ISR, r) && !slices.Contains(s.reassignments[p.Topic][p.Partition].AddingReplicas, r) {
-					missing = append(missing, r)
-				}
-			}
-			addForPartition(health.UnderReplicated, p, fmt.Sprintf("not in sync: %s", formatIDs(missing)))
 		}
 	}
 	return found

@@ -45,20 +45,27 @@ func requestStatus(ctx context.Context, b *kgo.Broker) statusResult {
 	return r
 }
 
-// quality ranks a result; higher is better. The controller's status is the most current, followed by that
-// of a node that knows the controller, one that does not, and one without metadata.
+// The qualities of a result, from the least to the most current.
+const (
+	noStatus = iota
+	withoutMetadata
+	withoutController // the node has no contact with a controller
+	fromOtherNode
+	fromController
+)
+
 func (r *statusResult) quality() int {
 	switch {
 	case r.status == nil:
-		return 0
-	case len(r.status.Nodes) == 0: // it has no metadata
-		return 1
-	case r.status.Controller < 0: // it has no contact with a controller
-		return 2
+		return noStatus
+	case len(r.status.Nodes) == 0:
+		return withoutMetadata
+	case r.status.Controller < 0:
+		return withoutController
 	case r.status.Controller != r.status.Node: // Node is the id of the responding node
-		return 3
+		return fromOtherNode
 	}
-	return 4
+	return fromController
 }
 
 // fetchStatus returns the best status that is available, or nil if the brokers have no monitor. It returns an
@@ -89,8 +96,7 @@ func fetchStatus(ctx context.Context, client *kgo.Client) (*health.Status, error
 	// slowTimer fires probe.Timeout after best last improved. If a broker is hung, the loop waits for it even
 	// when no request is pending.
 	var slowTimer <-chan time.Time
-	// Each iteration takes one result, and so decrements pending, or returns.
-	for ; pending > 0 || hungErr != nil && best != nil; pending-- {
+	for pending > 0 || (hungErr != nil && best != nil) {
 		select {
 		case <-slowTimer:
 			retryCtx, cancel := context.WithTimeout(ctx, probe.Timeout)
@@ -98,6 +104,7 @@ func fetchStatus(ctx context.Context, client *kgo.Client) (*health.Status, error
 			cancel()
 			return cmp.Or(status, best.status), nil
 		case r := <-results:
+			pending--
 			if errors.Is(r.err, dialer.ErrHung) { // another broker has responded
 				hungErr = r.err
 				continue

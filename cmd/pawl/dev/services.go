@@ -31,11 +31,15 @@ func enableServices(nodes []node, set []string) error {
 	defer ports.release()
 	for i := range nodes {
 		n := &nodes[i]
-		for _, service := range []struct {
+		services := []struct {
 			key  string
 			port int
 			addr *string
-		}{{"pawl.registry.listen", registryPort, &n.Registry}, {"pawl.proxy.listen", proxyPort, &n.Proxy}} {
+		}{
+			{"pawl.registry.listen", registryPort, &n.Registry},
+			{"pawl.proxy.listen", proxyPort, &n.Proxy},
+		}
+		for _, service := range services {
 			if addr, isSet := values[service.key]; isSet {
 				if addr != "" && len(nodes) > 1 {
 					return cli.Usage("--set %s: %d nodes cannot share an address; add --nodes 1, or leave the value empty to turn it off", service.key, len(nodes))

@@ -106,16 +106,22 @@ func (e *exporter) exportDirectories(paths []string) error {
 		if _, err := e.exportLog(l.plan, l.SalvagedLog, ""); err != nil {
 			return err
 		}
-		if start, end := e.catalog.uploaded(l.ID); start < min(end, l.Start) {
-			fmt.Fprintf(e.warnings, "%s: skipped offsets %d-%d, which are not on this disk; their objects are below %s in the object store\n",
-				e.catalog.partitionName(l.ID), start, l.Start-1, remotelog.Partition(l.ID).Prefix())
-		}
-		e.reportLost(l.SalvagedLog, l.Start, l.End)
-		if l.EndUnknown {
-			fmt.Fprintf(e.warnings, "%s: the end is unknown: records from offset %d on may be lost\n", e.catalog.partitionName(l.ID), l.End)
-		}
+		e.reportMissing(l.SalvagedLog)
 	}
 	return nil
+}
+
+// reportMissing reports the offsets that the export of a whole log lacks: those that are only in the object store, and
+// those that are or may be lost.
+func (e *exporter) reportMissing(l *storage.SalvagedLog) {
+	if start, end := e.catalog.uploaded(l.ID); start < min(end, l.Start) {
+		fmt.Fprintf(e.warnings, "%s: skipped offsets %d-%d, which are not on this disk; their objects are below %s in the object store\n",
+			e.catalog.partitionName(l.ID), start, l.Start-1, remotelog.Partition(l.ID).Prefix())
+	}
+	e.reportLost(l, l.Start, l.End)
+	if l.EndUnknown {
+		fmt.Fprintf(e.warnings, "%s: the end is unknown: records from offset %d on may be lost\n", e.catalog.partitionName(l.ID), l.End)
+	}
 }
 
 // foundLog is a log with the plan of its directory.
@@ -125,8 +131,12 @@ type foundLog struct {
 	assigned bool // the metadata names this directory
 }
 
-// findLogs returns the selected logs. An interrupted move between data directories leaves a log in both. The
-// copy in the directory that the metadata assigns is then used, or else the copy that ends later.
+// isPreferredTo chooses between two copies of a log: the one in the assigned directory, or else the one that ends later.
+func (l foundLog) isPreferredTo(other foundLog) bool {
+	return l.assigned || (!other.assigned && l.End > other.End)
+}
+
+// findLogs returns one copy of each selected log. An interrupted move between data directories leaves a log in both.
 func (e *exporter) findLogs(dirs []directory) (logs []foundLog, err error) {
 	positions := map[storage.LogID]int{} // index in logs
 	for i, d := range dirs {
@@ -146,7 +156,7 @@ func (e *exporter) findLogs(dirs []directory) (logs []foundLog, err error) {
 			if !seen {
 				positions[l.ID] = len(logs)
 				logs = append(logs, l)
-			} else if l.assigned || !logs[index].assigned && l.End > logs[index].End {
+			} else if l.isPreferredTo(logs[index]) {
 				logs[index] = l
 			}
 		}

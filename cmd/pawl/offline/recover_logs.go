@@ -139,14 +139,19 @@ func planLogs(d directory, cat catalog, isMetadataDir, lastCopy bool) (*logsPlan
 	// p.Partitions[0] exists, because a plan without any corruption was returned above.
 	rebuildsAny := slices.ContainsFunc(p.Partitions, func(l partitionLoss) bool { return l.Rebuilt })
 	if p.Cause == "" && !salvage.LogsMayBeMissing && !rebuildsAny {
-		if errors.Is(cat.err, quorum.ErrNoLog) {
-			return nil, fmt.Errorf("only the metadata log tells whether a damaged partition such as %s %w: list all of the node's directories in --data-dir, "+
-				"or add --last-copy if no other replica is intact", cat.partitionName(p.Partitions[0].id), errReplicated)
-		}
-		return nil, fmt.Errorf("every damaged partition, such as %s, %w: start the node, which copies it from the leader, "+
-			"or add --last-copy if all of them are lost or corrupt", cat.partitionName(p.Partitions[0].id), errReplicated)
+		return nil, leftToReplicationError(cat, p.Partitions[0].id)
 	}
 	return p, nil
+}
+
+// leftToReplicationError returns an errReplicated with advice. example is one of the corrupt logs.
+func leftToReplicationError(cat catalog, example storage.LogID) error {
+	if errors.Is(cat.err, quorum.ErrNoLog) {
+		return fmt.Errorf("only the metadata log tells whether a damaged partition such as %s %w: list all of the node's directories in --data-dir, "+
+			"or add --last-copy if no other replica is intact", cat.partitionName(example), errReplicated)
+	}
+	return fmt.Errorf("every damaged partition, such as %s, %w: start the node, which copies it from the leader, "+
+		"or add --last-copy if all of them are lost or corrupt", cat.partitionName(example), errReplicated)
 }
 
 // rejectForeignFiles returns an error if the logs, the metadata log and meta.properties seem to come from
@@ -155,7 +160,8 @@ func planLogs(d directory, cat catalog, isMetadataDir, lastCopy bool) (*logsPlan
 func rejectForeignFiles(cat catalog, identity host.Identity, salvage *storage.Salvage) error {
 	const mixed = "the directory mixes files of different nodes or clusters"
 	unknownTopic := func(id storage.LogID) error {
-		return fmt.Errorf("the metadata has no topic for logs/%s.*. %s. Otherwise %s: move away the files that were copied here", id, olderMetadataAdvice(id), mixed)
+		return fmt.Errorf("the metadata has no topic for logs/%s.*. %s. Otherwise %s: move away the files that were copied here",
+			id, olderMetadataAdvice(id), mixed)
 	}
 	if cat.err == nil && cat.node != identity.Node {
 		return fmt.Errorf("%s: meta.properties belongs to node %d, and quorum to node %d", mixed, identity.Node, cat.node)
@@ -200,8 +206,11 @@ func (p *logsPlan) addLog(cat catalog, l *storage.SalvagedLog, lastCopy bool) er
 	}
 	// If the metadata lacks the partition, assume other replicas unless the node is known to have been
 	// alone.
-	loss := partitionLoss{id: l.ID, Topic: cat.topicName(l.ID), Partition: l.ID.Partition, Start: l.Start, End: l.End,
-		Lost: []offsetRange{}, EndUnknown: l.EndUnknown, StartUnknown: l.StartUnknown, Replicated: cat.inCluster}
+	loss := partitionLoss{
+		id: l.ID, Topic: cat.topicName(l.ID), Partition: l.ID.Partition,
+		Start: l.Start, End: l.End, Lost: []offsetRange{}, EndUnknown: l.EndUnknown, StartUnknown: l.StartUnknown,
+		Replicated: cat.inCluster,
+	}
 	if state, ok := cat.image.Partition(l.ID.Topic, l.ID.Partition); ok {
 		loss.Replicated = !slices.Equal(state.Replicas, []metadata.NodeID{cat.node})
 	}
@@ -287,13 +296,15 @@ func (l *partitionLoss) describe(w io.Writer) {
 		facts = append(facts, fmt.Sprintf("offsets %d-%d are lost", r.First, r.Last))
 	}
 	if l.EndUnknown {
-		facts = append(facts, fmt.Sprintf("the end is unknown: any records from offset %d on are lost, and their offsets will be reused; a group that has committed a later offset skips new records "+
+		facts = append(facts, fmt.Sprintf("the end is unknown: any records from offset %d on are lost, and their offsets will be reused; "+
+			"a group that has committed a later offset skips new records "+
 			"until you run pawl group seek GROUP --topic %s --partition %d --to %[1]d", l.End, l.Topic, l.Partition))
 	} else if len(l.Lost) == 0 {
 		facts = append(facts, "no offset is lost")
 	}
 	if l.Uploaded != nil {
-		facts = append(facts, fmt.Sprintf("offsets %d-%d are in the object store, and stay readable even if this disk has lost them", l.Uploaded.First, l.Uploaded.Last))
+		facts = append(facts, fmt.Sprintf("offsets %d-%d are in the object store, and stay readable even if this disk has lost them",
+			l.Uploaded.First, l.Uploaded.Last))
 	}
 	if l.StartUnknown {
 		facts = append(facts, "the start is unknown: deleted records may be back")

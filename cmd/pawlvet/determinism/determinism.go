@@ -43,7 +43,12 @@ var Analyzer = &analysis.Analyzer{
 // exemptPackages lists the packages under broker, internal and sim that may be nondeterministic, because
 // they do real I/O. The schema formats are exempt because users' schemas and records have floating-point numbers,
 // and their libraries start goroutines. They never run on the event loop.
-var exemptPackages = []string{"broker/host", "broker/tcp", "broker/peer", "broker/standalone", "broker/admin", "broker/internal/monitoring/history", "broker/internal/scripttest", "broker/security", "internal/objstore/backend", "internal/schema", "sim/cli", "sim/mutate", "sim/playground", "sim/zoo"}
+var exemptPackages = []string{
+	"broker/host", "broker/tcp", "broker/peer", "broker/standalone", "broker/admin",
+	"broker/internal/monitoring/history", "broker/internal/scripttest", "broker/security",
+	"internal/objstore/backend", "internal/schema",
+	"sim/cli", "sim/mutate", "sim/playground", "sim/zoo",
+}
 
 // Covers reports whether the package, named relative to the module, must be
 // deterministic.

@@ -21,10 +21,12 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file implements backup.Env with real time, goroutines, a franz-go client and an object store.
+
 const (
 	// storeTimeout bounds a request to the store, which may transfer a whole chunk.
 	storeTimeout = 2 * time.Minute
-	// interruptGrace is how long requests continue after an interrupt, to end a pause and save the progress.
+	// interruptGrace is how long requests continue after an interrupt, to resume paused commits and save the progress.
 	interruptGrace = 5 * time.Second
 
 	progressInterval = 100 * time.Millisecond
@@ -38,7 +40,8 @@ func (o *operation) withStore(ctx context.Context, f func(*backup.Env) error) er
 	}
 	requestCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(interruptGrace, cancel) })()
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(interruptGrace, cancel) })
+	defer stop()
 	r := &runtime{ctx: ctx, requestCtx: requestCtx, began: time.Now()}
 	display := &display{app: o.app}
 	defer o.app.Progress("")
@@ -61,7 +64,8 @@ var errInterrupted = errors.New("interrupted; repeat the command to continue")
 func (o *operation) withCluster(ctx context.Context, f func(*backup.Env) error) error {
 	return o.withStore(ctx, func(env *backup.Env) error {
 		var result error
-		// The context of WithClient would end after --timeout, and its explanations are those of a short command.
+		// f does not use the context of WithClient, which ends after --timeout. Its error bypasses WithClient too,
+		// whose advice is meant for short commands.
 		err := o.app.WithClient(ctx, "", func(_ context.Context, client *kgo.Client) error {
 			env.Cluster = cluster{env.Runtime.(*runtime).requestCtx, client, o.timeout}
 			result = f(env)

@@ -24,9 +24,8 @@ func PartitionProblem(ctx context.Context, client *kgo.Client, nodes []int32, to
 			if p.Topic != topic || p.Partition == nil || *p.Partition != partition {
 				continue
 			}
-			// Corruption replaces any earlier finding. Otherwise the first problem is kept, except for
-			// those that do not prevent writes.
-			if p.Kind == health.Corruption || found == nil && p.Kind != health.UnderReplicated && p.Kind != health.RemoteLogFailing {
+			preventsWrites := p.Kind != health.UnderReplicated && p.Kind != health.RemoteLogFailing
+			if p.Kind == health.Corruption || (found == nil && preventsWrites) {
 				found = &p
 			}
 		}

@@ -90,10 +90,11 @@ func (c *Client) do(ctx context.Context, method, path string, body, result any) 
 	defer cancel()
 	first := int(c.preferred.Load())
 	var last error
+	// A hung server must leave time for the others, so an attempt gets its share of the timeout, but at least a third.
+	attemptTimeout := c.timeout / time.Duration(min(len(c.servers), 3))
 	for attempt := 0; requestCtx.Err() == nil; attempt++ {
 		i := (first + attempt) % len(c.servers)
-		// A hung server must leave time for the others.
-		attemptCtx, cancel := context.WithTimeout(requestCtx, c.timeout/time.Duration(min(len(c.servers), 3)))
+		attemptCtx, cancel := context.WithTimeout(requestCtx, attemptTimeout)
 		err := c.servers[i].send(attemptCtx, method, path, encoded, result)
 		cancel()
 		if !isDialError(err) {
@@ -109,6 +110,7 @@ func (c *Client) do(ctx context.Context, method, path string, body, result any) 
 		if (attempt+1)%len(c.servers) != 0 {
 			continue
 		}
+		// Every server has failed in this round. If none has ever accepted a connection, give up at once.
 		if !c.reached.Load() && ctx.Err() == nil {
 			return &Error{text: fmt.Sprintf("no schema registry at %s (%v): %s", c, last, c.advice.unreachable)}
 		}
@@ -120,6 +122,11 @@ func (c *Client) do(ctx context.Context, method, path string, body, result any) 
 	if ctx.Err() != nil {
 		return &Error{text: "interrupted"}
 	}
+	return c.unavailableError(last)
+}
+
+// unavailableError is the error of a request whose retries have used up the timeout.
+func (c *Client) unavailableError(last error) error {
 	remedy := "check pawl cluster health, and try again or give a longer --timeout"
 	if errors.Is(last, io.EOF) {
 		remedy = "check that this is the address of a schema registry, and not of a broker"
@@ -173,7 +180,8 @@ func isDialError(err error) bool {
 
 func isRetriable(err error) bool {
 	if e, ok := errors.AsType[*Error](err); ok {
-		return e.Status >= 500 && e.Status != http.StatusNotImplemented || e.Status == http.StatusTooManyRequests || e.Status == http.StatusRequestTimeout
+		serverFailed := e.Status >= 500 && e.Status != http.StatusNotImplemented
+		return serverFailed || e.Status == http.StatusTooManyRequests || e.Status == http.StatusRequestTimeout
 	}
-	return tlsAdvice(err) == ""
+	return tlsAdvice(err) == "" // any network error but a failed TLS handshake
 }

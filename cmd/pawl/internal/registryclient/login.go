@@ -30,21 +30,29 @@ func (cfg Config) hasRegistryCredentials() bool {
 	return cfg.Properties[userInfoKey] != "" || cfg.Properties[tokenKey] != "" || cfg.inheritsSASL()
 }
 
-// loginFor returns the credentials that were given for the server at u, or nil:
-//   - The registry's own belong to schema.registry.url, if that is set.
-//   - Without those, the SASL credentials also belong to a server that proves with TLS that it is on the
-//     host of a bootstrap broker. That is where pawl's registry runs.
-func (cfg Config) loginFor(u *url.URL) (login, error) {
+// checkCredentials rejects properties of the registry's credentials that are malformed or contradict each other.
+func (cfg Config) checkCredentials() error {
 	userInfo, token, source := cfg.Properties[userInfoKey], cfg.Properties[tokenKey], cfg.Properties[sourceKey]
 	switch {
 	case source != "" && source != "USER_INFO" && !cfg.inheritsSASL():
-		return nil, fmt.Errorf("%s: want USER_INFO or SASL_INHERIT", sourceKey)
+		return fmt.Errorf("%s: want USER_INFO or SASL_INHERIT", sourceKey)
 	case userInfo != "" && !strings.Contains(userInfo, ":"), userInfo == "" && source == "USER_INFO":
-		return nil, fmt.Errorf("%s: want USER:PASSWORD", userInfoKey)
-	case userInfo != "" && token != "", cfg.inheritsSASL() && userInfo+token != "":
-		return nil, fmt.Errorf("%s, %s and SASL_INHERIT are mutually exclusive", userInfoKey, tokenKey)
+		return fmt.Errorf("%s: want USER:PASSWORD", userInfoKey)
+	case userInfo != "" && token != "", cfg.inheritsSASL() && (userInfo != "" || token != ""):
+		return fmt.Errorf("%s, %s and SASL_INHERIT are mutually exclusive", userInfoKey, tokenKey)
 	case cfg.inheritsSASL() && !cfg.protocol().SASL():
-		return nil, errors.New("SASL_INHERIT needs a security.protocol with SASL")
+		return errors.New("SASL_INHERIT needs a security.protocol with SASL")
+	}
+	return nil
+}
+
+// loginFor returns the credentials that may be sent to the server at u, or nil if there are none:
+//   - Credentials that were given for the registry go only to the servers of schema.registry.url, if that is set.
+//   - Without those, the brokers' SASL credentials go to a server that proves with TLS that it is on the
+//     host of a bootstrap broker. That is where pawl's registry runs.
+func (cfg Config) loginFor(u *url.URL) (login, error) {
+	if err := cfg.checkCredentials(); err != nil {
+		return nil, err
 	}
 	if !cfg.hasRegistryCredentials() {
 		onBrokerHost := slices.ContainsFunc(cfg.Brokers, func(broker string) bool { return strings.EqualFold(hostOf(broker), u.Hostname()) })
@@ -55,10 +63,14 @@ func (cfg Config) loginFor(u *url.URL) (login, error) {
 	}
 	if cfg.Properties[urlKey] != "" {
 		owners, err := cfg.parseURLs(cfg.Properties[urlKey])
-		if !slices.ContainsFunc(owners, func(owner *url.URL) bool { return owner.String() == u.String() }) {
+		if err != nil {
 			return nil, err
 		}
+		if !slices.ContainsFunc(owners, func(owner *url.URL) bool { return owner.String() == u.String() }) {
+			return nil, nil
+		}
 	}
+	userInfo, token := cfg.Properties[userInfoKey], cfg.Properties[tokenKey]
 	switch {
 	case userInfo != "":
 		return fixedLogin(basic(userInfo)), nil
@@ -83,10 +95,12 @@ func (cfg Config) saslLogin() (login, error) {
 	return func(ctx context.Context) (string, error) {
 		_, message, err := mechanism.Authenticate(ctx, "")
 		if usesToken {
+			// The message has the field "\x01auth=Bearer TOKEN\x01".
 			_, rest, _ := strings.Cut(string(message), "\x01auth=")
 			authorization, _, _ := strings.Cut(rest, "\x01")
 			return authorization, err
 		}
+		// The message is "AUTHZID\x00USER\x00PASSWORD".
 		_, userAndPassword, _ := strings.Cut(string(message), "\x00")
 		return basic(strings.Replace(userAndPassword, "\x00", ":", 1)), err
 	}, nil

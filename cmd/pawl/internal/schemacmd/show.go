@@ -54,15 +54,7 @@ func listCommand(e *env) *cobra.Command {
 		}
 		subjects = slices.DeleteFunc(subjects, func(subject string) bool { return !strings.HasPrefix(subject, prefix) })
 		rows, err := fetchAll(ctx, subjects, func(ctx context.Context, subject string) (summary, error) {
-			s, err := e.registry.Version(ctx, subject, schema.LatestVersion, false)
-			isDeleted := registryclient.IsNotFound(err)
-			if isDeleted && deleted {
-				s, err = e.registry.Version(ctx, subject, schema.LatestVersion, true)
-			}
-			if registryclient.IsNotFound(err) { // deleted since the listing
-				return summary{}, nil
-			}
-			return summarize(s, isDeleted), err
+			return e.latestVersion(ctx, subject, deleted)
 		})
 		if err != nil {
 			return err
@@ -78,6 +70,21 @@ func listCommand(e *env) *cobra.Command {
 	return cmd
 }
 
+// latestVersion returns a subject's latest live version or, with allowDeleted, falls back to a soft-deleted one. It
+// returns the zero value if there is none, as when the subject has been deleted since it was listed.
+func (e *env) latestVersion(ctx context.Context, subject string, allowDeleted bool) (summary, error) {
+	const liveOnly, includeDeleted = false, true
+	s, err := e.registry.Version(ctx, subject, schema.LatestVersion, liveOnly)
+	isDeleted := registryclient.IsNotFound(err)
+	if isDeleted && allowDeleted {
+		s, err = e.registry.Version(ctx, subject, schema.LatestVersion, includeDeleted)
+	}
+	if registryclient.IsNotFound(err) {
+		return summary{}, nil
+	}
+	return summarize(s, isDeleted), err
+}
+
 func describeCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "describe SUBJECT", Short: "Show a subject's versions, compatibility level and mode", Args: cli.Positional("SUBJECT"),
@@ -89,7 +96,8 @@ func describeCommand(e *env) *cobra.Command {
 			return err
 		}
 		versions, err := fetchAll(ctx, all, func(ctx context.Context, version int32) (summary, error) {
-			s, err := e.registry.Version(ctx, subject, version, true)
+			const includeDeleted = true
+			s, err := e.registry.Version(ctx, subject, version, includeDeleted)
 			return summarize(s, !slices.Contains(live, version)), err
 		})
 		if err != nil {
@@ -138,11 +146,12 @@ func getCommand(e *env) *cobra.Command {
 	cmd.Flags().StringVar(&guid, "guid", "", "get the schema with this GUID")
 	cmd.RunE = e.run(func(ctx context.Context, subject string) (err error) {
 		var s registryclient.Schema
-		hasID := cmd.Flags().Changed("id")
+		hasID, hasGUID := cmd.Flags().Changed("id"), guid != ""
 		switch {
-		case subject != "" && !hasID && guid == "":
-			s, err = e.registry.Version(ctx, subject, int32(cmp.Or(version, schema.LatestVersion)), version > 0)
-		case subject != "" || hasID == (guid != "") || version != 0:
+		case subject != "" && !hasID && !hasGUID:
+			includeDeleted := version > 0
+			s, err = e.registry.Version(ctx, subject, int32(cmp.Or(version, schema.LatestVersion)), includeDeleted)
+		case subject != "" || hasID == hasGUID || version != 0:
 			return cli.Usage("want one of SUBJECT, --id and --guid, and --version only with SUBJECT")
 		case hasID:
 			s, err = e.registry.SchemaByID(ctx, schema.ID(id))

@@ -57,14 +57,19 @@ func findMoves(released, current tree) (moves []*movedType) {
 			flattenGenericAlias(current.lookup(newPath, name), after)
 		}
 	}
-	// Keep a type only if one of its names is outside the package that now defines it, or is in a package
-	// whose path has changed, or is an alias that a rename has left.
-	return slices.DeleteFunc(moves, func(m *movedType) bool {
-		return !slices.ContainsFunc(m.names, func(n releasedName) bool {
-			isRenamed := n.name != m.current.Name() && n.before.Scope().Lookup(m.current.Name()) == nil
-			return n.after != m.current.Pkg() || n.before.Path() != n.after.Path() || isRenamed
-		})
-	})
+	return slices.DeleteFunc(moves, func(m *movedType) bool { return !m.hasMoved() })
+}
+
+// hasMoved reports whether one of the type's names is outside the package that now defines it, or is in a package
+// whose path has changed, or is an alias that a rename has left.
+func (m *movedType) hasMoved() bool {
+	for _, n := range m.names {
+		isRenamed := n.name != m.current.Name() && n.before.Scope().Lookup(m.current.Name()) == nil
+		if n.after != m.current.Pkg() || n.before.Path() != n.after.Path() || isRenamed {
+			return true
+		}
+	}
+	return false
 }
 
 // flattenGenericAlias overwrites obj, if it is an alias of the generic type t, with a name for t itself.
@@ -82,17 +87,26 @@ func (t tree) currentPath(released tree, path string) string {
 	if t[path] != nil || !strings.Contains("/"+path+"/", "/internal/") {
 		return path
 	}
-	scope := released[path].Types.Scope()
-	// Drop the packages that the release already had, and those that lack one of the exported types.
-	candidates := slices.DeleteFunc(slices.Sorted(maps.Keys(t)), func(other string) bool {
-		return released[other] != nil || slices.ContainsFunc(scope.Names(), func(name string) bool {
-			return token.IsExported(name) && definedType(scope.Lookup(name)) != nil && t.lookup(other, name) == nil
-		})
-	})
+	var candidates []string
+	for _, other := range slices.Sorted(maps.Keys(t)) {
+		if released[other] == nil && t.hasExportedTypes(other, released[path].Types.Scope()) {
+			candidates = append(candidates, other)
+		}
+	}
 	if len(candidates) != 1 {
 		return path
 	}
 	return candidates[0]
+}
+
+// hasExportedTypes reports whether the package at path declares the name of every exported type in scope.
+func (t tree) hasExportedTypes(path string, scope *types.Scope) bool {
+	for _, name := range scope.Names() {
+		if token.IsExported(name) && definedType(scope.Lookup(name)) != nil && t.lookup(path, name) == nil {
+			return false
+		}
+	}
+	return true
 }
 
 // defines reports whether a type is defined in one of the tree's packages.
