@@ -22,7 +22,7 @@ func need(t *testing.T, program, why string) {
 func build(t *testing.T, module string) (program string) {
 	t.Helper()
 	program = filepath.Join(t.TempDir(), module)
-	env := []string{"GOFLAGS=-mod=readonly", "GOWORK=off"}
+	env := []string{"GOFLAGS=-trimpath -mod=readonly", "GOWORK=off"}
 	if module == "librdkafka" || module == "serializers" {
 		env = append(env, "CGO_ENABLED=1") // the Makefile turns it off
 	}
