@@ -299,12 +299,15 @@ type consumedRecord struct {
 // run polls and prints until the command is done, fails or is interrupted. In a group, it commits the
 // printed records after each poll, even after an interrupt.
 func (p *printer) run(ctx context.Context) error {
+	// An explicit --timeout limits the time without records. A poll may return earlier with only a retriable error.
+	idleSince := time.Now()
 	for {
 		pollCtx, cancel := ctx, context.CancelFunc(func() {})
 		if p.app.timeout.explicit {
-			pollCtx, cancel = context.WithTimeout(ctx, p.app.timeout.Duration)
+			pollCtx, cancel = context.WithDeadline(ctx, idleSince.Add(p.app.timeout.Duration))
 		}
 		fetches := p.poll(ctx, pollCtx)
+		timedOut := pollCtx.Err() != nil
 		cancel()
 		done, err := p.print(ctx, fetches)
 		flushErr := p.flush()
@@ -317,7 +320,9 @@ func (p *printer) run(ctx context.Context) error {
 			return nil
 		case ctx.Err() != nil: // interrupted
 			return p.errIfIncomplete("interrupted")
-		case pollCtx.Err() != nil && fetches.NumRecords() == 0:
+		case fetches.NumRecords() > 0:
+			idleSince = time.Now()
+		case timedOut:
 			return p.errIfIncomplete(fmt.Sprintf("no records for %v", p.app.timeout.Duration))
 		}
 	}
