@@ -28,9 +28,21 @@ func Open(u objstore.URL) (*Client, error) {
 
 // Store returns the store. Once ctx ends, its requests fail with objstore.ErrUnavailable, and its idle connections close.
 func (c *Client) Store(ctx context.Context) objstore.Store {
+	context.AfterFunc(ctx, c.CloseIdleConnections)
+	return c.WithContext(ctx)
+}
+
+// WithContext is like Store, but leaves the connections open for later requests. The caller must close them.
+func (c *Client) WithContext(ctx context.Context) objstore.Store {
 	if c.s3 == nil {
 		return dirStore{ctx: ctx, root: c.dir}
 	}
-	context.AfterFunc(ctx, c.s3.transport.CloseIdleConnections)
 	return s3Store{ctx: ctx, s3Client: c.s3}
+}
+
+// CloseIdleConnections closes the connections that no request is using.
+func (c *Client) CloseIdleConnections() {
+	if c.s3 != nil {
+		c.s3.transport.CloseIdleConnections()
+	}
 }

@@ -38,6 +38,7 @@ func (o *operation) withStore(ctx context.Context, f func(*backup.Env) error) er
 	if err != nil {
 		return err
 	}
+	defer client.CloseIdleConnections()
 	requestCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(interruptGrace, cancel) })
@@ -142,7 +143,7 @@ type store struct {
 
 func (s store) begin() (objstore.Store, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(s.ctx, storeTimeout)
-	return s.client.Store(ctx), cancel
+	return s.client.WithContext(ctx), cancel
 }
 
 func (s store) Put(key string, body io.ReaderAt, size int64) error {
