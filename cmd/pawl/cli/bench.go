@@ -71,6 +71,9 @@ pre-encoded batches, so that the broker is the bottleneck.`,
 				return Usage("--driver %s: want franz or raw", f.driver)
 			}
 			if f.Config.Count > 0 {
+				if f.driver == "raw" && f.Records < 1 {
+					return Usage("--batch %d: want at least 1", f.Records)
+				}
 				f.Duration = 0
 			}
 			if f.TLS, f.SASL, err = a.config.credentials(); err != nil {

@@ -107,6 +107,7 @@ func TestTxnRejectsBadArguments(t *testing.T) {
 	p.refused(ExitUsage, "either", "txn", "abort", "--topic", "orders", "--partition", "0")
 	p.refused(ExitUsage, "has 1 partition;", "txn", "abort", "--topic", "orders", "--partition", "1", "--start-offset", "0")
 	p.refused(ExitUsage, "--producers 0", "bench", "txn", "--producers", "0")
+	p.refused(ExitUsage, "--batch 0", "bench", "produce", "--driver", "raw", "--batch", "0", "--records", "1")
 	p.refused(ExitFailure, "does not exist", "txn", "describe", "missing")
 	p.refused(ExitFailure, "does not exist", "txn", "abort", "missing")
 	p.refused(ExitFailure, "topic missing", "txn", "find-hanging", "--topic", "missing")
