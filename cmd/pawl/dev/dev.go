@@ -71,6 +71,9 @@ client.properties for pawl and Java clients, and kcat, which logs in by SASL/PLA
 			if err := chaosFlags.attach(c, network); err != nil {
 				return err
 			}
+			if err := checkClientPorts(nodes); err != nil {
+				return err
+			}
 			return c.run(cmd.Context())
 		},
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/signal"
 	"strings"
@@ -193,6 +194,26 @@ func TestCommandLineThatMakesNoSense(t *testing.T) {
 		if code != cli.ExitUsage || strings.Count(errs.String(), "\n") != 1 || !strings.Contains(errs.String(), want) {
 			t.Errorf("%s: exit %d, stderr %q, want a line with %q", args, code, &errs, want)
 		}
+	}
+}
+
+func TestNewClusterFailsIfItsPortIsInUse(t *testing.T) {
+	other, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close()
+	dir := t.TempDir()
+	if err := checkClientPorts([]node{{Listen: other.Addr().String(), DataDir: dir}}); err != nil {
+		t.Errorf("a node that already runs: %v", err)
+	}
+	newNodes := []node{{Listen: other.Addr().String(), DataDir: dir + "/1"}}
+	if err := checkClientPorts(newNodes); err == nil || !strings.Contains(err.Error(), "--listen") {
+		t.Errorf("got %v, want advice to use --listen", err)
+	}
+	newNodes[0].Listen = "127.0.0.1:0"
+	if err := checkClientPorts(newNodes); err != nil {
+		t.Errorf("another address: %v", err)
 	}
 }
 

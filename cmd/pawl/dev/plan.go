@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -66,6 +67,22 @@ func planNodes(n int, listen, dataDir string) ([]node, error) {
 		}
 	}
 	return nodes, nil
+}
+
+// checkClientPorts returns an error if a new node cannot listen for clients. A new cluster cannot bootstrap without all
+// of its voters, so the other nodes would wait forever. A node with a data directory may already run on its own.
+func checkClientPorts(nodes []node) error {
+	for _, n := range nodes {
+		if _, err := os.Stat(n.DataDir); err == nil {
+			continue
+		}
+		listener, err := net.Listen("tcp", n.Listen)
+		if err != nil {
+			return fmt.Errorf("node %d: %w: free that address, or choose another with --listen", n.ID, err)
+		}
+		listener.Close()
+	}
+	return nil
 }
 
 // voters returns the nodes of the metadata quorum. Their number is odd, since an even
