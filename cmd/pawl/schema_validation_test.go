@@ -8,6 +8,10 @@ func TestTopicRejectsRecordsWithoutTheirSchema(t *testing.T) {
 	s.register("orders-value", "avro", `{"type":"record","name":"Order","fields":[{"name":"id","type":"int"}]}`)
 	s.expect(0, "", "topic create orders --config confluent.value.schema.validation=true")
 	s.expect(0, `{"id":7}`+"\n", "produce orders --encode")
-	s.expect(1, "plain text\n", "produce orders", "INVALID_RECORD")
+	s.expect(1, "plain text\n", "produce orders", "INVALID_RECORD", "--encode")
 	s.expect(0, "", "consume orders --decode --until-end", `{"id":7}`)
+
+	s.expect(0, "", "topic create latest --config cleanup.policy=compact")
+	s.expect(1, "v\n", "produce latest", "INVALID_RECORD", "--key")
+	s.expect(0, "v\n", "produce latest --key k")
 }

@@ -298,6 +298,10 @@ func (p *producer) explainFailure(ctx context.Context) error {
 		return fmt.Errorf("topic %s: it is being restored (%s): wait for pawl backup restore, or repeat that command if it has stopped",
 			topic, kerr.PolicyViolation.Message)
 	}
+	if errors.Is(err, kerr.InvalidRecord) {
+		return fmt.Errorf("topic %s: a record was rejected (%s): with schema validation, records must match the topic's subject, "+
+			"so write them with --encode; a compacted topic needs a --key", topic, kerr.InvalidRecord.Message)
+	}
 	if errors.Is(err, kerr.MessageTooLarge) {
 		p.loadLimit(ctx)
 		if size := singleBatchBytes(r); size > p.maxMessageBytes {

@@ -3,6 +3,7 @@ package access
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -108,6 +109,9 @@ func (p *producer) send(ctx context.Context, client *kgo.Client, records []*kgo.
 	}
 	for i, record := range records {
 		err := errs[copies[i]]
+		if errors.Is(err, kerr.InvalidRecord) { // franz-go drops the broker's reason
+			err = fmt.Errorf("%w With schema validation, it must match the topic's subject. In a compacted topic, it needs a key", err)
+		}
 		p.errs[record] = err
 		if err == nil {
 			*record = *copies[i]
