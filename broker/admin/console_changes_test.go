@@ -121,7 +121,7 @@ func TestChangesNeedTheCallersACLs(t *testing.T) {
 		}
 		f.expectChange(c.route, c.body, status, "", as("alice"), remote)
 	}
-	for _, detail := range []string{"produce a record of 6 bytes at partition", "reset offsets in t: partition 0 from 2 to 0", "resource_type=silence", "operation=DELETE"} {
+	for _, detail := range []string{"produce a record of 6 bytes at partition", "reset offsets in t: partition 0 from 2 to 0", "resource_type=SILENCE", "operation=DELETE"} {
 		found := false
 		for line := range strings.Lines(log.String()) {
 			found = found || (strings.Contains(line, detail) && strings.Contains(line, "User:alice"))

@@ -56,7 +56,7 @@ func (r *request) checkChange() error {
 	}
 	if r.isRemoteAnonymous() {
 		err := access.Errorf(http.StatusForbidden, "without login, the console makes changes only on localhost: use an SSH tunnel, or enable authentication")
-		r.caller.AuditChange("console", r.http.URL.Path, r.http.Method, err)
+		r.caller.AuditChange("CONSOLE", r.http.URL.Path, r.http.Method, err)
 		return err
 	}
 	return nil

@@ -131,7 +131,7 @@ func resetOffsets(r *request, admin *kadm.Client, body offsetReset) (any, error)
 	} else {
 		err = admin.CommitAllOffsets(r.ctx, g.ID, offsets)
 	}
-	r.caller.AuditChange("group", g.ID, describeReset(g, t, r.image, offsets), err)
+	r.caller.AuditChange("GROUP", g.ID, describeReset(g, t, r.image, offsets), err)
 	return cursor(body.Offsets), kafkaError(err, "")
 }
 

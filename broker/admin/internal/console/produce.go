@@ -69,7 +69,7 @@ func produceRecord(r *request, _ *kadm.Client, body newRecord) (any, error) {
 	if err == nil {
 		detail += fmt.Sprintf(" at partition %d, offset %d", record.Partition, record.Offset)
 	}
-	r.caller.AuditChange("topic", t.Name, detail, err)
+	r.caller.AuditChange("TOPIC", t.Name, detail, err)
 	return producedRecord{record.Partition, record.Offset}, kafkaError(err, "")
 }
 

@@ -64,7 +64,7 @@ func createSilence(r *request, admin *kadm.Client, body newSilence) (any, error)
 		}
 	}
 	err := alterSilences(r, admin, kadm.AppendConfig, []string{s.Encode()})
-	r.caller.AuditChange("silence", s.ID, "add "+s.Encode(), err)
+	r.caller.AuditChange("SILENCE", s.ID, "add "+s.Encode(), err)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func endSilence(r *request, admin *kadm.Client, _ struct{}) (any, error) {
 		return nil, access.Errorf(http.StatusNotFound, "there is no silence %q", id)
 	}
 	err := alterSilences(r, admin, kadm.SubtractConfig, entries)
-	r.caller.AuditChange("silence", id, "end", err)
+	r.caller.AuditChange("SILENCE", id, "end", err)
 	if err != nil {
 		return nil, err
 	}
