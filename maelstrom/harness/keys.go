@@ -104,9 +104,11 @@ func (k *keyGenerator) all() []string {
 func (k *keyGenerator) isCaughtUp(next map[string]int64) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for key, offset := range k.highestAcked {
-		if next[key] <= max(offset, k.highestPolled[key]) {
-			return false
+	for _, highest := range []map[string]int64{k.highestAcked, k.highestPolled} {
+		for key, offset := range highest {
+			if next[key] <= offset {
+				return false
+			}
 		}
 	}
 	return true
