@@ -110,6 +110,9 @@ def member(topic, group, strategy):
     """One of a group, until stdin ends."""
     consumer = KafkaConsumer(topic, bootstrap_servers=ADDRESS, group_id=group, auto_offset_reset="earliest", enable_auto_commit=False,
                              heartbeat_interval_ms=500, partition_assignment_strategy=[STRATEGIES[strategy]])
+    # Without the topic's metadata, the group leader joins twice. Version 3.0.13 never completes that second join if
+    # poll times out during it.
+    consumer.partitions_for_topic(topic)
     told = threading.Event()
     threading.Thread(target=lambda: (sys.stdin.read(), told.set()), daemon=True).start()
     while not told.is_set():
