@@ -11,6 +11,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
+// This file prints the files of a data directory for `pawl dump`; FORMAT.md describes them. The less obvious ones are:
+//   - The base (baseName) is the full checkpoint on which incremental checkpoints build.
+//   - The clean marker (cleanMarkerName) records a clean shutdown.
+//   - A spare is the file of a deleted segment, kept for a new segment to overwrite. That segment then gets a marker
+//     file (markerSuffix), because its own batches may be followed by stale ones of the deleted segment.
+//
+// In the output, a group is a set of journal records that were committed together, and segment=B.G gives a segment's
+// base offset and generation. A truncation or reset of a log raises the generation of its new segments.
+
 // Dump writes a file of a data directory as text. describeQuorum formats a record of the
 // quorum journal. A partly corrupt file is dumped up to the corruption, whose position is in the
 // error.
@@ -157,6 +166,7 @@ func dumpSegment(fsys vfs.FS, name string, w io.Writer) error {
 		pos := len(b) - len(rest)
 		var batch record.Batch
 		batch, rest, err = record.Cut(rest)
+		// In a reused file, the segment ends at the first batch that is invalid or old enough to be stale.
 		if marker != nil && (err != nil || marker.rejects(batch)) {
 			_, err := fmt.Fprintf(w, "pos=%d bytes=%d not shown: the file is reused, and may end with deleted data\n", pos, len(b)-pos)
 			return err
@@ -173,7 +183,8 @@ func dumpSegment(fsys vfs.FS, name string, w io.Writer) error {
 	return nil
 }
 
-// findMarker returns the marker of a segment file that is reused, or nil.
+// findMarker returns the marker of a segment whose file is reused, or nil. The marker's name holds newestStale, the
+// greatest timestamp of the deleted segment's batches.
 func findMarker(fsys vfs.FS, segmentName string) (*reusedFile, error) {
 	names, err := fsys.List(logsDir)
 	prefix := strings.TrimSuffix(segmentName, "log")

@@ -69,6 +69,8 @@ func (s *Shard) shareGroupHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.S
 	out.afterReplay(func(at Moment, out *Out) {
 		g := s.share.byID[body.GroupID]
 		g.extendSession(id, at)
+		// Both calls start a new group epoch with new target assignments if the members or their topics have changed.
+		// They differ only in the cause that the rebalance history shows.
 		if reason == "" {
 			g.refreshTopics(at, out)
 		} else {
@@ -95,7 +97,8 @@ func (s *Shard) admitShareMember(body *kmsg.ShareGroupHeartbeatRequest) (*shareM
 	switch {
 	case g == nil && epoch == leaveEpoch:
 		return nil, shareGroupNotFound(body.GroupID)
-	// Kafka returns GROUP_ID_NOT_FOUND if the group has been deleted, which is fatal to clients.
+	// This includes a group that has been deleted. Kafka then returns GROUP_ID_NOT_FOUND, which is fatal to clients,
+	// whereas UNKNOWN_MEMBER_ID makes them rejoin.
 	case m == nil && epoch != 0:
 		return nil, fmt.Errorf("%w: %s", wire.ErrUnknownMember, body.MemberID)
 	case m == nil && s.share.changes[body.GroupID].needsEmptyGroup():

@@ -15,6 +15,8 @@ import (
 )
 
 // This file encodes and decodes the records of streams groups, with the helpers of consumer_record.go.
+// newValue starts a value with its version, and endStruct ends a struct with an empty list of tagged fields.
+// decodeValue takes one function that reads the fields, and an optional one that reads each tagged field.
 //
 // Source: StreamsGroup*Key.json and StreamsGroup*Value.json.
 

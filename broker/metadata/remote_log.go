@@ -17,7 +17,8 @@ import (
 const MaxRemoteObjects = 1024
 
 // RemoteLog is a record with the complete state of a tiered partition in the object store. An object belongs to the
-// partition once this record lists it, directly or through manifests. It needs LevelObjectStorage.
+// partition once this record lists it, directly or through manifests. The record needs the feature level
+// LevelObjectStorage.
 //
 // A data object (Level 0) holds record batches. A manifest (a higher Level) lists older objects, which keeps this record
 // small. Each covers the offsets [Base, Next).
@@ -34,7 +35,8 @@ type RemoteLog struct {
 	Start record.Offset
 	// Objects are contiguous, and the first holds Start. The last is a data object.
 	Objects []remotelog.Object
-	// Store has the objects. The controller sets it, and it is the same in all logs that have any.
+	// Store identifies the object store that holds Objects. The controller sets it, and it is the same in all logs that
+	// have objects.
 	Store objstore.StoreID
 }
 
@@ -81,7 +83,7 @@ func (d *decoder) remoteLog() *RemoteLog {
 	r := &RemoteLog{Topic: d.id(), Index: d.int32(), Generation: d.int32(), Version: d.int64(), Start: record.Offset(d.int64())}
 	r.Store = objstore.StoreID(d.int64())
 	list := d.bytes(d.length(remotelog.DescriptorBytes) * remotelog.DescriptorBytes)
-	r.Objects, _ = remotelog.DecodeList(list) // fails only for other lengths
+	r.Objects, _ = remotelog.DecodeList(list) // cannot fail, since list is a whole number of descriptors
 	return r
 }
 
@@ -141,7 +143,7 @@ func (m *Image) setRemoteLog(r *RemoteLog) error {
 
 func (m *Image) replaceRemoteLog(r *RemoteLog) {
 	if m.remoteLogs == nil {
-		m.remoteLogs = cloneTree(m.remoteLogs, byKey)
+		m.remoteLogs = cloneTree(m.remoteLogs, byKey) // cloning nil creates an empty tree
 	}
 	m.removeRemoteLog(r.Topic, r.Index)
 	m.remoteLogs.ReplaceOrInsert(keyed[RemoteLog]{keyOf(r.Topic, r.Index), r})

@@ -21,6 +21,7 @@ import (
 // partition starts offline, and so rejects all requests.
 func (t *Table) initFromLog(p *Partition, rec *storage.RecoveredLog, at Moment, out *Out) {
 	p.view = rec.View
+	// If the snapshot cannot be decoded, err skips the steps that need it, and is handled at the end.
 	state, highWatermark, err := decodeSnapshot(rec.Snapshot, at.Now)
 	p.replica = *replica.New(rec.View.Start(), rec.View.End(), highWatermark, epochsOf(rec.View))
 	if err == nil {
@@ -30,7 +31,9 @@ func (t *Table) initFromLog(p *Partition, rec *storage.RecoveredLog, at Moment, 
 		t.raiseProducerIDFloor(p)
 	}
 	if err == nil && len(rec.After) > 0 {
-		t.markChanged(p) // a new snapshot keeps the next restart from postponing these producers' expiry
+		// The replay has dated these batches at.Now. Have the next checkpoint save a new snapshot, or every restart
+		// would date them anew and so postpone their producers' expiry.
+		t.markChanged(p)
 	}
 	if rec.TailLost {
 		attrs := append(p.attrs(), slog.Int64("offset", int64(rec.View.End())))
@@ -50,7 +53,7 @@ func (t *Table) initFromLog(p *Partition, rec *storage.RecoveredLog, at Moment, 
 	// A log that only lacks some bytes can be repaired with ranges from other replicas, and is offline until
 	// then. After any other corruption it must be copied again whole, which takeOfflineForRecopy arranges.
 	if rec.Incomplete && err == nil {
-		t.repairer.addSuspect(p, p.wholeLog(), rec.Damage, at)
+		t.repairer.addSuspect(p, p.wholeLog(), rec.Damage, at) // queues the log for inspection and repair
 		t.takeOffline(p, rec.Damage, at, out)
 	} else if rec.Damage != nil {
 		err = rec.Damage

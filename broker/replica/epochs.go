@@ -9,6 +9,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file uses leader epochs to find where a follower's log diverges from the leader's, and tracks the truncation
+// that follows. It distinguishes three ends of the log: r.synced ends the durable records, r.visible those that
+// followers may fetch, and r.logEnd also includes all in-flight appends.
+
 // EpochStart is a leader epoch and the offset of its first record.
 type EpochStart = storage.EpochStart
 

@@ -35,8 +35,9 @@ func (r rank) compare(q rank) int {
 	return cmp.Or(cmp.Compare(r.size, q.size), cmp.Compare(r.id, q.id))
 }
 
-// makeRoom reports whether the session that a request would create fits in the cache. It
-// evicts other sessions where that is needed and allowed.
+// makeRoom evicts sessions, where that is needed and allowed, and reports whether the session that req would create
+// then fits in the cache. The cache limits the number of sessions (Slots) and their total weight, an estimate of their
+// memory in units of one partition. peer is the follower that sent req, or noPeer for a consumer.
 func (c *Cache) makeRoom(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Instant, out *Out) bool {
 	weight, size := requestWeight(req), 0
 	for i := range req.Topics {

@@ -1,6 +1,10 @@
 package registry
 
-// This file has the reads. Each page of a list is linearizable, but a list of several pages is not a snapshot.
+// This file has the client's read operations. A long list takes several requests, each of which returns one page. Each
+// page is linearizable, but a list of several pages is not a snapshot.
+//
+// A version of a subject names its schema by id, and is called a use of that schema. A version is live unless it is
+// soft-deleted.
 
 import (
 	"context" //pawl:allow sync contexts are only passed on to Send and Backoff
@@ -19,7 +23,8 @@ func (c *Client) Schema(ctx context.Context, id schema.ID) (found rw.Schema, err
 	return found, err
 }
 
-// EachSchema calls visit with each of ids' positions and schemas, until that fails. It holds one page at a time.
+// EachSchema calls visit(i, s) with the schema s of each ids[i], and stops at the first error. It keeps only one page
+// in memory.
 func (c *Client) EachSchema(ctx context.Context, ids []schema.ID, visit func(int, rw.Schema) error) error {
 	for next := 0; next < len(ids); {
 		wanted := ids[next:min(len(ids), next+rw.PageEntries)]
@@ -47,7 +52,9 @@ func (c *Client) MaxID(ctx context.Context) (schema.ID, error) {
 		return 0, err
 	}
 	highest := slices.Max(append(idsOf(versions), 0))
-	later, err := c.listSchemas(ctx, highest) // these are retired or brand new, so few have a text
+	// A higher id belongs to a schema that was registered just now, or whose versions were all permanently deleted. The
+	// latter have lost their text, so this list is cheap to read.
+	later, err := c.listSchemas(ctx, highest)
 	if len(later) > 0 {
 		highest = later[len(later)-1].ID
 	}
@@ -66,7 +73,8 @@ func (c *Client) SchemaByGUID(ctx context.Context, guid schema.GUID) (rw.Schema,
 	return resp.Schemas[0], nil
 }
 
-// Version returns a version, which may be schema.LatestVersion. With deleted it may be soft-deleted.
+// Version returns one version of a subject with its schema. version may be schema.LatestVersion. A soft-deleted version
+// is found only if deleted is set.
 func (c *Client) Version(ctx context.Context, subject string, version int32, deleted bool) (Registered, error) {
 	return c.callForVersion(ctx, rw.Request{Op: rw.OpVersion, Subject: subject, Version: version, Deleted: deleted})
 }
@@ -118,13 +126,14 @@ func Latest(versions []rw.Version) (latest []rw.Version) {
 	return latest
 }
 
-// Uses returns the versions that have a schema, also the soft-deleted ones.
+// Uses returns the versions that use the schema id, including the soft-deleted ones.
 func (c *Client) Uses(ctx context.Context, id schema.ID) ([]rw.Version, error) {
 	versions, _, err := c.listVersions(ctx, rw.Request{Op: rw.OpListUses, Schema: rw.Schema{ID: id}})
 	return versions, err
 }
 
-// listVersions returns all pages of a list of versions, and the digest of each.
+// listVersions reads all pages of a list of versions. It also returns each page's digest, a hash of all the registry's
+// versions and settings, from which the caller can tell whether they changed between pages.
 func (c *Client) listVersions(ctx context.Context, req rw.Request) (versions []rw.Version, digests []uint64, err error) {
 	for {
 		resp, err := c.call(ctx, req)
@@ -155,7 +164,7 @@ func (c *Client) ReferencedBy(ctx context.Context, subject string, version int32
 	}
 }
 
-// HasUse reports whether a version that has a schema satisfies wanted. It reads no further pages once one does.
+// HasUse reports whether any version that uses the schema id satisfies wanted. It stops reading at the first match.
 func (c *Client) HasUse(ctx context.Context, id schema.ID, wanted func(rw.Version) bool) (bool, error) {
 	req := rw.Request{Op: rw.OpListUses, Schema: rw.Schema{ID: id}}
 	for {

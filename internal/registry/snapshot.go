@@ -67,8 +67,11 @@ func (c *Client) Dump(ctx context.Context) (s Snapshot, err error) {
 	return s, err
 }
 
-// dump reads the versions and settings, whose pages must all have one digest. The schemas, which are most of the bytes,
-// are immutable, so reading them later conflicts only with a permanent deletion.
+// dump makes one attempt at a snapshot. If a write interferes, it fails with rw.Stale, on which Client.repeat retries.
+//
+// It reads the versions and settings first. Each of their pages has a digest, a hash of all versions and settings at
+// that moment, so equal digests mean that the pages describe one state. The schemas, which are most of the bytes, are
+// immutable, so reading them later conflicts only with a permanent deletion.
 func (c *Client) dump(ctx context.Context) (Snapshot, error) {
 	changed := rw.Errorf(rw.Stale, "The registry keeps changing while it is read")
 	versions, digests, err := c.listVersions(ctx, rw.Request{Op: rw.OpListVersions})
@@ -86,7 +89,7 @@ func (c *Client) dump(ctx context.Context) (Snapshot, error) {
 	if err != nil {
 		return Snapshot{}, err
 	}
-	if err := checkComplete(versions, schemas); err != nil {
+	if err := checkNoLostSchemas(versions, schemas); err != nil {
 		return Snapshot{}, err
 	}
 	if complete := retireUnused(schemas, versions); !complete {
@@ -95,8 +98,9 @@ func (c *Client) dump(ctx context.Context) (Snapshot, error) {
 	return Snapshot{rw.Entries{Schemas: schemas, Versions: versions, Settings: settings}}, nil
 }
 
-// retireUnused clears the content of the schemas that none of versions has, such as those registered after the versions
-// were read. Only their ids stay reserved. It reports false if a version's schema has been permanently deleted.
+// retireUnused clears the content of each schema that no element of versions uses, such as one that was registered
+// after the versions were read. Only its id stays reserved. retireUnused returns false if a schema that is used has
+// been permanently deleted in the meantime.
 func retireUnused(schemas []rw.Schema, versions []rw.Version) (complete bool) {
 	needed := map[schema.ID]bool{}
 	for _, v := range versions {
@@ -112,8 +116,9 @@ func retireUnused(schemas []rw.Schema, versions []rw.Version) (complete bool) {
 	return len(needed) == 0
 }
 
-// checkComplete returns an error if a version's schema has no record, which not even a permanent deletion removes.
-func checkComplete(versions []rw.Version, schemas []rw.Schema) error {
+// checkNoLostSchemas returns an error if a version's schema id is missing from schemas. Even a permanent deletion
+// leaves the id listed, so this means data loss, and a retry would not help.
+func checkNoLostSchemas(versions []rw.Version, schemas []rw.Schema) error {
 	for _, v := range versions {
 		if _, found := slices.BinarySearchFunc(schemas, v.ID, func(s rw.Schema, id schema.ID) int { return cmp.Compare(s.ID, id) }); !found {
 			return fmt.Errorf("version %d of subject %q has schema id %d, which the registry's log has lost; delete that version permanently",

@@ -5,8 +5,8 @@ import "github.com/pawlbroker/pawl/sim/kernel"
 // Search configures how a run looks for bugs: how its faults are paced and aimed, and which scripted scenarios it
 // runs. A zero field is off.
 type Search struct {
-	// Burst is the most disruptive faults that are injected before clients must have made
-	// progress again. Faults that fall due meanwhile wait.
+	// Burst is the maximum number of disruptive faults that are injected before clients must have made progress again.
+	// Faults that fall due meanwhile wait.
 	Burst int64
 	// MaxFaultMillis caps the drawn duration of a fault.
 	MaxFaultMillis int64
@@ -118,6 +118,7 @@ func (c *Config) useDefaultTimeouts() {
 	c.LagMillis = max(c.LagMillis, 5000)
 }
 
+// minPatienceMillis returns the shortest request timeout that the run's clients may have, or 0 if any will do.
 func (c *Config) minPatienceMillis() int64 {
 	// A run with Upgrade starts at the base feature level, where a read without a valid lease waits for the
 	// next heartbeat. With a short or no lease, the clients' request timeout (PatienceMillis) must allow

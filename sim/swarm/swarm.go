@@ -292,7 +292,7 @@ func (c *Config) fields() []field {
 	return append(out, c.searchFields()...)
 }
 
-// String returns the settings that differ from Plain, as name=value words.
+// String returns the settings that differ from Plain, the simplest configuration, as name=value words.
 func (c Config) String() string {
 	var b strings.Builder
 	plain := Plain()
@@ -380,7 +380,8 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Base returns the configuration of a small run without faults.
+// Base returns the configuration of a small run without faults, from which Draw starts. It is distinct from Plain,
+// which has the defaults of the text form, and from Baseline, which is for measured runs.
 func Base() Config {
 	return Config{
 		DurationMillis: 2000, Nodes: 1, Voters: 1, Replication: 1, MinISR: 1, LagMillis: 30_000, SessionMillis: 9000,
@@ -404,6 +405,7 @@ func pick(rng *rand.Rand, choices ...int64) int64 { return choices[rng.IntN(len(
 // its own can be added without changing what a seed draws for the others.
 func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config {
 	c := draw(seed, nodes, duration, faults, drawInterval)
+	// If the run has no object store, disable all faults of the store. The callback would select those to keep.
 	c.dropStoreFaults(func(Fault) bool { return false })
 	return c
 }

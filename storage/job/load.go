@@ -10,6 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file runs the Load job, with which a coordinator reads back its log. The job decodes the records of one region,
+// a byte range of a segment file, whose first batch must hold the offset Load.From.
+
 // TxnBatch attributes the loaded records with offsets in [Base, Next) to a transaction.
 type TxnBatch struct {
 	Base, Next    record.Offset

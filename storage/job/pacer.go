@@ -2,9 +2,10 @@ package job
 
 import "time"
 
-// A Pacer gives the background work of one directory a lower priority than its appends. While appends arrive, the
-// host delays the result of each background job by a multiple of the time that the job took. The next job of that
-// compaction or reader follows the result, so each of them leaves the disk and a processor mostly free.
+// A Pacer gives the background work of one directory, such as compaction and consumers' reads from disk, a lower
+// priority than its appends. While appends arrive, the host delays the result of each background job by a pause, a
+// multiple of the time that the job took. A compaction or a consumer starts its next job only after that result, so
+// each of them leaves the disk and a processor mostly free.
 //
 // No work starves: a pause never slows it below a multiple of the append rate, so that it still catches up. A Pacer
 // does no I/O and no locking, and the production host and the simulator both use it. Its times are on one monotonic
@@ -25,7 +26,7 @@ const (
 	MaxPause = 50 * time.Millisecond
 	// minPause is the shortest pause. A shorter one is skipped.
 	minPause = 500 * time.Microsecond
-	// cachedTimePerMiB is the time within which a read must have come from the page cache. It then gets no pause.
+	// A read that is faster than cachedTimePerMiB is taken to have come from the page cache, and gets no pause.
 	cachedTimePerMiB = 150 * time.Microsecond
 )
 

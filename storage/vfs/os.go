@@ -31,6 +31,8 @@ type OSFile interface {
 // returns errors.ErrUnsupported if f has no descriptor, and io.EOF if it is a
 // removed file of a Cache.
 func WithOSFile(f File, use func(*os.File) error) error {
+	// A handle is a file of a Cache. After sendfile a socket may still refer to the file's pages, so the Cache must
+	// know to evict them before it recycles the file for other data.
 	if h, ok := f.(*handle); ok {
 		h.markSent()
 	}
@@ -60,8 +62,8 @@ type Counts struct {
 type Counted interface{ Counts() Counts }
 
 type osFS struct {
-	root string
-	syncer
+	root   string
+	syncer // the I/O totals and the first sync error, which all files share
 }
 
 // ObserveSyncs makes a file system from OS call f, concurrently, with the duration of

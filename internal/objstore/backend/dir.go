@@ -43,6 +43,7 @@ func (d dirStore) Put(key string, body io.ReaderAt, size int64) error {
 	}
 	reader := newBodyReader(body, size)
 	err := d.put(key, reader)
+	// finish returns any error from reading body. That takes precedence, since it is not a failure of the store.
 	return cmp.Or(reader.finish(key), d.classify("put", key, err))
 }
 
@@ -173,6 +174,7 @@ func (d dirStore) delete(key string) error {
 		return err
 	}
 	err := os.Remove(d.path(key))
+	// Deleting an object that does not exist succeeds. With ENOTEMPTY, the key is only a prefix of other keys.
 	if isMissing(err) || errors.Is(err, syscall.ENOTEMPTY) {
 		return d.checkRoot()
 	}
@@ -263,6 +265,8 @@ func isMissing(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
 }
 
+// checkRoot returns an error unless root is a directory. It keeps a missing store, such as one that is not mounted,
+// from being taken for an empty one.
 func (d dirStore) checkRoot() error {
 	_, err := os.Stat(d.root + string(filepath.Separator) + ".")
 	return err

@@ -1,5 +1,5 @@
-// Package avro implements Avro schemas, with the stored text and the compatibility verdicts of
-// Apache Avro's Java library. docs/schema-avro.md has the rules.
+// Package avro implements Avro schemas for the schema registry. It prints schemas and judges their compatibility as
+// Apache Avro's Java library does. docs/schema-avro.md has the rules.
 //
 // The package has its own schema tree and codec, because github.com/twmb/avro rejects schemas that
 // registries hold, and cannot limit the size of a decoded value. The tests compare the two codecs.
@@ -14,14 +14,15 @@ import (
 
 type avroSchema struct {
 	root *node
-	text string
+	text string // the stored text: root as printed by format, which the registry keeps in place of the source
 }
 
 // Parse parses an Avro schema. The caller enforces the limits on the size of src.
 func Parse(src schema.Source) (schema.Schema, error) {
 	types := map[name]*node{}
 	for _, imported := range src.Imports {
-		// An import is already stored, so it is parsed leniently.
+		// An import is a schema that src references. It is already stored, so flaws that older registries accepted,
+		// such as an invalid default, are tolerated.
 		p := parser{types: types, lenient: true, imported: true}
 		if _, err := p.parse(imported.Text); err != nil {
 			return nil, fmt.Errorf("%w: reference %.100q: %w", schema.ErrInvalid, imported.Name, err)
@@ -34,7 +35,7 @@ func Parse(src schema.Source) (schema.Schema, error) {
 	}
 
 	// The stored text must parse again, but it can be longer and deeper than the source.
-	text := format(root, false)
+	text := format(root, false) // not normalized
 	if len(text) > schema.MaxTextBytes {
 		return nil, fmt.Errorf("%w: its stored form has %d bytes, and the limit is %d", schema.ErrInvalid, len(text), schema.MaxTextBytes)
 	}

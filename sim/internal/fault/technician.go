@@ -57,7 +57,8 @@ func (op *operator) repair() {
 	if c.Ended() {
 		return
 	}
-	// A node with a new disk cannot vote at first, so the quorum needs all the others.
+	// A node with a new disk cannot vote at first, so the quorum needs all the others. No disk is therefore replaced
+	// while the simulation keeps a node from starting (HeldDown).
 	anyHeldDown := slices.ContainsFunc(c.Machines, func(m *cluster.Machine) bool { return m.HeldDown })
 	for _, m := range c.Machines {
 		switch {
@@ -69,7 +70,7 @@ func (op *operator) repair() {
 		// start reads the log again.
 		case m.Node != nil && !m.Corrupted && op.needsRestart(m):
 			c.Count("started again after a read error")
-			m.Kill()
+			m.Kill() // the machine starts a new process after a while
 		}
 	}
 	op.clients.Repair()
@@ -93,7 +94,7 @@ func (op *operator) needsRestart(m *cluster.Machine) bool {
 	isOtherNode := func(n metadata.NodeID) bool { return n != m.NodeID() }
 	return slices.ContainsFunc(m.Node.Table().Status(), func(s partition.Status) bool {
 		p, ok := op.cluster.Check.Newest().Partition(s.Log.Topic, s.Log.Partition)
-		lossy := op.cluster.LossyTopics[s.Topic] && op.cluster.Check.WasAltered(m.Index) // its operator elects another replica
+		lossy := op.cluster.LossyTopics[s.Topic] && op.cluster.Check.WasAltered(m.Index)
 		canBeCopied := ok && slices.ContainsFunc(p.ISR, isOtherNode)
 		return s.Damage != nil && !lossy && !canBeCopied
 	})

@@ -10,7 +10,10 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// Blocking requests for the verify hooks.
+// This file has blocking requests, which run the simulation until their response arrives. Workloads use them in their
+// final checks (hooks.verify), once the faults and the load have ended. The requests go over Set.Probe, the connections
+// that are reserved for checks and scenarios. They wait for at most cluster.HealLimit, the time in which anything must
+// complete without faults.
 
 // requestOnce sends a request to the leader of p, or to any node if p is nil, and runs the simulation until
 // it completes. If it never does, the error is kafka.ErrNoResponse.
@@ -31,7 +34,7 @@ func (s *Set) requestOnce(p *history.Partition, req kmsg.Request) (resp kmsg.Res
 }
 
 // requestWithRetries sends req to the leader of p, or to any node if p is nil, until a response has no error. It
-// returns nil if the run has failed or progress is no longer required.
+// returns nil if the run has failed or faults have destroyed more than the cluster can repair (LivenessWaived).
 func (s *Set) requestWithRetries(p *history.Partition, req kmsg.Request) kmsg.Response {
 	return s.requestUntil(s.LivenessWaived, p, req)
 }

@@ -13,7 +13,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
 )
 
-// This file creates, finds and removes consumer instances.
+// This file creates, finds and removes consumer instances. An instance is a Kafka consumer that the proxy keeps for an
+// HTTP client between its requests. One request at a time may use it: the channel consumer.turn is its lock, which a
+// send takes and a receive releases. Canceling consumer.ctx closes the instance.
 
 const (
 	maxConsumers             = 256
@@ -21,7 +23,7 @@ const (
 	consumerIdleTimeout      = 5 * time.Minute
 )
 
-// consumerKey includes the principal, so that no other can use an instance or learn that it exists.
+// consumerKey includes the principal, so that no other principal can use an instance or learn that it exists.
 type consumerKey struct{ principal, group, name string }
 
 // consumerTable has the consumer instances of a node.
@@ -117,10 +119,11 @@ func (t *consumerTable) release(c *consumer) {
 	<-c.turn
 }
 
-// onConsumer returns an endpoint that has the instance in the path to itself while it runs.
+// onConsumer turns e into an endpoint that finds the instance named in the URL, and locks it while e runs.
 func onConsumer(e func(*request, *consumer) (any, error)) endpoint {
 	return func(r *request) (any, error) {
-		// Even a GET changes an instance: it advances the positions, and delays the expiry.
+		// CheckChange rejects cross-site requests. Even a GET needs that, because it changes the instance: it advances
+		// the positions, and delays the expiry.
 		if err := r.caller.CheckChange(); err != nil {
 			return nil, err
 		}
@@ -135,6 +138,7 @@ func onConsumer(e func(*request, *consumer) (any, error)) endpoint {
 				return nil, err
 			}
 		}
+		// Closing the instance also cancels this request.
 		ctx, cancel := context.WithCancel(r.ctx)
 		defer cancel()
 		stop := context.AfterFunc(c.ctx, cancel)

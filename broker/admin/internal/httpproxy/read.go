@@ -10,13 +10,14 @@ import (
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
 )
 
-// readRecords returns the records of a partition from an offset on, in the format that Accept names.
+// readRecords is the endpoint that reads one partition without a consumer group. It responds with the records from the
+// requested offset on, in the format that the Accept header names.
 func readRecords(r *request) (any, error) {
 	tp, partition, err := r.authorizedPathPartition(kmsg.ACLOperationRead)
 	if err != nil {
 		return nil, err
 	}
-	offset, err := r.intParam("offset", -1, 0, math.MaxInt64)
+	offset, err := r.intParam("offset", -1, 0, math.MaxInt64) // -1 if it is absent
 	if err != nil {
 		return nil, err
 	}
@@ -35,6 +36,7 @@ func readRecords(r *request) (any, error) {
 		return nil, access.Errorf(http.StatusNotAcceptable, "Accept must have %s, where FORMAT is %s",
 			format("FORMAT").mediaType(), formatNames)
 	}
+	// The page collects the records of the response. Its deadline ends the wait for them.
 	page, err := r.newPage(formats[0], defaultPollTimeout)
 	if err != nil {
 		return nil, err
@@ -47,13 +49,15 @@ func readRecords(r *request) (any, error) {
 
 	f := fetcher{client: client, page: page, isolation: isolation}
 	c := &cursor{topicPartition: tp, topicID: partition.Topic, offset: offset}
+	// Each round sends one Fetch, adds its records to the page, and leaves its error in c.err. Respond as soon as there
+	// are records or a permanent error. At the deadline, respond with the last round's error or an empty page.
 	for {
 		f.fetchRound(r.ctx, []*cursor{c})
 		expired := !time.Now().Before(page.deadline) || r.ctx.Err() != nil
 		switch {
 		case !page.isEmpty(), expired && c.err == nil:
 			page.send(r)
-			return responded{}, nil
+			return responded{}, nil // tells the caller that the response is already written
 		case c.err != nil && (expired || !isTransient(c.err)):
 			return nil, c.failure()
 		}

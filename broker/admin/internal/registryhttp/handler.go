@@ -27,7 +27,8 @@ type route struct {
 	serve          func(*request) (any, error)
 }
 
-// stream is a result that writes its own response. If it fails before its first write, the error is the response.
+// stream is a result of route.serve that writes its own response. If it fails before its first write, the error is the
+// response. If it fails later, it returns errIncomplete.
 type stream func(http.ResponseWriter) error
 
 // routes lists the API. The columns are method, path, summary, query parameters, body, response and handler.
@@ -102,7 +103,7 @@ func buildVersion() (v versionBody) {
 	return v
 }
 
-// Handler returns the API. It must be behind access.Guard.Service.
+// Handler returns the API. It must be wrapped in access.Guard.Service, which authenticates the caller.
 func Handler(service *schemas.Service, clusterID string) http.Handler {
 	mux := http.NewServeMux()
 	methods := map[string][]string{} // by pattern
@@ -114,6 +115,7 @@ func Handler(service *schemas.Service, clusterID string) http.Handler {
 		methods[pattern] = append(methods[pattern], ro.method)
 		mux.HandleFunc(ro.method+" "+pattern, func(w http.ResponseWriter, r *http.Request) { ro.handle(service, w, r) })
 	}
+	// A pattern without a method catches a path's other methods, so that the 405 has the API's error format.
 	for pattern, allowed := range methods {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Allow", strings.Join(allowed, ", "))

@@ -13,8 +13,11 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
-// View is the registry as one caller may use it. Its methods are those of registry.Client, and their errors have an
-// HTTP status. Reading a subject needs DESCRIBE on its topic, and lists omit the other subjects.
+// View is the registry as one caller may use it. Each method checks the caller's ACLs and calls its counterpart in
+// registry.Client. Reading a subject needs DESCRIBE on its topic, and lists omit the other subjects.
+//
+// Errors have an HTTP status. withStatus adds it to an error of the client, and result does so for a (value, error)
+// pair.
 type View struct {
 	service *Service
 	client  *registry.Client
@@ -47,11 +50,12 @@ func (v *View) isHidden(version rw.Version) bool {
 	return !v.caller.Allowed(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topicOf(version.Subject))
 }
 
+// visible takes the results of a list call, and removes the versions that the caller may not read.
 func (v *View) visible(versions []rw.Version, err error) ([]rw.Version, error) {
 	return result(slices.DeleteFunc(versions, v.isHidden), err)
 }
 
-// requireID returns an error unless the caller may read a subject that has a schema.
+// requireID returns an error unless the caller may read at least one subject that uses the schema id.
 func (v *View) requireID(ctx context.Context, id schema.ID) error {
 	readable, err := v.client.HasUse(ctx, id, func(use rw.Version) bool { return !v.isHidden(use) })
 	if err != nil || readable {
@@ -71,7 +75,8 @@ func (v *View) ListVersions(ctx context.Context, prefix string) ([]rw.Version, e
 	return v.visible(v.client.ListVersions(ctx, prefix))
 }
 
-// EachSchema calls visit with the schema of each version, which must come from one of the view's lists.
+// EachSchema calls visit with the schema of each version. It checks no permission, so versions must come from one of
+// the view's lists.
 func (v *View) EachSchema(ctx context.Context, versions []rw.Version, visit func(registry.Registered) error) error {
 	ids := make([]schema.ID, len(versions))
 	for i, version := range versions {
@@ -129,7 +134,7 @@ func (v *View) SchemaByGUID(ctx context.Context, guid schema.GUID) (rw.Schema, e
 	return s, nil
 }
 
-// Uses returns the versions that have a schema.
+// Uses returns the versions that use the schema id. It denies a caller that may read none of them.
 func (v *View) Uses(ctx context.Context, id schema.ID) ([]rw.Version, error) {
 	if err := v.requireID(ctx, id); err != nil {
 		return nil, err
@@ -154,11 +159,13 @@ func (v *View) Settings(ctx context.Context, subject string) (registry.Settings,
 	return result(v.client.Settings(ctx, subject))
 }
 
-// Serialized returns a Protobuf schema that the view has returned as a file descriptor in base64, and any other as it is.
+// Serialized converts a Protobuf schema to a file descriptor in base64. For other formats it returns the text
+// unchanged. It checks no permission, so content must come from this view.
 func (v *View) Serialized(ctx context.Context, content rw.Content) (string, error) {
 	if content.Format != schema.Protobuf {
 		return content.Text, nil
 	}
+	// withParser limits how many requests parse schemas at once.
 	return withParser(ctx, v.service, func() (string, error) {
 		parsed, err := v.client.ParseStored(ctx, content)
 		if err != nil {

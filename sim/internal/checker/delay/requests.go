@@ -18,17 +18,24 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// This file bounds the time in which a node responds. beginRequest gives each request a time limit and a scope, which
-// is what it may wait for. The limit runs from the time when all of that is quiet, or free of disturbances (requestQuiet).
+// This file checks that a node responds to each request in time. beginRequest gives the request a time limit and a
+// scope, which is the parts of the cluster that it may wait for. Faults in those parts excuse a delay, so the limit
+// runs only once all of them are quiet: they have had time to recover from their last disturbance. Each method whose
+// name ends in Quiet returns that instant for some part, and requestQuiet takes the latest.
+//
+// Limits are built from roundTrip, the bound for one replicated write. withDrift extends a timeout of the broker to
+// allow for a slow clock.
 
 // requests holds the requests, of clients and of other nodes, that have no response yet.
 type requests struct {
 	pending [][]request // by machine
-	// blockedUntil has, by machine, the latest time at which the controller held one of its forwarded requests that
-	// may wait for any node. Responses keep their order, so its later ones wait too.
+	// blockedUntil has, by machine, the time until which its requests to the controller may be blocked. It advances
+	// while the controller holds a request with needsEverything that the machine has forwarded. Responses keep their
+	// order, so the machine's later requests wait too.
 	blockedUntil []clock.Instant
-	// markerLinkBusyAt has, by machine, the latest time at which another node had held one of its requests on
-	// wire.LinkMarker for a whole round. Its later markers wait behind that one, whatever their partitions.
+	// markerLinkBusyAt has, by machine, the latest time at which a request that it sent on wire.LinkMarker, the
+	// connection for transaction markers, had been pending for longer than roundTrip. The machine's later markers wait
+	// behind that request, whatever their partitions.
 	markerLinkBusyAt []clock.Instant
 	// longestRebalance is the longest time for which a member may hold up its group.
 	longestRebalance time.Duration
@@ -38,7 +45,7 @@ type requests struct {
 type scope uint8
 
 const (
-	needsQuorum       scope = 1 << iota // also for a lease
+	needsQuorum       scope = 1 << iota // the metadata quorum, on which a node's lease also depends
 	needsOffsets                        // __consumer_offsets
 	needsTransactions                   // __transaction_state
 	needsShareState                     // __share_group_state
@@ -47,17 +54,19 @@ const (
 	needsStore                          // the object store
 )
 
+// request is a request that a node has received and not yet responded to.
 type request struct {
-	caller     broker.Caller
-	key        int16
-	forwarder  metadata.NodeID // or NoNode
-	sender     metadata.NodeID // of a request on wire.LinkMarker, or NoNode
-	since      clock.Instant
-	term       quorum.Term // of the controller that the node knew then
-	limit      time.Duration
-	scope      scope
-	partitions []partitionName
-	// partitionsQuiet is when the partitions were found to be quiet. It outlasts one that is deleted.
+	caller       broker.Caller
+	key          int16
+	forwarder    metadata.NodeID // the node that forwarded it to the controller, or NoNode
+	markerSender metadata.NodeID // the node that sent it on wire.LinkMarker, or NoNode
+	since        clock.Instant   // when it arrived
+	term         quorum.Term     // of the controller that the node knew then
+	limit        time.Duration
+	scope        scope
+	partitions   []partitionName
+	// partitionsQuiet is the time from which the partitions and the links to their leaders are quiet. It is kept
+	// between checks, so that a partition's disturbance still counts after the partition is deleted.
 	partitionsQuiet clock.Instant
 }
 
@@ -75,11 +84,11 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 		return
 	}
 	r := request{caller: req.Caller, key: req.Body.Key(), since: c.Kernel.Now(), limit: c.roundTrip(), scope: needsQuorum}
-	r.forwarder, r.sender = metadata.NoNode, metadata.NoNode
+	r.forwarder, r.markerSender = metadata.NoNode, metadata.NoNode
 	if req.Forwarded {
 		r.forwarder = req.Peer
 	} else if req.Peer != wire.NoPeer && wire.LinkOf(req.Body) == wire.LinkMarker {
-		r.sender = req.Peer
+		r.markerSender = req.Peer
 	}
 	if q := m.Node.Quorum(); q != nil && m.Node.Connected() {
 		r.term = q.Leader().Term
@@ -188,8 +197,9 @@ func (c *checker) validatesSchemas(name partitionName) bool {
 	return ok && (name.topic == topic.Name || name.id == topic.ID)
 }
 
-// confirmation is how long a read may wait for the next heartbeat, because its leader has no lease. Later feature
-// levels ask the replicas instead.
+// confirmation returns how long a leader without a valid lease may take to confirm that it still leads. At worst it
+// waits for its next heartbeat to the controller; at later feature levels it asks the replicas instead. Runs with the
+// default lease (LeaseMillis is 0) get no such allowance.
 func (c *checker) confirmation() time.Duration {
 	if c.Config.Timing.LeaseMillis == 0 {
 		return 0
@@ -229,14 +239,15 @@ func (c *checker) checkRequest(m *cluster.Machine, r *request) {
 	if r.forwarder != metadata.NoNode && r.scope&needsEverything != 0 {
 		c.requests.blockedUntil[c.Machine(r.forwarder).Index] = c.Kernel.Now().Add(sampleInterval)
 	}
-	if now := c.Kernel.Now(); r.sender != metadata.NoNode && now.Sub(r.since) > c.roundTrip() {
-		c.requests.markerLinkBusyAt[c.Machine(r.sender).Index] = now
+	if now := c.Kernel.Now(); r.markerSender != metadata.NoNode && now.Sub(r.since) > c.roundTrip() {
+		c.requests.markerLinkBusyAt[c.Machine(r.markerSender).Index] = now
 	}
 	limit := r.limit
 	if r.scope&needsMembers != 0 {
 		limit += c.requests.longestRebalance
 	}
 	key := waitKey{check: "requests are not delayed", what: kmsg.NameForKey(r.key), node: m.NodeID(), id: "pending"}
+	// bound reports a violation if more than limit has passed since both the arrival and the quiet time.
 	c.bound(key, r.since, limit, func() clock.Instant { return c.requestQuiet(m.NodeID(), r) })
 }
 

@@ -12,13 +12,14 @@ import (
 )
 
 // reachabilityTracker tells the replication checker when the cluster has been free of faults for so
-// long that fencing a broker or shrinking an ISR would be a bug. It makes no check of its own.
+// long that fencing a broker or shrinking an ISR would be a bug. It makes no check of its own, and only supplies
+// that checker's callbacks Heard and Peace.
 type reachabilityTracker struct {
 	base
 	term      quorum.Term // of the latest controller
 	termStart clock.Instant
-	// lastNotServing is the latest step of a node that did not serve. A start may take long after the last fault, if
-	// there is no controller.
+	// lastNotServing is when a node last handled an event while it was not serving clients. That counts as a
+	// disturbance, because without a controller a node may still be starting long after the last fault.
 	lastNotServing clock.Instant
 }
 

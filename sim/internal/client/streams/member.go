@@ -16,6 +16,13 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
+// This file simulates one member of the streams group. A member's assignment gives it a role for each task, in the
+// order none < standby < active. A move to a lesser role is a revocation.
+//
+// The member reports what it receives and revokes to two checkers. App.Active checks that no task is active on two
+// members. App.Held checks that no two threads of one process hold the same task in any role. A reported task counts as
+// the member's (its claim) until it revokes the task or the coordinator could have expired it.
+
 // Member is a stream thread. In each turn (a call of Happen by the run's schedule) it sends one heartbeat, whose
 // response schedules the next turn. Until Retire it also commits, stalls, is slow to revoke, crashes, leaves and rejoins.
 type Member struct {
@@ -32,12 +39,14 @@ type Member struct {
 	// assigned is the coordinator's last assignment, and owned the one that the member runs. They differ while it
 	// is slow to revoke.
 	assigned, owned assignment
-	mustReport      bool                   // the coordinator may not know owned
+	mustReport      bool                   // the next heartbeat must list owned, which the coordinator may not know
 	confirmed       ownership.Confirmation // the last successful heartbeat
-	// settledAt is when it sent the last heartbeat that left nothing to revoke. No rebalance timeout began earlier.
+	// settledAt is when the member sent the last heartbeat whose response left it nothing to revoke. Neither its
+	// session timeout nor its rebalance timeout can have begun earlier, so it stays in the group for at least
+	// App.Timeout from then.
 	settledAt     clock.Instant
 	endpointEpoch int32
-	endpoints     map[uint16]assignment // by port
+	endpoints     map[uint16]assignment // the tasks of all members as the coordinator last listed them, by port
 
 	retired, stopped bool
 }
@@ -77,7 +86,8 @@ func (m *Member) inGroup() ownership.Member {
 	return ownership.Member{Group: Group, ID: m.id, Instance: m.instance()}
 }
 
-// inProcess is the member's identity for App.Held. A task may pass between threads within one epoch.
+// inProcess is the member's identity for App.Held, which treats each process as a group. Mixed turns off the check that
+// a task has one owner per epoch, because it may pass between threads within one epoch.
 func (m *Member) inProcess() ownership.Member {
 	return ownership.Member{Group: m.process(), ID: m.id, Mixed: true}
 }
@@ -139,7 +149,7 @@ func (m *Member) Happen(kernel.EventType, uint64) {
 	}
 }
 
-// abandonTasks makes the next heartbeat a join.
+// abandonTasks gives up all tasks and the membership, which makes the next heartbeat a join.
 func (m *Member) abandonTasks() {
 	m.epoch, m.assigned = 0, assignment{}
 	m.adoptAssignment()
@@ -149,6 +159,7 @@ func (m *Member) abandonTasks() {
 
 // adoptAssignment makes the member run what it is assigned, and tells the checkers what it revokes.
 func (m *Member) adoptAssignment() {
+	// lost returns the tasks whose role drops from at least r to below r.
 	lost := func(r role) []int32 {
 		return slices.DeleteFunc(m.owned.atLeast(r), func(number int32) bool { return m.assigned[number] >= r })
 	}
@@ -259,6 +270,7 @@ func (m *Member) updateEndpoints(r *kmsg.StreamsGroupHeartbeatResponse) {
 	if r.PartitionsByUserEndpoint != nil {
 		m.endpoints = map[uint16]assignment{}
 	}
+	// Tasks are numbered consecutively: first the partitions of Input, then those of the repartition topic.
 	firstTask := map[string]int32{Input: 0, repartitionTopic: InputPartitions}
 	for _, e := range r.PartitionsByUserEndpoint {
 		var tasks assignment

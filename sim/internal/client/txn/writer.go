@@ -9,6 +9,10 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
+// This file has the writer, a simulated producer that runs one transaction after another. Each time that it is
+// scheduled, it calls its act function. It also misbehaves on purpose: misbehaves(n) is true n percent of the time, and
+// never for a producer that is wellBehaved.
+
 // StartWriter starts a producer of multi-partition transactions. Writers that share a
 // transactional id keep fencing each other.
 func (w *Workload) StartWriter(cfg ProducerConfig, maxPause time.Duration) *Client {
@@ -17,7 +21,7 @@ func (w *Workload) StartWriter(cfg ProducerConfig, maxPause time.Duration) *Clie
 	return p.Client
 }
 
-// CommitOnce starts a well-behaved writer that retires after its first commit.
+// CommitOnce starts a well-behaved writer that stops (retires) after its first commit.
 func (w *Workload) CommitOnce(cfg ProducerConfig) *Client {
 	p := w.newProducer(cfg, 10*time.Millisecond)
 	p.wellBehaved = true
@@ -34,7 +38,8 @@ func (w *Workload) CommitOnce(cfg ProducerConfig) *Client {
 // write runs one transaction that produces to two or three random partitions.
 func (p *producer) write() {
 	p.turns.Describe("write a transaction")
-	// Sometimes skip the epoch bump that the classic protocol needs after a request without a response.
+	// Sometimes skip the epoch bump that the classic protocol (before Version2, KIP-890) needs after a request without
+	// a response.
 	skipBump := p.misbehaves(30)
 	p.ensureEpoch(skipBump, func() {
 		t := p.begin()
@@ -54,7 +59,8 @@ func (p *producer) write() {
 func (p *producer) drawPartitions() []history.Partition {
 	partitions := p.Partitions()
 	p.rng.Shuffle(len(partitions), func(i, j int) { partitions[i], partitions[j] = partitions[j], partitions[i] })
-	// A transaction that includes a partition without a leader blocks its id until there is one.
+	// A transaction that includes a partition without a leader blocks its transactional id until there is one. An Eager
+	// producer, which is tuned to get work done during faults, usually avoids such partitions.
 	if p.Eager && !p.misbehaves(10) {
 		hasNoLeader := func(partition history.Partition) bool { return !p.HasLeader(partition) }
 		if available := slices.DeleteFunc(slices.Clone(partitions), hasNoLeader); len(available) > 0 {
@@ -71,7 +77,8 @@ func (t *transaction) writeTo(partitions []history.Partition) {
 	addPartitions := func() { t.addPartitions(partitions...) }
 	produce := func() { t.produceToEach(partitions) }
 	produceAgain := func() { t.produceToEach(repeated) }
-	// The transaction may also look up a timestamp before it ends, to check that its records are hidden.
+	// withObservation sometimes adds lookUp as the last step. It looks up a timestamp while the transaction is still
+	// open, to check that its records are hidden.
 	lookUp := func() { t.lookUpCommitted(partitions[0]) }
 	t.run(t.withObservation(lookUp, addPartitions, produce, produceAgain)...)
 }

@@ -83,8 +83,9 @@ func errorName(code int16) string {
 	return fmt.Sprint("ERROR_", code)
 }
 
-// countErrors counts the entries of a response that have an error code. An entry with an error is one
-// failure, whatever it contains. An entry without one is a success only if it contains no such entries.
+// countErrors counts the successful and the failed entries of a response. An entry is any struct with an ErrorCode
+// field. One with a nonzero code is one failure, whatever it contains. One with code 0 counts as its nested entries, or
+// as one success if it has none.
 func countErrors(v reflect.Value) (successes, failures int) {
 	add := func(v reflect.Value) {
 		s, f := countErrors(v)

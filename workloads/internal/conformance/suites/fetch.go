@@ -11,6 +11,9 @@ import (
 
 // These suites cover Fetch, with and without sessions, and the APIs that look up or delete offsets.
 // record_batches.go has the helpers that build and decode batches.
+//
+// A suite only generates requests: Sequence.Send sends each to both Kafka and pawl, and compares the responses. d.Pick
+// chooses any of its values. d.Mostly chooses its first value nine times in ten, and otherwise one of the rest.
 
 func init() {
 	register(d.Suite{Name: "fetch", Weight: 4, Run: fetchWithoutSession, Rules: fetchRules, Fields: map[string]d.Field{
