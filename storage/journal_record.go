@@ -2,7 +2,8 @@ package storage
 
 // This file encodes and decodes the records of the logs' journal. An extent is a range of batches in a
 // segment that a record refers to instead of holding a copy. A generation is the number in a segment's file
-// name that keeps the name unique when a log is truncated, reset or compacted.
+// name that keeps the name unique when a log is truncated, reset or compacted. A partition snapshot is the state of a
+// partition's producers and its high watermark as of an offset, which storage keeps as opaque bytes.
 
 import (
 	"encoding/binary"
@@ -48,7 +49,7 @@ type journalRecord struct {
 	batches []byte // kindBatches
 
 	// These fields describe an extent, which is a kindExtent or a kindUnsynced.
-	extentBytes int64         // bytes
+	extentBytes int64         // total size of the batches
 	firstOffset record.Offset // base offset of the first batch
 	headersCRC  uint32        // CRC-32C of the batches' headers
 

@@ -40,7 +40,7 @@ type quorumJournal struct {
 // far the journal must reach. With Config.ReplaceCorruptQuorum, a corrupt journal is moved to a backup
 // directory and replaced with an empty one.
 func (q *quorumJournal) open(marker cleanMarker, out *Recovered) error {
-	from := journal.From{Durable: marker.quorum, Exact: out.Clean}
+	from := journal.From{Durable: marker.quorum, Exact: out.Clean} // after a clean shutdown it must end exactly there
 	err := q.replay(from, out)
 	// Retry after a read error. Discarding the journal costs the node its identity as a voter, which
 	// only a persistent error justifies.
@@ -153,5 +153,5 @@ func (s *Store) SaveQuorum(records [][]byte, replace bool) error {
 	if unchanged {
 		return err
 	}
-	return s.fail(err)
+	return s.fail(err) // any other error leaves the journal's contents unknown, so it fails the whole store
 }

@@ -2,7 +2,7 @@ package group
 
 // DescribeShareGroupOffsets (key 90) reads the start offsets of share partitions from their share coordinators.
 //
-//   - A null topic list asks for all initialized partitions.
+//   - A null topic list asks for all initialized partitions: those in which the group is known to have state.
 //   - An unknown group, topic or partition is no error. Like a partition that was never fetched, it has offset -1.
 //   - The lag is the number of offsets from the start offset to the high watermark that are not finished. It is
 //     -1 if the partition's leader does not report its high watermark.
@@ -37,12 +37,13 @@ func init() {
 	})
 }
 
-// shareOffsetsQuery is a DescribeShareGroupOffsets request for one group. It reads the summaries of the share
-// partitions, and then the high watermarks of those that have a start offset.
+// shareOffsetsQuery is a DescribeShareGroupOffsets request for one group. It first reads the summary of each share
+// partition: its start offset, and how many offsets from there on are finished (DeliveryCompleteCount, or -1 if
+// unknown). It then reads the high watermarks of the partitions that have a start offset.
 type shareOffsetsQuery struct {
 	*shareAdminRequest
 	resp           *describeOffsetsResponse
-	summaries      stateResults // the start offsets, from the share coordinators
+	summaries      stateResults // from the share coordinators
 	highWatermarks map[sharestate.Key]int64
 	pendingCalls   int // the ListOffsets requests in flight
 }

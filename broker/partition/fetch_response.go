@@ -19,12 +19,13 @@ func (h *fetchHandler) respond(f *pendingFetch, at Moment, out *Out) {
 	b := responseBuilder{table: h.table, fetch: f, bytesLeft: f.maxBytes}
 	for i := range f.partitions {
 		result := &f.partitions[i]
-		b.add(result)
+		b.add(result) // sends the records in result.region, or sets deferredBytes if they do not fit
 		// Count the records that a consumer is sent. If it keeps fetching the same offset, its checksums are
 		// probably failing, and the log is inspected for corruption (refetch.go).
 		if f.isConsumer() && result.region.Len > 0 && result.deferredBytes == 0 && result.remote == nil {
 			h.table.repairSource.recordServed(result.partition, result.entry.Offset, f.arrived, out)
 		}
+		// If the follower's copy of the partition is paced (copy_pacer.go), these records use up its turn.
 		if f.peer != wire.NoPeer && result.region.Len > 0 && result.deferredBytes == 0 {
 			h.table.copies.transferred(result.partition, f.peer, result.entry.Offset, result.region.Len, at.Now)
 		}

@@ -10,10 +10,12 @@ import (
 )
 
 const (
-	// initialDelay bounds the time to the first check, so that a node that restarts
-	// often still cleans up.
+	// initialDelay bounds the time to the first check of retention and of producer expiry, so that a node that
+	// restarts often still cleans up.
 	initialDelay = 30 * time.Second
-	// retryDelay is the pause before a check that lacked the lease or the cluster time.
+	// retryDelay is the pause before a check is repeated that could not run without the broker's lease or the cluster
+	// time. The cluster time (Moment.Cluster) is the wall time that the nodes agree on, or 0 while it is unknown. Data
+	// expires by it, so that one wrong clock deletes nothing.
 	retryDelay = 250 * time.Millisecond
 	// minInterval keeps tiny intervals from occupying the event loop.
 	minInterval = 10 * time.Millisecond
@@ -90,8 +92,9 @@ func (m *maintenance) wake(at Moment, out *Out) {
 		m.table.disk.measure(at.Now, out)
 		// These two share the timer of the disk measurement, which fires at least once a second.
 		m.measureTransactions(at.Now)
-		m.table.produces.firstSequences.expire(at.Now)
+		m.table.produces.firstSequences.expire(at.Now) // forgets old batches that arrived before their partition existed
 	}
+	// Sync the writes that were acknowledged from the page cache, as flush.ms requires.
 	if at.Now >= m.flushAt {
 		m.flushAt = clock.Never
 		for _, d := range m.table.dirs {

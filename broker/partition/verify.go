@@ -43,6 +43,8 @@ type partitionProducer struct {
 	producer  record.ProducerID
 }
 
+// A verification is the state of a Verification that awaits its response. The producer's later batches for the
+// partition queue behind it, so that they keep their order.
 type verification struct {
 	key         partitionProducer
 	leaderEpoch record.LeaderEpoch
@@ -51,7 +53,7 @@ type verification struct {
 }
 
 type queuedBatch struct {
-	slot produceSlot
+	slot produceSlot // the batch's Produce request, and its entry in the response
 	wire.ProduceEntry
 }
 

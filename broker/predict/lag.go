@@ -17,11 +17,13 @@ const (
 	maxGroupForecasts = 50
 )
 
-// lagForecaster forecasts when a consumer group's lag exceeds what retention keeps. A round is one call of
-// observe, and so one window. An eta is the number of windows until a loss, or Never.
+// lagForecaster forecasts when a consumer group's lag exceeds what retention keeps. A round is one call of observe, and
+// a window, the unit of time, is the interval between two rounds. An eta is the number of windows until a loss, or
+// Never.
 //
 // Each round updates the rates at which every group consumes and its partitions grow (track), and projects them to an
-// eta for each partition (timeToLoss). A group's lowest eta is the score for its trigger.
+// eta for each partition (timeToLoss). A group's lowest eta goes to its Trigger, which debounces the warning: it counts
+// up in windows whose eta is too low and down in the others, fires at Threshold.Hold, and resolves at zero.
 type lagForecaster struct {
 	positions map[positionKey]*position
 	groups    map[string]*groupRisk // those with a forecast loss or an active trigger
@@ -130,7 +132,7 @@ func (f *lagForecaster) track(w window, commit Commit, p *telemetry.Partition) {
 	pos.end = p.HighWatermark
 	pos.lastSeenRound = f.round
 
-	eta := pos.timeToLoss(w, wholeLog(p))
+	eta := pos.timeToLoss(w, wholeLog(p)) // includes the records in tiered storage
 	// Unread records are gone and the group has not advanced. That is a loss, even before the rates are
 	// known.
 	if stalled && pos.lostOffsets(p.LogStart) > 0 {

@@ -107,6 +107,7 @@ func (c *coder) request(r *broker.Request) {
 			number(c, &e.Facts.NullKey)
 			number(c, &e.Sizes.PayloadBytes)
 			number(c, &e.Sizes.MaxRecordBytes)
+			// A request that restores a backup may have several batches for a partition.
 			if req, ok := r.Body.(*kmsg.ProduceRequest); ok && backupwire.Restore.In(&req.UnknownTags) {
 				list(c, &e.Restored, c.batch)
 			}
@@ -194,7 +195,7 @@ func (c *coder) response(resp *kmsg.Response) {
 		return
 	}
 	*resp = kmsg.ResponseForKey(key)
-	if private := new(wire.AlterRemoteLogResponse); key == private.Key() {
+	if private := new(wire.AlterRemoteLogResponse); key == private.Key() { // pawl's own API, which kmsg does not know
 		*resp = private
 	}
 	if *resp == nil {
@@ -285,6 +286,7 @@ func (c *coder) followerStart(p **wire.FollowerStart) {
 // result codes the result of a job: its error, and the fields that this type of job sets. The job is recorded
 // only by its key (see jobKey), since the replayed node submits it again.
 func (c *coder) result(r *job.Result) {
+	// An Append may have two results: an Early one when its batches are readable, and then the final one.
 	key := keyOf(job.In(r.Dir, r.Job), r.Early)
 	c.jobKey(&key)
 	if c.decoding {

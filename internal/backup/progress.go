@@ -1,7 +1,9 @@
 package backup
 
-// This file tracks how far a running backup has copied each partition. The copiers publish their results here
-// concurrently. These are saved periodically as a progress object, from which an interrupted backup resumes.
+// This file tracks how far a running backup (a creation) has copied each partition. The copy of a partition is a
+// Partition value: the range of offsets copied so far, and the chunks, the objects that hold its batches. Concurrent
+// workers each take a copy with copyOf, extend it, and hand it back with publish. The published copies are saved
+// periodically as a progress object, from which an interrupted backup resumes.
 
 import (
 	"fmt"
@@ -28,7 +30,7 @@ func (c *creation) selectTopics(selected []*topicInfo) {
 	c.setTopics(topics)
 }
 
-// clone returns a copy whose lists may be changed.
+// clone returns p with its own lists of chunks and open transactions, which the caller may change.
 func (p Partition) clone() Partition {
 	p.Chunks, p.Open = slices.Clone(p.Chunks), slices.Clone(p.Open)
 	return p
@@ -66,6 +68,8 @@ func (c *creation) snapshot() *Manifest {
 	return m
 }
 
+// saveProgress writes the progress object, or returns ErrSuperseded if a newer backup has begun in the same store. The
+// pause until the next save is at least saveBackoff times as long as this one took, which bounds the cost of saving.
 func (c *creation) saveProgress() error {
 	began := c.env.Now()
 	err := c.checkNotSuperseded()

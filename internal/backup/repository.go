@@ -11,6 +11,10 @@ import (
 	"github.com/pawlbroker/pawl/internal/objstore"
 )
 
+// This file reads and writes the objects of backups. There are three kinds. A chunk holds record batches of one
+// partition. A manifest describes a complete backup and lists its chunks, which earlier backups may have written. A
+// progress object is the partial manifest of an unfinished backup, from which the next attempt resumes.
+
 // The prefixes of the keys; see FORMAT.md.
 const (
 	manifestPrefix = objstore.BackupPrefix
@@ -18,7 +22,8 @@ const (
 	chunkPrefix    = "data/"
 )
 
-// An id is a sequence number and a random part, so ids sort by age without relying on a clock.
+// idPattern matches the id of a backup. An id is a sequence number and a random part, so ids sort by age without
+// relying on a clock.
 var idPattern = regexp.MustCompile(`^[0-9]{8}-[0-9a-f]{8}$`)
 
 func validID(id string) bool { return idPattern.MatchString(id) }
@@ -37,7 +42,7 @@ func creatorOf(key string) (id string, ok bool) {
 	return id, isChunk && hasName && validID(id) && objstore.CheckKey(key) == nil
 }
 
-// repository is the backups in a store. Its methods retry.
+// repository gives access to the backups in an object store. Its methods retry after transient errors.
 type repository struct{ env *Env }
 
 // manifestObject is a listed manifest or progress object.

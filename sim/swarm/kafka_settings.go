@@ -6,6 +6,10 @@ import (
 	"strings"
 )
 
+// This file lets --set accept Kafka's setting names, by translating them to the simulator's own. They are applied to a
+// Config that was drawn at random from the seed or, in a measured run, to a fixed baseline. A measured run has a fixed
+// load instead of the usual workloads, and the load_* settings configure it.
+
 // kafkaSetting is a broker, topic or client setting under Kafka's name, and its translation to the settings
 // of Config.
 type kafkaSetting struct {
@@ -34,7 +38,7 @@ type kafkaValue struct {
 }
 
 var kafkaSettings = []kafkaSetting{
-	// Topics.
+	// Topics. The setting lax adds the lossy topic, which may lose records: 1 is laxUnclean, and 3 is laxOSFlush.
 	{name: "num.partitions", setting: "partitions"},
 	{name: "replication.factor", setting: "replication"},
 	{name: "default.replication.factor", setting: "replication"},
@@ -101,7 +105,7 @@ var kafkaSettings = []kafkaSetting{
 	{name: "max.poll.interval.ms", setting: "member_rebalance_ms", workload: "groups"},
 }
 
-// enumerate translates values to the numbers from 0.
+// enumerate translates the first value to setting=0, the second to setting=1, and so on.
 func enumerate(setting string, values ...string) (out []kafkaValue) {
 	for i, value := range values {
 		out = append(out, kafkaValue{value: value, words: fmt.Sprintf("%s=%d", setting, i)})

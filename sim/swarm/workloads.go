@@ -10,6 +10,9 @@ import (
 )
 
 // This file translates --workload, a list of names, to the settings of Config that turn each workload on and off.
+//
+// There are two kinds of run. An ordinary run draws its Config at random from the seed, and may have any of
+// drawnWorkloads. A measured run starts from a fixed Config, the baseline, and measures a fixed load.
 
 // workload names a workload of package sim, and says which settings make it run.
 type workload struct {
@@ -22,7 +25,8 @@ type workload struct {
 	needsPeers bool
 }
 
-// switchedBy describes a workload that runs if one setting is positive. enable sets that to value.
+// switchedBy describes a workload that runs if one setting is positive. The setting is usually a number of clients or
+// an interval. enable sets it to value, unless it is already positive.
 func switchedBy(name string, setting func(*Config) *int64, value int64) workload {
 	return workload{
 		name:    name,
@@ -69,6 +73,7 @@ var drawnWorkloads = []workload{
 		disable: func(c *Config) { c.Cleanup.Topics, c.Cleanup.ProducerExpiryMillis = 0, 0 },
 	},
 	{
+		// Lax adds a topic that may lose records, through pawl.flush=os or, in a cluster, through unclean elections.
 		name: "lossy",
 		runs: func(c *Config) bool { return c.Lax == laxOSFlush || c.Lax > 0 && c.Nodes > 1 },
 		enable: func(c *Config) {
@@ -92,7 +97,7 @@ var drawnWorkloads = []workload{
 		name:    "monitor",
 		runs:    func(c *Config) bool { return c.Monitor > 0 },
 		enable:  func(c *Config) { c.Monitor = 1 },
-		disable: func(c *Config) { c.Monitor = -1 },
+		disable: func(c *Config) { c.Monitor = -1 }, // 0 would let the seed decide
 	},
 	{
 		name: "disk-moves",
@@ -192,8 +197,8 @@ func (b *builder) requires(name string) bool {
 	return slices.ContainsFunc(b.required, func(w *workload) bool { return w.name == name })
 }
 
-// require enables the named workload, if any, because the user's setting word has no effect without it. If the
-// user has listed the workloads (onlySelected), it must already run.
+// require enables the named workload, unless name is empty. word is the name=value from --set that has no effect
+// without it. If the user has listed the workloads (onlySelected), it is an error if this one does not run already.
 func (b *builder) require(name, word string, onlySelected bool) error {
 	if name == "" || b.requires(name) {
 		return nil

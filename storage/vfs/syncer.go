@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// SyncLimits keep the device's queue short. Another sync waits behind everything in it, and so may an
-// append, for which the file system can have to read or lock its metadata. All limits must be positive.
+// SyncLimits keep the device's queue short, because any other sync waits behind everything in that queue. So may an
+// append, if the file system has to read or lock its metadata for it. All limits must be positive.
 type SyncLimits struct {
 	// Parallel is how many files SyncFiles writes back or syncs at a time.
 	Parallel int
@@ -87,6 +87,7 @@ func (s *syncer) SyncFiles(files []File) error {
 	if len(files) == 1 && backlogOf(files[0]) <= s.limits.BacklogBytes {
 		return files[0].Sync()
 	}
+	// Sync the files with large backlogs one by one, and then the rest a few at a time.
 	p := s.newPace(files)
 	files, err := p.syncBacklogs(files)
 	if err != nil {
@@ -122,7 +123,7 @@ func writeBackTogether(files []File) error {
 		if !ok {
 			return errors.ErrUnsupported
 		}
-		f.fileSyncer().device.StartWriteBack(0, 0)
+		f.fileSyncer().device.StartWriteBack(0, 0) // the whole file
 	}
 	for _, file := range files {
 		if err := file.(syncedFile).fileSyncer().WriteBack(); err != nil {

@@ -11,7 +11,11 @@ import (
 	"time"
 )
 
-// This file is the engine of the raw drivers, Produce and Fetch: it runs a worker on each connection.
+// This file is the engine of the raw drivers, Produce and Fetch, which write requests directly to sockets instead of
+// using a Kafka client. It runs a worker on each connection.
+//
+// The window is the measured period of the run. It ends after a time or, if window.count is not 0, after that many
+// requests.
 
 // driver generates the requests of one connection and reads their responses.
 type driver interface {
@@ -120,7 +124,7 @@ func runRaw(ctx context.Context, cfg Config, newDriver driverFactory) (Result, e
 	if err != nil {
 		return Result{}, err
 	}
-	targets := connTargets(byLeader, cfg.Once)
+	targets := connTargets(byLeader, cfg.Once) // with Once, each partition is read once, on its own connection
 
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

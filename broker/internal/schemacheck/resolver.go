@@ -13,6 +13,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
+// This file gets the schemas that the validation of a produced batch needs. A Check is the state of that validation. It
+// starts with the cached schemas, and runs as a job. If the job reports missing schemas, Fetch starts a lookup for
+// each, which is a series of requests to the registry. When they have all ended, the check can run again.
+//
+// A lookup ends with the schema, with a rejection, or with an error. A rejection means that records must not use the
+// schema, for example because it is not registered. An error, such as a timeout, says nothing about the schema.
+
 const (
 	// maxLookups is how many schemas are read from the registry at once.
 	maxLookups = 256
@@ -38,7 +45,7 @@ type Out struct {
 	Ready []*Check
 }
 
-// Resolver gives checks their schemas. It caches those that are registered, and never that one is not.
+// Resolver gives checks their schemas. It caches no rejections, since a schema may be registered at any time.
 type Resolver struct {
 	cache   cache
 	pending []*pendingLookup // oldest first
@@ -110,7 +117,7 @@ func (r *Resolver) HandleResponse(seq uint64, resp kmsg.Response, err error, now
 		decoded, err = rw.ResponseOf(resp)
 	}
 	result, err := p.step(decoded, err)
-	if result == nil && err == nil {
+	if result == nil && err == nil { // the lookup needs another request
 		r.send(p, out)
 		return
 	}

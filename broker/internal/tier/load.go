@@ -3,6 +3,10 @@ package tier
 // This file fills the Reader's caches. A read that misses queues an entry and gets ErrPending (load). The next Flush
 // starts a task for the entry, if memory and the quota allow (startLoads). When the task is done, Out.Loaded tells the
 // caller to repeat the read.
+//
+// An entry holds one part of an object: a chunk (consecutive batches that are read together), the index of an object's
+// chunks, a manifest (a list of further objects), or producer state. Chunks have their own cache, and only they count
+// towards the quota, Reader.limit. All other parts share the cache Reader.indexes.
 
 import (
 	"fmt"
@@ -30,8 +34,8 @@ const (
 	abandonedAfter = 10 * time.Second
 )
 
-// A loadTask reads and verifies a part of an object. The output of a chunk is its batches and their
-// storage.DescribeBatches, and that of any other part its bytes.
+// A loadTask reads and verifies a part of an object. For a chunk, its output has the batches in Payload and their
+// description (storage.DescribeBatches) in Meta. For any other part, Meta has the bytes that were read.
 type loadTask struct {
 	cacheKey cacheKey
 	object   remotelog.Object
@@ -85,6 +89,7 @@ func (t *loadTask) decode(output objstore.Output) (value any, err error) {
 	return value, t.corrupt(err)
 }
 
+// done runs on the event loop when the task has ended, and stores the outcome in the task's cache entry.
 func (t *loadTask) done(m *Manager, output objstore.Output, err error) {
 	id, c := t.cacheKey.log, m.Reader.cacheOf(t.cacheKey)
 	e := c.entries[t.cacheKey]
@@ -94,7 +99,7 @@ func (t *loadTask) done(m *Manager, output objstore.Output, err error) {
 	m.out.Loaded = append(m.out.Loaded, id)
 	l := m.leaders[id]
 	if l != nil && t.cacheKey.part == manifestPart {
-		l.touch() // retention may be waiting
+		l.touch() // has the next Flush advance the leader, whose retention may be waiting for this manifest
 	}
 	if err == nil {
 		c.finish(e, e.bytes+int64(len(output.Meta)), m.at.Now)
@@ -111,7 +116,8 @@ func (t *loadTask) done(m *Manager, output objstore.Output, err error) {
 func (t *loadTask) failed(m *Manager, c *cache, e *entry, err error) {
 	id := t.cacheKey.log
 	c.finish(e, entryOverheadBytes, m.at.Now)
-	// A reader that still waits asks again. It is told of neither an outage nor a deletion that raced with its read.
+	// Readers get no error if the store is down, or if the object was deleted during the read. The entry is dropped,
+	// and a reader that still waits asks again.
 	if objstore.StoreFailed(err) || !isLive(m.image.RemoteLog(id.Topic, id.Partition), t.object.ID) {
 		c.remove(e)
 		return
@@ -181,8 +187,8 @@ func (r *Reader) load(task loadTask) (any, error) {
 	return nil, ErrPending
 }
 
-// startLoads starts the loads that the caches and the quota allow. Only it evicts entries, so that reads within one
-// event agree.
+// startLoads starts the loads that the caches and the quota allow. Entries are evicted only here, so that all reads
+// within one event see the same cache.
 func (r *Reader) startLoads() {
 	now := r.m.at.Now
 	retryIndexesAt := r.startQueued(&r.indexes, now)
@@ -209,14 +215,15 @@ func (r *Reader) startPrefetches(now clock.Instant) {
 	r.prefetches = nil
 }
 
-// startQueued starts the queued loads of a cache in order, and returns when to try again.
+// startQueued starts the queued loads of a cache in order, and returns when to try again. To make room, it evicts
+// entries that their readers have finished, or have not used since evictUsedBefore.
 func (r *Reader) startQueued(c *cache, evictUsedBefore clock.Instant) clock.Instant {
 	now := r.m.at.Now
 	for ; len(c.queue) > 0 && c.loads < maxLoads; c.queue[0], c.queue = nil, c.queue[1:] {
 		e := c.queue[0]
 		if now.Sub(e.usedAt) >= abandonedAfter {
 			delete(c.entries, e.key)
-			r.m.out.Loaded = append(r.m.out.Loaded, e.key.log)
+			r.m.out.Loaded = append(r.m.out.Loaded, e.key.log) // so that a reader that still waits asks again
 			continue
 		}
 		if at := r.limit.openAt(); at > now && e.key.part == chunkPart {

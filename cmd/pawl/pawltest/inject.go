@@ -36,6 +36,7 @@ func (c *Cluster) InjectFaults(duration time.Duration, names ...string) {
 	for _, step := range steps {
 		sleepUntil(step.Start)
 		c.timeline.add("%s for %v", step.Fault, step.End-step.Start)
+		// inject applies the fault to the target that the random number Pick selects, and undoes it after the sleep.
 		effect := faults[step.Fault].inject(c, step.Pick, func() { sleepUntil(step.End) })
 		if effect == "" {
 			effect = "found no target"

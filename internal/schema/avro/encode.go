@@ -10,6 +10,11 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema/jsontext"
 )
 
+// This file encodes a JSON value in Avro's binary format, by walking it together with the nodes (types) of the schema.
+//
+// The value of a union is either wrapped in the name of its branch, like {"int": 1}, or unwrapped, like 1. For an
+// unwrapped value the encoder has to try the branches.
+
 // The work of encoding is limited in proportion to the JSON, because defaults can expand without
 // bound and unwrapped values of nested unions can take exponential time. A step is about one byte.
 const (
@@ -69,15 +74,16 @@ func (e *encoder) string(text string) {
 	e.out = append(e.out, text...)
 }
 
+// value writes v as type n. Like the methods below, it returns nil on success, and otherwise why v does not match.
 func (e *encoder) value(n *node, v *jsontext.Value) *mismatch {
 	e.stepsLeft -= 1 + len(v.Text)
 	if e.stepsLeft < 0 {
-		return &mismatch{}
+		return &mismatch{} // Encode supplies the reason
 	}
 	switch {
 	case n.kind == kindUnion:
 		return e.union(n, v)
-	case n.kind.floating() && isNonFinite(v):
+	case n.kind.floating() && isNonFinite(v): // NaN and the infinities are JSON strings
 	case v.Kind != jsonKinds[n.kind]:
 		return mismatchf("expected %s, got a JSON %s", n, v.Kind)
 	}
@@ -170,7 +176,7 @@ func (e *encoder) record(n *node, v *jsontext.Value) *mismatch {
 	for _, member := range v.Members {
 		if i, ok := n.index[member.Name]; ok {
 			values[i] = member.Value
-		} else if e.defaultDepth == 0 {
+		} else if e.defaultDepth == 0 { // in a default, which comes from the schema, unknown members are ignored
 			return mismatchf("%s has no field %.40q", n, member.Name)
 		}
 	}
@@ -222,6 +228,7 @@ func (e *encoder) union(n *node, v *jsontext.Value) *mismatch {
 	return m
 }
 
+// unwrapped writes v as the only branch of the union n that matches it, or in a default as the first such branch.
 func (e *encoder) unwrapped(n *node, v *jsontext.Value) *mismatch {
 	e.stepsLeft -= len(n.branches)
 	start := len(e.out)

@@ -156,7 +156,7 @@ func checkTree(tree *ast.FileNode) error {
 	if imports > maxImports {
 		return fmt.Errorf("the text has %d imports, and the limit is %d", imports, maxImports)
 	}
-	// A value takes at least two bytes.
+	// A value takes at least two bytes of text, so the copied options have at most copiedBytes/2 values.
 	if optionValues+copiedBytes/2 > maxOptionValues {
 		return fmt.Errorf("the options have more than %d values", maxOptionValues)
 	}
@@ -203,7 +203,8 @@ func largestOneof(message *descriptorpb.DescriptorProto) int {
 	return largest
 }
 
-// countReferences counts the names of types and options in a file.
+// countReferences counts the uses of type and option names in a file. The linker must resolve each, so the loader
+// estimates from this count whether linking would exceed maxLookups.
 func countReferences(file *descriptorpb.FileDescriptorProto) int {
 	count := 0
 	visit(file, func(part proto.Message) {
@@ -216,8 +217,9 @@ func countReferences(file *descriptorpb.FileDescriptorProto) int {
 				count++
 			}
 		case *descriptorpb.MethodDescriptorProto:
-			count += 2
+			count += 2 // the request and response types
 		case *descriptorpb.UninterpretedOption:
+			// In an option's value, each "[" may begin the name of an extension or a type.
 			count += len(p.Name) + strings.Count(p.GetAggregateValue(), "[")
 		}
 	})

@@ -49,8 +49,8 @@ func parse(source schema.Source) (_ *Schema, err error) {
 		return s, err
 	}
 
-	// Compiling the stored form gives both kinds of input the same checks and the same descriptor,
-	// and ensures that the registry never stores a text that it cannot parse.
+	// The registry stores the formatted text, so compile that too. This gives a .proto file and a base64 descriptor the
+	// same checks and the same result, and ensures that the registry never stores a text that it cannot parse.
 	source.Text = s.text
 	if err := checkSourceSize(source); err != nil {
 		return nil, fmt.Errorf("once formatted: %w", err)
@@ -65,7 +65,9 @@ func parse(source schema.Source) (_ *Schema, err error) {
 	return stored, nil
 }
 
-// build links a source and prints it.
+// build links a source with its imports, and prints it in three forms: as text, as normalized text and serialized. If a
+// Lenient source (one that is already stored or is being imported) fails to load, build tries again with a loader that
+// drops custom and invalid options.
 func build(source schema.Source) (*Schema, error) {
 	l := newLoader(source, false)
 	root, err := l.load(rootName, source.Text)
@@ -94,7 +96,8 @@ func build(source schema.Source) (*Schema, error) {
 	return s, nil
 }
 
-// samePositions reports whether message indexes select the same messages in a and b.
+// samePositions reports whether a and b have the same messages in the same order, at every level of nesting. The order
+// matters because a record names its message type by position, with its message indexes.
 func samePositions(a, b protoreflect.MessageDescriptors) bool {
 	if a.Len() != b.Len() {
 		return false

@@ -9,6 +9,10 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
+// This file implements Confluent's wire format, by which a record's key or value names its schema. Either the data has
+// a prefix, which is magicID and a four-byte id, or the record has a header. The header holds the same five bytes, or
+// magicGUID and a 16-byte GUID.
+
 // A schema id starts with a byte that gives its form.
 const (
 	magicID   = 0
@@ -68,7 +72,8 @@ func Split(data, header []byte) (ref Ref, payload []byte, err error) {
 		return readID(data), data[idPrefixBytes:], nil
 	}
 
-	// In a header, Protobuf's message indexes follow the id.
+	// A Protobuf payload begins with message indexes, which select a message type of the schema. If the id is in a
+	// header, the indexes follow it there, and have to be put back in front of the data.
 	var indexes []byte
 	switch {
 	case hasID(header):

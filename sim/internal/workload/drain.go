@@ -11,6 +11,14 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
+// This file winds down the clients once the faults have ended. It deals with three kinds:
+//
+//   - The actors are the clients of the recorded workloads, whose operations form the history that is checked.
+//   - The background clients do work that is not part of that history.
+//   - The tail consumer (Set.Tail) reads all partitions of a topic, and sometimes rewinds to an earlier offset.
+//
+// A paused client can be resumed. A retired one never begins another operation.
+
 // dataLostLimit replaces cluster.HealLimit when operations may never complete.
 const dataLostLimit = 3 * time.Second
 
@@ -22,9 +30,9 @@ func (s *Set) DrainLimit() time.Duration {
 	return cluster.HealLimit
 }
 
-// Drain stops the load, waits for the outstanding operations and reads every partition to its end. It reports
-// whether all of that completed. Group members keep running. The actors, which are the clients of the
-// recorded workloads, are only paused at first, because they make the final reads.
+// Drain stops the load, waits for the outstanding operations and reads every partition to its end. It reports whether
+// all of that completed. Group members keep running. The actors are only paused at first, because they make the final
+// reads.
 func (s *Set) Drain(limit time.Duration) bool {
 	s.pauseActors(true)
 	for _, c := range s.background {
@@ -74,8 +82,9 @@ func (s *Set) Drain(limit time.Duration) bool {
 	return false
 }
 
-// awaitQuiescence waits for an instant without requests in progress. A tail consumer that keeps rewinding under a
-// quota may never leave one. It is then stopped at the end of the log, and the limit starts again while it advances.
+// awaitQuiescence waits for an instant at which no node has a request in progress, and reports whether one came. There
+// may be none while a throttled tail consumer keeps rewinding. So after the first timeout that consumer stops
+// rewinding, and the wait is repeated for as long as it advances towards the end of the log.
 func (s *Set) awaitQuiescence(limit time.Duration) bool {
 	if s.RunUntil(limit, s.Quiescent) {
 		return true

@@ -12,12 +12,12 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// reconfigurer changes the live settings of one broker, all brokers or the main topic.
+// reconfigurer is a client that keeps changing dynamic settings of one broker, all brokers or the main topic.
 type reconfigurer struct {
 	set      *Set
 	conns    *kafka.Cluster
 	turns    *schedule.Turns
-	settings []liveSetting
+	settings []liveSetting   // what it may change, with values under which every check holds
 	changed  []settingTarget // what restore must reset
 	inFlight bool            // a request has no response yet
 	retired  bool            // Retire was called
@@ -29,7 +29,7 @@ type settingTarget struct {
 	resourceName string // a topic, a group or a node id; "" means all brokers
 }
 
-// idleGroupSession is changed under faults. It must not affect the groups with members.
+// idleGroupSession is the session timeout of a group that no client joins. Changing it must not affect other groups.
 var idleGroupSession = settingTarget{SettingKey{kmsg.ConfigResourceTypeGroupConfig, "consumer.session.timeout.ms"}, "idle"}
 
 // reconfigure is the workload that changes dynamic settings under load and faults.
@@ -100,7 +100,8 @@ func (r *reconfigurer) restore() {
 	}
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	initial := r.set.NewTopic(cluster.MainTopic, 1).Configs
-	// A cleaner that was off has a backlog, which takes minutes with a tiny buffer.
+	// The log cleaner's dedupe buffer gets a fixed, large size instead. A cleaner that was turned off has a backlog,
+	// which would take minutes with a tiny buffer.
 	buffer := settingTarget{SettingKey: SettingKey{kmsg.ConfigResourceTypeBroker, dedupeBufferSetting}}
 	buffer.addTo(req, "100000")
 	for _, target := range r.changed {

@@ -24,7 +24,9 @@ const (
 	firstAuditVariant = 100
 )
 
-// schemaWorkload runs clients of the schema registry, and checks their history.
+// schemaWorkload runs clients of the schema registry, and checks the history of their operations. After the faults it
+// audits the registry: a new client reads all of it and registers one more schema. Unless the run tests an upgrade, a
+// producer also writes to a topic with schema validation (see validates, in schemas_validation.go).
 type schemaWorkload struct {
 	set     *Set
 	load    schemaclient.Workload
@@ -51,7 +53,8 @@ func schemaRegistry(s *Set) hooks {
 		Count:        func(event string) { s.Count("schemas: " + event) },
 	}
 	h := hooks{start: w.start, verify: w.verify, verifyRestarted: w.audit, close: w.load.Process.Close}
-	if s.Config.Transactions.Writers == 0 { // otherwise that workload has the setting, which __pawl_schemas shares
+	// The registry's topic, __pawl_schemas, shares this setting with the transaction log.
+	if s.Config.Transactions.Writers == 0 { // otherwise the transactions workload sets it
 		h.settings = []metadata.Config{cluster.Setting("transaction.state.log.min.isr", s.Config.MinISR)}
 	}
 	if w.validates() {
@@ -144,7 +147,7 @@ func (w *schemaWorkload) checkBeforeDataLoss() {
 }
 
 // checkHistory checks the operations so far. It does nothing once clocks have drifted further than leases allow,
-// because reads may then be stale.
+// because reads may then be stale. Check.Beyond records such a drift.
 func (w *schemaWorkload) checkHistory() {
 	if w.waived || w.set.Check.Beyond {
 		return
@@ -156,13 +159,15 @@ func (w *schemaWorkload) checkHistory() {
 	}
 }
 
-// mustServe reports whether the registry is required to be available.
+// mustServe reports whether the registry is required to be available. It first brings w.waived up to date, which may
+// check the history.
 func (w *schemaWorkload) mustServe() bool {
 	w.checkBeforeDataLoss()
 	return !w.waived && !w.set.LivenessWaived() && w.set.Check.Newest().FeatureLevel() >= metadata.LevelSchemas
 }
 
-// verify lets the clients continue for a moment, because many runs are unavailable for most of the load.
+// verify runs after the faults have ended. Before the audit it gives the clients a few more turns, because in many runs
+// the registry is unavailable for most of the load.
 func (w *schemaWorkload) verify() {
 	s := w.set
 	for round := 0; round < healedSchemaRounds && w.mustServe() && w.Idle(); round++ {

@@ -14,8 +14,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// This file has the endpoints that give an instance its partitions: by a subscription, through its group, or
-// by an explicit assignment.
+// This file has the endpoints that give a consumer instance its partitions. An instance (type consumer) is a consumer
+// that the proxy keeps for an HTTP client between requests. It either subscribes to topics and gets its partitions from
+// its group, or is assigned partitions explicitly.
 
 const (
 	maxSubscribedTopics = 1000
@@ -89,7 +90,8 @@ func (r *request) subscriptionOptions(s subscription) ([]kgo.Opt, error) {
 	return []kgo.Opt{kgo.ConsumeTopics(s.Topics...)}, nil
 }
 
-// groupOptions make a client a member of the instance's group, which reports its partitions to the instance.
+// groupOptions make a Kafka client join the instance's group and pass each change of its assignment to the instance.
+// The client must not consume on its own, because the instance keeps its own positions.
 func (c *consumer) groupOptions() []kgo.Opt {
 	return []kgo.Opt{
 		kgo.ConsumerGroup(c.key.group),
@@ -111,7 +113,7 @@ func (c *consumer) groupOptions() []kgo.Opt {
 	}
 }
 
-// unsubscribe also drops an explicit assignment. It does so even if the automatic commit fails.
+// unsubscribe drops the subscription or the explicit assignment, even if the automatic commit before that fails.
 func unsubscribe(r *request, c *consumer) (any, error) {
 	defer c.disconnect()
 	return nil, c.autoCommitWithRetries(r.ctx)

@@ -97,7 +97,8 @@ func produce(r *request) (any, error) {
 		records = append(records, record)
 		results = append(results, &resp.Offsets[i])
 	}
-	// Half of what readBody has reserved is for the records and their batches.
+	// readBody has reserved four times the size of the body, half of it for the records and their batches. Reserve more
+	// if the encoded records have outgrown that half.
 	excessBytes := max(encodedBytes-r.reservedBytes/2, 0)
 	if err := r.reserveMemory(excessBytes); err != nil {
 		return nil, err

@@ -31,6 +31,7 @@ func init() {
 // partitions that still lack their marker (KIP-664).
 type Description = kmsg.DescribeTransactionsResponseTransactionState
 
+// describeTransactions handles DescribeTransactions. The runtime has split the request, so req names a single id.
 func (s *shard) describeTransactions(_ *wire.Request, req *describeRequest, _ moment, _ *effects) (*describeResponse, error) {
 	id := req.TransactionalIDs[0]
 	if s.entries[id] == nil {
@@ -46,6 +47,7 @@ func (s *shard) describe(id string) Description {
 		ProducerID: int64(e.current.ID), ProducerEpoch: int16(e.current.Epoch),
 	}
 	partitions := e.partitions
+	// An id in a Prepare state has a completion, which tracks the missing markers once the Prepare record commits.
 	if c := s.completions[id]; c != nil && c.pendingMarkers != nil {
 		partitions = slices.DeleteFunc(slices.Clone(partitions), func(p Partition) bool {
 			_, unwritten := c.pendingMarkers[p]

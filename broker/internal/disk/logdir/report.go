@@ -52,7 +52,7 @@ func (d *Dir) EndMove(id storage.LogID) { d.set.withdrawRequest(id) }
 // is opened again or removed.
 func (d *Dir) AbandonLog(id storage.LogID) {
 	if d.Online() {
-		d.unopened[id] = nil
+		d.unopened[id] = nil // the entry says that the log is on disk, and nil that it is unusable
 	}
 }
 

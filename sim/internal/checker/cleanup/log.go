@@ -67,8 +67,8 @@ type Log struct {
 	committed     []*Record                       // in commit order
 	latestByKey   map[string]*Record              // among the visible records
 	openRecords   map[record.ProducerID][]*Record // committed, and not followed by a marker
-	verified      map[batchVersion]*StoredBatch
-	passes        []compactionPass
+	verified      map[batchVersion]*StoredBatch   // the cached results of Verify
+	passes        []compactionPass                // the runs of the cleaner that have begun, on any replica
 }
 
 // position identifies an original batch: a leader appends one batch at an offset.
@@ -219,7 +219,8 @@ func (l *Log) mayBeCompacted(r *Record) bool {
 	return r.State == Aborted || r.State == Marker || r.Key == nil || r.Value == nil || l.isSuperseded(r)
 }
 
-// MayBeCompacted is MayBeRemoved for compaction alone. The model does not see removals below Deletable.
+// MayBeCompacted reports whether compaction may have removed r from some replica. Unlike mayBeCompacted, it also covers
+// the records below Deletable. The model does not see their removal, so any of them may be gone once a pass has begun.
 func (l *Log) MayBeCompacted(r *Record) bool {
 	return l.mayBeCompacted(r) || r.Offset < l.Deletable && len(l.passes) > 0
 }

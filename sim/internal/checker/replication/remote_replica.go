@@ -11,7 +11,12 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file checks the local logs of tiered partitions, which may start above the log start offset.
+// This file checks the local logs of tiered partitions. Such a partition has two start offsets. Its log start offset
+// is the first that clients can read, possibly from the object store. A replica's local start is the first on its disk,
+// and is higher once it has removed uploaded records.
+//
+// Checker.remotes has an entry for each partition that is or was tiered. Records below Checker.deletableOffset have
+// expired or a client has asked to delete them, so neither tier has to keep them.
 
 const (
 	checkNameLocalRemoval   = "local records stay until their upload is committed"
@@ -30,8 +35,9 @@ const (
 	producersReceived                         // it was reset with their state
 )
 
-// checkEarlierProducers checks a replica that begins to use its log. Only an election that may lose records excuses it
-// from knowing the producers of the partition's earlier records.
+// checkEarlierProducers checks that a replica that appends or becomes the leader does not still await the state of its
+// earlier producers. It is excused if their records have become deletable, or after an unclean election. The check is
+// put off while a Truncate or Reset job is pending, since a Reset may bring that state.
 func (c *Checker) checkEarlierProducers(node *nodeState, id storage.LogID) {
 	replica := node.replica(id)
 	if replica.log.earlierProducers != producersAwaited || len(replica.truncations) > 0 {
@@ -42,7 +48,7 @@ func (c *Checker) checkEarlierProducers(node *nodeState, id storage.LogID) {
 		c.Violate(checkNameProducers, "%s on node %d: the log starts at %d without producer state", p, node.id, replica.log.origin)
 	}
 	replica.log.earlierProducers = producersUnknown
-	c.clientLog(p).replicaRebuilt = true
+	c.clientLog(p).replicaRebuilt = true // the replica goes on without that state; see ProducerStateMayBeLost
 }
 
 // logStartWith returns the log start offset of a replica whose local log begins at localStart. remote may be nil.
@@ -89,8 +95,9 @@ func (c *Checker) noteLocalStart(id storage.LogID, start record.Offset) {
 	}
 }
 
-// removesLocalCopy reports whether a job removes records from a disk that must stay in their partition. While a
-// node knows that the topic is tiered, only the metadata can delete records.
+// removesLocalCopy reports whether a job removes only the local copy of records, which must remain readable from the
+// object store. That is assumed if they were uploaded, or if the node knows that the topic is tiered, because only a
+// change of the metadata deletes records from such a topic.
 func (c *Checker) removesLocalCopy(node *nodeState, j job.RaiseStart) bool {
 	r := c.remotes[j.Log]
 	if r == nil || j.Start <= c.deletableOffset(r.name) {
@@ -151,7 +158,7 @@ func (c *Checker) checkFirstCopy(node *nodeState, j job.Append) {
 	if r == nil || !c.Host.FollowersSkipUploaded {
 		return
 	}
-	end := r.endWhenAssigned[node.id]
+	end := r.endWhenAssigned[node.id] // of the uploaded records; 0 after the replica's first append
 	delete(r.endWhenAssigned, node.id)
 	if !j.Fetched || end <= r.log.Start || len(log.entries)+len(log.inFlight) > 0 {
 		return

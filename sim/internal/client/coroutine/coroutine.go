@@ -21,9 +21,9 @@ type Process struct {
 	k       *kernel.Kernel
 	epoch   record.Timestamp // the wall time at the kernel's instant 0
 	threads []*thread        // those that have not returned
-	current *thread
-	killed  bool
-	closed  bool
+	current *thread          // the one that is running, or ran last
+	killed  bool             // operations fail with ErrKilled, but the threads run on until they return
+	closed  bool             // the run has ended, so no thread may block; implies killed
 }
 
 // A thread is a coroutine built on iter.Pull. Its functions are the iterator's next, yield and stop.
@@ -115,6 +115,7 @@ func (p *Process) Sleep(d time.Duration) error {
 
 // Parallel runs n threads, and blocks until they have returned.
 func (p *Process) Parallel(n int, worker func()) {
+	// After Close, Await starts no threads, so the caller's thread acts as the only worker.
 	if p.closed && n > 0 {
 		worker()
 	}
@@ -135,7 +136,7 @@ func (p *Process) Parallel(n int, worker func()) {
 	})
 }
 
-// Lock does nothing, since a thread runs until it blocks.
+// Lock is required by backup.Runtime. It does nothing, since a thread runs until it blocks.
 func (*Process) Lock() {}
 
 // Unlock does nothing.

@@ -11,8 +11,9 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
-// This suite covers ShareFetch and ShareAcknowledge. Two consumers, which need not be members, work on one
-// partition. The sequence is over before a lock can expire.
+// This suite covers ShareFetch and ShareAcknowledge. It sends one random sequence of requests to both Kafka and pawl,
+// and compares their responses. Two consumers, which need not be members of the share group, work on one partition.
+// The sequence is over before a record lock can expire.
 //
 // Each consumer tracks the records that it holds from Kafka's responses, so that it can acknowledge them. The
 // released records are tracked too, because the brokers may redeliver different numbers of them in one fetch.
@@ -23,8 +24,11 @@ func init() {
 	}})
 }
 
+// situationLimitedRedelivery labels the fetches for which limitsRedelivery holds, so that rules can match them.
 const situationLimitedRedelivery = "a fetch may get only some of the released records"
 
+// shareFetchRules are the known differences between the brokers. docs/compatibility.md explains each under its name.
+// Diverges ends the sequence, because the brokers' states now differ. A Rare difference need not occur in a full run.
 var shareFetchRules = []d.Rule{
 	{Name: "share-current-leader", Field: "ShareFetch.Topics.Partitions.CurrentLeader.*", Kafka: "0", Pawl: "-1"},
 	{Name: "share-current-leader", Field: "ShareAcknowledge.Topics.Partitions.CurrentLeader.*", Kafka: "0", Pawl: "-1"},
@@ -181,7 +185,7 @@ func (c *shareConsumer) fetchRequest() *kmsg.ShareFetchRequest {
 func (c *shareConsumer) fetch() {
 	req := c.fetchRequest()
 	if isBatchOptimized(req) && len(c.released) > 0 && c.Chance(90) {
-		req.MaxRecords = allRecords // usually avoid the difference, which would end the sequence
+		req.MaxRecords = allRecords // usually avoid share-redelivery-size, which would end the sequence
 	}
 	if c.limitsRedelivery(req) {
 		c.Situation = situationLimitedRedelivery
