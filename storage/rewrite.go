@@ -3,10 +3,12 @@ package storage
 // This file repairs a sealed segment whose damage cannot be overwritten in place, by writing a replacement
 // (the output) and swapping it into the log.
 //
-// It goes through the damaged segment one span at a time. A span is one run, or several consecutive runs if
-// their index entries are lost. An intact span is taken from the damaged segment itself. For any other
-// span, Rewrite asks its caller for a Copy, which holds those batches as another replica has them. That
-// replica may be wrong too, so a batch of a copy is used only if local evidence proves it correct.
+// A run is the consecutive batches that share one index entry, which has a checksum of them. A span is one run, or
+// several consecutive runs if their index entries are lost. A gap batch has no records, and stands for removed offsets.
+//
+// The rewrite goes through the damaged segment one span at a time. An intact span is taken from the damaged segment
+// itself. For any other span, Rewrite asks its caller for a Copy, which holds those batches as another replica has
+// them. That replica may be wrong too, so a batch of a copy is used only if local evidence proves it correct.
 
 import (
 	"errors"
@@ -41,7 +43,8 @@ var errNoRewrite = errors.New("no rewrite is in progress")
 //   - Otherwise it just calls Rewrite again.
 //
 // It may run concurrently with any method except SwapRewrite, StopRewrite, Compact and Close. An error ends
-// the rewrite. The store stays usable after ErrGone, ErrNoSpace and ErrUnread.
+// the rewrite. The store stays usable after ErrGone (the segment was truncated or deleted), ErrNoSpace and
+// ErrUnread (a read failed).
 func (s *Store) Rewrite(v View, from record.Offset, c Copy) (RepairProgress, error) {
 	if err := s.checkUsable(); err != nil {
 		return RepairProgress{}, err

@@ -48,7 +48,8 @@ type logMark struct {
 	generation uint32
 }
 
-// setSalvageMark marks the log with d. The partition snapshot that is stored beside the mark stays unchanged.
+// setSalvageMark marks the log with d. The mark is kept in the log's rareState, a separate allocation for rarely used
+// fields. That also holds the producer snapshot at the log start, which stays unchanged.
 func (l *Log) setSalvageMark(d *DamageError) {
 	l.setRareState(l.startSnapshot(), &logMark{d, l.state.end, l.state.generation})
 }

@@ -11,7 +11,7 @@ import (
 // Scrub verifies about maxBytes of one segment against its index, starting at the index entry that
 // covers the offset from. It bypasses the page cache and rechecks bytes that were verified before. What
 // it finds is not cached, so it does not affect other reads. next is where to continue, also after an
-// error. Errors are those of Read.
+// error. Errors are those of Read: if the segment was truncated or deleted meanwhile, any error becomes ErrGone.
 func (v View) Scrub(from record.Offset, maxBytes int64) (next record.Offset, readBytes int64, err error) {
 	from = max(from, v.Start())
 	if from >= v.End() {

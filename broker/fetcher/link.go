@@ -7,6 +7,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file tracks, for each partition that this broker follows, the position that it wants to fetch from and the one
+// that the leader's fetch session (KIP-227) has. The next incremental Fetch lists the partitions for which they differ.
+// The broker sets the wanted position by passing a Follow to Fetcher.Follow.
+
 // fetchPosition is the position from which a partition is fetched.
 type fetchPosition struct {
 	offset           record.Offset
@@ -49,7 +53,7 @@ type partitionState struct {
 	dirty            bool          // queued in leaderState.dirty, for the next Fetch to update the session
 	lastResponseSeq  uint64        // call number of the last response that listed the partition
 
-	orderLink list.Link[partitionState] // in the leader's order
+	orderLink list.Link[partitionState] // in leaderState.order, the order of partitions in a full Fetch
 }
 
 // fetchable reports whether the next Fetch should ask for the partition's records.
@@ -88,7 +92,7 @@ func (ps *partitionState) stateChanged(f *Fetcher, now clock.Instant) {
 		l.dirty = append(l.dirty, ps)
 	}
 	// The Fetch in flight may wait long at the leader, without this partition's update. Schedule its
-	// interruption.
+	// interruption by an empty Fetch, unless that is already scheduled.
 	if ps.fetchable() && l.inFlightSeq != 0 && l.interruptAt == 0 {
 		l.interruptAt = now.Add(f.cfg.NudgeAfter)
 	}

@@ -35,7 +35,8 @@ func listGroups(shards []coordination.Shard, req *kmsg.ListGroupsRequest, _ coor
 }
 
 // List appends the shard's groups to resp, sorted by id. It includes only groups of the given
-// states and types; an empty filter matches all.
+// states and types; an empty filter matches all. An id that has only committed offsets (a simple group) is listed as
+// an empty classic group.
 //
 // Source: KIP-518 (states), KIP-848 (types).
 func (s *Shard) List(states, types []string, resp *kmsg.ListGroupsResponse) {

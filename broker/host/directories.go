@@ -161,7 +161,7 @@ func sharedClusterID(dirs []*Directory) (string, error) {
 				d.Path, ErrDirectory, d.ClusterID, first.Path, first.ClusterID)
 		}
 		for _, other := range known[:i] {
-			if other.Bytes() == d.Bytes() {
+			if other.Bytes() == d.Bytes() { // Bytes is the directory id in binary
 				return "", fmt.Errorf("%w: %s and %s have the same directory id, so one is a copy of the other; remove the copy from log.dirs, or empty it",
 					ErrDirectoryList, other.Path, d.Path)
 			}

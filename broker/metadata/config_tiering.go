@@ -52,7 +52,8 @@ type Tiering struct {
 	CopyDisabled bool
 	// LocalRetentionMillis and LocalRetentionBytes are -1 for no limit, and -2 for that of the whole log.
 	LocalRetentionMillis, LocalRetentionBytes int64
-	// CopyLagMillis and CopyLagBytes are -1 for the local retention.
+	// CopyLagMillis and CopyLagBytes delay the upload of a sealed segment until it is that old, or is followed by that
+	// many bytes. -1 stands for the local retention.
 	CopyLagMillis, CopyLagBytes int64
 }
 
@@ -113,8 +114,8 @@ func CheckTiering(topic string, before, after []Config, b BrokerConfig) error {
 	return cmp.Or(checkLocalLimits(after, b, "ms"), checkLocalLimits(after, b, "bytes"))
 }
 
-// checkLocalLimits checks that the copy lag is within the local retention, and that within the total. unit is the
-// suffix of their names.
+// checkLocalLimits checks that copy lag <= local retention <= total retention. unit, "ms" or "bytes", is the suffix of
+// the settings' names.
 func checkLocalLimits(configs []Config, b BrokerConfig, unit string) error {
 	total := max(topicConfigInt(configs, b, "retention."+unit), -1)
 	local := topicConfigInt(configs, b, "local.retention."+unit)

@@ -11,7 +11,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// A retainedRange is the offsets [from, to) of committed records that a follower has and its leader lacks.
+// A retainedRange is the offsets [from, to) of committed records that a follower has and its leader lacks. It is
+// kept in p.rare, the rarely used fields of a partition, which p.ensureRare allocates on first use.
 type retainedRange struct {
 	from, to record.Offset
 	epoch    record.LeaderEpoch // the leader epoch in which the follower found this

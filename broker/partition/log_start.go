@@ -105,7 +105,8 @@ func (dm *deletionManager) jobDone(j job.RaiseStart, res job.Result, at Moment, 
 	}
 }
 
-// removePartition removes a dropped partition and returns the number of its outstanding jobs.
+// removePartition forgets a dropped partition and returns the number of its outstanding jobs. The caller counts their
+// results as stale, so that jobDone does not apply them to a later replica of the same partition.
 func (dm *deletionManager) removePartition(p *Partition) int {
 	n := dm.startJobs[p].jobs
 	delete(dm.startJobs, p)

@@ -3,7 +3,8 @@ package partition
 // This file decides when a partition with a corrupt log goes offline, that is, rejects all requests.
 //
 //   - At first the partition stays in service while the repairer (repair.go) copies the corrupt ranges from
-//     other replicas. Its state is in p.corruption().
+//     other replicas. The state of the repair is in p.corruption(). The repair has stalled once a pass over
+//     those ranges has ended without repairing them all.
 //   - If that takes too long, the partition goes offline and reports this to the controller. The controller
 //     removes the replica from the ISR and from the eligible leader replicas (ELR), and elects another leader
 //     if necessary.
@@ -25,7 +26,8 @@ import (
 )
 
 // maxFalseAlarms limits the false alarms in a row: failed reads after which an inspection finds the files
-// intact. Beyond it, a failed read is treated as corruption that only a recopy can repair.
+// intact. Beyond it, a failed read is treated as corruption that only a recopy can repair. The count is among the
+// partition's rarely used fields, which p.ensureRare allocates on first use.
 const maxFalseAlarms = 3
 
 // ReadFailed reports that the host could not read the records of a fetch response from their file.
@@ -61,7 +63,8 @@ func (t *Table) readFailed(p *Partition, err error, at Moment, out *Out) {
 
 // reportOffline tells the controller that the log is corrupt. Assign repeats the report for every new
 // partition epoch. There is no report before the first assignment (partition epoch -1) or once the log is
-// repaired. Nor is there one from the winner of an unclean election; resignIfSalvaged explains that case.
+// repaired. Nor is there one from the winner of an unclean election: the controller would replace it without waiting
+// for its lease to expire, so two leaders could serve reads if the repair succeeded meanwhile.
 func (p *Partition) reportOffline(out *Out) {
 	if epoch, corrupted := p.replica.PartitionEpoch(), p.corruption(); epoch >= 0 && !corrupted.repaired() && !p.uncleanLeader {
 		corrupted.reportedEpoch = epoch
@@ -160,7 +163,7 @@ func (t *Table) bringOnline(p *Partition, withheld *replica.Proposal, at Moment,
 		p.replica.HandleProposalOutcome(withheld, replica.ProposalRejected, t.nodeFor(p), at.Now, &replicaOut)
 		t.applyReplicaOutput(p, before, &replicaOut, at, out)
 	}
-	t.leaderResets.recheck(p, at, out)
+	t.leaderResets.recheck(p, at, out) // a tiered partition's leader must agree with the uploaded records
 	t.isr.wakeReplica(p, at, out)
 	t.fetches.notifyAll(p, at, out)
 	t.follower.updatePosition(p, at, out)

@@ -13,6 +13,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file rejects produced batches whose records lack a required key or have a timestamp out of range. checkRecords
+// detects that from a summary of the batch. Only then does rejectRecords have the records decoded, outside the event
+// loop, so that the response can name the invalid ones.
+
 // maxRecordErrors bounds the records named in one response (KIP-467), whose size would
 // otherwise depend on how well the request compresses.
 const maxRecordErrors = 1000
@@ -61,8 +65,8 @@ func timestampError(rules job.RecordRules, t record.Timestamp) error {
 		wire.ErrInvalidTimestamp, t, rules.MaxTimestamp)
 }
 
-// rejectRecords rejects a batch once a job has found its invalid records. As in Kafka,
-// a bad timestamp takes precedence in the partition's error code.
+// rejectRecords starts a job that finds a batch's invalid records, and then rejects the batch in b.slot, its place in
+// the Produce response. As in Kafka, a bad timestamp takes precedence in the partition's error code.
 func (h *produceHandler) rejectRecords(b queuedBatch, cause *invalidRecordsError, out *Out) {
 	t, r := h.table, b.slot.request
 	t.lastTicket++
@@ -73,7 +77,7 @@ func (h *produceHandler) rejectRecords(b queuedBatch, cause *invalidRecordsError
 		Rules:        cause.rules,
 		MaxRecords:   maxRecordErrors,
 	}
-	// Keep the request's bytes during the job. The memory reservation of a recompressed batch is not kept,
+	// The pin keeps the request's bytes during the job. The memory reservation of a recompressed batch is not kept,
 	// because jobs ahead of this one in the queue may be waiting for it.
 	r.pins++
 	done := func(res job.Result, _ Moment, out *Out) {

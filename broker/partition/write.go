@@ -22,6 +22,9 @@ import (
 //
 // On a leader, each append has a waiter, which is acknowledged when the batch is synced or committed. The
 // replica decides when that is. It knows the waiter only by its ticket, an index into waiters.
+//
+// A partition's p.replica counts an append as soon as it is accepted. p.view, the readable snapshot of its log, includes
+// the append only after a result. p.rare holds the fields that few partitions need, and is nil until p.ensureRare.
 type partitionWriter struct {
 	table     *Table
 	waiters   []appendWaiter   // by ticket
@@ -89,9 +92,9 @@ func (pw *partitionWriter) submit(p *Partition, write storage.Write, w appendWai
 	}
 }
 
-// unpinRequest releases the request memory that a completed append has used. d.appendPins has one entry for
-// each outstanding append of a leader, in the order in which they complete. Batches fetched by a follower
-// have none.
+// unpinRequest releases the pin of a completed append. A pin keeps the memory of a Produce request from being freed
+// while a job uses its batch. d.appendPins has one entry for each outstanding append of a leader, in the order in which
+// they complete. Batches fetched by a follower have none.
 func (pw *partitionWriter) unpinRequest(d *directory, j job.Append, out *Out) {
 	if j.Fetched {
 		return
@@ -231,7 +234,7 @@ func appendTime(at Moment) record.Timestamp {
 // shows the result only after the append, so newWrite computes it in advance and keeps it in
 // p.rare.pendingCompaction for Partition.expectedCompaction.
 func (pw *partitionWriter) newWrite(p *Partition, batches []record.Batch, source storage.Compaction, at Moment) storage.Write {
-	pw.table.copies.countAppend(p, batches, at.Now)
+	pw.table.copies.countAppend(p, batches, at.Now) // live traffic, for the pacing of reassignments
 	cfg := &p.topic.Config
 	from, to := batches[0].BaseOffset(), p.replica.LogEnd()
 	state := p.view.Compaction()

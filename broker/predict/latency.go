@@ -2,6 +2,12 @@ package predict
 
 import "math/bits"
 
+// This file measures how much slower than usual a disk or a network link is, for the detectors in disk.go and link.go.
+// It takes one measurement per window, a period of pawl.predict.window.ms (a minute by default). The detectors compare
+// the result with those of the other nodes (the peers), to discount a slowdown that all of them share.
+//
+// All arithmetic is in integers: mulDiv(a, b, c) is a*b/c without overflow, and fixedPointOne is 1 in fixed point.
+
 const (
 	// loadClasses is the number of throughput classes, which double from 1 KiB/s.
 	loadClasses    = 24
@@ -70,7 +76,7 @@ func (b *baseline) learn(class int, micros int64) {
 // latencyTracker compares the mean latency of each window with a baseline.
 type latencyTracker struct {
 	baseline         baseline
-	count, sumMicros int64 // cumulative
+	count, sumMicros int64 // the cumulative counters at the last call of observe
 
 	// The latest measurement. percent is micros in percent of expectedMicros, or 0 until there is a baseline.
 	micros, expectedMicros, percent, bytesPerSecond int64

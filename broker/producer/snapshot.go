@@ -145,9 +145,10 @@ func Restore(snapshot []byte, now clock.Instant) (State, error) {
 		if len(e.batches)+len(e.markers) == 0 || s.producers[id] != nil {
 			return State{}, fmt.Errorf("%w: producer %d is empty or repeated", ErrSnapshot, id)
 		}
-		// A snapshot does not say whether older batches were trimmed, so assume that they were if it has
-		// at least MaxCachedBatches.
+		// trimmed means that the log may have older batches of this producer. A snapshot does not record that, so
+		// assume it if the producer has at least MaxCachedBatches.
 		e.trimmed = len(e.batches) >= MaxCachedBatches
+		// restored means that lastWrite comes from a snapshot. A lastWrite of 0 is unknown.
 		e.restored = e.lastWrite != 0
 		s.producers[id] = e
 	}

@@ -16,6 +16,8 @@ import (
 // A data object holds a range of a tiered partition's log, in this layout:
 //
 //	header | record batches, grouped in chunks | index | producer state
+//
+// Its descriptor, an Object, has its offsets and timestamps, and what a reader needs to locate and verify the index.
 
 // Index is the index of a data object.
 type Index struct {
@@ -48,7 +50,8 @@ func (r Range) Verify(b []byte) error {
 	return verify(fmt.Sprintf("the range at position %d", r.Pos), b, r.Bytes, r.CRC)
 }
 
-// AbortedTxn converts to and from storage.AbortedTxn.
+// AbortedTxn is an aborted transaction, with the offsets of its first batch and its marker. It must stay convertible to
+// storage.AbortedTxn.
 type AbortedTxn struct {
 	Producer      record.ProducerID
 	First, Marker record.Offset
@@ -80,7 +83,8 @@ type Data struct {
 }
 
 // EncodeData returns a data object, as the parts to concatenate, and its descriptor. The parts include the batches
-// without a copy. A chunk exceeds chunkBytes only if it has one batch. Of id it uses Generation, Epoch and Nonce.
+// without a copy. A chunk exceeds chunkBytes only if it has one batch. The caller sets the Generation, Epoch and Nonce
+// of id, and EncodeData sets the rest.
 func EncodeData(p Partition, id ID, d Data, chunkBytes int64) (Object, [][]byte) {
 	first, last := d.Batches[0], d.Batches[len(d.Batches)-1]
 	id.Level, id.Base, id.Next = 0, first.BaseOffset(), last.NextOffset()
@@ -100,6 +104,7 @@ func EncodeData(p Partition, id ID, d Data, chunkBytes int64) (Object, [][]byte)
 			o.Oldest = b.MaxTimestamp()
 		}
 	}
+	// Retention counts from Newest, so it needs a time even if no batch has a timestamp.
 	o.Newest = o.MaxTimestamp
 	if o.Newest < 0 {
 		o.Oldest, o.Newest = d.AppendTime, d.AppendTime

@@ -20,9 +20,10 @@ var (
 	ErrNoResponse = kafka.ErrNoResponse
 )
 
-// Client is a simulated Kafka client with connections of its own. Its methods may be called only from the
-// Turn or Verify that received it. If the run ends while one of them waits, it does not return, but
-// deferred functions run.
+// Client is a simulated Kafka client with connections of its own. The simulator passes it to the callbacks in
+// [WorkloadFuncs]: Turn, which performs one operation, and Verify, which checks the result of the run. Its methods may
+// be called only from the callback that received it. If the run ends while a method waits, the method does not return,
+// but deferred functions run.
 type Client struct {
 	*Run
 	// ID numbers the clients of a workload from 0. The client of Verify has the next number.

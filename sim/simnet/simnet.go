@@ -111,12 +111,12 @@ type Net struct {
 	pathsInOrder []*path           // in order of creation
 	conns        map[ConnID]*conn
 	lastConnID   ConnID           // the latest id issued
-	hits         [numFaults]int64 // see Hits
+	hits         [numFaults]int64 // how often each Fault has occurred
 
 	delivered       int64        // number of packets delivered
 	resetAt         []int64      // numbers of the packets at which ResetAt resets the connection
 	firstReset      *conn        // the first connection that ResetAt reset
-	retryCandidates []bool       // see RetryCandidates
+	retryCandidates []bool       // by packet since firstReset: it may belong to a retry of the lost request
 	heldStreams     []heldStream // directions delayed by Hold since the last Heal
 }
 
@@ -140,7 +140,7 @@ type path struct {
 	pruneAt      int              // as in host
 	dials        [numPorts]uint64 // connection attempts so far; keys each connection's random stream
 
-	disturbedUntil clock.Instant // see Net.DisturbedUntil
+	disturbedUntil clock.Instant // end of the latest abnormal delay, refusal or reset; see Net.DisturbedUntil
 }
 
 // isOpen reports whether the link is unblocked and its destination has power.

@@ -68,8 +68,8 @@ func writePages(f *os.File, pos, n int64) error {
 // nullDevice opens /dev/null once, for the life of the process.
 var nullDevice = sync.OnceValues(func() (int, error) { return unix.Open(os.DevNull, unix.O_WRONLY|unix.O_CLOEXEC, 0) })
 
-// prefetch sends a range to /dev/null. Unlike fadvise, that waits for the disk, and uses the kernel's ordinary
-// read-ahead.
+// prefetch brings a range into the page cache by sending it to /dev/null. Unlike fadvise, that waits for the disk, and
+// uses the kernel's ordinary read-ahead.
 func prefetch(f *os.File, pos, n int64) error {
 	null, err := nullDevice()
 	if err != nil {

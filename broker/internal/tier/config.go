@@ -7,7 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// settings are the broker settings that a Manager uses.
+// settings are the broker settings of tiered storage. Package metadata documents them under the names in settingsOf.
 type settings struct {
 	hasStore bool
 
@@ -63,9 +63,9 @@ func PoolSize(b metadata.BrokerConfig, name string) int {
 // A rateLimit paces transfers: each may start once the earlier ones would have ended at the permitted rate.
 type rateLimit struct {
 	bytesPerSecond int64
-	// owedBytes is the size of the last transfer, and settledAt is when it started.
-	owedBytes int64
-	settledAt clock.Instant
+	// lastBytes is the size of the last transfer, and lastStart is when it started.
+	lastBytes int64
+	lastStart clock.Instant
 }
 
 // maxRateLimitWait is the longest wait that a rateLimit reports at once, in seconds. It avoids overflows.
@@ -73,15 +73,15 @@ const maxRateLimitWait = 1 << 20
 
 // openAt returns when the next transfer may start.
 func (l *rateLimit) openAt() clock.Instant {
-	if l.owedBytes == 0 {
-		return l.settledAt
+	if l.lastBytes == 0 {
+		return l.lastStart
 	}
-	micros := min(l.owedBytes*1_000_000/l.bytesPerSecond, maxRateLimitWait*1_000_000)
-	return l.settledAt.Add(time.Duration(micros) * time.Microsecond)
+	micros := min(l.lastBytes*1_000_000/l.bytesPerSecond, maxRateLimitWait*1_000_000)
+	return l.lastStart.Add(time.Duration(micros) * time.Microsecond)
 }
 
 // charge accounts for a transfer, which must not start before openAt.
-func (l *rateLimit) charge(bytes int64, now clock.Instant) { l.owedBytes, l.settledAt = bytes, now }
+func (l *rateLimit) charge(bytes int64, now clock.Instant) { l.lastBytes, l.lastStart = bytes, now }
 
 // refund returns bytes that were charged but not transferred.
-func (l *rateLimit) refund(bytes int64) { l.owedBytes = max(l.owedBytes-bytes, 0) }
+func (l *rateLimit) refund(bytes int64) { l.lastBytes = max(l.lastBytes-bytes, 0) }

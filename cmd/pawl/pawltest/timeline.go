@@ -15,11 +15,12 @@ import (
 // seedVariable is the environment variable that overrides every seed.
 const seedVariable = "PAWLTEST_SEED"
 
-// timeline has the seed of a cluster in memory, and records the faults and the exits of instances.
+// timeline holds what a test needs to explain and repeat a run of an in-memory cluster: the seed of its fault
+// schedules, and a log of the injected faults and of the exits of the application's instances.
 type timeline struct {
 	seed      uint64
 	start     time.Time
-	schedules uint64 // calls of InjectFaults so far
+	schedules uint64 // calls of InjectFaults so far, so that each draws a different schedule from the seed
 
 	mu    sync.Mutex
 	lines []string

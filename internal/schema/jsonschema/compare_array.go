@@ -2,6 +2,10 @@ package jsonschema
 
 import "fmt"
 
+// This file is the part of the compatibility check (compare.go) that compares arrays. A node is a subschema, and the
+// node called nothing is the schema false. The writer is a conjunction: a list of nodes that its values must all match.
+// c.conjoin(nil, nodes...) builds one.
+
 // checkArray returns the reasons why the reader r rejects arrays that the writer w allows.
 func (c *comparison) checkArray(r *node, w conjunction) problems {
 	itemCount := func(n *node) countRange { return n.itemCount }
@@ -22,7 +26,7 @@ func (c *comparison) checkArray(r *node, w conjunction) problems {
 	for i := 0; i <= rest && i < maxItems && c.err == nil; i++ {
 		item := c.conjoin(nil, w.collect(func(n *node) *node { return n.item(i) })...)
 		if item.types() == 0 {
-			break // The writer's arrays end here.
+			break // The writer allows no value at this index, so its arrays end here.
 		}
 		itemProblems := c.check(r.item(i), item)
 		if len(itemProblems) == 0 {
@@ -50,6 +54,9 @@ func (c *comparison) checkArray(r *node, w conjunction) problems {
 // checkContains checks that the writer's arrays have enough, and few enough, items that match the reader's "contains".
 // The writer guarantees the minimum if it requires as many items of a subschema that is no wider. It guarantees the
 // maximum if it allows no more items of a subschema that is no narrower.
+//
+// c.reads(a, b) reports whether a accepts every value of b. c.readsExactly does so without the exceptions that the
+// compatibility policy permits.
 func (c *comparison) checkContains(r *node, w conjunction) problems {
 	enough := r.containsCount.min == 0 || w.has(func(n *node) bool {
 		return n.containsCount.min >= r.containsCount.min && c.reads(r.contains, c.conjoin(nil, n.contains))

@@ -2,6 +2,16 @@ package jsonschema
 
 import "slices"
 
+// This file is the part of the compatibility check (compare.go) that compares objects. It uses these terms:
+//   - A node is a subschema. A nil node accepts every value, and the node called nothing is the schema false.
+//   - The writer is a conjunction: a list of nodes that its values must all match. c.conjoin builds one. If its types()
+//     is 0, it allows no value.
+//   - A property is covered if a node declares it or matches it by a pattern, so additionalProperties does not apply.
+//   - A pattern cannot be evaluated if it needs a feature that Go's regexp lacks. Its field compiled is then nil.
+//   - c.policy selects the unsafe changes that pass. exact permits none, strict permits requiring a property that has a
+//     default, and lenient also permits adding and removing optional properties.
+//   - c.spend charges work to the comparison's budget, and sets c.err when that is used up.
+
 // checkObject returns the reasons why the reader r rejects objects that the writer w allows. It compares properties in
 // three groups: those that either side declares by name, the others that match a pattern of the reader, and the rest.
 //
@@ -62,7 +72,7 @@ func (c *comparison) checkRequired(r *node, w conjunction) problems {
 	return found
 }
 
-// matchesName is false for a pattern that cannot be evaluated.
+// matchesName reports whether p matches a property name. It is false for a pattern that cannot be evaluated.
 func (c *comparison) matchesName(p *pattern, name string) bool {
 	c.spend(p.matchCost(name))
 	return c.err == nil && p.MatchString(name)
@@ -215,13 +225,13 @@ func (c *comparison) checkPropertyNames(r *node, w conjunction) problems {
 	if c.reads(r.propertyNames, names) {
 		return nil
 	}
-	doubtful := func(name string) bool {
+	mayBeRejected := func(name string) bool {
 		accepted, _ := c.accepts(r.propertyNames, name)
 		return !accepted
 	}
 	for _, n := range w {
 		closed := n.additionalProperties == nothing && len(n.patternProperties) == 0
-		if closed && !slices.ContainsFunc(c.declaredNames([]*node{n}), doubtful) {
+		if closed && !slices.ContainsFunc(c.declaredNames([]*node{n}), mayBeRejected) {
 			return nil
 		}
 	}

@@ -15,12 +15,14 @@ const (
 	rootPath = "$"
 )
 
-// problem is an incompatibility whose path is relative, so that it can be cached with its subschemas.
+// problem is one reason why a reader's schema rejects values that a writer's schema allows. Its path is relative to the
+// subschemas that were compared, so a cached problem is valid wherever that pair of subschemas occurs.
 type problem struct {
 	kind, reason string
 	path         *pathStep
 }
 
+// pathStep is one element of a path into a JSON value, such as ".name" or "[0]". next leads further into the value.
 type pathStep struct {
 	text string
 	next *pathStep
@@ -41,7 +43,7 @@ func (ps *problems) add(more problems) {
 	}
 }
 
-// under returns the problems with a step before their paths.
+// under returns a copy of the problems of a property or item, with the step that leads to it prepended to their paths.
 func (ps problems) under(step string) problems {
 	ps = slices.Clone(ps)
 	for i := range ps {

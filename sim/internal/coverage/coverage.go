@@ -61,6 +61,8 @@ func stateOf(p *metadata.Partition) string {
 		p.Leader != metadata.NoNode, min(len(p.ISR), 3), min(outOfSync, 2), min(len(p.ELR), 2), p.Reassigning())
 }
 
+// add reports a feature together with the number of nodes that are down. It reports nothing while no faults can occur:
+// before the load phase, during a pause in the faults, and after their end.
 func (o *Observer) add(feature string, node metadata.NodeID) {
 	c := o.cluster
 	if !c.FaultsActive {

@@ -23,8 +23,8 @@ const (
 	maxReferrers = 100
 	// maxIncompatibilities bounds the reasons in each direction of a comparison.
 	maxIncompatibilities = 50
-	// includeDeleted is the registry's option to return soft-deleted versions too.
-	includeDeleted = false
+	// liveOnly is the argument that makes the registry's lookups leave out soft-deleted versions.
+	liveOnly = false
 )
 
 type subjectSummary struct {
@@ -32,7 +32,7 @@ type subjectSummary struct {
 	Format           schema.Format     `json:"format"` // of the latest version
 	Versions         []int32           `json:"versions"`
 	Compatibility    registry.Level    `json:"compatibility"`
-	OwnCompatibility bool              `json:"ownCompatibility"`
+	OwnCompatibility bool              `json:"ownCompatibility"` // the level is set on the subject, not inherited
 	Mode             registrywire.Mode `json:"mode"`
 }
 
@@ -68,6 +68,7 @@ func registryError(err error) error {
 	if errors.Is(err, schema.ErrNotFound) {
 		return access.Errorf(http.StatusNotFound, "%v", err)
 	}
+	// The registry's error codes are an HTTP status followed by two digits, such as 42201.
 	if rejection, ok := errors.AsType[*registrywire.Error](err); ok && rejection.Code/100 == http.StatusUnprocessableEntity {
 		return badRequest("%v", err)
 	}
@@ -78,7 +79,7 @@ func registryError(err error) error {
 }
 
 func listSubjects(r *request) (any, error) {
-	latest, err := r.registry().Subjects(r.ctx, "", includeDeleted)
+	latest, err := r.registry().Subjects(r.ctx, "", liveOnly)
 	if err != nil {
 		return nil, registryError(err)
 	}
@@ -97,11 +98,11 @@ func listSubjects(r *request) (any, error) {
 
 func summarizeSubject(r *request, name string) (subjectSummary, error) {
 	client := r.registry()
-	latest, err := client.Version(r.ctx, name, schema.LatestVersion, includeDeleted)
+	latest, err := client.Version(r.ctx, name, schema.LatestVersion, liveOnly)
 	if err != nil {
 		return subjectSummary{}, err
 	}
-	versions, err := client.Versions(r.ctx, name, includeDeleted)
+	versions, err := client.Versions(r.ctx, name, liveOnly)
 	if err != nil {
 		return subjectSummary{}, err
 	}
@@ -140,7 +141,7 @@ func getSubject(r *request) (any, error) {
 	if err != nil {
 		return nil, registryError(err)
 	}
-	found, err := r.registry().Version(r.ctx, name, version, includeDeleted)
+	found, err := r.registry().Version(r.ctx, name, version, liveOnly)
 	if err != nil {
 		return nil, registryError(err)
 	}

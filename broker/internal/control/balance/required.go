@@ -1,6 +1,8 @@
 package balance
 
-// This file is phase 1 of a plan: draining nodes, changing replication factors and spreading over racks.
+// This file plans the changes that are required before any balancing: draining nodes, changing replication factors and
+// spreading over racks. So that the planner can pause, it works in stages, which are functions that do a little work
+// per call, and counts the nodes and replicas that it examines in c.steps.
 //
 // A choice among nodes is written as cmp.Or of its criteria, most important first. Some rely on the order of
 // the States: Eligible, Cordoned, Down, Draining.

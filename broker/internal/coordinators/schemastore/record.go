@@ -1,6 +1,8 @@
 package schemastore
 
-// This file has the records of the topic. A value is a registrywire.Entries with one entry, which a key identifies.
+// This file encodes and replays the records of __pawl_schemas, the compacted topic that stores the schema registry. Each
+// record holds one entry: a schema, a version of a subject, or the settings of a subject or of the whole registry. The
+// key identifies the entry, and the value is a registrywire.Entries that contains only that entry.
 
 import (
 	"bytes"
@@ -16,7 +18,7 @@ const (
 	versionKey  = 'V' // followed by the version and the subject
 	settingsKey = 'C' // followed by the subject
 
-	// numberedKeyBytes is the size of that byte and a number.
+	// numberedKeyBytes is the size of that byte and the id or version after it.
 	numberedKeyBytes = 5
 )
 
@@ -67,6 +69,8 @@ func (s *store) replay(r coordination.Record) error {
 	return nil
 }
 
+// replayTombstone removes a version or settings. A schema has no tombstone: a deleted one keeps a record, so that its
+// id is never reused.
 func (s *store) replayTombstone(key []byte) error {
 	switch {
 	case len(key) >= numberedKeyBytes && key[0] == versionKey:

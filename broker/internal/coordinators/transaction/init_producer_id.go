@@ -49,6 +49,7 @@ func (s *shard) initProducerID(_ *wire.Request, req *kmsg.InitProducerIDRequest,
 // An ongoing transaction must be aborted first. The call then only starts the abort and returns a markersPendingError,
 // so that the request is handled again once the markers are written.
 func (s *shard) assignNextProducer(id string, claimed Producer, timeoutMillis int32, at moment, fx *effects) (Producer, error) {
+	// Decide on the state that the id will have once any outstanding markers are written. Only an unknown id fails.
 	st, err := s.stateAfterMarkers(id)
 	exists := err == nil
 	if !exists { // a new or expired id accepts any producer

@@ -121,15 +121,18 @@ func (d *Dir) Fail(err error) {
 	d.releaseHeld()
 }
 
-// Submit queues a job for this directory. It counts the bytes of appends toward the next checkpoint, and
-// holds them while the running checkpoint is late.
+// Submit queues a job for this directory, and counts the bytes of appends toward the next checkpoint.
+//
+// The running checkpoint is late (isBehind) once too many bytes have been appended during it. Further appends then wait
+// in d.held until it ends or a timeout passes, which bounds what a restart must replay. Later jobs of the same I/O
+// queue wait behind them, to keep their order.
 func (d *Dir) Submit(j job.Job) {
 	mustWait := len(d.held.jobs) > 0 && j.Lane() == job.Logs
 	switch write := j.(type) {
 	case job.Append:
 		isBehind := d.checkpoints.isBehind()
 		mustWait = mustWait || isBehind
-		// Unsynced appends can outrun the disk, so these also wait for their write-back.
+		// Unsynced appends can outrun the disk, so these also wait until the device has accepted their bytes.
 		if write.PageCache && write.SkipJournal && isBehind {
 			assert.Reached("broker: unsynced append waits for a late checkpoint")
 			write.WriteBack = true
@@ -209,7 +212,8 @@ func (d *Dir) SetRecovered(rec *storage.Recovered) {
 	for i := range rec.Logs {
 		d.unopened[rec.Logs[i].ID] = &rec.Logs[i]
 	}
-	// The spare files of the previous process are of no use, and may be overdue.
+	// Spares are the files of expired segments that the previous process kept for reuse. They may already be older than
+	// pawl.segment.reuse.ms allows, so force a checkpoint, which removes them.
 	d.checkpoints.forced = rec.Spares > 0
 	if rec.Groups > 0 { // the replayed commit groups may have deleted segments
 		// The zero id matches no log, so the broker's default file deletion delay applies.

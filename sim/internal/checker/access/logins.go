@@ -26,6 +26,8 @@ import (
 //
 // The checker notes independently when each login must expire, and whether it may be used for client
 // requests at all. checkSession compares every request with those notes.
+//
+// The clients that log in are the tenants: simulated users who try operations whatever their ACLs and quotas.
 
 const (
 	checkSessions    = "requests need a live session"
@@ -108,7 +110,9 @@ func (c *Checker) verifyCredential(m *cluster.Machine, mechanism string, message
 	case mechanism == tenant.Plain && secret == tenant.Password: // valid
 	case mechanism == tenant.SCRAM && isStoredPassword(image, user, secret):
 		// SCRAM credentials are stored in the metadata. A node that is still starting may have an
-		// outdated one, which Stale tells the gate.
+		// outdated one, which Stale tells the gate. The checker decides that independently, from the cluster's
+		// metadata offset when the process started, unless faults have destroyed more than the cluster can
+		// repair (LivenessWaived).
 		phase, _ := m.Node.Ready()
 		login.Stale = phase == "recovering" || phase == "joining"
 		if image.Offset() < c.processes[m.Index].startOffset && !c.LivenessWaived() {
@@ -150,7 +154,7 @@ func (c *Checker) checkSession(m *cluster.Machine, req *broker.Request) {
 	}
 }
 
-// checkAddresses verifies the brokers in a tenant's metadata.
+// checkAddresses verifies that a Metadata response to a tenant lists each broker at the address of its SASL listener.
 func (c *Checker) checkAddresses(m *cluster.Machine, resp *kmsg.MetadataResponse) {
 	for _, b := range resp.Brokers {
 		if b.Port != cluster.SASLPort || b.Host != c.Machines[b.NodeID-1].Name {

@@ -19,7 +19,7 @@ type nodes = []metadata.NodeID
 type entry struct {
 	before, after metadata.Image
 	delta         metadata.Delta
-	requests      *requests
+	requests      *requests // the assignments and elections that clients have asked for so far
 	// defaults is the controller's configuration, with the dynamic settings of before.
 	defaults metadata.BrokerConfig
 	// rebalanceDue says that a controller has been active for leader.imbalance.check.interval.seconds.

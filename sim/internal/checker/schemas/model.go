@@ -1,6 +1,10 @@
 package schemas
 
-// This file is the sequential specification of the registry. It shares no code with the registry.
+// This file is the sequential specification of the schema registry, against which Porcupine checks that the clients'
+// operations are linearizable. It shares no code with the registry.
+//
+// A version is live unless it is soft-deleted. A simulated schema has at most one reference: if its BaseVersion is not
+// 0, it references that version of the subject BaseSubject.
 
 import (
 	"cmp"
@@ -10,9 +14,9 @@ import (
 
 // model is a state of the registry. Its methods return the next state, and change nothing that two states share.
 type model struct {
-	schemas  []Schema          // by id, from 1; an id that no version has is retired
+	schemas  []Schema          // by id, from 1; an id that no version has is never used again
 	versions []Version         // ordered by subject and number
-	levels   map[string]string // by subject; "" is global
+	levels   map[string]string // compatibility levels by subject; "" is global
 }
 
 func (m model) equal(other model) bool {
@@ -58,9 +62,12 @@ func (m model) apply(op Operation) (model, Result) {
 		}
 		return m, m.describe(v)
 	}
+	// The remaining kind is ReadSubject.
 	return m, Result{Versions: m.versionsOf(op.Subject), Level: m.level(op.Subject)}
 }
 
+// register adds s as the subject's next version, or returns the live version that already has it. Versions with the
+// same schema share its id, even across subjects.
 func (m model) register(subject string, s Schema) (model, Result) {
 	if s.BaseVersion != 0 {
 		if _, code := find(live(m.versionsOf(BaseSubject)), s.BaseVersion); code != 0 {

@@ -17,6 +17,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file is the simulated producer for topics with compaction or retention. It reports its results to c.Watcher,
+// which checks them against what all other clients have seen. c.Boundary randomly replaces some of its usual values by
+// extreme ones.
+
 // producer is the state of one producing client.
 type producer struct {
 	idempotent bool
@@ -49,7 +53,7 @@ func (p *producer) initProducerID(c *Client) {
 			p.unacked = map[Topic]record.Batch{}
 			c.Watcher.Issued(p.id.ID, p.id.Epoch)
 			// To test sequences that wrap around, switch to boundary.LastEpoch, in which they start near their
-			// maximum. An empty partition would reject such a start.
+			// maximum. An empty partition would reject such a start. Known is the end offset that clients have seen.
 			isEmpty := func(t Topic) bool { return !t.UncleanElections && c.Watcher.Known(t.Partition()) == 0 }
 			if c.Boundary.Enabled() && !slices.ContainsFunc(c.Topics, isEmpty) {
 				p.id.Epoch = boundary.LastEpoch

@@ -1,7 +1,9 @@
 // Package sharegroup holds the clients of share groups (KIP-932): consumers, a producer and an operator.
 //
 // A turn is a time at which the run's schedule lets a client act. Each client sends at most one request per turn.
-// A turn without a description must change nothing, because plans omit it.
+// The run's plan, from which the run can be replayed, lists only the turns that the client has described (see
+// Client.await). Any other turn must therefore change nothing.
+//
 // The checker (share.Checker) sees fetches and acknowledgements at the nodes, so the clients report only what the
 // nodes cannot show it: the records that arrive, and the results of describing offsets.
 package sharegroup
@@ -24,7 +26,8 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 )
 
-// TopicPartitions is the number of partitions of __share_group_state, and of the topics in a Workload's own fields.
+// TopicPartitions is the number of partitions of __share_group_state, and of a Workload's JobsTopic, ScratchTopic and
+// DeadLetterTopic.
 const TopicPartitions = 2
 
 // Workload is what the clients share.
