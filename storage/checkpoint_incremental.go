@@ -1,9 +1,11 @@
 package storage
 
-// This file keeps the cost of a checkpoint from growing with the number of idle logs. A large, full checkpoint is
-// copied to a second file, the base. The following checkpoints are incremental: they name the base, and hold only
-// the logs that have changed since it. The file "checkpoint" remains the only commit point, because the base is
-// replaced only while that file is full.
+// This file keeps the cost of a checkpoint from growing with the number of idle logs. A full checkpoint describes every
+// log. If it is large, it is copied to a second file, the base. The following checkpoints are incremental: they name
+// the base, and hold only the logs that have changed since it.
+//
+// Both kinds are committed by replacing the file "checkpoint" alone. The base is replaced only while that file holds a
+// full checkpoint, which needs no base, so a crash cannot leave the two inconsistent.
 
 import (
 	"encoding/binary"
@@ -21,8 +23,8 @@ import (
 const (
 	baseName           = "checkpoint.base"
 	incrementalVersion = 5
-	// maxIncrementalRatio bounds the bytes of all incremental checkpoints over one base, as a multiple of the base's.
-	// A log that has changed once would otherwise be written for ever.
+	// maxIncrementalRatio forces a full checkpoint once the incremental ones add up to this multiple of the base's
+	// size. A log that has changed once would otherwise be written for ever.
 	maxIncrementalRatio = 8
 )
 
@@ -33,7 +35,7 @@ type checkpointBase struct {
 	bytes  int64
 	// changed holds the logs that have changed since, including the deleted ones.
 	changed          map[LogID]struct{}
-	incrementalBytes int64 // of the checkpoints over it so far
+	incrementalBytes int64 // the total size of the incremental checkpoints since
 }
 
 // markChanged includes a log in the incremental checkpoints.
@@ -43,7 +45,8 @@ func (s *Store) markChanged(id LogID) {
 	}
 }
 
-// encodePending sets the payload of a checkpoint that begins, and what it does to the base.
+// encodePending encodes the payload of a new checkpoint. It decides whether the checkpoint is incremental or full, and
+// whether a full one becomes the base. Only a store that uses the newest format (s.upgraded) may have a base.
 func (s *Store) encodePending(c *pendingCheckpoint) {
 	if s.mayBeIncremental() {
 		assert.Reached("storage: incremental checkpoint")

@@ -2,12 +2,12 @@ package storage
 
 // This file handles a segment that overwrites a spare file (see spares.go). Beyond the segment's end, that file
 // has a stale tail: batches that retention has deleted. Reads and recovery never see them, because they know
-// the segment's size. A salvage may not know it, and relies on a marker instead:
+// the segment's size. A salvage, which rebuilds a log by scanning its files, may not know it, and relies on a marker:
 //   - An empty file, the marker, is durable before the spare gets the segment's name. It is removed only
 //     after the stale tail is durably gone.
 //   - The marker's name has the greatest timestamp of the stale batches. Every batch of the segment has a
-//     greater one, because the log rolls before any other. A batch's CRC covers its timestamp but not its
-//     offset, so a torn write cannot make a stale batch look new.
+//     greater one, because an older or equal one starts a new segment. A batch's CRC covers its timestamp but
+//     not its offset, so a torn write cannot make a stale batch look new.
 
 import (
 	"errors"
@@ -76,8 +76,8 @@ func (r *reusedFile) append(f vfs.File, b []byte, pos int64) error {
 	defer r.mu.Unlock()
 	end := pos + int64(len(b))
 	r.stale.from = end
-	// If b ends within a page that it begins, the kernel would read the stale rest of that page from the disk.
-	// Fill the page with zeros instead.
+	// If the write covered only the beginning of its last page, the kernel would read the stale rest of that page from
+	// the disk. Pad the write with zeros to the end of the page instead.
 	lastPage := end - end%pageBytes
 	beginsPartialPage := pos <= lastPage && lastPage < end
 	pageIsStale := lastPage+pageBytes <= r.stale.to
@@ -164,19 +164,22 @@ func (r *replay) recoverReuse(names []string, wanted map[string]bool) error {
 		assert.Reached("storage: reused file found at recovery")
 		file := s.newSegment(key.log, record.Offset(key.base), key.generation).name()
 		l := r.logs[key.log]
+		// An incomplete log does not count as corrupt: its sizes are known, and its files only lack some bytes.
 		logIsCorrupt := l != nil && l.state.damage != nil && !l.state.incomplete
 		switch {
 		case logIsCorrupt || slices.Contains(s.strayFiles[key.log], file):
-			// The file keeps its stale tail, so a salvage needs the marker.
+			// The file keeps its stale tail, so the marker joins strayFiles, the files that are kept for a salvage.
 			s.strayFiles[key.log] = append(s.strayFiles[key.log], path)
 			continue
 		case !wanted[file] && !r.extentFiles[file]:
 			// removeOrphans has removed the file.
 		case !wanted[file]:
-			// The file stays, with its stale tail, until the first checkpoint.
+			// The journal refers to batches in the file (extentFiles), so a replay after another crash would need it.
+			// The file stays, with its stale tail and its marker, until the first checkpoint.
 			s.obsolete = append(s.obsolete, obsoleteFile{name: path, neededUntil: firstCheckpoint})
 			continue
 		default:
+			// Recovery has cut off the stale tail. That must be durable before the marker is removed.
 			if err := syncIfPresent(s.fs, file); err != nil {
 				return err
 			}

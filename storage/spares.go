@@ -47,8 +47,8 @@ type ReuseStatus struct {
 // A spare is the file of a deleted segment.
 type spare struct {
 	seg *segment // the deleted segment
-	// logGeneration is that of the log when it deleted the segment. As long as the log has it, all new segments
-	// have higher offsets than the file.
+	// logGeneration is the log's generation when it deleted the segment. A truncation or reset raises the generation,
+	// so while it is unchanged, all new segments have higher offsets than the file.
 	logGeneration uint32
 	since         time.Duration // when it became a spare
 	file          vfs.File      // set once it is a spare; the handle follows the file's rename
@@ -64,9 +64,9 @@ type segmentRoll struct {
 
 // reusePool is the state of file reuse in a store.
 type reusePool struct {
-	// These fields belong to the log writer.
+	// These fields belong to the log writer, the one goroutine that changes logs.
 	rolls    []segmentRoll // within ReusePolicy.MaxAge, oldest first
-	newRolls []LogID       // since the last checkpoint began, which dates them
+	newRolls []LogID       // the logs that have rolled since the last checkpoint began; the next one adds the time
 
 	mu     sync.Mutex
 	spares []*spare      // oldest first
@@ -92,7 +92,8 @@ func (s *Store) ReuseStatus() (status ReuseStatus) {
 	return status
 }
 
-// dropExpired is dropSegments for the first segments of the log v, whose files the next checkpoint may keep.
+// dropExpired drops the oldest segments of the log v. Like dropSegments, it adds their files to s.obsolete, the files
+// that the next checkpoint removes, but it lets that checkpoint keep them as spares.
 func (s *Store) dropExpired(v *logState, segments []*segment) {
 	for _, seg := range segments {
 		next := len(s.obsolete)
@@ -161,8 +162,9 @@ func (p *reusePool) countRecentRolls(policy ReusePolicy) map[LogID]int {
 	return counts
 }
 
-// applyReusePolicy makes the spares that may not stay obsolete. It returns the reused files whose stale tails and
-// markers must go, and what is left for new spares.
+// applyReusePolicy charges the existing stale tails and spares to a new budget, and schedules the removal of the spares
+// that it does not admit. It returns the reused files whose stale tails and markers must go, and the budget that is
+// left for new spares.
 func (s *Store) applyReusePolicy() (finished []*reusedFile, budget *reuseBudget) {
 	pool := &s.reuse
 	budget = &reuseBudget{ReusePolicy: s.options.Reuse, logs: s.logs, demand: pool.countRecentRolls(s.options.Reuse)}
@@ -201,7 +203,7 @@ func (s *Store) keepSpare(sp *spare) bool {
 	if err != nil {
 		return false
 	}
-	// After a split, a file may extend beyond its segment, with batches that the segment does not describe.
+	// If the segment was split in two, its file may still end with batches that the segment does not describe.
 	if size, err := f.Size(); err != nil || size != sp.seg.size {
 		return false
 	}
@@ -227,7 +229,8 @@ func (p *reusePool) takeSpare(seg *segment, batches []record.Batch) *spare {
 		return nil
 	}
 	sp := p.spares[i]
-	// A salvage tells new batches from stale ones by their timestamps, so all must be newer than the spare's.
+	// A salvage, which rebuilds a log by scanning its files, tells new batches from stale ones by their timestamps. So
+	// all must be newer than the spare's.
 	if slices.ContainsFunc(batches, func(b record.Batch) bool { return b.MaxTimestamp() <= sp.seg.maxTime }) {
 		return nil
 	}

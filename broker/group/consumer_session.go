@@ -63,7 +63,8 @@ func (g *consumerGroup) extendSession(sess *session, m *consumerMember, at Momen
 	g.scheduleSessionTimer(sess, at)
 }
 
-// scheduleSessionTimer adds a timer unless the current one fires by the session's deadline.
+// scheduleSessionTimer adds a timer unless the current one fires by the session's deadline. The timer is at most
+// maxTimerDelay ahead, so that those of removed members do not accumulate.
 func (g *consumerGroup) scheduleSessionTimer(sess *session, at Moment) {
 	if d := sess.deadline(); d < sess.timerAt {
 		sess.timerAt = min(d, at.Now.Add(maxTimerDelay))
@@ -118,8 +119,8 @@ func (sess *session) fire(s *Shard, at Moment, out *Out) {
 	g.expireMembers(at, out)
 }
 
-// maxExpiryRecords bounds the number of records that expiry produces in one Wake. The remaining work
-// is rescheduled.
+// maxExpiryRecords bounds the number of records that expiry produces in one call of Shard.Wake, which runs the timers
+// that are due. The remaining work is rescheduled.
 const maxExpiryRecords = 1000
 
 // expireMembers removes the group's members whose deadlines have passed. It removes them

@@ -7,6 +7,10 @@ import (
 	"github.com/pawlbroker/pawl/broker/group/internal/task"
 )
 
+// This file builds the state of a streams group (KIP-1071) from its records. The group has three keys: its epoch, the
+// epoch of its target assignment, and its topology. Each member has three more: its metadata, its target assignment,
+// and its progress, which is its epoch and current assignment.
+
 // replay applies a record to the state of its own key only, so that the result depends on nothing but the last
 // record of each key. A group or member exists while any of its keys has a value. In particular, a group's
 // offsets may precede its other records (KAFKA-20254).

@@ -132,6 +132,7 @@ type DelayedFetchPartition struct {
 func (t *Table) DelayedFetches(visit func(DelayedFetch)) {
 	for _, conn := range slices.Sorted(maps.Keys(t.fetches.byConn)) {
 		for _, pending := range t.fetches.byConn[conn] {
+			// Skip followers' fetches, and those that wait for anything but data, such as the broker's lease.
 			if pending.peer != wire.NoPeer || pending.state != fetchWaiting || pending.needsLease {
 				continue
 			}

@@ -1,7 +1,9 @@
 package partition
 
-// LeaderCheck messages. A leader without a lease asks every replica that could be elected whether it has
-// seen a newer leader epoch. If none has, the reads that arrived before the check may be served.
+// This file sends and handles LeaderCheck messages. A leader normally serves reads under its broker's lease, the period
+// in which the controller promises to elect no other leader. Without a lease, reads wait in the confirmer (confirm.go)
+// while the leader asks every replica that could be elected whether it has seen a newer leader epoch. If none has, the
+// reads that arrived before that check may be served.
 
 import (
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -27,8 +29,8 @@ func init() {
 	})
 }
 
-// sendChecks asks the replicas about the partitions that requests wait for. Each replica gets one message, in
-// which a partition appears once.
+// sendChecks sends the checks that are due for the partitions of the waiting requests, and sets c.checkAt to when it
+// must run again. Each replica gets one message, in which a partition appears once.
 func (c *confirmer) sendChecks(now clock.Instant, out *Out) {
 	self := &c.table.node
 	checks := map[metadata.NodeID]*wire.LeaderCheck{}
@@ -38,10 +40,11 @@ func (c *confirmer) sendChecks(now clock.Instant, out *Out) {
 		// A check confirms only the requests that arrived strictly before it was sent. So a request's first
 		// check is due a nanosecond after its arrival, and later ones every checkRetryInterval.
 		due := req.arrived + 1
-		if req.checkedAt != 0 {
+		if req.checkedAt != 0 { // a check was already sent for it
 			due = req.checkedAt.Add(checkRetryInterval)
 		}
 		if now < due {
+			// Wait at least checkDelay, so that the requests that arrive meanwhile share the check.
 			c.checkAt = min(c.checkAt, max(due, now.Add(checkDelay)))
 			continue
 		}
@@ -90,5 +93,5 @@ func (c *confirmer) handleReply(reply *wire.LeaderCheck, at Moment, out *Out) {
 		}
 	}
 	c.update(at, out)
-	c.table.fetches.leaseRenewed(at, out)
+	c.table.fetches.leaseRenewed(at, out) // a confirmation also unblocks the fetches that wait for a lease
 }

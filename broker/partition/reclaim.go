@@ -42,6 +42,7 @@ func (r *reclaimer) maybeStartStep(at Moment, out *Out) {
 		r.queue = nil
 		return
 	}
+	// Wait for the current step, and for any outstanding job.Roll.
 	if r.current != nil || len(t.cleaner.rolling) > 0 {
 		return
 	}
@@ -56,7 +57,7 @@ func (r *reclaimer) maybeStartStep(at Moment, out *Out) {
 			continue
 		}
 		if first.Active {
-			// Only a sealed segment can be split. The log stays first in the queue, and rollDone continues.
+			// The active segment cannot be split, so roll the log. It stays first in the queue, for rollDone.
 			t.cleaner.roll(p, out)
 			return
 		}
@@ -97,8 +98,11 @@ func (r *reclaimer) partlyDeleted(p *Partition) (storage.SegmentInfo, bool) {
 	return storage.SegmentInfo{}, false
 }
 
-// stepBytes is how much a step may copy. A step can occupy twice that on disk. The limit leaves half of the
-// free space of a full disk for offset commits, and avoids filling a disk that is only low.
+// stepBytes is how much a step may copy. A step can occupy twice that on disk.
+//
+// A disk has a reserve, free space that client data may not use; the free space beyond it is usable. The disk is low
+// below twice the reserve, and full once only the reserve is left. The limit leaves half of the free space of a full
+// disk for offset commits, and avoids filling a disk that is only low.
 func (r *reclaimer) stepBytes(p *Partition) int64 {
 	space := r.table.spaceOf(p)
 	room := space.Free() / 4
@@ -108,7 +112,7 @@ func (r *reclaimer) stepBytes(p *Partition) int64 {
 	return max(min(room, cmp.Or(r.table.cfg.SplitStepBytes, defaultSplitStepBytes)), 1)
 }
 
-// rollDone takes the result of any job.Roll.
+// rollDone takes the result of every job.Roll, whether or not the reclaimer asked for it, and resumes the queue.
 func (r *reclaimer) rollDone(res job.Result, at Moment, out *Out) {
 	if res.Err != nil {
 		r.queue = nil

@@ -15,12 +15,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// startFollower gives an empty follower its starting point if it needs one, and reports whether it does. maxBytes is
-// the room in the response.
+// startFollower runs on the leader, for a follower's fetch e. If the follower's log is empty and is to begin after the
+// partition's oldest record, it puts the starting point in res and returns true. maxBytes is the room left in the
+// response.
 func (pr *partitionReader) startFollower(p *Partition, e *session.Entry, maxBytes int64, res *readResult) bool {
+	// A follower sends NoEpoch if its log is empty and it has no starting point yet; see emptyLogEpoch.
 	if e.LastFetchedEpoch != record.NoEpoch || !p.hasObjects() {
 		return false
 	}
+	// p.replica.LogStart is the start of the local log, while p.logStart includes the object store.
 	start := max(e.Offset, p.replica.LogStart())
 	if pr.table.tier.FollowersSkipUploaded() {
 		start = max(start, p.remoteLog().End())
@@ -50,7 +53,7 @@ func (p *Partition) endsWithRemoteLog(e *session.Entry) bool {
 	return e.Offset == last.Next && e.LastFetchedEpoch == last.LastEpoch
 }
 
-// startAt restarts an empty log where the leader says.
+// startAt runs on the follower. It restarts an empty log at the starting point that the leader has sent.
 func (f *follower) startAt(p *Partition, start *wire.FollowerStart, at Moment, out *Out) {
 	if !p.replica.Empty() || start.Offset < p.replica.LogEnd() {
 		f.backOff(p, at)
@@ -62,6 +65,7 @@ func (f *follower) startAt(p *Partition, start *wire.FollowerStart, at Moment, o
 			Attrs: append(p.attrs(), slog.Int64("offset", int64(start.Offset)))})
 	}
 	p.replica.Reset()
+	// Remember the epoch for emptyLogEpoch. p.rare holds the state that few partitions need.
 	p.ensureRare().startedIn = new(p.replica.Epoch())
 	f.submitReset(p, start.Offset, start.Producers, out)
 }
@@ -72,8 +76,9 @@ func (f *follower) submitReset(p *Partition, start record.Offset, producers []by
 	f.table.submit(p, job.Reset{Log: p.logID(), Start: start, Snapshot: string(encodeSnapshot(start, producers))}, out)
 }
 
-// emptyLogEpoch returns the last fetched epoch of an empty log. That is the current leader epoch once this leader has
-// given it a starting point, so that it gets no other.
+// emptyLogEpoch returns the LastFetchedEpoch that a follower with an empty log sends. NoEpoch lets the leader choose a
+// starting point. Once the current leader has done so, the follower sends that leader's epoch, and gets records
+// instead.
 func (p *Partition) emptyLogEpoch() record.LeaderEpoch {
 	if p.rare != nil && p.rare.startedIn != nil && *p.rare.startedIn == p.replica.Epoch() {
 		return p.replica.Epoch()

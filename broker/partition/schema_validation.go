@@ -12,8 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// schemaValidator checks produced batches against their registered schemas. Meanwhile a batch keeps its place in the
-// recompressor's queue, so the order of a partition's batches holds.
+// schemaValidator checks produced batches against their registered schemas. It shares the queues of the recompressor,
+// which converts batches to their topic's codec. A batch waits in its partition's queue until both are done with it and
+// with all earlier batches, so the batches are appended in order.
 //
 // A job checks the batch with the schemas that are at hand. If it reports that some are missing, the resolver
 // fetches them from the registry, and another job repeats the check.
@@ -26,8 +27,8 @@ type schemaValidator struct {
 // A schemaValidation is the check of one queued batch.
 type schemaValidation struct {
 	partition *Partition
-	batch     *recompression
-	produced  wire.ProduceEntry // as it arrived, since recompression replaces that of batch
+	batch     *recompression    // the batch's entry in the queue
+	produced  wire.ProduceEntry // the batch as it arrived; a conversion replaces batch.ProduceEntry
 	check     *schemacheck.Check
 }
 
@@ -49,7 +50,7 @@ func (e *schemaMismatchError) addRecordErrors(slot produceSlot) {
 	}
 }
 
-// start begins the validation of a queued batch. It ends by advancing the partition's queue.
+// start begins the validation of a queued batch. Every validation ends with a call of finish.
 func (v *schemaValidator) start(p *Partition, b *recompression, at Moment, out *Out) {
 	cfg := &p.topic.Config
 	check := v.resolver.NewCheck(p.topic.Name, cfg.ValidateKeySchema, cfg.ValidateValueSchema, at.Now)
@@ -96,7 +97,8 @@ func (t *Table) SchemaResponse(seq uint64, resp kmsg.Response, err error, at Mom
 	t.schemas.apply(&resolved, at, out)
 }
 
-// expire fails the batches whose lookups have a deadline up to limit.
+// expire fails the batches whose registry lookups time out at or before limit. That is the current time, except that
+// Table.Drain passes the latest possible deadline.
 func (v *schemaValidator) expire(limit clock.Instant, at Moment, out *Out) {
 	var resolved schemacheck.Out
 	v.resolver.Expire(limit, &resolved)
@@ -114,17 +116,18 @@ func (v *schemaValidator) apply(resolved *schemacheck.Out, at Moment, out *Out) 
 		case v.table.recompressor.stopped:
 			v.finish(s, errStopping, at, out)
 		case check.Err != nil:
-			// As for a transaction's verification, this is the code that every producer retries.
+			// NOT_ENOUGH_REPLICAS is used because every producer retries it.
 			err := fmt.Errorf("%w: cannot validate the batch, because the schema registry is unavailable: %v",
 				wire.ErrNotEnoughReplicas, check.Err)
 			v.finish(s, err, at, out)
 		default:
-			// Waiting jobs may need memory that is held by this batch, or by those queued behind it.
+			// This job goes first, since the waiting ones may need memory that this batch, or those behind it, hold.
 			v.table.batchJobs.addFirst(v.newJob(s), out)
 		}
 	}
 }
 
+// finish ends a validation, which rejects the batch if err is set, and lets the partition's queue advance.
 func (v *schemaValidator) finish(s *schemaValidation, err error, at Moment, out *Out) {
 	s.batch.validating = false
 	if s.batch.err == nil {

@@ -12,6 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// A snapshot is the state of a partition that the store saves with its log, so that a restart need not read the whole
+// log. Each checkpoint of a data directory takes new snapshots of the partitions that have changed.
+
 // A partition's snapshot is a version (1 byte), the high watermark (8) and the
 // producer state. Version 1 is the producer state alone.
 const (
@@ -29,18 +32,20 @@ func (t *Table) markChanged(p *Partition) {
 	}
 }
 
-// Snapshots returns a snapshot of every partition in the first directory that changed since the
-// last call. Each describes its log after all appends submitted so far.
+// Snapshots returns a snapshot of every partition in the first data directory that changed since the last call. Each
+// describes its log after all appends submitted so far. A running node calls directory.Snapshots instead, for each of
+// its directories.
 func (t *Table) Snapshots() []storage.Snapshot { return t.dirs[0].takeSnapshots() }
 
-// Snapshots implements logdir.Logs.
+// Snapshots implements logdir.Logs. It first stores the wall time of each producer's last write in the producer state,
+// so that the snapshots include it.
 func (d *directory) Snapshots(at Moment) []storage.Snapshot {
 	d.stampProducers(at)
 	return d.takeSnapshots()
 }
 
-// takeSnapshots encodes the changed partitions, sorted by log, and empties d.changed. A partition stays in it
-// for the next checkpoint while a truncation is outstanding or a move holds its jobs back.
+// takeSnapshots encodes the changed partitions, sorted by log, and empties d.changed. A partition stays in it for the
+// next checkpoint while a truncation is outstanding, or a move to another directory holds back its disk jobs.
 func (d *directory) takeSnapshots() []storage.Snapshot {
 	var snapshots []storage.Snapshot
 	dirty := d.changed

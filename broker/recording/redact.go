@@ -12,9 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// Salts, salted passwords and keys are replaced by zeros, both in events and before outputs
-// are checksummed. Nothing that the node does depends on their content, so a replay gives the same
-// checksums.
+// This file keeps secrets and user records out of a recording, which holds a node's events and a checksum of each of
+// its outputs. Secrets are replaced by zeros, both in events and before outputs are checksummed. Nothing that the node
+// does depends on the content of salts, salted passwords and keys, so a replay gives the same checksums.
 
 // appendRedacted encodes a message without its credentials.
 func appendRedacted(b []byte, m message) []byte {

@@ -41,7 +41,7 @@ type Link struct {
 	kind wire.Link
 	rand *rand.Rand
 
-	// These fields belong to the reader.
+	// These fields belong to the reader: the host's goroutine that reads responses and calls Expire and Disconnect.
 	input
 	current  pendingCall // whose response is being read
 	response any         // once decoded

@@ -17,6 +17,9 @@ import (
 )
 
 // restoration is the state of one restore. All its progress is in the cluster, so another process can resume it.
+//
+// A topic is TopicMissing until createTopics creates it. It is then TopicPartial, and closed to producers, while it
+// receives its records and offsets. openTopics makes it TopicRestored, an ordinary topic.
 type restoration struct {
 	env           *Env
 	options       RestoreOptions
@@ -28,7 +31,8 @@ type restoration struct {
 	hasAuthorizer bool
 }
 
-// steps returns the steps of the restore. Each is safe to repeat.
+// steps returns the steps of the restore. Each is safe to repeat. Only a restore of the whole cluster includes the
+// brokers' settings, and the users, quotas and ACLs.
 func (r *restoration) steps() (steps []func(*topology) error) {
 	if r.hasSchemas() {
 		steps = append(steps, r.restoreSchemas)
@@ -64,6 +68,8 @@ func (p *RestorePlan) Apply() error {
 // errRepeat means that a step has made progress, and must be run again with new metadata.
 var errRepeat = errors.New("the step is unfinished")
 
+// runStep runs a step until it finishes or fails for good. Before each attempt, refresh reads the cluster's metadata
+// (the topology) and updates the State of each topic.
 func (r *restoration) runStep(step func(*topology) error) error {
 	for {
 		err := r.env.retry(retriable, func() error {
@@ -119,8 +125,8 @@ func (r *restoration) createTopics(*topology) error {
 	})
 }
 
-// validateTopic checks that a topic can be created, and returns the settings to create it with. They include the
-// inherited ones for which the cluster has other defaults.
+// validateTopic checks that a topic can be created, and returns the settings to create it with. A setting that the
+// original topic inherited is set explicitly if this cluster's default differs.
 func (r *restoration) validateTopic(t *TopicPlan) (Settings, error) {
 	const validateOnly = true
 	settings := maps.Clone(t.settings.own)
@@ -170,7 +176,7 @@ func (r *restoration) createTopic(t *TopicPlan, settings Settings, validateOnly 
 // appendRecords continues every partition from its high watermark. It succeeds when it finds all of them complete.
 func (r *restoration) appendRecords(topo *topology) error {
 	var partitions []partitionRef
-	var copies []*Partition
+	var copies []*Partition // copies[i] is the backup of partitions[i]
 	for _, t := range r.topicsIn(TopicPartial) {
 		for i := range t.source.Partitions {
 			partitions = append(partitions, partitionRef{topo.byName[t.Name], int32(i)})
@@ -248,8 +254,9 @@ func (r *restoration) openTopics(*topology) error {
 	}))
 }
 
-// openingChanges returns the changes that open a topic: they remove RestorePendingConfig, and add the validation settings
-// that createTopics has left out. They include RestoreOptions.Settings again, since an earlier command may have created it.
+// openingChanges returns the changes that open a topic: they remove RestorePendingConfig, and add the validation
+// settings that createTopics has left out. They also set RestoreOptions.Settings, since an earlier run with other
+// options may have created the topic.
 func (r *restoration) openingChanges(t *TopicPlan) []settingChange {
 	settings := Settings{}
 	for _, name := range validationSettings {

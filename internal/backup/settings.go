@@ -54,7 +54,8 @@ func (r resourceSettings) restorePending() bool {
 	return strings.EqualFold(r.value(metadata.RestorePendingConfig), "true")
 }
 
-// ownSources has the source of the settings that are set for a resource itself.
+// ownSources gives, for each type of resource, the source that DescribeConfigs reports for a setting that is not
+// inherited.
 var ownSources = map[kmsg.ConfigResourceType]metadata.ConfigSource{
 	kmsg.ConfigResourceTypeTopic:       metadata.FromTopic,
 	kmsg.ConfigResourceTypeGroupConfig: metadata.FromGroup,

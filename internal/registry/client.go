@@ -46,6 +46,7 @@ func Delay(retry int) time.Duration {
 
 // call makes a request. It repeats a write only if that is certain to have no second effect.
 func (c *Client) call(ctx context.Context, req rw.Request) (rw.Response, error) {
+	// OpRestore only adds the entries that are missing, so it has no second effect.
 	repeatable := !req.Op.IsWrite() || req.Op == rw.OpRestore
 	uncertain := false // a failed attempt of a write may have taken effect
 	for retry := 0; ; retry++ {
@@ -106,8 +107,8 @@ func (c *Client) callForVersion(ctx context.Context, req rw.Request) (Registered
 	return Registered{resp.Versions[0], resp.Schemas[0]}, nil
 }
 
-// write is like call. A read precedes the write and waits for the coordinator, so that a connection that is already
-// broken does not leave the outcome unknown.
+// write is like call, but first repeats a read until the schema coordinator responds. A connection that is already
+// broken thus fails the read, which is safe to retry, rather than the write, whose outcome would be unknown.
 func (c *Client) write(ctx context.Context, req rw.Request) (rw.Response, error) {
 	if _, err := c.call(ctx, rw.Request{Op: rw.OpSettings}); err != nil {
 		return rw.Response{}, err

@@ -44,10 +44,11 @@ func startModel() porcupine.Model {
 	}
 }
 
-// Start returns windows that check one partition's log start offset, ending with that of the final
-// log. Operations are split by call time. Each window starts at offset 0 and ignores the deletions
-// in earlier windows. That may hide a violation but cannot create one, since every step accepts a
-// lower start offset.
+// Start returns the windows that check one partition's log start offset. A window is a part of the history that
+// Porcupine checks on its own. final is the log as it was read at the end of the run.
+//
+// The operations are divided among the windows by call time. Each window starts at offset 0 and ignores the deletions
+// in earlier windows. That may hide a violation but cannot create one, since every step accepts a lower start offset.
 func Start(p history.Partition, ops []*history.Operation, final *history.Log, limits Limits) []*Window {
 	var all []porcupine.Operation
 	for _, o := range ops {
@@ -69,7 +70,7 @@ func Start(p history.Partition, ops []*history.Operation, final *history.Log, li
 			all = append(all, toPorcupine(o, startOp{id: o.ID, offset: offset}, o.Return))
 		}
 	}
-	// Deletions are never dropped to limit concurrency.
+	// Drop reads until at most limits.Concurrency of them overlap, to bound the search. All deletions are kept.
 	isRead := func(o porcupine.Operation) bool { return !o.Input.(startOp).raises }
 	all, dropped := limitConcurrency(all, isRead, limits.Concurrency)
 	sort.SliceStable(all, func(i, j int) bool { return all[i].Call < all[j].Call })
@@ -84,7 +85,7 @@ func Start(p history.Partition, ops []*history.Operation, final *history.Log, li
 			model: startModel(), history: part, maxSteps: limits.Steps,
 		}
 		if first == 0 {
-			w.Left = dropped // only once, because callers sum it over the windows
+			w.Left = dropped // Left counts the operations left out, and callers sum it over the windows
 		}
 		for _, o := range part {
 			if id := o.Input.(startOp).id; id >= 0 {

@@ -12,6 +12,7 @@ import (
 
 // This file records the network's messages. For each it records a Message, with its delivery outcome (Fate),
 // the request to which it responds (Answers), and the event that made its sender send it (Cause).
+// Answers and Cause refer to Film.Messages[i] as i+1, so that 0 can mean none.
 
 // conn is the recorder's state for one connection. Its arrays are indexed by simnet.Side.
 type conn struct {
@@ -161,7 +162,7 @@ func (c *Recorder) requestCause(r broker.Request) Cause {
 
 // Reply records the event being handled as the cause of a response, which is sent later.
 func (c *Recorder) Reply(to broker.Caller) {
-	if c == nil || c.steppingNode < 0 {
+	if c == nil || c.steppingNode < 0 { // the run is not recorded, or no node is handling an event
 		return
 	}
 	conn := c.conns[simnet.ConnID(to.Conn)]

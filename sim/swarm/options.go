@@ -24,7 +24,8 @@ type Options struct {
 	Set string
 	// Verbatim applies Set as given, even if that makes a combination that the checkers do not support.
 	Verbatim bool
-	// Baseline starts from the fixed configuration of the function Baseline instead of a drawn one.
+	// Baseline starts from the fixed configuration of the function Baseline instead of a drawn one. That gives a
+	// measured run (Config.Measured), which measures a fixed load instead of running the usual workloads.
 	Baseline bool
 }
 
@@ -72,7 +73,8 @@ func (o Options) buildOnEnoughNodes(seed uint64, forceFaults bool) (*builder, er
 // builder is a configuration to which a user's choices are being applied.
 type builder struct {
 	Config
-	// chosen holds, for each setting that the user has decided, the flag or word that did so.
+	// chosen holds, for each setting that the user has decided, the flag or word that did so. The setting of a fault is
+	// "every_ms.NAME", the mean interval between its occurrences, where 0 disables the fault.
 	chosen map[string]string
 	// required lists the workloads that must run.
 	required    []*workload
@@ -109,6 +111,7 @@ func (o Options) build(seed uint64, nodes int, forceFaults bool) (*builder, erro
 	}
 	b.selectWorkloads(selected)
 	onlySelected := selected != nil
+	// A fault of the object store needs the workload that uses the store.
 	if i := slices.IndexFunc(o.NamedFaults(), needsStore); i >= 0 {
 		if err := b.require("tiering", "--faults "+o.NamedFaults()[i].String(), onlySelected); err != nil {
 			return nil, err
@@ -119,11 +122,13 @@ func (o Options) build(seed uint64, nodes int, forceFaults bool) (*builder, erro
 			return nil, err
 		}
 	}
+	// If the run has no object store, disable the store's faults, except those that the user has chosen.
 	b.dropStoreFaults(func(f Fault) bool { return b.chosen["every_ms."+f.String()] != "" })
 	if err := b.checkChoicesTakeEffect(o); err != nil {
 		return nil, err
 	}
-	// Draw and Baseline make no excluded combination by themselves.
+	// An exclusion is a combination of settings that the checkers do not support, or in which one has no effect. Only
+	// the user's settings and workloads can bring one about.
 	if !o.Verbatim && (o.Set != "" || onlySelected) {
 		if err := b.avoidExclusions(); err != nil {
 			return nil, err
@@ -168,7 +173,8 @@ func (b *builder) checkChoicesTakeEffect(o Options) error {
 	return nil
 }
 
-// drawForced is Draw with every fault that the cluster allows. Each is first due in the first half of the load.
+// drawForced is like Draw, but enables every listed fault that the cluster allows. A fault is first due within twice its
+// mean interval, so an interval of at most a quarter of the load makes it due in the first half.
 func drawForced(seed uint64, nodes int, duration time.Duration, faults []Fault) Config {
 	c := draw(seed, nodes, duration, faults, func(seed uint64, f Fault) int64 {
 		return cmp.Or(drawInterval(seed, f), pick(kernel.Stream(seed, "swarm forced fault", uint64(f)), f.spec().IntervalsMillis...))
@@ -200,7 +206,8 @@ func (b *builder) set(word string, onlySelected, verbatim bool) error {
 	for _, part := range strings.Fields(translated) {
 		setting, _, _ := strings.Cut(part, "=")
 		earlier, _, _ := strings.Cut(b.chosen[setting], "=")
-		// Several Kafka settings translate to lax, which selects the lossy topic and holds only one of them.
+		// The setting lax adds a topic that may lose records, and says how: by unclean elections or by unsynced writes.
+		// Several Kafka settings translate to it, but it can express only one of them.
 		if setting == "lax" && earlier != "" && earlier != name {
 			return fmt.Errorf("%w: %s and %s both configure the topic that may lose records; only pawlsim compare combines them",
 				ErrConfig, b.chosen[setting], word)

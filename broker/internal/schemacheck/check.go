@@ -39,7 +39,7 @@ type Check struct {
 	keys, values bool      // which parts of a record are checked
 	cached       schemaSet // shared with the cache
 	fetched      schemaSet // includes the schemas that are not registered
-	lookups      int       // that have not ended
+	lookups      int       // how many schemas the Resolver is still fetching for it
 
 	// Err is set if the registry gave no result for a schema. It says nothing about the batch.
 	Err error
@@ -87,7 +87,8 @@ func (w *walk) visit(r record.Record) error {
 	return nil
 }
 
-// checkPart returns why the key or the value of r is rejected. It returns "" if it is valid or its schema is missing.
+// checkPart returns why the key or the value of r is rejected. It returns "" if that part is valid, or if its schema
+// has yet to be fetched.
 func (w *walk) checkPart(part serde.Part, data []byte, r record.Record) string {
 	if data == nil {
 		return ""

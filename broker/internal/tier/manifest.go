@@ -15,7 +15,9 @@ import (
 // The metadata thus grows only with the logarithm of the log's length.
 func (l *leader) startManifest() {
 	m, objects := l.m, l.remote.Objects
-	inProgress := l.folding != 0 || l.manifest != nil // one is being written or committed
+	// l.folding is the nonce of the manifest that is being written, and l.manifest is a written one that awaits its
+	// commit to the metadata. l.uploadAt is the end of the backoff after a failure.
+	inProgress := l.folding != 0 || l.manifest != nil
 	if !m.settings.hasStore || inProgress || m.at.Now < l.uploadAt {
 		return
 	}
@@ -53,10 +55,12 @@ func (t *manifestTask) Run(s objstore.Store) (objstore.Output, error) {
 	return objstore.Output{}, objstore.PutBytes(s, t.key, t.data)
 }
 
+// done takes the task's result on the event loop, and hands the manifest to the leader to commit. It deletes the object
+// instead if the write failed, the leader has resigned, or the remote log has a new generation.
 func (t *manifestTask) done(m *Manager, _ objstore.Output, err error) {
 	l := t.leader
 	l.folding = 0
-	l.touch()
+	l.touch() // makes the next Manager.Flush continue this leader's work
 	if err != nil {
 		l.taskFailed(err)
 	}

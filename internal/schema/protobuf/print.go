@@ -14,12 +14,12 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
-// printer writes a linked file as text. The registry identifies schemas by that text, so a change
-// to the output makes clients register their schemas again as new versions.
+// printer writes a compiled schema as the text of a .proto file. The registry identifies schemas by that text, so a
+// change to the output makes clients register their schemas again as new versions.
 type printer struct {
 	schema    *Schema
 	names     symbolTable
-	normalize bool
+	normalize bool // sort the declarations whose order has no meaning
 	out       strings.Builder
 	indent    int
 	// err is the first error. Nothing is written after it.
@@ -108,6 +108,7 @@ func (p *printer) imports() []string {
 	return imports
 }
 
+// sortedByName sorts the declarations only if p normalizes.
 func sortedByName[D protoreflect.Descriptor](p *printer, declarations []D) []D {
 	if p.normalize {
 		slices.SortFunc(declarations, func(a, b D) int { return cmp.Compare(a.Name(), b.Name()) })
@@ -123,9 +124,11 @@ type container interface {
 	Extensions() protoreflect.ExtensionDescriptors
 }
 
-// members writes fields, messages, enums and extensions. Records select a message by its position,
-// and map fields and groups declare messages too, so each of those is written where it gives the
-// other messages the positions that they had.
+// members writes the fields, messages, enums and extensions of parent.
+//
+// A Kafka record names its message type by its index among the parent's messages, so the text must preserve those
+// indexes. Map fields and proto2 groups take up indexes too, because each implicitly declares a message.
+// In "message A {} map<string, string> m = 1; message B {}", B has index 2, so a map field must stay between A and B.
 func (p *printer) members(parent container, fields []protoreflect.FieldDescriptor) {
 	extensions := elements(parent.Extensions())
 	declaredBy := map[protoreflect.FullName]protoreflect.FieldDescriptor{}
@@ -136,14 +139,15 @@ func (p *printer) members(parent container, fields []protoreflect.FieldDescripto
 			hasGroup = hasGroup || isGroup(field)
 		}
 	}
+	// Sorting could change the index of a group's message.
 	if p.normalize && !hasGroup {
 		sortFields(fields)
 		sortFields(extensions)
 	}
 
-	// Go through the messages in order. Write an ordinary one directly, and for any other the next field, oneof or
-	// extension that declares a message. A oneof can declare several at once, so covered counts the messages that are
-	// already written but that the loop has not passed.
+	// Go through the messages in order. Write an explicit one directly. For an implicit one, write the next field,
+	// oneof or extension that declares a message. A oneof can declare several at once, so covered counts the messages
+	// that are already written but that the loop has not passed.
 	covered := 0
 	for _, message := range elements(parent.Messages()) {
 		for len(fields) > 0 && countDeclared(firstDeclaration(fields)) == 0 {
@@ -203,6 +207,7 @@ func declaresMessage(field protoreflect.FieldDescriptor) bool {
 	return field.IsMap() || isGroup(field)
 }
 
+// countDeclared returns the number of messages that the fields declare implicitly.
 func countDeclared(fields []protoreflect.FieldDescriptor) int {
 	count := 0
 	for _, field := range fields {

@@ -61,8 +61,9 @@ func newCache(maxBytes int) *cache {
 	return &cache{maxBytes: maxBytes, entries: map[Ref]*list.Element{}, loading: map[Ref]chan struct{}{}}
 }
 
-// get returns the cached result, or else that of load. A failed lookup is neither cached nor shared,
-// since its cause can be the context of the caller that ran it.
+// get returns the cached result, or else that of load. Errors about the schema, such as "not registered", are cached
+// too. A failure of the lookup itself (errLookup) is neither cached nor shared with the waiting callers, since its
+// cause can be the context of the caller that ran it.
 func (c *cache) get(ctx context.Context, ref Ref, load func() result) (*Registered, error) {
 	for {
 		cached, running := c.findOrClaim(ref)

@@ -1,7 +1,10 @@
 package workload
 
-// This file creates the clients' connections and merges the operations that they record into one
-// history.
+// This file creates the clients' connections and merges the operations that they record into one history.
+//
+// A set of connections (kafka.Cluster) leads from one simulated client host to every node. Most clients use one of the
+// shared sets, Set.Shared. The probes, which are the requests of checks and scenarios, use Set.Probe. The prober is
+// unrelated to them: it is a client that tests authorization.
 
 import (
 	"cmp"
@@ -35,8 +38,8 @@ const (
 	diskMoveConnections    = 10000
 )
 
-// maxSearchedOperations bounds the operations of a committer or an admin client. Their histories are checked by
-// searching for a valid order of the operations, which is slow for a long one.
+// maxSearchedOperations bounds the operations of an admin client, or of a client that commits offsets. Their histories
+// are checked by searching for a valid order of the operations, which is slow for a long one.
 const maxSearchedOperations = 100
 
 // backgroundClient is a client whose operations are not part of the history.
@@ -47,12 +50,12 @@ type backgroundClient interface {
 	Idle() bool
 }
 
-// ClientHosts is the number of client hosts: the shared ones, one for each voter-churn
-// client and group member, and that of the probes. Link faults affect the shared ones.
+// ClientHosts is the number of client hosts: one for each shared set of connections, each client that changes the
+// quorum's voters and each group member, and one for the probes. Link faults affect the hosts of the shared sets.
 func (s *Set) ClientHosts() int { return s.probeHost() + 1 }
 
-// probeHost returns the index of the last client host. The hosts before it are the shared ones
-// (Config.Sessions), those of the voter-churn clients (Config.Hasty) and those of the group members.
+// probeHost returns the index of the last client host. The hosts before it are those of the shared sets
+// (Config.Sessions), of the clients that change voters (Config.Hasty) and of the group members.
 func (s *Set) probeHost() int { return int(s.Config.Sessions + s.Config.Hasty + s.Config.Members) }
 
 // requestTimeout is how long ordinary clients wait for a response.
@@ -79,7 +82,7 @@ func (s *Set) dial(host, number int, timeout time.Duration) *kafka.Cluster {
 	return conns
 }
 
-// ConnectProbe returns connections like Probe with another timeout.
+// ConnectProbe returns connections like s.Probe, but with the given timeout.
 func (s *Set) ConnectProbe(timeout time.Duration) *kafka.Cluster {
 	return s.connect(s.probeHost(), probeConnections+1, timeout)
 }

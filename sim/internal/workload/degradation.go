@@ -18,6 +18,7 @@ var demotionSwitch = settingTarget{SettingKey: SettingKey{kmsg.ConfigResourceTyp
 // scenarios expect preferred leaders.
 func degradation(s *Set) hooks {
 	intervalMillis := s.Config.Degradation.DemotionMillis
+	// Demotion needs a feature level that a run with an upgrade may lack at first.
 	if intervalMillis == 0 || s.Config.Cleanup.Upgrade != noUpgrade {
 		return hooks{}
 	}
@@ -55,7 +56,7 @@ func degradation(s *Set) hooks {
 
 // pendingDemotion describes what the controller has yet to do, or returns "".
 func pendingDemotion(s *Set) string {
-	image := s.Check.Newest()
+	image := s.Check.Newest() // the newest metadata that any node has had
 	// Each node's Predictor decides whether that node is degraded.
 	healthy := func(node metadata.NodeID) bool {
 		m := s.Machine(node)

@@ -15,7 +15,8 @@ const externalConnections = 100_000
 
 // External is what an extension adds to a run. Every field is optional.
 type External struct {
-	// Topics, Start and Verify are as in hooks.
+	// Topics are created before the load begins. Start starts the clients. Verify is called once the faults and the
+	// load have ended and the nodes have converged.
 	Topics        []kafka.NewTopic
 	Start, Verify func()
 	// Exchange sees every finished request of every client.
@@ -68,7 +69,7 @@ func (s *Set) ConnectExternal() *kafka.Cluster {
 	return conns
 }
 
-// AddExternalClient makes Drain wait for a client, and returns the client's turns.
+// AddExternalClient makes Set.Drain wait for a client to finish, and returns the schedule of the client's operations.
 func (s *Set) AddExternalClient(name string, c backgroundClient) *schedule.Turns {
 	s.background = append(s.background, c)
 	return s.schedule.ForClient(name)

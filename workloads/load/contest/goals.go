@@ -10,7 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/workloads/load"
 )
 
-// Systems are the brokers being compared.
+// Systems are the brokers being compared. The null broker (package nullbroker) is the baseline: a minimal Kafka server
+// that shows what the machine allows. Its mode selects the work that it does, such as "fsync" or "sendfile".
 type Systems struct {
 	Pawl func(nodes int) System
 	Null func(mode string, nodes int) System // the null broker in a mode
@@ -18,7 +19,8 @@ type Systems struct {
 
 const benchTopic = "bench"
 
-// Goals returns all benchmarks.
+// Goals returns all benchmarks. Each has entries, which are the runs to compare, and bounds, which are its targets. A
+// bound limits a metric of Entry or, with Against, its ratio to that entry's. Limit is a maximum unless AtLeast is set.
 //
 // In the descriptions, "raw" is the load generator that sends pre-encoded requests, "1000 x 1 KiB" is the
 // number and size of the records in a batch, and "64 connections x 4" has four requests in flight on each.

@@ -42,8 +42,9 @@ func (c Caller) deny(op kmsg.ACLOperation, resource kmsg.ACLResourceType, name, 
 	}}
 }
 
-// AuditChange logs a change that the caller asked for, with its result. Brokers log the administrative
-// requests of Client themselves. A denial is left to the function that writes it as the response.
+// AuditChange logs a change that the caller asked for, with its result. It is not needed for an administrative Kafka
+// request sent through Caller.Client, which the brokers log. It skips an error from deny, which auditDenial logs when
+// the response is written.
 func (c Caller) AuditChange(resourceType, name, detail string, err error) {
 	if e, ok := errors.AsType[*statusError](err); ok && e.audit != nil {
 		return

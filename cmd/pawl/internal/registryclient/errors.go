@@ -87,6 +87,7 @@ func (c *Client) explain(s server, err error) error {
 	}
 	e, ok := errors.AsType[*Error](err)
 	if !ok {
+		// The caller retries all other network errors, so this is a failed TLS handshake.
 		return &Error{text: fmt.Sprintf("schema registry %s: %v: %s", s.url, err, tlsAdvice(err))}
 	}
 	remedy := ""
@@ -99,7 +100,7 @@ func (c *Client) explain(s server, err error) error {
 		remedy = ": an administrator can grant access"
 	case e.Status/100 == 3:
 		remedy = ": redirects are not followed; give the final address"
-	case e.Status == http.StatusNotFound && e.Code < SubjectNotFound:
+	case e.Status == http.StatusNotFound && e.Code < SubjectNotFound: // not one of a registry's 404xx codes
 		remedy = ": check that this is the address of a schema registry"
 	case e.Code != 0:
 		return e

@@ -18,11 +18,19 @@ import (
 // This file follows each node through its life. The simulator calls:
 //
 //   - Step, Touched or CheckAllPartitions after an event. They pass each replica's status to checkReplica.
-//   - JobSubmitted and JobDone for each disk job. They apply the job to the replica model, which is all that
-//     "model" means here.
+//   - JobSubmitted and JobDone for each disk job. They apply the job to the replica's model, the checker's own
+//     list of the batches that the replica's disk must hold.
 //   - ProcessExited when a process exits, and Wiped or Unsynced when a fault takes data from its disk.
 //   - DirRecovered when the next process has read a data directory. It compares each log with its model.
 //   - NodeServing while a process is ready for clients.
+//
+// The checks use these terms:
+//
+//   - A partitionModel holds a partition's committed batches, with which every replica's model must agree.
+//   - An era is a range of leader epochs within which no committed record is lost. An unclean election starts a new one.
+//   - A node's files are altered if a fault has rolled them back, truncated, removed or changed them (altered.go).
+//   - A job is in doubt if it failed but may have changed the disk. The next recovery shows whether it did.
+//   - A move transfers a replica to another data directory of the same node.
 
 // nodeState is what the checker has observed of one node.
 type nodeState struct {
@@ -53,7 +61,7 @@ type nodeState struct {
 	unmodelledJobs map[logInDir]int
 	// recoveredLogs has the logs of all directories as the running process recovered them, until it deletes them.
 	recoveredLogs map[logInDir]*storage.RecoveredLog
-	longerCopies  map[logInDir]bool // see MayKeepCopy
+	longerCopies  map[logInDir]bool // recovered logs that are longer than the one opened in another directory
 }
 
 // dataLossState is whether a node has lost durable data that the cluster does not know about.
@@ -77,7 +85,8 @@ type replicaState struct {
 	imported        *importedLog // its finished copy in another directory during a move, or nil
 	pendingSplits   int          // Split jobs without a result, which may already have shortened a file
 	wasMoved        bool         // a move between directories has completed at some time
-	// configAtMove has the topic's settings at the last move, until the next RaiseStart, which the move may have held.
+	// configAtMove has the topic's settings at the last move, until the next RaiseStart job. The move may have delayed
+	// that job, so these older retention settings can justify it too.
 	configAtMove *metadata.TopicConfig
 
 	// highWatermark, logStart, logEnd, epoch, isLeader and corrupt are from the last status that was checked.
@@ -142,8 +151,8 @@ func (c *Checker) Step(nodeIndex int, table *partition.Table) {
 		if i == len(node.lastStatuses) {
 			node.lastStatuses = append(node.lastStatuses, partition.Glance{})
 		}
-		// A single node must always have what clients have seen, so its partitions are
-		// checked even if unchanged. Its many empty internal partitions are exempt.
+		// In a cluster of one node, the high watermark must always cover what clients have seen, so partitions are
+		// checked even if unchanged. The many empty internal partitions are exempt.
 		alwaysChecked := c.isSingleNode() && (status.LogEnd > 0 || !metadata.IsInternal(status.Topic))
 		if alwaysChecked || !sameStatus(&node.lastStatuses[i], &status) {
 			node.lastStatuses[i] = status
@@ -421,6 +430,7 @@ func (c *Checker) JobDone(nodeIndex int, result job.Result) {
 	switch result.Job.(type) {
 	case job.ReadBatches: // it reads for a move between directories, which may have been cancelled
 	case job.Scrub: // the background scan for corruption; it may leave a corrupt log in service
+		// c.Dropped means that a failed sync may have dropped bytes from the page cache, which looks like corruption.
 		if isCorruption(result.Err) && !c.mayBeCorrupt(node) && !c.Dropped {
 			c.Violate("the scrub reports only real corruption", "node %d: %v", node.id, result.Err)
 		}
@@ -448,6 +458,7 @@ func isInDoubt(err error) bool {
 // applyAppend applies the result of an append to the replica's model.
 func (c *Checker) applyAppend(node *nodeState, j job.Append, result job.Result) {
 	replica := node.replica(j.Log)
+	// The model holds batches as their leaders wrote them. rewritten is set if a follower has fetched compacted ones.
 	var rewritten bool
 	j.Batches, rewritten = c.originalBatches(node, j)
 	// The batches are readable but not synced. The final result follows later.
@@ -847,8 +858,8 @@ func (c *Checker) checkMissingLogs(node *nodeState, dir job.Dir, recovered *stor
 			continue
 		}
 		c.allowTailLoss(node, replica, 0)
-		// A log that has held synced records may be missing only if it was being deleted, or if a fault
-		// has wiped, altered or corrupted the node's files.
+		// A log that has held synced records may be missing only if it was being deleted, or if a fault has wiped,
+		// altered or corrupted (c.Rotten) the node's files.
 		hadRecords := len(replica.log.entries)+int(replica.log.start) > 0
 		explainedByFault := node.dataLoss != noUnreportedLoss || replica.modelInvalid || c.Rotten
 		if hadRecords && !replica.deleting && !explainedByFault {

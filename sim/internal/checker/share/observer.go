@@ -19,20 +19,22 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Observer shows a Checker what happens in a cluster.
+// Observer connects the Checker of share groups to a simulated cluster. It reports the groups' settings, the committed
+// share state and dead letters, and each exchange: a ShareFetch or ShareAcknowledge request and its response.
 type Observer struct {
 	*Checker
 	cluster.NopObserver
 	cluster         *cluster.Cluster
 	groupIDs        []string
 	deadLetterTopic string
-	// Ignores, if set, selects client ids whose requests are denied.
+	// Ignores, if set, selects the clients whose requests are not checked, because the brokers deny them.
 	Ignores func(clientID string) bool
 
 	brokerConfig metadata.BrokerConfig
 	topicNames   map[metadata.TopicID]string // also of deleted topics
 	exchanges    map[exchangeKey]*Exchange
-	// responses wait until the step that has sent them is over, when the models know what it has committed.
+	// responses holds the responses of the current step, a node's handling of one event. They are checked at the next
+	// step, when the replication checker has seen the records that this one has committed.
 	responses []response
 	steps     int
 	stopped   bool
@@ -50,7 +52,7 @@ type response struct {
 }
 
 // Attach checks the named groups in a cluster that has not booted. Their topics and the dead-letter topic must be in
-// CleanupTopics.
+// c.CleanupTopics, because the replication checker (c.Check) keeps a model of the records only for those topics.
 func Attach(c *cluster.Cluster, groups []string, deadLetterTopic string, count func(event string)) *Observer {
 	o := &Observer{
 		cluster:         c,
@@ -65,6 +67,8 @@ func Attach(c *cluster.Cluster, groups []string, deadLetterTopic string, count f
 			_, exists := c.Check.Newest().TopicByID(id)
 			return o.topicNames[id], exists
 		},
+		// A node may send corrupt bytes once a fault has corrupted a running machine's disk (Rotten), or a failed sync
+		// may have dropped them from the page cache (Dropped).
 		MayBeCorrupt: func() bool { return c.Check.Rotten || c.Check.Dropped },
 		Violate:      o.Violate,
 		Count:        count,
@@ -89,8 +93,8 @@ func Attach(c *cluster.Cluster, groups []string, deadLetterTopic string, count f
 // Stop ends the checks.
 func (o *Observer) Stop() { o.stopped = true }
 
-// Applies reports whether the checks still apply. They end for good once faults have destroyed committed records, or
-// clocks have drifted so far that a deposed leader or coordinator may still serve.
+// Applies reports whether the checks still apply. It stops the observer for good once faults have destroyed committed
+// records, or clocks have drifted so far (Check.Beyond) that a deposed leader or coordinator may still serve.
 func (o *Observer) Applies() bool {
 	c := o.cluster
 	o.stopped = o.stopped || c.Check.Beyond || len(c.Check.Damage) > 0 || c.DataLost()
@@ -104,6 +108,7 @@ func (o *Observer) Violate(check, format string, args ...any) {
 	}
 }
 
+// replicated passes the records of a committed batch to the checker, if they are share state or dead letters.
 func (o *Observer) replicated(p history.Partition, b *cleanup.Batch) {
 	if p.Topic != metadata.ShareGroupState && p.Topic != o.deadLetterTopic || !o.Applies() {
 		return
@@ -201,7 +206,8 @@ func (o *Observer) Stepping(m *cluster.Machine, ev broker.Event) {
 			return
 		}
 		if image := m.Node.Image(); m.Serving() && image.FeatureLevel() >= metadata.LevelQueues {
-			o.Configured(*group, o.settings(image.GroupConfigs(*group))) // the node may lack the overrides
+			// ImageChanged reports only groups with overrides. A node whose image has none applies the defaults.
+			o.Configured(*group, o.settings(image.GroupConfigs(*group)))
 		}
 		o.exchanges[exchangeKey{processOf(m), ev.Caller}] = o.Begin(statusOf(m), ev.Caller.Conn, ev.Body)
 	}
