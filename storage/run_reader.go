@@ -2,11 +2,11 @@ package storage
 
 // This file reads a damaged segment for a repair, to find out which of its batches are still intact.
 //
-// The segment's index divides it into runs, and has the position and a checksum of each. The index may be
-// damaged too. The reader then tries to rebuild it from the segment. If that fails, it cannot tell where
-// the runs of the lost entries begin, and treats them as one unit. That unit is a span (runSpan): normally
-// one run, and otherwise all runs up to the next intact index entry. A caller gets a span from spanAt or
-// seek, verifies it with read, and moves on with nextSpan.
+// A run is the consecutive batches that one index entry covers. The entry has their position and a checksum. The index
+// may be damaged too, and the reader then tries to rebuild it from the segment. If that fails, it cannot tell where the
+// runs of the lost entries begin. So it works in spans (runSpan): a span is normally one run, and otherwise all runs up
+// to the next intact index entry. A caller gets a span from spanAt or seek, verifies it with read, and moves on with
+// nextSpan.
 //
 // The reader keeps two kinds of error apart. Damage is the fault of the segment's files, and is a normal
 // result. Any other error, such as a lack of file descriptors, makes the results meaningless, so the caller
@@ -73,14 +73,14 @@ func (s *logState) newRunReader(p segmentView, wrap func(vfs.File) vfs.File) *ru
 	// The index reader gets a private segment object for the same files, in which it records what it finds.
 	seg := p.seg
 	p.seg = &segment{volume: seg.volume, log: seg.log, generation: seg.generation, base: seg.base}
-	r.index = &indexReader{segmentView: p, strict: true}
-	if file, err := seg.open(); r.checkError(err) {
+	r.index = &indexReader{segmentView: p, strict: true} // strict reports a corrupt index instead of rebuilding it
+	if file, err := seg.open(); r.checkOK(err) {
 		r.file = wrap(file)
 	}
 	if p.entriesOnFile == 0 { // all entries are in memory, so there is no index file to open
 		return r
 	}
-	if file, err := seg.openIndex(); r.checkError(err) {
+	if file, err := seg.openIndex(); r.checkOK(err) {
 		p.seg.index.Store(new(wrap(file)))
 	} else {
 		r.indexMissing = true
@@ -88,8 +88,8 @@ func (s *logState) newRunReader(p segmentView, wrap func(vfs.File) vfs.File) *ru
 	return r
 }
 
-// checkError reports whether err is nil, and keeps it in r.err if it is not damage.
-func (r *runReader) checkError(err error) bool {
+// checkOK reports whether err is nil, and keeps it in r.err if it is not damage.
+func (r *runReader) checkOK(err error) bool {
 	if err != nil && r.err == nil && !isFileFault(err) {
 		r.err = err
 	}
@@ -116,7 +116,7 @@ func (r *runReader) entry(i int64) (e indexEntry, ok bool) {
 			err = errCorruptEntry
 		}
 	}
-	if r.checkError(err) {
+	if r.checkOK(err) {
 		return e, true
 	}
 	if r.indexDamage == nil {
@@ -127,7 +127,7 @@ func (r *runReader) entry(i int64) (e indexEntry, ok bool) {
 	}
 	r.noRebuild = true // one attempt only, which also ends the recursion below
 	ix := r.part.newIndexReader()
-	if err := ix.rebuild(); r.checkError(err) {
+	if err := ix.rebuild(); r.checkOK(err) {
 		r.rebuilt = ix.rebuilt[:r.part.entriesOnFile]
 	}
 	return r.entry(i)
@@ -194,7 +194,7 @@ func (r *runReader) readRun(e indexEntry) ([]byte, error) {
 	}
 	r.buf = r.buf[:n]
 	if int64(n) < e.len {
-		r.checkError(err) // records an error that is not damage
+		r.checkOK(err) // records an error that is not damage
 		return r.buf, err
 	}
 	return r.buf[:e.len], nil
@@ -253,8 +253,8 @@ func (s *logState) validPrefix(buf []byte, offset record.Offset) ([]byte, record
 	return buf[:len(buf)-len(rest)], offset
 }
 
-// hasEpochOf reports whether this log has b's leader epoch at b's offsets. The epochs of
-// deleted records are not known.
+// hasEpochOf reports whether this log has b's leader epoch at b's offsets. A batch that lies entirely below the log
+// start passes, because the epochs of deleted records are not known.
 func (s *logState) hasEpochOf(b record.Batch) bool {
 	return b.NextOffset() <= s.start || s.epochAt(max(b.BaseOffset(), s.start)) == b.LeaderEpoch()
 }

@@ -102,7 +102,7 @@ func (v *View) topicsFromCursor(req *kmsg.DescribeTopicPartitionsRequest) (names
 func (v *View) describeTopic(t *metadata.Topic, firstPartition, limit int32) kmsg.DescribeTopicPartitionsResponseTopic {
 	entry := kmsg.NewDescribeTopicPartitionsResponseTopic()
 	entry.Topic, entry.TopicID, entry.IsInternal = &t.Name, t.ID, metadata.IsInternal(t.Name)
-	entry.AuthorizedOperations = topicOperations
+	entry.AuthorizedOperations = topicOperations // the bit set of all operations on a topic
 	entry.Partitions = []kmsg.DescribeTopicPartitionsResponseTopicPartition{}
 	for index := firstPartition; index < t.Partitions && index-firstPartition < limit; index++ {
 		p, _ := v.Image.Partition(t.ID, index)

@@ -26,8 +26,9 @@ const (
 // stateResults has the outcome of a stateCall for each share partition.
 type stateResults = map[sharestate.Key]sharestate.Result
 
-// stateCall performs one operation on some of a group's share partitions, each at its share coordinator. It
-// retries single partitions until stateCallTimeout.
+// stateCall is a call from the group coordinator to the share coordinators, which store the state of share partitions.
+// It performs one operation, such as reading or resetting the start offset, on some of a group's share partitions, each
+// at its own coordinator. It retries single partitions until stateCallTimeout.
 type stateCall struct {
 	shard *Shard
 	group string
@@ -110,8 +111,9 @@ func (c *stateCall) handleResponse(keys []sharestate.Key, resp kmsg.Response, ca
 	}
 }
 
-// isRetriable reports whether the same request may be sent again. One that got no response may not, unless it
-// was never sent: it could still arrive after the retry, and after a later deletion.
+// isRetriable reports whether a request that failed with err may be sent again. A request that was sent but got no
+// response is not retried. The original could still arrive after the retry, and even after a later deletion of the
+// share partition's state.
 func (c *stateCall) isRetriable(k sharestate.Key, err error) bool {
 	if errors.Is(err, metadata.ErrUnknownTopic) { // the coordinator's metadata may be behind
 		_, exists := c.shard.image.TopicByID(k.TopicID)

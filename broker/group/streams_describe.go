@@ -24,7 +24,8 @@ func init() {
 	})
 }
 
-// descriptionNotStored is the status of every topology description (KIP-1331), since only a plugin stores them.
+// descriptionNotStored is the status of every topology description (KIP-1331). Kafka stores descriptions only through a
+// plugin, and pawl stores none.
 const descriptionNotStored = 1
 
 func (s *Shard) streamsGroupDescribe(c wire.Caller, _ *wire.Request, req *kmsg.StreamsGroupDescribeRequest, _ Moment, out *Out) {
@@ -60,7 +61,8 @@ func (g *streamsGroup) describe(req *kmsg.StreamsGroupDescribeRequest, desc *kms
 	wire.PutRebalances(&desc.UnknownTags, g.rebalances)
 }
 
-// describeTopology includes the partition counts of the internal topics once the topology can run.
+// describeTopology describes the group's topology. It first refreshes g.layout, the topology as resolved against the
+// cluster's current topics. If the topology can run on those, the result has the internal topics' partition counts.
 func (g *streamsGroup) describeTopology() *kmsg.StreamsGroupDescribeResponseGroupTopology {
 	g.layout = g.resolveLayout(g.topology)
 	describeTopics := func(topics []kmsg.TopicInfo) []kmsg.TopicInfo {

@@ -15,9 +15,9 @@ import (
 // demoter moves leadership off a broker that predicts its own failure, which the broker reports in its
 // heartbeats as being degraded. At most one broker is demoted at a time, and the metadata records which.
 //
-// The active controller works in rounds. A round either changes the demoted broker, or moves a limited number
-// of leaderships away from it; see package demotion. A heartbeat schedules the next round a full interval
-// ahead, so failovers cannot raise the rate.
+// The active controller works in rounds. A round either changes the demoted broker, or moves a limited number of
+// leaderships away from it; see package demotion. A heartbeat schedules the next round a full pawl.demotion.interval.ms
+// ahead. A new controller therefore waits too, and a failover cannot make rounds more frequent.
 type demoter struct {
 	office      *Office
 	reports     demotion.Reports

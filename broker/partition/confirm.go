@@ -58,7 +58,7 @@ type leaderConfirmations struct {
 
 // confirmations returns the confirmations of the current leader epoch. It discards those of an earlier one.
 func (p *Partition) confirmations() *leaderConfirmations {
-	rare := p.ensureRare()
+	rare := p.ensureRare() // the fields that most partitions never need, allocated on first use
 	if rare.confirmations == nil || rare.confirmations.epoch != p.replica.Epoch() {
 		rare.confirmations = &leaderConfirmations{epoch: p.replica.Epoch(), confirmedAt: map[metadata.NodeID]clock.Instant{}, timedOutAt: -1}
 	}
@@ -183,8 +183,8 @@ type Confirmation struct {
 	AsOf      clock.Instant
 }
 
-// Confirm adds a Confirmation for the present time to Out.Confirmed when it can. It
-// gives up silently after the timeout.
+// Confirm serves components that respond from a partition's state, such as the coordinators. Once the partition is
+// confirmed for the time of this call, it adds a Confirmation to Out.Confirmed. It gives up silently after the timeout.
 func (t *Table) Confirm(topic string, index int32, at Moment, out *Out) {
 	p, _ := t.find(topic, index)
 	t.confirmer.await([]*Partition{p}, at, out, func(_ Moment, out *Out) {

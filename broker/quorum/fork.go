@@ -19,6 +19,9 @@ import (
 // extra round trip. If the summary is missing, the node asks for it with a query (query.go).
 //
 // A leader that has passed the comparison is verified, and is not compared again in that term.
+//
+// Summaries and queries need the recovery feature level (metadata.LevelRecovery). Below it, session.enabled is false
+// and every leader counts as verified.
 
 // Fork reports that a leader has committed entries that contradict this node's. The
 // node then takes no part in the quorum, and saves no entries.
@@ -52,8 +55,8 @@ type forkDetector struct {
 	fork     *Fork           // never cleared once it is set
 }
 
-// leaderSession identifies a leader's process in one term. nonce is a random number that each process
-// draws, or 0 below the recovery feature level.
+// leaderSession identifies a leader's process in one term. id is its raft id, which stands for one data directory of
+// the node nodeOf(id). nonce is a random number that each process draws, or 0 below the recovery feature level.
 type leaderSession struct{ id, term, nonce uint64 }
 
 // maxVerified leaves room for deposed leaders that still send heartbeats.

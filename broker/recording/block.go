@@ -10,8 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/codec"
 )
 
-// A file stores its items in blocks, so that a truncated file is readable up to its last
-// complete block:
+// A recording is a sequence of items, such as a node's events and outputs. Its file stores them in blocks, so that a
+// truncated file is readable up to its last complete block:
 //
 //	length (4 bytes, big endian) | CRC-32C of the body (4) | CRC-32C of these 8 bytes (4)
 //	body: the items, compressed

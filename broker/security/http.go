@@ -3,6 +3,9 @@ package security
 // This file authenticates the clients of the node's HTTP server. That server has no users of its own. It
 // accepts the passwords, tokens and certificates that would log a client in to one of the node's Kafka
 // listeners.
+//
+// A login has two steps. First the credential is verified, which gives an identity. Then the identity must be admitted
+// by a listener's gate, which has the rules for who may log in on that port.
 
 import (
 	"crypto/tls"

@@ -12,8 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/faultspec"
 )
 
-// A Fault recurs at random times under load, in every seed that allows it. Each occurrence is a line
-// of the plan, which the shrinker can remove or shorten.
+// A Fault recurs at random times under load, in every seed that allows it. Each occurrence is a line of the run's plan,
+// the list of its faults and client operations. The shrinker, which minimizes the plan of a failed run, can remove or
+// shorten it.
 type Fault struct {
 	// Name is the fault's name in --faults, the setting every_ms.NAME, plans and timelines.
 	Name string
@@ -73,6 +74,7 @@ func (in *Injection) Delay(from, to int32, extra time.Duration) {
 	in.primitives.Delay(in.endpoint(from), in.endpoint(to), extra)
 }
 
+// endpoint returns the machine at one end of a link, or nil for Clients.
 func (in *Injection) endpoint(node int32) *cluster.Machine {
 	if node == Clients {
 		return nil
@@ -94,6 +96,7 @@ func (f Fault) validate() error {
 	return nil
 }
 
+// register adds f to the simulator's faults. Its functions run inside Run.call, which reports a panic as a violation.
 func (f Fault) register() {
 	spec := faultspec.Spec{Name: f.Name, Description: "An extension", OneIn: 1, IntervalsMillis: []int64{f.Interval.Milliseconds()}, OptIn: f.OptIn}
 	fault.RegisterExternal(spec, f.Duration, f.chooseTarget, func(p *fault.Primitives) {

@@ -22,12 +22,14 @@ type groupConfig struct {
 	copyRecord      bool   // dead letters have the key and value
 }
 
-// isSuspect reports whether a record with this delivery count has used up half of its attempts.
+// isSuspect reports whether a record with this delivery count has used up half of its attempts. It may be what makes
+// consumers fail, so selectNext delivers it with ever fewer other records.
 func (cfg *groupConfig) isSuspect(deliveries int16) bool {
 	return deliveries >= max(2, (cfg.deliveryLimit+1)/2)
 }
 
-// discardedState is the state that a rejected or exhausted record enters.
+// discardedState is the state that a record enters when it is rejected or reaches deliveryLimit. In the state
+// archiving, it waits for its dead letter to be written before it is archived.
 func (cfg *groupConfig) discardedState() recordState {
 	if cfg.deadLetterTopic != "" {
 		return archiving

@@ -9,6 +9,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file locks records for a ShareFetch. A window holds the state and the delivery count of a share partition's
+// records from its start offset on, as spans: ranges of offsets with the same status. A fetch takes two steps.
+// selectNext chooses offsets from the window alone, and changes nothing. Once the caller has located their batches in
+// the log, acquire adjusts the selection to the batch boundaries and the size limit, and locks the records.
+
 // maxBatchOvershoot is how far an acquisition may exceed the lock limit in order to finish its last batch. It bounds
 // the number of spans of a window.
 const maxBatchOvershoot = 16 << 10
@@ -140,12 +145,13 @@ func (w *window) acquire(sel selection, list *storage.BatchList, params acquireP
 	for i := range locked {
 		locked[i].deliverySize = int32(a.count)
 	}
-	w.overwrite(locked)
-	w.change(skipped)
+	w.overwrite(locked) // locks are kept only in memory
+	w.change(skipped)   // the share coordinator must store these
 	return a
 }
 
-// add accounts for a span that has been acquired.
+// add counts a span that has been acquired. It extends the last range with the span if it can, and otherwise begins a
+// new range.
 func (a *acquisition) add(s span, startsBatch bool, batchSize int64) {
 	a.count += s.len()
 	if s.deliveries > 1 {

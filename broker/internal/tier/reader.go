@@ -27,8 +27,8 @@ const (
 // A remote log is a tree. The metadata lists manifests and data objects, a manifest lists further objects, and the index
 // of a data object lists its chunks, the runs of batches that are loaded together.
 //
-// Offsets must be at least the log's Start. From its End on, the error is ErrPending too, because the leader is
-// searching for those records.
+// Offsets must be at least the log's Start. From its End on, the error is ErrPending too: the metadata lists no object
+// for those records, and the leader is searching the object store for one (adopt.go).
 type Reader struct {
 	m               *Manager
 	chunks, indexes cache
@@ -87,7 +87,8 @@ func logID(log *metadata.RemoteLog) storage.LogID {
 	return storage.LogID{Topic: log.Topic, Partition: log.Index}
 }
 
-// loadIndex loads the index of a data object or the list of a manifest.
+// loadIndex returns a data object's *remotelog.Index if p is indexPart, or a manifest's []remotelog.Object if p is
+// manifestPart. Like every load, it returns the cached value, or else queues a download and returns ErrPending.
 func (r *Reader) loadIndex(id storage.LogID, o remotelog.Object, p part) (any, error) {
 	index := remotelog.Range{Pos: o.IndexPos(), Bytes: int64(o.IndexBytes), CRC: o.IndexCRC}
 	key := cacheKey{log: id, generation: o.Generation, part: p, next: o.Next, nonce: o.Nonce}
@@ -108,7 +109,7 @@ func (r *Reader) descend(log *metadata.RemoteLog, offset record.Offset, enter fu
 		return position{}, ErrPending
 	}
 	o := log.Objects[remotelog.Find(log.Objects, offset)]
-	for o.Level > 0 && enter(o) {
+	for o.Level > 0 && enter(o) { // an object above level 0 is a manifest
 		children, err := r.children(logID(log), o)
 		if err != nil {
 			return position{}, err
@@ -134,7 +135,8 @@ func chunkKey(log *metadata.RemoteLog, next record.Offset) cacheKey {
 
 // source loads the chunk at p, whose index must be known.
 func (r *Reader) source(log *metadata.RemoteLog, p position) (Source, error) {
-	// A reader of this chunk probably has no more use for the one before.
+	// A reader of this chunk probably has no more use for the one before. Marking that one as consumed lets the cache
+	// evict it at once, which may make room for a queued load.
 	if previous := r.chunks.entries[chunkKey(log, p.chunk.Base)]; previous != nil && previous.state == loaded && !previous.consumed {
 		previous.consumed = true
 		r.m.hasWork = r.m.hasWork || len(r.chunks.queue) > 0

@@ -22,7 +22,7 @@ type memory struct {
 	machines []machine    // by node id - 1
 	clients  *memnet.Host // of Cluster.Dialer
 	control  *memnet.Host // of the cluster's own requests, which no fault affects
-	relay    relay.Relay  // between the application and the nodes
+	relay    relay.Relay  // forwards, or loses, the frames between the application and the nodes
 	diskRand *rand.Rand   // selects what a power failure loses
 }
 
@@ -69,7 +69,7 @@ func (m *memory) Partition(ids ...int) {
 // Heal ends a partition.
 func (m *memory) Heal() { m.Partition() }
 
-// Close closes the remaining connections, once the nodes and the instances have stopped.
+// Close closes the remaining connections, once the nodes and the application's instances have stopped.
 func (m *memory) Close() {
 	m.clients.Close()
 	m.control.Close()

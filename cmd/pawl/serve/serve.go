@@ -48,7 +48,7 @@ func run(ctx context.Context, opts options, out io.Writer, log *slog.Logger) err
 // runBroker starts a broker and returns when it has stopped.
 func runBroker(ctx context.Context, opts options, out io.Writer, log *slog.Logger) error {
 	start := time.Now()
-	limitMemory(opts)
+	limitMemory(opts) // sets the Go runtime's soft memory limit, which tuneMemory then keeps adjusting
 	// Lower max.connections if the open file limit cannot accommodate it.
 	opts.broker.TCP.MaxConnections = limitClients(opts.broker.TCP.MaxConnections, openFiles(), log)
 	// systemd sets SYSTEMD_EXEC_PID to the process that it starts for a service.
@@ -98,8 +98,8 @@ func runBroker(ctx context.Context, opts options, out io.Writer, log *slog.Logge
 	return err
 }
 
-// discoverControllers waits for the controllers, if the node needs them to start. A temporary HTTP server responds to
-// liveness probes meanwhile.
+// discoverControllers waits for a controller if the node cannot start without asking one, as when it has yet to learn
+// the cluster id. A temporary HTTP server responds to liveness probes meanwhile.
 func discoverControllers(ctx context.Context, opts *options, log *slog.Logger) error {
 	if opts.httpAddr != "" && opts.broker.WaitsForControllers() {
 		// An error here recurs, and is reported, when the broker's own server starts.

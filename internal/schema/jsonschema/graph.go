@@ -11,14 +11,22 @@ import (
 	library "github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// maxInPlaceDepth limits a chain of subschemas that all apply to one value.
+// This file converts a schema that the library has compiled to a graph of nodes, on which the package compares schemas
+// and computes the cost of a validation. A node is a subschema in a form that is the same for all drafts:
+//   - A conjunction matches a value if all its parts (node.all) do. The parts come from $ref, allOf, anyOf and oneOf.
+//   - A union is one anyOf or oneOf, and has branches.
+//   - A leaf has the remaining keywords, such as type and properties, whose subschemas are nodes again.
+//   - An opaque node stands for a subschema whose meaning is unknown.
+
+// maxInPlaceDepth limits a chain of in-place subschemas: those that apply to the same value as their parent, as with
+// $ref and allOf, rather than to a property or an item of it.
 const maxInPlaceDepth = 200
 
 // graphBuilder converts the library's compiled schemas to nodes, and adjusts them for validation.
 type graphBuilder struct {
 	// anchors counts the declarations of each dynamic anchor.
 	anchors  map[string]int
-	digest   [sha256.Size]byte
+	digest   [sha256.Size]byte // of the schema's text and imports; opaque nodes are compared by it
 	bySchema map[*library.Schema]*node
 	nodes    []*node
 }
@@ -37,13 +45,15 @@ func buildGraph(compiled *library.Schema, anchors map[string]int, digest [sha256
 	return root, nil
 }
 
-// finish narrows the types of conjunctions and unions, and seals n. It fails for a cycle or a long
-// chain of subschemas that apply to one value. heights has the chain lengths, and 0 for a node in progress.
+// finish derives the JSON types that n accepts from its parts or branches, and then seals n, which computes the
+// signature by which nodes are compared. It fails for a cycle or a long chain of in-place subschemas. heights has the
+// length of the longest such chain from each finished node, and 0 for a node in progress.
 func finish(n *node, heights map[*node]int) error {
 	height, visited := heights[n]
 	if visited && height == 0 {
 		return errors.New("a $ref leads back to itself without descending into a property or an item")
 	}
+	// Opaque nodes are already complete, and so are the predefined nodes, which have negative ids.
 	if visited || n.id < 0 || n.opaque != "" {
 		return nil
 	}
@@ -100,7 +110,7 @@ func (b *graphBuilder) node(subschema any) *node {
 		// These drafts ignore the siblings of $ref, but the library compiles a few.
 		s.Const, s.Contains, s.PropertyNames, s.If, s.Then, s.Else = nil, nil, nil, nil, nil, nil
 	}
-	replaceKeywords(s)
+	replaceKeywords(s) // moves enum, const and uniqueItems to s.Extensions, as linear-time implementations
 	n.all = b.parts(s)
 	// A leaf treats unevaluatedProperties and unevaluatedItems as additionalProperties and additionalItems. That is
 	// wrong if other subschemas can evaluate properties or items too, so such a schema becomes a conjunction.

@@ -12,7 +12,8 @@ const (
 	// maxValues bounds a record that is converted to or from JSON. In dynamicpb a message takes
 	// hundreds of bytes, even if its encoding takes two.
 	maxValues = 250_000
-	// maxSteps bounds the work of decoding that produces no output.
+	// maxSteps bounds the work of decoding that produces no output. A step is a visit to one declared field of a
+	// message or a oneof, or the copying of four bytes.
 	maxSteps = 16 << 20
 	// estimateSlackBytes allows for what the estimate counts and JSON omits, such as a repeated
 	// occurrence of a singular field.
@@ -28,11 +29,12 @@ func errJSONTooLong(maxBytes int) error {
 	return fmt.Errorf("the record's JSON is longer than %d bytes", maxBytes)
 }
 
-// decodeCost estimates what dynamicpb and protojson would spend on a message, since neither can be
-// stopped. The add methods do nothing on a nil receiver.
+// decodeCost estimates what dynamicpb and protojson would spend on converting a message to JSON. Neither can be stopped
+// once it runs, so Schema.Decode first walks the payload with a scanner, which calls the add methods. They fail as soon
+// as a limit is exceeded. A scanner that only validates has a nil decodeCost, on which they do nothing.
 type decodeCost struct {
 	maxJSONBytes int
-	values       int
+	values       int // messages and scalars
 	steps        int
 	// nameBytes counts the names of fields and enum values in the JSON. The rest of the JSON is
 	// proportional to the payload.
@@ -64,6 +66,7 @@ func (c *decodeCost) addMessage(message protoreflect.MessageDescriptor) error {
 		if !field.HasPresence() && !message.IsMapEntry() {
 			c.nameBytes += len(field.JSONName()) + len(`"":0`)
 		}
+		// An absent enum is shown as the name of its default, which is its first value.
 		if field.Enum() != nil && !field.IsList() && (!field.HasPresence() || message.IsMapEntry()) {
 			c.nameBytes += len(field.Enum().Values().Get(0).Name())
 		}
@@ -71,8 +74,9 @@ func (c *decodeCost) addMessage(message protoreflect.MessageDescriptor) error {
 	return c.check()
 }
 
-// addField counts an occurrence of a field, which is nil if it is unknown. The elements of a list
-// share one name, so only the first of a run counts it.
+// addField counts an occurrence of a field, which is nil if it is unknown. It counts only the names that addMessage has
+// not: those of extensions and of fields with presence. startsRun is false if the same field came just before, as for
+// the later elements of a list, which share one name.
 func (c *decodeCost) addField(field protoreflect.FieldDescriptor, startsRun bool) error {
 	if c == nil || field == nil {
 		return nil

@@ -21,6 +21,8 @@ import (
 )
 
 const (
+	// clientPort and peerPort are the port numbers that a node advertises. The simulated network addresses listeners by
+	// simnet.Port instead.
 	clientPort = 9092
 	peerPort   = 9093
 	// SASLPort is the advertised port of SASLListener.
@@ -63,7 +65,7 @@ type pendingRequest struct {
 
 func newServer(m *Machine) *server {
 	cfg := transport.DefaultConfig()
-	drawn := m.cluster.Config.Admission
+	drawn := m.cluster.Config.Admission // this run's limits; 0 keeps a default
 	cfg.RequestMemory = cmp.Or(drawn.MemoryBytes, cfg.RequestMemory)
 	cfg.InFlight = cmp.Or(int(drawn.InFlight), cfg.InFlight)
 	cfg.FrameTimeout = cmp.Or(time.Duration(drawn.FrameMillis)*time.Millisecond, cfg.FrameTimeout)
@@ -80,8 +82,8 @@ type listener struct {
 	endpoint transport.Endpoint
 }
 
-// listen opens a port. Endpoint.Self marks the peer listener, which other nodes reach at simnet.PeerPort and
-// clients at simnet.ControllerPort.
+// listen opens a port. Only the peer listener has Endpoint.Self, the hello with which the node introduces itself. Other
+// nodes reach that listener at simnet.PeerPort, and clients at simnet.ControllerPort.
 func (s *server) listen(port simnet.Port) {
 	l := &listener{server: s, port: port, endpoint: transport.Endpoint{Host: s.machine.Name, Port: clientPort, RemoteHost: "client"}}
 	self := s.machine.hello()
@@ -183,6 +185,7 @@ func (s *server) read(c *serverConn) {
 
 // dispatch gives a request to the node, and records it so that Reply can check the response.
 func (s *server) dispatch(c *serverConn, req broker.Request) {
+	// The Identify hook may give a principal to a client that has not logged in.
 	if identify := s.machine.cluster.Identify; identify != nil && c.fromClient && !c.requiresSASL {
 		identify(s.machine, &req.Request)
 	}
@@ -317,13 +320,13 @@ func (s *server) send(c *serverConn, resp *transport.Response) bool {
 	switch {
 	case m.powerLost():
 		m.PowerOff()
-	case m.Node == nil:
+	case m.Node == nil: // the process has ended
 	case err != nil:
 		m.cluster.Count("region could not be read")
 		m.cluster.Kernel.Trace.Line(m.Name, err.Error())
 		var regionErr *storage.RegionError
 		if errors.As(err, &regionErr) {
-			m.cluster.Check.ReadErrors = true
+			m.cluster.Check.ReadErrors = true // the checker now lets the node treat the log as corrupt
 			m.step(broker.ReadFailed{RegionError: regionErr})
 		}
 	default:

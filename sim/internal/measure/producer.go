@@ -60,7 +60,7 @@ type sender struct {
 
 func newProducer(c *cluster.Cluster, conns *kafka.Cluster) *producer {
 	p := &producer{Cluster: c, conns: conns}
-	conns.FailFast()
+	conns.FailFast() // a request fails as soon as its connection attempt does
 	for i := range int(c.Config.Partitions) {
 		s := &sender{producer: p, index: i}
 		p.senders = append(p.senders, s)
@@ -83,6 +83,7 @@ func (p *producer) start(duration time.Duration) {
 	end := p.Kernel.Now().Add(duration)
 	p.repeatUntil(end, time.Second/time.Duration(p.Config.Load.RecordsPerSecond), p.offer)
 	if p.Config.Acks == 0 && len(p.Machines) > 1 {
+		// The lookup of one partition refreshes the leaders of the whole topic.
 		p.repeatUntil(end, metadataAge, func() { p.conns.LookUpLeader(partition(0)) })
 	}
 }

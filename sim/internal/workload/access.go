@@ -17,8 +17,9 @@ func accessControl(s *Set) hooks {
 		return hooks{}
 	}
 	access.Attach(s.Cluster) // the checker of logins, ACLs and quotas
-	// ACLs on shared resources would lock out the other clients, unless those are super users, which they are if
-	// AllowIfNoACL is 0.
+	// The administrator's ACLs must not lock out the clients of other workloads. So it creates ACLs on resources that
+	// those need too (SharedResources) only if they do not rely on allow.everyone.if.no.acl.found. If they have
+	// principals of their own instead of being super users, such ACLs must not name all users (TenantsOnly).
 	admin := &tenant.Admin{
 		Tenants:         int(cfg.Tenants),
 		Quotas:          cfg.Quotas == 1,
@@ -32,6 +33,7 @@ func accessControl(s *Set) hooks {
 		h.topics = append(h.topics, s.NewTopic(name, 1))
 	}
 
+	// The clients are spread over the client hosts, of which there are len(s.Shared).
 	newClient := func(i int, name string) tenant.Client {
 		conns := s.connect(i%len(s.Shared), tenant.FirstConnection+i, s.requestTimeout())
 		return tenant.Client{Config: s.clientConfig(), Conns: conns, Turns: s.schedule.ForClient(name), Image: s.Check.Newest}
@@ -72,6 +74,7 @@ func (s *Set) authorizerSettings() []metadata.Config {
 	}
 	return []metadata.Config{
 		{Name: "authorizer.class.name", Value: "org.apache.kafka.metadata.authorizer.StandardAuthorizer"},
+		// With a single window, a client can save up little of its controller_mutation_rate, and is throttled sooner.
 		cluster.Setting("controller.quota.window.num", 1), anonymousAccess,
 	}
 }

@@ -32,7 +32,7 @@ func lossyTopic(s *Set) hooks {
 	if mode == 0 || mode != unsynced && len(s.Machines) == 1 {
 		return hooks{}
 	}
-	s.LossyTopics[LossyTopic] = mode != unsynced
+	s.LossyTopics[LossyTopic] = mode != unsynced // whether the topic may have unclean elections
 	for i := range int32(lossyPartitions) {
 		p := history.Partition{Topic: LossyTopic, Index: i}
 		if mode != unsynced {
@@ -50,6 +50,7 @@ func lossyTopic(s *Set) hooks {
 	return hooks{
 		topics: []kafka.NewTopic{newLossyTopic(s)},
 		start:  func() { startLossyClient(s) },
+		// repair runs every second while faults are off. It requests the elections that need an operator.
 		repair: func() {
 			for i := range int32(lossyPartitions) {
 				if p, ok := s.LossyPartition(i); ok && p.Leader == metadata.NoNode && mode == uncleanByCommand {
@@ -88,6 +89,8 @@ func newLossyTopic(s *Set) kafka.NewTopic {
 	return t
 }
 
+// startLossyClient starts the client that writes and reads the topic. With Force it also requests unclean elections,
+// and announces each to the checker through Forcing.
 func startLossyClient(s *Set) {
 	cfg := s.clientConfig()
 	if s.Config.Lax == unsynced {
@@ -129,9 +132,9 @@ func electLossyReplicas(s *Set) {
 				s.Count("operator: chose between diverged replicas")
 				candidates := [...]metadata.NodeID{m.NodeID(), p.Leader}
 				s.Lossy.ElectReplica(replica.Index, candidates[rng.IntN(2)])
-			// This node is the leader and the whole ISR, and its log is offline after a fault has altered
-			// its files. Package fault restarts other nodes with an offline log, but leaves this case to an
-			// election.
+			// This node is the leader and the whole ISR, and its log is offline after a fault has altered its files, in
+			// a run whose cluster must survive that (HealsFiles). Package fault restarts other nodes with an offline
+			// log, but leaves this case to an election.
 			case isOfflineSoleISR && len(followers) > 0 && s.HealsFiles() && s.Check.WasAltered(m.Index):
 				s.Count("operator: replaced an offline leader")
 				s.Lossy.ElectReplica(replica.Index, followers[rng.IntN(len(followers))])

@@ -18,13 +18,14 @@ const (
 	leaveTimeout = 3 * time.Second
 )
 
-// consumer is a consumer instance. Its Kafka client keeps it in its group but consumes nothing: the instance
-// has its own positions, which move only when a response has been sent or the caller seeks.
+// consumer is a consumer instance: a consumer that an HTTP caller creates by name, and that the proxy keeps between
+// requests. Its Kafka client keeps it in its group but consumes nothing on its own. Instead, poll fetches from the
+// instance's positions, which move only when a response has been sent or the caller seeks.
 type consumer struct {
 	consumerConfig
 	key           consumerKey
 	proxy         *Proxy
-	clientOptions []kgo.Opt // act as the caller who created it
+	clientOptions []kgo.Opt // make the client act as the caller that created the instance
 
 	// consumerTable sets these. ctx ends when the instance is removed.
 	ctx    context.Context
@@ -85,7 +86,7 @@ func (c *consumer) disconnect() {
 	if c.client != nil {
 		c.closeClient()
 	}
-	c.dropPositions() // of a rebalance meanwhile
+	c.dropPositions() // again, since a rebalance may have assigned partitions meanwhile
 	c.client, c.subscription = nil, subscription{}
 }
 
@@ -131,7 +132,7 @@ func (c *consumer) get(p *position) position {
 	return *p
 }
 
-// move sets a position. That has no effect if its partition has been revoked.
+// move sets a position. That has no effect if its partition has been revoked, since p is then no longer in c.positions.
 func (c *consumer) move(p *position, topicID metadata.TopicID, offset int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

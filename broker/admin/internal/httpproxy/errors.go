@@ -33,7 +33,8 @@ const (
 	codeKafkaRetriable     = 50003
 )
 
-// withCode gives the error of a Kafka request its code, and returns other errors unchanged.
+// withCode gives the error of a Kafka request one of the codes above. It returns an error that already has an HTTP
+// status unchanged.
 func withCode(err error) error {
 	if access.HasStatus(err) {
 		return err
@@ -54,7 +55,8 @@ func withCode(err error) error {
 // errUnreadable is wrapped by the error for a batch that no retry can read.
 var errUnreadable = errors.New("cannot be read")
 
-// isTransient reports whether a retry can succeed, as it can after a failure of the network.
+// isTransient reports whether a retry can succeed. An error without a Kafka error code is taken for a transient failure
+// of the network, unless it has an HTTP status, a node has rejected the connection, or a batch is unreadable.
 func isTransient(err error) bool {
 	if kafkaErr, ok := errors.AsType[*kerr.Error](err); ok {
 		return kafkaErr.Retriable || isAny(err, kerr.RebalanceInProgress, kerr.IllegalGeneration)

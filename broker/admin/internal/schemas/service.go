@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// operationTimeout bounds the wait for the coordinator. It outlasts a failover.
+	// operationTimeout bounds the wait for the schema coordinator, which stores the registry. It outlasts a failover.
 	operationTimeout = 25 * time.Second
 	// maxParsing is the number of operations that may parse and compare schemas at a time.
 	maxParsing = 2
@@ -35,7 +35,7 @@ type Service struct {
 	mu         sync.Mutex
 	kafka      *kgo.Client // with the node's own permissions
 	closed     bool
-	codec      *serde.Codec
+	codec      *serde.Codec     // converts records to and from JSON; see Codec
 	codecTopic metadata.TopicID // the registry's topic when codec was made
 }
 
@@ -110,7 +110,8 @@ func backoff(ctx context.Context, retry int) error {
 	}
 }
 
-// codedError is an error of the registry with its HTTP status and error_code. It matches both.
+// codedError is an error of the registry (cause) with its HTTP status and error_code (status). errors.Is and errors.As
+// find either part.
 type codedError struct{ status, cause error }
 
 func (e codedError) Error() string   { return e.cause.Error() }

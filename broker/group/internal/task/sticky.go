@@ -18,7 +18,7 @@ type Member struct {
 	// must not hold a task twice.
 	Process string
 	// Tags are the member's values of the tags, such as a zone, over which a task's copies are spread. All
-	// members have the same number.
+	// members have the same number of tags.
 	Tags []string
 	// Previous is the member's last target assignment.
 	Previous Set
@@ -64,7 +64,7 @@ type assignor struct {
 	tasks   []*placement // by subtopology, then by partition
 }
 
-// placement is the members of one task.
+// placement is one task, with the members that are preferred for it and those that have been given it.
 type placement struct {
 	id       ID
 	stateful bool

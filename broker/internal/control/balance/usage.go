@@ -15,9 +15,9 @@ type Usage map[metadata.NodeID]Disk
 
 // Disk is one broker's report.
 type Disk struct {
-	FreeBytes int64 // above the reserve
-	// logSizes has each topic's partitions by index. A plan looks them up topic by topic, which
-	// in one large map would miss the CPU's cache every time.
+	FreeBytes int64 // excludes the space that the broker reserves for metadata, offset commits and cleanup
+	// logSizes has the sizes of each topic's partitions, sorted by index. The planner looks them up topic by topic,
+	// which in one large map would miss the CPU's cache every time.
 	logSizes map[string][]logSize
 }
 

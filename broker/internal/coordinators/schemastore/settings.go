@@ -1,7 +1,8 @@
 package schemastore
 
-// This file changes the settings, which are a mode and config options, of a subject or of the whole registry (rw.Global).
-// Each operation returns the previous settings in res.State, whose field Own has those of the request's subject.
+// This file changes the settings of a subject or of the whole registry (rw.Global). The settings are a mode, such as
+// READONLY or IMPORT, and config options, such as the compatibility level. Each operation returns the previous settings
+// in res.State, whose field Own has those that are set on the request's subject itself.
 
 import (
 	"cmp"
@@ -29,6 +30,7 @@ func (s *store) setConfig(req *rw.Request, res *result) error {
 	return s.writeSettings(next, res)
 }
 
+// deleteConfig removes all options and keeps the mode. A subject without options is reported as not found.
 func (s *store) deleteConfig(req *rw.Request, res *result) error {
 	res.State = s.settingsOf(req.Subject)
 	next := res.State.Own
@@ -42,7 +44,8 @@ func (s *store) deleteConfig(req *rw.Request, res *result) error {
 	return s.writeSettings(next, res)
 }
 
-// setMode sets the mode, or removes it if req.Mode is empty. Import mode needs req.Force while there are live versions.
+// setMode sets the mode, or removes it if req.Mode is empty. Entering import mode needs req.Force if the subject, or
+// for rw.Global any subject, has a version that is not soft-deleted.
 func (s *store) setMode(req *rw.Request, res *result) error {
 	res.State = s.settingsOf(req.Subject)
 	next := res.State.Own
@@ -59,7 +62,8 @@ func (s *store) setMode(req *rw.Request, res *result) error {
 	return s.writeSettings(next, res)
 }
 
-// writeSettings replaces res.State.Own, unless nothing changes.
+// writeSettings adds to res the record that stores next, unless next equals the previous settings. It fails if the
+// settings grow and the registry is full. After an error the records in res are discarded.
 func (s *store) writeSettings(next rw.Settings, res *result) error {
 	old := res.State.Own
 	if err := next.Check(); err != nil || next.Equal(old) {

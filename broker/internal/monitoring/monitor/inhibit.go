@@ -6,6 +6,9 @@ package monitor
 //   - A fault of a node, such as being fenced, inhibits the alerts about the partitions that suffer from it.
 //   - On one node, node-fenced inhibits the alerts that cannot be evaluated while the node is absent, and
 //     disk-full inhibits the lesser alerts about that disk.
+//
+// The input is the diagnosis, which lists the cluster's current problems by kind. Each kind has a rule, which enables
+// its alerts and sets their severity. A fault (nodeFault) is one kind of problem on one node.
 
 import (
 	"cmp"
@@ -75,8 +78,9 @@ func (d *diagnosis) activeAlertKey(kind health.Kind, r health.Resource, active b
 	return a.Key()
 }
 
-// explains reports whether the alert about fault f makes an alert of the given kind redundant. A warning
-// never hides a critical alert.
+// explains reports whether the alert about fault f makes an alert of the given kind redundant. A warning never hides a
+// critical alert. The diagnosis calls it for each replica that a partition is missing, and sets hasUnreportedCause if
+// the result is false.
 func (d *diagnosis) explains(f nodeFault, kind health.Kind) bool {
 	cause := d.rule(f.kind)
 	return d.nodeFaults[f] && cause.Enabled && (cause.Severity == health.Critical || d.rule(kind).Severity != health.Critical)

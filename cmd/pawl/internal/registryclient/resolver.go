@@ -31,8 +31,8 @@ func (r Resolver) ByGUID(ctx context.Context, guid schema.GUID) (schema.ID, sche
 
 // ByVersion implements schema.Resolver. It does not find soft-deleted versions.
 func (r Resolver) ByVersion(ctx context.Context, subject string, version int32) (schema.ID, schema.Source, error) {
-	const deleted = false
-	s, err := r.Client.Version(ctx, subject, version, deleted)
+	const includeDeleted = false
+	s, err := r.Client.Version(ctx, subject, version, includeDeleted)
 	if err != nil {
 		return 0, schema.Source{}, resolveError(err)
 	}
@@ -47,7 +47,8 @@ func resolveError(err error) error {
 	return err
 }
 
-// source fetches all that s references.
+// source converts s to a parser's input. It fetches every schema that s references, directly or not, and lists each
+// after those that it depends on.
 func (r Resolver) source(ctx context.Context, s Schema) (schema.Source, error) {
 	if s.Text == "" {
 		return schema.Source{}, &Error{text: fmt.Sprintf("the response of %s has no schema: check that this is the address of a schema registry", r.Client)}
@@ -65,8 +66,9 @@ func (r Resolver) source(ctx context.Context, s Schema) (schema.Source, error) {
 			if len(seen) > schema.MaxReferences {
 				return fmt.Errorf("%w: it has more than %d references", schema.ErrInvalid, schema.MaxReferences)
 			}
-			deleted := ref.Version != schema.LatestVersion
-			imported, err := r.Client.Version(ctx, ref.Subject, ref.Version, deleted)
+			// A reference by number still resolves after a soft deletion. The latest version is never a deleted one.
+			includeDeleted := ref.Version != schema.LatestVersion
+			imported, err := r.Client.Version(ctx, ref.Subject, ref.Version, includeDeleted)
 			if err != nil {
 				return fmt.Errorf("reference %q: %w", ref.Name, resolveError(err))
 			}

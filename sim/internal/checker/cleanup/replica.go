@@ -9,6 +9,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file checks what compaction has left of a replica against Log, the model of the partition, which remembers the
+// records as they were written. A StoredBatch lists in present the original records that it still holds. Two things
+// exempt a record from some checks: it lies below Log.Deletable, where retention or DeleteRecords may remove anything,
+// or Log.Diverged is set, because an unclean election has given the partition several histories.
+
 // Replica is the content of one replica's log, or of a consumer's scan of it.
 type Replica struct {
 	Start   record.Offset
@@ -71,8 +76,9 @@ func (l *Log) Audit(replica *Replica, clean record.Offset) *Failure {
 		}
 	}
 	for r := range replica.records() {
-		// Look only at visible values that have a later record of their key. If this replica has removed
-		// the key's last record, which must have been a tombstone, the deleted value is visible again.
+		// Look only at values that a read_committed consumer sees (Visible) and that have a later record of their key.
+		// If this replica has removed the key's last record, which must have been a tombstone, the deleted value is
+		// back.
 		if r.Value == nil || r.State != Visible || r.Offset < l.Deletable || l.Diverged || !l.isSuperseded(r) {
 			continue
 		}

@@ -1,7 +1,6 @@
-// Package liveness is the simulator's liveness checker: a probe client that calls each Kafka
-// API on a healed cluster. It requires that valid requests complete in bounded time and
-// take effect on every node, that invalid ones get the right error, and that the describe
-// APIs are accurate.
+// Package liveness is the simulator's liveness checker: a probe client that calls each Kafka API once the injected
+// faults have been healed. It requires that valid requests complete in bounded time and take effect on every node, that
+// invalid ones get the right error, and that the describe APIs are accurate.
 //
 // The probe client is Prober. It has a topic and a consumer group of its own, and tracks their expected
 // state, such as each partition's replicas and end offset. Nearly every check is a call of eventually, which

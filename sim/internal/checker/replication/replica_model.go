@@ -19,6 +19,12 @@ import (
 //
 // The batches in entries are contiguous, and the first may begin below start. They are always the batches
 // as their leader wrote them, even if compaction has since rewritten them on disk.
+//
+// Logs are compared by chain hashes. A batch's chain hash covers that batch and all before it, so two logs with the
+// same chain hash at an offset are equal up to there.
+//
+// A log's origin is normally 0. When a follower discards its log and restarts it at a later offset, that offset becomes
+// the origin. Unlike start, the origin stays where it is when old records are deleted.
 type logModel struct {
 	// start is the log start offset, or in a tiered partition the local one.
 	start            record.Offset
@@ -32,11 +38,13 @@ type logModel struct {
 	// chainBeforeOrigin is the chain hash before the batch that contains origin, if there is
 	// one.
 	chainBeforeOrigin uint64
-	// gapAtOrigin is the committed batch without records that origin lies inside, or nil. A restore writes such batches.
+	// gapAtOrigin is the committed gap batch that contains origin, or nil. A gap batch spans offsets but has no
+	// records. The restore of a backup writes such batches to skip offsets.
 	gapAtOrigin      *batchEntry
 	compacted        bool // the files lack records of some entries
 	rebuiltFromFiles bool // rebuilt from altered files, so its producer state is not checked
 
+	// earlierProducers says what the replica knows of the producers that wrote below origin.
 	earlierProducers earlierProducers
 	// producersCompleteAt is the committed offset at the time when the replica received the state of the earlier
 	// producers. Its leader had already dropped the earlier batches of producers that went on writing, so that
@@ -48,10 +56,10 @@ type logModel struct {
 type batchEntry struct {
 	base     record.Offset
 	epoch    record.LeaderEpoch
-	id       batchID
-	chain    uint64 // hash of this batch and all before it; equal chains mean equal logs
-	visible  bool   // in flight but already readable, so followers may have it
-	unsynced bool   // written without a sync, so a power loss may drop it
+	id       batchID // id.next is the offset after the batch
+	chain    uint64  // hash of this batch and all before it; equal chains mean equal logs
+	visible  bool    // in flight but already readable, so followers may have it
+	unsynced bool    // written without a sync, so a power loss may drop it
 
 	bytes        int64
 	maxTimestamp record.Timestamp

@@ -58,7 +58,7 @@ type Key struct {
 	Log   storage.LogID
 }
 
-// sequence orders what the checker is told. The first value is 1.
+// sequence is the checker's logical time, which orders the events that it is told about. The first value is 1.
 type sequence uint64
 
 // Checker checks the share groups of one run.
@@ -69,7 +69,7 @@ type Checker struct {
 	partitions map[Key]*partition
 	ordered    []*partition // in the order of their creation
 	sessions   map[sessionKey]*session
-	resets     []reset
+	resets     []reset // the operator's requests to reset or delete offsets
 }
 
 // New returns a checker that has seen nothing.
@@ -88,7 +88,7 @@ type partition struct {
 	topic string
 	log   *cleanup.Log
 	group *groupSettings
-	// epochs lists the state epochs that were stored, oldest first.
+	// epochs lists the state epochs that were stored in __share_group_state, oldest first.
 	epochs []*stateEpoch
 	// deleted says that the last of them has ended without a successor.
 	deleted bool

@@ -11,7 +11,8 @@ import (
 // CheckCut names the check of Ledger.CheckCut.
 const CheckCut = "a backup is a consistent cut"
 
-// Cut is what a backup has of the transactions' partitions and group.
+// Cut is the point at which a backup has captured the transactional clients' partitions and consumer group. It has the
+// records below each partition's end offset, and the group's committed offsets.
 type Cut struct {
 	Name string
 	// Ends has the end offset of each partition, and Offsets the group's committed offsets.
@@ -25,12 +26,14 @@ func (l *Ledger) Acknowledged() []*Transaction {
 	return slices.DeleteFunc(slices.Clone(l.transactions), func(t *Transaction) bool { return !t.committed })
 }
 
-// has reports whether a batch is committed within the cut.
+// has reports whether the cut has both the batch w and its commit marker. Retries may have stored several copies of the
+// batch, and any of them counts.
 func (c Cut) has(w *Write) bool {
 	return slices.ContainsFunc(w.copies, func(r *cleanup.Record) bool { return r.VisibleBelow(c.Ends[w.partition]) })
 }
 
-// lacks reports whether the cut lacks a write. An offset may have been replaced by a later one.
+// lacks reports whether the cut lacks a write, which is a batch or an offset commit. A commit also counts as present if
+// the cut has a higher offset, since a later commit replaces it.
 func (c Cut) lacks(w *Write) bool {
 	if w.isOffset {
 		return c.Offsets[w.partition] < w.offset
@@ -38,7 +41,8 @@ func (c Cut) lacks(w *Write) bool {
 	return !c.has(w)
 }
 
-// inputRecord identifies a record that a consume-transform-produce client reads.
+// inputRecord identifies a record that a consume-transform-produce client reads. An output of that record is a batch
+// that the client has derived from it.
 type inputRecord struct {
 	source history.Partition
 	offset record.Offset
@@ -66,6 +70,8 @@ func (l *Ledger) CheckCut(c Cut, violate func(check, format string, args ...any)
 				}
 			}
 		}
+		// An Ambiguous transaction is exempt: it may have received a delayed request of an earlier one, which the
+		// protocol before KIP-890 cannot prevent.
 		if i := slices.IndexFunc(t.writes, c.lacks); included && i >= 0 && !t.Ambiguous {
 			violate(CheckCut, "a transaction is not whole: %s lacks a write to %s (offset commit: %t) of %v",
 				c.Name, t.writes[i].partition, t.writes[i].isOffset, t)

@@ -13,7 +13,12 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// buildBatch makes the batch of an append.
+// This file runs an actor's Append operation. Actor.attempt calls produce for the first attempt and for each retry,
+// until finish or fail records the outcome. Acknowledged batches, new producer ids and sequence errors are also
+// reported to a.watcher, the checker that compares what all clients have seen.
+
+// buildBatch makes the batch of an append. cfg.Boundary, the generator of edge cases, may change each record's
+// timestamp and key, and add headers.
 func (a *Actor) buildBatch(op workloads.Append) record.Batch {
 	builder := record.NewBuilder()
 	now := a.cfg.WallClock()
@@ -53,7 +58,7 @@ func (a *Actor) produce(op workloads.Append) {
 	batch := a.batch
 	a.cluster.SendToLeader(op.Partition, nil, req, func(resp kmsg.Response, err error) {
 		switch {
-		case a.op == nil: // abandoned
+		case a.op == nil: // the actor has abandoned the operation
 		case errors.Is(err, kafka.ErrNotSent) && !op.Idempotent:
 			a.finish(workloads.Result{Outcome: history.Failed, Note: err.Error()})
 		case err != nil:

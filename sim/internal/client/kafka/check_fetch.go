@@ -20,7 +20,8 @@ const (
 // whatever its size (KIP-74).
 const noProgress = "returns no records although some are available"
 
-// checkFetch checks a Fetch response. Simulated clients fetch one topic per request.
+// checkFetch checks a Fetch response that has arrived on s, a client's connection to one node. s is not the fetch
+// session (KIP-227), which is p.fetchSession. Simulated clients fetch one topic per request.
 func (s *Session) checkFetch(p *pendingRequest, req *kmsg.FetchRequest, resp *kmsg.FetchResponse) {
 	// A top-level error is about the fetch session, so only an incremental fetch can get one.
 	if resp.ErrorCode != 0 {
@@ -44,8 +45,9 @@ func (s *Session) checkFetch(p *pendingRequest, req *kmsg.FetchRequest, resp *km
 
 	s.checkFetchEpochs(p, &exchange)
 
-	// One early response is allowed, since the node may be shutting down. Another, to a request sent after
-	// that one arrived, is a violation.
+	// One early response is allowed, since the node may be shutting down. Another, to a request sent after that one
+	// arrived, is a violation. Such a request has a correlation id above lastSentAtEarlyFetch, which is 0 until the
+	// first early response.
 	if exchange.returnedEarly(s.k.Now().Sub(p.sentAt)) {
 		if s.lastSentAtEarlyFetch > 0 && p.correlationID > s.lastSentAtEarlyFetch {
 			s.violate("Fetch does not wait for records")
@@ -80,7 +82,7 @@ type fetchExchange struct {
 	// requested includes the partitions that an incremental request omits because they are already in the
 	// fetch session.
 	requested   []kmsg.FetchRequestTopicPartition
-	mayBeRemote func(history.Partition, record.Offset) bool // or nil
+	mayBeRemote func(history.Partition, record.Offset) bool // see mayAwaitStore; may be nil
 }
 
 // mayAwaitStore reports whether the records at a partition's fetch offset may have to come from the object store.

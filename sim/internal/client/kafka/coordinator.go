@@ -59,7 +59,7 @@ func (c *Cluster) InvalidateCoordinator(group string) {
 // InvalidateCoordinatorOf invalidates a cached coordinator.
 func (c *Cluster) InvalidateCoordinatorOf(key CoordinatorKey) { delete(c.coordinators, key) }
 
-// cacheCoordinator caches the result of FindCoordinator.
+// cacheCoordinator caches the result of FindCoordinator as a node index, which is the node id - 1.
 func (c *Cluster) cacheCoordinator(key CoordinatorKey, r *kmsg.FindCoordinatorResponse) error {
 	const firstBatchedVersion = 4
 	id, code := r.NodeID, r.ErrorCode
@@ -81,7 +81,7 @@ func (c *Cluster) cacheCoordinator(key CoordinatorKey, r *kmsg.FindCoordinatorRe
 	return nil
 }
 
-// Coordinator returns the cached coordinator of a group, or -1.
+// Coordinator returns the index (node id - 1) of a group's cached coordinator, or -1 if none is cached.
 func (c *Cluster) Coordinator(group string) int {
 	if node, ok := c.coordinators[CoordinatorKey{Name: group}]; ok {
 		return node

@@ -11,8 +11,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// DirMover moves replicas between the data directories of their nodes. It does not wait for a move,
-// so it also redirects and cancels them.
+// DirMover is a simulated client that moves replicas between the data directories of their nodes. It does not wait for
+// a move to finish, so a later request may redirect or cancel one that is in progress.
 type DirMover struct {
 	cluster  *kafka.Cluster
 	turns    *schedule.Turns
@@ -91,6 +91,6 @@ func (m *DirMover) move(node int, dirs []kmsg.DescribeLogDirsResponseDir, rng *r
 	req := kmsg.NewPtrAlterReplicaLogDirsRequest()
 	req.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{Dir: target, Topics: replicas[:count]}}
 	m.send(node, req, func(resp kmsg.Response) {
-		m.Accepted += int64(count - len(kafka.ErrorCodes(resp)))
+		m.Accepted += int64(count - len(kafka.ErrorCodes(resp))) // ErrorCodes omits the zero codes
 	})
 }

@@ -74,9 +74,12 @@ func (c *consumer) restart() {
 	c.sessions = make([]session, c.conns.Nodes())
 }
 
+// takeTurn performs the consumer's next action, which sends at most one request. While the group is vacated, so that
+// its offsets can be reset, the consumer stays out of it but keeps fetching, which needs no membership.
 func (c *consumer) takeTurn() {
 	image := c.Image()
-	// Below the feature level the consumer keeps trying to join, and is rejected.
+	// Share groups need LevelQueues. Below it the consumer skips the configuration, keeps trying to join, and is
+	// rejected.
 	needsConfigs := image.FeatureLevel() >= metadata.LevelQueues && len(image.GroupConfigs(c.group.ID)) == 0
 	switch {
 	case needsConfigs:
@@ -123,6 +126,7 @@ func (c *consumer) handleHeartbeat(sentEpoch int32, resp *kmsg.ShareGroupHeartbe
 	case code != 0:
 	case sentEpoch == leaveEpoch:
 		c.memberEpoch = joinEpoch
+	// A misbehaving consumer sends futureEpoch, which no group reaches, so the coordinator must reject it.
 	case sentEpoch == futureEpoch || resp.MemberEpoch < max(sentEpoch, 1):
 		c.conns.Violate(fmt.Sprintf("ShareGroupHeartbeat accepts a wrong epoch: %d gets %d", sentEpoch, resp.MemberEpoch))
 	default:

@@ -10,14 +10,15 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
-// This suite covers the cluster-wide APIs: ApiVersions, DescribeCluster, features, and the metadata
-// quorum.
+// This suite covers the cluster-wide APIs: ApiVersions, DescribeCluster, features, and the metadata quorum. It sends
+// each request to two brokers, Apache Kafka and pawl, and compares their responses.
 
 func init() {
 	const quorum = "DescribeQuorum.Topics.Partitions."
 	sign := d.Field{Convert: signOf}
 	register(d.Suite{
 		Name: "cluster", Weight: 3, Run: sendClusterRequests,
+		// These fields cannot be compared exactly. A Symbol marks an id that each broker chooses for itself.
 		Fields: map[string]d.Field{
 			"ApiVersions.FinalizedFeaturesEpoch":           sign,
 			quorum + "LeaderEpoch":                         sign,
@@ -27,6 +28,7 @@ func init() {
 			quorum + "CurrentVoters.LastCaughtUpTimestamp": sign,
 			quorum + "CurrentVoters.ReplicaDirectoryID":    {Symbol: "DirectoryID"},
 		},
+		// Each rule accepts a known difference. docs/compatibility.md gives the reason under the rule's name.
 		Rules: []d.Rule{
 			{Name: "pawl-version", Field: "ApiVersions.SupportedFeatures", Kafka: d.Absent, When: hasAnyKey("pawl.version")},
 			{Name: "pawl-version", Field: "ApiVersions.FinalizedFeatures", Kafka: d.Absent, When: hasAnyKey("pawl.version")},

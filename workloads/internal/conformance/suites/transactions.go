@@ -12,6 +12,10 @@ import (
 
 // This suite runs two transactional producers against one topic, with either version of the
 // transaction protocol. record_batches.go has the helpers that build, send and fetch batches.
+//
+// A d.Sequence is one seeded series of requests, unrelated to a producer's sequence numbers. It sends each request to
+// two brokers, Apache Kafka and pawl, and compares their responses. d.Mostly returns its first value nine times in ten,
+// and otherwise one of the rest. Repeating the first value among those makes the others rarer still.
 
 func init() {
 	register(d.Suite{Name: "transactions", Weight: 9, Run: runTransactions, Rules: transactionRules, Fields: map[string]d.Field{

@@ -17,8 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ackDelay is the latency of an acknowledgement. Without it, a loop of synchronous writes would never let
-// fake time advance. Other responses have none, because sarama awaits them under a mutex.
+// ackDelay is the latency of an acknowledgement. Without it, a loop of synchronous writes would never let fake time
+// advance. Other responses are not delayed: the sarama client awaits them under a mutex, which can stop fake time, so
+// the delay might never end.
 const ackDelay = time.Millisecond
 
 // Loss says which frames a relay loses.
@@ -119,6 +120,7 @@ func (l *link) passResponse(frame []byte) bool {
 	if isAck {
 		time.Sleep(ackDelay)
 	}
+	// groupConn lets a client have only one Heartbeat or OffsetCommit in flight. This response admits the next.
 	if takesTurns(key) {
 		l.endTurn()
 	}
