@@ -19,8 +19,8 @@ var (
 	// ErrNotNext means that an append does not start at the log end offset, because an earlier
 	// append hit a full disk. Nothing was appended.
 	ErrNotNext = errors.New("append is not at the log end offset")
-	// ErrGone means that the data of a view was truncated or deleted after the view was taken. The
-	// caller can retry with a newer view.
+	// ErrGone means that the data of a View, an immutable snapshot of a log, was truncated or deleted after the view
+	// was taken. The caller can retry with a newer view.
 	ErrGone = errors.New("log was truncated or deleted during the read")
 	// ErrUnread means that an I/O error prevented a read that a change to the log requires. The log
 	// is unchanged.
@@ -88,9 +88,8 @@ type Write struct {
 	// PageCache acknowledges once the bytes are in the page cache, as Kafka
 	// does. Otherwise the write is durable when Commit returns.
 	PageCache bool
-	// SkipJournal lets a PageCache write go to its segment without a copy in the
-	// journal. Syncs of other logs then do not cover it, and older releases cannot
-	// read the journal.
+	// SkipJournal lets a PageCache write go to its segment without a copy in the journal. A sync of the journal for
+	// another log then does not make it durable. Releases without SkipJournal cannot read a journal with such a write.
 	SkipJournal bool
 	// WriteBack makes a PageCache write wait until the device has accepted its bytes, though they are not durable. That
 	// slows a writer to the speed of the disk.

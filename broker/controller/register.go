@@ -59,6 +59,9 @@ type registration struct {
 func init() { handle((*Controller).RegisterBroker) }
 
 // RegisterBroker handles a BrokerRegistration request.
+//
+// It collects the metadata records in a sequence: a list that is ordered so that it is safe to commit any prefix. The
+// sequence also has a scratch image, on which the later steps of the decision are based.
 func (c *Controller) RegisterBroker(image metadata.Image, req *kmsg.BrokerRegistrationRequest) Result {
 	resp := kmsg.NewPtrBrokerRegistrationResponse()
 	resp.Version = req.Version
@@ -239,6 +242,7 @@ func (s *sequence) changesForRestart(reg *registration, old *metadata.Broker) []
 			// elected.
 			to.Restarted = slices.Concat(p.Restarted, restarted)
 		}
+		// electionOnline keeps a leader that can still lead, and otherwise elects a replica with all committed records.
 		var next *metadata.Partition
 		if incomplete {
 			to.ELR = without(p.ELR, restarted)

@@ -79,12 +79,15 @@ func (r *runtimeShard) flush(effects *coordination.Effects) {
 	for _, batch := range Batches(r.out.Records, r.groups.maxBatchBytes()) {
 		effects.Writes = append(effects.Writes, coordination.Write{Records: runtimeRecords(batch)})
 	}
-	// The operations that wait for a commit run as follow-ups of the last batch.
+	// A follow-up is a further operation of the shard, which the runtime runs once it has replayed the writes before
+	// it. The operations in onCommit become follow-ups only when the last batch has committed.
 	if ops := r.adapt(r.out.onCommit); len(ops) > 0 {
 		last := &effects.Writes[len(effects.Writes)-1]
 		last.Committed = func(_ coordination.Moment, effects *coordination.Effects) { effects.FollowUps = ops }
 	}
 	effects.FollowUps = r.adapt(r.out.followUps)
+	// A call is a request that the shard sends, such as CreateTopics to the controller. Handling its response is
+	// another operation, with output of its own.
 	for _, c := range r.out.calls {
 		done := func(resp kmsg.Response, err error, at coordination.Moment, effects *coordination.Effects) {
 			c.done(resp, err, at, &r.out)

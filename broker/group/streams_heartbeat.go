@@ -18,6 +18,9 @@ import (
 //
 // For a join or a stay, a streamsUpdate first computes the records without changing the group. Only if that
 // succeeds does applyTransient change the sessions and other state that has no records.
+//
+// A group's layout is its topology applied to the cluster's topics: the tasks to assign, or the problem that keeps the
+// topology from running.
 
 func init() {
 	register((*Shard).streamsGroupHeartbeat, coordination.Routing[*kmsg.StreamsGroupHeartbeatRequest, *kmsg.StreamsGroupHeartbeatResponse]{
@@ -153,6 +156,7 @@ func (u *streamsUpdate) applyTransient(c wire.Caller, at Moment) {
 	} else if u.rebalanceReason != "" {
 		g.addToRebalanceHistory(u.rebalanceReason, nil, at)
 	}
+	// A static member has returned under a new member id.
 	if u.old != nil && u.old.id != m.id {
 		delete(g.sessions, u.old.id)
 	}
@@ -164,6 +168,7 @@ func (u *streamsUpdate) applyTransient(c wire.Caller, at Moment) {
 	if req.TaskEndOffsets != nil {
 		sess.endOffsets = u.layout.knownOffsets(req.TaskEndOffsets)
 	}
+	// A new endpoint epoch makes fillResponse send each member the partitions of all members' endpoints again.
 	before := u.before()
 	endpointChanged := !m.sameEndpoint(&before.streamsMetadata)
 	endpointTasksChanged := m.endpoint != nil && !m.Assigned.SameRoles(before.Assigned)
@@ -246,6 +251,7 @@ func (u *streamsUpdate) statuses(r *wire.Request, at Moment) []topology.Status {
 	if p := u.layout.Problem; p != nil {
 		detail := p.StatusDetail
 		if len(u.layout.Missing) > 0 {
+			// obstacle is the known reason why the topics are still missing, or "".
 			obstacle := g.createInternalTopics(r, at, u.out)
 			detail = strings.TrimSuffix(detail+"; "+obstacle, "; ")
 		}

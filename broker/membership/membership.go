@@ -8,8 +8,8 @@
 //
 // The response also carries the committed offset of the metadata log. A record below that offset may have
 // moved the broker's leadership, so the lease is valid only once the broker's image has reached it. Until
-// then it is called a grant. A grant that has expired by the time it becomes valid is still of use: it covers
-// the reads that arrived before its end.
+// then it is called a grant. A grant that has expired by the time it becomes valid is still of use: it proves
+// that the broker was the leader until its end, so the reads that arrived by then may be served.
 //
 // A node that is the only voter needs no lease, since nothing commits without it.
 //
@@ -188,9 +188,9 @@ type Member struct {
 	// voter. All pending grants have a readIndex above appliedOffset.
 	leaseExpiry   clock.Instant
 	pendingGrants []leaseGrant
-	leaseLog      leaseLog
+	leaseLog      leaseLog // the state of the warnings about an expired lease
 
-	wallClock   guardedClock
+	wallClock   guardedClock // ignores a forward jump for Config.JumpProbation
 	clusterTime clockReading // from the latest heartbeat response that had one
 
 	// Controlled shutdown.

@@ -17,17 +17,19 @@ import (
 // other handlers are in package controller.
 var handlers api.Registry[func(o *Office, p pendingResponse, view controller.View, now clock.Instant, out *Out)]
 
-// Request handles a request with the route api.Controller. It is rejected with
-// NOT_CONTROLLER if this node is not the active controller, or if it would change the
-// metadata during a leadership transfer.
+// Request handles a request that only the active controller may serve (the route api.Controller). view is the state
+// from which read-only requests are served. The request is rejected with NOT_CONTROLLER if this node is not the active
+// controller, or if it would change the metadata during a leadership transfer.
 func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.View, now clock.Instant, wall record.Timestamp, out *Out) {
-	// The registration of the controller's own broker is postponed until the other brokers have been
-	// heard from or have timed out.
+	// After a restart of the whole cluster, the controller must fence all dead processes together
+	// (controller/cold_start.go). So it also rejects its own broker's registration, which the broker retries, until the
+	// other brokers have been heard from or have timed out.
 	if !o.log.Leading() || o.sessions.PostponeRegistration(o.log.ProposedImage(), r.Body) {
 		out.Replies = append(out.Replies, wire.Reply{Caller: caller, Response: notControllerResponse(r)})
 		return
 	}
-	// Both calls ignore requests other than a broker's heartbeats and registrations.
+	// sessions tracks which brokers are alive, and demoter which predict their own failure. Both ignore requests other
+	// than a broker's heartbeats and registrations.
 	o.sessions.ObserveRequest(r.Body, now)
 	o.demoter.observeHeartbeat(r.Body, now)
 	p := pendingResponse{caller: caller, request: r, deadline: clock.Never}
@@ -60,6 +62,7 @@ func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.Vi
 // proposeResult proposes the records of a decision. The response waits until they commit.
 func (o *Office) proposeResult(p pendingResponse, res controller.Result, now clock.Instant, out *Out) {
 	if req, ok := p.request.Body.(*kmsg.BrokerRegistrationRequest); ok {
+		// Warn if the broker does not support the cluster's feature level.
 		o.logUnsupported(req, now, out)
 	}
 	batches := res.Batches()

@@ -49,7 +49,8 @@ type corruption struct {
 	copiedBytes  int64             // taken from other replicas so far
 	patchedAt    record.Offset     // where the last patch began, or -1
 
-	// unrepairable means that patches cannot repair the log. wantsRecopy means that a recopy may succeed.
+	// unrepairable means that only a recopy can repair the log, so no more passes are made. wantsRecopy means that a
+	// recopy may succeed. It is also set without unrepairable, as when the leader could not supply a patch.
 	unrepairable, wantsRecopy bool
 	leaderCheck               leaderVerification // must be complete before a recopy
 

@@ -17,6 +17,10 @@ import (
 // diverges from the leader's log. A reset (job.Reset) discards the whole log and restarts it, empty, at a
 // given offset. While either job is outstanding, p.truncating is set and the follower does not fetch. In this
 // file, resp is the leader's fetch response for the partition.
+//
+// p.ensureRare returns the fields that few partitions need, which it allocates on first use. One of them, startedIn,
+// records that the leader of a tiered partition has told this follower where to start its empty log
+// (remote_follower.go). It is cleared when the log is reset here or a job fails, so that the leader may do so again.
 
 // truncate removes the records that diverge from the leader's log.
 func (f *follower) truncate(p *Partition, resp *wire.FetchedPartition, at Moment, out *Out) {
@@ -37,10 +41,10 @@ func (f *follower) truncate(p *Partition, resp *wire.FetchedPartition, at Moment
 		slog.Int64("log_end", int64(p.replica.LogEnd())), slog.Int("epoch", int(p.replica.Epoch())))})
 	f.table.Stats.Truncations++
 	p.truncating = true
-	// Compaction, finished or running, may have removed a key's older values because of a newer record below
-	// the offset Reach, or below the limit of a running pass. Truncating that record would lose the key
-	// altogether, so reset the log and fetch all of it again. That is allowed only if the replica cannot be
-	// elected, being in neither the ISR nor the ELR.
+	// Compaction removes a key's older values in favor of a newer record. Finished passes have looked for such records
+	// below the offset Reach, and a running pass does so below passLimit. Truncating one of them would lose the key
+	// altogether, so reset the log and fetch all of it again. That is allowed only if the replica cannot be elected,
+	// being in neither the ISR nor the ELR.
 	if p.outsideISRAndELR && end < max(p.expectedCompaction().Reach, f.table.cleaner.passLimit(p)) {
 		assert.Reached("partition: truncation below compacted records")
 		p.ensureRare().startedIn = nil
@@ -122,6 +126,9 @@ func (f *follower) reset(p *Partition, start record.Offset, out *Out) {
 // A truncation may take two jobs. The first, with Replay 0, removes the records. If the producer state in
 // memory cannot be rolled back that far, a second job reads the batches from which to rebuild it. The replica
 // learns of the truncation only after the last job.
+//
+// The replica may also be a leader, which resets a log that contradicts the records in the object store.
+// leaderResets.check begins such a reset if one is needed.
 func (f *follower) truncationDone(id storage.LogID, res job.Result, at Moment, out *Out) {
 	p := f.table.partition(id)
 	stale := f.table.dirs[res.Dir].consumeStaleResult(id)

@@ -14,8 +14,9 @@ package partition
 //     NOT_ENOUGH_REPLICAS, or NOT_ENOUGH_REPLICAS_AFTER_APPEND if already appended.
 //   - A duplicate of one of a producer's last five batches gets the original's
 //     offset and log append time, once that is acknowledged.
-//   - Sequence errors are fatal to a producer, so only a confirmed leader returns
-//     them. Any other may have been replaced and returns NOT_LEADER_OR_FOLLOWER.
+//   - Sequence errors are fatal to a producer, so a broker returns them only if its
+//     lease or the other replicas confirm that it still leads (confirm.go). Otherwise
+//     it may have been replaced, and returns NOT_LEADER_OR_FOLLOWER.
 //   - The first batch of a transaction waits for verification by the coordinator.
 //   - The leader's own write gets at least minLocalWait, whatever the timeout. After
 //     REQUEST_TIMED_OUT the records may or may not be stored.
@@ -58,16 +59,20 @@ type produceHandler struct {
 	firstSequences firstSequences    // decides at which sequence an unknown producer may start
 }
 
-// pendingProduce is a pending Produce request.
+// pendingProduce is a Produce request that awaits its response.
+//
+// Its batches point into the buffer that the request was read into. Each job or queue that uses them holds a pin, and
+// the end of the last pin releases the buffer, even before the response. After a timeout or a failed append, the
+// response may go out while a job still reads the buffer. inUse then tells the host not to reuse it.
 type pendingProduce struct {
 	caller          wire.Caller
 	listener        string
 	acks            acks
 	remaining       int  // partitions without a result
 	recordErrors    int  // invalid records named in the response so far
-	pins            int  // jobs and queues that use the request's bytes, which are released at 0
+	pins            int  // jobs and queues that use the request's buffer
 	failed          bool // some partition has an error
-	inUse           bool // an append may still use the request's memory
+	inUse           bool // an append may still read the buffer after the response
 	completed       bool
 	internal        bool // it comes from the broker itself
 	transactionalID *string
@@ -172,7 +177,7 @@ func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, data
 	if errors.Is(data.Err, wire.ErrTopicAuthorization) || errors.Is(data.Err, wire.ErrTransactionalIDAuthorization) {
 		return data.Err // before any error that reveals whether the topic exists
 	}
-	if errors.Is(data.Err, wire.ErrClusterAuthorization) { // of a restore
+	if errors.Is(data.Err, wire.ErrClusterAuthorization) { // the client may not restore a backup
 		return data.Err
 	}
 	var p *Partition
@@ -206,6 +211,7 @@ func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, data
 	if data.Err != nil {
 		return cmp.Or(p.checkWritable(r.acks), data.Err)
 	}
+	// The request restores a backup, and so may have several batches for the partition.
 	if data.Restored != nil {
 		return h.appendRestored(p, slot, data.Restored, at, out)
 	}

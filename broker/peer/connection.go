@@ -17,6 +17,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// This file does the socket I/O of a link, an outbound connection to another node. The protocol is in the state machine
+// l.state (transport.Link), which does no I/O itself. A call is a request that awaits its response.
+
 const (
 	readBufferBytes = 32 << 10
 	// writeBatchBytes is how much is gathered for one write.
@@ -25,8 +28,9 @@ const (
 	maxRetainedBufferBytes = 64 << 10
 )
 
-// connect dials and serves one connection until it fails or ctx ends. It calls
-// onUp after the handshake.
+// connect dials and serves one connection until it fails or ctx ends. There are two handshakes: l.client.handshake, if
+// set, secures the socket, and then the state machine exchanges identities with the peer. connect calls onUp after the
+// second.
 func (l *link) connect(ctx context.Context, onUp func()) error {
 	conn, err := l.client.dial(ctx, "tcp", net.JoinHostPort(l.peer.Host, strconv.Itoa(int(l.peer.Port))))
 	if err != nil {

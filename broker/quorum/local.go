@@ -16,15 +16,16 @@ import (
 // instance and its log.
 //
 // Invariants: compacted <= applied <= lastIndex(). The store holds exactly what is durable,
-// except that a sole voter's bootstrap snapshot goes with its first Save.
+// except that a sole voter's bootstrap snapshot is in the store before the first Save (a write to the
+// quorum's journal) makes it durable.
 type localNode struct {
 	cfg              Config
 	configuredVoters []NodeID // cfg.Voters, ascending
-	contacts         []NodeID // see Quorum.AddContact
+	contacts         []NodeID // with cfg.JoinOnly, the nodes that this one may ask to join
 	rand             *rand.Rand
 	now              clock.Instant // from the latest call that passed a time
 
-	id          uint64  // see raftID
+	id          uint64  // the raft id, which is new for every data directory; see raftID
 	hasIdentity bool    // id is durable, so this node may send messages
 	session     session // identifies this process; see query.go
 
@@ -207,7 +208,8 @@ func (n *localNode) sendControl(to NodeID, c *controlMessage, out *Out) {
 	out.Messages = append(out.Messages, Message{From: n.cfg.ID, To: to, quorum: n.members.quorum, control: c})
 }
 
-// warn adds a warning, unless it was already given under the current leader, or maxConfigured others were.
+// warn adds a warning to out, unless it was already given under the current leader. Peers can cause warnings, so their
+// number per leader is limited to maxConfigured, like other lists that peers can grow.
 func (n *localNode) warn(node NodeID, text string, out *Out) { n.warnWithDetail(node, text, "", out) }
 
 func (n *localNode) warnWithDetail(node NodeID, text, detail string, out *Out) {

@@ -10,12 +10,18 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
+// This file has the quorum's membership, the log entries that change it, and their encodings.
+//
+// One kind of change, the term marker, alters no member. It records a random nonce of the leader's process in the
+// history of terms. Nodes compare these histories to detect a fork: two logs with different entries in the same term,
+// as after a majority was restored from old copies (terms.go).
+
 // membership is the configuration of a quorum. It is never changed in place.
 //
 // Invariants, once it is bootstrapped: there is at least one voter; ids are unique; of two
 // incarnations of a node, the newer comes later in members.
 type membership struct {
-	quorum  uint64      // the quorum's id, normally its founder's; 0 before the bootstrap
+	quorum  uint64      // the quorum's id, normally the raft id of the node that bootstrapped it; 0 until then
 	members []member    // in the order in which they were added
 	roles   []role      // sorted by node
 	terms   termHistory // for fork detection; kept here because it is applied and snapshotted with the members
@@ -27,7 +33,8 @@ type member struct {
 	voter bool // otherwise a learner, which gets every entry but counts for no majority
 }
 
-// role is a node's assignment as voter or observer. It overrides Config.Voters.
+// role says whether a node should be a voter or an observer (a learner), whereas member.voter says what it is now. A
+// role overrides Config.Voters.
 type role struct {
 	node  NodeID
 	voter bool

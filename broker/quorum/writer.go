@@ -9,7 +9,12 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// writer builds the Saves, and keeps at most one outstanding.
+// writer decides what the quorum writes to its journal. Each write is a Save: a list of records that are appended to
+// the saved ones, or replace them all. The caller of the Quorum gets it in Out.Save, and reports the result with Saved
+// or SaveFailed. At most one Save is outstanding.
+//
+// The records hold the node's identity (its raft id), a snapshot, raft's hard state (term, vote and commit index) and
+// log entries. The bootstrap, which forms a new quorum, saves a first snapshot that has only the initial membership.
 type writer struct {
 	self *localNode
 

@@ -19,13 +19,13 @@ import (
 // It is much longer than the heartbeat interval.
 const livePeerWindow = 3 * time.Second
 
-// InternalClient, as the node id of a hello, turns a connection to the peer listener
-// into a client connection of wire.NodePrincipal. Releases without it reject the id.
+// InternalClient is the node id in the hello of a Kafka client that runs inside a node. It turns a connection to the
+// peer listener into a client connection of wire.NodePrincipal. Releases that predate this id reject it.
 const InternalClient metadata.NodeID = -2
 
-// DelegatedClient, as the node id of a hello, turns a connection to the peer listener into a client
-// connection of the hello's Principal and ClientHost. Releases without it reject the id, so the
-// connection never has more permissions than that client.
+// DelegatedClient is the node id in the hello of a node that acts for a user, such as the caller of an HTTP route. It
+// turns a connection to the peer listener into a client connection of the hello's Principal and ClientHost. Releases
+// that predate this id reject it, so the connection never has more permissions than that user.
 const DelegatedClient metadata.NodeID = -3
 
 // acceptHello responds to a hello with this node's own. The connection then becomes a peer's or, for

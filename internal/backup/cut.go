@@ -45,7 +45,8 @@ func (c *client) takeCut(topo *topology, maxPause time.Duration) (*cut, error) {
 	if err == nil {
 		err = c.readCut(topo, result)
 	}
-	// The pause ends even after a failure, so every coordinator gets another attempt.
+	// End the pause even after a failure. Requests to the brokers in c.unreachable fail at once, so clear it to give
+	// every coordinator another attempt.
 	clear(c.unreachable)
 	after, resumeErr := c.pauseCommits(topo, 0)
 	if err := cmp.Or(err, resumeErr); err != nil {
@@ -76,7 +77,8 @@ func (c *client) awaitMarkers(topo *topology, deadline clock.Instant) ([]backupw
 	}
 }
 
-// pauseCommits sets the pause of every shard of the transaction coordinator, and returns the state of its commits.
+// pauseCommits asks each shard of the transaction coordinator, that is, each partition of __transaction_state, to hold
+// back commits for the given time. A time of 0 ends the pause. It returns the state of each shard's commits.
 func (c *client) pauseCommits(topo *topology, pause time.Duration) ([]backupwire.Commits, error) {
 	coordinators := topo.leadersOf(metadata.TransactionState)
 	commits := make([]backupwire.Commits, len(coordinators))

@@ -5,8 +5,14 @@ import (
 	"slices"
 )
 
-// listAll lists the manifests and the progress objects. Progress comes first, because it is deleted only after its
-// manifest is stored: a backup that finishes meanwhile is in at least one list.
+// This file deletes old backups from the object store (FORMAT.md). A complete backup has a manifest, which lists its
+// chunks: the objects that hold the records. An unfinished backup, called an attempt, has a progress object instead. A
+// chunk's key has the id of the backup that created it, but later backups may share it. Ids begin with a sequence
+// number, so a greater id is a newer one.
+
+// listAll lists the complete backups and the attempts, each oldest first. It lists the attempts first, because a
+// progress object is deleted only after its manifest is stored: a backup that finishes meanwhile is in at least one
+// list.
 func (r repository) listAll() (complete, attempts []manifestObject, err error) {
 	if attempts, err = r.listManifests(progressPrefix); err != nil {
 		return nil, nil, err
@@ -31,8 +37,9 @@ func expiredIDs(complete []manifestObject, keep int) []string {
 	return ids
 }
 
-// prune runs after the backup current is complete. It deletes the backups beyond keep, and then the objects that no
-// remaining one needs. It leaves both to a newer attempt, which may have adopted any chunk.
+// prune runs after the backup with the id current is complete. It deletes all but the newest keep backups, all progress
+// objects, and then the chunks that no remaining backup needs. It returns the ids of the deleted backups. If there is a
+// newer backup or attempt, which may share any chunk, it deletes nothing and returns ErrSuperseded.
 func (r repository) prune(current string, keep int) (deleted []string, err error) {
 	complete, attempts, err := r.listAll()
 	if err != nil {
@@ -59,18 +66,19 @@ func (r repository) prune(current string, keep int) (deleted []string, err error
 	return deleted, r.deleteAll(unused)
 }
 
-// unusedChunks returns the chunks up to the backup current that none of the kept manifests lists.
+// unusedChunks returns the keys of the chunks that no kept manifest lists, except those of a backup newer than current.
 func (r repository) unusedChunks(current string, kept []manifestObject) ([]string, error) {
 	unused, err := r.chunkSizes()
 	if err != nil {
 		return nil, err
 	}
-	// A corrupt manifest may list any chunk up to its own id. Those stay for a manual repair, until it expires.
-	corrupt := ""
+	// A corrupt manifest may list any chunk that its own or an older backup created. Those chunks stay for a manual
+	// repair, until that backup expires.
+	newestCorruptID := ""
 	for _, o := range kept {
 		m, err := r.getManifest(o)
 		if isDamage(err) {
-			corrupt = o.id
+			newestCorruptID = o.id
 			continue
 		}
 		if err != nil {
@@ -82,7 +90,7 @@ func (r repository) unusedChunks(current string, kept []manifestObject) ([]strin
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(unused)), func(key string) bool {
 		creator, ok := creatorOf(key)
-		return !ok || creator > current || creator <= corrupt
+		return !ok || creator > current || creator <= newestCorruptID
 	}), nil
 }
 

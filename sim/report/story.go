@@ -33,9 +33,9 @@ const (
 	recentFaultWindow = 500 * time.Millisecond
 )
 
-// Story summarizes a run. For a failure, it lists the active faults, the history of the
-// affected partition, the linearizability result and the causal chain. For a run that
-// passed, it has only the history of one partition.
+// Story summarizes the timeline of a run. The timeline's verdict is the run's result, and names the most relevant
+// partition. For a failure, Story lists the active faults, the history of that partition, the linearizability result
+// and the causal chain, which is the events that led to the failure. For a run that passed, it lists only the history.
 func Story(f *film.Film) []Chapter {
 	s := summarizer{Film: f, partition: f.Verdict.Partition, nodes: map[int]bool{}}
 	for _, m := range f.Metadata {
@@ -137,6 +137,7 @@ func (s *summarizer) metadataChanges() (lines []Line) {
 // processChanges lists when the nodes with a replica of the partition went down, paused or began to serve.
 func (s *summarizer) processChanges() (lines []Line) {
 	state := map[int]film.State{}
+	// Lives has an entry for each change in the state of a node's process.
 	for _, l := range s.Lives {
 		previous := state[l.Node]
 		text := ""

@@ -4,8 +4,8 @@ import "github.com/pawlbroker/pawl/sim/kernel"
 
 // Tiering configures tiered topics. A zero field turns its feature off, or leaves the broker's default in place.
 type Tiering struct {
-	// Percent is the share of the other workloads' topics that are tiered. Above 0 the cluster has an object store,
-	// and a tiered topic with clients of its own. With 0 the other fields have no effect.
+	// Percent is the chance that a topic of a workload unrelated to tiering is tiered. Above 0 the cluster has an
+	// object store, and also a tiered topic with clients of its own. With 0 the other fields have no effect.
 	Percent int64
 	// OperateMillis is the longest pause between two changes of a topic's tiering settings.
 	OperateMillis int64
@@ -21,6 +21,7 @@ type Tiering struct {
 	PageObjects int64
 }
 
+// fields returns the name, the variable, the minimum and the maximum of each setting.
 func (t *Tiering) fields() []field {
 	return []field{
 		{"tiered_percent", &t.Percent, 0, 100},
@@ -36,7 +37,7 @@ func (t *Tiering) fields() []field {
 	}
 }
 
-// drawTiering must be called after drawCleanup.
+// drawTiering draws c.Tiering from the seed. It reads c.Cleanup, so it must be called after drawCleanup.
 func (c *Config) drawTiering(seed uint64) {
 	rng := kernel.Stream(seed, "swarm tiering")
 	c.Tiering = Tiering{
@@ -51,6 +52,7 @@ func (c *Config) drawTiering(seed uint64) {
 		StoreMicros:     pick(rng, 500, 3000, 20_000),
 		PageObjects:     pick(rng, 0, 20),
 	}
+	// Tiering is off in three runs of four, and whenever the cluster stays at the base feature level, which lacks it.
 	const staysAtBaseLevel = 2
 	if rng.IntN(4) > 0 || c.Cleanup.Upgrade == staysAtBaseLevel {
 		c.Tiering.Percent = 0
@@ -59,7 +61,8 @@ func (c *Config) drawTiering(seed uint64) {
 
 func needsStore(f Fault) bool { return f.spec().NeedsStore }
 
-// dropStoreFaults disables the faults of the object store if the run has none, except those that keep accepts.
+// dropStoreFaults disables the faults that need an object store if the run has no store. A fault stays enabled if keep
+// returns true for it, as for one whose interval was set explicitly.
 func (c *Config) dropStoreFaults(keep func(Fault) bool) {
 	if c.Tiering.Percent == 0 {
 		withoutFaults(func(f Fault) bool { return needsStore(f) && !keep(f) })(c)

@@ -66,8 +66,9 @@ func Validate(b record.Batch, maxBytes int) (facts record.Facts, sizes record.Si
 	return facts, sizes, nil
 }
 
-// withUntrustedPayload is withPayload within the bound of oversizedMu. The decompressed size is not known beforehand,
-// so it tries with the lower limit first, and repeats under the lock if that is exceeded.
+// withUntrustedPayload is like withPayload, but decompresses more than maxConcurrentBytes only while it holds
+// oversizedMu. The decompressed size is not known beforehand, so it tries with that limit first, and repeats under the
+// lock if the limit is exceeded.
 func withUntrustedPayload(decode decompressFunc, b record.Batch, maxBytes int, use func([]byte) error) error {
 	err := withPayload(decode, b, min(maxBytes, maxConcurrentBytes), use)
 	if maxBytes > maxConcurrentBytes && errors.Is(err, ErrTooLarge) {
@@ -78,8 +79,9 @@ func withUntrustedPayload(decode decompressFunc, b record.Batch, maxBytes int, u
 	return err
 }
 
-// CheckRestored validates a batch that record.Cut has accepted, for a restore. Unlike a produced batch it may be a gap,
-// lack records that compaction has removed, and have a log append time or a delete horizon. It must have no producer.
+// CheckRestored validates a batch from a backup, which record.Cut has accepted. Unlike a produced batch, it may lack
+// records that compaction has removed, and have a log append time or a delete horizon. It may also be a gap: a batch
+// that covers a range of offsets and has no records. It must have no producer.
 func CheckRestored(b record.Batch, maxBytes int) error {
 	switch {
 	case b.Control() || b.Transactional() || b.ProducerID() != record.NoProducer:

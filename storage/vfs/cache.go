@@ -96,6 +96,7 @@ func (c *Cache) Space() (Space, error) { return SpaceOf(c.fs) }
 // Create implements FS.
 func (c *Cache) Create(name string) (File, error) {
 	defer c.lockNames(name, name)()
+	// neverSent records that no socket holds pages of this file from an earlier sendfile.
 	return c.newEntry(&entry{handles: 1, neverSent: true}, name, c.fs.Create)
 }
 
@@ -153,7 +154,7 @@ func (c *Cache) Rename(from, to string) error {
 // Mkdir implements FS.
 func (c *Cache) Mkdir(name string) error { return c.fs.Mkdir(name) }
 
-// List implements FS.
+// List implements FS. Listing opens the directory, so it takes a slot for the duration of the call.
 func (c *Cache) List(dir string) (names []string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -5,7 +5,8 @@ package vfs
 // flight. It stops yielding once those writes amount to half of its own work, so that it cannot fall behind them.
 //
 // A file's backlog is the bytes written to it since its last sync began. To write back is to
-// send dirty pages to the device without making them durable.
+// send dirty pages to the device without making them durable. A large backlog is written back in
+// steps of SyncLimits.StepBytes, or in smaller ones while the sync yields.
 
 import "errors"
 
@@ -14,7 +15,7 @@ const yieldDivisor = 8
 
 // A syncPace is the state of one call of SyncFiles.
 type syncPace struct {
-	*syncer
+	*syncer             // the limits and counters of the whole file system
 	backlogBytes  int64 // of all its files
 	large         bool  // it exceeds limits.BacklogBytes or limits.PacedFiles
 	writtenBefore int64 // syncer.bytesWritten when it began

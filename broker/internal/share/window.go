@@ -15,8 +15,8 @@ const (
 	available    recordState = 0
 	acquired     recordState = 1 // locked by one member; never stored
 	acknowledged recordState = 2
-	archiving    recordState = 3 // waits for its dead letter
-	archived     recordState = 4
+	archiving    recordState = 3 // given up, but not yet written to the dead-letter topic
+	archived     recordState = 4 // given up or skipped, and never delivered again
 )
 
 func (s recordState) finished() bool { return s == acknowledged || s == archived }
@@ -27,8 +27,8 @@ type status struct {
 	state      recordState
 	exhausted  bool  // it is archiving because it reached the delivery count limit, and not by rejection
 	deliveries int16 // the delivery count
-	// deliverySize is how many records were acquired together at its last delivery. It is 0 unless the record may
-	// be delivered again.
+	// deliverySize is how many records were acquired together at its last delivery. The deliveries of a record that
+	// keeps failing shrink from this size (suspectDeliverySize). It is 0 unless the record may be delivered again.
 	deliverySize int32
 	owner        string        // the member that holds the lock of an acquired record
 	lockExpiry   clock.Instant // of an acquired record
@@ -45,8 +45,8 @@ type span struct {
 
 func (s span) len() int64 { return int64(s.to - s.from) }
 
-// A window holds the status of the records of one share partition. Every record below start is finished, and those
-// from end on were never delivered.
+// A window holds the status of the records of one share partition, which is a partition as one share group consumes
+// it. Every record below start is finished, and those from end on were never delivered.
 //
 // Invariants: the spans are contiguous from start, neighbors differ in status, and the first is not finished.
 type window struct {

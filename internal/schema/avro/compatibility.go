@@ -9,6 +9,10 @@ import (
 // This file decides whether a reader's schema can read a writer's data, by Avro's rules of schema resolution. It walks
 // both schemas together, and remembers the result for each pair of types. A pair that is met again while it is being
 // compared counts as compatible, which ends the walk of recursive types.
+//
+// A node is one type of a schema. The result for a pair is nil if it is compatible, and otherwise a tree of conflicts.
+// group makes the parent of several conflicts, or returns nil if there are none. Its first argument extends the path
+// that messages show, such as "[]" for the elements of an array.
 
 // The limits of one comparison, which can visit every pair of a reader's and a writer's types.
 const (
@@ -111,6 +115,7 @@ func (c *comparison) compareKinds(reader, writer *node) *conflict {
 	return nil
 }
 
+// promotes reports whether data written as from can be read as to. The numeric kinds ascend: int, long, float, double.
 func promotes(from, to kind) bool {
 	if from.numeric() && to.numeric() {
 		return from < to

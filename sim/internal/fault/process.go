@@ -1,6 +1,11 @@
 package fault
 
 // This file has the faults that kill, restart or pause processes, or cut a machine's power.
+//
+// Each fault is a function of an occurrence, f, which is one injection of it into the machine f.target. f.planned is
+// its entry in the run's plan. f.until returns when it ends: after the given duration, unless the plan sets another or
+// the run caps it. f.repeat calls a function until then, after each delay that the function returns. f.count records
+// that the fault took effect, for the effects that the machine or the disk does not count itself.
 
 import (
 	"time"
@@ -39,7 +44,7 @@ func killAll(f *occurrence) {
 // cutPower cuts the power between two jobs, or at one of the next file-system calls.
 func cutPower(f *occurrence) {
 	f.target.MinDowntime = f.planned().For
-	// In a measured run, the time of the cut must not depend on what the node does.
+	// In a run that measures a fixed load, the time of the cut must not depend on what the node does.
 	if f.rng.IntN(4) == 0 || f.cluster.Config.Measured() {
 		f.target.PowerOff()
 	} else {

@@ -32,8 +32,8 @@ func (g groupScenario) checkRemoval() {
 
 	// Offsets can expire within the run only if expiry is checked often, which single nodes never configure.
 	canExpire := len(g.Machines) > 1 && g.Config.ExpiryMillis <= 1000
-	// The offsets of a subscribed topic must outlive their retention time. With extra topics, the main topic
-	// may have no subscriber.
+	// The offsets of a subscribed topic must outlive their retention time. Skip this check if the run has added topics
+	// for the group (TopicsRequested), since the main topic may then have no subscriber.
 	if canExpire && g.TopicsRequested == 0 {
 		g.advanceWallClocks(2 * g.OffsetsRetention())
 		if !g.awaitDescription("a group with old commits", adminLimit, stable) {
@@ -174,6 +174,7 @@ func (g groupScenario) awaitDescription(what string, limit time.Duration, want e
 // that happened within the limit.
 func (g groupScenario) describeUntil(limit time.Duration, accept func(kafka.GroupDescription) bool) bool {
 	return g.retry(limit, func(result func(bool)) {
+		// Shared[0] is the connections of the first client host. Numbering numbers the partitions that members can own.
 		g.Shared[0].DescribeGroup(workload.GroupID, cluster.MainTopic, g.MainPartitions(), g.Numbering, func(got kafka.GroupDescription, ok bool) {
 			result(ok && accept(got))
 		})

@@ -46,8 +46,8 @@ var conditions = []struct {
 	{"no controller quorum", lostQuorum},
 }
 
-// boundedLatency checks that operations are timely while one condition lasts. It runs
-// before the load, whose faults lengthen the adaptive timeouts.
+// boundedLatency checks that operations are timely while one condition lasts. It runs before the run's workloads and
+// random faults begin, because those faults would make the brokers lengthen their adaptive timeouts.
 func boundedLatency(e *env) {
 	if e.Config.Search.Condition == 0 {
 		return

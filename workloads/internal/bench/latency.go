@@ -151,8 +151,9 @@ func percentile(sorted []time.Duration, p float64) float64 {
 	return milliseconds(sorted[rank-1])
 }
 
-// endToEndLatency returns a driver that measures the percentiles of the time from producer to consumer. Its rate and
-// duration are multiples of --rate and --latency-duration, so that it can write enough to span checkpoints.
+// endToEndLatency returns a benchmark that measures the percentiles of the time from producer to consumer. It runs at
+// rateFactor times --rate, for durationFactor times --latency-duration. With larger factors it writes enough that the
+// broker takes checkpoints during the measurement.
 func endToEndLatency(rateFactor int, durationFactor time.Duration) driver {
 	return func(ctx context.Context, t *topic) (results.Sample, error) {
 		var latencies []time.Duration

@@ -18,8 +18,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// This file has the endpoints that browse a topic's records. A page scans each selected partition and
-// merges the results by timestamp.
+// This file has the endpoints that browse a topic's records. A page takes one scan (record_scan.go) for each selected
+// partition. The scan fetches a range of offsets, and a selector (record_select.go) decodes and filters the records.
+// The matching records of all scans are then merged by timestamp.
 
 // Limits of one call for records.
 const (
@@ -243,7 +244,8 @@ func getRecord(r *request) (any, error) {
 // remoteWaitMillis is how long a fetch waits for records that the leader must read from the object store.
 const remoteWaitMillis = 2000
 
-// newFetchFunc fetches from the partition's leader, without a session. It waits only for uploaded records.
+// newFetchFunc returns a function that fetches from the partition's leader, without a session. A fetch waits only if
+// tiered storage has uploaded its offset, since the leader may have to read that from the object store.
 func newFetchFunc(r *request, p *metadata.Partition, isolation int8) fetchFunc {
 	return func(offset int64) (*kmsg.FetchResponseTopicPartition, error) {
 		entry := kmsg.NewFetchRequestTopicPartition()

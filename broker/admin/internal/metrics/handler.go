@@ -35,7 +35,7 @@ const (
 
 type handler struct {
 	broker       *standalone.Broker
-	services     *Services
+	services     *Services         // measures the requests of the schema registry and the HTTP proxy
 	scrapes      chan struct{}     // a semaphore
 	process      *processCollector // collects the Go runtime and process metrics
 	rateBaseline rateBaseline      // the counters of earlier scrapes, for the metrics that are averages
@@ -112,6 +112,7 @@ func (h *handler) scrape(ctx context.Context, w *writer) {
 	increase := h.rateBaseline.advance(totalsOf(&sample, cpu))
 	writeRates(w, increase)
 
+	// The remaining metrics have series for each topic, partition or group. pawl.metrics.max.* limits their number.
 	limits := newLimits(sample.Config)
 	writeCluster(w, &sample, &limits.clusterTopics)
 	writeTopics(w, &sample, &limits.localTopics)

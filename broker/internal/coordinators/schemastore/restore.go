@@ -7,8 +7,9 @@ import (
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
 )
 
-// restore adds the entries of a backup that the registry lacks. It changes none that it has, so it is safe to repeat.
-// The schema of a version must have been restored by an earlier request.
+// restore handles one page of a backup's entries: schemas, versions of subjects, and settings. It adds to res a record
+// for each entry that the registry lacks, so it is safe to repeat. The schema of a version must have been restored by
+// an earlier request. With ValidateOnly it makes the checks but leaves no records.
 func (s *store) restore(req *rw.Request, res *result) error {
 	e := req.Entries
 	if n := len(e.Schemas) + len(e.Versions) + len(e.Settings); n > rw.PageEntries {
@@ -28,6 +29,7 @@ func (s *store) restore(req *rw.Request, res *result) error {
 			res.write(settingsRecord(settings))
 		}
 	}
+	// The new entries must fit the registry's size limit. rowBytes is the overhead of each in memory.
 	addedBytes := 0
 	for _, r := range res.records {
 		addedBytes += rowBytes + len(r.Value)
@@ -41,6 +43,9 @@ func (s *store) restore(req *rw.Request, res *result) error {
 // errUnordered rejects a page that could have one key twice.
 var errUnordered = errors.New("the entries to restore are not in ascending order")
 
+// restoreSchemas writes the schemas that the registry lacks, or has only as retired ones. A schema is retired once its
+// last version is permanently deleted: it loses its content, but keeps its id from being reused. An id that the
+// registry has given to a different schema is an error.
 func (s *store) restoreSchemas(schemas []rw.Schema, res *result) error {
 	for i, added := range schemas {
 		if i > 0 && added.ID <= schemas[i-1].ID {
@@ -79,6 +84,7 @@ func (s *store) restoreVersions(versions []rw.Version, validateOnly bool, res *r
 			}
 			continue
 		}
+		// In a validation the schema may be missing, since the earlier requests have written nothing.
 		if _, err := s.schema(v.ID); err != nil && !validateOnly {
 			return err
 		}

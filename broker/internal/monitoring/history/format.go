@@ -1,6 +1,7 @@
 package history
 
-// This file encodes the history's files: a header, followed by checksummed records.
+// This file encodes the files that store past measurements and cluster events: a header, followed by checksummed
+// records.
 
 import (
 	"bytes"
@@ -42,8 +43,8 @@ func parseFile(data []byte) (records [][]byte, intact bool) {
 	return records, ok && len(data) == 0
 }
 
-// row has the mean and the maximum of each of one node's series, over the time step that begins at
-// row.at.
+// row summarizes one node's measurements over the time step that begins at row.at, in milliseconds. It has the mean and
+// the maximum of each column, that is, of each measured series.
 type row struct {
 	at        int64
 	node      int32

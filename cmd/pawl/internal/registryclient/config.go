@@ -45,7 +45,8 @@ type Config struct {
 	Brokers []string
 	// Timeout bounds each request with its retries.
 	Timeout time.Duration
-	// IsSource marks the source of an import, whose errors advise other flags.
+	// IsSource says that this is the registry that an import reads from. Errors then suggest the flags --from and
+	// --from-property instead of --registry and -X.
 	IsSource bool
 }
 
@@ -53,7 +54,8 @@ type Config struct {
 func New(cfg Config) (*Client, error) {
 	addresses := cmp.Or(cfg.Addresses, cfg.Properties[urlKey])
 	if addresses == "" {
-		// The ids of a local registry mean nothing in another cluster.
+		// Default to the local registry only if the brokers are local too: its schema ids mean nothing in another
+		// cluster.
 		if slices.ContainsFunc(cfg.Brokers, func(broker string) bool { return !isLoopback(hostOf(broker)) }) {
 			return nil, errors.New("the brokers are on another host: name their schema registry with --registry or PAWL_REGISTRY")
 		}
@@ -123,6 +125,7 @@ func (cfg Config) tlsProperties() security.Properties {
 	return own
 }
 
+// advice returns the hints for the errors about a registry that is unreachable or requires a login.
 func (cfg Config) advice() advice {
 	a := advice{unreachable: "start one with pawl dev or the setting pawl.registry.listen, or name one with --registry or PAWL_REGISTRY"}
 	flag := "-X"

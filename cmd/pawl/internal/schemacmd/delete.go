@@ -46,6 +46,7 @@ delete they cannot, unless another version has the same schema.`,
 		if err := d.confirm(ctx, e.app); err != nil {
 			return err
 		}
+		// The registry requires a soft delete before a permanent one. Repeating a soft delete is not an error.
 		err := e.registry.Delete(ctx, subject, int32(d.version), false)
 		if err == nil && d.Permanent {
 			err = e.registry.Delete(ctx, subject, int32(d.version), true)
@@ -61,7 +62,8 @@ delete they cannot, unless another version has the same schema.`,
 	return cmd
 }
 
-// selectVersions sets d.Versions. It replaces "latest" by its number, or a retry could delete a second version.
+// selectVersions sets d.Versions to the versions that will be deleted. It replaces "latest" by its number, because a
+// retried request for "latest" could delete a second version.
 func (d *deletion) selectVersions(ctx context.Context, registry *registryclient.Client) error {
 	all, live, err := registry.Versions(ctx, d.Subject)
 	if err != nil {

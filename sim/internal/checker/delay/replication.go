@@ -10,10 +10,17 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition"
 )
 
+// This file checks that replication is timely. At each sample, a periodic inspection of the cluster, it reports the
+// waits that it finds: c.advancing takes an offset and the goal that it must reach, and c.waiting a condition that must
+// end. A waitKey identifies the same wait across samples.
+//
+// A wait's time limit runs only once the nodes and partitions involved are quiet, which means that a recovery time has
+// passed since a fault or a change last disturbed them. The functions with "quiet" in their names return that instant.
+
 // checkReplication bounds the time in which each partition commits, and its followers learn of that or catch up.
 func (c *checker) checkReplication() {
 	if c.samples%2 != 0 { // only every second sample reads all partitions
-		c.keep("replication is not delayed")
+		c.retainWaits("replication is not delayed")
 		return
 	}
 	image := c.Check.Newest()
@@ -40,6 +47,7 @@ func (c *checker) status(node metadata.NodeID, p *metadata.Partition) (status pa
 	isFull := m.DiskWasFull && c.Check.Newest().DirState(node, p.Topic, p.Index).Full
 	if !ok || isFull || status.Damage != nil || status.Repairing {
 		recovery := faultRecovery
+		// A replica that is not open although it is not offline counts as a change, which has a shorter recovery time.
 		if !ok && !c.Check.Newest().Offline(node, p) {
 			recovery = changeRecovery
 		}
@@ -49,6 +57,9 @@ func (c *checker) status(node metadata.NodeID, p *metadata.Partition) (status pa
 	return status, true
 }
 
+// checkPartition checks that the leader commits its records, and that the ISR learns its high watermark and log start
+// offset. The other replicas must catch up, unless they may be throttled or the run's faults alter the files of stopped
+// nodes.
 func (c *checker) checkPartition(topic *metadata.Topic, p *metadata.Partition, leader *partition.Glance) {
 	key := func(what string, node metadata.NodeID) waitKey {
 		return waitKey{check: "replication is not delayed", what: what, node: node, log: leader.Log}
@@ -96,8 +107,9 @@ func isThrottled(image metadata.Image, topic *metadata.Topic, p *metadata.Partit
 	return planned || slices.ContainsFunc(topic.Configs, func(c metadata.Config) bool { return strings.HasSuffix(c.Name, ".throttled.replicas") })
 }
 
-// keep continues the waits of a check that skips this sample.
-func (c *checker) keep(check string) {
+// retainWaits marks the waits of a check that skips this sample as seen. The checker would otherwise forget them, since
+// it takes a wait that a sample does not report to have ended.
+func (c *checker) retainWaits(check string) {
 	for key, w := range c.waits { //pawl:unordered each by itself
 		if key.check == check {
 			w.sample = c.samples

@@ -11,9 +11,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// checkFetchDelays fetches the last batch of a partition, at its end or beyond it, with
-// random byte limits. The response must be immediate if there is an error, if MinBytes are
-// available, or if no more data would fit. Otherwise it must wait for MaxWaitMillis.
+// checkFetchDelays sends fetches with random byte limits for the Prober's own topic. Each starts at a partition's last
+// batch, at its end, or beyond its end. The response must be immediate if there is an error, if MinBytes are available,
+// or if no more data would fit. Otherwise it must wait for MaxWaitMillis.
 func (c *Prober) checkFetchDelays() {
 	const maxWait = 500 * time.Millisecond
 	rng := c.Kernel.Stream("waits")
@@ -53,6 +53,8 @@ func (c *Prober) checkFetchDelays() {
 		}
 		description := fmt.Sprintf("fetch %v from %d of %d, %d to %d bytes and %d of a partition",
 			c.partition(i), from, c.endOffsets[i], req.MinBytes, req.MaxBytes, *partitionMaxBytes)
+		// eventually repeats the fetch while the function returns a retriable error, such as notYet(got, want). It
+		// reports a violation after any other error, or at its deadline.
 		eventually(c, description, timedRoute, req, func(r *kmsg.FetchResponse) error {
 			if len(r.Topics) == 0 {
 				return errorFor(r.ErrorCode)
@@ -64,6 +66,7 @@ func (c *Prober) checkFetchDelays() {
 				return errorFor(got.ErrorCode)
 			case len(got.RecordBatches) != int(availableBytes):
 				return notYet(len(got.RecordBatches), availableBytes)
+			// The leader may have rolled the segment since the last append, so any delay is accepted.
 			case mustWait && availableBytes > 0 && c.MayRoll: // as in Kafka, a fetch from an older segment does not wait
 			case mustWait != (elapsed > maxWait*4/5): // the margin allows for clock drift
 				return notYet(elapsed, fmt.Sprintf("delayed=%v", mustWait))

@@ -22,6 +22,8 @@ const (
 // CheckWithoutQuorum sends requests to a node that cannot reach a majority of the voters. Most of them
 // must fail, but each must get a response: within its own timeout if it has one, and
 // otherwise within four seconds.
+//
+// c.Topic is a topic that only the Prober uses. Once any check of the Prober has failed, this one does nothing.
 func (c *Prober) CheckWithoutQuorum(n metadata.NodeID) {
 	if c.failed {
 		return
@@ -79,6 +81,7 @@ func (c *Prober) requireResponse(n metadata.NodeID, req kmsg.Request) {
 	}
 	responded := false
 	var sendErr error
+	// c.node returns a function that sends to the node. The callback runs while c.Wait advances the simulation.
 	c.node(n)(req, func(_ kmsg.Response, err error) {
 		responded = true
 		sendErr = err

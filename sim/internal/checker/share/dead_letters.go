@@ -10,6 +10,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file checks dead letters. A share group discards a record that a member rejects or that reaches the delivery
+// count limit. The broker first stores the record's state as archiving, and then writes a copy, the dead letter, to the
+// dead-letter topic.
+//
+// A partition here is the checker's model of one group's state in one partition. It has a stateEpoch for each period
+// between two resets of the group's offsets.
+
 // letterHeaderPrefix begins the names of the headers that describe a dead letter (KIP-1191).
 const letterHeaderPrefix = "__dlq.errors."
 
@@ -19,7 +26,7 @@ const letterHeaders = 7
 // DeadLetterCommitted checks a committed record of the dead-letter topic. Its headers must name a record that a share
 // partition has discarded, and it must be a faithful copy of that record.
 func (c *Checker) DeadLetterCommitted(letter record.Record) {
-	now := c.tick()
+	now := c.tick() // advances the checker's logical clock
 	described, own := splitHeaders(letter)
 	index, indexErr := strconv.Atoi(described["partition"])
 	number, offsetErr := strconv.ParseInt(described["offset"], 10, 64)
@@ -29,6 +36,7 @@ func (c *Checker) DeadLetterCommitted(letter record.Record) {
 	}
 	offset := record.Offset(number)
 
+	// Search all partitions for the one that the headers name.
 	isDiscarded, isFaithful := false, false
 	for _, p := range c.ordered {
 		sameTopic := p.topic == described["topic"] && metadata.TopicID(p.Log.Topic).String() == described["topic.id"]
@@ -52,8 +60,9 @@ func (c *Checker) DeadLetterCommitted(letter record.Record) {
 	}
 }
 
-// mayHaveLetter reports whether a record was stored as archiving. A state epoch's last write leaves no trace if the
-// coordinator stores it in one record with the reset, so there it is enough that the record was discarded.
+// mayHaveLetter reports whether the record at offset was stored as archiving. The checker cannot see the last write of
+// a state epoch if the share coordinator stores it together with the reset that ends the epoch. So in an epoch that has
+// ended, it is enough that the record may have been discarded.
 func (p *partition) mayHaveLetter(offset record.Offset) bool {
 	return slices.ContainsFunc(p.epochs, func(e *stateEpoch) bool {
 		r := e.records[offset]
@@ -61,7 +70,8 @@ func (p *partition) mayHaveLetter(offset record.Offset) bool {
 	})
 }
 
-// isDiscarded reports whether a record may have been rejected or have reached the delivery limit.
+// isDiscarded reports whether a record may have been rejected, or have reached the lowest delivery count limit that its
+// group has ever had.
 func (p *partition) isDiscarded(r *recordState) bool {
 	return r.rejects > 0 || r.attempts >= p.group.minLimit && r.attempts > 0
 }
@@ -79,8 +89,9 @@ func splitHeaders(r record.Record) (described map[string]string, own []record.He
 	return described, own
 }
 
-// isCopiedBy reports whether a dead letter has what it must keep of the record at an offset. It may be empty if the
-// log has lost the record.
+// isCopiedBy reports whether a dead letter has the headers, key and value of the record at offset. headers are the
+// letter's, without those that describe it. The key and value may be missing if the group has ever had their copying
+// disabled. The letter may be entirely empty if the record may have been removed from the log.
 func (p *partition) isCopiedBy(offset record.Offset, letter record.Record, headers []record.Header) bool {
 	original := p.committed(offset)
 	isBare := letter.Key == nil && letter.Value == nil
@@ -93,5 +104,5 @@ func (p *partition) isCopiedBy(offset record.Offset, letter record.Record, heade
 	return slices.EqualFunc(headers, want, sameHeader) && (isCopy || isBare && p.group.everWithoutCopies)
 }
 
-// sameField tells a null field from an empty one.
+// sameField is like bytes.Equal, except that a null field differs from an empty one.
 func sameField(a, b []byte) bool { return bytes.Equal(a, b) && (a == nil) == (b == nil) }

@@ -99,7 +99,8 @@ func (p *Pipeline) createBatch() {
 	if p.retired || len(p.unacked) == maxInFlight {
 		return
 	}
-	// Once the partition has records, the producer may start over with sequences that soon wrap around.
+	// To test the wraparound of sequence numbers, an idle producer that has written a batch sometimes starts over with
+	// a new producer id. initProducerID then makes its sequences begin just before they wrap around.
 	idle := len(p.unacked) == 0 && !p.sendSuspended
 	if idle && p.acked > 0 && p.cfg.Boundary.Replaces(p.rng) && p.rng.IntN(4) == 0 {
 		p.hasProducerID = false

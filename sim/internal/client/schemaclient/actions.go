@@ -1,6 +1,6 @@
 package schemaclient
 
-// This file decides what the clients do.
+// This file draws the random operations of the simulated schema registry clients.
 
 import (
 	"math/rand/v2"
@@ -25,6 +25,7 @@ func (w *Workload) Draw(rng *rand.Rand) schemas.Operation {
 	const firstRead = 16 // lower rolls are writes, and the four from here on are reads
 	roll := rng.IntN(20)
 	if w.History.Unresolved() >= maxUnresolved {
+		// Turn a write into one of the reads. The roll of a read stays the same.
 		roll = max(roll, firstRead+roll%4)
 	}
 	switch {
@@ -50,6 +51,9 @@ func (w *Workload) Draw(rng *rand.Rand) schemas.Operation {
 	return op
 }
 
+// drawSchema returns a schema to register under subject. Type and Required affect its compatibility with other schemas,
+// whereas Variant only makes it distinct. It may reference a version of BaseSubject, whose own schemas differ only in
+// Variant.
 func (w *Workload) drawSchema(rng *rand.Rand, subject string) schemas.Schema {
 	if subject == schemas.BaseSubject {
 		return schemas.Schema{Variant: rng.IntN(4)}

@@ -11,6 +11,10 @@ import (
 )
 
 // This file has the suites for committed offsets, and the requests that all group suites share.
+//
+// A d.Sequence sends the same random requests to Kafka and pawl. Send compares the responses and returns Kafka's, and
+// SendUncompared only returns both. d.Mostly(s, usual, others...) returns usual nine times in ten, and otherwise one of
+// the others.
 
 func init() {
 	register(d.Suite{
@@ -23,12 +27,13 @@ func init() {
 	register(d.Suite{Name: "empty-group-id", Weight: 1, Serial: true, Run: func(s *d.Sequence) { commitWithoutMembers(s, "") }})
 }
 
-// Situations of group sequences.
+// These values of Sequence.Situation tell a rule about a state of the group that it cannot infer from one request.
 const (
 	situationUnusedGroup = "the group has neither members nor offsets"
 	situationRebalancing = "the classic group is rebalancing"
 )
 
+// groupRules are the known differences between Kafka and pawl. docs/compatibility.md explains each under its name.
 var groupRules = []d.Rule{
 	// pawl adds tagged fields of its own: 20848 has a group's recent rebalances, and 10003 an expiry time.
 	{Name: "private-tags", Field: "DescribeGroups.Groups.UnknownTags", Kafka: "tags[]", Pawl: "tags[20848]"},

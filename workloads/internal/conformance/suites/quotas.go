@@ -9,8 +9,14 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
+// This file has the suite for client quotas. A d.Sequence sends the same random requests to Kafka and pawl, and
+// compares the responses. A d.Rule permits a known difference, which docs/compatibility.md explains under the rule's
+// name. With Diverges it also ends the sequence, since the brokers' states then differ.
+//
+// d.Mostly(s, usual, others...) returns usual nine times in ten, and otherwise one of the others.
+
 func init() {
-	// Serial, because default entities are shared.
+	// The sequences run one at a time (Serial), because they all change the quotas of the default entities.
 	register(d.Suite{Name: "quotas", Weight: 2, Serial: true, Run: administerQuotas, Rules: []d.Rule{
 		{Name: "ip-quota", Field: "AlterClientQuotas.Entries.ErrorCode", Kafka: "NONE", Pawl: "INVALID_REQUEST", Diverges: true,
 			When: func(diff d.Difference) bool { return diff.HasKey(`Type="ip"`) }},
