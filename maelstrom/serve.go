@@ -186,7 +186,7 @@ func (s *server) read(in io.Reader, library io.Writer) error {
 // initializes nodes one at a time, and none can serve before a majority runs.
 func (s *server) init(jepsen.Message) error {
 	c, err := newCluster(s.node.ID(), s.node.NodeIDs())
-	c.latencyAllowance = allowancePerLatency * s.cfg.Latency
+	c.latencyAllowance = allowancePerLatency * s.cfg.Latency // extends the timeouts on a slow network
 	var broker *instance
 	if err == nil {
 		broker, err = startInstance(s.cfg, c, s.peerSender(c.self.name), s.logger)
@@ -280,7 +280,8 @@ func (s *server) handle(m jepsen.Message, execute handler) error {
 	return nil
 }
 
-// errorCode returns a definite error code only if the request certainly had no effect.
+// errorCode returns Maelstrom's code for an error. Crash tells Maelstrom that the request may have taken effect. The
+// other codes promise that it had none.
 func errorCode(err error) protocol.Code {
 	var malformed *malformedError
 	switch {

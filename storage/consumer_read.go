@@ -9,8 +9,9 @@ import (
 // stands for offsets that compaction has removed. Compaction has touched only the offsets below its Reach.
 func (v View) MayHaveGaps(offset record.Offset) bool { return offset < v.Compaction().Reach }
 
-// ReadForConsumer is Read for a consumer's fetch. It also returns the aborted transactions that may have
-// records in the region, according to ix. A read_uncommitted fetch passes the zero ix.
+// ReadForConsumer is Read for a consumer's fetch: it returns a region, a range of whole batches in one segment file.
+// It also returns the aborted transactions that may have records in the region, according to ix, the partition's
+// index of them. A read_uncommitted fetch passes the zero ix.
 //
 // Several clients fail on consecutive empty batches, or on a response without records. So the region starts
 // at the first batch with records, and ends before the second empty batch in a row. If all batches below
@@ -34,7 +35,7 @@ func (v View) ReadForConsumer(from, limit record.Offset, maxBytes int64, ix Abor
 		aborted, err = v.Aborted(ix, from, end)
 	}
 	if err != nil {
-		return Region{}, nil, p.goneOr(err)
+		return Region{}, nil, p.goneOr(err) // ErrGone if the segment was truncated or deleted meanwhile
 	}
 	return r, aborted, nil
 }

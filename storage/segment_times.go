@@ -7,10 +7,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// segmentTimes are the times that rolling, retention and compaction need beside
-// the greatest timestamp. Zero means unknown, or none.
+// segmentTimes holds the times of a segment that rolling, retention and compaction need, except for its greatest
+// timestamp (maxTime). Zero means unknown, or none.
 type segmentTimes struct {
-	first         record.Timestamp // of the first batch, or when it was appended if it has none
+	first         record.Timestamp // the first batch's greatest timestamp, or its append time if it has none
 	modified      record.Timestamp // when the last batch was appended
 	deleteHorizon record.Timestamp // the earliest time at which a batch's tombstones may be removed (KIP-534)
 }
@@ -38,9 +38,8 @@ func (t *segmentTimes) fillUnknown(now record.Timestamp) {
 	}
 }
 
-// Stamp dates the segments whose append times were not recovered: the journal
-// and checkpoints before version 4 lack them. It must be called right after Open,
-// before any view is shared.
+// Stamp uses now for the append times that recovery could not restore. The journal does not store append times, and
+// checkpoints do so only from version 4 on. Stamp must be called right after Open, before any view is shared.
 func (s *Store) Stamp(now record.Timestamp) {
 	for _, l := range s.logs { //pawl:unordered each log by itself
 		for _, seg := range l.state.sealed {

@@ -7,14 +7,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// statusTag marks a DescribeLogDirs request as a request for a Status, and carries it as
-// JSON in the response. That API is answered by the node that receives it and requires
-// Describe on the cluster. A broker without the feature ignores the tag.
+// This file lets a Kafka client ask a node for its Status, which is that node's view of the cluster's health.
+
+// statusTag is the key of a tagged field. In a DescribeLogDirs request the field asks for a Status, and in the
+// response it holds the Status as JSON. That API is answered by the node that receives it and requires Describe on
+// the cluster. A broker without the feature ignores the field.
 const statusTag = 10050
 
-// ClientSoftware, as the software name in ApiVersions, marks a short-lived connection that asks
-// for a Status. A node that cannot finish starting answers it, although it does not know the
-// cluster's feature level and makes other clients wait.
+// ClientSoftware is the software name that a client gives in ApiVersions if it connects only to ask for a Status. A
+// node that cannot finish starting does not know the cluster's feature level, and makes other clients wait, but it
+// answers this one.
 const ClientSoftware = "pawl-health"
 
 // NewRequest returns a request for a node's Status.

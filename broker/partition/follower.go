@@ -15,6 +15,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file is the follower's side of replication. Package fetcher sends the Fetch requests, and each partition goes
+// through a loop with it:
+//
+//   - updatePosition outputs a Follow, which tells the fetcher from which leader and offset to fetch.
+//   - Table.Received takes the leader's response, and appends to the log, truncates it or discards it.
+//   - If the position has changed, resume outputs the next Follow. It slows a partition down by withholding that.
+//
+// The next fetch does not wait for the append to reach the disk, unless more than FollowMaxBytes are pending.
+
 // follower applies leaders' fetch responses and tells the fetcher where to continue.
 type follower struct {
 	table        *Table
@@ -61,6 +70,8 @@ func (f *follower) updatePosition(p *Partition, at Moment, out *Out) {
 	}
 	p.isFetching = true
 	pos := r.Position(at.Now)
+	// The leader of a tiered partition tells an empty log where to start. From then on, that log reports the current
+	// leader epoch, so that it is not told again.
 	if pos.Last == record.NoEpoch {
 		pos.Last = p.emptyLogEpoch()
 	}
@@ -92,13 +103,14 @@ func (f *follower) handleResponse(from metadata.NodeID, epoch record.LeaderEpoch
 	// The log is corrupt, and the response may allow the follower to discard it.
 	case p.offlineErr != nil:
 		positionChanged = f.discardCorrupt(p, resp, out)
-	// The leader lacks committed records. The call has paused fetching instead of truncating them.
+	// The leader lacks committed records that this log has. retainCommitted has kept them and paused fetching.
 	case f.retainCommitted(p, resp, at, out):
 	// The leader has already deleted the records that this log needs next.
 	case errors.Is(resp.Err, storage.ErrOutOfRange) && resp.LogStart > p.replica.LogEnd():
 		f.resetToLeaderStart(p, resp, out)
 	case resp.Err != nil:
 		positionChanged = false
+	// The leader tells an empty log of a tiered partition to skip the records that are in the object store.
 	case resp.Start != nil:
 		f.startAt(p, resp.Start, at, out)
 	case resp.Diverging.Epoch != record.NoEpoch && resp.Diverging.End < resp.LogStart:
@@ -128,10 +140,12 @@ func (f *follower) handleResponse(from metadata.NodeID, epoch record.LeaderEpoch
 // backOff pauses a partition's fetching, and sets the timer that ends the pause.
 func (f *follower) backOff(p *Partition, at Moment) {
 	p.replica.Pause(at.Now.Add(followerBackoff))
-	f.table.isr.schedule(p)
+	f.table.isr.schedule(p) // the ISR manager also keeps the timers of followers
 }
 
-// resume lets a partition fetch again, once the rate limits, live traffic and the disk allow it.
+// resume lets a partition fetch again. Three things can delay that: the replication rate limits (throttles), the
+// pacer that makes a reassignment's new replicas yield to live traffic (copies), and a backlog on the disk. Each
+// queues the partition that it delays, and resumes it later.
 func (f *follower) resume(p *Partition, at Moment, out *Out) {
 	switch {
 	case f.table.throttles.delaysFetch(p, at.Now):
@@ -171,7 +185,8 @@ func (f *follower) appendFetched(p *Partition, resp *wire.FetchedPartition, at M
 	corruptErr := resp.Bad
 	from := p.replica.LogEnd()
 	if len(resp.Batches) > 0 && !f.table.disk.hasRoomToFollow(p) {
-		// It keeps fetching at intervals, because a new log start offset frees space.
+		// The follower still fetches at intervals, because a response may raise the log start offset, which frees
+		// space.
 		assert.Reached("partition: follower with a full disk discards fetched batches")
 		f.backOff(p, at)
 	} else if len(resp.Batches) > 0 {

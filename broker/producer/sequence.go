@@ -33,10 +33,10 @@ func sequenceAfter(a, b record.Sequence) bool { return (a-b)<<1 > 0 }
 // Check validates a data batch's epoch and sequence. It returns the offsets [base, next) of the original if
 // the batch is a duplicate, and -1 for both if the batch is to be appended.
 //
-// An unknown producer may start at any sequence, because its state may have expired. There are two
-// exceptions. The caller sets mustStartAtZero if it knows that the producer has not written before. And
-// it may not skip a batch that was rejected (see RecordRejection), since that batch could never be written
-// afterwards.
+// An unknown producer may start at any sequence, because its state may have expired. There are two exceptions:
+//   - The caller sets mustStartAtZero, because it knows that the producer has not written before.
+//   - An earlier batch of the producer was rejected (see RecordRejection). The producer must not skip that batch,
+//     which could never be written afterwards.
 func (s *State) Check(b Batch, mustStartAtZero bool) (base, next record.Offset, err error) {
 	if b.ID == record.NoProducer {
 		return -1, -1, nil

@@ -9,7 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// liveness tracks which members are active and caught up.
+// liveness tracks which members of the Raft quorum, voters and learners, are active and caught up. The leader
+// consults it before it promotes or removes a member, and to choose a successor (change.go).
 type liveness struct {
 	self *localNode
 
@@ -91,9 +92,9 @@ func (l *liveness) isCaughtUp(id uint64) bool {
 	return streaming && p.Match+maxPromotionLag >= l.self.lastIndex() && heard && l.isActive(id)
 }
 
-// hasMajority reports whether a majority of voters was heard from within an election timeout. Unlike
-// isActive, it assumes nothing after an election, because a quorum cannot undo a change that costs it its
-// majority.
+// hasMajority reports whether a majority of a proposed set of voters was heard from within an election timeout.
+// Unlike isActive, it does not assume that members are active just after an election: if the new voters had no
+// running majority, the quorum could not commit the change that undoes the mistake.
 func (l *liveness) hasMajority(voters []uint64) bool {
 	active := 0
 	for _, v := range voters {

@@ -12,13 +12,13 @@
 //
 // # Format
 //
-// A recording is a sequence of items, starting with the Head. An event has a kind, the
-// monotonic and wall time since the previous event, and its content. The node's outputs
-// follow it, each as a kind and a checksum. A log view is stored as an outline
-// (storage.View.AppendOutline), usually two numbers. Only the headers of record batches
-// are stored, since the node reads nothing else. The exception is the records that a
-// coordinator loads from its internal topic, which are stored in full. SCRAM
-// credentials are replaced by zeros.
+// A recording is a sequence of items, starting with the Head. An event has a kind, the monotonic and wall time since
+// the previous event, and its content. The node's outputs follow it, each as a kind and a checksum.
+//
+// The result of a disk job may contain a view, which is a snapshot of a log. Only its in-memory part is stored,
+// usually as the difference from the log's previous view (storage.View.AppendOutline). Only the headers of record
+// batches are stored, since the node reads nothing else. The exception is the records that a coordinator loads from
+// its internal topic, which are stored in full. SCRAM credentials are replaced by zeros.
 //
 // A checksum of the node's state is written at the start, periodically and at the end.
 // It detects a divergence before that affects an output.
@@ -165,7 +165,7 @@ func New(w io.Writer, cfg broker.Config, env broker.Env) *Recorder {
 	c := coder{}
 	c.bytes(&text)
 	w.Write(c.buf)
-	h.Config = cfg
+	h.Config = cfg // the node needs the credentials that the recorded Head omits
 	return newRecorder(w, h, env)
 }
 

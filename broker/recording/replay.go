@@ -79,7 +79,8 @@ type replayer struct {
 	trace      func(h Head, at clock.Instant, text string)
 }
 
-// replayBlock replays the events of a block. The first block starts with the Head.
+// replayBlock replays the events of one block. A recording's file is a series of checksummed blocks of items, each
+// item being an event or an output. The first block starts with the Head.
 func (p *replayer) replayBlock(items []byte, first bool) error {
 	p.decoder.buf = items
 	if first {

@@ -9,7 +9,11 @@ import (
 	"strings"
 )
 
-// plainVerifier is the server side of PLAIN.
+// plainVerifier is the server side of SASL/PLAIN.
+//
+// On the peer listener it also verifies the cluster's other nodes. They log in as one user, the nodes' user, whose
+// name and password are in each node's own JAAS entry. While that password is being rotated, the entry has the
+// previous one too, and both are accepted. node.passwords[0] is the current one.
 //
 // Source: RFC 4616.
 type plainVerifier struct {
@@ -60,6 +64,7 @@ func (v *plainVerifier) verifyPassword(user, password string) (Identity, error) 
 	return id, err
 }
 
+// begin returns the handler of one login, which in PLAIN is a single message.
 func (v *plainVerifier) begin() Exchange {
 	return func(message []byte) ([]byte, Identity, error) {
 		// The message is the authorization id, the user name and the password, separated by NUL.

@@ -15,8 +15,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/plan"
 )
 
-// searchFlags holds the flags of pawlsim search, which mixes new seeds with variations of the runs that
-// reached something rare. Package search chooses the variations.
+// searchFlags holds the flags of pawlsim search, which mixes new seeds with variations of the runs that reached
+// something rare. A run is described by its plan: its seed, its configuration, and when each fault occurs and each
+// client acts. Package search varies the plans.
 type searchFlags struct {
 	runOptions
 	seed          uint64

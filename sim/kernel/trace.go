@@ -10,8 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/digest"
 )
 
-// Trace records the events of a run. It always updates a digest, and optionally prints the
-// same events as text.
+// Trace records the events of a simulated run. It always adds them to a digest, a hash that shows whether two runs
+// were identical, and optionally prints them as text. An event's source names where it happened, such as a machine.
 type Trace struct {
 	now     *clock.Instant
 	sum     digest.Digest

@@ -10,6 +10,9 @@ import (
 )
 
 // file is an open file of a Disk. It implements vfs.File.
+//
+// Its methods inject the disk's scheduled faults, and count in Disk.hits those that take effect. They add each change
+// to Disk.sum, a digest that shows whether two runs did the same I/O.
 type file struct {
 	disk   *Disk
 	inode  *inode
@@ -89,7 +92,7 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 		f.disk.hits[ReadOnly]++
 		return 0, pathError("write", f.name, errReadOnly)
 	}
-	f.disk.checkQueued(f, off, int64(len(p)))
+	f.disk.checkQueued(f, off, int64(len(p))) // notes a write over bytes that sendfile has yet to send
 	f.disk.stats.Writes++
 	f.disk.stats.BytesWritten += int64(len(p))
 	if f.disk.injectIfDue(WriteError) {

@@ -15,6 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// This file is the minimal Kafka client of the raw drivers, Produce and Fetch. They send pre-encoded requests instead
+// of using a client library, so that the broker is the bottleneck.
+
 // The request versions of the raw drivers. They predate topic ids, so that a pre-encoded
 // request is valid for any broker.
 const (

@@ -1,8 +1,9 @@
 // Package objectqueue schedules a node's tasks on its object store. It bounds their concurrency and memory, backs
 // off while the store fails, and keeps tasks away from a store that is not the cluster's.
 //
-// The queue never repeats a task, because a repeated upload needs a new key. A caller may submit the next attempt at
-// once after an error for which objstore.StoreFailed holds. Callers bound the number of their waiting tasks.
+// The queue never repeats a task, because a repeated upload needs a new key. If an error concerns the whole store
+// (objstore.StoreFailed), the caller may submit the next attempt at once, since the queue backs off for it. Callers
+// bound the number of their waiting tasks.
 package objectqueue
 
 import (
@@ -15,7 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// maxMemoryBytes limits the memory of the running tasks of each class. A larger task runs alone.
+// maxMemoryBytes limits the memory of the running tasks of each class, or kind of task. A larger task runs alone.
 var maxMemoryBytes = [objstore.Classes]int64{objstore.Download: 128 << 20, objstore.Upload: 128 << 20, objstore.Cleanup: 32 << 20}
 
 // Out is the output of a Queue.
@@ -38,7 +39,12 @@ type Finished struct {
 	Err error
 }
 
-// Queue holds the tasks of one node.
+// Queue holds the tasks of one node. It does no I/O: Submit queues a task, Poll outputs it for the host to run, and
+// Done takes its result.
+//
+// The queue also runs a periodic task of its own, the probe. That checks that the store responds and has this
+// cluster's marker, an object with which a cluster claims a store (see claimTask). Other tasks start only while the
+// store is known to be the cluster's (probe.owned).
 type Queue struct {
 	classes [objstore.Classes]classQueue
 	running map[objstore.TaskID]runningTask
@@ -68,7 +74,8 @@ type runningTask struct {
 	started clock.Instant
 }
 
-// New returns a queue that runs one task of each class at a time. It uses the random id fresh if it marks the store.
+// New returns a queue that runs one task of each class at a time. fresh is a random id, which becomes the store's id
+// if this node is the one that writes the marker.
 func New(clusterID string, fresh objstore.StoreID) *Queue {
 	q := &Queue{running: map[objstore.TaskID]runningTask{}, lastWarning: clock.Never}
 	q.probe.task = claimTask{clusterID: clusterID, fresh: fresh}
@@ -162,7 +169,7 @@ func (c *classQueue) done(r runningTask, res objstore.Result, now clock.Instant)
 	switch {
 	case objstore.StoreFailed(res.Err):
 		c.backoff.fail(res.Err, r.started, now)
-	case res.Traffic.Requests() > 0:
+	case res.Traffic.Requests() > 0: // a task that sent no request does not show that the store works
 		c.backoff = backoff{}
 	}
 }

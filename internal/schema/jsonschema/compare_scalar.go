@@ -6,7 +6,14 @@ import (
 	"strings"
 )
 
-// numberSteps is the cost of arithmetic on the largest numbers that a schema can have.
+// This file compares the keywords for numbers, strings and counts in a compatibility check. The reader's schema must
+// accept every value that the writer's allows, and each check returns the reasons why it may not.
+//
+// The reader r is one subschema (node). The writer w is a conjunction: a list of subschemas that its values all
+// match, as with allOf. A constraint of the reader therefore holds if any one node of w guarantees it.
+
+// numberSteps is what checkNumber spends from the comparison's work budget for each node of the writer. It is the
+// cost of arithmetic on the largest numbers that a schema can have.
 const numberSteps = 64
 
 // checkNumber returns the reasons why the reader r rejects numbers that the writer w allows.
@@ -45,6 +52,8 @@ func checkBound(r *node, w conjunction, keyword string, direction int, boundOf f
 		if b.value == nil {
 			continue
 		}
+		// direction is also the result of Cmp if b is the tighter bound. An equal bound suffices too, unless only the
+		// reader's is exclusive.
 		order := b.value.Cmp(limit.value)
 		if order == direction || order == 0 && (b.exclusive || !limit.exclusive) {
 			return nil
@@ -73,7 +82,8 @@ func decimal(number *big.Rat) string {
 	return clip(number.FloatString(digits), maxQuoteBytes)
 }
 
-// checkCounts compares the keywords "min" + noun and "max" + noun.
+// checkCounts checks that the writer's range of a count lies within the reader's. noun names the pair of keywords:
+// "Length" stands for minLength and maxLength.
 func checkCounts(r *node, w conjunction, noun string, rangeOf func(*node) countRange) problems {
 	reader, writer := rangeOf(r), w.counts(rangeOf)
 	var found problems
@@ -94,7 +104,8 @@ func checkCounts(r *node, w conjunction, noun string, rangeOf func(*node) countR
 	return found
 }
 
-// checkString compares patterns and formats as text.
+// checkString checks the length, pattern and format of strings. Patterns and formats must have the same text, so an
+// equivalent or narrower pattern is reported too.
 func checkString(r *node, w conjunction) problems {
 	found := checkCounts(r, w, "Length", func(n *node) countRange { return n.length })
 	found.add(checkSame(r, w, "pattern", func(n *node) string {

@@ -9,11 +9,13 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
-// enoughReasons ends a comparison, in which a message can be paired with its namesakes in many packages.
-const enoughReasons = 1000
+// maxReasons is the number of incompatibilities after which a comparison stops. There can be very many, because a
+// message may be compared with messages of the same name in many packages.
+const maxReasons = 1000
 
-// CheckReads compares messages by name and their fields by number. It includes the imported
-// messages that fields of both schemas use.
+// CheckReads returns the reasons why a consumer with schema s, the reader, cannot read what a producer wrote with
+// writer. It pairs messages by name and their fields by number. It includes the imported messages that fields of both
+// schemas use.
 func (s *Schema) CheckReads(writer schema.Schema) []schema.Incompatibility {
 	w, ok := writer.(*Schema)
 	if !ok {
@@ -28,7 +30,7 @@ func (s *Schema) CheckReads(writer schema.Schema) []schema.Incompatibility {
 		})
 	}
 	c.declaredMessages(s.file.Messages(), w.file.Messages())
-	for len(c.queue) > 0 && len(c.found) < enoughReasons {
+	for len(c.queue) > 0 && len(c.found) < maxReasons {
 		pair := c.queue[0]
 		c.queue = c.queue[1:]
 		c.fields(pair.reader, pair.writer)
@@ -52,7 +54,8 @@ func (c *comparison) report(kind string, at protoreflect.Descriptor, format stri
 	c.found = append(c.found, schema.Incompatibility{Kind: kind, Path: localName(at), Reason: fmt.Sprintf(format, args...)})
 }
 
-// localName omits the package from the names of a schema's own declarations.
+// localName returns the name of a declaration for a report. It includes the package only if the declaration is
+// imported, rather than in the schema's own file (rootName).
 func localName(d protoreflect.Descriptor) string {
 	if d.ParentFile().Path() != rootName {
 		return string(d.FullName())
@@ -72,6 +75,8 @@ func (c *comparison) enqueue(reader, writer protoreflect.MessageDescriptor) {
 	}
 }
 
+// declaredMessages queues each of the writer's messages, including nested ones, with the reader's message of the same
+// name. It skips the generated entry messages of maps, which compareTypes covers.
 func (c *comparison) declaredMessages(readers, writers protoreflect.MessageDescriptors) {
 	for _, writer := range elements(writers) {
 		if writer.IsMapEntry() {
@@ -105,7 +110,7 @@ func (c *comparison) fields(reader, writer protoreflect.MessageDescriptor) {
 		if w == nil {
 			continue
 		}
-		kind := c.typeChange(r, w)
+		kind := c.compareTypes(r, w)
 		if kind == "" && r.IsList() != w.IsList() && isNumeric(r) {
 			// Repeated numbers can be packed, which a singular field cannot read.
 			kind = "FIELD_NUMERIC_LABEL_CHANGED"
@@ -116,15 +121,15 @@ func (c *comparison) fields(reader, writer protoreflect.MessageDescriptor) {
 	}
 }
 
-// typeChange returns the kind of incompatibility between the types of two fields, or "". It queues
+// compareTypes returns the kind of incompatibility between the types of two fields, or "". It queues
 // their messages if they have the same name, in whatever package.
-func (c *comparison) typeChange(reader, writer protoreflect.FieldDescriptor) string {
+func (c *comparison) compareTypes(reader, writer protoreflect.FieldDescriptor) string {
 	switch {
 	case reader.IsMap() && writer.IsMap():
-		if kind := c.typeChange(reader.MapKey(), writer.MapKey()); kind != "" {
+		if kind := c.compareTypes(reader.MapKey(), writer.MapKey()); kind != "" {
 			return kind
 		}
-		return c.typeChange(reader.MapValue(), writer.MapValue())
+		return c.compareTypes(reader.MapValue(), writer.MapValue())
 	case reader.Message() == nil && writer.Message() == nil:
 		if family(reader.Kind()) != family(writer.Kind()) {
 			return "FIELD_SCALAR_KIND_CHANGED"
@@ -177,6 +182,8 @@ func describeType(field protoreflect.FieldDescriptor) string {
 	return text
 }
 
+// oneofs checks the oneofs of the reader's message. A reader keeps only one field of a oneof, so it loses data if the
+// writer can set two. The synthetic oneof that wraps a proto3 optional field does not count, here or in realOneof.
 func (c *comparison) oneofs(reader, writer protoreflect.MessageDescriptor) {
 	for _, r := range elements(reader.Oneofs()) {
 		if r.IsSynthetic() {
@@ -205,7 +212,8 @@ func (c *comparison) existingOneof(reader, writer protoreflect.OneofDescriptor, 
 	}
 }
 
-// newOneof rejects a oneof with two fields that the writer can set together. So it allows a renamed oneof.
+// newOneof checks a oneof whose name the writer's message lacks. The fields that the writer also has must be mutually
+// exclusive there, as they are if the oneof was only renamed.
 func (c *comparison) newOneof(reader protoreflect.OneofDescriptor, writer protoreflect.MessageDescriptor) {
 	var first protoreflect.FieldDescriptor
 	for _, r := range elements(reader.Fields()) {

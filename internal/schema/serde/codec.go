@@ -17,7 +17,7 @@ const DefaultCacheBytes = 64 << 20
 // maxParsing is the number of schemas that a Codec parses at a time. One can take a second, and much memory.
 const maxParsing = 2
 
-// errLookup is wrapped by the errors that say nothing about a record.
+// errLookup marks a failure to get a schema from the registry, for which the record is not to blame.
 var errLookup = errors.New("cannot look up schema")
 
 // IsRecordError reports whether err, from this package, is about the record or its schema. Any other
@@ -29,7 +29,7 @@ func IsRecordError(err error) bool {
 // Codec encodes, decodes and validates records. It is safe for concurrent use. All callers share
 // its cache, so a resolver that authorizes its callers needs a Codec for each principal.
 type Codec struct {
-	resolver schema.Resolver
+	resolver schema.Resolver // gets schemas from the registry
 	cache    *cache
 	parsing  chan struct{} // a semaphore
 }
@@ -63,8 +63,9 @@ type Decoded struct {
 	JSON   []byte
 }
 
-// Decode converts a record's key or value to at most maxBytes of JSON. Split describes data and
-// header. If only the payload is at fault, the result has its ID and Format despite the error.
+// Decode converts data, a record's key or value, to at most maxBytes of JSON. header is the value of the record
+// header that names the schema, or nil if the schema's id is a prefix of data; see Split. If the schema is found but
+// the payload cannot be decoded, the result has its ID and Format despite the error.
 func (c *Codec) Decode(ctx context.Context, data, header []byte, maxBytes int) (Decoded, error) {
 	r, payload, err := c.open(ctx, data, header)
 	if err != nil {
@@ -78,7 +79,7 @@ func (c *Codec) Decode(ctx context.Context, data, header []byte, maxBytes int) (
 }
 
 // Validate checks that a record's key or value matches the registered schema that it names, and
-// returns that schema's id. Split describes data and header.
+// returns that schema's id. data and header are as for Decode.
 func (c *Codec) Validate(ctx context.Context, data, header []byte) (schema.ID, error) {
 	r, payload, err := c.open(ctx, data, header)
 	if err != nil {
@@ -90,6 +91,7 @@ func (c *Codec) Validate(ctx context.Context, data, header []byte) (schema.ID, e
 	return r.ID, nil
 }
 
+// open returns the schema that a key or value names, and its payload without the schema's id.
 func (c *Codec) open(ctx context.Context, data, header []byte) (*Registered, []byte, error) {
 	ref, payload, err := Split(data, header)
 	if err != nil {
@@ -134,7 +136,7 @@ func (c *Codec) ByVersion(ctx context.Context, subject string, version int32) (*
 		return nil, resolverError(what, err)
 	}
 	ref := Ref{ID: id}
-	c.cache.forgetMissing(ref)
+	c.cache.forgetMissing(ref) // the id exists now, even if an earlier lookup has cached "not found"
 	return c.cache.get(ctx, ref, func() result { return c.parse(ctx, id, src) })
 }
 

@@ -27,7 +27,7 @@ import (
 type diskIO struct {
 	machine     *Machine
 	stores      []*job.Holder         // by job.Dir
-	pacers      []job.Pacer           // by job.Dir
+	pacers      []job.Pacer           // throttle background work; by job.Dir
 	queues      []ioQueue             // by ioQueue.id
 	queuedReads []job.Job             // submitted and not run, oldest first
 	reads       map[uint64]job.Result // results of reads that are not delivered, by id
@@ -44,7 +44,7 @@ type ioQueue struct {
 	commits      []*inFlightCommit // in flight, oldest first
 	completions  []completion      // in the order of delivery
 	lastDelivery clock.Instant     // when the newest completion is due
-	syncTime     time.Duration     // what the syncs since the newest completion add to the next; see swarm.Load
+	syncTime     time.Duration     // the cost of the syncs since the newest completion, which delays the next one
 }
 
 // completion holds results that await delivery to the node.
@@ -86,8 +86,8 @@ func (d *diskIO) open(disks int) {
 	}
 }
 
-// busy reports whether there is disk work that a request may wait for. Background work may never end, if logs are
-// compacted as fast as groups commit.
+// busy reports whether there is disk work that a request may wait for. It ignores background work, which may never
+// end if compaction keeps finding new records.
 func (d *diskIO) busy() bool {
 	return len(d.queuedReads) > 0 || slices.ContainsFunc(d.queues, func(q ioQueue) bool {
 		return q.lane != job.Background && (!q.Idle() || len(q.completions) > 0)
@@ -103,7 +103,7 @@ func (d *diskIO) Submit(addressed job.Job) {
 	d.pacers[dir].Submitted(j, time.Duration(m.cluster.Kernel.Now()))
 	if j.Lane() == job.Reads {
 		d.queuedReads = append(d.queuedReads, addressed)
-		m.setTimer(d.readDelay(d.drawLatency()), timerRunRead, 0)
+		m.setTimer(d.noteReadDelay(d.drawLatency()), timerRunRead, 0)
 		return
 	}
 	q := d.queue(queueID(dir, j.Lane()))
@@ -139,9 +139,9 @@ func (d *diskIO) withPause(dir job.Dir, r *job.Result, took time.Duration) time.
 	return took + pause
 }
 
-// readDelay returns the delay of a read, after extending Machine.readUntil, until which a late Fetch response is
-// excused.
-func (d *diskIO) readDelay(delay time.Duration) time.Duration {
+// noteReadDelay records in Machine.readUntil that a read takes another delay, which excuses a late Fetch response
+// until then. It returns delay unchanged.
+func (d *diskIO) noteReadDelay(delay time.Duration) time.Duration {
 	d.machine.readUntil = max(d.machine.readUntil, d.machine.cluster.Kernel.Now().Add(delay))
 	return delay
 }
@@ -259,7 +259,7 @@ func (d *diskIO) runStorageCode(event string, dir job.Dir, lane job.Lane, jobs i
 	failedSyncsBefore, failedWriteBacksBefore := failedSyncs(disk), disk.FailedWriteBacks()
 	syncsBefore := disk.Stats().Syncs
 	m.runCatchingPanics(f)
-	m.checkQueuedBytes(disk)
+	m.checkQueuedBytes(disk) // f must not have overwritten bytes that sendfile has queued on a socket
 	if lane != job.Reads {
 		syncs := disk.Stats().Syncs - syncsBefore
 		d.queue(queueID(dir, lane)).syncTime += time.Duration(syncs*c.Config.Load.SyncMicros) * time.Microsecond
@@ -267,7 +267,8 @@ func (d *diskIO) runStorageCode(event string, dir job.Dir, lane job.Lane, jobs i
 	// After the first failed sync, the node must stop using the disk soon, which Machine.afterStep checks.
 	// The checker is told that unsynced writes may be lost.
 	if drive.syncFailedAt == 0 && failedSyncs(disk) > failedSyncsBefore {
-		// A write-back that fails while a file is evicted is reported only by the next sync.
+		// Start no deadline if the node has already given up the disk, or if the error hit a write-back rather than a
+		// sync. Storage writes a file back when it evicts the file, and reports a failure only with the next sync.
 		if !drive.failed && disk.FailedWriteBacks() == failedWriteBacksBefore {
 			drive.syncFailedAt = max(c.Kernel.Now(), m.DiskHungUntil) // the node cannot learn of it earlier
 		}
@@ -357,7 +358,7 @@ func (d *diskIO) runRead() {
 		d.lastID++
 		d.reads[d.lastID] = d.withLowSpace(results[0])
 		delay := d.withPause(dir, &results[0], d.drawLatency())
-		d.machine.setTimer(d.readDelay(delay), timerDeliverRead, d.lastID)
+		d.machine.setTimer(d.noteReadDelay(delay), timerDeliverRead, d.lastID)
 	}
 }
 

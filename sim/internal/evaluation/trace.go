@@ -7,6 +7,13 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
+// This file records a run minute by minute, so that three methods of warning about a failure can be compared
+// afterwards:
+//
+//   - Shipped: the warnings of each node's failure predictor (package predict), with its default thresholds.
+//   - Tuned: the predictor's scores, to which other thresholds are applied later.
+//   - Fixed: conventional alerts, which are thresholds on raw metrics such as disk usage.
+
 // Trace is what was observed in a run, which ends at its first failure.
 type Trace struct {
 	scenario *Scenario
@@ -16,7 +23,8 @@ type Trace struct {
 	series  [Methods][predict.Kinds][numNodes][]int64
 	meters  [numNodes]baselineMeter
 	failure *failure
-	// benignSlowDisks counts the disk-slow alerts about disks without a fault.
+	// benignSlowDisks counts the disk-slow alerts about disks without a fault. That alert (Predictor.SlowDisk)
+	// reports a large slowdown even if it is brief, and is separate from the warnings in series.
 	benignSlowDisks int64
 	diskSlow        [numNodes]bool // the alert was active in the previous minute
 }
@@ -26,7 +34,7 @@ type Trace struct {
 type failure struct {
 	kind     predict.Kind
 	affected [numNodes]bool
-	onset    int
+	onset    int // a minute of the run
 }
 
 // observation is the state of a node at the end of a minute.
@@ -94,8 +102,8 @@ func (t *Trace) recordSlowDisk(node int, o *observation) {
 	t.diskSlow[node] = slow
 }
 
-// unplannedOnsetMinutes is for how many minutes a warning may precede a failure that the load
-// alone has caused.
+// unplannedOnsetMinutes applies to a failure that the load alone has caused, so that no fault marks its onset. A
+// warning is correct if it precedes the failure by at most this many minutes.
 const unplannedOnsetMinutes = 6 * 60
 
 // fail ends the run with a failure on a node, and determines which warnings count as correct.
@@ -105,7 +113,8 @@ func (t *Trace) fail(kind predict.Kind, node int) {
 	if kind == s.faultKind && t.minutes > s.onset {
 		t.failure.onset = s.onset
 	}
-	// Both ends see a link, any leader sees a group, and logs grow on all replicas.
+	// Any node may rightly warn of some failures: a slow link is measured from both of its ends, a lagging group is
+	// seen by every partition leader, and growing logs fill the disks of all replicas.
 	shared := kind == predict.SlowLink || kind == predict.RetentionLoss || kind == predict.DiskFull && s.logsGrow
 	for n := range numNodes {
 		t.failure.affected[n] = n == node || shared
@@ -115,7 +124,7 @@ func (t *Trace) fail(kind predict.Kind, node int) {
 // baselineMeter computes the metrics on which conventional alerts set fixed thresholds.
 // Round-trip times and crashes come from the scenario, as if from a perfect external probe.
 type baselineMeter struct {
-	process                  *predict.Predictor // identifies the process of the counters
+	process                  *predict.Predictor // identifies the node's process, since a restart creates a new predictor
 	commits, commitMicros    int64              // the disk's cumulative counters in the previous minute
 	errors                   int64              // likewise
 	errorBurstsAt, crashesAt []int              // the minutes of recent error bursts and crashes

@@ -25,9 +25,14 @@ import (
 //     up to the survivor's earlier high watermark. The checker verifies the contents meanwhile.
 //
 // Other partitions may be lost, so this is the last scenario.
+//
+// e.Check is the replication checker, and its Newest method returns the newest metadata that any node has had. The
+// recovery topic, which only runs with tiered storage have, keeps its records on disk until UploadRecoveryTopic moves
+// them to the object store.
 func lostMajority(e *env) {
 	rng := e.Kernel.Stream("lost majority")
-	// Run in a quarter of the runs that have an intact cluster and no operator clients.
+	// Run in a quarter of the runs that have an intact cluster and no operators, the clients that change replicas or
+	// voters. Liveness is waived if the run has failed, or faults have destroyed more than the cluster can repair.
 	if len(e.Machines) == 1 || rng.IntN(4) != 0 || e.LivenessWaived() || e.AnyCorrupted() || e.HasOperators() {
 		return
 	}
@@ -116,6 +121,7 @@ func pendingReplication(e *env, node metadata.NodeID, recovered *offline.Directo
 		if recovered.HasAllCommitted(p) && !replicatedUpTo(e, id, committed[id]) {
 			return fmt.Sprintf("%s is not replicated up to offset %d", id, committed[id])
 		}
+		// In a tiered partition, the metadata must also list the objects whose uploads the survivor has missed.
 		if pending := e.Check.PendingAdoption(id); recovered.HasAllCommitted(p) && pending != "" {
 			return pending
 		}
@@ -123,8 +129,9 @@ func pendingReplication(e *env, node metadata.NodeID, recovered *offline.Directo
 	return ""
 }
 
-// uploadUnnoticed sometimes moves all records of a tiered topic from the disks to the object store. It then returns
-// the survivor's metadata from before that, and otherwise nil.
+// uploadUnnoticed sometimes moves all records of the recovery topic from the disks to the object store. It then
+// returns the survivor's metadata from before that, and otherwise nil. Recovering the quorum from that metadata
+// imitates a survivor that never learned of the uploads.
 func uploadUnnoticed(e *env, survivor *cluster.Machine) *metadata.Image {
 	if !e.HasRecoveryTopic() || e.Kernel.Stream("unnoticed uploads").IntN(2) == 0 {
 		return nil
@@ -164,7 +171,7 @@ func makeMetadataStale(e *env, m *cluster.Machine) bool {
 		b, _ := e.Check.Newest().Broker(m.NodeID())
 		return b.Fenced
 	})
-	e.UploadRecoveryTopic() // the others delete records that the node's metadata lists in no object
+	e.UploadRecoveryTopic() // the node also misses these uploads, after which the others delete their local copies
 	other := e.Machines[(m.Index+1)%len(e.Machines)]
 	other.Kill() // it restarts and registers with a new broker epoch
 	e.RunFor(3 * time.Second)
@@ -228,7 +235,7 @@ func replicatedUpTo(e *env, id storage.LogID, offset record.Offset) bool {
 }
 
 // checkCountersSkipped checks that the recovered quorum reuses no broker epoch or producer id that the
-// lost one may have issued. The model checks the epochs of partitions.
+// lost one may have issued. The replication checker verifies the epochs of partitions.
 func checkCountersSkipped(e *env, before metadata.Image) {
 	if e.Failed() {
 		return

@@ -1,9 +1,9 @@
-// Package lever selects the active mutant in code that package mutate has
-// rewritten. Each mutation site has a number and keeps its original behaviour
-// unless that number is set.
+// Package lever selects the active mutant in code that package mutate has rewritten. A mutant is a numbered,
+// deliberate bug, and one binary contains many. For example, a < b becomes lever.Less(7, a, b), which has the
+// original result unless mutant 7 or 8 is active.
 //
-// A site is queried only when its mutation would change the result, so a run
-// that never queries a mutant cannot kill it.
+// The code asks whether a mutant is active (queries it) only when the mutant would change the result. So a run that
+// never queries a mutant cannot kill it.
 package lever
 
 import "cmp"
@@ -27,7 +27,8 @@ func Asked() []uint32 { return queries[:] }
 // Failed returns the first assertion that failed, or "".
 func Failed() string { return failedAssertion }
 
-// Silent records a failed assertion and returns true, which suppresses its panic.
+// Silent records a failed assertion and returns true, which suppresses its panic. Package assert calls it in a build
+// for which package mutate has disabled assertions.
 func Silent(what string) bool {
 	failedAssertion = cmp.Or(failedAssertion, what)
 	return true

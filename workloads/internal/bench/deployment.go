@@ -17,6 +17,9 @@ import (
 // above all for Kafka, so the suite starts it when a row (a workload) first needs it and reuses it for
 // later rows. In between, resetDeployment deletes its topics. stopDeployment stops a cluster that cannot be
 // reused.
+//
+// A system is pawl, another build of pawl (the baseline), Kafka, or the null broker, a minimal server that shows the
+// machine's limit. A contender is a system that either syncs its writes or does not.
 
 // deploymentKey identifies a cluster that the rows (workloads) of a run share.
 type deploymentKey struct {
@@ -172,7 +175,7 @@ func (s *suite) resetDeployment(ctx context.Context, d *deployment) {
 	s.stopDeployment(d)
 }
 
-// stopDeployment stops a cluster. The next cell that needs it starts a new one.
+// stopDeployment stops a cluster. The next measurement that needs it starts a new one.
 func (s *suite) stopDeployment(d *deployment) {
 	delete(s.deployments, d.deploymentKey)
 	if err := d.stop(); err != nil {

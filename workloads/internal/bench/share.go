@@ -24,7 +24,8 @@ const shareConsumers = 10
 // from when all have their partitions until the last acknowledgement is confirmed.
 func shareGroup(ctx context.Context, t *topic) (results.Sample, error) {
 	group := rand.Text()
-	// The first group of a cluster creates the state topic.
+	// The cluster's first share group creates __share_group_state, so retry until that topic is ready. Then make it
+	// sync its writes only if the measured topic does.
 	if err := retryUntilSuccess(ctx, func() error { return t.createShareGroup(ctx, group) }); err != nil {
 		return nil, err
 	}
@@ -33,7 +34,8 @@ func shareGroup(ctx context.Context, t *topic) (results.Sample, error) {
 	}
 	clients := make([]*kgo.Client, shareConsumers)
 	for i := range clients {
-		// An acknowledgement waits for the fetch in flight, which must not idle at the end of the topic.
+		// The client sends acknowledgements only after the fetch in flight has returned. A short wait keeps an empty
+		// fetch at the end of the topic from delaying the last ones.
 		client, err := t.newClient(kgo.ShareGroup(group), kgo.FetchMaxWait(10*time.Millisecond))
 		if err != nil {
 			return nil, err
@@ -56,7 +58,7 @@ func shareGroup(ctx context.Context, t *topic) (results.Sample, error) {
 		clients[i].ResumeFetchTopics(t.name)
 		for accepted.Load() < t.ackedRecords && pollCtx.Err() == nil {
 			fetches := clients[i].PollFetches(pollCtx)
-			// The client joins again while a new cluster's coordinator is loading.
+			// Ignore retriable errors, as from a coordinator that is still loading. The client rejoins by itself.
 			if err := fetches.Err(); err != nil && pollCtx.Err() == nil && !kerr.IsRetriable(err) {
 				return result, err
 			}

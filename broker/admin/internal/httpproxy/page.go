@@ -69,8 +69,8 @@ func (p *page) add(ctx context.Context, tp topicPartition, e *codec.Entry) error
 	return nil
 }
 
-// encodeElement returns a comma followed by a record's JSON object. A key or value that cannot be converted
-// becomes null, with the reason in key_error or value_error.
+// encodeElement returns a comma followed by a record's JSON object. A key or value that cannot be converted becomes
+// null, with the reason in key_error or value_error. It returns an error only if the schema registry has failed.
 func (p *page) encodeElement(ctx context.Context, tp topicPartition, e *codec.Entry) ([]byte, error) {
 	// Topic names need no escaping.
 	text := fmt.Appendf(nil, `,{"topic":"%s"`, tp.Topic)
@@ -78,12 +78,12 @@ func (p *page) encodeElement(ctx context.Context, tp topicPartition, e *codec.En
 		name string
 		part serde.Part
 	}{{"key", serde.Key}, {"value", serde.Value}} {
-		decoded, fault, err := p.proxy.decode(ctx, p.format, &e.Record, field.part)
+		decoded, conversionErr, err := p.proxy.decode(ctx, p.format, &e.Record, field.part)
 		if err != nil {
 			return nil, err
 		}
-		if fault != nil {
-			reason, _ := json.Marshal(fmt.Sprintf("%.1000v", fault)) // a string always encodes
+		if conversionErr != nil {
+			reason, _ := json.Marshal(fmt.Sprintf("%.1000v", conversionErr)) // a string always encodes
 			text = fmt.Appendf(text, `,"%s":null,"%s_error":%s`, field.name, field.name, reason)
 		} else {
 			text = fmt.Appendf(text, `,"%s":%s`, field.name, decoded)

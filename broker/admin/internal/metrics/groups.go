@@ -30,7 +30,7 @@ func (p *progress) add(other progress) {
 // groups[i].Offsets[j]. An offset beyond pawl.metrics.max.offsets gets no series of its own, but still
 // counts in the totals.
 func writeGroups(w *writer, groups []telemetry.Group, lags [][]lag, limits *seriesLimits) {
-	var admitted rows[*telemetry.Group]
+	var admitted rows[*telemetry.Group] // the groups within the limit, which get series of their own
 	var byPartition, byTopic, byGroup rows[progress]
 	states := map[string]int64{}
 	for i := range groups {
@@ -64,7 +64,7 @@ func writeGroups(w *writer, groups []telemetry.Group, lags [][]lag, limits *seri
 			}
 		}
 		admitted.add(groupLabel, g)
-		if !g.Share { // see writeShareLag
+		if !g.Share { // a share group commits no offsets; writeShareLag reports its lag
 			byGroup.add(groupLabel, total)
 		}
 	}

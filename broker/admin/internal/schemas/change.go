@@ -1,8 +1,11 @@
 package schemas
 
-// This file has the methods of View that submit a schema or change the registry. Changes are audited. The
-// permissions of a subject are those of its topic. result adds the HTTP status to an error, and withParser also
-// limits how many operations parse schemas at a time.
+// This file has the methods that submit a schema or change the registry. A View is the registry as one caller may use
+// it: each method checks the caller's ACLs, calls registry.Client, and writes any change to the audit log. The
+// permissions of a subject are those of its topic.
+//
+// Two helpers wrap those calls. The function result adds the HTTP status to an error, and withParser also limits how
+// many operations parse schemas at a time.
 
 import (
 	"cmp"
@@ -23,7 +26,8 @@ func (v *View) audit(subject, detail string, err error) {
 	}
 }
 
-// requireSubmission needs op on the subject, and that the caller may read what the schema references.
+// requireSubmission returns an error unless the caller may perform op on the subject, and may read every subject that
+// the schema references.
 func (v *View) requireSubmission(op kmsg.ACLOperation, subject string, content rw.Content) error {
 	err := v.require(op, subject)
 	for _, r := range content.References {
@@ -32,7 +36,8 @@ func (v *View) requireSubmission(op kmsg.ACLOperation, subject string, content r
 	return err
 }
 
-// Lookup returns the version of a subject that has a schema.
+// Lookup returns the newest version of a subject that has the submitted schema. If deleted is set, soft-deleted
+// versions count too.
 func (v *View) Lookup(ctx context.Context, s registry.Submission, deleted bool) (registry.Registered, error) {
 	if err := v.requireSubmission(kmsg.ACLOperationDescribe, s.Subject, s.Content); err != nil {
 		return registry.Registered{}, err
@@ -40,7 +45,8 @@ func (v *View) Lookup(ctx context.Context, s registry.Submission, deleted bool) 
 	return withParser(ctx, v.service, func() (registry.Registered, error) { return v.client.Lookup(ctx, s, deleted) })
 }
 
-// Check returns the reasons why a schema is incompatible.
+// Check returns the reasons why the submitted schema is incompatible with a version of its subject. version may be
+// schema.LatestVersion or registry.AllVersions.
 func (v *View) Check(ctx context.Context, s registry.Submission, version int32) ([]string, error) {
 	if err := v.requireSubmission(kmsg.ACLOperationDescribe, s.Subject, s.Content); err != nil {
 		return nil, err
@@ -112,7 +118,7 @@ func (v *View) changeSettings(subject, detail string, change func() (registry.Se
 	return former, err
 }
 
-// SetConfig sets options.
+// SetConfig sets options, such as the compatibility level, of a subject or of rw.Global.
 func (v *View) SetConfig(ctx context.Context, subject string, options ...rw.Option) error {
 	detail := "set"
 	for _, o := range options {

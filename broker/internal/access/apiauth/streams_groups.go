@@ -14,11 +14,12 @@ import (
 func init() {
 	registerRule(streamsGroupHeartbeat)
 	registerRule(streamsGroupDescribe)
+	// This API needs only the permission that the API table lists for it, READ on the group.
 	registerResourceRule(func(req *kmsg.StreamsGroupTopologyDescriptionUpdateRequest) string { return req.Group })
 }
 
-// streamsGroupHeartbeat needs READ on the group, and a join DESCRIBE on every topic of its topology. The
-// coordinator checks CREATE for the internal topics that are missing.
+// streamsGroupHeartbeat requires READ on the group. A joining member sends its topology, and also needs DESCRIBE on
+// every topic in it. The coordinator checks CREATE for the internal topics that are missing.
 func streamsGroupHeartbeat(c *requestCheck, req *kmsg.StreamsGroupHeartbeatRequest) {
 	if !c.requireAllowed(c.authorizeAPI(req.Group)) || req.Topology == nil {
 		return

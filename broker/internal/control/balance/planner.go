@@ -6,22 +6,25 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// maxStepsPerStage bounds the steps of each balancing stage. A plan that reaches it is valid but less even.
+// maxStepsPerStage bounds the work of each balancing stage, in steps (see Planner). A plan that reaches it is valid
+// but less even.
 const maxStepsPerStage = 4_000_000
 
-// Planner computes the same result as Plan, in increments of bounded work, for a caller that must not
-// block. The result does not depend on the size of the increments.
+// Planner plans the placement of replicas like Plan, but in increments of bounded work, for a caller that must not
+// block. Work is counted in steps, one for each replica or node that is examined. The result does not depend on the
+// size of the increments.
 type Planner struct {
 	nodes      []Node
 	partitions []Partition
 	opts       Options
 
-	cluster *cluster
+	cluster *cluster       // the planned placement, which the stages modify
 	stages  []func() stage // constructors of the stages that have not begun
 	current stage          // nil between stages
 }
 
-// A stage does one unit of its work, such as one move, and reports whether more remains.
+// A stage is one part of the planning. Each call does one unit of its work, such as one move, and reports whether
+// more remains.
 type stage func() (more bool)
 
 // NewPlanner begins a plan. The caller must not change the slices afterwards.
@@ -33,7 +36,9 @@ func NewPlanner(nodes []Node, partitions []Partition, opts Options) *Planner {
 	// The second makes further changes for the sake of balance.
 	add := func(newStage func() stage) { p.stages = append(p.stages, newStage) }
 
-	// Phase 1: required changes.
+	// Phase 1: required changes. First drain nodes and change replication factors. Then exclude from balancing (pin)
+	// the partitions that are offline or on a down or draining node and, with opts.Rebalance, spread the others over
+	// racks.
 	add(func() stage { return c.resizeAll(opts) })
 	add(func() stage { return c.forEachStage(c.partitions, func(p *partition) { c.pinOrSpread(p, opts) }) })
 

@@ -1,11 +1,15 @@
 package sharestate
 
-// InitializeShareGroupState (key 83) creates the state of a share partition, or resets it.
+// InitializeShareGroupState (key 83) creates the state of a share partition, or resets it. That state is a share
+// group's progress in one partition: a start offset, and batches that give the delivery states of later offsets. Its
+// state epoch is that of the last initialization. If the state exists, the request's state epoch decides:
 //
-//   - A higher state epoch replaces the start offset and discards the batches. The leader epoch is kept.
-//   - With tagKeepState, it raises only the state epoch of existing state.
-//   - The same epoch is a retry, and changes nothing. A lower one is FENCED_STATE_EPOCH.
-//   - Epoch -1 is not checked, and keeps the stored epoch.
+//   - A higher epoch replaces the start offset and discards the batches. The leader epoch is kept.
+//   - If the request has pawl's tagged field tagKeepState, a higher epoch is stored and nothing else changes, so a
+//     repeated creation loses no progress.
+//   - The same epoch is a retry, and changes nothing.
+//   - A lower epoch is FENCED_STATE_EPOCH. The response has the stored one in the tagged field tagStateEpoch.
+//   - Epoch -1 (unset) acts like a higher one, but keeps the stored epoch.
 
 import (
 	"fmt"
@@ -28,6 +32,8 @@ type (
 )
 
 func init() {
+	// The partitions of a request may belong to different shards. The layout tells the coordinator how to split the
+	// request by partition, and the last function merges the responses.
 	register((*shard).initialize, requestLayout[initializeRequest, initializeTopic, initializePartition]{
 		topics:     func(r *initializeRequest) (string, *[]initializeTopic) { return r.GroupID, &r.Topics },
 		partitions: func(t *initializeTopic) (metadata.TopicID, *[]initializePartition) { return t.TopicID, &t.Partitions },
@@ -39,6 +45,8 @@ func init() {
 	})
 }
 
+// initialize handles p, the request's entry for the share partition k. It only stages the new state: the shard
+// appends its staged changes together, and the response waits for that.
 func (s *shard) initialize(req *initializeRequest, k Key, p *initializePartition, at moment) (kmsg.Response, error) {
 	if p.StartOffset < unset || p.StateEpoch < unset {
 		return nil, fmt.Errorf("%w: start offset %d and state epoch %d", metadata.ErrInvalidRequest, p.StartOffset, p.StateEpoch)
@@ -60,7 +68,7 @@ func (s *shard) initialize(req *initializeRequest, k Key, p *initializePartition
 		err := fencedStateEpoch(p.StateEpoch, old)
 		result.ErrorCode, result.ErrorMessage = wire.Code(err), wire.Message(err)
 		wire.SetTag(&result.UnknownTags, tagStateEpoch, int64(old.StateEpoch))
-	case p.StateEpoch != unset && p.StateEpoch == old.StateEpoch:
+	case p.StateEpoch != unset && p.StateEpoch == old.StateEpoch: // a retry
 	default:
 		if keep {
 			assert.Reached("share coordinator: initialization repeated")

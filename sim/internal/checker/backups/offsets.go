@@ -10,8 +10,12 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// readOffset is a group's offset as its coordinator has returned it. A manifest would hide one that is too high,
-// since it has at most the end of the partition.
+// This file checks that no group's offset is ahead of a backup's records. A backup lowers each offset in its manifest
+// to the end of its copy of the partition, which would hide such a bug. So the checker takes the offsets from the
+// coordinators' responses instead, and collects them in the Beginning, its state for one running backup.
+
+// readOffset is an offset that a coordinator has returned to the backup: a committed offset, or the start offset of a
+// share group.
 type readOffset struct {
 	group     string
 	share     bool
@@ -48,6 +52,8 @@ func (c *Checker) checkOffsets(m *backup.Manifest, offsets []readOffset) {
 	for _, o := range offsets {
 		i := slices.IndexFunc(m.Topics, func(t backup.Topic) bool { return t.ID == hex.EncodeToString(o.topicID[:]) })
 		commitsOnlyWhatItRead := o.share || slices.Contains(c.Consumers, o.group)
+		// An offset may rightly be beyond the end if the group commits arbitrary offsets, or if the topic can be
+		// deleted or lose committed records. c.Topics lists the topics that cannot.
 		if i < 0 || !slices.Contains(c.Topics, m.Topics[i].Name) || !commitsOnlyWhatItRead {
 			continue
 		}
@@ -56,6 +62,7 @@ func (c *Checker) checkOffsets(m *backup.Manifest, offsets []readOffset) {
 		if partitions := m.Topics[i].Partitions; int(o.partition) < len(partitions) {
 			end = int64(partitions[o.partition].End)
 		}
+		// An unclean election (Diverged) may have truncated records that the group had read.
 		if model := c.History.Model(p); o.offset > end && (model == nil || !model.Diverged) {
 			c.Violate(CheckOffsets, "an offset is ahead: %d of group %s, and %s ends at %d in backup %s", o.offset, o.group, p, end, m.ID)
 		}

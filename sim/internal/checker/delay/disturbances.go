@@ -21,8 +21,10 @@ const (
 	changeRecovery = 200 * time.Millisecond
 )
 
-// disturbances tracks what may explain a wait. It reads the state of machines and links rather than the fault plan, so
-// it needs to know no kind of fault.
+// disturbances tracks what may excuse a long wait, such as for a response, for replication or for an election. The
+// checker applies a time limit to a wait only once all that it involves is quiet. A disturbance is the effect of a
+// fault, or a change of a partition or of the controller. Faults are detected from the state of machines and links,
+// which is sampled at intervals, so this file does not depend on the fault plan.
 //
 // A node, link or partition is quiet once a recovery time has passed since its last disturbance. The methods whose
 // names end in Quiet return that instant, which may be in the future. Their maximum is when several things are all
@@ -42,7 +44,7 @@ type machineState struct {
 	disturbedUntil clock.Instant
 	wasDisturbed   bool  // at the last sample
 	diskErrors     int64 // at the last sample
-	powerCuts      int   // before the latest start
+	powerCuts      int   // the number of power cuts before the latest start
 }
 
 func newDisturbances(c *cluster.Cluster) disturbances {
@@ -60,8 +62,8 @@ func (d *disturbances) disturb(m *cluster.Machine) {
 	s.wasDisturbed = true
 }
 
-// restarted records the start of a process. A machine without power refuses no connection, so after a power cut
-// the other nodes reach it only once their pending dials have timed out.
+// restarted records the start of a process. A dial to a machine without power hangs instead of being refused, so
+// after a power cut the other nodes reach the machine only once their pending dials have timed out.
 func (d *disturbances) restarted(m *cluster.Machine) {
 	powerCuts := 0
 	for _, cut := range d.cluster.PowerCuts {
@@ -75,6 +77,7 @@ func (d *disturbances) restarted(m *cluster.Machine) {
 	}
 }
 
+// sampleDisturbances samples every machine, and notes the election of a new controller.
 func (d *disturbances) sampleDisturbances() {
 	for _, m := range d.cluster.Machines {
 		d.sampleMachine(m)
@@ -112,8 +115,9 @@ func (d *disturbances) sampleMachine(m *cluster.Machine) {
 	}
 }
 
-// applied records that a node has learned of changed partitions. If a fault has made a replica learn late, the others
-// have been rejected for longer, and back off for longer.
+// applied records that machine m has applied a metadata change, which disturbs the changed partitions. A fault may
+// have delayed the change on its way to m. If m is a replica, it has then been rejecting the other replicas' requests
+// and their backoff has grown, so the partition gets the longer recovery time.
 func (d *disturbances) applied(m *cluster.Machine, delta metadata.Delta) {
 	mayBeLate := len(delta.Partitions) > 0 && d.quorumQuiet(m.NodeID()) > d.now()
 	for _, p := range delta.Partitions {
@@ -167,8 +171,9 @@ func (d *disturbances) quorumQuiet(nodes ...metadata.NodeID) clock.Instant {
 	for _, node := range nodes {
 		quiet = max(quiet, d.nodesQuiet(controller, node))
 	}
-	// A controller that is removed or demoted accepts no proposal while it transfers its leadership to any voter.
-	// It may have inherited the removal from its predecessor.
+	// A controller transfers its leadership if it is removed from the voters, or demoted because it is degrading. It
+	// accepts no proposal meanwhile and may pick any voter, so all nodes must be quiet. A removal that was requested
+	// shortly before its election counts too, since it may have inherited that from its predecessor.
 	mayBeRemoved := d.voterRequestAt != 0 && d.voterRequestAt.Add(cluster.SettleTime) > d.electedAt
 	if mayBeRemoved || d.cluster.Check.Newest().Demoted() == controller {
 		quiet = max(quiet, d.nodesQuiet(d.cluster.NodeIDs()...))
@@ -200,6 +205,7 @@ func (d *disturbances) replicasQuiet(p *metadata.Partition) clock.Instant {
 		if m.Node == nil {
 			return d.notQuiet()
 		}
+		// The partition is not quiet until every unfenced replica has learned of its latest change.
 		if known, ok := m.Node.Image().Partition(p.Topic, p.Index); !ok || known.Epoch != p.Epoch {
 			return d.notQuiet()
 		}

@@ -116,7 +116,7 @@ type Checker struct {
 
 	// Incremental makes CheckImage check only the partitions that have changed.
 	Incremental bool
-	// Host is needed to check retention and compaction.
+	// Host gives access to the simulated nodes, such as their files and metadata.
 	Host Host
 	// Say, if set, is a trace function that receives a description of every change of a partition.
 	Say func(string)
@@ -258,7 +258,7 @@ func (c *Checker) clientLog(p history.Partition) *clientLog {
 // Served checks a batch that a client fetched, and reports whether the client may use it.
 // It implements kafka.Watcher, as do the other client callbacks here and in deletion.go.
 func (c *Checker) Served(p history.Partition, b record.Batch) bool {
-	if c.Model(p) != nil {
+	if c.Model(p) != nil { // the topic has a cleanup model, since retention or compaction may remove records
 		return c.checkServedAgainstModel(p, b)
 	}
 	base := b.BaseOffset()

@@ -14,9 +14,10 @@ import (
 // directory (KIP-113) in three steps: CopyIn jobs write a copy there, an Import job turns the finished copy
 // into a log, and a Delete job removes the source.
 //
-// A node can thus have logs of one partition in several directories. The replica model describes only the
-// one in replicaState.dir. Jobs for the others are called unmodelled, and the checker ignores them. When
-// the node starts to use the log in another directory, relocate makes the model follow.
+// A node can thus have logs of one partition in several directories. The replica model, the checker's list of the
+// batches that a replica's disk must hold, describes only the log in replicaState.dir. Disk jobs for the others are
+// called unmodelled, and the checker ignores them. When the node starts to use the log in another directory, relocate
+// makes the model follow.
 
 // dirState is what the checker has observed of one data directory.
 type dirState struct {
@@ -133,8 +134,8 @@ func (c *Checker) relocate(node *nodeState, id storage.LogID, dir job.Dir) *repl
 		return replica
 	case replica.imported != nil && replica.imported.dir == dir:
 		view := replica.imported.view
-		// The move has completed. The old log must have no outstanding job, and the copy must have its
-		// offsets, unless altered files have invalidated the model.
+		// The move has completed. The old log must have no outstanding job. The copy must have the same offsets,
+		// unless a fault has changed the old log's files so that the model no longer describes them.
 		replica.dir = dir
 		replica.imported = nil
 		offsetsDiffer := view.Start() != replica.log.start || view.End() != replica.log.end()
@@ -143,12 +144,15 @@ func (c *Checker) relocate(node *nodeState, id storage.LogID, dir job.Dir) *repl
 				replica.name(id), node.id, replica.log.start, replica.log.end(), replica.outstandingJobs, view.Start(), view.End())
 		}
 		replica.log.markFlushed()
+		// Check the batches in the copy. auditFiles covers topics with retention or compaction, and compareFiles the
+		// rest.
 		c.auditFiles(node, id, view)
 		c.compareFiles(node, id, view, checkNameMove)
 		return replica
 	}
 
-	// Start a new model. The results of the old log's outstanding jobs must not be applied to it.
+	// Start a new model, which has reported no corruption (corruptionEpoch -1) but remembers earlier data loss. The
+	// results of the old log's outstanding jobs must not be applied to it.
 	node.unmodelledJobs[logInDir{replica.dir, id}] += replica.outstandingJobs
 	replica = &replicaState{
 		topic: replica.topic, corruptionEpoch: -1, dir: dir,
@@ -194,7 +198,7 @@ func (c *Checker) DirWiped(nodeIndex int, dir job.Dir) {
 			node.replicas[id] = &replicaState{topic: replica.topic, corruptionEpoch: -1, dir: dir}
 		}
 	}
-	node.dataLoss = lostUnreported
+	node.dataLoss = lostUnreported // the controller cannot know of the loss until the node serves again
 	node.dirs[dir] = dirState{}
 	c.Losses++
 }

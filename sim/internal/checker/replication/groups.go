@@ -15,6 +15,10 @@ import (
 // This file checks that a group coordinator's state depends only on its log. A shard holds the groups of
 // one __consumer_offsets partition. The checker keeps the records of each append to such a partition in the
 // replica model, replays them into a shard of its own, and compares the hashes of the two shards.
+//
+// The replica model (logModel) is the checker's list of a replica's batches, with one entry for each. An entry is in
+// flight from the submission of its append until the disk's result. Two kinds of hash occur: a chain hash covers a
+// batch and all before it, and so identifies a log, and a state hash covers the groups of a shard.
 
 // groupReplays computes the expected state hashes of one partition. It caches them by the log's chain hash,
 // so each distinct log is replayed only once, whichever coordinators have it. Its shard gets no cluster
@@ -67,7 +71,7 @@ func (c *Checker) checkGroupShard(node *nodeState, status coordinator.ShardStatu
 	// A replay needs every record from offset 0 to the log end. Compaction does not prevent that: it leaves
 	// the log start alone, and the replica model keeps the records that it removed. A shard that was loaded
 	// from a compacted log must therefore equal a replay of all records.
-	if !ok || replica.log.start > 0 || replica.log.origin > 0 {
+	if !ok || replica.log.start > 0 || replica.log.origin > 0 { // origin is the offset at which the log was last empty
 		return
 	}
 	c.Replayed++
@@ -83,9 +87,8 @@ func (c *Checker) checkGroupShard(node *nodeState, status coordinator.ShardStatu
 	}
 }
 
-// inFlightToEnd returns the in-flight entries up to the log end, in order, and the chain
-// hash there. It returns false if some were rejected or are in doubt, or a truncation is
-// pending.
+// inFlightToEnd returns the in-flight entries up to the log end, in order, and the chain hash there. It returns false
+// if the log's content is uncertain, because one of those appends has failed or a truncation is pending.
 func (l *replicaState) inFlightToEnd() ([]batchEntry, uint64, bool) {
 	var inFlight []batchEntry
 	end, chain := l.log.end(), l.log.chain()

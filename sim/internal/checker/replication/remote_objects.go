@@ -14,6 +14,10 @@ import (
 // This file checks the objects of tiered partitions when they are written, committed and deleted. An object is
 // committed once the metadata refers to it. A data object (level 0) holds batches and their index, and a manifest
 // lists other objects.
+//
+// A remoteModel, called r here, is the checker's state for one such partition. r.log is the partition's list of
+// objects in the newest metadata. An object is live if r.log refers to it, directly or through manifests, and it ends
+// above the log start offset.
 
 const (
 	checkNameObjectNames   = "object names are never reused"
@@ -52,8 +56,8 @@ func (c *Checker) ownerOf(key string) *remoteModel {
 	return nil
 }
 
-// checkCommittedObjects replaces r.live and r.data by those of r.log. It checks the objects that are new, and that
-// all of them cover the offsets from the log's start to its end.
+// checkCommittedObjects recomputes from r.log the live objects (r.live) and the data objects among them (r.data). It
+// checks the objects that are new, and that the data objects cover the offsets from the log's start to its end.
 func (c *Checker) checkCommittedObjects(id storage.LogID, r *remoteModel) {
 	live := make(map[remotelog.ID]liveObject, len(r.live))
 	var data []remotelog.Object
@@ -103,6 +107,8 @@ func (c *Checker) checkNewObject(id storage.LogID, r *remoteModel, o remotelog.O
 		return liveObject{}
 	}
 	for _, b := range contents.Batches {
+		// Skip records that may have been deleted. Skip all if faults may have lost committed records, by destroying
+		// every electable copy of some partition (Gone) or by corrupting this one beyond repair (Damage).
 		if b.NextOffset() <= c.deletableOffset(r.name) || c.Gone || c.Damage[r.name] != "" {
 			continue
 		}
@@ -115,8 +121,9 @@ func (c *Checker) checkNewObject(id storage.LogID, r *remoteModel, o remotelog.O
 	return liveObject{o, contents.Children}
 }
 
-// differsFromCommitted describes how an uploaded batch differs from the committed ones, or returns "". It may be what
-// compaction has left of them before the topic was tiered.
+// differsFromCommitted describes how an uploaded batch differs from the committed ones, or returns "". Compaction may
+// have rewritten the batch before the topic was tiered. So if the topic has a model of its retention and compaction
+// (cleanupModel), that first maps the batch to the originals from which it derives.
 func (c *Checker) differsFromCommitted(id storage.LogID, b record.Batch) string {
 	originals := []record.Batch{b}
 	if model := c.cleanupModel(id); model != nil {
@@ -129,7 +136,7 @@ func (c *Checker) differsFromCommitted(id storage.LogID, b record.Batch) string 
 			originals = append(originals, original.Bytes)
 		}
 	}
-	era := c.partitionModel(id).newestEra()
+	era := c.partitionModel(id).newestEra() // the current history; each unclean election begins a new one
 	for _, original := range originals {
 		e := newBatchEntry(original)
 		i, ok := findEntry(era.committed, e.base)
@@ -151,6 +158,8 @@ func (c *Checker) differsFromIndex(id storage.LogID, b record.Batch, object *rem
 		return fmt.Sprintf("a greatest timestamp is too low: offset %d has %d", base, b.MaxTimestamp())
 	}
 	model := c.cleanupModel(id)
+	// The index must list a batch's transaction exactly if it was aborted. The cleanup model knows the outcome,
+	// unless an unclean election has given the partition several histories (Diverged).
 	if model == nil || model.Diverged || !b.Transactional() || b.Control() || b.Count() == 0 {
 		return ""
 	}

@@ -8,12 +8,19 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file checks how far a share group has got in a partition (a share partition). A record is finished if it is
+// below the start offset, or if the share coordinator has stored it as Acknowledged or Archived. The lag is the
+// number of unfinished offsets below the high watermark.
+//
+// A group may finish some records without processing them (partition.maySkip): transaction markers, aborted records
+// under read_committed, and records that retention or compaction may have removed.
+
 // Progress is the stored state of a share partition at one time.
 type Progress struct {
 	partition     *partition
-	epoch         *stateEpoch // nil if nothing is stored
-	start         record.Offset
-	finished      int64 // offsets from start on
+	epoch         *stateEpoch   // the state since the last reset of the offsets; nil if nothing is stored
+	start         record.Offset // noOffset until the leader has chosen one
+	finished      int64         // the number of finished offsets from start on
 	highWatermark record.Offset
 }
 
@@ -36,7 +43,9 @@ func (c *Checker) Progress(key Key) Progress {
 // request was sent. The start offset and the lag (KIP-1226) must have been true at some time since.
 func (c *Checker) CheckDescription(before Progress, got *kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition, hasLag bool) {
 	p, e := before.partition, before.epoch
-	// The group coordinator stops describing a partition as soon as it has decided to delete it.
+	// Nothing can be checked if the state was absent, or has been reset or deleted since. An operator's request to
+	// delete it (a reset to noOffset) is enough, because the group coordinator stops describing the partition as soon
+	// as it has decided to delete it.
 	mayBeDeleting := record.Offset(got.StartOffset) == noOffset && c.mayReset(p, noOffset)
 	if _, exists := c.host.Topic(p.Log.Topic); !exists || e == nil || e != p.current() || mayBeDeleting {
 		return
@@ -48,6 +57,8 @@ func (c *Checker) CheckDescription(before Progress, got *kmsg.DescribeShareGroup
 	if !hasLag || before.start == noOffset || got.Lag < 0 { // a negative lag is unknown
 		return
 	}
+	// Appends raise the lag, and finished records lower it. So the upper bound combines the present high watermark
+	// with the earlier state, and the lower bound the earlier high watermark with the present state.
 	atMost := int64(p.log.HighWatermark()-before.start) - before.finished
 	var atLeast int64
 	for _, r := range p.log.CommittedFrom(e.start) {
@@ -60,7 +71,8 @@ func (c *Checker) CheckDescription(before Progress, got *kmsg.DescribeShareGroup
 	}
 }
 
-// Unfinished describes the first committed record that a group has yet to finish, or returns "".
+// Unfinished describes the first committed record that a group has yet to finish, or returns "". It ignores records
+// that the group may skip, unless their dead letter has yet to be written (Archiving).
 func (c *Checker) Unfinished(key Key) string {
 	p := c.partition(key)
 	e := p.current()

@@ -80,9 +80,9 @@ func drawHeaders(rng *rand.Rand) []record.Header {
 	return headers
 }
 
-// Value returns the value of the next record of b: the usual one, null, or one whose length is 0 or next to
-// a length at which a varint grows. Only the first record of a batch can be long, which keeps batches below
-// MaxBatchBytes.
+// Value returns the value of the next record of b: the usual one, null, a very short one, or one whose length is at
+// or just below 64 or 8192, where the varint of a length needs another byte. Only the first record of a batch can be
+// long, which keeps batches below MaxBatchBytes.
 func (g Generator) Value(b *record.Builder, rng *rand.Rand, usual []byte) []byte {
 	if !g.Replaces(rng) {
 		return usual

@@ -7,10 +7,11 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
-// fetch fetches a random owned partition. With a fetch session it fetches all owned partitions that have the
-// same leader as that one. The fetch does not wait for records, and its response is ignored if the member
-// has restarted meanwhile (m.incarnation has changed).
+// fetch fetches a random owned partition. If the member uses fetch sessions (m.fetcher is set), it fetches all owned
+// partitions that have the same leader as that one. The fetch does not wait for records, and its response is ignored
+// if the member has restarted meanwhile (m.incarnation has changed).
 func (m *Member) fetch() {
+	// The member may own partitions of several topics, but reads only the first topic, m.cfg.Topic.
 	owned := kafka.OfFirstTopic(m.owned)
 	if len(owned) == 0 {
 		return

@@ -31,9 +31,10 @@ func hasRenewal(acks []acknowledgement) bool {
 	return slices.ContainsFunc(acks, func(a acknowledgement) bool { return a.kind == share.Renew })
 }
 
-// drawAcknowledgements decides the outcome of held records. Those that it skips or renews remain held.
+// drawAcknowledgements randomly decides the outcome of the records that a simulated share consumer holds in a
+// session. Those that it skips or renews remain held. With acceptsAll it skips none, and accepts even poison records.
 func (c *consumer) drawAcknowledgements(s *session) (acks []acknowledgement) {
-	// Most turns treat all records alike, which gives long ranges. The others decide each record by itself.
+	// Most calls treat all records alike, which gives long ranges. The others decide each record by itself.
 	usual := c.drawAckType()
 	mixed := c.rng.IntN(3) == 0
 	skipPercent := pick(c.rng, 0, 0, 0, 10, 50, 100)
