@@ -47,9 +47,10 @@ type Result struct {
 	Calls [][swarm.FaultKinds]int64
 	// Cuts lists the power cuts in order.
 	Cuts []Cut
-	// Followed tells an exhaustive search which second packet is worth dropping. It has an entry for each packet
-	// that was delivered under load after the first one that the plan dropped. An entry is true if the packet
-	// may be a retry: it was on another connection with the same hosts and port.
+	// Followed serves the exhaustive search, which drops one packet and then looks for a second that is worth
+	// dropping. It has an entry for each packet that was delivered between the plan's first drop and the end of the
+	// workload. An entry is true if the packet may be a retry of the dropped one: it was on another connection with
+	// the same hosts and port.
 	Followed []bool
 	// Known means that Options.Cut ended the run early, because its caller had already explored
 	// the state after a power cut.

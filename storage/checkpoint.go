@@ -1,12 +1,16 @@
 package storage
 
-// This file writes checkpoints. A checkpoint stores the state of every log, so that the journal before it
-// can be recycled, and obsolete files (those of segments that the logs have dropped) can be removed.
+// This file writes checkpoints. A checkpoint stores the state of every log, so that the journal before it can be
+// recycled, and obsolete files (those of segments that the logs have dropped) can be removed. Some obsolete files are
+// instead kept as spares, which later segments reuse by overwriting them.
 //
-// BeginCheckpoint encodes the state on the log writer, and leaves it in Store.begunCheckpoint. FinishCheckpoint takes
-// it from there and does the slow I/O on any goroutine. If that hits a full disk, the checkpoint is left in
-// Store.abandonedCheckpoint. A checkpoint that is abandoned, or still waits when the next one begins, is never
-// written. The next one inherits the segments that it had to sync and the files that it had to remove.
+// BeginCheckpoint runs on the log writer, the one goroutine that changes logs. It encodes the state and leaves it in
+// Store.begunCheckpoint. FinishCheckpoint takes it from there and does the slow I/O on any goroutine. If that hits a
+// full disk, the checkpoint is left in Store.abandonedCheckpoint. Any other error makes the store unusable
+// (failUnlessFull).
+//
+// A checkpoint that is abandoned, or still waits when the next one begins, is never written. The next one inherits the
+// segments that it had to sync and the files that it had to remove.
 
 import (
 	"errors"

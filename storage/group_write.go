@@ -11,6 +11,8 @@ package storage
 //   - kindExtent holds only their position in the segment, which is called an extent. The segment must be
 //     synced first, but a large append is not written twice.
 //   - kindUnsynced is an extent whose segment is not synced, so a power failure may lose the batches.
+//
+// A stage's prev and next are the state of its log before and after the group.
 
 import (
 	"errors"
@@ -33,8 +35,9 @@ const (
 
 var joinBuffers = sync.Pool{New: func() any { return new([maxJoinBytes]byte) }}
 
-// recordKind returns the kind of the stage's journal records. It is kindUnsynced only if every write has both
-// PageCache and SkipJournal. largeBytes is Config.LargeAppend.
+// recordKind returns the kind of the stage's journal records. It is kindUnsynced only if every write may be
+// acknowledged without a sync (Write.PageCache) and needs no copy in the journal (Write.SkipJournal). largeBytes is
+// Config.LargeAppend.
 func (st *logStage) recordKind(largeBytes int64) byte {
 	switch {
 	case !st.durable && !st.needsJournalCopy:
@@ -144,6 +147,8 @@ func (s *Store) draftStage(g *Group, st *logStage) error {
 		if kind == kindExtent {
 			g.filesToSync = append(g.filesToSync, w.file)
 		} else if st.waitsForWriteBack {
+			// The append is not synced, but waits until the device has accepted its bytes. That slows the writer to
+			// the speed of the disk.
 			g.writeBacks = append(g.writeBacks, Region{Log: start.log, File: w.file, Pos: w.pos, Len: w.bytes})
 		}
 		// Recovery reads an extent's batches from the segment. Even if the log drops the segment, its file
@@ -216,6 +221,8 @@ func (w *segmentWrite) write(batches []record.Batch) error {
 	return nil
 }
 
+// append writes b at pos, the segment's end. A segment that overwrites the file of a deleted one is written through
+// its reusedFile.
 func (w *segmentWrite) append(b []byte, pos int64) error {
 	if r := w.seg.reused; r != nil {
 		return r.append(w.file, b, pos)

@@ -20,7 +20,8 @@ type journalCopier struct {
 	pendingBytes int
 }
 
-// A pendingCopy is what awaits being written to one segment, in the order of the journal.
+// A pendingCopy holds the unwritten patches of one segment, in the order of the journal. A patch is the batches of one
+// journal record, with their position in the file.
 type pendingCopy struct {
 	seg     *segment
 	patches []patch
@@ -52,10 +53,11 @@ func (c *journalCopier) add(p segmentView, rec journalRecord) error {
 	if size < rec.pos {
 		return nil
 	}
-	// A later truncation may have removed the last batches of the record.
+	// p.size is the size that the segment must end up with. It excludes the last batches of the record if a later
+	// truncation has removed them.
 	body := patch{rec.pos, rec.batches[:min(int64(len(rec.batches)), p.size-rec.pos)]}
 	c.sizes[p.seg] = max(size, body.end())
-	c.store.markDirty(p.seg)
+	c.store.markDirty(p.seg) // the next checkpoint must sync it
 
 	i, ok := c.pendingOf[p.seg]
 	if !ok {

@@ -20,7 +20,8 @@ import (
 // directory, and the copy is the log that the move builds in the target directory.
 //
 //  1. copying: its batches are appended to a log in the target while it keeps serving.
-//  2. finishing: its jobs are held back, and the rest of the log and its snapshots are copied.
+//  2. finishing: its jobs are held back, and the rest of the log is copied, along with its snapshots of the
+//     producer state and the high watermark.
 //  3. checkpointing: the target makes the copy durable.
 //  4. assigning: the controller is asked to record the new directory. The move can no longer be
 //     cancelled.
@@ -77,6 +78,8 @@ type move struct {
 	checkpoint int64          // the number of the target's checkpoint that makes the copy durable
 }
 
+// A heldJob is a disk job of the moving partition that waits for the move to end. pin keeps the memory of a produced
+// batch from being freed meanwhile.
 type heldJob struct {
 	job job.Job
 	pin batchPin
@@ -95,7 +98,8 @@ func (mv *mover) isMoving(p *Partition) bool { return mv.current != nil && mv.cu
 // holdsJobs reports whether the jobs of p are held back.
 func (mv *mover) holdsJobs(p *Partition) bool { return mv.isMoving(p) && mv.current.phase > copying }
 
-// holdLimitReached reports whether p must not accept more records until its move ends.
+// holdLimitReached reports whether p must not accept more records until its move ends. Its held appends may take a
+// quarter of FollowMaxBytes, the node's limit on replicated bytes that wait for the disk.
 func (mv *mover) holdLimitReached(p *Partition) bool {
 	return mv.holdsJobs(p) && mv.current.heldBytes > mv.table.cfg.FollowMaxBytes/4
 }
@@ -149,6 +153,7 @@ func (mv *mover) advance(at Moment, out *Out) {
 	}
 
 	resumeAt := mv.throttledUntil(m)
+	// passLimit is positive while p is being compacted. The reclaimer splits a segment to free its deleted records.
 	originalChanging := p.truncating || t.cleaner.passLimit(p) > 0 || t.reclaimer.current == p
 	switch {
 	// The move waits for its job or for the checkpoint.

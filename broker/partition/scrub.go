@@ -15,9 +15,10 @@ import (
 )
 
 const (
-	// firstScrubDelay leaves the disk to a node that is catching up.
+	// firstScrubDelay postpones the first pass, because a node that has just started needs its disk to catch up.
 	firstScrubDelay = 10 * time.Minute
-	// A step reads an eighth of a second's budget, and at most maxScrubStepBytes.
+	// A step is one job.Scrub. It reads what the configured rate allows in an eighth of a second, and at most
+	// maxScrubStepBytes.
 	scrubStepsPerSecond = 8
 	maxScrubStepBytes   = 1 << 20
 )
@@ -110,15 +111,18 @@ func (s *scrubber) startPass(at Moment) {
 	}
 }
 
-// jobDone takes the result of a step. The pause starts now, so a busy disk slows the scrub.
+// jobDone takes the result of a step, and pauses for as long as its bytes take at the configured rate. The time that
+// the step took is not deducted, so a busy disk slows the scrub.
 func (s *scrubber) jobDone(j job.Scrub, res job.Result, at Moment, out *Out) {
 	t, p := s.table, s.reading
 	s.reading = nil
 	pause := time.Duration(res.Bytes) * time.Second / time.Duration(max(s.bytesPerSecond, 1))
 	s.wakeAt = at.Now.Add(max(pause, minInterval))
 	t.Stats.ScrubbedBytes += res.Bytes
+	// Ignore the result if the node is stopping, or if the log has changed under the job. The range stays queued, and
+	// wake either drops it or reads it again.
 	if t.maintenance.stopped || t.partition(j.Log) != p || !scrubbable(p) || errors.Is(res.Err, storage.ErrGone) {
-		return // the next step has the current view
+		return
 	}
 	s.queue[0].from = res.Next
 	switch {

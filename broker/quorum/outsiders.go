@@ -75,9 +75,9 @@ func (o *Outsiders) Observe(m Message, now clock.Instant) []Message {
 	o.record(m, now)
 	asksToJoin := m.control != nil && m.control.kind == msgJoin
 	switch {
-	// This node is joining the sender's rebuilt quorum: it has saved Successor.JoinRecords and restarted, and
-	// has no entries yet. It may no longer know the address of the member that those records name, so it
-	// sends its join requests to the sender too.
+	// This node is joining the sender's rebuilt quorum: it has saved Successor.JoinRecords and restarted, and has no
+	// entries yet, so its log ends at bootstrapIndex. It may no longer know the address of the member that those
+	// records name, so it sends its join requests to the sender too.
 	case senderQuorum == q.ID() && senderQuorum.Generation() > 0 && q.self.lastIndex() == bootstrapIndex:
 		o.addContact(m.From)
 	case senderQuorum == q.ID() || senderQuorum == 0: // the sender has no other quorum

@@ -6,9 +6,12 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// inbox holds the messages that arrive while a Save is outstanding. Raft's reaction to them
-// could be neither sent nor saved yet, and processing them would blur which part of the log is
-// durable.
+// This file takes the messages from other nodes. A Message holds either a raft message, which is checked here and
+// passed to etcd's library, or a control message, which is pawl's own and which raft never sees. Each also has the id
+// of its sender's quorum (Message.quorum), or 0 if the sender belongs to none.
+
+// inbox holds the messages that arrive while a write to the quorum's journal (a Save) is outstanding. Raft's reaction
+// to them could be neither sent nor saved yet, and processing them would blur which part of the log is durable.
 type inbox struct {
 	messages []Message
 	bytes    int
@@ -94,8 +97,10 @@ func (q *Quorum) handleMessage(m Message, out *Out) {
 	if q.election.fromDeadLeader(m.raftMessage) || !q.validInState(m.raftMessage) {
 		return
 	}
+	// admit holds back or drops a message that is unsafe while this node recovers from a restart (recovery.go), or
+	// whose sender may have committed other entries than this node. Such a conflict is called a fork (fork.go).
 	if admitted := q.recovery.admit(m, out); !admitted {
-		return // recovery or the fork check has held or dropped it
+		return
 	}
 	if rewound := q.self.maybeResetProgress(m.raftMessage, out); rewound {
 		return // the member has lost acknowledged entries, and its progress was reset

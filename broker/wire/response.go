@@ -154,7 +154,7 @@ func appendFetchPartition(buf []byte, part *FetchPartition, version int16) []byt
 	buf = appendAborted(buf, part.Aborted, flexible)
 	if version >= fetchReadReplicaVersion {
 		replica := noReadReplica
-		if part.More != nil {
+		if part.More != nil { // More holds the rarely used fields
 			replica = uint32(part.More.ReadReplica)
 		}
 		buf = binary.BigEndian.AppendUint32(buf, replica)
@@ -190,10 +190,12 @@ const (
 	tagLeaderSize    = 4 + 4 + 1 // leader id, leader epoch, no tags
 	tagNodes         = 0         // of the whole response
 
-	// tagCompaction is pawl's own and goes to followers and backups only: three int64 offsets.
+	// tagCompaction is pawl's own and goes to followers and backups only. It says how far the log has been compacted,
+	// as the three int64 offsets of storage.Compaction.
 	tagCompaction     = backupwire.CompactionTag
 	tagCompactionSize = 3 * 8
-	// tagFollowerStart is pawl's own too: an int64 offset and the producer state.
+	// tagFollowerStart is pawl's own too. It tells a follower where its empty log must start, because the earlier
+	// records are in the object store: an int64 offset, and the producer state at that offset.
 	tagFollowerStart = 10011
 )
 

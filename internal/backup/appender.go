@@ -16,10 +16,11 @@ import (
 type appender struct {
 	*restoration
 	partition partitionRef
-	// The log has the offsets below sent, and buffer those from there up to next.
+	// sent is the end offset of the partition's log, and buffer holds the batches of [sent, next). A restore that
+	// resumes starts both at the offset that the log has already reached.
 	sent, next record.Offset
 	buffer     []byte
-	batches    int
+	batches    int // the number of batches in buffer
 }
 
 // run appends the part of the backed-up partition p that the log lacks, and then sets the log start offset.
@@ -34,7 +35,7 @@ func (a *appender) run(p *Partition) error {
 		if err := a.skipTo(b.BaseOffset()); err != nil {
 			return err
 		}
-		// The new cluster gives the same producer ids to other producers.
+		// The batch must lose its producer id, because the new cluster gives the same ids to other producers.
 		b.ClearProducer()
 		return a.add(b)
 	})
@@ -77,6 +78,8 @@ func (a *appender) add(b record.Batch) error {
 	return nil
 }
 
+// flush sends the buffer in one Produce request. The request has pawl's Restore tag, which makes the broker keep the
+// batches' offsets and timestamps.
 func (a *appender) flush() error {
 	if a.batches == 0 {
 		return nil

@@ -1,6 +1,10 @@
 package backup
 
-// This file checks the cluster and the store before a backup, and chooses the copies that it continues.
+// This file checks the cluster and the object store before a backup, and chooses where the backup starts.
+//
+// Backups are incremental. A backup's manifest describes a copy of each partition (Partition), whose records are in
+// objects called chunks. A new backup continues the copies of an earlier one, its base, by adding chunks for the newer
+// records. The base may also be an attempt, which is an unfinished backup that has saved its progress.
 
 import (
 	"cmp"
@@ -46,7 +50,7 @@ func (c *creation) checkCluster() (topo *topology, err error) {
 }
 
 // prepare chooses the backup's id, and loads the copies to continue: those of the newest readable backup, or of a
-// later attempt, which is an unfinished backup that has saved its progress.
+// later attempt.
 func (c *creation) prepare() (*CreatePlan, error) {
 	topo, err := c.checkCluster()
 	if err != nil {
@@ -62,7 +66,7 @@ func (c *creation) prepare() (*CreatePlan, error) {
 	}
 	withNew := append(slices.Clip(complete), manifestObject{}) // the new backup counts toward Keep
 	plan := &CreatePlan{Topics: len(topo.topics), Delete: expiredIDs(withNew, c.options.Keep)}
-	// A manifest sorts after the progress of the same backup.
+	// If an attempt and a complete backup have the same id, the stable sort puts the complete one last, as the newer.
 	all := slices.Concat(attempts, complete)
 	slices.SortStableFunc(all, func(a, b manifestObject) int { return cmp.Compare(a.id, b.id) })
 	c.id = nextID(newestID(all), c.options.Nonce)
@@ -82,7 +86,7 @@ func (c *creation) prepare() (*CreatePlan, error) {
 	return plan, c.adopt(base)
 }
 
-// checkContinues notes the topics of the newest backup, and calls checkNotWiped.
+// checkContinues checks that the cluster has not been wiped since the previous backup, and sets c.previousTopics.
 func (c *creation) checkContinues(previous *Manifest, topo *topology) error {
 	c.previousTopics = map[string]bool{}
 	for _, t := range previous.Topics {
@@ -104,12 +108,14 @@ func (c *creation) hasPreviousTopic(topo *topology) bool {
 	return slices.ContainsFunc(topo.topics, func(t *topicInfo) bool { return c.previousTopics[t.hexID()] })
 }
 
-// checkNotWiped returns an error if the cluster has none of the newest backup's topics, and no record of any backup. It has
-// then been started again on empty disks, which may give it the same id, and its backups must not displace the old ones.
+// checkNotWiped returns an error if the cluster has none of the newest backup's topics, and lacks the setting in which
+// every backup records its time. Such a cluster has been started again on empty disks, which may give it the same id,
+// and its backups must not displace the old ones.
 func (c *creation) checkNotWiped(topo *topology) error {
 	if len(c.previousTopics) == 0 || c.hasPreviousTopic(topo) {
 		return nil
 	}
+	// The broker name "" selects the cluster-wide settings.
 	settings, err := c.client.describeSettings(kmsg.ConfigResourceTypeBroker, []string{""})
 	if err != nil || settings[""].value(metadata.LastBackupConfig) != "" {
 		return err
@@ -172,7 +178,8 @@ func (c *creation) adopt(base *Manifest) error {
 				c.env.Warn(fmt.Sprintf("%v; copying partition %s-%d again", err, t.Name, i))
 				*p = Partition{}
 			}
-			// A copy keeps the records that compaction has since removed from the log.
+			// A copy keeps the records that compaction has since removed from the log. So it is discarded once it has
+			// grown to twice FullBytes, its size when it was last made from scratch.
 			hasDoubled := p.FullBytes > 0 && p.Bytes() > 2*p.FullBytes+c.options.ChunkBytes
 			if c.settings[t.Name].hasPolicy("compact") && hasDoubled {
 				assert.Reached("backup: compacted partition copied again")

@@ -16,8 +16,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
-// Recorder records a run into a Film. It only observes: a run is the same with and without
-// it.
+// Recorder records a simulated run into a Film, the run's timeline. It only observes: a run is the same with and
+// without it. It identifies a node by its index in Film.Hosts, which is the node id minus 1.
 //
 // A nil Recorder records nothing, so callers need not check whether recording is on. The
 // exceptions are Partition, Host and the simnet.Watcher methods, which need a real one.
@@ -370,7 +370,8 @@ func (c *Recorder) End(verdict, check, text string, about ...any) {
 	c.film.Verdict = v
 }
 
-// partitionsOf returns the partitions that a message or job concerns.
+// partitionsOf returns the partitions that an event concerns. A positive Cause numbers a message, a negative one a
+// disk job, and 0 stands for any other event, such as a timer.
 func (c *Recorder) partitionsOf(cause Cause) []int {
 	switch {
 	case cause > 0:

@@ -209,6 +209,7 @@ func (q *requester) listOffset(ctx context.Context, p history.Partition, timesta
 	return history.Offset(partitionResp.Offset), nil
 }
 
+// commit commits an offset. The metadata is op.Token, a unique value that shows which commit a later fetch has read.
 func (q *requester) commit(ctx context.Context, op workloads.Commit) error {
 	route, err := q.lookupRoute(ctx, op.Partition)
 	if err != nil {

@@ -1,6 +1,10 @@
 package share
 
-// This file converts a window from and to the state batches of the share coordinator.
+// This file converts a window from and to the state batches that the share coordinator stores.
+//
+// A window is the leader's delivery state of one share partition. It is a list of spans, each a range of offsets with
+// the same status. The window numbers the changes that must be stored. A span's version is the number of its last such
+// change, or 0 once the coordinator has stored that.
 
 import (
 	"math"
@@ -15,8 +19,8 @@ type (
 	writeBatch = kmsg.WriteShareGroupStateRequestTopicPartitionStateBatch
 )
 
-// loadWindow returns the window of a stored state, whose batches are ascending and disjoint. They may begin below
-// start, and the offsets between them were never released or finished.
+// loadWindow returns the window of a stored state. start is negative if the group has no start offset yet. The batches
+// are ascending and disjoint, and may begin below start. The offsets between them count as never delivered.
 func loadWindow(start record.Offset, batches []readBatch, cfg *groupConfig) window {
 	w := window{start: start}
 	if start < 0 {
@@ -37,9 +41,12 @@ func loadWindow(start record.Offset, batches []readBatch, cfg *groupConfig) wind
 		case acknowledged, archived:
 			s.state = state
 		case archiving:
-			// The cause is not stored. A record that is rejected at its last attempt is taken for exhausted.
+			// A record is archiving because it was rejected or has exhausted its delivery attempts. The cause is not
+			// stored, so a record that was rejected at its last attempt is taken for exhausted.
 			s.state, s.exhausted = state, s.deliveries >= cfg.deliveryLimit
 		default:
+			// The records are available. The size of their last delivery, which is halved for records that keep
+			// failing, is not stored. Assume that the whole span was delivered together.
 			s.deliverySize = int32(min(s.len(), math.MaxInt32))
 		}
 		spans = append(spans, s)
@@ -49,8 +56,8 @@ func loadWindow(start record.Offset, batches []readBatch, cfg *groupConfig) wind
 	return w
 }
 
-// unstored returns every change that is not known to be stored. A write of them and of the start offset therefore
-// does not depend on any other write in flight.
+// unstored returns every change that is not known to be stored, including those of writes in flight. A write of these
+// batches and the start offset therefore does not depend on the success of any other.
 func (w *window) unstored() (batches []writeBatch) {
 	for _, s := range w.spans {
 		if s.version == 0 {

@@ -9,11 +9,11 @@ import (
 )
 
 const (
-	// MaxNameBytes is the size of a subject, or of the name of a reference.
+	// MaxNameBytes limits the size of a subject, or of the name of a reference.
 	MaxNameBytes = 1024
-	// MaxJSONBytes is the size of a schema's metadata, of its rules, and of one configuration.
+	// MaxJSONBytes limits the size of a schema's metadata, of its rules, and of one configuration.
 	MaxJSONBytes = 64 << 10
-	// MaxVersions is the number of versions of a subject, including the soft-deleted ones.
+	// MaxVersions limits the number of versions of a subject, including the soft-deleted ones.
 	MaxVersions = 10_000
 	// A page of a list ends once it has PageBytes, or PageEntries.
 	PageBytes, PageEntries = 1 << 20, 4096

@@ -8,6 +8,9 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema/jsontext"
 )
 
+// This file converts Avro's numbers from and to JSON. formatNumber and formatDouble are for the numbers in a schema,
+// such as defaults. They imitate Java, so that a schema is printed as Apache Avro's Java library prints it.
+
 func finite(f float64) bool {
 	return !math.IsNaN(f) && !math.IsInf(f, 0)
 }

@@ -10,6 +10,9 @@ import (
 	library "github.com/santhosh-tekuri/jsonschema/v6"
 )
 
+// The JSON Schema library validates values, but cannot compare schemas or limit its own work. So a compiled schema is
+// converted to a graph of nodes, on which this package checks compatibility and computes the cost of a validation.
+
 // node is a subschema in a form that is the same for all drafts. It is one of four kinds:
 //
 //   - a conjunction, whose values match every node in the field all, and the unevaluated keywords if it has them;
@@ -27,8 +30,8 @@ type node struct {
 	types typeSet
 	// declaredTypes are those of the type keyword. The library rejects the others at once.
 	declaredTypes typeSet
-	// signature and children describe the node completely: two nodes with the same signature and
-	// pairwise equal children are equal. Absent children are nil.
+	// signature is a hash of the node's own constraints, and children lists its subschemas in a fixed order, with nil
+	// for an absent one. Two nodes with the same signature and pairwise equal children accept the same values.
 	signature [sha256.Size]byte
 	children  []*node
 
@@ -42,6 +45,8 @@ type node struct {
 
 	// opaque says what cannot be evaluated.
 	opaque string
+
+	// The remaining fields are the keywords of a leaf. condition and otherwise stand for "if" and "else".
 
 	// enum has the values of enum or const, or is nil.
 	enum                            *enum
@@ -103,6 +108,8 @@ func newNode(id int, compiled *library.Schema) *node {
 	}
 }
 
+// opaqueNode returns a node for something that cannot be evaluated. sourceDigest is the hash of the whole schema and
+// its imports, so opaque nodes are equal only if they come from identical schemas.
 func opaqueNode(what string, sourceDigest [sha256.Size]byte) *node {
 	n := newNode(0, nil)
 	n.opaque = what

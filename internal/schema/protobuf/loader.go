@@ -16,11 +16,13 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
-// loader links a file with its imports, which are references or built in. It calls the compiler's
-// stages itself, because protocompile.Compiler starts a goroutine for each file.
+// loader parses a .proto file and its imports, and links them, which resolves their type names. It calls the
+// compiler's stages itself, because protocompile.Compiler starts a goroutine for each file.
 type loader struct {
+	// references has the texts of the registered schemas that this one references, by import path.
 	references map[string]string
-	// lenient drops custom and invalid options, and skips the checks of options.
+	// lenient drops custom and invalid options, and skips the checks of options. It is set for a second attempt at a
+	// schema that some registry has already accepted (schema.Source.Lenient).
 	lenient bool
 	// loaded has a nil entry for a file whose imports are being loaded.
 	loaded  map[string]*loadedFile
@@ -33,7 +35,8 @@ type loader struct {
 }
 
 type loadedFile struct {
-	// linked is for the compiler. Its searches are linear, so everything else uses file.
+	// linked and file describe the same file. The compiler needs linked, whose searches are linear.
+	// Everything else uses file.
 	linked     linker.File
 	file       protoreflect.FileDescriptor
 	descriptor *descriptorpb.FileDescriptorProto
@@ -64,7 +67,7 @@ func (l *loader) load(name, text string) (*loadedFile, error) {
 	if l.lenient {
 		removeCustomOptions(descriptor)
 	}
-	addMetaImport(descriptor, l.references)
+	addMetaImport(descriptor, l.references) // for a file that uses confluent/meta.proto without importing it
 	var imports []*loadedFile
 	for _, path := range descriptor.Dependency {
 		imported, err := l.loadImport(path)
@@ -107,6 +110,8 @@ func (l *loader) loadImport(name string) (*loadedFile, error) {
 	return loaded, err
 }
 
+// findImport loads an import from the first source that has it: the standard files that ship with protoc, the schema's
+// references, or the built-in files that serializers import without a reference.
 func (l *loader) findImport(name string) (*loadedFile, error) {
 	if file := standardFile(name); file != nil {
 		return l.loadStandard(file)
@@ -139,7 +144,8 @@ func (l *loader) link(unlinked unlinkedFile, imports []*loadedFile) (*loadedFile
 		return nil, err
 	}
 	if unlinked.AST() == nil {
-		// The linker expects a well-formed descriptor.
+		// A file without a syntax tree was submitted as a base64 descriptor instead of text. Validate it, because the
+		// linker expects a well-formed descriptor.
 		if _, err := protodesc.NewFile(descriptor, l.files); err != nil {
 			return nil, errors.New(errorText(err))
 		}
@@ -157,7 +163,7 @@ func (l *loader) link(unlinked unlinkedFile, imports []*loadedFile) (*loadedFile
 		return nil, err
 	}
 	linked.RemoveAST()
-	unlinked.restoreMapEntryOptions()
+	unlinked.restoreMapEntryOptions() // parsing removed "option map_entry", which the compiler rejects
 
 	file, err := protodesc.NewFile(descriptor, l.files)
 	if err != nil {
@@ -196,7 +202,7 @@ func (l *loader) checkCost(descriptor *descriptorpb.FileDescriptorProto, imports
 	for _, imported := range imports {
 		searchCost += imported.searchCost
 	}
-	prefixes := strings.Count(descriptor.GetPackage(), ".") + 2
+	prefixes := strings.Count(descriptor.GetPackage(), ".") + 2 // a.b has three: a.b, a and the empty one
 	l.lookups += int64(countReferences(descriptor)+1) * int64(prefixes) * min(searchCost, maxLookups)
 	if l.lookups > maxLookups {
 		return fmt.Errorf("resolving the type names could take more than %d lookups; use fewer imports or fewer public imports", maxLookups)

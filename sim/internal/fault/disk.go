@@ -3,6 +3,8 @@ package fault
 // This file has the faults that make a disk of the target machine, f.target, fail, fill up or slow down. Some
 // last for a random time: f.until gives their end, and f.undoAt repairs them then. The others make a single
 // later call fail. Their first random number says which of the next calls of that kind it is.
+//
+// Only the faults that delay calls add to the run's statistics here (f.count). The disk itself counts failed calls.
 
 import (
 	"time"

@@ -14,7 +14,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// maxTriggeredPerBurst is the number of triggered faults by which a burst of the pacer may be extended.
+// maxTriggeredPerBurst is the number of faults that a transitionTrigger may add to a full burst. The pacer injects
+// faults in bursts of limited size, so that clients make progress in between. Triggered faults count toward the
+// current burst, and those beyond its size make pacer.burstRemaining negative.
 const maxTriggeredPerBurst = 2
 
 // transitionTrigger injects a fault into a node just after a transition: the node has become the controller or a

@@ -13,8 +13,10 @@ import (
 )
 
 // Records are Kafka's TransactionLogKey version 0 and TransactionLogValue version 1.
-// Kafka keeps the previous epoch in memory only, and so fences a producer whose retry
-// spans a coordinator change. Here it is a tagged field, which other readers ignore.
+//
+// The previous epoch is the producer's epoch before the last bump, with which it may retry the request that caused the
+// bump. Kafka keeps it in memory only, and so fences a producer whose retry spans a coordinator change. Here it is a
+// tagged field, which other readers ignore.
 const (
 	keyVersion       = 0
 	valueVersion     = 1
@@ -80,8 +82,9 @@ func decodeState(b []byte) (state, error) {
 	}
 	st.partitions = sortedSet(st.partitions)
 
-	// Only markers may carry an epoch above MaxEpoch, so that limit applies to the producer that owns the id
-	// once they are written.
+	// In a Prepare state, st.current is the producer of the transaction markers, whose epoch may exceed MaxEpoch. If
+	// its epochs are exhausted, st.nextID replaces it once the markers are written. So the limit is checked on the
+	// producer that owns the transactional id after that.
 	owner := st.afterMarkers().current
 	invalidProducer := st.current.ID < 0 || st.current.Epoch < 0 || owner.ID < 0 || owner.Epoch > MaxEpoch
 	unexpectedNextID := !st.isPrepared() && st.nextID != record.NoProducer

@@ -4,7 +4,8 @@ package logdir
 //   - The assignment: the directory that the image names for the replica, by default the node's first. Only
 //     the controller can change it, at the request of the node (report.go).
 //   - The logs that were found on disk at startup (Dir.unopened). A replica may have logs in several
-//     directories, after an unfinished move between them, or if the image was restored from a backup.
+//     directories, after an unfinished move between them, or if the image was restored from a backup. A nil
+//     entry is an abandoned log, which is still on disk but must not be opened by this process.
 //   - Whether the assigned directory is online, has failed, or is no longer among the node's directories.
 //
 // OpenReplica opens a replica if its assignment is usable. Otherwise the replica waits, usually for a new

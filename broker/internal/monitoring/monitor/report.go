@@ -18,14 +18,14 @@ const (
 	maxPathBytes       = 1024 // also of a failure, which may contain paths
 )
 
-// report is what a node tells its peers at every tick. It is the JSON payload of a wire.HealthReport.
-// Receivers ignore unknown fields.
+// report is what a node tells its peers each time that it evaluates its health. It is the JSON payload of a
+// wire.HealthReport. Receivers ignore unknown fields.
 type report struct {
 	Connected bool    `json:"connected,omitempty"` // to a controller
-	Stalled   bool    `json:"stalled,omitempty"`
+	Stalled   bool    `json:"stalled,omitempty"`   // disk writes have stopped completing
 	DiskFull  bool    `json:"diskFull,omitempty"`
 	DataDir   string  `json:"dataDir,omitempty"`
-	Values    []int64 `json:"values"` // as in health.Row
+	Values    []int64 `json:"values"` // the node's metrics, in the columns of health.Row
 
 	// Dirs is empty for a node with one data directory. Stalled and DiskFull are set if they hold
 	// for any of them.
@@ -40,7 +40,7 @@ type report struct {
 	Omitted      int              `json:"omitted,omitempty"`
 	SilentVoters []health.Problem `json:"silentVoters,omitempty"` // from the controller
 	Events       []health.Event   `json:"events,omitempty"`
-	Commits      []groupCommits   `json:"commits,omitempty"` // in partitions that the receiver leads
+	Commits      []groupCommits   `json:"commits,omitempty"` // groups' offsets in partitions that the receiver leads
 	Usage        health.Usage     `json:"usage,omitzero"`
 	predictionReport
 

@@ -40,6 +40,7 @@ A backup holds all records and the users' SCRAM keys, unencrypted. Restrict acce
   pawl backup create --to file:///mnt/backups --every 1h --keep 48 --rate 50000000 --yes`,
 	}
 	c := &creator{operation: newOperation(a, cmd, "to"), options: backup.DefaultCreateOptions()}
+	// These are the ACL operations that the command needs, for the message after an authorization failure.
 	c.topicOperations, c.groupOperations = "Read and DescribeConfigs", "Describe and DescribeConfigs"
 	c.addRateFlag(cmd)
 	flags := cmd.Flags()
@@ -114,6 +115,7 @@ func (c *creator) create(ctx context.Context) error {
 		created, err = backup.Create(env, c.options)
 		return err
 	})
+	// Create returns both a result and an error if the backup is complete but the cleanup after it has failed.
 	if created == nil {
 		return err
 	}
@@ -143,7 +145,7 @@ func (c *creator) repeat(ctx context.Context) error {
 			next = time.Now().Add(wait)
 			fmt.Fprintf(c.app.Err, "warning: the backup has failed, and is repeated in %v: %v\n", wait, err)
 		}
-		c.options.Full = false
+		c.options.Full = false // --full applies only to the first backup
 		select {
 		case <-ctx.Done():
 			return nil

@@ -9,10 +9,14 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file checks a single batch that a replica stores or serves. Verify finds the originals that cover
-// its offsets, and then checks three things: the records that remain are unchanged (compareWithOriginal),
-// compaction was allowed to remove each of the others (checkRemovals), and only committed tombstones have a
-// delete horizon (checkHorizon).
+// This file checks a single batch that a replica stores or serves against a Log, the checker's model of the partition.
+// The model keeps every batch as a leader appended it, which is called an original. A record is committed once the
+// high watermark has passed it, and its commitIndex, until then 0, gives its place in that order. Records below
+// Log.Deletable have expired or a client has asked to delete them, so they may be missing.
+//
+// Verify finds the originals that cover the batch's offsets, and then checks three things: the records that remain are
+// unchanged (compareWithOriginal), compaction was allowed to remove each of the others (checkRemovals), and only
+// committed tombstones have a delete horizon (checkHorizon).
 
 // StoredBatch is a batch as a replica stores or serves it, verified against the model.
 type StoredBatch struct {
@@ -184,7 +188,7 @@ func (l *Log) checkRemovals(stored *StoredBatch) *Failure {
 // been committed for delete.retention.ms, and its delete horizon must have passed. The horizon is not
 // required if the model may have missed it (Unobserved).
 func (l *Log) checkRemoval(r *Record) *Failure {
-	_, now := l.clock()
+	_, now := l.clock() // the latest time that a correct node may take for the present
 	p, hadPass := l.mostPermissivePass(r)
 	switch {
 	case r.commitIndex == 0:

@@ -6,6 +6,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file tracks transactions in a Log, the checker's model of one partition. A record is called committed once the
+// high watermark has passed it, whatever becomes of its transaction. Record.decidedAt is the offset that settles its
+// State: that of its transaction's marker, or else its own.
+
 // State says what a committed record means to a read_committed consumer.
 type State uint8
 
@@ -55,7 +59,8 @@ func (l *Log) makeVisible(r *Record) {
 	}
 }
 
-// CommittedFrom returns the committed records from an offset on. The log must not have diverged.
+// CommittedFrom returns the committed records from an offset on. It must not be used after an unclean election
+// (Log.Diverged), since they may then be out of offset order.
 func (l *Log) CommittedFrom(offset record.Offset) []*Record {
 	first := sort.Search(len(l.committed), func(i int) bool { return l.committed[i].Offset >= offset })
 	return l.committed[first:]

@@ -15,15 +15,21 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// observer collects the facts that the rules need, and checks each entry when the first node applies it.
+// observer watches a simulated cluster to check the controller's decisions. It checks each entry of the metadata log
+// when the first node applies it, and collects what may justify an entry: requests, heartbeats and disk faults.
+//
+// To check fencing, it keeps a session (fencing.go) for each broker process to which a controller has granted a lease,
+// by answering a heartbeat as not fenced. Unless the broker asks to be fenced, its lease must expire first. It must
+// also have been silent for its session timeout, or else be suspected: the controller has seen its connection close or
+// its node register again.
 type observer struct {
 	cluster.NopObserver
 	*cluster.Cluster
 	requests  *requests
 	static    metadata.BrokerConfig // the same on every node
-	newest    metadata.Offset
-	processes []process // by machine
-	corrupted []bool    // by machine: a fault may have made one of its logs unusable at some time
+	newest    metadata.Offset       // of the newest entry that any node has applied
+	processes []process             // by machine
+	corrupted []bool                // by machine: a fault may have made one of its logs unusable at some time
 }
 
 // process is the state of a node's running process.
@@ -35,7 +41,7 @@ type process struct {
 	term       quorum.Term
 	electedAt  clock.Instant // by its own clock
 	sessions   map[brokerProcess]*session
-	heartbeats map[broker.Caller]heartbeat // without a response
+	heartbeats map[broker.Caller]heartbeat // those that it has not answered yet
 	// leaving has the brokers that have asked to be fenced, also before their first lease.
 	leaving    map[brokerProcess]bool
 	voterState voterState
@@ -146,7 +152,8 @@ func (o *observer) Replied(m *cluster.Machine, caller broker.Caller, resp wire.R
 		s.grant(h.number, m.Now())
 		return
 	}
-	// The broker's earlier heartbeats are unknown, so the session begins as suspected: causeAfter equals granted.
+	// This is the first lease. A cause for fencing may have preceded it unrecorded, so the session begins as
+	// suspected, which is what the zero values of its counters mean.
 	p.sessions[h.from] = &session{
 		minTimeout:    cluster.Millis(o.static.Int("pawl.session.min.timeout.ms")),
 		maxTimeout:    cluster.Millis(o.static.Int("broker.session.timeout.ms")),
@@ -190,8 +197,8 @@ func (o *observer) isController(m *cluster.Machine) bool {
 	return q != nil && q.Leading() && q.Leader().Term == o.processes[m.Index].term
 }
 
-// rebalanceDue reports whether the entry that m applies may be a periodic election of preferred leaders. The entry may
-// be that of an earlier controller.
+// rebalanceDue reports whether the entry that m applies may be a periodic election of preferred leaders. If m is not
+// the controller, the entry may come from an earlier one whose timer is unknown, so the election is taken to be due.
 func (o *observer) rebalanceDue(m *cluster.Machine) bool {
 	if !o.static.Bool("auto.leader.rebalance.enable") {
 		return false

@@ -1,14 +1,19 @@
-// Package delay bounds every wait that no fault explains: of requests, replication, metadata, elections and
-// transactions. It runs during all phases of a run.
+// Package delay checks that a simulated cluster does not delay requests, replication, metadata, elections or
+// transactions unless a fault explains it. It runs during all phases of a run.
 //
-// Each wait involves some nodes, the links between them, and some partitions. Once those are quiet, which is a
-// recovery time after their last disturbance, the wait must end within a bound that follows from the run's network and
-// disk delays. Faults elsewhere excuse nothing. In most runs the bound is far below the broker's timers, so a wait that
-// only a timer ends is a violation.
+// Each wait involves some nodes, the links between them, and some partitions. A disturbance is anything that may slow
+// one of those, such as a restart, a pause or a disk error. Each counts as quiet once it has had time to recover from
+// its last disturbance. When all are quiet, the wait must end within a bound that follows from the run's network and
+// disk delays. Faults elsewhere excuse nothing. In most runs the bound is far below the broker's timers, so a wait
+// that only a timer ends is a violation.
 //
 // The checker inspects the cluster at intervals (sample), and passes each wait that it finds to one of three methods:
-// waiting for a condition that must end, advancing for an offset that must reach a goal, and bound for a wait whose
-// start is known. Each takes a time limit, and a function that returns when all that the wait involves became quiet.
+//   - waiting, for a condition that must end;
+//   - advancing, for an offset that must reach a goal;
+//   - bound, for a wait whose start is known.
+//
+// Each takes a time limit and a function, quietSince, that gives the instant from which all that the wait involves is
+// quiet.
 package delay
 
 import (
@@ -40,7 +45,9 @@ type checker struct {
 	waits      map[waitKey]*wait
 }
 
-// waitKey identifies a wait. Only check and what are always set.
+// waitKey identifies a wait. check is the name of the check that fails if it lasts too long, and what describes it.
+// The optional fields say where it is: on which node, and in which log or other subject (id), such as a transactional
+// id.
 type waitKey struct {
 	check, what string
 	node        metadata.NodeID
@@ -52,7 +59,7 @@ type waitKey struct {
 type wait struct {
 	since  clock.Instant
 	target int64 // the offset that must be reached, if any
-	sample int64 // the latest at which it held
+	sample int64 // the number of the latest sample at which the condition held
 }
 
 // Attach adds the checker to a cluster that has not booted.
@@ -111,7 +118,8 @@ func (c *checker) roundTrip() time.Duration {
 	return 30*time.Millisecond + time.Duration(10*c.Config.NetMicros+10*c.Config.DiskMicros)*time.Microsecond
 }
 
-// setting returns a static setting in milliseconds, as simulated time on the slowest clock.
+// setting converts a static broker setting, whose unit is milliseconds, to the simulated time that it takes on the
+// slowest clock.
 func (c *checker) setting(name string) time.Duration {
 	return withDrift(cluster.Millis(c.static.Int(name)))
 }
@@ -140,7 +148,8 @@ func (c *checker) advancing(key waitKey, offset, goal int64, limit time.Duration
 	c.bound(key, w.since, limit, quietSince)
 }
 
-// bound reports a wait that has lasted for longer than the limit since it began and since all that it involves is quiet.
+// bound reports a violation if a wait has exceeded the limit, counted from its start or from quietSince, whichever is
+// later. It reports none once clocks have drifted further than the broker tolerates.
 func (c *checker) bound(key waitKey, since clock.Instant, limit time.Duration, quietSince func() clock.Instant) {
 	now := c.Kernel.Now()
 	clocksDrifted := c.Check.Beyond

@@ -12,7 +12,8 @@ import (
 // noOffset is the start offset of a share partition whose leader has not chosen one yet.
 const noOffset record.Offset = -1
 
-// DeliveryState is the stored state of a record, numbered as in the protocol. It only rises.
+// DeliveryState is the stored state of a record, numbered as in the protocol. A record only moves to states with
+// higher numbers.
 type DeliveryState int8
 
 // The states that are stored.
@@ -95,6 +96,7 @@ func (c *Checker) StateCommitted(key, value []byte) {
 func (c *Checker) CheckLoaded(loaded map[Key]Snapshot, belongs func(Key) bool) {
 	expected := 0
 	for _, p := range c.ordered {
+		// current is nil if the share partition's state was never stored, or has been deleted.
 		if !belongs(p.Key) || p.current() == nil {
 			continue
 		}

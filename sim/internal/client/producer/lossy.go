@@ -16,8 +16,12 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// Lossy writes and reads a topic that may lose acknowledged records. Its operations are not
-// part of the history; the Watcher knows when a loss is allowed.
+// Lossy is a client that writes and reads a topic that may lose acknowledged records. Its operations are therefore
+// left out of the history that is checked for linearizability. Instead it reports to a kafka.Watcher, a checker that
+// knows when a loss is allowed.
+//
+// The client begins one operation per turn. A turn is a time at which the run's schedule lets it act, and has its own
+// random stream.
 type Lossy struct {
 	k       *kernel.Kernel
 	cluster *kafka.Cluster
@@ -128,6 +132,7 @@ func (l *Lossy) write(partition int) {
 	for range 1 + l.rng.IntN(3) {
 		v := workloads.MakeValue(l.id, l.nextValue)
 		l.nextValue++
+		// Boundary adds the record to b, but sometimes with an extreme timestamp, key or headers.
 		l.cfg.Boundary.Append(b, l.rng, l.cfg.WallClock(), workloads.RecordKey(v), workloads.AppendPayload(nil, v, 12+l.rng.IntN(200)))
 	}
 	batch := b.Build(record.Options{})
@@ -196,8 +201,8 @@ func (l *Lossy) read(partition int) {
 	})
 }
 
-// consume checks that fetched batches continue at the fetch offset, reports them to the Watcher, and
-// advances the offset.
+// consume checks that fetched batches continue at the fetch offset, and advances the offset. The Watcher checks each
+// batch (Served), and is told of the first that is corrupt or misplaced (Spoiled).
 func (l *Lossy) consume(partition int, rest []byte) {
 	for len(rest) > 0 {
 		b, after, err := record.Cut(rest)

@@ -65,6 +65,7 @@ func (c *consumer) replaceSessions() {
 func (c *consumer) misuseSession() {
 	var open []int // the nodes that have an open session and have delivered a record
 	for node, s := range c.sessions {
+		// s.epoch is the epoch of the next request, so OpenSession means that the session has yet to be opened.
 		if s.epoch != share.OpenSession && s.last != (heldRecord{}) {
 			open = append(open, node)
 		}
@@ -75,6 +76,7 @@ func (c *consumer) misuseSession() {
 	node := pick(c.rng, open...)
 	s := &c.sessions[node]
 	acks := c.drawAcknowledgements(s)
+	// extra begins as an acknowledgement of the last record that the node has delivered.
 	extra := acknowledgement{heldRecord: s.last, kind: pick(c.rng, share.Accept, share.Accept, share.Release, share.Reject)}
 	epoch := s.epoch
 	problem := "" // why the request must fail, if it must

@@ -15,6 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// This file runs the comparison of pawl with Apache Kafka. Its unit is a Sequence: a seeded series of requests that is
+// sent to both brokers, whose responses are compared. A Suite generates the sequences for a group of APIs. Sequences
+// share the two brokers, so each puts a unique prefix on the names that it uses.
+
 // Config describes a run.
 type Config struct {
 	Kafka, Pawl Broker
@@ -41,10 +45,10 @@ const (
 
 type run struct {
 	Config
-	id           string       // distinguishes the names of runs that share a Kafka
-	attemptCount atomic.Int64 // counts attempts, to give each its own name prefix
-	rules        []Rule
-	fields       map[string]Field
+	id           string           // distinguishes the names of runs that share a Kafka
+	attemptCount atomic.Int64     // counts attempts, to give each its own name prefix
+	rules        []Rule           // the known differences of all suites
+	fields       map[string]Field // the response fields that are compared specially, by path
 	barrier      *metadataBarrier
 	report       *Report
 }
@@ -56,8 +60,9 @@ func Run(config Config) (*Report, error) {
 		r.rules = append(r.rules, suite.Rules...)
 		maps.Copy(r.fields, suite.Fields)
 	}
-	// The barrier makes sequences wait for Kafka's metadata by writing a quota. Its client id looks like
-	// a name of another sequence to all of them, so none compares that quota.
+	// Kafka applies metadata changes asynchronously. The barrier waits for them by writing a client quota and polling
+	// until it appears. The quota's client id has a prefix that no sequence gets, so each takes it for another
+	// sequence's and leaves it out of its comparisons.
 	r.barrier = &metadataBarrier{clientID: r.id + "-0-barrier", client: client{addr: r.Kafka[Plaintext]}}
 	defer r.barrier.client.close()
 	if err := r.prepare(); err != nil {
