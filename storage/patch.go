@@ -72,8 +72,8 @@ func (s *Store) overwriteRuns(v *logState, p segmentView, from record.Offset, co
 	r := v.newRunReader(p, viaPageCache)
 	// Only a stored index entry proves that the copied bytes are right, not one rebuilt from the segment.
 	r.noRebuild = true
-	// A span with an index entry is exactly one run. One without cannot be verified, and ends the
-	// loop.
+	// The reader divides the segment into spans. A span with an intact index entry is exactly one run. Any other span
+	// cannot be verified, and ends the loop.
 	span, more := r.seek(from, noPosition), true
 	for ; more && span.hasEntry && len(copied) > 0; span, more = r.nextSpan(span) {
 		stored, err := r.readRun(span.indexEntry)

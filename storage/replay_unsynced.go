@@ -12,7 +12,8 @@ import "github.com/pawlbroker/pawl/storage/vfs"
 // maxDeferredExtents bounds the memory of the deferred records.
 const maxDeferredExtents = 16 << 10
 
-// continuesDeferred reports whether rec is an unsynced extent that directly follows the log's deferred ones.
+// continuesDeferred reports whether rec is an unsynced extent that directly follows the log's deferred ones in the same
+// segment. A segment is identified by its base offset and generation.
 func (l *replayedLog) continuesDeferred(rec journalRecord) bool {
 	if len(l.deferred) == 0 || rec.kind != kindUnsynced {
 		return false
@@ -56,10 +57,11 @@ func (l *replayedLog) applyDeferred() error {
 	buf := verifyBuffers.Get().(*[maxVerifyBytes]byte)
 	defer verifyBuffers.Put(buf)
 	last := extents[len(extents)-1]
-	w := batchCursor{buf: buf[:0], readAheadBytes: streamReadBytes, readAheadEnd: last.pos + last.extentBytes}
+	cursor := batchCursor{buf: buf[:0], readAheadBytes: streamReadBytes, readAheadEnd: last.pos + last.extentBytes}
+	// Remember where the unsynced part of the segment begins.
 	l.recordUnsynced(extents[0])
 	for _, rec := range extents {
-		if err := l.applyExtent(rec, &w); err != nil || l.hole != nil {
+		if err := l.applyExtent(rec, &cursor); err != nil || l.hole != nil {
 			return err
 		}
 	}

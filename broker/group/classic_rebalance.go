@@ -125,7 +125,8 @@ func (g *classicGroup) prepareRebalance(cause rebalanceCause, at Moment, out *Ou
 // static members stay until their sessions expire. The remaining members form the next
 // generation.
 func (g *classicGroup) completeJoin(at Moment, out *Out) {
-	// Both flags describe the leader of the generation that ends.
+	// These flags apply only to the generation that ends: it was converted from a consumer group and had no leader, or
+	// its static leader may have restarted without learning that it leads.
 	g.downgraded, g.leaderActsAsFollower = false, false
 	g.deadline = clock.Never
 	late := g.removeFunc(func(m *classicMember) bool { return !m.deferredJoin.waiting && m.instanceID == nil })

@@ -29,7 +29,8 @@ type stateChange struct {
 	waiting []*shareAdminRequest // oldest first
 }
 
-// needsEmptyGroup reports whether members must wait to join. c may be nil.
+// needsEmptyGroup reports whether new members must wait to join, because an administrator's request that is valid only
+// for an empty group is altering or deleting the offsets. c may be nil.
 func (c *stateChange) needsEmptyGroup() bool { return c != nil && c.byAdmin }
 
 // endStateChange ends a group's change once its last records have been replayed, and begins the next.
@@ -155,7 +156,8 @@ func (g *shareGroup) deleteState(ids []metadata.TopicID, done stateChangeDone, o
 // callWithNewEpoch takes the next state epoch, and starts a stateCall once that and the records in out have
 // committed.
 func (g *shareGroup) callWithNewEpoch(keys []sharestate.Key, request stateRequestFunc, done func(stateResults, Moment, *Out), out *Out) {
-	// The epoch must exceed the shard's last one, and any with which a share coordinator has fenced it.
+	// The new epoch must exceed the last one that this shard has used. If the shard's log has lost records, a share
+	// coordinator may know a higher one. fencingEpoch is the highest such epoch that has made a request fail.
 	groups := &g.shard.share
 	epoch := shareEpoch{number: groups.fencingEpoch + 1}
 	if last := groups.lastStateEpoch; last != nil {

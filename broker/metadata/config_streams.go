@@ -1,6 +1,7 @@
 package metadata
 
-// This file has the settings of streams groups (KIP-1071).
+// This file has the settings of streams groups (KIP-1071). An Inert setting is accepted but has no effect, and a Hidden
+// one is described to clients only if it is set.
 
 const noWarmupTasks = "Warm-up tasks are not assigned, as in Kafka 4.4."
 
@@ -27,6 +28,8 @@ var streamsGroupConfigs = withStreamsDefaults([]*ConfigDef{
 		Doc: "Interval at which members report the changelog offsets of their tasks, in milliseconds."},
 })
 
+// withStreamsDefaults links each group setting to the broker setting that gives its default. Clients may set it only
+// from LevelQueues, the feature level that enables streams groups.
 func withStreamsDefaults(defs []*ConfigDef) []*ConfigDef {
 	for _, d := range defs {
 		d.Level = LevelQueues

@@ -1,7 +1,7 @@
 package office
 
-// This file raises the cluster's feature level: for an UpdateFeatures request, and when a new cluster
-// forms.
+// This file raises the cluster's feature level, which selects the formats and behavior that nodes may use. That happens
+// for an UpdateFeatures request, and when a new cluster forms. Every node must support the new level.
 
 import (
 	"cmp"
@@ -94,9 +94,9 @@ func (o *Office) decideUpgrades(now clock.Instant, out *Out) {
 	}
 }
 
-// withBootstrapLevel adds the record that sets a new cluster's level to the
-// decision about a registration or heartbeat, once every node has reported. It
-// shares a batch with the registration, so that no crash separates the two.
+// withBootstrapLevel takes the batches that the controller has decided to write for a registration or heartbeat. Once
+// every node of a new cluster has reported its highest level, it adds the record that sets the cluster's level. That
+// record shares a batch with the registration, so that no crash separates the two.
 func (o *Office) withBootstrapLevel(batches [][]metadata.Record, now clock.Instant) [][]metadata.Record {
 	image := o.log.ProposedImage()
 	// Do nothing if the level is already set, if no records can be proposed, or if the decision has several

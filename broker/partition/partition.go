@@ -14,7 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Topic describes a topic to the table.
+// Topic describes a topic to the Table, which holds all replicas of this broker.
 type Topic struct {
 	ID     metadata.TopicID
 	Name   string
@@ -56,8 +56,8 @@ type Partition struct {
 	isFetching           bool    // the broker's fetcher is copying it from a leader
 	uncleanLeader        bool    // it has won an unclean election, and is still recovering (KIP-704)
 	outsideISRAndELR     bool    // neither leader nor in the ISR or ELR, so its log may be discarded
-	truncating           bool    // a truncation or reset is outstanding
-	dir                  job.Dir // holds the log
+	truncating           bool    // a truncation is outstanding, or a reset, which discards the whole log
+	dir                  job.Dir // the data directory that holds the log
 
 	leaderISRSize int16 // the ISR size in the last assignment, for metrics; 0 if another node leads
 	appendedBytes int64 // since the partition was opened
@@ -72,14 +72,15 @@ type rareState struct {
 	pendingCompaction storage.Compaction   // compaction state once the appends in flight are done
 	unflushedRecords  int64                // records appended since flush.messages was last reached
 	backlogEnd        record.Offset        // a rebalance throttles this new replica below this offset; see throttle.go
-	copies            []*replicaCopy       // to the replicas that a reassignment adds; see copy_pacer.go
+	copies            []*replicaCopy       // transfers to the replicas that a reassignment adds; see copy_pacer.go
 
-	remote               *metadata.RemoteLog // see Partition.remoteLog
-	startedIn            *record.LeaderEpoch // the epoch whose leader gave this follower its starting point, or nil
-	producerReadFailures int                 // of the pending reset; see leaderResets
+	// These fields serve tiered storage.
+	remote               *metadata.RemoteLog // the list of uploaded objects, or nil
+	startedIn            *record.LeaderEpoch // the epoch whose leader told this follower where to start its log, or nil
+	producerReadFailures int                 // failed reads of producer state from the object store; see leaderResets
 	tierCheckBytes       int64               // appendedBytes at which the tier manager next checks the partition
 
-	queuedMove *move // set while the partition is in mover.queue
+	queuedMove *move // the move to another data directory that waits in mover.queue, or nil
 
 	corruption  *corruption // nil unless the log is corrupt or suspected to be
 	falseAlarms int         // read failures in a row for which no corruption was found

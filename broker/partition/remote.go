@@ -1,7 +1,8 @@
 package partition
 
-// This file connects the table to its tier.Manager. The replica of a tiered partition knows only the local log, so
-// replica.LogStart is the local start offset, and Partition.logStart the one that clients see.
+// This file connects the Table of local replicas to its tier.Manager, which runs tiered storage. The replica of a
+// tiered partition knows only the local log, so replica.LogStart is the local start offset, and Partition.logStart the
+// one that clients see.
 //
 // A partition's remote log (metadata.RemoteLog) is the list of its uploaded objects, which the cluster metadata holds.
 // Objects are read in chunks. A read that must wait for the object store returns tier.ErrPending, and FlushTier
@@ -35,6 +36,8 @@ func (t *Table) FlushTier(at Moment, out *Out) tier.Out {
 	for _, f := range tierOut.ReadFailures {
 		t.ReadFailed(f.Log, f.Err, at, out)
 	}
+	// Retry what was waiting for the loaded data: delayed fetches, ListOffsets lookups, and a new leader that needs the
+	// uploaded producer state to restart its log at the end of the remote one (leaderResets).
 	for _, id := range tierOut.Loaded {
 		if p := t.partition(id); p != nil {
 			t.fetches.notifyAll(p, at, out)
@@ -57,6 +60,7 @@ func (t *Table) RemoteLogChanged(id storage.LogID, at Moment, out *Out) {
 	t.remoteLookups.resume(p, at, out)
 }
 
+// loadRemoteLog caches the image's remote log in p.rare, the rarely needed fields that ensureRare allocates.
 func (t *Table) loadRemoteLog(p *Partition) {
 	if remote := t.image.RemoteLog(p.topic.ID, p.index); remote != nil {
 		p.ensureRare().remote = remote
@@ -119,7 +123,8 @@ func (p *Partition) maxFollowerStart() (start record.Offset) {
 // checksPerSegment is how often a growing tiered partition is checked for uploads while it fills a segment.
 const checksPerSegment = 8
 
-// checkTier has the manager look at a tiered leader whose high watermark has moved, unless it has just done so.
+// checkTier is called when a high watermark has moved. On a tiered leader it asks the manager to look for records to
+// upload or delete, if the log has grown enough since the last such check.
 func (t *Table) checkTier(p *Partition) {
 	if !p.isTiered() || !p.replica.Leading() {
 		return
@@ -130,7 +135,8 @@ func (t *Table) checkTier(p *Partition) {
 	}
 }
 
-// checkFollowerStart has the manager look at a tiered leader if a follower lacks records that are not uploaded.
+// checkFollowerStart asks the manager for the same check as checkTier if a follower's log starts after the end of the
+// remote log. That follower lacks records that are not uploaded yet.
 func (t *Table) checkFollowerStart(p *Partition, start record.Offset) {
 	if p.isTiered() && start > 0 && (p.remoteLog() == nil || start > p.remoteLog().End()) {
 		t.tier.Check(p.logID())
@@ -139,6 +145,7 @@ func (t *Table) checkFollowerStart(p *Partition, start record.Offset) {
 
 // readRemote reads for a consumer whose offset is below the local log, from the chunk that holds it.
 func (pr *partitionReader) readRemote(p *Partition, e *session.Entry, params *fetchParams, maxBytes int64, res *readResult, at Moment) {
+	// Pass over the chunks that have no records from the fetch offset on.
 	const skipEmpty = true
 	source, err := pr.table.tier.Reader.Read(p.remoteLog(), e.Offset, min(res.limit, p.replica.LogStart()), skipEmpty, at.Now)
 	if errors.Is(err, tier.ErrPending) {
@@ -153,7 +160,7 @@ func (pr *partitionReader) readRemote(p *Partition, e *session.Entry, params *fe
 	res.remote = &source
 	res.respondNow = true // more records follow, so waiting for min bytes would be in vain
 	view, from := source.View, max(e.Offset, source.View.Start())
-	res.needsReadJob = view.MayHaveGaps(from) // as in readLocal
+	res.needsReadJob = view.MayHaveGaps(from) // a job must handle the empty batches that compaction leaves
 	if res.needsReadJob {
 		return
 	}

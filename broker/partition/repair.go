@@ -41,8 +41,9 @@ type repairer struct {
 	wakeAt  clock.Instant
 }
 
-// track returns the partition's corruption record, and creates it with cause if there is none. A log that
-// other replicas can repair may stay in service for offlineDelay.
+// track returns the partition's corruption record, and creates it with cause if there is none. The record is among the
+// rarely needed fields that ensureRare allocates. A log that other replicas can repair may stay in service for
+// offlineDelay.
 func (r *repairer) track(p *Partition, cause error, at Moment) *corruption {
 	rare := p.ensureRare()
 	if rare.corruption == nil {
@@ -51,8 +52,8 @@ func (r *repairer) track(p *Partition, cause error, at Moment) *corruption {
 			offlineAt:     at.Now,
 			replyTimeout:  minReplyTimeout,
 			lastSource:    metadata.NoNode,
-			patchedAt:     -1,
-			reportedEpoch: -1,
+			patchedAt:     -1, // no range has been patched yet
+			reportedEpoch: -1, // the controller has not been told yet
 		}
 		if r.table.canCopyRanges(p) {
 			rare.corruption.offlineAt = at.Now.Add(offlineDelay)
@@ -71,7 +72,8 @@ func (r *repairer) addSuspect(p *Partition, s suspectRange, cause error, at Mome
 	corrupted.suspects = addSuspect(corrupted.suspects, s)
 }
 
-// requireRecopy records corruption that only a recopy can repair.
+// requireRecopy records corruption that only a recopy can repair. wantsRecopy asks for the recopy, and unrepairable
+// stops the passes that would otherwise continue meanwhile.
 func (r *repairer) requireRecopy(p *Partition, cause error, at Moment) {
 	corrupted := r.track(p, cause, at)
 	corrupted.unrepairable, corrupted.wantsRecopy = true, true
@@ -148,6 +150,7 @@ func (r *repairer) finish(p *Partition, at Moment, out *Out) {
 		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "log is intact although a read failed", Attrs: corrupted.attrs(p)})
 	}
 	if p.offlineErr != nil {
+		// withheldProposal is an ISR change, if any, that was not proposed because the partition was offline.
 		r.table.bringOnline(p, corrupted.withheldProposal, at, out)
 	}
 }
@@ -166,8 +169,8 @@ func (r *repairer) startAttempt(p *Partition, at Moment, out *Out) bool {
 	case !corrupted.unrepairable && at.Now >= corrupted.retryAt:
 		r.attempt = attempt
 		attempt.inspect(out)
-	// This offline follower has left the ISR and ELR, and wants to discard its log and fetch all
-	// of it again. The leader must first verify that its own log is intact.
+	// This offline follower has left the ISR and ELR, and wants to discard its log and fetch all of it again. It may
+	// not do so (mayDiscard) until the leader has verified that its own log is intact.
 	case awaitsRecopy && !t.mayDiscard(p) && at.Now >= corrupted.leaderCheck.retryAt:
 		r.attempt = attempt
 		attempt.verifyLeader(at, out)

@@ -13,8 +13,9 @@ var ErrCoordinatorFenced = errors.New("transaction coordinator fenced")
 // marker is a transaction marker in the log.
 type marker struct {
 	offset record.Offset
-	// decision orders the markers that a coordinator sends for one producer within its epoch, so that a
-	// delayed duplicate can be told from a new marker. It is 0 in an administrator's abort.
+	// decision is the offset after the transaction's prepare record in __transaction_state. It orders the markers that
+	// a coordinator sends for one producer within its epoch, so that a delayed duplicate can be told from a new marker.
+	// It is 0 in an administrator's abort.
 	decision         record.Offset
 	coordinatorEpoch int32
 	epoch            record.ProducerEpoch
@@ -35,7 +36,7 @@ type Status struct {
 	// Open says that a transaction has batches and no marker. It begins at First.
 	Open  bool
 	First record.Offset
-	// LastMarker is the offset of the last marker, which the other fields describe.
+	// LastMarker is the offset of the last marker. CoordinatorEpoch and Decision belong to that marker.
 	LastMarker       record.Offset
 	CoordinatorEpoch int32
 	Decision         record.Offset // orders a coordinator's markers; see marker.decision

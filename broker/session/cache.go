@@ -16,6 +16,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file creates, updates and closes fetch sessions (KIP-227). A session has an Entry for each of its partitions. An
+// entry is ready if it may have changed since the last response.
+//
+// A request's session epoch gives its kind. initialEpoch (0) is a full fetch that asks for a new session, and
+// finalEpoch (-1) is a full fetch without one. Incremental fetches count from firstEpoch (1) to lastEpoch, and then
+// wrap around. Each use of a session calls touch, which updates the session's place in the order of eviction.
+
 const noPeer = wire.NoPeer
 
 // topicIDVersion is the first version of Fetch with topic ids.

@@ -88,6 +88,7 @@ func (c *Client) prepare(ctx context.Context, s Submission) (*candidate, error) 
 		cand.registerErr = invalidf("it references version %d of subject '%s', which is deleted", targets[i].Version, targets[i].Subject)
 	}
 	cand.content.Text = cand.textOf(cand.parsed)
+	// Merge the submitted metadata with the default and override metadata that are configured for the subject.
 	if content.Metadata != "" {
 		cand.content.Metadata, err = withConfigured(content.Metadata, cand.settings)
 	}
@@ -101,7 +102,8 @@ func (cand *candidate) textOf(parsed schema.Schema) string {
 	return parsed.Text()
 }
 
-// Lookup returns the newest version of the subject that has a schema. With deleted it may be soft-deleted.
+// Lookup returns the newest version of s.Subject whose schema is the submitted one. If deleted is set, it also
+// considers soft-deleted versions.
 func (c *Client) Lookup(ctx context.Context, s Submission, deleted bool) (Registered, error) {
 	cand, err := c.prepare(ctx, s)
 	if err != nil {
@@ -113,8 +115,9 @@ func (c *Client) Lookup(ctx context.Context, s Submission, deleted bool) (Regist
 // errFound is returned by a visitor of EachSchema to stop early.
 var errFound = errors.New("found")
 
-// find is Lookup for a candidate. The coordinator compares texts as they are, so imported ones, which another registry
-// has printed, are parsed and compared here.
+// find is Lookup for a candidate. It first asks the schema coordinator, the broker that stores the registry, which
+// compares texts byte for byte. That can miss an imported version, whose text another registry has formatted. So find
+// then parses the imported versions, newest first, and compares them itself.
 func (c *Client) find(ctx context.Context, cand *candidate, deleted bool) (Registered, error) {
 	req := rw.Request{Op: rw.OpLookup, Subject: cand.subject, Schema: rw.Schema{Content: cand.content}, Deleted: deleted}
 	found, notFound := c.callForVersion(ctx, req)
@@ -139,11 +142,12 @@ func (c *Client) find(ctx context.Context, cand *candidate, deleted bool) (Regis
 	return Registered{}, cmp.Or(err, notFound)
 }
 
-// isSpellingOf reports whether an imported content is the candidate's in another form.
+// isSpellingOf reports whether an imported content differs from the candidate's at most in its formatting.
 func (c *Client) isSpellingOf(ctx context.Context, cand *candidate, stored rw.Content) (bool, error) {
 	// Compare everything but the text first, which needs no parsing.
 	respelled := stored
 	respelled.Text = cand.content.Text
+	// Merging a single layer only brings the metadata into pawl's own format.
 	if m, err := mergeMetadata(stored.Metadata); err == nil {
 		respelled.Metadata = m.String()
 	}
@@ -181,7 +185,7 @@ func (c *Client) inherit(ctx context.Context, cand *candidate) error {
 		return nil
 	}
 	inherited, _ := parseMetadata(latest.Metadata) // unknown fields are an error, but the known ones are decoded
-	delete(inherited.Properties, versionProperty)
+	delete(inherited.Properties, versionProperty)  // "confluent:version" describes only its own version
 	var err error
 	own.Metadata, err = withConfigured(inherited.String(), cand.settings)
 	return err

@@ -13,8 +13,9 @@ import (
 // Registration is optimistic. The client reads the subject, checks the schema against it, and sends the schema together
 // with the state that it has read. If that has changed, the coordinator responds with rw.Stale, and the client starts again.
 
-// Register adds a schema to its subject if it is compatible. If a live version has it already, it returns that one,
-// whatever the mode. The bool reports whether this call has, or may have, added the version.
+// Register adds a schema to its subject if it is compatible. If an undeleted version has the schema already, Register
+// returns that version, even if the subject's mode forbids writes. The bool reports whether this call has, or may have,
+// added the version.
 func (c *Client) Register(ctx context.Context, s Submission) (Registered, bool, error) {
 	var found Registered
 	wrote := false
@@ -115,7 +116,8 @@ func (c *Client) Import(ctx context.Context, subject string, version int32, s rw
 	if err != nil {
 		return Registered{}, err
 	}
-	// As in Client.write, a read comes first, so that a broken connection does not leave the outcome unknown.
+	// The settings are not needed. A connection that is already broken fails this read, which is safe to retry, rather
+	// than the import, whose outcome would be unknown.
 	if _, err := c.Settings(ctx, subject); err != nil {
 		return Registered{}, err
 	}

@@ -1,7 +1,7 @@
 //go:build js && wasm
 
-// Command playground runs the simulator in a browser's web worker. The page
-// advances time and injects faults. The only argument is a plan.
+// Command playground runs the simulator in a browser's web worker. The page advances time and injects faults. The only
+// argument is a plan, the text that describes a simulated run (package plan).
 //
 // The worker posts timeline updates as JSON, and the page replies to each with
 // the next time limit and the faults to inject.
@@ -28,8 +28,8 @@ type pageRequest struct {
 	Until  clock.Instant `json:"until"` // time may pass up to here
 	Faults []struct {
 		Kind string        `json:"kind"`
-		On   int64         `json:"on"`
-		For  time.Duration `json:"for"`
+		On   int64         `json:"on"`  // the target node, from 1; random if 0
+		For  time.Duration `json:"for"` // the fault's duration; random if 0
 	} `json:"faults"`
 }
 

@@ -104,9 +104,9 @@ type errorSet uint8
 
 const (
 	noSpace errorSet = 1 << iota
-	notNext
-	unread
-	gone
+	notNext          // an append does not start at the log end, because an earlier one failed
+	unread           // an I/O error prevented a read that the change needs
+	gone             // the data was truncated or deleted meanwhile
 	unknownLog
 	corrupt
 
@@ -157,8 +157,8 @@ func DropsSegments(j Job) (storage.LogID, bool) {
 	case SwapRewrite:
 		return j.Log, true
 	case Split:
-		// A split removes its own files. But its checkpoint supersedes a pending one, and if it then fails,
-		// the removals of that one are left for the next.
+		// A split takes a checkpoint that removes the split's obsolete files. That checkpoint supersedes any pending
+		// one. If it then fails, the files that the superseded checkpoint would have removed are left behind.
 		return j.Log, true
 	}
 	return storage.LogID{}, false

@@ -84,9 +84,9 @@ type InFlightCommit struct {
 // Begin lets a host overlap commit groups. It begins a group with the leading appends, and returns the
 // remaining jobs. The host then calls the result's Early, SyncSegments and Finish.
 //
-// Overlapping pays only if the group is large, or if other replicas wait for it: on a leader the append
-// then has Early, and on a follower Fetched. Otherwise Begin returns nil and all the jobs, which the host
-// must pass to Run once every in-flight commit has finished. Begin does not retain the slice.
+// Overlapping pays only if the group is large, or if other replicas wait for it, which a leader indicates with
+// Append.Early and a follower with Append.Fetched. Otherwise Begin returns nil and all the jobs, which the host must
+// pass to Run once every in-flight commit has finished. Begin does not retain the slice.
 func Begin(h *Holder, jobs []Job) (*InFlightCommit, []Job) {
 	n := leadingAppends(jobs)
 	bytes := int64(0)
@@ -154,7 +154,7 @@ func (f *InFlightCommit) Finish() []Result {
 	return out
 }
 
-// runOne runs a job that shares no sync with others. Appends and edits are handled by Run.
+// runOne runs a job that shares no sync with others. Those that do go to commitAppends or commitEdits instead.
 func runOne(h *Holder, j Job) Result {
 	r := Result{Job: j}
 	store := h.store.Load()
@@ -193,7 +193,8 @@ func runOne(h *Holder, j Job) Result {
 		r.Reuse = store.ReuseStatus()
 	case Read:
 		r.Region, r.Aborted, r.Err = j.run()
-		// Wait for the disk here rather than while the region is sent, so that a Pacer sees what the read costs.
+		// Wait for the disk here rather than while the region is sent. The Pacer, which slows consumers' reads in favor
+		// of appends, derives its pauses from the time that the job takes.
 		if j.Consumer && r.Region.Len >= minPrefetchBytes {
 			vfs.Prefetch(r.Region.File, r.Region.Pos, r.Region.Len)
 		}

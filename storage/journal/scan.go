@@ -1,6 +1,7 @@
 package journal
 
-// This file reads a journal back. Scan changes nothing, and Open also repairs the journal's end so that
+// This file reads a journal back. A journal is a series of numbered files (Seq) that hold numbered groups, each a set
+// of records that become durable together. Scan changes nothing, and Open also repairs the journal's end so that
 // appends can continue.
 //
 // A scan stops at the first group that it cannot read, and must then decide why. If the group was never

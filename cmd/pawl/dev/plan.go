@@ -33,15 +33,17 @@ type node struct {
 	ID       int    `json:"node"`
 	PID      int    `json:"pid"`
 	Listen   string `json:"listen"`
-	Peers    string `json:"peers"`
+	Peers    string `json:"peers"` // the address to which other nodes connect
 	HTTP     string `json:"http"`
 	Registry string `json:"registry"`
-	Proxy    string `json:"proxy"`
+	Proxy    string `json:"proxy"` // the address of the HTTP proxy
 	DataDir  string `json:"dataDir"`
 
-	settings    []string // key=value, before those of --set
-	configFile  string   // path of a server.properties, if any
-	proxyTarget string   // the peer listener, if a proxy listens on Peers
+	settings   []string // key=value, before those of --set
+	configFile string   // path of a server.properties, if any
+	// proxyTarget is set if a proxy that injects network partitions listens on Peers. It is the address of the node's
+	// own peer listener, to which that proxy forwards.
+	proxyTarget string
 }
 
 // planNodes assigns ports and directories to n nodes. The first listens on listen.

@@ -7,7 +7,8 @@ import (
 	"golang.org/x/tools/go/analysis"
 )
 
-// waiver is a //pawl: comment, which suppresses the findings of one rule and gives the reason.
+// waiver is a comment that suppresses the findings of one determinism rule and gives the reason. Its form is
+// "//pawl:RULE reason" or "//pawl:allow RULE reason".
 type waiver struct {
 	pos    token.Pos
 	rule   string

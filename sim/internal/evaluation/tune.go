@@ -2,7 +2,12 @@ package evaluation
 
 import "github.com/pawlbroker/pawl/broker/predict"
 
-// Method is a way to warn.
+// This file compares methods of warning about a coming failure, such as a full disk. Each node's predictor (package
+// predict) gives every kind of failure a score, and a Trace records the scores and raw metrics of one simulated run. A
+// Tuner chooses the best thresholds on the runs of one set of seeds, the tuning seeds. A Report then evaluates them on
+// a separate set, the reporting seeds.
+
+// Method is a way to decide when to warn of a failure.
 type Method uint8
 
 // The methods.
@@ -105,7 +110,8 @@ func (r *Report) Add(trace *Trace) {
 	r.BenignSlowDisks += trace.benignSlowDisks
 	for method := range Methods {
 		for kind, threshold := range r.Thresholds[method] {
-			if method == Shipped { // the nodes have applied their thresholds already
+			// The nodes have applied their thresholds already, so the trace has 1 during a warning and otherwise 0.
+			if method == Shipped {
 				threshold = predict.Threshold{Level: 1, Hold: 1}
 			}
 			r.Tallies[method][kind].add(trace, method, predict.Kind(kind), threshold)

@@ -10,8 +10,13 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
+// This file maps each kind of fault to its implementation. Package swarm, which derives a run's faults from its seed,
+// identifies a kind by a swarm.Fault. The values below swarm.FaultKinds are constants of that package, and their
+// implementations are in the table enumerated. All other kinds are added by name, with register.
+
 // kind is the implementation of a swarm.Fault.
 type kind struct {
+	// inject carries out an occurrence, which is one injection of the fault.
 	inject func(*occurrence)
 	// counter is the name under which the fault's effect is counted. register defaults it
 	// to the fault's name.
@@ -24,8 +29,8 @@ type kind struct {
 	target func(*cluster.Cluster) *cluster.Machine
 	// oneVictim says that the fault hits the same node every time, even in a run that corrupts several.
 	oneVictim bool
-	// unpaced says that the fault cannot make partitions unavailable, so the pacer never
-	// holds it back.
+	// unpaced says that the fault cannot make partitions unavailable. It therefore bypasses the pacer, which holds
+	// other faults back so that clients can make progress between bursts of them.
 	unpaced bool
 }
 
@@ -41,8 +46,8 @@ const (
 // registered holds the faults that were added by register.
 var registered = map[swarm.Fault]kind{}
 
-// register adds a fault to the command line, to plans and to the swarm. It must be called
-// from an init function.
+// register adds a kind of fault, which the command line and plans can then name, and seeds can enable. It must be
+// called from an init function.
 func register(spec faultspec.Spec, k kind) {
 	if k.inject == nil || slices.Contains(swarm.FaultNames(), spec.Name) {
 		panic(fmt.Sprintf("register fault %q: it needs an inject function and an unused name", spec.Name))

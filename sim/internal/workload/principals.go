@@ -23,7 +23,7 @@ func principals(s *Set) hooks {
 		return hooks{}
 	}
 	h := hooks{prepare: s.enablePrincipals}
-	if s.Config.Access.Tenants == 0 { // otherwise accessControl turns the authorizer on
+	if s.Config.Access.Tenants == 0 { // otherwise the tenants' workload, accessControl, turns the authorizer on
 		h.settings = s.authorizerSettings()
 	}
 	return h
@@ -57,7 +57,8 @@ func (s *Set) identify(m *cluster.Machine, req *wire.Request, lastACL metadata.A
 	if isProbe || slices.Contains(s.superUsers, req.ClientID) || !m.Node.Image().ACLs().Contains(lastACL) {
 		return
 	}
-	// A Fetch keeps its principal wherever it can, because that owns its session.
+	// A Fetch gets its principal even if the node is not serving or data has been lost, because a fetch session can be
+	// used only by the principal that created it.
 	api := kmsg.Key(req.Body.Key())
 	if (!m.Serving() || s.DataLost()) && api != kmsg.Fetch {
 		return

@@ -21,14 +21,19 @@ type streamsWorkload struct {
 	app streams.App
 }
 
+// streamsGroup returns the workload's settings, topics and callbacks for the phases of a run, or none if the run has no
+// streams members.
 func streamsGroup(s *Set) hooks {
 	run := &s.Config
 	if run.Streams.Members == 0 {
 		return hooks{}
 	}
 	w := &streamsWorkload{set: s}
+	// Beyond is set once a fault has made clocks drift beyond the bound that the checkers assume.
 	clocksDrifted := func() bool { return s.Check.Beyond }
 	violateHeld := func(_, format string, args ...any) { w.violate("a process holds a task once", format, args...) }
+	// Active checks that no task is active on two members. Held checks that no two threads of one process hold the same
+	// task, whether active or standby. Internal is only a template for the settings of the internal topics.
 	w.app = streams.App{
 		Timeout: cluster.Millis(run.MemberSessionMillis), Standbys: int(run.Streams.Standbys), Internal: s.NewTopic("", 0),
 		Active: ownership.New(w.violate, clocksDrifted), Held: ownership.New(violateHeld, clocksDrifted), Count: s.Count,
@@ -73,6 +78,7 @@ func (w *streamsWorkload) start() {
 
 // verify requires the group to stabilize, and once its members are gone, to release its offsets and be deleted.
 func (w *streamsWorkload) verify() {
+	// Below this feature level the cluster does not support streams groups.
 	if w.set.Check.Newest().FeatureLevel() >= metadata.LevelQueues {
 		w.awaitStable()
 	}

@@ -11,6 +11,10 @@ import (
 )
 
 // This file lists the benchmark's workloads. Each is a row of the result tables.
+//   - A row compares systems, such as pawl, Kafka and the null broker, a minimal server that shows the machine's limit.
+//   - A mode says which systems sync a write before they acknowledge it. In results.Defaults all but Kafka do.
+//   - A contender is a system with syncing on or off. A round measures each contender once.
+//   - A raw workload sends its own requests, without the cost of a client library.
 
 const (
 	recordBytes      = 1024
@@ -117,6 +121,7 @@ func partitionsRow(n int) row {
 // of nodes are adjacent, because they share clusters. Those with many partitions come
 // last, so that the memory and the freed inodes that they leave affect no other.
 func allRows() []row {
+	// franzProduce takes the batch size in bytes. endToEndLatency takes the factors for --rate and --latency-duration.
 	const keyed, unkeyed = true, false // whether franzProduce gives the records keys
 	var (
 		bulk = newRow("bulk", "franz-go, 1 KiB records, 8 partitions",

@@ -1,8 +1,8 @@
 package balance
 
-// This file is phases 2 and 4 of a plan, which even out the replicas and the preferred leaders per node. Both
-// use one algorithm, equalize, on a different count. A unit is one of the things counted: a replica or a
-// preferred leadership.
+// This file has two of the phases that build a rebalancing plan: one evens out the replicas per node, and the other the
+// preferred leaders. Both use one algorithm, equalize, on a different count. A unit is one of the things counted: a
+// replica or a preferred leadership. Moves change only the planner's model of the cluster.
 //
 // equalize repeatedly moves a unit to a node that has at least two fewer than its source; between nodes that
 // differ by one, a move would only exchange their counts. It first tries a direct move. That may be
@@ -24,8 +24,8 @@ type nodeCounter interface {
 	moveUnit(p *partition, from, to *node)
 }
 
-// equalize returns the stage that evens out a count, one unit per call. The stage ends when no move helps, or
-// when it has used up its steps.
+// equalize returns a stage, a function that the planner calls until it returns false. Each call moves one unit. The
+// stage ends when no move helps, or when c.steps, the number of nodes and replicas examined, reaches its limit.
 func (c *cluster) equalize(counter nodeCounter) stage {
 	nodes := slices.Clone(c.eligible)
 	blocked := map[[2]*node]bool{}

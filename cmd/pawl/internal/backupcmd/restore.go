@@ -44,6 +44,7 @@ compatibility levels and modes.`,
   pawl backup restore --from s3://backups/prod --topic orders --prefix restored. --set retention.ms=-1`,
 	}
 	r := &restorer{operation: newOperation(a, cmd, "from"), options: backup.DefaultRestoreOptions()}
+	// These are the ACL operations that a restore needs.
 	r.topicOperations, r.groupOperations = "Create, Read, Write, Delete and AlterConfigs", "Read and AlterConfigs"
 	r.addRateFlag(cmd)
 	flags := cmd.Flags()
@@ -74,6 +75,7 @@ func (r *restorer) parseFlags() error {
 	if r.options.Replication < 0 {
 		return cli.Usage("--replication %d: want 1 or more", r.options.Replication)
 	}
+	// The "a" stands for a topic's name, since a prefix such as "" or "." is not a valid name by itself.
 	if err := metadata.ValidateTopicName(r.options.Prefix + "a"); err != nil {
 		return cli.Usage("--prefix %q: want letters, digits, '.', '_' and '-'", r.options.Prefix)
 	}
@@ -117,7 +119,7 @@ func (r *restorer) run(ctx context.Context, env *backup.Env) error {
 	if err := plan.Apply(); err != nil {
 		return err
 	}
-	r.app.Progress("")
+	r.app.Progress("") // erases the progress line
 	return r.app.Print(restoreResult{Applied: true, Plan: plan}, func(w io.Writer) {
 		restored := plural.Count(len(plan.Topics), "topic")
 		if plan.Schemas > 0 {

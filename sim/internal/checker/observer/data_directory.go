@@ -53,6 +53,7 @@ func (c dataDirChecker) check(m *cluster.Machine, dir job.Dir) {
 	files := m.NewFileSystem(dir)
 	defer files.Close()
 	problems, err := storage.Check(files)
+	// Rotten says that a fault has flipped bits or broken sectors on some machine.
 	mayBeCorrupt := c.Check.Rotten || c.Check.WasAltered(m.Index)
 	if !mayBeCorrupt && (err != nil || len(problems) > 0) {
 		c.Check.Violate("data directories pass pawl check", "%s: %v %v", m.Name, problems, err)
@@ -98,9 +99,13 @@ func ObsoleteFileAmong(c *cluster.Cluster, m *cluster.Machine, old FileSet) stri
 	return ""
 }
 
-// obsoleteFileIn is ObsoleteFileAmong for one data directory. A file is obsolete if it is deleted but
-// still open, belongs to a partition that is not assigned there, is not a live segment, or holds
-// only offsets below the log start, as does a spare, which is a deleted segment that is kept for reuse.
+// obsoleteFileIn is ObsoleteFileAmong for one data directory. A file is obsolete in these cases:
+//   - It is deleted but still open.
+//   - It belongs to a partition that is not assigned to the directory.
+//   - It is not a live segment of its log, or holds only offsets below the log start.
+//   - It is a ".spare", the file of an expired segment that the node keeps for reuse.
+//   - It is a ".reused" marker, which says that a segment in a former spare may still end with deleted batches. Markers
+//     are reported only if old is nil.
 func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir, old FileSet) string {
 	if n := m.DiskAt(dir).UnlinkedBytes(); n > 0 {
 		return fmt.Sprintf("%s keeps %d bytes of deleted files open", m.Name, n)
@@ -160,6 +165,8 @@ type expectedLogs struct {
 	segments    map[string][]string      // the live segment files of the logs that may be compacted
 }
 
+// expectedLogsIn derives the expected logs from Check.Newest, the newest metadata image that any node has had. It lists
+// live segments only for the CleanupTopics, which are those subject to retention or compaction.
 func expectedLogsIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir) expectedLogs {
 	logs := expectedLogs{assigned: map[string]storage.LogID{}, mayKeepCopy: map[string]bool{}, segments: map[string][]string{}}
 	for p := range c.Check.Newest().PartitionsOf(m.NodeID()) {

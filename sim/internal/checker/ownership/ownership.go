@@ -81,6 +81,8 @@ type Checker struct {
 
 type memberKey struct{ group, id string }
 
+// partitionKey identifies a partition within a group. The checker knows no topics: callers name each partition by a
+// number.
 type partitionKey struct {
 	group string
 	index int32

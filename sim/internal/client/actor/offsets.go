@@ -13,6 +13,11 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
+// This file has the operations with which an Actor, a simulated client, commits, fetches and deletes a group's offsets.
+// Each outcome goes into the history that is checked for linearizability. a.fail records that an operation certainly
+// had no effect, and history.Unknown that it may have had one. If a.op is nil when a response arrives, Abandon has
+// already ended the operation.
+
 // invalidateCachesOn invalidates the cached coordinator or topic id if the error calls for it.
 func (a *Actor) invalidateCachesOn(group, topic string, code int16) {
 	switch code {
@@ -112,6 +117,7 @@ func (a *Actor) handleOffsetFetch(op workloads.FetchCommitted, r *kmsg.OffsetFet
 	case offset < 0:
 		a.finish(workloads.Result{Outcome: history.OK, Committed: history.NoOffset})
 	default:
+		// Empty metadata parses as token 0, which belongs to no commit. The history's checker reports that case.
 		firstLine, _, _ := strings.Cut(metadata, "\n")
 		token, err := workloads.ParseToken(firstLine)
 		if err != nil {

@@ -80,12 +80,12 @@ func (p *Prober) check(node int, attempt probe, codes []int16) {
 // mayHideDenial reports whether Kafka may return an error in place of the denial.
 func (p probe) mayHideDenial(code int16) bool {
 	switch p.api {
-	// A response with an error of the group has no topics.
+	// If the group has an error, the response omits the topics, and with them the denial of a topic.
 	case kmsg.OffsetFetch, kmsg.OffsetDelete, kmsg.DescribeShareGroupOffsets, kmsg.AlterShareGroupOffsets, kmsg.DeleteShareGroupOffsets:
 		if strings.HasPrefix(p.principal, deniedPrefix+topic.String()) {
 			return true
 		}
-	case kmsg.DeleteTopics: // the principal may describe the topic
+	case kmsg.DeleteTopics: // a principal that may describe a topic is told first that it does not exist
 		if code == kerr.UnknownTopicOrPartition.Code {
 			return true
 		}
@@ -108,11 +108,14 @@ func reportsDenial(req kmsg.Request) bool {
 	return true
 }
 
-// deniedPrincipals returns the principals to which all of a request must be denied.
+// deniedPrincipals returns the principals to which all of a request must be denied. The table roles gives the required
+// permissions of each kind of request, and each permission has a principal that lacks only that one.
 func deniedPrincipals(kind requestKind, req kmsg.Request) (principals []string) {
 	for _, p := range roles[kind].required {
 		const inField = false // the request itself is not a field that holds names
 		names := appendNames(nil, reflect.ValueOf(req), nameFields[p.resource], inField)
+		// Two kinds of permission are needed even if the request names no resource: those on the cluster, and the Write
+		// on some topic that InitProducerID needs without a transactional id.
 		if len(names) == 0 && p.resource != cluster && kind.api != kmsg.InitProducerID {
 			continue // a listing, which only omits what the principal may not see
 		}

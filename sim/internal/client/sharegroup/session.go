@@ -14,6 +14,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file has the share sessions (KIP-932) of a simulated consumer, which fetches and acknowledges records with
+// random parameters and checks the responses. The consumer acts in scheduled turns. c.await does not block: it returns
+// a callback that handles the response, or nil if none arrives, and then ends the turn.
+
 // recordLimitMode is the acquire mode in which MaxRecords is exact (KIP-1206).
 const recordLimitMode = 1
 
@@ -136,6 +140,8 @@ func (s *session) prepareRequest(req *kmsg.ShareFetchRequest, partitions []stora
 	s.partitions = partitions
 }
 
+// drawLimits gives a fetch a random wait time and random limits. A consumer that accepts every record and never
+// misbehaves (acceptsAll) gets fixed, generous limits.
 func (c *consumer) drawLimits(req *kmsg.ShareFetchRequest) {
 	req.MaxWaitMillis = c.Boundary.WaitMillis(c.rng, int32(min(c.Timeout.Milliseconds(), 80)))
 	req.MinBytes, req.MaxBytes = 1, 1<<20
@@ -194,6 +200,8 @@ func (c *consumer) hold(s *session, id storage.LogID, got *kmsg.ShareFetchRespon
 	if len(got.AcquiredRecords) == 0 {
 		return 0
 	}
+	// offsets lists the records that an application would see. Any other acquired offset is a gap, unless the response
+	// could not be decoded.
 	offsets, intact := c.Checker.CheckDelivery(share.Key{Group: c.group.ID, Log: id}, got)
 	for _, acquired := range got.AcquiredRecords {
 		for offset := record.Offset(acquired.FirstOffset); offset <= record.Offset(acquired.LastOffset); offset++ {

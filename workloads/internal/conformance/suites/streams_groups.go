@@ -25,7 +25,11 @@ func init() {
 			// A member only echoes this value. The requests never match it, so every response has the endpoints.
 			"StreamsGroupHeartbeat.EndpointInformationEpoch": {Convert: func(value any) any { return value.(int32) >= 0 }},
 		},
+		// Each rule permits a known difference between Kafka's response and pawl's, which docs/compatibility.md
+		// explains under the rule's name. Some apply only in a situation that send has named. Diverges ends the
+		// sequence.
 		Rules: []d.Rule{
+			// pawl's own tagged field 20848 has the group's recent rebalances.
 			{Name: "private-tags", Field: "StreamsGroupDescribe.Groups.UnknownTags", Kafka: "tags[]", Pawl: "tags[20848]"},
 			{Name: "heartbeat-without-group", Field: "StreamsGroupHeartbeat.ErrorCode", Kafka: "GROUP_ID_NOT_FOUND", Pawl: "UNKNOWN_MEMBER_ID",
 				When: inSituation(situationMissingGroup)},
@@ -114,7 +118,8 @@ func runStreamsGroup(s *d.Sequence) {
 }
 
 // randomTopology draws a topology, and returns a function that builds it. The first subtopology repartitions
-// topic a. The second reads the result, and may join it with topic b, which has fewer partitions, or a missing topic.
+// g.topics[0]. The second reads the result, and may join it with g.topics[1], which has fewer partitions, or with a
+// missing topic.
 func (g *streamsGroup) randomTopology() func() *streamsTopology {
 	s := g.Sequence
 	other := d.Mostly(s, g.topics[1].Name, s.Name("missing"))
