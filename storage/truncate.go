@@ -16,7 +16,11 @@ import (
 //   - applyTruncate shortens the files and updates the log in memory.
 //
 // Segments above the new log end are dropped whole. At most one segment contains the new end and must be
-// shortened, together with its index.
+// shortened, together with its index. An index entry covers a run of consecutive batches, so the last entry
+// that is kept may have to be recomputed.
+//
+// Each truncation increments the log's generation. A segment is identified by its base offset and generation, so a
+// new segment is never mistaken for a dropped one with the same base offset.
 
 // commitRecords appends records to the journal as one group, and syncs it.
 func (s *Store) commitRecords(records ...journalRecord) error {
@@ -74,7 +78,7 @@ func (s *Store) applyTruncate(l *Log, r journalRecord) error {
 	after, dropped, shortened := l.state.truncated(r)
 	s.dropSegments(dropped)
 	if shortened != nil {
-		shortened.gone.Store(true)
+		shortened.gone.Store(true) // reads through older Views may now fail with ErrGone
 		kept := after.sealed[len(after.sealed)-1]
 		if err := s.truncateFiles(kept, shortened.reused, r); err != nil {
 			return err
@@ -85,8 +89,8 @@ func (s *Store) applyTruncate(l *Log, r journalRecord) error {
 	return nil
 }
 
-// revertTruncatedSnapshot falls back to the snapshot at the log start if the partition snapshot covers
-// truncated batches.
+// revertTruncatedSnapshot falls back to the snapshot at the log start if the partition snapshot covers truncated
+// batches. A partition snapshot holds the producer state and high watermark of the log below snapshotEnd.
 func (l *Log) revertTruncatedSnapshot() {
 	if l.snapshotEnd > l.state.end {
 		l.snapshot, l.snapshotEnd = l.startSnapshot(), l.state.start
@@ -104,7 +108,7 @@ func (l *Log) advanceStart(after *logState, startSnapshot []byte) {
 }
 
 // planTruncate returns the journal record for a truncation to end, and changes nothing. The record's offset
-// is the new log end, which is below end if end lies inside a batch. nextGeneration is the log's new one.
+// is the new log end, which is below end if end lies inside a batch. Its nextGeneration is the log's new generation.
 //
 // If a segment must be shortened, the record has shortensSegment set. Then base and generation identify the
 // segment, pos is its new size, entries is the number of index entries that it keeps, and lastEntry is the
@@ -198,7 +202,8 @@ func (s *Store) prepareTruncate(v *logState, r journalRecord) error {
 }
 
 // truncateFiles truncates a segment and its index to the sizes in kept, and rewrites the last index
-// entry, which may now cover fewer batches. reused is that of the segment that kept replaces.
+// entry, which may now cover fewer batches. reused is nil unless the file was recycled from an older segment
+// (reused_file.go). It tracks the old bytes at the file's end, which the truncation removes too.
 func (s *Store) truncateFiles(kept *segment, reused *reusedFile, r journalRecord) error {
 	f, err := kept.open()
 	if err != nil {

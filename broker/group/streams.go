@@ -20,8 +20,8 @@ import (
 // A task is one partition of a subtopology. It has one active member, which processes it, and may have standby
 // members, which keep copies of its state. A process is an instance of the application, with one or more members.
 //
-// The group keeps no index of its tasks or instance ids, so replay has nothing to repair. Only a member that
-// joins or gains a task searches the other members.
+// The group keeps no index from tasks or instance ids to members, which the replay of records would have to keep
+// consistent. It searches the members instead, which is needed only when one joins or gains a task.
 //
 // Source: KIP-1071.
 type streamsGroup struct {
@@ -35,6 +35,7 @@ type streamsGroup struct {
 	members     []*streamsMember    // sorted by id
 	topology    *topology.Topology  // nil without a record
 
+	// The flags say that streamsEpoch and targetEpoch come from records in __consumer_offsets. A tombstone clears its flag.
 	hasEpochRecord, hasTargetEpochRecord bool
 	epochTimestamp                       record.Timestamp // of the loaded epoch record: when an empty group became empty
 
@@ -71,6 +72,7 @@ type streamsMember struct {
 	streamsMetadata
 	task.Progress
 
+	// streamsMetadata and Progress are stored in separate records. The member exists as long as it has either.
 	hasMetadataRecord, hasAssignmentRecord bool
 }
 

@@ -39,7 +39,7 @@ type BrokerInfo struct {
 	Port   int32
 	// DiskFull says that the broker has reached its disk reserve.
 	DiskFull bool
-	// DirFull and DirOffline say that this is so for some of its directories.
+	// DirFull and DirOffline say that at least one of the broker's data directories is full, or offline.
 	DirFull, DirOffline bool
 }
 
@@ -130,7 +130,7 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 	if state.LeaderEpoch >= p.replica.Epoch() && state.Epoch >= p.replica.PartitionEpoch() {
 		p.outsideISRAndELR = !slices.Contains(state.ISR, t.node.Self) && !slices.Contains(state.ELR, t.node.Self) && state.Leader != t.node.Self
 		p.uncleanLeader = state.Recovering && state.Leader == t.node.Self
-		t.copies.assign(p, state)
+		t.copies.assign(p, state) // restarts the pacing of transfers to the replicas that a reassignment adds
 	}
 	// A partition is offline if its log is corrupt. Becoming the leader ends that only if `pawl recover logs`
 	// has rebuilt the log and an operator has accepted the loss of records.
@@ -151,6 +151,7 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 		// before the last report of the corruption arrived, so repeat the report.
 		p.reportOffline(out)
 	}
+	// A new leader of a tiered partition discards its log if that does not continue the uploaded records.
 	t.leaderResets.check(p, &replicaOut, at, out)
 	if wasSalvaged && p.hasObjects() { // the object store may have records that the salvage has given up
 		t.deletions.advanceStart(p, min(p.remoteLog().End(), p.replica.HighWatermark()), out)

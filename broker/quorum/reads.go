@@ -12,7 +12,9 @@ type reads struct {
 
 	pending     []pendingRead // oldest first
 	lastContext uint64        // numbers the requests for raft, which must never see one twice
-	requested   uint64        // requests passed to raft since the leader last changed
+	// requested counts the requests passed to raft since the leader last changed. It serves to reject a heartbeat
+	// response that confirms more reads than that.
+	requested uint64
 }
 
 type pendingRead struct {

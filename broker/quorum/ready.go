@@ -7,6 +7,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
+// This file is the loop that drives etcd's raft library, which hands over its pending work as a raft.Ready. The quorum
+// does no I/O. If a Ready has state that must be durable, the quorum asks its caller for a journal write (a Save), and
+// pauses until that is done. Only then does finishReady apply the committed entries and send the messages.
+
 // run processes queued messages, queued saves and raft's Readys until there is no work left or
 // a Save is outstanding.
 func (q *Quorum) run(out *Out) {
@@ -83,7 +87,8 @@ func (q *Quorum) applySnapshot(s *raftpb.Snapshot, out *Out) {
 	out.Unknown = q.proposals.dropBefore(q.self.appliedTerm+1, out.Unknown)
 }
 
-// applyEntry passes a committed entry to the caller, with the ticket of its proposal.
+// applyEntry passes a committed entry to the caller. If this node proposed the entry, it carries the ticket by which
+// the caller identifies the proposal.
 func (q *Quorum) applyEntry(e *raftpb.Entry, out *Out) {
 	assert.That(Index(e.GetIndex()) == q.self.applied+1, "quorum: gap in committed entries")
 	firstOfTerm := q.self.appliedTerm != Term(e.GetTerm())
@@ -117,8 +122,9 @@ func (q *Quorum) reportChanges(out *Out) {
 	if leader != q.self.leader {
 		q.reads.failAll(out) // no read survives a change of leader or term
 		q.self.leader = leader
-		q.self.warned = q.self.warned[:0]
+		q.self.warned = q.self.warned[:0] // each warning is given once per leader
 		q.reconfig.leaderChanged()
+		// A member's silence counts only from listeningSince.
 		switch leader.Node {
 		case q.self.cfg.ID:
 			q.liveness.listeningSince = q.self.now
@@ -138,6 +144,7 @@ func (q *Quorum) reportChanges(out *Out) {
 // advanceRecovery takes the next step of a restarted member's recovery (recovery.go), and reports whether
 // raft may have new work. Raft has none when it is called, so it is safe to restart it.
 func (q *Quorum) advanceRecovery(out *Out) bool {
+	// Recovery stops for good after a fork: another node's log contradicts entries that are committed here.
 	if q.forks.fork != nil || !q.started {
 		return false
 	}

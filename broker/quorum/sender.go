@@ -21,10 +21,10 @@ func (s *sender) send(m *raftpb.Message, out *Out) {
 	switch m.GetType() {
 	case raftpb.MsgVoteResp:
 		if !m.GetReject() {
-			s.election.voteGranted()
+			s.election.voteGranted() // delays this node's own campaign
 		}
 	case raftpb.MsgHeartbeat:
-		if !s.needsHeartbeat(m.GetTo()) {
+		if !s.admitHeartbeat(m.GetTo()) {
 			return
 		}
 	case raftpb.MsgSnap:
@@ -35,10 +35,10 @@ func (s *sender) send(m *raftpb.Message, out *Out) {
 	out.Messages = append(out.Messages, s.self.wrapRaftMessage(m))
 }
 
-// needsHeartbeat limits a learner to one heartbeat per tick. Raft sends one to every member
-// for each read, although only voters confirm it. Since every broker reads several times
-// a second, those messages would grow with the square of the cluster's size.
-func (s *sender) needsHeartbeat(id uint64) bool {
+// admitHeartbeat reports whether a heartbeat may be sent to a member, and records it. A learner gets only one per
+// tick. Raft sends one to every member for each read, although only voters confirm it. Since every broker reads
+// several times a second, those messages would grow with the square of the cluster's size.
+func (s *sender) admitHeartbeat(id uint64) bool {
 	if s.self.members.isVoter(id) {
 		return true
 	}

@@ -27,9 +27,9 @@ type Caller struct {
 type Request struct {
 	Correlation int32
 	ClientID    string
-	Listener    string       // see RequestContext
-	ClientHost  string       // see RequestContext
-	Principal   Principal    // see RequestContext
+	Listener    string       // name of the listener that the client connected to
+	ClientHost  string       // the client's address without its port, or empty if unknown
+	Principal   Principal    // the user on whose behalf the request is handled
 	Body        kmsg.Request // has its version set
 	Size        int64        // size of the frame, which Body's slices alias
 	// Produce holds the record batches of a Produce request, one element per partition of
@@ -57,7 +57,7 @@ type ProduceEntry struct {
 	// Unframed is set if Err says that the data is not exactly one batch of a kind that the request's version
 	// allows. The node reports that ahead of errors in the acks, the topic's limits or the records.
 	Unframed bool
-	// Restored has all batches if the request belongs to a restore. Batch is then the first of them.
+	// Restored is set if the request restores a backup, and may then have several batches. Batch is the first of them.
 	Restored []record.Batch
 }
 
@@ -123,7 +123,7 @@ type FetchPartition struct {
 	LogStartOffset   record.Offset
 	Records          storage.Region // whole batches; may be empty
 	More             *FetchMore     // rarely used fields; usually nil
-	// Compaction is the state of the log that Records belong to. Of the clients, only a backup gets it.
+	// Compaction says how far the partition's log has been compacted. The only client that receives it is a backup.
 	Compaction storage.Compaction
 	// Aborted lists the aborted transactions in Records. It is nil unless the fetch is read_committed.
 	Aborted *[]storage.AbortedTxn

@@ -22,6 +22,9 @@ import (
 //  4. Extend the copies to the cut. A retriable failure in steps 2 to 4 repeats them.
 //  5. Copy the schemas, and store the manifest, which completes the backup.
 //  6. Delete what no kept backup needs.
+//
+// Meanwhile it periodically saves its progress: a manifest of the copies so far, from which the next backup continues
+// if this one fails. Backup ids increase. A running backup that finds a greater id in the store is superseded, and stops.
 
 // CreateOptions configure Create.
 type CreateOptions struct {
@@ -82,7 +85,7 @@ type creation struct {
 
 	// Env.Lock guards the remaining fields.
 
-	topics []Topic        // the published copies, sorted by name
+	topics []Topic        // the copies as far as the workers have reported them, sorted by name
 	byID   map[string]int // index in topics
 	chunks int            // written so far
 	saveAt clock.Instant  // when the progress is next saved
@@ -93,8 +96,8 @@ func newCreation(env *Env, options CreateOptions) *creation {
 	return &creation{env: env, options: options, client: &client{env: env}, repository: repository{env}, meter: meter{env: env}}
 }
 
-// Create makes a backup. It continues the copies of the last backup or attempt in the store, and supersedes a Create
-// that is still running there.
+// Create makes a backup. It continues the copies of the last backup in the store, even an unfinished one, and
+// supersedes a Create that is still running there.
 func Create(env *Env, options CreateOptions) (*Created, error) {
 	c, err := beginCreation(env, options)
 	if err != nil {
@@ -162,6 +165,7 @@ func (c *creation) attempt() (*Manifest, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The backup of a cluster that was restarted on empty disks must not displace the older backups.
 	if err := c.checkNotWiped(cut.topo); err != nil {
 		return nil, err
 	}
@@ -250,6 +254,7 @@ func (c *creation) copyCut(cut *cut) (*Manifest, error) {
 		t := &m.Topics[i]
 		t.Settings, t.Inherited = settings[t.Name].own.portable(), settings[t.Name].inherited
 		for j := range t.Partitions {
+			// Note the size of a copy that was made from scratch, so that later backups can tell how much it has grown.
 			t.Partitions[j].FullBytes = cmp.Or(t.Partitions[j].FullBytes, t.Partitions[j].Bytes())
 		}
 	}
@@ -322,7 +327,7 @@ func (c *creation) commit(m *Manifest) error {
 	return err
 }
 
-// ErrSuperseded means that the store has a newer backup or attempt.
+// ErrSuperseded means that the store has a newer backup, whether complete or not.
 var ErrSuperseded = errors.New("another pawl backup create has taken over this URL; run one at a time")
 
 func (c *creation) checkNotSuperseded() error {

@@ -41,7 +41,8 @@ func (c *client) hasRegistry() (bool, error) {
 	return level >= metadata.LevelSchemas, err
 }
 
-// readRegistry is like useRegistry, but does nothing in a cluster without a registry, which so needs no permission.
+// readRegistry is like useRegistry, but does nothing if the cluster has no registry. The backup of such a cluster
+// therefore needs no permission to read schemas.
 func (c *client) readRegistry(read func(context.Context, *registry.Client) error) error {
 	exists, err := c.hasRegistry()
 	if err == nil && exists {
@@ -58,8 +59,8 @@ func (c *client) checkMayReadSchemas() error {
 	})
 }
 
-// addSchemas stores the registry's contents and lists them in a manifest. It must run after the cut, so that it finds
-// the schema of every record.
+// addSchemas stores the registry's contents and lists them in a manifest. It must run after the backup's end offsets
+// (the cut) have been read, so that it finds the schema of every record in the backup.
 func (c *creation) addSchemas(m *Manifest) error {
 	c.meter.beginStep("copying schemas", 0)
 	var snapshot registry.Snapshot
@@ -68,6 +69,7 @@ func (c *creation) addSchemas(m *Manifest) error {
 		if err != nil {
 			return err
 		}
+		// The cluster may have been restarted on empty disks since the cut.
 		if err := c.checkNotWiped(topo); err != nil {
 			return err
 		}
@@ -100,7 +102,8 @@ func (r repository) putSchemas(id string, snapshot registry.Snapshot) (*Schemas,
 	return stored, nil
 }
 
-// countSchemas returns the number of schemas, without the retired ids.
+// countSchemas returns the number of schemas that are not retired. A retired schema has been permanently deleted,
+// and remains only so that its id is not reused.
 func countSchemas(snapshot registry.Snapshot) (n int) {
 	for _, s := range snapshot.Schemas {
 		if !s.Retired() {
@@ -122,7 +125,7 @@ func LoadSchemas(env *Env, m *Manifest) (registry.Snapshot, error) {
 			return registry.Snapshot{}, fmt.Errorf("%w: %s: %v", objstore.ErrCorrupt, page.Key, err)
 		}
 	}
-	// The registry would notice this only after it has restored the earlier pages.
+	// Check that every version has its schema. The registry would notice a missing one only partway through a restore.
 	present := map[schema.ID]bool{}
 	for _, s := range snapshot.Schemas {
 		present[s.ID] = !s.Retired()

@@ -10,6 +10,13 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
+// This file checks a new schema, the candidate, against the registered versions of its subject. Besides the
+// compatibility level, three options of the subject affect the check:
+//   - OptionGroup names a property of the schemas' metadata. Schemas with the same value of it form a compatibility
+//     group, and are compared only with each other.
+//   - OptionPolicy may be LENIENT, which relaxes the rules for JSON Schema.
+//   - OptionValidateFields forbids the field names that the metadata reserves (checkReserved).
+
 // maxProblems and maxProblemRunes bound the reasons that one check reports.
 const maxProblems, maxProblemRunes = 20, 2000
 
@@ -37,6 +44,7 @@ func (c *Client) Check(ctx context.Context, s Submission, version int32) (proble
 			return nil, rw.Errorf(rw.VersionNotFound, "Version %d not found.", version)
 		}
 	}
+	// A candidate without metadata inherits that of the latest version, which may decide its group.
 	if err := c.inherit(ctx, cand); err != nil {
 		return nil, err
 	}
@@ -79,7 +87,7 @@ func (c *Client) checkLevel(ctx context.Context, cand *candidate, versions []rw.
 		}
 		problems, err = c.compareWith(ctx, cand, Registered{versions[i], old})
 		if err == nil && (len(problems) > 0 || !level.isTransitive()) {
-			return errFound
+			return errFound // stops EachSchema
 		}
 		return err
 	})

@@ -14,10 +14,14 @@ import (
 //   - ruin lets corruption hit every node.
 //   - passers and pipelines count the clients that create and delete a topic, and the pipelined producers.
 //   - condition selects a latency check, and patience_ms is the clients' request timeout.
+//   - stage_ms is the length of a stage: the time between lasting faults that are stacked on different nodes.
+//   - upgrade, if not 0, starts the cluster at the base (oldest) feature level.
+//   - Config.Load configures a measured run, or baseline, which has a fixed load in place of the workloads.
 //   - member_kind is the group protocol: 0 classic, 1 consumer, 2 both.
 
-// exclusion is a combination of settings that Draw never makes, because the checkers would report behaviour
-// that it allows, or because one of the settings would have no effect.
+// exclusion is a combination of settings that is unsupported, because the checkers would report behaviour that it
+// allows, or because one of the settings would have no effect. Draw, which derives the settings from a seed, avoids
+// these combinations, but a user's choices can bring them about.
 type exclusion struct {
 	reason  string
 	applies func(*Config) bool
@@ -226,7 +230,8 @@ var exclusions = []exclusion{
 	},
 }
 
-// avoidExclusions changes settings that the user has not chosen until no exclusion applies.
+// avoidExclusions changes settings that the user has not chosen until no exclusion applies. b.chosen maps each
+// chosen setting to the flag or word with which the user chose it.
 func (b *builder) avoidExclusions() error {
 	// One remedy may bring about another exclusion. No configuration is visited twice, so this ends.
 	visited := []Config{b.Config}

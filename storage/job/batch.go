@@ -11,7 +11,7 @@ import (
 // touch. They need no disk. The batch has passed codec.Validate and is not changed.
 type (
 	// Recompress makes a copy of Batch in another codec. A copy of more than MaxBytes is
-	// discarded; the result always has its size in Bytes.
+	// discarded. Result.Bytes has the size of the copy in either case.
 	Recompress struct {
 		Ticket       Ticket
 		Batch        record.Batch

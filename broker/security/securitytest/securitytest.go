@@ -37,7 +37,7 @@ func File(t testing.TB, content []byte) string {
 	return path
 }
 
-// KeyPair is a private key and its certificate.
+// KeyPair is a private key and its certificate, either of a certificate authority or issued by one.
 type KeyPair struct {
 	Key  *ecdsa.PrivateKey
 	Cert *x509.Certificate

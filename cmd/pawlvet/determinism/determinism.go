@@ -69,6 +69,7 @@ type checker struct {
 	waivers waivers
 }
 
+// run checks one package and its waivers, and returns the number of all its waivers, valid or not.
 func run(pass *analysis.Pass) (any, error) {
 	c := &checker{pass: pass, waivers: collectWaivers(pass)}
 	c.checkFiles()
@@ -93,7 +94,7 @@ func (c *checker) checkNode(n ast.Node, stack []ast.Node) {
 		switch n.Op {
 		case token.ARROW:
 			c.report(n, "channel", "channel: results arrive as events, through Step")
-		// Taking the address of a variable counts as writing it.
+		// checkWrite reports writes to package-level variables. Taking the address of one counts as a write.
 		case token.AND:
 			c.checkWrite(n.X, stack)
 		}

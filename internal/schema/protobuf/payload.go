@@ -17,8 +17,12 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
-// Encode converts Protobuf's JSON form to message indexes and a message. The message's name may
-// omit the package.
+// This file converts between JSON and payloads in Confluent's format. A schema may define several message types, so a
+// payload starts with the message indexes, which select one: [1, 0] is the first type nested in the file's second.
+// The encoded message follows.
+
+// Encode converts a value in Protobuf's JSON form to a payload. message names its type, with or without the package,
+// or is empty for the schema's first type.
 func (s *Schema) Encode(value []byte, message string) (_ []byte, err error) {
 	defer recoverAsError(&err)
 	descriptor, err := s.messageByName(message)
@@ -51,6 +55,8 @@ func (s *Schema) Decode(payload []byte, maxBytes int) (_ []byte, err error) {
 	if err != nil {
 		return nil, mismatch(err)
 	}
+	// The conversion cannot be stopped once it runs. So first scan the message, starting at nesting depth 1, and reject
+	// it if converting it would cost too much.
 	cost := &decodeCost{maxJSONBytes: maxBytes}
 	if err := (scanner{types: s.types, cost: cost}).message(descriptor, body, 1); err != nil {
 		if exceeded := cost.check(); exceeded != nil {

@@ -63,13 +63,14 @@ func (m *Machine) initDrives() {
 	}
 }
 
-// MetadataOnly reports whether the first disk of each machine gets no replicas.
+// MetadataOnly reports whether the first disk of each machine gets no replicas. That is never so in a cluster that
+// starts at the base feature level (Cleanup.Upgrade is not 0), where only the first disk can hold them.
 func (c *Cluster) MetadataOnly() bool {
 	return c.Config.Disks.More > 0 && c.Config.Disks.MetadataOnly == 1 && c.Config.Cleanup.Upgrade == 0
 }
 
-// newDirID returns a directory id that is unique by node, position and generation, so that a replacement
-// disk gets a new one.
+// newDirID returns a unique directory id. It includes m.Generation, which increases whenever a process starts or
+// ends, so that a replacement disk gets a new id.
 func (m *Machine) newDirID(dir job.Dir) (id metadata.DirID) {
 	id[0], id[1] = byte(m.NodeID()), byte(dir)
 	binary.BigEndian.PutUint64(id[8:], m.Generation)
@@ -130,7 +131,7 @@ func (m *Machine) killDisks() {
 // crashDisks applies a power cut to the disks, which discards a random part of what is not synced. The
 // random stream depends on CrashVariant, so that a fault can select one of many outcomes.
 func (m *Machine) crashDisks() {
-	m.cluster.Check.Unsynced(m.Index)
+	m.cluster.Check.Unsynced(m.Index) // tells the checker that unsynced writes may be lost
 	rng := m.cluster.Kernel.Stream("crash", uint64(m.Index), m.Generation+(m.CrashVariant<<32))
 	for dir, disk := range m.Disks {
 		*m.diskField(dir) = disk.Crash(rng)
@@ -201,8 +202,8 @@ func (m *Machine) configureDirs(cfg *broker.Config) int {
 	return 1 + len(cfg.MoreDirs)
 }
 
-// resetForProcess prepares the drive for a new process. That finds the disk as planned, and by default its successor
-// will find it usable.
+// resetForProcess prepares the drive for a new process, to which nextPresence applies. The process after that will
+// find the disk usable, unless SetPresence is called again.
 func (d *drive) resetForProcess(disk *simdisk.Disk) {
 	d.presence = d.nextPresence
 	d.nextPresence = Usable
@@ -221,7 +222,8 @@ func (m *Machine) lacksDisk() bool {
 	})
 }
 
-// scheduleDiskRepair has an operator restart the node soon, which brings its directories back.
+// scheduleDiskRepair has an operator restart the node soon, which brings its directories back, unless a scenario has
+// set HoldDiskRepair. MarkDisturbed makes the checkers excuse slow or unreachable nodes in the meantime.
 func (m *Machine) scheduleDiskRepair() {
 	if m.HoldDiskRepair {
 		m.cluster.MarkDisturbed(SettleTime)

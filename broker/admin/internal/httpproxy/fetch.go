@@ -177,6 +177,8 @@ func (f *fetcher) readPartition(ctx context.Context, c *cursor, data *kmsg.Fetch
 	return nil
 }
 
+// readBatch adds a batch's records from the cursor's offset on to the page. A record that does not fit sets page.full
+// and is not added, so the cursor stays at it.
 func (f *fetcher) readBatch(ctx context.Context, c *cursor, batch record.Batch) error {
 	if batch.Codec() != codec.None {
 		slots := f.page.proxy.decompressions

@@ -1,6 +1,7 @@
 package transaction
 
-// This file dispatches requests to the handlers of the transaction coordinator's APIs.
+// This file dispatches requests to the handlers of the transaction coordinator's APIs. A handler runs on a shard,
+// which holds the transactional ids of one partition of __transaction_state.
 
 import (
 	"errors"
@@ -78,7 +79,8 @@ func (s *shard) Handle(caller wire.Caller, r *wire.Request, at moment, fx *effec
 	fx.Reply(caller, resp)
 }
 
-// validateID checks that a transactional id is not empty and fits a record key.
+// validateID checks that a transactional id is not empty and fits a record key. It returns the id unchanged, as the
+// key by which a request is routed to its shard.
 func validateID(id string) (string, error) {
 	if id == "" || len(id) > math.MaxInt16 {
 		return "", fmt.Errorf("%w: transactional id of %d bytes", metadata.ErrInvalidRequest, len(id))

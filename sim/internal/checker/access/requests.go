@@ -10,12 +10,16 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/tenant"
 )
 
+// This file says which ACLs each request of a tenant needs, and where its response has the outcome. A tenant is a
+// simulated client that is subject to ACLs. It puts a unique label in everything that it writes, so the checker can
+// tell from the logs and the metadata which requests took effect.
+
 // requestItem is a part of a request that is authorized on its own.
 type requestItem struct {
 	// name is the key of its error code in the result of codesOf: the topic, or "" for the single item of
 	// DeleteTopics and CreateACLs.
 	name string
-	// label is what the tenant embeds in whatever the item changes, or empty.
+	// label identifies the item's effect. It is empty if the item changes nothing.
 	label string
 	// allowed evaluates the item against a client's ACLs.
 	allowed func(policy) bool

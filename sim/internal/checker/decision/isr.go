@@ -6,6 +6,11 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// This file checks the controller's changes to a partition's ISR and eligible leader replicas (ELR). A change is what
+// one entry of the metadata log does to one partition: old and next are the partition's states, and before and after
+// are the whole metadata images. The entry does not say why it was written, so the checks infer the possible causes,
+// for example from delta.Brokers, the brokers that it changes. A replica is complete if it has all committed records.
+
 // checkISR checks the replicas that join or leave the ISR.
 func (c change) checkISR() {
 	old, next := c.old, c.next
@@ -61,6 +66,7 @@ func (c change) mayHaveLostRecords(node metadata.NodeID) bool {
 	case c.before.Offline(node, c.old) && !c.after.Offline(node, c.next): // it may start empty in another directory
 		return true
 	}
+	// A restart loses records only on another disk, or if the topic acknowledges writes from the page cache.
 	return c.restarted(node) && (old.Directory != next.Directory || c.topic.Config(c.defaults).PageCache)
 }
 

@@ -15,7 +15,8 @@ import (
 
 // This file follows share sessions through their exchanges, each a request with its response. Begin applies a request's
 // acknowledgements to the model. End checks their results, and then the records that the response acquires. Sessions
-// matter because a member loses its locks when its session ends.
+// matter because a member loses its locks when its session ends. Events are ordered by a logical time, sequence,
+// which Checker.tick advances.
 
 // The session epochs that open and close a share session.
 const (
@@ -46,7 +47,8 @@ type leader struct {
 	stateEpoch int32
 }
 
-// leaderOf returns the state epoch that a node has loaded of a share partition, or nil, and the node as its leader.
+// leaderOf returns the model of the state epoch in which the node has loaded p, and the node's identity as p's leader.
+// A state epoch lasts from one reset of p's offsets to the next. The model is nil if the node has not loaded p.
 func (s NodeStatus) leaderOf(p *partition) (*stateEpoch, leader) {
 	number, isLoaded := s.StateEpochs[p.Key]
 	if !isLoaded {
@@ -63,20 +65,23 @@ type sessionKey struct {
 // session is a member's successive share sessions with one process.
 type session struct {
 	sessionKey
-	// conns lists the connections that have carried the present session. Its locks may end with any of them.
+	// conns lists the connections that have carried the present session. If any of them closes, the node may release
+	// the member's locks.
 	conns []uint64
-	// opener is the connection that opened it, whose end closes it, or 0.
+	// opener is the connection that opened the present session, or 0 if unknown. The session certainly closes with it.
 	opener uint64
-	// ends counts the events that may have released all the member's locks.
+	// ends counts the events that may have released all the member's locks. A lock in the model holds only while this
+	// count is the same as when the lock was granted.
 	ends int
-	// span is the time since the session was opened or last forgot a partition.
+	// span is the current sessionSpan. A new one begins when the session opens, closes or forgets a partition.
 	span *sessionSpan
 	// lastEvent is when the member's last request arrived or a connection closed.
 	lastEvent sequence
 }
 
-// sessionSpan is a time in which a session has only gained partitions. If it ends with the session's closing, the
-// node has released all that was acquired in it.
+// sessionSpan is a period in which a session has forgotten no partition. Each delivery of a record points to the span
+// in which it happened. closed is set if the span ended because the session closed, in which case the node has
+// certainly released all records that were acquired during the span.
 type sessionSpan struct{ closed bool }
 
 // close records that the node has certainly closed the session.

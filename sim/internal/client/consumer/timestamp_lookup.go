@@ -10,6 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file checks ListOffsets by timestamp. Tail, a simulated consumer of a whole topic, remembers the timestamps that
+// it has read from the last partition, and reports a lookup that contradicts them as a violation (watcher.Missed).
+
 // timestampIndex holds the timestamps of the records read from a partition, indexed by offset. That works because no
 // records are ever deleted from this partition.
 type timestampIndex []record.Timestamp
@@ -75,7 +78,7 @@ func (t *Tail) lookUpTimestamp() {
 	}
 	lastPartition := len(t.positions) - 1
 	t.listOffsets(lastPartition, target, func(p *kmsg.ListOffsetsResponseTopicPartition) {
-		t.Sought++
+		t.Sought++ // counts the completed lookups
 		got := lookupResult{offset: p.Offset, time: record.Timestamp(p.Timestamp)}
 		if !known.isAcceptable(target, got) {
 			t.watcher.Missed(t.partition(lastPartition), fmt.Sprintf("time %d is at %+v, want %+v; %d records are known",
