@@ -39,10 +39,13 @@ type schemaRouter struct {
 
 func (s *schemaRouter) init(n *Node) { s.node, s.forwarded = n, map[uint64]*Request{} }
 
+// The router implements component only to get responses from other nodes. It has no timers and no output to flush.
 func (*schemaRouter) nextWake() clock.Instant { return clock.Never }
 func (*schemaRouter) wake(clock.Instant)      {}
 func (*schemaRouter) flush() bool             { return false }
 
+// handle routes a request. If another node has forwarded it, that node has already checked the feature level and that
+// the topic exists.
 func (s *schemaRouter) handle(r *Request) {
 	n := s.node
 	op, _ := registrywire.OpOf(r.Body)

@@ -116,6 +116,7 @@ func (h *historyFilter) batches() []BatchInfo {
 		if p.openTxn != nil {
 			list = append(list, *p.openTxn)
 		}
+		// A producer's state includes its last marker, however many data batches have followed it.
 		if p.lastDroppedMarker.IsMarker {
 			list = append(list, p.lastDroppedMarker)
 		}

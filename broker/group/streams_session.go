@@ -59,6 +59,7 @@ func (g *streamsGroup) wakeBy(deadline clock.Instant, at Moment) {
 // fire removes the members whose deadlines have passed. Once their tombstones exceed a quarter of a
 // batch, it leaves the rest to the next Wake.
 func (g *streamsGroup) fire(s *Shard, at Moment, out *Out) {
+	// Timers are not cancelled, so ignore one of a deleted group and one that wakeBy has superseded.
 	if s.streams[g.id] != g || at.Now < g.timerAt {
 		return
 	}
@@ -106,9 +107,9 @@ func (g *streamsGroup) removeMembers(removed []*streamsMember, at Moment, out *O
 		delete(g.sessions, m.id)
 	}
 	if slices.ContainsFunc(removed, func(m *streamsMember) bool { return m.endpoint != nil }) {
-		g.endpointEpoch++
+		g.endpointEpoch++ // the group's list of endpoints for interactive queries has changed
 	}
-	g.endShutdownIfLast(removed...)
+	g.endShutdownIfLast(removed...) // a request to shut down the application ends with its last running member
 	// g.members still includes the removed members, until the records are replayed.
 	if len(removed) == len(g.members) {
 		g.write(streamsTargetEpochKey, "", encodeEpochValue(next.epoch), out) // an empty group needs no assignment

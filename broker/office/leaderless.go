@@ -156,6 +156,7 @@ func (o *Office) LeaderlessResponse(req kmsg.Request, view controller.View, now 
 		resp, _ := view.Answer(req) // runs the read-only handler of DescribeQuorum
 		return resp
 	}
+	// If the cause is that voters have lost their data directories, the message says that instead.
 	if loss := o.outsiders.Loss(now); loss != nil {
 		return wire.ErrorResponse(req, fmt.Errorf("%w: no active controller, so the request was not applied: %s", wire.ErrTimedOut, loss.Cause()))
 	}

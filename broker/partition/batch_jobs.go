@@ -11,8 +11,8 @@ const (
 	// maxBatchJobs is how many jobs may work on produced batches at once. They share a queue with reads, so
 	// the limit leaves one of a server's default number of reader goroutines free.
 	maxBatchJobs = 3
-	// maxBatchJobBytes bounds the batches that these jobs have made and storage has not
-	// written yet. Admission does not cover them, since a batch can grow without limit.
+	// maxBatchJobBytes bounds the recompressed batches that storage has not written yet. The memory that the transport
+	// reserves for a request does not cover them, since they can be far larger than the request.
 	maxBatchJobBytes = 32 << 20
 )
 
@@ -34,8 +34,9 @@ type batchJob struct {
 	done    func(job.Result, Moment, *Out)
 }
 
-// A reservation is a part of maxBatchJobBytes. It is taken when its job starts and
-// returned when its last user is done.
+// A reservation is the part of maxBatchJobBytes for one recompressed batch. It is taken when its job starts, and
+// returned when users drops to 0. users is a reference count that starts at 1. produceSlot.pin raises it to keep the
+// batch in memory for a further use, such as its append.
 type reservation struct {
 	bytes int64
 	users int

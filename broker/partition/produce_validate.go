@@ -35,6 +35,7 @@ func (h *produceHandler) validate(p *Partition, r *pendingProduce, data wire.Pro
 	if err := p.checkWritable(r.acks); err != nil {
 		return err
 	}
+	// pawl backup restore has not finished with the topic.
 	if p.topic.Config.Restoring {
 		return errRestoring
 	}
@@ -55,8 +56,8 @@ func (h *produceHandler) validate(p *Partition, r *pendingProduce, data wire.Pro
 // [base, next) of the original, and for a new batch -1. It also rejects a non-transactional batch from a
 // producer with an open transaction.
 func (h *produceHandler) checkSequence(p *Partition, r *pendingProduce, b producer.Batch) (base, next record.Offset, err error) {
-	// A producer that the partition does not know must start at sequence 0 if it cannot have written here
-	// before, and under transaction version 2, where every transaction does so.
+	// A producer that the partition does not know must start at sequence 0 in two cases: if it cannot have written here
+	// before, and under transaction version 2 (KIP-890), where every transaction starts at 0.
 	isTransactionV2 := b.Transactional && r.resp.Version >= implicitAddVersion
 	mustStartAtZero := h.firstSequences.mustStartAtZero(p, b.ID) || isTransactionV2
 	base, next, err = p.producers.Check(b, mustStartAtZero)

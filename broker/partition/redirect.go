@@ -22,7 +22,8 @@ func isStaleLeaderError(err error) bool {
 	return errors.Is(err, replica.ErrNotLeader) || errors.Is(err, replica.ErrFencedEpoch)
 }
 
-// leaderOf returns a partition's leader as far as this broker knows.
+// leaderOf returns a partition's leader as far as this broker knows. p is the local replica, or nil if there is none.
+// The partition is then looked up in the metadata by topic name or, if name is empty, by topic id.
 func (c *catalog) leaderOf(p *Partition, id metadata.TopicID, name string, index int32) (metadata.NodeID, record.LeaderEpoch) {
 	if p != nil {
 		return p.replica.Leader(), p.replica.Epoch()
@@ -49,6 +50,7 @@ func (pr *partitionReader) addLeader(res *readResult, err error, e *session.Entr
 	if leader == metadata.NoNode || leader == pr.table.node.Self {
 		return
 	}
+	// FetchMore has all the rarely used fields of the response, so the two unrelated ones must be set to "none".
 	res.more = &wire.FetchMore{
 		Diverging:   wire.Divergence{Epoch: record.NoEpoch},
 		Leader:      leader,

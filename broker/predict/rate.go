@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// This file estimates rates, such as the growth of a log, for forecasts to extrapolate. It uses fixed-point integers
+// instead of floats, so that the results are deterministic.
+
 const (
 	// fixedPointOne is 1 in fixed-point values.
 	fixedPointOne = 1 << 16
@@ -91,7 +94,8 @@ func (r *rate) sustained() int64 {
 // blockWindows is the length of the blocks of a steadyRate.
 const blockWindows = 10
 
-// steadyRate is a rate that does not extrapolate a single step, such as a copied file.
+// steadyRate is a rate that does not extrapolate a one-time jump, as when a large file is copied onto the disk. It
+// groups the windows into blocks, and requires growth in two of the last three.
 type steadyRate struct {
 	rate
 	blocks       [3]int64 // the mean rates of the latest blocks
@@ -108,7 +112,7 @@ func (r *steadyRate) observe(value int64) {
 	}
 }
 
-// sustained caps the rate at twice the median of the last three blocks, which ignores a step in one.
+// sustained caps the rate at twice the median of the last three blocks, which ignores a jump in one of them.
 func (r *steadyRate) sustained() int64 {
 	blocks := r.blocks // a copy, because lowerMedian sorts
 	return max(0, min(r.rate.sustained(), 2*lowerMedian(blocks[:])))

@@ -7,7 +7,8 @@ import (
 )
 
 const (
-	// horizonWindows is how far forecasts look, in windows: 30 days by default.
+	// horizonWindows is how far forecasts look: 30 days by default. All times in this file count windows. A window is
+	// the interval between two observations of the node, by default a minute.
 	horizonWindows = 30 * 24 * 60
 	// Never is the score of a forecast that finds no failure within the horizon.
 	Never = 1 << 40

@@ -12,8 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// AlterRemoteLog asks the active controller to commit the next states of tiered partitions that the sender leads. It
-// needs metadata.LevelObjectStorage, and is safe to repeat.
+// AlterRemoteLog asks the active controller to commit a new metadata.RemoteLog, the start offset and list of uploaded
+// objects, for tiered partitions that the sender leads. It needs the feature level metadata.LevelObjectStorage, and is
+// safe to repeat.
 type AlterRemoteLog struct {
 	privateAPI
 	Node        metadata.NodeID

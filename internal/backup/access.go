@@ -18,7 +18,8 @@ import (
 // aclsPerRequest keeps a request below the controller's limit on one change.
 const aclsPerRequest = 1000
 
-// describeUsers returns the SCRAM credentials with their keys.
+// describeUsers returns the SCRAM credentials with their keys. Kafka's API does not reveal keys, so the request asks
+// for them with ExportKeys, a tagged field of pawl. A cluster that returns none does not support backups.
 func (c *client) describeUsers() (users []User, err error) {
 	req := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
 	backupwire.ExportKeys.Set(&req.UnknownTags)
@@ -67,6 +68,8 @@ func (c *client) addUsers(users []User) error {
 
 func (u User) fingerprint() string { return fmt.Sprintf("%q %d %x", u.Name, u.Mechanism, u.StoredKey) }
 
+// addUser creates one credential. The backup has no salted password, only the two keys derived from it. The tagged
+// field ImportKeys tells pawl that SaltedPassword holds those keys instead.
 func (c *client) addUser(u User) error {
 	upsertion := kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
 		Name: string(u.Name), Mechanism: u.Mechanism, Iterations: u.Iterations, Salt: u.Salt, SaltedPassword: slices.Concat(u.StoredKey, u.ServerKey),

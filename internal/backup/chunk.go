@@ -21,7 +21,7 @@ func (r repository) getBatches(c Chunk) ([]record.Batch, error) {
 	return decodeChunk(c, data)
 }
 
-// decodeChunk splits a chunk into batches, which share data. An error matches objstore.ErrCorrupt.
+// decodeChunk splits the bytes of a chunk into batches, without copying them. Any error wraps objstore.ErrCorrupt.
 func decodeChunk(c Chunk, data []byte) (batches []record.Batch, err error) {
 	next := c.Base
 	for rest := data; len(rest) > 0; {
@@ -44,8 +44,8 @@ func decodeChunk(c Chunk, data []byte) (batches []record.Batch, err error) {
 	return batches, nil
 }
 
-// uncommitted has, by producer, the transactions that must be dropped although a chunk with their batches does not show
-// it: those that are aborted in a later chunk, and those still open at the end of the backup.
+// uncommitted lists, by producer, the transactions that are aborted in a later chunk than the one they begin in, or are
+// still open at the end of the backup. It decides whether to drop a batch whose marker is not in the same chunk.
 type uncommitted map[record.ProducerID][]Transaction
 
 func uncommittedOf(p *Partition) uncommitted {
@@ -56,6 +56,7 @@ func uncommittedOf(p *Partition) uncommitted {
 		}
 	}
 	for _, t := range p.Open {
+		// An open transaction has no marker, so all later batches of its producer belong to it.
 		t.Marker = math.MaxInt64
 		u[t.Producer] = append(u[t.Producer], t)
 	}

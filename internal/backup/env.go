@@ -86,8 +86,8 @@ func retriable(err error) bool {
 	return (isTransient || kerr.IsRetriable(err)) && !errors.Is(err, ErrGaveUp)
 }
 
-// retry calls attempt until it succeeds, fails with an error that isRetriable rejects, or has used up RetryFor. One
-// attempt uses at most a quarter of that, since a long one has usually made progress.
+// retry calls attempt until it succeeds, fails with an error that isRetriable rejects, or has used up RetryFor. However
+// long an attempt takes, it counts as at most a quarter of RetryFor, since a long one has usually made progress.
 func (e *Env) retry(isRetriable func(error) bool, attempt func() error) error {
 	used := time.Duration(0)
 	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
@@ -174,7 +174,7 @@ func (m *meter) throttle(bytes int64) error {
 	return m.env.Sleep(wait)
 }
 
-// bytes returns the total of add.
+// bytes returns the sum of the bytes passed to add.
 func (m *meter) bytes() int64 {
 	m.env.Lock()
 	defer m.env.Unlock()

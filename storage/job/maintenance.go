@@ -93,8 +93,8 @@ func commitEdits(store *storage.Store, jobs []Job) []Result {
 		if !ok || seen[e.logID()] || bytes >= maxGroupBytes {
 			break
 		}
-		// Only a RaiseStart has a journal record of significant size, because of its partition snapshot,
-		// which is the field Deleted.
+		// Only a RaiseStart has a journal record of significant size. Its field Deleted is a snapshot of the
+		// partition's state at the new start offset.
 		if raise, ok := j.(RaiseStart); ok {
 			bytes += len(raise.Deleted)
 		}

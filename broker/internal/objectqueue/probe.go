@@ -16,9 +16,11 @@ const (
 	retryGrace = 5 * time.Second
 )
 
-// probe periodically checks that the store responds, and that it is this cluster's.
+// probe periodically checks that the store responds, and that it is this cluster's. A cluster claims a store by writing
+// a marker object that names the cluster and a random store id. Each probe looks for that marker, and writes it if the
+// store is unclaimed and the cluster has no objects yet.
 type probe struct {
-	task    claimTask
+	task    claimTask        // does the check; task.want is the id given to RequireStore
 	running objstore.TaskID  // or 0
 	owned   bool             // the store is known to be this cluster's, so tasks may run
 	store   objstore.StoreID // from the last probe that succeeded
@@ -42,7 +44,8 @@ func (q *Queue) RequireStore(id objstore.StoreID) {
 // StoreID returns the id of the node's store, or 0 if that is not known yet.
 func (q *Queue) StoreID() objstore.StoreID { return q.probe.store }
 
-// nextProbe returns when the next probe starts, or clock.Never while one runs.
+// nextProbe returns when the next probe starts, or clock.Never while one runs. While probes succeed, one starts early
+// for a failing class that no longer gets tasks, so that the probe can end the failure of that class.
 func (q *Queue) nextProbe() clock.Instant {
 	if q.probe.running != 0 {
 		return clock.Never

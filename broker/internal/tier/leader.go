@@ -15,7 +15,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// retryDelay is the pause after a failure that the queue of the object store does not back off from.
+// retryDelay is the pause after a failed task. It does not apply if the store has failed as a whole, because the queue
+// of store tasks then backs off by itself.
 const retryDelay = time.Second
 
 // A leader is the state of one partition in one leader epoch. The partition is tiered, or has been.
@@ -26,6 +27,10 @@ const retryDelay = time.Second
 //  1. A task writes it to the store. Its nonce, the random part of its ID, is in uploading or folding.
 //  2. It is in uploaded or manifest, and is proposed to the controller. It stays there while a proposal may still commit.
 //  3. The metadata has it, so it is part of remote.
+//
+// An object that expires or is never committed is garbage. It is removed by a sweep, which lists the keys under a
+// prefix and deletes those that the metadata does not need. Every object belongs to a generation, which counts how
+// often tiering was disabled for the partition. Only the objects of the current generation are valid.
 type leader struct {
 	m     *Manager
 	id    storage.LogID
@@ -34,19 +39,20 @@ type leader struct {
 	tiered bool
 	// remote is the committed state, and never nil.
 	remote *metadata.RemoteLog
-	// proposal is the next version of remote, or nil. It is repeated until the version changes.
+	// proposal is the next version of remote, or nil. It is sent to the controller again and again until remote.Version
+	// changes.
 	proposal *metadata.RemoteLog
 	// wantedStart is the log start offset that retention or DeleteRecords calls for.
 	wantedStart record.Offset
 
-	// uploaded continues remote with data objects that are in the store.
+	// uploaded lists the data objects that are in the store but not committed yet. They follow those of remote.
 	uploaded []remotelog.Object
 	// manifest is a manifest in the store that can replace some of remote.Objects, or nil.
 	manifest *remotelog.Object
 	// uploading and folding are the nonces of the running tasks that add to uploaded and that write a manifest, or 0.
 	uploading, folding uint64
 
-	// err is why the last upload failed, unless the store did.
+	// err is why the last upload failed. It is not set for a failure of the whole store.
 	err error
 	// corruption is the last failure to read one of the objects.
 	corruption corruption
@@ -69,7 +75,7 @@ func newLeader(m *Manager, id storage.LogID, epoch record.LeaderEpoch) *leader {
 
 func (l *leader) partition() remotelog.Partition { return remotelog.Partition(l.id) }
 
-// touch has the next Flush advance the leader.
+// touch marks the leader as due, so that the next Manager.Flush calls advance.
 func (l *leader) touch() {
 	if !l.isDue && !l.resigned {
 		l.isDue, l.m.hasWork = true, true
@@ -77,7 +83,7 @@ func (l *leader) touch() {
 	}
 }
 
-// wake has the leader advance at a future time.
+// wake schedules a call of advance. It ignores a time that has passed, or is later than the one already scheduled.
 func (l *leader) wake(at clock.Instant) {
 	if at > l.m.at.Now && at < l.wakeAt {
 		l.wakeAt = at
@@ -168,10 +174,11 @@ func (l *leader) advance() {
 		l.sweepAt = now.Add(min(m.settings.taskInterval, m.settings.sweepInterval))
 	}
 	if local, ok := l.localLog(); ok {
-		if now >= l.sweepAt && local.Settled {
+		if now >= l.sweepAt && local.Settled { // the high watermark covers the earlier epochs
 			l.sweepAt = now.Add(m.settings.sweepInterval)
 			m.sweeper.sweep(l.partition().Prefix())
 		}
+		// Apply retention only if the topic's configuration is known to be up to date.
 		if l.tiered && local.MetadataRecent {
 			l.wantedStart = max(l.wantedStart, l.expiredBelow(local))
 		}
@@ -231,7 +238,8 @@ func (l *leader) accepts(generation int32) bool {
 	return !l.resigned && generation == l.remote.Generation
 }
 
-// taskFailed delays the next task after an error, and reports it unless the store has failed as a whole.
+// taskFailed records a task's error and delays the next task. Two errors are only counted: a failure of the whole
+// store, and ErrGone, which means that the local log was truncated or deleted while the task read it.
 func (l *leader) taskFailed(err error) {
 	l.m.stats.UploadFailures++
 	if objstore.StoreFailed(err) || errors.Is(err, storage.ErrGone) {

@@ -150,6 +150,7 @@ func (f *Flags) Load(environ []string) (Serve, error) {
 			return Serve{}, err
 		}
 	}
+	// PAWL_CONFIG_DIR may name a directory with a further server.properties, such as one mounted into a container.
 	if err := l.applyMountedFile(variables[configDirVariable]); err != nil {
 		return Serve{}, err
 	}
@@ -200,7 +201,7 @@ type loader struct {
 	// listenerSettings is every value given for listeners and advertised.listeners,
 	// including overridden ones.
 	listenerSettings []setting
-	imageClusterID   string      // the variable CLUSTER_ID
+	imageClusterID   string      // the variable CLUSTER_ID of Apache Kafka's container image
 	bitnami          *bitnamiEnv // nil unless the environment is for Bitnami's image
 	forbidsPlaintext bool        // the variable ALLOW_PLAINTEXT_LISTENER is no
 }

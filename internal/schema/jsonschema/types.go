@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// typeSet is a set of JSON types. "number" is split into two disjoint types.
+// typeSet is a set of JSON Schema types. Every "integer" is also a "number", so "number" has two bits: typeInteger, and
+// typeFraction for all other numbers. A schema has no name for typeFraction alone.
 type typeSet uint8
 
 const (
@@ -21,7 +22,7 @@ const (
 	allTypes   = typeObject<<1 - 1
 )
 
-// typeNames has "number" before its parts.
+// typeNames lists "number" before "integer", so that typeSet.names describes a set with both bits as "number".
 var typeNames = []struct {
 	name  string
 	types typeSet
@@ -42,7 +43,7 @@ func typesNamed(names []string) typeSet {
 	return types
 }
 
-// typeOf returns typeNumber for every number.
+// typeOf returns the type of a decoded JSON value. It returns typeNumber for every number, even an integer.
 func typeOf(value any) typeSet {
 	switch value.(type) {
 	case bool:

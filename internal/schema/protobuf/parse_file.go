@@ -26,8 +26,8 @@ type unlinkedFile struct {
 	mapEntries []*descriptorpb.DescriptorProto
 }
 
-// parseFile parses either form of a file. No .proto file is valid base64, because every declaration
-// has a semicolon or a brace.
+// parseFile parses a schema that is either the text of a .proto file or a FileDescriptorProto in base64. The two cannot
+// be confused, because every declaration in a .proto file has a semicolon or a brace, which base64 lacks.
 func (l *loader) parseFile(name, text string) (unlinkedFile, error) {
 	trimmed := strings.TrimSpace(text)
 	if trimmed == "" {
@@ -115,7 +115,8 @@ func (l *loader) parseText(name, text string) (unlinkedFile, error) {
 	return file, nil
 }
 
-// removeMapEntryOptions adds the messages that it changes to entries.
+// removeMapEntryOptions removes "option map_entry = true" from a message and those nested in it, and adds the messages
+// that had the option to entries.
 func removeMapEntryOptions(message *ast.MessageNode, entries map[ast.Node]bool) {
 	if slices.ContainsFunc(message.Decls, isMapEntryOption) {
 		entries[message] = true
@@ -136,6 +137,7 @@ func isMapEntryOption(declaration ast.MessageElement) bool {
 	return option.Name.Parts[0].Value() == "map_entry" && option.Val.Value() == ast.Identifier("true")
 }
 
+// findMapEntries adds to f.mapEntries the descriptors of the messages whose syntax nodes are in entries.
 func (f *unlinkedFile) findMapEntries(messages []*descriptorpb.DescriptorProto, entries map[ast.Node]bool) {
 	for _, message := range messages {
 		if entries[f.MessageNode(message)] {

@@ -45,7 +45,8 @@ const maxEntriesPerStep = 50
 // member exactly once, with its current incarnation.
 func (c *Cluster) quorumDifference() string {
 	members := c.Machines[0].Node.Quorum().Members()
-	// The number of voters must be the configured one, unless the run has clients that change the voters.
+	// The number of voters must be the configured one, unless the run has clients that change the voters. Operators and
+	// Hasty count the two kinds of such clients.
 	votersMayChange := c.Config.Operators != 0 || c.Config.Hasty != 0
 	if !votersMayChange && int64(len(c.Machines[0].Voters())) != c.Config.Voters {
 		return fmt.Sprintf("the quorum is %v, want %d voters", members, c.Config.Voters)

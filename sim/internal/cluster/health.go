@@ -83,8 +83,8 @@ func (m *Machine) isSoleVoterWithID() bool {
 	return entries == 1
 }
 
-// LivenessWaived reports whether progress can no longer be required: the run has failed,
-// or faults have destroyed more than the cluster can repair.
+// LivenessWaived reports whether progress can no longer be required: the run has failed, or faults have destroyed more
+// than the cluster can repair. It records the latter case for LivenessEverWaived.
 func (c *Cluster) LivenessWaived() bool {
 	if c.Failed() {
 		return true
@@ -141,7 +141,7 @@ func (c *Cluster) OffsetsCorrupt() bool {
 
 // HoldsLastCopy reports whether one of this node's partitions has no other replica with all committed
 // records. Such a replica is in the ISR or the ELR, still has its disk, and is not offline, whether or not
-// the metadata says so yet. Lossy topics are ignored.
+// the metadata says so yet. Topics that may lose records in unclean elections (LossyTopics) are ignored.
 func (m *Machine) HoldsLastCopy() bool {
 	c := m.cluster
 	for p := range c.Check.Newest().PartitionsOf(m.NodeID()) {

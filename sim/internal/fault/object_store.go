@@ -21,6 +21,8 @@ func init() {
 		"For up to 3 s some puts and deletes time out, and take effect before that or up to 2 s later")
 }
 
+// registerStoreFault registers a fault that half of the runs with an object store enable. It makes no partition
+// unavailable, so it is unpaced: it does not wait for clients to make progress after earlier faults.
 func registerStoreFault(name string, inject func(*occurrence), description string) {
 	register(faultspec.Spec{Name: name, Description: description, OneIn: 2, IntervalsMillis: []int64{1500, 5000}, NeedsStore: true},
 		kind{inject: inject, clusterWide: true, disturbs: noNode, unpaced: true})

@@ -63,7 +63,9 @@ func notifierOutage(e *env) {
 	}
 }
 
-// awaitAlerts reports a violation if done does not come true in time, and returns whether to continue.
+// awaitAlerts runs the simulation until done is true, and returns whether the scenario should continue. A timeout is
+// reported as a violation with the text what, which ends the run, so the result is then false. The result is also
+// false, without a violation, if faults have destroyed so much that progress cannot be required (LivenessWaived).
 func awaitAlerts(e *env, what string, done func() bool) bool {
 	inTime := e.RunUntil(cluster.HealLimit, done)
 	if !inTime && !e.Ended() && !e.LivenessWaived() {

@@ -8,7 +8,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// maxDeleteDelayMillis is the longest file deletion delay that scenarios wait for.
+// maxDeleteDelayMillis is the longest file deletion delay that scenarios wait for. A run's delay,
+// log.segment.delete.delay.ms, is Config.FreeMillis.
 const maxDeleteDelayMillis = 1000
 
 // reclaimSpace checks that obsolete files are removed although nothing is appended.
@@ -17,6 +18,8 @@ func reclaimSpace(e *env) {
 		return
 	}
 	obsolete := ""
+	// earlierFiles is nil until the last period of waiting. From then on, compaction output that is not in it does not
+	// count as obsolete.
 	var earlierFiles observer.FileSet
 	noObsoleteFiles := e.RateLimited(func() bool {
 		for _, m := range e.Machines {
@@ -54,15 +57,16 @@ func reclaimSpace(e *env) {
 // leak.
 func findLeaks(e *env) {
 	const warmUpRounds, measuredRounds = 3, 5
-	// Some memory is held until the checkpoint that deletes the files.
+	// A node holds some memory of a deleted topic until its files are deleted, so a long deletion delay would look like
+	// a leak.
 	if e.LivenessWaived() || len(e.Machines) == 1 || !e.AllServing() || e.Config.FreeMillis > maxDeleteDelayMillis {
 		return
 	}
 	e.Count("the same again and again")
 	sizes := make([]map[string]int, len(e.Machines))
-	growth := make([]map[string]int, len(e.Machines)) // consecutive rounds
+	growth := make([]map[string]int, len(e.Machines)) // by node and field: in how many rounds in a row it has grown
 	for round := range warmUpRounds + measuredRounds {
-		probe := e.newProbe()
+		probe := e.newProbe() // a client with a new topic and group
 		probe.CreateTopic()
 		probe.Write()
 		probe.CheckGroupOffsets() // commit offsets for a group, and delete the group

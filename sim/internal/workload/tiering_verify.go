@@ -1,6 +1,7 @@
 package workload
 
-// This file has the final checks of tiered topics.
+// This file has the final checks of tiered topics. Those include topics of other workloads. w.own runs the clients of
+// this workload's own topic, tieredTopic, which some runs do not have.
 
 import (
 	"cmp"
@@ -82,7 +83,8 @@ func (w *tieringWorkload) forEachTiered(f func(history.Partition, storage.LogID,
 func (w *tieringWorkload) awaitSettled() {
 	s := w.set
 	s.AwaitConvergence()
-	// Limits by time must have taken effect on the records with timestamps up to horizon. After a clock fault, on none.
+	// Time-based limits, such as retention.ms, must take effect on the records with timestamps up to horizon. After a
+	// clock fault horizon stays 0, so that this is required of no record.
 	var horizon record.Timestamp
 	if s.Clocks.Reliable() {
 		horizon = s.Clocks.Now() + 1000 // the keyed producers' clocks are ahead
@@ -117,8 +119,8 @@ func (w *tieringWorkload) maxManifestObjects() int {
 	return objects
 }
 
-// await reports a violation of check unless pending returns "". Small objects take long, so the time limit starts
-// again for as long as some remote log advances.
+// await waits until pending, which describes unfinished work, returns "". On a timeout it reports a violation of check.
+// Uploading a log in small objects takes long, so the time limit starts again for as long as some remote log advances.
 func (w *tieringWorkload) await(check string, pending func() string) {
 	s := w.set
 	progress := func() (sum record.Offset) {
@@ -139,7 +141,8 @@ func (w *tieringWorkload) await(check string, pending func() string) {
 	}
 }
 
-// awaitNoGarbage waits until the store has only objects that partitions need, after the last late write.
+// awaitNoGarbage waits until the store has only objects that partitions need. It first waits out the store's faults,
+// because a write that has timed out may still take effect.
 func (w *tieringWorkload) awaitNoGarbage() {
 	s := w.set
 	s.RunFor(max(0, s.Objects.DisturbedUntil()-time.Duration(s.Kernel.Now())))
@@ -184,7 +187,8 @@ var uploadEverything = map[string]string{
 	"local.retention.ms": "-2", "local.retention.bytes": "0", "remote.copy.lag.ms": "0", "remote.copy.lag.bytes": "-1",
 }
 
-// readFromStore has a topic's records uploaded and removed from the disks, and compares a scan with the model.
+// readFromStore waits until a topic's records are uploaded and removed from the disks. It then consumes the topic and
+// compares it with the checker's model of its records, unless disk corruption was injected (Check.Rotten).
 func (w *tieringWorkload) readFromStore(t keyed.Topic) {
 	s := w.set
 	w.alter(t, uploadEverything)

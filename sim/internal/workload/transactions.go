@@ -65,7 +65,7 @@ func transactional(s *Set) hooks {
 		HasLeader:          s.hasLeader,
 		BuildBatch:         w.buildBatch,
 		Count:              w.countEvent,
-		MayReadStale:       func() bool { return s.Check.Beyond },
+		MayReadStale:       func() bool { return s.Check.Beyond }, // clocks have drifted beyond the supported bound
 	}
 	w.load.Timeout = max(w.load.Timeout, 200*time.Millisecond) // a request may need several commits
 
@@ -79,7 +79,7 @@ func transactional(s *Set) hooks {
 		w.load.Outputs = append(w.load.Outputs, t.Partition())
 	}
 	for _, t := range topics {
-		s.CleanupTopics[t.Name] = true // the ledger needs their models
+		s.CleanupTopics[t.Name] = true // the checker then keeps a model of the topic's records, which the ledger reads
 	}
 
 	// The ledger is shown every batch that a high watermark passes.
@@ -163,8 +163,8 @@ func (w *txnWorkload) countEvent(event string) {
 	w.set.Count("transactions: " + event)
 }
 
-// connect returns new connections. Under load they come from the shared client hosts in turn. After the
-// faults they come from the probe's host, with the probe's request timeout.
+// connect returns new connections. Under load they come from the shared client hosts in turn. After the faults they use
+// the host and the request timeout of the probe, the client that checks the healed cluster.
 func (w *txnWorkload) connect() *kafka.Cluster {
 	if w.set.FaultsEnded {
 		return w.connectFrom(w.set.probeHost(), liveness.ClientTimeout)
@@ -224,6 +224,7 @@ func (w *txnWorkload) start() {
 
 func (w *txnWorkload) startClients() (clients []backgroundClient) {
 	const pause = 20 * time.Millisecond
+	// Some runs replace the first two transactional ids with unusual ones that a broker could mishandle or confuse.
 	ids := w.set.boundary().IDs(w.set.Kernel.Stream("transactional ids"), [2]string{"writer-0", "writer-1"})
 	for i, name := range numberedNames("txn-writer", w.set.Config.Transactions.Writers) {
 		// (i+1)/2 gives the second and third writers the same transactional id, so they fence each other.

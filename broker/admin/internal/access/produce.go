@@ -21,7 +21,8 @@ const recordOverheadBytes = 32
 // hash of the key, as in Kafka's Java client, or without a key at random. A record that fails because ctx has
 // ended may have been written.
 //
-// A broker rejects a whole batch for one bad record. Produce then sends the others again, so that it fails alone.
+// A broker rejects a whole batch for one bad record. Produce then sends the other records again, so that only the bad
+// one fails.
 func (c Caller) Produce(ctx context.Context, records ...*kgo.Record) []error {
 	if len(records) == 0 {
 		return nil
@@ -126,7 +127,8 @@ func (p *producer) send(ctx context.Context, client *kgo.Client, records []*kgo.
 	return rejected
 }
 
-// isRejection reports whether another record in the batch, or the client's outdated metadata, can cause an error.
+// isRejection reports whether a record that failed with err is worth sending again, because the cause may be another
+// record in its batch or the client's outdated metadata.
 func isRejection(err error) bool {
 	for _, rejection := range []error{kerr.InvalidRecord, kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.UnknownTopicID} {
 		if errors.Is(err, rejection) {

@@ -11,6 +11,10 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
+// This file adapts the checker's time limits to tiered storage. A node must respond to a request within request.limit,
+// once everything in request.scope is quiet. Something is quiet when it has had time to recover from its last
+// disturbance, such as a fault. c.Objects is the simulated object store, or nil if the run has none.
+
 const (
 	// storeBackoff is the longest time for which a node leaves the object store alone after a failure.
 	storeBackoff = 2 * time.Second
@@ -54,8 +58,8 @@ func (c *checker) hasRemoteLog(name partitionName) bool {
 	return ok && (topic.Tiered() || image.RemoteLog(topic.ID, name.index) != nil)
 }
 
-// storeQuiet returns the time from which no disturbance explains a slow read from the object store. Reads have no bound if a
-// quota or a small cache makes them take turns.
+// storeQuiet returns the time from which the object store is quiet, or 0 if it was never disturbed. If a quota or a
+// small cache makes reads wait for each other, their time has no bound, so the store never counts as quiet.
 func (d *disturbances) storeQuiet() clock.Instant {
 	if cfg := d.cluster.Config.Tiering; cfg.BytesPerSecond > 0 || cfg.CacheBytes > 0 {
 		return d.notQuiet()
@@ -66,8 +70,8 @@ func (d *disturbances) storeQuiet() clock.Instant {
 	return 0
 }
 
-// logStartQuiet returns the time from which no disturbance explains an outdated log start offset on a follower. That of a tiered
-// partition comes from the metadata, and so also depends on the quorum.
+// logStartQuiet returns the time from which no disturbance explains an outdated log start offset on a follower. A
+// tiered partition takes its log start offset from the metadata, so the quorum must be quiet too.
 func (d *disturbances) logStartQuiet(p *metadata.Partition, follower metadata.NodeID) clock.Instant {
 	if d.cluster.Check.Newest().RemoteLog(p.Topic, p.Index) != nil {
 		return max(d.partitionQuiet(p), d.quorumQuiet(follower))

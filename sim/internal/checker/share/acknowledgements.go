@@ -9,9 +9,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file checks acknowledgements in two steps. addAcks runs when the request arrives: it notes who held each record's
-// lock, and applies the acknowledgements to the model. endAcks runs with the response: it checks a success against those
-// notes (confirm), and undoes the acknowledgements if the error says that none was applied (undoAck).
+// This file checks acknowledgements in two steps. addAcks runs when the request arrives: it notes who held each
+// record's lock, and applies the acknowledgements to the model. endAcks runs with the response: it checks a success
+// against those notes (confirm), and undoes the acknowledgements if the error says that none was applied (undoAck).
+//
+// An exchange is one ShareFetch or ShareAcknowledge request, from its arrival to its response. The model is the
+// checker's own account of each record, kept in a stateEpoch, which lasts from one reset of the group's offsets to the
+// next. It has only the locks that a member certainly holds, so a node may have more. The stored state is what the
+// share coordinator has written. A record is finished once it is stored as acknowledged or archived, or is below the
+// start offset.
 
 // AckType is the type of an acknowledgement in the protocol.
 type AckType int8
@@ -29,7 +35,7 @@ const (
 type partitionAcks struct {
 	partition *partition
 	epoch     *stateEpoch // nil if the node had not loaded the share partition, which then has no locks
-	by        leader
+	by        leader      // the process and the epochs under which the node led the partition
 	list      []ack
 }
 
@@ -106,6 +112,7 @@ func (c *Checker) undoAck(x *Exchange, acks *partitionAcks, a ack) {
 	r := e.record(a.offset)
 	r.countAck(a.kind, -1)
 	wasHeld := a.lock.session == x.session
+	// Restore the lock, unless a later request of the member or a closed connection may have ended it meanwhile.
 	if wasHeld && r.lock == (lock{}) && !x.isDisturbed() {
 		r.lock = a.lock
 	}
@@ -115,8 +122,9 @@ func (c *Checker) undoAck(x *Exchange, acks *partitionAcks, a ack) {
 	}
 }
 
-// confirm checks an acknowledgement that has succeeded. One of a record below the start offset succeeds without
-// effect.
+// confirm checks an acknowledgement that has succeeded. Acknowledging a record below the start offset succeeds without
+// effect. So confirm ignores the records that the start offset can pass without a delivery: those below its initial
+// value, and those that the group may skip, such as transaction markers.
 func (c *Checker) confirm(x *Exchange, acks *partitionAcks, a ack) {
 	p, e, by := acks.partition, acks.epoch, acks.by
 	r := e.record(a.offset)
@@ -145,7 +153,8 @@ func (c *Checker) confirm(x *Exchange, acks *partitionAcks, a ack) {
 }
 
 // checkAckStored checks that a confirmed Accept or Reject is in the stored state, and that its leader had not been
-// fenced before the request arrived.
+// fenced before the request arrived. The record must be finished, or be Archiving, which means that only its dead
+// letter remains to be written.
 func (c *Checker) checkAckStored(x *Exchange, acks *partitionAcks, a ack) {
 	p, e, by := acks.partition, acks.epoch, acks.by
 	r := e.record(a.offset)

@@ -7,7 +7,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
-// This file has the methods with which scenarios control and inspect a member.
+// This file has the methods with which scenarios control and inspect a member. A member simulates a consumer process.
+// m.crash ends that process without telling the coordinator, and m.scheduleTurn schedules its next action, which after
+// a crash is to start again.
 
 // StopMisbehaving makes the member behave correctly from now on. With exit, its process ends for good.
 func (m *Member) StopMisbehaving(exit bool) {
@@ -33,12 +35,12 @@ func (m *Member) Describe() string {
 		m.number, m.identity.ID, m.cfg.InstanceID, m.cfg.ConsumerProtocol, m.state, m.generation, m.owned, m.revoking, m.ended)
 }
 
-// Stalled reports whether the member is stalled before SyncGroup.
+// Stalled reports whether the member is withholding its SyncGroup, as if its assignor hung.
 func (m *Member) Stalled() bool { return !m.ended && m.state == memberStalled }
 
 // Resume makes a stalled member send SyncGroup.
 func (m *Member) Resume() {
-	m.requestID++
+	m.requestID++ // cancels the pending request and timer
 	m.state = memberSyncing
 	m.scheduleTurn(0)
 }

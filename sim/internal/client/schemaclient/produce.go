@@ -20,9 +20,10 @@ import (
 var Validated = keyed.Topic{Name: "validated"}
 
 const (
-	// ValidKey is the key of each record in a valid batch. In another batch, the keys name its defect.
+	// ValidKey is the key of each record in a valid batch. In an invalid batch, each key names the batch's defect.
 	ValidKey = "valid"
-	// firstValidatedVariant is above the variants of all other subjects.
+	// A variant is a number that makes a schema distinct without affecting its compatibility. firstValidatedVariant is
+	// above the variants of all other subjects, so that Validated shares no schema with them.
 	firstValidatedVariant = 1000
 )
 
@@ -37,7 +38,8 @@ type Producer struct {
 	ids []int32 // of the schemas whose registration was acknowledged
 }
 
-// Act produces one batch, sometimes after it has registered a schema.
+// Act produces one batch, sometimes after it has registered a schema. Once it has a schema, it registers no more while
+// too many registry writes have an unknown outcome, because each multiplies the work of the checker.
 func (p *Producer) Act(rng *rand.Rand) {
 	p.rng = rng
 	if len(p.ids) == 0 || rng.IntN(3) == 0 && p.load.History.Unresolved() < maxUnresolved {
@@ -49,7 +51,8 @@ func (p *Producer) Act(rng *rand.Rand) {
 
 // produceWithNewSchema registers a schema and uses it at once.
 func (p *Producer) produceWithNewSchema(rng *rand.Rand) {
-	// Sometimes use the next id before it exists. The leader must not cache that it was missing.
+	// Sometimes use the next id before it exists. The leader must not cache that it was missing. The payload has only
+	// one of the two fields, so the batch is invalid even if the id does exist.
 	if rng.IntN(2) == 0 {
 		p.produce("unregistered id", encode(p.load.highestID+1, 0))
 	}
@@ -69,7 +72,7 @@ func (p *Producer) produceWithKnownSchema(rng *rand.Rand) {
 	case 1:
 		p.produce("no prefix", []byte("plain text"), valid)
 	case 2:
-		if p.load.baseID != 0 {
+		if p.load.baseID != 0 { // the id of a schema in schemas.BaseSubject, once one is known
 			p.produce("schema of another subject", valid, encode(p.load.baseID, 2))
 		}
 	default:

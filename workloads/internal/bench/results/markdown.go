@@ -9,10 +9,12 @@ import (
 	"time"
 )
 
-// This file renders a Set of results as Markdown tables. A Row is a workload, not a table row: it gets one
-// table line for each Mode (durability setting) in which it ran, and each system has a column. A table
-// entry is a Figure, which is the median of one metric over all rounds. Empty columns and tables are left
-// out.
+// This file renders a Set of results as Markdown tables. A Row is a workload, not a table row: it gets one table line
+// for each Mode (durability setting) in which it ran, and each system has a column. A table entry is a Figure, which is
+// the median of one metric over all rounds. Empty columns and tables are left out.
+//
+// Besides pawl and Kafka, the systems are "baseline", another build of pawl, and "null", a minimal server that shows
+// the machine's limit.
 
 var metricLabels = map[Metric]string{
 	MBPerSecond: "MB/s", RecordsPerSecond: "records/s", TransactionsPerSecond: "transactions/s",

@@ -10,8 +10,9 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
-// These suites describe and alter the configuration of topics, groups and brokers with boundary
-// values.
+// These suites describe and alter the configuration of topics, groups and brokers with boundary values. s.Send sends a
+// request to both Kafka and pawl, and compares the responses. To validate a change is to send it with ValidateOnly.
+// d.Mostly returns its first value nine times in ten, and otherwise one of the others.
 
 func init() {
 	register(d.Suite{Name: "configs", Weight: 11, Run: alterTopicAndGroupConfigs, Rules: configRules(), Fields: map[string]d.Field{

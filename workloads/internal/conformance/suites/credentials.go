@@ -7,6 +7,10 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
+// These suites send the same requests for SCRAM credentials and SASL logins to Kafka and pawl, and compare the
+// responses. A Rule allows a known difference; with Diverges, that difference ends the sequence of requests.
+// d.Mostly returns its first value nine times in ten, and otherwise one of the others.
+
 func init() {
 	register(d.Suite{Name: "scram-credentials", Weight: 2, Run: administerCredentials, Rules: []d.Rule{
 		{Name: "scram-limits", Field: "AlterUserSCRAMCredentials.Results.ErrorCode", Pawl: "UNACCEPTABLE_CREDENTIAL",
@@ -15,7 +19,8 @@ func init() {
 	register(d.Suite{Name: "sasl", Weight: 1, Run: authenticate})
 }
 
-// breaksSCRAMLimits matches the result for a user whose new credential has a size that pawl rejects.
+// breaksSCRAMLimits matches the result for a user whose new credential has a size that pawl rejects. diff.Keys[0] is
+// the name of the user whose results differ.
 func breaksSCRAMLimits(diff d.Difference) bool {
 	upsertions := diff.Request.(*kmsg.AlterUserSCRAMCredentialsRequest).Upsertions
 	return slices.ContainsFunc(upsertions, func(u kmsg.AlterUserSCRAMCredentialsRequestUpsertion) bool {
