@@ -7,6 +7,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file lists the boundaries of the batches in a region, which is a byte range of a segment file. Share groups need
+// them to send a consumer only the batches whose records it has acquired.
+
 // maxListedBatches bounds the length of a BatchList.
 const maxListedBatches = 8 << 10
 
@@ -49,6 +52,8 @@ func (l *BatchList) add(b ListedBatch, q BatchQuery) (more bool) {
 // FindBatches is like ListBatches, but does no I/O. It reports false if the result cannot be determined from
 // memory.
 func (v View) FindBatches(q BatchQuery) (BatchList, bool) {
+	// A size limit of 0 locates just the first batch. Checking CRCs needs I/O, and so does recognizing the empty
+	// batches that compaction may have left (MayHaveGaps).
 	first, inMemory := v.Find(q.From, q.Limit, 0)
 	if !inMemory || first.Len == 0 || q.Verify || v.MayHaveGaps(q.From) {
 		return BatchList{}, false
@@ -120,7 +125,7 @@ func (v View) ListBatches(q BatchQuery) (BatchList, error) {
 		return list.add(b, q), nil
 	})
 	if err != nil {
-		return BatchList{}, p.goneOr(err)
+		return BatchList{}, p.goneOr(err) // ErrGone if the segment was truncated or deleted meanwhile
 	}
 	return list, nil
 }

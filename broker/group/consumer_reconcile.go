@@ -11,7 +11,7 @@ import (
 // This file adapts a consumer group's members and partitions to package reconcile, which moves a member
 // towards its target assignment (KIP-848).
 
-// progress is a member's state of reconciliation: the fields of its currentAssignmentKey record.
+// progress is a member's state of reconciliation: the fields of its current assignment record in __consumer_offsets.
 type progress = reconcile.Member[partitionSet]
 
 func (m *consumerMember) progress() progress {
@@ -36,9 +36,11 @@ type partitionTarget struct {
 
 func (t *partitionTarget) Epoch() int32 { return t.epoch }
 
-// Diff compares m's partitions with the target. It ignores the target's partitions of topics that the
-// member does not subscribe to.
+// Diff compares m's partitions with the target. Kept and Lost divide them into those in the target and the rest.
+// Available is Kept plus the target's partitions that no other member owns. Diff ignores the target's partitions of
+// topics that the member does not subscribe to.
 func (t *partitionTarget) Diff(m progress) (d reconcile.Diff[partitionSet]) {
+	// Visit each partition that is in either set, without changing them. epoch is that at which the member got p.
 	m.Assigned.mergeWithTarget(t.partitions, func(p partition, epoch int32, isAssigned, inTarget bool) {
 		inTarget = inTarget && t.subscribes(p.topic)
 		switch {

@@ -66,7 +66,7 @@ type State string
 
 // The states.
 const (
-	Pending  State = "pending" // the problem is younger than the rule's For
+	Pending  State = "pending" // the problem has not yet lasted as long as its rule requires (Rule.For)
 	Firing   State = "firing"
 	Resolved State = "resolved"
 )
@@ -103,7 +103,7 @@ type Node struct {
 	Reachable bool  `json:"reachable"`
 	// ControllerOnly is set if the node is not a broker.
 	ControllerOnly bool `json:"controllerOnly,omitempty"`
-	// ReportedAt is when its last report arrived, or 0. Series has that report's values.
+	// ReportedAt is when the node's last health report arrived, or 0. Series has that report's measurements, by name.
 	ReportedAt int64            `json:"reportedAt,omitempty"`
 	Series     map[string]int64 `json:"series,omitempty"`
 	// LogDirs is empty for a node with one data directory. The first holds the metadata log.
@@ -118,7 +118,8 @@ type LogDir struct {
 	Failure string `json:"failure,omitempty"` // why it is offline, if known
 	Full    bool   `json:"full,omitempty"`
 	Stalled bool   `json:"stalled,omitempty"` // writes have stopped completing
-	// Replicas counts the open replicas as of the node's report, or the offline ones.
+	// Replicas counts the open replicas as of the node's report. For an offline directory, it counts the replicas that
+	// the metadata places there.
 	Replicas int `json:"replicas"`
 }
 

@@ -9,11 +9,12 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// partialRetention applies retention within the first segment of a log, while a replica is short of
-// space. Otherwise lowering the retention of a log with one segment would delete nothing.
+// partialRetention applies retention within the first segment of a log, while a replica is short of space. Ordinary
+// retention deletes only whole segments, so lowering the retention of a log with one segment would delete nothing.
+// search starts jobs that find the first offset to keep, and jobDone deletes the records below it.
 type partialRetention struct {
 	table       *Table
-	searches    map[storage.LogID]expirySearch // those whose results still apply
+	searches    map[storage.LogID]expirySearch // the running searches that have not been cancelled
 	outstanding int                            // FindExpired jobs
 }
 
@@ -38,7 +39,7 @@ func (pr *partialRetention) search(at Moment, out *Out) {
 	}
 	for _, p := range t.sortedPartitions() {
 		_, deleting := t.deletions.startJobs[p]
-		// Objects are older than the local records, and must expire first.
+		// Skip a partition that has objects in tiered storage. They hold its oldest records, which must expire first.
 		if !p.replica.IsActiveLeader() || p.offlineErr != nil || deleting || p.hasObjects() {
 			continue
 		}
@@ -47,6 +48,7 @@ func (pr *partialRetention) search(at Moment, out *Out) {
 			continue
 		}
 		// The job looks for the records that are older than the timestamp before, or in excess of retainBytes.
+		// at.Cluster is the wall time that the cluster agrees on.
 		if before, retainBytes, ok := p.cleanupLog().PartlyExpired(at.Cluster); ok {
 			t.lastTicket++
 			pr.outstanding++
@@ -75,7 +77,8 @@ func (pr *partialRetention) hasFullFollower(p *Partition) (full bool) {
 // cancel discards the result of a search in p, because compaction has changed the size of its log.
 func (pr *partialRetention) cancel(p *Partition) { delete(pr.searches, p.logID()) }
 
-// jobDone takes the result of a job.FindExpired. After an error, reads or the scrub find the cause.
+// jobDone takes the result of a job.FindExpired. It ignores errors: if the log is corrupt, a fetch or the scrub, the
+// background verification of logs, finds that too.
 func (pr *partialRetention) jobDone(j job.FindExpired, res job.Result, at Moment, out *Out) {
 	t, search := pr.table, pr.searches[j.Log]
 	pr.outstanding--

@@ -16,9 +16,9 @@ type Status struct {
 	Term    Term
 	Leader  NodeID // or NoNode
 	Commit  Index
-	Members []MemberStatus // by node; the newer incarnation of one after the older
-	Wait    *Wait          // see Quorum.Wait
-	Fork    *Fork
+	Members []MemberStatus // sorted by node, and a node's incarnations (data directories) from old to new
+	Wait    *Wait          // what this restarted node awaits before it votes, if only that prevents a majority
+	Fork    *Fork          // set if a leader has committed entries that contradict this node's
 }
 
 // MemberStatus is a member's replication progress and liveness.

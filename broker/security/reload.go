@@ -12,6 +12,9 @@ import (
 	"time"
 )
 
+// This file reloads TLS key stores and trust stores, both called stores here, when their files change. Certificates can
+// thus be replaced without a restart.
+
 // reloadInterval is the least time between two reads of a store or key set.
 const reloadInterval = time.Second
 

@@ -12,6 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
+// This file is the sending side of a connection. While Conn.Writable is true, the host gets responses from Take,
+// encodes each with AppendTo, writes the bytes, and then passes the responses to Sent.
+
 // maxResponsesPerTake bounds the responses that one Take returns.
 const maxResponsesPerTake = 64
 
@@ -38,6 +41,7 @@ func (r *Response) AppendTo(f *wire.Frame) error {
 // Reusable returns the frame of a Produce request if the host may overwrite it once the response is sent,
 // and otherwise nil.
 func (r *Response) Reusable() []byte {
+	// InUse means that one of the frame's batches is still being written to disk.
 	if r.response.InUse {
 		return nil
 	}

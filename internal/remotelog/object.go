@@ -31,7 +31,7 @@ type ID struct {
 	Level uint8
 }
 
-// Object describes an object. The fields of a manifest summarize the data objects below it.
+// Object is the descriptor of an object. The fields of a manifest summarize the data objects below it.
 type Object struct {
 	ID
 	// Bytes is the size of the record batches.
@@ -42,8 +42,8 @@ type Object struct {
 	FirstEpoch, LastEpoch record.LeaderEpoch
 	// MaxTimestamp is the greatest timestamp of a batch.
 	MaxTimestamp record.Timestamp
-	// Oldest and Newest are the timestamp of the first batch and the time from which retention counts. Where
-	// records have no timestamps, they are the time of the last append to their segment.
+	// Oldest is the timestamp of the first batch. Newest is the time from which retention counts, normally
+	// MaxTimestamp. If the records have no timestamps, both are the time of the last append to their segment.
 	Oldest, Newest record.Timestamp
 }
 

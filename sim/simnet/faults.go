@@ -44,8 +44,8 @@ func (n *Net) AddLatency(from, to Host, extra time.Duration) {
 	p.extraLatency = max(0, p.extraLatency+extra)
 }
 
-// DropLargePackets makes the link from one host to another drop large packets, until every call
-// is undone by PassLargePackets.
+// DropLargePackets makes the link from one host to another a black hole for large packets, until every call is undone
+// by PassLargePackets.
 func (n *Net) DropLargePackets(from, to Host) { n.path(from, to).blackHoles++ }
 
 // PassLargePackets undoes one DropLargePackets.

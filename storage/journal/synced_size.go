@@ -1,7 +1,8 @@
 package journal
 
-// A file's header sector records a size that the file is known to have durably. Without
-// it, a file that was truncated at a group boundary would look complete.
+// A journal file's header sector records its synced size, a size that the file is known to have durably. The rest of
+// the file is a series of groups, each a set of records that become durable together. Without the synced size, a file
+// that was truncated between two groups would look complete.
 
 import (
 	"encoding/binary"

@@ -26,9 +26,9 @@ import (
 type Config struct {
 	Self          metadata.NodeID
 	FetchMaxBytes int64 // Kafka: fetch.max.bytes
-	// LeaderLog is the method of that name of the node's partition table.
+	// LeaderLog describes a log that this broker leads in the given epoch. It is partition.Table.LeaderLog.
 	LeaderLog func(storage.LogID, record.LeaderEpoch) (partition.LeaderLog, error)
-	// ReadRemote is partition.Table.ReadRemote.
+	// ReadRemote points log at the data in tiered storage that holds offset. It is partition.Table.ReadRemote.
 	ReadRemote func(id storage.LogID, log *partition.LeaderLog, offset record.Offset, now clock.Instant) error
 	// Authorize, if set, returns an error unless a client may now consume a topic as a member of a group.
 	Authorize func(client wire.RequestContext, key kmsg.Key, group, topic string) error
@@ -76,13 +76,13 @@ type Manager struct {
 	leaseEnd clock.Instant
 	draining bool // the node is stopping, so no request waits
 
-	partitions  partitionSet
+	partitions  partitionSet // the loaded share partitions, each a partition as one group consumes it
 	sessions    sessionCache
 	requests    requestHandler
-	fetcher     fetcher
-	persister   persister
-	deadLetters deadLetterWriter
-	resumer     resumer
+	fetcher     fetcher          // acquires records for requests
+	persister   persister        // reads and writes state at the share coordinators
+	deadLetters deadLetterWriter // writes the records that a group has given up on to its dead-letter topic
+	resumer     resumer          // finds the dead letters that an earlier leader has left pending
 
 	// calls and jobs hold the continuation of each call and job in flight. lastSeq numbers both.
 	calls   map[uint64]func(kmsg.Response, error)
@@ -118,7 +118,8 @@ func (m *Manager) Start(image metadata.Image, broker metadata.BrokerConfig) {
 	m.resumer.start()
 }
 
-// SetImage applies a change of the metadata. image may be newer than delta.
+// SetImage applies a change of the metadata, and unloads the share partitions whose leader epoch has ended. image may
+// be newer than delta.
 func (m *Manager) SetImage(image metadata.Image, delta metadata.Delta, broker metadata.BrokerConfig) {
 	m.image, m.broker = image, broker
 	clear(m.configs)
@@ -131,7 +132,8 @@ func (m *Manager) SetLeaseEnd(until clock.Instant) { m.leaseEnd = until }
 
 func (m *Manager) hasLease() bool { return m.at.Now < m.leaseEnd }
 
-// LeadershipConfirmed takes the result of an entry of Out.Confirm.
+// LeadershipConfirmed takes the result of an entry of Out.Confirm. Without a lease, fetches wait for such proof that
+// this broker still leads the partition.
 func (m *Manager) LeadershipConfirmed(c partition.Confirmation) {
 	t, ok := m.image.Topic(c.Topic)
 	if !ok {
@@ -146,7 +148,7 @@ func (m *Manager) LeadershipConfirmed(c partition.Confirmation) {
 // LogChanged reports that the result of Config.LeaderLog may have changed.
 func (m *Manager) LogChanged(id storage.LogID) {
 	for _, p := range m.partitions.byLog[id] {
-		m.partitions.touch(p)
+		m.partitions.touch(p) // makes the next Flush advance p
 	}
 }
 
@@ -227,7 +229,8 @@ func (m *Manager) call(to metadata.NodeID, r wire.Request, done func(kmsg.Respon
 	return m.lastSeq
 }
 
-// firstTicket keeps the tickets of this package apart from those of the partition table, as recordings require.
+// firstTicket keeps this package's tickets, the ids of its jobs, apart from those of the partition table. The flight
+// recorder identifies a read job by its ticket, so they must not collide.
 const firstTicket job.Ticket = 1 << 48
 
 // newTicket returns the ticket of a job that reads the log of p. done gets the job's result.

@@ -6,12 +6,16 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 )
 
-// maxResumingPartitions is the number of share partitions from which the resumer starts to load no more.
+// maxResumingPartitions limits the resumer's concurrent loads. While this many share partitions are loading, it takes
+// no more from its queue.
 const maxResumingPartitions = 256
 
-// resumer finds the dead letters that an earlier leader has left pending, even if no consumer fetches again. Only the
-// share coordinators know which groups consume a partition. So when this broker becomes a partition's leader, the
-// resumer loads it for every group that has a dead-letter queue. Those without archiving records are unloaded at once.
+// resumer finds the dead letters that an earlier leader has left pending, even if no consumer fetches again. A pending
+// dead letter is a record that a group has given up on, but that is not in the group's dead-letter queue yet.
+//
+// Only the share coordinators know which groups consume a partition. So when this broker becomes a partition's leader,
+// the resumer loads the partition's state for every group that has a dead-letter queue. A share partition that turns
+// out to have no pending dead letters is unloaded at once.
 type resumer struct {
 	m       *Manager
 	applied metadata.Image // as of the last delta
@@ -46,6 +50,7 @@ func (r *resumer) queueElected(delta metadata.Delta) {
 	}
 }
 
+// mayHaveDeadLetters is a cheap test: dead letters need stored share state, and a group config that names their queue.
 func (r *resumer) mayHaveDeadLetters() bool {
 	_, hasState := r.m.image.Topic(sharestate.Topic)
 	return hasState && r.m.image.GroupConfigCount() > 0

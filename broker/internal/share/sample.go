@@ -89,6 +89,7 @@ func (m *Manager) Sample(now clock.Instant) Sample {
 }
 
 func (m *Manager) samplePartition(p *sharePartition, now clock.Instant) PartitionSample {
+	// The window has each record's state. A record is archiving while it waits to be written to the dead-letter queue.
 	w := &p.window
 	log, _ := m.leaderLog(p) // an offline log counts as empty
 	counts := w.counts(max(log.HighWatermark, w.end()))

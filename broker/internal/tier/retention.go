@@ -8,7 +8,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// expiredBelow returns the offset below which total retention deletes the partition, or 0. The oldest records expire
+// The leader of a tiered partition applies two kinds of retention. Total retention (retention.ms and retention.bytes)
+// deletes records from both the object store and the disk. Local retention (local.retention.ms and
+// local.retention.bytes) deletes only the local copy of uploaded records.
+//
+// l.remote lists the uploaded objects. An object holds record batches, or is a manifest that lists further objects.
+// Ages are measured at l.m.at.Cluster, the wall time that the cluster agrees on. While that is unknown it is 0, and
+// nothing expires by age.
+
+// expiredBelow returns the offset below which total retention deletes all records, or 0. The oldest records expire
 // first: whole objects, and then whole local segments that are not uploaded.
 //
 // It needs the store only for a manifest that has partly expired. No local record has expired in that case, so an
@@ -41,7 +49,8 @@ func (l *leader) expiredBelow(local LocalLog) record.Offset {
 	return max(start, notUploaded.ExpiredBelow(l.m.at.Cluster))
 }
 
-// expiredObjects returns the end of the expired prefix of objects, or 0. newerBytes follow them in the log.
+// expiredObjects returns the offset at which the expired prefix of objects ends, or 0. newerBytes is the size of the
+// log after the last of them.
 func (l *leader) expiredObjects(objects []remotelog.Object, newerBytes int64, cfg *metadata.TopicConfig) (start record.Offset) {
 	now := l.m.at.Cluster
 	tooOld := func(t record.Timestamp) bool {
@@ -89,7 +98,9 @@ func localRetention(local LocalLog) LocalLog {
 func (l *leader) deleteLocal(local LocalLog) {
 	start := l.remote.Start
 	switch uploaded := min(l.remote.End(), local.HighWatermark); {
+	// Local retention does not apply if tiering is off, or if the topic's configuration may be out of date.
 	case !l.tiered || !local.MetadataRecent:
+	// A replica is short of disk space, so delete everything that is uploaded.
 	case local.SpaceLow:
 		start = max(start, uploaded)
 	default:

@@ -5,13 +5,15 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
 )
 
-// replaceKeywords substitutes implementations whose time is linear in the value for the library's
-// enum, const, uniqueItems and regex format.
+// replaceKeywords replaces the library's implementations of enum, const, uniqueItems and the regex format with ones
+// whose time is linear in the size of the validated value. They compare values by valueKey, a string that is the same
+// exactly for the values that JSON Schema calls equal.
 func replaceKeywords(s *library.Schema) {
 	var values *enum
 	if s.Enum != nil {
 		values = newEnum(s.Enum.Values)
 	}
+	// A const is an enum of one value. If the schema also has an enum that lacks this value, nothing is valid.
 	if s.Const != nil {
 		constant := []any{*s.Const}
 		if values != nil && !values.keys[valueKey(*s.Const)] {
@@ -35,7 +37,7 @@ type enum struct {
 	values []any
 	// keys has the valueKey of each value.
 	keys  map[string]bool
-	types typeSet
+	types typeSet // the JSON types that occur among the values
 }
 
 func newEnum(values []any) *enum {

@@ -9,7 +9,7 @@ import (
 // MinLead is by how many minutes a warning must precede a failure to count.
 const MinLead = 30
 
-// Tally counts the outcomes of one threshold.
+// Tally counts how well one threshold warns of one kind of failure, over the traces of several simulated runs.
 type Tally struct {
 	Failures    int64
 	FalseAlarms int64
@@ -17,9 +17,9 @@ type Tally struct {
 	Leads []int64
 }
 
-// add replays a trace's scores against a threshold and counts the outcome. A warning is correct if it is
-// on an affected node after the onset of the failure. The earliest correct warning predicts the failure
-// if it comes at least MinLead minutes before it. Each start of an incorrect warning is a false alarm.
+// add replays a trace's scores against a threshold and counts the outcome. A warning is correct if it is on an affected
+// node after the onset, when the fault that grows into the failure began. The earliest correct warning predicts the
+// failure if it comes at least MinLead minutes before it. Each start of an incorrect warning is a false alarm.
 func (t *Tally) add(trace *Trace, method Method, kind predict.Kind, threshold predict.Threshold) {
 	f := trace.failure
 	lead := 0

@@ -1,5 +1,6 @@
-// Package faultspec describes faults to package swarm, which draws and parses them but
-// cannot import their implementations. It holds the faults that are registered by name.
+// Package faultspec describes the simulator's faults to package swarm, which chooses a run's faults from its seed and
+// parses their names, but cannot import their implementations. Some faults are constants of package swarm, its
+// enumeration. This package holds the others, which are registered by name.
 package faultspec
 
 import (

@@ -12,9 +12,10 @@ import (
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
-// probeAvailability runs a random subset of the scenarios that use a probe client (liveness.Prober), which
-// has a topic of its own and checks every response. Running all of them every time would dominate the cost of
-// a run.
+// probeAvailability runs a random subset of the scenarios that use a probe client (liveness.Prober), which has a topic
+// of its own and checks every response. Running all of them every time would dominate the cost of a run. None runs if
+// liveness is waived, which means that the run has failed or that faults have destroyed more than the cluster can
+// repair.
 func probeAvailability(e *env) {
 	if e.LivenessWaived() {
 		return
@@ -84,8 +85,8 @@ func resetPeerConnections(e *env, probe *liveness.Prober) {
 // having to leave the ISR first.
 func fillFollowerDisk(e *env, probe *liveness.Prober) {
 	const duration = 300 * time.Millisecond
-	// The probe's produce may time out. Its retry is deduplicated only if the producer's
-	// state outlasts that.
+	// Skip the runs in which producer state expires early. The probe's produce may time out, and its retry is
+	// deduplicated only if the broker still has that state.
 	if e.LivenessWaived() || e.Config.Cleanup.ProducerExpiryMillis > 0 {
 		return
 	}

@@ -61,6 +61,7 @@ func (r *rebalancer) start() {
 	_, r.conns = r.set.newClient()
 	r.turns = r.set.schedule.ForClient("rebalancer")
 	r.set.background = append(r.set.background, r)
+	// Schedule the first call of r.Happen, without a pause.
 	r.turns.Schedule(0, r, 0)
 }
 
@@ -80,8 +81,8 @@ func (r *rebalancer) Idle() bool {
 	return finished || r.set.LivenessWaived()
 }
 
-// Happen implements kernel.Handler. It is one turn: it sends a random request, and schedules the next turn
-// after the response.
+// Happen implements kernel.Handler. Each call is a turn, the client's opportunity to act. It sends a random request.
+// The next turn follows the response after a pause of at most Scaling.PlanMillis.
 func (r *rebalancer) Happen(kernel.EventType, uint64) {
 	if r.retired {
 		return
@@ -164,6 +165,7 @@ func (r *rebalancer) resetRequest() kmsg.Request {
 // most one.
 func (r *rebalancer) verify() {
 	s := r.set
+	// Below this feature level the controller cannot plan moves.
 	if s.Check.Newest().FeatureLevel() < metadata.LevelAvailability {
 		return
 	}

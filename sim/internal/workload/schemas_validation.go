@@ -1,6 +1,8 @@
 package workload
 
-// This file is the part of the schema workload that uses a topic with schema validation.
+// This file is the part of the schema workload that uses a topic with schema validation. A simulated producer sends
+// valid and invalid batches, and the broker must store no invalid one. Each record's key is either
+// schemaclient.ValidKey or a description of the batch's defect.
 
 import (
 	"fmt"
@@ -38,14 +40,15 @@ func (w *schemaWorkload) newProducer(client *schemaclient.Client) *schemaclient.
 	return &schemaclient.Producer{
 		Client:          client,
 		Acked:           func(base record.Offset, b record.Batch) { check.Acked(schemaclient.Validated.Partition(), base, b) },
-		ReadsMayBeStale: func() bool { return check.Beyond },
+		ReadsMayBeStale: func() bool { return check.Beyond }, // clocks have drifted further than leases allow
 	}
 }
 
 // scanValidated reads the topic, because an invalid batch must not be stored even if it was not acknowledged.
 func (w *schemaWorkload) scanValidated() {
 	s, p := w.set, schemaclient.Validated.Partition()
-	// Corruption may make the log unreadable.
+	// Stop if the registry is no longer required to be available (mustServe), or if a fault has corrupted a disk
+	// (Rotten), which may make the log unreadable.
 	for offset := record.Offset(0); w.mustServe() && !s.Check.Rotten; {
 		resp, ok := s.requestWithRetries(&p, schemaclient.Validated.FetchRequest(offset, 1<<20)).(*kmsg.FetchResponse)
 		if !ok {

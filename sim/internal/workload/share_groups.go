@@ -23,7 +23,7 @@ const deadLetterTopic = "dlq.share"
 // Values of swarm.Share.DeadLetters.
 const (
 	noDeadLetters    = 0
-	flakyDeadLetters = 2
+	flakyDeadLetters = 2 // the simulated operator sometimes deletes or disables the dead-letter topic
 )
 
 // shareSessionMillis is group.share.session.timeout.ms.
@@ -31,6 +31,9 @@ const shareSessionMillis = 1500
 
 // shareWorkload runs share groups. They consume a topic that keeps its records, one that expires or is compacted, one
 // that is deleted and created again, and the input topic of the transactions if the run has those.
+//
+// A run with an upgrade (Config.Cleanup.Upgrade) starts at the base feature level, which lacks share groups and their
+// settings. They become available at metadata.LevelQueues.
 type shareWorkload struct {
 	set         *Set
 	load        sharegroup.Workload
@@ -86,7 +89,7 @@ func (w *shareWorkload) drawTopics() []kafka.NewTopic {
 		load.Subscription = append(load.Subscription, txnInput, "txn-compacted")
 	}
 	for _, name := range append(slices.Clone(load.Subscription), load.DeadLetterTopic.Name) {
-		s.CleanupTopics[name] = true // the checker needs their models
+		s.CleanupTopics[name] = true // makes the checker keep a copy of the records, which the observer needs
 	}
 
 	topics := []kafka.NewTopic{load.JobsTopic, cleanedTopic}
@@ -163,7 +166,8 @@ func (w *shareWorkload) connect() *kafka.Cluster {
 	return s.connect(w.connections%len(s.Shared), shareConnections+w.connections, 2*w.load.Timeout)
 }
 
-// prepare gives the groups their settings. Below the feature level the consumers do that later.
+// prepare gives the groups their settings. In a run with an upgrade that is not possible yet, and the consumers do it
+// later.
 func (w *shareWorkload) prepare() {
 	s := w.set
 	if s.Config.Cleanup.Upgrade != noUpgrade {
@@ -200,7 +204,8 @@ func (w *shareWorkload) startClients() (clients []backgroundClient) {
 }
 
 // verify checks that the groups finish every committed record once the faults have ended and the dead-letter topic
-// works.
+// works. It starts a drainer for each group, a consumer that accepts every record. The check no longer applies
+// (observer.Applies) once faults have destroyed committed records or made clocks drift too far.
 func (w *shareWorkload) verify() {
 	s := w.set
 	defer w.observer.Stop() // later scenarios destroy data
@@ -208,7 +213,7 @@ func (w *shareWorkload) verify() {
 		return
 	}
 	w.load.Timeout = liveness.ClientTimeout / 2
-	w.load.EndResets()
+	w.load.EndResets() // lets consumers rejoin the groups that the operator has emptied for a reset
 	// Many runs are unavailable for most of the load, so new clients continue for a moment.
 	clients := w.startClients()
 	s.RunFor(min(time.Second, cluster.Millis(s.Config.DurationMillis)))

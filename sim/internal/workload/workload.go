@@ -120,7 +120,7 @@ type Set struct {
 	nextClientID int                  // ids issued by newClient
 	recorded     []workloads.Workload // the workloads whose operations form the history
 	actors       []*actor.Actor       // the clients of the recorded workloads
-	background   []backgroundClient   // the clients that Drain stops besides those
+	background   []backgroundClient   // the clients outside the history, which Drain also stops
 	external     externals            // the workloads and checkers of other modules
 }
 
@@ -137,7 +137,7 @@ func New(c *cluster.Cluster) *Set {
 		c.Settings = append(c.Settings, h.settings...)
 	}
 	for _, t := range s.Topics() {
-		s.withTiering(t)
+		s.withTiering(t) // may add tiering settings to the map t.Configs, in place
 	}
 	s.attachExternal()
 	return s

@@ -35,7 +35,7 @@ type suite struct {
 	keyStore  string // empty without TLS rows
 	clientTLS *tls.Config
 
-	// deployments stay up from row to row. Only one has load at a time.
+	// deployments are the running clusters. They stay up from row to row, and only one has load at a time.
 	deployments map[deploymentKey]*deployment
 	// startErrors keep a system that cannot start from costing a timeout in every row.
 	startErrors map[deploymentKey]error
@@ -115,8 +115,8 @@ func (s *suite) runRow(ctx context.Context, r row) error {
 	for round := range rounds {
 		for i := range contenders {
 			c := contenders[(i+round)%len(contenders)]
-			// A contender that has failed gets no more rounds, and the baseline runs only in the last
-			// ones.
+			// A contender that has failed gets no more rounds. The baseline, another build of pawl to compare with,
+			// runs only in the last ones.
 			baselineSkips := c.System == results.Baseline && round < rounds-s.baselineRounds
 			if failed[c] || baselineSkips {
 				continue

@@ -68,6 +68,7 @@ func (d *driver) init(ctx context.Context, transactionalID string) (err error) {
 	return d.producer.InitTransactions(ctx)
 }
 
+// send writes value to partitions 0 and 1, and waits for both acknowledgements.
 func (d *driver) send(value string) error {
 	delivered := make(chan kafka.Event, 1)
 	for p := range int32(2) {

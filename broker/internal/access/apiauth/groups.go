@@ -1,7 +1,9 @@
 package apiauth
 
-// This file has the authorization rules of FindCoordinator and the consumer group APIs. The package
-// comment describes the helpers that the rules use.
+// This file has the authorization rules of FindCoordinator and the consumer group APIs. A rule runs before the
+// request's handler. The c.authorize methods only test a permission; c.authorizeAPI tests the API's main one, c.apiACL.
+// c.requireAllowed rejects the whole request if it is given an error, and c.respond answers without the handler.
+// removeDenied rejects single entries, and editResponse changes the handler's response afterwards.
 
 import (
 	"slices"
@@ -51,6 +53,7 @@ func findCoordinator(c *requestCheck, req *kmsg.FindCoordinatorRequest) {
 	case len(req.CoordinatorKeys) == 0:
 		c.respond(req.ResponseKind()) // the handler would create the coordinator's topic
 	default:
+		// The errors of the request's CoordinatorKeys go to the response's field Coordinators.
 		removeDenied(c, "CoordinatorKeys>Coordinators", req.CoordinatorKeys, authorizeKey)
 	}
 }
@@ -58,7 +61,8 @@ func findCoordinator(c *requestCheck, req *kmsg.FindCoordinatorRequest) {
 // listGroups lists all groups for a client with DESCRIBE on the cluster. For any other, it removes the
 // groups that the client may not describe from the response.
 func listGroups(c *requestCheck, req *kmsg.ListGroupsRequest) {
-	// A backup lists the groups shard by shard, and must not get a filtered list.
+	// A backup lists the groups of one shard, a partition of __consumer_offsets, at a time. It is rejected rather than
+	// given a filtered list, which would silently leave groups out.
 	if _, ofShard := backupwire.ShardOf(&req.UnknownTags); ofShard {
 		c.requireAllowed(c.authorizeCluster(describe))
 		return

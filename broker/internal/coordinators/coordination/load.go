@@ -1,13 +1,14 @@
 package coordination
 
-// This file loads a shard by replaying the log of its partition. A load repeats these steps, with its
-// position in partition.load:
+// This file loads a shard, the in-memory state that a coordinator keeps for one partition of its internal topic, by
+// replaying that partition's log. A load repeats these steps, with its position in partition.load:
 //  1. requestRead asks the node for the next region, which is a range of committed bytes in a segment file.
 //  2. ReadDone receives the region, and starts a job that decodes it off the event loop.
 //  3. LoadDone receives the records, and replays them on the shard.
 //  4. continueLoad returns to the first step, or starts the shard if the whole log is committed and replayed.
 //
-// Each read and job carries a sequence number, which maps its result back to the partition.
+// Each read and job carries a sequence number, with which takeInFlight maps its result back to the partition. It
+// returns nil if the partition has been unloaded meanwhile, and the result is then dropped.
 
 import (
 	"log/slog"

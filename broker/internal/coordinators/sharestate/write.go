@@ -1,10 +1,12 @@
 package sharestate
 
-// WriteShareGroupState (key 85) merges a leader's changes into the state of a share partition.
+// WriteShareGroupState (key 85) merges a leader's changes into the state of a share partition. That state has a start
+// offset and state batches, which are ranges of offsets with the same delivery state and delivery count.
 //
 //   - The start offset only rises, and the batches below it are dropped.
-//   - A lower leader epoch is FENCED_LEADER_EPOCH, and another state epoch FENCED_STATE_EPOCH. -1 is not checked.
-//   - A partition without state is INVALID_REQUEST.
+//   - A leader epoch below the stored one gets FENCED_LEADER_EPOCH, and a state epoch other than the stored one gets
+//     FENCED_STATE_EPOCH. An epoch of -1 (unset) is not checked.
+//   - A partition without state gets INVALID_REQUEST.
 //
 // Version 1 adds the delivery-complete count (KIP-1226).
 
@@ -28,6 +30,8 @@ type (
 )
 
 func init() {
+	// A request is served one partition at a time. The layout says how to split it, and the last function joins the
+	// responses.
 	register((*shard).write, requestLayout[writeRequest, writeTopic, writePartition]{
 		topics:     func(r *writeRequest) (string, *[]writeTopic) { return r.GroupID, &r.Topics },
 		partitions: func(t *writeTopic) (metadata.TopicID, *[]writePartition) { return t.TopicID, &t.Partitions },
@@ -43,6 +47,7 @@ func init() {
 // offsets that a leader may have in flight.
 const maxBatches = 1 << 15
 
+// write handles one partition's entry of a request, and stages the new state to be appended to the shard's log.
 func (s *shard) write(req *writeRequest, k Key, p *writePartition, _ moment) (kmsg.Response, error) {
 	old, err := s.lookupForLeader(k, record.LeaderEpoch(p.LeaderEpoch))
 	if err != nil {
@@ -75,7 +80,8 @@ func (s *State) afterWrite(p *writePartition) (*State, error) {
 	}
 	next := *s
 	next.LeaderEpoch = max(s.LeaderEpoch, record.LeaderEpoch(p.LeaderEpoch))
-	// The count is relative to the start offset, and only rises while that stays.
+	// DeliveryCompleteCount is the number of finished offsets from the start offset on. A higher start offset therefore
+	// replaces it. With the same start offset it can only rise.
 	switch start := record.Offset(p.StartOffset); {
 	case start > s.StartOffset:
 		next.StartOffset, next.DeliveryCompleteCount = start, p.DeliveryCompleteCount

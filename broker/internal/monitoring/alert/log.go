@@ -16,8 +16,8 @@ const maxEntries = 512
 // Entry is the latest notification about one alert.
 type Entry struct {
 	health.Alert
-	// Version is a hybrid logical clock: the notifier's wall clock, raised above every
-	// version that it knew.
+	// Version is a hybrid logical clock: the wall clock of the node that created the notification, raised above every
+	// version that this node knew.
 	Version int64 `json:"version"`
 	// Delivered is set once the webhook has accepted the notification.
 	Delivered bool `json:"delivered,omitempty"`

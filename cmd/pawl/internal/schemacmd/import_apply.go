@@ -19,8 +19,9 @@ type importer struct {
 	rejected map[string]string
 }
 
-// apply writes the plan, which was made for the target's state before. The target is in IMPORT mode meanwhile,
-// so that no client takes an id that the source has. An item that the target rejects does not stop the others.
+// apply writes the plan p. before is the snapshot of the target from which p was made. The target is in IMPORT mode
+// meanwhile, so that no client takes an id that the source has. An item (a version, deletion, config or mode) that the
+// target rejects does not stop the others.
 func (m *importer) apply(ctx context.Context, p *plan, before *snapshot) error {
 	written := p.subjectsWritten()
 	changedModes, err := m.enterImportMode(ctx, written, before)
@@ -42,6 +43,7 @@ func (m *importer) enterImportMode(ctx context.Context, written []string, before
 		return nil, nil
 	}
 	const force = true
+	// force allows IMPORT mode even if the target already has schemas.
 	if err := m.target.SetMode(ctx, registryclient.Global, importMode, force); err != nil {
 		return nil, err
 	}

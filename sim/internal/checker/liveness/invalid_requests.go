@@ -13,10 +13,13 @@ import (
 	"github.com/pawlbroker/pawl/sim/client"
 )
 
+// The Prober is a client that tests a healthy cluster, using a topic of its own. This file has its invalid requests.
+
 // offsetsPartition is a partition of an internal topic, which clients must not write to.
 var offsetsPartition = history.Partition{Topic: metadata.ConsumerOffsets}
 
-// expectRejection requires that an invalid request fails with the given error.
+// expectRejection requires that an invalid request fails with the given error. It retries after other retriable errors
+// until a deadline, and reports any other outcome as a violation.
 func (c *Prober) expectRejection(what string, to route, req kmsg.Request, wantErr *kerr.Error) {
 	eventually(c, what+" is rejected", to, req, func(r kmsg.Response) error {
 		codes := client.Errors(r)
@@ -38,7 +41,8 @@ func (c *Prober) checkInvalidRequests() {
 	first := c.partition(0)
 	unknown := c.partition(len(c.assignment))
 	topic := c.Topic.Name
-	// A sequence gap is rejected only while the partition has the producer's state, so refresh that.
+	// A sequence gap is rejected only while the partition has the producer's state, so refresh that. The Prober is the
+	// topic's only producer, so the next valid sequence equals the end offset.
 	c.renewProducer()
 	c.expectRejection("a batch with a sequence gap", c.leader(first), c.produceRequest(first, c.endOffsets[0]+1), kerr.OutOfOrderSequenceNumber)
 	for _, invalid := range []struct {

@@ -28,6 +28,8 @@ type ProducerConfig struct {
 // Unless it is well behaved, the producer also sends late requests: copies that travel on other connections
 // after a delay. They imitate a request that the network has held back, which may reach the broker during a
 // later transaction.
+//
+// The producer records what it does in the ledger (p.Ledger), against which the run's transactions are checked.
 type producer struct {
 	*Client
 	ProducerConfig
@@ -152,7 +154,7 @@ func (p *producer) adoptEpoch(id int64, epoch int16, earlierGrants int) {
 	granted := transactions.Producer{ID: record.ProducerID(id), Epoch: record.ProducerEpoch(epoch)}
 	grant, isNewID := p.Ledger.Granted(p.TransactionalID, granted, earlierGrants)
 	if isNewID {
-		p.Watcher.Issued(grant.ID, grant.Epoch)
+		p.Watcher.Issued(grant.ID, grant.Epoch) // checks that the id was never issued before
 	}
 	p.grant = grant
 	p.mustBump = false
