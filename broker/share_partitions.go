@@ -58,8 +58,8 @@ func (s *sharePartitions) authorize(client wire.RequestContext, key kmsg.Key, gr
 	return nil
 }
 
-// connClosed ends the share sessions of a connection. It also drops the connection's fetches that wait for the node
-// to serve, since nothing would end the sessions that they open.
+// connClosed ends the share sessions of a connection. It also rejects the connection's ShareFetch requests that were
+// deferred because the node is not serving yet. They would otherwise open sessions that nothing ends.
 func (s *sharePartitions) connClosed(conn uint64) {
 	n := s.node
 	s.manager.ConnClosed(conn)
@@ -81,6 +81,7 @@ func (s *sharePartitions) handleResponse(r PeerReply) {
 	s.manager.HandleResponse(uint64(r.Call), resp, r.Err, s.node.moment())
 }
 
+// flush lets the manager do its pending work, and carries out its output. It reports whether there was any work.
 func (s *sharePartitions) flush() bool {
 	if !s.manager.HasWork() {
 		return false
@@ -95,6 +96,7 @@ func (s *sharePartitions) flush() bool {
 	for _, f := range out.ReadFailures {
 		n.partitionTable.ReadFailed(f.Log, f.Err, n.moment(), &n.out)
 	}
+	// The manager needs proof that this node still leads these partitions.
 	for _, p := range out.Confirm {
 		n.partitionTable.Confirm(p.Topic, p.Partition, n.moment(), &n.out)
 	}

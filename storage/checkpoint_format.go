@@ -1,6 +1,10 @@
 package storage
 
 // This file encodes and decodes the checkpoint and the clean-shutdown marker. FORMAT.md has the layouts.
+//
+// A checkpoint holds the state of every log as of one journal group, which is a numbered set of records that were
+// journaled together. Recovery replays the later groups over it. This file handles full checkpoints, versions 1 to 4.
+// Version 5 (incrementalVersion) is in checkpoint_incremental.go.
 
 import (
 	"encoding/binary"
@@ -31,7 +35,7 @@ func decodeCleanMarker(b []byte) (cleanMarker, bool) {
 }
 
 const (
-	baseCheckpointVersion = 3 // written until the store is upgraded
+	baseCheckpointVersion = 3 // written until Store.Upgrade or a compaction, so that the previous release can read it
 	checkpointVersion     = 4 // adds segment times and the compaction state
 )
 
@@ -125,8 +129,8 @@ func (l *Log) appendTo(b []byte) []byte {
 		u64(int64(seg.maxTime))
 	}
 
-	// The active segment, followed by its index entries that are not in the index file: the finished ones
-	// and the unfinished one.
+	// The active segment, followed by its index entries that are not in the index file. An entry covers a run of
+	// batches. pendingEntries are the finished entries, and openRun is the one whose run is still growing.
 	u64(int64(v.active.base))
 	u32(v.active.generation)
 	u64(v.size)
@@ -147,7 +151,7 @@ func (l *Log) appendTo(b []byte) []byte {
 		u64(int64(e.Start))
 	}
 
-	// The latest partition snapshot, and then the one at the log start offset.
+	// The latest partition snapshot (producer state and high watermark), and then the one at the log start offset.
 	u64(int64(l.snapshotEnd))
 	if l.snapshot == nil {
 		b = append(b, 0)

@@ -76,7 +76,7 @@ func (r OffsetRange) String() string { return fmt.Sprintf("%d-%d", r.From, r.To-
 // SalvageOptions holds the operator's decisions about a plan.
 type SalvageOptions struct {
 	// Accept reports whether a log may be served without its lost records, whose offsets
-	// then become gap batches. If it is nil, no operator has seen the plan.
+	// are then filled by batches without records (record.Gap). If it is nil, no operator has seen the plan.
 	Accept func(*SalvagedLog) bool
 	// Report is a text for the operator, which is saved as a file in Salvage.Dir.
 	Report string

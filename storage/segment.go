@@ -12,9 +12,12 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// A segment is one file of a log, and its index. Views share segments, so written bytes never
-// change: a segment grows only while it is active, and is then sealed. A truncation creates a new
-// sealed segment over the same file and marks the old one as gone.
+// A segment is one file of a log, and its index. Views, the immutable snapshots of a log that readers use, share
+// segments, so written bytes never change: a segment grows only while it is active, and is then sealed. A truncation
+// creates a new sealed segment over the same file and marks the old one as gone.
+//
+// The file's name includes a generation, so that a name is never used again for different data. A log's generation
+// counts its truncations and deletions. Compacted segments have generations of their own, from 2^31 on.
 //
 // Files are opened on first use. Their descriptors belong to the vfs.Cache under the store, which
 // closes them on eviction or removal; a Region holds only a handle.
@@ -32,15 +35,16 @@ type segment struct {
 	maxTime    record.Timestamp // the greatest timestamp of any batch
 	times      segmentTimes
 
-	// The journal may have extents for this segment, which make recovery read batches from its file.
-	// neededUntil is the number of the checkpoint that supersedes those extents. While the log exists, the
-	// file must not be removed before that checkpoint is durable.
+	// The journal may have extents for this segment: records that point to batches in its file instead of holding a
+	// copy. neededUntil is the number of the checkpoint that supersedes them. While the log exists, the file must not
+	// be removed before that checkpoint is durable, because recovery would read it.
 	neededUntil checkpointNumber
 
 	file  atomic.Pointer[vfs.File]
 	index atomic.Pointer[vfs.File]
 
-	reused *reusedFile // not nil if the file has had a reuse marker (see reused_file.go); belongs to the log writer
+	// reused is set if the segment overwrites a deleted one's file; see reused_file.go. It belongs to the log writer.
+	reused *reusedFile
 
 	// verifyBelow is the position at which this process's own writes begin. Earlier bytes are
 	// verified before they are first served.

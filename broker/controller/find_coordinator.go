@@ -17,9 +17,9 @@ import (
 //   - The coordinator of a group, transactional id or share partition is the leader of its partition of
 //     __consumer_offsets, __transaction_state or __share_group_state. The first request creates the topic.
 //   - Without the topic or a leader: COORDINATOR_NOT_AVAILABLE.
-//   - A transactional id below metadata.LevelTransactions: UNSUPPORTED_VERSION.
-//   - A share partition's key is group:topicId:partition, in which the group id may contain colons. A
-//     malformed one is INVALID_REQUEST, as is any below metadata.LevelQueues or version 6.
+//   - A transactional id, if the cluster's feature level is below metadata.LevelTransactions: UNSUPPORTED_VERSION.
+//   - A share partition's key is group:topicId:partition, in which the group id may contain colons. A malformed
+//     key is INVALID_REQUEST. So is every share key before version 6 or the feature level metadata.LevelQueues.
 //   - Any other key type: INVALID_REQUEST.
 //
 // Versions:
@@ -49,7 +49,7 @@ func (v *View) CoordinatorTopics(keyType int8) []string {
 }
 
 // FindCoordinator serves a FindCoordinator request. topicMissing means that one of the
-// CoordinatorTopics is missing.
+// CoordinatorTopics is missing. The caller then tries to create it, and calls FindCoordinator again.
 func (v *View) FindCoordinator(req *kmsg.FindCoordinatorRequest) (resp *kmsg.FindCoordinatorResponse, topicMissing bool) {
 	resp = req.ResponseKind().(*kmsg.FindCoordinatorResponse)
 	if req.CoordinatorType == shareKey && req.Version < 6 {

@@ -92,7 +92,8 @@ func (g *classicGroup) validateSync(body *kmsg.SyncGroupRequest) (*classicMember
 	return m, nil
 }
 
-// markSynced notes that m has sent SyncGroup, and cancels the deadline once all members have.
+// markSynced notes that m has sent SyncGroup. g.pendingSyncs counts the members that have yet to send one, and the
+// deadline for doing so is cancelled when none is left.
 func (g *classicGroup) markSynced(m *classicMember) {
 	g.clearPendingSync(m)
 	if g.pendingSyncs == 0 {
@@ -113,6 +114,7 @@ func (g *classicGroup) applyAssignment(body *kmsg.SyncGroupRequest, at Moment, o
 	buf := make([]byte, 0, size) // a copy, so as not to retain the whole request
 	for i := range body.GroupAssignment {
 		a := &body.GroupAssignment[i]
+		// A pending member has been given an id, but has not joined with it yet (KIP-394).
 		if m := g.membersByID[a.MemberID]; m != nil && !m.pending {
 			start := len(buf)
 			buf = append(buf, a.MemberAssignment...)

@@ -27,7 +27,7 @@ func (t *consumerGroups) appendIDs(ids []string) []string { return appendKeys(id
 
 func (t *consumerGroups) shrink() { *t = copyToFit(*t) }
 
-// addToHash adds the groups' durable state to the hash h.
+// addToHash adds the groups' durable state to the hash h. g.exists says that a record of g has been replayed.
 func (t *consumerGroups) addToHash(h fnvHash) fnvHash {
 	groups := fnvOffsetBasis
 	for _, id := range slices.Sorted(maps.Keys(*t)) {
@@ -103,6 +103,7 @@ func (g *consumerGroup) subscribedTopicsChanged(changed []metadata.TopicID) bool
 type emptyGroupCheck struct{}
 
 func (emptyGroupCheck) fire(s *Shard, at Moment, out *Out) {
+	// Nothing may expire while the cluster has not confirmed this node's wall time.
 	if s.postponeIfClockUnverified(emptyGroupCheck{}, at) {
 		return
 	}

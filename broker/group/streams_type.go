@@ -63,9 +63,11 @@ func (t *streamsGroups) onLoaded(s *Shard, at Moment, out *Out) {
 		}
 		switch {
 		case g.hasMembers():
-			// The members have endpoint epochs from the previous coordinator, which must not match by chance.
+			// A member is sent the group's endpoints only if its endpoint epoch differs from the group's. A random
+			// start keeps the epochs that members have from the previous coordinator from matching by chance.
 			g.endpointEpoch = s.rng.Int32()
 		case g.epochTimestamp > 0:
+			// The retention of the offsets counts from when the group became empty, the time of its last epoch record.
 			s.markEmpty(id, Moment{Wall: g.epochTimestamp})
 		}
 	}
@@ -108,6 +110,7 @@ func (g *streamsGroup) summary() groupSummary {
 
 func (g *streamsGroup) hasMembers() bool { return len(g.members) > 0 }
 
+// usesConsumerProtocol is true because the members are consumers whose subscriptions the coordinator knows.
 func (g *streamsGroup) usesConsumerProtocol() bool { return true }
 
 // subscribes is false for an empty group, although that keeps its topology (KAFKA-19372).

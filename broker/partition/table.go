@@ -22,35 +22,35 @@ type Table struct {
 	catalog
 
 	produces         produceHandler
-	recompressor     recompressor
-	schemas          schemaValidator
-	batchJobs        batchJobs
-	verifier         verifier
+	recompressor     recompressor    // converts produced batches to their topic's codec
+	schemas          schemaValidator // checks produced batches against their registered schemas
+	batchJobs        batchJobs       // limits the jobs that convert or check produced batches
+	verifier         verifier        // asks the coordinator before a batch opens a transaction (KIP-890)
 	fetches          fetchHandler
 	listOffsets      listOffsetsHandler
-	confirmer        confirmer
-	local            localIO
-	reader           partitionReader
-	writer           partitionWriter
-	deletions        deletionManager
-	isr              isrManager
-	follower         follower
-	candidacies      candidacies
-	throttles        throttles
-	copies           copyPacer
-	maintenance      maintenance
-	cleaner          logCleaner
-	partialRetention partialRetention
-	reclaimer        reclaimer
-	scrubber         scrubber
-	repairer         repairer
-	repairSource     repairSource
-	mover            mover
-	disk             diskGuard
-	tier             *tier.Manager
-	remoteLookups    remoteLookups
-	leaderResets     leaderResets
-	dirs             []*directory // by job.Dir
+	confirmer        confirmer        // proves leadership for reads that arrive while there is no lease
+	local            localIO          // reads and appends for this broker's coordinators
+	reader           partitionReader  // decides what a consumer or a follower may read
+	writer           partitionWriter  // submits appends and handles their results
+	deletions        deletionManager  // raises log start offsets, as for DeleteRecords
+	isr              isrManager       // runs the replicas' timers and sends their ISR proposals
+	follower         follower         // applies the leaders' fetch responses
+	candidacies      candidacies      // reports the logs of leaderless partitions for an election
+	throttles        throttles        // limits replication traffic (KIP-73)
+	copies           copyPacer        // makes the replicas that a reassignment adds yield to live traffic
+	maintenance      maintenance      // runs the periodic work, such as retention
+	cleaner          logCleaner       // schedules compaction
+	partialRetention partialRetention // applies retention within a log's first segment when space is low
+	reclaimer        reclaimer        // splits segments to free their deleted records when space is low
+	scrubber         scrubber         // verifies all logs periodically
+	repairer         repairer         // repairs corrupt local logs from other replicas
+	repairSource     repairSource     // serves the repairs of other replicas
+	mover            mover            // moves replicas between data directories (KIP-113)
+	disk             diskGuard        // keeps writes out of the reserved disk space
+	tier             *tier.Manager    // runs tiered storage
+	remoteLookups    remoteLookups    // serves the ListOffsets lookups that may need the object store
+	leaderResets     leaderResets     // discards a new leader's log if it contradicts the remote log
+	dirs             []*directory     // by job.Dir
 
 	producerIDFloor record.ProducerID // see ProducerIDFloor
 	lastTicket      job.Ticket        // the last id given to a job, by which its result is matched
@@ -123,7 +123,7 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 			return
 		}
 		t.writer.appendDone(j, res, at, out)
-		t.writer.unpinRequest(t.dirs[res.Dir], j, out)
+		t.writer.unpinRequest(t.dirs[res.Dir], j, out) // the job no longer needs the Produce request's memory
 	case job.Read:
 		// Coordinators and fetches both submit reads. readDone reports whether this was a coordinator's.
 		if !t.local.readDone(j, res, at, out) {
@@ -259,8 +259,8 @@ func (t *Table) applyReplicaOutput(p *Partition, before observedState, replicaOu
 		return
 	}
 	if after.highWatermark != before.highWatermark {
-		// Update what depends on the high watermark: the producer state, the next checkpoint, and a
-		// follower's log start offset.
+		// Update what depends on the high watermark: the producer state, the next checkpoint, a follower's log start
+		// offset, and the uploads to tiered storage.
 		t.propagateHighWatermark(p)
 		t.markChanged(p)
 		t.deletions.followLeaderStart(p, out)

@@ -45,7 +45,8 @@ type input struct {
 // Need returns what the reader must do next.
 func (in *input) Need() Need { return in.need }
 
-// Feed adds received bytes for Next. They must not change afterwards.
+// Feed queues received bytes, which must not change afterwards. It is for a host that does not read into Buffer
+// itself. Such a host then calls Conn.Next or Link.Next, which does the reader's work on the queued bytes.
 func (in *input) Feed(p []byte) {
 	if len(in.backlog) == 0 {
 		in.backlog = slices.Clip(p) // so that a later append does not write to the caller's array

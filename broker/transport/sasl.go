@@ -60,7 +60,7 @@ type SASLStep struct {
 	Provisional bool
 }
 
-// saslSession is the SASL state of one connection. It belongs to the reader.
+// saslSession is the SASL state of one connection. It belongs to the reader, the goroutine that reads for the Conn.
 //
 // Source: KIP-43, KIP-152, KIP-368.
 type saslSession struct {

@@ -32,7 +32,8 @@ func (l Level) isTransitive() bool { return strings.HasSuffix(string(l), "_TRANS
 func (l Level) isBackward() bool   { return l != None && l != Forward && l != ForwardTransitive }
 func (l Level) isForward() bool    { return l != None && l != Backward && l != BackwardTransitive }
 
-// The options of a configuration, named as in Confluent's API.
+// The options of a configuration, named as in Confluent's API. The metadata is a JSON object of tags and properties
+// that may accompany a schema.
 const (
 	OptionCompatibility = "compatibility" // a Level
 	OptionNormalize     = "normalize"     // true or false
@@ -40,11 +41,11 @@ const (
 	OptionValidateFields = "validateFields"
 	// OptionPolicy is STRICT, the default, or LENIENT, which relaxes the rules of JSON Schema.
 	OptionPolicy = "compatibilityPolicy"
-	// OptionAlias is another subject, for which the HTTP API takes this one.
+	// OptionAlias names another subject. The HTTP API uses that one when a request names this one.
 	OptionAlias = "alias"
-	// OptionGroup is a property of the metadata. Only versions with the same value must be compatible.
+	// OptionGroup names a property of the metadata. Only versions with the same value of it must be compatible.
 	OptionGroup = "compatibilityGroup"
-	// A new schema's metadata is merged over the default, and the override over both.
+	// A new schema's metadata is merged from the default, its own and the override, in rising order of precedence.
 	OptionDefaultMetadata  = "defaultMetadata"
 	OptionOverrideMetadata = "overrideMetadata"
 )

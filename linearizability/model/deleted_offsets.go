@@ -73,8 +73,8 @@ const minTime = history.Time(math.MinInt64)
 // cleared it. ops holds the commits, fetches and offset deletions. deletions holds the call times of the
 // topic deletions, in ascending order.
 //
-// There is only one window. Committed splits a history by the commit that each fetch read, but an empty fetch
-// does not show which deletion it saw.
+// A window is a part of a history that can be checked on its own. Committed makes several, by the commit that each fetch
+// read. Here there is only one, because an empty fetch does not show which deletion it saw.
 //
 // A commit of unknown outcome that no fetch returned is assumed not to have happened. The same goes for an
 // offset deletion of unknown outcome, if no fetch came back empty after its call.

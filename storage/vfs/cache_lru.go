@@ -28,8 +28,8 @@ type entry struct {
 	pins    uint16 // calls using file; small, because every segment file has an entry
 	closing bool   // the previous descriptor is being closed
 	dropped bool   // the file was removed, or its last handle closed
-	// neverSent says that no socket can hold the file's pages: this process has created or recycled it, and has not
-	// passed it to WithOSFile since.
+	// neverSent says that no socket can still hold the file's pages from a sendfile, so Cache.Recycle need not evict
+	// them before they are overwritten. It is set when the file is created or recycled, and cleared by WithOSFile.
 	neverSent bool
 }
 

@@ -25,7 +25,9 @@ const (
 
 type memberKey struct{ group, member string }
 
-// A session is the partitions that one member fetches from this broker.
+// A session is the set of partitions that one member of a share group fetches from this broker (KIP-932). A fetch
+// acquires records, which locks them for the member. The locks are not in the session, but in each share partition's
+// window, which holds the delivery state of its records.
 type session struct {
 	memberKey
 	conn    uint64 // the connection that opened it
@@ -44,8 +46,9 @@ type entry struct {
 	// partition is nil until a fetch has opened the share partition. The entry is then in its list of entries.
 	partition *sharePartition
 	link      list.Link[entry]
-	// attachedSeq is Manager.lastSeq when partition was set. The group's offsets may have been reset before the
-	// member joined, so the entry waits until a later call has found the state unchanged.
+	// attachedSeq is the sequence number that the manager had reached when partition was set. The group's offsets may
+	// have been reset before the member joined, which would make the loaded state stale. So the entry acquires no
+	// records until a call to the share coordinator with a higher number has succeeded; see persister.validate.
 	attachedSeq uint64
 }
 
@@ -143,7 +146,7 @@ func (c *sessionCache) drop(e *entry) {
 	c.entries--
 	if p := e.partition; p != nil {
 		e.detach()
-		c.m.partitions.touch(p) // it may be unused now
+		c.m.partitions.touch(p) // the next Flush unloads p if it is unused now
 	}
 }
 

@@ -51,6 +51,8 @@ func (ps *persister) lookUpStartOffset(p *sharePartition) {
 		if found.Offset < 0 {
 			p.window.start = log.HighWatermark
 		}
+		// The window is the delivery state of p's records. Raising its version marks a change that the share
+		// coordinator must store, and touch makes the next Flush act on that.
 		p.window.version++
 		m.partitions.touch(p)
 	})

@@ -7,7 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
-// The kinds of incompatibility. All but the last two are Java's.
+// The kinds of incompatibility. All but the last two have the names that Avro's Java library uses.
 const (
 	nameMismatch        = "NAME_MISMATCH"
 	fixedSizeMismatch   = "FIXED_SIZE_MISMATCH"
@@ -22,19 +22,20 @@ const (
 // maxReasons limits the incompatibilities that one comparison reports.
 const maxReasons = 20
 
-// conflict is an incompatibility of two types, or a group of the conflicts inside them. Most are
+// conflict is an incompatibility of a reader's and a writer's type, or a group of the conflicts inside them. Most are
 // found while trying the branches of a union and then discarded, so a conflict holds no message.
 type conflict struct {
 	// kind is empty for a group.
 	kind string
 	pair
-	// field, or else suffix, extends the path from the enclosing group.
+	// field or suffix locates the conflict within the enclosing group, and is appended to the reported path. field is
+	// a record's field. suffix is "[]" for an array's items and "{}" for a map's values.
 	field  *field
 	suffix string
 	causes []*conflict
 }
 
-// group returns nil if there are no causes, or if the only one is nil.
+// group combines causes into one conflict. It returns nil if there are none, or if the only one is nil.
 func group(suffix string, causes ...*conflict) *conflict {
 	if len(causes) == 0 || causes[0] == nil {
 		return nil

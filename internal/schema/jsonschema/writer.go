@@ -6,9 +6,13 @@ import (
 	"slices"
 )
 
-// conjunction is the writer's side of a compatibility check: the values that match all of its nodes. The nodes are
-// sorted by id, and one with parts (node.all) is replaced by those parts. A check may ignore any node: that only gives
-// the writer more values, so it cannot make an incompatible reader pass.
+// A compatibility check asks whether the reader's schema accepts every value that the writer's does. This file
+// represents the writer's values, and splits them into cases that can be checked one by one. A node is a subschema.
+// comparison.spend charges steps to the check's budget, and sets c.err when that is used up.
+
+// conjunction stands for the values that match all of its nodes, which are sorted by id. A node that is itself a
+// conjunction, as for allOf, is replaced by its parts (node.all). A check may ignore any node: that only gives the
+// writer more values, so it cannot make an incompatible reader pass.
 type conjunction []*node
 
 // conjoin returns the conjunction of w and more nodes, which may be nil.
@@ -67,7 +71,7 @@ func (w conjunction) has(test func(*node) bool) bool {
 	return slices.ContainsFunc(w, test)
 }
 
-// collect returns one subschema of each node.
+// collect returns the subschema that the function selects from each node.
 func (w conjunction) collect(subschema func(*node) *node) []*node {
 	var nodes []*node
 	for _, n := range w {
@@ -76,7 +80,7 @@ func (w conjunction) collect(subschema func(*node) *node) []*node {
 	return nodes
 }
 
-// counts intersects one range of each node.
+// counts returns the intersection of the ranges that rangeOf selects from the nodes, such as minItems to maxItems.
 func (w conjunction) counts(rangeOf func(*node) countRange) countRange {
 	result := anyCount
 	for _, n := range w {
@@ -86,7 +90,8 @@ func (w conjunction) counts(rangeOf func(*node) countRange) countRange {
 	return result
 }
 
-// candidates returns a list that includes every value of w, if there is a finite one.
+// candidates returns a list that includes every value of w, and possibly others. It is valid only if finite is true,
+// which is the case if w has an enum, or allows only null and booleans.
 func (w conjunction) candidates() (values []any, finite bool) {
 	for _, n := range w {
 		if n.enum != nil {

@@ -33,8 +33,9 @@ func (c *Cluster) RunUntil(limit time.Duration, done func() bool) bool {
 // RunFor processes events for a time.
 func (c *Cluster) RunFor(d time.Duration) { c.RunUntil(d, c.Ended) }
 
-// Poll runs until pending returns "" or liveness is waived, and then returns "". After
-// the limit it returns what is still pending.
+// Poll runs until pending, which describes what is still awaited, returns "". After the limit it returns that
+// description. It returns "" early if liveness is waived: the run has failed, or faults have destroyed more than the
+// cluster can repair.
 func (c *Cluster) Poll(limit time.Duration, pending func() string) string {
 	deadline := c.Kernel.Now().Add(limit)
 	for !c.LivenessWaived() {

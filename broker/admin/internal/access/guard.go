@@ -51,7 +51,8 @@ type Authority interface {
 	PasswordVersion(user string) string
 	// Permissions returns what the current ACLs allow a principal from an address.
 	Permissions(principal string, from netip.Addr) (AllowFunc, error)
-	// CheckRecords fails if no records may be shown, whatever the permissions.
+	// CheckRecords fails if the principal must not be shown records whatever Permissions says, as when the cluster
+	// has ACLs that this node does not enforce.
 	CheckRecords(principal string) error
 	IsSuperUser(principal string) bool
 }

@@ -58,6 +58,7 @@ func produceRecord(r *request, _ *kadm.Client, body newRecord) (any, error) {
 	for _, h := range body.Headers {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: h.Key, Value: []byte(h.Value)})
 	}
+	// A tombstone is destructive, so require fails unless the body's confirmation repeats the topic's name.
 	if record.Value == nil && record.Key != nil && isCompacted(r, t) {
 		if err := body.require(t.Name, "a null value is a tombstone, which deletes the records with its key"); err != nil {
 			return nil, err

@@ -1,6 +1,7 @@
 package registryhttp
 
-// This file has the routes below /subjects and /compatibility.
+// This file has the routes below /subjects and /compatibility. A handler returns the body of its response. It reaches
+// the registry through r.view, which applies the caller's ACLs.
 
 import (
 	"encoding/base64"
@@ -25,7 +26,7 @@ func numbersOf(versions []rw.Version) (numbers []int32) {
 }
 
 func listSubjects(r *request) (any, error) {
-	const includeDeleted = true // r.selected filters them
+	const includeDeleted = true // r.selected then applies the query parameters deleted and deletedOnly
 	latest, err := r.view.Subjects(r.ctx, r.prefix(), includeDeleted)
 	return paged(r, subjectsOf(r.selected(latest))), err
 }
@@ -60,10 +61,12 @@ func listReferrers(r *request) (any, error) {
 func (r *request) submission(subject string) (registry.Submission, schemaBody, error) {
 	var body schemaBody
 	err := r.decode(&body)
+	// Clients may prefix a subject with ":.:", Confluent's name for the default namespace.
 	for i := range body.References {
 		body.References[i].Subject = unqualified(body.References[i].Subject)
 	}
-	// Python's client caches the response, and expects it in the form that it sent.
+	// Python's client caches the response, and expects the schema in the form that it sent. So respond to a base64
+	// file descriptor as if the query had asked for that format.
 	if body.SchemaType == schema.Protobuf && isBase64(body.Schema) {
 		r.query.Set("format", serialized)
 	}

@@ -69,10 +69,10 @@ type Config struct {
 type Out struct {
 	Replies []wire.Reply
 	Lines   []Line
-	Reads   []Read
-	Loads   []job.Load
+	Reads   []Read     // each locates the committed region of a local log from an offset on
+	Loads   []job.Load // each decodes the records of such a region
 	Appends []Append
-	Calls   []PeerCall
+	Calls   []PeerCall // requests to brokers, possibly to this one
 	// ConfirmLeadership lists the partitions that have responses waiting because the broker has no lease. The node
 	// should verify that it still leads each, and call LeadershipConfirmed if it does.
 	ConfirmLeadership []int32

@@ -1,7 +1,11 @@
 package schemastore
 
 // This file has the operations that only read. The constants of rw.Op document their requests and responses. A listing
-// returns one page, which continues from the cursor req.After, and sets res.More if another page follows.
+// returns one page, which continues from the cursor req.After, and sets res.More if another page follows. res.Digest
+// is a hash of all versions and settings, by which a client can tell whether its pages describe the same state.
+//
+// The store's tables are sorted, and from(key, within) yields the rows from key on for as long as within accepts them.
+// A version is live unless it is soft-deleted.
 
 import (
 	"iter"
@@ -106,7 +110,7 @@ func page[T interface{ Size() int }](rows iter.Seq[T]) (list []T, more bool) {
 	return list, false
 }
 
-// after omits the row with the key of a list's cursor.
+// after filters out the cursor's own row, which the previous page has returned.
 func after(cursor rw.Version, rows iter.Seq[rw.Version]) iter.Seq[rw.Version] {
 	return func(yield func(rw.Version) bool) {
 		for v := range rows {

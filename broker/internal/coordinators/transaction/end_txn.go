@@ -23,6 +23,7 @@ func (s *shard) endTxn(_ *wire.Request, req *kmsg.EndTxnRequest, at moment, fx *
 	}
 	p, err := s.endTransaction(req.TransactionalID, producerOf(req.ProducerID, req.ProducerEpoch), req.Commit, txnVersion, at, fx)
 	resp := &kmsg.EndTxnResponse{Version: req.Version, ProducerID: int64(p.ID), ProducerEpoch: int16(p.Epoch)}
+	// Older versions get INVALID_PRODUCER_EPOCH in place of PRODUCER_FENCED (KIP-588).
 	const producerFencedVersion = 2
 	return resp, downgradeFencedError(producerFencedVersion, req, err) // an error replaces resp
 }
@@ -56,6 +57,7 @@ func (s *shard) endTransaction(id string, owner Producer, commit bool, version i
 	}
 	outcome := prepareAbort
 	if commit {
+		// A backup pauses commits while it chooses the offsets up to which it copies.
 		if err := s.checkNotPaused(at); err != nil {
 			return noProducer, err
 		}

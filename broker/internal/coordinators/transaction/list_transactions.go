@@ -15,6 +15,8 @@ import (
 const maxPatternBytes = 4 << 10
 
 func init() {
+	// listTransactions answers an ordinary request from all of this node's shards. A backup names one shard in a tagged
+	// field, and its request goes to listShard in pause.go.
 	register((*shard).listShard, coordination.Routing[*kmsg.ListTransactionsRequest, *kmsg.ListTransactionsResponse]{
 		All:   listTransactions,
 		Index: func(r *kmsg.ListTransactionsRequest) (int32, bool) { return backupwire.ShardOf(&r.UnknownTags) },

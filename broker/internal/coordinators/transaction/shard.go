@@ -31,8 +31,9 @@ type shard struct {
 
 	earliestTimeoutScan clock.Instant // the end of the pause after the last scan of deadlines
 
+	// These fields serve backups, which pause commits and then verify that none was decided meanwhile; see pause.go.
 	replayedEnd    record.Offset // the offset after the last replayed record
-	commitPosition record.Offset // see backupwire.Commits.Position
+	commitPosition record.Offset // the offset after the last PrepareCommit record, or the end of the load if later
 	pausedUntil    clock.Instant // no commit begins before this time
 }
 

@@ -10,8 +10,12 @@ package logdir
 // interval, is Config.CheckpointBytes. It grows, by at most maxIntervalFactor, if a checkpoint would be
 // expensive or if the appends are cheap to replay. isDue lists the other triggers.
 //
-// Recovery writes every replayed batch again, except a large synced one. Appends wait if those bytes reach the rewrite
-// limit during a checkpoint, so overload does not lengthen a restart.
+// Appends continue during a checkpoint, and could outrun it and so lengthen the next recovery, which writes every
+// replayed batch again unless it is large and was synced. The rewrite limit bounds the bytes of such batches. Once they
+// reach it, further appends wait for the running checkpoint; see isBehind.
+//
+// A checkpoint may keep the files of deleted segments for reuse, which means that new segments overwrite them. A later
+// checkpoint releases them when they are too old or too large; see reuse.go.
 
 import (
 	"time"
@@ -112,7 +116,8 @@ func (c *checkpointer) intervalReached(changedLogs int) bool {
 	return c.replayBytes/factor >= c.intervalBytes || c.appendedBytes/maxIntervalFactor >= c.intervalBytes
 }
 
-// isBehind reports whether the rewrite limit has been appended during the running checkpoint.
+// isBehind reports whether the appends since the running checkpoint began have reached the rewrite limit. Dir.Submit
+// then holds back further appends.
 func (c *checkpointer) isBehind() bool {
 	intervals := max(maxIntervalFactor, int64(len(c.includedLogs)/logsPerRewriteInterval))
 	return c.running && c.rewriteBytes/intervals >= c.intervalBytes && c.rewriteBytes >= c.lastSize

@@ -13,7 +13,8 @@ import (
 // maxSegmentBytes also bounds the memory for reading, since segments are read whole.
 const maxSegmentBytes = 256 << 10
 
-// stream is a sequence of segment files, bounded in size and age.
+// stream is an append-only sequence of segment files, bounded in size and age. The Store has one for each resolution
+// of its metrics, and two for events. All times in this file are in milliseconds.
 type stream struct {
 	fs          vfs.FS
 	name        string

@@ -19,8 +19,8 @@ type plan struct {
 	modes    []string         // likewise
 
 	conflicts  []string // what the target has that contradicts the source
-	uncopyable []string
-	extra      int // versions that only the target has, and keeps
+	uncopyable []string // what the source has that cannot be copied, each with the reason
+	extra      int      // versions that only the target has, and keeps
 }
 
 func (p *plan) changes() int { return len(p.register) + len(p.delete) + len(p.configs) + len(p.modes) }
@@ -127,7 +127,8 @@ func (p *plan) dependencyOrder(source *snapshot) (ordered []*storedVersion) {
 	return ordered
 }
 
-// remaining describes the changes, as what an import has failed to copy. It is keyed like importer.rejected.
+// remaining names each change of the plan. In a plan made after an import, these are the items that were not copied.
+// The names are also the keys of importer.rejected, which has the target's reasons.
 func (p *plan) remaining() (items []string) {
 	for _, v := range p.register {
 		items = append(items, v.key().String())

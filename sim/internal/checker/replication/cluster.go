@@ -21,6 +21,14 @@ import (
 //   - The metadata must be the same on all nodes, and each partition's leader, ISR and ELR must be valid.
 //     CheckImage runs these checks.
 //   - After the faults have ended, the nodes must converge. DescribeDivergence says what still differs.
+//
+// The checks compare replica models. A replica's model (replica.log) lists the batches that its disk must hold,
+// according to the jobs that wrote it. Each batch has a chain hash, which covers that batch and all before it, so two
+// logs with the same chain hash at an offset are equal up to there.
+//
+// Two kinds of fault exempt a node from some checks. After an unreported data loss, one that the controller does not
+// know of yet, its models may be outdated. After the simulator has altered its files, its models are rebuilt from those
+// files, and may lack committed records.
 
 // partitionModel is the cluster-wide model of a partition. There is one sequence of committed batches, and
 // every state of every replica must agree with it. Only an unclean election can fork that sequence. It
@@ -455,7 +463,7 @@ func completesReassignment(old, next *metadata.Partition) bool {
 
 // checkISRShrink checks that no active replica leaves the ISR while there are no faults. That
 // would mean that its replication has stalled. Leader changes are exempt, and so are runs with corruption
-// or read errors, which a replica may notice at any later time.
+// (c.Rotten) or read errors, which a replica may notice at any later time.
 func (c *Checker) checkISRShrink(name history.Partition, old, p *metadata.Partition) {
 	// Peace reports whether the last fault was so long ago that every replica must have caught up.
 	if p.LeaderEpoch != old.LeaderEpoch || c.Peace == nil || !c.Peace() || c.Rotten || c.ReadErrors {
@@ -475,6 +483,7 @@ func (c *Checker) checkISRShrink(name history.Partition, old, p *metadata.Partit
 // replaced. An operator must delete the topic or force an unclean election.
 func (c *Checker) lostWhileEmpty(p *metadata.Partition) bool {
 	isOnline := func(id metadata.NodeID) bool { return !c.newestImage.Offline(id, p) }
+	// Losses counts the times that any node has lost durable data.
 	if c.Losses == 0 || len(p.ISR) > 0 || slices.ContainsFunc(p.ELR, isOnline) {
 		return false
 	}

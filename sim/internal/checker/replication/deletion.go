@@ -9,14 +9,22 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file checks log start offsets. Records may disappear only after DeleteRecords, retention or an upload to
+// tiered storage, and an acknowledged deletion must survive an election. The checks use four views of a partition:
+//
+//   - clientLog has what clients have requested and were told.
+//   - partitionModel has the committed records. Its newest era is their history since the last unclean election.
+//   - A replica's model (replica.log) has what that replica's disk must hold.
+//   - Checker.Model returns the model of retention and compaction, or nil if the partition has none.
+
 // Deleting is called before a client requests the deletion of the records below an offset. An offset of -1 means
 // all committed records.
 func (c *Checker) Deleting(p history.Partition, below record.Offset) {
 	observed := c.clientLog(p)
 	observed.deleteAllRequested = observed.deleteAllRequested || below < 0
 	observed.deleteRequested = max(observed.deleteRequested, below)
-	if model := c.Model(p); model != nil {
-		model.Deletable = max(model.Deletable, below)
+	if cleanupLog := c.Model(p); cleanupLog != nil {
+		cleanupLog.Deletable = max(cleanupLog.Deletable, below)
 	}
 }
 
@@ -31,8 +39,8 @@ func (c *Checker) Deleted(p history.Partition, start record.Offset) {
 	c.checkElectableStarts(c.logIDs[p], p)
 }
 
-// Begins returns the highest log start offset acknowledged to a client. It returns 0 if clock
-// drift beyond the allowed bound may make reads stale.
+// Begins returns the highest log start offset acknowledged to a client. It returns 0 once clocks have drifted beyond
+// the allowed bound (c.Beyond), because reads may then be stale.
 func (c *Checker) Begins(p history.Partition) record.Offset {
 	if c.Beyond {
 		return 0
@@ -65,7 +73,7 @@ func (c *Checker) checkElectableStarts(id storage.LogID, p history.Partition) {
 		node := c.nodes[member-1]
 		// A member is exempt if its model describes a log in another directory, if it has lost data that
 		// the controller does not know of yet, if it restarted with altered files and so must not be
-		// elected, or if its log is corrupt.
+		// elected, or if its log is corrupt. c.Damage lists the partitions that are corrupt beyond repair.
 		replica := node.replica(id)
 		mustNotBeElected := node.altered && slices.Contains(part.Restarted, member)
 		exempt := !c.modelApplies(node, part) || node.dataLoss != noUnreportedLoss || mustNotBeElected || replica.corrupt || c.Damage[p] != ""

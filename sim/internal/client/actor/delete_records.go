@@ -24,7 +24,7 @@ func (a *Actor) deleteRecords(op workloads.DeleteRecords) {
 	topic.Topic = op.Partition.Topic
 	topic.Partitions = append(topic.Partitions, part)
 	req.Topics = append(req.Topics, topic)
-	// Tell the checker first that these records may now disappear.
+	// The watcher checks what all clients observe against each other. Tell it first that these records may disappear.
 	a.watcher.Deleting(op.Partition, record.Offset(op.Below))
 	knownEnd := a.watcher.Known(op.Partition)
 	a.sendToLeaderOrRandomNode(op.Partition, req, func(resp kmsg.Response, err error) {
@@ -41,7 +41,7 @@ func (a *Actor) deleteRecords(op workloads.DeleteRecords) {
 }
 
 // handleDeleteRecords handles the response. knownEnd is the end of the records that clients had seen when the
-// request was sent. The watcher checks that the response does not imply a lower high watermark.
+// request was sent. If the response reveals or bounds the high watermark, watcher.Ends checks that it is not lower.
 func (a *Actor) handleDeleteRecords(op workloads.DeleteRecords, knownEnd record.Offset, resp *kmsg.DeleteRecordsResponse) {
 	p := op.Partition
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].Partition != p.Index {

@@ -11,8 +11,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// processor consumes, transforms and produces (KIP-447). It keeps working while its
-// member's heartbeats stall, so only the group coordinator can fence it.
+// processor is a simulated client that consumes, transforms and produces (KIP-447). It combines a transactional
+// producer with a member of a consumer group. It keeps working while that member's heartbeats stall, so only the
+// group coordinator can fence it.
 type processor struct {
 	*producer
 	member *member.Member
@@ -79,9 +80,9 @@ func (p processor) process(assignment member.Assignment, source history.Partitio
 	t.run(t.withObservation(fetchOffset, addToTransaction, writeOutputs, commitOffset)...)
 }
 
-// fetchStableOffset fetches the group's committed offset with RequireStable (KIP-447), and has the ledger
-// check that it is not older than the commits acknowledged before the request. On success it calls next with
-// that offset, or with 0 if there is none.
+// fetchStableOffset fetches the group's committed offset with RequireStable (KIP-447). On success it calls next with
+// that offset, or with 0 if there is none. The ledger, which records all transactions of the run, checks that the
+// offset is not older than the commits acknowledged before the request, and that those pending then have ended.
 func (c *Client) fetchStableOffset(p history.Partition, attempts int, next func(record.Offset)) {
 	pending := c.Ledger.PendingOffsets(p)
 	atLeast := c.Ledger.CommittedOffset(p)

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Call is a request that was sent to both brokers.
+// Call is a request that was sent to both Apache Kafka and pawl, so that their responses can be compared.
 type Call struct {
 	seq         *Sequence
 	situation   string // Sequence.Situation when the request was sent
@@ -36,7 +36,7 @@ func (f *future) wait() { <-f.done }
 // start sends each broker its request without waiting. In pawl's request, the ids that Kafka chose are
 // replaced by pawl's own.
 func (s *Sequence) start(kafka, pawl *client, kafkaReq, pawlReq kmsg.Request) *Call {
-	req := reencode(kafkaReq)
+	req := reencode(kafkaReq) // drops the fields that the request's version lacks
 	call := &Call{seq: s, situation: s.Situation, req: req}
 	call.kafka = sendAsync(kafka, req)
 	call.pawl = sendAsync(pawl, s.translateForPawl(pawlReq))
@@ -122,8 +122,8 @@ func (c *Call) Wait() kmsg.Response {
 	return kafka
 }
 
-// recordDifference reports a difference as known or unexplained, and returns whether the brokers' states
-// may now differ.
+// recordDifference reports a difference as known if a Rule matches it, and otherwise as unexplained. It returns
+// whether the brokers' states may now differ.
 func (c *Call) recordDifference(d Difference) (diverged bool) {
 	d.Request, d.Situation = c.req, c.situation
 	run := c.seq.run
