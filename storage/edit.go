@@ -35,8 +35,8 @@ func (e *Edits) addChange(apply func() View, records ...journalRecord) {
 	e.records = append(e.records, records...)
 }
 
-// Commit makes the changes durable and returns a result for each, in order. On
-// ErrNoSpace nothing has changed.
+// Commit makes the changes durable and returns a result for each, in order. On ErrNoSpace nothing has changed. After
+// any other failure to write or sync, the store rejects all further operations.
 func (e *Edits) Commit() []Committed {
 	storeErr := e.store.checkUsable()
 	err := storeErr
@@ -74,6 +74,7 @@ func (e *Edits) editableLog(id LogID) *Log {
 // Delete deletes a log; an unknown log is not an error. The next checkpoint removes its files.
 func (e *Edits) Delete(id LogID) {
 	s := e.store
+	// A log whose first append hit a full disk is recorded here, and not in s.logs.
 	delete(s.failedFirstAppends, id)
 	l := s.logs[id]
 	if l == nil {
@@ -82,7 +83,8 @@ func (e *Edits) Delete(id LogID) {
 	}
 	e.addChange(func() View {
 		s.dropLogFiles(l.state)
-		// The id may be used again before the files are removed, and must not reuse their names.
+		// A new log may take the id before the files are removed. It starts at a higher generation, which is a part of
+		// each segment's file name, so that the names do not collide.
 		s.deletedGenerations[id] = l.state.generation + 1
 		delete(s.logs, id)
 		s.sortedIDsCache = nil
@@ -138,10 +140,10 @@ func (e *Edits) Roll(id LogID) {
 		return
 	}
 	// Complete the segment's index now, so that a full disk cannot interrupt the roll once it is committed.
-	// finishRun adds the entry for the last batches to those that are not in the file yet.
+	// An index entry covers a run of batches. finishRun adds the last run's entry to pendingEntries.
 	after := *l.state
 	after.finishRun()
-	// Entries beyond those that the log counts are harmless if the roll fails.
+	// If the roll fails, the index file has more entries than entriesOnFile says, which is harmless.
 	if err := s.writeIndex(after.active, after.entriesOnFile, after.pendingEntries); err != nil {
 		e.addResult(View{}, s.failUnlessFull(err))
 		return
@@ -150,7 +152,7 @@ func (e *Edits) Roll(id LogID) {
 		assert.Reached("storage: idle segment rolled")
 		after.roll(s.newSegment(id, after.end, after.generation))
 		l.state = &after
-		s.upgraded = true // a kindRoll record belongs to the newest format
+		s.upgraded = true // kindRoll belongs to the newest format, which checkpoints use from now on
 		return View{l.state}
 	}, journalRecord{kind: kindRoll, segmentPos: segmentPos{log: id, base: after.end, generation: after.generation}})
 }

@@ -1,13 +1,14 @@
 package storage
 
-// This file is the step of a salvage that assembles one log from its segments. It starts from a
-// logMetadata, which is what the checkpoint, the journal and the file names still say about the log.
+// A salvage rebuilds a corrupt store from what is left of its files. This file is the step that assembles one log
+// from its segments. It starts from a logMetadata, which is what the checkpoint, the journal and the file names still
+// say about the log.
 //
 // A source is a segment that may hold batches of the log. It is live if the checkpoint or the journal names
 // it as part of the log. Other sources are either left over from a truncation or compaction, or were named
 // only by metadata that is lost. A batch is stale if a truncation has removed it from the log, although a
-// file still has it. A segment's generation shows which truncations came after it, unless the segment is
-// compacted.
+// file still has it. Each truncation raises the log's generation, a counter in the names of new segments. A segment's
+// generation therefore shows which truncations came after it, unless the segment is compacted.
 //
 // mergeLog scans the sources from the most trusted to the least, and takes the intact batches that are not
 // stale and whose offsets it still lacks. It takes them in ranges, each of which is consecutive batches of
@@ -29,8 +30,8 @@ import (
 func mergeLog(fsys vfs.FS, l *logMetadata) (SalvagedLog, error) {
 	// l.exact means that no journal record of the log is missing.
 	out := SalvagedLog{ID: l.id, metadata: l, StartUnknown: !l.exact, Damaged: l.damage != nil, isPrefix: true}
-	// An earlier salvage has marked the log, and Pos holds that mark's flags. Start from its findings: the
-	// log counts as damaged unless the loss was accepted, and is a prefix only if it was one then.
+	// An earlier salvage leaves a mark, which is stored as a DamageError with flags in Pos. Start from its findings:
+	// the log counts as damaged unless an operator has accepted the loss, and is a prefix only if it was one then.
 	if l.damage != nil && l.damage.File == salvageMarkFile {
 		out.Damaged = l.damage.Pos&markAccepted == 0
 		out.isPrefix = l.damage.Pos&markPrefix != 0
@@ -46,7 +47,7 @@ func mergeLog(fsys vfs.FS, l *logMetadata) (SalvagedLog, error) {
 		}
 	}
 	out.finish()
-	// An earlier acceptance still holds if no offsets are newly lost and no journal group is missing.
+	// An earlier acceptance still holds if no offsets are newly lost and no journal record is missing.
 	out.Accepted = l.damage != nil && !out.Damaged && l.exact
 	return out, nil
 }
@@ -85,7 +86,9 @@ func (l *SalvagedLog) mergeSource(fsys vfs.FS, source *salvageSource) error {
 	}
 	if used && doubtful {
 		l.isPrefix = false
-		meta.revertToStartSnapshot() // the newer one may list open transactions whose markers this source lacks
+		// Fall back to the snapshot of the producer state at the log start. The newer snapshot may list open
+		// transactions whose markers this source lacks.
+		meta.revertToStartSnapshot()
 	}
 	// If the log start is unknown, every source counts towards it, except an unused doubtful one, which may
 	// never have been part of the log.
@@ -283,12 +286,12 @@ func (l *SalvagedLog) listLost() {
 	}
 }
 
-// adjustMetadata fits the compaction state and the partition snapshot to what is left of the log.
+// adjustMetadata fits the compaction state and the snapshot of the producer state to what is left of the log.
 func (l *SalvagedLog) adjustMetadata() {
 	m := l.metadata
 	compacted := slices.ContainsFunc(l.ranges, func(r intactRange) bool { return r.compacted })
 	switch {
-	case m.exact: // no journal group is missing, so the compaction state is right
+	case m.exact: // no journal record is missing, so the compaction state is right
 	case compacted: // the log may have missed tombstones, so a follower must not continue it
 		l.isPrefix = false
 		m.compaction = m.compaction.truncated(l.End)

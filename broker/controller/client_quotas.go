@@ -30,7 +30,8 @@ func invalidQuotaError(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", metadata.ErrInvalidRequest, fmt.Sprintf(format, args...))
 }
 
-// alterClientQuotas applies all changes of an entity or none.
+// alterClientQuotas applies all changes of an entity, or none if one of them is invalid. The changes of all entities
+// are committed in one batch, and the whole request fails if they do not fit.
 func (c *Controller) alterClientQuotas(image metadata.Image, req *kmsg.AlterClientQuotasRequest) Result {
 	if err := requireOperationsLevel(image); err != nil {
 		return Result{Response: wire.ErrorResponse(req, err)}

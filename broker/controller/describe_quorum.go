@@ -47,8 +47,8 @@ const ClusterMetadata = "__cluster_metadata"
 // DescribeQuorum
 //
 // Behavior:
-//   - The active controller serves the request. Another node returns
-//     NOT_LEADER_OR_FOLLOWER, upon which that node forwards the request. While there is no
+//   - The active controller serves the request. Brokers forward it there, because on any
+//     other node this handler returns NOT_LEADER_OR_FOLLOWER. While there is no
 //     controller, any broker responds with leader -1 and what it knows: when it last
 //     heard from each voter, but not their log end offsets.
 //   - The request must name exactly partition 0 of __cluster_metadata.

@@ -66,10 +66,9 @@ func belowMinISRWithout(image metadata.Image, p *metadata.Partition, removed, ta
 	return len(without(slices.Concat(p.ISR, p.ELR), removed)) < min(image.MinISR(t), len(target))
 }
 
-// afterHandover returns the state that p takes after the handover, the wait until the leases of its
-// departing replicas have expired. Until then a former leader among them may still serve reads. The result
-// has its reassignment completed, or lacks its abandoned replicas. afterHandover returns false if neither
-// is possible yet.
+// afterHandover returns p with its reassignment completed or, failing that, without its abandoned replicas. It returns
+// false if neither is possible yet. The result takes effect only after the handover, which is the wait for the leases
+// of the departing replicas to expire: until then, a former leader among them may still serve reads.
 func afterHandover(image metadata.Image, p *metadata.Partition) (metadata.Partition, bool) {
 	if completed, ok := completeReassignment(*p); ok {
 		return completed, true

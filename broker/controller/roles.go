@@ -13,7 +13,8 @@ import (
 )
 
 // This file handles the settings that decide whether a node may get replicas: its role (process.roles)
-// and its cordon, which closes it to new replicas.
+// and its cordon, which closes it to new replicas. Both are stored as per-broker configs. A sequence collects the
+// metadata records of one decision, of which only a prefix may be committed.
 
 // recordRole stores the role in a registration or heartbeat as a per-broker config, if it has changed. A
 // node with both roles has no such config. The record goes first in the sequence, so that a dedicated
@@ -31,8 +32,8 @@ func recordRole(s *sequence, node metadata.NodeID, tags *kmsg.Tags) {
 	}
 }
 
-// removeNodeConfigs removes the role, cordon, listeners and stale-address mark of a node that leaves the
-// cluster.
+// removeNodeConfigs removes the configs that describe a node when it leaves the cluster: its cordon, its role, its
+// listeners, and the mark which says that its registered addresses must not be used.
 func removeNodeConfigs(s *sequence, node metadata.NodeID) {
 	for _, name := range [...]string{metadata.CordonConfig, metadata.RoleConfig, listeners.ConfigKey, metadata.StaleAddressConfig} {
 		if _, ok := s.image.BrokerConfig(node, name); ok {

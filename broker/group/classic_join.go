@@ -13,7 +13,8 @@ import (
 
 // This file handles JoinGroup, the first phase of a classic group's rebalance. A member's response is
 // usually deferred until that phase ends; a responseHandle identifies the request meanwhile. A pending
-// member has been given an id, but has not joined with it yet (KIP-394).
+// member has been given an id, but has not joined with it yet (KIP-394). A group's record is its state as stored in
+// __consumer_offsets.
 
 // joinRequest is a JoinGroup request with its caller and time of arrival.
 type joinRequest struct {
@@ -183,7 +184,7 @@ func (g *classicGroup) joinWithoutID(req joinRequest, out *Out) {
 func (g *classicGroup) addMember(m *classicMember, req joinRequest, out *Out) {
 	req.applyTo(m)
 	m.instanceID = req.InstanceID
-	m.isNew = true
+	m.isNew = true // unlike other members, it can expire while its JoinGroup is deferred
 	if len(g.members) == 0 {
 		g.protocolType = req.ProtocolType
 	}

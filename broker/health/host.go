@@ -1,7 +1,8 @@
 package health
 
 // This file has the types that a node's health monitor exchanges with its host, the process around the
-// deterministic core. The host stores the history and delivers the notifications.
+// deterministic core. The host stores the history and delivers the notifications. Times (At, NotAfter) are in
+// milliseconds since 1970.
 
 // The columns of a Row. They are stored and sent by position, so new ones go last.
 const (

@@ -46,7 +46,7 @@ func (n QuotaName) compare(other QuotaName) int {
 type QuotaEntity struct{ User, ClientID QuotaName }
 
 // ClientQuota is a record that sets one quota of an entity, or with a zero value
-// removes it. It needs LevelOperations.
+// removes it. It needs the feature level LevelOperations.
 type ClientQuota struct {
 	Entity    QuotaEntity
 	Key       string // such as producer_byte_rate
@@ -121,7 +121,8 @@ func byQuota(a, b *ClientQuota) bool {
 	return cmp.Or(x.User.compare(y.User), x.ClientID.compare(y.ClientID), cmp.Compare(a.Key, b.Key)) < 0
 }
 
-// setQuota applies a ClientQuota record. It clones the tree, which earlier images share.
+// setQuota applies a ClientQuota record, and updates the image's checksum (Image.Hash). It clones the tree, which
+// earlier images share.
 func (m *Image) setQuota(r *ClientQuota) error {
 	if m.FeatureLevel() < LevelOperations {
 		return fmt.Errorf("a client quota needs feature level %d", LevelOperations)

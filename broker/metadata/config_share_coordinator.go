@@ -3,7 +3,7 @@ package metadata
 import "slices"
 
 // shareCoordinatorConfigs are the broker settings of the share coordinator, and of the membership of share
-// groups (KIP-932).
+// groups (KIP-932). An inert setting is accepted but has no effect; the first argument of markInert says why.
 var shareCoordinatorConfigs = slices.Concat(
 	[]*ConfigDef{
 		{Name: "group.share.assignors", Type: ListConfig, Default: "simple", ReadOnly: true,
@@ -63,6 +63,7 @@ var shareCoordinatorConfigs = slices.Concat(
 )
 
 // shareMembershipConfigs are the group settings for the membership of a share group.
+// Clients may set them once the cluster has the feature level LevelQueues.
 var shareMembershipConfigs = []*ConfigDef{
 	{Name: "share.assignment.interval.ms", Type: IntConfig, Default: "1000", Check: atLeast(0), Inherits: inheritsFrom("group.share.assignment.interval.ms"),
 		Level: LevelQueues, Inert: true, Doc: immediateDecisions},

@@ -20,8 +20,8 @@ type LocalAppend struct {
 // AppendResult is the outcome of a LocalAppend.
 type AppendResult struct {
 	ID   uint64
-	Base record.Offset
-	Err  error // as for a produce with acks=all
+	Base record.Offset // the batch's first offset, or -1 if it was not appended
+	Err  error         // as for a produce with acks=all
 }
 
 // A LocalRead asks for committed batches of a partition that the broker leads.
@@ -85,6 +85,8 @@ func (l *localIO) append(a LocalAppend, at Moment, out *Out) error {
 		return err
 	}
 	w := appendWaiter{local: true, localID: a.ID}
+	// While the topic is being restored from a backup, a marker that ends no open transaction succeeds without being
+	// appended, because it would take the offset of a restored record.
 	if a.Batch.Control() && p.skipsMarker(a.Batch) {
 		out.Appended = append(out.Appended, AppendResult{ID: a.ID, Base: -1})
 		return nil

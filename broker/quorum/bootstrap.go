@@ -35,7 +35,7 @@ import (
 // bootstrap gets this node into a quorum, by forming one or by asking to join.
 type bootstrap struct {
 	self     *localNode
-	writer   *writer
+	writer   *writer // saves its queuedBootstrap, the initial membership, after which finish is called
 	forks    *forkDetector
 	election *election
 
@@ -79,7 +79,8 @@ func (b *bootstrap) peerOf(n NodeID) *peer {
 // discover sends the hellos and join requests that are due. It is called at the start and at every tick,
 // except on the leader.
 func (b *bootstrap) discover(out *Out) {
-	// A node stays silent until its id is durable, and after it has found a fork.
+	// A node stays silent until its id is durable. It also does once it has found a fork, that is, different entries
+	// committed at the same index (see fork.go).
 	if !b.self.hasIdentity || b.forks.fork != nil {
 		return
 	}
@@ -112,7 +113,8 @@ func (b *bootstrap) sendHello(to NodeID, out *Out) {
 	}
 }
 
-// AddContact names a node that a JoinOnly node may ask to join.
+// AddContact adds n to the nodes that receive this node's join requests. It has an effect only with Config.JoinOnly,
+// where no voters are configured.
 func (q *Quorum) AddContact(n NodeID) {
 	if q.self.cfg.JoinOnly && len(q.self.contacts) < maxConfigured && !slices.Contains(q.self.contacts, n) {
 		q.self.contacts = append(q.self.contacts, n)
@@ -229,8 +231,9 @@ func (b *bootstrap) finish(ms membership, out *Out) {
 	b.election.scheduleFirstCampaign()
 }
 
-// mayAbandon reports whether m, from another quorum, shows that this node's bootstrap has
-// failed, and this node has neither voted nor stored an entry in it.
+// mayAbandon reports whether this node may leave its quorum because of m, a message from another quorum. m must be
+// from a leader, which proves that this node's bootstrap has failed. This node must also have neither voted nor stored
+// an entry in its own quorum.
 func (b *bootstrap) mayAbandon(m Message) bool {
 	if !isLeaderMessage(m.raftMessage) {
 		return false

@@ -65,7 +65,7 @@ type Listener struct {
 	Timeout                   time.Duration
 	MaxPending, MaxFrameBytes int
 	// CheckPeer is set on a peer listener that authenticates. It rejects a principal that
-	// is not a node's. See also Options.DeniesByDefault.
+	// is not a node's. With Options.DeniesByDefault, such a principal may still log in, as a client.
 	CheckPeer func(principal string) error
 	// MaxConnections and ConnectionsPerSecond are zero if the listener has no own limit.
 	MaxConnections, ConnectionsPerSecond int

@@ -48,9 +48,9 @@ type Sample struct {
 	Topics     []Topic     // with a local replica, by name
 	Partitions []Partition // local replicas, by topic name and index
 	Groups     []Group     // coordinated by this node, by id
-	// ShareGroups has only ids and offsets, those of the share partitions whose state this node stores. Such an
-	// offset is the start offset plus the finished records above it, so that it gives the lag as a committed
-	// offset does.
+	// ShareGroups describes the share partitions whose state this node stores. Only ID, Share and Offsets are set. A share
+	// group commits no offsets, so each offset is the share partition's start offset plus the number of finished
+	// records above it. The lag can then be computed as for a committed offset.
 	ShareGroups []Group
 
 	Host Host // zero in the simulator
@@ -128,7 +128,7 @@ type Dir struct {
 	AppendBytes int64
 }
 
-// Disk is the state of the data volume.
+// Disk summarizes the node's data directories. Its space is that of the directory that has the least.
 type Disk struct {
 	TotalBytes   int64 // 0 if unknown
 	FreeBytes    int64 // including the reserve

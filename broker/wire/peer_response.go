@@ -98,6 +98,8 @@ func newFetchedPartition(topic metadata.TopicID, p *kmsg.FetchResponseTopicParti
 			f.Bad = fmt.Errorf("%w: compaction state of %d bytes", ErrMalformed, len(value))
 		}
 	})
+	// With tiered storage, another such field tells a follower where its empty log must start, because the earlier
+	// records are in the object store. The producer state at that offset follows it.
 	if value, ok := GetTagBytes(&p.UnknownTags, tagFollowerStart); ok {
 		r := kbin.Reader{Src: value}
 		f.Start = &FollowerStart{Offset: record.Offset(r.Int64())}

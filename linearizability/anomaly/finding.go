@@ -80,7 +80,7 @@ const (
 	// StartAhead means that the log start offset is higher than any deletion requested.
 	StartAhead Kind = "start-ahead"
 	// CommitMismatch means that a fetched commit has the token of one commit and the offset
-	// of another.
+	// of another. A token is the unique id that a client puts in a commit's metadata string.
 	CommitMismatch Kind = "commit-mismatch"
 	// CommitOrder means that no order of the commits explains the fetched offsets.
 	CommitOrder Kind = "commit-order"

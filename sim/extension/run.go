@@ -32,10 +32,12 @@ func (r *Run) Nodes() int32 { return int32(len(r.cluster.Machines)) }
 // injected. Before and after it, scripted scenarios stop nodes and corrupt disks on purpose.
 func (r *Run) UnderLoad() bool { return r.cluster.LoadStart > 0 && !r.cluster.FaultsEnded }
 
-// Failf ends the run with a violation of a check that has the extension's name, unless the run has already
-// failed. It returns to its caller. The shrinker preserves the words of the text up to the first colon,
-// except those with digits, so put details after a colon. If an argument is a history.Partition, the report
-// opens on that partition.
+// Failf ends the run with a violation of a check that has the extension's name, unless the run has already failed.
+// Unlike testing.T.Fatalf, it returns to its caller. If an argument is a history.Partition, the report opens on that
+// partition.
+//
+// Put details after a colon. The shrinker, which minimizes a failing run, recognizes the same failure by the words
+// before the first colon, and ignores those with digits.
 func (r *Run) Failf(format string, args ...any) {
 	r.cluster.Check.Violate(r.owner.Name, format, args...)
 }
@@ -99,7 +101,8 @@ func (r *Run) machine(node int32) *cluster.Machine {
 // panicCheck is the check that a panic in an extension violates.
 const panicCheck = "extensions do not panic"
 
-// call calls extension code, and turns a panic into a violation.
+// call calls extension code, and turns a panic into a violation. It ignores runEnded, the panic with which the
+// simulator unwinds a client's coroutine that it has abandoned.
 func (r *Run) call(f func()) {
 	defer func() {
 		v := recover() //pawl:allow recover the violation ends the run

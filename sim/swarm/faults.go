@@ -10,6 +10,10 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
+// A Fault is defined in one of two ways. An enumerated fault is a constant of this package, with a value below
+// FaultKinds. A named fault is registered with package faultspec, and has a higher id. Both have a faultspec.Spec,
+// which describes the fault and says how often runs have it.
+
 // Faults yields the enumerated faults, and then those registered by name. A program has
 // the latter only if it imports package sim.
 func Faults() iter.Seq[Fault] {
@@ -52,7 +56,8 @@ func (f Fault) Destroys() bool { return f.spec().Destroys }
 // OfLinks reports whether a fault affects links between hosts.
 func (f Fault) OfLinks() bool { return f.spec().OfLinks }
 
-// AtCalls reports whether a fault can be injected at a chosen call; see plan.Fault.
+// AtCalls reports whether a plan can make the fault strike at the n-th file system call or network packet after a
+// given time; see plan.Fault.Call.
 func (f Fault) AtCalls() bool {
 	switch f {
 	case Power, SyncError, SyncFull, ReadError, WriteError, DiskFull, Reset:
@@ -69,7 +74,7 @@ func FaultNames() (names []string) {
 	return names
 }
 
-// ParseFaults reads a list of fault names, "all" or "none".
+// ParseFaults reads a comma-separated list of fault names, "all" or "none". "all" leaves out the opt-in faults.
 func ParseFaults(text string) ([]Fault, error) {
 	all := slices.Collect(Faults())
 	switch text {

@@ -6,8 +6,8 @@ import (
 	"os"
 )
 
-// handle is a File of a Cache. It holds no descriptor: that belongs to entry, which all handles of the file
-// share.
+// handle is a File of a Cache. It holds no descriptor: that belongs to entry, which all handles of the file share.
+// Once the file is removed, the handle behaves like an empty file that cannot be written.
 type handle struct {
 	cache  *Cache
 	entry  *entry
@@ -80,7 +80,8 @@ func (h *handle) Size() (size int64, err error) {
 
 func (h *handle) Sync() error { return h.cache.SyncFiles([]File{h}) }
 
-// markSent records that a socket may come to hold the file's pages.
+// markSent records that sendfile may queue the file's cached pages on a socket. Cache.Recycle must then evict them
+// before the file is overwritten.
 func (h *handle) markSent() {
 	h.cache.mu.Lock()
 	defer h.cache.mu.Unlock()

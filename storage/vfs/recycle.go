@@ -43,13 +43,15 @@ func (s *syncerFS) PrepareOverwrite(name string, evict bool) error {
 func (c *Cache) Recycle(from, to string) (File, error) {
 	defer c.lockNames(from, to)()
 	old := c.entries[from]
+	// A pin means that a call on one of the file's handles is in progress.
 	if old != nil && old.pins > 0 {
 		return nil, &fs.PathError{Op: "recycle", Path: from, Err: ErrInUse}
 	}
 	// Pages that were never sent stay cached, which saves allocating them again.
 	evict := old == nil || !old.neverSent
-	// The handles go first, so that none can queue pages after the eviction.
+	// Invalidate the earlier handles first, so that none can queue pages on a socket after the eviction.
 	c.dropName(from)
+	// prepareOverwrite opens a descriptor of its own, which borrowSlot counts against the cache's limit.
 	if err := c.borrowSlot(func() error { return prepareOverwrite(c.fs, from, evict) }); err != nil {
 		return nil, err
 	}

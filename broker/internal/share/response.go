@@ -18,6 +18,8 @@ type (
 	nodeEndpoint  = kmsg.ShareFetchResponseNodeEndpoint
 )
 
+// fetchResponse builds a ShareFetch response from the request's results, one for each partition. The records are not
+// copied: resp.Regions locates them in the log files, in the order of the partitions.
 func (m *Manager) fetchResponse(r *request) *wire.ShareFetchResponse {
 	resp := &wire.ShareFetchResponse{}
 	resp.Version = r.version

@@ -13,6 +13,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file applies acknowledgements and releases locks. A window holds the delivery status of the records of one
+// share partition, from its start offset on, as spans: ranges of offsets with the same status. A member holds the
+// records that it has acquired, until it acknowledges them or its lock expires.
+//
+// A record that is rejected, or that reaches the delivery count limit, is discarded. It becomes archived, or first
+// archiving if it must be written to a dead-letter topic.
+
 // ackType is an acknowledgement type, numbered as in ShareAcknowledge.
 type ackType int8
 
@@ -24,7 +31,8 @@ const (
 	ackRenew   ackType = 4 // KIP-1222
 )
 
-// maxAckRanges is more than the number of offsets that a member can hold in one partition.
+// maxAckRanges is more than the number of offsets that a member can hold in one partition. That number is the limit on
+// record locks plus maxBatchOvershoot, by which an acquisition may exceed the limit to finish a batch.
 const maxAckRanges = 2 * maxBatchOvershoot
 
 // An ackRange acknowledges the offsets [from, to).
@@ -101,6 +109,8 @@ func (w *window) acknowledge(member string, acks []ackRange, cfg *groupConfig, n
 			}
 		}
 	}
+	// Both calls update the window, but only w.change marks the spans for the share coordinator to store. Locks are not
+	// stored.
 	w.overwrite(renewed)
 	w.change(changes)
 	return nil
@@ -124,7 +134,8 @@ func (w *window) checkAcks(member string, acks []ackRange, cfg *groupConfig) err
 	return nil
 }
 
-// released returns an acquired span after its delivery attempt has failed.
+// released returns what an acquired span becomes when its delivery attempt has failed: available again, or discarded
+// if it has reached the delivery count limit.
 func (s span) released(cfg *groupConfig, stats *Stats) span {
 	if s.deliveries < cfg.deliveryLimit {
 		s.status = status{state: available, deliveries: s.deliveries, deliverySize: s.deliverySize}
@@ -133,11 +144,12 @@ func (s span) released(cfg *groupConfig, stats *Stats) span {
 	assert.Reached("share: delivery count limit reached")
 	stats.Exhausted += s.len()
 	s = s.withState(cfg.discardedState())
+	// Until its dead letter is written, a record remembers that it reached the limit rather than being rejected.
 	s.exhausted = s.state == archiving
 	return s
 }
 
-// releaseLocks releases the acquired records that selected accepts, and returns their number.
+// releaseLocks releases the acquired records for which selected returns true, and returns their number.
 func (w *window) releaseLocks(selected func(*span) bool, cfg *groupConfig, stats *Stats) (count int64) {
 	var changes []span
 	for i := range w.spans {

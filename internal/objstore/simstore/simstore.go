@@ -1,7 +1,8 @@
 // Package simstore is a deterministic object store in memory, with the faults of real ones.
 //
-// A request takes effect when it is made. It adds its simulated duration to a total, by which the host delays the
-// result of the task; see Store.TakeElapsed.
+// A request returns at once. It adds its simulated duration to a total, by which the simulator delays the result of
+// the task that made the request; see Store.TakeElapsed. The request also takes effect at once, unless a fault fails
+// it or makes it a late write: a put or delete that times out and takes effect afterwards.
 package simstore
 
 import (
@@ -33,10 +34,10 @@ type Store struct {
 	rng            *rand.Rand
 	now            func() time.Duration
 	objects        map[string][]byte // the values are immutable
-	late           []lateWrite       // by due time
-	applyingLate   bool
-	elapsed        time.Duration
-	disturbedUntil time.Duration
+	late           []lateWrite       // those that have yet to take effect, by due time
+	applyingLate   bool              // keeps OnPut and OnDelete from reentering applyLateWrites
+	elapsed        time.Duration     // see TakeElapsed
+	disturbedUntil time.Duration     // when the requests that have had a fault end, including late writes
 }
 
 // New returns an empty store without faults or latency. now returns the simulated time.
@@ -90,7 +91,9 @@ func (s *Store) Get(key string, offset, maxBytes int64) ([]byte, error) {
 	return s.transfer(key, slices.Clone(object[min(offset, size):min(offset+maxBytes, size)]))
 }
 
-// List implements objstore.Store. A token is the last key of the earlier pages after a slash, so it is never empty.
+// List implements objstore.Store. A token is a slash followed by the greatest key listed so far. The slash keeps the
+// token of an empty first page from being empty, which would end the listing. Each page is shuffled, because the
+// interface promises no order.
 func (s *Store) List(prefix, token string) (objstore.Page, error) {
 	if err := objstore.CheckPrefix(prefix); err != nil {
 		return objstore.Page{}, err

@@ -18,7 +18,8 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// readTopic returns how often the topic holds each offered record, and whether it could be read.
+// readTopic returns how often the topic holds each offered record, that is, each record that the producer was given to
+// send. copies has the same indexes as r.producer.records. ok says whether the topic could be read.
 func (r *run) readTopic() (copies []int, ok bool) {
 	copies = make([]int, len(r.producer.records))
 	for index := range int(r.Config.Partitions) {
@@ -133,6 +134,8 @@ func (r *run) mayLose(rec *offeredRecord) bool {
 // The replication checker verifies which records each such event may take.
 func mayLoseCommitted(c *cluster.Cluster) bool {
 	load := &c.Config.Load
+	// The fields of load are settings of the run. Those of Check count what has happened: unclean elections, and power
+	// losses that shortened a log.
 	hadUncleanElection := load.Unclean > 0 && c.Check.Unclean > 0
 	lostUnsyncedTail := load.Unsynced > 0 && c.Check.Shortened > 0
 	return hadUncleanElection || lostUnsyncedTail || c.DataLost()

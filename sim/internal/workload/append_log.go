@@ -14,7 +14,11 @@ import (
 	"github.com/pawlbroker/pawl/workloads/appendlog"
 )
 
-// appendLog produces to, reads and trims all partitions of the main topic but the last.
+// This file has three workloads on the main topic. A workload is a function that returns hooks: the topics, clients
+// and checks that it adds to a run.
+
+// appendLog produces to, reads and trims all partitions of the main topic but the last. The clients' operations are
+// recorded in a history, which is checked.
 func appendLog(s *Set) hooks {
 	run := &s.Config
 	cfg := appendlog.DefaultConfig()
@@ -30,7 +34,7 @@ func appendLog(s *Set) hooks {
 	cfg.ReadMaxBytes = int32(run.ReadBytes)
 	cfg.Acks = workloads.Acks(run.Acks)
 	topic := s.NewTopic(cluster.MainTopic, s.initialPartitions())
-	// Let the topic accept the extreme timestamps that the producers may then send.
+	// In a run with boundary values, the producers sometimes send extreme timestamps. Let the topic accept them.
 	if s.boundary().Enabled() {
 		topic.Configs["message.timestamp.after.max.ms"] = fmt.Sprint(int64(math.MaxInt64))
 	}

@@ -25,7 +25,8 @@ const (
 
 // cleanupWorkload writes keyed topics that expire or are compacted.
 type cleanupWorkload struct {
-	// workloadIsPending says that the last audit found more to do than compacting internal topics.
+	// workloadIsPending says that the last call of auditReplicas found unfinished cleanup in a topic that is not
+	// internal, or replicas that disagree on a log start offset.
 	workloadIsPending bool
 
 	set  *Set
@@ -46,8 +47,8 @@ func logCleanup(s *Set) hooks {
 	if cfg.Topics > 0 && cfg.Unclean > 0 && s.Config.Replication > 1 {
 		t := keyed.Topic{Name: UncleanCompactedTopic, Policy: "compact", UncleanElections: true}
 		c.load.Topics = append(c.load.Topics, t)
-		s.LossyTopics[t.Name] = true
-		s.Check.AllowUncleanElection(t.Partition()) // the checker must allow unclean elections
+		s.LossyTopics[t.Name] = true // it may lose committed records
+		s.Check.AllowUncleanElection(t.Partition())
 	}
 	for _, t := range c.load.Topics {
 		s.CleanupTopics[t.Name] = true
@@ -55,8 +56,8 @@ func logCleanup(s *Set) hooks {
 	return hooks{settings: c.brokerConfigs(), topics: c.topics(), start: c.start, verify: c.verify, count: c.addCounts}
 }
 
-// newLoad returns a keyed workload without topics. Its Timeout is the one within requests, and is half of the
-// time that the clients wait.
+// newLoad returns a keyed workload without topics. Its Timeout goes into the TimeoutMillis of requests. The clients
+// wait twice as long for a response.
 func (c *cleanupWorkload) newLoad() keyed.Workload {
 	s := c.set
 	generator := s.boundary()
@@ -134,7 +135,7 @@ func (c *cleanupWorkload) start() {
 
 // checkLookup checks the result of a client's timestamp lookup against the model, the checker's own copy of the
 // log. known is the offset below which clients had seen records before the lookup. The check is skipped after
-// disk corruption or excessive clock drift.
+// disk corruption (Rotten) or excessive clock drift (Beyond).
 func (c *cleanupWorkload) checkLookup(p history.Partition, target record.Timestamp, known record.Offset, f cleanup.LookupResult) {
 	if checker := c.set.Check; !checker.Rotten && !checker.Beyond {
 		c.reportFailure(p, checker.Model(p).VerifyLookup(target, known, f))

@@ -70,7 +70,7 @@ func (s *Set) groupSettings() []metadata.Config {
 func heartbeatMillis(sessionMillis int64) int64 { return max(sessionMillis/6, 1) }
 
 // usesGroupConfigs reports whether KIP-848 groups get their timing from group configs rather than from the
-// brokers' defaults. They do not in runs that start at the base feature level.
+// brokers' defaults. Only runs that start at the newest feature level (noUpgrade) use group configs.
 func (s *Set) usesGroupConfigs() bool {
 	run := &s.Config
 	return run.Members > 0 && run.MemberKind != ClassicProtocol && run.Cleanup.Upgrade == noUpgrade && run.MemberSessionMillis > 1
@@ -143,7 +143,8 @@ func (g *Group) start() {
 		case lastStatic > 0 && i <= lastStatic:
 			cfg.InstanceID = fmt.Sprintf("static-%d", i)
 		}
-		// Each member has its own host, after the shared ones and those of the voter-churn clients.
+		// Each member has its own host. The lower host numbers belong to the hosts that other clients share, and to
+		// the clients that keep changing the voters of the metadata quorum.
 		sharedHosts, voterChurnHosts := int(run.Sessions), int(run.Hasty)
 		host := sharedHosts + voterChurnHosts + i
 		// JoinGroup and SyncGroup can block for a whole rebalance, so there is a second set of
@@ -201,9 +202,9 @@ func (g *Group) stopMisbehaving() {
 	}
 }
 
-// ResumeStalled resumes the members that have stalled between JoinGroup and SyncGroup, but only once all the
-// others have finished rebalancing and so do not wait for them. A new coordinator that has loaded their
-// generation would never time them out.
+// ResumeStalled makes the members that have stalled after JoinGroup send their SyncGroup. They could otherwise stay
+// stalled forever, because a new coordinator that has loaded their generation never times them out. It does nothing
+// while another member is still rebalancing, and so may be waiting for them.
 func (g *Group) ResumeStalled() {
 	for _, m := range g.Members {
 		if _, _, settled := m.Assignment(); !settled && !m.Stalled() {

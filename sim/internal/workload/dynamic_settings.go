@@ -51,8 +51,8 @@ const (
 	dedupeBufferSetting = "log.cleaner.dedupe.buffer.size"
 )
 
-// liveSettings returns the settings that are changed under load. min.insync.replicas must stay first,
-// because the reconfigurer favours the first. Other workloads cover short retention, throttles and
+// liveSettings returns the settings that are changed under load. min.insync.replicas must stay first, because the
+// client that changes them (reconfigurer) favours the first. Other workloads cover short retention, throttles and
 // cordons.
 func liveSettings(run *swarm.Config) []liveSetting {
 	const unlimited = int64(1) << 50 // a limit that is never reached

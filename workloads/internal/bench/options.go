@@ -18,6 +18,11 @@ import (
 	"github.com/pawlbroker/pawl/workloads/internal/procstat"
 )
 
+// The flags use these terms. A system is a broker under test: pawl, Kafka, the baseline (another build of pawl) or the
+// null broker (a minimal server that shows the machine's limit). A row is one workload, and a mode says which systems
+// sync their writes. Each row is repeated in rounds, and a cell is one round of it on one system with one durability
+// setting. A burst is a short measurement; a sustained one runs while retention deletes segments.
+
 // presets give values to the flags that the user does not set.
 var presets = map[string]map[string]string{
 	"short": {},

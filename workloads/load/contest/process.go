@@ -53,7 +53,7 @@ type Process struct {
 type node struct {
 	Place
 	process    *process.Process
-	lastOutput string // the last line of the log, which Stop empties
+	lastOutput string // the last line of the log, saved by Stop before it truncates the log
 }
 
 func (n *node) logPath() string { return n.Dir + ".log" }
@@ -100,7 +100,7 @@ func freeAddresses(n int) (addrs []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		defer l.Close()
+		defer l.Close() // all stay open until the return, so that the ports differ
 		addrs = append(addrs, l.Addr().String())
 	}
 	return addrs, nil
@@ -113,7 +113,8 @@ func (p *Process) Stop() error {
 	p.stop()
 	var errs []error
 	for _, n := range p.nodes {
-		if n.process.ExitCode() != -1 { // -1 means ended by a signal, which is expected here
+		// ExitCode waits for the exit. It returns -1 if a signal ended the process, which is expected here.
+		if n.process.ExitCode() != -1 {
 			errs = append(errs, n.process.Wait())
 		}
 		if log := strings.TrimSpace(n.process.Tail(4000)); log != "" {

@@ -22,7 +22,8 @@ var (
 // clientKey identifies the callers that share a client. ACLs can depend on both fields.
 type clientKey struct{ principal, host string }
 
-// clientPool has a Kafka client for each recent caller. The zero value is ready.
+// clientPool keeps a Kafka client for each recent HTTP caller, so that the caller's requests reuse its connections.
+// The zero value is ready.
 type clientPool struct {
 	mu      sync.Mutex
 	clients map[clientKey]*pooledClient
@@ -33,7 +34,7 @@ type clientPool struct {
 type pooledClient struct {
 	*kgo.Client
 	key       clientKey
-	users     int
+	users     int // calls of acquire without a release
 	idleSince time.Time
 	expiry    *time.Timer // runs while there are no users
 }
@@ -69,6 +70,7 @@ func (p *clientPool) acquire(key clientKey, options func() []kgo.Opt) (*pooledCl
 	return c, nil
 }
 
+// release ends one use of c. After the last one, it starts the idle timeout, or closes c if c has left the pool.
 func (p *clientPool) release(c *pooledClient) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package task assigns the tasks of a streams group (KIP-1071) to its members, and moves each member
-// towards its share. A task processes one partition number of all the topics that a subtopology reads.
+// Package task assigns the tasks of a streams group (KIP-1071) to its members, and moves each member towards its
+// target assignment. A task processes one partition number of all the topics that a subtopology reads.
 package task
 
 import (
@@ -121,8 +121,8 @@ func (o *Owned) All(yield func(ID, Role) bool) {
 	}
 }
 
-// Within reports whether s permits every reported task. An active task permits its standby, from which the
-// member may not have promoted it yet.
+// Within reports whether s has every reported task in the reported role. A task that is active in s may also be
+// reported as a standby, because the member may not have promoted it yet.
 func (o *Owned) Within(s Set) bool {
 	for id, role := range o.All {
 		if t, ok := s.Find(id); !ok || role == Active && t.Role == Standby {

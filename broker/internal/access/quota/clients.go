@@ -18,7 +18,8 @@ const (
 // Client identifies a client to quotas.
 type Client struct{ User, ID string }
 
-// Clients finds the accounts that a client's usage is charged to, on one broker.
+// Clients finds the accounts that a client's usage is charged to, on one broker. An Account is the token bucket of the
+// clients that share one quota.
 type Clients struct {
 	// Burst is how much unused quota of each kind is saved up.
 	Burst [NumKinds]time.Duration
@@ -98,6 +99,7 @@ func (c *Clients) getOrCreateAccount(kind Kind, q *metadata.ClientQuota, client 
 	}
 	a := c.accounts[key]
 	if a == nil {
+		// A paidUntil in the past is saved quota, so a new account starts with its full burst.
 		a = &Account{kind: kind, burst: c.Burst[kind], paidUntil: now.Add(-c.Burst[kind])}
 		c.accounts[key] = a
 		c.accountBytes += key.sizeBytes()

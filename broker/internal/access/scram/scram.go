@@ -74,8 +74,10 @@ func NewCredential(user string, mechanism metadata.SCRAMMechanism, iterations in
 	return c, nil
 }
 
-// ImportCredential is NewCredential for the stored key and the server key of a backup, which keys holds in that order.
+// ImportCredential builds a credential from a backup, which has the derived keys instead of the salted password. keys
+// is the stored key followed by the server key.
 func ImportCredential(user string, mechanism metadata.SCRAMMechanism, iterations int32, salt, keys []byte) (metadata.SCRAMCredential, error) {
+	// NewCredential validates the arguments. Of the keys that it derives, only the size is used.
 	c, err := NewCredential(user, mechanism, iterations, salt, keys)
 	if err != nil {
 		return c, err

@@ -60,14 +60,14 @@ func (m *Requests) Received(from wire.Caller, r *wire.Request, now clock.Instant
 
 // api returns the meter for a request, and creates it on first use.
 func (m *Requests) api(req kmsg.Request, fromPeer bool) *apiMeter {
-	order := 2 * int(req.Key())
+	sortKey := 2 * int(req.Key())
 	if fromPeer {
-		order++
+		sortKey++
 	}
-	i, ok := slices.BinarySearchFunc(m.apis, order, func(a *apiMeter, order int) int { return cmp.Compare(a.sortKey, order) })
+	i, ok := slices.BinarySearchFunc(m.apis, sortKey, func(a *apiMeter, key int) int { return cmp.Compare(a.sortKey, key) })
 	if !ok {
 		counters := telemetry.Request{Key: req.Key(), FromPeer: fromPeer}
-		m.apis = slices.Insert(m.apis, i, &apiMeter{Request: counters, sortKey: order, oneWay: wire.OneWay(req)})
+		m.apis = slices.Insert(m.apis, i, &apiMeter{Request: counters, sortKey: sortKey, oneWay: wire.OneWay(req)})
 	}
 	return m.apis[i]
 }

@@ -93,14 +93,14 @@ type Monitor struct {
 	hostReport  health.HostReport
 	localReport report // of the last tick
 	peers       peerSet
-	checks      localChecks
-	series      seriesMeter
-	traffic     trafficMeter
-	timeline    timeline
-	rebalances  rebalanceTracker
-	predictions predictions
+	checks      localChecks      // finds the problems that only this node can see
+	series      seriesMeter      // turns the node's counters into rates and percentiles
+	traffic     trafficMeter     // turns each topic's counters into rates
+	timeline    timeline         // collects the cluster's events between two ticks
+	rebalances  rebalanceTracker // turns the rebalances of groups into events
+	predictions predictions      // turns the failure predictor's forecasts into problems
 	alerts      *alert.Manager
-	election    alert.Election
+	election    alert.Election // chooses the notifier
 
 	// The state is saved at saveAt, or sooner if the hash of the notification log differs from savedDigest.
 	saveAt      clock.Instant

@@ -101,8 +101,8 @@ func (t Topic) FetchRequest(from record.Offset, maxBytes int32) kmsg.Request {
 	return req
 }
 
-// Consume reports the batches of a fetch response to the Watcher, and returns those before the first corrupt
-// one. from is the fetch offset.
+// Consume passes the batches of a fetch response to the checker (Watcher.Served). It stops at the first corrupt or
+// unexpected batch, reports that one with Watcher.Spoiled, and returns those before it. from is the fetch offset.
 func (w *Workload) Consume(p history.Partition, from record.Offset, data []byte) (batches []record.Batch) {
 	for len(data) > 0 {
 		b, rest, err := record.Cut(data)

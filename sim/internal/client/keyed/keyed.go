@@ -41,7 +41,7 @@ type Workload struct {
 	MayReassign bool // the administrator may reassign partitions
 	// MayRecompress lets the admin change compression.type.
 	MayRecompress bool
-	Timeout       time.Duration
+	Timeout       time.Duration // the TimeoutMillis of requests
 }
 
 func (w *Workload) drawTopic(rng *rand.Rand) Topic { return w.Topics[rng.IntN(len(w.Topics))] }
@@ -71,7 +71,7 @@ func (c *Client) Retire() { c.retired = true }
 // Idle reports whether no request is in flight.
 func (c *Client) Idle() bool { return !c.busy }
 
-// Happen implements kernel.Handler.
+// Happen implements kernel.Handler. The simulation kernel calls it when the client's next turn is due.
 func (c *Client) Happen(kernel.EventType, uint64) {
 	if !c.retired {
 		c.rng = c.turns.Begin()

@@ -25,7 +25,9 @@ var modeStyles = []struct {
 	{results.Defaults, "defaults: only pawl syncs", color.RGBA{213, 94, 0, 255}, draw.PyramidGlyph{}},
 }
 
-// drawThroughput plots the ratio of pawl's throughput to Kafka's, with a line for each row and a point for each mode.
+// drawThroughput plots the ratio of pawl's throughput to Kafka's, and saves the plot in the file out. Each row, which
+// is one workload of the benchmark, gets a horizontal line with a point for each mode. A mode says which of the two
+// brokers sync a write before they acknowledge it.
 func drawThroughput(set *results.Set, out string) error {
 	var names []string
 	points := make([]plotter.XYs, len(modeStyles))
