@@ -10,15 +10,18 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// This file gives batches that are in memory the read methods of a log, by presenting them as a View with one
-// segment. DescribeBatches computes their positions and index once, and MemoryView builds the view from that
-// description: an outline (see outline.go), followed by the index entries.
+// This file gives batches that are in memory the read methods of a log, by presenting them as a View with one segment.
+// Tiered storage uses it to serve batches that it has downloaded.
+//
+// DescribeBatches computes their positions and index once, and MemoryView builds the view from that description. A
+// description is an outline, the encoded offsets, epochs and batch positions of a View (see outline.go), followed by
+// the index entries. There is no index file, so the view keeps all entries in pendingEntries.
 
 // memoryIndexInterval is the index interval of a view in memory, in bytes.
 const memoryIndexInterval = 32 << 10
 
-// DescribeBatches returns the description that MemoryView needs of consecutive, verified batches. There must be at
-// least one, and they must fit in a segment.
+// DescribeBatches returns the description of batches for MemoryView. They must be consecutive and verified, there must
+// be at least one, and they must fit in a segment.
 func DescribeBatches(batches []record.Batch) ([]byte, error) {
 	s := newLogState(&segment{base: batches[0].BaseOffset()})
 	for _, b := range batches {
@@ -27,10 +30,11 @@ func DescribeBatches(batches []record.Batch) ([]byte, error) {
 		}
 		// A log on disk keeps the positions of only its last batches in tail. Keep all, so that Find always succeeds.
 		s.tail = append(s.tail, tailEntry{uint32(b.BaseOffset() - s.start), uint32(s.size)})
-		s.openRun.add(b, s.size)
+		s.openRun.add(b, s.size) // the run of batches that the next index entry will cover
 		s.advanceEnd(b, int64(len(b)), memoryIndexInterval)
 		if b.Count() == 0 {
-			s.compaction.Reach = s.end // so that View.MayHaveGaps covers this empty batch
+			// View.MayHaveGaps expects batches without records only below Reach, where compaction may have been.
+			s.compaction.Reach = s.end
 		}
 	}
 	s.finishRun()

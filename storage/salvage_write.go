@@ -1,8 +1,9 @@
 package storage
 
-// This file writes the new store that a salvage has planned. The plan describes each log as a sequence of
-// intact ranges and holes. An intact range is consecutive batches in an old segment file, and a hole is a
-// range of lost offsets.
+// A salvage rebuilds a corrupt store from what is left of its files. This file writes the new store that the salvage
+// has planned. The plan's metadata is what could be read from the old checkpoint and journal. The plan describes each
+// log as a sequence of intact ranges and holes. An intact range is consecutive batches in an old segment file, and a
+// hole is a range of lost offsets.
 //
 // Each intact range becomes one sealed segment. Each hole becomes segments of gap batches if an operator has
 // accepted the loss, and otherwise a segment without files, which keeps the log unreadable. New files go to
@@ -166,6 +167,8 @@ func (w *salvageWriter) markFor(l *SalvagedLog, accepted bool) *DamageError {
 	if old != nil && old.File != salvageMarkFile {
 		old = nil
 	}
+	// exact means that none of the log's journal records is missing. isPrefix means that the log has neither a hole nor
+	// a record that a truncation had removed.
 	if old == nil && l.metadata.exact && len(l.Lost) == 0 && l.isPrefix {
 		return nil
 	}
@@ -189,7 +192,7 @@ func (w *salvageWriter) markFor(l *SalvagedLog, accepted bool) *DamageError {
 	if l.isPrefix {
 		mark.Pos |= markPrefix
 	}
-	if accepted || l.Accepted {
+	if accepted || l.Accepted { // in this salvage, or in an earlier one
 		mark.Pos |= markAccepted
 	}
 	return mark
@@ -295,14 +298,17 @@ func (w *salvageWriter) writeRange(state *logState, r intactRange) error {
 	return w.writeIndex(seg, entries)
 }
 
-// keepInPlace reuses a segment file whose intact range r starts at position 0. It writes the journal's
-// batches into the file, and saves a copy of the bytes after r, which the next Open truncates.
+// keepInPlace keeps a segment file whose intact range r starts at position 0. It writes the patches, which are the
+// journal's copies of the segment's batches, into the file. It also saves a copy of the bytes after r, which the next
+// Open truncates.
 func (w *salvageWriter) keepInPlace(r intactRange, old *sourceFile) error {
 	s := r.source
 	name := s.seg.name()
 	w.inPlace[name] = true
 	end := old.fileSize
-	if s.marker != nil { // the rest of a reused file is deleted data, and may be most of it
+	// A marker says that the file was reused from a deleted segment. The bytes after writtenBytes are then deleted
+	// data, which may be most of the file, so they are not saved.
+	if s.marker != nil {
 		end = min(end, s.writtenBytes)
 	}
 	if end > r.to {

@@ -45,13 +45,13 @@ type pendingSplit struct {
 
 var errNoSplit = errors.New("no split is in progress")
 
-// CopyTail copies about maxBytes of retained batches from the end of the first segment of v to a
-// new segment. It does so only if the segment is sealed and has deleted records, and, unless urgent
-// is set, only if those are worth the copying (see splitCostRatio). If the result has Swap, Split
-// must be called next.
+// CopyTail copies about maxBytes of retained batches from the end of the first segment of v to a new segment. It does
+// so only if the segment is sealed and has deleted records, and, unless urgent is set, only if those are worth the
+// copying (see splitCostRatio). If progress.Swap is set, it has made a copy, and Split must be called next.
 //
-// It may run concurrently with any method except Compact, Rewrite, Split and Close. The store stays
-// usable after ErrGone, ErrNoSpace, ErrUnread and a *DamageError.
+// It may run concurrently with any method except Compact, Rewrite, Split and Close. The store stays usable after
+// ErrGone (the segment was truncated or deleted meanwhile), ErrNoSpace, ErrUnread (an I/O error prevented a read) and a
+// *DamageError.
 func (s *Store) CopyTail(v View, maxBytes int64, urgent bool) (progress CompactionProgress, err error) {
 	if err := s.checkUsable(); err != nil || v.state == nil || len(v.state.sealed) == 0 {
 		return progress, err

@@ -120,7 +120,7 @@ func (l *Log) clearSalvageMark() { l.setRareState(l.startSnapshot(), nil) }
 type Store struct {
 	fs     vfs.FS
 	cfg    Config
-	volume *volume
+	volume *volume // the file system and index interval that all segments share
 
 	// The fields from here to checkpointBytes belong to the log writer.
 	journal *journal.Journal
@@ -155,7 +155,9 @@ type Store struct {
 	unsynced map[LogID]checkpointNumber
 
 	options CheckpointOptions
-	base    *checkpointBase // nil unless checkpoints may be incremental
+	// base describes the full checkpoint on which incremental ones build: they hold only the logs that have changed
+	// since it (see checkpoint_incremental.go). It is nil unless checkpoints may be incremental.
+	base *checkpointBase
 	// mayHaveUnreadableLog is cleared once hasUnreadableLog has found none.
 	mayHaveUnreadableLog bool
 
@@ -171,7 +173,7 @@ type Store struct {
 	rewrite *segmentRewrite // owned by the caller of Rewrite, SwapRewrite and StopRewrite
 	split   *pendingSplit   // owned by the caller of CopyTail and Split
 
-	reuse reusePool
+	reuse reusePool // the spares, and the segments that have reused one
 
 	quorum quorumJournal // belongs to the caller of SaveQuorum
 
@@ -188,7 +190,7 @@ type Store struct {
 	checkpointFinished  bool               // the last attempt to finish a checkpoint succeeded; reset when one begins
 
 	lastFinished checkpointNumber // the last durable checkpoint; at most lastBegun
-	durableBase  checkpointNumber // the last checkpoint that was durably copied to the base
+	durableBase  checkpointNumber // the last full checkpoint that was durably copied to the base file
 }
 
 // View returns the current state of a log. It returns ErrUnknownLog for a log that was never

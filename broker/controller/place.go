@@ -10,6 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// This file chooses and validates the replicas of new partitions. A draft is the controller's decision in progress: the
+// metadata records so far, and an image that includes them.
+
 // placeTopic returns the replicas of each partition of a new topic: the manual assignment if
 // there is one, and otherwise an even spread over the brokers.
 func (d *draft) placeTopic(spec topicSpec, rng *rand.Rand) ([][]metadata.NodeID, error) {
@@ -28,7 +31,7 @@ func (d *draft) placeTopic(spec topicSpec, rng *rand.Rand) ([][]metadata.NodeID,
 		return nil, fmt.Errorf("%w: %d, want at least 1, or -1 for the default", metadata.ErrInvalidReplicationFactor, replicationFactor)
 	case partitions <= 0:
 		return nil, fmt.Errorf("%w: %d, want at least 1, or -1 for the default", metadata.ErrInvalidPartitions, partitions)
-	case int(partitions) >= d.cfg.MaxRecords:
+	case int(partitions) >= d.cfg.MaxRecords: // the topic and each partition take one metadata record
 		return nil, fmt.Errorf("%w: %d partitions; a request must create fewer than %d",
 			metadata.ErrPolicyViolation, partitions, d.cfg.MaxRecords)
 	}
@@ -58,7 +61,7 @@ func (d *draft) placeTopic(spec topicSpec, rng *rand.Rand) ([][]metadata.NodeID,
 type placer struct {
 	brokers        []brokerLoad
 	shuttingDown   []metadata.NodeID // brokers that get no replicas, for error messages
-	cordoned       []metadata.NodeID // likewise
+	cordoned       []metadata.NodeID // likewise: the operator has closed these to new replicas
 	rackCount      int
 	replicasByRack []int // for the partition that is being placed
 }
@@ -76,8 +79,7 @@ type brokerLoad struct {
 	secondByLeader  map[int]int // likewise, those whose second replica it has
 }
 
-// newPlacer returns a placer for a topic without partitions. A cordoned broker is one that the operator has
-// closed to new replicas.
+// newPlacer returns a placer for a topic without partitions.
 func newPlacer(image metadata.Image, rng *rand.Rand) *placer {
 	byRack := shuffledBrokersByRack(image, rng)
 	p := &placer{rackCount: len(byRack), replicasByRack: make([]int, len(byRack))}

@@ -11,6 +11,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file connects the replicas' ISR logic (package replica) to follower reports, timers and the controller. Each
+// call that changes a replica has the same three steps: observeState notes the replica's state, the replica handles the
+// event with the cluster state from nodeFor, and applyReplicaOutput acts on its output and on what has changed.
+
 // isrManager runs the replicas' timers and sends their ISR proposals.
 type isrManager struct {
 	table           *Table
@@ -50,7 +54,7 @@ func (t *Table) Progress(from metadata.NodeID, report *wire.Progress, at Moment,
 			t.Stats.StaleReports++
 			continue
 		}
-		t.checkFollowerStart(p, progress.LogStart)
+		t.checkFollowerStart(p, progress.LogStart) // in a tiered topic, the follower may lack records that are not uploaded
 		t.applyReplicaOutput(p, before, &replicaOut, at, out)
 	}
 }
@@ -71,9 +75,9 @@ func (t *Table) HandleISROutcome(proposal ISRProposal, err error, at Moment, out
 	return outcome == replica.ProposalRejected
 }
 
-// decisionOf classifies the controller's response. Success only means that newer
-// metadata exists: the controller may have made a removed replica an eligible leader,
-// so nothing may commit without that replica until the metadata arrives.
+// decisionOf classifies the controller's response. Success only means that newer metadata exists: the controller may
+// have made a removed replica an eligible leader, so nothing may commit without that replica until the metadata
+// arrives. An error that does not say whether the ISR has changed counts as no response.
 func decisionOf(err error) replica.ProposalOutcome {
 	switch {
 	case errors.Is(err, metadata.ErrIneligibleReplica), errors.Is(err, metadata.ErrInvalidRequest):

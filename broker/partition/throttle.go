@@ -33,16 +33,19 @@ type throttle struct {
 	waiting   []*Partition        // some may have been dropped
 	isWaiting map[*Partition]bool // the set of those in waiting
 
-	// A follower's partitions take turns to fetch, because live partitions share the request and would wait for a
-	// response that has a backlog from each. A turn lasts as long as the limit needs for the last response.
-	turnBytes int64
-	nextTurn  clock.Instant
+	// On a follower, the throttled partitions take turns to fetch. They share each Fetch request with partitions that
+	// are in sync, which would be delayed by a response with a backlog from every throttled partition at once. A turn
+	// lasts as long as it takes to transfer turnBytes at the limit's rate.
+	turnBytes int64         // the size of the records that a throttled partition last received
+	nextTurn  clock.Instant // when the current turn ends
 }
 
-// turnSlack is how early a turn may begin, which bounds the wakes at a high limit.
+// turnSlack is how early a turn may begin. At a high rate turns are very short, and this lets one wake-up start
+// several.
 const turnSlack = 5 * time.Millisecond
 
-// awaitsTurn reports whether p must wait before it fetches, and if so adds it to the waiting partitions.
+// awaitsTurn reports whether p must wait before it fetches, and if so adds it to the waiting partitions. Otherwise it
+// starts p's turn, which postpones nextTurn.
 func (t *throttle) awaitsTurn(p *Partition, now clock.Instant) bool {
 	if t.Exceeded() || len(t.waiting) > 0 || t.nextTurn > now.Add(turnSlack) {
 		t.enqueue(p)
@@ -165,7 +168,8 @@ func (t *throttles) recordReceived(p *Partition, resp *wire.FetchedPartition, no
 		t.follower.Refill(now)
 		t.follower.charge(bytes, !p.outsideISRAndELR)
 	}
-	// The first response of a planned move fixes the end of its backlog.
+	// The first response of a planned move fixes the end of its backlog. Few partitions need that field, so it is in
+	// p.rare, which ensureRare allocates.
 	if t.isPlannedCopy(p) && p.ensureRare().backlogEnd == 0 {
 		p.rare.backlogEnd = resp.HighWatermark
 	}

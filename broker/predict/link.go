@@ -8,11 +8,12 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// maxLinks bounds the peers with a baseline.
+// maxLinks bounds the number of links that a node tracks.
 const maxLinks = 128
 
-// linkDetector finds network links to peers that have become slow while the rest of the network has not. It
-// works with percents, that is, with round-trip times relative to each link's baseline.
+// linkDetector finds network links to peers that have become slow while the rest of the network has not. It runs once
+// per window, the interval between two observations of the predictor. A link's baseline is its usual round-trip time at
+// a similar load. Its percent is the window's mean round-trip time relative to that: 200 is twice as slow as usual.
 //
 // A node's best link is the one with the lowest percent. If even that is slow, the fault is in the node or in
 // the whole network. Nodes exchange the percents of their best links, and the median is taken as the slowdown
@@ -27,7 +28,8 @@ type linkDetector struct {
 	networkPercent int64 // the slowdown of the whole network, or 0 if it is unknown
 	worstLink      *link // the slowest link that this node reports
 
-	// anyLink fires if the slowest link that this node reports is slow, and allLinks if even its best is.
+	// A Trigger fires once its score has been bad for enough windows. anyLink watches the slowest link that this node
+	// reports. allLinks watches the node's best link, so it fires only if all links are slow.
 	anyLink, allLinks Trigger
 }
 
@@ -76,7 +78,7 @@ func (d *linkDetector) measure(w window, in Input, measured []*link) []*link {
 			d.bestPercent = percent
 		}
 	}
-	// Drop a peer that has not been measured for longer than a baseline's time constant.
+	// Drop a peer that has not been measured for as long as a baseline remembers, which is a week by default.
 	d.links = slices.DeleteFunc(d.links, func(l *link) bool { return l.staleWindows > baselineTimeConstant })
 	return measured
 }

@@ -35,11 +35,13 @@ const (
 // errNewerFormat means that a newer release has written a manifest.
 var errNewerFormat = errors.New("unknown backup format")
 
-// Manifest describes one backup. The progress of an unfinished one is a Manifest with only topics.
+// Manifest describes one backup: the cluster's metadata, and the objects that hold its records and schemas. An
+// unfinished backup saves its progress as a Manifest that lists only topics.
 type Manifest struct {
 	ID        string `json:"id"`
 	ClusterID string `json:"clusterId"`
-	// TimeMillis is the time of the cut, by the clock of the command.
+	// TimeMillis is the time of the cut, the moment at which the backup fixed the end offsets of all partitions. It is
+	// read from the clock of the backup command.
 	TimeMillis int64 `json:"timeMs"`
 
 	Topics []Topic `json:"topics"` // sorted by name
@@ -75,7 +77,8 @@ type Topic struct {
 	Name        string `json:"name"`
 	ID          string `json:"id"` // hexadecimal
 	Replication int16  `json:"replication"`
-	// Settings are the topic's own. Inherited has the values that it took from the broker, of those in cleanupSettings.
+	// Settings are the topic's overrides. Inherited has the cleanup policy and retention limits that it took from the
+	// broker's defaults, which may differ in the cluster that it is restored to.
 	Settings   Settings    `json:"settings,omitempty"`
 	Inherited  Settings    `json:"inherited,omitempty"`
 	Partitions []Partition `json:"partitions"`
@@ -96,9 +99,10 @@ type Partition struct {
 	LastEpoch record.LeaderEpoch `json:"lastEpoch"`
 	// LastCRC is the CRC of that batch, or 0 if it has no records.
 	LastCRC uint32 `json:"lastCrc,omitempty"`
-	// Clean is storage.Compaction.Clean of the copy.
+	// Clean is the offset below which the copy is completely compacted; see storage.Compaction.
 	Clean record.Offset `json:"clean,omitempty"`
-	// FullBytes is the size of the copy in the first backup after it was last started from scratch.
+	// FullBytes is the size that the copy had when it was last made from scratch. A continued copy keeps records that
+	// compaction has since removed, so a compacted partition is copied anew once its copy has doubled.
 	FullBytes int64 `json:"fullBytes,omitempty"`
 
 	// checkedIn is the last leader epoch in which this command has found the copy to be a prefix of the leader's log.
@@ -236,7 +240,7 @@ func (m *Manifest) pages() (all []Chunk) {
 	return all
 }
 
-// objects returns all that the backup needs under chunkPrefix.
+// objects returns all objects that the manifest refers to.
 func (m *Manifest) objects() []Chunk { return append(m.chunks(), m.pages()...) }
 
 func (m *Manifest) version() int {
@@ -301,7 +305,9 @@ func (m *Manifest) validate() error {
 	partitions := map[string][]Partition{}
 	for i, t := range m.Topics {
 		unsorted := i > 0 && m.Topics[i-1].Name >= t.Name
-		internal := metadata.IsInternal(t.Name) && t.Name != metadata.Schemas // a user's topic below LevelSchemas
+		// The name of the registry's topic is allowed, because below the feature level LevelSchemas a user's topic may
+		// have it.
+		internal := metadata.IsInternal(t.Name) && t.Name != metadata.Schemas
 		if unsorted || internal || metadata.ValidateTopicName(t.Name) != nil || len(t.Partitions) == 0 {
 			return fmt.Errorf("invalid topic %q", t.Name)
 		}

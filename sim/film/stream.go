@@ -38,7 +38,8 @@ func (r *Streamer) Next(now clock.Instant) Increment {
 	r.openMessages = updateEnded(&p, "messages", f.Messages, len(sent.Messages), r.openMessages, func(m *Message) bool { return m.Until > 0 })
 	r.openJobs = updateEnded(&p, "jobs", f.Jobs, len(sent.Jobs), r.openJobs, func(j *Job) bool { return j.Until > 0 })
 	r.openOperations = updateEnded(&p, "operations", f.Operations, len(sent.Operations), r.openOperations, func(o *Operation) bool { return o.Until > 0 })
-	// If a new response refers to a request that was already sent, send that request again.
+	// If a new response refers to a request that was already sent, send that request again. Answers is the request's
+	// index plus one, or 0 if the message is not a response.
 	for _, m := range p.Messages {
 		if request := m.Answers - 1; request >= 0 && request < len(sent.Messages) {
 			p.addUpdate("messages", request, f.Messages[request]) // the response may have set its partitions

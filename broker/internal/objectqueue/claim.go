@@ -8,19 +8,20 @@ import (
 	"github.com/pawlbroker/pawl/internal/objstore"
 )
 
-// claimTask checks that a store is the cluster's. Its output is the id under which the node may commit objects.
-// A cluster claims a store by writing a marker, an object whose key has the cluster id and a random store id.
+// claimTask checks that an object store belongs to this cluster. Its output is the store id under which the node may
+// commit objects. A cluster claims a store by writing a marker, an object whose key has the cluster id and a random
+// store id.
 //
 // While the cluster has objects, the store must have the marker that the metadata names. Otherwise a node with a
 // mistyped URL or an unmounted directory would upload to a place that no other node reads, and delete the local copies.
 //
-// While it has none, the task marks a store without markers. Each marker has a key of its own, since stores have no
-// portable conditional write. Of two clusters that claim a store at once, at least one sees the other's marker in its
-// second listing.
+// While the cluster has no objects, any of its markers will do, and the task writes one if the store has none. Each
+// marker has a key of its own, since stores have no portable conditional write. Of two clusters that claim a store at
+// once, at least one sees the other's marker in its second listing.
 type claimTask struct {
 	clusterID string
-	want      objstore.StoreID // that of the cluster's objects, or 0
-	fresh     objstore.StoreID // for a new marker
+	want      objstore.StoreID // the store id that the metadata names, or 0 while the cluster has no objects
+	fresh     objstore.StoreID // the store id to use if the task writes a marker
 }
 
 func (claimTask) Class() objstore.Class { return objstore.Cleanup }

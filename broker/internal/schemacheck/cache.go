@@ -11,6 +11,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
+// This file caches the schemas that the Resolver has fetched from the registry. The event loop owns the cache. Produced
+// records are validated by jobs, which run on other goroutines and so get only immutable parts of it.
+
 const (
 	// maxCacheBytes bounds the estimated memory of the cache, which always keeps its newest schema.
 	maxCacheBytes = 64 << 20
@@ -48,7 +51,7 @@ func (s *resolved) validate(payload []byte) error {
 // A schemaSet has schemas of one topic.
 type schemaSet map[job.SchemaRef]*resolved
 
-// topicSchema is a schema as the records of one topic name it.
+// topicSchema is the cache's key: a topic, and the schema id or GUID that a record's key or value names.
 type topicSchema struct {
 	topic string
 	ref   job.SchemaRef
@@ -81,7 +84,7 @@ func (c *cache) add(key topicSchema, s *resolved, now clock.Instant) {
 
 // evict removes the schemas that have expired or do not fit.
 func (c *cache) evict(now clock.Instant) {
-	var copied map[string]bool // the topics whose sets no job has seen yet
+	var copied map[string]bool // the topics whose sets this call has cloned, and so may modify
 	for len(c.entries) > 0 {
 		e := c.entries[0]
 		fits := c.sizeBytes <= maxCacheBytes || len(c.entries) == 1

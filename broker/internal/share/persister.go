@@ -1,10 +1,15 @@
 package share
 
-// This file keeps share partitions in step with the share coordinator. A partition first reads its stored state, and then
-// writes each change of its window, the delivery state of its records. Failed calls are retried.
+// This file keeps share partitions in step with the share coordinator. A partition first reads its stored state, and
+// then writes each change of its window, the delivery state of its records. The window's version counts those changes.
+// Failed calls are retried.
 //
-// The leader is not told when a group's offsets are reset. It finds out when a write is fenced, or a read returns another
-// state. So every successful call also validates the loaded state, and a read is sent if a validation is needed.
+// The leader is not told when a group's offsets are reset. It finds out when a write is fenced, or a read returns
+// another state. So every successful call also validates the loaded state, and a read is sent if a validation is
+// needed. Calls have increasing sequence numbers (seq), which tell whether a validation is recent enough.
+//
+// Events do not send calls themselves. They update a partition's storeState and mark the partition with touch. The next
+// Manager.Flush calls advance for each marked partition, and then sendQueued.
 
 import (
 	"bytes"
@@ -70,8 +75,12 @@ type persister struct {
 	reads, writes []*sharePartition // queued
 }
 
-// validate reports whether a session's entry may acquire records. That needs a stored start offset, and the success of a
-// call sent after the entry was attached. It asks for a read if the entry needs one, or if the last call is long past.
+// validate reports whether an entry, which is one partition of a share session, may acquire records. That needs a
+// stored start offset. And since the offsets may have been reset before the member joined, a call must have succeeded
+// that was sent after the entry was attached to the share partition.
+//
+// validate also starts what is missing: a read, if the entry needs one or the last call is long past, and the lookup of
+// a start offset.
 func (ps *persister) validate(e *entry) bool {
 	p, s := e.partition, &e.partition.store
 	validated := s.validatedSeq > e.attachedSeq
@@ -79,8 +88,9 @@ func (ps *persister) validate(e *entry) bool {
 		ps.wantRead(p)
 	}
 	ps.revalidate(p)
+	// A partition that was loaded without a session may have no start offset yet. Let advance look one up.
 	if s.loaded && !p.started() && !s.reading && s.failures == 0 {
-		ps.m.partitions.touch(p) // it was loaded without a session, which does not choose a start offset
+		ps.m.partitions.touch(p)
 	}
 	return validated && s.storedStart >= 0
 }
@@ -110,7 +120,7 @@ func (ps *persister) advance(p *sharePartition) clock.Instant {
 	case s.readWanted:
 		s.reading = true
 		ps.reads = append(ps.reads, p)
-	case !p.started() && p.entries.Front() != nil:
+	case !p.started() && p.entries.Front() != nil: // it has no start offset, and a session needs one
 		ps.lookUpStartOffset(p)
 	}
 	if p.window.version > s.sentVersion && s.writes < maxWritesInFlight {
@@ -204,8 +214,8 @@ func (ps *persister) sendRead(to metadata.NodeID, partitions []*sharePartition) 
 	})
 }
 
-// readDone takes the result of a read, which is nil if there was none. storedStart is that of p when the read was
-// sent.
+// readDone takes the result of a read, which is nil if there was none. storedStart is what p.store.storedStart was when
+// the read was sent.
 func (ps *persister) readDone(p *sharePartition, seq uint64, storedStart record.Offset, state *kmsg.ReadShareGroupStateResponseTopicPartition) {
 	m, s := ps.m, &p.store
 	s.reading = false
@@ -324,12 +334,13 @@ func (ps *persister) succeeded(p *sharePartition, seq uint64) {
 	ps.m.partitions.touch(p)
 }
 
-// failuresBeforeWarning is about ten seconds' worth, so that an ordinary failover is not logged.
+// failuresBeforeWarning consecutive failures take about ten seconds, so an ordinary failover is not logged.
 const failuresBeforeWarning = 16
 
 func (ps *persister) retryLater(p *sharePartition, code int16) {
 	m := ps.m
 	p.store.fail(m.at.Now, maxStoreRetryDelay)
+	// resuming means that the partition is being loaded to look for dead letters that an earlier leader left pending.
 	if p.store.failures == failuresBeforeWarning && !p.resuming {
 		m.log(slog.LevelWarn, "cannot read or write the state of a share partition; retrying", p,
 			slog.String("err", kerr.TypedErrorForCode(code).Message))

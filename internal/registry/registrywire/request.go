@@ -13,17 +13,22 @@ import (
 // tag is the tagged field (KIP-482) that turns a DescribeCluster request into a Request, and that carries the Response.
 const tag = 10120
 
-// Op is the kind of a Request. Each comment names the fields that it reads, and those of the Response.
+// Op is the kind of a Request. The comment of each operation names the fields of the Request that it reads, and the
+// fields of the Response that it fills.
+//
+// A version is live unless it is soft-deleted. A schema is retired once its last version is permanently deleted, and
+// then only its identifiers remain.
 type Op uint8
 
-// The reads. A list sets More if it is incomplete.
+// The reads. A list operation returns one page, which continues from the cursor After, and sets More if another
+// follows.
 const (
-	// OpSchemas returns the Schemas of the first IDs, as many as fill a page.
+	// OpSchemas returns the Schemas with the given IDs, in order. It stops and sets More when a page is full.
 	OpSchemas Op = iota + 1
 	// OpSchemaByGUID returns, in Schemas, the one with the lowest id that has Schema.GUID.
 	OpSchemaByGUID
-	// OpVersion returns one of Versions and of Schemas for Subject and Version, which may be schema.LatestVersion. With
-	// Deleted, a numbered version may be soft-deleted.
+	// OpVersion looks up Version of Subject, and returns it in Versions and its schema in Schemas. Version may be
+	// schema.LatestVersion. Any other Version also finds a soft-deleted version if Deleted is set.
 	OpVersion
 	// OpLookup is like OpVersion for the newest version of Subject that matches Schema.Content.
 	OpLookup
@@ -45,8 +50,8 @@ const (
 
 // The writes.
 const (
-	// OpRegister adds Schema, without its id, to Subject, and returns one of Versions and of Schemas. It is Stale unless the
-	// subject has the Expected state and the schema's references have the IDs.
+	// OpRegister adds Schema, without its id, to Subject, and returns the result like OpVersion. It is rejected with
+	// the code Stale unless the subject still has the Expected state and the schema's references still resolve to IDs.
 	OpRegister Op = iota + 64
 	// OpImport is like OpRegister without its conditions. It keeps Schema.ID, and Version unless that is 0.
 	OpImport
@@ -58,8 +63,8 @@ const (
 	OpSetConfig
 	// OpDeleteConfig removes the configuration of Subject, and returns the former State.
 	OpDeleteConfig
-	// OpSetMode sets the Mode of Subject, or removes it if that is empty. It returns the former State. Without Force,
-	// Import needs a scope without live versions.
+	// OpSetMode sets the Mode of Subject, or removes it if Mode is empty. It returns the former State. Entering the
+	// mode Import needs Force if the subject, or for Global the whole registry, has live versions.
 	OpSetMode
 	// OpRestore adds those of Entries that are missing, whatever the mode. With ValidateOnly it only looks for conflicts.
 	OpRestore

@@ -14,6 +14,9 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
+// This file compiles a schema's text with the jsonschema library. A $ref can lead only into the text itself, to a
+// draft's metaschema, or to an import, which is a registered schema that this one lists among its references.
+
 // baseURL is the address of the schema being parsed, against which relative references resolve.
 const baseURL = "registry:///"
 
@@ -56,7 +59,7 @@ func describeCompileError(err error) error {
 type loader struct {
 	// addresses has the absolute address for each import's name, and texts the import at each address.
 	addresses, texts map[string]string
-	census           *census
+	census           *census // counts the contents of all documents read, to enforce the size limits
 }
 
 func newLoader(imports []schema.Import) *loader {
@@ -86,6 +89,7 @@ func (l *loader) Load(address string) (any, error) {
 	return l.read(text)
 }
 
+// read decodes a document for the library, checks the size limits, and binds its references to the imports.
 func (l *loader) read(text string) (any, error) {
 	document, err := decode([]byte(text))
 	if err != nil {
@@ -97,9 +101,11 @@ func (l *loader) read(text string) (any, error) {
 	return document, l.bindRefs(document, false)
 }
 
-// bindRefs makes each $ref that spells out an import's name absolute, so that no $id redirects it.
-// belowURN is set below an $id such as urn:shop:order, where the library would take any other
-// relative $ref for a reference to that $id.
+// bindRefs rewrites each $ref that is an import's name to that import's absolute address. The library would otherwise
+// resolve the name against an enclosing $id, and miss the import.
+//
+// belowURN says that the nearest absolute $id is a URN, such as urn:shop:order. The library resolves every relative
+// $ref there to the URN itself, so bindRefs rejects one that names a document which is not imported.
 func (l *loader) bindRefs(subschema any, belowURN bool) error {
 	children, _ := subschema.([]any)
 	object, _ := subschema.(map[string]any)
@@ -119,7 +125,7 @@ func (l *loader) bindRefs(subschema any, belowURN bool) error {
 	}
 	for key, member := range object {
 		switch key {
-		case "const", "enum", "default", "examples": // These hold values.
+		case "const", "enum", "default", "examples": // These hold data, in which "$ref" is an ordinary key.
 		case "properties", "patternProperties", "definitions", "$defs", "dependencies", "dependentSchemas":
 			named, _ := member.(map[string]any)
 			children = slices.AppendSeq(children, maps.Values(named))

@@ -9,7 +9,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 )
 
-// keywords cannot start an unqualified type name in every position.
+// keywords are the words that a parser may take for syntax if a type name begins with one. Such a name is printed with
+// more qualification.
 var keywords = strings.Fields(`
 	bool bytes double fixed32 fixed64 float int32 int64 sfixed32 sfixed64 sint32 sint64 string uint32 uint64
 	enum export extend extensions group local map message oneof option optional repeated required reserved stream`)
@@ -38,8 +39,8 @@ func newSymbolTable(files *protoregistry.Files) symbolTable {
 	return table
 }
 
-// typeName spells target inside the declaration from. In the same package the name is relative to
-// the innermost scope that the two share.
+// typeName returns the name by which the declaration from refers to the type target. In the same package, the name is
+// relative to the innermost scope that the two share, unless it is shadowed: pkg.A.B refers to pkg.A.C as "C".
 func (t symbolTable) typeName(target, from protoreflect.Descriptor) string {
 	name, scope := target.FullName(), from.FullName()
 	if target.ParentFile().Package() == from.ParentFile().Package() {
@@ -63,7 +64,9 @@ func (t symbolTable) fullName(name, scope protoreflect.FullName) string {
 	return "." + string(name)
 }
 
-// resolvesIn reports whether a search for name that starts in scope reaches the enclosing scope outer.
+// resolvesIn reports whether name, which is relative to the enclosing scope outer, keeps its meaning when it is written
+// in scope. Protobuf looks up a name's first component from the innermost scope outwards, so no scope on the way to
+// outer may declare that component. Nor may it be a keyword.
 func (t symbolTable) resolvesIn(name string, scope, outer protoreflect.FullName) bool {
 	first, _, _ := strings.Cut(name, ".")
 	for ; scope != outer; scope = scope.Parent() {

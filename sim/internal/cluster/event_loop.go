@@ -19,8 +19,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// The timers of a machine. The low half of a timer's argument is the machine's
-// Generation, and the high half is a parameter.
+// The timers of a machine. The low half of a timer's argument is the machine's Generation, which increases whenever a
+// process starts or ends on it. The high half is a parameter.
 const (
 	timerBoot kernel.EventType = iota
 	timerRunQueue
@@ -197,8 +197,8 @@ func (m *Machine) StepIfRunning(ev broker.Event) {
 	}
 }
 
-// step gives the node an event and checks it afterwards. The checker, the taps and the timeline recorder see
-// the event first. The process may have ended when step returns.
+// step gives the node an event and checks it afterwards. The checker, the taps (observers of every node's input) and
+// the timeline recorder see the event first. The process may have ended when step returns.
 func (m *Machine) step(ev broker.Event) {
 	if m.Node == nil {
 		return
@@ -262,7 +262,8 @@ func (m *Machine) afterStep() {
 	}
 	if m.Serving() {
 		m.failedStarts = 0
-		// Record how many file-system calls the recovery from the last power cut took.
+		// Record how many file-system calls the recovery from the last power cut took. recoveringFrom is that cut's
+		// index plus one, or 0 if the machine is not recovering from one.
 		if m.recoveringFrom > 0 {
 			c.PowerCuts[m.recoveringFrom-1].Calls = m.Disk.Stats().Calls - m.callsAtPowerCut
 			m.recoveringFrom = 0

@@ -13,15 +13,19 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file generates the traffic of RunCluster, which evaluates failure prediction on simulated brokers. A Scenario
+// gives the load for each minute, in thousandths of the mean load. One such minute takes ClusterMinute of simulated
+// time.
+
 const (
-	// meanBatchBytes is what a partition receives in a mean minute.
+	// meanBatchBytes is what a partition receives in a minute of mean load.
 	meanBatchBytes = 2000
-	// maxBatchLoad splits the load of a busy minute into batches that fit in a segment.
+	// maxBatchLoad is the most load that goes into one batch, so that the batch fits in a segment.
 	maxBatchLoad = 8000
 )
 
-// clients are the producer, the consumer group and the operator of a cluster run. The
-// group commits offsets without fetching.
+// clients are the producer, the consumer group and the operator of RunCluster. The group commits offsets without
+// fetching.
 type clients struct {
 	cluster     *cluster.Cluster
 	conns       *kafka.Cluster

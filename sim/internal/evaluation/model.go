@@ -9,6 +9,10 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
+// This file evaluates failure prediction (package predict) on an arithmetic model of a cluster. A Scenario gives the
+// load and the state of the hardware for each minute, and a Trace collects the predictors' scores until the first
+// failure. The variable now is the index of the current minute.
+
 const (
 	topicName = "events"
 	groupName = "readers"

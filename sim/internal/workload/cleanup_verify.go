@@ -1,9 +1,11 @@
 package workload
 
-// This file is the final check of retention and compaction, together called cleanup. It has two parts.
-// First, awaitCleanup waits until every replica has removed all that its topic's settings require. Then
-// verifyByConsuming reads each topic, and compares the records and timestamp lookups with the checker's
-// model of the log.
+// This file is the final check of retention and compaction, together called cleanup. It has two parts. First,
+// awaitCleanup waits until every replica has removed all that its topic's settings require. Then verifyByConsuming
+// reads each topic, and compares the records and timestamp lookups with the checker's model of the log.
+//
+// Both parts are given up once liveness is waived, which means that the run has already failed, or that faults have
+// destroyed more than the cluster can repair.
 
 import (
 	"fmt"
@@ -44,16 +46,16 @@ func (c *cleanupWorkload) verify() {
 	s.AwaitConvergence()
 	c.awaitCleanup()
 	for _, t := range c.load.Topics {
-		// Corruption and unclean elections may legitimately have lost records.
+		// Injected corruption (Rotten) and unclean elections may legitimately have lost records.
 		if !s.LivenessWaived() && !s.Check.Rotten && !t.UncleanElections {
 			c.verifyByConsuming(t)
 		}
 	}
 }
 
-// awaitCleanup waits until no cleanup is pending. With a small log.cleaner.dedupe.buffer.size, compaction needs
-// many passes, so a timeout is a violation only if compaction has made no progress since the previous one.
-// The violation also ends the loop, because the next Poll returns "" at once.
+// awaitCleanup waits until no cleanup is pending. With a small log.cleaner.dedupe.buffer.size, compaction needs many
+// passes, so a timeout is a violation only if compaction has made no progress since the previous one. The violation
+// also ends the loop, because Poll returns "" at once in a run that has failed.
 func (c *cleanupWorkload) awaitCleanup() {
 	s := c.set
 	for {
@@ -79,8 +81,9 @@ func (c *cleanupWorkload) awaitCleanup() {
 // Each pass over such a log is audited, so the cost of a longer wait grows with its square.
 const outpacedAfter = 10 * time.Second
 
-// isOutpaced reports whether only internal topics are pending, and their compaction has advanced beyond before.
-// Members keep committing offsets, possibly faster than a small buffer lets the cleaner compact them.
+// isOutpaced reports whether the internal topics may be growing faster than they are compacted. That can happen if the
+// run limits the cleaner's buffer (DedupeBytes) and has a consumer group, which keeps committing offsets. The last
+// auditReplicas must have found nothing else pending, and the internal topics' compactionProgress must exceed before.
 func (c *cleanupWorkload) isOutpaced(before record.Offset) bool {
 	_, after := c.compactionProgress()
 	return c.set.Config.Cleanup.DedupeBytes > 0 && c.set.Group != nil && !c.workloadIsPending && after > before
@@ -115,8 +118,8 @@ func (c *cleanupWorkload) compactionProgress() (workload, internal record.Offset
 	return workload, internal
 }
 
-// auditReplicas audits every replica against the checker's model of its log. It describes cleanup that some replica
-// has yet to do, or returns "".
+// auditReplicas audits every replica against the checker's model of its log. It describes cleanup that some replica has
+// yet to do, or returns "". It also sets c.workloadIsPending if more remains than the cleanup of internal topics.
 func (c *cleanupWorkload) auditReplicas() (pending string) {
 	checker := c.set.Check
 	c.workloadIsPending = false

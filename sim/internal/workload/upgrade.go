@@ -14,10 +14,11 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// Values of swarm.Cleanup.Upgrade.
+// Values of the run's setting Config.Cleanup.Upgrade. With the third value, 2, the cluster starts at the base feature
+// level and stays there.
 const (
 	noUpgrade  = 0 // the cluster starts at the newest level
-	raiseLevel = 1 // it starts at the base level and is upgraded; with 2 it stays there
+	raiseLevel = 1 // it starts at the base level and is upgraded
 )
 
 const (

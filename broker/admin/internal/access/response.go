@@ -7,11 +7,13 @@ import (
 	"net/http"
 )
 
+// statusError is an error with the HTTP status of its response. The services, which are the schema registry and the
+// HTTP proxy, also put a numeric code in the body.
 type statusError struct {
 	status  int
 	code    int // error_code in a service's response; 0 derives it from status
 	message string
-	audit   func() // logs a denial; nil for other errors
+	audit   func() // writes the audit line of a denied request; nil for other errors
 }
 
 func (e *statusError) Error() string { return e.message }

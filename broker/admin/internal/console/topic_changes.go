@@ -13,6 +13,10 @@ import (
 )
 
 // This file has the endpoints that create, configure and delete topics. The brokers write their audit lines.
+//
+// A destructive change needs a confirmation: body.require fails with the given consequences, if there are any, unless
+// the body repeats the topic's name. After a change, awaitMetadata waits until this node has applied it, so that the
+// caller's next page shows it.
 
 type newTopic struct {
 	Name string `json:"name"`
@@ -27,6 +31,7 @@ type changedTopic struct {
 }
 
 func createTopic(r *request, admin *kadm.Client, body newTopic) (any, error) {
+	// As in Kafka, CREATE on either the cluster or the topic suffices.
 	if r.caller.RequireCluster(kmsg.ACLOperationCreate) != nil {
 		if err := r.caller.Require(kmsg.ACLOperationCreate, topicResource, body.Name); err != nil {
 			return nil, err

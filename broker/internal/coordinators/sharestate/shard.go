@@ -20,22 +20,25 @@ type (
 )
 
 const (
-	// maxAdaptiveLinger bounds the wait for an earlier append. If that one is stuck, the responses thus reach
-	// the runtime, which times them out.
+	// maxAdaptiveLinger bounds how long staged changes wait for an earlier append. Even if that append is stuck, their
+	// responses must reach the coordinator runtime, because it is the runtime that times them out.
 	maxAdaptiveLinger = 20 * time.Millisecond
 	// maxStagedBytes is the size of the staged changes at which they are appended without further delay.
 	maxStagedBytes = 256 << 10
 )
 
-// shard serves the share partitions of one partition of Topic.
+// shard stores the state of the share partitions that map to one partition of __share_group_state. A share partition is
+// a topic partition as one share group consumes it.
 //
-// A request does not write a record of its own. It stages its change, and flush appends one record for each
-// changed share partition, all in one batch. Requests see the staged changes, so their responses wait for
-// that batch.
+// A request does not write a record of its own. It stages its change, and flush appends one record for each changed
+// share partition, all in one batch. Requests see the staged changes, so their responses wait for that batch.
+//
+// Changes stay staged for up to cfg.Linger. A negative Linger is adaptive: they wait only while an earlier append is in
+// flight.
 type shard struct {
 	cfg   Config
 	image metadata.Image
-	store Store
+	store Store // the states that the log's records hold, without the staged changes
 
 	staged      map[Key]*State // nil for a deletion
 	stagedBytes int            // at least the size of their records
@@ -70,8 +73,8 @@ func (s *shard) SetImage(image metadata.Image, d metadata.Delta, at moment, fx *
 	}
 }
 
-// removeDeletedTopics deletes the share partitions of deleted topics. A topic that the image merely lacks
-// keeps them, as it keeps its logs.
+// removeDeletedTopics deletes the share partitions of the topics that the image lists as deleted. It is not enough that
+// the image lacks a topic, because the image may be stale.
 func (s *shard) removeDeletedTopics(at moment, fx *effects) {
 	var keys []Key
 	for _, states := range [...]map[Key]*State{s.store.states, s.staged} {

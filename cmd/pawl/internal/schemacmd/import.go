@@ -79,6 +79,7 @@ func (e *env) importRegistry(ctx context.Context, from *registryclient.Client, f
 		return nil, fmt.Errorf("look for hidden schemas in the source: %w", err)
 	}
 	e.app.Progress("reading the target")
+	// The API does not list subjects without versions, so the source's subjects are looked up in the target by name.
 	before, err := readSnapshot(ctx, e.registry, source)
 	if err != nil {
 		return nil, fmt.Errorf("read the target: %w", err)
@@ -143,7 +144,8 @@ func newImportReport(source *snapshot, p *plan) *importReport {
 	}
 }
 
-// subtract turns the plan into the result. left is the plan that remains after the import.
+// subtract turns the plan into the result. left is the plan that remains after the import. rejected has the target's
+// reason for each item of left that it did not accept.
 func (r *importReport) subtract(left *plan, rejected map[string]string) {
 	r.Applied = true
 	r.Versions -= len(left.register)

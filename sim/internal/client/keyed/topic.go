@@ -12,7 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/boundary"
 )
 
-// Topic is one topic of the workload.
+// Topic is one topic of the retention and compaction workload.
 type Topic struct {
 	Name string
 	// Policy is the initial cleanup.policy.
@@ -63,7 +63,8 @@ func (t Topic) DrawConfigs(rng *rand.Rand) map[string]string {
 	return configs
 }
 
-// LimitBatchSize adds the size limit that the producers test to the settings of a new topic.
+// LimitBatchSize adds max.message.bytes to the settings of a new topic if the run uses boundary values, with which the
+// producers test that limit.
 func (w *Workload) LimitBatchSize(configs map[string]string) {
 	if w.Boundary.Enabled() {
 		configs["max.message.bytes"] = strconv.Itoa(boundary.MaxBatchBytes)
