@@ -37,7 +37,7 @@ func (v View) OffsetForTimestamp(at record.Timestamp, limit record.Offset) (Time
 		}
 		found, err := p.offsetForTimestamp(at, s.start, limit)
 		if err != nil || found.Offset >= 0 {
-			return found, p.goneOr(err)
+			return found, p.goneOr(err) // an error becomes ErrGone if the segment was truncated or deleted meanwhile
 		}
 	}
 	return notFound, nil

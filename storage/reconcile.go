@@ -7,7 +7,7 @@ package storage
 //     it takes the log offline, which sets the log's damage field.
 //   - preserveBatches saves the journal's batches of the offline logs.
 //   - removeOrphans removes the files that belong to no log.
-//   - recoverReuse ends the reuse of segment files.
+//   - recoverReuse removes the spare files, which were kept for new segments to overwrite (reused_file.go).
 
 import (
 	"errors"
@@ -23,7 +23,7 @@ import (
 type segmentKey struct {
 	log        LogID
 	base       int64
-	generation uint32
+	generation uint32 // tells apart files with the same base offset, as after a truncation or compaction
 }
 
 // reconcileFiles makes the files in the logs directory match the replayed state. names lists that directory.
@@ -111,7 +111,7 @@ func (r *replay) writeJournaledBatches(from journal.From) error {
 	return w.flush()
 }
 
-// minWorkerSegments is the least number of segments for which another goroutine checks sizes.
+// minWorkerSegments is the number of segments that justifies one goroutine in findUnchanged.
 const minWorkerSegments = 64
 
 // findUnchanged returns the segments that replay has not touched and whose files have the right sizes. They are
@@ -175,9 +175,10 @@ func (r *replay) reconcileLog(l *replayedLog, unchanged map[*segment]bool, prese
 			return err
 		}
 	}
-	// If a segment lacks bytes, markIncomplete now takes the log offline. An offline log keeps all its
-	// files, including those of the empty segments that the loop above has skipped. An incomplete one does not, because
-	// it will create them when it is appended to.
+	// If a segment lacks bytes, markIncomplete now takes the log offline. It also flags the log as incomplete if
+	// copying those bytes from another replica would repair it. Such a log will accept appends again, and will then
+	// create the files of its empty segments, which the loop above has skipped. Any other offline log keeps those
+	// files too.
 	l.markIncomplete()
 	if l.state.damage != nil && !l.state.incomplete {
 		for i := range l.state.numSegments() {

@@ -61,7 +61,7 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	if err != nil {
 		return nil, out, err
 	}
-	// Opening the journal replays it, which applies each group to the logs in memory.
+	// Opening the journal replays it, which applies each commit group to the logs in memory.
 	r := newReplay(s, decoded)
 	from.Buffer = new(journal.Buffer)
 	if s.journal, err = journal.Open(fsys, journalDir, s.cfg.journalConfig(), from, r.applyGroup); err != nil {
@@ -75,8 +75,8 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	if err := s.quorum.open(marker, &out); err != nil {
 		return nil, out, err
 	}
-	// The clean-shutdown marker proves where both journals end. It is removed only now, so that a start
-	// that has failed earlier leaves that proof for the next one.
+	// The clean-shutdown marker proves where the logs' journal and the metadata quorum's journal end. It is removed
+	// only now, so that a start that has failed earlier leaves that proof for the next one.
 	if err := removeCleanMarker(fsys); err != nil {
 		return nil, out, err
 	}
@@ -205,8 +205,9 @@ func removeCleanMarker(fsys vfs.FS) error {
 	return nil
 }
 
-// recoveredLogs describes the recovered logs. The batches after a partition snapshot mostly come from
-// the journal; the rest are read from the segments.
+// recoveredLogs describes the recovered logs. Each comes with its partition snapshot, which is the partition's state
+// as the last checkpoint stored it, and with the batches appended since. Those mostly come from the journal; the rest
+// are read from the segments.
 func (r *replay) recoveredLogs() ([]RecoveredLog, error) {
 	var out []RecoveredLog
 	for _, id := range r.store.sortedLogIDs() {

@@ -40,7 +40,7 @@ func (v *View) DescribeCluster(req *kmsg.DescribeClusterRequest) *kmsg.DescribeC
 		resp.ControllerID, resp.Brokers = v.describeControllers()
 	} else {
 		includeFenced := req.Version >= 2 && req.IncludeFencedBrokers
-		resp.ControllerID = v.listedController()
+		resp.ControllerID = v.listedController() // a broker in the list, which need not be the active controller
 		resp.Brokers = v.describeBrokers(includeFenced)
 	}
 	return resp

@@ -24,8 +24,9 @@ func (t *classicGroups) appendIDs(ids []string) []string { return appendKeys(ids
 
 func (t *classicGroups) shrink() { *t = copyToFit(*t) }
 
-// onLoaded starts serving the groups after their log has been replayed. It starts the members' sessions,
-// and a rebalance where the recorded generation cannot continue.
+// onLoaded starts serving the groups after their log has been replayed. It starts the members' sessions, and a
+// rebalance where the recorded generation cannot continue. It also starts the periodic timer that deletes groups
+// without members and offsets.
 func (t *classicGroups) onLoaded(s *Shard, at Moment, out *Out) {
 	for _, id := range slices.Sorted(maps.Keys(*t)) {
 		g := (*t)[id]
@@ -34,7 +35,7 @@ func (t *classicGroups) onLoaded(s *Shard, at Moment, out *Out) {
 			m.renewSession(at)
 		}
 		if g.state == classicEmpty {
-			g.restoreEmptySince(at)
+			g.restoreEmptySince(at) // the retention of its offsets runs from then
 		}
 		// A generation that was converted from a consumer group has never had a leader.
 		if g.downgraded {
@@ -70,7 +71,8 @@ func (g *classicGroup) summary() groupSummary {
 // hasMembers reports whether the group has members or pending members, or is rebalancing.
 func (g *classicGroup) hasMembers() bool { return g.state != classicEmpty || g.numPending() > 0 }
 
-// usesConsumerProtocol reports whether the members are consumers.
+// usesConsumerProtocol reports whether the group's protocol type is "consumer", as opposed to, say, "connect". It
+// does not refer to the rebalance protocol of KIP-848.
 func (g *classicGroup) usesConsumerProtocol() bool { return g.protocolType == consumerProtocolType }
 
 // subscribes reports whether a member may subscribe to a topic. It is true for every topic

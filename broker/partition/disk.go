@@ -22,7 +22,9 @@ const (
 	ordinaryWrite  = false // may use none of it
 )
 
-// diskGuard keeps writes out of the disk reserve. Package diskspace has the thresholds.
+// diskGuard measures the data directories and keeps writes out of the disk reserve, the free space that is left for
+// metadata, offset commits and cleanup. A disk counts as full when only the reserve is free, and as low below twice
+// that. Package diskspace has the exact thresholds.
 type diskGuard struct {
 	table       *Table
 	fullBrokers int // brokers with a full disk
@@ -106,7 +108,8 @@ func (g *diskGuard) measurementDone(res job.Result, at Moment, out *Out) {
 		res.Space.Total, res.Space.Free = space.Total(), space.Free()
 	}
 	space.EndMeasurement(res.Space.Total, res.Space.Free)
-	// While this disk is low on space, or any broker's is full, retention runs within a second.
+	// While this disk is low on space, or any broker's is full, retention runs within a second. Another broker's disk
+	// matters because that broker may follow logs that this node leads, and gains space when they are trimmed.
 	if space.Low() || g.fullBrokers > 0 {
 		g.table.maintenance.retentionAt = min(g.table.maintenance.retentionAt, at.Now.Add(time.Second))
 	}

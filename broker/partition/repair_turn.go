@@ -14,14 +14,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// The time that a peer has to reply doubles within these bounds whenever one does not.
+// The bounds of the timeout for a peer's reply, which doubles after every request that gets none.
 const (
 	minReplyTimeout = 2 * time.Second
 	maxReplyTimeout = 16 * time.Second
 )
 
-// A repairAttempt is one step in the repair of a corrupt log. It has one job or request outstanding at a
-// time:
+// A repairAttempt is one step in the repair of a corrupt log. The log's corruption state lists its suspects, the
+// ranges that may be corrupt. The node's repairer (repair.go) runs one attempt at a time, and the attempt has one job
+// or request outstanding at a time:
 //
 //   - It inspects the first suspect range of the log (job.Inspect).
 //   - If it finds corruption, it asks the other replicas one by one for a copy, that is, for their batches at
@@ -32,7 +33,9 @@ const (
 //
 // A pass makes an attempt at each suspect range. A range that no replica can supply waits for the next pass.
 //
-// For a log that is to be discarded, an attempt instead has the leader verify one part of its own log.
+// The last resort is a recopy: the replica discards its log and fetches all of it again. That is safe only if the
+// leader's log is intact. So before a recopy, each attempt instead asks the leader to verify the next part of the
+// leader's log (verifyLeader).
 type repairAttempt struct {
 	repairer   *repairer
 	partition  *Partition
@@ -345,7 +348,7 @@ func (ra *repairAttempt) advanceSuspect(at Moment, out *Out) {
 	if s.from >= min(s.to, p.view.End()) {
 		corrupted.suspects = corrupted.suspects[1:]
 	}
-	ra.repairer.endPass(p, at, out)
+	ra.repairer.endPass(p, at, out) // does nothing while suspects remain
 	ra.end(at, out)
 }
 

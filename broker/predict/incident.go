@@ -8,7 +8,8 @@ import (
 )
 
 const (
-	// recentTimeConstant is the time constant of the recent count, in windows.
+	// recentTimeConstant is the time constant with which incidentDetector.recent decays. It is in windows, the
+	// intervals at which the predictor takes its input.
 	recentTimeConstant = 720
 	// errorBurstWindows is the number of windows within which I/O errors, such as the retries of
 	// one bad sector, are one incident.
@@ -25,7 +26,7 @@ const (
 type incidentDetector struct {
 	// Counts that decay with the time constants recentTimeConstant and baselineTimeConstant.
 	recent, longTerm int64
-	trigger          Trigger
+	trigger          Trigger // fires, and so raises the warning, if the scores stay beyond the threshold
 }
 
 func (d *incidentDetector) add() {
@@ -70,7 +71,7 @@ func (d *incidentDetector) describe(kind Kind, node metadata.NodeID, window time
 		frequency = "increasingly frequent"
 	}
 	return []Forecast{{
-		Kind: kind, Firing: d.trigger.firing, ETAMillis: -1,
+		Kind: kind, Firing: d.trigger.firing, ETAMillis: -1, // no time of failure is forecast
 		Cause: fmt.Sprintf("node %d has %s %s", node, frequency, incidents), NextStep: nextStep,
 		Evidence: []Evidence{
 			{"recent incidents", formatHundredths(mulDiv(d.recent, 100, oneIncident)) + perPeriod},

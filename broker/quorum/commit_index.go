@@ -37,8 +37,9 @@ func (n *localNode) handleCommitIndex(m Message) {
 	if !sameQuorum || st.Lead != raft.None {
 		return
 	}
-	// A candidate is about to win: it has passed the pre-vote, or the leader has chosen it in a transfer. The restart
-	// below would leave the quorum without a leader for an election timeout.
+	// In StateCandidate this node is about to win: it has passed the pre-vote, or the leader has chosen it in a
+	// transfer. Restarting raft, below, would end that campaign and leave the quorum without a leader for an election
+	// timeout.
 	if st.RaftState == raft.StateCandidate {
 		return
 	}

@@ -14,8 +14,8 @@ import (
 // it runs early campaigns, which start within a few ticks when there is known to be no leader.
 type election struct {
 	self     *localNode
-	writer   *writer
-	recovery *recovery
+	writer   *writer   // saves raft's state to disk
+	recovery *recovery // keeps a restarted node, whose files may have lost votes or entries, out of elections for a time
 
 	elapsedTicks     int // ticks since the last leader message, campaign or granted vote
 	timeoutTicks     int // the value of elapsedTicks at which this node campaigns
@@ -141,7 +141,7 @@ func (e *election) campaignEarly() {
 	// A leader has been elected, or this node may not campaign: cancel the remaining campaigns.
 	case st.Lead != raft.None || !e.recovery.mayCampaign():
 		e.earlyCampaignsLeft = 0
-	case e.writer.inFlight != nil: // the Save may hold a vote for another candidate
+	case e.writer.inFlight != nil: // the write in progress may hold a vote for another candidate
 		e.earlyCampaignAt = e.self.now.Add(e.self.cfg.Tick)
 	default:
 		e.elapsedTicks = 0

@@ -21,14 +21,13 @@ import (
 // membership. The journal adds each record's length and checksum. A first record of kind 3
 // marks format version 1, which supported only a single node and is rejected.
 //
-// The first record is the identity. A snapshot can only be the second. A node without one
-// belongs to no quorum yet and has no entries. A new quorum starts with a snapshot at index 1
-// and term 1, which lists the voters and has no data. The last hard state wins; a snapshot
-// implies one with its term, its index as commit, and no vote. An entry replaces the entry at
-// its index and all later ones.
+// The first record is the identity. A snapshot can only be the second. A node without a snapshot belongs to no quorum
+// yet and has no entries. A new quorum starts with a snapshot at index 1 and term 1, which lists the voters and has
+// no data. The last hard state wins; a snapshot implies one with its term, its index as commit, and no vote. An entry
+// replaces the entry at its index and all later ones.
 //
-// A crash leaves a prefix of the records that includes every completed Save. Each such prefix
-// is a valid sequence.
+// A crash leaves a prefix of the records that includes every completed write (Save). Each such prefix is a valid
+// sequence.
 const (
 	kindHardState  = 1
 	kindEntry      = 2
@@ -38,8 +37,8 @@ const (
 	kindChange     = 6
 )
 
-// A sequence whose snapshot has a term history is of version 3, so that an older release
-// reports the version and not corruption.
+// The format versions of the identity record. Version 3 is written if the snapshot's membership includes a term
+// history (terms.go). A release that cannot decode that then reports an unsupported version, and not corruption.
 const (
 	formatVersion      = 2
 	formatVersionTerms = 3

@@ -7,8 +7,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// This file has what nodes compare to detect a fork (fork.go): a log's term history, and the summary of a log
-// that carries it to another node.
+// Two metadata logs have forked if they have committed different entries at the same index (fork.go). This file has
+// what nodes compare to detect that: a log's term history, and the summary that carries it to another node.
 
 // termStart identifies the entries of one term. A majority that was restored from old copies uses terms and
 // indexes again, so each leader also writes a term marker: an entry with the random nonce of its process.
@@ -120,9 +120,9 @@ func (d *decoder) termHistory() (h termHistory) {
 	return h
 }
 
-// termMarker returns the term marker if it is due: the change by which a leader records its
-// nonce. It changes no member. A sole member needs none, as it has no log to compare its own
-// with.
+// termMarker returns the leader's term marker, and whether it is due. The marker has the form of a membership change
+// that changes no member. It is due once per term, if the feature level allows markers (marksTerms). A sole member
+// needs none, as it has no log to compare its own with.
 func (r *reconfigurer) termMarker(*Out) (change, bool) {
 	due := r.self.session.marksTerms && !r.self.isSoleMember() && !r.self.members.terms.hasMarker(uint64(r.self.leader.Term))
 	return change{kind: keepMembers, id: r.self.id, nonce: r.self.session.nonce}, due

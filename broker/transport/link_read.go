@@ -8,14 +8,19 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// This file is the receiving half of a Link: it reads response frames and matches them with calls.
+// This file is the receiving half of a Link, the outbound connection to a peer. It reads response frames and matches
+// them with calls, the requests that await a response. The first call of a connection is the hello, which identifies
+// this node. The link is up once the peer has accepted it.
+//
+// A Link does no I/O. The host's reader either reads into Buffer and calls Filled, Decode or Step, whichever Need
+// asks for, or it passes the bytes to Feed and lets Next make those calls.
 
 // progressBytes is how much of a large response must arrive per CallTimeout.
 const progressBytes = 1 << 20
 
-// Filled reports that n bytes were read into Buffer, and sets what the reader must do next. A frame takes a
-// Step after its header, to match it with a call, then a Decode once it is complete, and a last Step that
-// returns the reply.
+// Filled reports that n bytes were read into Buffer, and sets what the reader must do next. For each frame, the
+// reader calls Step after the header, to match the frame with a call. Once the frame is complete, it calls Decode,
+// and then Step again to get the reply.
 func (l *Link) Filled(n int) (err error) {
 	before := l.received
 	l.received += n
@@ -69,7 +74,7 @@ func (l *Link) Step(now clock.Instant) (reply broker.Event, err error) {
 			return nil, err
 		}
 		l.state, l.upSince = linkUp, now
-		l.duplicateAddress = hello.Twin
+		l.duplicateAddress = hello.Twin // set if the peer knows another process with this node's id
 		l.helloDue = false
 	}
 	l.calls[0] = pendingCall{}

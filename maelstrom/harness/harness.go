@@ -259,7 +259,7 @@ func (r *run) runWorker(worker int) {
 		default:
 			outcome = c.poll()
 		}
-		if outcome == checker.Info {
+		if outcome == checker.Info { // Jepsen's name for an unknown outcome
 			replaceClient()
 		}
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// runOptions holds the flags that configure a run.
+// runOptions holds the flags that configure a run. A run's configuration is drawn at random from its seed (package
+// swarm), and these flags restrict or override that choice.
 type runOptions struct {
 	nodes       int
 	workload    string
@@ -80,7 +81,7 @@ func (o *runOptions) config(seed uint64) (swarm.Config, error) {
 	return c, nil
 }
 
-// flags returns the options as the arguments of a worker process.
+// flags returns all the options as arguments for the worker processes among which a command divides its runs.
 func (o *runOptions) flags() []string {
 	args := []string{
 		"--nodes", fmt.Sprint(o.nodes), "--workload", o.workload, "--duration", o.duration.String(), "--faults", o.faults, "--set", o.set,
@@ -102,7 +103,7 @@ func (o *runOptions) switches() (args []string) {
 	return args
 }
 
-// args formats the options as flags, for a command line that repeats the run.
+// args formats the options for a command line with which the user can repeat the run. It leaves out defaults.
 func (o *runOptions) args() string {
 	s := ""
 	if o.nodes != 1 || o.baseline {

@@ -18,27 +18,34 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// A sharePartition is one group's state of one partition that this broker leads. It lasts for at most one leader
-// epoch and one state epoch.
+// A sharePartition is one share group's state of one partition that this broker leads (KIP-932). It is loaded from
+// the share coordinator on first use, and unloaded when it is idle. It lasts for at most one leader epoch and one
+// state epoch, which changes when the group's offsets are reset or deleted.
 type sharePartition struct {
 	sharestate.Key
 	topic       string
 	leaderEpoch record.LeaderEpoch
-	window      window
-	store       storeState
-	deadLetters *deadLetterState // nil unless a record is archiving
+	window      window           // the start offset, and the delivery status and locks of the records from there on
+	store       storeState       // what is known of the copy in the share coordinator
+	deadLetters *deadLetterState // nil unless a record is archiving, that is, waits for its dead letter
 
-	entries list.List[entry] // of the sessions that name it; the one that was served last is at the back
-	acks    []pendingAck     // ascending by version
-	listing *listing         // the job that fetches wait for, or nil
+	// entries has one element for each share session that includes the partition. The session that was served last is
+	// at the back.
+	entries list.List[entry]
+	// acks are the acknowledgements that wait for the share coordinator to store a version of the window, in
+	// ascending order of that version.
+	acks []pendingAck
+	// listing is the disk job that finds batch boundaries for the waiting fetches, or nil.
+	listing *listing
 
-	// The broker was the leader at some time after confirmedAsOf. confirmAskedAt is when it last asked for such
-	// proof. They matter only while it has no lease.
+	// While the broker has no lease, a fetch waits for proof that the broker still led the partition after the fetch
+	// arrived. confirmedAsOf is the latest arrival time for which there is such proof, and confirmAskedAt is when the
+	// broker last asked for it. Both are -1 at first.
 	confirmedAsOf, confirmAskedAt clock.Instant
 
 	wakeAt   clock.Instant // its deadline in partitionSet.timers, or clock.Never
 	touched  bool          // it is in partitionSet.touched
-	resuming bool          // the resumer waits for its state
+	resuming bool          // it is being loaded to find dead letters that an earlier leader left (resume.go)
 	unloaded bool
 }
 
@@ -49,7 +56,8 @@ func (p *sharePartition) logID() storage.LogID {
 // started reports whether the start offset is known.
 func (p *sharePartition) started() bool { return p.window.start >= 0 }
 
-// inUse reports whether unloading the partition would lose anything.
+// inUse reports whether the partition must stay loaded: a session or the resumer needs it, or it has changes that are
+// not stored, pending dead letters or locked records.
 func (p *sharePartition) inUse() bool {
 	w := &p.window
 	return p.entries.Front() != nil || p.resuming || w.version > w.storedVersion || w.hasArchiving() || w.nextExpiry() != clock.Never
@@ -64,7 +72,8 @@ func (m *Manager) log(level slog.Level, text string, p *sharePartition, attrs ..
 	m.out.Lines = append(m.out.Lines, component.Line{Level: level, Text: text, Attrs: append(names, attrs...)})
 }
 
-// partitionSet holds the loaded share partitions.
+// partitionSet holds the loaded share partitions. An event that affects one marks it as touched. Manager.Flush later
+// calls advance for each touched partition, to do the work that follows from those events.
 type partitionSet struct {
 	m       *Manager
 	byLog   map[storage.LogID][]*sharePartition // sorted by group
@@ -198,7 +207,9 @@ func (ps *partitionSet) advanceTouched() bool {
 	return len(touched) > 0
 }
 
-// advance does whatever the state of p, its log and the time call for.
+// advance does the work that is due for p. It releases expired locks and serves the waiting fetches. It then unloads
+// p if that is idle. Otherwise it queues p's requests to the share coordinator and its dead letters, and sets its
+// timer.
 func (ps *partitionSet) advance(p *sharePartition) {
 	m, now := ps.m, ps.m.at.Now
 	if p.window.nextExpiry() <= now {

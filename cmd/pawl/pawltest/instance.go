@@ -12,7 +12,8 @@ import (
 // restartDelay is how long an instance stays down after its main function has failed.
 const restartDelay = time.Second
 
-// Instance is one instance of the application under test. The faults "crash" and "fencing" restart it.
+// Instance is one instance of the application under test. The fault "crash" kills and restarts it. The fault
+// "fencing" starts a replacement while the old process is still running.
 type Instance struct {
 	cluster *Cluster
 	name    string
@@ -26,7 +27,7 @@ type Instance struct {
 type process struct {
 	host     *memnet.Host
 	cancel   context.CancelFunc
-	replaced atomic.Bool // another process has taken its place, so it is not restarted
+	replaced atomic.Bool // the fault "fencing" has started another process, so this one is not restarted
 	finished atomic.Bool // main has returned nil by itself
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema/jsontext"
 )
 
-// The library computes with exact fractions, whose size grows with the digits and the exponent.
-// These limits admit every float64.
+// The validation library, santhosh-tekuri/jsonschema, computes with exact fractions, whose size grows with a number's
+// digits and exponent. These limits bound that size, and still admit every float64.
 const (
 	maxNumberBytes = 400
 	maxExponent    = 400

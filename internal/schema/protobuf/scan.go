@@ -13,11 +13,12 @@ import (
 
 var errTooDeep = fmt.Errorf("messages are nested more than %d levels deep", schema.MaxDepth)
 
-// scanner checks an encoded message in one pass. Package proto would allocate for each value, and
-// would take a field with the wrong wire type for an unknown field.
+// scanner validates an encoded message against its descriptor in one pass, without decoding it. proto.Unmarshal does
+// not suit that job: it allocates for each value, and accepts a field with the wrong wire type as an unknown field.
 type scanner struct {
 	types *dynamicpb.Types
-	// cost is nil unless the message is going to be decoded.
+	// cost adds up the work of converting the message to JSON, and its methods fail once that exceeds a limit. If the
+	// message is only validated, cost is nil and they do nothing.
 	cost *decodeCost
 }
 
@@ -107,7 +108,7 @@ func (s scanner) findField(descriptor protoreflect.MessageDescriptor, number pro
 }
 
 func wireTypeOf(kind protoreflect.Kind) protowire.Type {
-	switch family(kind) {
+	switch family(kind) { // one kind stands for all that can read each other's encoding
 	case protoreflect.Int64Kind, protoreflect.Sint64Kind:
 		return protowire.VarintType
 	case protoreflect.Fixed32Kind, protoreflect.FloatKind:
@@ -162,8 +163,8 @@ func (s scanner) value(field protoreflect.FieldDescriptor, wireType protowire.Ty
 
 // messageState is what the scanner remembers about the fields of one message.
 type messageState struct {
-	previous protowire.Number
-	required map[protowire.Number]bool
+	previous protowire.Number          // the number of the last field
+	required map[protowire.Number]bool // the required fields that have occurred
 	// first and second are the last values of fields 1 and 2: in an Any, the type URL and the message.
 	first, second []byte
 }

@@ -1,6 +1,11 @@
 package cluster
 
 // This file starts and ends the processes of a machine, and checks that every exit has a valid cause.
+//
+// A Machine is the simulated computer of one node. It keeps its disks while one broker process after another runs on
+// it, and m.Node is nil between them. m.Generation increases at every start and end of a process, which cancels the
+// events of the previous one. When a process ends, killDisks keeps the unsynced data in the page cache, whereas
+// crashDisks discards a random part of it, as a power cut does.
 
 import (
 	"errors"
@@ -22,7 +27,7 @@ import (
 )
 
 const (
-	// DiskReplaced counts the corrupted disks that were replaced.
+	// DiskReplaced is the key in Cluster.Counts for the corrupted disks that were replaced.
 	DiskReplaced = "operator replaced a disk"
 	// maxFailedStarts is the number of consecutive failed starts after which a corrupted disk is given up.
 	maxFailedStarts = 8
@@ -35,7 +40,8 @@ func (m *Machine) stream(purpose string) *rand.Rand {
 	return m.cluster.Kernel.Stream(purpose, uint64(m.Index), m.Generation)
 }
 
-// boot starts a process.
+// boot starts a process, unless one is running, the machine has been given up (dead), or it is being kept down until
+// ReleaseHold.
 func (m *Machine) boot() {
 	if m.Node != nil || m.dead || m.HeldDown {
 		return
@@ -231,9 +237,9 @@ func (m *Machine) scheduleBoot() {
 	m.MinDowntime = 0
 }
 
-// PowerOff cuts the power, and the machine boots again after a while. It does nothing if no process runs,
-// unless a disk has already met a power cut. It records the cut in Cluster.PowerCuts, and aborts the run if
-// Cluster.OnPowerCut says so.
+// PowerOff cuts the power, and the machine boots again after a while. It records the cut in Cluster.PowerCuts, and
+// aborts the run if Cluster.OnPowerCut says so. If no process runs it does nothing, unless a power cut that was
+// injected into a file-system call has already hit one of the disks.
 func (m *Machine) PowerOff() {
 	if m.Node == nil && !m.powerLost() {
 		return
@@ -245,6 +251,8 @@ func (m *Machine) PowerOff() {
 	c.Net.PowerOff(m.Host())
 	m.crashDisks()
 	c.PowerCuts = append(c.PowerCuts, PowerCut{On: int64(m.NodeID()), At: c.Kernel.Now().Sub(c.LoadStart)})
+	// When the node serves again, these two fields give the number of file-system calls that this cut's recovery
+	// took.
 	m.recoveringFrom = len(c.PowerCuts)
 	m.callsAtPowerCut = m.Disk.Stats().Calls
 	if !c.Aborted && c.OnPowerCut != nil {

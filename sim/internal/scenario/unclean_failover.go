@@ -9,11 +9,12 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/workload"
 )
 
-// uncleanFailover lets one replica of the topic that allows unclean elections fall behind, and then
-// takes all the other replicas down. The partition must become writable without them. The clients must
-// still be producing.
+// uncleanFailover tests an unclean election in the lossy topic, which may lose committed records. It lets one replica
+// fall behind, and then takes all the other replicas down. The partition must become writable without them. The
+// topic's producer, e.Lossy, must still be running.
 func uncleanFailover(e *env) {
 	const index = 0 // the partition that is tested
+	// The test needs intact data, and no operator clients, which would change replicas, voters or min ISR meanwhile.
 	if !e.LossyTopics[workload.LossyTopic] || e.Ended() || e.DataLost() || e.HasOperators() {
 		return
 	}
@@ -22,6 +23,7 @@ func uncleanFailover(e *env) {
 		return ok && p.Leader != metadata.NoNode && e.AllServing()
 	})
 	if !ready {
+		// A partition whose last copy is on a corrupted disk may rightly have no leader.
 		if !e.Ended() && !e.LastCopyCorrupt() {
 			e.LivenessFailure = "a node did not rejoin, or a partition that allows unclean elections has no leader"
 		}
@@ -50,7 +52,7 @@ func uncleanFailover(e *env) {
 		awaitWrites(e, index, "while the last in-sync replicas are down", others...)
 	}
 	for _, node := range p.Replicas {
-		e.Machine(node).ReleaseHold()
+		e.Machine(node).ReleaseHold() // starts the node if takeDown still keeps it down
 	}
 	e.Lossy.RestrictToPartition(-1) // all partitions again
 }

@@ -17,10 +17,14 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 )
 
+// This file implements the codec interface for Avro, JSON Schema and Protobuf. Each codec converts an order, the
+// test's record, whose schema refers to that of a customer. The argument writeID puts the schema id either before the
+// value or in a record header.
+
 const schemaDir = "testdata/schemas/"
 
-// register registers an order's schema and the customer's, which it calls name, and returns the order's id.
-// The Avro and JSON serializers cannot register references themselves.
+// register registers the customer schema, and then the order schema, which refers to the former as name. It returns
+// the id of the order schema. The Avro and JSON serializers cannot register references themselves.
 func register(registry schemaregistry.Client, topic, format, extension, name string) int {
 	info := schemaregistry.SchemaInfo{SchemaType: format, Schema: string(must(os.ReadFile(schemaDir + "customer" + extension)))}
 	subject := topic + "-customer"

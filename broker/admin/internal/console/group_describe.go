@@ -136,8 +136,8 @@ func (l groupLoader) addRebalances(g *group, tags *kmsg.Tags) {
 	}
 }
 
-// addMember adds m to the group and records it as the consumer of its assigned partitions. It hides the
-// topics that are not shown.
+// addMember adds m to the group and records it as the consumer of its assigned partitions. It hides the topics that
+// are not shown. The partitions of a share group have no single consumer, so none is recorded for them.
 func (l groupLoader) addMember(g *group, m member) {
 	isHidden := func(t topicPartitions) bool { return !l.shows(t.Topic) }
 	m.Assignment = emptyIfNil(slices.DeleteFunc(m.Assignment, isHidden))
@@ -203,6 +203,7 @@ func (l groupLoader) addLag() {
 			p.EndOffset = lookupOrNil(ends, partition)
 			switch {
 			case g.hasType("share"):
+				// loadShareGroups has already set the lag. This leaves out the records below the log start offset.
 				p.limitShareLag(from)
 			case from != nil && p.Committed != nil:
 				// Lost counts the offsets that were deleted before the group consumed them.

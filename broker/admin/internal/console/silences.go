@@ -15,8 +15,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// This file has the endpoints that add and end silences. Silences are the entries of a cluster-wide list
-// setting. They are appended and subtracted, since setting the list would lose a concurrent change.
+// This file has the endpoints that add and end silences. A silence suppresses the notifications of matching alerts
+// for a time. Silences are stored as the entries of a cluster-wide list setting. The endpoints append and subtract
+// entries, since setting the whole list would lose a concurrent change.
 
 const (
 	maxSilence      = 365 * 24 * time.Hour
@@ -31,7 +32,7 @@ type newSilence struct {
 	Comment    string      `json:"comment"`
 }
 
-// createSilence also removes the silences that have expired.
+// createSilence adds a silence, and removes those that have expired.
 func createSilence(r *request, admin *kadm.Client, body newSilence) (any, error) {
 	if err := r.caller.RequireCluster(kmsg.ACLOperationAlterConfigs); err != nil {
 		return nil, err

@@ -1,7 +1,8 @@
 package apiauth
 
-// This file has the authorization rules of the APIs that partition leaders serve. The package comment
-// describes the helpers that the rules use.
+// This file has the authorization rules of the APIs that partition leaders serve. A rule runs before the request's
+// handler. authorizeAPI checks the permission that the API table lists for the request. removeDenied takes the denied
+// entries out of the request, and adds their errors to the response.
 
 import (
 	"slices"
@@ -46,7 +47,8 @@ const produceTopicIDVersion = 13
 // produce sets the error of each denied batch. An unknown topic id is left to the handler, which runs on
 // the same metadata and must record that the batch's producer sequence was rejected.
 func produce(c *requestCheck, req *kmsg.ProduceRequest) {
-	// A restore chooses offsets, and is exempt from the topic's limits.
+	// A Produce that restores a backup chooses its offsets and is exempt from the topic's limits, so it also needs
+	// ALTER on the cluster.
 	if backupwire.Restore.In(&req.UnknownTags) {
 		if err := c.authorizeCluster(kmsg.ACLOperationAlter); err != nil {
 			failBatches(c.batches, err)

@@ -1,7 +1,8 @@
 package sharestate
 
-// This file builds the requests that group coordinators send, and decodes their responses. The keys of one
-// request belong to one group.
+// This file builds the requests that group coordinators send to share coordinators, and decodes their responses. A
+// Key names a share partition: one group's state of one partition. The keys of one request belong to one group. The
+// group coordinator takes a new state epoch for each initialization or deletion, which fences older requests.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,14 +16,16 @@ import (
 const (
 	// tagKeepState, on an InitializeShareGroupState request, keeps any state that a partition already has.
 	tagKeepState = wire.FirstTag
-	// tagStateEpoch, on a DeleteShareGroupState request, is the state epoch of the deletion. On a partition
-	// that is FENCED_STATE_EPOCH in that API or InitializeShareGroupState, it is the stored epoch.
+	// tagStateEpoch, on a DeleteShareGroupState request, is the state epoch of the deletion. In the responses to
+	// DeleteShareGroupState and InitializeShareGroupState, a partition that fails with FENCED_STATE_EPOCH carries its
+	// stored epoch in this tag.
 	tagStateEpoch = wire.FirstTag + 1
 )
 
 func peerVersion(key kmsg.Key) int16 { return api.Lookup(key.Int16()).Peer.Version }
 
-// CreateTopicRequest returns a request that makes the broker that serves it create Topic.
+// CreateTopicRequest returns a FindCoordinator request, whose side effect is to create the internal topic that holds
+// the state of share partitions.
 func CreateTopicRequest(k Key) kmsg.Request {
 	const shareKeyType = 2
 	return &kmsg.FindCoordinatorRequest{Version: 6, CoordinatorType: shareKeyType, CoordinatorKeys: []string{k.String()}}
@@ -73,7 +76,7 @@ func SummaryRequest(keys []Key) kmsg.Request {
 // Result is the outcome of one of those requests for one share partition.
 type Result struct {
 	Err error
-	// StateEpoch is the stored epoch, after a summary or with wire.ErrFencedStateEpoch.
+	// StateEpoch is the stored epoch. It is set in a summary, and if Err is wire.ErrFencedStateEpoch.
 	StateEpoch int32
 
 	// The other fields are those of a summary.

@@ -45,13 +45,15 @@ func (p *predictions) encodeState() []byte {
 	return state
 }
 
-// observe gives the predictor its next input if a window has ended. It fills in the predictor's part of
-// local, the node's health report, and returns a problem for each forecast that is firing.
+// observe gives the predictor its next input if a window has ended. It fills in the predictor's part of local, the
+// node's health report, and returns a problem for each forecast that is firing. v is what the node knows at this
+// tick: its measurements, its metadata image and its peers' reports.
 func (p *predictions) observe(v *view, commits []groupCommits, local *report) []health.Problem {
 	windowEnded := p.windowEnded(v.Uptime)
 	if windowEnded {
 		p.predictor.SetThresholds(thresholds(v))
-		// The level is capped like the others; see thresholds.
+		// The DiskSlow rule reports a current slowdown and is not a kind of forecast, so its threshold is set
+		// separately, with the same cap.
 		p.predictor.SetSlowDiskPercent(min(v.rule(health.DiskSlow).Threshold, predict.Never/2))
 		p.predictor.Observe(predictorInput(v, commits))
 	}
@@ -95,9 +97,9 @@ func forecastProblem(v *view, kind health.Kind, f predict.Forecast) health.Probl
 	return problem
 }
 
-// thresholds returns the scores at which forecasts fire, taken from the alert rules of the same names. Each
-// is capped well below predict.Never, the score of a forecast that sees no failure, so that such a forecast
-// cannot fire however high the rule's threshold is.
+// thresholds returns the scores at which forecasts fire, taken from the alert rules of the same names. Some scores
+// are the time until a failure, and fire when they fall to the threshold. Such a score is predict.Never if no failure
+// is in sight, so thresholds are capped well below that.
 func thresholds(v *view) predict.Thresholds {
 	t := predict.DefaultThresholds()
 	for kind := range predict.Kinds {

@@ -21,17 +21,19 @@ const (
 // table lists every API in key order. A version range ends below the first version whose semantics pawl
 // lacks.
 //
-// Type API documents the fields. A row without Client is used only between nodes, and one without Peer only
-// by clients. Errors says how to build the response to a request that fails as a whole (see errors.go):
+// Type API documents the fields. A row without Client is used only between nodes, and one without Peer only by
+// clients. Level is the feature level that the cluster must reach to enable the API, and Gates require a level for
+// some of its versions. Errors says how to build the response to a request that fails as a whole (see errors.go):
 //   - topLevel(fields...) sets the response's own error code, and sets the named fields to -1.
 //   - perEntry("Topics.Partitions", fields...) also repeats the error for each entry of those nested lists
 //     of the request, and sets the fields of the innermost entries. "A>B" is a list that is named A in the
 //     request and B in the response.
+//   - f.entriesOnly() is like f, but leaves the response's own error code at zero.
 //   - f.since(v, g) uses f below version v, and g from v on.
 var table = []*API{
-	// Versions 0 to 2 are advertised and rejected: without version 0, librdkafka before
-	// 2.11.1 disables gzip, snappy and lz4 (KAFKA-18659). Version 12 adds partitions to
-	// a transaction (KIP-890). From LevelQueues on, nodes send each other dead letters with it.
+	// Versions 0 to 2 are advertised and rejected: without version 0, librdkafka before 2.11.1 disables gzip, snappy
+	// and lz4 (KAFKA-18659). Version 12 adds partitions to a transaction (KIP-890). From LevelQueues on, nodes also
+	// send Produce to each other, to write the dead letters of share groups.
 	{Key: kmsg.Produce, Client: &Versions{Advertised: 0, Min: 3, Max: 13}, Route: Partition, ACL: onTopic(write),
 		Gates:  []Gate{{From: 12, Level: metadata.LevelTransactions}},
 		Errors: perEntry("Topics.Partitions", "BaseOffset", "LogAppendTime"),

@@ -1,4 +1,5 @@
-// Package terminal keeps text that clients or brokers chose from controlling a terminal.
+// Package terminal escapes the output of commands, so that control characters in text from clients or brokers cannot
+// manipulate the user's terminal.
 package terminal
 
 import (

@@ -6,6 +6,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// This file checks where the controller places new partitions. An entry is one entry of the metadata log, with the
+// images before and after it. A change is the entry's effect on one partition, whose new state is next.
+
 // checkPlacement checks the partitions that the entry creates.
 func (e *entry) checkPlacement() {
 	for _, p := range e.delta.Partitions {
@@ -15,13 +18,15 @@ func (e *entry) checkPlacement() {
 		topic, _ := e.after.TopicByID(p.Topic)
 		c := change{entry: e, topic: topic, old: p, next: p}
 		c.checkInitialState()
+		// Replicas that a client has assigned explicitly need not be spread.
 		if !e.requests.assigned(topic.Name, p.Replicas) {
 			c.checkSpread()
 		}
 	}
 }
 
-// checkInitialState checks that a new partition has every active replica in sync, and is led by the first with space.
+// checkInitialState checks that a new partition has every active replica in sync, and is led by the first of them
+// whose disk is not full, or by the very first if all are.
 func (c change) checkInitialState() {
 	p := c.next
 	active := slices.DeleteFunc(slices.Clone(p.Replicas), func(node metadata.NodeID) bool { return !isActive(c.after, node) })
@@ -65,7 +70,9 @@ func (e *entry) candidates(replicas int) nodes {
 	return all
 }
 
-// checkSpread checks the replicas that the controller has chosen for a new partition.
+// checkSpread checks the replicas that the controller has chosen for a new partition. They must be candidates, and
+// span as many racks as possible. The preferred leader must be an unfenced broker that leads the fewest of the
+// topic's partitions so far. No follower may have been chosen over a better broker of its rack.
 func (c change) checkSpread() {
 	const check = "new replicas are spread over racks and brokers"
 	p := c.next
@@ -103,7 +110,7 @@ func (c change) checkSpread() {
 }
 
 // loadOfEarlierPartitions counts the preferred leaderships and the replicas of each broker in the topic's partitions
-// with a lower index.
+// with a lower index. A partition that is being reassigned counts with its target replicas.
 func (c change) loadOfEarlierPartitions() (leaders, replicas map[metadata.NodeID]int) {
 	leaders, replicas = map[metadata.NodeID]int{}, map[metadata.NodeID]int{}
 	for p := range c.after.Partitions(c.topic.ID) {

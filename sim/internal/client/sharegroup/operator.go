@@ -19,9 +19,10 @@ const DeadLetterEnable = "errors.deadletterqueue.group.enable"
 // maxResetAttempts bounds how long the operator keeps a group empty.
 const maxResetAttempts = 3
 
-// operator resets and describes offsets, changes group settings, reassigns partitions, and creates and deletes
-// topics. Only an empty group can be reset, so it first vacates the group, which makes the consumers leave, and
-// attempts the reset in its next turns.
+// operator is a simulated administrator, which sends at most one request each time it is scheduled (a turn). It
+// resets and describes offsets, changes group settings, reassigns partitions, and creates and deletes topics. Only an
+// empty group can be reset, so it first marks the group as vacated, which makes the consumers leave, and attempts the
+// reset in its next turns.
 type operator struct {
 	*Client
 	resetting     *Group // the group that it has vacated, or nil
@@ -45,6 +46,7 @@ func (w *Workload) EndResets() {
 // takeTurn continues a reset, or takes a random action. A roll whose action is not allowed goes to a later case.
 func (o *operator) takeTurn() {
 	g := pick(o.rng, o.Groups...)
+	// Consumers give a group its initial settings only while it has none, so the operator must not set one first.
 	isConfigured := len(o.Image().GroupConfigs(g.ID)) > 0
 	switch roll := o.rng.IntN(12); {
 	case o.resetting != nil:
@@ -77,8 +79,9 @@ type Setting struct {
 	Values []string
 }
 
-// BrokerSettings are changed for all brokers, but only while the dead-letter topic is never deleted. One that is
-// created automatically would lack the run's replication.
+// BrokerSettings are the cluster-wide settings that the operator changes. It leaves them alone in runs that may
+// delete the dead-letter topic (BreakDeadLetters), because the brokers could then create that topic automatically,
+// without the run's replication settings.
 var BrokerSettings = []Setting{
 	{"errors.deadletterqueue.auto.create.topics.enable", []string{"true", "false"}},
 	{"errors.deadletterqueue.topic.name.prefix", []string{"dlq.", "dlq.sh"}},

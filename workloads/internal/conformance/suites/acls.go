@@ -7,7 +7,8 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
-// This suite creates, describes and deletes valid and invalid ACLs.
+// This suite creates, describes and deletes valid and invalid ACLs. Each run of it is a sequence: a seeded series of
+// requests that go to both Kafka and pawl, whose responses are compared.
 
 // Values that all ACL enums share.
 const (
@@ -25,7 +26,8 @@ func init() {
 	}})
 }
 
-// aclRules accept that Kafka closes the connection, or returns UNKNOWN_SERVER_ERROR, for an invalid enum.
+// aclRules accept that Kafka closes the connection, or returns UNKNOWN_SERVER_ERROR, for an invalid enum. A rule with
+// Diverges also ends the sequence, because the two brokers may then hold different ACLs.
 var aclRules = []d.Rule{
 	{Name: "invalid-acl", Field: "CreateACLs", Kafka: d.Closed, When: hasInvalidBinding, Diverges: true},
 	{Name: "invalid-acl", Field: "CreateACLs.Results.ErrorCode", Kafka: "UNKNOWN_SERVER_ERROR", When: hasInvalidBinding, Diverges: true},

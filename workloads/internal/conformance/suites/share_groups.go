@@ -13,16 +13,20 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
-// This suite covers the membership and the offsets of share groups (KIP-932). A sequence has either one member,
-// or several and one partition, so that an assignor has no choice. The topics are initialized before a member
-// subscribes, because the coordinator would otherwise assign them at a time of its own.
+// This suite covers the membership and the offsets of share groups (KIP-932). Each run (a sequence) sends the same
+// random requests to Kafka and pawl and compares the responses, so assignments must be predictable. The group
+// therefore has either one member, or several members and one partition. Its start offsets are also set by reset
+// before a member subscribes, and again after each deletion. The coordinator would otherwise initialize the topics in
+// the background, and assign them at an unpredictable time.
 
 func init() {
 	register(d.Suite{Name: "share-groups", Weight: 4, Run: runShareGroup, Rules: shareGroupRules})
 }
 
+// situationMissingTopic is the label that sendHeartbeat gives to such heartbeats, so that a rule can match them.
 const situationMissingTopic = "a share consumer adds a missing topic to its subscription, or drops it"
 
+// shareGroupRules are the known differences from Kafka. docs/compatibility.md explains each under its name.
 var shareGroupRules = []d.Rule{
 	{Name: "share-missing-topic", Field: "ShareGroupHeartbeat.MemberEpoch",
 		When: inSituation(situationMissingTopic), Diverges: true, Rare: true},
