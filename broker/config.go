@@ -42,7 +42,7 @@ type Config struct {
 	// DataDir is the path of the data directory that holds the metadata log, for messages and
 	// responses. Kafka: metadata.log.dir, or the first of log.dirs.
 	DataDir string
-	// DataDirID identifies that directory. It is needed once a node has had MoreDirs.
+	// DataDirID identifies that directory. It must be set if the node has MoreDirs, or had any in an earlier run.
 	DataDirID metadata.DirID
 	// MetadataOnly keeps new replicas out of DataDir. It needs MoreDirs.
 	MetadataOnly bool

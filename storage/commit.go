@@ -169,8 +169,10 @@ func (s *Store) stageOf(stages *[]logStage, index *map[LogID]int, w *Write) (int
 	return len(all) - 1, nil
 }
 
-// stageBatch adds a batch to a stage. It first rolls the active segment if that is too large or too old, or
-// if it is a reused file in which the batch would look stale.
+// stageBatch adds a batch to a stage. It first rolls the active segment if that is too large or too old.
+//
+// It also rolls if the batch would look stale. A segment may overwrite the file of a deleted one (reused_file.go),
+// whose leftover batches are recognized by their older timestamps. Such a segment takes only newer batches.
 func (s *Store) stageBatch(st *logStage, b record.Batch, w *Write) {
 	state := st.next
 	looksStale := state.active.reused.rejects(b)

@@ -9,8 +9,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// An Export is the state of a log that its batches do not carry. A log moves to another store by a
-// Reset there, appends of its batches, and an Import of its Export.
+// An Export is the state of a log that its batches do not carry: its start offset and its partition snapshots, which
+// hold the producer state and the high watermark. To move a log to another store, the caller calls Reset there, appends
+// the batches, and passes the original's Export to Import.
 type Export struct {
 	View View // zero for an unknown log
 
@@ -27,8 +28,8 @@ func (s *Store) Export(id LogID) (Export, error) {
 	return Export{View{l.state}, l.snapshot, l.startSnapshot(), l.snapshotEnd}, nil
 }
 
-// Import gives a copy of a log, which has all its batches, the start offset and the partition
-// snapshots of the original. The snapshots are durable after the next checkpoint. Only the log
+// Import completes the copy of a log, which must already have all the batches. It sets the start offset and the
+// partition snapshots to those of the original. The snapshots are durable after the next checkpoint. Only the log
 // writer may call it.
 func (s *Store) Import(id LogID, from Export) (View, error) {
 	v, err := s.RaiseStart(id, from.View.Start(), from.startSnapshot)

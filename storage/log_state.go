@@ -10,6 +10,9 @@ import (
 // A logState is a log at one moment, and is what a View points to. It is immutable once published.
 // Its slices may share arrays with the next state, which only appends beyond their lengths.
 //
+// The active segment takes the appends, and the earlier ones are sealed. Each segment has an index with one entry per
+// run, which is a sequence of consecutive batches.
+//
 // Invariants:
 //   - start <= end.
 //   - The sealed segments are ascending and contiguous, and active.base is the last one's next.

@@ -1,9 +1,12 @@
 package storage
 
-// This file finds the intact batches in a possibly corrupt segment (a source) during a salvage. The source is
-// read together with its patches, which are the journal's copies of its batches. After a corrupt batch, the
-// scan searches for the next intact one. It uses a batchCursor, which reads at its position without
-// advancing it.
+// A salvage rebuilds a store from whatever is left of its files (salvage.go). This file finds the intact batches in one
+// possibly corrupt segment, called a source. The source is read together with its patches, which are the journal's
+// copies of its batches. After a corrupt batch, the scan searches for the next intact one. It uses a batchCursor, which
+// reads at its position without advancing it.
+//
+// A segment may have overwritten the file of a deleted one, whose batches can remain beyond its end. The source then
+// has a marker (reused_file.go), which rejects those batches by their timestamps.
 
 import (
 	"bytes"
@@ -76,7 +79,8 @@ type sourceScan struct {
 	mismatch bool
 }
 
-// scanSource finds the intact batches of a source below an offset.
+// scanSource finds the intact batches of a source below the offset limit. It also sets source.writtenBytes, which is
+// how much of the file the segment is known to have filled.
 func scanSource(fsys vfs.FS, source *salvageSource, limit record.Offset) (scan sourceScan, err error) {
 	runs, err := readIndexChecksums(fsys, source)
 	if err != nil {

@@ -22,9 +22,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// unsyncedSegments returns the segments of a log that begin below end and have unsynced extents. A
-// checkpoint syncs segments without clearing their unsynced flags, so a flag counts only until the
-// checkpoint with the number neededUntil is durable.
+// unsyncedSegments returns the segments of a log that begin below end and have unsynced extents. A checkpoint syncs
+// segments without clearing their unsynced flags. segment.neededUntil is the number of the checkpoint that does so, and
+// the flag is ignored once that checkpoint is durable.
 func (s *Store) unsyncedSegments(v *logState, end record.Offset) (segments []*segment) {
 	if _, ok := s.unsynced[v.log]; !ok {
 		return nil
@@ -92,7 +92,7 @@ func filesOf(segments []*segment) ([]vfs.File, error) {
 	return files, nil
 }
 
-// Flush syncs every append that was acknowledged from the page cache.
+// Flush syncs every append that was acknowledged from the page cache. An error fails the store permanently.
 func (s *Store) Flush() error {
 	if err := s.checkUsable(); err != nil {
 		return err

@@ -101,6 +101,7 @@ func describeConfigValue(v *metadata.ConfigValue, req *kmsg.DescribeConfigsReque
 	c := kmsg.NewDescribeConfigsResponseResourceConfig()
 	c.Name = v.Def.Name
 	c.Value = valueOrNull(v.Value, v.Null || v.Def.Sensitive)
+	// A value that was set on the topic itself is never reported as read-only, even if the setting is unsupported.
 	c.ReadOnly = v.Def.ReadOnly && v.Source != metadata.FromTopic
 	c.IsDefault = v.Source == metadata.FromDefault
 	c.Source = kmsg.ConfigSource(v.Source)

@@ -55,8 +55,9 @@ func FinalizedFeatures(level metadata.FeatureLevel) (list []kmsg.ApiVersionsResp
 	return list
 }
 
-// checkKafkaFeature accepts a level for one of Kafka's features if the feature has that
-// level in a cluster at pawlLevel.
+// checkKafkaFeature validates an entry of UpdateFeatures for one of Kafka's features. These cannot be set on their own,
+// so level must be the one that the feature has anyway in a cluster at pawlLevel. Level 0, which means off, is accepted
+// only for share.version and streams.version, and only while pawlLevel is too low for them.
 func checkKafkaFeature(name string, level int16, pawlLevel metadata.FeatureLevel) error {
 	i := slices.IndexFunc(kafkaFeatures, func(f kafkaFeature) bool { return f.name == name })
 	if i < 0 {

@@ -25,6 +25,7 @@ func init() {
 
 func (s *Shard) deleteShareGroupOffsets(c wire.Caller, _ *wire.Request, body *kmsg.DeleteShareGroupOffsetsRequest, at Moment, out *Out) {
 	r := s.newShareAdminRequest(c, body.GroupID, body, at)
+	// The function runs once the group's earlier state changes have finished.
 	r.submit(func(_ Moment, out *Out) error {
 		g, err := r.emptyGroup()
 		if err != nil {

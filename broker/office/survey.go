@@ -11,6 +11,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// Before the controller plans replica moves (balancer.go), it takes a survey: it sends DescribeLogDirs to every
+// unfenced broker to learn its disk usage.
+
 // surveyTimeout is how long a survey waits. A broker that has not responded by then is
 // planned for as if it were down.
 const surveyTimeout = 3 * time.Second

@@ -12,7 +12,7 @@ import (
 )
 
 // ISRChanges tracks the AlterPartition requests that await the controller's response
-// (KIP-497, KIP-903).
+// (KIP-497, KIP-903). A request carries proposals, each of which is the new ISR for a partition that this broker leads.
 type ISRChanges struct {
 	// lastSeq is the sequence number of the latest request.
 	lastSeq uint64

@@ -76,10 +76,10 @@ func (c *counters) countAssignment(p *Partition, next *metadata.Partition, self 
 	case before > 0: // this broker was already the leader
 		c.replicas.ISRExpands += max(0, after-before)
 		c.replicas.ISRShrinks += max(0, before-after)
-	case next.Recovering:
+	case next.Recovering: // the leader has won an unclean election
 		c.replicas.Elections++
 		c.replicas.UncleanElections++
-	case next.LeaderEpoch > 0: // and not a new partition
+	case next.LeaderEpoch > 0: // epoch 0 is a partition's creation, which is not an election
 		c.replicas.Elections++
 	}
 }

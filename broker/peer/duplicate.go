@@ -17,10 +17,10 @@ type duplicateNode struct {
 	loggedAt time.Time       // when it was last logged
 }
 
-// watchDuplicate checks whether the peer's handshake reported another process with this node's id. The first
-// report is not logged, because it is usually about this node's previous process. To confirm it, watchDuplicate
-// repeats the handshake on a new connection at the interval Config.TwinBackoff, until the reports end. The caller
-// must call stop when the connection ends.
+// watchDuplicate checks whether the peer at the other end of l has reported, in its handshake, another process with
+// this node's id. The first report is not logged, because it is usually about this node's previous process, which the
+// peer forgets within Config.TwinBackoff. So watchDuplicate repeats the handshake on a new connection at that interval,
+// until the reports end. The caller must call stop when the connection ends.
 func (l *link) watchDuplicate(ctx context.Context) (stop func()) {
 	address := l.state.Duplicate()
 	if address == "" {

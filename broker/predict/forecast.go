@@ -8,6 +8,11 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// This file has the results that a Predictor reports, and formats their numbers. The predictor measures the node once
+// per window (Config.Window), which is also its unit of time. In each window, the detector of each kind of failure
+// computes a score. The detector's Trigger fires a warning after enough bad scores, and resolves it after enough good
+// ones.
+
 // Kind is a kind of predicted failure.
 type Kind uint8
 

@@ -16,7 +16,9 @@ import (
 //     projects its size from its write rate and its retention limits.
 //   - Everything else, called other, is projected at the rate at which it has been growing.
 //
-// The eta is the first window in which the growth of both exceeds the usable space.
+// Time is counted in windows, the intervals between two calls of observe. Rates are in bytes per window, multiplied by
+// fixedPointOne. A directory's eta is the number of windows until the growth of both parts has consumed its
+// usable space. Its Trigger fires a warning once the eta has stayed low for long enough.
 //
 // The write rates and the write history, which tells when the present records will expire, are kept here for
 // the whole node. They thus stay valid when a replica moves to another directory. The rest of the state is in
@@ -86,7 +88,7 @@ func logKeyOf(p *telemetry.Partition) logKey {
 type logRate struct {
 	rate
 	appendedBytes int64 // cumulative
-	lastSeenRound int64 // in which the log was last seen; 0 if it was restored
+	lastSeenRound int64 // a value of spaceForecaster.round; 0 if the log is known only from the saved state
 }
 
 // observe updates the forecast and the trigger of each directory; states[i] is the state of dirs[i]. It
@@ -150,7 +152,7 @@ func (f *spaceForecaster) measureLogs(w window, partitions []telemetry.Partition
 			continue
 		}
 		rate, bytes := f.observeAppends(w, p)
-		model := diskModel(w, localLog(p), rate)
+		model := diskModel(w, localLog(p), rate) // of a tiered log, only the part on disk counts
 		// Every model uses the history, but only the logs with a time limit add to it.
 		model.history = &f.history
 		if model.maxAge >= 0 {
@@ -195,7 +197,8 @@ func (d *dirSpace) measure(w window, dir *telemetry.Dir, logs *dirLogs, wasMovin
 	}
 }
 
-// observeAppends returns the rate at which a log is written, and the bytes of this window.
+// observeAppends updates a log's write rate. It returns the rate to extrapolate, which discounts a burst that has
+// ended, and the bytes written in this window.
 func (f *spaceForecaster) observeAppends(w window, p *telemetry.Partition) (rate, bytes int64) {
 	l := f.ensureLogRate(logKeyOf(p))
 	// The counter needs a previous value from this process. It restarts when the partition is reopened.

@@ -11,6 +11,11 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// This file saves and restores what a Predictor has learned. The predictor measures the node once per window
+// (Config.Window). From that it learns rates, such as the bytes written to a log per window, and baselines, which are
+// the usual latencies of disks and of links to other nodes. A Trigger counts bad windows to decide whether a warning
+// fires.
+
 // The saved state is a sequence of varints, in the order of stateCodec.predictor. It stays
 // below 64 KiB, plus 1 KiB for each data directory after the first. The history store adds the
 // checksum.
@@ -42,7 +47,8 @@ func (p *Predictor) UnmarshalBinary(data []byte) error {
 	return nil
 }
 
-// stateCodec reads or writes each field that it visits, so the two directions cannot differ.
+// stateCodec reads or writes each field that it visits, so the two directions cannot differ. Each method is named after
+// the part of the state that it visits.
 type stateCodec struct {
 	data            []byte
 	reading, failed bool
@@ -96,8 +102,8 @@ func (c *stateCodec) predictor(p *Predictor) {
 	}
 }
 
-// additionalDirs visits the directories after the first. The state of a node with one directory ends
-// before them, so that it is the same in releases that know no others.
+// additionalDirs visits the data directories after the first. A node with one directory writes nothing here, not even a
+// count, so that releases that support only one directory can read its state.
 func (c *stateCodec) additionalDirs(p *Predictor) {
 	if c.reading && len(c.data) == 0 {
 		return

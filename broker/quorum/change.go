@@ -16,8 +16,9 @@ import (
 //
 // A member is a voter or an observer (in raft's terms, a learner). Separately, the log may assign a node a
 // role, voter or observer, which says what the member is to become. AddVoter and RemoveVoter assign roles.
-// Without one, the configured controllers are to vote.
+// A node without an assigned role is to vote if it is a configured controller.
 //
+// A member's raft id consists of its node id and its incarnation, a random number that identifies its data directory.
 // A node that returns with a new data directory joins as another member, so for a while it is listed twice.
 // Its old incarnation is then superseded. A member is active if it was heard from within an election timeout.
 //
@@ -48,9 +49,10 @@ var (
 // by that much under load.
 const maxPromotionLag = 64
 
-// AddVoter assigns the voter role to an observer, even one that is not a configured controller or was removed
-// before. Unless it returns an error, the ticket appears in Out like that of Propose, when the assignment
-// commits. The current leader or a later one promotes the node once it has caught up. KIP-853: AddRaftVoter.
+// AddVoter assigns the voter role to an observer, even one that is not a configured controller or was removed before.
+// The returned ticket identifies the proposal, and appears in Out.Committed when the assignment commits, or else in
+// Out.Lost or Out.Unknown. The current leader or a later one promotes the node once it has caught up. KIP-853:
+// AddRaftVoter.
 func (q *Quorum) AddVoter(node NodeID, out *Out) (Ticket, error) {
 	m, ok := q.self.members.newestIncarnation(node)
 	switch {
@@ -61,6 +63,7 @@ func (q *Quorum) AddVoter(node NodeID, out *Out) (Ticket, error) {
 	case m.voter:
 		return 0, fmt.Errorf("%w: node %d", ErrAlreadyVoter, node)
 	}
+	// A keepMembers change only records the role; reconcile acts on it later.
 	return q.proposeChange(change{kind: keepMembers, id: m.id, role: assignVoter}, out)
 }
 
@@ -209,7 +212,7 @@ func (r *reconfigurer) reconcile(out *Out) bool {
 // So if the old one is active and the new one is not, the new one is removed. If it is alive after all, it
 // joins again.
 func (r *reconfigurer) removeSuperseded(*Out) (change, bool) {
-	if !r.hasSuperseded { // this runs after every message
+	if !r.hasSuperseded { // skip the search, since reconcile runs after every message
 		return change{}, false
 	}
 	for _, m := range r.self.members.members {
@@ -366,6 +369,7 @@ func (r *reconfigurer) handleJoin(m Message, out *Out) {
 			out.Messages = append(out.Messages, Message{From: r.self.cfg.ID, To: leader, quorum: m.quorum, control: join})
 		}
 		return
+	// The joiner already belongs to a quorum with another id.
 	case m.quorum != 0 && m.quorum != r.self.members.quorum:
 		r.self.warn(node, warnQuorum, out)
 		r.rejectJoin(join.id, rejectedOtherQuorum, out)

@@ -32,6 +32,9 @@ import (
 //
 // Steps 1 and 3 each end after Config.RecoveryWait, because an absent node may never return.
 //
+// The responses also serve to detect a fork (fork.go): two logs with different committed entries at one index, as after
+// voters were restored from old copies. Once forks.fork is set, this node takes no part in the quorum.
+//
 // This is the recovery protocol of Viewstamped Replication, except that recovering nodes respond too. That
 // lets all nodes restart at once, and is safe as long as only one of them has lost data.
 
@@ -39,7 +42,8 @@ type recoveryPhase uint8
 
 const (
 	recovered recoveryPhase = iota
-	// querying is step 1. It has no effect until the feature level allows queries (session.enabled).
+	// querying is step 1. It has no effect until the feature level allows queries. openSession then draws a nonce, a
+	// random number that identifies this process in its messages, and session.enabled becomes true.
 	querying
 	catchingUp // step 3
 )
@@ -205,9 +209,9 @@ func (r *recovery) tick(out *Out) {
 	}
 }
 
-// queryVoters asks the absent voters. If all is set it asks every voter, and also the configured controllers
-// and the contacts, which may know of newer voters. A known leader is always asked, because it relays the
-// query to the absent voters.
+// queryVoters asks the absent voters. If all is set it asks every voter. It then also asks the configured controllers
+// and the contacts (the nodes through which this one may join), since they may know of newer voters. A known leader is
+// always asked, because it relays the query to the absent voters.
 func (r *recovery) queryVoters(all bool, out *Out) {
 	summary := r.summarize()
 	nodes := slices.Clone(summary.absent)

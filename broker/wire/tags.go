@@ -13,8 +13,8 @@ import (
 // Source: KIP-482.
 const FirstTag uint32 = 10000
 
-// pawl's tagged fields. Each comment names the message that has the field. Tags of different messages may
-// share a number.
+// pawl's tagged fields. Each comment names the message that has the field: a heartbeat is a BrokerHeartbeat request,
+// and a registration is a BrokerRegistration request. Tags of different messages may share a number.
 const (
 	// TagReadIndex of a heartbeat response is the committed offset of the metadata log at
 	// the time of the response.

@@ -10,6 +10,10 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
+// This file checks that the creations, deletions and config changes of a topic are linearizable. Every CreateTopic and
+// SetConfig writes a unique value, its token, to one topic config, and GetConfig reads it. The operations on one topic
+// name form a Window, a part of the history that Porcupine can check on its own.
+
 // topicState is the config token of the topic with a given name, or 0 if there is no such
 // topic.
 type topicState history.Value
@@ -23,8 +27,7 @@ type topicOp struct {
 	acked   bool          // the outcome is OK, so existed is valid
 }
 
-// topicModel returns the model of one topic name. Every CreateTopic and SetConfig writes a
-// unique value, its token, to one topic config, and GetConfig reads it.
+// topicModel returns the sequential model of one topic name.
 func topicModel() porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return topicState(0) },

@@ -69,7 +69,7 @@ func (d *Disk) findParent(name string) (*inode, string) {
 }
 
 // applyDirOp applies a directory operation to the running system's view, and queues it for
-// the next sync.
+// the next sync. It also adds the operation to d.sum, the digest of all changes to the disk.
 func (d *Disk) applyDirOp(o dirOp) {
 	d.pendingDirOps = append(d.pendingDirOps, o)
 	d.sum.Word(uint64(o.kind))

@@ -5,6 +5,13 @@ package share
 //
 // Both first apply their acknowledgements and wait until those are stored. A ShareFetch then acquires records; see
 // fetch.go. Neither needs membership of the group.
+//
+// An acknowledgement changes the share partition's window, which holds the delivery status of its records in memory.
+// Each change that must be stored raises window.version. The change is stored once window.storedVersion, the latest
+// version that the share coordinator has written, has reached that number.
+//
+// Whatever may let a request complete puts it in a queue. Manager.Flush then runs the queued requests, each of which
+// responds or goes on waiting.
 
 import (
 	"fmt"
@@ -27,7 +34,8 @@ const (
 	// gracePeriod is how long a request may wait beyond its max wait for the share coordinator, the disk or a
 	// confirmation of leadership. franz-go allows 5 s.
 	gracePeriod = 4 * time.Second
-	// deadlineStep is the granularity of deadlines, which few requests reach. It lets their timers share wakes.
+	// Deadlines are rounded down to a multiple of deadlineStep, so that one wake-up serves the timers of many requests.
+	// The imprecision matters little, because most requests complete before their deadline.
 	deadlineStep = 100 * time.Millisecond
 
 	recordLimitMode = 1 // the ShareAcquireMode other than the default, batch_optimized
@@ -49,7 +57,7 @@ type request struct {
 	fetch       *fetchState // nil if the request acquires no records
 
 	deadline clock.Instant // when it completes, whatever it waits for
-	wakeAt   clock.Instant // of its timer, or clock.Never
+	wakeAt   clock.Instant // when its timer fires, or clock.Never
 	timer    *requestTimer
 	queued   bool // it is in requestHandler.queue
 	done     bool
@@ -253,11 +261,13 @@ func (h *requestHandler) acknowledge(r *request, res *result, mayRenew bool) err
 	if err := w.acknowledge(r.member, acks, m.groupConfig(r.group), m.at.Now, &m.stats); err != nil {
 		return err
 	}
-	// The share coordinator rejects the write of a deposed leader. A renewal has nothing to write, so without a
-	// lease it waits for an empty write.
+	// Success needs proof that this broker still leads the partition. A valid lease from the controller is proof. So is
+	// a write, because the share coordinator rejects those of a deposed leader. A renewal has nothing to write, so
+	// without a lease the version is raised to force an empty write.
 	if w.version == before && !m.hasLease() {
 		w.version++
 	}
+	// Have the next Flush process the partition's changes.
 	m.partitions.touch(p)
 	// Even an acknowledgement that changed nothing waits for the earlier changes, on which it may depend.
 	if w.version == w.storedVersion {

@@ -1,5 +1,8 @@
 package tier
 
+// A tiered partition's remote log is the sequence of objects in the store that the cluster metadata lists for it. The
+// metadata refers to an object by a descriptor (remotelog.Object), which the object's header has too.
+//
 // A leader's local log normally starts at or below the end of its remote log. If it starts above, the offsets in
 // between have one of three histories:
 //
@@ -28,17 +31,19 @@ import (
 // maxAdopted is the most objects that one task adopts.
 const maxAdopted = 32
 
-// An adoptTask finds the data objects that continue a remote log from the offset from towards localStart. Its output is
-// their descriptors. If offsets are missing after the log's objects, it writes an object of one gap batch instead,
-// because a hole is no reason to drop the older records.
+// An adoptTask searches the store for the offsets [from, localStart), which lie between the remote log and the local
+// one. Its output is the descriptors of a chain: data objects of which each begins where the previous one ends.
+//
+// If the remote log has objects and nothing in the store continues them, the task instead writes a gap, an object that
+// covers the lost offsets and has no records. The remote log thus stays contiguous without dropping its older records.
 type adoptTask struct {
-	leader *leader // only for done
+	leader *leader // for done; Run must not use it, because it runs off the event loop
 
 	partition        remotelog.Partition
-	id               remotelog.ID // for a gap
+	id               remotelog.ID // the id of the gap, if the task writes one; its random Nonce identifies that object
 	from, localStart record.Offset
-	last             *remotelog.Object // of the remote log, or nil
-	// An object may overlap the local log only below highWatermark, and with the same epochs.
+	last             *remotelog.Object // the remote log's last object, or nil if it has none
+	// These describe the local log. An object may overlap it only below highWatermark, and with the same leader epochs.
 	highWatermark record.Offset
 	epochs        []storage.EpochStart
 }
@@ -75,6 +80,7 @@ func (t *adoptTask) Run(s objstore.Store) (objstore.Output, error) {
 		holeEnd = objects[0].Base
 	}
 	if t.last != nil && holeEnd > t.from {
+		// A gap is one batch, whose offset delta must fit in an int32.
 		return t.putGap(s, min(holeEnd, t.from+math.MaxInt32))
 	}
 	return objstore.Output{Meta: remotelog.AppendList(nil, objects)}, nil
@@ -88,6 +94,8 @@ func (t *adoptTask) listCandidates(s objstore.Store) (candidates []remotelog.ID,
 	}
 	for _, item := range listed {
 		_, id, ok := remotelog.ParseKey(item.Key)
+		// Objects of higher levels are manifests, which list other objects. The generation rises whenever tiering is
+		// disabled, which drops the earlier objects.
 		isData := ok && id.Level == 0 && id.Generation == t.id.Generation
 		continues := id.Next > t.from && (id.Base >= t.from || t.last == nil) // only a log's first object may start earlier
 		precedesLocal := id.Base < t.localStart && id.Next <= t.highWatermark
@@ -110,8 +118,9 @@ func (t *adoptTask) usableChain(s objstore.Store, candidates []remotelog.ID) ([]
 	}
 }
 
-// longestChain returns the first maxAdopted of the consecutive objects that start at or nearest after from, and
-// reach furthest. Failed uploads may have left objects that lead nowhere.
+// longestChain considers the chains that start at from, or else nearest after it, and picks the one that reaches
+// furthest. It returns at most its first maxAdopted objects. There may be several chains, because failed uploads leave
+// objects that nothing continues.
 func longestChain(ids []remotelog.ID, from record.Offset) []remotelog.ID {
 	// Visit the objects by descending base offset, so that the best chain from the end of each is already known.
 	ids = slices.Clone(ids)
@@ -165,6 +174,9 @@ func (t *adoptTask) putGap(s objstore.Store, next record.Offset) (objstore.Outpu
 	return objstore.Output{Meta: o.AppendTo(nil)}, putParts(s, t.partition.Key(o.ID), parts)
 }
 
+// done takes the task's result on the event loop. It puts the objects in l.uploaded, from where the leader proposes
+// them to the controller. If offsets are lost before the first object of the log, it raises l.wantedStart, the log
+// start offset to propose.
 func (t *adoptTask) done(m *Manager, output objstore.Output, err error) {
 	l := t.leader
 	m.uploads.finish(l)
@@ -173,6 +185,7 @@ func (t *adoptTask) done(m *Manager, output objstore.Output, err error) {
 	if err != nil {
 		l.taskFailed(err)
 	}
+	// The result is also useless if the leadership, the generation or the end of the remote log has changed meanwhile.
 	if err != nil || !l.accepts(t.id.Generation) || l.uploadedEnd() != t.from {
 		if isGap {
 			m.sweeper.delete(t.partition.Key(objects[0].ID))
@@ -185,7 +198,7 @@ func (t *adoptTask) done(m *Manager, output objstore.Output, err error) {
 		l.wantedStart = max(l.wantedStart, t.localStart)
 		return
 	}
-	if objects[0].Base > t.from { // the log has no objects
+	if objects[0].Base > t.from { // the remote log is empty, or Run would have written a gap
 		l.wantedStart = max(l.wantedStart, objects[0].Base)
 	}
 	offsets := []slog.Attr{slog.Int64("from_offset", int64(objects[0].Base)), slog.Int64("to_offset", int64(l.uploadedEnd()))}

@@ -8,6 +8,10 @@ import (
 	"strings"
 )
 
+// This file compiles the regular expressions of a schema for the validation library, santhosh-tekuri/jsonschema. JSON
+// Schema uses ECMAScript's dialect, of which Go supports only a part. Schemas come from clients, so the cost of
+// parsing, compiling and matching a pattern is estimated before the work is done.
+
 const (
 	maxPatternBytes = 4096
 	// maxPatternsSize limits the sum of the sizes of a schema's distinct patterns.
@@ -32,7 +36,8 @@ func (p *pattern) MatchString(s string) bool {
 	return p.compiled != nil && p.compiled.MatchString(s)
 }
 
-// matchCost estimates the steps (see meter) of matching s, which grow with its length times the pattern's size.
+// matchCost estimates the work of matching s, which grows with its length times the pattern's size. The unit is the
+// step, in which meter (validate.go) bounds the work of a validation.
 func (p *pattern) matchCost(s string) int {
 	return 2 + (1+len(s))*(16+p.size)/16
 }

@@ -64,7 +64,8 @@ func (c *Cluster) CheckIncrementally(replicasPerNode int) {
 	c.Check.Incremental = true
 }
 
-// FullCheckInterval returns the least number of a node's steps between checks that visit all its replicas.
+// FullCheckInterval returns the least number of a node's steps between checks that visit all its replicas. It is 0
+// unless CheckIncrementally was called.
 func (c *Cluster) FullCheckInterval() int64 { return c.fullCheckInterval }
 
 // checkAfterStep runs after every step. It shows the node to the observers, and has the replication checker
@@ -95,9 +96,9 @@ func (c *Cluster) checkAfterStep(m *Machine, ev broker.Event) {
 		m.steps++
 		checkAll = m.steps%c.fullCheckInterval == 0
 	}
-	// Check as little as the step requires. At intervals, all checks run on all partitions. Otherwise
-	// the cheap checks run: with CheckIncrementally on the partitions that the step has touched, and without
-	// it on those that have changed, provided that the step can have changed any.
+	// At intervals, all checks run on all partitions. After other steps only the cheap checks run. With
+	// CheckIncrementally, the table itself lists the partitions to check (Touched). Without it, the checker compares
+	// every partition with its previous status (Step), unless the event cannot have changed any.
 	switch {
 	case checkAll:
 		c.Check.CheckAllPartitions(m.Index, m.Node.Table())

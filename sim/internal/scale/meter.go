@@ -10,12 +10,15 @@ import (
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
-// meter adds the nodes' steps and the network's messages to the current phase.
+// meter measures the cost of the current phase of the scale scenario: the events that the nodes handle (their steps),
+// the CPU time of those, and the network's messages.
 type meter struct {
 	phase Phase
 	cpu   func() time.Duration
 }
 
+// attachMeter makes a meter watch the cluster's network and the nodes that start from now on. cpu returns the CPU time
+// of the calling thread, or is nil if that is not to be measured.
 func attachMeter(c *cluster.Cluster, cpu func() time.Duration) *meter {
 	m := &meter{cpu: cpu}
 	if cpu == nil {

@@ -39,6 +39,7 @@ type backupWorkload struct {
 	complete []string
 }
 
+// backupAndRestore returns the callbacks through which a run drives this workload, or none if the run has no backups.
 func backupAndRestore(s *Set) hooks {
 	if s.Config.Backup.PauseMillis == 0 {
 		return hooks{}
@@ -81,7 +82,8 @@ func (w *backupWorkload) connect(host, number int, timeout time.Duration) *kafka
 	return conns
 }
 
-// violate reports a violation, unless faults have destroyed committed records or broken the leases.
+// violate reports a violation, unless faults have destroyed committed records, or clocks have drifted further than the
+// brokers' leases tolerate (Check.Beyond).
 func (w *backupWorkload) violate(check, format string, args ...any) {
 	if s := w.set; !s.Check.Beyond && !s.DataLost() && !s.OffsetsCorrupt() {
 		s.Check.Violate(check, format, args...)
@@ -110,8 +112,8 @@ func (w *backupWorkload) Happen(kernel.EventType, uint64) {
 	}
 }
 
-// faultsExplain reports whether a backup under load may fail with err. These errors end with the faults or the
-// upgrade. Any other would keep a real backup from being made.
+// faultsExplain reports whether a backup under load may fail with err. That is so for the errors that stop once the
+// faults have ended or the feature level has been raised. Any other would keep a real backup from being made.
 func (w *backupWorkload) faultsExplain(err error) bool {
 	if errors.Is(err, coroutine.ErrKilled) || errors.Is(err, backup.ErrFeatureLevel) || errors.Is(err, backup.ErrGaveUp) {
 		return true
@@ -160,6 +162,7 @@ func (w *backupWorkload) startBackup(conns *kafka.Cluster, rng *rand.Rand, done 
 				s.Count("backup: created under load")
 			}
 			w.complete = append(w.complete, created.ID)
+			// Through inspection, the checker reads a copy of the store that has no latency or faults.
 			w.checker.CheckBackup(w.inspection(w.store), created.ID, began)
 		}
 		done(err)
@@ -212,7 +215,8 @@ func (w *backupWorkload) verify() {
 	w.setStoreFaults(0)
 	s.RunFor(max(w.store.DisturbedUntil()-time.Duration(s.Kernel.Now()), 0)) // for late writes
 	rng := s.Kernel.Stream("backup after faults")
-	// Corruption may make a log unreadable, and so may an unclean election.
+	// Check.Rotten says that a fault has corrupted a running machine's disk. A log may then be unreadable, so a new
+	// backup need not succeed.
 	if !s.Check.Rotten {
 		succeeded := w.backUpWithoutFaults(rng)
 		if !succeeded {

@@ -58,8 +58,8 @@ func previewReset(r *request) (any, error) {
 	return planReset(r, g, partitions, to, at)
 }
 
-// planReset resolves the parameters of a preview to an offset in each partition, within the bounds of its log. It
-// fails if the request has a warning, since an offset may then be missing.
+// planReset resolves the parameters of a preview to an offset in each partition, within the bounds of its log. An
+// offset lookup that fails only adds to r.warnings, so planReset treats any warning as an error.
 func planReset(r *request, g *group, partitions []*metadata.Partition, to string, at int64) ([]plannedOffset, error) {
 	starts, ends := logBounds(r, partitions)
 	targets := starts
@@ -106,6 +106,8 @@ type offsetReset struct {
 	confirmation
 }
 
+// resetOffsets commits the given offsets for an empty group. The caller must confirm the reset by repeating the group
+// id in the body (body.require). The response is the new offsets, by partition.
 func resetOffsets(r *request, admin *kadm.Client, body offsetReset) (any, error) {
 	if err := r.caller.Require(opRead, groupResource, body.Group); err != nil {
 		return nil, err

@@ -1,6 +1,8 @@
 package audit
 
-// This file describes changes to configs, ACLs, quotas and SCRAM credentials for the audit log.
+// This file describes changes to configs, ACLs, quotas and SCRAM credentials for the audit log. Each API has one
+// function, which changes.go registers. It takes a request and its response, and calls add for each attempted change,
+// with the resource's type and name, the error code and a description.
 
 import (
 	"fmt"

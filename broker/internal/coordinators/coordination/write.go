@@ -1,7 +1,7 @@
 package coordination
 
-// This file appends the writes of shards, and decides when their responses may be sent. A response must meet
-// two conditions:
+// A shard is the state machine of one partition of a coordinator's topic. This file appends the writes of shards,
+// and decides when their responses may be sent. A response must meet two conditions:
 //  1. The shard's writes so far have committed, since the response may reflect them. Until then it waits in
 //     the newest pendingWrite.
 //  2. There is proof that this node was still the leader when the shard produced the response. Otherwise

@@ -20,9 +20,14 @@ const (
 	rowBytes = 192
 )
 
-// store is the state that the records of the topic describe. A schema is content with an id. A version gives a schema
-// a number within a subject, and several versions may use one schema. A schema may reference versions, and is then their
-// referrer. Once its last version is permanently deleted, a schema is retired: it keeps only its id and GUID.
+// store is the schema registry's state in memory, built from the records of its topic.
+//
+// A schema is content with an id. A version gives a schema a number within a subject, and several versions may use one
+// schema. A schema may reference versions, and is then their referrer. Once its last version is permanently deleted, a
+// schema is retired: it keeps only its id and GUID.
+//
+// Each table is a sorted set of rows, in the order that newStore defines. A lookup takes a row in which only the key
+// fields are set. table.from yields the rows from such a key on, for as long as its predicate holds.
 type store struct {
 	schemas  table[*rw.Schema] // by id; they are immutable
 	versions table[rw.Version]
@@ -36,7 +41,9 @@ type store struct {
 	referrers table[rw.Version] // a row per reference: Subject and Version are its target, and ID is the referrer
 
 	sizeBytes int
-	digest    uint64 // the sum of the hashes of all versions and settings
+	// digest is the sum of the hashes of all versions and settings. It tells a client whether the pages of a listing
+	// describe the same state.
+	digest uint64
 }
 
 func newStore() *store {

@@ -22,8 +22,9 @@ func (a *aggregate) add(mean, peak int64) {
 	}
 }
 
-// tier stores all series at one resolution. It divides time into steps of stepMs, and appends one row per
-// node and step to its stream of files.
+// tier stores the history of the nodes' metrics at one resolution. It divides time into steps of stepMs, and appends
+// one row per node and step to its stream of files. A row has a column for each metric, or series, with its mean and
+// its maximum during the step.
 type tier struct {
 	stream
 	stepMs int64

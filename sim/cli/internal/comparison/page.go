@@ -13,7 +13,8 @@ import (
 //go:embed page.html
 var pageText string
 
-// plot shows one metric for every variant. Positions are percentages of the axis.
+// plot shows one metric, with a row for each variant, that is, each combination of settings that is compared. Positions
+// are percentages of the axis.
 type plot struct {
 	Metric
 	Ticks []tick
@@ -25,6 +26,7 @@ type tick struct {
 	Label string
 }
 
+// plotRow has the positions of a variant's mean, of its 95% confidence interval [Low, High], and of each seed's value.
 type plotRow struct {
 	Label, Text     string
 	Mean, Low, High float64

@@ -21,7 +21,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// The names of the checks. transactions.CheckCut is another.
+// The names of the checks. The check of transactions at the cut is named in package transactions.
 const (
 	CheckRecords  = "a backup has the committed records below its cut"
 	CheckKeys     = "a backup has the last value of each key"
@@ -33,15 +33,19 @@ const (
 
 // History is the part of the replication checker that knows what the partitions have committed.
 type History interface {
+	// Model returns the checker's own copy of a partition's log, which knows what retention and compaction may have
+	// removed. It is nil if the partition has none.
 	Model(history.Partition) *cleanup.Log
+	// Served checks a batch that a client has fetched, and reports whether the client may use it.
 	Served(history.Partition, record.Batch) bool
+	// Known returns the end offset of the records that clients have read or had acknowledged.
 	Known(history.Partition) record.Offset
 }
 
 // Checker checks the backups of one run.
 type Checker struct {
 	History History
-	// Ledger is nil in a run without transactions. Group is the group whose offsets they commit.
+	// Ledger holds the run's transactions, and is nil if it has none. Group is the group whose offsets they commit.
 	Ledger *transactions.Ledger
 	Group  string
 	// Consumers lists the groups, other than share groups, that commit only offsets up to which they have read.
@@ -51,14 +55,14 @@ type Checker struct {
 	Violate func(check, format string, args ...any)
 }
 
-// maxPartitions bounds the partitions of a topic that are checked for recency.
+// maxPartitions is the number of partitions per topic whose end offsets Begin notes.
 const maxPartitions = 16
 
-// Beginning is what was certain when a backup began, and the offsets that it has read since.
+// Beginning is what CheckBackup needs to know about the time at which a backup ran.
 type Beginning struct {
-	ends      map[history.Partition]record.Offset
-	committed []*transactions.Transaction
-	offsets   []readOffset
+	ends      map[history.Partition]record.Offset // History.Known at the start; the cut must not be lower
+	committed []*transactions.Transaction         // acknowledged before the start, so the backup must have them
+	offsets   []readOffset                        // the group offsets that the backup has read; see ObserveOffsets
 }
 
 // Begin is called when a backup begins.
@@ -133,7 +137,7 @@ func (c *Checker) checkPartition(env *backup.Env, p history.Partition, copied *b
 	case model != nil:
 		return compareWithModel(recordsOf(batches, copied.Start), copied, model)
 	}
-	// Without retention, compaction and transactions, the batches are contiguous.
+	// A partition without a model has no retention, compaction or transactions, so its batches must be contiguous.
 	next := copied.Start
 	for _, b := range batches {
 		if b.BaseOffset() > next || !c.History.Served(p, b) {
@@ -147,8 +151,9 @@ func (c *Checker) checkPartition(env *backup.Env, p history.Partition, copied *b
 	return "", ""
 }
 
-// compareWithModel requires exactly the records that a read_committed consumer of the log up to the cut would get,
-// except for those whose removal changes no key.
+// compareWithModel requires exactly the records that a read_committed consumer of the log up to the cut would get. The
+// backup may lack those below model.Deletable, which retention or DeleteRecords may have removed. It may also lack
+// those that compaction may have removed, as long as every key keeps its last value.
 func compareWithModel(records []codec.Entry, copied *backup.Partition, model *cleanup.Log) (check, problem string) {
 	if copied.Start > model.Deletable {
 		return CheckRecords, fmt.Sprintf("it starts after records that nothing has deleted: offset %d", model.Deletable)

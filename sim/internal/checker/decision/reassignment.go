@@ -6,6 +6,11 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// This file checks the controller's decisions about reassignments. An entry is one entry of the metadata log, with the
+// images before and after it, and the requests that clients have sent so far. A change is the entry's effect on one
+// partition, whose state goes from old to next. change.fail takes the rule that is broken, the reason, and the node
+// concerned.
+
 // target returns the replicas that a partition has once its reassignment, if any, has completed.
 func target(p *metadata.Partition) nodes { return minus(p.Replicas, p.Removing) }
 
@@ -22,8 +27,9 @@ func (c change) checkReassignment() {
 	if !isSameSet(original(old), original(next)) && !completes {
 		c.fail("a reassignment keeps the original replicas until it completes", "they have changed", next.Leader)
 	}
-	// Only a departing replica that may hold a lease delays the completion. An election from the ELR does not
-	// complete it either; package delay bounds both waits.
+	// If the ISR is exactly the target replicas, this change should have completed the reassignment. The controller may
+	// wait while a departing replica is in the ISR, since that may serve reads until its lease expires. It may also
+	// wait after an election from the ELR, where the old ISR is empty. Package delay bounds both waits.
 	if next.Reassigning() && len(old.ISR) > 0 && isSubset(target(next), next.ISR) && isSubset(next.ISR, target(next)) {
 		c.fail("a reassignment completes once it can", "the ISR consists of the target replicas", next.Leader)
 	}
@@ -65,8 +71,8 @@ func (e *entry) checkPlannedMoves() {
 	}
 }
 
-// checkNewMove checks that a plan gives no replica to a node that accepts none, and gives up no rack while every
-// broker could take replicas.
+// checkNewMove checks a newly planned move. Its destinations must accept replicas, which a cordoned node does not. It
+// must not reduce the partition's number of racks, unless it has fewer replicas or some broker cannot take any.
 func (c change) checkNewMove(move *metadata.PlannedMove) {
 	current := target(c.next)
 	if earlier, ok := c.before.PlannedMove(move.Topic, move.Index); ok {

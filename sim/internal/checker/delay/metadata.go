@@ -13,10 +13,19 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
+// This file checks that the controller acts in time. The checker samples the cluster at intervals, and passes each wait
+// that it finds, with a time limit, to one of three methods: waiting, for a condition that must end; advancing, for an
+// offset that must reach a goal; or bound, for a wait whose start is known.
+//
+// Faults excuse a delay, so a limit counts only from the instant at which everything involved is quiet, that is, has
+// had time to recover from its last fault or change. nodesQuiet gives that instant for some nodes, quorumQuiet for
+// those together with the controller and a majority of the voters, and c.partitions for a partition. withDrift
+// lengthens a duration to allow for a node's slow clock.
+
 // leaseGrace is how long the controller waits for a lease to expire.
 const leaseGrace = 550 * time.Millisecond
 
-// checkMetadata bounds the time of the controller's work, and that in which the nodes learn of it.
+// checkMetadata bounds how long the controller takes to be elected and to act, and the nodes to learn of its changes.
 func (c *checker) checkMetadata() {
 	image := c.Check.Newest()
 	if c.controller == nil {
@@ -118,7 +127,8 @@ type heartbeatHistory struct {
 	suspectAt  clock.Instant // when a connection closed after the last heartbeat, or 0
 }
 
-// observeHeartbeats records the heartbeats and closed connections that the latest controller sees, for silence.
+// observeHeartbeats records the heartbeats and closed connections that the latest controller sees. The method silence
+// derives the controller's timeouts from them.
 func (c *checker) observeHeartbeats(m *cluster.Machine, ev broker.Event) {
 	h, now := &c.heartbeats, c.Kernel.Now()
 	q := m.Node.Quorum()
@@ -149,7 +159,8 @@ func (c *checker) observeHeartbeats(m *cluster.Machine, ev broker.Event) {
 	}
 }
 
-// silence returns since when the controller has not heard from a broker, and an upper bound of the time that it waits.
+// silence returns since when the controller has not heard from a broker, and an upper bound of how long it waits from
+// then before it fences the broker.
 func (c *checker) silence(node metadata.NodeID) (since clock.Instant, timeout time.Duration) {
 	interval := c.setting("broker.heartbeat.interval.ms")
 	timeout = max(c.setting("pawl.session.min.timeout.ms"), 3*interval)

@@ -31,6 +31,7 @@ func (c metricsChecker) Stepped(m *cluster.Machine, ev broker.Event) {
 	case broker.Request:
 		counts.requests++
 	case broker.JobDone:
+		// An early result is followed by the final one for the same append, so only the latter counts.
 		if j, ok := ev.Job.(job.Append); ok && !ev.Early && ev.Err == nil {
 			counts.appends++
 			for _, b := range j.Batches {
@@ -39,7 +40,7 @@ func (c metricsChecker) Stepped(m *cluster.Machine, ev broker.Event) {
 		}
 	}
 	counts.steps++
-	if counts.steps%max(sampleEvery, c.FullCheckInterval()) == 1 { // the first may find the node recovering
+	if counts.steps%max(sampleEvery, c.FullCheckInterval()) == 1 { // from step 1, to sample a recovering node too
 		c.compare(m, counts)
 	}
 }

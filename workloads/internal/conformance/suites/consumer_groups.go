@@ -27,13 +27,15 @@ func init() {
 	register(d.Suite{Name: "consumer-groups", Weight: 10, Run: runConsumerGroup, Rules: consumerRules})
 }
 
-// Situations that consumerRules match.
+// A situation names a state of the group that a rule cannot infer from the request. send sets it.
 const (
 	situationFirstJoin    = "the first member of a new group joins"
 	situationMissingGroup = "the group does not exist"
 	situationStaticRejoin = "a static member that has not left joins with its own member id"
 )
 
+// consumerRules lists the known differences between Kafka's responses and pawl's. After one with Diverges, the brokers'
+// states differ, so the sequence ends.
 var consumerRules = []d.Rule{
 	{Name: "first-member-epoch", Field: "ConsumerGroupHeartbeat.MemberEpoch", Kafka: "2", Pawl: "1",
 		When: inSituation(situationFirstJoin), Diverges: true},
@@ -52,7 +54,7 @@ func hasPreviousEpoch(diff d.Difference) bool {
 	return req.Topics != nil && req.MemberEpoch > 0 && req.MemberEpoch+1 == resp.MemberEpoch
 }
 
-// consumerGroup drives the members of a KIP-848 group. Several members use the range
+// consumerGroup drives the members of a KIP-848 group. A group of more than one member uses the range
 // assignor, because the uniform assignor may pick any balanced assignment.
 //
 // The embedded groupClient has the group id, the topics and the requests that all types of group share.

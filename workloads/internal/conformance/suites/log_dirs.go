@@ -17,6 +17,8 @@ func init() {
 	register(d.Suite{
 		Name: "log-dirs", Weight: 1, Run: sendLogDirRequests,
 		Fields: map[string]d.Field{
+			// A symbol is a value that each broker chooses for itself. Kafka's path and pawl's are paired when they
+			// first appear, and d.ForPawl then translates the first to the second.
 			"DescribeLogDirs.Dirs.Dir":        {Symbol: "LogDir"},
 			"DescribeLogDirs.Dirs.TotalBytes": sign, "DescribeLogDirs.Dirs.UsableBytes": sign,
 			// Other topics, such as the internal ones, hold the records of other suites.

@@ -16,7 +16,7 @@ type Network struct {
 	mu        sync.Mutex
 	listeners map[netip.AddrPort]*listener
 	conns     map[*conn]struct{} // the ends that are open
-	lastPort  uint16             // of the latest dial
+	lastPort  uint16             // the ephemeral port that the latest dial was given
 }
 
 // New returns a network without hosts.
@@ -35,8 +35,9 @@ type Host struct {
 // NewHost adds a host to the network.
 func (n *Network) NewHost() *Host { return &Host{network: n} }
 
-// Partition holds back the traffic between the hosts of a and those of b, which must together be the same
-// hosts in every call. If either is empty, all traffic continues, which ends an earlier partition.
+// Partition holds back the traffic between the hosts of a and those of b. Every call must divide the same set of hosts,
+// because an omitted host stays on its earlier side. If a or b is empty, all traffic continues, which ends an earlier
+// partition.
 func (n *Network) Partition(a, b []*Host) {
 	n.change(func() {
 		for _, h := range a {
