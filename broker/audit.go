@@ -24,7 +24,7 @@ type auditor struct {
 // auditedRequest is an administrative request without a response yet.
 type auditedRequest struct {
 	client wire.RequestContext
-	body   kmsg.Request // before authorization has narrowed it
+	body   kmsg.Request // as sent, before authorization has removed the denied entries
 }
 
 // begin remembers a client's administrative request until finish sees its response. If a handler
@@ -71,6 +71,7 @@ func (a *auditor) logDenial(client wire.RequestContext, key kmsg.Key, p apiauth.
 		slog.String("operation", p.Operation.String()), slog.String("resource_type", p.Resource.String()), slog.String("resource", p.Name))
 }
 
+// write logs an event, unless the audit log's rate limit suppresses it.
 func (a *auditor) write(kind audit.Kind, client wire.RequestContext, attrs ...slog.Attr) {
 	if line, ok := a.log.Line(a.node.env.Clock.Now(), kind, client, attrs...); ok {
 		a.node.env.Log.Log(line.Level, line.Message, line.Attrs...)

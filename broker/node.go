@@ -81,7 +81,7 @@ type Node struct {
 	authorization authorization
 	auditor       auditor
 	quotas        clientQuotas
-	timePeak      timePeak
+	timePeak      timePeak // the highest recent cluster time, in case the clocks step back
 
 	logLevel string // the current log level, which IncrementalAlterConfigs can change
 }
@@ -148,9 +148,11 @@ func (n *Node) Step(ev Event) {
 	}
 }
 
-// flushAfterProduce is flush for an event that concernsOnlyPartitions. It polls the components only if the event has
-// left work for one. A poll could also find that a component's timer is due, but the next Wake does that too.
+// flushAfterProduce is a cheaper flush for the events that concernsOnlyPartitions accepts. flush polls every component
+// for output. This method drains only the partition table, and calls flush if the event has left work for a component.
+// It may thus miss that a component's timer is due, but the next Wake handles that.
 func (n *Node) flushAfterProduce() {
+	// Verify has requests to transaction coordinators, which a component must send.
 	busy := len(n.out.Verify) > 0
 	if !busy {
 		busy = n.flushPartitions()
@@ -163,8 +165,8 @@ func (n *Node) flushAfterProduce() {
 }
 
 // concernsOnlyPartitions reports whether an event reaches the components only through the output of the partition
-// table. Those are the two events of every produce request, for which polling the components would be a quarter of the
-// work.
+// table. It accepts a Produce request and the success of an append. For those, polling the components would be a
+// quarter of the work.
 func concernsOnlyPartitions(ev Event) bool {
 	switch ev := ev.(type) {
 	case Request:
@@ -208,8 +210,9 @@ func (n *Node) wake() {
 	n.wakeMonitor()
 }
 
-// moment returns the current monotonic, wall and cluster time. WallUnverified is set while the node
-// cannot trust its wall clock, which suspends expiry.
+// moment returns the current monotonic, wall and cluster time, and updates n.timePeak. The cluster time is the wall
+// time that retention and other expiry use. WallUnverified is set instead while the node cannot trust its wall clock,
+// which suspends expiry.
 func (n *Node) moment() partition.Moment {
 	at := partition.Moment{Now: n.env.Clock.Now(), Wall: n.env.Clock.Wall()}
 	if now, ok := n.ClusterTime(); ok {

@@ -8,14 +8,15 @@ import (
 // Reset durably discards the contents of a log, even a corrupt one, and leaves it empty at the
 // offset start. It creates an unknown log. On ErrNoSpace nothing has changed.
 //
-// The next checkpoint removes the old files. New files have a new generation, so bytes that a
-// reader is sending may disappear but never change.
+// The next checkpoint removes the old files. New files have a higher generation, a counter that is part of their names,
+// so they never overwrite the old ones. Bytes that a reader is sending may thus disappear, but never change.
 func (s *Store) Reset(id LogID, start record.Offset) (View, error) {
 	return s.ResetWithSnapshot(id, start, nil)
 }
 
-// ResetWithSnapshot is Reset for a log whose records below start exist elsewhere. snapshot is the partition snapshot
-// at start. Older releases cannot read the journal unless it is nil.
+// ResetWithSnapshot is Reset for a log whose records below start exist elsewhere. snapshot is the partition's state at
+// start, such as that of its producers, and is opaque to storage. With a non-nil snapshot, older releases cannot read
+// the journal.
 func (s *Store) ResetWithSnapshot(id LogID, start record.Offset, snapshot []byte) (View, error) {
 	if err := s.checkUsable(); err != nil {
 		return View{}, err

@@ -7,8 +7,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// View is an immutable snapshot of a log. It is a pointer's size, and readers
-// on any goroutine may use it without locks. The zero View is an empty log.
+// View is an immutable snapshot of a log. It is a pointer's size, and readers on any goroutine may use it without
+// locks. The zero View is an empty log. Find and Read return a Region, the location of whole batches in a segment file,
+// rather than the bytes.
 type View struct{ state *logState }
 
 // Start is the log start offset.
@@ -168,25 +169,25 @@ func (p segmentView) read(from, limit record.Offset, maxBytes int64) (Region, er
 	return p.extend(region, cursor, e, limit, maxBytes)
 }
 
-// extend grows r by the batches of the run e that fit, starting at w's position.
-func (p segmentView) extend(r Region, w batchCursor, e indexEntry, limit record.Offset, maxBytes int64) (Region, error) {
-	for w.pos < e.end() {
+// extend grows r by the batches of the run e that fit, starting at the cursor's position.
+func (p segmentView) extend(r Region, cursor batchCursor, e indexEntry, limit record.Offset, maxBytes int64) (Region, error) {
+	for cursor.pos < e.end() {
 		// If not even a header fits, stop without reading or verifying the run.
-		if r.Pos+maxBytes < w.pos+record.HeaderSize {
+		if r.Pos+maxBytes < cursor.pos+record.HeaderSize {
 			break
 		}
 		if err := p.verifyOnce(e); err != nil {
 			return Region{}, err
 		}
-		h, size, err := w.header()
+		h, size, err := cursor.header()
 		if err != nil {
-			return Region{}, p.recordDamage(w.pos, e.end(), err)
+			return Region{}, p.recordDamage(cursor.pos, e.end(), err)
 		}
-		if h.NextOffset() > limit || w.pos+size-r.Pos > maxBytes {
+		if h.NextOffset() > limit || cursor.pos+size-r.Pos > maxBytes {
 			break
 		}
-		w.pos += size
-		r.Len = w.pos - r.Pos
+		cursor.pos += size
+		r.Len = cursor.pos - r.Pos
 	}
 	return r, nil
 }
@@ -260,7 +261,7 @@ func (p segmentView) forEachBatch(from record.Offset, whole bool, f func(record.
 	if err != nil {
 		return false, err
 	}
-	w := batchCursor{file: file, name: p.seg.name(), pos: e.pos}
+	cursor := batchCursor{file: file, name: p.seg.name(), pos: e.pos}
 	for n := ix.numEntries(); i < n; i++ {
 		if e, err = ix.entry(i); err != nil {
 			return false, err
@@ -268,18 +269,18 @@ func (p segmentView) forEachBatch(from record.Offset, whole bool, f func(record.
 		if err := p.verifyOnce(e); err != nil {
 			return false, err
 		}
-		for w.end = e.end(); w.pos < w.end; {
-			h, size, err := w.header()
+		for cursor.end = e.end(); cursor.pos < cursor.end; {
+			h, size, err := cursor.header()
 			// A control batch is always read whole, because its record holds the transaction marker.
 			if err == nil && h.Control() {
-				h, err = w.verifiedBatch()
+				h, err = cursor.verifiedBatch()
 			} else if err == nil && whole && h.NextOffset() > from {
-				h, err = w.batch()
+				h, err = cursor.batch()
 			}
 			if err != nil {
-				return false, p.recordDamage(w.pos, w.end, err)
+				return false, p.recordDamage(cursor.pos, cursor.end, err)
 			}
-			w.pos += size
+			cursor.pos += size
 			if h.NextOffset() <= from {
 				continue
 			}

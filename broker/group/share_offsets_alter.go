@@ -3,7 +3,7 @@ package group
 // AlterShareGroupOffsets (key 91) sets the start offsets of share partitions, and discards their delivery state.
 //
 //   - It creates the group if necessary. A group with members is NON_EMPTY_GROUP.
-//   - An unknown partition or an offset below -1 fails only that partition.
+//   - An unknown partition or an offset below -1 fails only that partition. With -1, share.auto.offset.reset applies.
 //   - After COORDINATOR_NOT_AVAILABLE, any of the partitions may have been reset.
 
 import (

@@ -72,6 +72,7 @@ func (h *fetchHandler) notifyAll(p *Partition, at Moment, out *Out) {
 // notify re-examines the fetches that wait for a partition. followersOnly is for a change of only the log
 // end, which does not concern consumers.
 func (h *fetchHandler) notify(p *Partition, followersOnly bool, at Moment, out *Out) {
+	// Share partitions read the log without these fetches, and learn of changes through LogChanged.
 	if logChanged := h.table.LogChanged; logChanged != nil && !followersOnly {
 		logChanged(p.logID())
 	}
@@ -93,9 +94,10 @@ func (h *fetchHandler) notify(p *Partition, followersOnly bool, at Moment, out *
 		if result.needsLease {
 			h.awaitLease(f)
 		}
-		// Try to respond if the result cannot wait, needs a read job, or brings the fetch to its min
-		// bytes. Otherwise mark the entry idle if it has nothing to report, except in a full fetch, whose
-		// response must list every partition.
+		// Try to respond if the result cannot wait, needs a read job, or brings the fetch to its min bytes. Otherwise
+		// mark the entry idle if it has nothing to report. But it stays ready if the partition cannot be read yet
+		// (blockedErr), if its records are being loaded from the object store, and in a full fetch, whose response must
+		// list every partition.
 		if result.respondNow || result.needsReadJob || f.availableBytes >= f.minBytes {
 			h.tryComplete(f, at, out)
 		} else if result.blockedErr == nil && !result.awaitsRemote && !s.Full() && !result.reportable(e) {
@@ -185,6 +187,7 @@ func (h *fetchHandler) awaitConfirmation(f *pendingFetch, at Moment, out *Out) {
 			partitions = append(partitions, p)
 		}
 	}
+	// In this state, as during a read job, neither new records nor the deadline complete the fetch.
 	f.state = fetchReading
 	h.track(f)
 	h.table.confirmer.await(slices.Clone(partitions), at, out, func(at Moment, out *Out) {

@@ -20,6 +20,8 @@ const readCommitted = 1
 // lastStable returns the offset below which every transaction has a committed marker.
 func (p *Partition) lastStable() record.Offset {
 	if first, _, ok := p.producers.FirstUnstable(); ok {
+		// The transaction's first batches may have been deleted. replica.LogStart is the start of the local log, and
+		// logStart also takes tiered storage into account.
 		return min(max(first, p.replica.LogStart(), p.logStart()), p.replica.HighWatermark())
 	}
 	return p.replica.HighWatermark()
@@ -76,6 +78,7 @@ func (pw *partitionWriter) appendMarker(p *Partition, b record.Batch, w appendWa
 	if info.Marker.Decision == 0 {
 		info.Marker.CoordinatorEpoch, info.Marker.Decision = status.CoordinatorEpoch, status.Decision
 	}
+	// The marker may end a transaction that is being verified with its coordinator, so invalidate that verification.
 	pw.table.verifier.markerAppended(p, info.ID)
 	// The leader's clock dates the marker, because retention goes by timestamps.
 	pw.append(p, record.NewMarker(info.ID, info.Epoch, info.Marker, appendTime(at)), w, at, out)

@@ -45,7 +45,7 @@ type Server struct {
 	// conns has the open connections, and closed ones with pending produces.
 	conns                  map[uint64]*Conn
 	clientCount, peerCount int               // open connections
-	delegatedCount         int               // open connections of a DelegatedClient; in neither of those counts
+	delegatedCount         int               // open connections of nodes that act for a user; in neither count above
 	controllerClients      controllerClients // Kafka clients on the peer listener; included in peerCount
 	knownPeers             knownPeers        // detects duplicate node ids
 }

@@ -18,7 +18,8 @@ type LeaderCheck struct {
 	privateAPI
 	Node  metadata.NodeID // the sender
 	Reply bool
-	// BrokerEpoch identifies the leader's process, whose monotonic clock gave SentAt.
+	// SentAt is when the leader sent the check, by its monotonic clock, and BrokerEpoch identifies its process. A reply
+	// repeats both, and so confirms the leadership as of SentAt.
 	BrokerEpoch metadata.BrokerEpoch
 	SentAt      int64
 	Partitions  []LeaderCheckPartition

@@ -29,7 +29,8 @@ type ShareFetchResponse struct {
 	Regions []storage.Region
 }
 
-// appendShareFetch is appendFetch for ShareFetch, whose versions 1 and 2 have the same response.
+// appendShareFetch encodes resp without its records, and returns their total size. For each partition's records it adds
+// a Hole, a position in f.Bytes at which a file region is to be sent. Versions 1 and 2 have the same encoding.
 func (f *Frame) appendShareFetch(resp *ShareFetchResponse) (regionBytes int64) {
 	const noTags, compact = 0, true
 	regions := resp.Regions

@@ -12,6 +12,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file plans a restore: it selects what to restore from the backup's manifest, and checks it against the cluster.
+//
+// Two topic settings let an interrupted restore continue. metadata.RestoreIDConfig names the backup and the topic that
+// a topic is restored from. metadata.RestorePendingConfig (restorePending) is set until the topic is complete.
+
 // RestoreOptions configure a restore.
 type RestoreOptions struct {
 	// ID names the backup. If it is empty, the newest is restored.
@@ -26,7 +31,7 @@ type RestoreOptions struct {
 	Settings Settings
 	// SkipOffsets leaves the groups alone.
 	SkipOffsets bool
-	// SkipSchemas leaves the schema registry alone, and OnlySchemas everything else.
+	// SkipSchemas leaves the schema registry alone. OnlySchemas restores nothing but the registry.
 	SkipSchemas, OnlySchemas bool
 	// RequestBytes is the size of a Produce request, unless a batch is larger.
 	RequestBytes int
@@ -122,6 +127,7 @@ func (r *restoration) checkCluster() error {
 		return err
 	}
 	_, r.hasAuthorizer, err = r.client.describeACLs()
+	// Only a whole restore includes the ACLs, so any other continues even if it cannot read them.
 	if err != nil && r.options.isWhole() {
 		return err
 	}
@@ -165,6 +171,7 @@ func (r *restoration) selectTopics() error {
 		own := Settings{}
 		maps.Copy(own, t.Settings)
 		maps.Copy(own, r.options.Settings)
+		// portable drops the settings that make no sense in another cluster.
 		r.topics = append(r.topics, TopicPlan{
 			Name: r.options.Prefix + t.Name, Partitions: len(t.Partitions), Bytes: t.Bytes(),
 			source: t, settings: resourceSettings{own.portable(), t.Inherited}, restoreID: r.manifest.ID + "/" + t.Name,

@@ -103,8 +103,8 @@ func baselineSettingNames() (names []string) {
 		own = append(own, f.name)
 	}
 	for _, k := range kafkaSettings {
-		// Find the simulator's setting to which k translates. If k has only a list of values, that is the name in
-		// the translation of the first.
+		// Find the simulator's setting to which the Kafka setting k translates. If k names none, each of its values
+		// translates to name=value pairs (words, or loadWords in a measured run), and the first name is taken.
 		setting := k.setting
 		if setting == "" {
 			setting, _, _ = strings.Cut(cmp.Or(k.values[0].loadWords, k.values[0].words), "=")

@@ -1,8 +1,12 @@
 package share
 
-// Dead letters (KIP-1191). A rejected or exhausted record is stored as archiving, then produced to the group's
-// dead-letter queue with acks=all, and only then archived. Every failure is retried. An archiving record holds back the
-// start offset, so the lock limit bounds how many are pending.
+// Dead letters (KIP-1191). A record that is rejected, or is exhausted (has reached the delivery count limit), is first
+// stored by the share coordinator in the state archiving. It is then produced to the group's dead-letter queue with
+// acks=all, and only then archived. Every failure is retried. An archiving record holds back the start offset, so the
+// limit on a share partition's record locks bounds how many are pending.
+//
+// A share partition's window has the states of its records, as spans: ranges of offsets with the same status. After a
+// change to a share partition, partitions.touch makes the next Manager.Flush examine it again.
 //
 // An attempt writes one batch: advance queues it, start submits a job that copies the records from the log, produce
 // sends the job's batch to the queue's leader, and finish archives the records or schedules a retry.
@@ -100,8 +104,8 @@ func (d *deadLetterWriter) advance(p *sharePartition) clock.Instant {
 	return clock.Never
 }
 
-// needsDeadLetter reports whether the records are stored as archiving. Until then, another leader may still deliver
-// them.
+// needsDeadLetter reports whether the records are archiving, and the share coordinator has stored that (version is 0).
+// Until it has, another leader may still deliver them.
 func (s span) needsDeadLetter() bool { return s.state == archiving && s.version == 0 }
 
 // startQueued starts the attempts that there is room for, and reports whether there were any.
@@ -168,7 +172,7 @@ func (d *deadLetterWriter) start(a *deadLetterAttempt) {
 	a.index = p.Partition % a.queue.Partitions
 	log, err := m.leaderLog(p)
 	if err == nil {
-		err = d.selectTier(a, &log)
+		err = d.useRemoteChunk(a, &log)
 	}
 	if errors.Is(err, tier.ErrPending) {
 		d.postpone(p)
@@ -185,9 +189,10 @@ func (d *deadLetterWriter) start(a *deadLetterAttempt) {
 	})
 }
 
-// selectTier gives log the chunk with the attempt's first records if those are in the object store, and leaves the
-// records after it to the next attempt.
-func (d *deadLetterWriter) selectTier(a *deadLetterAttempt, log *partition.LeaderLog) error {
+// useRemoteChunk handles an attempt whose first retained record is only in the object store. It points log.View at the
+// chunk of the remote log that has this record, and leaves the records beyond that chunk to the next attempt. It
+// returns tier.ErrPending while the chunk is being loaded.
+func (d *deadLetterWriter) useRemoteChunk(a *deadLetterAttempt, log *partition.LeaderLog) error {
 	i := slices.IndexFunc(a.records, func(r job.RecordCopy) bool { return r.Offset >= log.Start })
 	if i < 0 || a.records[i].Offset >= log.View.Start() {
 		return nil
@@ -206,8 +211,8 @@ func (d *deadLetterWriter) postpone(p *sharePartition) {
 	d.m.partitions.touch(p)
 }
 
-// findQueue returns a topic that may receive dead letters, or an error that says how to make it one. The name's
-// prefix and the topic's consent are all that authorizes the writes.
+// findQueue returns a topic that may receive dead letters, or an error that says how to make it one. The writes are
+// authorized by only two things: the topic's name has the configured prefix, and the topic sets queueEnableConfig.
 func (d *deadLetterWriter) findQueue(name string) (*metadata.Topic, error) {
 	m := d.m
 	if prefix := m.broker.Text("errors.deadletterqueue.topic.name.prefix"); !strings.HasPrefix(name, prefix) {
@@ -257,6 +262,7 @@ func (d *deadLetterWriter) produce(a *deadLetterAttempt, res job.Result) {
 		d.finish(a, fmt.Errorf("cannot read the records: %w", res.Err))
 		return
 	}
+	// The batch may cover only a prefix of the records. The rest are left to the next attempt.
 	a.records = a.records[:res.Copied.Handled]
 	batch := res.Batch
 	if batch == nil { // the offsets were those of transaction markers
@@ -297,7 +303,7 @@ func (d *deadLetterWriter) checkBatch(queue *metadata.Topic, res job.Result) err
 	cfg := queue.Config(d.m.broker)
 	size, maxBytes := len(res.Batch), int(cfg.MaxMessageBytes)
 	switch {
-	case res.Copied.NullKey >= 0 && cfg.Compact:
+	case res.Copied.NullKey >= 0 && cfg.Compact: // NullKey is the index of the first record without a key, or -1
 		return configError{
 			fmt.Sprintf("topic %s is compacted, but a dead letter has no key", queue.Name),
 			fmt.Sprintf("run pawl topic config %s --set cleanup.policy=delete", queue.Name),

@@ -15,13 +15,15 @@ const (
 	// needs apart from its objects.
 	maxCommitBytes      = 512 << 10
 	changeOverheadBytes = 64
-	// inFlight is the proposeAt of a leader whose proposal is in the current request.
+	// leader.proposeAt is when a proposal may be sent again. It is inFlight while the proposal is in the current
+	// request.
 	inFlight = clock.Never
 )
 
-// The committer sends the leaders' proposals, the next versions of their remote logs, to the controller. It has one
-// request in flight. The outcome reaches a leader only through the metadata, so a lost response or a repeated request
-// does no harm.
+// The committer sends the leaders' proposals to the controller. A leader is the tiering state of one partition that
+// this node leads, and its proposal is the next version of the partition's metadata.RemoteLog. One request is in flight
+// at a time. The outcome reaches a leader only through the metadata, so a lost response or a repeated request does no
+// harm.
 type committer struct {
 	m        *Manager
 	queue    []*leader

@@ -15,7 +15,8 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema/serde"
 )
 
-// This file has what --encode and --encode-key add to `pawl produce`.
+// This file has what --encode and --encode-key add to `pawl produce`. They convert JSON input to the format of a
+// registered schema. A part of a record is its key or its value.
 
 type encodeFlags struct {
 	registry   string
@@ -69,7 +70,7 @@ func (f partFlags) validate(changed func(flag string) bool) error {
 	return nil
 }
 
-// recordEncoder encodes the parts of a record for which it has an element.
+// recordEncoder has one partEncoder for each part to encode: the key, the value, both or neither.
 type recordEncoder []partEncoder
 
 type partEncoder struct {

@@ -46,6 +46,7 @@ func operator(s *Set) hooks {
 // depend on their replicas.
 func (s *Set) movableTopics() (topics []kafka.NewTopic) {
 	for t := range s.Check.Newest().Topics() {
+		// LossyTopics has the topics with unclean elections. LossyTopic may instead lose records by not syncing them.
 		if !s.LossyTopics[t.Name] && t.Name != LossyTopic {
 			topics = append(topics, kafka.NewTopic{Name: t.Name, Partitions: t.Partitions})
 		}

@@ -12,7 +12,8 @@ import (
 	"github.com/pawlbroker/pawl/workloads/load"
 )
 
-// This file has the drivers that kill the brokers and start them again. The page cache survives that.
+// This file has the drivers that kill the brokers and start them again. The page cache survives that. A driver is a
+// function that runs one workload against a topic and returns its measurements.
 
 // restartAfter returns a driver that sends the load l for --sustained-duration, and then measures a restart.
 func restartAfter(l rawLoad) driver {
@@ -40,6 +41,7 @@ func coldFetchAfterRestart(ctx context.Context, t *topic) (results.Sample, error
 		return nil, err
 	}
 	s, _, err := t.meter(ctx, reading, func() (load.Result, error) {
+		// readCold evicts the topic from the page cache and reads it. The callback stops it after one pass.
 		return t.readCold(ctx, func(load.Result) bool { return true })
 	})
 	return s, err
@@ -65,6 +67,7 @@ func (t *topic) restart(ctx context.Context) (time.Duration, error) {
 	}
 	took := time.Since(start)
 	t.ackedRecords++
+	// Wait, outside the measured time, until all partitions serve again.
 	return took, retryUntilSuccess(ctx, func() error {
 		_, err := t.endOffsets(ctx)
 		return err

@@ -8,8 +8,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
-// writeTopics writes each topic's traffic and, as Kafka does, the node's total in a
-// series without a topic label.
+// writeTopics writes each topic's traffic and, as Kafka does, the node's total in a series without a topic label. limit
+// caps the number of topics that get series of their own.
 func writeTopics(w *writer, s *telemetry.Sample, limit *seriesLimit) {
 	const prefix = "kafka_server_brokertopicmetrics_"
 	type topic = *telemetry.Topic

@@ -138,7 +138,7 @@ func describeTopicPartitions(c *requestCheck, req *kmsg.DescribeTopicPartitionsR
 		cursorTopic = req.Cursor.Topic
 		// If the request lists topics, the cursor must name one of them.
 		if req.Cursor.Partition < 0 || len(req.Topics) > 0 && !slices.ContainsFunc(req.Topics, isCursorTopic) {
-			c.requireAllowed(metadata.ErrInvalidRequest)
+			c.requireAllowed(metadata.ErrInvalidRequest) // rejects the whole request
 			return
 		}
 	}
@@ -171,9 +171,10 @@ func describeTopicPartitions(c *requestCheck, req *kmsg.DescribeTopicPartitionsR
 	removeDenied(c, "Topics", filtered.Topics, func(t *topic) error { return c.authorizeAPI(t.Topic) })
 }
 
-// authorizeSchemas authorizes a request to the schema registry, to which neither the ACLs of subjects nor the
-// compatibility checks apply. A read reveals no more than fetching the registry's topic. A write is only for a client
-// that could grant itself any permission.
+// authorizeSchemas authorizes a request to the schema registry that arrives over the Kafka protocol. Such a request
+// bypasses the ACLs of subjects and the compatibility checks. So a read needs READ on the registry's topic, which
+// reveals all schemas anyway. A write needs ALTER on the cluster, with which a client could grant itself any
+// permission.
 func (c *requestCheck) authorizeSchemas(op registrywire.Op) error {
 	if op.IsWrite() {
 		return c.authorizeCluster(kmsg.ACLOperationAlter)

@@ -28,7 +28,8 @@ type Host struct {
 	At      coordination.Moment
 	// Log has all records, including those of Appends.
 	Log []codec.Entry
-	// Appends are uncommitted, and Calls unanswered. Both are oldest first.
+	// Appends has the uncommitted appends, and Calls the coordinator's requests to brokers that have no response yet.
+	// Both are oldest first.
 	Appends []coordination.Append
 	Calls   []coordination.PeerCall
 	// Removes, if set, is asked whether compaction has removed a record that a later one supersedes. It is
@@ -103,7 +104,7 @@ func (h *Host) Advance(d time.Duration) {
 	h.drain()
 }
 
-// Shard returns the active shard.
+// Shard returns the coordinator's state for the only partition, which must be loaded.
 func (h *Host) Shard() coordination.Shard {
 	active, err := h.Runtime.Locate("")
 	assert.That(err == nil, "coordinationtest: no active shard")
@@ -129,7 +130,8 @@ func (h *Host) Compacted() []codec.Entry {
 	})
 }
 
-// drain carries out the runtime's output. Reads, loads and replies complete at once; appends and calls wait for the test.
+// drain carries out the runtime's output. Reads, loads and replies complete at once; appends and calls wait for the
+// test. A read locates the committed part of the log, and a load then decodes its records.
 func (h *Host) drain() {
 	for !h.out.Empty() {
 		out, end := h.out, record.Offset(len(h.Log))

@@ -40,7 +40,7 @@ func (s *store) deleteSubject(req *rw.Request, res *result) error {
 	case req.Permanent && len(live) > 0:
 		return rw.Errorf(rw.SubjectNotSoftDeleted, "Subject '%s' was not deleted first before being permanently deleted", req.Subject)
 	case req.Permanent:
-		res.write(settingsRecord(rw.Settings{Subject: req.Subject}))
+		res.write(settingsRecord(rw.Settings{Subject: req.Subject})) // empty settings yield a tombstone
 		return s.delete(state.Versions, req.Permanent, res)
 	case len(live) == 0:
 		return rw.Errorf(rw.SubjectSoftDeleted, "Subject '%s' was soft deleted. Set permanent=true to delete permanently", req.Subject)
@@ -61,6 +61,7 @@ func (s *store) delete(versions []rw.Version, permanent bool, res *result) error
 	remains := func(v rw.Version) bool { return !deleting[v] && (permanent || !v.Deleted) }
 	examined := map[schema.ID]bool{}
 	for _, v := range versions {
+		// r.ID is a schema that references v. It blocks the deletion if a remaining version has that schema.
 		for r := range s.referrersOf(rw.Version{Subject: v.Subject, Version: v.Version}) {
 			if _, blocked := first(s.usesOf(r.ID), remains); blocked {
 				return rw.Errorf(rw.Referenced, "One or more references exist to version %d of subject '%s', such as the schema with id %d",

@@ -12,6 +12,12 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
+// This file is a simulated member's side of the consumer protocol (KIP-848). m.generation holds the member epoch, and
+// m.cfg.Numbering maps each topic and partition to a single number.
+//
+// The member tells the ownership checker for how long the coordinator must let it keep its partitions. The rebalance
+// timeout limits that, so m.earliestRebalanceStart tracks the earliest time at which it can have started.
+
 // heartbeatConsumer sends a ConsumerGroupHeartbeat (KIP-848) and applies the response. It first
 // completes a revocation that is due.
 func (m *Member) heartbeatConsumer() {
