@@ -14,7 +14,7 @@ type obsoleteFile struct {
 	// neededUntil is the checkpoint that supersedes the last journal record for which replay reads this
 	// file. It is 0 if there is no such record.
 	neededUntil checkpointNumber
-	// spare is not nil if the checkpoint may keep the file for reuse.
+	// spare is not nil if the checkpoint may keep the file as a spare, for a new segment to overwrite (spares.go).
 	spare *spare
 }
 

@@ -21,8 +21,8 @@ const (
 	stateDead  = "Dead" // reported for a group that does not exist
 )
 
-// groupType holds a shard's groups of one type. The code that all types share reaches
-// them only through this interface and anyGroup. DESIGN.md says how to add a type.
+// groupType holds the groups of one type in a Shard, which is one partition of __consumer_offsets. The code that all
+// types share reaches them only through this interface and anyGroup. DESIGN.md says how to add a type.
 type groupType interface {
 	// lookup returns the group with the given id, or nil.
 	lookup(id string) anyGroup
@@ -92,7 +92,8 @@ func (s *Shard) lookup(id string) anyGroup {
 	return nil
 }
 
-// lookupOrSimple is like lookup, but returns a simpleGroup instead of nil.
+// lookupOrSimple is like lookup, but returns a simpleGroup instead of nil. A simple group has no members, only the
+// offsets of clients that assign their own partitions.
 func (s *Shard) lookupOrSimple(id string) anyGroup {
 	if g := s.lookup(id); g != nil {
 		return g

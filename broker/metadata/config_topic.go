@@ -24,7 +24,8 @@ const (
 //
 // Inherits names the broker settings that supply the value if the topic has none. An Inert setting is
 // accepted but has no effect, and its Doc gives the reason. An unsupported one is accepted only at its
-// default. Level is the feature level that the cluster needs before clients may set it.
+// default. A Hidden one is described to clients only if it is set. Level is the feature level that the cluster
+// needs before clients may set it.
 var topicConfigs = []*ConfigDef{
 	{Name: "cleanup.policy", Type: ListConfig, Default: "delete", Check: checkCleanupPolicy, Inherits: inheritsFrom("log.cleanup.policy"),
 		Doc: "delete removes old segments by age and size; compact keeps the latest record of each key and rejects records without a key. Both may be listed. With neither, nothing is removed."},
@@ -228,9 +229,10 @@ type TopicConfig struct {
 	Tiering Tiering
 }
 
-// Config returns the topic's effective configuration on a broker. An internal topic is always compacted
-// and never expires, even if it was created with other settings. The exceptions are __share_group_state and
-// __pawl_schemas, which may be users' topics below LevelQueues and LevelSchemas. From then on they cannot have other settings.
+// Config returns the topic's effective configuration on a broker. An internal topic is always compacted and never
+// expires, even if it was created with other settings. That is not forced on __share_group_state and __pawl_schemas,
+// because users may have topics of those names below the feature levels LevelQueues and LevelSchemas. From those
+// levels on, the two cannot be given another cleanup policy anyway.
 func (t *Topic) Config(b BrokerConfig) TopicConfig {
 	c := TypedTopicConfig(t.Configs, b)
 	if IsInternal(t.Name) && t.Name != ShareGroupState && t.Name != Schemas {

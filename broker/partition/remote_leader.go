@@ -12,10 +12,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// leaderResets keeps a new leader from contradicting the remote log, whose records are committed. After an unclean
-// election or the loss of a disk, the leader's log may end below the remote log or differ from it. The leader then
-// discards its log and continues at the end of the remote one. It serves nothing while it waits for the producer state
-// from the last object.
+// leaderResets keeps the new leader of a tiered partition from contradicting the remote log: the committed records that
+// have been uploaded to the object store. After an unclean election or the loss of a disk, the leader's log may end
+// below the remote log or differ from it. The leader then resets its log: it discards it and continues at the end of
+// the remote one. It serves nothing while it waits for the producer state, which it reads from the last object.
 //
 // check begins a reset, and resume submits its job.Reset once that state is loaded. The job's result goes to
 // follower.truncationDone, like that of any other reset.
@@ -54,12 +54,13 @@ func (lr *leaderResets) check(p *Partition, replicaOut *replica.Out, at Moment, 
 		lr.remove(p)
 		p.truncating = false
 		p.replica.TruncateFailed(at.Now, replicaOut)
+		// The replica has ignored any advance of the log start offset while it was truncating.
 		p.replica.LogStartAdvanced(p.view.Start(), epochsOf(p.view))
 	case needed && !p.truncating:
 		assert.Reached("partition: leader does not continue the remote log")
 		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "the new leader lacks uploaded records; discarding its log to continue after them",
 			Attrs: append(p.attrs(), slog.Int64("offset", int64(p.remoteLog().End())), slog.Int64("log_end", int64(p.replica.LogEnd())))})
-		p.ensureRare().producerReadFailures = 0
+		p.ensureRare().producerReadFailures = 0 // ensureRare allocates the partition's rarely used state
 		p.replica.ResetLeader()
 		p.truncating = true
 		lr.waiting = append(lr.waiting, p)

@@ -23,6 +23,9 @@ import (
 //
 // The leader's log may change meanwhile. If that makes the copy wrong, the copy is discarded. If it only puts the cut
 // out of reach, the copy is kept. Both give a retriable error, after which Create takes a new cut.
+//
+// To reveal compaction, each Fetch response has three offsets of the leader's log (storage.Compaction). Below Clean,
+// compaction is complete. Below Purged, tombstones may be missing. Up to Reach, it has looked for newer values of keys.
 
 const (
 	fetchWaitMillis = 500
@@ -169,8 +172,8 @@ func (c *copier) request(offset record.Offset, maxBytes int64, lastEpoch record.
 	}
 }
 
-// checkLastBatch discards the copy unless the log still has its last batch. Leader epochs miss a divergence if the
-// records are only in tiered storage, or if the cluster was restored from a cold backup.
+// checkLastBatch discards the copy unless the log still has the copy's last batch. Leader epochs miss a divergence if
+// the records are only in tiered storage, or if the cluster's data directories were restored from a cold backup.
 func (c *copier) checkLastBatch() error {
 	const oneBatch = 1
 	p, err := c.request(c.copy.End-1, oneBatch, record.NoEpoch)
@@ -248,6 +251,7 @@ func (c *copier) trackCompaction(p *kmsg.FetchResponseTopicPartition) error {
 		assert.Reached("backup: compaction passes the cut")
 		return errCompactedAfterCut
 	}
+	// The copy is clean only as far as both it and the leader's log are.
 	c.copy.Clean = own.Extended(source, from, from, wasEmpty).Clean
 	return nil
 }
@@ -324,7 +328,8 @@ func (c *copier) add(b record.Batch) error {
 	return nil
 }
 
-// trackTransaction maintains Partition.Open and Chunk.Aborted.
+// trackTransaction updates copy.Open, the transactions without a marker so far. If a transaction that began in an
+// earlier chunk is aborted, it adds that to chunk.Aborted.
 func (c *copier) trackTransaction(b record.Batch) {
 	if !b.Transactional() {
 		return

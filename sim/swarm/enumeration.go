@@ -74,6 +74,9 @@ const (
 	FaultKinds // the number of enumerated faults
 )
 
+// enumeratedSpecs says when a run has each fault. One in OneIn seeds enables it, and draws the mean interval between
+// its occurrences from IntervalsMillis. An OptIn fault must be requested by name. Destroys marks the faults that destroy
+// durable data, and OfLinks those that affect network links rather than a machine.
 var enumeratedSpecs = [FaultKinds]faultspec.Spec{
 	Kill:           {Name: "kill", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}},
 	Power:          {Name: "power", OneIn: 3, IntervalsMillis: []int64{100, 300, 600, 1500}},

@@ -9,8 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// PrepareOverwrite implements Overwriter. The kernel evicts only the pages to which nothing else refers, so an empty page
-// cache proves that no socket holds any.
+// PrepareOverwrite checks that a synced file may be reused by overwriting it. It implements Overwriter.
+//
+// After sendfile, a socket may still refer to the file's cached pages, and would send the new bytes. So if evict is
+// set, PrepareOverwrite drops the file from the page cache, and returns ErrInUse if any page remains. The kernel evicts
+// only the pages to which nothing else refers, so an empty page cache proves that no socket holds any.
 func (s *osFS) PrepareOverwrite(name string, evict bool) error {
 	f, err := openFile(s.path(name), os.O_RDWR, s.root)
 	if err != nil {

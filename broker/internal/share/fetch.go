@@ -8,7 +8,12 @@ package share
 //  3. acquire locks the records.
 //
 // A fetch may also wait for new records, for the state of a share partition, or for a confirmation of leadership. It
-// locks records only in the event in which it responds, so that waiting never uses up the time of a lock.
+// locks records only in the event in which it responds, so that waiting never uses up the time of a lock. The wait for
+// records ends at fetchState.waitUntil. All waiting ends at request.deadline, when the fetch is overdue.
+//
+// An entry is one partition of a share session. A share partition's window holds the delivery status of its records,
+// in spans of offsets with the same status. Every change to a share partition is followed by partitions.touch, so that
+// the manager's next Flush acts on it, for example by submitting its listing.
 
 import (
 	"errors"
@@ -40,8 +45,8 @@ type fetchState struct {
 	arrived, waitUntil clock.Instant
 	maxRecords         int64
 	minBytes, maxBytes int64
-	batchSize          int64
-	recordLimit        bool
+	batchSize          int64 // an acquired range of this many records ends with its batch; 0 for no limit
+	recordLimit        bool  // do not exceed maxRecords to complete a batch (KIP-1206)
 
 	failed          bool                                   // some partition has an error
 	pendingListings int                                    // jobs that it waits for
@@ -60,8 +65,8 @@ type candidate struct {
 	entry    *entry
 	position int // in session.entries
 	log      partition.LeaderLog
-	remote   bool // log has a chunk from the object store
-	sel      selection
+	remote   bool               // log has a chunk from the object store
+	sel      selection          // the next offsets to deliver
 	list     *storage.BatchList // covers sel.from; nil if a job is needed
 }
 
@@ -153,6 +158,8 @@ func (f *fetcher) findCandidates(r *request, cfg *groupConfig, overdue bool) (ca
 			continue
 		}
 		p := c.entry.partition
+		// The broker must still lead p, and its state of p must not be stale. Each of these calls also requests the
+		// proof if that is missing.
 		confirmed := f.confirm(p, fetch.arrived)
 		stateCurrent := f.m.persister.validate(c.entry)
 		switch {
@@ -278,7 +285,7 @@ func (f *fetcher) acquire(r *request, candidates []candidate, cfg *groupConfig) 
 		m.stats.Redelivered += a.redelivered
 		m.stats.BytesOut += a.region.Len
 	}
-	return !params.firstBatch
+	return !params.firstBatch // it is cleared once a partition has given records
 }
 
 // serve runs the fetches that wait for p while it has records for them, beginning with the session that was served
@@ -412,7 +419,7 @@ func (f *fetcher) endListing(p *sharePartition, list *storage.BatchList, err err
 		return
 	}
 	for _, r := range p.listing.waiting {
-		if r.fetch == nil {
+		if r.fetch == nil { // the fetch has ended meanwhile
 			continue
 		}
 		r.fetch.pendingListings--

@@ -9,6 +9,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 )
 
+// This file supplies the well-known .proto files, which a schema may import without a reference to a registered schema.
+
 // standardFile returns a google/protobuf file that ships with protoc, or nil.
 func standardFile(name string) protoreflect.FileDescriptor {
 	nothing := protocompile.ResolverFunc(func(string) (protocompile.SearchResult, error) {
@@ -21,7 +23,7 @@ func standardFile(name string) protoreflect.FileDescriptor {
 	return found.Desc
 }
 
-// builtinText returns one of the other files that serializers import without a reference.
+// builtinText returns the source of a well-known file that does not ship with protoc.
 func builtinText(name string) (string, bool) {
 	declarations, ok := builtinDeclarations[name]
 	if !ok {
@@ -31,7 +33,7 @@ func builtinText(name string) (string, bool) {
 	return `syntax = "proto3"; package ` + packageName + ";" + declarations, true
 }
 
-// builtinDeclarations has the names, numbers and types of each file. Its folder is its package.
+// builtinDeclarations has the declarations of those files, by import path. A file's directory names its package.
 var builtinDeclarations = map[string]string{
 	"confluent/meta.proto": `
 		import "google/protobuf/descriptor.proto";

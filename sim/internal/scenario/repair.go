@@ -15,7 +15,8 @@ import (
 // scatteredCorruption damages every replica of a partition in a different batch, so that none
 // could be copied whole. Each must get its bytes back, without an operator.
 func scatteredCorruption(e *env) {
-	// Only the scrub finds the damage, and the cluster must be intact otherwise.
+	// Only the scrub, the nodes' background verification of their logs, finds the damage. The cluster must be intact
+	// otherwise.
 	if e.Config.Scrub.BytesPerSecond == 0 || e.Failed() || e.LivenessWaived() || e.AnyCorrupted() || !e.AllServing() {
 		return
 	}

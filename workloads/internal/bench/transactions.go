@@ -48,6 +48,7 @@ func (l txnLoad) drive(ctx context.Context, t *topic) (results.Sample, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Make the transaction log sync its writes exactly if the measured topic does.
 	if err := t.applyDurability(ctx, "__transaction_state"); err != nil {
 		return nil, err
 	}

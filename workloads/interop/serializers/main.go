@@ -50,6 +50,8 @@ func main() {
 	}
 }
 
+// write produces the orders firstID and firstID+1. The first has its schema id before the value, and the second in a
+// header.
 func write(brokers, topic string, c codec, firstID int32) {
 	producer := must(kafka.NewProducer(&kafka.ConfigMap{"bootstrap.servers": brokers, "enable.idempotence": true}))
 	defer producer.Close()
@@ -62,6 +64,7 @@ func write(brokers, topic string, c codec, firstID int32) {
 	}
 }
 
+// read prints the first count records of partition 0 as JSON.
 func read(brokers, topic string, c codec, count int) {
 	consumer := must(kafka.NewConsumer(&kafka.ConfigMap{"bootstrap.servers": brokers, "group.id": "unused", "enable.auto.commit": false}))
 	defer consumer.Close()

@@ -23,7 +23,7 @@ type consumerConfig struct {
 	reset      logEnd // where a partition starts without a valid offset
 	autoCommit bool
 	isolation  isolationLevel
-	minBytes   int // of a response that ends the wait
+	minBytes   int // a poll stops waiting once its response has this size
 	timeout    time.Duration
 }
 
@@ -49,7 +49,8 @@ func parseConsumerConfig(fields map[string]json.RawMessage) (consumerConfig, err
 	return cfg, nil
 }
 
-// set applies one field. If it is invalid, set returns a description of the valid values.
+// set applies one field. want is empty if the value is valid, and otherwise describes the valid values. known is false
+// for an unknown key.
 func (c *consumerConfig) set(key, value string) (want string, known bool) {
 	lower := strings.ToLower(value)
 	number, numberErr := strconv.ParseInt(value, 10, 32)

@@ -6,8 +6,8 @@ package balance
 //
 // The gap of two nodes is the difference of their bytes. tryNextPair searches for a pair of nodes whose gap
 // exceeds a tolerance, and trySwap chooses the two replicas that narrow it most. Each of the two moves has a
-// cost of -1, 0 or 1 copies (partition.moveCost), and the cost of the swap is their sum. Cheap swaps are tried
-// first.
+// cost, the number of data copies that it adds to the plan: normally 1, but 0 if it redirects a copy that is already
+// planned, and -1 if it undoes one. The cost of the swap is their sum. Cheap swaps are tried first.
 
 import (
 	"cmp"
@@ -24,8 +24,8 @@ const (
 	noCopyTolerancePercent = 2
 )
 
-// balanceBytes returns the stage that makes the swaps. Unless mayCopy is set, it makes only those that add no
-// copy to the plan.
+// balanceBytes returns the stage that makes the swaps: a function that the planner calls until it returns false. Unless
+// mayCopy is set, it makes only the swaps that add no copy to the plan.
 func (c *cluster) balanceBytes(mayCopy bool) stage {
 	var totalBytes, replicas int64
 	for _, n := range c.eligible {

@@ -14,19 +14,20 @@ const unset = -1
 
 // State is what is stored for a share partition. It is immutable: a change replaces it with a modified copy.
 type State struct {
-	// SnapshotEpoch counts the partition's records.
+	// SnapshotEpoch increases with each record that is written to Topic for this share partition.
 	SnapshotEpoch int32
-	// StateEpoch is that of the last initialization. A write must have the same.
+	// StateEpoch is set when the state is initialized. A write must carry the same epoch.
 	StateEpoch int32
 	// LeaderEpoch is the highest of any leader that has read or written the state.
 	LeaderEpoch record.LeaderEpoch
 	// DeliveryCompleteCount is the number of finished offsets from StartOffset on, as the leader counts
 	// them, or -1 (KIP-1226).
 	DeliveryCompleteCount int32
-	// StartOffset is -1 until the leader has applied share.auto.offset.reset. It never falls within a state
-	// epoch.
+	// StartOffset is -1 until the leader has applied share.auto.offset.reset. It never decreases while StateEpoch
+	// stays the same.
 	StartOffset record.Offset
-	// Batches is normalized, and has no offset below StartOffset.
+	// Batches has the delivery states of the offsets from StartOffset on. The ranges are sorted and disjoint, and no two
+	// can be joined.
 	Batches []Batch
 
 	CreatedAt, WrittenAt record.Timestamp

@@ -6,6 +6,13 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// This file checks the controller's leader elections. A change is what one entry of the metadata log does to one
+// partition: old and next are the partition's states, and before and after are the whole metadata images.
+//
+// If the ISR is empty, the leader comes from the eligible leader replicas (ELR). Those that have restarted
+// (Partition.Restarted) may have lost records. So they report their logs, and the controller elects the most
+// advanced. That is called a comparison of logs.
+
 // fitness orders the in-sync replicas as leaders, from the best to the worst.
 type fitness int
 
@@ -133,7 +140,8 @@ func (c change) leaderCouldStay() bool {
 	if isFull(c.after, next, leader) && fitnessOf(c.after, next, next.Leader) < full {
 		return false
 	}
-	// A departing leader stays until all target replicas are in sync, unless its own addition was abandoned.
+	// A departing leader stays until all target replicas are in sync. The exception is a leader that is in Adding too:
+	// it was added by a reassignment that has since been cancelled or replaced.
 	mustDepart := isSubset(target(next), next.ISR) || slices.Contains(next.Adding, leader)
 	return !(slices.Contains(next.Removing, leader) && mustDepart)
 }
@@ -153,8 +161,9 @@ func (c change) checkVoluntaryElection() {
 	}
 }
 
-// checkElectionFromELR checks that a restarted replica is elected only by a comparison of logs, which is an entry of
-// its own, and that it does not precede one that has kept running.
+// checkElectionFromELR checks that a restarted replica is elected only by a comparison of logs. A comparison has an
+// entry of its own, so an entry that changes a broker (delta.Brokers) is not one. It also checks that no ELR member
+// that has kept running is fitter than the new leader.
 func (c change) checkElectionFromELR() {
 	old, leader := c.old, c.next.Leader
 	needsComparison := len(c.next.ELR) > 0 && !c.topic.Config(c.defaults).UncleanLeaderAllowed

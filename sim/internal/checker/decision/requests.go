@@ -15,14 +15,15 @@ type partitionName struct {
 	index int32
 }
 
-// requests holds what clients have asked of any node. A request may take effect at any later time, or never.
+// requests holds the assignments and elections that clients have asked of any node, so that the checks can tell
+// them from the controller's own decisions. A request may take effect at any later time, or never, so none is forgotten.
 type requests struct {
 	assignments   map[string][]nodes     // replicas that were named, by topic
 	reassigned    map[partitionName]bool // by AlterPartitionReassignments
 	preferred     map[partitionName]bool // preferred elections
 	allPreferred  bool                   // a preferred election of all partitions
 	unclean       map[string]bool        // topics with an unclean election of a named replica
-	cancelledPlan bool
+	cancelledPlan bool                   // a request has cancelled the unfinished moves of a rebalance
 }
 
 func newRequests() *requests {

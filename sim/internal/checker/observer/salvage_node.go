@@ -20,6 +20,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file checks that a node can start after a salvage, which rebuilds the logs of a corrupt data directory by
+// scanning its files. salvageChecker salvages a copy of a directory at the end of a run, and then calls serveSalvaged.
+
 // maxStartSteps bounds the events of a single node's start.
 const maxStartSteps = 5000
 

@@ -12,9 +12,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file follows what the metadata says about tiered partitions. The other models stay as if no topic were tiered,
-// so clients must see the same whichever tier serves them. remote_objects.go checks the objects, remote_replica.go
-// the local logs, and remote_pending.go what is left to do once the faults have ended.
+// This file checks the changes to remote logs. The remote log of a tiered partition is a metadata record that lists its
+// objects in the object store: data objects, which hold batches, and manifests, which list older objects. Its Version
+// rises with every change, and its Generation whenever tiering is disabled.
+//
+// The checker's other models of a partition ignore tiering, so clients must see the same whichever tier serves them.
+// remote_objects.go checks the objects, remote_replica.go the local logs, and remote_pending.go what is left to do once
+// the faults have ended.
 
 const checkNameRemoteLog = "the remote log only advances"
 
@@ -115,8 +119,8 @@ func (c *Checker) checkRemoteChange(id storage.LogID, r *remoteModel, next *meta
 	}
 }
 
-// checkRemoteStart checks a new log start offset of a tiered partition, by the rules for an untiered one. Its size is
-// that of its batches, however many copies and objects they have.
+// checkRemoteStart checks that a client's request or retention justifies a new log start offset, by the rules for an
+// untiered partition. For retention.bytes each batch counts once, however many disks and objects hold it.
 func (c *Checker) checkRemoteStart(id storage.LogID, r *remoteModel, start record.Offset) {
 	deletable := c.deletableOffset(r.name)
 	model := c.cleanupModel(id)
@@ -150,7 +154,8 @@ func (c *Checker) checkRemoteStart(id storage.LogID, r *remoteModel, start recor
 	assert.Reached("checker: tiered records expired")
 }
 
-// expire is cleanup.Log.Expire under any configuration that the leader may have used.
+// expire checks that retention may delete the records below start, under any configuration that the leader may have
+// used. If so, it advances model.Deletable, the offset below which deletion is justified.
 func (r *remoteModel) expire(model *cleanup.Log, start record.Offset, retainedBytes int64) (failure *cleanup.Failure) {
 	for _, config := range slices.Concat(r.earlierConfigs, r.configs) {
 		if failure = model.Expire(start, config, storage.View{}, retainedBytes); failure == nil {
@@ -163,7 +168,7 @@ func (r *remoteModel) expire(model *cleanup.Log, start record.Offset, retainedBy
 // bytesFrom returns the most that a leader's log can hold from an offset on: the committed batches, and all that were
 // written after them.
 func (t *partitionModel) bytesFrom(offset record.Offset) (bytes int64) {
-	era := t.newestEra()
+	era := t.newestEra() // the log as it has been since the last unclean election
 	for _, e := range era.committed {
 		if e.id.next > offset {
 			bytes += e.bytes
@@ -191,8 +196,9 @@ func (c *Checker) MayBeRemote(p history.Partition, offset record.Offset) bool {
 	return r != nil && offset < min(r.maxLocalStart, r.uploadedEnd)
 }
 
-// ListedStart checks the log start offset, or the local one, in a ListOffsets response. atLeast is the result of Begins
-// when the request was sent.
+// ListedStart checks the log start offset, or the local one, in a ListOffsets response. atLeast is the highest start
+// offset that a client had seen when the request was sent (Begins). Any offset is accepted once faults have destroyed
+// records beyond repair (c.Gone, c.Damage).
 func (c *Checker) ListedStart(p history.Partition, local bool, offset, atLeast record.Offset) {
 	atMost := c.deletableOffset(p)
 	if local {

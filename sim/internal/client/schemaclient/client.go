@@ -25,7 +25,8 @@ type Workload struct {
 	// Process runs the clients. Their methods block, so only its threads may call them.
 	Process *coroutine.Process
 	History schemas.History
-	// Observe is called before each result is recorded.
+	// Observe is called before each result is recorded. If faults may have destroyed records of the registry, that is
+	// the last chance to check the history without results that show the loss.
 	Observe func()
 	// MayLackLevel says that the cluster starts below the registry's feature level.
 	MayLackLevel bool

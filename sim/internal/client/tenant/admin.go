@@ -17,11 +17,12 @@ import (
 // checks can detect it if it leaks into a log or a recording.
 const Salt = "a salt that no recording may contain"
 
-// Admin changes the tenants' ACLs, quotas and credentials.
+// Admin is a simulated administrator. It keeps changing the ACLs, quotas and credentials of the tenants, which are
+// clients that try operations whether or not they are allowed to.
 type Admin struct {
 	Client
-	Tenants   int
-	Quotas    bool
+	Tenants   int  // the number of tenants
+	Quotas    bool // whether it changes quotas
 	Passwords Passwords
 	// SharedResources allows ACLs on resources that other clients need too: all names, and the cluster. It is
 	// unset in runs with allow.everyone.if.no.acl.found, in which such an ACL would lock those clients out.
@@ -40,7 +41,8 @@ type aclState struct {
 	unacknowledged int  // requests that are in flight, or failed and may still take effect
 }
 
-// Happen sends one random change to a random node. It implements kernel.Handler.
+// Happen sends one random change to a random node. It implements kernel.Handler, and runs again a short pause after
+// the request ends.
 func (a *Admin) Happen(kernel.EventType, uint64) {
 	if a.retired {
 		return
@@ -118,8 +120,8 @@ func (a *Admin) createACLRequest(acl metadata.ACL) kmsg.Request {
 		Principal: acl.Principal, Host: acl.Host, Operation: acl.Operation, PermissionType: acl.Permission,
 	}
 	creations := []kmsg.CreateACLsRequestCreation{creation}
-	// In these runs a resource is open to all only while it has no ACL. Add one that lets the other clients,
-	// which are anonymous, keep using it.
+	// With allow.everyone.if.no.acl.found, a resource is open to all only while it has no ACL. Add one that lets the
+	// other clients, which are anonymous, keep using it.
 	if !a.SharedResources {
 		creation.Principal, creation.Host = "User:ANONYMOUS", "*"
 		creation.Operation, creation.PermissionType = kmsg.ACLOperationAll, kmsg.ACLPermissionTypeAllow

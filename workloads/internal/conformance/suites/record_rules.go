@@ -12,9 +12,13 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
-// This file lists the known differences in the produce, fetch and transaction APIs. Each table of rules is
-// followed by the predicates that its rules use. The reason for a difference is in docs/compatibility.md,
-// under the rule's name. A difference that shows in several fields has several rules with one name.
+// This file lists the known differences between Kafka's and pawl's responses to the same produce, fetch and transaction
+// requests. A rule accepts a difference in the response field Field if the two values are Kafka and Pawl, where an
+// omitted one matches anything, and if When holds. Diverges ends the sequence of requests, because the brokers' states
+// now differ. Every rule must match in a full run, unless it is Rare.
+//
+// Each table of rules is followed by its predicates. The reason for a difference is in docs/compatibility.md, under the
+// rule's name. A difference that shows in several fields has several rules with one name.
 
 // Paths of response fields, and an error name, that several rules use.
 const (
