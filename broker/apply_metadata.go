@@ -66,7 +66,7 @@ func (n *Node) openPartitions() {
 	n.objects.setImage(c.image())
 	n.partitionTable.Tier().Start(n.cfg.ID, c.image())
 	c.shares.manager.Start(c.image(), c.brokerConfig)
-	n.monitorApplied(nil)
+	n.monitorApplied(nil) // gives the health monitor the image, without deltas
 	n.authorization.imageChanged(metadata.Delta{})
 }
 

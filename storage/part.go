@@ -348,7 +348,8 @@ type batchCursor struct {
 
 	readAheadBytes int64 // bytes read at once, if more than minReadBytes
 	readAheadEnd   int64 // position at which reading ahead stops, if beyond end
-	// marker makes a salvage skip the stale batches of a reused file. It is nil otherwise.
+	// marker is set only when a salvage scans a segment that has overwritten a deleted one's file. It identifies the
+	// batches that are left from the deleted segment, which must be skipped; see reused_file.go.
 	marker *reusedFile
 }
 

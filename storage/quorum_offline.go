@@ -13,12 +13,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// ReadQuorum returns the quorum's records in a data directory that no process has open.
-// It changes nothing.
+// ReadQuorum returns the saved records of the metadata quorum, which has a journal of its own. It reads a data
+// directory that no process has open, and changes nothing.
 func ReadQuorum(fsys vfs.FS) (records [][]byte, err error) {
 	marker, clean := peekCleanMarker(fsys)
+	// After a clean shutdown, the journal must end exactly at the group of records that the marker names.
 	_, err = journal.Scan(fsys, quorumDir, journal.From{Durable: marker.quorum, Exact: clean}, func(g journal.Group) error {
-		if g.Reset {
+		if g.Reset { // the group replaces all earlier ones
 			records = nil
 		}
 		for _, r := range g.Records {

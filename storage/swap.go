@@ -42,6 +42,9 @@ func (s *Store) Swap() (View, error) {
 
 // commitSwap commits sw to the journal and installs it in the log. On success p's output belongs to the log, or
 // has been removed because it is no longer needed. After an error the caller must discard it.
+//
+// After a failed write the files' contents are unknown, so s.fail makes the store reject all further operations. It
+// ignores a nil error, and s.failUnlessFull also spares the store after ErrNoSpace.
 func (s *Store) commitSwap(p *compactionPass, sw *pendingSwap) (View, error) {
 	id := sw.lastInput.log
 	l := s.logs[id]

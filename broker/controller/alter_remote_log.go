@@ -25,7 +25,7 @@ func (c *Controller) alterRemoteLog(image metadata.Image, req *wire.AlterRemoteL
 	if _, err := registeredBroker(image, int32(req.Node), int64(req.BrokerEpoch)); err != nil {
 		return Result{Response: &wire.AlterRemoteLogResponse{ErrorCode: wire.Code(err)}}
 	}
-	d := c.newDraft(image)
+	d := c.newDraft(image)       // collects the records; d.image has them applied
 	store := image.RemoteStore() // the id of the store with the cluster's objects, or 0
 	for _, change := range req.Changes {
 		if !mayAlterRemoteLog(d.image, req.Node, change) {
@@ -58,7 +58,7 @@ func addsObjects(current, next *metadata.RemoteLog) bool {
 }
 
 // mayAlterRemoteLog reports whether a change is valid, comes from the partition's leader and directly follows
-// the current state.
+// the current state. It must have the next version, and the same generation, which counts how often tiering was disabled.
 func mayAlterRemoteLog(image metadata.Image, sender metadata.NodeID, change wire.RemoteLogChange) bool {
 	next := change.Log
 	p, ok := image.Partition(next.Topic, next.Index)

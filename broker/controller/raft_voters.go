@@ -14,8 +14,7 @@ import (
 // AddRaftVoter and RemoveRaftVoter
 //
 // Behavior:
-//   - The active controller serves the request. Another node returns
-//     NOT_LEADER_OR_FOLLOWER, upon which that node forwards the request to the controller.
+//   - The active controller serves the request. A node that receives it from a client forwards it there.
 //   - A voter is identified by its node id and its directory id, which DescribeQuorum
 //     reports. A node that has lost its disk is a different voter (KIP-853). A request
 //     that lacks either id is INVALID_REQUEST.
@@ -31,7 +30,7 @@ import (
 //     removal has only that timeout. A change that has begun continues, and
 //     DescribeQuorum shows its outcome.
 //   - A change is rejected with REQUEST_TIMED_OUT while another is pending, or if too few
-//     voters are available. NOT_LEADER_OR_FOLLOWER can also mean that this node lost
+//     voters are available. NOT_LEADER_OR_FOLLOWER can mean that this node lost
 //     leadership while waiting, in which case the change may still complete.
 //   - The node's address comes from its registration. The request's listeners are
 //     ignored.

@@ -8,6 +8,10 @@ import (
 
 // This file has four independent decisions that the active controller makes on a timer, without a request.
 // Controller.RunTimers calls them.
+//
+// Each collects its records in a sequence. sequence.addChange takes a partition's current and requested states, and
+// also runs a leader election. Passing the same state twice requests only the election. The mode electionOnline keeps
+// the current leader if it can still lead.
 
 // maxChangesPerRound limits the partition changes of one round of preferred elections, as
 // in Kafka, and of one round of planned moves.

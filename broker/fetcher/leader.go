@@ -20,6 +20,10 @@ const (
 
 // leaderState is the fetch state for one leader node.
 //
+// A partition is followed while this node replicates it from that leader, and is marked as removed afterwards. A followed
+// partition is fetchable unless it is paused, is backing off after an error, or awaits its new position after a
+// response. If a fetchable partition needs a session update while the leader delays a Fetch, that Fetch is interrupted.
+//
 // Invariant: partitions and order hold the same elements. followedCount counts those that are not removed,
 // and fetchableCount those that are fetchable.
 type leaderState struct {

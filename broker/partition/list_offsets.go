@@ -10,13 +10,12 @@ package partition
 //   - Any other timestamp returns the first record at or after it, also inside a
 //     compressed batch, or offset -1.
 //   - A repeated partition is INVALID_REQUEST.
-//   - Responses reflect every acknowledged produce. The leader is confirmed first.
-//     Until a new leader's high watermark covers earlier epochs, results that depend
-//     on it are OFFSET_NOT_AVAILABLE (KIP-207), or LEADER_NOT_AVAILABLE before
-//     version 5.
+//   - Responses reflect every acknowledged produce. So each partition is first confirmed: the broker proves that it
+//     still leads it, normally by its lease (see confirm.go). Until a new leader's high watermark covers earlier
+//     epochs, results that depend on it are OFFSET_NOT_AVAILABLE (KIP-207), or LEADER_NOT_AVAILABLE before version 5.
 //
-// Versions: 2 adds the isolation level, 4 leader epochs (KIP-320), 7 timestamp -3
-// (KIP-734), 8 -4 (KIP-405), 9 -5 (KIP-1005), 10 a timeout, 11 -6 (KIP-1023).
+// Versions: v2 adds the isolation level, v4 leader epochs (KIP-320), v7 timestamp -3 (KIP-734), v8 timestamp -4
+// (KIP-405), v9 timestamp -5 (KIP-1005), v10 a timeout, and v11 timestamp -6 (KIP-1023).
 
 import (
 	"errors"
@@ -189,6 +188,7 @@ func (h *listOffsetsHandler) resolvePartition(
 		entry.Offset, entry.LeaderEpoch = int64(end), int32(r.Epoch())
 		return nil
 	case earliestTimestamp:
+		// The log start offset is known, but its leader epoch may have to be loaded from the object store.
 		h.table.remoteLookups.start(lookup, startEpoch, record.NoTimestamp, end, at, out)
 		return nil
 	case earliestLocalTimestamp:

@@ -11,7 +11,7 @@ import (
 // Moment is the time of an event.
 type Moment = component.Moment
 
-// Out collects the effects of a call.
+// Out collects the effects of a call to the Table, which does no I/O itself. The node carries them out.
 type Out struct {
 	Jobs    []job.Job
 	Replies []Reply
@@ -29,9 +29,9 @@ type Out struct {
 
 	AlterISR []ISRProposal     // for the controller
 	Follow   []Follow          // for the fetcher; the last entry of a partition applies
-	Progress []ProgressTo      // for leaders
-	Checks   []Check           // for other replicas
-	Repairs  []RepairTo        // for other replicas
+	Progress []ProgressTo      // this follower's synced offsets, for their leaders
+	Checks   []Check           // messages with which replicas confirm that a broker still leads
+	Repairs  []RepairTo        // messages with which replicas repair a corrupt log
 	Damaged  []wire.DamagedLog // corrupt logs, which can neither lead nor be in sync
 	// Unavailable has the partitions of internal topics that have just gone offline. Another broker
 	// may lead them before this one's lease ends, so their coordinators must stop serving.

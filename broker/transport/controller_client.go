@@ -17,9 +17,10 @@ const (
 	maxControllerClientsPerUser = 32
 )
 
-// controllerClient is the state of a Kafka client on the peer listener (KIP-919).
+// controllerClient is the state of a Kafka client on the peer listener (KIP-919). That is the port on which nodes connect
+// to each other, and which Kafka calls the controller listener. A node introduces itself there with a hello (PeerHello).
 //
-// Such a client starts with ApiVersions, which a node never sends. It keeps its own
+// A client starts with ApiVersions instead, which a node never sends. It keeps its own
 // principal, is subject to admission control and ACLs like any client, may use only a
 // controller's client APIs, and cannot become a peer.
 type controllerClient struct {

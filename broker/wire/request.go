@@ -31,8 +31,8 @@ func Decode(frame []byte, maxDecompressed int) (req Request, early *Response, er
 	if !ok {
 		return req, nil, fmt.Errorf("%w: api key %d", ErrUnsupportedVersion, h.key)
 	}
-	// Versions from Advertised up to Min are not served either, but they are decoded so that rejectEarly can
-	// respond with an error. An unknown version of ApiVersions also gets a response (KIP-511).
+	// ApiVersions may list older versions (from Advertised) than the node serves (from Min). Those are decoded so that
+	// rejectEarly can respond with an error. An unknown version of ApiVersions also gets a response (KIP-511).
 	if h.version < served.Advertised || h.version > served.Max {
 		if served.Key == kmsg.ApiVersions {
 			return req, &Response{Body: unsupportedAPIVersionsResponse()}, nil
@@ -118,8 +118,8 @@ func decodeBody(body kmsg.Request, p []byte) error {
 	return body.ReadFrom(p)
 }
 
-// ReadBody is the inverse of AppendTo for client and peer requests. The result aliases p.
-// An error matches ErrMalformed.
+// ReadBody is the inverse of AppendTo for client and peer requests. The flight recorder reads its saved requests
+// with it. The result aliases p. An error matches ErrMalformed.
 func ReadBody(key, version int16, p []byte) (kmsg.Request, error) {
 	body := newPeerRequest(kmsg.Key(key))
 	if body == nil {
@@ -128,7 +128,8 @@ func ReadBody(key, version int16, p []byte) (kmsg.Request, error) {
 	body.SetVersion(version)
 	decode := decodeBody
 	if key == kmsg.Produce.Int16() {
-		// A decoded Produce has had its batches moved out, so it would fail countProduceElements.
+		// A saved Produce lacks its batches, which Decode has moved to Request.Produce. countProduceElements would
+		// reject it as too short for its partitions.
 		decode = kmsg.Request.ReadFrom
 	}
 	if err := decode(body, p); err != nil {

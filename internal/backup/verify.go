@@ -8,6 +8,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/codec"
 )
 
+// This file lists and verifies the backups in an object store. Each backup has a manifest, which holds the cluster's
+// metadata and lists its chunks. A chunk is an object with record batches, and several backups may share it.
+
 // Summary describes a backup.
 type Summary struct {
 	ID         string `json:"id"`
@@ -167,7 +170,7 @@ func (v *verifier) verifyChunk(c Chunk) error {
 		if b.Control() {
 			continue
 		}
-		b.ClearProducer()
+		b.ClearProducer() // a restore does so too, and CheckRestored requires it
 		if err := codec.CheckRestored(b, maxChunkBytes); err != nil {
 			return fmt.Errorf("%w: %s: batch at offset %d: %v", objstore.ErrCorrupt, c.Key, b.BaseOffset(), err)
 		}

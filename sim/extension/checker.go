@@ -48,6 +48,8 @@ func (c Checker) validate() error {
 
 func (c Checker) register() { workload.RegisterExternal(c.attach) }
 
+// attach creates the checker's callbacks for one run, and connects them to it. It does nothing if the run's settings
+// leave the checker out. Each callback runs inside run.call, which turns a panic into a violation.
 func (c Checker) attach(s *workload.Set) (e workload.External) {
 	if s.Config.Extension(c.Name) == 0 {
 		return e

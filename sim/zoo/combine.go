@@ -1,8 +1,9 @@
 package zoo
 
-// This file compiles many mutants into one program, because a build takes longer than most kills. Each
-// function that a mutant changes gets a changed copy, and begins with a test that calls the copy if the mutant
-// is active. The name of the executable selects the mutant, so that worker processes have the same one.
+// A mutant is a deliberate bug that the simulator must detect. This file compiles many mutants into one program,
+// because a build takes longer than most detections. Each function that a mutant changes gets a changed copy, and begins
+// with an if statement that calls the copy if the mutant is active. The name of the executable selects the mutant, so
+// that worker processes have the same one.
 
 import (
 	"fmt"

@@ -18,9 +18,11 @@ const (
 // other job waits until all of them have finished. It does no I/O and no locking, so the production host
 // and the simulator both use it. The zero Queue is empty.
 //
-// While Runnable is true, a worker calls Take and passes the jobs to Begin. If that starts a commit group,
-// the worker calls Began, and Finished once the group is committed. Otherwise it calls RunsAlone, and
-// passes the jobs to Run if that returns true.
+// The methods only keep the schedule; the package's functions Begin and Run do the work. While Runnable is true, a
+// worker calls Take and passes the jobs to the function Begin. There are two outcomes:
+//
+//   - Begin starts a commit group. The worker reports that with Began, and calls Finished once the group is committed.
+//   - Begin starts none. The worker asks RunsAlone, and passes the jobs to the function Run if that returns true.
 type Queue struct {
 	jobs     []Job
 	inFlight []bool // whether each commit group is large, oldest first

@@ -21,7 +21,7 @@ const (
 	maxDeleteTasks = 32
 	// maxGarbage bounds the keys that wait for their deletion. A later sweep finds those beyond it.
 	maxGarbage = 4 * objstore.MaxPageObjects
-	// maxRangeSweeps is the length of the queue from which a partition is swept whole instead of range by range.
+	// Once maxRangeSweeps sweeps are queued, a partition is swept whole instead of range by range.
 	maxRangeSweeps = 1 << 12
 )
 
@@ -30,6 +30,14 @@ const (
 //
 // A leader sweeps the range that has just expired, and its whole partition after its election and periodically. The
 // active controller sweeps each topic that is deleted, and everything after its election and periodically.
+//
+// An object is committed once the partition's metadata.RemoteLog lists it, directly or through manifests. Its key holds
+// the remotelog.ID by which it is judged:
+//
+//   - Next is its end offset.
+//   - Level is 0 for an object with records. One of a higher level is a manifest, which lists those of the level below.
+//   - Generation counts how often tiering had been disabled for the topic, which drops all its objects.
+//   - Epoch is the leader epoch of its uploader.
 type sweeper struct {
 	m      *Manager
 	queue  []string // prefixes
@@ -90,6 +98,7 @@ func (s *sweeper) expired(p remotelog.Partition, log *metadata.RemoteLog, start 
 	if start == log.Start || len(log.Objects) == 0 {
 		return
 	}
+	// A manifest may list expired objects even if it ends above the new start.
 	if first := log.Objects[0]; first.Level > 0 || first.Next <= start {
 		s.sweepRange(p, log.Start+1, min(start, log.End()))
 	}
@@ -113,7 +122,8 @@ func (s *sweeper) advance() {
 	s.listNextPage()
 }
 
-// collectGarbage moves the garbage among the listed keys to s.garbage. It stops at a key that must wait for a manifest.
+// collectGarbage moves the garbage among the listed keys to s.garbage. It stops at a key that cannot be judged until a
+// manifest has been loaded.
 func (s *sweeper) collectGarbage() {
 	for ; len(s.unjudged) > 0 && len(s.garbage) < maxGarbage/2; s.unjudged = s.unjudged[1:] {
 		garbage, err := s.isGarbage(s.unjudged[0])
@@ -172,8 +182,8 @@ func (s *sweeper) isGarbage(key string) (bool, error) {
 		}
 	}
 
-	// Only the leader can judge the rest. The commits of earlier epochs precede its election in the metadata, and it
-	// knows which of its own may follow.
+	// Any other object may be an upload that is about to be committed, which only the partition's leader can rule out.
+	// Its image has all commits of earlier leaders, since those precede its election. l.owns covers its own uploads.
 	l := m.leaders[storage.LogID(p)]
 	if l == nil || id.Generation != l.remote.Generation || l.owns(id) {
 		return false, nil
@@ -188,7 +198,8 @@ func (s *sweeper) isGarbage(key string) (bool, error) {
 	if id.Next <= l.remote.Start || newerLeadersManifest {
 		return false, nil
 	}
-	// The remote log covers the object's offsets. The object is an orphan if the log has another in its place.
+	// The remote log covers the object's offsets. Follow its manifests down to the object's level. If the log has
+	// another object there, this one is an orphan that nothing refers to.
 	found, err := m.Reader.descend(l.remote, id.Next-1, func(o remotelog.Object) bool { return o.Level > id.Level })
 	if err != nil || found.object.ID == id {
 		return false, err

@@ -14,6 +14,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/security"
 )
 
+// This file reads settings from environment variables. It follows the conventions of Apache Kafka's container image,
+// called Kafka's image below, and also accepts the variables of Bitnami's.
+
 // configDirVariable names a directory whose server.properties, if it has one, is read after
 // --config. The container image sets it to the directory that Kafka's image reads.
 const configDirVariable = "PAWL_CONFIG_DIR"

@@ -1,7 +1,8 @@
 package offline
 
 // This file implements `pawl dump` for an object of a tiered topic. An object describes itself, so its records can be
-// exported without the cluster's metadata.
+// exported without the cluster's metadata. It is either a data object, with record batches and their index, or a
+// manifest, which lists other objects.
 
 import (
 	"bufio"
@@ -67,7 +68,7 @@ func (e *exporter) exportObject(path string) error {
 	if err != nil {
 		return err
 	}
-	l := &storage.SalvagedLog{ID: storage.LogID(c.Partition)}
+	l := &storage.SalvagedLog{ID: storage.LogID(c.Partition)} // only tells exportBatch the partition
 	var aborted int64
 	for _, b := range c.Batches {
 		switch {

@@ -23,8 +23,8 @@ const (
 	maxPointerBytes = 8 << 20
 	// maxComparisons limits the work of checking that the objects and arrays in enums differ.
 	maxComparisons = 1_000_000
-	// maxUnusualSteps limits the result of unusualSteps for each $ref. The library checks a target below an
-	// unusual keyword against the metaschema separately, even if it contains another such target.
+	// maxUnusualSteps limits how deep a $ref may point below an unusual keyword: $defs, or any other that unusualSteps
+	// does not list. The library checks each such target against the metaschema separately, even if they are nested.
 	maxUnusualSteps = 12
 )
 
@@ -35,7 +35,8 @@ const recursiveAnchor = "#"
 // subschemas, so it errs on the high side.
 type census struct {
 	values, subschemas, targets, pointerBytes, comparisons int
-	// anchors counts the declarations of each dynamic anchor.
+	// anchors counts the declarations of each dynamic anchor. buildGraph treats a reference to one as static if there
+	// is only one declaration.
 	anchors map[string]int
 }
 

@@ -9,7 +9,8 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
-// The functions in this file adapt what clients and other registries write to what the linker accepts.
+// The functions in this file amend the schemas that clients and other registries write, so that protocompile's linker,
+// which resolves the names in a parsed file, accepts them.
 
 // visit calls f for a part of a descriptor, and then for each message inside it.
 func visit(part proto.Message, f func(proto.Message)) {
@@ -53,7 +54,8 @@ func addMetaImport(file *descriptorpb.FileDescriptorProto, references map[string
 	}
 }
 
-// removeCustomOptions removes the options of a parsed text whose names are in parentheses.
+// removeCustomOptions removes the custom options, those with a name in parentheses, from a parsed file. The loader calls
+// it in its lenient second attempt at a schema that some registry has already accepted.
 func removeCustomOptions(file *descriptorpb.FileDescriptorProto) {
 	visit(file, func(part proto.Message) {
 		options, ok := part.(interface {
@@ -67,6 +69,7 @@ func removeCustomOptions(file *descriptorpb.FileDescriptorProto) {
 			return slices.ContainsFunc(option.Name, (*descriptorpb.UninterpretedOption_NamePart).GetIsExtension)
 		})
 		message := part.ProtoReflect()
+		// DeleteFunc has moved the kept options to the front of the message's own slice, so truncating that suffices.
 		message.Mutable(message.Descriptor().Fields().ByName("uninterpreted_option")).List().Truncate(len(kept))
 	})
 }

@@ -22,8 +22,9 @@ func (c *Cluster) AddObjectStore() *simstore.Store {
 	return c.Objects
 }
 
-// objectIO runs the object store tasks of one process. A task runs at one instant, some time after it has started, and
-// its result arrives when its requests would have ended. The process may end in between.
+// objectIO runs the object store tasks of one process. A task is work, such as an upload, that the node hands to its host.
+// It passes three steps, and the process may end between any two. Start sets a random delay. run then executes the whole
+// task at one instant. deliver gives the node the result once the latency of the task's requests has passed.
 type objectIO struct {
 	machine *Machine
 	tasks   map[objstore.TaskID]objstore.Task   // started and not run
@@ -48,7 +49,8 @@ func (o *objectIO) Start(id objstore.TaskID, task objstore.Task) {
 	m.setTimer(kernel.Between(rng, 10*time.Microsecond, 10*time.Microsecond+c.Objects.MaxLatency), timerRunObjectTask, uint64(id))
 }
 
-// run runs a task as storage code, since it may read segments.
+// run executes a task. A task may read segments, and so meet a simulated power cut. runStorageCode reports whether the
+// process has survived.
 func (o *objectIO) run(id objstore.TaskID) {
 	m, store := o.machine, o.machine.cluster.Objects
 	task := o.tasks[id]

@@ -30,8 +30,8 @@ func (m *Machine) Log(level slog.Level, msg string, attrs ...slog.Attr) {
 	c.Recorder.Log(m.Index, level.String(), b.String())
 }
 
-// traceEvent adds a node's event to the trace and its hash. The trace takes three numbers per event, so some
-// cases pack two values into one.
+// traceEvent adds a node's event to the trace, whose hash shows whether two runs were identical. The trace takes three
+// numbers per event, so some cases pack two values into one.
 func traceEvent(t *kernel.Trace, node string, ev broker.Event) {
 	failed := uint64(0)
 	switch ev := ev.(type) {

@@ -1,6 +1,7 @@
 package evaluation
 
-// This file adds harmless disturbances to a scenario. A warning about one of them is a false alarm.
+// This file adds harmless disturbances to a Scenario, the minute-by-minute plan of a run that tests failure prediction.
+// If a predictor warns about one of them, that is a false alarm.
 
 import "math/rand/v2"
 
@@ -8,7 +9,7 @@ import "math/rand/v2"
 type episode struct {
 	meanGapMinutes         int   // between two starts
 	minMinutes, maxMinutes int64 // duration
-	minPercent, maxPercent int64 // strength
+	minPercent, maxPercent int64 // strength: a percentage of the normal latency, or of the spare disk space
 }
 
 // drawEpisodes draws non-overlapping episodes of the kind e, and calls apply for each of their minutes with the

@@ -40,10 +40,10 @@ type restoreTarget struct {
 // restore restores a backup into a new cluster of any size, and compares what that then serves with the backup.
 func (w *backupWorkload) restore(id string, rng *rand.Rand) {
 	t := w.newRestoreTarget(rng)
-	w.clock = t.Kernel
+	w.clock = t.Kernel // the store with the backups now follows the new cluster's time
 	w.setStoreFaults(int(w.set.Config.Backup.StoreFaultPercent))
 	err := t.restore(id, rng)
-	// A backup of the new cluster reads all of it back.
+	// To learn what the new cluster serves, back it up into a second store. The checker compares the two backups.
 	readBack := simstore.New(rng, func() time.Duration { return 0 })
 	if err == nil {
 		t.RunFor(3 * tierInterval)

@@ -15,7 +15,8 @@ import (
 	"github.com/pawlbroker/pawl/workloads/load"
 )
 
-// This file has the drivers of the workloads that produce as fast as possible.
+// This file has the drivers of the workloads that produce as fast as possible. A driver runs its workload once against
+// a topic, and returns the measurements.
 
 // rawLoad is a load of pre-encoded produce requests with one batch each.
 type rawLoad struct {

@@ -74,8 +74,9 @@ func (l groupLoader) addStartOffsets(described *kmsg.DescribeShareGroupOffsetsRe
 	}
 }
 
-// limitShareLag leaves out of a share partition's lag the records below the log start offset, and counts them
-// as lost. The start offset would overstate the loss, since records above it may be finished.
+// limitShareLag caps a share partition's lag at the number of records that the log still has, and counts the excess as
+// lost. The distance from the group's start offset to the log's would overstate the loss, because the group may have
+// finished some of the records in between.
 func (p *position) limitShareLag(logStart *int64) {
 	retained := offsetSpan(logStart, p.EndOffset)
 	if retained != nil && p.Lag != nil && *p.Lag > *retained {

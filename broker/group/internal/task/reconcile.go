@@ -2,11 +2,16 @@ package task
 
 import "github.com/pawlbroker/pawl/broker/group/internal/reconcile"
 
+// This file applies package reconcile to the tasks of a streams group. Reconciliation moves a member toward its target
+// assignment over several heartbeats: the member first revokes the tasks that it loses, and gets each new one once no
+// other member is in its way. A member has a task in a role: as the active one that processes it, or as a standby that
+// keeps a copy of its state.
+
 // Progress is a member's state of reconciliation.
 //
-// A member changes a task's role in place, and so keeps its state. A task that it demotes is in Revoking as
-// active and in Assigned as a standby. A standby that it is to promote stays assigned until the active
-// task is free.
+// A task stays with its member when only its role changes, so the member keeps the task's state. During a demotion
+// from active to standby, the task is in Revoking as active and in Assigned as a standby. Before a promotion, it stays
+// assigned as a standby until no other member has it as active.
 type Progress = reconcile.Member[Set]
 
 // Target is a member's target assignment, as of one of its heartbeats.
@@ -15,7 +20,7 @@ type Target struct {
 	Tasks Set
 	// Owned is what the heartbeat reports, or nil if the member may own anything that it was given.
 	Owned *Owned
-	// Taken reports whether another member has yet to revoke a task before this one may have it in a role.
+	// Taken reports whether this member must wait for another to revoke a task before it may have it in the given role.
 	Taken func(ID, Role) bool
 }
 
@@ -33,6 +38,8 @@ func (s *step) Epoch() int32 { return s.target.Epoch }
 // ExtendRevocation changes nothing: further revocations wait for the pending one.
 func (s *step) ExtendRevocation(p Progress) (assigned, revoking Set) { return p.Assigned, p.Revoking }
 
+// Diff compares p's assignment with the target. Lost is what the member must revoke, and Kept what remains. Available
+// is all that it may have once it has revoked Lost. Blocked says that part of the target is still taken.
 func (s *step) Diff(p Progress) (d reconcile.Diff[Set]) {
 	// Divide the assigned tasks into lost and kept.
 	for _, have := range p.Assigned {

@@ -9,7 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
-// register adds a version whose compatibility the client has checked against req.Expected.
+// register adds a version to a subject. The client has checked its compatibility, against the subject's state in
+// req.Expected and the referenced schemas in req.IDs. If either has changed since, the request is rejected as stale.
 func (s *store) register(req *rw.Request, res *result) error {
 	state := s.stateOf(req.Subject)
 	if err := cmp.Or(rw.CheckSubject(req.Subject), req.Schema.Check()); err != nil {
@@ -72,7 +73,8 @@ func (s *store) importVersion(req *rw.Request, res *result) error {
 	return s.addVersion(state, v, stored, res)
 }
 
-// checkID returns an error if a schema's id means, or has ever meant, another schema.
+// checkID returns an error if a schema's id means, or has ever meant, another schema. A schema is retired once its last
+// version is permanently deleted. It then has no content, so it is compared by its GUID.
 func (s *store) checkID(added rw.Schema) error {
 	old, exists := s.schemas.get(&added)
 	switch {
@@ -120,7 +122,7 @@ func (s *store) addVersion(state rw.SubjectState, v rw.Version, stored rw.Schema
 	}
 	res.write(versionRecord(v))
 	res.Versions, res.Schemas = []rw.Version{v}, []rw.Schema{stored}
-	return s.checkRoom(stored.Size() + v.Size())
+	return s.checkRoom(stored.Size() + v.Size()) // after an error, the records in res are discarded
 }
 
 func tooManyVersions(subject string) error {

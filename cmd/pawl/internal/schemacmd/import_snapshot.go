@@ -35,8 +35,9 @@ type scope struct {
 	mode     string
 }
 
-// snapshot is the content of a registry's default context. It is read with many requests, and so is
-// consistent only if the registry does not change meanwhile.
+// snapshot is the content of a registry's default context. In Confluent's API a context is a namespace of subjects, and
+// the default one is named ".". A snapshot is read with many requests, and so is consistent only if the registry does
+// not change meanwhile.
 type snapshot struct {
 	versions []*storedVersion // by subject and version
 	byKey    map[versionKey]*storedVersion
@@ -53,8 +54,8 @@ func newSnapshot(versions []*storedVersion, scopes map[string]scope) *snapshot {
 }
 
 // readSnapshot reads a registry. The API does not list subjects that have a config or mode but no versions, so
-// it also looks for the subjects of like, which may be nil.
-func readSnapshot(ctx context.Context, registry *registryclient.Client, like *snapshot) (*snapshot, error) {
+// in an import's target it also looks for the subjects of source. source is nil when the source itself is read.
+func readSnapshot(ctx context.Context, registry *registryclient.Client, source *snapshot) (*snapshot, error) {
 	subjects, err := registry.Subjects(ctx, true)
 	if err != nil {
 		return nil, err
@@ -76,8 +77,8 @@ func readSnapshot(ctx context.Context, registry *registryclient.Client, like *sn
 		return nil, err
 	}
 	own = append(own, registryclient.Global)
-	if like != nil {
-		for subject := range like.scopes {
+	if source != nil {
+		for subject := range source.scopes {
 			own = append(own, subject)
 		}
 	}

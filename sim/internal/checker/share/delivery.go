@@ -11,9 +11,12 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// CheckDelivery checks the batches that a consumer has received against the acquired offsets. It returns the sorted
-// offsets of the records that an application would see. The other acquired offsets are gaps, unless intact is false
-// because the batches are corrupt.
+// CheckDelivery checks the batches of a ShareFetch response against the offsets that it has acquired for the consumer.
+// It returns the sorted offsets of the records that an application would see. intact is false if the batches are
+// corrupt or an acquired offset is not committed.
+//
+// An acquired offset without a record in the response is a gap, which the consumer skips. maySkip allows that only for
+// a transaction marker, an aborted record under read_committed, or a record that the log may have removed.
 func (c *Checker) CheckDelivery(key Key, got *kmsg.ShareFetchResponseTopicPartition) (delivered []record.Offset, intact bool) {
 	p := c.partition(key)
 	present, intact := c.decodeBatches(p, got.Records)
@@ -62,7 +65,8 @@ func (c *Checker) decodeBatches(p *partition, data []byte) (present []record.Off
 		if failure != nil {
 			return reject(failure.Text)
 		}
-		// A deposed leader may have appended another batch at the same offset.
+		// Originals are the appended batches from which b derives, possibly by compaction. They must be the committed
+		// ones, and not others that a deposed leader has appended at the same offsets.
 		last := stored.Originals[len(stored.Originals)-1]
 		if r := &last.Records[0]; p.committed(r.Offset) != r {
 			return reject("it is above the high watermark or was truncated")

@@ -137,7 +137,7 @@ var roles = map[requestKind]role{
 	{api: kmsg.DescribeLogDirs}:            requires(permission{cluster, describe}),
 	{api: kmsg.DescribeQuorum}:             requires(permission{cluster, describe}),
 
-	// The reads and the writes of the schema registry.
+	// The schema registry's requests travel inside DescribeCluster. The first entry is for reads, the second for writes.
 	{kmsg.DescribeCluster, topic}:   requires(permission{topic, read}),
 	{kmsg.DescribeCluster, cluster}: requires(permission{cluster, alter}),
 }
