@@ -9,13 +9,14 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// compactedGeneration is the bit that is set in the generation of every segment that compaction, a repair,
-// a split or a salvage writes. These are numbered per store, independently of the generations that count a
-// log's truncations, so an output has its final name from the start.
+// compactedGeneration is a bit of a segment's generation, which is a number in its file name. For a segment that
+// appends have written, the generation counts the log's truncations. The bit is set in the segments that compaction, a
+// repair, a split or a salvage writes. These are numbered per store instead, so an output has its final name from the
+// start.
 const compactedGeneration = 1 << 31
 
-// A segmentWriter writes a new segment and its index, for compaction, a repair or a split. No log
-// refers to the files until they are committed, so recovery removes them after a crash.
+// A segmentWriter writes a new segment and its index, for compaction, a repair or a split, which frees the deleted
+// part of a segment. No log refers to the files until they are committed, so recovery removes them after a crash.
 type segmentWriter struct {
 	store        *Store
 	state        *logState // a scratch log that tracks the output's size and index, as its active segment
@@ -88,8 +89,8 @@ func (w *segmentWriter) append(b record.Batch) {
 	w.buffer = append(w.buffer, b...)
 }
 
-// finishInput notes that all batches of an input segment were added. finish uses the newest timestamp of the
-// inputs for the output's unknown append times.
+// finishInput notes that all batches of an input segment were added. If the output's append times are unknown, finish
+// replaces them with the newest timestamp of the inputs.
 func (w *segmentWriter) finishInput(in *segment) {
 	w.newestInput = max(w.newestInput, in.info().Newest)
 }

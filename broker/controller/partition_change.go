@@ -8,7 +8,8 @@ import (
 )
 
 // This file computes the next state of a partition, which includes electing its leader. Throughout, p is the
-// current state and to is the state under construction. "The minimum" is min.insync.replicas.
+// current state and to is the state under construction. "The minimum" is min.insync.replicas. A draft (d) is the
+// controller's decision in progress, and d.image is the metadata on which it decides.
 //
 // Besides the ISR, a partition has these lists of replicas:
 //

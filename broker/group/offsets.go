@@ -76,6 +76,7 @@ func (k offsetKey) replay(s *Shard, value []byte) error {
 	}
 	c.partition = k.partition
 	s.putOffset(k, c)
+	// The superseded offsets stay pending, but take no effect when their transactions commit.
 	if len(s.pendingTxns) > 0 {
 		supersede(s.offsets[k.group].pending[topicPartition{k.topic, k.partition}])
 	}

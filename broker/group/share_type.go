@@ -1,6 +1,10 @@
 package group
 
-// This file implements groupType for a shard's share groups, and anyGroup for one of them.
+// This file implements groupType for a shard's share groups, and anyGroup for one of them. Through these interfaces a
+// shard, the coordinator of one partition of __consumer_offsets, treats all types of group alike.
+//
+// A group's state here means its share partitions, which the share coordinator stores. The shard asks that
+// coordinator to initialize or delete them. A state epoch numbers these changes, so that a stale request is fenced.
 
 import (
 	"fmt"
@@ -57,8 +61,9 @@ func (t *shareGroups) addToHash(h fnvHash) fnvHash {
 	return h
 }
 
-// onLoaded starts the members' sessions. It completes any change of members whose epoch did not commit, and
-// resumes the initializations and deletions in progress.
+// onLoaded starts the members' sessions once the shard has loaded its log, and queues a refresh of each group. The
+// refresh starts a new group epoch if a change of members was committed without one. It also resumes the
+// initializations and deletions of state that were in progress.
 func (t *shareGroups) onLoaded(_ *Shard, at Moment, out *Out) {
 	for _, id := range slices.Sorted(maps.Keys(t.byID)) {
 		g := t.byID[id]

@@ -16,8 +16,8 @@ import (
 type catalog struct {
 	topics     map[string]*topic
 	topicsByID map[metadata.TopicID]*topic // the same topics
-	node       replica.Node
-	brokers    []BrokerInfo // ascending by id
+	node       replica.Node                // the state that this broker's replicas share; its Brokers has the order of brokers
+	brokers    []BrokerInfo                // ascending by id
 	image      metadata.Image
 	leaseEnd   clock.Instant // consumers are served until then
 
@@ -120,6 +120,7 @@ func (c *catalog) broker(id metadata.NodeID) *BrokerInfo {
 // replica is offline, and its disk is full if that directory is.
 func (c *catalog) brokerOf(p *Partition, id metadata.NodeID) *BrokerInfo {
 	b := c.broker(id)
+	// LogDirs is nil for a broker that has always had one directory. Its state is the same for all partitions.
 	if b == nil || c.image.LogDirs(id) == nil {
 		return b
 	}

@@ -24,6 +24,9 @@ import (
 // A periodic scan queues the logs that need compaction. A pass compacts one of them as a series of bounded
 // steps, each a job.Compact. When a step has finished an output segment, a job.Swap installs it in place of
 // its inputs. The node runs one pass at a time, and throttles it by delaying the next step.
+//
+// Tombstones expire by the cluster time (Moment.Cluster), the wall time that the nodes agree on, so that one wrong
+// clock deletes nothing.
 type logCleaner struct {
 	table *Table
 
@@ -97,8 +100,8 @@ func (c *logCleaner) passLimit(p *Partition) record.Offset {
 
 // wake submits the next job, or sleeps until the next scan.
 func (c *logCleaner) wake(at Moment, out *Out) {
-	// Without the controller, cleanup.policy may be out of date, and without the cluster time (0) no
-	// tombstone can be dated. Compaction then pauses, and looks again after retryDelay.
+	// Without the controller, cleanup.policy may be out of date. While the cluster time is unknown (0), no tombstone
+	// can be dated. In both cases compaction pauses, and looks again after retryDelay.
 	stale := at.Cluster == 0 || !c.table.MetadataRecent(at.Now)
 	c.checkPass(at, out)
 	running := c.pass != nil
@@ -161,8 +164,9 @@ func (c *logCleaner) submit(j job.Job, out *Out) {
 	out.Jobs = append(out.Jobs, job.In(c.dir, j))
 }
 
-// canCompactIn reports whether the node may compact in a directory. Compaction may use half of the disk reserve.
-// It is pointless while the store cannot remove the replaced files.
+// canCompactIn reports whether the node may compact in a directory. As an essentialWrite, compaction may use half of
+// the disk reserve, the space that is kept free by rejecting producers. It is pointless while the store cannot remove
+// the replaced files.
 func (c *logCleaner) canCompactIn(d *directory) bool {
 	t := c.table
 	enabled := c.enabled && !t.maintenance.stopped && t.cleanupEnabled()
@@ -202,7 +206,7 @@ const spaceBackoff = time.Hour
 // the pass by a quarter of the output.
 func (c *logCleaner) outOfSpace(at Moment, out *Out) {
 	pass := c.pass
-	rare := pass.partition.ensureRare()
+	rare := pass.partition.ensureRare() // the state that few partitions need, allocated on first use
 	rare.compactAfter = at.Now.Add(spaceBackoff)
 	rare.compactFreeBytes = pass.freeBytes + pass.outputBytes/4
 	err := fmt.Errorf("the compacted segment needs over %d bytes; add space or lower segment.bytes: %w",
@@ -274,7 +278,7 @@ func (c *logCleaner) purgeLimit(p *Partition) record.Offset {
 // tombstoneMillis returns how long after the cluster time a tombstone may be removed. The cluster time
 // arrives in heartbeats and so trails the wall clock. That lag is added, so that it does not shorten
 // delete.retention.ms. The correction is bounded, because the local clock may be wrong. After the
-// clocks have stepped back, the retention counts from the time before the step, to which they may return.
+// clocks have stepped back, the retention counts from the time before the step (at.Peak), to which they may return.
 func tombstoneMillis(retentionMillis int64, at Moment) int64 {
 	const maxLagMillis = 30_000
 	lagMillis := min(max(int64(at.Wall-at.Cluster), 0), maxLagMillis)

@@ -1,8 +1,9 @@
 package partition
 
-// This file makes the copy of a replica that a reassignment adds yield to live traffic, on both its leader and the
-// follower. While a broker takes live appends, such copies take turns, one response at a time, and job.Pacer says how
-// long a turn lasts. Only the partition waits, so the in-sync partitions that share its Fetch request do not.
+// A replica that a reassignment adds must copy the partition's log. This file makes such copies yield to live traffic,
+// on both the leader and the follower. While a broker takes live appends, the copies take turns, one response at a
+// time, and job.Pacer says how long a turn lasts. Only the partition waits, so the in-sync partitions that share its
+// Fetch request do not. A partition's copies are in Partition.rare, which holds seldom needed state and may be nil.
 //
 // One turn goes as follows:
 //
@@ -24,8 +25,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// minCopyGain is how many records a copy must have taken for each that its partition has received, or it does not
-// yield. It therefore catches up however fast producers write, if it would at full speed.
+// minCopyGain is how many times faster than the producers a copy must advance in order to be paced. A slower copy runs
+// at full speed, so pacing never keeps a replica from catching up.
 const minCopyGain = 8
 
 // A replicaCopy is the copy of a partition to a new replica, as its leader or that replica sees it.
@@ -96,8 +97,8 @@ func (cp *copyPacer) assign(p *Partition, state *metadata.Partition) {
 	}
 }
 
-// hasChosenRate reports whether the operator limits the partition's copies, by a throttle or a planned move. That
-// rate replaces the pacing.
+// hasChosenRate reports whether the operator limits the partition's copies: by a replication throttle, or by a plan of
+// moves that the controller starts a few at a time. That rate replaces the pacing.
 func (cp *copyPacer) hasChosenRate(p *Partition) bool {
 	_, planned := cp.table.image.PlannedMove(p.topic.ID, p.index)
 	return planned || p.topic.Config.LeaderThrottledReplicas != "" || p.topic.Config.FollowerThrottledReplicas != ""
@@ -123,7 +124,8 @@ func (cp *copyPacer) countAppend(p *Partition, batches []record.Batch, now clock
 	}
 }
 
-// delays reports whether the records from offset on must not go to the follower yet. If so, p waits for wake.
+// delays reports whether the records from offset on must not go to the follower yet. If the copy needs a turn, delays
+// gives it one if one is due, and otherwise queues it for wake.
 func (cp *copyPacer) delays(p *Partition, follower metadata.NodeID, offset, highWatermark record.Offset, now clock.Instant) bool {
 	c := p.copyTo(follower)
 	if c == nil || !c.yields(offset, highWatermark) || c.hasTurn || cp.hasChosenRate(p) {

@@ -9,7 +9,7 @@ package partition
 //   - A tiered topic first commits the offset to the metadata, which needs the controller but not the object store.
 //   - An offset above the high watermark or below -1 is OFFSET_OUT_OF_RANGE. While
 //     the high watermark is uncertain, a new leader returns OFFSET_NOT_AVAILABLE
-//     and an unconfirmed one NOT_LEADER_OR_FOLLOWER.
+//     and one that cannot confirm that it still leads (confirm.go) NOT_LEADER_OR_FOLLOWER.
 //   - A topic without delete in cleanup.policy is POLICY_VIOLATION, an internal one
 //     INVALID_TOPIC_EXCEPTION, and a repeated partition INVALID_REQUEST.
 //   - The request's timeout bounds the wait for followers, and a minute bounds that
@@ -161,6 +161,7 @@ func (dm *deletionManager) validate(
 // lowWatermark returns the lowest log start offset among live and electable replicas,
 // or 0 if one has not reported it.
 func (dm *deletionManager) lowWatermark(p *Partition) record.Offset {
+	// The first is the start of the local log, and the second includes the object store.
 	low := min(p.replica.LogStart(), p.logStart())
 	p.replica.EachFollower(func(f replica.FollowerStatus) {
 		// Ignore a follower that is down and is in neither the ISR nor the ELR.
@@ -230,7 +231,8 @@ func (dm *deletionManager) tryCompletePartition(req *pendingDeletion, pending de
 		assert.Reached("partition: DeleteRecords timed out")
 		err = wire.ErrTimedOut
 	default:
-		// A new leader epoch, or disabling tiering, drops a log start offset that is not committed yet.
+		// Request the deletion again for a tiered partition. A new leader epoch, or disabling tiering, drops a log
+		// start offset that is not committed to the metadata yet.
 		if pending.partition.isTiered() || pending.partition.remoteLog() != nil {
 			dm.deleteBelow(pending.partition, pending.offset, out)
 		}

@@ -23,6 +23,10 @@ package partition
 //   - A leader serves the uploaded records of a tiered topic from its cache (KIP-405). While it loads them, the
 //     partition has no records.
 //
+// A leader is confirmed for a request if it is known to have led at some time after the request arrived. Normally
+// its lease proves that: the period in which the controller gives its partitions no other leader. Without a lease,
+// the request waits for the confirmer (confirm.go).
+//
 // Versions: 5 adds the log start offset, 7 sessions (KIP-227), 9 the current leader
 // epoch (KIP-320), 11 the rack, 12 the last fetched epoch, 13 topic ids, 15 the
 // broker epoch (KIP-903), 16 the current leader (KIP-951). 17 and 18 add fields that

@@ -16,10 +16,14 @@ import (
 )
 
 // partitionReader decides what a consumer or a follower may read from a partition.
+//
+// A tiered partition has two log start offsets: p.replica.LogStart() is that of the local log, and p.logStart()
+// includes the records in the object store.
 type partitionReader struct{ table *Table }
 
-// readResult is the outcome of reading one partition for a fetch. more is set if the response has a diverging
-// epoch, the current leader or a preferred read replica, and then it has no records.
+// readResult is the outcome of reading one partition for a fetch. more holds the uncommon parts of a response: a
+// diverging epoch, the current leader, a preferred read replica, or the offset at which an empty follower must start.
+// A result with more has no records.
 type readResult struct {
 	partition    *Partition // nil if the broker has no replica
 	errorCode    int16      // Kafka error code
@@ -197,10 +201,12 @@ func (pr *partitionReader) checkFollower(
 	}
 	// The leader has deleted all records of the follower's last epoch and before, so it cannot tell whether
 	// the logs match. An end offset of 0 makes the follower discard its log.
+	// A log that ends with the last uploaded record is exempt, because that proves a match.
 	if r.EpochDeleted(e.LastFetchedEpoch) && !p.endsWithRemoteLog(e) {
 		res.setDivergence(replica.Divergence{Epoch: e.LastFetchedEpoch})
 		return nil
 	}
+	// An empty follower of a tiered partition may first have to be told where its log starts.
 	if needsStart := pr.startFollower(p, e, maxBytes, res); needsStart {
 		return nil
 	}

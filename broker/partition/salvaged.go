@@ -68,7 +68,8 @@ func (p *Partition) keepOfflineIfSalvaged(rec *storage.RecoveredLog, out *Out) b
 	return true
 }
 
-// resumeAsLeader returns a log to service whose loss an operator has accepted.
+// resumeAsLeader is called when an offline replica becomes the leader. It returns a salvaged log to service if an
+// operator has accepted its loss of records.
 func (p *Partition) resumeAsLeader(out *Out) {
 	if p.salvageMark().Accepted {
 		assert.Reached("partition: salvaged log leads")
@@ -115,6 +116,7 @@ func (p *Partition) resumeAsFollower(resp *wire.FetchedPartition, out *Out) bool
 // resumeSalvaged returns the partition to service, logs text, and has the store remove the salvage mark.
 func (p *Partition) resumeSalvaged(text string, out *Out) {
 	p.offlineErr = nil
+	// ensureRare returns the state that few partitions need, and allocates it on first use.
 	p.ensureRare().corruption = nil
 	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: text,
 		Attrs: append(p.attrs(), slog.Int64("log_start", int64(p.view.Start())), slog.Int64("log_end", int64(p.view.End())))})

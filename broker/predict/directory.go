@@ -9,7 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
-// directory has the detectors of one data directory.
+// directory is the predictor's state for one data directory: space forecasts when it will be full, and disk detects
+// that it has become slower.
 type directory struct {
 	key   dirKey // unused for the node's first directory
 	path  string // empty if it is the node's only one
@@ -21,7 +22,7 @@ type directory struct {
 // state can hold.
 type dirKey int64
 
-// dirsOf returns the directories of a sample. A node's only one is described by Sample.Disk.
+// dirsOf returns the data directories of a sample. If the node has only one, it is built from Sample.Disk.
 func dirsOf(s *telemetry.Sample) []telemetry.Dir {
 	if len(s.Dirs) > 1 {
 		return s.Dirs

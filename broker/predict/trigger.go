@@ -1,5 +1,12 @@
 package predict
 
+// This file turns scores into warnings. Once per window (pawl.predict.window.ms, a minute by default), each Kind of
+// failure gets a score, in a unit of its own:
+//
+//   - DiskFull and RetentionLoss: the windows that remain until it happens, so a lower score is worse.
+//   - SlowDisk and SlowLink: the latency, in percent of the expected one.
+//   - IOErrors and Restarts: the recent incidents beyond the usual number, in hundredths.
+
 // Scores has a score for each kind. That of RetentionLoss is the worst group's.
 type Scores [Kinds]int64
 

@@ -12,8 +12,9 @@ import (
 
 // Raft assumes that a member keeps what it has acknowledged, and never lowers its
 // match index within a term. A member restored from older files breaks that assumption,
-// so it rejects the index and the leader resets its progress. This uses only raft's
-// own messages, and works at every feature level.
+// and may get a heartbeat that commits an entry which it no longer has. The member rejects
+// that commit index (checkHeartbeat), and the leader then forgets the member's match index
+// (maybeResetProgress). This uses only raft's own messages, and works at every feature level.
 
 // checkHeartbeat returns the heartbeat to pass to raft, which would commit up to its
 // index without comparing entries. If this node cannot tell that it has the leader's
@@ -43,7 +44,8 @@ func (n *localNode) checkHeartbeat(m *raftpb.Message, out *Out) *raftpb.Message 
 }
 
 // maybeResetProgress resets a member's progress if m rejects an index that the member has
-// acknowledged, and reports whether it did. A delayed rejection costs one probe.
+// acknowledged, and reports whether it did. If m is merely an old, delayed rejection, the
+// needless reset costs only one probe of the member's log.
 func (n *localNode) maybeResetProgress(m *raftpb.Message, out *Out) bool {
 	if m.GetType() != raftpb.MsgAppResp || !m.GetReject() {
 		return false

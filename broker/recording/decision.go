@@ -20,7 +20,8 @@ import (
 // output on.
 type recordingEnv struct{ recorder *Recorder }
 
-// beginOutput returns the empty coder into which the next output is encoded.
+// beginOutput returns the empty coder into which the next output is encoded, until finishOutput records the checksum.
+// A coder takes pointers because it can also decode; in this file it only reads the values.
 func (e recordingEnv) beginOutput() *coder {
 	e.recorder.outputCoder.buf = e.recorder.outputCoder.buf[:0]
 	return &e.recorder.outputCoder
@@ -69,8 +70,8 @@ func (c *coder) job(j job.Job) {
 	case job.Load:
 		c.region(&j.Region)
 	}
-	const early = false // the key of the final result, not of one that precedes the sync
-	key := keyOf(j, early)
+	const early = false    // the key of the final result, not of one that precedes the sync
+	key := keyOf(j, early) // matches a job with its result
 	text := j.String()
 	c.jobKey(&key)
 	c.text(&text)

@@ -107,8 +107,8 @@ type Replica struct {
 
 	// epochs is the leader epoch cache, ascending in both epoch and offset.
 	epochs []EpochStart
-	// appends are the in-flight appends, oldest first. Those without willFail cover
-	// [synced, logEnd) without gaps.
+	// appends are the in-flight appends, oldest first. Those that were in flight when another was rejected are marked
+	// willFail. The others cover [synced, logEnd) without gaps.
 	appends []pendingAppend
 	// pending are the unacknowledged produces, sorted by end offset.
 	pending []pendingProduce
@@ -196,8 +196,8 @@ func (r *Replica) Assigned(state *PartitionState, n *Node, now clock.Instant, ou
 	r.partitionEpoch = state.Epoch
 	wasInSync := r.inSync
 	r.inSync = slices.Contains(state.ISR, n.Self)
-	// The leader readmits a removed follower only after a new report, which must not wait for the long backoff
-	// of an in-sync follower.
+	// The leader readmits a removed follower to the ISR only after the follower has reported its synced offset again.
+	// Send that report now, because an in-sync follower repeats it only after a long backoff.
 	if wasInSync && !r.inSync {
 		r.ResendProgress()
 	}

@@ -248,7 +248,8 @@ func checkKey(props Properties, key string, inUse map[string]Protocol) error {
 		k = Key{check: between(1, math.MaxInt32)}
 		known = true
 	}
-	isIgnored := k.Doc == "" && k.Name != "" // pawl accepts the key, but it has no effect
+	// pawl accepts a key of the table that has no Doc, but it has no effect. Limit keys and unknown ones have no Name.
+	isIgnored := k.Doc == "" && k.Name != ""
 	allowsMechanismPrefix := isIgnored || base == "connections.max.reauth.ms" || base == "sasl.jaas.config" ||
 		strings.HasPrefix(base, "sasl.oauthbearer.")
 	// These are Kafka's defaults for the SASL mechanisms and the receive size, which differ from pawl's.

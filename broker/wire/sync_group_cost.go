@@ -6,9 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A SyncGroup carries the assignments of a whole group, which only max.message.bytes
-// limits in Kafka. A frame above MaxPlainFrame is therefore allowed, and its decoded size
-// is bounded by counting its elements.
+// A SyncGroup carries the assignments of a whole group, which only max.message.bytes limits in Kafka. Its frame may
+// therefore exceed MaxPlainFrame, the size limit of most APIs. The memory for decoding such a frame is bounded by
+// counting its elements first.
 const (
 	// maxSyncElements bounds the assignments and tagged fields of such a frame.
 	maxSyncElements = 1 << 18

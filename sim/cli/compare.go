@@ -228,7 +228,8 @@ func (c *compareFlags) measure(result *comparison.Result, variants []variant, se
 	return nil
 }
 
-// sweep runs the seeds of one variant, and passes their reports to add in order.
+// sweep runs the seeds of one variant, and passes their reports to add in order. Worker processes take the seeds in
+// rotation. Each seed runs once, without the second run that checks determinism.
 func (c *compareFlags) sweep(v variant, seeds seedRange, stderr io.Writer, add func(*runReport)) error {
 	s := sweepFlags{runOptions: v.runOptions, seeds: c.seeds, once: true, keepGoing: true, cpuLimit: defaultCPULimit}
 	workers := make([]worker, min(uint64(max(c.jobs, 1)), seeds.to-seeds.from+1))

@@ -20,7 +20,17 @@ const (
 	maxLineBytes = 1 << 20
 )
 
-// String formats the plan as text, with one decision per line in order of time.
+// String formats the plan as text, with one decision per line in order of time. A decision is a fault, or a turn
+// (one operation of a client). The number after the name counts the faults of that kind or the turns of that client:
+//
+//	pawlsim plan 1
+//	seed 42
+//	config ...
+//	decisions 2
+//	turn keyed-producer 1 at 20ms
+//	fault kill 0 at 1s on n2 for 500ms
+//
+// The "decisions" line is present if the plan is Decided, which means that the run has no other faults or turns.
 func (p *Plan) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\nseed %d\nconfig %s\n", header, p.Seed, p.Config)

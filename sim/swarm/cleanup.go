@@ -45,6 +45,7 @@ type Cleanup struct {
 	ReuseMillis int64
 }
 
+// fields lists the settings, each with its name, its variable, and its lowest and highest valid value.
 func (c *Cleanup) fields() []field {
 	return []field{
 		{"keyed_topics", &c.Topics, 0, 100},
@@ -75,7 +76,8 @@ func (c *Cleanup) fields() []field {
 // lowSpaceReserveBytes is a disk reserve that the writes in flight never reach.
 const lowSpaceReserveBytes = 64 << 20
 
-// drawCleanup draws Cleanup, and removes the workloads that conflict with it.
+// drawCleanup chooses the Cleanup of a seed at random, and removes the workloads that conflict with it. A value that
+// is repeated in a call of pick is more likely.
 func (c *Config) drawCleanup(seed uint64) {
 	rng := kernel.Stream(seed, "swarm cleanup")
 	c.Cleanup = Cleanup{

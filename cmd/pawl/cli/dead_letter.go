@@ -9,6 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
+// A dead letter is a record that the broker writes to a share group's dead-letter topic when a source record is
+// rejected or reaches the delivery count limit. Its headers say where the source record is, and it may hold a copy.
+
 // deadLetterPrefix begins the keys of the headers that the broker adds to a dead letter (KIP-1191).
 const deadLetterPrefix = "__dlq.errors."
 

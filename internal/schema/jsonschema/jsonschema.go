@@ -28,7 +28,7 @@ type Schema struct {
 }
 
 // Parse returns a *Schema. With source.Lenient, JSON that does not compile is accepted as a schema
-// that validates no value and reads only itself.
+// that validates no value and is compatible only with itself.
 func Parse(source schema.Source) (schema.Schema, error) {
 	s, err := parse(source)
 	if err != nil {
@@ -99,7 +99,8 @@ func (s *Schema) FieldNames() (names []string) {
 	return names
 }
 
-// CheckReads applies the STRICT compatibility policy, which is the default.
+// CheckReads returns the reasons why a consumer with this schema, the reader, cannot read what a producer wrote with
+// writer. It applies the STRICT compatibility policy, which is the default.
 func (s *Schema) CheckReads(writer schema.Schema) []schema.Incompatibility {
 	return s.checkReads(writer, strict)
 }

@@ -45,8 +45,8 @@ type Node interface {
 type Machine struct {
 	Index int    // in Cluster.Machines
 	Name  string // in traces, and as a host name
-	// Disk is the first disk, which holds the metadata log. It is replaced by another value
-	// whenever a process ends.
+	// Disk is the first disk, which holds the metadata log. When a process ends, its *simdisk.Disk stops working, and
+	// this field gets a new one with the files that have survived.
 	Disk *simdisk.Disk
 	// Node is nil while no process runs.
 	Node Node
@@ -77,7 +77,7 @@ type Machine struct {
 	driftPPM         int64
 	wallOffsetMillis int64
 	readUntil        clock.Instant // when the latest read completes
-	stoppedCleanly   bool          // the last process did, and no other has started
+	stoppedCleanly   bool          // the last process shut down cleanly, and no other has started
 	drives           []drive       // by job.Dir
 	failedStarts     int           // consecutive processes that failed without serving
 	dead             bool          // no process can be started any more
@@ -113,7 +113,7 @@ type process struct {
 	canStopCleanly bool  // it was serving when asked to stop
 	exiting        bool  // Env.Stop was called
 	exitReason     error // the argument of Env.Stop
-	dropsAtBoot    int64 // the number of failed syncs that had evicted cached pages when this process started
+	dropsAtBoot    int64 // the disks' Evictions (failed syncs that dropped cached pages) at the process's start
 }
 
 // NodeID returns the node's id. Ids start at 1.

@@ -12,9 +12,9 @@ import (
 // maxRecoveryCalls is about how many file-system calls an offline recovery makes.
 const maxRecoveryCalls = 50
 
-// RecoverQuorum runs `pawl recover quorum` on a machine that is held down, and returns what it
-// found there. The power fails during the first attempts.
-// If image is not nil, it replaces the node's metadata, as if the node had received no later entries.
+// RecoverQuorum runs `pawl recover quorum` on a stopped machine that is kept from restarting (HeldDown). The power may
+// fail during the first attempts. It returns the data directory as it was first read. If image is not nil, it replaces
+// the node's metadata, as if the node had received no later entries.
 func (m *Machine) RecoverQuorum(rng *rand.Rand, image *metadata.Image) (found *survivor.Directory) {
 	m.cluster.quorumRecovered = true
 	m.runOffline(rng, survivor.ErrNotNeeded, func(d *survivor.Directory) error {
@@ -54,8 +54,8 @@ func (m *Machine) runOffline(rng *rand.Rand, errAlreadyDone error, change func(*
 		files.Close()
 		if m.Disk.Crashed() {
 			c.Count("power cut during an offline recovery")
-			c.Check.Unsynced(m.Index)
-			// Reboot. A clean-shutdown marker may or may not have survived, so the checker must allow both.
+			c.Check.Unsynced(m.Index) // tells the checker that unsynced writes may be lost
+			// Reboot. A clean-shutdown marker may or may not have survived, and storeClosing allows both.
 			m.Disk = m.Disk.Crash(rng)
 			m.stoppedCleanly = false
 			m.drives[0].storeClosing = true

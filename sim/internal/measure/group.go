@@ -77,6 +77,7 @@ func newGroup(r *run) *group {
 }
 
 // stable reports whether all members are in the same generation and every partition has an owner.
+// If the generations agree, it also updates g.owned and g.sampledAt.
 func (g *group) stable() bool {
 	first, _, _ := g.members[0].Assignment()
 	for _, m := range g.members {
@@ -110,7 +111,7 @@ func (g *group) startRestarts(duration time.Duration) {
 			g.stats.Changes++
 			clear(g.interrupted)
 			if n%2 == 0 {
-				m.LeaveForGood()
+				m.LeaveForGood() // it stays away until Revive
 			} else {
 				m.Revive()
 			}

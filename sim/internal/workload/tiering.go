@@ -25,8 +25,8 @@ var tierablePrefixes = []string{cluster.MainTopic, LossyTopic, keyedPrefix, "txn
 // checks stay the same. It also has a topic with retention and keyed clients of its own.
 type tieringWorkload struct {
 	set *Set
-	// own has the clients and the final scan of tieredTopic. It has no topic in a run with a pawl.flush=os topic,
-	// because its writes would sync that topic too.
+	// own runs the cleanup workload's clients and final check on tieredTopic. That topic is left out if the run has a
+	// topic with pawl.flush=os (Config.Lax is unsynced), because its writes would sync that topic too.
 	own cleanupWorkload
 }
 
@@ -41,6 +41,7 @@ func tiering(s *Set) hooks {
 	store.PageObjects = int(cfg.PageObjects)
 	store.OnPut, store.OnDelete = s.Check.ObjectWritten, s.Check.ObjectDeleted
 	s.Check.Host.ReadObject = store.Peek
+	// With FullCopies, a new replica copies its leader's whole local log, including the uploaded records.
 	s.Check.Host.FollowersSkipUploaded = cfg.FullCopies == 0
 
 	w := &tieringWorkload{set: s, own: cleanupWorkload{set: s}}
@@ -55,7 +56,9 @@ func tiering(s *Set) hooks {
 func (w *tieringWorkload) addOwnTopic() kafka.NewTopic {
 	s, t := w.set, keyed.Topic{Name: tieredTopic, Policy: "delete"}
 	rng := s.Kernel.Stream(t.Name)
-	if rng.IntN(5) == 0 && s.Config.Cleanup.Upgrade == noUpgrade { // it is tiered later, with the gaps of compaction
+	// Sometimes the topic starts out compacted. It can then be tiered only after its policy has changed, so the
+	// uploaded log has the gaps that compaction has left.
+	if rng.IntN(5) == 0 && s.Config.Cleanup.Upgrade == noUpgrade {
 		t.Policy = "compact"
 	}
 	w.own.load.Topics = []keyed.Topic{t}
@@ -93,6 +96,7 @@ func (w *tieringWorkload) settings() []metadata.Config {
 }
 
 // mayTier reports whether the run tiers a topic whenever its cleanup.policy and the feature level allow that.
+// The random choice depends only on the seed and the name, so every call gives the same result.
 func (s *Set) mayTier(name string) bool {
 	if s.Config.Tiering.Percent == 0 || name == UncleanCompactedTopic {
 		return false
@@ -102,7 +106,7 @@ func (s *Set) mayTier(name string) bool {
 }
 
 // withTiering adds the settings of tiering to a topic's Configs if it is to be tiered from its creation, and returns
-// the topic.
+// the topic. That needs a cluster that starts at the newest feature level (noUpgrade).
 func (s *Set) withTiering(t kafka.NewTopic) kafka.NewTopic {
 	if s.mayTier(t.Name) && s.Config.Cleanup.Upgrade == noUpgrade && !strings.Contains(t.Configs["cleanup.policy"], "compact") {
 		maps.Copy(t.Configs, keyed.DrawTieringConfigs(s.Kernel.Stream("tiering of "+t.Name), t.Configs))

@@ -15,7 +15,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
 )
 
-// This file has the endpoints that commit an instance's offsets, read them and move its positions.
+// This file has the endpoints that commit an instance's offsets, read them and move its positions. An instance (type
+// consumer) is a consumer that an HTTP caller has created by name, and that the proxy keeps between requests. A
+// position is the offset at which it continues in an assigned partition.
 
 type partitionOffset struct {
 	topicPartition
@@ -87,7 +89,7 @@ func (c *consumer) commitPositions(ctx context.Context, client *kgo.Client) erro
 	assigned, image := c.assigned(), c.proxy.image()
 	var offsets []partitionOffset
 	for tp, p := range assigned {
-		current := c.get(p)
+		current := c.get(p) // a copy, because rebalances change positions in the background
 		if _, exists := image.TopicByID(current.topicID); exists && current.uncommitted {
 			offsets = append(offsets, partitionOffset{topicPartition: tp, Offset: &current.offset})
 		}
@@ -101,7 +103,8 @@ func (c *consumer) commitPositions(ctx context.Context, client *kgo.Client) erro
 	return nil
 }
 
-// newCommit returns a request without offsets, as the member that client is at present, if any.
+// newCommit returns a commit request without offsets. It has the client's current member id and generation, if the
+// client is a member of the group.
 func (c *consumer) newCommit(client *kgo.Client) *kmsg.OffsetCommitRequest {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group = c.key.group
@@ -193,7 +196,8 @@ func (c *consumer) fetchCommitted(ctx context.Context, partitions []topicPartiti
 		if !ok {
 			return nil, kerr.UnknownTopicOrPartition
 		}
-		// The client's own id for the name may be that of a deleted topic.
+		// Take the topic id from this node's metadata. The id that the Kafka client has cached for the name may be
+		// that of a deleted topic.
 		group.Topics = append(group.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: name, TopicID: topic.ID, Partitions: indexes})
 	}
 	req.Groups, req.RequireStable = []kmsg.OffsetFetchRequestGroup{group}, true

@@ -1,6 +1,13 @@
 package apiauth
 
-// This file has the authorization rules of the group coordinator's APIs for share groups.
+// This file has the authorization rules of the group coordinator's APIs for share groups. A rule runs before the
+// request's handler, and uses these helpers:
+//
+//   - authorizeAPI checks the permission that the API table lists for the request, here on the group.
+//   - requireAllowed rejects the whole request if it is given an error, and then returns false.
+//   - removeDenied removes the denied entries from a list in the request, and adds their errors to the response.
+//     "GroupIDs>Groups" names the list's field in the request and in the response.
+//   - editResponse registers a function that changes the handler's response.
 
 import (
 	"slices"

@@ -1,7 +1,8 @@
 package apiauth
 
 // This file has the authorization rules of the transaction APIs and InitProducerId. The package comment
-// describes the helpers that the rules use.
+// describes the helpers that the rules use. The main one, authorizeAPI, checks on the named resource the
+// permission that the API table lists for the request.
 
 import (
 	"slices"
@@ -95,6 +96,8 @@ func addPartitionsToTxn(c *requestCheck, req *kmsg.AddPartitionsToTxnRequest) {
 	c.respond(resp)
 }
 
+// describeTransactions fails the denied transactional ids, and hides the topics that the client may not describe. The
+// string passed to removeDenied names the list's field in the request and in the response.
 func describeTransactions(c *requestCheck, req *kmsg.DescribeTransactionsRequest) {
 	removeDenied(c, "TransactionalIDs>TransactionStates", req.TransactionalIDs, func(id *string) error { return c.authorizeAPI(*id) })
 	editResponse(c, func(resp *kmsg.DescribeTransactionsResponse, access *authorizer.Access) {

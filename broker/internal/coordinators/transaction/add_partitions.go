@@ -35,6 +35,7 @@ func init() {
 }
 
 // transactionOf returns the only transaction of a request, in the batched form.
+// A request with several has already been split by the routing above.
 func transactionOf(req *addRequest) kmsg.AddPartitionsToTxnRequestTransaction {
 	if req.Version >= batchedAddVersion {
 		return req.Transactions[0]
@@ -66,8 +67,8 @@ func (s *shard) addPartitionsToTxn(_ *wire.Request, req *addRequest, at moment, 
 		return newAddResponse(req, failed, metadata.ErrNotAttempted), nil
 	}
 
-	// The sender determines the transaction version. Partition leaders add partitions only in version 2. In
-	// the classic protocol the client does.
+	// The sender reveals the version of the transaction protocol. In transaction version 2 (KIP-890) the partition
+	// leaders add partitions, with batched requests. In the classic protocol the client adds them.
 	owner := producerOf(txn.ProducerID, txn.ProducerEpoch)
 	var err error
 	switch {

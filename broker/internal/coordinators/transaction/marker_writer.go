@@ -88,8 +88,8 @@ func decodeMarker(m *kmsg.WriteTxnMarkersRequestMarker, fromClient bool, image m
 	case m.ProducerID < 0 || m.ProducerEpoch < 0:
 		return marker, metadata.ErrInvalidRequest
 	case !fromClient:
-		// A coordinator adds the decision: the offset after its Prepare record in __transaction_state. By it
-		// the partition recognizes a delayed duplicate of a marker.
+		// A coordinator identifies its decision to commit or abort by the offset after the Prepare record in
+		// __transaction_state. The partition uses that offset to recognize a delayed duplicate of a marker.
 		decision, _ := wire.GetTag(&m.UnknownTags, tagDecision)
 		marker.Decision = record.Offset(decision)
 	}

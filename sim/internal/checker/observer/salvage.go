@@ -150,7 +150,8 @@ func (c *salvageChecker) compare(planned *storage.SalvagedLog, want, got []recor
 	// batches need not be identical.
 	outputs := c.compactionOutputs(planned.ID)
 	compacted := len(outputs) > 0
-	// Without the checkpoint, the salvage cannot know that the newest output was not swapped in yet.
+	// A compaction's output is unused until it replaces its inputs in the log. Without the checkpoint, the salvage
+	// cannot know that this has yet to happen, so it may serve that output's batches.
 	isInUnusedOutput := func(served record.Batch) bool {
 		return served != nil && slices.ContainsFunc(outputs, func(name string) bool {
 			return !corrupt.segments[name] && bytes.Contains(c.files[name], served)
@@ -170,12 +171,12 @@ func (c *salvageChecker) compare(planned *storage.SalvagedLog, want, got []recor
 		survived := served != nil && (served.CRC() == b.CRC() || compacted && served.Count() >= b.Count())
 		reported := listed || planned.EndUnknown && offset >= planned.End || planned.StartUnknown && offset < planned.Start
 		switch {
-		case b.Count() == 0 || survived:
+		case b.Count() == 0 || survived: // no record is missing
 		case !listed && isInUnusedOutput(served):
 		case corrupt.hasIntact(planned.ID, b):
 			c.Check.Violate(checkSalvageLists, "after %s: log %s, offset %d; lost %v of [%d, %d)",
 				corrupt, planned.ID, offset, planned.Lost, planned.Start, planned.End)
-		case reported:
+		case reported: // the batch is corrupt, and the plan admits its loss
 		case compacted && served != nil: // compaction explains the difference
 		default:
 			c.Check.Violate(checkSalvageServes, "after %s: log %s, offset %d; lost %v of [%d, %d)",

@@ -12,6 +12,9 @@ import (
 // This file checks the stored state of share partitions. Each committed record of __share_group_state is a whole
 // snapshot, which stateStored compares with the previous one. Nothing may go back unless an operator has requested a
 // reset, and each record that becomes finished (acknowledged, archived or below the start offset) needs a cause.
+// Archiving is the state of a discarded record whose dead letter has yet to be written.
+//
+// Values of type sequence are logical times: c.tick advances c.now for each event that the checker is told about.
 
 // stateEpoch is the model of a share partition from one reset of its offsets to the next.
 type stateEpoch struct {
@@ -178,6 +181,8 @@ func (c *Checker) advanceEpoch(p *partition, s *Snapshot) *stateEpoch {
 }
 
 // checkInitial checks the start offset that a leader has chosen by share.auto.offset.reset.
+// A group that has always started from the earliest offset may skip only the records below Deletable, which have
+// expired or whose deletion was requested.
 func (c *Checker) checkInitial(p *partition, start record.Offset) {
 	if !p.group.everFromLatest && start > p.log.Deletable {
 		c.host.Violate(CheckStartOffset, "a group that starts at the earliest offset skips records: %v starts at %d, want at most %d",
@@ -222,6 +227,7 @@ func (c *Checker) checkFinished(p *partition, e *stateEpoch, offset record.Offse
 		c.host.Violate(CheckStartOffset, "a record is finished without a cause: %v, offset %d in state %d after %d deliveries",
 			p, offset, r.stored, r.attempts)
 	case r.stored == Archiving: // its dead letter is not due yet
+	// letters has the time of each offset's latest dead letter, which must be within this state epoch.
 	case !p.group.everWithoutDeadLetters && p.letters[offset] < e.since:
 		c.host.Violate(CheckDeadLetters, "a record is archived without a dead letter: %v, offset %d", p, offset)
 	case r.rejects == 0:

@@ -64,7 +64,8 @@ func (w *Workload) DrawReassignment(p history.Partition, nodes int, rng *rand.Ra
 	return fmt.Sprintf("reassign %s to %v", p, part.Replicas), req
 }
 
-// deleteRecords moves the log start to any offset, also into a compacted batch.
+// deleteRecords moves the log start to a random offset up to the end that clients have seen (Known), which may be
+// inside a compacted batch. It tells the checker (Watcher) of both the request and its result.
 func (c *Client) deleteRecords(target Topic) {
 	p := target.Partition()
 	part := kmsg.NewDeleteRecordsRequestTopicPartition()

@@ -12,12 +12,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// The consumers in this file report what they read to the ledger, the checker that tracks all transactions of a run.
+// They make one attempt at each Fetch and ListOffsets, and after a failure wait for their next turn.
+
 // currentLeader is passed to fetch in place of a node index, to read from the partition's current leader.
 const currentLeader = -1
 
 // StartConsumer starts a read_committed consumer of leaders and followers. It seeks to any
 // offset, also into a transaction, and favours the end of the log. It also watches the
-// offsets of the processors.
+// offsets that the consume-transform-produce processors have committed for their input partitions.
 func (w *Workload) StartConsumer(maxPause time.Duration) *Client {
 	c := w.newClient("txn-consumer", maxPause)
 	c.act = func() {

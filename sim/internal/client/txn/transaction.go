@@ -17,13 +17,14 @@ import (
 // of short periods of availability, and slow down so that a healthy run does not cost too much CPU time.
 const (
 	slowdown      = 10 * time.Millisecond
-	eagerSlowdown = 3 * time.Millisecond // see Workload.Eager
+	eagerSlowdown = 3 * time.Millisecond // in runs that are tuned to complete more transactions (Workload.Eager)
 )
 
 // EventCommitted is the event that Workload.Count gets for each acknowledged commit.
 const EventCommitted = "committed"
 
-// transaction is a producer's transaction in progress.
+// transaction is a producer's transaction in progress. It reports its writes and its commit to the ledger, the checker
+// that tracks all transactions of a run.
 type transaction struct {
 	*producer
 	model           *transactions.Transaction // the ledger's record of this transaction
@@ -32,6 +33,7 @@ type transaction struct {
 	failed          bool
 }
 
+// begin starts a transaction under p.grant, the producer's current id and epoch.
 func (p *producer) begin() *transaction {
 	return &transaction{producer: p, model: p.Ledger.Begin(p.grant)}
 }

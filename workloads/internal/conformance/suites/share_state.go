@@ -6,13 +6,14 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
-// This suite covers the APIs of the share coordinator, which only brokers send.
+// This suite covers the APIs of the share coordinator, which only brokers send. It sends the same requests to Kafka
+// and to pawl, and a rule must explain each difference between their responses.
 
 func init() {
 	register(d.Suite{Name: "share-state", Weight: 2, Run: runShareState, Rules: shareStateRules()})
 }
 
-// Situations that shareStateRules match.
+// A situation labels a request with what a rule cannot infer from the request alone.
 const (
 	situationEmptyStateKey = "the group id of a share partition is empty"
 	situationUnknownTopic  = "the topic of a share partition does not exist"
@@ -20,6 +21,8 @@ const (
 )
 
 // shareStateRules returns the known differences between Kafka and pawl.
+// A Rare rule need not match in every full run. Diverges ends the sequence of requests, because the brokers' states
+// then differ.
 func shareStateRules() (rules []d.Rule) {
 	// The five APIs have consecutive keys.
 	for key := kmsg.InitializeShareGroupState; key <= kmsg.ReadShareGroupStateSummary; key++ {
@@ -34,6 +37,7 @@ func shareStateRules() (rules []d.Rule) {
 			d.Rule{Name: "share-state", Field: errorCode, Kafka: "NONE", Pawl: "FENCED_LEADER_EPOCH",
 				When: inSituation(situationDeposedLeader), Diverges: true, Rare: true})
 	}
+	// pawl keeps the leader epoch when a share partition is reset, so that an earlier leader stays fenced.
 	return append(rules, d.Rule{
 		Name:  "share-state",
 		Field: "ReadShareGroupStateSummary.Topics.Partitions.LeaderEpoch",
