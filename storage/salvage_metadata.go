@@ -1,13 +1,18 @@
 package storage
 
-// This file is the first step of a salvage: it collects what is still known about each log. It starts from
-// the checkpoint, applies every journal group that is intact, and then lists the segment files. The
-// checkpoint and any number of groups may be missing, so it also tracks which of its facts are certain.
+// This file is the first step of a salvage, which rebuilds a corrupt store from what is left of its files. It collects
+// what is still known about each log. It starts from the checkpoint, applies every journal group that is intact, and
+// then lists the segment files. The checkpoint and any number of groups may be missing, so it also tracks which of its
+// facts are certain.
 //
 // The result for a log is a set of sources, which are the segments that may hold its batches, and a list of
-// truncations. A source is live if the checkpoint or the journal names it as part of the log. A batch is
-// stale if a truncation has removed it from the log, although a file still has it. The next step
-// (salvage_merge.go) uses the truncations to leave out the stale batches.
+// truncations. A source is live if the checkpoint or the journal names it as part of the log. A batch is stale if a
+// truncation has removed it from the log, although a file still has it. The next step (salvage_merge.go) uses the
+// truncations to leave out the stale batches.
+//
+// A journal group is one numbered, atomic write of journal records. An append's record either has a copy of its batches
+// or is an extent, which only locates them in a segment. A log's generation is a counter in the names of its segment
+// files. Each truncation raises it, so a name shows which truncations the file predates.
 
 import (
 	"errors"
@@ -29,7 +34,7 @@ const noLimit record.Offset = math.MaxInt64
 // logs. Unlike a replay it reads no segment, and continues after missing groups.
 type salvageMetadata struct {
 	logs          map[LogID]*logMetadata
-	unused        map[LogID]bool // see Salvage.UnusedLogs
+	unused        map[LogID]bool // logs that have files, although they were deleted or never created
 	indexInterval int64          // the index interval in bytes
 	upgraded      bool           // the store uses the newest checkpoint format
 
@@ -134,6 +139,7 @@ func readSalvageMetadata(fsys vfs.FS, cfg Config, cause *DamageError) (*salvageM
 func (m *salvageMetadata) readCheckpoint(fsys vfs.FS, cause *DamageError) (journal.Seq, error) {
 	s := &Store{fs: fsys}
 	var c decodedCheckpoint
+	// tolerantFS reads a failing sector as filler bytes, so that it appears as corruption and not as an I/O error.
 	payload, err := checkpoint.Read(tolerantFS{fsys}, checkpointName)
 	if err == nil {
 		c, err = s.loadCheckpoint(tolerantFS{fsys}, payload)

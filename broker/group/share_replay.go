@@ -6,9 +6,11 @@ import (
 	"slices"
 )
 
-// replay applies a record to the state of its own key only. A group exists while any of its keys has a value.
+// replay applies a share group's record from __consumer_offsets. A nil value is a tombstone. A record changes only the
+// state of its own key, because compaction may have removed the records around it. A group exists while any of its keys
+// has a value.
 func (k shareKey) replay(s *Shard, value []byte) error {
-	if k == stateEpochKey() {
+	if k == stateEpochKey() { // a counter of the whole shard, which belongs to no group
 		return replayField(&s.share.lastStateEpoch, value, decodeShareEpoch)
 	}
 	g := s.share.byID[k.group]
@@ -26,7 +28,8 @@ func (k shareKey) replay(s *Shard, value []byte) error {
 	return nil
 }
 
-// apply decodes and applies the value of a key. After an error the durable state is unchanged.
+// apply decodes and applies the value of a key. After an error the durable state is unchanged. A change of the members
+// or the topics marks the group as stale, so that it is refreshed.
 func (g *shareGroup) apply(k shareKey, value []byte) error {
 	switch k.kind {
 	case shareEpochKey:

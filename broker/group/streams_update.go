@@ -75,6 +75,8 @@ func (u *streamsUpdate) run(r *wire.Request, at Moment) error {
 		u.computeTarget()
 	}
 
+	// A member's Progress is its epoch, its assigned tasks and those that it must revoke. Advance moves it as close to
+	// the target as is safe, which leaves out the tasks that other members have taken.
 	target := task.Target{Epoch: u.targetEpoch, Tasks: u.target, Owned: u.owned, Taken: u.taken}
 	u.member.Progress = target.Advance(u.member.Progress)
 	if u.old == nil || u.old.id != u.member.id || !u.member.Progress.Equal(u.old.Progress) {
@@ -139,8 +141,8 @@ func (u *streamsUpdate) replaceStaticMember(old *streamsMember) {
 	g.write(streamsTargetKey, u.member.id, encodeTaskTarget(u.target), u.out)
 }
 
-// resolveTopology stores the topology of a new group. As in Kafka, it cannot be changed afterwards. On
-// entry u.topology is that of the request, which only a join has, and on success it is the group's.
+// resolveTopology stores the topology of a new group. As in Kafka, it cannot be changed afterwards. Before the call,
+// u.topology is the request's topology, which only a join carries. After a success it is the group's.
 func (u *streamsUpdate) resolveTopology() error {
 	g := u.group
 	switch {
@@ -225,6 +227,7 @@ func (u *streamsUpdate) storeMetadata() {
 // updateGroupEpoch increments the group epoch if an input of the assignment has changed.
 func (u *streamsUpdate) updateGroupEpoch() {
 	g := u.group
+	// validatedTopology is the topology's epoch if its topics exist and fit it, and otherwise -1.
 	u.epoch = streamsEpoch{epoch: g.epoch, topicsHash: u.layout.topicsHash, validatedTopology: -1, configs: g.assignmentConfigs()}
 	if u.layout.Problem == nil {
 		u.epoch.validatedTopology = u.topology.Epoch

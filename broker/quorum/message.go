@@ -11,6 +11,10 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
+// This file encodes the messages of the metadata quorum. They name a member by its raft id, which combines the node id
+// (see nodeOf) with a number for its data directory. A quorum has an id too, normally the raft id of the node that
+// bootstrapped it.
+
 // Message is a message between two members. It is immutable, so it may be shared without a
 // copy. Marshal encodes it for the network.
 type Message struct {
@@ -18,8 +22,8 @@ type Message struct {
 	quorum      uint64          // the sender's; 0 if it belongs to none
 	raftMessage *raftpb.Message // a raft message, or nil
 	control     *controlMessage // set if raftMessage is nil
-	// nonce is a random number that identifies the sender's process, or 0. It accompanies a raft
-	// message, as may a summary of the sender's log. The receiver uses both to detect forks.
+	// nonce is a random number that identifies the sender's process, or 0. It accompanies a raft message, as may a
+	// summary of the sender's log. The receiver uses both to detect a fork, a log that contradicts its own.
 	nonce      uint64
 	logSummary *logSummary
 }
@@ -63,9 +67,9 @@ const (
 type rejectReason byte
 
 const (
-	rejectedDuplicate   rejectReason = 1
-	rejectedOtherQuorum rejectReason = 2
-	rejectedFull        rejectReason = 3
+	rejectedDuplicate   rejectReason = 1 // a running member has the joiner's node id
+	rejectedOtherQuorum rejectReason = 2 // the joiner belongs to another quorum
+	rejectedFull        rejectReason = 3 // the quorum has maxMembers members
 	maxRejectReason                  = rejectedFull
 )
 

@@ -19,8 +19,11 @@ import (
 // election timeouts after the start. By then, elections and commits that rely on something this node has
 // forgotten are over, so recovery can do with fewer responses.
 //
-// Older releases cannot read queries. A node therefore sends none until its own log or a peer's message shows
-// that the cluster's feature level allows them.
+// Older releases cannot read queries. A node therefore sends none until its own log or a peer's message shows that the
+// cluster's feature level allows them.
+//
+// The ids in queries and responses are raft ids, which name a node together with its data directory. nodeOf extracts
+// the node id.
 
 // lateQueryBit is set in the nonce of a late query.
 const lateQueryBit = 1
@@ -37,8 +40,8 @@ type session struct {
 
 func (s session) enabled() bool { return s.nonce != 0 }
 
-// EnableRecovery lets this node send queries and term markers. Call it once every member
-// can read them. If the saved log already has that feature level, call it before the first call of Woken.
+// EnableRecovery lets this node send queries and term markers. Call it once every member can read them. If the saved
+// log already has that feature level, call it before the first call of Woken, which starts the quorum.
 func (q *Quorum) EnableRecovery() {
 	q.self.session.marksTerms = true
 	q.recovery.openSession()
@@ -60,7 +63,7 @@ func (r *recovery) openSession() {
 
 // queryResponse is a node's state at some time after it received a query.
 type queryResponse struct {
-	id, quorum uint64
+	id, quorum uint64 // its raft id, and the id of its quorum or 0 if it belongs to none
 	nonce      uint64 // of its session
 	term       uint64
 	isLeader   bool

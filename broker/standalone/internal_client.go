@@ -37,8 +37,8 @@ func (b *Broker) clientOptions(hello wire.PeerHello) []kgo.Opt {
 	return []kgo.Opt{kgo.SeedBrokers(joinAddress(localHost, localPort)), kgo.Dialer(dial)}
 }
 
-// dialInternal connects an internal client to the node at addr. The hello makes that node treat the
-// connection as a Kafka client's.
+// dialInternal connects an internal client to the node at addr. It sends hello, the first message on a peer listener,
+// whose special node id makes that node treat the connection as a Kafka client's.
 func (b *Broker) dialInternal(ctx context.Context, addr string, hello wire.PeerHello) (conn net.Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

@@ -208,7 +208,8 @@ func (o *observedNode) create(cfg broker.Config, env broker.Env, out *host.Recor
 // Step implements host.Node.
 func (o *observedNode) Step(ev broker.Event) {
 	o.step(ev)
-	// No phase may be skipped, because others wait for it.
+	// Publish a new phase at once. By the end of the batch of steps the node may have left it again, and the goroutines
+	// that wait for it would never wake.
 	if phase, _ := o.Node.Ready(); phase != o.status.Phase {
 		o.Publish()
 	}
@@ -288,8 +289,8 @@ func (o *observedNode) snapshot() (Status, metadata.Image, []metadata.NodeID) {
 	return o.status, o.image, o.voters
 }
 
-// caughtUp reports whether the node has replayed the metadata log. Until then its image may
-// have revoked credentials and ACLs.
+// caughtUp reports whether the node has replayed the metadata log. Until then its image may still contain credentials
+// and ACLs that have been revoked.
 func (o *observedNode) caughtUp() bool {
 	select {
 	case <-o.ready:

@@ -18,7 +18,9 @@ import (
 // brokerTimeoutMillis is how long a broker may wait for replicas or for the controller.
 const brokerTimeoutMillis = 5000
 
-// client routes requests. It does not retry them: after a failure its user connects again and repeats the whole step.
+// client sends the Kafka requests of a backup or restore through env, which is a real cluster or the simulator's. It
+// does not retry them: after a transient error, one that another attempt may not have, the caller connects again and
+// repeats the whole step.
 type client struct {
 	env *Env
 	// node serves the requests that any broker can.
@@ -153,7 +155,8 @@ func (c *client) connect() (*topology, error) {
 // describe returns metadata with every change that was committed before the call. Later responses of c.node reflect
 // those changes too.
 func (c *client) describe() (*topology, error) {
-	// A broker responds to a request for the controller only when its own metadata has caught up.
+	// Send an empty change of settings as a barrier. The broker forwards it to the controller, and responds only once
+	// its own metadata has caught up.
 	const validateOnly = true
 	if err := c.alterSettings(kmsg.ConfigResourceTypeBroker, "", nil, validateOnly); err != nil {
 		return nil, wrapf(err, "reach the controller")

@@ -13,10 +13,14 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
-// versionProperty describes one version, so the next does not inherit it.
+// This file handles a schema's "metadata" in Confluent's API: the tags and properties that users attach to a schema.
+// The registry stores it as JSON text.
+
+// versionProperty is left out when a new version of a subject inherits the metadata of the latest, because it describes
+// only its own version.
 const versionProperty = "confluent:version"
 
-// metadata is the JSON object of that name. Its encoding has sorted keys.
+// metadata is a schema's decoded metadata. Its maps are encoded with sorted keys.
 type metadata struct {
 	Tags       map[string][]string `json:"tags,omitempty"`
 	Properties map[string]string   `json:"properties,omitempty"`
@@ -58,7 +62,8 @@ func mergeMetadata(layers ...string) (metadata, error) {
 	return merged, nil
 }
 
-// withConfigured returns a schema's metadata between the default and the override of its subject.
+// withConfigured merges a schema's own metadata with what its subject's settings add. The subject's default metadata
+// has the lowest precedence, and its override metadata the highest.
 func withConfigured(own string, s Settings) (string, error) {
 	merged, err := mergeMetadata(s.Option(OptionDefaultMetadata), own, s.Option(OptionOverrideMetadata))
 	return merged.String(), err

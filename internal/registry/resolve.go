@@ -10,6 +10,11 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
+// This file turns a stored schema into a parser's input. The registry stores an rw.Content, which has the text and
+// names other schemas by subject and version. A parser needs a schema.Source, which includes the texts of all those
+// schemas as imports. The Source is marked Lenient, because a stored schema may be one that only older registries
+// accept.
+
 // ByID implements schema.Resolver.
 func (c *Client) ByID(ctx context.Context, id schema.ID) (schema.Source, error) {
 	s, err := c.Schema(ctx, id)
@@ -46,7 +51,8 @@ func (c *Client) Source(ctx context.Context, content rw.Content) (schema.Source,
 	return source, err
 }
 
-// resolve fetches all that a content references. It also returns the version that each of its own references names.
+// resolve fetches the schemas that content references, directly or not. It also returns the version that each direct
+// reference names.
 func (c *Client) resolve(ctx context.Context, content rw.Content) (schema.Source, []rw.Version, error) {
 	r := resolution{client: c, totalBytes: len(content.Text), source: schema.Source{Format: content.Format, Text: content.Text, Lenient: true}}
 	var targets []rw.Version
@@ -116,7 +122,7 @@ func (c *Client) ParseStored(ctx context.Context, content rw.Content) (schema.Sc
 	return c.parse(source)
 }
 
-// parse gives the parser's errors their code.
+// parse calls c.Parse, and gives the error for an invalid schema the API's code InvalidSchema.
 func (c *Client) parse(source schema.Source) (schema.Schema, error) {
 	parsed, err := c.Parse(source)
 	if errors.Is(err, schema.ErrInvalid) {

@@ -17,8 +17,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// A Workload adds clients to a run. They act in turns while the run is under load. Each turn is a
-// line of the plan, which the shrinker can remove, so a turn must not rely on earlier ones having happened.
+// A Workload adds clients to a simulated run. They act in turns of one operation each while the run is under load. The
+// run's plan lists every turn. To simplify a failed run, the shrinker replays the plan with turns removed, so a turn
+// must not rely on earlier ones having happened.
 type Workload struct {
 	// Name is the workload's name in --workload, the setting clients.NAME and plans.
 	Name string
@@ -125,7 +126,7 @@ func (r *workloadRun) verify() {
 	}
 	c := r.newClient()
 	c.Rand = r.set.Kernel.Stream("verify " + r.run.owner.Name)
-	c.begin(r.funcs.Verify, func() {})
+	c.begin(r.funcs.Verify, func() {}) // as a coroutine, which abandon ends if it is still waiting
 	done := r.set.RunUntil(cluster.HealLimit, c.idle)
 	if !done && !r.set.LivenessWaived() {
 		r.set.LivenessFailure = fmt.Sprintf("Verify of workload %s has not finished after %v", r.run.owner.Name, cluster.HealLimit)

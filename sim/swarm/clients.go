@@ -2,7 +2,11 @@ package swarm
 
 import "github.com/pawlbroker/pawl/sim/kernel"
 
-// Clients configures what applies to the clients of all workloads. A zero field is off.
+// Clients has the settings of a simulated run that apply to the clients of all workloads. A zero field is off, and a
+// field that is described as "0 or 1" is a switch.
+//
+// Faults are called paced if, after a burst of them (Search.Burst), the next must wait until clients have made
+// progress.
 type Clients struct {
 	// Principals runs every request under a principal that has exactly the permissions that Kafka requires for
 	// it, and sends copies of requests under principals that lack one: 0 or 1. See UsesPrincipals.
@@ -62,9 +66,10 @@ func (c *Config) drawClients(seed uint64) {
 		c.Clients.QuotaBytesPerSecond = 0
 	}
 
-	// A transaction needs a coordinator and several partitions at once, so it seldom commits unless faults
-	// are paced. Give more of the paced runs transactions. A single node counts as paced, since it recovers at
-	// once. Runs that start at the base feature level or have an unsynced topic are left alone.
+	// A transaction needs a coordinator and several partitions at once, so it seldom commits unless faults are paced.
+	// Give more of the paced runs transactions. A single node counts as paced, since it recovers at once. A run that
+	// stacks lasting faults (StageMillis) does not. Runs that start at the base feature level or have an unsynced topic
+	// are left alone.
 	paced := c.Search.Burst > 0 && c.Search.StageMillis == 0 || c.Nodes == 1
 	mayCommit := paced && c.Cleanup.Upgrade == 0 && c.Lax != laxOSFlush
 	if writers := pick(rng, 0, 0, 0, 0, 2, 4); mayCommit && c.Transactions.Writers == 0 {

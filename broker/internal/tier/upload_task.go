@@ -13,12 +13,14 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// An uploadTask writes a data object with up to maxBytes of the local batches in [from, limit). It reads and verifies
-// them first, and sends that copy, so that neither a failing disk nor the reuse of the file can change what is stored.
+// An uploadTask copies up to maxBytes of a tiered partition's local batches in [from, limit) to one object in the
+// object store. It reads and verifies them first, and sends that copy, so that neither a failing disk nor the reuse of
+// the file can change what is stored.
 //
-// Its output is the object's descriptor, even if the write fails.
+// Its output is the object's descriptor (remotelog.Object), which has its id, offsets and size. Run returns that even
+// if the write fails.
 type uploadTask struct {
-	leader *leader // only for done
+	leader *leader // the partition's upload state, for the method done; Run must not use it
 
 	partition            remotelog.Partition
 	id                   remotelog.ID
@@ -49,6 +51,7 @@ func (t *uploadTask) Run(s objstore.Store) (objstore.Output, error) {
 // read returns the object's contents: its batches, their aborted transactions, and the producer state at their end.
 func (t *uploadTask) read() (remotelog.Data, error) {
 	d := remotelog.Data{AppendTime: t.appendTime}
+	// Read returns the batches' location in their segment. ReadBatches copies and verifies them.
 	region, err := t.view.Read(t.from, t.limit, t.maxBytes)
 	if err != nil {
 		return d, err
@@ -66,7 +69,8 @@ func (t *uploadTask) read() (remotelog.Data, error) {
 		}
 		pos += int64(len(b))
 	}
-	// Replicas merge the gaps of compaction differently, so the previous object may end within this one.
+	// A gap batch stands for offsets that compaction has removed. Replicas merge those batches differently, so an
+	// object from an earlier leader may end inside this replica's gap batch. Keep only the rest of the gap.
 	if first := d.Batches[0]; first.IsGap() && first.BaseOffset() < t.from {
 		assert.Reached("tier: upload starts within a gap")
 		d.Batches[0] = record.Gap(t.from, first.NextOffset(), first.LeaderEpoch())

@@ -219,7 +219,9 @@ func (r *redriver) unsentRanges(ctx context.Context) (starts, ends map[int32]int
 		return nil, nil, err
 	}
 	set, err := selectPartitions(ctx, r.client, r.result.Topic, nil)
-	if errors.Is(err, kerr.UnknownTopicOrPartition) { // the usual advice would create a topic that takes no dead letters
+	// For an unknown topic, App.explain would advise a plain `pawl topic create`, whose topic would reject dead
+	// letters.
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return nil, nil, fmt.Errorf("unknown: to create it as a dead-letter topic, run: %s", createDeadLetterTopicCommand(r.result.Topic))
 	}
 	if err != nil {

@@ -12,20 +12,22 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema/jsontext"
 )
 
-// The attributes that are not properties. Java drops one that does not apply to the type.
+// These attributes have a meaning in Avro. Any other attribute is a custom property, which is kept. As in Avro's Java
+// library, a reserved attribute that does not apply to its type, such as "size" in a record, is dropped.
 var (
 	reservedInType  = []string{"aliases", "doc", "fields", "items", "name", "namespace", "size", "symbols", "type", "values"}
 	reservedInEnum  = append([]string{"default"}, reservedInType...)
 	reservedInField = []string{"aliases", "default", "doc", "name", "order", "type"}
 )
 
-// parser parses one text. A name can be used before its definition, so the parser first builds the
-// nodes, then resolves the names, and then checks what depends on them.
+// parser parses the text of one schema into nodes, one for each type. A name can be used before its definition, so the
+// parser first builds the nodes, then resolves the names, and then checks what depends on them. Throughout, space is
+// the enclosing namespace.
 type parser struct {
 	// types are the named types of this text and of the imports before it.
 	types    map[name]*node
-	lenient  bool
-	imported bool
+	lenient  bool // accept what older registries accepted: invalid names and defaults
+	imported bool // the text is an import, a schema that the main one references
 
 	references []reference
 	unions     []*node
@@ -57,6 +59,7 @@ func (p *parser) parse(text string) (*node, error) {
 			return nil, err
 		}
 	}
+	// A name may be defined again if the outlines match. Those omit docs, aliases and nested definitions.
 	for _, n := range p.repeated {
 		if !bytes.Equal(outline(n), outline(p.types[n.name])) {
 			return nil, fmt.Errorf("%q has two different definitions", n.name)
@@ -73,7 +76,7 @@ func (p *parser) resolve() error {
 		full := qualify(r.text, r.space)
 		n := p.types[full]
 		if n == nil {
-			n = p.types[name{simple: r.text}]
+			n = p.types[name{simple: r.text}] // fall back to a type without a namespace
 		}
 		if n == nil {
 			return fmt.Errorf("type %.200q is not defined in the schema or its references", full)

@@ -16,17 +16,19 @@ func format(root *node, normalized bool) []byte {
 	return p.out
 }
 
-// outline prints what must be equal in two definitions of one name.
+// outline prints a named type without docs, aliases and the definitions of nested types. The parser accepts two
+// definitions of one name if their outlines are equal.
 func outline(n *node) []byte {
 	p := printer{sorted: true, outline: true}
 	p.printDefinition(n, "")
 	return p.out
 }
 
+// printer writes a schema as JSON. The parameter space of its methods is the enclosing namespace.
 type printer struct {
 	out     []byte
 	sorted  bool
-	defined map[*node]bool
+	defined map[*node]bool // the named types whose definitions have been printed
 	// outline omits docs, aliases and the definitions of nested types.
 	outline bool
 }

@@ -33,7 +33,7 @@ const (
 	exact policy = iota
 	// strict permits requiring a property that has a default, and overlapping branches of oneOf.
 	strict
-	// lenient also permits adding and removing optional properties in every content model.
+	// lenient also permits adding and removing optional properties whether or not the object allows additional ones.
 	lenient
 )
 
@@ -43,11 +43,11 @@ type comparison struct {
 	meter
 	policy policy
 	depth  int
-	// results has the finished goals, and no problems for those in progress, so that a recursive
-	// schema is compatible unless one of its parts is not.
+	// results caches the problems of each goal. A goal that is still being checked is entered without problems. A
+	// recursive schema that reaches it again thus assumes that it holds, and is compatible unless another part fails.
 	results map[goal]problems
-	// proven lists the goals without problems in the order of their start. Each may rely on an earlier
-	// one that is in progress.
+	// proven lists the goals that have no problems so far, in the order in which they began. Each may rest on the
+	// assumption about an earlier one that is still being checked.
 	proven     []goal
 	equalities map[nodePair]bool
 }
@@ -78,7 +78,7 @@ func compare(reader, writer *node, p policy) []schema.Incompatibility {
 // once c.err is set.
 func (c *comparison) check(r *node, w conjunction) problems {
 	c.spend(1 + len(w))
-	if c.err != nil || r.acceptsAll() || w.types() == 0 {
+	if c.err != nil || r.acceptsAll() || w.types() == 0 { // without types, w allows no value
 		return nil
 	}
 	g := goal{reader: r, writer: w.key(), policy: c.policy}
@@ -147,7 +147,7 @@ func (c *comparison) checkNode(r *node, w conjunction) problems {
 		return found
 	}
 	switch {
-	case r.opaque != "":
+	case r.opaque != "": // r uses something that pawl cannot evaluate
 		return problemf("KEYWORD_NOT_COMPARABLE", "the reader has %s, so it can read only an identical schema", r.opaque)
 	case len(r.all) > 0:
 		return c.checkConjunction(r, w)
@@ -175,6 +175,7 @@ func (c *comparison) checkValues(r *node, w conjunction) (found problems, decide
 		if !known {
 			return nil, false
 		}
+		// The candidates may include values that the writer itself rejects. Those do not count.
 		if accepted || w.has(func(n *node) bool { return c.rejects(n, value) }) {
 			continue
 		}
@@ -223,6 +224,8 @@ func (c *comparison) checkConjunction(r *node, w conjunction) problems {
 // checkUnion checks a reader's anyOf or oneOf. If no branch accepts w, it includes the problems of the branch with the
 // fewest.
 func (c *comparison) checkUnion(r *node, w conjunction) problems {
+	// A oneOf (exclusive) rejects a value that matches two branches, which is possible if they share a type. That is
+	// tolerated unless the policy is exact, or the writer has an anyOf in place of the oneOf.
 	if r.exclusive && branchesShareType(r, w.types()) {
 		isAnyOf := func(n *node) bool { return len(n.branches) > 1 && !n.exclusive }
 		isOneOf := func(n *node) bool { return n.exclusive }

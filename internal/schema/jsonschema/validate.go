@@ -104,7 +104,7 @@ func (m *meter) visit(n *node, value any, depth int) {
 	if n == nil || m.err != nil {
 		return
 	}
-	if n.opaque != "" {
+	if n.opaque != "" { // n uses something that pawl cannot evaluate
 		m.err = fmt.Errorf("it cannot be checked against %s", n.opaque)
 		return
 	}
@@ -116,7 +116,7 @@ func (m *meter) visit(n *node, value any, depth int) {
 	if n.enum != nil || n.uniqueItems {
 		m.spendOnKey(value)
 	}
-	for _, child := range n.inPlace() {
+	for _, child := range n.inPlace() { // the subschemas for the same value, such as those of allOf and not
 		m.visit(child, value, depth+1)
 	}
 	switch value := value.(type) {
@@ -149,7 +149,7 @@ func breadth(value any) int {
 	return 0
 }
 
-// spendOnKey charges for valueKey.
+// spendOnKey charges for computing valueKey, the canonical form by which enum and uniqueItems compare values.
 func (m *meter) spendOnKey(value any) {
 	if m.err != nil {
 		return

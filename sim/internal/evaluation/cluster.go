@@ -10,6 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
+// This file evaluates failure prediction (package predict) on simulated brokers. A Scenario gives the load and the
+// state of the hardware for each minute, and a Trace collects the predictors' scores until the first failure.
+
 const (
 	// ClusterMinute is the simulated time that a minute of a scenario takes in RunCluster.
 	ClusterMinute = time.Second
@@ -28,8 +31,8 @@ type clusterRun struct {
 	rttMicros [numNodes]int64 // in effect
 }
 
-// RunCluster runs a scenario on three simulated brokers, with their storage, replication,
-// retention, telemetry and monitors. Windows and retention times shrink with ClusterMinute.
+// RunCluster runs a scenario on three simulated brokers, with their storage, replication, retention, telemetry and
+// monitors. The predictors' measuring interval and the retention times are scaled so that a minute takes ClusterMinute.
 func RunCluster(s *Scenario) (*Trace, error) {
 	r := &clusterRun{Cluster: newCluster(s.seed), scenario: s}
 	r.clients = newClients(r.Cluster, s)

@@ -21,7 +21,8 @@ const (
 	pollInterval = 250 * time.Millisecond
 )
 
-// phases lists the steps of the scenario in order. Each is measured separately.
+// phases lists the steps of the scale test in order. The test runs them on a simulated cluster and measures each
+// separately. Comparing two cluster sizes shows which costs grow faster than the work.
 var phases = []struct {
 	name string
 	run  func(*scenario) error

@@ -1,6 +1,7 @@
 package scenario
 
-// This file has the scenarios in which one node, or a majority of the voters, stays down.
+// This file has the scenarios in which one node, or a majority of the voters, stays down. They are skipped once
+// liveness is waived, that is, once the run has failed or faults have destroyed more than the cluster can repair.
 
 import (
 	"math/rand/v2"
@@ -67,7 +68,8 @@ func without(nodes []metadata.NodeID, node metadata.NodeID) []metadata.NodeID {
 // topic from before the outage, and another creates a topic during it. The scenario runs both during the load
 // (swarm.Absence) and after the faults have ended.
 func oneNodeDown(e *env, m *cluster.Machine, rng *rand.Rand) {
-	// A job that a healed disk still holds may yet get another node fenced.
+	// I/O that began on a hung disk stays stuck for a while after the fault is healed, and may yet get a second node
+	// fenced.
 	diskIsBusy := func(m *cluster.Machine) bool { return m.DiskBusyUntil > e.Kernel.Now() }
 	if e.LivenessWaived() || slices.ContainsFunc(e.Machines, diskIsBusy) || !toleratesOutage(e, m.NodeID()) {
 		return
@@ -95,8 +97,8 @@ func oneNodeDown(e *env, m *cluster.Machine, rng *rand.Rand) {
 
 	awaitWorkloads(e, m, outageStart)
 
-	// After the faults, also unregister the broker once it is fenced. That requires a process that has ended,
-	// and is left out in runs with the lossy topic.
+	// After the faults, also unregister the broker once it is fenced. That requires a process that has ended, and is
+	// left out in runs with a topic that may lose acknowledged records (Lossy).
 	if e.FaultsEnded && m.Node == nil && e.Lossy == nil && !e.LivenessWaived() {
 		e.RunUntil(cluster.HealLimit, func() bool {
 			b, ok := e.Check.Newest().Broker(m.NodeID())

@@ -20,6 +20,9 @@ import (
 )
 
 // backupProcess is one run of a pawl backup command. It implements backup.Cluster and objstore.Store.
+//
+// The command is blocking code, so it runs as coroutines in simulated time. Await and Sleep suspend it while the
+// simulation continues. Err is set once the process has been killed, and every later request then fails.
 type backupProcess struct {
 	*coroutine.Process
 	conns *kafka.Cluster

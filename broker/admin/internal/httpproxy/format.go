@@ -82,9 +82,9 @@ func encodeJSON(text json.RawMessage) ([]byte, error) {
 	return compact.Bytes(), err
 }
 
-// decode converts a key or value of a record to JSON. fault is set instead if that record cannot be
-// converted, and err if the registry has failed.
-func (p *Proxy) decode(ctx context.Context, f format, r *record.Record, part serde.Part) (text []byte, fault, err error) {
+// decode converts a key or value of a record to JSON. recordErr is set instead if that record cannot be converted, and
+// err if the registry has failed.
+func (p *Proxy) decode(ctx context.Context, f format, r *record.Record, part serde.Part) (text []byte, recordErr, err error) {
 	data := r.Value
 	if part == serde.Key {
 		data = r.Key
@@ -95,11 +95,12 @@ func (p *Proxy) decode(ctx context.Context, f format, r *record.Record, part ser
 	case f == binaryFormat:
 		return append(base64.StdEncoding.AppendEncode([]byte{'"'}, data), '"'), nil, nil
 	case f == jsonFormat:
-		if text, fault = encodeJSON(data); fault != nil {
-			return nil, fmt.Errorf("not JSON: %w", fault), nil
+		if text, recordErr = encodeJSON(data); recordErr != nil {
+			return nil, fmt.Errorf("not JSON: %w", recordErr), nil
 		}
 		return text, nil, nil
 	}
+	// A record header may identify the schema, in place of a prefix of the data.
 	var guid []byte
 	for key, value := range r.Headers() {
 		if string(key) == part.Header() {

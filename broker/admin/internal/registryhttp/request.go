@@ -19,12 +19,12 @@ import (
 // maxBodyBytes leaves room for the escapes in the largest schema.
 const maxBodyBytes = 4 * schema.MaxTextBytes
 
-// request is one call of the API.
+// request is one call of the schema registry's HTTP API.
 type request struct {
 	ctx   context.Context
 	http  *http.Request
 	query url.Values
-	view  *schemas.View
+	view  *schemas.View // the registry, restricted by the caller's ACLs
 }
 
 // parameterType returns the JSON type of a query parameter.
@@ -38,7 +38,7 @@ func parameterType(name string) string {
 	return "boolean"
 }
 
-// checkQuery validates the parameters of a route, so that flag and number cannot fail.
+// checkQuery validates the named query parameters, so that the methods flag and number can read them without errors.
 func (r *request) checkQuery(names []string) error {
 	for _, name := range names {
 		value, kind := r.query.Get(name), parameterType(name)
@@ -85,7 +85,8 @@ func (r *request) prefix() string {
 	return strings.TrimPrefix(unqualified(r.query.Get("subjectPrefix")), ":*:")
 }
 
-// scope returns the subject of a route for settings, or registrywire.Global.
+// scope returns the subject in the path, without resolving an alias. If the path has none, as in /config, it returns
+// registrywire.Global, which stands for the whole registry.
 func (r *request) scope() string { return unqualified(r.http.PathValue("subject")) }
 
 // subject returns the route's subject, or the one for which it is an alias.
@@ -96,7 +97,7 @@ func (r *request) subject() (string, error) {
 	return r.view.Dealias(r.ctx, r.scope())
 }
 
-// subjectAndVersion also returns the route's version, or 0 if the route has none.
+// subjectAndVersion is like subject, and also returns the version in the path, or 0 if there is none.
 func (r *request) subjectAndVersion() (string, int32, error) {
 	text := r.http.PathValue("version")
 	version, err := strconv.ParseInt(text, 10, 32)

@@ -1,6 +1,8 @@
 package registryhttp
 
-// This file has the routes below /schemas, and the JSON form of a schema.
+// This file has the routes below /schemas, and the JSON form of a schema. A handler reads the registry through r.view,
+// which applies the caller's ACLs. It returns a value to encode as JSON, or a stream, a function that writes the
+// response itself.
 
 import (
 	"encoding/hex"
@@ -84,7 +86,8 @@ func textOf(get func(*request) (any, error)) func(*request) (any, error) {
 	}
 }
 
-// getByID ignores the parameter subject, which selects the context of the id.
+// getByID returns the schema with an id. It ignores the parameter subject, which in Confluent's API selects the id's
+// context (a namespace), because pawl has only the default context.
 func getByID(r *request) (any, error) {
 	id, err := r.id()
 	if err != nil {

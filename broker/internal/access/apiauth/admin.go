@@ -1,7 +1,9 @@
 package apiauth
 
-// This file has the authorization rules of the APIs that administer topics, configs and reassignments.
-// The package comment describes the helpers that the rules use.
+// This file has the authorization rules of the APIs that administer topics, configs and reassignments. A rule runs
+// before the API's handler. c.authorizeAPI checks the permission that the API table lists (c.apiACL). requireAllowed
+// rejects the whole request, while removeDenied takes only the denied entries out of it and adds their errors to the
+// response.
 
 import (
 	"fmt"
@@ -40,7 +42,7 @@ func init() {
 		})
 	})
 	registerRule(func(c *requestCheck, req *kmsg.DescribeUserSCRAMCredentialsRequest) {
-		// The keys go only to a client that could replace them.
+		// A backup asks for the credentials' keys in a tagged field. They go only to a client that could replace them.
 		if backupwire.ExportKeys.In(&req.UnknownTags) {
 			c.requireAllowed(c.authorizeCluster(kmsg.ACLOperationAlter))
 		} else {

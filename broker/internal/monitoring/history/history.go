@@ -1,5 +1,6 @@
-// Package history stores 30 days of downsampled series and cluster events in a bounded
-// directory. FORMAT.md describes the files.
+// Package history stores 30 days of downsampled series and cluster events in a bounded directory. FORMAT.md describes
+// the files. A series is one metric of a node. It is downsampled to one mean and one maximum per step, an interval of
+// 10 seconds, 5 minutes or an hour.
 //
 // The history is expendable. It is never synced, missing or corrupt parts read as gaps,
 // and after a failed write the next one starts a new file. A Store keeps no records in

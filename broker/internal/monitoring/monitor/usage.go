@@ -1,6 +1,7 @@
 package monitor
 
-// This file measures the traffic of single topics, and adds up the nodes' traffic and lag for the console's charts.
+// This file measures the traffic of single topics, and adds up the nodes' traffic and lag for the console's charts. On
+// each tick of its monitor, a node measures itself and sends a report to the other nodes.
 
 import (
 	"cmp"
@@ -73,7 +74,8 @@ func (m *Monitor) clusterUsage(v *view) health.Usage {
 		topics = append(topics, p.report.Usage.Topics...)
 		lags = append(lags, p.report.Usage.Lags...)
 	}
-	// Reports omit idle topics. Their zeros are added here, and are the first to be dropped.
+	// Reports omit idle topics. Add entries without traffic, so that those topics are listed if there is room.
+	// sumTraffic merges the duplicates.
 	added := 0
 	for t := range v.Image.Topics() {
 		if added == maxUsageEntries {

@@ -12,8 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file connects the checker to the cleanup model (cleanup.Log), which is all that "model" means here.
-// A partition has one if its topic has retention or compaction. Any other must never lose a record to them.
+// This file connects the checker to the cleanup model (cleanup.Log), which is what "model" means in its comments. A
+// partition has one if its topic has retention or compaction. Any other must never lose a record to them. The cleanup
+// model is a part of the partitionModel, the checker's cluster-wide state of a partition.
 //
 // Replicas compact independently, so they may store the same batch in different forms. The model verifies
 // each form and maps it to its originals, which are the batches as their leader appended them. The
@@ -83,7 +84,7 @@ func (c *Checker) cleanupModel(id storage.LogID) *cleanup.Log {
 	if partition.cleanupLog == nil {
 		partition.cleanupLog = cleanup.New(c.Host.Clock)
 	}
-	partition.cleanupLog.Diverged = len(partition.eras) > 1
+	partition.cleanupLog.Diverged = len(partition.eras) > 1 // each unclean election starts an era
 	return partition.cleanupLog
 }
 
@@ -153,6 +154,8 @@ func (c *Checker) checkAppend(node *nodeState, j job.Append) {
 			c.reportFailure(node, j.Log, failure)
 		}
 	}
+	// These two check a replica of a tiered topic that skips the uploaded records: it must not fetch them, and must
+	// have the state of their producers.
 	c.checkFirstCopy(node, j)
 	c.checkEarlierProducers(node, j.Log)
 	var rewritten bool
@@ -160,7 +163,7 @@ func (c *Checker) checkAppend(node *nodeState, j job.Append) {
 	replica.log.compacted = replica.log.compacted || rewritten
 	unsynced := j.PageCache // the append completes once it is in the page cache
 	replica.log.submitAppend(j.Batches, unsynced)
-	c.recordGroupRecords(&replica.log, j)
+	c.recordGroupRecords(&replica.log, j) // only for __consumer_offsets
 	submitted := replica.log.inFlight[len(replica.log.inFlight)-len(j.Batches):]
 	const durable = false // the append has not completed yet
 	c.partitionModel(j.Log).recordWritten(submitted, durable)
@@ -196,7 +199,7 @@ func (c *Checker) checkCleanupLevel(node *nodeState, j job.Job) {
 // retention settings must justify it.
 func (c *Checker) checkRaiseStart(node *nodeState, j job.RaiseStart) {
 	defer func() { node.replica(j.Log).configAtMove = nil }()
-	if c.removesLocalCopy(node, j) {
+	if c.removesLocalCopy(node, j) { // the topic is tiered, and the records must remain in the object store
 		c.checkLocalRemoval(node, j)
 		return
 	}
@@ -207,9 +210,9 @@ func (c *Checker) checkRaiseStart(node *nodeState, j job.RaiseStart) {
 	c.checkCleanupLevel(node, j)
 	view := c.Host.View(node.index(), j.Log)
 	var retainedBytes int64
-	// Retention by size deletes whole segments, unless disk space is low. Then it may delete part of one, so
-	// the model needs the exact size of what remains. So it does after a move between directories, which
-	// changes the segments, because a decision from before the move may be carried out after it.
+	// Retention by size deletes whole segments, unless disk space is low. Then it may delete part of one, so the model
+	// needs the exact size of what remains. It also needs that size after a move between directories, which changes the
+	// segments, because a decision from before the move may be carried out after it.
 	if c.spaceWasLow || node.replica(j.Log).wasMoved {
 		retainedBytes = c.bytesFrom(node, j.Log, view, j.Start)
 	}

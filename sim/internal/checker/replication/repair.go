@@ -8,14 +8,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// checkRepairResult checks the result of a job that repairs a log. A repair restores corrupt bytes and
-// must not change the log's records, so afterwards the files must match the replica's unchanged
-// model. A job may report corruption only if an injected fault explains it.
+// checkRepairResult checks the result of a job that repairs a log. A repair restores corrupt bytes and must not change
+// the log's records, so afterwards the files must match the replica's unchanged model, the checker's own list of the
+// batches that were appended to it. A job may report corruption only if an injected fault explains it.
 func (c *Checker) checkRepairResult(node *nodeState, result job.Result) {
 	switch j := result.Job.(type) {
 	case job.Inspect, job.ReadCopy:
-		// These jobs only read: Inspect to locate corruption, and ReadCopy to supply batches for another
-		// replica's repair. They may also find bytes missing that were never synced.
+		// These jobs only read: Inspect to locate corruption, and ReadCopy to supply batches for another replica's
+		// repair. They may also find bytes missing that were never synced. Dropped and ReadErrors say that the run has
+		// had a read after a failed sync, or a transient read error.
 		explainedByFault := c.mayBeCorrupt(node) || c.Dropped || c.ReadErrors || node.mayHaveLostUnsynced()
 		if isCorruption(result.Err) && !explainedByFault {
 			c.Violate("no spurious corruption", "node %d: %v: %v", node.id, j, result.Err)

@@ -10,8 +10,11 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
-// These suites cover Produce, with and without idempotence. record_batches.go has the helpers that build
-// and send batches.
+// These suites cover Produce, with and without idempotence. record_batches.go has the helpers that build and send
+// batches.
+//
+// A suite's Sequence sends each random request to both Kafka and pawl, and compares the responses. d.Mostly returns its
+// first value nine times in ten and otherwise one of the others, and Chance takes a percentage.
 
 func init() {
 	register(d.Suite{Name: "produce", Weight: 6, Run: produceBatches, Rules: produceRules, Fields: map[string]d.Field{

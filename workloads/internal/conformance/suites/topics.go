@@ -12,11 +12,17 @@ import (
 )
 
 // This suite covers topic administration: creation, deletion, metadata, elections and reassignments.
+//
+// It has no assertions: its Sequence sends each random request to both Kafka and pawl, and compares the responses.
+// d.Mostly returns its first value nine times in ten and otherwise one of the others, and Chance takes a percentage.
+// Name adds a prefix that keeps a topic apart from those of other sequences.
 
 func init() {
 	register(d.Suite{Name: "topics", Weight: 10, Run: administerTopics, Rules: topicRules})
 }
 
+// topicRules excuse the known differences, whose reasons docs/compatibility.md gives by name. Diverges ends the
+// sequence, because the brokers' states then differ. diff.Keys[0] is the topic whose entry differs.
 var topicRules = []d.Rule{
 	{Name: "auto-creation", Field: "Metadata.Topics.ErrorCode", Kafka: "UNKNOWN_TOPIC_OR_PARTITION", Pawl: "NONE",
 		When: func(diff d.Difference) bool {
