@@ -137,6 +137,8 @@ func (cs *coordinators) flush() (busy bool) {
 		for _, l := range out.Lines {
 			n.log(l.Level, l.Text, l.Attrs...)
 		}
+		// A shard is loaded from its log in two steps: a read asks the partition table where the batches are, and a
+		// load is the disk job that reads and decodes them.
 		for _, l := range out.Loads {
 			l.Ticket = job.Ticket(cs.encodeID(i, uint64(l.Ticket)))
 			n.env.Disk.Submit(l)

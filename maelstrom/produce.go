@@ -14,6 +14,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file appends the records of Maelstrom's send operations. Maelstrom must be told whether a failed send may have
+// taken effect, so each error is one of three: errUnavailable (no effect, and a retry may succeed), errRejected (no
+// effect, and a retry will not help) or errUnknown (the record may have been appended).
+
 // acksAll is Kafka's acks=all: the leader responds once every in-sync replica has the
 // record.
 const acksAll = -1

@@ -179,6 +179,7 @@ func (g *Group) installStates() {
 		st.log.state = st.next
 		s.trackUnsynced(st)
 		s.markChanged(id)
+		// Note each segment roll for the reuse of deleted segments' files (spares.go).
 		for range st.sealed {
 			s.reuse.newRolls = append(s.reuse.newRolls, id)
 		}
@@ -214,8 +215,9 @@ func (g *Group) failWrites(err error) {
 // of being copied to the journal; see Config.LargeAppend.
 func (g *Group) Large() bool { return len(g.filesToSync) > 0 && !g.empty }
 
-// SyncSegments syncs the segments of the group's large appends together, and waits for the writes that have
-// WriteBack. It may run concurrently with any other method.
+// SyncSegments syncs the segments of the group's large appends together. For each write with WriteBack, it waits until
+// the device has accepted the bytes, which slows the writer to the speed of the disk. It may run concurrently with any
+// other method.
 func (g *Group) SyncSegments() {
 	for _, r := range g.writeBacks {
 		if err := vfs.WriteBackRange(r.File, r.Pos, r.Len); err != nil {

@@ -18,13 +18,17 @@ import (
 //     fenced broker: it leaves the ISR, may join the ELR, and is not elected. The election need not
 //     wait for the broker's lease, because the broker has closed the replica before it reports.
 //   - An offline replica that is assigned to another directory starts empty, and leaves the ELR.
-//     That needs another eligible replica, since its directory may return. Otherwise only an
-//     explicit unclean election gives it up.
+//     That needs another eligible replica. Without one, the controller waits for the old directory
+//     to return, unless an explicit unclean election gives the replica up.
 //   - A replica in a full directory is treated like one on a broker whose disk is full.
 //   - A report that does not match the image is ignored. The broker repeats it.
 //
 // Source: KIP-858.
 
+// The controller collects the records of a decision in a sequence (s.records). The sequence also has a scratch image of
+// the metadata (s.image), on which elections are decided. applyToImage changes only that image. addChange runs an
+// election for a partition and adds the record of any change; with electionOnline, a leader stays if it can.
+//
 // A broker sends a report as a tagged field of its registration and heartbeats. The report has three parts:
 //
 //   - the state of each of the broker's data directories. The controller stores these in the broker's LogDirs
@@ -109,8 +113,8 @@ func (s *sequence) applyDirReport(node metadata.NodeID, report *dirreport.Report
 		assignmentRecords = append(assignmentRecords, assigned[p])
 	}
 
-	// The last LogDirs record is needed only if a state has changed. That may affect every replica of the
-	// node, and so may the first states.
+	// The last LogDirs record is needed only if a state has changed. Such a change may affect every replica of the
+	// node, and so may the node's first report.
 	var last []metadata.Record
 	if old != nil && !slices.Equal(old.Dirs, report.Dirs) {
 		last = []metadata.Record{&metadata.LogDirs{Node: node, Version: version + 1, Dirs: report.Dirs}}
@@ -180,7 +184,7 @@ func replicaDiskFull(image metadata.Image, p *metadata.Partition, n metadata.Nod
 	return image.DirState(n, p.Topic, p.Index).Full
 }
 
-// withoutOffline returns the nodes whose replicas of p are not offline.
+// withoutOffline returns the nodes whose replicas of p are not offline. If it removes all, the result is nil.
 func (d *draft) withoutOffline(p *metadata.Partition, nodes []metadata.NodeID) []metadata.NodeID {
 	offline := func(n metadata.NodeID) bool { return d.image.Offline(n, p) }
 	if !slices.ContainsFunc(nodes, offline) {

@@ -6,13 +6,14 @@ import (
 	"slices"
 )
 
-// onLoaded completes the loading of consumer groups and starts their members' sessions.
+// onLoaded runs when a new coordinator has replayed its partition of __consumer_offsets. It repairs the consumer groups
+// (KIP-848) that the log has left inconsistent, and starts their members' sessions.
 func (t *consumerGroups) onLoaded(s *Shard, at Moment, out *Out) {
 	for _, id := range slices.Sorted(maps.Keys(*t)) {
 		g := (*t)[id]
 		conflicting := g.reindex()
-		// A conversion between the two types may have left records of both. Keep the consumer group if
-		// it has members, and otherwise the classic group.
+		// A conversion between a classic group and a consumer group may have left records of both. Keep the consumer
+		// group if it has members, and otherwise the classic group.
 		if s.classic[id] != nil {
 			g.log(out, slog.LevelWarn, "removing duplicate of a group recorded as both classic and consumer")
 			if !g.hasMembers() {

@@ -51,6 +51,7 @@ func init() {
 // only that partition. Any other error fails all partitions that exist.
 func (s *Shard) offsetCommit(c wire.Caller, _ *wire.Request, body *kmsg.OffsetCommitRequest, at Moment, out *Out) {
 	resp := body.ResponseKind().(*kmsg.OffsetCommitResponse)
+	// An id without a group counts as a simple group, which has no members: its clients assign their own partitions.
 	memberErr := s.lookupOrSimple(body.Group).validateCommit(body, at)
 	records, err := s.buildCommitRecords(body, resp, memberErr, at)
 	if err != nil {

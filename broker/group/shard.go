@@ -10,7 +10,7 @@
 // The package uses these terms:
 //   - A classic group uses JoinGroup and SyncGroup, and one of its members computes the assignment. A consumer
 //     group uses ConsumerGroupHeartbeat (KIP-848), and the coordinator computes it. A simple group is an id
-//     that is neither, and exists only if it has offsets.
+//     without a classic, consumer, streams or share group, and exists only if it has offsets.
 //   - A static member has a group.instance.id. A pending member has been given a member id, but has not
 //     joined with it yet (KIP-394).
 //   - A pending offset is a commit in a transaction that is still open.

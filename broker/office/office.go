@@ -121,9 +121,9 @@ type Office struct {
 	// previousLeader is the active controller before this one. If its silence caused the election, the session of
 	// its broker is timed from its last message, so that the broker is fenced sooner.
 	previousLeader formerLeader
-	balancer       balancer
-	demoter        demoter
-	leaderless     leaderlessWarning
+	balancer       balancer          // plans and starts replica moves
+	demoter        demoter           // moves leadership off a broker that predicts its own failure
+	leaderless     leaderlessWarning // warns while there is no active controller
 	// outsiders tracks nodes that are not in this quorum, such as voters that have lost their data.
 	outsiders       *quorum.Outsiders
 	dataLossWarning dataLossWarning // the last warning about such voters

@@ -1,6 +1,11 @@
 package partition
 
-// Completing Produce requests: results, timeouts and the release of their memory.
+// This file completes Produce requests. A pendingProduce has a slot for each partition's result, and responds once all
+// slots are filled or it has timed out.
+//
+// The request's batches point into the buffer that it was read into. Each job or queue that uses them holds a pin, and
+// the end of the last pin releases the buffer, even before the response. If the response may go out while a job still
+// reads the buffer, inUse tells the host not to reuse it.
 
 import (
 	"errors"
@@ -42,8 +47,8 @@ func (h *produceHandler) appendDone(slot produceSlot, base record.Offset, err er
 	r.tryComplete(out)
 }
 
-// rejectOnceConfirmed fails a batch with the sequence error err once the broker is confirmed as the leader.
-// If it is not, another leader may have the batches that are missing here, and the producer gets the
+// rejectOnceConfirmed fails a batch with the sequence error err, but first waits for proof that this broker is still
+// the leader. Without that proof, another leader may have the batches that are missing here, and the producer gets the
 // retriable NOT_LEADER_OR_FOLLOWER instead.
 func (h *produceHandler) rejectOnceConfirmed(p *Partition, slot produceSlot, err error, at Moment, out *Out) {
 	epoch := p.replica.Epoch()

@@ -75,9 +75,9 @@ func (s *repairSource) handle(msg *wire.Repair, at Moment, out *Out) {
 		return
 	}
 
-	// Two cases get RepairCorrupt at once. A log that `pawl recover logs` has rebuilt (salvaged) may have gaps
-	// in place of lost records, unless it is marked as a Prefix. Those gaps must not spread. And a log with
-	// known corruption cannot pass a verification, although it may still supply an intact range.
+	// Two cases get RepairCorrupt at once. A log that `pawl recover logs` has rebuilt (salvaged) may have gaps in place
+	// of lost records, which must not spread; Prefix says that it lacks no offset before its end. And a log with known
+	// corruption cannot pass a verification, although it may still supply an intact range.
 	mayHaveGaps := p.isSalvaged() && !p.salvageMark().Prefix
 	failsVerification := msg.Kind != wire.RepairRead && p.corruption() != nil
 	if mayHaveGaps || failsVerification {
@@ -150,6 +150,7 @@ func (s *repairSource) reply(req *wire.Repair, m wire.Repair, out *Out) {
 // base offset of the last batch whose offset and epoch are plausible; the corruption is in that batch or
 // just after it.
 func (f *follower) reportCorrupt(p *Partition, from record.Offset, batches []record.Batch, out *Out) {
+	// The cluster's feature level may be too low for repair messages.
 	if !f.table.recoveryEnabled() {
 		return
 	}

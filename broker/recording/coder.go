@@ -11,6 +11,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file has the basic encodings of a flight recording, which holds a node's events so that they can be replayed. To
+// code a value means to encode it while recording, and to decode it during a replay.
+
 // A coder either encodes the values that are passed to it or decodes into them. One
 // function per type thus defines both directions, which cannot disagree.
 type coder struct {

@@ -26,8 +26,8 @@ func (p Partition) Prefix() string {
 	return TopicPrefix(p.Topic) + strconv.Itoa(int(p.Partition)) + "/"
 }
 
-// RangePrefix returns the longest prefix that the keys of all objects share whose Next is between first and last,
-// inclusive.
+// RangePrefix returns a key prefix with which to list the objects whose end offset (ID.Next) is in [first, last]. It is
+// the longest one that all such keys share, and may match other objects too.
 func (p Partition) RangePrefix(first, last record.Offset) string {
 	a, b := fmt.Sprintf("%020d", first), fmt.Sprintf("%020d", last)
 	n := 0
@@ -37,7 +37,8 @@ func (p Partition) RangePrefix(first, last record.Offset) string {
 	return p.Prefix() + a[:n]
 }
 
-// Key returns the key of an object. It begins with the end offset, which decides when the object expires.
+// Key returns the key of an object, topics/TOPIC_ID/PARTITION/NEXT-BASE-LEVEL-GENERATION-EPOCH-NONCE. The end offset,
+// NEXT, decides when the object expires, so it comes first and is padded to make the keys sort by it.
 func (p Partition) Key(id ID) string {
 	return fmt.Sprintf("%s%020d-%d-%d-%d-%d-%016x", p.Prefix(), id.Next, id.Base, id.Level, id.Generation, id.Epoch, id.Nonce)
 }

@@ -32,8 +32,8 @@ type (
 	}
 )
 
-// A RecordCopy names a record to copy. Headers follow the record's own. If the log no longer has the record, they
-// are all that the copy has.
+// A RecordCopy names a record to copy, and the headers to append to the record's own. If the log no longer has the
+// record, the copy consists of these headers alone.
 type RecordCopy struct {
 	Offset  record.Offset
 	Headers []record.Header
@@ -41,7 +41,7 @@ type RecordCopy struct {
 
 // CopiedRecords describes the batch that a CopyRecords job has built.
 type CopiedRecords struct {
-	Handled int   // length of the prefix of CopyRecords.Records
+	Handled int   // how many of CopyRecords.Records, from the first, were copied or skipped as markers
 	Missing int   // copies of records that the log no longer has
 	NullKey int32 // index of the first copy without a key, or -1
 }

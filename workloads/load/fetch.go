@@ -77,7 +77,7 @@ func fetchRequest(cfg Config, partition int32, offset int64) *kmsg.FetchRequest 
 }
 
 // newFetcher returns the fetcher of a connection whose broker leads the given partitions. Those are
-// assigned round-robin to the cursors of that broker's connections, of which connIndex came earlier.
+// assigned round-robin to the cursors of that broker's connections. connIndex is this one's index among them.
 //
 // To find the position of a field in the encoded request, it encodes the request again with that field set
 // to -1, and looks for the first byte that differs.

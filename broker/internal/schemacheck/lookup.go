@@ -10,15 +10,17 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema/serde"
 )
 
-// A lookup reads one schema from the registry, one request at a time:
+// A lookup reads from the registry a schema that a produced record names by id or GUID, so that the record can be
+// validated. It sends one request at a time:
 //
 //  1. OpSchemas or OpSchemaByGUID reads the schema that a record names, called the root.
 //  2. OpSubject lists the versions of the topic's subject, one of which must have the root. If none has its id, but it
 //     was named by GUID, OpLookup searches the subject for its content.
 //  3. OpVersion reads each schema that the root references, directly or not, depth first. Those are its imports.
 //
-// Its methods return a nil *resolved after they have set the next request. It builds the same source as registry.Client,
-// which blocks and so cannot run here.
+// The result is a resolved, which has either the schema or the reason to reject the records that name it. A method that
+// returns a nil *resolved has set the next request instead. registry.Client assembles a schema and its imports in the
+// same way, but it blocks, and so cannot run on the event loop.
 type lookup struct {
 	key     topicSchema
 	subject string
@@ -51,7 +53,7 @@ func newLookup(key topicSchema) lookup {
 }
 
 // step takes the outcome of l.request. It returns the result, or nil if l.request is the next one to send. An error
-// says nothing about the schema.
+// means that the registry could not be read, not that the schema is unusable.
 func (l *lookup) step(resp rw.Response, err error) (*resolved, error) {
 	op := l.request.Op
 	switch notFound := errors.Is(err, schema.ErrNotFound); {
@@ -92,15 +94,16 @@ func (l *lookup) checkVersions(versions []rw.Version) *resolved {
 	switch {
 	case slices.ContainsFunc(versions, func(v rw.Version) bool { return v.ID == l.root.ID && !v.Deleted }):
 		return l.visit("", l.root)
-	case l.key.ref.ByGUID: // after an import, the subject may have the same schema under another id
+	case l.key.ref.ByGUID: // a schema that was copied from another registry may be in the subject under another id
 		l.request = rw.Request{Op: rw.OpLookup, Subject: l.subject, Schema: rw.Schema{Content: l.root.Content}}
 		return nil
 	}
 	return l.notRegistered()
 }
 
-// visit takes the root or a referenced schema, and requests the next reference. Each import follows those that it
-// depends on, and of several with one name the first is used.
+// visit takes the root or a referenced schema. It requests the next reference, even if that version is soft-deleted, or
+// returns the result if none is left. In l.imports, each schema follows those that it depends on. Of several references
+// with one name, the first is used.
 func (l *lookup) visit(name string, s rw.Schema) *resolved {
 	l.totalBytes += len(s.Text)
 	if len(l.visited) > schema.MaxReferences || l.totalBytes > schema.MaxTotalBytes {
@@ -122,6 +125,7 @@ func (l *lookup) visit(name string, s rw.Schema) *resolved {
 			l.imports = append(l.imports, top.Import)
 			l.stack = l.stack[:len(l.stack)-1]
 		default: // so have those of the root
+			// The schema is already registered, so Lenient accepts flaws that older registries have allowed.
 			return newResolved(schema.Source{Format: l.root.Format, Text: l.root.Text, Imports: l.imports, Lenient: true})
 		}
 	}

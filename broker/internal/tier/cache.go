@@ -9,6 +9,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file is the in-memory cache through which a Reader reads tiered partitions from the object store. An entry holds
+// one part of an object. It is queued when a read first needs it, is loading once the cache has room for it (makeRoom,
+// admit), and is loaded when its download ends (finish). Only loaded entries are evicted.
+
 const (
 	// entryOverheadBytes is charged for each entry, so that the limit also bounds their number.
 	entryOverheadBytes = 1 << 10
@@ -19,10 +23,12 @@ const (
 // A cacheKey identifies a part of a committed object, which never changes.
 type cacheKey struct {
 	log        storage.LogID
-	generation int32
+	generation int32 // rises whenever tiering is disabled for the topic
 	part       part
 	next       record.Offset // the end of the chunk or object
-	nonce      uint64        // of the object; 0 for a chunk, so that its key follows from the next chunk's base offset
+	// nonce is the random part of the object's id. It is 0 for a chunk, so that a reader can find the previous chunk by
+	// its end offset alone, even if that is in another object.
+	nonce uint64
 }
 
 // part is the kind of a cache entry.
@@ -65,8 +71,8 @@ type cache struct {
 	entries  map[cacheKey]*entry
 	queue    []*entry         // the queued entries, oldest first
 	loaded   list.List[entry] // least recently used first
-	count    int              // of the loading and loaded entries
-	bytes    int64            // of those
+	count    int              // the number of loading and loaded entries
+	bytes    int64            // their total size
 	loads    int              // running tasks
 	maxBytes int64
 	// minEntries is how many entries the cache holds whatever their size.
@@ -91,7 +97,8 @@ func (c *cache) use(key cacheKey, now clock.Instant) *entry {
 }
 
 // makeRoom evicts entries until bytes fit, and reports whether they do. It spares the entries that were used after
-// usedBefore and are not consumed, so that more readers than fit take turns instead of evicting each other's chunks.
+// usedBefore and are not consumed. If the cache is too small for all readers, they thus take turns instead of evicting
+// each other's chunks.
 func (c *cache) makeRoom(bytes int64, usedBefore clock.Instant) bool {
 	fits := func() bool { return c.bytes+bytes <= c.maxBytes || c.count < c.minEntries }
 	for e := c.loaded.Front(); e != nil && !fits(); {
@@ -104,7 +111,7 @@ func (c *cache) makeRoom(bytes int64, usedBefore clock.Instant) bool {
 	return fits()
 }
 
-// admit starts to count an entry.
+// admit marks an entry as loading, and charges its expected size to the cache.
 func (c *cache) admit(e *entry) {
 	c.entries[e.key], e.state = e, loading
 	c.count++

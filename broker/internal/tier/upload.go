@@ -14,6 +14,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file decides when a tiered partition's records are copied to the object store. A leader is the tiering state of
+// one partition that this node leads. An upload task writes one object, which then waits in leader.uploaded until it is
+// committed, that is, until the controller has added it to the partition's list in the metadata (leader.remote).
+
 const (
 	// maxUncommitted is the number of objects at which a leader stops uploading until they are committed.
 	maxUncommitted = 8
@@ -60,7 +64,7 @@ func (u *uploader) startQueued() {
 	}
 }
 
-// An upload is the offsets [from, limit) that a leader's next task starts on.
+// An upload is the offsets [from, limit) that are due for a leader's next task. One object may hold only their start.
 type upload struct {
 	from, limit record.Offset
 	// segment holds them. It is zero if they precede the local log; the task then searches the store for them (adopt.go).
@@ -70,13 +74,16 @@ type upload struct {
 // nextUpload returns what the leader should upload now, if anything.
 func (l *leader) nextUpload(local LocalLog) (upload, bool) {
 	m, from := l.m, l.uploadedEnd()
+	// The list in the metadata must have room for all objects that may be uploaded or adopted before the next commit.
 	hasRoom := len(l.uploaded) < maxUncommitted && len(l.remote.Objects)+maxUncommitted+maxAdopted <= metadata.MaxRemoteObjects
 	enabled := l.tiered && m.settings.hasStore
 	idle := l.uploading == 0 && m.at.Now >= l.uploadAt
-	deletionPending := l.wantedStart > from
+	deletionPending := l.wantedStart > from // the log start offset is about to pass these records
 	if !enabled || !idle || !hasRoom || deletionPending {
 		return upload{}, false
 	}
+	// Offsets are missing before the local log. The search for them waits until the high watermark covers the earlier
+	// leader epochs (Settled) and all uploads are committed.
 	if from < local.Start {
 		return upload{from: from, limit: local.Start}, local.Settled && len(l.uploaded) == 0
 	}
@@ -101,7 +108,8 @@ func (l *leader) mayUpload(next upload, newerBytes int64, local LocalLog) bool {
 	s, now := next.segment, l.m.at.Cluster
 	switch {
 	case local.FollowerStart > next.from:
-		// The metadata has lost the commits for which the follower deleted these records. It must not lead without them.
+		// A follower has deleted these records because they were uploaded, but the metadata has since lost those
+		// objects. Upload them again at once, so that the follower does not become the leader without them.
 		assert.Reached("tier: records uploaded again for a follower")
 		return true
 	case s.Active && l.m.at.Now < l.activeUploadAt:
@@ -147,7 +155,8 @@ func (u *uploader) start(l *leader, local LocalLog, next upload) {
 		aborted: local.Aborted, producers: local.Producers(next.limit), appendTime: next.segment.Newest,
 	}
 	u.limit.charge(task.maxBytes, m.at.Now)
-	// The interval counts from the last object of the active segment, so that a large one is uploaded whole.
+	// The active segment is uploaded at most once per interval. It may take several objects, so the interval starts
+	// only with the one that reaches its end.
 	if next.segment.Active && bytesFrom(next.segment, next.from) <= task.maxBytes {
 		assert.Reached("tier: active segment uploaded")
 		interval := m.settings.taskInterval
@@ -159,13 +168,16 @@ func (u *uploader) start(l *leader, local LocalLog, next upload) {
 	m.submit(task)
 }
 
-// finish ends the turn of a leader.
+// finish ends the turn of a leader, and has the next Manager.Flush look for its further work.
 func (u *uploader) finish(l *leader) {
 	u.running--
 	l.uploading = 0
 	l.touch()
 }
 
+// done takes the result of an upload on the event loop. It adds the object to l.uploaded, or has it deleted if it
+// cannot be committed. The output describes the object even if its write has failed, since the store may have it
+// anyway.
 func (t *uploadTask) done(m *Manager, output objstore.Output, err error) {
 	l := t.leader
 	m.uploads.finish(l)
@@ -180,7 +192,8 @@ func (t *uploadTask) done(m *Manager, output objstore.Output, err error) {
 		return
 	}
 	o := objects[0]
-	// Only the first object of a log may begin below its end, since the log start offset may be within a batch.
+	// An object must begin where the previous one ends. Only a log's first object may begin below t.from, because the
+	// log start offset may be within a batch.
 	if err == nil && o.Base < t.from && t.from > l.remote.Start {
 		err = fmt.Errorf("the uploaded records end at offset %d, within the local batch that starts at %d", t.from, o.Base)
 	}
@@ -189,7 +202,7 @@ func (t *uploadTask) done(m *Manager, output objstore.Output, err error) {
 		assert.Reached("tier: upload failed")
 		l.taskFailed(err)
 	}
-	// Retention may have passed the object meanwhile.
+	// Meanwhile the leadership may have ended, tiering may have been disabled, or retention may have passed the object.
 	if err != nil || !l.accepts(o.Generation) || o.Next <= l.uploadedEnd() {
 		m.sweeper.delete(t.partition.Key(o.ID))
 		return

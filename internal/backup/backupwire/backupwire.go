@@ -79,15 +79,16 @@ func int32Of(tags *kmsg.Tags, key uint32) (n int32, ok bool) {
 	return int32(binary.BigEndian.Uint32(value)), true
 }
 
-// SetShard directs a ListGroups or ListTransactions request to one partition of the coordinator's topic. Unlike the
-// usual response, that of one partition is linearizable.
+// SetShard directs a ListGroups or ListTransactions request to one shard, that is, one partition of the coordinator's
+// topic. Unlike the usual response, that of one shard is linearizable.
 func SetShard(tags *kmsg.Tags, index int32) { setInt32(tags, shardTag, index) }
 
 // ShardOf returns what SetShard has stored, or -1 if that is malformed.
 func ShardOf(tags *kmsg.Tags) (index int32, ok bool) { return int32Of(tags, shardTag) }
 
 // SetPause makes a ListTransactions request with a shard ask for the shard's Commits instead of a list. The shard also
-// begins no commit for the given time, which replaces that of an earlier request. 0 ends the pause.
+// begins no transaction commit for the given time, which replaces that of an earlier request. 0 ends the pause. A
+// backup pauses commits while it chooses its end offsets, so that they do not split a committed transaction.
 func SetPause(tags *kmsg.Tags, millis int32) { setInt32(tags, pauseTag, millis) }
 
 // PauseOf returns what SetPause has stored, or -1 if that is malformed.
@@ -118,7 +119,9 @@ func CommitsOf(tags *kmsg.Tags) (c Commits, ok bool) {
 	return c, r.Ok()
 }
 
-// Compaction has the offsets of a storage.Compaction.
+// Compaction says how far a log has been compacted, like storage.Compaction. Below Clean, compaction is complete. Below
+// Purged, expired tombstones and markers may be missing. Records below Reach may have replaced older ones of their
+// keys.
 type Compaction struct{ Clean, Purged, Reach int64 }
 
 // CompactionOf returns the Compaction of a fetched partition, which is zero if its log was never compacted. It

@@ -10,8 +10,9 @@ import (
 // maxDefaultSteps limits the validation of a schema's defaults, which nested unions make exponential.
 const maxDefaultSteps = 1 << 21
 
-// checkDefaults applies Java's rules: a union's default may match any branch, and any string is a
-// valid default for an enum or a fixed.
+// checkDefaults checks that each field default in the given record types is a value of the field's type. It applies the
+// rules of Avro's Java library: a union's default may match any branch, and any string is a valid default for an enum
+// or a fixed. A float or double may have a string such as "NaN", for which JSON has no number.
 func checkDefaults(records []*node) error {
 	c := defaultChecker{stepsLeft: maxDefaultSteps}
 	for _, record := range records {
@@ -35,6 +36,7 @@ type defaultChecker struct {
 	stepsLeft int
 }
 
+// valid reports whether v is a value of the type n. It also returns false once the steps have run out.
 func (c *defaultChecker) valid(n *node, v *jsontext.Value) bool {
 	c.stepsLeft -= 1 + len(v.Members)
 	if c.stepsLeft < 0 {
@@ -77,6 +79,7 @@ func (c *defaultChecker) validElements(element *node, v *jsontext.Value) bool {
 	return true
 }
 
+// validRecord requires v to have every field of n that has no default of its own. It ignores unknown members.
 func (c *defaultChecker) validRecord(n *node, v *jsontext.Value) bool {
 	required := 0
 	for _, m := range v.Members {

@@ -15,6 +15,10 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
+// This file prints the options of a compiled schema as .proto text: as "option name = value;" lines (optionLines), or
+// in brackets after a declaration (bracketed). The registry identifies a schema by its printed text, so the output must
+// not vary between builds.
+
 func (p *printer) optionLines(declaration protoreflect.Descriptor) {
 	for _, option := range p.options(declaration.Options(), declaration.FullName()) {
 		p.line("option %s;", option)
@@ -89,7 +93,7 @@ func valuesOf(message protoreflect.Message, field protoreflect.FieldDescriptor) 
 	return []protoreflect.Value{message.Get(field)}
 }
 
-// value writes a value in Protobuf's text format. Package prototext varies its white space on purpose.
+// value writes a value in Protobuf's text format. It avoids package prototext, which varies its white space on purpose.
 func (p *printer) value(out *strings.Builder, field protoreflect.FieldDescriptor, value protoreflect.Value) {
 	switch {
 	case field.IsMap():

@@ -16,7 +16,7 @@ const retryBackoff = 50 * time.Millisecond
 func payments(name string, idempotent bool) extension.Workload {
 	return extension.Workload{
 		Name:    name,
-		OptIn:   true,
+		OptIn:   true, // --workload all leaves it out
 		Clients: 2,
 		Topics:  map[string]int32{name: 1},
 		New: func() extension.WorkloadFuncs {
@@ -34,6 +34,7 @@ type ledger struct {
 	paid       int64
 }
 
+// pay makes one payment. The simulator calls it repeatedly for each client, and calls verify once at the end.
 func (l *ledger) pay(c *extension.Client) {
 	if l.idempotent && l.producers[c.ID] == nil {
 		l.producers[c.ID] = newProducer(c)

@@ -14,8 +14,9 @@ const AvailableWithin = 500 * time.Millisecond
 
 // Measurements describes what the clients of one run have experienced. The JSON names are a stable interface.
 type Measurements struct {
-	// Offered counts all records, Acknowledged those that the producer considers delivered, and Available those
-	// that were acknowledged within AvailableWithin of being offered.
+	// The producer is offered records at a fixed rate, whether or not the cluster keeps up. Offered counts all of them,
+	// Acknowledged those that the producer considers delivered, and Available those that were acknowledged within
+	// AvailableWithin of being offered.
 	Offered      int `json:"offered"`
 	Acknowledged int `json:"acknowledged"`
 	Available    int `json:"available"`
@@ -40,9 +41,11 @@ type GroupMeasurements struct {
 	Partitions int `json:"partitions"`
 	// Changes counts how often a member left or joined.
 	Changes int `json:"changes"`
-	// Interruptions sums over the changes the partitions that lacked an owner at some time.
+	// Interruptions is the number of partitions that a change left without an owner for some time, summed over all
+	// changes.
 	Interruptions int `json:"interruptions"`
-	// Unowned sums over the partitions the time without an owner. Stopped is the time in which none had one.
+	// Unowned is the time that a partition had no owner, summed over all partitions. Stopped is the time in which no
+	// partition had one.
 	Unowned time.Duration `json:"unowned_ns"`
 	Stopped time.Duration `json:"stopped_ns"`
 }

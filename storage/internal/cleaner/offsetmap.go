@@ -65,7 +65,8 @@ func (m *offsetMap) covers(offset record.Offset) bool {
 	return int64(offset-m.base)/64 < int64(len(m.obsolete))
 }
 
-// hash returns a slot that holds the hash of key and has at as its value. It does not change the table.
+// hash returns a slot with the hash of key, to pass to put or find. The parameter at becomes the slot's value. hash
+// does not change the table.
 func (m *offsetMap) hash(key []byte, at uint32) slot {
 	return slot{maphash.Bytes(m.seeds[0], key), uint32(maphash.Bytes(m.seeds[1], key)), at}
 }

@@ -46,7 +46,8 @@ func change[Body any](apply func(r *request, admin *kadm.Client, body Body) (any
 	}
 }
 
-// checkChange returns an error if the request may change nothing at all.
+// checkChange makes the checks that apply to every change. It fails if the console is read-only, if another site's page
+// may have sent the request (Guard.CheckChange), or if the caller is remote and has not logged in.
 func (r *request) checkChange() error {
 	if !r.cfg.Write {
 		return errReadOnly
@@ -62,8 +63,8 @@ func (r *request) checkChange() error {
 	return nil
 }
 
-// isRemoteAnonymous reports whether the caller has no login and may not see records either. An HTTP port is often
-// opened more widely than Kafka's, for metrics.
+// isRemoteAnonymous reports whether the caller has not logged in and is barred from seeing records, as every anonymous
+// caller outside localhost is. The reason is that an HTTP port is often opened more widely than Kafka's, for metrics.
 func (r *request) isRemoteAnonymous() bool {
 	return r.caller.Method == access.Anonymous && r.caller.RequireRecords() != nil
 }
@@ -93,8 +94,8 @@ type confirmation struct {
 	Confirm *string `json:"confirm"`
 }
 
-// require returns an error that states the consequences, unless the caller has repeated the resource's name.
-// The console shows the text before the last sentence.
+// require returns an error that states the consequences, unless there are none or the caller has repeated the
+// resource's name in Confirm. The console's page shows the message without its last sentence.
 func (c confirmation) require(name string, consequences ...string) error {
 	if len(consequences) == 0 || (c.Confirm != nil && *c.Confirm == name) {
 		return nil

@@ -6,8 +6,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// Routing describes how the requests of one API reach their shards. Exactly one of Key
-// and All is set.
+// Routing describes how the requests of one API reach their shards. A shard is the state machine of one partition of
+// the coordinator's topic. Exactly one of Key and All is set.
 type Routing[Req kmsg.Request, Resp kmsg.Response] struct {
 	// Key returns the coordinator key, which is hashed to a partition as in Kafka, or
 	// the error with which to reject the request.

@@ -11,9 +11,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// The functions in this file describe what must still happen to an idle tiered partition without open transactions,
-// given enough time. They return "" if nothing is left. nodeIndex is that of its leader. A limit in milliseconds applies
-// to the records with timestamps up to horizon, which is 0 if the clocks cannot be trusted.
+// This file serves to check that tiered storage eventually does its work. Each Pending function describes work that is
+// still due on an idle tiered partition without open transactions, or returns "" if none is left. The caller waits for
+// that. nodeIndex is the index of the partition's leader.
+//
+// c.remotes has the checker's model of each partition in the object store: log is what the metadata says, and data
+// lists the objects that hold records.
+//
+// A time limit, such as retention.ms, must take effect on the records with timestamps up to horizon, which is about
+// when the wait began. horizon is 0 after a clock fault, and then no time limit has to take effect.
 
 // PendingUpload describes a sealed segment that is due for its upload.
 func (c *Checker) PendingUpload(nodeIndex int, id storage.LogID, horizon record.Timestamp) string {
@@ -87,7 +93,8 @@ func (c *Checker) PendingAdoption(id storage.LogID) string {
 	return ""
 }
 
-// PendingManifest describes a level of which a partition's metadata lists more objects than a manifest holds.
+// PendingManifest describes a manifest that is yet to be written. A manifest is an object that lists manifestObjects
+// objects of the level below its own, and replaces them in the metadata. So no level may keep more than that many.
 func PendingManifest(log *metadata.RemoteLog, manifestObjects int) string {
 	for i := manifestObjects; log != nil && i < len(log.Objects); i++ {
 		if level := log.Objects[i].Level; level == log.Objects[i-manifestObjects].Level {
@@ -97,8 +104,8 @@ func PendingManifest(log *metadata.RemoteLog, manifestObjects int) string {
 	return ""
 }
 
-// Garbage returns those of the store's keys that no partition needs. It leaves out the uploads of records that an
-// election has since lost, which may be their only copy, and which are removed once the log grows past them.
+// Garbage returns those of the store's keys that no partition needs. It omits an object whose records an election has
+// since dropped from the log. That may be their only copy, so it is removed only once the log has grown past it.
 func (c *Checker) Garbage(keys []string) []string {
 	return slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
 		p, id, ok := remotelog.ParseKey(key)

@@ -9,10 +9,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file models elections that may lose committed records. Applied sees each one in the metadata and
-// creates an era for it. The era begins later, when a node first acts as its leader, because only then is
-// it known which records that leader has (beginEra). Each replica is compared with the era that it was in
-// until it leads in the new era or agrees with that era's leader (enterEra).
+// This file models elections that may lose committed records. They divide a partition's history into eras.
+// Checker.Applied sees each such election in the metadata and creates an era for it. The era begins later, when a node
+// first acts as its leader, because only then is it known which records that leader has (beginEra). Each replica is
+// compared with the era that it was in until it leads in the new era or agrees with that era's leader (enterEra).
+//
+// A replica is altered if the simulator has changed its node's files (FilesAltered). It may then lack committed records
+// although the controller believes that it has them.
 
 // era is a range of a partition's leader epochs within which committed records are never
 // lost. Each era but the first starts with the election of a leader that may lack committed
@@ -83,7 +86,8 @@ func (t *partitionModel) newestEra() *era {
 	return t.eras[i]
 }
 
-// addEra appends an era that has not begun. It inherits the uploaded records, whichever its leader has.
+// addEra appends an era that has not begun. The era inherits the committed records that are in the object store,
+// whether or not its leader has them.
 func (c *Checker) addEra(id storage.LogID, e *era) {
 	model := c.partitionModel(id)
 	if remote := c.remotes[id]; remote != nil {
@@ -109,8 +113,9 @@ func (c *Checker) beginEra(model *partitionModel, i int, leader *replicaState, p
 	newEra.begun = true
 	for _, old := range model.eras[previous].committed {
 		if old.id.next <= newEra.highWatermark {
-			continue // see addEra
+			continue // addEra has already taken it from the object store
 		}
+		// chain is a hash of a batch and all those before it, so equal chains mean equal logs up to here.
 		if index, ok := findEntry(leader.log.entries, old.base); !ok || leader.log.entries[index].chain != old.chain {
 			break
 		}

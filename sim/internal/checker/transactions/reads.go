@@ -6,6 +6,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file checks what clients read against the Ledger, the record of all transactions of a run, and against logOf,
+// the checker's model of a partition's log. The model's CommittedFrom returns the records below the high watermark,
+// whatever the outcome of their transactions. That outcome is a record's State: Open, Aborted, or Visible if the
+// transaction has committed or there is none.
+
 // CheckFetchedBatch checks a data batch in a read_committed response. dropped says that the response's
 // list of aborted transactions made the consumer discard it.
 func (l *Ledger) CheckFetchedBatch(p history.Partition, base record.Offset, dropped bool) {
@@ -76,7 +81,7 @@ func (l *Ledger) PendingOffsets(p history.Partition) (pending []*Write) {
 // PendingOffsets from before the request. The transactions of those offsets must have ended.
 func (l *Ledger) CheckNonePending(pending []*Write) {
 	for _, w := range pending {
-		// A retry may have stored a later copy, so only the first counts.
+		// A retry may have stored the same offset commit in the log again later, so only its first copy counts.
 		if w.copies[0].State == cleanup.Open {
 			l.violate(CheckOffsets, "an offset is reported as stable while another is pending: %s at %d, by %v", w.partition, w.offset, w.txn)
 		}

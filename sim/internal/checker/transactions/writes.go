@@ -11,6 +11,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file compares what the partitions store with the Ledger, the record of what the transactional clients have sent.
+// A Write is one batch or offset commit of a transaction. In the log it is open until the transaction's marker arrives,
+// and is then visible or aborted. A transaction's Grant is the producer id and epoch under which it runs.
+
 type partitionProducer struct {
 	partition history.Partition
 	id        record.ProducerID
@@ -18,8 +22,8 @@ type partitionProducer struct {
 
 // producerState is what a partition has committed of one producer id.
 type producerState struct {
-	epoch record.ProducerEpoch // the highest
-	open  []*Write             // since the last marker
+	epoch record.ProducerEpoch // the highest of its batches and markers
+	open  []*Write             // its writes since its last marker
 }
 
 // Replicated checks a batch that a high watermark has passed. A marker ends the producer's open writes in
@@ -85,8 +89,9 @@ func (w *Write) isVisible() bool { return w.hasCopyIn(cleanup.Visible) }
 // requested that, and none of its writes may be missing or aborted. It runs whenever the client
 // or a partition learns an outcome.
 func (l *Ledger) checkAtomic(t *Transaction) {
-	// Skip a transaction for which the protocol promises no atomicity (see Grant.Ambiguous), and one that
-	// is not known to have committed: its commit is unacknowledged and none of its writes is visible.
+	// Skip an Ambiguous transaction: before KIP-890, a delayed request of an earlier one in the same epoch can break
+	// its atomicity. Also skip one that is not known to have committed, because its commit is unacknowledged and none
+	// of its writes is visible.
 	if t.Ambiguous || !t.committed && !slices.ContainsFunc(t.writes, (*Write).isVisible) {
 		return
 	}

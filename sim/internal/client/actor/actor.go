@@ -4,8 +4,8 @@
 // effect, or Unknown if it may have taken effect or may still do so. The actor also reports what it
 // observes to a kafka.Watcher, which compares that with the observations of all other clients.
 //
-// Boundary (boundary.Generator) sometimes replaces an ordinary value, such as a key, a timestamp or a size limit,
-// with an extreme one.
+// When the actor builds a request, kafka.Config.Boundary sometimes replaces an ordinary value, such as a key, a
+// timestamp or a size limit, with an extreme one.
 package actor
 
 import (

@@ -15,14 +15,14 @@ type GroupDescription struct {
 	Members      map[string]MemberDescription // by id
 	Listed       bool                         // in ListGroups
 	ListedState  string                       // the state in ListGroups, if its version has one
-	Offsets      map[int32]int64              // committed, of the first topic
+	Offsets      map[int32]int64              // the committed offsets of DescribeGroup's topic, by partition
 	Assignor     string                       // KIP-848 only
 	Unreconciled string                       // describes a KIP-848 member that has not reconciled, if any
 }
 
 // MemberDescription is the description of a member.
 type MemberDescription struct {
-	// Has is the member's assignment, as numbered by a PartitionNumbering.
+	// Has is the member's assignment. A PartitionNumbering gives each partition of any topic a single number.
 	Has []int32
 	// Says is the member's metadata, as formatted by FormatMemberMetadata. It is empty for the classic
 	// protocol.

@@ -401,7 +401,8 @@ func (m *Member) instanceID() *string {
 	return &m.cfg.InstanceID
 }
 
-// commit commits the partitions that the member believes it owns.
+// commit commits the partitions of cfg.Topic (the first topic) that the member believes it owns. It may be assigned
+// partitions of other topics too, but never fetches or commits those.
 func (m *Member) commit() {
 	owned := kafka.OfFirstTopic(m.owned)
 	if len(owned) == 0 {

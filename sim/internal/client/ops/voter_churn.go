@@ -11,9 +11,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// VoterChurn changes the voters as operators do during an outage: through any node, without
-// waiting for responses, with early retries, and from stale information. Several do not
-// coordinate.
+// VoterChurn is a client that changes the quorum's voters as operators do during an outage: through any node, without
+// waiting for responses, with early retries, and from stale information. If a run has several, they do not coordinate.
+// The client acts in turns, the times at which the run's schedule calls Happen.
 type VoterChurn struct {
 	k        *kernel.Kernel
 	cluster  *kafka.Cluster
@@ -35,7 +35,7 @@ type quorumMember struct {
 	isVoter   bool
 }
 
-// minVoters is the number of voters that one client means to keep.
+// minVoters is the number of voters below which a client removes none, going by its own list of members.
 const minVoters = 2
 
 // NewVoterChurn starts a client that pauses for up to maxPause between turns.
