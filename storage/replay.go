@@ -34,7 +34,7 @@ type replay struct {
 	logs       map[LogID]*replayedLog
 	groups     int64 // journal groups applied
 	bytes      int64 // their total size
-	spares     int   // spare files found
+	spares     int   // files found that were kept for new segments to overwrite
 	hasBatches bool  // the journal has a kindBatches record
 	// extentFiles holds the names of the segments that extent records refer to. Another replay needs
 	// them, even if they no longer belong to a log.
@@ -99,7 +99,7 @@ func newReplay(s *Store, c decodedCheckpoint) *replay {
 	return r
 }
 
-// applyGroup applies one journal group.
+// applyGroup applies one journal group: the records that were committed together. Groups are numbered consecutively.
 func (r *replay) applyGroup(g journal.Group) error {
 	previous := r.currentGroup.Number
 	r.currentGroup = g

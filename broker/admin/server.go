@@ -55,7 +55,7 @@ type Addresses struct {
 	HTTP     string // pawl.http.listen
 	Registry string // pawl.registry.listen
 	Proxy    string // pawl.proxy.listen
-	// HTTPFallback takes a free port on loopback if HTTP is in use.
+	// HTTPFallback makes Start use a free port on loopback if the address in HTTP is already in use.
 	HTTPFallback bool
 }
 
@@ -64,7 +64,7 @@ type Servers struct {
 	// Addresses has the ports that were bound.
 	Addresses
 
-	site    *site // nil if all listeners are off
+	site    *site // the TLS settings, logins and quota that the servers share; nil if all listeners are off
 	servers []*http.Server
 }
 
@@ -127,8 +127,9 @@ func (s *Servers) listen(kind listenerKind, addr *string, handler http.Handler) 
 	return nil
 }
 
-// Drain stops the registry and the proxy, and waits briefly for their requests to complete. Call it before
-// the broker's Shutdown, so that consumer instances can leave their groups. Probes are served until Close.
+// Drain stops the registry and the proxy, and waits briefly for their requests to complete. Call it before the
+// broker's Shutdown, so that the proxy's consumers can leave their groups. The main HTTP server keeps serving the
+// health probes /live and /ready until Close.
 func (s *Servers) Drain() {
 	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()

@@ -15,17 +15,17 @@ import (
 	"github.com/pawlbroker/pawl/broker/standalone"
 )
 
-// site is what the HTTP listeners of one node share.
+// site is the state that a node's HTTP listeners share: the console's, the schema registry's and the proxy's.
 type site struct {
 	broker  *standalone.Broker
 	cfg     Config
 	log     *slog.Logger
-	tls     *tls.Config // nil without Config.TLS
-	guard   *access.Guard
-	quota   *access.RequestQuota
+	tls     *tls.Config          // nil without Config.TLS
+	guard   *access.Guard        // identifies the callers
+	quota   *access.RequestQuota // applies request_percentage to the registry and the proxy
 	metrics metrics.Services
 
-	schemaService *schemas.Service // see schemas
+	schemaService *schemas.Service // the client of the schema registry; the method schemas creates it on first use
 
 	// closers are called by close. Handlers add to them while they are built.
 	closers   []func()

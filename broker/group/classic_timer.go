@@ -146,6 +146,7 @@ type emptyClassicCheck struct{}
 func (s *Shard) emptyCheckInterval() time.Duration { return max(s.cfg.RetentionCheck, time.Second) }
 
 func (emptyClassicCheck) fire(s *Shard, at Moment, out *Out) {
+	// Like the expiry of offsets, this check is rescheduled while the node cannot trust its wall clock.
 	if s.postponeIfClockUnverified(emptyClassicCheck{}, at) {
 		return
 	}

@@ -8,10 +8,11 @@ import (
 	"github.com/pawlbroker/pawl/broker/group/internal/reconcile"
 )
 
-// This file applies the records of consumer groups to the shard. A group has a record for its epoch
-// (groupEpochKey), for the epoch of its target assignment (targetEpochKey), and for each resolved regular
-// expression (regexKey). A member has three: its metadata (memberMetadataKey), its target assignment
-// (targetAssignmentKey), and its epoch and current assignment (currentAssignmentKey).
+// This file applies the records of consumer groups to the shard. A group has a record for its epoch (groupEpochKey),
+// for the epoch of its target assignment (targetEpochKey), and for each resolved regular expression (regexKey). A
+// member has three: its metadata (memberMetadataKey), its target assignment (targetAssignmentKey), and its epoch and
+// current assignment (currentAssignmentKey). In a key, kind is one of these constants, and name is the member id or
+// the regular expression.
 
 // replay applies a record to the state of its own key only, so that the result depends on
 // nothing but the last record of each key. A group or member exists while any of its keys

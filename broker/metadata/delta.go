@@ -12,14 +12,15 @@ type Delta struct {
 	Configured []*Topic     // existing topics whose configs changed
 	Partitions []*Partition // new or changed, including those of created topics; sorted by topic id and index
 	Brokers    []NodeID     // registered, changed or unregistered; sorted
-	// BrokerConfigs lists the brokers whose configs were altered, sorted. It may include
-	// EveryBroker and ControllerStaticConfig.
+	// BrokerConfigs lists the brokers whose configs were altered, sorted. It may include EveryBroker and
+	// ControllerStaticConfig, the pseudo ids under which cluster-wide configs are stored.
 	BrokerConfigs []NodeID
 	// LogDirs lists the nodes whose directories have changed in number or state, sorted.
 	LogDirs []NodeID
 	// ReplicaDirs names the replicas whose directory has changed, possibly more than once.
 	ReplicaDirs []*ReplicaDir
-	// RemoteLogs lists the remote logs that are new or changed, sorted by topic id and index.
+	// RemoteLogs lists the new or changed states of tiered partitions in the object store, sorted by topic id and
+	// index.
 	RemoteLogs []*RemoteLog
 	// FeatureLevel is the new level if it was raised, and otherwise zero.
 	FeatureLevel FeatureLevel

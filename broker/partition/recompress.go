@@ -18,9 +18,9 @@ var errStopping = fmt.Errorf("%w: the broker is stopping", replica.ErrNotLeader)
 // recompressor converts produced batches to their topic's compression.type. Its queues also hold the
 // batches that schemaValidator is checking.
 //
-// This precedes every check of producer state, so to idempotence and transactions it
-// is only a delay in the network. Jobs finish in any order, but a partition's batches
-// go on in the order of their arrival, including those that needed no job.
+// A batch passes through these queues before any check of producer state, so for idempotence and transactions the
+// wait is like a delay in the network. Conversions run as jobs, which finish in any order. A partition's batches
+// still leave its queue in the order of their arrival, including those that needed no job.
 type recompressor struct {
 	table   *Table
 	queues  map[*Partition][]*recompression // by arrival; an empty queue is deleted
@@ -30,7 +30,7 @@ type recompressor struct {
 // A recompression is a batch in a partition's queue.
 type recompression struct {
 	queuedBatch
-	running    bool  // its job has no result yet
+	running    bool  // the job that converts it has no result yet
 	validating bool  // schemaValidator has no result yet
 	err        error // why the batch is rejected
 }
@@ -48,8 +48,9 @@ func storedCodec(c *metadata.TopicConfig, b record.Batch) int8 {
 	return id
 }
 
-// enqueue takes a batch that needs another codec or schema validation, or must wait for one that does, and
-// reports whether it did.
+// enqueue queues a produced batch if it needs another codec or schema validation, or if earlier batches of its
+// partition are queued. Otherwise it returns false, and the caller goes on with the batch. slot is the place for the
+// batch's result in its Produce request.
 func (rc *recompressor) enqueue(p *Partition, slot produceSlot, data wire.ProduceEntry, at Moment, out *Out) bool {
 	t, cfg, r := rc.table, &p.topic.Config, slot.request
 	target := storedCodec(cfg, data.Batch)
@@ -146,7 +147,7 @@ func (rc *recompressor) advance(p *Partition, at Moment, out *Out) {
 		if b.err != nil || b.slot.request.completed { // completed means that the request has timed out
 			h.rejectQueued(p, b.queuedBatch, b.err, at, out)
 		} else {
-			const verified = false // by the transaction coordinator
+			const verified = false // the transaction coordinator has not been asked about the batch yet
 			h.resumeQueued(p, b.queuedBatch, verified, at, out)
 		}
 		h.unpin(b.slot.batchPin(), out)

@@ -11,13 +11,16 @@ import (
 // A quorum that has lost its majority for good is rebuilt offline from one member's log, like
 // etcd's --force-new-cluster. The result is another quorum with that member as its only voter.
 //
-// A quorum's id normally is that of its founder. A rebuilt quorum's id has the time of the
-// rebuild in place of the incarnation, and one of the highest node ids. Every message carries
-// the id, so a node can tell that its own quorum has been superseded, and an older release
-// ignores the messages like those of any other quorum.
+// A quorum's id normally is the raft id of the node that bootstrapped it. A raft id has two parts: a node id, and an
+// incarnation, which identifies the node's data directory. In the id of a rebuilt quorum, the node id is one of the
+// highest possible, which marks the quorum as rebuilt. The incarnation is replaced by the generation, a number that
+// the caller derives from the time of the rebuild.
+//
+// Every message carries the quorum's id, so a node can tell that its own quorum has been superseded. An older release
+// ignores such messages like those of any other quorum.
 
-// firstRebuiltNode is the lowest node id in the id of a rebuilt quorum. The survivor's id is
-// added to it, so that two nodes that are rebuilt at the same time form different quorums.
+// firstRebuiltNode is the lowest node id in the id of a rebuilt quorum. The surviving node's id is added to it, so
+// that two nodes that are rebuilt at the same time form different quorums.
 const firstRebuiltNode = math.MaxInt32 - math.MaxUint16
 
 // ID identifies a quorum. It is 0 for a node that belongs to none.
@@ -110,15 +113,16 @@ func (s *SavedLog) IsVoter() bool { return s.members.isVoter(s.id) }
 // voters can be expected to have reached.
 const rebuildGap = 1 << 20
 
-// Rebuild returns the records of a quorum whose only voter is this node, and whose log is a
-// snapshot with data. The generation must be greater than that of s.Quorum, and below 2^31.
-// The former voters vote again when they join. A former observer then hands over to them.
+// Rebuild returns the records of a quorum whose only voter is this node, and whose log is a snapshot with data. The
+// generation must be greater than that of s.Quorum, and below 2^31. The former voters vote again when they join. If
+// this node was an observer, it then becomes one again.
 func (s *SavedLog) Rebuild(generation uint32, data []byte) [][]byte {
 	quorumID := raftID(firstRebuiltNode+s.Node%(math.MaxUint16+1), generation)
 	ms := initialMembership(quorumID, []uint64{s.id})
 	ms.roles = s.members.roles
-	// Give a role to each former voter and to this node, unless it has one. Former voters get the voter role.
-	// If this node was not one it gets the observer role, so that it is demoted once others vote.
+	// A role says whether a node should be a voter or an observer. Give one to each former voter and to this node,
+	// unless it has one. Former voters get the voter role. If this node was not one it gets the observer role, so
+	// that it is demoted once others vote.
 	for _, n := range append([]NodeID{s.Node}, s.Voters...) {
 		if _, assigned := ms.assignedRole(n); !assigned {
 			r := role{node: n, voter: slices.Contains(s.Voters, n)}

@@ -57,7 +57,8 @@ func (p *Peer) configurePlaintextControllers(s settings, mixed bool, o Options) 
 	return nil
 }
 
-// addPlaintextSources parses pawl.peer.plaintext.sources. A single address becomes a range of one.
+// addPlaintextSources parses pawl.peer.plaintext.sources, the IP ranges from which plaintext connections are accepted
+// besides the controllers' own addresses. A single address becomes a range of one.
 func (p *Peer) addPlaintextSources(s settings) error {
 	for _, source := range s.getList(plaintextSourcesKey) {
 		prefix, err := netip.ParsePrefix(source)

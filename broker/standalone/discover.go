@@ -20,6 +20,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// This file lets a new node find its cluster. The node probes the peer listeners of the controllers that it is
+// configured with. Each responds with a hello, the handshake message that has its node id, address and cluster id.
+
 const (
 	probeTimeout      = 3 * time.Second
 	minProbeBackoff   = 50 * time.Millisecond
@@ -147,7 +150,8 @@ func probeAll(ctx context.Context, servers []string, peer *security.Peer) ([]*wi
 func probe(ctx context.Context, addr string, peer *security.Peer) (*wire.PeerHello, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	var system *Machine // bootstrap servers are never in memory
+	// A nil Machine uses the operating system's sockets. Bootstrap servers are never on an in-memory network.
+	var system *Machine
 	conn, err := system.dialPeer(ctx, addr, peer)
 	if err != nil {
 		return nil, err

@@ -32,8 +32,8 @@ const (
 
 	// smallFrameBytes is the largest frame whose Cost includes its Growth.
 	smallFrameBytes = 4 << 10 // bytes
-	// requestCost covers a request's fixed overhead: its structs, its slot in the Order and
-	// its response.
+	// requestCost covers a request's fixed overhead: its structs, its slot in the connection's queue of responses
+	// (Order) and its response.
 	requestCost = 1 << 10 // bytes
 	// plainGrowth bounds the decoded bytes per byte of a plain frame. In the worst case, kmsg decodes two
 	// bytes of the frame into a struct of 64.

@@ -16,7 +16,8 @@ import (
 // Source: KIP-110.
 const produceZstdVersion = 7
 
-// checkProduce validates the batch of each partition and moves it out of the request.
+// checkProduce validates the batch of each partition and moves it out of the request. A request with the Restore tag
+// comes from the restore of a backup. It must have a single partition, which may have several batches.
 func checkProduce(req *kmsg.ProduceRequest, maxDecompressed int) []ProduceEntry {
 	n := 0
 	for i := range req.Topics {
@@ -45,6 +46,7 @@ func checkProduce(req *kmsg.ProduceRequest, maxDecompressed int) []ProduceEntry 
 // its CRC, then the decompressed records. codec.Validate also corrects a wrong max timestamp in the batch
 // header, in place.
 func checkRecords(records []byte, version int16, maxDecompressed int) ProduceEntry {
+	// Unframed makes the node report this error ahead of others, such as invalid acks.
 	if err := checkFraming(records, version); err != nil {
 		return ProduceEntry{Err: err, Unframed: true}
 	}

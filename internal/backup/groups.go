@@ -27,7 +27,8 @@ type groupOffset struct {
 	Offset
 }
 
-// readOffsets returns the start offsets of all share groups, or the committed offsets of all other groups.
+// readOffsets returns the start offsets of all share groups, or the committed offsets of all other groups. It reads
+// each shard, that is, each partition of __consumer_offsets, from its leader.
 func (c *client) readOffsets(topo *topology, share bool) ([]groupOffset, error) {
 	coordinators := topo.leadersOf(metadata.ConsumerOffsets)
 	byShard := make([][]groupOffset, len(coordinators))
@@ -123,8 +124,9 @@ func (c *client) readStartOffsets(node int32, groups []string) (offsets []groupO
 	return offsets, nil
 }
 
-// collectGroups returns the groups of a manifest that has its topics. It drops the offsets of other topics. An offset
-// beyond the end of its partition, which an administrator or an unclean election can cause, is lowered to that.
+// collectGroups builds the list of groups for the backup's manifest m, in which the topics must already be filled in.
+// It drops the offsets of topics that m lacks. An offset beyond the end of its partition, which an administrator or
+// an unclean election can cause, is lowered to that end.
 func collectGroups(m *Manifest, offsets []groupOffset, settings map[string]resourceSettings) (groups []Group) {
 	byName, byID := map[string]*Topic{}, map[string]*Topic{}
 	for i := range m.Topics {
@@ -163,7 +165,7 @@ func collectGroups(m *Manifest, offsets []groupOffset, settings map[string]resou
 	return groups
 }
 
-// findCoordinator also creates the coordinator's topic.
+// findCoordinator returns a group's coordinator. The request also creates __consumer_offsets if that is missing.
 func (c *client) findCoordinator(group string) (node int32, err error) {
 	resp, err := send[*kmsg.FindCoordinatorResponse](c, c.node, &kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{group}})
 	if err != nil {

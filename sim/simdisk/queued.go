@@ -1,7 +1,9 @@
 package simdisk
 
 // This file models sendfile, which queues a file's cached pages on a socket without copying them. Until they are
-// sent, a write to those pages changes what the other side receives.
+// sent, a write to those pages changes what the other side receives. That is a risk when the broker reuses the file
+// of a deleted segment, by renaming and overwriting it, and the model detects such writes. It measures time in calls
+// to the file system (Stats.Calls).
 
 import (
 	"slices"
@@ -46,7 +48,8 @@ func (d *Disk) checkQueued(f *file, pos, n int64) {
 	}
 }
 
-// PrepareOverwrite implements vfs.Overwriter. With evict, it fails while a socket holds bytes of the file.
+// PrepareOverwrite implements vfs.Overwriter, which checks that a file may be reused. evict asks to drop the file's
+// pages from the page cache, and that fails while a socket holds bytes of the file.
 func (d *Disk) PrepareOverwrite(name string, evict bool) error {
 	if err := d.beginCall(); err != nil {
 		return err

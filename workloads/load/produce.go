@@ -19,7 +19,8 @@ const maxCoalescedBytes = 64 << 10
 // timestampInterval is how often a producer gives its batch the current time. That takes a new CRC.
 const timestampInterval = 50 * time.Millisecond
 
-// Produce sends one pre-encoded batch per request, to the partitions in round-robin order.
+// Produce generates and measures produce load. Every request carries the same pre-encoded batch, to the partitions in
+// round-robin order.
 func Produce(ctx context.Context, cfg Config) (Result, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -45,7 +46,8 @@ func Produce(ctx context.Context, cfg Config) (Result, error) {
 	})
 }
 
-// producer is the driver for Produce requests.
+// producer implements driver: it generates the Produce requests of one connection and reads their responses. runRaw
+// calls send and receive so as to keep Config.Depth requests in flight.
 type producer struct {
 	conn           *brokerConn
 	roundRobin     roundRobin

@@ -5,9 +5,13 @@
 // has these parts:
 //
 //	leader     one for each tiered partition that the node leads: uploads, manifests and retention
-//	committer  proposals of the leaders to the controller
+//	committer  proposals of the leaders' changes to the controller, which records them in the metadata
+//	uploader   scheduling of the leaders' uploads, within the node's limits
 //	Reader     cached reads of objects
 //	sweeper    deletion of objects that are no longer needed
+//
+// A partition's remote log is the list of its objects in the metadata. A data object holds record batches, and a
+// manifest is an object that lists older ones, which keeps the metadata small.
 package tier
 
 import (
@@ -41,7 +45,7 @@ type LocalLog struct {
 	Settled bool
 	// SpaceLow says that some replica is short of disk space.
 	SpaceLow bool
-	// MetadataRecent says that Config is up to date, so that records may be deleted by it.
+	// MetadataRecent says that the topic's Config is up to date, so that its retention settings may be applied.
 	MetadataRecent bool
 }
 
@@ -86,7 +90,7 @@ type Task interface {
 type Stats struct {
 	UploadedObjects, UploadedBytes int64 // data objects and their batches
 	UploadFailures                 int64
-	AdoptedObjects                 int64
+	AdoptedObjects                 int64 // found in the store, and committed as if the leader had uploaded them
 	DeletedObjects                 int64
 	ChunkHits, ChunkLoads          int64 // reads from the cache, and chunks that were loaded into it
 	LoadedBytes                    int64
@@ -107,7 +111,7 @@ type Manager struct {
 	at       component.Moment
 
 	leaders map[storage.LogID]*leader
-	due     []*leader                // need to advance
+	due     []*leader                // added by leader.touch; the next Flush advances them
 	timers  clock.Deadlines[*leader] // may have obsolete entries, which only cause an extra advance
 	uploads uploader
 	commits committer

@@ -13,8 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// This file detects the end of a partition for `pawl consume --until-end` when its last offsets have no
-// record to deliver.
+// This file detects the end of a partition for `pawl consume --until-end` when its last offsets have no record to
+// deliver. printer.endOffsets holds the end offsets of the partitions that are not finished, so the command is done
+// when that map is empty.
 
 const (
 	// endCheckAfter is how long --until-end waits for a record before it checks

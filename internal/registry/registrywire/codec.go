@@ -197,7 +197,9 @@ func (c *coder) state(s *SubjectState) {
 }
 
 func (c *coder) request(r *Request) {
-	op := []byte{byte(r.Op)} // exactly one byte, because OpOf decides the authorization
+	// The operation is exactly one byte, not a varint. A request is authorized by what OpOf reads from its first
+	// byte, so decoding must yield the same operation.
+	op := []byte{byte(r.Op)}
 	c.fixed(op)
 	if c.decoding {
 		r.Op = Op(op[0])

@@ -35,10 +35,12 @@ func (s *avroSchema) Decode(payload []byte, maxBytes int) ([]byte, error) {
 	return d.out, nil
 }
 
-// decoder reads Avro's binary encoding, and prints Avro's JSON encoding if printing is set.
+// decoder reads Avro's binary encoding, and prints Avro's JSON encoding if printing is set. It follows the schema, in
+// which each node is a type. Its methods return nil, or a mismatch that says why and where the payload does not fit
+// that type.
 type decoder struct {
 	rest       []byte
-	valuesLeft int
+	valuesLeft int // how many more values the payload may hold
 
 	printing bool
 	out      []byte
@@ -90,14 +92,14 @@ func (d *decoder) value(n *node, depth int) *mismatch {
 	if m != nil {
 		return m
 	}
-	return d.reserve(0)
+	return d.reserve(0) // fails if this value has taken the output beyond its limit
 }
 
 // reserve fails if the output has no room for that many more bytes.
 func (d *decoder) reserve(bytes int) *mismatch {
 	if d.printing && len(d.out)+bytes > d.maxBytes {
 		d.tooLong = true
-		return &mismatch{}
+		return &mismatch{} // only ends the decoding; Decode reports tooLong instead
 	}
 	return nil
 }
@@ -144,7 +146,7 @@ func (d *decoder) long() (int64, *mismatch) {
 	return i, nil
 }
 
-// index reads the position of a symbol or a branch.
+// index reads the position of an enum's symbol or a union's branch.
 func (d *decoder) index(n *node, count int) (int, *mismatch) {
 	i, m := d.long()
 	if m == nil && (i < 0 || i >= int64(count)) {
@@ -219,7 +221,7 @@ func (d *decoder) string() ([]byte, *mismatch) {
 	return b, nil
 }
 
-// bytes prints each byte as the code point of that number.
+// bytes reads a value of type bytes or fixed. Its JSON form is a string with one code point, 0 to 255, per byte.
 func (d *decoder) bytes(n *node) *mismatch {
 	var length int64
 	var m *mismatch

@@ -12,16 +12,18 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// verify checks that abandoned transactions end without a client's help, that every id can
-// commit again, and that consumers and processors have exactly the committed records.
+// verify runs the final checks of the transaction workload, after the faults have ended. Abandoned transactions must
+// end without a client's help, and every transactional id must be able to commit again. Consumers and processors (the
+// consume-transform-produce clients) must have exactly the committed records. The checks are skipped if the run has
+// already failed, or if faults have destroyed more than the cluster can repair (LivenessWaived).
 func (w *txnWorkload) verify() {
 	s := w.set
 	cfg := s.Config.Transactions
 	if s.LivenessWaived() || s.Check.Newest().FeatureLevel() < metadata.LevelTransactions {
 		return
 	}
-	// The clients below get new connections, which wait for liveness.ClientTimeout. The timeout within their
-	// requests must be shorter.
+	// The clients below get new connections, which give up on a response after liveness.ClientTimeout. The timeout
+	// that they put in their requests must be shorter.
 	w.load.Timeout = liveness.ClientTimeout / 2
 	w.await(transactions.CheckEnds, w.describeOpenTransaction)
 	w.runWithoutFaults()
@@ -35,10 +37,13 @@ func (w *txnWorkload) verify() {
 	}
 	w.await(transactions.CheckEnds, w.describeOpenTransaction)
 
+	// The auditor compares the processors' output with their committed offsets.
 	if cfg.Processors > 0 {
 		w.awaitClient(transactions.CheckOffsets, "the offsets do not become stable", w.load.StartOutputAuditor())
 	}
-	if !s.Check.Rotten { // corruption may make a log unreadable
+	// The scanner reads every partition to its last stable offset. That may be impossible if the disk of a running
+	// node was corrupted (Rotten).
+	if !s.Check.Rotten {
 		w.awaitClient(transactions.CheckLastStable, "a consumer does not reach the end", w.load.StartScanner())
 	}
 	// All ids are idle now, so all must expire, unless a clock fault may delay that.
@@ -60,7 +65,8 @@ func (w *txnWorkload) runWithoutFaults() {
 	w.set.RunUntil(cluster.HealLimit, func() bool { return allIdle(clients) })
 }
 
-// await reports a violation of check if pending does not return "" in time.
+// await runs the simulation until pending, which describes what is still outstanding, returns "". If that takes too
+// long, it reports the description as a violation of check.
 func (w *txnWorkload) await(check string, pending func() string) {
 	if what := w.set.Poll(cluster.HealLimit, pending); what != "" {
 		w.violate(check, "%s", what)

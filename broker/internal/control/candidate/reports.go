@@ -8,8 +8,8 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 )
 
-// Reports is the active controller's volatile record of the candidates' logs. The zero
-// value is empty.
+// Reports holds what brokers have said in their heartbeats about their logs of leaderless partitions. The active
+// controller keeps it in memory, and compares the logs to choose leaders. The zero value is empty.
 type Reports struct {
 	byNode map[metadata.NodeID]*report
 }
@@ -22,13 +22,13 @@ type report struct {
 	evaluated bool                  // ReadyElections has evaluated this report
 }
 
-// Candidate is a replica with its log.
+// Candidate is an eligible leader replica that has restarted, with the log that it has reported.
 type Candidate struct {
 	Node metadata.NodeID
 	Log
 }
 
-// Election is the outcome of a comparison.
+// Election is the outcome of comparing the candidates of one partition.
 type Election struct {
 	Partition *metadata.Partition
 	// Best has the most advanced logs, which are equal, in the order of the replicas.

@@ -16,7 +16,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// Tagged fields that brokers add to their requests.
+// Tagged fields that brokers add to their requests. They are on different structures, so they can have the same
+// number.
 const (
 	// tagDecision, on a marker, carries record.Marker.Decision: the offset after the Prepare record.
 	// With it the leader can tell a delayed duplicate from a new marker.
@@ -81,8 +82,9 @@ func (r partitionResults) errorFor(p Partition) error {
 	return cmp.Or(r.err, errNoResult)
 }
 
-// markerRequest returns the request that ends e's transaction in the given partitions. e must be in a
-// Prepare state, so that e.offset is the offset of its Prepare record.
+// markerRequest returns the request that ends a transaction in the given partitions. e is the state of its
+// transactional id. That must be PrepareCommit or PrepareAbort, so that e.offset is the offset of the Prepare record
+// in __transaction_state.
 func (s *shard) markerRequest(e *entry, partitions []Partition) *kmsg.WriteTxnMarkersRequest {
 	m := kmsg.WriteTxnMarkersRequestMarker{
 		ProducerID: int64(e.current.ID), ProducerEpoch: int16(e.current.Epoch), Committed: e.status == prepareCommit,

@@ -7,8 +7,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// timeouts holds operations that end once: by their result or at a deadline. The zero
-// value is empty.
+// timeouts holds the deadlines of pending operations, such as requests to other nodes. Each operation ends exactly
+// once: either its result arrives and cancels the timeout, or Wake expires it. The zero value is empty.
 type timeouts struct {
 	lastID  uint64
 	pending map[uint64]timeout
@@ -20,8 +20,8 @@ type timeout struct {
 	expire   func()
 }
 
-// startTimeout schedules expire. The returned function cancels it, and reports whether that was
-// in time.
+// startTimeout makes Wake call expire at the deadline. The returned function cancels that. It reports false if the
+// timeout has already expired or been canceled.
 func (t *timeouts) startTimeout(deadline clock.Instant, expire func()) (stop func() bool) {
 	if t.pending == nil {
 		t.pending = map[uint64]timeout{}

@@ -14,7 +14,8 @@ type Interval struct {
 	halfWidth float64
 }
 
-// Estimate is a metric's mean over the seeds. Its interval is cut off at the values that the metric can have.
+// Estimate is a metric's mean over the seeds, for one variant: one of the combinations of settings that are being
+// compared. Its interval is cut off at the values that the metric can have.
 type Estimate struct {
 	Interval
 	// Samples has the metric's value for each of Result.Seeds.

@@ -6,9 +6,10 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// This file decides whether the controller may fence a broker yet. Each heartbeat response to an unfenced broker grants
-// it a lease. Fencing must wait until the last lease has expired, and needs a cause: silence for the session timeout,
-// which grows with the recent gaps between heartbeats, or an event such as a closed connection.
+// This file has the model with which the simulator checks that the controller fences no broker too early. Each
+// heartbeat response to an unfenced broker grants it a lease. Fencing must wait until the last lease has expired, and
+// needs a cause: silence for the session timeout, which grows with the recent gaps between heartbeats, or an event
+// such as a closed connection.
 
 // leaseGrace is how long after a heartbeat response the controller does not fence the broker.
 const leaseGrace = 550 * time.Millisecond
@@ -23,13 +24,15 @@ type session struct {
 	// peak is the longest recent gap between heartbeats. It decays faster than the controller's.
 	peak time.Duration
 
-	// Heartbeats are numbered from 1. A lease for one proves that no earlier cause has led to a fencing.
-	heartbeats int
+	// Heartbeats are numbered from 1, to order leases and causes for fencing. A cause stops counting once a later
+	// heartbeat has been granted a lease, since the controller evidently did not act on it.
+	heartbeats int // the number of the latest heartbeat
 	granted    int // the latest heartbeat that has got a lease
 	causeAfter int // the latest heartbeat after which there was a cause for fencing, or -1
 }
 
-// timeout returns the least silence after which the broker may be fenced.
+// timeout returns the least silence after which the broker may be fenced. The factor 7/5 is a little below the
+// controller's 3/2 (package accrual), so that the result is a lower bound.
 func (s *session) timeout() time.Duration { return min(max(s.minTimeout, s.peak*7/5), s.maxTimeout) }
 
 // heartbeat records a heartbeat and returns its number.

@@ -36,8 +36,8 @@ type History struct {
 	Violate func(check, format string, args ...any)
 
 	calls    []*Call
-	position int64
-	meanings map[int32]Content // by id
+	position int64             // counts the starts and ends of calls
+	meanings map[int32]Content // the schema that each id has stood for in the results so far
 }
 
 // Begin records the start of a call. Its outcome is unknown until Complete or Discard.
@@ -53,8 +53,8 @@ func (h *History) Discard(c *Call) {
 	h.calls = slices.DeleteFunc(h.calls, func(other *Call) bool { return other == c })
 }
 
-// Complete records the result of a call. It checks at once that an id keeps its meaning, which holds even for a stale
-// read.
+// Complete records the result of a call. It checks at once that a schema id always stands for the same schema, which
+// holds even for a stale read.
 func (h *History) Complete(c *Call, result Result) {
 	h.position++
 	c.result, c.end = result, h.position
@@ -81,6 +81,7 @@ func (h *History) Unresolved() (n int) {
 	return n
 }
 
+// noteCoverage marks the coverage points of rare outcomes that the simulations must reach. It checks nothing.
 func (h *History) noteCoverage(c *Call) {
 	competes := func(other *Call) bool {
 		return other.op.Kind == Register && other.op.Subject == c.op.Subject && other.op.Schema != c.op.Schema &&

@@ -6,9 +6,12 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// This file searches for an order of the calls in which the model gives their results. A write with an unknown outcome
-// may take effect at any time after its start, or never. To express "never", the history gets an extra operation after
-// all completed calls, and whatever Porcupine orders after it is accepted without effect.
+// This file checks that the clients' calls to the schema registry are linearizable. It uses Porcupine to search for
+// an order of the calls in which the model, a sequential registry (model.go), gives the same results.
+//
+// A call with an unknown outcome has the end time never. If it is a read, it is left out. If it is a write, it may
+// take effect at any time after its start, or not at all. To express the latter, the history gets an extra operation
+// after all completed calls, and whatever Porcupine orders after that is accepted without effect.
 
 // maxSteps bounds the search. Unlike a timeout, it gives the same verdict on every machine.
 const maxSteps = 100_000
@@ -17,15 +20,15 @@ const maxSteps = 100_000
 type state struct {
 	model
 	depth int // the calls linearized so far
-	// ended is set after all completed calls. The writes that remain are those that never took effect.
+	// ended is set once the extra operation is linearized. The writes that remain are those that never took effect.
 	ended bool
 }
 
 // search looks for a linearization, and remembers the call that has blocked its longest attempt.
 type search struct {
 	stepsLeft int
-	depth     int
-	blocked   *Call
+	depth     int    // the number of calls that the longest attempt has linearized
+	blocked   *Call  // the next call of that attempt, whose result the model does not give
 	blockedBy Result // what the model returns instead
 }
 
@@ -35,7 +38,7 @@ func (h *History) Check() (decided bool) { return h.checkWithin(maxSteps) }
 
 func (h *History) checkWithin(steps int) (decided bool) {
 	end := h.position + 1
-	operations := []porcupine.Operation{{Call: end, Return: end}}
+	operations := []porcupine.Operation{{Call: end, Return: end}} // the extra operation, which has no Input
 	for _, c := range h.calls {
 		if c.end != never || c.op.IsWrite() {
 			operations = append(operations, porcupine.Operation{Input: c, Call: c.start, Return: c.end})

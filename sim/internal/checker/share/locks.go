@@ -7,12 +7,20 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file checks the records that a ShareFetch response acquires for a member of a share group (KIP-932): no other
+// lock may be in force on them, they must not be finished, and their delivery counts must grow. It uses these terms:
+//   - An Exchange is a request that a node is handling. x.began is when it arrived.
+//   - A stateEpoch is the checker's model of a share partition from one reset of its offsets to the next.
+//   - A leader is a broker process in one leader epoch and one state epoch. Locks do not outlive it.
+//   - A record's state is stored once the share coordinator has it. The record is confirmed once an acknowledgement
+//     that accepts or rejects it has succeeded.
+
 // lock is an acquisition lock that a member certainly holds, until it acknowledges the record, its session ends or
 // the lock expires. The zero value is no lock.
 type lock struct {
 	session *session
-	ends    int // session.ends when the lock was granted; a later increase ends the lock
-	by      leader
+	ends    int    // session.ends when the lock was granted; a later increase ends the lock
+	by      leader // the leader that granted it
 	// expires is the earliest time at which the lock may expire, by its leader's clock.
 	expires clock.Instant
 }
@@ -27,7 +35,8 @@ func (p *partition) newLock(s *session, by leader, at clock.Instant) lock {
 	return lock{session: s, ends: s.ends, by: by, expires: at.Add(p.group.minLockDuration)}
 }
 
-// checkAcquired checks the offsets that a fetch has acquired in a partition, and records their locks.
+// checkAcquired checks the offsets that a fetch has acquired in a partition, and records their locks. end is the
+// node's status when it responded.
 func (c *Checker) checkAcquired(x *Exchange, end NodeStatus, p *partition, ranges []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord) {
 	next := int64(0)
 	for _, r := range ranges {
@@ -42,7 +51,8 @@ func (c *Checker) checkAcquired(x *Exchange, end NodeStatus, p *partition, range
 		return
 	}
 	e, by := end.leaderOf(p)
-	// A state epoch's last write leaves no trace if the coordinator stores it in one record with the reset.
+	// The leader must store a start offset before it delivers records. A state epoch that has ended is exempt: the
+	// coordinator may have stored its last write in one record with the reset, so that the checker never saw it.
 	if e == nil || e.initial == noOffset && e.endedAt == 0 {
 		c.host.Violate(CheckStartOffset, "records are delivered before a start offset is stored: %v", p)
 		return
@@ -73,7 +83,7 @@ type delivery struct {
 // before its request arrived.
 func (c *Checker) checkRedelivery(x *Exchange, p *partition, e *stateEpoch, by leader, offset record.Offset, count int16) {
 	r := e.record(offset)
-	// A deposed leader cannot know what its successors have stored.
+	// The leader must know the stored state if that predates the request, and was not stored by a later leader.
 	knowsStored := r.storedAt < x.began && r.storedBy <= by.epoch
 	switch {
 	case r.confirmedAt != 0 && r.confirmedAt < x.began:

@@ -27,7 +27,8 @@ type TieredTopic struct {
 const sameAsTotal = -2
 
 // DrawTieringConfigs returns random settings that enable tiered storage for a topic, whose other settings are in
-// configs. To be valid, the local retention is at most the total retention, and the copy lag at most the local retention.
+// configs. To be valid, the local retention is at most the total retention, and the copy lag at most the local
+// retention. The copy lag delays the upload of a sealed segment, and a lag of -1 stands for the local retention.
 func DrawTieringConfigs(rng *rand.Rand, configs map[string]string) map[string]string {
 	drawn := map[string]string{"remote.storage.enable": "true", "remote.log.copy.disable": "false"}
 	draw := func(unit string, localRetentions, copyLags []int64) {
@@ -140,7 +141,7 @@ func (w *Workload) StartTierLister(cluster *kafka.Cluster, turns *schedule.Turns
 		t := topics[c.rng.IntN(len(topics))]
 		p := history.Partition{Topic: t.Name, Index: c.rng.Int32N(t.Partitions)}
 		target := targets[c.rng.IntN(len(targets))]
-		knownStart := c.Watcher.Begins(p)
+		knownStart := c.Watcher.Begins(p) // the highest log start offset that any client has seen
 		c.sendToLeader("list the tiers of", p, kafka.ListOffsetsRequest(p, target, -1), func(resp kmsg.Response) {
 			got := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
 			switch offset := record.Offset(got.Offset); {

@@ -58,7 +58,8 @@ type TopicChurn struct {
 	Again int64
 }
 
-// The values of the byName argument of retry and handleError.
+// The values of the byName argument of retry and handleError. A request that arrives late is harmful only if it
+// changes the topic and identifies it by name.
 const (
 	harmlessIfLate = false
 	harmfulIfLate  = true // the request could change the next topic of that name

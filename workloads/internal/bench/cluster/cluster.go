@@ -1,7 +1,7 @@
 //go:build linux
 
-// Package cluster runs pawl, Apache Kafka or the null broker on loopback for a
-// benchmark, and meters its processes.
+// Package cluster runs pawl, Apache Kafka or the null broker (a minimal Kafka-protocol server) on loopback for a
+// benchmark, and measures the resource use of its processes.
 package cluster
 
 import (
@@ -96,8 +96,8 @@ func (n *Node) start() error {
 	return err
 }
 
-// Restart kills all nodes and starts them again. It returns when they were started, and does not wait until they
-// serve.
+// Restart kills all nodes and starts them again. It returns the time at which they were started, and does not wait
+// until they serve.
 func (c *Cluster) Restart() (started time.Time, err error) {
 	for _, n := range c.Nodes {
 		n.process.Kill()

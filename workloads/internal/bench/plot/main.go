@@ -33,7 +33,7 @@ var styles = []struct {
 }{
 	{results.Pawl, "pawl", color.RGBA{0, 114, 178, 255}},
 	{results.Kafka, "Kafka", color.RGBA{213, 94, 0, 255}},
-	{results.Baseline, "baseline", color.Gray{150}},
+	{results.Baseline, "baseline", color.Gray{150}}, // another build of pawl
 }
 
 func main() {
@@ -95,7 +95,8 @@ func run(out string, files []string, withBaseline, throughput bool) error {
 // nines spreads the tail over the axis: 90 is 1, 99 is 2 and 99.9 is 3.
 func nines(percentile float64) float64 { return -math.Log10(1 - percentile/100) }
 
-// newPanel plots the latency distributions of one row. It returns nil for a row without any.
+// newPanel plots the latency distributions of one row, which is one workload of the benchmark. Each system gets a
+// curve for each of its two durability settings, synced and unsynced. It returns nil for a row without latencies.
 func newPanel(set *results.Set, row results.Row, withBaseline bool) (*plot.Plot, error) {
 	p := plot.New()
 	p.Title.Text = row.Name

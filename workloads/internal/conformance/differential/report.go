@@ -13,14 +13,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Report is the result of a run.
+// Report is the result of comparing pawl with Kafka. Each suite runs sequences, seeded series of requests that go to
+// both brokers. A difference between their responses is known if a Rule explains it, and is otherwise a failure.
 type Report struct {
 	advertised map[kmsg.Key]kmsg.ApiVersionsResponseApiKey // the versions that pawl advertises
 	suites     []suiteTotals
 
 	mu          sync.Mutex
 	apis        map[kmsg.Key]*apiTotals
-	ruleHits    map[string]int
+	ruleHits    map[string]int      // by rule name: the differences that it has explained
 	unexplained map[string]*finding // by field and kind of values
 	errors      []string
 	retries     []string // the sequences that ran again because Kafka stalled

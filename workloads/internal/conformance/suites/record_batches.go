@@ -15,7 +15,8 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
-// This file builds, sends and decodes record batches for the produce, fetch and transaction suites.
+// This file builds, sends and decodes record batches for the produce, fetch and transaction suites. Those send each
+// request to two brokers, Kafka and pawl, and compare the responses. A rule accepts a known difference.
 
 // Records are dated shortly after pastMillis, or at futureMillis. Any time well between
 // the two comes from a broker's clock.

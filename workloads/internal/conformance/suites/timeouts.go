@@ -10,6 +10,8 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
+// This suite sends requests with zero, negative and huge timeouts to both Kafka and pawl, and compares the responses.
+
 func init() {
 	register(d.Suite{Name: "timeouts", Weight: 3, Run: sendExtremeTimeouts, Rules: timeoutRules()})
 }
@@ -17,8 +19,8 @@ func init() {
 // extremeTimeouts has no small positive value, since its result would depend on timing.
 var extremeTimeouts = []int32{0, -1, math.MinInt32, math.MaxInt32}
 
-// timeoutRules cover the controller's requests with a timeout that has already expired.
-// Kafka usually fails them at once, and pawl only if they take 100 ms.
+// timeoutRules returns the accepted differences, which concern requests to the controller whose timeout is not
+// positive. Kafka usually fails those at once, whereas pawl fails them only if they take 100 ms.
 func timeoutRules() (rules []d.Rule) {
 	const timedOut = "REQUEST_TIMED_OUT"
 	expired := func(diff d.Difference) bool { return diff.Request.(kmsg.TimeoutRequest).Timeout() <= 0 }
