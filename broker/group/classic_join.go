@@ -242,7 +242,7 @@ func (g *classicGroup) replaceStaticMember(old *classicMember, req joinRequest, 
 	m.syncPending = old.syncPending
 	req.applyTo(m)
 	old.failPendingJoin(old.id, wire.ErrFencedInstance, out)
-	old.failPendingSync(wire.ErrFencedInstance, out)
+	old.failDeferredSync(wire.ErrFencedInstance, out)
 	wasLeader := g.leader == old
 	g.substitute(old, m)
 	m.renewSession(req.at)

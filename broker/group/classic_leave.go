@@ -79,7 +79,7 @@ func (g *classicGroup) leave(members []kmsg.LeaveGroupRequestMember, at Moment, 
 			cause.member = m
 			cause.clientReason = truncateReason(entry.Reason)
 			m.failPendingJoin("", wire.ErrUnknownMember, out)
-			m.failPendingSync(wire.ErrUnknownMember, out)
+			m.failDeferredSync(wire.ErrUnknownMember, out)
 		}
 	}
 	if !anyLeft {

@@ -98,7 +98,7 @@ func (g *classicGroup) prepareRebalance(cause rebalanceCause, at Moment, out *Ou
 		// Abandon the sync phase. A session does not expire while a request is deferred, so restart it for
 		// a member whose SyncGroup is rejected here.
 		g.clearPendingSync(m)
-		if rejected := m.failPendingSync(wire.ErrRebalanceInProgress, out); rejected {
+		if rejected := m.failDeferredSync(wire.ErrRebalanceInProgress, out); rejected {
 			m.renewSession(at)
 		}
 	}

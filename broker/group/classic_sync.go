@@ -46,7 +46,7 @@ func (g *classicGroup) sync(handle responseHandle, body *kmsg.SyncGroupRequest, 
 	m.renewSession(at)
 	switch g.state {
 	case classicCompleting:
-		m.failPendingSync(wire.ErrRebalanceInProgress, out) // the client has retried
+		m.failDeferredSync(wire.ErrRebalanceInProgress, out) // the client has retried
 		m.deferredSync = handle
 		g.markSynced(m)
 		if m == g.leader {
@@ -128,7 +128,7 @@ func (g *classicGroup) applyAssignment(body *kmsg.SyncGroupRequest, at Moment, o
 		g.log(out, slog.LevelError, "group metadata exceeds the maximum record size",
 			slog.Int("bytes", len(r.Value)), slog.Int("max_bytes", g.shard.maxBatchBytes()))
 		for _, m := range g.members {
-			if rejected := m.failPendingSync(wire.ErrUnknown, out); rejected {
+			if rejected := m.failDeferredSync(wire.ErrUnknown, out); rejected {
 				m.renewSession(at)
 			}
 		}
@@ -161,8 +161,8 @@ func (h responseHandle) rejectSync(err error, out *Out) {
 	out.reply(h.caller, resp)
 }
 
-// failPendingSync rejects the member's deferred SyncGroup, and reports whether it had one.
-func (m *classicMember) failPendingSync(err error, out *Out) bool {
+// failDeferredSync rejects the member's deferred SyncGroup, and reports whether it had one.
+func (m *classicMember) failDeferredSync(err error, out *Out) bool {
 	if !m.deferredSync.waiting {
 		return false
 	}

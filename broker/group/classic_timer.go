@@ -68,7 +68,7 @@ func (m *classicMember) fire(_ *Shard, at Moment, out *Out) {
 // evict fails m's deferred requests and removes it. The caller must then call memberRemoved.
 func (m *classicMember) evict(out *Out) {
 	m.failPendingJoin("", wire.ErrUnknownMember, out)
-	m.failPendingSync(wire.ErrUnknownMember, out)
+	m.failDeferredSync(wire.ErrUnknownMember, out)
 	m.group.remove(m)
 }
 

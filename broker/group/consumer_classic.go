@@ -170,7 +170,7 @@ func sortedUniqueInts(list []int32) []int32 {
 func (g *consumerGroup) completeUpgrade(old *classicGroup, at Moment, out *Out) {
 	for _, c := range old.members {
 		c.failPendingJoin(c.id, wire.ErrRebalanceInProgress, out)
-		c.failPendingSync(wire.ErrRebalanceInProgress, out)
+		c.failDeferredSync(wire.ErrRebalanceInProgress, out)
 	}
 	for _, m := range g.members {
 		g.renewDeadlines(m, at)

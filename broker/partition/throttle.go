@@ -44,9 +44,9 @@ type throttle struct {
 // several.
 const turnSlack = 5 * time.Millisecond
 
-// awaitsTurn reports whether p must wait before it fetches, and if so adds it to the waiting partitions. Otherwise it
+// enqueueUnlessTurn reports whether p must wait before it fetches, and if so adds it to the waiting partitions. Otherwise it
 // starts p's turn, which postpones nextTurn.
-func (t *throttle) awaitsTurn(p *Partition, now clock.Instant) bool {
+func (t *throttle) enqueueUnlessTurn(p *Partition, now clock.Instant) bool {
 	if t.Exceeded() || len(t.waiting) > 0 || t.nextTurn > now.Add(turnSlack) {
 		t.enqueue(p)
 		return true
@@ -189,9 +189,9 @@ func (t *throttles) delaysFetch(p *Partition, now clock.Instant) bool {
 		if isThrottled && t.follower.enqueueIfExceeded(p) {
 			return true
 		}
-		return t.rebalance.awaitsTurn(p, now)
+		return t.rebalance.enqueueUnlessTurn(p, now)
 	}
-	return isThrottled && t.follower.awaitsTurn(p, now)
+	return isThrottled && t.follower.enqueueUnlessTurn(p, now)
 }
 
 // copiesBacklog reports whether a replica is copying records that predate its planned

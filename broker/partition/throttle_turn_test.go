@@ -19,7 +19,7 @@ func TestThrottledPartitionsFetchInTurns(t *testing.T) {
 	for want := range int32(3) {
 		var fetching []int32
 		for _, p := range ready {
-			if !limit.awaitsTurn(p, now) {
+			if !limit.enqueueUnlessTurn(p, now) {
 				fetching = append(fetching, p.index)
 			}
 		}

@@ -78,7 +78,8 @@ func (c *Client) Settings(ctx context.Context, subject string) (Settings, error)
 	return settingsOf(resp.State), err
 }
 
-// SetConfig sets options, or removes those with an empty value. It leaves the others unchanged.
+// SetConfig sets options, and leaves the others unchanged. An empty value removes an option, unless the option takes
+// one of a fixed set of values.
 func (c *Client) SetConfig(ctx context.Context, subject string, options ...rw.Option) error {
 	for _, o := range options {
 		if err := checkOption(subject, o); err != nil {

@@ -24,7 +24,7 @@ const retryDelay = time.Second
 // The leader writes data objects, which hold batches, and manifests, which replace a run of objects in the metadata.
 // Each goes through three stages:
 //
-//  1. A task writes it to the store. Its nonce, the random part of its ID, is in uploading or folding.
+//  1. A task writes it to the store. Its nonce, the random part of its ID, is in uploading or writingManifest.
 //  2. It is in uploaded or manifest, and is proposed to the controller. It stays there while a proposal may still commit.
 //  3. The metadata has it, so it is part of remote.
 //
@@ -49,8 +49,8 @@ type leader struct {
 	uploaded []remotelog.Object
 	// manifest is a manifest in the store that can replace some of remote.Objects, or nil.
 	manifest *remotelog.Object
-	// uploading and folding are the nonces of the running tasks that add to uploaded and that write a manifest, or 0.
-	uploading, folding uint64
+	// uploading and writingManifest are the nonces of the running tasks that add to uploaded and that write a manifest, or 0.
+	uploading, writingManifest uint64
 
 	// err is why the last upload failed. It is not set for a failure of the whole store.
 	err error
@@ -144,7 +144,7 @@ func (l *leader) dropObsolete() {
 
 // owns reports whether this leader is writing an object, or may yet commit it.
 func (l *leader) owns(id remotelog.ID) bool {
-	running := id.Nonce == l.uploading || id.Nonce == l.folding
+	running := id.Nonce == l.uploading || id.Nonce == l.writingManifest
 	isManifest := l.manifest != nil && l.manifest.ID == id
 	return running || isManifest || slices.ContainsFunc(l.uploaded, func(o remotelog.Object) bool { return o.ID == id })
 }

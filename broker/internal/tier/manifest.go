@@ -15,9 +15,9 @@ import (
 // The metadata thus grows only with the logarithm of the log's length.
 func (l *leader) startManifest() {
 	m, objects := l.m, l.remote.Objects
-	// l.folding is the nonce of the manifest that is being written, and l.manifest is a written one that awaits its
+	// l.writingManifest is the nonce of the manifest that is being written, and l.manifest is a written one that awaits its
 	// commit to the metadata. l.uploadAt is the end of the backoff after a failure.
-	inProgress := l.folding != 0 || l.manifest != nil
+	inProgress := l.writingManifest != 0 || l.manifest != nil
 	if !m.settings.hasStore || inProgress || m.at.Now < l.uploadAt {
 		return
 	}
@@ -25,7 +25,7 @@ func (l *leader) startManifest() {
 	for i := 0; i+n < len(objects); i++ {
 		if objects[i].Level == objects[i+n].Level {
 			o, data := remotelog.EncodeManifest(l.partition(), l.newID(), objects[i:i+n])
-			l.folding = o.Nonce
+			l.writingManifest = o.Nonce
 			m.submit(&manifestTask{leader: l, manifest: o, key: l.partition().Key(o.ID), data: data})
 			return
 		}
@@ -59,7 +59,7 @@ func (t *manifestTask) Run(s objstore.Store) (objstore.Output, error) {
 // instead if the write failed, the leader has resigned, or the remote log has a new generation.
 func (t *manifestTask) done(m *Manager, _ objstore.Output, err error) {
 	l := t.leader
-	l.folding = 0
+	l.writingManifest = 0
 	l.touch() // makes the next Manager.Flush continue this leader's work
 	if err != nil {
 		l.taskFailed(err)

@@ -40,7 +40,7 @@ func NewPlanner(nodes []Node, partitions []Partition, opts Options) *Planner {
 	// the partitions that are offline or on a down or draining node and, with opts.Rebalance, spread the others over
 	// racks.
 	add(func() stage { return c.resizeAll(opts) })
-	add(func() stage { return c.forEachStage(c.partitions, func(p *partition) { c.pinOrSpread(p, opts) }) })
+	add(func() stage { return c.perPartitionStage(c.partitions, func(p *partition) { c.pinOrSpread(p, opts) }) })
 
 	// Phase 2: replicas per node.
 	add(func() stage { return c.equalize(replicaCount{cluster: c}) })
@@ -55,7 +55,7 @@ func NewPlanner(nodes []Node, partitions []Partition, opts Options) *Planner {
 	}
 
 	// Phase 4: preferred leaders per node.
-	add(func() stage { return c.forEachStage(c.partitions, (*partition).chooseLeader) })
+	add(func() stage { return c.perPartitionStage(c.partitions, (*partition).chooseLeader) })
 	add(func() stage { return c.equalize(leaderCount{cluster: c}) })
 	if opts.Rebalance {
 		add(func() stage { return c.equalize(leaderCount{cluster: c, anyPartition: true}) })
@@ -111,8 +111,8 @@ func (p *Planner) Matches(nodes []Node, partitions []Partition, opts Options) bo
 	return opts == p.opts && slices.EqualFunc(nodes, p.nodes, sameNode) && slices.EqualFunc(partitions, p.partitions, samePartition)
 }
 
-// forEachStage returns a stage that calls f for one partition at a time.
-func (c *cluster) forEachStage(partitions []*partition, f func(*partition)) stage {
+// perPartitionStage returns a stage that calls f for one partition at a time.
+func (c *cluster) perPartitionStage(partitions []*partition, f func(*partition)) stage {
 	return func() bool {
 		if len(partitions) > 0 {
 			c.steps += 1 + len(partitions[0].replicas)

@@ -24,7 +24,7 @@ func (c *cluster) resizeAll(opts Options) stage {
 		}
 	}
 	slices.SortStableFunc(changing, func(a, b *partition) int { return cmp.Compare(b.Bytes, a.Bytes) })
-	return c.forEachStage(changing, func(p *partition) {
+	return c.perPartitionStage(changing, func(p *partition) {
 		if err := c.resize(p, opts); err != nil && opts.BestEffort {
 			p.revert()
 		} else {

@@ -205,11 +205,11 @@ func (l *Log) isSuperseded(r *Record) bool {
 	return r.Key != nil && last != nil && last.Offset > r.Offset
 }
 
-// mayBeCompacted reports whether some replica may have compacted r away. That is so if the model has seen
+// mayBeCompactedIfRetained reports whether some replica may have compacted r away. That is so if the model has seen
 // the removal. If it may have missed removals and a compaction pass has begun, it is also so for every
 // record that compaction can remove: an aborted record, a transaction marker, a record without a key, a
 // tombstone, or a superseded record.
-func (l *Log) mayBeCompacted(r *Record) bool {
+func (l *Log) mayBeCompactedIfRetained(r *Record) bool {
 	if r.removed {
 		return true
 	}
@@ -219,11 +219,13 @@ func (l *Log) mayBeCompacted(r *Record) bool {
 	return r.State == Aborted || r.State == Marker || r.Key == nil || r.Value == nil || l.isSuperseded(r)
 }
 
-// MayBeCompacted reports whether compaction may have removed r from some replica. Unlike mayBeCompacted, it also covers
+// MayBeCompacted reports whether compaction may have removed r from some replica. Unlike mayBeCompactedIfRetained, it also covers
 // the records below Deletable. The model does not see their removal, so any of them may be gone once a pass has begun.
 func (l *Log) MayBeCompacted(r *Record) bool {
-	return l.mayBeCompacted(r) || r.Offset < l.Deletable && len(l.passes) > 0
+	return l.mayBeCompactedIfRetained(r) || r.Offset < l.Deletable && len(l.passes) > 0
 }
 
 // MayBeRemoved reports whether retention, DeleteRecords or compaction may have removed r from some replica.
-func (l *Log) MayBeRemoved(r *Record) bool { return r.Offset < l.Deletable || l.mayBeCompacted(r) }
+func (l *Log) MayBeRemoved(r *Record) bool {
+	return r.Offset < l.Deletable || l.mayBeCompactedIfRetained(r)
+}

@@ -46,7 +46,7 @@ func (l *Log) VerifyLookup(target record.Timestamp, knownEnd record.Offset, resu
 		if result == (LookupResult{r.Offset, r.Timestamp}) && r.Timestamp >= target {
 			exists = true
 		}
-		if r.Offset >= l.Deletable && r.Offset < knownEnd && r.isBetterThan(result, target) && !l.mayBeCompacted(r) {
+		if r.Offset >= l.Deletable && r.Offset < knownEnd && r.isBetterThan(result, target) && !l.mayBeCompactedIfRetained(r) {
 			return fail(CheckLookup, "a record was missed: target %d gives %+v, offset %d has timestamp %d", target, result, r.Offset, r.Timestamp)
 		}
 	}

@@ -105,7 +105,7 @@ func (l *Log) MayNeedRecopy(end record.Offset) bool {
 // must be deletable or possibly compacted. Nothing is checked after an unclean election.
 func (l *Log) VerifySkipped(from, to record.Offset) *Failure {
 	for _, r := range l.committed {
-		if r.Offset >= max(from, l.Deletable) && r.Offset < to && !l.mayBeCompacted(r) && !l.Diverged {
+		if r.Offset >= max(from, l.Deletable) && r.Offset < to && !l.mayBeCompactedIfRetained(r) && !l.Diverged {
 			return fail(CheckLatest, "a fetch skips a record: %q at offset %d, within [%d, %d)", r.Key, r.Offset, from, to)
 		}
 	}

@@ -30,7 +30,7 @@ func (l *Log) Expire(start record.Offset, config metadata.TopicConfig, view stor
 		// enough. The size limit must justify the rest.
 		deletedNow := r.Offset >= l.Deletable && r.Offset < start
 		oldEnough := config.RetentionMillis >= 0 && age >= config.RetentionMillis
-		if !deletedNow || l.mayBeCompacted(r) || oldEnough {
+		if !deletedNow || l.mayBeCompactedIfRetained(r) || oldEnough {
 			continue
 		}
 		laterBytes := max(bytesAfter(view, r.Offset), retainedBytes)
