@@ -28,72 +28,80 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 		cfg:                  cfg,
 		logs:                 map[LogID]*Log{},
 		logsDirDirty:         true, // a killed process may have left unsynced entries
-		mayHaveUnreadableLog: true,
+		mayHaveUnreadableLog: true, // recovery may fail to read a log, so hasUnreadableLog must look
 		deletedGenerations:   map[LogID]uint32{},
 		strayFiles:           map[LogID][]string{},
 		unsynced:             map[LogID]checkpointNumber{},
 		quorum:               quorumJournal{fs: fsys, cfg: cfg},
 	}
-	var out Recovered
+	var recovered Recovered
 
-	// A salvage rebuilds a corrupt store. If a crash has interrupted one, install the rest of its files.
+	// Step 1: load the checkpoint, or write the first one. Before that, complete any salvage (the rebuild of a corrupt
+	// store) that a crash has interrupted.
 	if err := completeSalvage(fsys); err != nil {
-		return nil, out, err
+		return nil, recovered, err
 	}
-	payload, err := checkpoint.Read(fsys, checkpointName)
+	checkpointPayload, err := checkpoint.Read(fsys, checkpointName)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		out.Missing = true
-		payload, err = initDirectory(fsys, cfg)
+		recovered.Missing = true
+		checkpointPayload, err = initDirectory(fsys, cfg)
 	case err == nil:
 		err = prepareDirectory(fsys, cfg)
 	}
 	if err != nil {
-		return nil, out, err
+		return nil, recovered, err
 	}
-	decoded, err := s.loadCheckpoint(fsys, payload)
+	lastCheckpoint, err := s.loadCheckpoint(fsys, checkpointPayload)
 	if err != nil {
-		return nil, out, asCheckpointDamage(err)
+		return nil, recovered, asCheckpointDamage(err)
 	}
 
-	marker, clean := readCleanMarker(fsys)
-	from, err := journalStart(fsys, decoded, marker, clean)
+	// Step 2: replay the journal. The marker, a file that a clean shutdown leaves, says where the journal must end.
+	marker, hasMarker := readCleanMarker(fsys)
+	replayFrom, err := journalStart(fsys, lastCheckpoint, marker, hasMarker)
 	if err != nil {
-		return nil, out, err
+		return nil, recovered, err
 	}
 	// Opening the journal replays it, which applies each commit group to the logs in memory.
-	r := newReplay(s, decoded)
-	from.Buffer = new(journal.Buffer)
-	if s.journal, err = journal.Open(fsys, journalDir, s.cfg.journalConfig(), from, r.applyGroup); err != nil {
-		return nil, out, err
+	replayer := newReplay(s, lastCheckpoint)
+	replayFrom.Buffer = new(journal.Buffer) // all journal files are read into this memory, here and in step 4
+	if s.journal, err = journal.Open(fsys, journalDir, s.cfg.journalConfig(), replayFrom, replayer.applyGroup); err != nil {
+		return nil, recovered, err
 	}
-	names, err := r.finish(s.journal.Seq(), s.journal.Pos())
+	logFiles, err := replayer.finish(s.journal.Seq(), s.journal.Pos())
 	if err != nil {
-		return nil, out, err
+		return nil, recovered, err
 	}
-	out.Clean = clean && marker.journal == s.journal.Last() // otherwise the marker is stale
-	if err := s.quorum.open(marker, &out); err != nil {
-		return nil, out, err
+	recovered.Clean = hasMarker && marker.journal == s.journal.Last() // otherwise the marker is stale
+
+	// Step 3: read the metadata quorum's records, which have a journal of their own.
+	if err := s.quorum.open(marker, &recovered); err != nil {
+		return nil, recovered, err
 	}
 	// The clean-shutdown marker proves where the logs' journal and the metadata quorum's journal end. It is removed
 	// only now, so that a start that has failed earlier leaves that proof for the next one.
 	if err := removeCleanMarker(fsys); err != nil {
-		return nil, out, err
+		return nil, recovered, err
 	}
 
-	if err := r.reconcileFiles(names, from); err != nil {
-		return nil, out, err
+	// Step 4: make the logs' files match the replayed state. This writes the journal's batches to their segments, and
+	// removes the files that belong to no log.
+	if err := replayer.reconcileFiles(logFiles, replayFrom); err != nil {
+		return nil, recovered, err
 	}
 	// Appends with pawl.flush=os may not be durable. Sync those that survived, and truncate the others.
-	if err := r.recoverUnsynced(); err != nil {
-		return nil, out, err
+	if err := replayer.recoverUnsynced(); err != nil {
+		return nil, recovered, err
 	}
-	out.Groups, out.Bytes = r.groups, r.bytes
-	out.Spares = r.spares
-	if out.Logs, err = r.recoveredLogs(); err != nil {
-		return nil, out, err
+
+	// Step 5: describe the result.
+	recovered.Groups, recovered.Bytes = replayer.groups, replayer.bytes
+	recovered.Spares = replayer.spares // counts the files of deleted segments that were kept for reuse
+	if recovered.Logs, err = replayer.recoveredLogs(); err != nil {
+		return nil, recovered, err
 	}
-	return s, out, nil
+	return s, recovered, nil
 }
 
 // initDirectory initializes an empty directory. It writes the checkpoint before any data, so that data
@@ -132,12 +140,13 @@ func prepareDirectory(fsys vfs.FS, cfg Config) error {
 	if err := fsys.Remove(checkpointName + checkpoint.Suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove incomplete checkpoint: %w", err)
 	}
-	// A crash during the first start may have left the checkpoint without all subdirectories, so they are
-	// created again below. But once any of them has a file they are all durable. If the journal or the logs
-	// have files and the quorum directory is missing, it was therefore lost. Only a node that can copy the
-	// metadata log from other voters (ReplaceCorruptQuorum) may start without it.
-	used, err := usedDirectory(fsys)
-	if err == nil && used != "" && used != quorumDir && !cfg.ReplaceCorruptQuorum {
+	// A missing subdirectory is harmless if the first start crashed before it was durable, and it is created below. But
+	// all three are durable before any of them gets a file. So if the journal or logs directory has files and the
+	// quorum directory does not exist, the node has lost its metadata log. That is an error, unless the node can copy
+	// that log from other voters (ReplaceCorruptQuorum).
+	dirWithFiles, err := usedDirectory(fsys)
+	if err == nil && dirWithFiles != "" && dirWithFiles != quorumDir && !cfg.ReplaceCorruptQuorum {
+		// usedDirectory tries the quorum directory first, so that one is either empty or missing. Find out which.
 		var names []string
 		if names, err = fsys.List(""); err == nil && !slices.Contains(names, quorumDir) {
 			err = fmt.Errorf("%w: the directory %s is missing", ErrCorruptQuorum, quorumDir)
@@ -208,21 +217,26 @@ func removeCleanMarker(fsys vfs.FS) error {
 // recoveredLogs describes the recovered logs. Each comes with its partition snapshot, which is the partition's state
 // as the last checkpoint stored it, and with the batches appended since. Those mostly come from the journal; the rest
 // are read from the segments.
+//
+// A log with state.damage must not be served. That means corruption, unless a flag narrows it down:
+//   - unreadable: a read failed with an I/O error, so the next Open may find the log intact.
+//   - incomplete: the files only lack bytes, which another replica can restore.
+//
+// tailLost is not damage: the log has only lost unsynced appends at its end, and is served without them.
 func (r *replay) recoveredLogs() ([]RecoveredLog, error) {
 	var out []RecoveredLog
 	for _, id := range r.store.sortedLogIDs() {
 		l := r.logs[id]
 		v := View{l.state}
 		rec := RecoveredLog{ID: id, View: v, Snapshot: l.snapshot}
-		// An incomplete log only lacks bytes that another replica can restore, so it needs its producer
-		// state too.
+		// An incomplete log will be repaired in place, so it needs its producer state just as an intact one does.
 		if l.state.damage == nil || l.state.incomplete {
 			var err error
 			if rec.After, err = l.batchesAfterSnapshot(); err != nil {
 				return nil, err
 			}
 		}
-		rec.Damage = l.reportedDamage()
+		rec.Damage = l.reportedDamage() // state.damage, or the mark that a salvage has left on the log
 		rec.Unread = l.state.unreadable
 		rec.Incomplete = l.state.incomplete
 		rec.TailLost = l.tailLost && l.state.damage == nil

@@ -40,7 +40,7 @@ type pendingSplit struct {
 	// of all later entries are copied to output.
 	lastKept    indexEntry
 	keptEntries int64
-	align       int64 // the input file is truncated to a multiple of it
+	alignBytes  int64 // the input file's new size is rounded up to a multiple of this; see maxFolioBytes
 }
 
 var errNoSplit = errors.New("no split is in progress")
@@ -57,15 +57,15 @@ func (s *Store) CopyTail(v View, maxBytes int64, urgent bool) (progress Compacti
 		return progress, err
 	}
 	assert.That(s.split == nil, "storage: a split begins before the last has ended")
-	p := v.state.segmentAt(0)
-	sp, err := planSplit(p, v.state.start, maxBytes, urgent)
+	input := v.state.segmentAt(0)
+	step, err := planSplit(input, v.state.start, maxBytes, urgent)
 	// Either planning has failed, or no split is needed and err is nil.
-	if sp == nil {
+	if step == nil {
 		return progress, err
 	}
-	err = sp.copyTail(s, p, &progress)
+	err = step.copyTail(s, input, &progress)
 	if err == nil {
-		s.split = sp
+		s.split = step
 		progress.Swap = true
 		return progress, nil
 	}
@@ -73,51 +73,57 @@ func (s *Store) CopyTail(v View, maxBytes int64, urgent bool) (progress Compacti
 	if !survivable {
 		return progress, s.fail(err)
 	}
-	if sp.output != nil {
-		if removeErr := sp.output.remove(); removeErr != nil {
+	if step.output != nil {
+		if removeErr := step.output.remove(); removeErr != nil {
 			err = s.fail(removeErr)
 		}
 	}
 	return progress, err
 }
 
-// planSplit chooses the index entry at which to split, so that about maxBytes follow it. It returns nil
-// if the segment has no deleted records or is not worth splitting.
-func planSplit(p segmentView, start record.Offset, maxBytes int64, urgent bool) (*pendingSplit, error) {
-	ix := p.newIndexReader()
-	firstRetained, e, err := ix.locate(start)
+// planSplit plans one step, which copies about maxBytes from the end of input, the log's first segment. It returns nil
+// if the segment has no records below logStart, or is not worth splitting.
+//
+// A segment is split only between index entries, each of which covers a run of batches. Suppose that there are ten
+// entries, logStart is in entry 4, and four entries fit in maxBytes. The first step copies entries 6 to 9, and the
+// second copies 4 and 5. Entries 0 to 3 are then removed with the old file.
+func planSplit(input segmentView, logStart record.Offset, maxBytes int64, urgent bool) (*pendingSplit, error) {
+	index := input.newIndexReader()
+	firstRetained, startEntry, err := index.locate(logStart)
 	if err != nil {
-		return nil, wrapInputError(p.goneOr(err))
+		return nil, wrapInputError(input.goneOr(err))
 	}
-	// e is the index entry that covers the log start offset, so all bytes before it are deleted records.
-	deleted, retained := e.pos, p.size-e.pos
+	// startEntry, which is entry number firstRetained, covers logStart. All bytes before it are deleted records.
+	deletedBytes, retainedBytes := startEntry.pos, input.size-startEntry.pos
 	switch {
-	case deleted == 0, !urgent && retained > splitCostRatio*deleted:
+	case deletedBytes == 0, !urgent && retainedBytes > splitCostRatio*deletedBytes:
 		return nil, nil
-	case retained/maxSplitSteps >= maxBytes: // steps of maxBytes would make too many segments
-		return nil, fmt.Errorf("too little space to copy the %d retained bytes of %s: %w", retained, p.seg.name(), ErrNoSpace)
+	case retainedBytes/maxSplitSteps >= maxBytes: // steps of maxBytes would make too many segments
+		return nil, fmt.Errorf("too little space to copy the %d retained bytes of %s: %w", retainedBytes, input.seg.name(), ErrNoSpace)
 	}
-	// Split at the first entry from which the rest of the segment fits in maxBytes, but copy at least one
-	// entry, and none that is wholly deleted.
-	firstFitting, _, err := ix.firstWhere(func(e indexEntry) bool { return p.size-e.pos <= maxBytes })
-	powerOfTwo := int64(1) << (bits.Len64(uint64(maxBytes)) - 1) // maxBytes, rounded down
-	sp := &pendingSplit{
-		input:       p.seg,
-		keptEntries: max(min(firstFitting, ix.numEntries()-1), firstRetained),
-		align:       min(powerOfTwo, maxFolioBytes),
+	// The copy begins at firstFitting, the first entry from which the rest of the segment fits in maxBytes. But it
+	// includes at least the last entry, and no entry before firstRetained.
+	firstFitting, _, err := index.firstWhere(func(entry indexEntry) bool { return input.size-entry.pos <= maxBytes })
+	// The alignment is at most maxBytes, rounded down to a power of two. With a larger one, a small step might free no
+	// space.
+	powerOfTwo := int64(1) << (bits.Len64(uint64(maxBytes)) - 1)
+	step := &pendingSplit{
+		input:       input.seg,
+		keptEntries: max(min(firstFitting, index.numEntries()-1), firstRetained),
+		alignBytes:  min(powerOfTwo, maxFolioBytes),
 	}
 	if err == nil {
-		sp.lastKept, err = ix.entry(sp.keptEntries - 1)
+		step.lastKept, err = index.entry(step.keptEntries - 1)
 	}
 	if err != nil {
-		return nil, wrapInputError(p.goneOr(err))
+		return nil, wrapInputError(input.goneOr(err))
 	}
-	return sp, nil
+	return step, nil
 }
 
-// copyTail verifies the batches after the entry sp.lastKept, and makes a durable segment of them.
-func (sp *pendingSplit) copyTail(s *Store, p segmentView, progress *CompactionProgress) error {
-	scanner := segmentScanner{index: p.newIndexReader(), nextEntry: sp.keptEntries}
+// copyTail verifies the batches after the entry step.lastKept, and makes a durable segment of them.
+func (step *pendingSplit) copyTail(store *Store, input segmentView, progress *CompactionProgress) error {
+	scanner := segmentScanner{index: input.newIndexReader(), nextEntry: step.keptEntries}
 	for synced := int64(0); !scanner.done(); {
 		buf, err := scanner.read(readAheadBytes)
 		if err != nil {
@@ -125,27 +131,27 @@ func (sp *pendingSplit) copyTail(s *Store, p segmentView, progress *CompactionPr
 		}
 		progress.ReadBytes += int64(len(buf))
 		// The output is created after the first read, which yields its base offset.
-		if sp.output == nil {
-			start := &segment{log: p.seg.log, base: scanner.runs[0].firstOffset}
-			sp.output = s.newSegmentWriter(start, nil, readAheadBytes, &progress.WrittenBytes)
+		if step.output == nil {
+			outputIdentity := &segment{log: input.seg.log, base: scanner.runs[0].firstOffset}
+			step.output = store.newSegmentWriter(outputIdentity, nil, readAheadBytes, &progress.WrittenBytes)
 		}
 		for len(buf) > 0 {
 			var b record.Batch
 			b, buf, _ = record.Peek(buf)
-			sp.output.append(b)
+			step.output.append(b)
 		}
-		if err := sp.output.flush(); err != nil {
+		if err := step.output.flush(); err != nil {
 			return err
 		}
 		if progress.WrittenBytes-synced >= rewriteStepBytes { // a backlog would delay the journal's syncs
 			synced = progress.WrittenBytes
-			if err := sp.output.syncWritten(); err != nil {
+			if err := step.output.syncWritten(); err != nil {
 				return err
 			}
 		}
 	}
-	sp.output.finishInput(p.seg) // unknown append times are taken from the input
-	_, err := sp.output.finish()
+	step.output.finishInput(input.seg) // unknown append times are taken from the input
+	_, err := step.output.finish()
 	return err
 }
 
@@ -160,38 +166,38 @@ func (s *Store) Split() (View, error) {
 	if err := s.checkUsable(); err != nil {
 		return View{}, err
 	}
-	sp := s.split
+	step := s.split
 	s.split = nil
-	if sp == nil {
+	if step == nil {
 		return View{}, errNoSplit
 	}
-	head, err := s.commitSplit(sp)
+	head, err := s.commitSplit(step)
 	if err != nil {
 		if s.checkUsable() == nil {
-			if removeErr := sp.output.remove(); removeErr != nil {
+			if removeErr := step.output.remove(); removeErr != nil {
 				err = s.fail(removeErr)
 			}
 		}
 		return View{}, err
 	}
-	sp.input.gone.Store(true)
+	step.input.gone.Store(true)
 	if head == nil {
 		assert.Reached("storage: deleted records freed by a split")
-		err = s.removeFiles([]string{sp.input.name(), sp.input.indexName()})
+		err = s.removeFiles([]string{step.input.name(), step.input.indexName()})
 	} else {
 		assert.Reached("storage: segment shortened by a split")
-		err = shortenFiles(head, sp.align)
+		err = shortenFiles(head, step.alignBytes)
 	}
 	if err != nil {
 		return View{}, s.fail(err)
 	}
-	return View{s.logs[sp.input.log].state}, nil
+	return View{s.logs[step.input.log].state}, nil
 }
 
 // commitSplit installs the split and writes a checkpoint. It returns the remainder of the input, or
 // nil if that holds only deleted records.
-func (s *Store) commitSplit(sp *pendingSplit) (head *segment, err error) {
-	in, tail := sp.input, sp.output.state.active
+func (s *Store) commitSplit(step *pendingSplit) (head *segment, err error) {
+	in, tail := step.input, step.output.state.active
 	l := s.logs[in.log]
 	// Since CopyTail, the log may have been deleted or found corrupt, or its first segment replaced.
 	if l == nil || l.state.damage != nil || len(l.state.sealed) == 0 || l.state.sealed[0] != in {
@@ -204,7 +210,7 @@ func (s *Store) commitSplit(sp *pendingSplit) (head *segment, err error) {
 	after.sealed = slices.Concat([]*segment{tail}, before.sealed[1:])
 	// The input stays in the log, shortened, if it still has retained batches.
 	if tail.base > after.start {
-		head = in.truncatedTo(sp.lastKept.end(), tail.base, sp.keptEntries, sp.lastKept.maxTime, in.times)
+		head = in.truncatedTo(step.lastKept.end(), tail.base, step.keptEntries, step.lastKept.maxTime, in.times)
 		after.sealed = slices.Insert(after.sealed, 0, head)
 	}
 	// The lock keeps a concurrent FinishCheckpoint from taking this checkpoint and its outcome.
@@ -222,10 +228,10 @@ func (s *Store) commitSplit(sp *pendingSplit) (head *segment, err error) {
 	return head, err
 }
 
-// shortenFiles truncates a segment's file to its size, rounded up to align (see maxFolioBytes), and its index
+// shortenFiles truncates a segment's file to its size, rounded up to alignBytes (see maxFolioBytes), and its index
 // to its entries. Recovery repeats the truncation, so it needs no sync.
-func shortenFiles(seg *segment, align int64) error {
-	if err := truncateFile(seg.open, (seg.size+align-1)/align*align); err != nil {
+func shortenFiles(seg *segment, alignBytes int64) error {
+	if err := truncateFile(seg.open, (seg.size+alignBytes-1)/alignBytes*alignBytes); err != nil {
 		return fmt.Errorf("truncate %s: %w", seg.name(), err)
 	}
 	if err := truncateFile(seg.openIndex, seg.numEntries*indexEntrySize); err != nil {

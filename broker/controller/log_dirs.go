@@ -25,9 +25,10 @@ import (
 //
 // Source: KIP-858.
 
-// The controller collects the records of a decision in a sequence (s.records). The sequence also has a scratch image of
-// the metadata (s.image), on which elections are decided. applyToImage changes only that image. addChange runs an
-// election for a partition and adds the record of any change; with electionOnline, a leader stays if it can.
+// The controller collects the records of a decision in a sequence (s.records). A sequence embeds a draft, which holds a
+// scratch image of the metadata (s.image) on which elections are decided. The two are updated separately: applyToImage
+// changes only the image, and adding a record does not change it. addChange runs an election for a partition and adds
+// the record of any change; with electionOnline, a leader stays if it can.
 //
 // A broker sends a report as a tagged field of its registration and heartbeats. The report has three parts:
 //
@@ -71,73 +72,71 @@ func dirsVersion(dirs *metadata.LogDirs) int64 {
 // applyDirReport adds the records for a heartbeat's report to s, which must be empty, and reports whether it
 // added any. It ignores a report that has another version than the image, or an invalid assignment.
 //
-// The records may commit in several batches, so their order matters:
+// The records may commit in several batches, and a failover may lose the later ones. They therefore have this order:
 //
-//   - First comes a LogDirs record with a new version, so that the report cannot be applied twice. A report
-//     that only changes states needs none.
-//   - The partition changes and the assignments follow.
-//   - Last comes a LogDirs record with the new states of the directories. If it does not commit, the image
-//     still has the old states, so the broker reports the new ones again.
+//   - versionRecord is a LogDirs record that raises the version, so that the assignments cannot be applied twice. It is
+//     omitted if there are no assignments and the node already has a LogDirs record.
+//   - Each affected partition's change follows, and then its assignment.
+//   - stateRecords has one LogDirs record with the new states of the directories, if they have changed. If it is lost,
+//     the image still has the old states, so the broker reports the new ones again.
 //
-// The partition changes are computed with all assignments and new states in the scratch image, so a replica
-// that has moved out of a directory is unaffected by that directory's failure.
+// The code works in another order. It first applies all assignments and new states to the scratch image, and only then
+// computes the partition changes. So a replica that has moved out of a directory is unaffected by its failure.
 func (s *sequence) applyDirReport(node metadata.NodeID, report *dirreport.Report) bool {
-	old := s.image.LogDirs(node)
-	if report == nil || report.Version != dirsVersion(old) || !s.validAssignments(node, report) {
+	oldDirs := s.image.LogDirs(node)
+	if report == nil || report.Version != dirsVersion(oldDirs) || !s.validAssignments(node, report) {
 		return false
 	}
-	before := s.image
+	imageBefore := s.image
 	version := report.Version
 
-	// The first LogDirs record keeps the old states. A node without such a record has none, and gets the
-	// reported states here.
-	if old == nil || len(report.Assignments) > 0 {
+	// versionRecord repeats the old states. If this is the node's first LogDirs record, it has the reported ones.
+	if oldDirs == nil || len(report.Assignments) > 0 {
 		version++
-		first := &metadata.LogDirs{Node: node, Version: version, Dirs: report.Dirs}
-		if old != nil {
-			first.Dirs = old.Dirs
+		versionRecord := &metadata.LogDirs{Node: node, Version: version, Dirs: report.Dirs}
+		if oldDirs != nil {
+			versionRecord.Dirs = oldDirs.Dirs
 		}
-		s.records = append(s.records, first)
+		s.records = append(s.records, versionRecord)
 	}
 	s.applyToImage(s.records...)
 
-	// assigned has the record of each requested assignment, and affected the partitions that may have to
-	// change.
-	assigned := map[*metadata.Partition]*metadata.ReplicaDir{}
+	// Build the records of the assignments, but do not add them yet. affected lists the partitions that may change.
+	assignmentOf := map[*metadata.Partition]*metadata.ReplicaDir{}
 	var affected []*metadata.Partition
 	var assignmentRecords []metadata.Record
 	for _, a := range report.Assignments {
 		p, _ := s.image.Partition(a.Topic, a.Index)
-		assigned[p] = &metadata.ReplicaDir{Node: node, Topic: a.Topic, Index: a.Index, Dir: a.Dir}
+		assignmentOf[p] = &metadata.ReplicaDir{Node: node, Topic: a.Topic, Index: a.Index, Dir: a.Dir}
 		affected = append(affected, p)
-		assignmentRecords = append(assignmentRecords, assigned[p])
+		assignmentRecords = append(assignmentRecords, assignmentOf[p])
 	}
 
-	// The last LogDirs record is needed only if a state has changed. Such a change may affect every replica of the
-	// node, and so may the node's first report.
-	var last []metadata.Record
-	if old != nil && !slices.Equal(old.Dirs, report.Dirs) {
-		last = []metadata.Record{&metadata.LogDirs{Node: node, Version: version + 1, Dirs: report.Dirs}}
+	// A change of a directory's state may affect every replica of the node, and so may the node's first report.
+	var stateRecords []metadata.Record
+	if oldDirs != nil && !slices.Equal(oldDirs.Dirs, report.Dirs) {
+		stateRecords = []metadata.Record{&metadata.LogDirs{Node: node, Version: version + 1, Dirs: report.Dirs}}
 	}
-	if old == nil || last != nil {
+	if oldDirs == nil || stateRecords != nil {
 		affected = slices.Collect(s.image.PartitionsOf(node))
 	}
-	s.applyToImage(append(assignmentRecords, last...)...)
+	s.applyToImage(append(assignmentRecords, stateRecords...)...)
 
 	// Add the change of each partition, followed by its assignment.
 	for _, p := range affected {
-		assignment := assigned[p]
+		assignment := assignmentOf[p]
 		switch {
-		case assignment != nil && before.Offline(node, p):
+		case assignment != nil && imageBefore.Offline(node, p):
 			s.restartReplicaEmpty(node, p)
 		case s.image.Offline(node, p) || replicaDiskFull(s.image, p, p.Leader):
+			// The node's replica is offline or the leader's directory is full, so the ISR or the leader may change.
 			s.addChange(p, *p, electionOnline)
 		}
 		if assignment != nil {
 			s.records = append(s.records, assignment)
 		}
 	}
-	s.records = append(s.records, last...)
+	s.records = append(s.records, stateRecords...)
 	return len(s.records) > 0
 }
 
@@ -184,12 +183,14 @@ func replicaDiskFull(image metadata.Image, p *metadata.Partition, n metadata.Nod
 	return image.DirState(n, p.Topic, p.Index).Full
 }
 
-// withoutOffline returns the nodes whose replicas of p are not offline. If it removes all, the result is nil.
+// withoutOffline returns the nodes whose replicas of p are not offline in the draft's scratch image. If it removes all,
+// the result is nil.
 func (d *draft) withoutOffline(p *metadata.Partition, nodes []metadata.NodeID) []metadata.NodeID {
 	offline := func(n metadata.NodeID) bool { return d.image.Offline(n, p) }
 	if !slices.ContainsFunc(nodes, offline) {
 		return nodes
 	}
 	assert.Reached("controller: replica in an offline directory leaves the ISR")
+	// DeleteFunc does the filtering. The intersection with nodes only turns an empty result into nil.
 	return intersect(nodes, slices.DeleteFunc(slices.Clone(nodes), offline))
 }

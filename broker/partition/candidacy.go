@@ -27,7 +27,7 @@ const (
 // controller compares the reported logs to choose the leader; see package candidate.
 type candidacies struct {
 	table    *Table
-	open     []candidacy
+	pending  []candidacy // oldest first
 	reportAt clock.Instant
 	warned   bool // the wait for a leader has been logged
 }
@@ -39,12 +39,12 @@ type candidacy struct {
 	since     clock.Instant
 }
 
-// onAssign opens a candidacy if a partition's next state calls for one. It must be called before the
+// onAssign begins a candidacy if a partition's next state calls for one. It must be called before the
 // replica applies that state.
 func (c *candidacies) onAssign(p *Partition, next *metadata.Partition, now clock.Instant) {
 	becomesLeaderless := next.Leader == metadata.NoNode && next.LeaderEpoch > p.replica.Epoch()
 	if becomesLeaderless && slices.Contains(next.Restarted, c.table.node.Self) {
-		c.open = append(c.open, candidacy{p, next, now})
+		c.pending = append(c.pending, candidacy{p, next, now})
 		c.reportAt = now
 	}
 }
@@ -52,28 +52,29 @@ func (c *candidacies) onAssign(p *Partition, next *metadata.Partition, now clock
 // report drops the candidacies that have ended and reports the logs of the others, except those that are
 // offline or have writes in flight.
 func (c *candidacies) report(now clock.Instant, out *Out) {
-	c.open = slices.DeleteFunc(c.open, func(cand candidacy) bool {
+	// A candidacy ends when this broker drops its replica, or when the leader epoch changes, as in an election.
+	c.pending = slices.DeleteFunc(c.pending, func(cand candidacy) bool {
 		return !c.table.stillOpen(cand.partition) || cand.partition.replica.Epoch() != cand.state.LeaderEpoch
 	})
-	logs := make([]candidate.Log, 0, len(c.open))
-	for _, cand := range c.open {
+	logs := make([]candidate.Log, 0, len(c.pending))
+	for _, cand := range c.pending {
 		if p := cand.partition; p.offlineErr == nil && p.replica.InFlight() == 0 {
 			logs = append(logs, cand.describeLog(now))
 		}
 	}
 	out.Candidacies = candidate.Encode(logs) // an empty report lets the controller forget the last
-	if len(c.open) == 0 {
-		c.open = nil
+	if len(c.pending) == 0 {
+		c.pending = nil
 		c.reportAt = clock.Never
 		c.warned = false
 		return
 	}
 	c.reportAt = now.Add(reportInterval + time.Duration(len(logs))*reportIntervalPerLog)
-	if first := c.open[0]; !c.warned && now.Sub(first.since) >= candidacyWarnAfter {
+	if first := c.pending[0]; !c.warned && now.Sub(first.since) >= candidacyWarnAfter {
 		c.warned = true
 		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn,
 			Text:  "partitions have no leader until another eligible replica returns to compare logs, or pawl.recovery.wait.ms passes; see pawl cluster health",
-			Attrs: append(first.partition.attrs(), slog.Any("eligible", first.state.ELR), slog.Int("partitions", len(c.open)))})
+			Attrs: append(first.partition.attrs(), slog.Any("eligible", first.state.ELR), slog.Int("partitions", len(c.pending)))})
 	}
 }
 
@@ -94,17 +95,24 @@ func (c candidacy) describeLog(now clock.Instant) candidate.Log {
 // than both this leader epoch and the one before. The caller then requests a checkpoint, which saves the high
 // watermark.
 //
-// The leader of an epoch in between may have written other records at the same offsets. If the controller
-// later compares this log with that leader's, the other has the newer epoch, and only a saved high watermark
-// proves that this log has the committed records.
+// The saved value matters if the leader of an epoch in between has written other records at the same offsets:
+//
+//	epoch 1: A leads and appends x at offset 10. B does not receive it.
+//	epoch 2: B leads, appends y at offset 10, and fails before any replica has fetched it.
+//	epoch 3: A leads again and commits x, but appends nothing.
+//
+// If the controller compares the two logs after a restart, B's ends in the newer epoch and would win, which loses x.
+// Only A's saved high watermark of 11 proves that x was committed, and that y was not.
 func (p *Partition) committedOldTail(now clock.Instant) bool {
 	r := &p.replica
 	if r.HighWatermark() < r.LogEnd() || r.EpochOf(r.LogEnd()-1) >= r.Epoch()-1 {
 		return false
 	}
-	// This concerns a leader that has followers, and a follower that has reached its leader's high watermark.
+	// Position has the leader's high watermark. If that is higher, the follower is still catching up, so its log will
+	// not end with these records.
 	if r.Following() {
 		return r.Position(now).HighWatermark == r.HighWatermark()
 	}
+	// A leader without followers has the only log, so there is none to compare it with.
 	return r.HasFollowers()
 }

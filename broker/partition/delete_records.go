@@ -2,21 +2,20 @@ package partition
 
 // DeleteRecords (key 21), versions 0 to 2.
 //
-//   - The log start offset advances to the requested offset, or to the high
-//     watermark for -1. The response waits until that is durable on every live
-//     replica (KIP-107) and on every eligible leader replica (KIP-966), so that no
-//     future leader has the records.
+//   - The log start offset advances to the requested offset, where -1 stands for the high watermark. The response waits
+//     until the new start is durable on every live replica (KIP-107) and on every eligible leader replica (KIP-966), so
+//     that no future leader has the records.
 //   - A tiered topic first commits the offset to the metadata, which needs the controller but not the object store.
-//   - An offset above the high watermark or below -1 is OFFSET_OUT_OF_RANGE. While
-//     the high watermark is uncertain, a new leader returns OFFSET_NOT_AVAILABLE
-//     and one that cannot confirm that it still leads (confirm.go) NOT_LEADER_OR_FOLLOWER.
-//   - A topic without delete in cleanup.policy is POLICY_VIOLATION, an internal one
-//     INVALID_TOPIC_EXCEPTION, and a repeated partition INVALID_REQUEST.
-//   - The request's timeout bounds the wait for followers, and a minute bounds that
-//     and the leader's own write. The result is then REQUEST_TIMED_OUT, and the
-//     deletion may still happen.
-//   - Batches are sent whole, so a fetch may return records below the log start
-//     offset, as in Kafka.
+//   - An offset above the high watermark or below -1 fails with OFFSET_OUT_OF_RANGE.
+//   - For -1 or an offset above the high watermark, the leader must know that its high watermark is current. If it
+//     cannot confirm that it still leads (confirm.go), it returns NOT_LEADER_OR_FOLLOWER. If its high watermark does
+//     not cover the earlier leader epochs yet, it returns OFFSET_NOT_AVAILABLE.
+//   - A topic whose cleanup.policy lacks "delete" fails with POLICY_VIOLATION, and an internal topic with
+//     INVALID_TOPIC_EXCEPTION. A second entry for the same partition fails with INVALID_REQUEST.
+//   - There are two timeouts, both counted from the request's arrival. While the leader is writing the new start to its
+//     own disk, only maxDeletionWait applies. At other times, as while it waits for followers, the request's timeout
+//     applies too. Either gives REQUEST_TIMED_OUT, and the deletion may still happen.
+//   - Batches are sent whole, so a fetch may return records below the log start offset, as in Kafka.
 
 import (
 	"fmt"
@@ -52,7 +51,7 @@ type pendingDeletion struct {
 	caller   wire.Caller
 	resp     *kmsg.DeleteRecordsResponse
 	arrived  clock.Instant
-	deadline clock.Instant       // for the followers
+	deadline clock.Instant       // when the request's own timeout expires; see deletionManager.deadline
 	pending  []deletionPartition // the partitions without a result
 }
 
@@ -161,15 +160,16 @@ func (dm *deletionManager) validate(
 // lowWatermark returns the lowest log start offset among live and electable replicas,
 // or 0 if one has not reported it.
 func (dm *deletionManager) lowWatermark(p *Partition) record.Offset {
-	// The first is the start of the local log, and the second includes the object store.
+	// p.replica.LogStart() is the start of the log on the leader's disk. p.logStart() is the partition's oldest offset,
+	// counting the object store too. A deletion must have advanced both.
 	low := min(p.replica.LogStart(), p.logStart())
 	p.replica.EachFollower(func(f replica.FollowerStatus) {
 		// Ignore a follower that is down and is in neither the ISR nor the ELR.
 		if b := dm.table.brokerOf(p, f.Node); !f.MayLead && (b == nil || !b.Active) {
 			return
 		}
-		// A follower states its log start offset both in its progress reports and in its fetch session. Use
-		// the higher one.
+		// A follower states its log start offset both in its progress reports (f.LogStart) and in its fetches. Use the
+		// higher one. p.watch lists the fetch sessions that include p, with their latest parameters.
 		start := f.LogStart
 		p.watch.Followers(func(node metadata.NodeID, params *session.Ask) {
 			if node == f.Node && params.LeaderEpoch == p.replica.Epoch() {
@@ -231,8 +231,9 @@ func (dm *deletionManager) tryCompletePartition(req *pendingDeletion, pending de
 		assert.Reached("partition: DeleteRecords timed out")
 		err = wire.ErrTimedOut
 	default:
-		// Request the deletion again for a tiered partition. A new leader epoch, or disabling tiering, drops a log
-		// start offset that is not committed to the metadata yet.
+		// With tiering, the new start must be committed to the metadata. A new leader epoch, or disabling tiering,
+		// drops a start that is not committed yet, so request the deletion again. isTiered says that tiering is enabled
+		// now. remoteLog, the partition's state in the object store, also exists after it was disabled.
 		if pending.partition.isTiered() || pending.partition.remoteLog() != nil {
 			dm.deleteBelow(pending.partition, pending.offset, out)
 		}
@@ -242,10 +243,11 @@ func (dm *deletionManager) tryCompletePartition(req *pendingDeletion, pending de
 	return true
 }
 
-// deadline returns when a partition of a request times out. The request's own timeout applies only once the
-// leader's job that advances its log start offset has finished.
+// deadline returns when a partition of a request times out. The request's own timeout does not apply while the leader
+// is writing the new log start offset to its disk.
 func (dm *deletionManager) deadline(req *pendingDeletion, pending deletionPartition) clock.Instant {
 	p := pending.partition
+	// startJobs[p].to is the log start offset that p's outstanding disk jobs will set, or 0 if there are none.
 	leaderIsWriting := p.replica.LogStart() < pending.offset && dm.startJobs[p].to >= pending.offset
 	if leaderIsWriting {
 		return req.arrived.Add(maxDeletionWait)

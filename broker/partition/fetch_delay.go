@@ -3,6 +3,14 @@ package partition
 // Delayed fetches and the events that complete them. A fetch's session has one entry per partition, and each
 // partition's watch lists the entries that fetch it. An entry is ready while it may have something to
 // report, and is idle once it has not.
+//
+// A consumer is served only if this broker is confirmed as the leader, either by its lease from the controller or by
+// the other replicas (confirm.go). A fetch that arrives without a lease waits for that in up to two stages:
+//
+//   - awaitConfirmation holds the whole fetch before anything is read, and has the confirmer ask the other replicas.
+//     This lasts until the confirmer succeeds or gives up, whatever the fetch's max wait.
+//   - awaitLease applies if a read then finds a partition still unconfirmed. It sends nothing. The fetch is delayed as
+//     usual, up to its max wait, and is retried if a lease or a replica's confirmation arrives.
 
 import (
 	"slices"
@@ -148,7 +156,8 @@ func (h *fetchHandler) awaitLease(f *pendingFetch) {
 	h.awaitingLease = append(h.awaitingLease, f)
 }
 
-// leaseRenewed retries the fetches that awaitLease has queued.
+// leaseRenewed retries the fetches that awaitLease has queued. It is called for a new lease, and also for a replica's
+// confirmation.
 func (h *fetchHandler) leaseRenewed(at Moment, out *Out) {
 	fetches := h.awaitingLease
 	h.awaitingLease = nil
@@ -176,8 +185,8 @@ func (h *fetchHandler) connClosed(conn uint64, out *Out) {
 	}
 }
 
-// awaitConfirmation holds a consumer's fetch, beyond its max wait if necessary, until the confirmer has established
-// that this broker still leads its partitions.
+// awaitConfirmation holds a consumer's newly arrived fetch, beyond its max wait if necessary, until the confirmer has
+// established that this broker still leads its partitions, or has given up.
 func (h *fetchHandler) awaitConfirmation(f *pendingFetch, at Moment, out *Out) {
 	var partitions []*Partition
 	for e := range f.session.Entries() {

@@ -20,7 +20,16 @@ import (
 //   - If ranges cannot repair the log, it needs a recopy: the replica discards it and fetches all of it from
 //     the leader.
 //
-// The partition stays in service during a short repair. offline.go decides when it must go offline.
+// The record's conditions are not exclusive states:
+//
+//   - confirmed: an inspection has found corruption, so the failed read was no false alarm.
+//   - stalled: a pass has left corruption, or there is no replica to ask. This does not stop further passes.
+//   - wantsRecopy: a recopy may help. Passes continue meanwhile, and may make it unnecessary.
+//   - unrepairable: only a recopy can help, so passes stop. It implies wantsRecopy.
+//   - repaired(): no suspect is left, and the log is not unrepairable. It also holds if all suspects proved intact.
+//
+// Whether the partition is offline (p.offlineErr) is a separate matter. It stays in service during a short repair, and
+// offline.go decides when it must go offline.
 
 const (
 	// offlineDelay is how long a corrupt log may stay in service while it is repaired.
@@ -41,11 +50,10 @@ type repairer struct {
 	wakeAt  clock.Instant
 }
 
-// track returns the partition's corruption record, and creates it with cause if there is none. The record is among the
-// rarely needed fields that ensureRare allocates. A log that other replicas can repair may stay in service for
-// offlineDelay.
+// track returns the partition's corruption record, and creates it with cause if there is none. A log that other
+// replicas can repair may stay in service for offlineDelay.
 func (r *repairer) track(p *Partition, cause error, at Moment) *corruption {
-	rare := p.ensureRare()
+	rare := p.ensureRare() // the fields of p that few partitions need, allocated on first use
 	if rare.corruption == nil {
 		rare.corruption = &corruption{
 			cause:         cause,
@@ -72,8 +80,7 @@ func (r *repairer) addSuspect(p *Partition, s suspectRange, cause error, at Mome
 	corrupted.suspects = addSuspect(corrupted.suspects, s)
 }
 
-// requireRecopy records corruption that only a recopy can repair. wantsRecopy asks for the recopy, and unrepairable
-// stops the passes that would otherwise continue meanwhile.
+// requireRecopy records corruption that only a recopy can repair.
 func (r *repairer) requireRecopy(p *Partition, cause error, at Moment) {
 	corrupted := r.track(p, cause, at)
 	corrupted.unrepairable, corrupted.wantsRecopy = true, true
@@ -109,8 +116,8 @@ func (r *repairer) wake(at Moment, out *Out) {
 // review ends the repair of a partition or takes it offline, if either is due, and schedules the next review.
 func (r *repairer) review(p *Partition, at Moment, out *Out) {
 	t, corrupted := r.table, p.corruption()
-	// The store found the log corrupt at startup, but the inspections have found nothing to repair. Only a
-	// recopy is left.
+	// No suspect is left, yet the store still rejects the log: it found corruption at startup, and no patch has
+	// followed. Only a recopy can help. This marks the log unrepairable, so repaired() is false from here on.
 	if corrupted.repaired() && p.view.OutOfService() {
 		t.takeOfflineForRecopy(p, corrupted.cause, at, out)
 	}
@@ -155,23 +162,25 @@ func (r *repairer) finish(p *Partition, at Moment, out *Out) {
 	}
 }
 
-// startAttempt begins the next step for a corrupt log, and reports whether one is due.
+// startAttempt starts an attempt for a corrupt log if one is due, and reports whether it did. The attempt either
+// inspects the next suspect, or prepares a recopy by having the leader verify its own log.
 func (r *repairer) startAttempt(p *Partition, at Moment, out *Out) bool {
 	t, corrupted := r.table, p.corruption()
 	awaitsRecopy := corrupted.wantsRecopy && p.offlineErr != nil && p.outsideISRAndELR && p.replica.Following()
 	attempt := &repairAttempt{repairer: r, partition: p, corruption: corrupted, replyDeadline: clock.Never}
 	switch {
-	// There is nothing to repair, or a truncation or a move to another directory must finish first.
 	case p.truncating || corrupted.repaired() || t.mover.holdsJobs(p):
-	// No other replica can be asked for batches.
+		// Start nothing: no suspect is left, or a truncation or a move to another directory must finish first.
 	case p.offlineErr != nil && !t.canCopyRanges(p):
+		// Start nothing: the log is already offline, and no other replica can be asked for batches.
 		corrupted.stalled = true
 	case !corrupted.unrepairable && at.Now >= corrupted.retryAt:
+		// This is the usual case: copying ranges may still repair the log, and any backoff has ended.
 		r.attempt = attempt
 		attempt.inspect(out)
-	// This offline follower has left the ISR and ELR, and wants to discard its log and fetch all of it again. It may
-	// not do so (mayDiscard) until the leader has verified that its own log is intact.
 	case awaitsRecopy && !t.mayDiscard(p) && at.Now >= corrupted.leaderCheck.retryAt:
+		// This offline follower has left the ISR and ELR, and wants a recopy. It may not discard its log until the
+		// leader has verified that its own is intact.
 		r.attempt = attempt
 		attempt.verifyLeader(at, out)
 	}

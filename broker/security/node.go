@@ -27,13 +27,15 @@ type Options struct {
 	Clustered  bool       // the node has a peer listener, to which other nodes connect
 	SCRAM      SCRAMStore // the users' credentials from the metadata log
 	Log        *slog.Logger
-	// DeniesByDefault is set if a principal without ACLs has no permissions. Only then may
-	// principals other than those of nodes authenticate on the peer listener, as clients.
+	// DeniesByDefault is set if an authorizer is configured and allow.everyone.if.no.acl.found is false. A secure peer
+	// listener then also admits principals that are not nodes, as ordinary clients, because ACLs limit what they can
+	// do. Otherwise it admits only nodes.
 	DeniesByDefault bool
 	SuperUsers      []string
 	// CaughtUp reports whether the SCRAM store has the cluster's current credentials. Nil means always.
 	CaughtUp func() bool
-	// BrokerOnly and Controller are set if process.roles is only that role.
+	// BrokerOnly is set for process.roles=broker, and Controller for process.roles=controller. Neither is set on a node
+	// that has both roles.
 	BrokerOnly, Controller bool
 	// Controllers are the configured host:port addresses of the controllers.
 	Controllers []string
@@ -58,59 +60,62 @@ func New(o Options) (*Node, error) {
 	n := &Node{options: o}
 
 	// These are the names of Kafka's controller listener and inter-broker listener.
-	controller := "CONTROLLER"
+	controllerListener := "CONTROLLER"
 	if names := s.getList("controller.listener.names"); len(names) > 0 {
-		controller = strings.ToUpper(names[0])
+		controllerListener = strings.ToUpper(names[0])
 	}
-	interBroker := strings.ToUpper(cmp.Or(s.get("inter.broker.listener.name"), s.get("security.inter.broker.protocol")))
-	inUse, err := protocolsInUse(s, o.Listeners, controller, interBroker)
-	if err = cmp.Or(err, checkKeys(o.Properties, inUse)); err != nil {
+	interBrokerListener := strings.ToUpper(cmp.Or(s.get("inter.broker.listener.name"), s.get("security.inter.broker.protocol")))
+	protocolOf, err := resolveListenerProtocols(s, o.Listeners, controllerListener, interBrokerListener)
+	if err = cmp.Or(err, checkKeys(o.Properties, protocolOf)); err != nil {
 		return nil, err
 	}
 
 	for _, name := range o.Listeners {
-		l, err := newClientListener(settings{props: o.Properties, listener: name}, inUse[name], o)
+		l, err := newClientListener(settings{props: o.Properties, listener: name}, protocolOf[name], o)
 		if err != nil {
 			return nil, err
 		}
 		n.Listeners = append(n.Listeners, l)
 	}
 
-	if err := n.configurePeer(controller, interBroker, inUse); err != nil {
+	if err := n.configurePeer(controllerListener, interBrokerListener, protocolOf); err != nil {
 		return nil, err
 	}
 
-	if inUse[httpListener].TLS() {
+	if protocolOf[httpListener].TLS() {
 		n.httpTLS, err = n.HTTPTLS()
 	}
 	return n, err
 }
 
-// configurePeer sets n.Peer from the settings of Kafka's controller listener or inter-broker listener, whose names it
-// takes. The client listeners must be configured first.
-func (n *Node) configurePeer(controller, interBroker string, inUse map[string]Protocol) (err error) {
-	o := n.options
-	s := settings{props: o.Properties}
+// configurePeer sets n.Peer. Its arguments are the names of Kafka's controller and inter-broker listeners, and each
+// listener's protocol. The client listeners must be configured first.
+func (n *Node) configurePeer(controllerListener, interBrokerListener string, protocolOf map[string]Protocol) (err error) {
+	options := n.options
+	nodeSettings := settings{props: options.Properties}
 
-	// name is whichever of the two listeners gives its settings to the peer listener.
-	name, mechanismKey := peerListenerOf(controller, interBroker, inUse)
-	if n.Peer, err = newPeer(settings{props: o.Properties, listener: name}, inUse[name], mechanismKey, o); err != nil {
+	// The peer listener takes the settings of the more secure of the two. mechanismKey is the key of the setting that
+	// names its SASL mechanism.
+	chosenListener, mechanismKey := peerListenerOf(controllerListener, interBrokerListener, protocolOf)
+	if n.Peer, err = newPeer(settings{props: options.Properties, listener: chosenListener},
+		protocolOf[chosenListener], mechanismKey, options); err != nil {
 		return err
 	}
-	// If the peer listener has the inter-broker listener's settings while the controller listener is
-	// explicitly PLAINTEXT, dedicated controllers may accept only plaintext.
-	declared, _ := o.Properties.Protocol(controller)
-	hasMixedListeners := name != controller && declared == Plaintext
-	if err := n.Peer.configurePlaintextControllers(s, hasMixedListeners, o); err != nil {
+	// The listeners are mixed if the inter-broker listener is secure and the controller listener is explicitly
+	// PLAINTEXT. This node's peer listener is then secure, but that of a dedicated controller is plaintext. The
+	// operator must say whether the cluster has such controllers; see plaintext_controllers.go.
+	controllerProtocol, _ := options.Properties.Protocol(controllerListener)
+	hasMixedListeners := chosenListener != controllerListener && controllerProtocol == Plaintext
+	if err := n.Peer.configurePlaintextControllers(nodeSettings, hasMixedListeners, options); err != nil {
 		return err
 	}
 	// The peer listener bypasses ACLs. If clients authenticate and ACLs are enforced, it may be plaintext
 	// only because the configuration says so, and not by default.
-	_, hasExplicitProtocol := o.Properties.Protocol(name)
-	enforcesACLs := n.Authenticates() && s.get("authorizer.class.name") != ""
-	if o.Clustered && enforcesACLs && !hasExplicitProtocol {
-		return s.errorf("listener.security.protocol.map",
-			"an open peer listener bypasses ACLs; give %s a secure protocol, or PLAINTEXT to accept that", name)
+	_, hasExplicitProtocol := options.Properties.Protocol(chosenListener)
+	enforcesACLs := n.Authenticates() && nodeSettings.get("authorizer.class.name") != ""
+	if options.Clustered && enforcesACLs && !hasExplicitProtocol {
+		return nodeSettings.errorf("listener.security.protocol.map",
+			"an open peer listener bypasses ACLs; give %s a secure protocol, or PLAINTEXT to accept that", chosenListener)
 	}
 	return nil
 }
@@ -127,48 +132,52 @@ func withoutEmptyValues(props Properties) Properties {
 	return props
 }
 
-// protocolsInUse validates listener.security.protocol.map and returns the protocol of each client listener
-// and of the inter-broker, controller and HTTP listeners, by name.
-func protocolsInUse(s settings, clients []string, controller, interBroker string) (map[string]Protocol, error) {
+// resolveListenerProtocols returns the security protocol of each client listener and of the inter-broker, controller
+// and HTTP listeners, by listener name. It also validates listener.security.protocol.map.
+func resolveListenerProtocols(s settings, clientListeners []string,
+	controllerListener, interBrokerListener string) (map[string]Protocol, error) {
 	const mapKey, interBrokerKey = "listener.security.protocol.map", "security.inter.broker.protocol"
-	mapped := map[string]bool{}
+	seen := map[string]bool{}
 	anySecure := false
+	// Every entry of the map must be valid, even if this node does not have its listener.
 	for _, pair := range s.getList(mapKey) {
 		name, _, _ := strings.Cut(strings.ToUpper(pair), ":")
 		name = strings.TrimSpace(name)
-		if _, ok := s.props.Protocol(name); !ok || mapped[name] {
+		if _, ok := s.props.Protocol(name); !ok || seen[name] {
 			return nil, s.errorf(mapKey, "%q: want each listener once, as NAME:PROTOCOL with one of %s", pair, strings.Join(protocols, ", "))
 		}
-		mapped[name] = true
+		seen[name] = true
 	}
 
-	inUse := map[string]Protocol{httpListener: Plaintext}
+	protocolOf := map[string]Protocol{httpListener: Plaintext}
 	if strings.EqualFold(s.get("pawl.http.tls"), "true") {
-		inUse[httpListener] = "SSL"
+		protocolOf[httpListener] = "SSL"
 	}
-	for i, name := range slices.Concat(clients, []string{interBroker, controller}) {
+	for i, name := range slices.Concat(clientListeners, []string{interBrokerListener, controllerListener}) {
+		// The protocol comes from the map, or else from the listener's name if that is a protocol, such as SSL.
 		protocol, ok := s.props.Protocol(name)
 		if !ok {
-			// A client listener must have a protocol. The inter-broker and controller listeners default to
-			// PLAINTEXT, but not once an earlier listener in this loop is secure, because a misspelled name would
-			// then leave the peer listener open. A controller listener that no setting names cannot be
-			// misspelled, so it always gets the default.
-			isClientListener := i < len(clients)
-			isUnnamedController := name == controller && s.get("controller.listener.names") == ""
+			// The listener has no protocol. For a client listener that is an error. The other two default to PLAINTEXT,
+			// unless an earlier listener in this loop is secure: a misspelled name must not leave the peer listener of
+			// a secured node open. Without controller.listener.names there is no name to misspell, so the controller
+			// listener then always gets the default.
+			isClientListener := i < len(clientListeners)
+			isUnnamedController := name == controllerListener && s.get("controller.listener.names") == ""
 			if isClientListener || (anySecure && !isUnnamedController) {
 				return nil, s.errorf(mapKey, "listener %s has no protocol", name)
 			}
 			protocol = Plaintext
 		}
-		inUse[name] = protocol
+		protocolOf[name] = protocol
 		if protocol != Plaintext {
 			anySecure = true
 		}
 	}
-	if given := s.props[interBrokerKey]; given != "" && !strings.EqualFold(s.get(interBrokerKey), string(inUse[interBroker])) {
-		return nil, s.errorf(interBrokerKey, "the inter-broker listener %s uses %s", interBroker, inUse[interBroker])
+	// If security.inter.broker.protocol is set, it must agree with the inter-broker listener's protocol.
+	if given := s.props[interBrokerKey]; given != "" && !strings.EqualFold(s.get(interBrokerKey), string(protocolOf[interBrokerListener])) {
+		return nil, s.errorf(interBrokerKey, "the inter-broker listener %s uses %s", interBrokerListener, protocolOf[interBrokerListener])
 	}
-	return inUse, nil
+	return protocolOf, nil
 }
 
 // HTTPTLS returns the TLS configuration of the HTTP server: the ssl settings with the

@@ -4,7 +4,8 @@ import "github.com/pawlbroker/pawl/sim/kernel"
 
 // Backup configures the backups of a run, one of which is restored into another cluster at the end.
 type Backup struct {
-	// PauseMillis is the longest pause between two backups. If it is 0, the other fields have no effect.
+	// PauseMillis is the longest pause between two backups. If it is 0, the run has no backups, and the other fields
+	// have no effect.
 	PauseMillis int64
 	// ChunkBytes is the size of the objects, or 0 for the default.
 	ChunkBytes int64
@@ -12,12 +13,15 @@ type Backup struct {
 	Keep int64
 	// StoreFaultPercent is the chance of each fault of the object store.
 	StoreFaultPercent int64
-	// StoreMillis bounds the duration of a request to the store. A slow copy lets compaction and retention pass it.
+	// StoreMillis bounds the duration of a request to the store. A slow store gives compaction and retention time to
+	// remove records that a running backup has not copied yet.
 	StoreMillis int64
 	// KillPercent is the share of the backups and restores whose command is killed.
 	KillPercent int64
 }
 
+// fields lists the settings for parsing, printing and validation. Each has its name, its variable, and its lowest and
+// highest valid values.
 func (b *Backup) fields() []field {
 	return []field{
 		{"backup_pause_ms", &b.PauseMillis, 0, 1 << 30},
@@ -29,6 +33,8 @@ func (b *Backup) fields() []field {
 	}
 }
 
+// drawBackup chooses c.Backup at random from the run's seed. Most runs get no backups. pick chooses one of its
+// arguments, so a repeated value is more likely.
 func (c *Config) drawBackup(seed uint64) {
 	rng := kernel.Stream(seed, "swarm backup")
 	c.Backup = Backup{
@@ -39,11 +45,13 @@ func (c *Config) drawBackup(seed uint64) {
 		StoreMillis:       pick(rng, 0, 5, 30, 150),
 		KillPercent:       pick(rng, 0, 30),
 	}
-	// Most of what can go wrong involves transactions.
+	// One run in 16 has backups. With transactions it is one in 4, since most of what can go wrong involves them.
 	oneIn := 16
 	if c.Transactions.Writers > 0 {
 		oneIn = 4
 	}
+	// c.Lax adds a topic that may lose records, which with laxOSFlush is a topic with pawl.flush=os. Such a run has
+	// little to back up: its other writers are turned off, and a lossy topic's backup cannot be checked.
 	if rng.IntN(oneIn) > 0 || c.Lax == laxOSFlush {
 		c.Backup.PauseMillis = 0
 	}

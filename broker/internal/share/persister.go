@@ -5,11 +5,12 @@ package share
 // Failed calls are retried.
 //
 // The leader is not told when a group's offsets are reset. It finds out when a write is fenced, or a read returns
-// another state. So every successful call also validates the loaded state, and a read is sent if a validation is
-// needed. Calls have increasing sequence numbers (seq), which tell whether a validation is recent enough.
+// another state. To validate the loaded state means to rule out such a reset. Every successful call does so, and a read
+// is sent if none is recent enough. Calls have increasing sequence numbers (seq), which tell when they were sent.
 //
-// Events do not send calls themselves. They update a partition's storeState and mark the partition with touch. The next
-// Manager.Flush calls advance for each marked partition, and then sendQueued.
+// Events do not send calls themselves. They update a partition's storeState and call partitions.touch, which adds the
+// partition to the work list of the next Manager.Flush. That calls advance for each listed partition, and then
+// sendQueued.
 
 import (
 	"bytes"
@@ -75,24 +76,26 @@ type persister struct {
 	reads, writes []*sharePartition // queued
 }
 
-// validate reports whether an entry, which is one partition of a share session, may acquire records. That needs a
-// stored start offset. And since the offsets may have been reset before the member joined, a call must have succeeded
-// that was sent after the entry was attached to the share partition.
+// validate reports whether a fetch may acquire records for e, which is one partition of a share session. It also
+// requests whatever is missing for that. There are two conditions:
 //
-// validate also starts what is missing: a read, if the entry needs one or the last call is long past, and the lookup of
-// a start offset.
+//   - A call that was sent after e was attached to the share partition has succeeded. An earlier call proves nothing,
+//     because the offsets may have been reset just before the member joined.
+//   - The share coordinator has stored a start offset.
 func (ps *persister) validate(e *entry) bool {
 	p, s := e.partition, &e.partition.store
-	validated := s.validatedSeq > e.attachedSeq
-	if !validated && s.readSeq <= e.attachedSeq {
+	validatedSinceAttach := s.validatedSeq > e.attachedSeq
+	// Request a read, unless one has already been sent since e was attached.
+	if !validatedSinceAttach && s.readSeq <= e.attachedSeq {
 		ps.wantRead(p)
 	}
 	ps.revalidate(p)
-	// A partition that was loaded without a session may have no start offset yet. Let advance look one up.
+	// A partition that was loaded without a session may have no start offset yet. Have the next Flush look one up,
+	// unless a read, a lookup or a retry is already pending.
 	if s.loaded && !p.started() && !s.reading && s.failures == 0 {
 		ps.m.partitions.touch(p)
 	}
-	return validated && s.storedStart >= 0
+	return validatedSinceAttach && s.storedStart >= 0
 }
 
 // revalidate asks for a read if no call has succeeded for revalidateInterval.
@@ -102,6 +105,7 @@ func (ps *persister) revalidate(p *sharePartition) {
 	}
 }
 
+// wantRead has Manager.Flush send a read of p's state.
 func (ps *persister) wantRead(p *sharePartition) {
 	if !p.store.readWanted {
 		p.store.readWanted = true
@@ -327,6 +331,7 @@ func permanentError(code int16) error {
 	return nil
 }
 
+// succeeded records that the call seq has validated p's state, and has the next Flush advance p.
 func (ps *persister) succeeded(p *sharePartition, seq uint64) {
 	s := &p.store
 	s.backoff = backoff{}

@@ -6,86 +6,91 @@ import (
 	"strconv"
 )
 
-// This file derives the defaults of the memory settings. Two keys depend on each other: the budget
-// (pawl.memory.max) is the memory for all in-flight requests, and must be at least twice the size limit of
-// one request (socket.request.max.bytes). Both should also fit in the memory that the process may use, such
-// as a container's limit, which the functions here receive as limitBytes. A value that the operator has set
-// explicitly is never changed.
+// This file derives the defaults of the memory settings. It deals with four sizes:
+//
+//   - The process memory (processBytes) is what the process may use, as in a container. 0 means unlimited.
+//   - The budget (pawl.memory.max) is the memory for all in-flight requests. It should fit in the process memory.
+//   - The maximum request size (socket.request.max.bytes) must be at most half of the budget.
+//   - The maximum decompressed size is how large a produced batch may become when it is decompressed.
+//
+// A key is set if it is in l.values, and otherwise l.intValue returns its built-in default. At first only the
+// operator's keys are set, and those are never changed. A derived default is stored in l.values too, with its source
+// for messages, and counts as set from then on.
 
 const (
-	// memoryMaxKey and requestMaxKey are the keys of the budget and of the request size limit.
+	// memoryMaxKey and requestMaxKey are the keys of the budget and of the maximum request size.
 	memoryMaxKey, requestMaxKey = "pawl.memory.max", "socket.request.max.bytes"
 
 	// minRequestMemoryBytes is the lowest default of pawl.memory.max. It leaves room
 	// for the largest requests that nodes send each other.
 	minRequestMemoryBytes = 32 << 20
-	// minDecompressedBytes is the lowest limit on the decompressed size of a batch, whatever the settings.
+	// minDecompressedBytes is the size to which a batch may always decompress, whatever the settings.
 	minDecompressedBytes = 64 << 20
 	// envelopeBytes is room for the headers around the largest batch or record.
 	envelopeBytes = 1 << 20
 )
 
-// explicitInt returns the value of a key that is set, and 0 instead of the default of one that is not.
+// explicitInt returns the value of a key if it is set, and otherwise 0.
 func (l *loader) explicitInt(key string) int64 {
-	if _, explicit := l.values[key]; !explicit {
+	if _, isSet := l.values[key]; !isSet {
 		return 0
 	}
 	return l.intValue(key)
 }
 
-// fitMemoryDefaults derives the memory settings that are not set from those that are, and
-// from the memory available to the process, which is unlimited if limitBytes is 0.
-func (l *loader) fitMemoryDefaults(limitBytes int64) {
+// fitMemoryDefaults derives the memory settings that are not set from those that are, and from the process memory.
+func (l *loader) fitMemoryDefaults(processBytes int64) {
 	const cleanerKey = "log.cleaner.dedupe.buffer.size"
-	// Raise the default budget if the request size limit needs it.
-	if _, explicit := l.values[memoryMaxKey]; !explicit && 2*l.intValue(requestMaxKey) > l.intValue(memoryMaxKey) {
+	// Raise the default budget if it cannot hold two requests of the maximum size.
+	if _, isSet := l.values[memoryMaxKey]; !isSet && 2*l.intValue(requestMaxKey) > l.intValue(memoryMaxKey) {
 		l.values[memoryMaxKey] = setting{memoryMaxKey, strconv.FormatInt(2*l.intValue(requestMaxKey), 10), requestMaxKey}
 	}
-	if limitBytes <= 0 {
+	if processBytes <= 0 {
 		return
 	}
-	// lower reduces a key to bytes, with a warning. It never raises a value.
-	lower := func(key string, bytes int64) {
+	// lowerDefault reduces a key to bytes, with a warning. It never raises a value.
+	lowerDefault := func(key string, bytes int64) {
 		if bytes < l.intValue(key) {
 			l.values[key] = setting{key, strconv.FormatInt(bytes, 10), "the memory limit"}
-			l.warnings = append(l.warnings, fmt.Sprintf("%s defaults to %d because the process is limited to %d bytes of memory", key, bytes, limitBytes))
+			l.warnings = append(l.warnings, fmt.Sprintf("%s defaults to %d because the process is limited to %d bytes of memory",
+				key, bytes, processBytes))
 		}
 	}
-	// Unless it was set or raised above, limit the budget to a quarter of the process's memory. It must
-	// still hold two requests of the size that has to be accepted: an explicit socket.request.max.bytes, or
-	// else the largest batch with its headers.
-	if _, set := l.values[memoryMaxKey]; !set {
-		largestBatch := min(l.intValue("message.max.bytes")+envelopeBytes, l.intValue(requestMaxKey))
-		request := max(l.explicitInt(requestMaxKey), largestBatch)
-		budget := max(limitBytes/4, minRequestMemoryBytes, 2*request)
-		lower(memoryMaxKey, budget)
-		lower(requestMaxKey, budget/2)
+	// Unless the budget is set, by the operator or just above, lower it toward a quarter of the process memory. For
+	// example, 256 MiB gives a budget of 64 MiB and a maximum request size of 32 MiB.
+	if _, isSet := l.values[memoryMaxKey]; !isSet {
+		// A request with one batch of message.max.bytes must remain possible, as far as it was before.
+		batchRequestBytes := min(l.intValue("message.max.bytes")+envelopeBytes, l.intValue(requestMaxKey))
+		// If the operator has set a maximum request size, all of that must remain possible.
+		requiredRequestBytes := max(l.explicitInt(requestMaxKey), batchRequestBytes)
+		// The budget holds two such requests, so budget/2 is never below what the operator has set.
+		budget := max(processBytes/4, minRequestMemoryBytes, 2*requiredRequestBytes)
+		lowerDefault(memoryMaxKey, budget)
+		lowerDefault(requestMaxKey, budget/2)
 	}
-	if _, explicit := l.values[cleanerKey]; !explicit {
-		lower(cleanerKey, limitBytes/8)
+	if _, isSet := l.values[cleanerKey]; !isSet {
+		lowerDefault(cleanerKey, processBytes/8)
 	}
-	if budget := l.intValue(memoryMaxKey); budget > limitBytes/2 {
+	if budget := l.intValue(memoryMaxKey); budget > processBytes/2 {
 		l.warnings = append(l.warnings, fmt.Sprintf("%s is %d, more than half of the memory limit of %d bytes: the process may be killed under load",
-			memoryMaxKey, budget, limitBytes))
+			memoryMaxKey, budget, processBytes))
 	}
 }
 
-// maxDecompressedBytes returns the limit on the decompressed size of a produced batch. The limit is high
-// enough for any batch that could be sent uncompressed. If memory permits, it is also high enough for the
-// batch and record sizes that the operator has configured.
-func (l *loader) maxDecompressedBytes(limitBytes int64) int {
-	// floor applies regardless of the memory limit. wanted is what the batch and record size settings ask
-	// for; beyond floor, it is granted only up to a quarter of the memory limit.
-	floor := max(minDecompressedBytes, l.intValue(requestMaxKey))
+// maxDecompressedBytes returns the maximum decompressed size of a produced batch. It is the larger of two sizes:
+//   - guaranteed covers any batch that could be sent uncompressed, however little memory the process has.
+//   - wanted covers the configured batch and record sizes, but only up to a quarter of the process memory.
+func (l *loader) maxDecompressedBytes(processBytes int64) int {
+	guaranteed := max(minDecompressedBytes, l.intValue(requestMaxKey))
 	wanted := l.intValue("message.max.bytes")
 	const recordKey = "max.decompressed.message.bytes"
 	if def, _ := lookupKey(recordKey); l.value(recordKey) != def.Default { // the default means no limit on a record
 		wanted = max(wanted, l.intValue(recordKey)+envelopeBytes)
 	}
-	if limitBytes > 0 && wanted > max(floor, limitBytes/4) {
-		wanted = max(floor, limitBytes/4)
+	if processBytes > 0 && wanted > max(guaranteed, processBytes/4) {
+		wanted = max(guaranteed, processBytes/4)
 		l.warnings = append(l.warnings, fmt.Sprintf("a batch may decompress to only %d bytes because the process is limited to %d bytes of memory; %s raises that",
-			wanted, limitBytes, requestMaxKey))
+			wanted, processBytes, requestMaxKey))
 	}
-	return int(min(max(floor, wanted), math.MaxInt32))
+	return int(min(max(guaranteed, wanted), math.MaxInt32))
 }

@@ -1,7 +1,16 @@
 package workload
 
-// This file has the final checks of tiered topics. Those include topics of other workloads. w.own runs the clients of
-// this workload's own topic, tieredTopic, which some runs do not have.
+// This file has the final checks of tiered topics, including those of other workloads. They use:
+//
+//   - w.own, which runs the clients of this workload's own topic, tieredTopic. Some runs do not have that topic.
+//   - w.set, or s, the set of the run's workloads. It embeds the simulated cluster.
+//   - s.Check, the replication checker, which models every log. s.Check.Newest() is the newest metadata image that any
+//     node has had.
+//   - s.LivenessWaived(), which is true if the run has failed, or faults have destroyed more than the cluster can
+//     repair. Progress can then not be required, so the checks are skipped.
+//
+// Most checks poll a function that describes the work that is still pending. It returns "" for success, and any other
+// text becomes the message of the violation if time runs out.
 
 import (
 	"cmp"
@@ -44,7 +53,7 @@ func (w *tieringWorkload) verify() {
 	w.awaitSettled()
 	w.forEachTiered(func(name history.Partition, id storage.LogID, leader *cluster.Machine) string {
 		w.checkBoundaries(name, id, leader)
-		return ""
+		return "" // continue with the next partition
 	})
 	if len(w.own.load.Topics) > 0 {
 		w.readFromStore(w.own.load.Topics[0])
@@ -78,8 +87,9 @@ func (w *tieringWorkload) forEachTiered(f func(history.Partition, storage.LogID,
 	return ""
 }
 
-// awaitSettled waits until uploads, local and remote retention, and the folding of objects into manifests have
-// nothing left to do.
+// awaitSettled waits until all due uploads are done, local and remote retention have caught up, and all due manifests
+// are written. A manifest is an object that lists other objects and replaces their entries in the metadata, which keeps
+// the metadata small.
 func (w *tieringWorkload) awaitSettled() {
 	s := w.set
 	s.AwaitConvergence()
@@ -107,11 +117,15 @@ func (w *tieringWorkload) awaitSettled() {
 	s.AwaitConvergence() // followers free their disks too
 }
 
-// maxManifestObjects returns the highest value that pawl.remote.manifest.objects can have in this run.
+// maxManifestObjects returns the highest value that pawl.remote.manifest.objects, the number of objects in a manifest,
+// can have in this run. The setting may change, so only its highest value is a safe bound for a check.
 func (w *tieringWorkload) maxManifestObjects() int {
 	const brokerDefault, minimum = 32, 2
 	run := &w.set.Config
+	// This is the initial value. A run's 0 leaves the default, and the brokers accept nothing below the minimum.
 	objects := int(max(cmp.Or(run.Tiering.ManifestObjects, brokerDefault), minimum))
+	// The tiering admin client may set other values. A run with an upgrade always has that client, because nothing else
+	// would enable tiering there.
 	hasAdmin := run.Tiering.OperateMillis > 0 || run.Cleanup.Upgrade != noUpgrade
 	if hasAdmin {
 		return max(objects, keyed.MaxManifestObjects)
@@ -218,6 +232,7 @@ func (w *tieringWorkload) expireDuringOutage(t keyed.Topic) {
 	w.await(checkOutageFrees, func() string {
 		p, _ := s.Check.Newest().Partition(topic.ID, 0)
 		for _, node := range p.Replicas {
+			// LogRange takes a machine index. Those start at 0, and node ids at 1.
 			if start, end, _ := s.Check.LogRange(int(node)-1, storage.LogID{Topic: topic.ID}); start < end {
 				return fmt.Sprintf("expired records remain: [%d, %d) on node %d, with %v", start, end, node, limit)
 			}
@@ -243,7 +258,7 @@ func (w *tieringWorkload) deleteTopic() {
 		_, exists := s.Check.Newest().Topic(t.Name)
 		return !exists || s.LivenessWaived()
 	}
-	s.requestUntil(giveUp, nil, req)
+	s.requestUntil(giveUp, nil, req) // with a nil partition, the request goes to any node
 	s.Count("tiering: topic deleted")
 }
 
@@ -261,7 +276,7 @@ func (w *tieringWorkload) createAndProduce(t keyed.Topic, configs map[string]str
 
 // alter changes a topic's settings, and waits until all nodes know them.
 func (w *tieringWorkload) alter(t keyed.Topic, configs map[string]string) {
-	w.set.requestWithRetries(nil, t.AlterConfigsRequest(configs))
+	w.set.requestWithRetries(nil, t.AlterConfigsRequest(configs)) // with a nil partition, it goes to any node
 	w.set.AwaitConvergence()
 }
 

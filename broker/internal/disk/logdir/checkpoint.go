@@ -38,7 +38,11 @@ const (
 	journalPadding = 512
 	maxDeleteDelay = 24 * time.Hour
 
-	// maxIntervalFactor is the largest factor by which the interval grows.
+	// maxIntervalFactor is the largest factor by which the interval grows. It has three uses:
+	//   - A checkpoint is due after that many intervals, however many logs have changed (intervalReached).
+	//   - A batch that is cheap to replay counts as its size divided by this factor, so that such batches alone cause a
+	//     checkpoint after that many intervals (countAppend).
+	//   - The rewrite limit is at least that many intervals (isBehind).
 	maxIntervalFactor = 8
 	// A checkpoint counts as expensive if many logs have changed, or if the last one was large. The interval
 	// is multiplied by the number of changed logs divided by logsPerInterval, or by the size of the last
@@ -51,8 +55,9 @@ const (
 	// largeBatchBytes is the size from which a batch without a copy in the journal is cheap to
 	// replay. Only its header is read or, if it was not synced, it is rewritten sequentially.
 	largeBatchBytes = 128 << 10
-	// Checkpoints are incremental once a full one exceeds 1/baseIntervalFraction of the interval.
-	baseIntervalFraction = 256
+	// Once a full checkpoint reaches 1/incrementalIntervalFraction of the interval, the store keeps it as a base
+	// (MinBaseBytes). The following ones may then be incremental: they hold only the logs changed since the base.
+	incrementalIntervalFraction = 256
 )
 
 // checkpointer schedules and runs the checkpoints of a directory, one at a time. A checkpoint consists of two
@@ -61,19 +66,21 @@ type checkpointer struct {
 	dir           *Dir
 	intervalBytes int64 // Config.CheckpointBytes
 
-	appendedBytes, appendCount int64 // since the last checkpoint began
-	replayBytes                int64 // like appendedBytes, but with a discount for batches that are cheap to replay
-	rewriteBytes               int64 // like appendedBytes, but only the batches that recovery would write again
-	lastSize                   int64 // of the last checkpoint, in bytes
-	forced                     bool  // a checkpoint is due however little was appended
-	running                    bool
-	level                      metadata.FeatureLevel // zero until the node has opened its partitions
-	upgraded                   bool                  // the store was told to use the newest format
-	retryAt                    clock.Instant         // of a checkpoint that failed for lack of space, or clock.Never
-	removeFilesAt              clock.Instant         // when the files of deleted segments must be removed, or clock.Never
-	includedLogs               []storage.LogID       // logs whose producer state is in the running checkpoint
-	lastBegun, lastDurable     int64                 // the numbers of the last checkpoint that began, and of the last that finished
-	kept                       storage.ReuseStatus   // the deleted data that the last checkpoint has kept for reuse
+	// These count the appends since the last checkpoint began. countAppend shows what each batch adds.
+	appendedBytes, appendCount int64 // all appends, in full
+	replayCostBytes            int64 // weighted by the cost of replay; compared with the interval, to begin a checkpoint
+	rewriteBytes               int64 // what recovery would write again; compared with the rewrite limit, to hold appends
+
+	lastSize               int64 // the bytes of the last checkpoint that was encoded
+	forced                 bool  // a checkpoint is due however little was appended
+	running                bool
+	level                  metadata.FeatureLevel // zero until the node has opened its partitions
+	upgraded               bool                  // the store was told to use the newest format
+	retryAt                clock.Instant         // of a checkpoint that failed for lack of space, or clock.Never
+	removeFilesAt          clock.Instant         // when the files of deleted segments must be removed, or clock.Never
+	includedLogs           []storage.LogID       // logs whose producer state is in the running checkpoint
+	lastBegun, lastDurable int64                 // the numbers of the last checkpoint that began, and of the last that finished
+	kept                   storage.ReuseStatus   // the deleted data that the last checkpoint has kept for reuse
 }
 
 // observeLevel forces a checkpoint when the feature level is raised. That writes the format version of the
@@ -85,9 +92,14 @@ func (c *checkpointer) observeLevel(level metadata.FeatureLevel) {
 	c.level = level
 }
 
-// countAppend counts an append toward the next checkpoint. An append is normally written both to the log's
-// segment and to the journal. A large batch gets no copy in the journal if its write is synced (not PageCache) or
-// has SkipJournal set. It is then cheap to replay, and adds only 1/maxIntervalFactor of its size to replayBytes.
+// countAppend counts an append toward the next checkpoint. A batch of n bytes always adds n to appendedBytes. The rest
+// depends on its size and on whether its write is synced, which it is unless PageCache is set:
+//
+//	batch                         in the journal  replayCostBytes      rewriteBytes
+//	below largeBatchBytes         usually         n                    n
+//	large, synced                 no              n/maxIntervalFactor  0
+//	large, unsynced               yes             n                    n
+//	large, unsynced, SkipJournal  no              n/maxIntervalFactor  n
 func (c *checkpointer) countAppend(w *storage.Write) {
 	c.appendCount++
 	for _, b := range w.Batches {
@@ -100,24 +112,25 @@ func (c *checkpointer) countAppend(w *storage.Write) {
 		if cheapToReplay {
 			n /= maxIntervalFactor
 		}
-		c.replayBytes += n
+		c.replayCostBytes += n
 	}
 }
 
-// intervalReached reports whether enough has been appended for a checkpoint. The appends must at least have
-// reached the size of the last checkpoint, which bounds write amplification. In addition, either replayBytes must
-// reach the interval times a factor for the cost of a checkpoint, or appendedBytes must reach the interval times
-// maxIntervalFactor.
+// intervalReached reports whether enough has been appended for a checkpoint.
 func (c *checkpointer) intervalReached(changedLogs int) bool {
-	factor := max(int64(changedLogs/logsPerInterval), c.lastSize/checkpointBytesPerInterval, 1)
+	// An expensive checkpoint is taken less often: after costFactor intervals instead of one.
+	costFactor := max(int64(changedLogs/logsPerInterval), c.lastSize/checkpointBytesPerInterval, 1)
+	// Checkpoints should not write more bytes than the appends between them.
 	if c.appendedBytes < c.lastSize {
 		return false
 	}
-	return c.replayBytes/factor >= c.intervalBytes || c.appendedBytes/maxIntervalFactor >= c.intervalBytes
+	// The second condition caps the wait at maxIntervalFactor intervals, however high costFactor is.
+	return c.replayCostBytes/costFactor >= c.intervalBytes || c.appendedBytes/maxIntervalFactor >= c.intervalBytes
 }
 
 // isBehind reports whether the appends since the running checkpoint began have reached the rewrite limit. Dir.Submit
-// then holds back further appends.
+// then holds back further appends. The limit is never below lastSize, the size of a checkpoint, because intervalReached
+// lets that many bytes accumulate between two checkpoints anyway.
 func (c *checkpointer) isBehind() bool {
 	intervals := max(maxIntervalFactor, int64(len(c.includedLogs)/logsPerRewriteInterval))
 	return c.running && c.rewriteBytes/intervals >= c.intervalBytes && c.rewriteBytes >= c.lastSize
@@ -169,12 +182,12 @@ func (c *checkpointer) begin(level metadata.FeatureLevel, at component.Moment) {
 	c.running = true
 	c.forced = false
 	c.removeFilesAt = clock.Never
-	c.appendedBytes, c.appendCount, c.replayBytes, c.rewriteBytes = 0, 0, 0, 0
+	c.appendedBytes, c.appendCount, c.replayCostBytes, c.rewriteBytes = 0, 0, 0, 0
 	c.lastBegun++
 	snapshots := c.collectSnapshots(level, at)
 	var options storage.CheckpointOptions
 	if level >= metadata.LevelFileReuse {
-		options.MinBaseBytes = max(c.intervalBytes/baseIntervalFraction, 1)
+		options.MinBaseBytes = max(c.intervalBytes/incrementalIntervalFraction, 1)
 		options.Reuse = c.dir.reusePolicy(at.Now)
 	}
 	c.dir.Submit(job.BeginCheckpoint{Snapshots: snapshots, Options: options})

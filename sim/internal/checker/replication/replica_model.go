@@ -21,22 +21,31 @@ import (
 // as their leader wrote them, even if compaction has since rewritten them on disk.
 //
 // Logs are compared by chain hashes. A batch's chain hash covers that batch and all before it, so two logs with the
-// same chain hash at an offset are equal up to there.
+// same chain hash at an offset are equal up to there. Every chain begins with the hash 0. The value 0 also stands for a
+// hash that is unknown (see chainAt), so in both cases it says that no earlier batch is known.
 //
 // A log's origin is normally 0. When a follower discards its log and restarts it at a later offset, that offset becomes
 // the origin. Unlike start, the origin stays where it is when old records are deleted.
+//
+// A restarted log must still get the same chain hashes as the other replicas, so it continues the chain of the
+// partition's committed batches. Suppose that those are A = [0, 10) and B = [10, 20). With origin 10, chainBeforeFirst
+// is simply A's hash. With origin 15, inside B, the follower's first batch is [15, 20), and the hash at 20 must
+// nevertheless be B's. There are two such cases:
+//
+//   - Compaction has emptied B. The model stores all of B, and chains it to A's hash, kept in chainBeforeOrigin.
+//   - B is a gap batch, kept in gapAtOrigin. The model stores [15, 20), and gives it B's hash.
 type logModel struct {
 	// start is the log start offset, or in a tiered partition the local one.
 	start            record.Offset
-	chainBeforeFirst uint64          // the chain hash before the first entry
+	chainBeforeFirst uint64          // the chain hash before the first entry; it changes as old entries are deleted
 	origin           record.Offset   // the offset at which the log was last empty; the replica never had earlier records
 	entries          []batchEntry    // completed appends, and batches found by recovery
 	inFlight         []batchEntry    // submitted appends without a result; their chain hashes are not set
 	inDoubt          []batchEntry    // appends that failed but may have reached the disk
 	pendingStarts    []record.Offset // submitted log start offsets that are pending or in doubt
 
-	// chainBeforeOrigin is the chain hash before the batch that contains origin, if there is
-	// one.
+	// chainBeforeOrigin is used only if origin lies inside a committed batch. It is the chain hash before that batch,
+	// and becomes chainBeforeFirst when add stores the batch.
 	chainBeforeOrigin uint64
 	// gapAtOrigin is the committed gap batch that contains origin, or nil. A gap batch spans offsets but has no
 	// records. The restore of a backup writes such batches to skip offsets.
@@ -46,9 +55,10 @@ type logModel struct {
 
 	// earlierProducers says what the replica knows of the producers that wrote below origin.
 	earlierProducers earlierProducers
-	// producersCompleteAt is the committed offset at the time when the replica received the state of the earlier
-	// producers. Its leader had already dropped the earlier batches of producers that went on writing, so that
-	// state is complete only from this offset on.
+	// producersCompleteAt is the log end offset from which this replica's producer state is compared with that of the
+	// others, if its leader sent it the state below origin. A leader remembers only each producer's latest batches, so
+	// what it sent may lack batches that newer ones had displaced. The replica has those newer ones once it reaches the
+	// high watermark of that moment, which is this offset.
 	producersCompleteAt record.Offset
 }
 
@@ -103,10 +113,11 @@ func (m *logModel) chain() uint64 {
 	return m.chainBeforeFirst
 }
 
-// continueCommitted makes an empty log continue the committed batches: it takes their chain hash at its origin. If
-// the origin is inside a batch, which is then committed[i-1], the log also needs the hash before that batch.
+// continueCommitted links a log that has just restarted at its origin to the partition's committed batches. See
+// logModel for an example.
 func (m *logModel) continueCommitted(committed []batchEntry) {
 	m.chainBeforeFirst = chainAt(committed, 0, m.origin)
+	// If the origin lies inside a batch, that batch is committed[i-1].
 	i, _ := findEntry(committed, m.origin)
 	if i > 1 {
 		m.chainBeforeOrigin = committed[i-2].chain
@@ -132,8 +143,9 @@ func (m *logModel) add(e batchEntry) bool {
 		m.entries = append(m.entries, e)
 		return true
 	}
+	// An empty log with no known earlier batch starts wherever its first batch does.
 	if len(m.entries) == 0 && m.chainBeforeFirst == 0 {
-		m.start = e.base // the first append sets the log start
+		m.start = e.base
 	}
 	if e.base != m.end() {
 		return false
@@ -273,22 +285,24 @@ func (m *logModel) applyRecovery(start, end record.Offset) string {
 	if durable := m.end(); end < durable {
 		return fmt.Sprintf("the log ends at %d, %d was durable", end, durable)
 	}
-	// The log start must be unchanged, or one that a pending job was about to set.
+	// If the model has batches, the log start must be unchanged, or one that a pending job was about to set.
 	pendingStarts := m.pendingStarts
 	m.pendingStarts = nil
 	if len(m.entries) > 0 && start != m.start && !slices.Contains(pendingStarts, start) {
 		return fmt.Sprintf("the log begins at %d, not at %d, nor at one of %v", start, m.start, pendingStarts)
 	}
 
-	// Add pending batches until the model reaches end. An empty model begins at the recovered start,
-	// unless that start came from a pending job, in which case the batches may begin earlier.
+	// Add pending batches while the recovered log has records that the model lacks: either the model ends too early, or
+	// it is empty and the recovered log is not.
 	for m.end() < end || len(m.entries) == 0 && end > start {
 		offset := m.end()
+		// The first batch of an empty model begins at the recovered start. But if a pending job set that start, the job
+		// may have deleted pending batches below it, and the model must add those first.
 		if len(m.entries) == 0 && !slices.Contains(pendingStarts, start) {
 			offset = start
 		}
-		// Search from the newest. If two pending batches have the same offset, the disk rejected the
-		// earlier one, and the process ended before it got that result.
+		// Find the pending batch that begins at offset, or has the origin inside it. Search from the newest: if two
+		// have the same offset, the disk rejected the earlier one, and the process ended before it got that result.
 		i := len(pending) - 1
 		for i >= 0 && pending[i].base != offset && !m.originIsWithin(pending[i]) {
 			i--
@@ -325,16 +339,17 @@ func findEntry(entries []batchEntry, base record.Offset) (int, bool) {
 	return i, i < len(entries) && entries[i].base == base
 }
 
-// chainAt returns the chain hash of the records below an offset. base is the chain hash before the first
-// entry, and is the result if there are no entries or the offset precedes the end of the first. Otherwise a
-// batch must end exactly at the offset, and the result is 0 if none does.
-func chainAt(entries []batchEntry, base uint64, offset record.Offset) uint64 {
+// chainAt returns the chain hash of the records below an offset:
+//   - the hash of the entry that ends exactly at the offset, if there is one;
+//   - chainBeforeFirst, the hash before entries[0], if no entry ends at or before the offset;
+//   - otherwise 0, for unknown: the offset is inside a later entry, or beyond the last.
+func chainAt(entries []batchEntry, chainBeforeFirst uint64, offset record.Offset) uint64 {
 	i := sort.Search(len(entries), func(i int) bool { return entries[i].id.next >= offset })
 	switch {
 	case i < len(entries) && entries[i].id.next == offset:
 		return entries[i].chain
 	case i == 0:
-		return base
+		return chainBeforeFirst
 	}
 	return 0
 }

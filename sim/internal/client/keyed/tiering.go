@@ -1,5 +1,9 @@
 package keyed
 
+// This file has the random settings and two clients with which the simulator exercises tiered storage. The admin
+// (StartTieringAdmin) keeps changing the settings of topics and brokers. The lister (StartTierLister) asks where each
+// tier begins and ends, and passes the responses to a checker.
+
 import (
 	"fmt"
 	"maps"
@@ -27,8 +31,12 @@ type TieredTopic struct {
 const sameAsTotal = -2
 
 // DrawTieringConfigs returns random settings that enable tiered storage for a topic, whose other settings are in
-// configs. To be valid, the local retention is at most the total retention, and the copy lag at most the local
-// retention. The copy lag delays the upload of a sealed segment, and a lag of -1 stands for the local retention.
+// configs. The brokers require copy lag <= local retention <= total retention, both in ms and in bytes:
+//
+//	setting            limits                             special value
+//	remote.copy.lag.*  the delay of a segment's upload    -1: the same as the local retention
+//	local.retention.*  what stays on the brokers' disks   -2: the same as the total retention (sameAsTotal)
+//	retention.*        what stays in either tier          -1: unlimited
 func DrawTieringConfigs(rng *rand.Rand, configs map[string]string) map[string]string {
 	drawn := map[string]string{"remote.storage.enable": "true", "remote.log.copy.disable": "false"}
 	draw := func(unit string, localRetentions, copyLags []int64) {
@@ -40,6 +48,7 @@ func DrawTieringConfigs(rng *rand.Rand, configs map[string]string) map[string]st
 			local = sameAsTotal
 		}
 		drawn["local.retention."+unit] = fmt.Sprint(local)
+		// Cap the lag at the local retention, or at 0 if that is sameAsTotal. A lag of -1 stays as it is.
 		drawn["remote.copy.lag."+unit] = fmt.Sprint(min(lag, max(local, 0)))
 	}
 	draw("ms", []int64{sameAsTotal, 0, 50, 400, 2000}, []int64{0, 0, 0, -1, 300})
@@ -47,13 +56,13 @@ func DrawTieringConfigs(rng *rand.Rand, configs map[string]string) map[string]st
 	return drawn
 }
 
-// DrawTieringChange returns new settings for a topic, which mostly enable tiering, and otherwise suspend or disable it.
-// Disabling deletes the uploaded records, so it comes with the required remote.log.delete.on.disable=true only if
-// mayExpire is set.
+// DrawTieringChange returns a random change of a topic's settings. Five in eight enable tiering with new limits, one
+// suspends uploads, and two try to disable tiering. mayExpire says that the topic may lose its old records.
 func DrawTieringChange(rng *rand.Rand, mayExpire bool) map[string]string {
 	configs := DrawTieringConfigs(rng, nil)
 	switch rng.IntN(8) {
 	case 0:
+		// Suspend uploads. The brokers then require the local retention to equal the total retention.
 		maps.Copy(configs, map[string]string{
 			"remote.log.copy.disable": "true",
 			"local.retention.ms":      "-2",
@@ -62,6 +71,8 @@ func DrawTieringChange(rng *rand.Rand, mayExpire bool) map[string]string {
 			"remote.copy.lag.bytes":   "-1",
 		})
 	case 1, 2:
+		// Disabling deletes the uploaded records, which remote.log.delete.on.disable=true must confirm. Without
+		// mayExpire the change lacks that confirmation, so the brokers reject it if the topic is tiered.
 		return map[string]string{"remote.storage.enable": "false", "remote.log.delete.on.disable": fmt.Sprint(mayExpire)}
 	}
 	return configs
@@ -142,16 +153,17 @@ func (w *Workload) StartTierLister(cluster *kafka.Cluster, turns *schedule.Turns
 		p := history.Partition{Topic: t.Name, Index: c.rng.Int32N(t.Partitions)}
 		target := targets[c.rng.IntN(len(targets))]
 		knownStart := c.Watcher.Begins(p) // the highest log start offset that any client has seen
+		// The leader epoch -1 skips the broker's check of the epoch.
 		c.sendToLeader("list the tiers of", p, kafka.ListOffsetsRequest(p, target, -1), func(resp kmsg.Response) {
 			got := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
 			switch offset := record.Offset(got.Offset); {
-			case got.ErrorCode != 0:
+			case got.ErrorCode != 0: // there is no offset to check
 			case target == kafka.EarliestTimestamp || target == kafka.EarliestLocalTimestamp:
 				watcher.ListedStart(p, target == kafka.EarliestLocalTimestamp, offset, knownStart)
 			case offset == -1: // nothing is uploaded
-			case target == kafka.LatestTieredTimestamp:
+			case target == kafka.LatestTieredTimestamp: // the last uploaded offset
 				watcher.ListedUploadedEnd(p, offset+1)
-			default:
+			default: // EarliestPendingTimestamp: the first offset that is not uploaded
 				watcher.ListedUploadedEnd(p, offset)
 			}
 		})

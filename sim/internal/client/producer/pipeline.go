@@ -31,6 +31,10 @@ const maxInFlight = 5
 //
 // Any failure starts a new round, in which all unacknowledged batches are sent again in order. Responses
 // from earlier rounds are ignored.
+//
+// The producer also tests that sequence numbers wrap around from MaxInt32 to 0. No run writes that many records, so it
+// sometimes starts over with a new producer id, whose first sequence is just below the maximum. It does so only after a
+// batch was acknowledged, because an empty partition requires a first sequence of 0.
 type Pipeline struct {
 	k         *kernel.Kernel
 	cluster   *kafka.Cluster
@@ -47,9 +51,11 @@ type Pipeline struct {
 	nextValue     uint64          // counts records, to make their values unique
 	unacked       []*unackedBatch // oldest first
 	round         uint64          // the number of the current round
-	sendSuspended bool            // a resend is scheduled, or InitProducerId is in flight
+	// sendSuspended keeps turns from sending requests. It is set during the backoff before a resend, when new batches
+	// only join unacked, and while InitProducerId is in flight, so that no second one is sent.
+	sendSuspended bool
 	retired       bool
-	acked         int64
+	acked         int64 // counts the acknowledged batches, under all producer ids
 }
 
 // unackedBatch is a batch that is not acknowledged yet.
@@ -86,21 +92,21 @@ func (p *Pipeline) Happen(what kernel.EventType, round uint64) {
 		}
 		p.rng = p.turns.Begin()
 		p.turns.Schedule(kernel.Between(p.rng, 0, p.cfg.MaxPause), p, 0)
-		p.createBatch()
+		p.takeTurn()
 	case round == p.round:
 		p.sendSuspended = false
 		p.send()
 	}
 }
 
-// createBatch creates a new batch if fewer than maxInFlight are outstanding, and sends it unless a retry is
-// pending. While the producer has no id, it requests one instead.
-func (p *Pipeline) createBatch() {
+// takeTurn requests a producer id if the producer needs one. Otherwise it creates a batch of one to three records, and
+// sends it unless sending is suspended. It does nothing while maxInFlight batches are unacknowledged.
+func (p *Pipeline) takeTurn() {
 	if p.retired || len(p.unacked) == maxInFlight {
 		return
 	}
-	// To test the wraparound of sequence numbers, an idle producer that has written a batch sometimes starts over with
-	// a new producer id. initProducerID then makes its sequences begin just before they wrap around.
+	// Sometimes give up the producer id, to test the wraparound of sequences with the next one. Boundary.Replaces draws
+	// whether to try an extreme value.
 	idle := len(p.unacked) == 0 && !p.sendSuspended
 	if idle && p.acked > 0 && p.cfg.Boundary.Replaces(p.rng) && p.rng.IntN(4) == 0 {
 		p.hasProducerID = false
@@ -113,6 +119,7 @@ func (p *Pipeline) createBatch() {
 		}
 		return
 	}
+
 	p.turns.Describe("send a batch")
 	b := record.NewBuilder()
 	for range 1 + p.rng.IntN(3) {
@@ -221,6 +228,7 @@ func (p *Pipeline) handleProduce(entry *unackedBatch, round uint64, resp kmsg.Re
 	}
 }
 
+// initProducerID requests a new producer id. If that fails, a later turn tries again.
 func (p *Pipeline) initProducerID() {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.TransactionTimeoutMillis = 60_000
@@ -236,8 +244,9 @@ func (p *Pipeline) initProducerID() {
 			p.hasProducerID = true
 			p.watcher.Issued(p.producer.ID, p.producer.Epoch)
 			if p.acked > 0 {
-				// A producer that starts over uses the epoch in which sequences begin just before they wrap
-				// around.
+				// The producer is starting over to test the wraparound. It replaces the granted epoch with the highest
+				// one, as an idempotent producer may (KIP-360). That epoch is the simulator's signal: for it,
+				// FirstSequence gives both this producer and the checker a start near MaxInt32 instead of 0.
 				p.producer.Epoch = boundary.LastEpoch
 			}
 			p.nextSequence = boundary.FirstSequence(p.producer.ID, p.producer.Epoch)
