@@ -102,6 +102,8 @@ async function member(topic, groupId, groupProtocol) {
 
 if (process.argv[2] === 'member') {
   await member(process.argv[4], process.argv[5], process.argv[6])
+  // The client keeps retrying a join that close has interrupted, and then throws because its connections are closed.
+  process.exit(0)
 } else {
   await everything()
 }
