@@ -46,7 +46,7 @@ type balancer struct {
 	autoPlanPending bool             // automatic planning waits for the survey
 	round           *planRound       // nil unless planning is under way
 
-	lastAdvanceHash uint64        // hash of the image at the last call of advancePlan
+	lastAdvanceHash uint64        // hash of the image at the last call of advancePlan, or 0 if that changed the image
 	lastAdvanceAt   clock.Instant // the time of that call
 	// pausedUntil is the earliest start of the next move that changes a leader epoch. advancePlan resets it
 	// to 0 once it has passed.
@@ -190,6 +190,9 @@ func (b *balancer) advancePlan(now clock.Instant, out *Out) {
 		b.pausedUntil = now.Add(time.Duration(started) * interval)
 	}
 	if len(res.Records) > 0 {
+		// The hash covers only the image's contents. If a request plans the retired moves again, the image
+		// returns to this hash, and needs another pass.
+		b.lastAdvanceHash = 0
 		o.propose(res.Batches(), pendingResponse{}, now, out)
 	}
 }
