@@ -98,13 +98,23 @@ func (t *partitionModel) writtenBatchAt(offset, logStart record.Offset, epochs [
 	if i >= len(epochs) {
 		return batchEntry{}, false
 	}
-	for base := offset; base >= 0; base-- { // the log start may be within a batch
-		if w, ok := t.written[batchKey{epochs[i].Epoch, base}]; ok {
-			w.unsynced, w.visible = false, false
-			return w.batchEntry, w.id.next > offset && (base == offset || offset == logStart)
+	epoch := epochs[i].Epoch
+	lowestBase := offset
+	if offset == logStart { // the log start may be within a batch
+		lowestBase = 0
+	}
+	// A leader reuses the offsets of an append that its disk has rejected, so several batches may hold the offset.
+	// A durable one takes precedence.
+	var match writtenBatch
+	matched := false
+	for base := offset; base >= lowestBase && !match.durable; base-- {
+		w, ok := t.written[batchKey{epoch, base}]
+		if ok && w.id.next > offset && (!matched || w.durable) {
+			match, matched = w, true
 		}
 	}
-	return batchEntry{}, false
+	match.unsynced, match.visible = false, false
+	return match.batchEntry, matched
 }
 
 // rebuildModel replaces the model of an altered replica by the log that recovery has found. It
