@@ -32,6 +32,9 @@ type Env struct {
 	// Applied, unless it is nil, is called with each metadata delta in order, before the node
 	// acts on it.
 	Applied func(metadata.Delta)
+	// JobHeld, unless it is nil, is called with a job of the queue job.Logs that waits for a late checkpoint. The node
+	// already acts as if it had submitted the job, and passes it to Disk before any later job of that queue.
+	JobHeld func(job.Job)
 	// Monitored, unless it is nil, receives the monitor's history and notifications.
 	Monitored func(*health.Output)
 	// SetLogLevel, unless it is nil, is called when a client changes the level of the

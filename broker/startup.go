@@ -29,7 +29,7 @@ func (n *Node) openDirs() {
 		dirs = append(dirs, logdir.New(logdir.Config{
 			Index: job.Dir(i), Path: d.Path, ID: d.ID, MetadataOnly: i == 0 && cfg.MetadataOnly, CheckpointBytes: cfg.CheckpointBytes,
 			MinStall: 2 * cfg.duration("pawl.session.min.timeout.ms"), MaxStall: cfg.duration("broker.session.timeout.ms"),
-		}, logdir.Env{Submit: n.env.Disk.Submit, Now: n.env.Clock.Now, Log: n.log}))
+		}, logdir.Env{Submit: n.env.Disk.Submit, JobHeld: n.env.JobHeld, Now: n.env.Clock.Now, Log: n.log}))
 	}
 	n.dirs = logdir.NewSet(cfg.ID, dirs)
 	n.recoveries = make([]*storage.Recovered, len(dirs))

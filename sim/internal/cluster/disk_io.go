@@ -39,6 +39,7 @@ type ioQueue struct {
 	job.Queue
 	dir          job.Dir
 	lane         job.Lane
+	heldJobs     int               // jobs that the node holds back, and that the checker has already seen
 	scheduled    bool              // runQueue will be called
 	running      bool              // jobs other than a commit group have run, and await delivery
 	commits      []*inFlightCommit // in flight, oldest first
@@ -94,11 +95,23 @@ func (d *diskIO) busy() bool {
 	})
 }
 
+// jobHeld shows the checker a job that the node will submit later, because the state of the node's replicas already
+// reflects it. For example, a new replica may be open while the deletion of its predecessor is held.
+func (d *diskIO) jobHeld(addressed job.Job) {
+	dir, _ := job.Unwrap(addressed)
+	d.queue(queueID(dir, job.Logs)).heldJobs++
+	d.machine.cluster.Check.JobSubmitted(d.machine.Index, addressed)
+}
+
 // Submit queues a job, which may be wrapped with the directory that it is for. It implements broker.Disk.
 func (d *diskIO) Submit(addressed job.Job) {
 	m := d.machine
 	dir, j := job.Unwrap(addressed)
-	m.cluster.Check.JobSubmitted(m.Index, addressed)
+	if logs := d.queue(queueID(dir, job.Logs)); j.Lane() == job.Logs && logs.heldJobs > 0 {
+		logs.heldJobs--
+	} else {
+		m.cluster.Check.JobSubmitted(m.Index, addressed)
+	}
 	m.cluster.Recorder.Submit(m.Index, j)
 	d.pacers[dir].Submitted(j, time.Duration(m.cluster.Kernel.Now()))
 	if j.Lane() == job.Reads {

@@ -71,6 +71,7 @@ func (m *Machine) boot() {
 		Network:   m.server,
 		Log:       m,
 		Applied:   m.applied,
+		JobHeld:   m.io.jobHeld,
 		Rand:      m.stream("node"),
 		Monitored: m.handleMonitorOutput,
 		Stop: func(reason error) {

@@ -3,6 +3,7 @@ package logdir
 import (
 	"errors"
 	"log/slog"
+	"reflect"
 	"testing"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -64,5 +65,21 @@ func TestLargeSyncedAppendsDoNotWaitForACheckpoint(t *testing.T) {
 	d.Submit(job.Append{Write: write})
 	if len(*submitted) != 1 {
 		t.Error("the append is held")
+	}
+}
+
+func TestHeldJobsAreReportedOnceAndInOrder(t *testing.T) {
+	write := storage.Write{Batches: []record.Batch{make([]byte, 16<<10)}}
+	d, submitted := newLateDir(t, write)
+	var held []job.Job
+	d.env.JobHeld = func(j job.Job) { held = append(held, j) }
+	d.Submit(job.Append{Write: write})
+	d.Submit(job.Delete{})
+	if len(held) != 2 {
+		t.Fatalf("reported %v, want both jobs before their release", held)
+	}
+	d.Wake(d.NextWake())
+	if !reflect.DeepEqual(held, *submitted) {
+		t.Errorf("reported %v, but submitted %v", held, *submitted)
 	}
 }

@@ -41,9 +41,10 @@ type Config struct {
 
 // Env is what a Dir needs of its node.
 type Env struct {
-	Submit func(job.Job)
-	Now    func() clock.Instant
-	Log    func(level slog.Level, text string, attrs ...slog.Attr)
+	Submit  func(job.Job)
+	JobHeld func(job.Job) // may be nil; see broker.Env
+	Now     func() clock.Instant
+	Log     func(level slog.Level, text string, attrs ...slog.Attr)
 }
 
 // Logs is what a Dir needs to know about the replicas in it.
@@ -145,6 +146,9 @@ func (d *Dir) Submit(j job.Job) {
 	if mustWait {
 		assert.Reached("broker: job held for a late checkpoint")
 		d.held.add(j, d.env.Now())
+		if d.env.JobHeld != nil {
+			d.env.JobHeld(job.In(d.Index, j))
+		}
 		return
 	}
 	d.submitNow(j)
