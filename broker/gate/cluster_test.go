@@ -26,6 +26,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/standalone"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/ports"
 )
 
 type props = security.Properties
@@ -85,10 +86,7 @@ func newCluster(t *testing.T, voters int, roles []metadata.Role, secured props, 
 	}
 	var peers []wire.Peer
 	for i := range roles {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		check(t, err)
-		defer l.Close()
-		peers = append(peers, wire.Peer{ID: metadata.NodeID(i + 1), Host: "127.0.0.1", Port: int32(l.Addr().(*net.TCPAddr).Port)})
+		peers = append(peers, wire.Peer{ID: metadata.NodeID(i + 1), Host: "127.0.0.1", Port: int32(ports.ForTest(t))})
 	}
 	for i, role := range roles {
 		cfg := standalone.DefaultConfig(peers[i].ID)

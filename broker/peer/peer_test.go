@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/ports"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/storage/vfs"
@@ -152,12 +153,7 @@ func TestFollowerReadsRegionsOfFiles(t *testing.T) {
 }
 
 func TestNobodyThereMeansDownAndNoAnswerButOneWillDo(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := l.Addr()
-	l.Close()
+	addr := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: ports.ForTest(t)}
 	c := call(t, quick())
 	c.SetPeers([]wire.Peer{peerAt(2, addr)})
 	c.down(2)
@@ -185,12 +181,7 @@ func TestNobodyThereMeansDownAndNoAnswerButOneWillDo(t *testing.T) {
 }
 
 func TestOneWayRequestsWaitForALinkAndTheOldestAreDropped(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := l.Addr()
-	l.Close()
+	addr := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: ports.ForTest(t)}
 	c := call(t, quick())
 	c.SetPeers([]wire.Peer{peerAt(2, addr)})
 	const queuedDown = 64

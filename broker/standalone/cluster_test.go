@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"strconv"
 	"strings"
@@ -20,6 +19,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/host"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/ports"
 )
 
 // places reserves n loopback ports, as controllers. They are below the range that
@@ -27,20 +27,8 @@ import (
 // and UDP sockets with the same numbers keep other tests off them.
 func places(t *testing.T, n int) (list []wire.Peer) {
 	t.Helper()
-	for attempt := 0; len(list) < n; attempt++ {
-		if attempt == 100 {
-			t.Fatal("no free ports")
-		}
-		p := wire.Peer{ID: metadata.NodeID(len(list) + 1), Host: "127.0.0.1", Port: 20000 + rand.Int32N(10000)}
-		reservation, err := net.ListenPacket("udp", addressOf(p))
-		if err != nil {
-			continue
-		}
-		t.Cleanup(func() { reservation.Close() })
-		if l, err := net.Listen("tcp", addressOf(p)); err == nil {
-			l.Close()
-			list = append(list, p)
-		}
+	for i := range n {
+		list = append(list, wire.Peer{ID: metadata.NodeID(i + 1), Host: "127.0.0.1", Port: int32(ports.ForTest(t))})
 	}
 	return list
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"slices"
@@ -18,6 +17,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/pawlbroker/pawl/internal/ports"
 )
 
 // asPawl is an environment variable that makes the test's program pawl itself, so
@@ -51,22 +52,14 @@ func program(ctx context.Context, t testing.TB, args ...string) *exec.Cmd {
 // sockets with the same numbers keep other tests off them until this one ends.
 func freeBase(t testing.TB, nodes int) int {
 	t.Helper()
+	var reservations ports.Reservations
+	t.Cleanup(reservations.Release)
 	for range 100 {
 		base := 20000 + rand.IntN(10000) // below those that the kernel hands out
 		free := true
 		for i := range nodes {
 			for _, offset := range []int{0, 100, 150, 200} {
-				addr := fmt.Sprintf("127.0.0.1:%d", base+offset+i)
-				reservation, err := net.ListenPacket("udp", addr)
-				if err != nil {
-					free = false
-					continue
-				}
-				t.Cleanup(func() { reservation.Close() })
-				l, err := net.Listen("tcp", addr)
-				if free = free && err == nil; err == nil {
-					l.Close()
-				}
+				free = free && reservations.Reserve(base+offset+i) == nil
 			}
 		}
 		if free {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
 
+	"github.com/pawlbroker/pawl/internal/ports"
 	"github.com/pawlbroker/pawl/workloads/load/nullbroker"
 )
 
@@ -64,12 +64,7 @@ func TestEveryBrokerOfAClusterHasWhatOneTakes(t *testing.T) {
 	const brokers = 3
 	var addrs, dirs []string
 	for range brokers {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		addrs, dirs = append(addrs, l.Addr().String()), append(dirs, t.TempDir())
-		l.Close()
+		addrs, dirs = append(addrs, ports.Address(ports.ForTest(t))), append(dirs, t.TempDir())
 	}
 	var all []*nullbroker.Broker
 	for i := range brokers {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/peerproxy"
+	"github.com/pawlbroker/pawl/internal/ports"
 )
 
 // shutdownTimeout is how long nodes may take to stop before they are killed.
@@ -53,7 +54,9 @@ client.properties for pawl and Java clients, and kcat, which logs in by SASL/PLA
 			if err != nil {
 				return err
 			}
-			if err := enableServices(nodes, set); err != nil {
+			var reservations ports.Reservations
+			defer reservations.Release()
+			if err := enableServices(nodes, set, &reservations); err != nil {
 				return err
 			}
 			self, err := os.Executable()

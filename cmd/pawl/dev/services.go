@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/internal/ports"
 )
 
 // The conventional ports of the first node. Each further node's are servicePortStep higher, which leaves
@@ -20,15 +21,14 @@ const (
 // enableServices turns on each node's schema registry, HTTP proxy and writing console, except where set, the
 // values of --set, says otherwise. Only a cluster on the default client port takes the conventional ports,
 // so that a second cluster leaves them to the first.
-func enableServices(nodes []node, set []string) error {
+func enableServices(nodes []node, set []string, reservations *ports.Reservations) error {
 	values := map[string]string{}
 	for _, pair := range set {
 		key, value, _ := strings.Cut(pair, "=")
 		values[key] = strings.TrimSpace(value)
 	}
 	conventional := strings.HasSuffix(nodes[0].Listen, ":9092")
-	var ports portReservations
-	defer ports.release()
+	reserveNodePorts(reservations, nodes)
 	for i := range nodes {
 		n := &nodes[i]
 		services := []struct {
@@ -51,7 +51,7 @@ func enableServices(nodes []node, set []string) error {
 			if conventional {
 				preferred = service.port + i*servicePortStep
 			}
-			addr, err := ports.reserve(preferred)
+			addr, err := reserveServicePort(reservations, preferred)
 			if err != nil {
 				return fmt.Errorf("find a port for %s: %w", service.key, err)
 			}
@@ -65,24 +65,22 @@ func enableServices(nodes []node, set []string) error {
 	return nil
 }
 
-// portReservations holds ports on loopback, so that none is chosen twice.
-type portReservations []net.Listener
-
-// reserve returns the address of the preferred port, or of a free one if that is 0 or in use.
-func (r *portReservations) reserve(preferred int) (string, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(preferred))
-	if err != nil {
-		listener, err = net.Listen("tcp", "127.0.0.1:0")
+// reserveServicePort returns the address of the preferred port, or of a free one if that is 0 or in use.
+func reserveServicePort(reservations *ports.Reservations, preferred int) (string, error) {
+	if preferred != 0 && reservations.Reserve(preferred) == nil {
+		return ports.Address(preferred), nil
 	}
-	if err != nil {
-		return "", err
-	}
-	*r = append(*r, listener)
-	return listener.Addr().String(), nil
+	port, err := reservations.ReserveAny()
+	return ports.Address(port), err
 }
 
-func (r *portReservations) release() {
-	for _, listener := range *r {
-		listener.Close()
+// reserveNodePorts keeps the services off the ports on which the nodes will listen.
+func reserveNodePorts(reservations *ports.Reservations, nodes []node) {
+	for _, n := range nodes {
+		_, portText, _ := net.SplitHostPort(n.Listen) // planNodes has checked it
+		port, _ := strconv.Atoi(portText)
+		for _, offset := range []int{0, peerPortOffset, proxiedPortOffset, httpPortOffset} {
+			reservations.Reserve(port + offset) // if this fails, no service can reserve the port either
+		}
 	}
 }

@@ -1,18 +1,22 @@
 package dev
 
 import (
-	"net"
+	"net/netip"
 	"slices"
 	"testing"
+
+	"github.com/pawlbroker/pawl/internal/ports"
 )
 
 func TestServicesGetTheirOwnPorts(t *testing.T) {
+	var reservations ports.Reservations
+	defer reservations.Release()
 	plan := func(count int, set ...string) ([]node, error) {
 		nodes, err := planNodes(count, "0.0.0.0:19092", "d")
 		if err != nil {
 			t.Fatal(err)
 		}
-		return nodes, enableServices(nodes, set)
+		return nodes, enableServices(nodes, set, &reservations)
 	}
 	nodes, err := plan(3)
 	addrs := map[string]bool{}
@@ -37,11 +41,11 @@ func TestServicesGetTheirOwnPorts(t *testing.T) {
 		t.Errorf("one node: %q, %v", nodes[0].Proxy, err)
 	}
 
-	var first, second portReservations
-	defer first.release()
-	defer second.release()
-	taken, _ := first.reserve(0)
-	if addr, err := second.reserve(first[0].Addr().(*net.TCPAddr).Port); err != nil || addr == taken {
-		t.Errorf("instead of %s: %s, %v", taken, addr, err)
+	// An outgoing connection could take an ephemeral port before the node listens on it.
+	const firstEphemeralPort = 32768
+	taken := ports.ForTest(t)
+	addr, err := reserveServicePort(&reservations, taken)
+	if err != nil || addr == ports.Address(taken) || netip.MustParseAddrPort(addr).Port() >= firstEphemeralPort {
+		t.Errorf("instead of port %d: %s, %v", taken, addr, err)
 	}
 }

@@ -30,6 +30,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/peerproxy"
+	"github.com/pawlbroker/pawl/internal/ports"
 )
 
 const (
@@ -102,13 +103,13 @@ func (c *Cluster) addNodesOnLoopback(o options) error {
 	network := peerproxy.New()
 	c.network = network
 	dir := c.t.TempDir()
-	var ports portReservations
+	var reservations ports.Reservations
 	c.t.Cleanup(func() {
 		c.close()
-		ports.release()
+		reservations.Release()
 	})
 	return c.addNodes(o, dir, func(id int) (nodeAddrs, error) {
-		reserved, err := ports.reserve(3)
+		reserved, err := reservations.ReserveAddresses(3)
 		if err != nil {
 			return nodeAddrs{}, err
 		}

@@ -12,30 +12,26 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/standalone"
+	"github.com/pawlbroker/pawl/internal/ports"
 )
 
 func TestLiveWhileWaitingForControllers(t *testing.T) {
-	var addrs [2]string // of the HTTP server, and of a controller that never responds
-	for i := range addrs {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close()
-		if addrs[i] = l.Addr().String(); i == 0 {
-			l.Close()
-		}
+	controller, err := net.Listen("tcp", "127.0.0.1:0") // never responds
+	if err != nil {
+		t.Fatal(err)
 	}
-	o := options{broker: standalone.DefaultConfig(2), httpAddr: addrs[0]}
-	o.broker.DataDir, o.broker.Cluster = t.TempDir(), standalone.Cluster{Listen: "127.0.0.1:0", BootstrapServers: addrs[1:]}
+	defer controller.Close()
+	httpAddr := ports.Address(ports.ForTest(t))
+	o := options{broker: standalone.DefaultConfig(2), httpAddr: httpAddr}
+	o.broker.DataDir, o.broker.Cluster = t.TempDir(), standalone.Cluster{Listen: "127.0.0.1:0", BootstrapServers: []string{controller.Addr().String()}}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	stopped := make(chan error)
 	go func() { stopped <- run(ctx, o, io.Discard, slog.New(slog.DiscardHandler)) }()
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	for path, want := range map[string]int{"/live": 200, "/ready": 503, "/metrics": 503} {
-		resp, err := client.Get("http://" + addrs[0] + path)
+		resp, err := client.Get("http://" + httpAddr + path)
 		for err != nil && ctx.Err() == nil {
-			resp, err = client.Get("http://" + addrs[0] + path)
+			resp, err = client.Get("http://" + httpAddr + path)
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -22,6 +22,9 @@ var importTable = map[string]string{
 	"internal/objstore/backend":  "internal/objstore",
 	"internal/objstore/simstore": "internal/objstore",
 
+	// Loopback ports, for local clusters and tests.
+	"internal/ports": "",
+
 	// State machines, which take the time as an argument.
 	"broker/health":         "",
 	"broker/clock":          "storage/assert",
@@ -102,7 +105,7 @@ var importTable = map[string]string{
 	"linearizability/anomaly":   "linearizability/history",
 	"linearizability/model":     "linearizability/history",
 	"linearizability":           "linearizability/anomaly linearizability/history linearizability/model",
-	"workloads":                 "linearizability/history",
+	"workloads":                 "internal/ports linearizability/history",
 	"workloads/admin":           "linearizability/history workloads",
 	"workloads/appendlog":       "linearizability/history workloads",
 	"workloads/offsets":         "linearizability/history workloads",
@@ -110,9 +113,9 @@ var importTable = map[string]string{
 	"workloads/kafkaclient":     "linearizability/history workloads",
 	"workloads/kill9":           "",
 	"workloads/load":            "",
-	"workloads/load/contest":    "workloads/load",
+	"workloads/load/contest":    "internal/ports workloads/load",
 	"workloads/load/nullbroker": "",
-	"workloads/internal/bench":  "workloads/load",
+	"workloads/internal/bench":  "internal/ports workloads/load",
 
 	"workloads/internal/conformance/suites": "storage/codec storage/record",
 
@@ -180,9 +183,9 @@ var importTable = map[string]string{
 	"cmd/pawl/cli":            anyImport,
 	"cmd/pawl/cluster":        "broker/metadata broker/wire cmd/pawl/cli broker/health",
 	"cmd/pawl/config":         "broker/admin broker/host broker/metadata broker/security",
-	"cmd/pawl/dev":            "broker/security cmd/pawl/cli",
+	"cmd/pawl/dev":            "broker/security cmd/pawl/cli internal/ports",
 	"cmd/pawl/offline":        anyImport,
-	"cmd/pawl/pawltest":       "broker/standalone cmd/pawl/config sim/simdisk storage/vfs",
+	"cmd/pawl/pawltest":       "broker/standalone cmd/pawl/config internal/ports sim/simdisk storage/vfs",
 	"cmd/pawl/serve":          anyImport,
 	"cmd/pawlmaelstrom":       "maelstrom",
 	"cmd/pawlsim":             "sim/cli",

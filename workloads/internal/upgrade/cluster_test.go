@@ -3,13 +3,13 @@ package upgrade
 import (
 	"fmt"
 	"hash/crc32"
-	"net"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/ports"
 	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 )
 
@@ -99,22 +99,12 @@ func finalizedLevel(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) (
 func fixtureAddresses(t *testing.T, name string) func() string {
 	const firstPort, blocks, portsPerBlock = 30000, 300, 9
 	port := firstPort + crc32.ChecksumIEEE([]byte(name))%blocks*portsPerBlock
+	var reservations ports.Reservations
+	t.Cleanup(reservations.Release)
 	return func() string {
-		addr := fmt.Sprint("127.0.0.1:", port)
+		testcluster.Await(t, func() error { return reservations.Reserve(int(port)) })
+		addr := ports.Address(int(port))
 		port++
-		testcluster.Await(t, func() error {
-			reservation, err := net.ListenPacket("udp", addr)
-			if err != nil {
-				return err
-			}
-			listener, err := net.Listen("tcp", addr)
-			if err != nil {
-				reservation.Close()
-				return err
-			}
-			t.Cleanup(func() { reservation.Close() })
-			return listener.Close()
-		})
 		return addr
 	}
 }

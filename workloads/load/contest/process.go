@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -15,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pawlbroker/pawl/internal/ports"
 	"github.com/pawlbroker/pawl/workloads/internal/process"
 	"github.com/pawlbroker/pawl/workloads/internal/procstat"
 	"github.com/pawlbroker/pawl/workloads/load"
@@ -65,19 +65,23 @@ func (s System) Start(ctx context.Context, base string) (*Process, error) {
 		return nil, fmt.Errorf("start %s: %w", s.Name, err)
 	}
 	n := max(s.Nodes, 1)
-	addrs, err := freeAddresses(3 * n)
+	var reservations ports.Reservations
+	addrs, err := reservations.ReserveAddresses(3 * n)
 	if err != nil {
+		reservations.Release()
 		return nil, err
 	}
 	places := make([]Place, n)
 	for i := range places {
 		dir, err := os.MkdirTemp(base, "pawl-bench-")
 		if err != nil {
+			reservations.Release()
 			return nil, err
 		}
 		places[i] = Place{Dir: filepath.Clean(dir), Listen: addrs[3*i], Peers: addrs[3*i+1], Web: addrs[3*i+2]}
 	}
 	ctx, stop := context.WithCancel(ctx)
+	context.AfterFunc(ctx, reservations.Release)
 	p := &Process{Addr: places[0].Listen, stop: stop, started: time.Now()}
 	for i, place := range places {
 		args := s.Command(places, i)
@@ -91,19 +95,6 @@ func (s System) Start(ctx context.Context, base string) (*Process, error) {
 		p.nodes = append(p.nodes, node)
 	}
 	return p, nil
-}
-
-// freeAddresses returns n unused loopback addresses.
-func freeAddresses(n int) (addrs []string, err error) {
-	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		defer l.Close() // all stay open until the return, so that the ports differ
-		addrs = append(addrs, l.Addr().String())
-	}
-	return addrs, nil
 }
 
 // Stop ends the processes, waits for them, and truncates their files. Removing the files would slow

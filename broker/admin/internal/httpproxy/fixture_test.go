@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -20,6 +19,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/standalone"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/ports"
 )
 
 func check(t *testing.T, err error) {
@@ -110,10 +110,7 @@ func newCluster(t *testing.T, size int, security map[string]string, settings ...
 
 func freePeers(t *testing.T, count int) (peers []wire.Peer) {
 	for i := range count {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		check(t, err)
-		defer l.Close()
-		peers = append(peers, wire.Peer{ID: metadata.NodeID(i + 1), Host: "127.0.0.1", Port: int32(l.Addr().(*net.TCPAddr).Port)})
+		peers = append(peers, wire.Peer{ID: metadata.NodeID(i + 1), Host: "127.0.0.1", Port: int32(ports.ForTest(t))})
 	}
 	return peers
 }

@@ -8,8 +8,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pawlbroker/pawl/internal/ports"
 	"github.com/pawlbroker/pawl/workloads/internal/process"
 	"github.com/pawlbroker/pawl/workloads/internal/procstat"
 )
@@ -50,7 +49,9 @@ type Cluster struct {
 // they serve.
 func Start(ctx context.Context, launcher Launcher, size int, parent string) (*Cluster, error) {
 	const listenersPerNode = 4
-	addrs, err := freeAddresses(listenersPerNode * size)
+	var reservations ports.Reservations
+	defer reservations.Release()
+	addrs, err := reservations.ReserveAddresses(listenersPerNode * size)
 	if err != nil {
 		return nil, err
 	}
@@ -107,23 +108,6 @@ func (c *Cluster) Restart() (started time.Time, err error) {
 		err = errors.Join(err, n.start())
 	}
 	return started, err
-}
-
-// freeAddresses picks ports below the kernel's range for outgoing connections, which
-// could otherwise take one before a slow JVM binds it.
-func freeAddresses(n int) (addrs []string, err error) {
-	for range 100 * n {
-		var l net.Listener
-		if l, err = net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", 10000+rand.IntN(10000))); err != nil {
-			continue
-		}
-		defer l.Close()
-		addrs = append(addrs, l.Addr().String())
-		if len(addrs) == n {
-			return addrs, nil
-		}
-	}
-	return nil, fmt.Errorf("find %d free ports: %w", n, err)
 }
 
 // Err reports a node that has exited, with the end of its output.
