@@ -154,6 +154,10 @@ func (c *Checker) checkAppend(node *nodeState, j job.Append) {
 			c.reportFailure(node, j.Log, failure)
 		}
 	}
+	if !j.Fetched && j.Source.Reach > 0 { // only a restore gives a leader batches with gaps
+		model := c.partitionModel(j.Log)
+		model.restoredReach = max(model.restoredReach, j.Source.Reach)
+	}
 	// These two check a replica of a tiered topic that skips the uploaded records: it must not fetch them, and must
 	// have the state of their producers.
 	c.checkFirstCopy(node, j)

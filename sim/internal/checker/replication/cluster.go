@@ -47,6 +47,8 @@ type partitionModel struct {
 
 	cleanupLog  *cleanup.Log  // see Checker.cleanupModel
 	compactedAt record.Offset // the greatest log end at which a compaction pass began
+
+	restoredReach record.Offset // the greatest Compaction.Reach that an append of a restore has set
 }
 
 // batchKey identifies a batch within a partition: a leader writes at most one at each
@@ -271,6 +273,15 @@ func (c *Checker) checkDroppedTail(node *nodeState, id storage.LogID, end record
 			break
 		}
 	}
+}
+
+// mayRecopyRestored reports whether a follower has a reason to discard a restored log in epoch. A broker cannot tell
+// restored gaps from compacted ones, so it copies the log again if it has an uncommitted tail to truncate and the gaps
+// extend beyond its high watermark.
+func (t *partitionModel) mayRecopyRestored(replica *replicaState, epoch record.LeaderEpoch) bool {
+	era := t.eras[t.eraOf(epoch)]
+	end := replica.log.end()
+	return t.restoredReach > replica.highWatermark && (end > era.committedBefore(epoch) || !replica.hasCommitted(era, end))
 }
 
 // Newest returns the newest metadata image that any node has had.

@@ -788,22 +788,25 @@ func (c *Checker) applyReset(node *nodeState, j job.Reset, epoch record.LeaderEp
 		c.Violate("no unrequested deletion", "%s on node %d: reset to %d, but deletion was requested only below %d",
 			replica.name(j.Log), node.id, j.Start, deletable)
 	}
-	// A follower of a compacted log may have to discard committed records and copy them again.
-	if cleanupLog := c.cleanupModel(j.Log); cleanupLog == nil || !cleanupLog.MayNeedRecopy(replica.log.end()) {
+	// A follower of a compacted or restored log may have to discard committed records and copy them again.
+	// checkElectable, below, verifies that it is outside the ISR and ELR.
+	model := c.partitionModel(j.Log)
+	cleanupLog := c.cleanupModel(j.Log)
+	mayRecopyCompacted := cleanupLog != nil && cleanupLog.MayNeedRecopy(replica.log.end())
+	if !mayRecopyCompacted && !model.mayRecopyRestored(replica, epoch) {
 		c.checkDroppedTail(node, j.Log, j.Start, epoch) // the leader has deleted the earlier records
 	}
 	replica.log = logModel{start: j.Start, origin: j.Start}
 	switch {
 	case j.Snapshot != "": // the job brings the producer state of the earlier records
 		replica.log.earlierProducers = producersReceived
-		replica.log.producersCompleteAt = c.partitionModel(j.Log).newestEra().highWatermark
+		replica.log.producersCompleteAt = model.newestEra().highWatermark
 	case j.Start > deletable: // earlier records remain in the object store
 		replica.log.earlierProducers = producersAwaited
 	default:
 		c.clientLog(replica.name(j.Log)).replicaRebuilt = true
 	}
 	replica.modelInvalid = false
-	model := c.partitionModel(j.Log)
 	replica.era = model.eraOf(epoch)
 	replica.log.continueCommitted(model.eras[replica.era].committed)
 	replica.highWatermark, replica.maxHighWatermark, replica.logStart = 0, 0, 0
