@@ -123,13 +123,12 @@ func (s *salvageSource) trust() sourceTrust {
 	return trustDoubtful
 }
 
-// usableSources returns the sources from the most trusted to the least. It also adds to l the truncations
-// that the sources' generations reveal.
-func (l *logMetadata) usableSources() []*salvageSource {
+// sortedSources returns the sources from the most trusted to the least.
+func (l *logMetadata) sortedSources() []*salvageSource {
 	// Among doubtful sources the newest generation comes first. Otherwise sources ascend by base offset, and the
 	// newest generation comes first among equal ones.
 	//pawl:total-order base and generation are the key
-	sources := slices.SortedFunc(maps.Values(l.sources), func(a, b *salvageSource) int {
+	return slices.SortedFunc(maps.Values(l.sources), func(a, b *salvageSource) int {
 		newestFirst := compareTieLess(int64(b.seg.generation), int64(a.seg.generation))
 		switch {
 		case a.trust() != b.trust():
@@ -141,9 +140,14 @@ func (l *logMetadata) usableSources() []*salvageSource {
 		}
 		return newestFirst
 	})
+}
+
+// usableSources returns the sorted sources that may belong to the log. It also adds to l the truncations
+// that the sources' generations reveal.
+func (l *logMetadata) usableSources() []*salvageSource {
 	// If the log's end is known, so is its final generation. A higher one then belongs to an earlier,
 	// deleted log with the same id.
-	sources = slices.DeleteFunc(sources, func(s *salvageSource) bool {
+	sources := slices.DeleteFunc(l.sortedSources(), func(s *salvageSource) bool {
 		return l.endKnown && !s.isCompacted() && s.seg.generation > l.generation
 	})
 	l.inferTruncations(sources)

@@ -132,7 +132,11 @@ func readSalvageMetadata(fsys vfs.FS, cfg Config, cause *DamageError) (*salvageM
 		m.hasMissingLogsMark = !l.deleted
 		delete(m.logs, l.id)
 	}
-	return m, m.listSegments(fsys)
+	err = m.listSegments(fsys)
+	if err == nil && from == 0 {
+		err = m.dropOutdatedMetadata(fsys)
+	}
+	return m, err
 }
 
 // readCheckpoint returns the first journal file to read, or 0 if the checkpoint is unusable.

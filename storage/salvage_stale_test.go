@@ -3,10 +3,12 @@ package storage_test
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -103,5 +105,34 @@ func TestRepairedSplitSegmentSurvivesACheckpoint(t *testing.T) {
 	r.must(errors.Join(r.store.BeginCheckpoint(nil), r.store.FinishCheckpoint()))
 	if _, err := r.disk.Open(r.view().Files()[0]); err != nil {
 		t.Error(err)
+	}
+}
+
+// The checkpoint and the newest journal file are lost, which leaves an older file that was kept for reuse.
+func TestSalvagePrefersCompactedSegmentsToAnOutdatedJournal(t *testing.T) {
+	l := newEmptyLog(t)
+	appendValue := func(offset record.Offset, value string) {
+		b := record.NewBuilder().Append(1000, []byte("key"), []byte(value)).Build(record.Options{})
+		b.Assign(offset, 0)
+		l.appendBatches(b)
+	}
+	appendValue(0, "replaced")
+	before := l.disk.Contents()
+	l.must(l.checkpoint())
+	appendValue(1, "latest")
+	l.must(errors.Join(l.roll(), l.pass(), l.checkpoint()))
+
+	isJournal := func(name string, _ []byte) bool { return strings.HasSuffix(name, ".journal") }
+	files := l.disk.Contents()
+	delete(files, "checkpoint")
+	maps.DeleteFunc(files, isJournal)
+	for name, data := range before {
+		if isJournal(name, data) {
+			files[name] = data
+		}
+	}
+	l.disk = simdisk.New().Restore(files)
+	if got := l.salvagedBytes(); bytes.Contains(got, []byte("replaced")) || !bytes.Contains(got, []byte("latest")) {
+		t.Errorf("salvaged %q", got)
 	}
 }
