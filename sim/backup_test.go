@@ -1,6 +1,11 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/pawlbroker/pawl/sim/plan"
+	"github.com/pawlbroker/pawl/sim/swarm"
+)
 
 // The checks of backups also pass if none is made.
 func TestBackupsAreMadeAndRestored(t *testing.T) {
@@ -20,4 +25,24 @@ func TestBackupsAreMadeAndRestored(t *testing.T) {
 			t.Errorf("%q is not reached", point)
 		}
 	}
+}
+
+// The swarm rarely compacts beyond a cut before the backup has copied up to it. The first seed does that, and the
+// others stand in if a change shifts the timing.
+func TestBackupSurvivesCompactionBeyondItsCut(t *testing.T) {
+	const point, firstSeed, maxSeeds = "backup: compaction passes the cut", 20, 300
+	cfg, err := swarm.Parse("duration_ms=10000 keyed_topics=3 cleanup_ms=50 backup_pause_ms=100 every_ms.sync-error=4000 every_ms.narrow-link=300")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range uint64(maxSeeds) {
+		r, err := Run(plan.Of(firstSeed+i, cfg), Options{})
+		if err != nil || r.Verdict != OK {
+			t.Fatal(r.Explain(), err)
+		}
+		if r.Reached[point] > 0 {
+			return
+		}
+	}
+	t.Errorf("%d seeds do not reach %q", maxSeeds, point)
 }

@@ -567,6 +567,12 @@ func (c *Config) drawFlush(seed uint64) {
 	c.Lax = laxOSFlush
 	c.ThinkMicros = 200_000
 	c.Producers, c.Pipelines, c.Passers, c.Committers, c.Members = 0, 0, 0, 0, 0
+
+	// Unsynced appends outrun the checkpoints only with a short interval, a slow disk and a fast network.
+	if kernel.Stream(seed, "swarm late checkpoints").IntN(4) == 0 {
+		c.CheckpointBytes, c.DiskMicros, c.NetMicros = 1, 20_000, 200
+		c.MaxBatch, c.MaxRecord = 16, 3000
+	}
 }
 
 // Tolerates reports whether a cluster with this configuration is expected to survive fault f on a node.
