@@ -198,20 +198,33 @@ func TestOldMemberReturnsAfterRecovery(t *testing.T) {
 	}
 }
 
+// recoverFromOutOfSyncNode recovers a quorum from a node whose metadata log says that it has left the ISR. It returns
+// the values that the node has, and the command's output. A node usually receives that record during its controlled
+// shutdown, but the other voters can commit it alone. The set-up then starts over.
+func recoverFromOutOfSyncNode(t *testing.T) (c *testcluster.Cluster, values []string, out string) {
+	const maxAttempts = 8
+	for range maxAttempts {
+		c = newCluster(t, 3)
+		c.Start()
+		survivor := c.Nodes[2]
+		c.CreateTopic("orders", 1)
+		c.MustRun("cluster", "move", "orders", "0", "--to", "1,2,3")
+		values = produceValues(t, c, "orders", "before", 100)
+		survivor.Stop()
+		produceValues(t, c, "orders", "lost", 10)
+		destroy(t, c.Nodes[:2]...)
+		if out = recoverQuorum(c, survivor); !strings.Contains(out, "1 of 1 are in sync") {
+			break
+		}
+	}
+	return c, values, out
+}
+
 // An unclean election must choose the survivor's short replica, and not an empty one.
 func TestSurvivorWasNotInSync(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	c.Start()
-	survivor := c.Nodes[2]
-	c.CreateTopic("orders", 1)
-	c.MustRun("cluster", "move", "orders", "0", "--to", "1,2,3")
-	values := produceValues(t, c, "orders", "before", 100)
-	survivor.Stop() // it learns that it leaves the ISR
-	produceValues(t, c, "orders", "lost", 10)
-	destroy(t, c.Nodes[:2]...)
-
-	expectOutput(t, recoverQuorum(c, survivor), "replica is not in sync", "pawl cluster elect TOPIC PARTITION --unclean")
+	c, values, out := recoverFromOutOfSyncNode(t)
+	expectOutput(t, out, "replica is not in sync", "pawl cluster elect TOPIC PARTITION --unclean")
 	c.Start()
 	awaitVoters(t, c, 1, 2, 3)
 	testcluster.Await(t, func() error {
