@@ -17,6 +17,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/pawlbroker/pawl/workloads/internal/bench/cluster"
 	"github.com/pawlbroker/pawl/workloads/internal/bench/disk"
 	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
@@ -126,6 +128,11 @@ func (s *suite) runRow(ctx context.Context, r row) error {
 			sample, err := s.runCell(ctx, r, c, round+1, isLastRound)
 			if ctx.Err() != nil {
 				return ctx.Err()
+			}
+			if c.System == results.Baseline && errors.Is(err, kerr.UnsupportedVersion) {
+				s.logf("%-18s %-17s skipped: this build lacks an API that the row needs", r.Name, c)
+				failed[c] = true
+				continue
 			}
 			cell := results.Cell{
 				Row:       r.Name,
@@ -274,12 +281,12 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// retryUntilSuccess repeats try until it succeeds or ctx ends.
+// retryUntilSuccess repeats try until it succeeds or ctx ends. It does not retry a request that the broker lacks.
 func retryUntilSuccess(ctx context.Context, try func() error) error {
 	for {
 		err := try()
-		if err == nil {
-			return nil
+		if err == nil || errors.Is(err, kerr.UnsupportedVersion) {
+			return err
 		}
 		if sleepErr := sleep(ctx, 20*time.Millisecond); sleepErr != nil {
 			return err
