@@ -281,7 +281,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// retryUntilSuccess repeats try until it succeeds or ctx ends. It does not retry a request that the broker lacks.
+// retryUntilSuccess repeats try until it succeeds or ctx ends. It does not retry UNSUPPORTED_VERSION.
 func retryUntilSuccess(ctx context.Context, try func() error) error {
 	for {
 		err := try()
