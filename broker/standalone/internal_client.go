@@ -39,10 +39,12 @@ func (b *Broker) clientOptions(hello wire.PeerHello) []kgo.Opt {
 
 // dialInternal connects an internal client to the node at addr. It sends hello, the first message on a peer listener,
 // whose special node id makes that node treat the connection as a Kafka client's.
-func (b *Broker) dialInternal(ctx context.Context, addr string, hello wire.PeerHello) (conn net.Conn, err error) {
+func (b *Broker) dialInternal(ctx context.Context, addr string, hello wire.PeerHello) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	isLocal := b.peers.listener == nil || addr == b.peers.self.Address || addr == joinAddress(localHost, localPort)
+	var conn net.Conn
+	var err error
 	switch {
 	case isLocal:
 		self := wire.PeerHello{ClusterID: b.metadataDir.ClusterID, Node: b.node.self}

@@ -1,6 +1,7 @@
 package standalone
 
 import (
+	"context"
 	"errors"
 	"testing"
 
@@ -79,4 +80,23 @@ func TestEveryNodeAuthorizesADelegatedClient(t *testing.T) {
 	if conn != nil || !errors.Is(err, transport.ErrHandshake) {
 		t.Errorf("on a client listener: %v", err)
 	}
+}
+
+func TestCanceledInternalDialFailsAlone(t *testing.T) {
+	b := startSecure(t, secureConfig(t, nil, "PLAINTEXT"))
+	addr, hello := joinAddress(localHost, localPort), wire.PeerHello{Node: transport.InternalClient}
+	for range 2000 {
+		ctx, cancel := context.WithCancel(t.Context())
+		go cancel()
+		if conn, err := b.dialInternal(ctx, addr, hello); err == nil {
+			conn.Close()
+		} else if !errors.Is(err, context.Canceled) {
+			t.Fatal(err)
+		}
+	}
+	conn, err := b.dialInternal(t.Context(), addr, hello)
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn.Close()
 }
