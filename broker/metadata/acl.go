@@ -3,11 +3,9 @@ package metadata
 import (
 	"cmp"
 	"fmt"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"iter"
 	"strings"
-
-	"github.com/google/btree"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // ResourcePattern selects the resources that an ACL applies to (KIP-290).
@@ -67,7 +65,7 @@ func (r *ACLChange) String() string {
 
 // ACLSet is the ACLs of an image. It is immutable and any goroutine may read it. The
 // sets of two successive images are equal under == unless an ACL may have changed.
-type ACLSet struct{ tree *btree.BTreeG[*ACL] }
+type ACLSet struct{ tree tree[*ACL] }
 
 // ACLs returns the image's ACLs.
 func (m Image) ACLs() ACLSet { return m.acls }

@@ -11,8 +11,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/google/btree"
 )
 
 // Apply applies records, which end at offset, to image in order. It returns the resulting
@@ -49,21 +47,12 @@ func (m Image) clone() Image {
 	m.tombstones = cloneTree(m.tombstones, bySeq)
 	m.deletedIDs = cloneTree(m.deletedIDs, lessID)
 	if m.remoteLogs != nil {
-		m.remoteLogs = m.remoteLogs.Clone()
+		m.remoteLogs = cloneTree(m.remoteLogs, byKey)
 	}
 	if m.logDirs != nil {
-		m.logDirs = m.logDirs.Clone()
-		m.replicaDirs = m.replicaDirs.Clone()
+		m.cloneDirTrees()
 	}
 	return m
-}
-
-// cloneTree returns a copy-on-write clone of t, or an empty tree with the given order if t is nil.
-func cloneTree[T any](t *btree.BTreeG[T], less btree.LessFunc[T]) *btree.BTreeG[T] {
-	if t == nil {
-		return btree.NewG(btreeDegree, less)
-	}
-	return t.Clone()
 }
 
 // apply applies one record to m, which must be a clone that is not yet shared.
@@ -319,7 +308,7 @@ func (m *Image) updateIndexes(before, after *Partition) {
 		}
 	}
 	// updateSubset keeps t equal to the set of partitions for which belongs is true.
-	updateSubset := func(t *btree.BTreeG[keyed[Partition]], belongs func(*Partition) bool) {
+	updateSubset := func(t tree[keyed[Partition]], belongs func(*Partition) bool) {
 		switch {
 		case after != nil && belongs(after):
 			t.ReplaceOrInsert(after.entry())

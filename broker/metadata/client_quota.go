@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"iter"
 	"strconv"
-
-	"github.com/google/btree"
 )
 
 // QuotaName is one component of a QuotaEntity. The zero value means that the entity
@@ -100,7 +98,7 @@ func (r *ClientQuota) Millionths() int64 {
 }
 
 // QuotaSet is the client quotas of an image. Like an ACLSet it is immutable and comparable.
-type QuotaSet struct{ tree *btree.BTreeG[*ClientQuota] }
+type QuotaSet struct{ tree tree[*ClientQuota] }
 
 // Quotas returns the image's client quotas.
 func (m Image) Quotas() QuotaSet { return m.quotas }

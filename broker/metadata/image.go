@@ -5,8 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/google/btree"
-
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -35,25 +33,25 @@ type Broker = RegisterBroker
 type Image struct {
 	offset Offset
 	// The trees are nil in the zero Image. The helpers in trees.go that read them treat nil as empty.
-	byName         *btree.BTreeG[namedTopic]
-	byID           *btree.BTreeG[keyed[Topic]]
-	byCollisionKey *btree.BTreeG[collisionEntry]   // by name with '.' replaced by '_', for Collides
-	partitions     *btree.BTreeG[keyed[Partition]] // by topic id, then index
-	replicasByNode *btree.BTreeG[replicaKey]       // one entry per replica, by node, for PartitionsOf
+	byName         tree[namedTopic]
+	byID           tree[keyed[Topic]]
+	byCollisionKey tree[collisionEntry]   // by name with '.' replaced by '_', for Collides
+	partitions     tree[keyed[Partition]] // by topic id, then index
+	replicasByNode tree[replicaKey]       // one entry per replica, by node, for PartitionsOf
 	// These three are the subsets of partitions that the methods of the same names return.
-	leaderless      *btree.BTreeG[keyed[Partition]]
-	underReplicated *btree.BTreeG[keyed[Partition]]
-	reassigning     *btree.BTreeG[keyed[Partition]]
+	leaderless      tree[keyed[Partition]]
+	underReplicated tree[keyed[Partition]]
+	reassigning     tree[keyed[Partition]]
 	// plannedMoves has the replica moves that the controller has planned and not finished.
-	plannedMoves     *btree.BTreeG[keyed[PlannedMove]]
-	brokers          *btree.BTreeG[*Broker]
-	brokerConfigs    *btree.BTreeG[brokerConfig]
-	tombstones       *btree.BTreeG[tombstone] // in order of deletion
-	deletedIDs       *btree.BTreeG[TopicID]
-	logDirs          *btree.BTreeG[*LogDirs] // nil until the first record, like replicaDirs
-	replicaDirs      *btree.BTreeG[replicaDir]
-	remoteLogs       *btree.BTreeG[keyed[RemoteLog]] // nil until the first record
-	nextTombstoneSeq uint64                          // seq of the next tombstone
+	plannedMoves     tree[keyed[PlannedMove]]
+	brokers          tree[*Broker]
+	brokerConfigs    tree[brokerConfig]
+	tombstones       tree[tombstone] // in order of deletion
+	deletedIDs       tree[TopicID]
+	logDirs          tree[*LogDirs] // nil until the first record, like replicaDirs
+	replicaDirs      tree[replicaDir]
+	remoteLogs       tree[keyed[RemoteLog]] // nil until the first record
+	nextTombstoneSeq uint64                 // seq of the next tombstone
 	nextProducerID   record.ProducerID
 	nextBrokerEpoch  BrokerEpoch
 	featureLevel     FeatureLevel // zero until a record sets it
@@ -62,8 +60,8 @@ type Image struct {
 	// These are cloned by the records that change them, not by every Apply.
 	acls         ACLSet
 	quotas       QuotaSet
-	credentials  *btree.BTreeG[*SCRAMCredential] // nil until the first record
-	groupConfigs *btree.BTreeG[ConfigureGroup]   // likewise
+	credentials  tree[*SCRAMCredential] // nil until the first record
+	groupConfigs tree[ConfigureGroup]   // likewise
 }
 
 // tombstone is the id of a deleted topic. seq orders the deletions, so that the oldest is forgotten first.

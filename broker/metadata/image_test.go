@@ -554,3 +554,12 @@ func BenchmarkCreate100kPartitions(b *testing.B) {
 		largeImage(b, 1000, 100)
 	}
 }
+
+func BenchmarkLookUpPartition(b *testing.B) {
+	m := largeImage(b, 100, 100)
+	for i := int32(0); b.Loop(); i++ {
+		if _, ok := m.Partition(TopicID{1, 0, byte(i % 10)}, i%100); !ok {
+			b.Fatal("partition not found")
+		}
+	}
+}

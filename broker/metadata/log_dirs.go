@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-
-	"github.com/google/btree"
 )
 
 // The data directories of nodes that have several, and the replicas in them (KIP-858).
@@ -102,8 +100,7 @@ func (m *Image) setLogDirs(r *LogDirs) error {
 	case r.Node < 0 || len(r.Dirs) == 0 || r.Dirs[0].Offline:
 		return errors.New("want a node whose first directory is online")
 	case m.logDirs == nil:
-		m.logDirs = btree.NewG(btreeDegree, func(a, b *LogDirs) bool { return a.Node < b.Node })
-		m.replicaDirs = btree.NewG(btreeDegree, func(a, b replicaDir) bool { return byReplica(a.replicaKey, b.replicaKey) })
+		m.cloneDirTrees()
 	}
 	if old, ok := m.logDirs.ReplaceOrInsert(r); ok {
 		m.removeFromHash(old)
@@ -193,4 +190,9 @@ func (r *LogDirs) String() string {
 
 func (r *ReplicaDir) String() string {
 	return fmt.Sprintf("replica-dir node=%d topic=%s index=%d dir=%s", r.Node, r.Topic, r.Index, r.Dir)
+}
+
+func (m *Image) cloneDirTrees() {
+	m.logDirs = cloneTree(m.logDirs, func(a, b *LogDirs) bool { return a.Node < b.Node })
+	m.replicaDirs = cloneTree(m.replicaDirs, func(a, b replicaDir) bool { return byReplica(a.replicaKey, b.replicaKey) })
 }

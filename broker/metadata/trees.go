@@ -14,6 +14,28 @@ import (
 
 const btreeDegree = 32
 
+// tree is a *btree.BTreeG. With that type in a field of Image, the compiler would instantiate
+// all of its methods, for each entry type, in every package that uses an Image.
+type tree[T any] interface {
+	Get(key T) (T, bool)
+	Has(key T) bool
+	Len() int
+	Ascend(btree.ItemIteratorG[T])
+	AscendGreaterOrEqual(pivot T, _ btree.ItemIteratorG[T])
+	DescendLessOrEqual(pivot T, _ btree.ItemIteratorG[T])
+	ReplaceOrInsert(T) (T, bool)
+	Delete(key T) (T, bool)
+	DeleteMin() (T, bool)
+}
+
+// cloneTree returns a copy-on-write clone of t, or an empty tree with the given order if t is nil.
+func cloneTree[T any](t tree[T], less btree.LessFunc[T]) tree[T] {
+	if t == nil {
+		return btree.NewG(btreeDegree, less)
+	}
+	return t.(*btree.BTreeG[T]).Clone()
+}
+
 // treeKey is a topic id and a partition index. It sorts as the id's bytes do.
 type treeKey struct {
 	high, low uint64
@@ -85,21 +107,21 @@ func comparePartition(a, b *Partition) int {
 
 // treeGet, treeLen, treeItems, treeLookup and treeValues read a tree that may be nil, as in the zero Image,
 // and treat it as empty.
-func treeGet[T any](t *btree.BTreeG[T], key T) (v T, ok bool) {
+func treeGet[T any](t tree[T], key T) (v T, ok bool) {
 	if t == nil {
 		return v, false
 	}
 	return t.Get(key)
 }
 
-func treeLen[T any](t *btree.BTreeG[T]) int {
+func treeLen[T any](t tree[T]) int {
 	if t == nil {
 		return 0
 	}
 	return t.Len()
 }
 
-func treeItems[T any](t *btree.BTreeG[T]) iter.Seq[T] {
+func treeItems[T any](t tree[T]) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		if t != nil {
 			t.Ascend(yield)
@@ -107,17 +129,17 @@ func treeItems[T any](t *btree.BTreeG[T]) iter.Seq[T] {
 	}
 }
 
-func treeLookup[T any](t *btree.BTreeG[keyed[T]], key treeKey) (*T, bool) {
+func treeLookup[T any](t tree[keyed[T]], key treeKey) (*T, bool) {
 	entry, ok := treeGet(t, keyed[T]{key: key})
 	return entry.value, ok
 }
 
-func treeDelete[T any](t *btree.BTreeG[keyed[T]], key treeKey) (*T, bool) {
+func treeDelete[T any](t tree[keyed[T]], key treeKey) (*T, bool) {
 	entry, ok := t.Delete(keyed[T]{key: key})
 	return entry.value, ok
 }
 
-func treeValues[T any](t *btree.BTreeG[keyed[T]]) iter.Seq[*T] {
+func treeValues[T any](t tree[keyed[T]]) iter.Seq[*T] {
 	return func(yield func(*T) bool) {
 		treeItems(t)(func(entry keyed[T]) bool { return yield(entry.value) })
 	}
