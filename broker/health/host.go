@@ -95,6 +95,14 @@ type HostReport struct {
 	Problems     []Problem
 	Certificates []Certificate
 	Connections  int64
+	Limits       []Limit `json:",omitempty"`
+}
+
+// Limit is the use of a resource for which requests are rejected at Max.
+type Limit struct {
+	Name      string // what is counted, such as "share sessions of User:alice"
+	Used, Max int64
+	NextStep  string // how to lower Used or raise Max
 }
 
 // Certificate is a TLS certificate in use.

@@ -40,6 +40,7 @@ const (
 	DiskSlow           Kind = "disk-slow"
 	ConsumerLag        Kind = "consumer-lag"
 	DeadLettersBlocked Kind = "dead-letters-blocked"
+	LimitNear          Kind = "limit-near"
 	LongTransaction    Kind = "long-transaction"
 	CompactionFailing  Kind = "compaction-failing"
 	CertificateExpiry  Kind = "certificate-expiry"
@@ -97,6 +98,7 @@ func DefaultRules() []Rule {
 		{Kind: DiskSlow, Notice: true, Threshold: 800, Unit: "percent of expected", Doc: "a disk is many times slower than usual"},
 		{Kind: ConsumerLag, Notice: true, ForMs: 5 * minute, Threshold: 100_000, Unit: "records", Doc: "a group's lag in a partition is above the threshold"},
 		{Kind: DeadLettersBlocked, Notice: true, ForMs: minute, Doc: "a share group's dead letters cannot be written"},
+		{Kind: LimitNear, Notice: true, ForMs: minute, Threshold: 80, Unit: "percent", Doc: "the use of a limited resource has reached the threshold"},
 		{Kind: LongTransaction, Notice: true, ForMs: minute, Threshold: 1200, Unit: "seconds", Doc: "a transaction has been open for longer than the threshold"},
 		{Kind: CompactionFailing, Notice: true, ForMs: 15 * minute, Doc: "no compaction pass has succeeded since one failed in the last hour"},
 		{Kind: CertificateExpiry, Notice: true, Threshold: 30, Unit: "days", Doc: "a TLS certificate expires within the threshold"},

@@ -54,7 +54,8 @@ type monitorHost struct {
 	latest  atomic.Pointer[monitorSnapshot]
 
 	mu     sync.Mutex
-	report health.HostReport // the last one posted, without Delivered
+	report health.HostReport       // the last one posted, without Delivered
+	limits []func() []health.Limit // see Broker.WatchLimits
 }
 
 type monitorSnapshot struct {
@@ -71,6 +72,14 @@ func (b *Broker) Forecasts() []predict.Forecast { return b.monitor.latest.Load()
 
 // History returns this node's record of the cluster's series and events.
 func (b *Broker) History() *history.Store { return b.monitor.history }
+
+// WatchLimits adds the limits of a service to the node's health checks, which call sample at every
+// interval. It must not block.
+func (b *Broker) WatchLimits(sample func() []health.Limit) {
+	b.monitor.mu.Lock()
+	defer b.monitor.mu.Unlock()
+	b.monitor.limits = append(b.monitor.limits, sample)
+}
 
 // newMonitorHost opens the history in files and creates the alert senders. It also enables the monitor in
 // cfg.Monitor, with the state that the previous process saved.
@@ -159,7 +168,12 @@ func (m *monitorHost) run(ctx context.Context, post func(...broker.Event), inspe
 		}
 		next := inspect()
 		next.Problems = append(next.Problems, m.failures(historyErr)...)
-		m.updateReport(post, func(r *health.HostReport) { *r = next })
+		m.updateReport(post, func(r *health.HostReport) {
+			*r = next
+			for _, sample := range m.limits {
+				r.Limits = append(r.Limits, sample()...)
+			}
+		})
 	}
 	m.history.Flush() // an error loses the last 10 s of the series
 }

@@ -6,6 +6,7 @@ package telemetry
 import (
 	"time"
 
+	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
@@ -42,6 +43,7 @@ type Sample struct {
 	Shares       Shares
 	Tiering      Tiering
 	Access       Access
+	Limits       []health.Limit
 	Requests     []Request // sorted by API key; for each, the clients' entry precedes the brokers'
 	Peers        []Peer    // by node id
 

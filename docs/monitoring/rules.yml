@@ -188,6 +188,14 @@ groups:
           summary: "The dead letters of a share group cannot be written."
           description: "pawl cluster alerts gives the cause."
 
+      - alert: PawlLimitNear
+        expr: sum by (job) (pawl_health_problems{kind="limit-near"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Clients are close to a limit."
+          description: "pawl cluster health names it."
+
       - alert: PawlBackupOld
         expr: sum by (job) (pawl_health_problems{kind="backup-old"}) > 0
         for: 5m

@@ -72,6 +72,7 @@ func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 	}
 
 	problems = append(problems, expiringCertificates(v, host.Certificates)...)
+	problems = append(problems, nearLimits(v, slices.Concat(v.Limits, host.Limits))...)
 	for _, p := range host.Problems {
 		add(p.Kind, p.Text, p.Cause, p.NextStep)
 	}
@@ -94,6 +95,19 @@ func expiringCertificates(v *view, certificates []health.Certificate) (problems 
 		if remainingMs <= 0 || remainingMs/dayMs < v.rule(health.CertificateExpiry).Threshold {
 			problems = append(problems, localProblem(v, health.CertificateExpiry, text,
 				"it has not been renewed", "replace the file; the node reloads it without a restart"))
+		}
+	}
+	return problems
+}
+
+// nearLimits reports the limits whose use has reached the percentage in the limit-near rule.
+func nearLimits(v *view, limits []health.Limit) (problems []health.Problem) {
+	for _, l := range limits {
+		if l.Max > 0 && l.Used*100/l.Max >= v.rule(health.LimitNear).Threshold {
+			p := localProblem(v, health.LimitNear, fmt.Sprintf("%s: %d of at most %d", truncateText(l.Name, maxPathBytes), l.Used, l.Max),
+				"requests beyond the limit are rejected", truncateText(l.NextStep, maxPathBytes))
+			p.AffectsClients = l.Used >= l.Max
+			problems = append(problems, p)
 		}
 	}
 	return problems

@@ -1,0 +1,18 @@
+package monitor
+
+import (
+	"math"
+	"testing"
+
+	"github.com/pawlbroker/pawl/broker/health"
+)
+
+func TestLimitsOfCoreAndHostWarnBeforeTheyAreReached(t *testing.T) {
+	v := &view{rules: health.DefaultRules()}
+	v.Limits = []health.Limit{{Name: "low", Used: 79, Max: 100}, {Name: "near", Used: 80, Max: 100}, {Name: "off"}}
+	host := &health.HostReport{Limits: []health.Limit{{Name: "huge", Used: 1, Max: math.MaxInt64}, {Name: "full", Used: 5, Max: 5}}}
+	got := new(localChecks).run(v, host)
+	if len(got) != 2 || got[0].Text != "near: 80 of at most 100" || got[0].AffectsClients || !got[1].AffectsClients {
+		t.Errorf("got %+v, want a warning about near and a failure of full", got)
+	}
+}
