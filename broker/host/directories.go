@@ -225,9 +225,9 @@ func lockAndFormat(dirs []*Directory, node metadata.NodeID, clusterID, defaultCl
 		if err == nil {
 			continue
 		}
-		// Startup fails if this is the first directory, if another process holds the lock, or if the
+		// Startup fails if this is the first directory, if another process or a copy shares it, or if the
 		// directory could not be created. Any other failure only takes this directory offline.
-		if i == 0 || errors.Is(err, vfs.ErrLocked) || isMissing(d.Path) {
+		if i == 0 || errors.Is(err, vfs.ErrLocked) || errors.Is(err, vfs.ErrHardLinked) || isMissing(d.Path) {
 			return withRemedy(d.Path, err)
 		}
 		d.Failure = withRemedy(d.Path, err)

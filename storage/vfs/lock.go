@@ -15,9 +15,13 @@ import (
 // ErrLocked means that another process is using the data directory.
 var ErrLocked = errors.New("data directory is in use")
 
+// ErrHardLinked means that a data directory shares its files with a copy, as after cp -al.
+var ErrHardLinked = errors.New("data directory shares its files with a copy made of hard links")
+
 // Lock creates the directory root if necessary, and locks it against other processes until the
 // result is closed or this process ends for any reason. If another process holds the lock, the
-// error matches ErrLocked and includes its pid.
+// error matches ErrLocked and includes its pid. Files change in place, so a directory whose lock file
+// has another name is rejected with ErrHardLinked.
 func Lock(root string) (io.Closer, error) {
 	if err := makeAll(filepath.Clean(root)); err != nil {
 		return nil, err
@@ -30,6 +34,10 @@ func Lock(root string) (io.Closer, error) {
 	if err := lockFile(f); err != nil {
 		f.Close()
 		return nil, lockError(name, err)
+	}
+	if isHardLinked(f) {
+		f.Close()
+		return nil, fmt.Errorf("%w, which writing would corrupt: copy that copy with cp -a, and then delete it; find DIR -samefile %s locates it", ErrHardLinked, name)
 	}
 	if err := writePid(f); err != nil {
 		f.Close()

@@ -28,3 +28,26 @@ func TestLockRespectsFcntlLocks(t *testing.T) {
 		t.Errorf("the lock file now holds %q, %v", data, err)
 	}
 }
+
+func TestLockRejectsAHardLinkedCopy(t *testing.T) {
+	original, linked := t.TempDir(), t.TempDir()
+	if err := errors.Join(os.WriteFile(original+"/.lock", nil, 0o600), os.Link(original+"/.lock", linked+"/.lock")); err != nil {
+		t.Fatal(err)
+	}
+	for _, dir := range []string{original, linked} {
+		if _, err := Lock(dir); !errors.Is(err, ErrHardLinked) {
+			t.Errorf("%s: %v", dir, err)
+		}
+	}
+	copied := t.TempDir()
+	if err := errors.Join(os.CopyFS(copied, os.DirFS(linked)), os.RemoveAll(linked)); err != nil {
+		t.Fatal(err)
+	}
+	for _, dir := range []string{original, copied} {
+		lock, err := Lock(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		lock.Close()
+	}
+}

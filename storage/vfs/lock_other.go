@@ -7,3 +7,5 @@ import "os"
 // lockFile does nothing, because this system has no lock that is released when the process ends.
 // Two processes can therefore open the same directory.
 func lockFile(*os.File) error { return nil }
+
+func isHardLinked(*os.File) bool { return false }

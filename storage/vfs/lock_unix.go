@@ -22,3 +22,8 @@ func lockFile(f *os.File) error {
 	}
 	return err
 }
+
+func isHardLinked(f *os.File) bool {
+	var stat syscall.Stat_t
+	return syscall.Fstat(int(f.Fd()), &stat) == nil && stat.Nlink > 1
+}
