@@ -8,6 +8,8 @@ var (
 	ErrNotFound = errors.New("object not found")
 	// ErrCorrupt means that an object is not what was written. Stores do not return it; their readers do.
 	ErrCorrupt = errors.New("corrupt object")
+	// ErrArchived means that an object exists, in a storage class from which it must be restored before it can be read.
+	ErrArchived = errors.New("object is archived")
 )
 
 // Errors that concern the whole store.

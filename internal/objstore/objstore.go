@@ -42,6 +42,8 @@ type Page struct {
 type Object struct {
 	Key  string
 	Size int64
+	// Archived means that reads fail with ErrArchived, unless the object has been restored for a while.
+	Archived bool
 }
 
 const (

@@ -34,3 +34,17 @@ func ParseOwnerKey(key string) (cluster string, id StoreID) {
 	}
 	return cluster, StoreID(n)
 }
+
+// RequireMarker returns a store whose requests fail with ErrWrongStore while it lacks a marker, if s can check that
+// without a request, as a directory can. Otherwise it returns s.
+func RequireMarker(s Store, key string) Store {
+	if m, ok := s.(interface{ RequireMarker(key string) Store }); ok {
+		return m.RequireMarker(key)
+	}
+	return s
+}
+
+// MissingMarker returns the ErrWrongStore of a store that lacks a marker.
+func MissingMarker(key string) error {
+	return fmt.Errorf("%w: it lacks the marker %s; correct pawl.remote.url, or mount the directory that all nodes share", ErrWrongStore, key)
+}

@@ -75,15 +75,19 @@ func (t Traffic) Requests() int64 { return t.Puts + t.Gets + t.Deletes + t.Lists
 
 // Run runs a task for a host.
 func Run(s Store, id TaskID, task Task) Result {
-	counter := &countingStore{store: s}
-	output, err := task.Run(counter)
-	return Result{ID: id, Output: output, Err: err, Traffic: counter.traffic}
+	var traffic Traffic
+	output, err := task.Run(&countingStore{s, &traffic})
+	return Result{ID: id, Output: output, Err: err, Traffic: traffic}
 }
 
 // countingStore counts the requests of one task.
 type countingStore struct {
 	store   Store
-	traffic Traffic
+	traffic *Traffic
+}
+
+func (c *countingStore) RequireMarker(key string) Store {
+	return &countingStore{RequireMarker(c.store, key), c.traffic}
 }
 
 func (c *countingStore) Put(key string, body io.ReaderAt, size int64) error {

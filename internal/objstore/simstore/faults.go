@@ -16,6 +16,8 @@ type Faults struct {
 	// requests time out.
 	OutageUntil time.Duration
 	OutageErr   error
+	// Until EmptyUntil, requests reach another store, which is empty and discards what is written.
+	EmptyUntil time.Duration
 	// Timeout bounds the duration of a request that times out or is slow, and how late a late write is. Zero means
 	// a second.
 	Timeout time.Duration
@@ -37,7 +39,18 @@ type lateWrite struct {
 }
 
 // DisturbedUntil returns when the faults so far end: the outage, the failed and slow requests, and the late writes.
-func (s *Store) DisturbedUntil() time.Duration { return max(s.disturbedUntil, s.Faults.OutageUntil) }
+func (s *Store) DisturbedUntil() time.Duration {
+	return max(s.disturbedUntil, s.Faults.OutageUntil, s.Faults.EmptyUntil)
+}
+
+// misdirected reports whether the current request reaches the store of Faults.EmptyUntil.
+func (s *Store) misdirected() bool {
+	if s.now() >= s.Faults.EmptyUntil {
+		return false
+	}
+	s.fault("request misdirected", 0)
+	return true
+}
 
 // begin starts a request, and returns an error if a fault keeps it from the store.
 func (s *Store) begin(operation, key string) error {
@@ -73,6 +86,8 @@ func (s *Store) write(operation, key string, apply func()) error {
 		return err
 	}
 	switch {
+	case s.misdirected():
+		return nil
 	case s.draw(s.Faults.LostResponsePercent):
 		apply()
 		s.fault("response lost", s.timeout())

@@ -84,7 +84,7 @@ func (s *Store) Get(key string, offset, maxBytes int64) ([]byte, error) {
 		return nil, err
 	}
 	object, ok := s.objects[key]
-	if !ok {
+	if !ok || s.misdirected() {
 		return nil, fmt.Errorf("%w: %s", objstore.ErrNotFound, key)
 	}
 	size := int64(len(object))
@@ -98,7 +98,7 @@ func (s *Store) List(prefix, token string) (objstore.Page, error) {
 	if err := objstore.CheckPrefix(prefix); err != nil {
 		return objstore.Page{}, err
 	}
-	if err := s.begin("list", prefix); err != nil {
+	if err := s.begin("list", prefix); err != nil || s.misdirected() {
 		return objstore.Page{}, err
 	}
 	after := strings.TrimPrefix(token, "/")
