@@ -34,7 +34,7 @@ SIZES      ?= 50x10000,50x100000
 MEMORY_MIB ?= 12000
 
 # The releases whose API, data directories and clusters must keep working. RELEASE=commit picks one.
-RELEASES ?= 11fe048 f139664
+RELEASES ?= 11fe048 f139664 a4a9106
 
 # Build tags of the tests that `go test ./...` leaves out.
 TAGS = availability,interop,monitoring,s3,scale,soak,upgrade

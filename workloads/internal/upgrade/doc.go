@@ -3,7 +3,8 @@
 // The default test opens the data directories that are archived in testdata. Each archive
 // holds the directories of a cluster that ran a released binary. The JSON file beside the
 // archive records what that binary reported to clients. `make fixtures RELEASE=commit`
-// adds the archive and the JSON file of a release.
+// adds the archive and the JSON file of a release. The archives in testdata/features also have
+// an object store and backups.
 //
 // `make upgrade` builds each release from the git history, starts a cluster of that
 // release, and upgrades it node by node under load.

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -108,16 +107,21 @@ func unpack(t *testing.T, binary, name string) (c *cluster, m manifest) {
 	text, err := os.ReadFile(filepath.Join("testdata", name+".json"))
 	must(t, err)
 	must(t, json.Unmarshal(text, &m))
-	files, err := zip.OpenReader(filepath.Join("testdata", name+".zip"))
-	must(t, err)
-	defer files.Close()
+	root := unzip(t, filepath.Join("testdata", name+".zip"))
 	c = newCluster(t, binary, m.Nodes, m.Level, fixtureAddresses(t, name), fixtureSettings...)
 	for _, n := range c.Nodes {
-		dir, err := fs.Sub(files, fmt.Sprint("node", n.ID))
-		must(t, err)
-		must(t, os.CopyFS(n.Dir, dir))
+		n.Dir = filepath.Join(root, fmt.Sprint("node", n.ID))
 	}
 	return c, m
+}
+
+func unzip(t *testing.T, archive string) (dir string) {
+	files, err := zip.OpenReader(archive)
+	must(t, err)
+	defer files.Close()
+	dir = t.TempDir()
+	must(t, os.CopyFS(dir, files))
+	return dir
 }
 
 func upgradeFixture(c *cluster, m manifest) {

@@ -9,9 +9,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
-	"io/fs"
 	"os"
-	"path"
 	"path/filepath"
 	"testing"
 	"time"
@@ -21,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 )
 
@@ -35,6 +34,9 @@ func TestWriteFixtures(t *testing.T) {
 		t.Skip("this is the generator that `make fixtures` runs")
 	}
 	release, level := buildRelease(t)
+	if level >= metadata.LevelSchemas {
+		t.Run("features", func(t *testing.T) { writeFeatureFixture(t, release, *fixtures) })
+	}
 	for _, nodes := range []int{1, 3} {
 		for ending, stop := range map[string]func(*cluster){"stopped": (*cluster).StopAndCheck, "killed": (*cluster).killAll} {
 			name := fmt.Sprintf("%s-%dnode-%s", *fixtures, nodes, ending)
@@ -210,28 +212,20 @@ func commitWithoutMembers(t *testing.T, c *cluster) {
 
 func pack(c *cluster, name string, m manifest) {
 	t := c.t
-	var archive bytes.Buffer
-	w := zip.NewWriter(&archive)
+	root := t.TempDir()
 	for _, n := range c.Nodes {
-		dir := os.DirFS(n.Dir)
-		must(t, fs.WalkDir(dir, ".", func(file string, entry fs.DirEntry, err error) error {
-			must(t, err)
-			target := path.Join(fmt.Sprint("node", n.ID), file)
-			if entry.IsDir() {
-				_, err := w.Create(target + "/")
-				return err
-			}
-			data, err := fs.ReadFile(dir, file)
-			must(t, err)
-			out, err := w.Create(target)
-			must(t, err)
-			_, err = out.Write(data)
-			return err
-		}))
+		must(t, os.CopyFS(filepath.Join(root, fmt.Sprint("node", n.ID)), os.DirFS(n.Dir)))
 	}
-	must(t, w.Close())
-	must(t, os.WriteFile(name+".zip", archive.Bytes(), 0o644))
+	writeZip(t, name+".zip", root)
 	text, err := json.MarshalIndent(m, "", "\t")
 	must(t, err)
 	must(t, os.WriteFile(name+".json", append(text, '\n'), 0o644))
+}
+
+func writeZip(t *testing.T, path, dir string) {
+	var archive bytes.Buffer
+	w := zip.NewWriter(&archive)
+	must(t, w.AddFS(os.DirFS(dir)))
+	must(t, w.Close())
+	must(t, os.WriteFile(path, archive.Bytes(), 0o644))
 }
