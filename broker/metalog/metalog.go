@@ -48,7 +48,8 @@ type Out struct {
 	Joining []quorum.Joining
 	// Warnings are for the operator.
 	Warnings []quorum.Warning
-	// Err means that a committed entry cannot be applied. The node must stop.
+	// Err means that a committed entry cannot be applied. The node must stop: no later entry is applied, and
+	// no pending operation completes.
 	Err error
 }
 
@@ -74,6 +75,7 @@ type Log struct {
 	pending        []proposal                    // oldest first
 	pendingReads   map[quorum.Ticket]OperationID // linearizable reads that await confirmation
 	lastReadTicket quorum.Ticket                 // the ticket of the latest read
+	err            error                         // of the first entry that could not be applied; image stays before it
 
 	snapshotEntries uint64       // the number of entries between snapshots
 	snapshotIndex   quorum.Index // of the latest requested snapshot
@@ -281,9 +283,13 @@ func (l *Log) drainQuorumOutput(out *Out) {
 		if len(e.Data) > 0 { // the quorum's internal entries have no data
 			l.apply(metadata.Apply, e.Index, e.Data, out)
 		}
-		if e.Ticket != 0 { // this process proposed the entry
+		if e.Ticket != 0 && l.err == nil { // this process proposed the entry
 			l.completeProposal(e, out)
 		}
+	}
+	if l.err != nil {
+		out.Err = l.err
+		return
 	}
 	// The quorum may use a newer message format once the feature level shows that every node can read it.
 	if l.image.FeatureLevel() >= metadata.LevelCleanup {
@@ -310,9 +316,7 @@ func (l *Log) drainQuorumOutput(out *Out) {
 	if len(l.pending) == 0 {
 		l.proposedImage = l.image
 	}
-	if out.Err == nil { // otherwise the image lacks an entry
-		l.maybeSnapshot()
-	}
+	l.maybeSnapshot()
 	if l.quorumOut.Save != nil { // maybeSnapshot has started a save
 		l.drainQuorumOutput(out)
 	}
@@ -321,17 +325,21 @@ func (l *Log) drainQuorumOutput(out *Out) {
 // apply decodes an entry or snapshot, and applies it to the image with applyRecords.
 func (l *Log) apply(applyRecords func(metadata.Image, metadata.Offset, []metadata.Record) (metadata.Image, metadata.Delta, error),
 	index quorum.Index, data []byte, out *Out) {
+	if l.err != nil {
+		return
+	}
+	var image metadata.Image
 	var delta metadata.Delta
 	records, err := metadata.Decode(data)
 	if err == nil {
-		l.image, delta, err = applyRecords(l.image, metadata.Offset(index), records)
+		image, delta, err = applyRecords(l.image, metadata.Offset(index), records)
 	}
-	if err == nil {
-		delta.Image = l.image
-		out.Deltas = append(out.Deltas, delta)
-	} else if out.Err == nil {
-		out.Err = fmt.Errorf("metadata log entry %d: %w", index, err)
+	if err != nil {
+		l.err = fmt.Errorf("metadata log entry %d: %w", index, err)
+		return
 	}
+	l.image, delta.Image = image, image
+	out.Deltas = append(out.Deltas, delta)
 }
 
 // completeProposal completes the operations of a committed proposal.

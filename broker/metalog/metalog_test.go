@@ -102,17 +102,21 @@ func TestALongLogBecomesASnapshot(t *testing.T) {
 	}
 }
 
-func TestUndecodableEntryStopsTheNode(t *testing.T) {
-	l := open(t, nil, 1000)
-	ticket, err := l.log.quorum.Propose([]byte("no records"), &l.log.quorumOut)
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.log.pending = append(l.log.pending, proposal{ticket: ticket})
-	l.log.drainQuorumOutput(&l.out)
-	l.sync()
-	if l.out.Err == nil {
-		t.Error("no error")
+func TestNothingIsAppliedAfterAFailedEntry(t *testing.T) {
+	for name, entry := range map[string][]byte{"undecodable": []byte("no records"), "inapplicable": metadata.Encode(topic(1))} {
+		l := open(t, nil, 1000)
+		l.log.Propose([][]metadata.Record{topic(1)}, 1, &l.out)
+		want := l.log.ProposedImage().Hash()
+		ticket, err := l.log.quorum.Propose(entry, &l.log.quorumOut)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.log.pending = append(l.log.pending, proposal{ticket: ticket})
+		l.log.Propose([][]metadata.Record{topic(2)}, 2, &l.out)
+		l.sync()
+		if l.out.Err == nil || l.log.Image().Hash() != want || len(l.out.Deltas) != 1 || len(l.out.Kept) != 1 {
+			t.Errorf("%s: error %v, %d deltas, completed %v; want an error after the first entry", name, l.out.Err, len(l.out.Deltas), l.out.Kept)
+		}
 	}
 }
 
