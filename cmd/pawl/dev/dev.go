@@ -23,6 +23,10 @@ import (
 // shutdownTimeout is how long nodes may take to stop before they are killed.
 const shutdownTimeout = 30 * time.Second
 
+// quorumTimeout is how long the other nodes may take to become ready after one has exited. They never
+// do if the cluster is new, or if they are not a majority of the voters.
+const quorumTimeout = 15 * time.Second
+
 // Command is `pawl dev`.
 func Command(a *cli.App) *cobra.Command {
 	var chaosFlags chaosFlags
@@ -63,7 +67,7 @@ client.properties for pawl and Java clients, and kcat, which logs in by SASL/PLA
 			if err != nil {
 				return fmt.Errorf("locate the pawl executable: %w", err)
 			}
-			c := &cluster{program: self, nodes: nodes, settings: set, log: &prefixedLog{w: a.Err}, out: a.Out, json: asJSON}
+			c := &cluster{program: self, nodes: nodes, settings: set, log: &prefixedLog{w: a.Err}, out: a.Out, json: asJSON, quorumTimeout: quorumTimeout}
 			if secure {
 				if c.security, err = secureNodes(nodes, dataDir); err != nil {
 					return fmt.Errorf("--secure: %w", err)
@@ -101,11 +105,14 @@ type cluster struct {
 	json     bool
 	security *securityFiles // nil without --secure
 
-	running   map[int]*process // by index in nodes
-	announced bool             // the addresses have been printed
-	stopping  bool
-	err       error // what run returns
-	chaos     chaos
+	quorumTimeout time.Duration
+
+	running           map[int]*process // by index in nodes
+	announced         bool             // the addresses have been printed
+	stopping          bool
+	noQuorum, overdue <-chan time.Time // the ends of quorumTimeout and shutdownTimeout, or nil
+	err               error            // what run returns
+	chaos             chaos
 }
 
 // run starts the nodes and waits until all have exited. It is an error if they exit before
@@ -133,11 +140,7 @@ func (c *cluster) run(ctx context.Context) error {
 		launch(i)
 	}
 
-	// stopRequested is set to nil once it fires, so that it is handled once. killTimer is reset at that
-	// point; an earlier expiry has no effect unless the cluster is already stopping.
-	stopRequested := ctx.Done()
-	killTimer := time.NewTimer(shutdownTimeout)
-	defer killTimer.Stop()
+	stopRequested := ctx.Done() // nil once it has fired
 	// Keep going even with no node running if --chaos is about to restart one.
 	for len(c.running) > 0 || c.chaos.willRestart() {
 		select {
@@ -150,8 +153,11 @@ func (c *cluster) run(ctx context.Context) error {
 			stopRequested = nil
 			c.log.printf("stopping %d nodes", len(c.running))
 			c.stop(nil)
-			killTimer.Reset(shutdownTimeout)
-		case <-killTimer.C:
+		case <-c.noQuorum:
+			if !c.announced && !c.stopping {
+				c.stop(errors.New("a node exited during startup, and the others did not become ready without it; its error is in the log above"))
+			}
+		case <-c.overdue:
 			c.killRemaining()
 		case <-c.chaos.timer:
 			c.chaos.timer = nil
@@ -164,18 +170,15 @@ func (c *cluster) run(ctx context.Context) error {
 
 // stop signals every node to shut down. err, if not nil, is the reason.
 func (c *cluster) stop(err error) {
-	c.stopping = true
+	c.stopping, c.overdue = true, time.After(shutdownTimeout)
 	c.err = errors.Join(c.err, err)
 	for _, p := range c.running {
 		p.stop()
 	}
 }
 
-// killRemaining kills the nodes that did not shut down in time. It does nothing unless the cluster is stopping.
+// killRemaining kills the nodes that did not shut down in time.
 func (c *cluster) killRemaining() {
-	if !c.stopping {
-		return
-	}
 	for i, p := range c.running {
 		c.log.printf("node %d did not shut down in time; killing it", i+1)
 		p.kill()
@@ -199,6 +202,7 @@ func (c *cluster) handleExit(exit processExit) {
 		c.err = errors.New("all nodes have exited; see the log above")
 		return
 	}
+	c.noQuorum = time.After(c.quorumTimeout)
 	c.announceIfReady() // it may have been the last one that was not ready
 }
 

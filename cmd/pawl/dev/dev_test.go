@@ -14,6 +14,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"go.uber.org/goleak"
 
@@ -43,7 +44,9 @@ func pretend(how string, args []string) int {
 	case strings.Contains(how, "quits "+id):
 		return 0
 	}
-	fmt.Println("ready")
+	if !strings.Contains(how, "no quorum") {
+		fmt.Println("ready")
+	}
 	<-stop
 	if strings.Contains(how, "bad "+id) {
 		return 4
@@ -84,6 +87,9 @@ func run(t *testing.T, how string, asJSON bool) (out, log string, err error) {
 	defer stop()
 	done := make(chan error, 1)
 	c := &cluster{program: self, nodes: nodes, log: &prefixedLog{w: stderr}, out: stdout, json: asJSON}
+	if !strings.Contains(how, "no quorum") {
+		c.quorumTimeout = time.Hour
+	}
 	go func() { done <- c.run(ctx) }()
 	select {
 	case <-stdout.some:
@@ -131,6 +137,12 @@ func TestNodesThatDieAreReportedAndTheOthersServe(t *testing.T) {
 		}
 	}
 	if out, log, err := run(t, "early 1,early 2,quits 3", false); err == nil || out != "" || !strings.Contains(log, "node 3 exited (clean shutdown)") {
+		t.Errorf("%v\n%s%s", err, out, log)
+	}
+}
+
+func TestStartupFailsIfAnExitLeavesNoQuorum(t *testing.T) {
+	if out, log, err := run(t, "early 2,no quorum", false); err == nil || !strings.Contains(err.Error(), "exited during startup") || out != "" {
 		t.Errorf("%v\n%s%s", err, out, log)
 	}
 }
