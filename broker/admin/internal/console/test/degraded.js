@@ -1,7 +1,7 @@
 import { click, markup, pageTest, screenshot, screenshots, see } from "./browser.js";
 
 pageTest("a stopped node shows in health, alerts and events", "", async (page) => {
-  await see(page, /2 of 3.*Degraded.*Next step/);
+  await see(page, /2 of 3.*Degraded1 problem .*node-fenced.*Next step.*under-replicated/);
   await see(page, "Node 3fenced", "tr");
   await screenshot(page, "degraded");
   await click(page, "Alerts");

@@ -7,6 +7,8 @@ import { endSilence, silenceAlert, silenceMatchers } from "./silences.js";
 /** @import { Content } from "../lib/dom.js" */
 /** @import { View } from "../lib/view.js" */
 
+const maxAffected = 3;
+
 /** @param {[label: string, value: Content][]} rows those without a value are left out */
 export const facts = (rows) => h("dl", "facts", rows.flatMap(([label, value]) => (value ? [h("dt", {}, label), h("dd", {}, value)] : [])));
 
@@ -29,6 +31,30 @@ export function problemItem(problem, status) {
       ["Next step", withCommands(problem.nextStep)],
       ["Evidence", problem.evidence?.join(" · ")],
     ]));
+}
+
+/**
+ * Returns one item for each cause, since one failure affects many partitions alike.
+ * @param {API.Problem[]} problems the most severe first
+ */
+export function itemsByCause(problems) {
+  /** @type {Map<string, API.Problem[]>} */
+  const groups = new Map();
+  for (const p of problems) {
+    const key = JSON.stringify([p.cause ?? p.kind, p.nextStep]);
+    groups.set(key, [...groups.get(key) ?? [], p]);
+  }
+  return [...groups.values()].map((group) => {
+    const origin = group.find((p) => p.kind === "node-fenced") ?? group[0];
+    const others = group.filter((p) => p !== origin);
+    const item = problemItem({ ...origin, severity: group[0].severity });
+    item.append(facts([...new Set(others.map((p) => p.kind))].map((kind) => {
+      const affected = others.filter((p) => p.kind === kind);
+      const more = affected.length - maxAffected;
+      return ["Also", inline(badge(kind, affected[0].severity), ...affected.slice(0, maxAffected).map(resourceLinks), more > 0 && `and ${count(more)} more`)];
+    })));
+    return item;
+  });
 }
 
 /** @type {(view: View, alert: API.Alert) => HTMLElement} */

@@ -2,7 +2,7 @@ import { chartGrid, clusterMetrics, rangePicker } from "../lib/charts.js";
 import { h, icon } from "../lib/dom.js";
 import { byteRate, bytes, compact, count, duration, plural } from "../lib/format.js";
 import { card, empty, heading, link, replicationBadge, stats } from "../lib/ui.js";
-import { problemItem } from "./alerts.js";
+import { itemsByCause } from "./alerts.js";
 import { nodeTable } from "./nodes.js";
 /** @import { View } from "../lib/view.js" */
 
@@ -54,15 +54,10 @@ function healthCard({ problems, notices, alerts, at, lastBackupAt }) {
   const [tone, verdict] = affected ? ["critical", "Clients are affected"] : critical ? ["critical", "Needs attention"]
     : problems.length ? ["warning", "Degraded"] : ["good", "Healthy"];
   const backup = lastBackupAt ? `last backup ${duration(Math.max(at - lastBackupAt, 0))} ago` : "no backup";
-  const all = [...problems, ...notices];
-  // One failure affects many partitions alike, so each kind appears once.
-  const distinct = all.filter((p, i) => all.findIndex((other) => other.kind === p.kind) === i);
+  const [problemItems, noticeItems] = [itemsByCause(problems), itemsByCause(notices)];
   return card("",
     h("div", `verdict ${tone}`, icon(problems.length ? "alerts" : "check"), h("strong", {}, verdict),
-      h("span", {}, `${plural(problems.length, "problem")} · ${plural(notices.length, "notice")} · ${backup}`),
+      h("span", {}, `${plural(problemItems.length, "problem")} · ${plural(noticeItems.length, "notice")} · ${backup}`),
       link("alerts", {}, `${plural(firing, "alert")} firing`)),
-    distinct.slice(0, maxProblems).map((p) => {
-      const others = all.filter((other) => other.kind === p.kind).length - 1;
-      return problemItem(others ? { ...p, text: `${p.text} (and ${count(others)} more)` } : p);
-    }));
+    [...problemItems, ...noticeItems].slice(0, maxProblems));
 }
