@@ -46,6 +46,11 @@ func newTransportServer() *transport.Server {
 // may be sent in any order, because independent clients share the connection.
 func (n *peerNetwork) accept(conn *mesh.Conn) mesh.Handler {
 	endpoint := transport.Endpoint{Self: &n.self, Host: n.local.name, Port: peerPort, RemoteHost: conn.Peer}
+	endpoint.PeerConnected = func(hello *wire.PeerHello) {
+		for _, l := range n.links {
+			l.state.PeerConnected(hello)
+		}
+	}
 	// A nil Self makes this a client connection, without the inter-broker handshake.
 	if conn.Kind == kindClient {
 		endpoint.Self = nil

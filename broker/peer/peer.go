@@ -118,6 +118,18 @@ func (c *Client) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
 	}
 }
 
+// PeerConnected takes the hello of an inbound connection, and closes the links to an earlier process of that node.
+func (c *Client) PeerConnected(hello *wire.PeerHello) {
+	for kind := range wire.Link(wire.LinkCount) {
+		if l := c.findLink(hello.Node, kind); l != nil {
+			l.mu.Lock()
+			l.state.PeerConnected(hello)
+			l.updateReadDeadline()
+			l.mu.Unlock()
+		}
+	}
+}
+
 func (c *Client) findLink(to metadata.NodeID, kind wire.Link) *link {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -132,10 +132,11 @@ func (b *Broker) allListeners() []tcp.Listener {
 		return *b.listeners
 	}
 	peerListener := tcp.Listener{
-		Acceptor: b.peers.listener,
-		Security: b.security.Peer.Listener,
-		Self:     &b.peers.self,
-		Limits:   b.limits.forAddress,
+		Acceptor:      b.peers.listener,
+		Security:      b.security.Peer.Listener,
+		Self:          &b.peers.self,
+		PeerConnected: b.peers.client.PeerConnected,
+		Limits:        b.limits.forAddress,
 	}
 	return append(slices.Clip(*b.listeners), peerListener)
 }

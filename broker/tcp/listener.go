@@ -32,6 +32,8 @@ type Listener struct {
 	Limits func(address string) (perAddress, perSecond int)
 	// MaxConnections, if set, is called for each new client and replaces Config.MaxConnections.
 	MaxConnections func() int
+	// PeerConnected, if set, is called with the hello of each node that connects. It must not block.
+	PeerConnected func(*wire.PeerHello)
 }
 
 // ListenerStats counts a listener's connections. All but Open are cumulative.

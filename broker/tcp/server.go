@@ -188,13 +188,14 @@ func (s *Server) newConn(socket net.Conn, l *listener) (c *conn, endpoint transp
 		c.address = addr.IP.String()
 	}
 	endpoint = transport.Endpoint{
-		Self:        l.Self,
-		Listener:    l.Security.Name,
-		Host:        l.Host,
-		Port:        l.Port,
-		RemoteHost:  c.address,
-		Alloc:       s.pool.get,
-		AdmitClient: c.admitClient,
+		Self:          l.Self,
+		Listener:      l.Security.Name,
+		Host:          l.Host,
+		Port:          l.Port,
+		RemoteHost:    c.address,
+		Alloc:         s.pool.get,
+		AdmitClient:   c.admitClient,
+		PeerConnected: l.PeerConnected,
 	}
 	// Without an advertised address, use the one that the client connected to.
 	if addr, ok := socket.LocalAddr().(*net.TCPAddr); ok && l.Port == 0 {

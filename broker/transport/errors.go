@@ -16,4 +16,6 @@ var (
 	ErrAuthentication = errors.New("authentication failed")
 	// ErrLimit means that there are too many connections or peer requests.
 	ErrLimit = errors.New("limit exceeded")
+
+	errPeerRestarted = errors.New("peer has restarted")
 )

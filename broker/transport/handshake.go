@@ -59,6 +59,10 @@ func (c *Conn) acceptHello(now clock.Instant) {
 		reply.Twin = c.server.knownPeers.add(c, hello, now)
 		c.phase = phasePeer
 		c.peer = hello.Node
+		c.endpoint.Unordered = hello.Unordered
+		if c.endpoint.PeerConnected != nil {
+			c.endpoint.PeerConnected(hello)
+		}
 	}
 	c.respondToHello(reply)
 }

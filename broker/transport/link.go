@@ -11,6 +11,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
@@ -58,6 +59,10 @@ type Link struct {
 	calls            []pendingCall // awaiting a response, oldest first
 	lastCorrelation  int32         // the last correlation id that was assigned
 	duplicateAddress string        // see Duplicate
+
+	// incarnation is the peer's process at the other end. stale is set once another, successor, has appeared.
+	incarnation, successor metadata.IncarnationID
+	stale                  bool
 }
 
 // pendingCall is a request that awaits its response.
@@ -72,6 +77,8 @@ type pendingCall struct {
 // dial on the first Call. rng supplies the jitter of the backoff.
 func NewLink(cfg LinkConfig, self wire.PeerHello, to wire.Peer, kind wire.Link, rng *rand.Rand) *Link {
 	l := &Link{cfg: cfg, self: self, to: to, kind: kind, rand: rng}
+	// The calls on the other links are independent, and one that is slow must not delay the rest.
+	l.self.Unordered = kind != wire.LinkControl && kind != wire.LinkFetch
 	if kind >= wire.EagerLinkCount {
 		l.onDemand = true
 		l.deadline = clock.Never
@@ -88,6 +95,15 @@ func (l *Link) InFlight() int { return len(l.calls) }
 // Duplicate returns the address of another process with this node's id, if the
 // peer reported one in the last handshake.
 func (l *Link) Duplicate() string { return l.duplicateAddress }
+
+// PeerConnected reports the hello of an inbound connection. If it shows that the link's peer has restarted,
+// the link expires at once: a power failure resets no connection, so its calls would wait for their timeout.
+// Each process has this effect once, so that one with a duplicate node id cannot keep the link down.
+func (l *Link) PeerConnected(hello *wire.PeerHello) {
+	if l.Up() && hello.Node == l.to.ID && hello.Incarnation != l.incarnation && hello.Incarnation != l.successor {
+		l.successor, l.stale = hello.Incarnation, true
+	}
+}
 
 // Call queues a request and returns nil. If the link is down or full, it instead returns the failed
 // broker.PeerReply, which the host passes to the node. One-way requests never fail: they wait for a
@@ -140,6 +156,8 @@ func (l *Link) Deadline() clock.Instant {
 	switch {
 	case l.state <= linkDialing:
 		return l.deadline
+	case l.stale:
+		return l.upSince
 	case len(l.calls) > 0:
 		return l.calls[0].deadline
 	}
@@ -147,7 +165,7 @@ func (l *Link) Deadline() clock.Instant {
 }
 
 // Expire reports whether the backoff has ended, so that the host is to dial now. It returns ErrTimeout if
-// the dial, the handshake or the oldest call has timed out.
+// the dial, the handshake or the oldest call has timed out, and another error if the peer has restarted.
 func (l *Link) Expire(now clock.Instant) (dial bool, err error) {
 	switch {
 	case now < l.Deadline():
@@ -156,6 +174,8 @@ func (l *Link) Expire(now clock.Instant) (dial bool, err error) {
 		l.state = linkDialing
 		l.deadline = addSaturating(now, l.cfg.DialTimeout)
 		return true, nil
+	case l.stale:
+		return false, errPeerRestarted
 	case l.Up():
 		return false, fmt.Errorf("%s request %w", kmsg.NameForKey(l.calls[0].Body.Key()), ErrTimeout)
 	}
@@ -205,7 +225,7 @@ func (l *Link) Disconnect(now clock.Instant, cause error, reset bool) (events []
 	l.input = input{}
 	l.current, l.response = pendingCall{}, nil
 	l.calls = nil
-	l.helloDue, l.onDemand = false, false
+	l.helloDue, l.onDemand, l.stale = false, false, false
 	l.queue.keepForReconnect()
 	return events
 }

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -73,10 +74,12 @@ func (l *Link) Step(now clock.Instant) (reply broker.Event, err error) {
 		if err := checkHelloResponse(&l.self, l.to, hello); err != nil {
 			return nil, err
 		}
-		l.state, l.upSince = linkUp, now
+		l.state, l.upSince, l.incarnation = linkUp, now, hello.Incarnation
 		l.duplicateAddress = hello.Twin // set if the peer knows another process with this node's id
 		l.helloDue = false
 	}
+	i := l.findCall(l.current.correlation)
+	copy(l.calls[1:], l.calls[:i]) // mostly none, so this is cheaper than moving the later calls
 	l.calls[0] = pendingCall{}
 	l.calls = l.calls[1:]
 	l.current.Body = nil
@@ -85,19 +88,24 @@ func (l *Link) Step(now clock.Instant) (reply broker.Event, err error) {
 	return reply, nil
 }
 
-// matchCall checks that the arriving frame responds to the oldest call, and extends that call's deadline. It
+func (l *Link) findCall(correlation int32) int {
+	return slices.IndexFunc(l.calls, func(c pendingCall) bool { return c.correlation == correlation })
+}
+
+// matchCall finds the call to which the arriving frame responds, and extends that call's deadline. It
 // runs after the header, and again after every progressBytes of a large response.
 func (l *Link) matchCall(now clock.Instant) error {
 	id := wire.Correlation(l.header[wire.PrefixSize:])
+	i := l.findCall(id)
 	switch {
-	case len(l.calls) == 0 || l.calls[0].correlation != id:
+	case i < 0, i > 0 && !(l.Up() && l.self.Unordered):
 		return fmt.Errorf("%w: response with unexpected correlation id %d", wire.ErrMalformed, id)
 	case l.frameComplete(): // the frame ends with its correlation id
 		return fmt.Errorf("%w: empty response", wire.ErrMalformed)
 	case l.Up(): // the handshake keeps its original deadline
-		l.calls[0].deadline = addSaturating(now, l.cfg.CallTimeout)
+		l.calls[i].deadline = addSaturating(now, l.cfg.CallTimeout)
 	}
-	l.current = l.calls[0]
+	l.current = l.calls[i]
 	l.need = NeedInput
 	return nil
 }

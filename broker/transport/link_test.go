@@ -22,11 +22,17 @@ func newLink(kind wire.Link) *Link {
 // connect takes l through a handshake with a Conn.
 func connect(t *testing.T, l *Link) *Link {
 	t.Helper()
+	connectTo(t, l, NewServer(DefaultConfig()))
+	return l
+}
+
+func connectTo(t *testing.T, l *Link, s *Server) *Conn {
+	t.Helper()
 	if dial, _ := l.Expire(0); !dial {
 		t.Fatal("not due to dial")
 	}
 	l.Connected(0)
-	c := accept(t, NewServer(DefaultConfig()), 1, Endpoint{Self: &node1})
+	c := accept(t, s, 1, Endpoint{Self: &node1})
 	feed(t, c, l.Take(nil)[0].AppendTo(nil))
 	var f wire.Frame
 	wantErr(t, c.Take(nil)[0].AppendTo(&f), nil)
@@ -34,7 +40,62 @@ func connect(t *testing.T, l *Link) *Link {
 	if _, _, err := l.Next(0); err != nil || !l.Up() {
 		t.Fatalf("handshake: %v", err)
 	}
-	return l
+	return c
+}
+
+func TestSlowCallDelaysNoOther(t *testing.T) {
+	for _, olderSender := range []bool{false, true} {
+		l, s := newLink(wire.LinkForward), NewServer(DefaultConfig())
+		want := []broker.CallID{1, 2, 0}
+		if olderSender {
+			l.self.Unordered, want = false, []broker.CallID{0, 1, 2}
+		}
+		c := connectTo(t, l, s)
+		var requests []broker.Request
+		for id := range broker.CallID(3) {
+			l.Call(id, heartbeat(), 0)
+			requests = append(requests, feed(t, c, l.Take(nil)[0].AppendTo(nil))...)
+		}
+		var got []broker.CallID
+		for _, i := range []int{1, 2, 0} {
+			s.Reply(requests[i].Caller, wire.Response{Body: heartbeat().ResponseKind()})
+			for _, response := range c.Take(nil) {
+				var f wire.Frame
+				wantErr(t, response.AppendTo(&f), nil)
+				l.Feed(f.Bytes)
+				reply, _, err := l.Next(0)
+				wantErr(t, err, nil)
+				got = append(got, reply.(broker.PeerReply).Call)
+			}
+		}
+		if !slices.Equal(got, want) || l.InFlight() > 0 {
+			t.Errorf("calls completed in the order %v, want %v", got, want)
+		}
+	}
+}
+
+func TestCallsFailOnceThePeerHasRestarted(t *testing.T) {
+	restarted := node1
+	restarted.Incarnation[15]++
+	for kind := range wire.Link(wire.LinkCount) {
+		l := newLink(kind)
+		l.deadline = 0
+		connect(t, l).Call(7, heartbeat(), 0)
+		receive := func(hello wire.PeerHello) error {
+			c := accept(t, NewServer(DefaultConfig()), 1, Endpoint{Self: &node2, PeerConnected: l.PeerConnected})
+			feed(t, c, Request{Body: &hello}.AppendTo(nil))
+			_, err := l.Expire(0)
+			return err
+		}
+		wantErr(t, receive(node1), nil)
+		wantErr(t, receive(restarted), errPeerRestarted)
+		want := []broker.Event{broker.PeerReply{From: 1, Call: 7, Err: wire.ErrPeerGone}}
+		if got := l.Disconnect(0, errPeerRestarted, false); !slices.Equal(got, want) {
+			t.Errorf("%s link: got %v, want %v", kind, got, want)
+		}
+		connect(t, l) // the first process is still there, so the other has a duplicate id
+		wantErr(t, receive(restarted), nil)
+	}
 }
 
 func TestLinkOnDemand(t *testing.T) {

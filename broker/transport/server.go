@@ -36,6 +36,9 @@ type Endpoint struct {
 	// has turned out to be a client's. It applies the host's connection limits, and reports
 	// whether the principal may use the connections that are reserved for administrators.
 	AdmitClient func(wire.Principal) (privileged bool, err error)
+	// PeerConnected, if set, is called from Conn.Step with each accepted hello of another
+	// node. The host passes it to Link.PeerConnected.
+	PeerConnected func(*wire.PeerHello)
 }
 
 // Server is the inbound connections of one node and the memory that they share.

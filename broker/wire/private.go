@@ -36,6 +36,9 @@ type (
 		// if Principal is set. See transport.DelegatedClient.
 		Principal  Principal
 		ClientHost string
+		// Unordered lets the receiver respond to requests in any order. It follows an empty Principal, where
+		// releases that do not know it stop reading, and so keep the order.
+		Unordered bool
 	}
 
 	// QuorumMessages carries messages of the metadata quorum.
@@ -101,11 +104,13 @@ func (p *PeerHello) AppendTo(b []byte) []byte {
 	b = kbin.AppendString(b, p.Address)
 	b = kbin.AppendString(b, p.Refused)
 	b = kbin.AppendString(b, p.Twin)
-	if p.Principal == "" {
-		return b
+	switch {
+	case p.Principal != "":
+		b = kbin.AppendString(kbin.AppendString(b, string(p.Principal)), p.ClientHost)
+	case p.Unordered:
+		b = kbin.AppendBool(kbin.AppendString(b, ""), true)
 	}
-	b = kbin.AppendString(b, string(p.Principal))
-	return kbin.AppendString(b, p.ClientHost)
+	return b
 }
 
 // ReadFrom implements kmsg.Request.
@@ -123,6 +128,8 @@ func (p *PeerHello) ReadFrom(src []byte) error {
 	}
 	if p.Principal != "" {
 		p.ClientHost = r.String()
+	} else if len(r.Src) > 0 {
+		p.Unordered = r.Bool()
 	}
 	return r.Complete()
 }

@@ -69,6 +69,15 @@ func (p *peerLinks) SetPeers(list []wire.Peer) {
 	}
 }
 
+func (p *peerLinks) peerConnected(hello *wire.PeerHello) {
+	for _, l := range p.links {
+		if !l.removed {
+			l.PeerConnected(hello)
+			l.armTimer()
+		}
+	}
+}
+
 func (p *peerLinks) find(to metadata.NodeID, kind wire.Link) *peerLink {
 	for _, l := range p.links {
 		if l.to == to && l.kind == kind && !l.removed {

@@ -92,6 +92,7 @@ func (s *server) listen(port simnet.Port) {
 		l.endpoint.Self = &self
 		l.endpoint.Port = peerPort
 		l.endpoint.RemoteHost = "peer"
+		l.endpoint.PeerConnected = func(hello *wire.PeerHello) { s.machine.peers.peerConnected(hello) }
 	case simnet.ControllerPort:
 		l.endpoint.Self = &self
 		l.endpoint.Port = peerPort

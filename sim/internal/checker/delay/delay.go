@@ -39,7 +39,6 @@ type checker struct {
 	heartbeats heartbeats
 
 	static     metadata.BrokerConfig // the same on every node
-	lastStart  clock.Instant         // of any process
 	nextSample clock.Instant
 	samples    int64
 	waits      map[waitKey]*wait
@@ -66,7 +65,6 @@ type wait struct {
 func Attach(c *cluster.Cluster) {
 	k := &checker{Cluster: c, disturbances: newDisturbances(c), waits: map[waitKey]*wait{}}
 	k.requests.pending = make([][]request, len(c.Machines))
-	k.requests.blockedUntil = make([]clock.Instant, len(c.Machines))
 	k.requests.markerLinkBusyAt = make([]clock.Instant, len(c.Machines))
 	c.Observers = append(c.Observers, k)
 	c.Taps = append(c.Taps, k)
@@ -76,7 +74,6 @@ func Attach(c *cluster.Cluster) {
 // Starting implements cluster.Observer.
 func (c *checker) Starting(m *cluster.Machine, cfg *broker.Config) {
 	c.static = cfg.Broker
-	c.lastStart = c.Kernel.Now()
 	c.requests.pending[m.Index] = nil
 	c.disturb(m)
 	c.restarted(m)

@@ -11,7 +11,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
-	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 	"github.com/pawlbroker/pawl/sim/internal/client/schemaclient"
@@ -29,10 +28,6 @@ import (
 // requests holds the requests, of clients and of other nodes, that have no response yet.
 type requests struct {
 	pending [][]request // by machine
-	// blockedUntil has, by machine, the time until which its requests to the controller may be blocked. It advances
-	// while the controller holds a request with needsEverything that the machine has forwarded. Responses keep their
-	// order, so the machine's later requests wait too.
-	blockedUntil []clock.Instant
 	// markerLinkBusyAt has, by machine, the latest time at which a request that it sent on wire.LinkMarker, the
 	// connection for transaction markers, had been pending for longer than roundTrip. The machine's later markers wait
 	// behind that request, whatever their partitions.
@@ -58,7 +53,6 @@ const (
 type request struct {
 	caller       broker.Caller
 	key          int16
-	forwarder    metadata.NodeID // the node that forwarded it to the controller, or NoNode
 	markerSender metadata.NodeID // the node that sent it on wire.LinkMarker, or NoNode
 	since        clock.Instant   // when it arrived
 	term         quorum.Term     // of the controller that the node knew then
@@ -84,10 +78,8 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 		return
 	}
 	r := request{caller: req.Caller, key: req.Body.Key(), since: c.Kernel.Now(), limit: c.roundTrip(), scope: needsQuorum}
-	r.forwarder, r.markerSender = metadata.NoNode, metadata.NoNode
-	if req.Forwarded {
-		r.forwarder = req.Peer
-	} else if req.Peer != wire.NoPeer && wire.LinkOf(req.Body) == wire.LinkMarker {
+	r.markerSender = metadata.NoNode
+	if req.Peer != wire.NoPeer && wire.LinkOf(req.Body) == wire.LinkMarker {
 		r.markerSender = req.Peer
 	}
 	if q := m.Node.Quorum(); q != nil && m.Node.Connected() {
@@ -217,14 +209,8 @@ func (c *checker) Replied(m *cluster.Machine, caller broker.Caller, _ wire.Respo
 }
 
 func (c *checker) checkPendingRequests() {
-	// The controller comes first, because its requests may explain those of other nodes.
-	if c.controller != nil {
-		for i := range c.requests.pending[c.controller.Index] {
-			c.checkRequest(c.controller, &c.requests.pending[c.controller.Index][i])
-		}
-	}
 	for _, m := range c.Machines {
-		if m.Node == nil || m == c.controller {
+		if m.Node == nil {
 			continue
 		}
 		for i := range c.requests.pending[m.Index] {
@@ -234,11 +220,8 @@ func (c *checker) checkPendingRequests() {
 }
 
 // checkRequest checks that a request has not been pending at m for too long. If it came from another node, it also
-// records that the node's later requests may be waiting behind it.
+// records that the node's later markers may be waiting behind it.
 func (c *checker) checkRequest(m *cluster.Machine, r *request) {
-	if r.forwarder != metadata.NoNode && r.scope&needsEverything != 0 {
-		c.requests.blockedUntil[c.Machine(r.forwarder).Index] = c.Kernel.Now().Add(sampleInterval)
-	}
 	if now := c.Kernel.Now(); r.markerSender != metadata.NoNode && now.Sub(r.since) > c.roundTrip() {
 		c.requests.markerLinkBusyAt[c.Machine(r.markerSender).Index] = now
 	}
@@ -251,31 +234,15 @@ func (c *checker) checkRequest(m *cluster.Machine, r *request) {
 	c.bound(key, r.since, limit, func() clock.Instant { return c.requestQuiet(m.NodeID(), r) })
 }
 
-// staleCallsEnd returns when a node's calls to an earlier process of the controller have timed out. A power cut resets
-// no connection, and later requests wait behind those calls.
-func (c *checker) staleCallsEnd(node metadata.NodeID) (end clock.Instant) {
-	for _, cut := range c.PowerCuts {
-		if c.controller != nil && cut.On == int64(c.controller.NodeID()) && cut.On != int64(node) {
-			end = c.LoadStart.Add(cut.At + faultRecovery + transport.DefaultLinkConfig().CallTimeout)
-		}
-	}
-	return end
-}
-
 // requestQuiet returns the time from which the node, everything in the request's scope, and its partitions are all quiet.
 func (c *checker) requestQuiet(node metadata.NodeID, r *request) clock.Instant {
 	image := c.Check.Newest()
 	quiet := c.nodesQuiet(node)
 	if r.scope&(needsQuorum|needsEverything) != 0 {
 		quiet = max(quiet, c.quorumQuiet(node))
-		quiet = max(quiet, c.requests.blockedUntil[c.Machine(node).Index])
 		if r.term != c.term { // it may have been forwarded to a former controller
 			quiet = max(quiet, c.nodesQuiet(c.NodeIDs()...))
-			if c.lastStart > r.since { // if that lost power, only the timeout of the call ends the wait
-				quiet = max(quiet, c.lastStart.Add(transport.DefaultLinkConfig().CallTimeout))
-			}
 		}
-		quiet = max(quiet, c.staleCallsEnd(node))
 	}
 	if r.scope&needsOffsets != 0 {
 		quiet = max(quiet, c.topicQuiet(metadata.ConsumerOffsets, node))
