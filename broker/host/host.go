@@ -126,12 +126,14 @@ type Host struct {
 		err error
 	}
 	done chan struct{}
+	// inspecting holds a value while a function of Inspect is in the inbox.
+	inspecting chan struct{}
 }
 
 // Start starts the event loop and the I/O queues. The loop creates the node by calling
 // newNode, and runs it until it stops.
 func Start(cfg Config, newNode func(broker.Env) Node) *Host {
-	h := &Host{cfg: cfg, clock: newClock(), done: make(chan struct{})}
+	h := &Host{cfg: cfg, clock: newClock(), done: make(chan struct{}), inspecting: make(chan struct{}, 1)}
 	h.inbox.wake = make(chan struct{}, 1)
 	if h.cfg.Rand == nil {
 		h.cfg.Rand = rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))

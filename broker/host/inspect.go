@@ -20,8 +20,17 @@ type inspection struct {
 // Inspect runs f on the event loop between two steps, and waits for it. f may read the
 // node but must not change it or block. If ctx ends first, f may still be running.
 func (h *Host) Inspect(ctx context.Context, f func()) error {
+	// Callers wait here rather than in the inbox, so that those who give up on a stalled loop leave nothing behind.
+	select {
+	case h.inspecting <- struct{}{}:
+	case <-h.done:
+		return errStopped
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	done := make(chan struct{})
 	h.Post(inspection{run: func() {
+		<-h.inspecting
 		if ctx.Err() == nil {
 			f()
 			close(done)
