@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/pawlbroker/pawl/broker/admin/internal/access"
 	"github.com/pawlbroker/pawl/broker/admin/internal/console"
 	"github.com/pawlbroker/pawl/broker/admin/internal/metrics"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -15,8 +16,13 @@ import (
 	"github.com/pawlbroker/pawl/broker/standalone"
 )
 
-// maxReasons is how many reasons /safe-to-restart gives.
-const maxReasons = 20
+const (
+	// maxReasons is how many reasons /safe-to-restart gives.
+	maxReasons = 20
+	// These bound the memory of concurrent requests. One address gets half, and its further requests wait.
+	maxScrapes  = 4
+	maxProfiles = 8
+)
 
 // Config holds the pawl.http settings. The zero value is their defaults.
 type Config struct {
@@ -58,8 +64,15 @@ func Handler(b *standalone.Broker) http.Handler {
 
 // routes returns the handler of pawl.http.listen.
 func (s *site) routes() http.Handler {
-	b, cfg, guard := s.broker, s.cfg, s.guard
 	mux := http.NewServeMux()
+	s.register(mux)
+	// An address that the Kafka listeners reject may use only the listed paths, which probes and scrapers
+	// need.
+	return s.guard.RequireAllowedAddress(mux, "/live", "/ready", "/metrics", "/safe-to-restart")
+}
+
+func (s *site) register(mux console.Mux) {
+	b, cfg, guard := s.broker, s.cfg, s.guard
 	mux.HandleFunc("GET /live", serveLive)
 	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, _ *http.Request) {
 		if reason := b.NotReady(); reason != "" {
@@ -71,7 +84,7 @@ func (s *site) routes() http.Handler {
 
 	// These two reveal the names of topics and groups.
 	monitoring := map[string]http.Handler{
-		"GET /metrics":         metrics.Handler(b, &s.metrics),
+		"GET /metrics":         access.NewSlots("scrapes", maxScrapes, maxScrapes/2).PerAddress(metrics.Handler(b, &s.metrics)),
 		"GET /safe-to-restart": safeToRestart(b),
 	}
 	for pattern, handler := range monitoring {
@@ -81,7 +94,10 @@ func (s *site) routes() http.Handler {
 		mux.Handle(pattern, handler)
 	}
 	if !cfg.DisablePprof {
-		mux.Handle("GET /debug/pprof/", guard.RequireSuperUserOrLocal(pprofHandler()))
+		slots := access.NewSlots("profiles", maxProfiles, maxProfiles/2)
+		for name, handler := range pprofRoutes {
+			mux.Handle("GET /debug/pprof/"+name, guard.RequireSuperUserOrLocal(slots.PerAddress(handler)))
+		}
 	}
 
 	// A dedicated controller serves the console only with login. Its console can read the brokers' data,
@@ -89,9 +105,6 @@ func (s *site) routes() http.Handler {
 	if !cfg.DisableConsole && (cfg.loginRequired(b) || !isControllerOnly(b)) {
 		console.Register(mux, console.Config{Node: b, Guard: guard, Schemas: s.schemas(), Write: cfg.ConsoleWrite})
 	}
-	// An address that the Kafka listeners reject may use only the listed paths, which probes and scrapers
-	// need.
-	return guard.RequireAllowedAddress(mux, "/live", "/ready", "/metrics", "/safe-to-restart")
 }
 
 func serveLive(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "alive") }

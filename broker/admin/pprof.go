@@ -12,20 +12,20 @@ import (
 	"strings"
 )
 
-// pprofHandler serves net/http/pprof, but redacts the two outputs that can hold a secret: the command line
+// pprofRoutes are those of net/http/pprof, but redact the two outputs that can hold a secret: the command line
 // and the arguments in goroutine dumps.
-func pprofHandler() http.Handler {
-	mux := http.NewServeMux()
-	mux.HandleFunc("/debug/pprof/", pprof.Index)
-	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
-	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
-	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
-	mux.HandleFunc("/debug/pprof/goroutine", serveGoroutines)
-	mux.HandleFunc("/debug/pprof/cmdline", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-		io.WriteString(w, strings.Join(redactArgs(os.Args), "\x00"))
-	})
-	return mux
+var pprofRoutes = map[string]http.HandlerFunc{
+	"":          pprof.Index,
+	"profile":   pprof.Profile,
+	"symbol":    pprof.Symbol,
+	"trace":     pprof.Trace,
+	"goroutine": serveGoroutines,
+	"cmdline":   serveCommandLine,
+}
+
+func serveCommandLine(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	io.WriteString(w, strings.Join(redactArgs(os.Args), "\x00"))
 }
 
 // redactArgs hides the value of every setting, so that no list of secret keys can

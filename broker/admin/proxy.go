@@ -16,6 +16,7 @@ import (
 func (s *site) proxyHandler() http.Handler {
 	proxy := httpproxy.New(s.broker, proxyRegistry{s.schemas()})
 	s.closers = append(s.closers, proxy.Close)
+	s.broker.WatchLimits(proxy.ConsumerLimits)
 	return proxy
 }
 

@@ -14,10 +14,13 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/standalone"
+	"github.com/pawlbroker/pawl/internal/descriptors"
 )
 
 const (
 	maxHeaderBytes = 64 << 10
+	// maxConnections keeps the clients of a listener from taking the broker's memory.
+	maxConnections = 512
 	drainTimeout   = 2 * time.Second
 )
 
@@ -26,14 +29,12 @@ type listenerKind struct {
 	name string // in log messages
 	// exposes is what the listener gives a client that need not log in.
 	exposes string
-	// maxConnections keeps HTTP clients from taking the broker's memory and descriptors.
-	maxConnections int
 }
 
 var (
-	consoleListener  = listenerKind{"HTTP server", "metrics, names and settings", 128}
-	registryListener = listenerKind{"schema registry", "schemas, for reading and writing", 512}
-	proxyListener    = listenerKind{"HTTP proxy", "records, for reading and writing", 512}
+	consoleListener  = listenerKind{"HTTP server", "metrics, names and settings"}
+	registryListener = listenerKind{"schema registry", "schemas, for reading and writing"}
+	proxyListener    = listenerKind{"HTTP proxy", "records, for reading and writing"}
 )
 
 // Serve starts a broker's HTTP server on addr. The result's Addr has the port that was
@@ -169,23 +170,26 @@ func ServeWaiting(brokerConfig *standalone.Config, addr string, cfg Config, log 
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "starting: waiting for a controller to respond", http.StatusServiceUnavailable)
 	})
-	server, _, err := consoleListener.listenAndServe(addr, tlsConfig, mux, log)
+	server, _, err := listenAndServe(addr, tlsConfig, mux, log)
 	return server, err
 }
 
 // listenAndServe serves HTTPS unless tlsConfig is nil. Closing the server frees its port.
-func (k listenerKind) listenAndServe(addr string, tlsConfig *tls.Config, handler http.Handler, log *slog.Logger) (*http.Server, *net.TCPAddr, error) {
+func listenAndServe(addr string, tlsConfig *tls.Config, handler http.Handler, log *slog.Logger) (*http.Server, *connectionLimit, error) {
 	listener, err := net.Listen("tcp", addr)
 	if err != nil {
 		return nil, nil, fmt.Errorf("listen on %s for HTTP: %w", addr, err)
 	}
+	// The three listeners together stay below the half of the descriptors that data files leave to clients.
+	connections := &connectionLimit{Listener: listener, limit: min(maxConnections, descriptors.Limit()/8)}
+	listener = connections
 	if tlsConfig != nil {
 		listener = tls.NewListener(listener, tlsConfig)
 	}
-	connections := &connectionLimit{limit: k.maxConnections}
 	serving := make(chan struct{})
 	server := &http.Server{
-		Addr: listener.Addr().String(), Handler: handler, ConnState: connections.onStateChange, MaxHeaderBytes: maxHeaderBytes,
+		Addr: listener.Addr().String(), Handler: handler, MaxHeaderBytes: maxHeaderBytes,
+		ConnContext: connectionContext, ConnState: connections.onStateChange,
 		// pprof extends the write timeout for long profiles.
 		ReadTimeout: 10 * time.Second, WriteTimeout: time.Minute, IdleTimeout: 90 * time.Second,
 		ErrorLog: stdlog.New(errorLog{log}, "", 0),
@@ -202,7 +206,7 @@ func (k listenerKind) listenAndServe(addr string, tlsConfig *tls.Config, handler
 	// Wait until Serve has registered the listener. An earlier Close would return with the port still
 	// bound.
 	<-serving
-	return server, listener.Addr().(*net.TCPAddr), nil
+	return server, connections, nil
 }
 
 // warnIfOpen warns about a listener that other machines can reach without login or without encryption.

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"sync"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
 	"github.com/pawlbroker/pawl/broker/admin/internal/metrics"
 	"github.com/pawlbroker/pawl/broker/admin/internal/schemas"
+	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/standalone"
 )
@@ -41,7 +43,9 @@ func newSite(b *standalone.Broker, cfg Config, users access.Authority, log *slog
 		CookieName:    fmt.Sprintf("pawl_session_%d", self.Node),
 		ClientOptions: b.ClientOptionsFor,
 		MaxBatchBytes: func(topic string) int32 { return maxMessageBytes(b, topic) },
+		OnLogin:       setConnectionPrincipal,
 	}, users, log)
+	b.WatchLimits(guard.Limits)
 	quota := access.NewRequestQuota(func() metadata.QuotaSet {
 		image, _ := b.Metadata()
 		return image.Quotas()
@@ -94,17 +98,21 @@ func openSite(b *standalone.Broker, cfg Config, log *slog.Logger) (*site, error)
 
 // listen starts a server, and logs its address.
 func (s *site) listen(kind listenerKind, addr string, handler http.Handler) (*http.Server, error) {
-	server, bound, err := kind.listenAndServe(addr, s.tls, handler, s.log)
+	server, connections, err := listenAndServe(addr, s.tls, handler, s.log)
 	if err != nil {
 		return nil, err
 	}
+	s.broker.WatchLimits(func() []health.Limit {
+		return []health.Limit{{Name: "busy connections to the " + kind.name, Used: int64(connections.busy()), Max: int64(connections.limit),
+			NextStep: "close stalled clients, or spread the clients over more nodes"}}
+	})
 	scheme := "http"
 	if s.cfg.TLS {
 		scheme = "https"
 	}
 	login := s.cfg.loginRequired(s.broker)
 	s.log.Info(kind.name+" listening", slog.String("listener", server.Addr), slog.String("url", scheme+"://"+server.Addr+"/"), slog.Bool("login", login))
-	kind.warnIfOpen(s.log, bound, login, s.cfg.TLS)
+	kind.warnIfOpen(s.log, connections.Addr().(*net.TCPAddr), login, s.cfg.TLS)
 	return server, nil
 }
 

@@ -12,8 +12,6 @@ const (
 	minCachedFiles = 8
 	// maxCachedFiles bounds kernel memory when the limit is very high.
 	maxCachedFiles = 1 << 16
-	// assumedDescriptorLimit is used where the limit is unknown.
-	assumedDescriptorLimit = 1024
 )
 
 // maxOpenFiles returns how many log files a process with limit descriptors may keep open, which is the size

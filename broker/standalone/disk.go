@@ -3,6 +3,7 @@ package standalone
 import (
 	"cmp"
 
+	"github.com/pawlbroker/pawl/internal/descriptors"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
@@ -33,7 +34,7 @@ func (c *Config) openFileCache(disk vfs.FS) (*vfs.Cache, vfs.FS, error) {
 	if space, err := vfs.SpaceOf(disk); err == nil {
 		c.scaleToDisk(space.Total)
 	}
-	return vfs.NewCache(disk, c.maxOpenFilesPerDir(descriptorLimit())), disk, nil
+	return vfs.NewCache(disk, c.maxOpenFilesPerDir(descriptors.Limit())), disk, nil
 }
 
 // scaleToDisk limits the sizes of the metadata log and the journal to their shares of a disk.

@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/tcp"
+	"github.com/pawlbroker/pawl/internal/descriptors"
 )
 
 // Listener is a named client listener. Config.Security has its protocol.
@@ -51,7 +52,7 @@ func (b *Broker) listen(cfg *Config, log *slog.Logger) error {
 		static:  cfg.Node.Broker,
 		log:     log,
 		initial: cfg.TCP.MaxConnections,
-		ceiling: cfg.maxClients(descriptorLimit()),
+		ceiling: cfg.maxClients(descriptors.Limit()),
 	}
 	b.limits = limits
 	// Fail at startup if a host in the per-IP limits does not resolve.

@@ -46,7 +46,7 @@ var Analyzer = &analysis.Analyzer{
 var exemptPackages = []string{
 	"broker/host", "broker/tcp", "broker/peer", "broker/standalone", "broker/admin",
 	"broker/internal/monitoring/history", "broker/internal/scripttest", "broker/security",
-	"internal/objstore/backend", "internal/ports", "internal/schema",
+	"internal/descriptors", "internal/objstore/backend", "internal/ports", "internal/rudehttp", "internal/schema",
 	"sim/cli", "sim/mutate", "sim/playground", "sim/zoo",
 }
 

@@ -29,6 +29,14 @@ type Caller struct {
 	request *http.Request
 }
 
+// Owner identifies the client for limits on shared resources: its principal or, without login, its IP address.
+func (c Caller) Owner() string {
+	if c.Method == Anonymous {
+		return c.Host()
+	}
+	return c.Principal
+}
+
 // Require returns an error that names the permission unless the caller may perform op on the resource.
 func (c Caller) Require(op kmsg.ACLOperation, resource kmsg.ACLResourceType, name string) error {
 	if !c.Allowed(op, resource, name) {

@@ -9,7 +9,9 @@ import (
 )
 
 const (
-	maxPooledClients = 128
+	maxPooledClients = 256
+	// clientWaitTimeout is how long a request waits while its caller has too many others.
+	clientWaitTimeout = 5 * time.Second
 	// clientIdleTimeout is how long an unused client keeps its connections.
 	clientIdleTimeout = time.Minute
 )
@@ -19,10 +21,19 @@ var (
 	errPoolFull   = errors.New("too many callers have requests in progress: try again")
 )
 
-// clientKey identifies the callers that share a client. ACLs can depend on both fields.
-type clientKey struct{ principal, host string }
+// clientKey identifies one client of a caller. ACLs can depend on both the principal and the host.
+type clientKey struct {
+	principal, host string
+	index           int
+}
 
-// clientPool keeps a Kafka client for each recent HTTP caller, so that the caller's requests reuse its connections.
+// Values of clientKey.index.
+const (
+	sharedProducer = iota // used by concurrent requests, so that their records share batches
+	firstExclusive        // it and those above have one user at a time
+)
+
+// clientPool keeps Kafka clients for each recent HTTP caller, so that the caller's requests reuse their connections.
 // The zero value is ready.
 type clientPool struct {
 	mu      sync.Mutex
@@ -39,12 +50,16 @@ type pooledClient struct {
 	expiry    *time.Timer // runs while there are no users
 }
 
-// acquire returns the client of a key, which it creates from options if necessary. The caller must release it.
+// acquire returns the client of a key, which it creates from options if necessary. If that is exclusive and in use,
+// it takes the next index. The caller must release the client.
 func (p *clientPool) acquire(key clientKey, options func() []kgo.Opt) (*pooledClient, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return nil, errPoolClosed
+	}
+	for key.index >= firstExclusive && p.clients[key] != nil && p.clients[key].users > 0 {
+		key.index++
 	}
 	if c := p.clients[key]; c != nil {
 		c.users++

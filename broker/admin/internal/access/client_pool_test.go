@@ -20,7 +20,7 @@ func TestClientPoolIsBounded(t *testing.T) {
 		noNetwork := kgo.Dialer(func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed })
 		acquire := func(user int, want error) *pooledClient {
 			t.Helper()
-			c, err := pool.acquire(clientKey{fmt.Sprint(user), "h"}, func() []kgo.Opt { return []kgo.Opt{noNetwork, kgo.DisableClientMetrics()} })
+			c, err := pool.acquire(clientKey{fmt.Sprint(user), "h", sharedProducer}, func() []kgo.Opt { return []kgo.Opt{noNetwork, kgo.DisableClientMetrics()} })
 			if !errors.Is(err, want) {
 				t.Fatalf("user %d: got %v, want %v", user, err, want)
 			}

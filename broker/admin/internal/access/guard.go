@@ -2,8 +2,8 @@
 package access
 
 import (
+	"context"
 	"crypto/tls"
-	"errors"
 	"log/slog"
 	"net/http"
 	"net/netip"
@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/gate"
+	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/internal/access/audit"
 )
 
@@ -22,8 +22,6 @@ const (
 	anonymousPrincipal = "User:ANONYMOUS"
 	basicChallenge     = `Basic realm="pawl", charset="UTF-8"`
 	clusterName        = "kafka-cluster"
-	// maxConcurrentChecks bounds the CPU that unauthenticated clients can spend on password hashes.
-	maxConcurrentChecks = 2
 	// failureDelay is the default of Kafka's connection.failed.authentication.delay.ms.
 	failureDelay = 100 * time.Millisecond
 )
@@ -69,30 +67,48 @@ type Config struct {
 	ClientOptions func(principal, clientHost string) []kgo.Opt
 	// MaxBatchBytes returns the max.message.bytes of a topic.
 	MaxBatchBytes func(topic string) int32
+	// OnLogin, if set, is called for each request that has authenticated.
+	OnLogin func(r *http.Request, principal string)
 }
 
 // Guard identifies the callers of one node's HTTP servers.
 type Guard struct {
-	cfg        Config
-	authority  Authority
-	audit      auditLog
-	checkSlots chan struct{} // a semaphore for credential checks
-	sessions   sessionTable
-	clients    clientPool
+	cfg       Config
+	authority Authority
+	audit     auditLog
+	passwords *passwordChecker
+	sessions  sessionTable
+	clients   clientPool
+	// clientSlots bounds the requests that use clients, so that the pool always has room.
+	clientSlots *Slots
+	ctx         context.Context // ends with Close
+	cancel      context.CancelFunc
 }
 
 // NewGuard returns a Guard without sessions.
 func NewGuard(cfg Config, authority Authority, log *slog.Logger) *Guard {
+	ctx, cancel := context.WithCancel(context.Background())
 	return &Guard{
-		cfg:        cfg,
-		authority:  authority,
-		audit:      auditLog{out: log, start: time.Now()},
-		checkSlots: make(chan struct{}, maxConcurrentChecks),
+		cfg:         cfg,
+		authority:   authority,
+		audit:       auditLog{out: log, start: time.Now()},
+		passwords:   newPasswordChecker(authority),
+		clientSlots: NewSlots("Kafka requests for HTTP clients", maxPooledClients, maxPooledClients/2),
+		ctx:         ctx,
+		cancel:      cancel,
 	}
 }
 
 // Close closes the callers' pooled Kafka clients. Caller.Client fails afterwards.
-func (g *Guard) Close() { g.clients.close() }
+func (g *Guard) Close() {
+	g.cancel()
+	g.clients.close()
+}
+
+// Limits returns the use of the pooled Kafka clients.
+func (g *Guard) Limits() []health.Limit {
+	return g.clientSlots.limits("send fewer requests at a time, or spread them over more nodes")
+}
 
 // Identify authenticates a request by its Authorization header, session cookie or
 // client certificate, in that order.
@@ -100,6 +116,9 @@ func (g *Guard) Identify(r *http.Request) (Caller, error) {
 	principal, method, err := g.authenticate(r)
 	if err != nil {
 		return Caller{}, err
+	}
+	if method != Anonymous && g.cfg.OnLogin != nil {
+		g.cfg.OnLogin(r, principal)
 	}
 	allowed, err := g.authority.Permissions(principal, remoteAddr(r))
 	return Caller{Principal: principal, Method: method, Allowed: allowed, local: isLocal(r), guard: g, request: r}, err
@@ -149,27 +168,21 @@ func parseAuthorization(r *http.Request) (credentials, bool) {
 	return credentials{Token: token}, strings.EqualFold(scheme, "Bearer")
 }
 
-// checkCredentials verifies credentials, at most maxConcurrentChecks at a time. It returns the same error for
-// every invalid credential, so as not to reveal which users exist.
+// checkCredentials verifies credentials. It returns the same error for every invalid credential, so as not to reveal
+// which users exist. As in KIP-306, the delay after a failure affects only that request.
 func (g *Guard) checkCredentials(r *http.Request, c credentials) (id Identity, err error) {
-	select {
-	case g.checkSlots <- struct{}{}:
-		defer func() { <-g.checkSlots }()
-	case <-r.Context().Done():
-		return Identity{}, r.Context().Err()
-	}
 	earliestFailure := time.Now().Add(failureDelay)
 	if c.Token != "" {
 		id, err = g.authority.CheckToken(c.Token)
 	} else {
-		id, err = g.authority.CheckPassword(c.User, c.Password)
+		id, err = g.passwords.check(r.Context(), remoteAddr(r).String(), c.User, c.Password)
 	}
 	if err == nil {
 		return id, nil
 	}
 	g.audit.write(audit.LoginFailed, r, id.Principal, slog.String("err", err.Error()))
-	time.Sleep(time.Until(earliestFailure)) // holding the slot limits the rate of guesses
-	if errors.Is(err, gate.ErrUnavailable) {
+	sleep(r.Context(), time.Until(earliestFailure))
+	if isUndecided(err) {
 		return Identity{}, err
 	}
 	return Identity{}, Errorf(http.StatusUnauthorized, "invalid credentials")

@@ -18,8 +18,8 @@ const recordOverheadBytes = 32
 
 // Produce writes records of one topic as the caller, in order and with acks=all, and returns an error or nil
 // for each. It sets the partition and offset of those that were written. A Partition of -1 is chosen by the
-// hash of the key, as in Kafka's Java client, or without a key at random. A record that fails because ctx has
-// ended may have been written.
+// hash of the key, as in Kafka's Java client, or without a key at random. A record that fails at the deadline
+// of ctx, which must have one, may have been written. Canceling ctx fails only the records that were not sent yet.
 //
 // A broker rejects a whole batch for one bad record. Produce then sends the other records again, so that only the bad
 // one fails.
@@ -27,11 +27,11 @@ func (c Caller) Produce(ctx context.Context, records ...*kgo.Record) []error {
 	if len(records) == 0 {
 		return nil
 	}
-	pooled, err := c.acquireClient()
+	pooled, release, err := c.acquireClient(sharedProducer)
 	if err != nil {
 		return slices.Repeat([]error{err}, len(records))
 	}
-	defer c.guard.clients.release(pooled)
+	defer release()
 	p := producer{caller: c, pooled: pooled, errs: map[*kgo.Record]error{}}
 	defer p.close()
 
@@ -99,6 +99,17 @@ func (p *producer) produce(ctx context.Context, records []*kgo.Record) {
 
 // send produces records once. It returns those that were certainly not written and may be sent again.
 func (p *producer) send(ctx context.Context, client *kgo.Client, records []*kgo.Record) (rejected []*kgo.Record) {
+	if err := ctx.Err(); err != nil {
+		for _, record := range records {
+			p.errs[record] = err
+		}
+		return nil
+	}
+	// Canceling a record fails all that are buffered for its partition, including those of other requests.
+	deadline, _ := ctx.Deadline()
+	ctx, cancel := context.WithDeadline(p.caller.guard.ctx, deadline)
+	defer cancel()
+
 	// The client sets the partition of a record even if it fails, so it gets copies.
 	copies := make([]*kgo.Record, len(records))
 	for i, record := range records {

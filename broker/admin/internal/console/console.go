@@ -9,7 +9,6 @@ package console
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"net/url"
 	"strings"
@@ -25,10 +24,10 @@ import (
 
 const (
 	callTimeout = 15 * time.Second
-	// These bound the memory and the connections of concurrent calls.
-	maxCalls       = 8
+	// These bound the memory and the connections of concurrent calls. One client gets half of each.
+	maxCalls       = 16
 	maxRecordCalls = 2
-	maxChangeCalls = 4
+	maxChangeCalls = 8
 )
 
 // endpoint returns the data of a response. It need not check its query parameters: r.query keeps the first
@@ -90,8 +89,14 @@ type Config struct {
 	Write bool
 }
 
+// Mux is the part of http.ServeMux that registers routes.
+type Mux interface {
+	Handle(pattern string, handler http.Handler)
+	HandleFunc(pattern string, handler func(http.ResponseWriter, *http.Request))
+}
+
 // Register adds the console and its API to mux.
-func Register(mux *http.ServeMux, cfg Config) {
+func Register(mux Mux, cfg Config) {
 	guard := cfg.Guard
 	mux.HandleFunc("GET /{$}", serveAsset)
 	mux.HandleFunc("GET /assets/{file...}", serveAsset)
@@ -101,8 +106,8 @@ func Register(mux *http.ServeMux, cfg Config) {
 	mux.HandleFunc("GET /api/", func(w http.ResponseWriter, _ *http.Request) {
 		access.WriteError(w, access.Errorf(http.StatusNotFound, "no such endpoint: see docs/console.md"))
 	})
-	register := func(table map[string]endpoint, concurrency int) {
-		slots := make(chan struct{}, concurrency)
+	register := func(table map[string]endpoint, name string, concurrency int) {
+		slots := access.NewSlots(name, concurrency, concurrency/2)
 		for route, e := range table {
 			method, path, ok := strings.Cut(route, " ")
 			if !ok {
@@ -111,15 +116,15 @@ func Register(mux *http.ServeMux, cfg Config) {
 			mux.Handle(method+" /api/v1/"+path, handler{&cfg, slots, e})
 		}
 	}
-	register(endpoints, maxCalls)
-	register(recordEndpoints, maxRecordCalls)
-	register(changeEndpoints, maxChangeCalls)
+	register(endpoints, "calls", maxCalls)
+	register(recordEndpoints, "reads of records", maxRecordCalls)
+	register(changeEndpoints, "changes", maxChangeCalls)
 }
 
 // handler serves one endpoint.
 type handler struct {
 	cfg      *Config
-	slots    chan struct{} // a semaphore, shared by the endpoints of one table
+	slots    *access.Slots // shared by the endpoints of one table
 	endpoint endpoint
 }
 
@@ -158,12 +163,11 @@ func (h handler) serve(w http.ResponseWriter, req *http.Request) (err error) {
 		return access.Errorf(http.StatusBadRequest, "invalid query: %v", err)
 	}
 
-	select {
-	case h.slots <- struct{}{}:
-		defer func() { <-h.slots }()
-	case <-r.ctx.Done():
-		return errors.New("too many concurrent calls: try again")
+	release, err := h.slots.Acquire(r.ctx, r.caller.Owner())
+	if err != nil {
+		return err
 	}
+	defer release()
 
 	r.image, _ = r.node.Metadata()
 	if r.client, err = newClient(r.node); err != nil {

@@ -24,6 +24,7 @@ const (
 type consumer struct {
 	consumerConfig
 	key           consumerKey
+	owner         string // see access.Caller.Owner
 	proxy         *Proxy
 	clientOptions []kgo.Opt // make the client act as the caller that created the instance
 
@@ -54,7 +55,7 @@ type position struct {
 func newConsumer(p *Proxy, caller access.Caller, group string, cfg consumerConfig) *consumer {
 	return &consumer{
 		consumerConfig: cfg, key: consumerKey{caller.Principal, group, cfg.name}, proxy: p, clientOptions: caller.ClientOptions(),
-		turn: make(chan struct{}, 1), positions: map[topicPartition]*position{},
+		owner: caller.Owner(), turn: make(chan struct{}, 1), positions: map[topicPartition]*position{},
 	}
 }
 

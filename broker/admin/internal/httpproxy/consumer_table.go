@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/broker/health"
 )
 
 // This file creates, finds and removes consumer instances. An instance is a Kafka consumer that the proxy keeps for an
@@ -18,9 +19,9 @@ import (
 // send takes and a receive releases. Canceling consumer.ctx closes the instance.
 
 const (
-	maxConsumers             = 256
-	maxConsumersPerPrincipal = 128
-	consumerIdleTimeout      = 5 * time.Minute
+	maxConsumers         = 512
+	maxConsumersPerOwner = 128
+	consumerIdleTimeout  = 5 * time.Minute
 )
 
 // consumerKey includes the principal, so that no other principal can use an instance or learn that it exists.
@@ -38,22 +39,17 @@ type consumerTable struct {
 func (t *consumerTable) add(c *consumer) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	own := 0
-	for key := range t.byKey {
-		if key.principal == c.key.principal {
-			own++
-		}
-	}
+	own := t.countByOwner()[c.owner]
 	const advice = "delete one, or wait until an idle one expires"
 	switch {
 	case t.closed:
 		return access.Errorf(http.StatusServiceUnavailable, "the node is shutting down")
 	case t.byKey[c.key] != nil:
 		return access.CodedErrorf(codeConsumerExists, "group %q already has the instance %q", c.key.group, c.key.name)
-	case own == maxConsumersPerPrincipal:
-		return access.CodedErrorf(codeTooManyRequests, "%s has %d consumer instances on this node; %s", c.key.principal, own, advice)
+	case own == maxConsumersPerOwner:
+		return access.CodedErrorf(codeTooManyRequests, "%s has %d consumer instances on this node, the limit for one client; %s", c.owner, own, advice)
 	case len(t.byKey) == maxConsumers:
-		return access.CodedErrorf(codeTooManyRequests, "this node has %d consumer instances; %s", maxConsumers, advice)
+		return access.CodedErrorf(codeTooManyRequests, "this node has %d consumer instances, which is its limit; %s", maxConsumers, advice)
 	}
 	t.byKey[c.key] = c
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -66,6 +62,23 @@ func (t *consumerTable) add(c *consumer) error {
 		c.disconnect()
 	})
 	return nil
+}
+
+// countByOwner must be called with mu held.
+func (t *consumerTable) countByOwner() map[string]int {
+	counts := map[string]int{}
+	for _, c := range t.byKey {
+		counts[c.owner]++
+	}
+	return counts
+}
+
+// ConsumerLimits returns the use of the limits on consumer instances.
+func (p *Proxy) ConsumerLimits() []health.Limit {
+	p.consumers.mu.Lock()
+	defer p.consumers.mu.Unlock()
+	return access.SharedLimits("HTTP proxy consumer instances", p.consumers.countByOwner(), maxConsumers, maxConsumersPerOwner,
+		"DELETE the instances that are no longer used, or spread them over more nodes")
 }
 
 // remove ends an instance without committing. It leaves its group in the background.

@@ -16,7 +16,7 @@ func TestConsumersExpireAndAreLimited(t *testing.T) {
 		table := &consumerTable{byKey: map[consumerKey]*consumer{}}
 		defer table.close()
 		add := func(principal, name string) error {
-			return table.add(&consumer{key: consumerKey{principal, "g", name}, turn: make(chan struct{}, 1)})
+			return table.add(&consumer{key: consumerKey{principal, "g", name}, owner: principal, turn: make(chan struct{}, 1)})
 		}
 		for i := range maxConsumers {
 			if err := add(fmt.Sprint(i%4), fmt.Sprint(i)); err != nil {

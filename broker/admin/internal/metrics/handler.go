@@ -29,32 +29,23 @@ const (
 	// below Prometheus's default scrape timeout of 10 s.
 	sampleTimeout = 3 * time.Second
 	writeTimeout  = 30 * time.Second
-	// maxScrapes bounds the memory of concurrent scrapes. Further ones wait.
-	maxScrapes = 4
 )
 
 type handler struct {
 	broker       *standalone.Broker
 	services     *Services         // measures the requests of the schema registry and the HTTP proxy
-	scrapes      chan struct{}     // a semaphore
 	process      *processCollector // collects the Go runtime and process metrics
 	rateBaseline rateBaseline      // the counters of earlier scrapes, for the metrics that are averages
 	lag          lagTracker
 }
 
-// Handler returns the handler of /metrics.
+// Handler returns the handler of /metrics. The caller must bound the concurrent scrapes.
 func Handler(b *standalone.Broker, services *Services) http.Handler {
-	return &handler{broker: b, services: services, scrapes: make(chan struct{}, maxScrapes), process: newProcessCollector()}
+	return &handler{broker: b, services: services, process: newProcessCollector()}
 }
 
 // ServeHTTP implements http.Handler.
 func (h *handler) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
-	select {
-	case h.scrapes <- struct{}{}:
-		defer func() { <-h.scrapes }()
-	case <-r.Context().Done():
-		return
-	}
 	http.NewResponseController(rw).SetWriteDeadline(time.Now().Add(writeTimeout)) // not every writer has deadlines
 	rw.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
 	rw.Header().Add("Vary", "Accept-Encoding")

@@ -42,7 +42,7 @@ func (v *View) Lookup(ctx context.Context, s registry.Submission, deleted bool) 
 	if err := v.requireSubmission(kmsg.ACLOperationDescribe, s.Subject, s.Content); err != nil {
 		return registry.Registered{}, err
 	}
-	return withParser(ctx, v.service, func() (registry.Registered, error) { return v.client.Lookup(ctx, s, deleted) })
+	return withParser(ctx, v, func() (registry.Registered, error) { return v.client.Lookup(ctx, s, deleted) })
 }
 
 // Check returns the reasons why the submitted schema is incompatible with a version of its subject. version may be
@@ -51,7 +51,7 @@ func (v *View) Check(ctx context.Context, s registry.Submission, version int32) 
 	if err := v.requireSubmission(kmsg.ACLOperationDescribe, s.Subject, s.Content); err != nil {
 		return nil, err
 	}
-	return withParser(ctx, v.service, func() ([]string, error) { return v.client.Check(ctx, s, version) })
+	return withParser(ctx, v, func() ([]string, error) { return v.client.Check(ctx, s, version) })
 }
 
 // Register adds a schema to a subject, and needs WRITE. If the subject has the schema already, nothing is audited.
@@ -59,7 +59,7 @@ func (v *View) Register(ctx context.Context, s registry.Submission) (registry.Re
 	if err := v.requireSubmission(kmsg.ACLOperationWrite, s.Subject, s.Content); err != nil {
 		return registry.Registered{}, err
 	}
-	return withParser(ctx, v.service, func() (registry.Registered, error) {
+	return withParser(ctx, v, func() (registry.Registered, error) {
 		found, wrote, err := v.client.Register(ctx, s)
 		if err != nil {
 			v.audit(s.Subject, "register", err)
@@ -78,7 +78,7 @@ func (v *View) Import(ctx context.Context, subject string, version int32, s rw.S
 	if err := cmp.Or(subjectErr, clusterErr); err != nil {
 		return registry.Registered{}, err
 	}
-	imported, err := withParser(ctx, v.service, func() (registry.Registered, error) { return v.client.Import(ctx, subject, version, s) })
+	imported, err := withParser(ctx, v, func() (registry.Registered, error) { return v.client.Import(ctx, subject, version, s) })
 	v.audit(subject, fmt.Sprintf("import version=%d id=%d", cmp.Or(imported.Version.Version, version), s.ID), err)
 	return imported, err
 }

@@ -22,15 +22,18 @@ import (
 const (
 	// operationTimeout bounds the wait for the schema coordinator, which stores the registry. It outlasts a failover.
 	operationTimeout = 25 * time.Second
-	// maxParsing is the number of operations that may parse and compare schemas at a time.
+	// maxParsing is the number of operations that may parse and compare schemas at a time. One client gets half.
 	maxParsing = 2
+	// maxInFlight bounds the requests to the node, including those whose callers have gone.
+	maxInFlight = 64
 )
 
 // Service is a node's client of the registry. It connects on first use.
 type Service struct {
-	broker  *standalone.Broker
-	client  registry.Client
-	parsing chan struct{} // a semaphore
+	broker   *standalone.Broker
+	client   registry.Client
+	parsing  *access.Slots
+	inFlight chan struct{} // a semaphore
 
 	mu         sync.Mutex
 	kafka      *kgo.Client // with the node's own permissions
@@ -41,7 +44,7 @@ type Service struct {
 
 // For returns the service of a node.
 func For(b *standalone.Broker) *Service {
-	s := &Service{broker: b, parsing: make(chan struct{}, maxParsing)}
+	s := &Service{broker: b, parsing: access.NewSlots("checks of schemas", maxParsing, maxParsing/2), inFlight: make(chan struct{}, maxInFlight)}
 	s.client = registry.Client{Send: s.send, Parse: formats.Parse, Backoff: backoff}
 	return s
 }
@@ -77,6 +80,11 @@ func (s *Service) send(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+	select {
+	case s.inFlight <- struct{}{}:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 	// All callers share the connection, which canceling a request in flight would break. So a caller whose context
 	// ends only stops waiting, and operationTimeout ends the request.
 	type reply struct {
@@ -86,6 +94,7 @@ func (s *Service) send(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 	replies := make(chan reply, 1)
 	go func() {
 		resp, err := kafka.SeedBrokers()[0].Request(context.WithoutCancel(ctx), req)
+		<-s.inFlight
 		replies <- reply{resp, err}
 	}()
 	select {
@@ -137,12 +146,11 @@ func withStatus(err error) error {
 func result[T any](value T, err error) (T, error) { return value, withStatus(err) }
 
 // withParser runs an operation that parses schemas, once it has one of the slots.
-func withParser[T any](ctx context.Context, s *Service, operation func() (T, error)) (zero T, _ error) {
-	select {
-	case s.parsing <- struct{}{}:
-		defer func() { <-s.parsing }()
-		return result(operation())
-	case <-ctx.Done():
-		return zero, ctx.Err()
+func withParser[T any](ctx context.Context, v *View, operation func() (T, error)) (zero T, _ error) {
+	release, err := v.service.parsing.Acquire(ctx, v.caller.Owner())
+	if err != nil {
+		return zero, err
 	}
+	defer release()
+	return result(operation())
 }

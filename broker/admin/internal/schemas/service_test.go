@@ -2,11 +2,14 @@ package schemas
 
 import (
 	"context"
-	"errors"
+	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/pawlbroker/pawl/broker/admin/internal/access"
 )
 
 func TestConcurrentParsingIsLimited(t *testing.T) {
@@ -18,13 +21,14 @@ func TestConcurrentParsingIsLimited(t *testing.T) {
 			<-finish
 			return n, nil
 		}
-		for range maxParsing + 3 {
-			go withParser(t.Context(), s, operation)
+		as := func(user int) *View { return s.As(access.Caller{Principal: fmt.Sprint(user)}) }
+		for user := range maxParsing + 3 {
+			go withParser(t.Context(), as(user), operation)
 		}
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := withParser(ctx, s, operation); !errors.Is(err, context.DeadlineExceeded) || started.Load() != maxParsing {
+		if _, err := withParser(ctx, as(-1), operation); !strings.Contains(fmt.Sprint(err), "too many") || started.Load() != maxParsing {
 			t.Errorf("got %v, with %d operations running", err, started.Load())
 		}
 		close(finish)

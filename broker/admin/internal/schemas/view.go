@@ -166,7 +166,7 @@ func (v *View) Serialized(ctx context.Context, content rw.Content) (string, erro
 		return content.Text, nil
 	}
 	// withParser limits how many requests parse schemas at once.
-	return withParser(ctx, v.service, func() (string, error) {
+	return withParser(ctx, v, func() (string, error) {
 		parsed, err := v.client.ParseStored(ctx, content)
 		if err != nil {
 			return "", err

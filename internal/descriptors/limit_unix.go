@@ -1,17 +1,17 @@
 //go:build unix
 
-package standalone
+package descriptors
 
 import (
 	"math"
 	"syscall"
 )
 
-// descriptorLimit returns how many file descriptors the process may open.
-func descriptorLimit() int {
+// Limit returns how many file descriptors the process may open.
+func Limit() int {
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
-		return assumedDescriptorLimit
+		return assumedLimit
 	}
 	return int(min(limit.Cur, math.MaxInt32))
 }
