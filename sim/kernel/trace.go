@@ -22,6 +22,9 @@ type Trace struct {
 // Print makes the trace also write its lines to w.
 func (t *Trace) Print(w io.Writer) { t.out = bufio.NewWriterSize(w, 1<<16) }
 
+// PrintWith makes the trace print its lines among those of another, if that prints any.
+func (t *Trace) PrintWith(other *Trace) { t.out, t.sources = other.out, other.sources }
+
 // Only restricts the printed lines to those of the given sources.
 func (t *Trace) Only(sources []string) { t.sources = sources }
 

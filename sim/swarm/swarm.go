@@ -171,6 +171,8 @@ type Config struct {
 	Backup Backup
 	// Schemas configures the clients of the schema registry.
 	Schemas Schemas
+	// Mistakes configures the drill of an operator's mistakes.
+	Mistakes Mistakes
 	// Clients configures what applies to the clients of all workloads.
 	Clients Clients
 	// Monitor enables (1) or disables (-1) the client that calls the describe APIs. With 0 the seed decides.
@@ -284,6 +286,7 @@ func (c *Config) fields() []field {
 	out = append(out, c.Tiering.fields()...)
 	out = append(out, c.Backup.fields()...)
 	out = append(out, c.Schemas.fields()...)
+	out = append(out, c.Mistakes.fields()...)
 	out = append(out, c.extensions.fields()...)
 	out = append(out, c.Clients.fields()...)
 	for f := range Faults() {
@@ -490,6 +493,7 @@ func draw(seed uint64, nodes int, duration time.Duration, faults []Fault, interv
 	c.drawDisks(seed)
 	c.drawStages(seed, duration == 0)
 	c.drawClients(seed)
+	c.drawMistakes(seed, duration == 0)
 	return c
 }
 

@@ -87,6 +87,7 @@ var drawnWorkloads = []workload{
 	switchedBy("share-groups", func(c *Config) *int64 { return &c.Share.Consumers }, 3),
 	switchedBy("tiering", func(c *Config) *int64 { return &c.Tiering.Percent }, 70),
 	switchedBy("backup", func(c *Config) *int64 { return &c.Backup.PauseMillis }, 300),
+	switchedBy("mistakes", func(c *Config) *int64 { return &c.Mistakes.Count }, 2),
 	switchedBy("schemas", func(c *Config) *int64 { return &c.Schemas.Clients }, 3),
 	switchedBy("topic-churn", func(c *Config) *int64 { return &c.Passers }, 1),
 	switchedBy("topic-admins", func(c *Config) *int64 { return &c.Admins }, 2),

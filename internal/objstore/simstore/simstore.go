@@ -24,6 +24,8 @@ type Store struct {
 	MaxLatency time.Duration
 	// PageObjects, unless it is 0, replaces objstore.MaxPageObjects.
 	PageObjects int
+	// Archived has the keys of the objects that are listed but cannot be read, until they are written again.
+	Archived map[string]bool
 
 	// OnPut, if set, is called before an object is created or replaced. OnDelete is called before one is removed.
 	// Both may inspect the store.
@@ -42,7 +44,7 @@ type Store struct {
 
 // New returns an empty store without faults or latency. now returns the simulated time.
 func New(rng *rand.Rand, now func() time.Duration) *Store {
-	return &Store{rng: rng, now: now, objects: map[string][]byte{}}
+	return &Store{Archived: map[string]bool{}, rng: rng, now: now, objects: map[string][]byte{}}
 }
 
 // Put implements objstore.Store.
@@ -59,6 +61,7 @@ func (s *Store) Put(key string, body io.ReaderAt, size int64) error {
 			s.OnPut(key, data)
 		}
 		s.objects[key] = data
+		delete(s.Archived, key)
 	})
 }
 
@@ -87,6 +90,9 @@ func (s *Store) Get(key string, offset, maxBytes int64) ([]byte, error) {
 	if !ok || s.misdirected() {
 		return nil, fmt.Errorf("%w: %s", objstore.ErrNotFound, key)
 	}
+	if s.Archived[key] {
+		return nil, fmt.Errorf("%w: %s", objstore.ErrArchived, key)
+	}
 	size := int64(len(object))
 	return s.transfer(key, slices.Clone(object[min(offset, size):min(offset+maxBytes, size)]))
 }
@@ -106,7 +112,7 @@ func (s *Store) List(prefix, token string) (objstore.Page, error) {
 	var page objstore.Page
 	n, isLast := s.pageLength(len(keys))
 	for _, key := range keys[:n] {
-		page.Objects = append(page.Objects, objstore.Object{Key: key, Size: int64(len(s.objects[key]))})
+		page.Objects = append(page.Objects, objstore.Object{Key: key, Size: int64(len(s.objects[key])), Archived: s.Archived[key]})
 		after = key
 	}
 	if !isLast {

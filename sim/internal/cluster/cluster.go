@@ -55,6 +55,8 @@ type Cluster struct {
 
 	// The fields of this block are set before Boot.
 
+	// Unmodelled keeps the nodes' state from Check, whose models need a single history. Check then only collects violations.
+	Unmodelled bool
 	// NewNode creates the state machine of a process.
 	NewNode func(broker.Config, broker.Env) Node
 	// Settings are added to every node's broker configuration.

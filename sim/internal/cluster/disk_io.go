@@ -80,7 +80,7 @@ func (d *diskIO) queue(id uint64) *ioQueue { return &d.queues[id] }
 func (d *diskIO) open(disks int) {
 	d.pacers = make([]job.Pacer, disks)
 	for dir := range job.Dir(disks) {
-		d.stores = append(d.stores, job.NewHolder(d.machine.NewFileSystem(dir), storageConfig(&d.machine.cluster.Config)))
+		d.stores = append(d.stores, job.NewHolder(d.machine.NewFileSystem(dir), d.machine.cluster.StorageConfig()))
 		for lane := range job.Reads {
 			d.queues = append(d.queues, ioQueue{dir: dir, lane: lane})
 		}
@@ -100,7 +100,9 @@ func (d *diskIO) busy() bool {
 func (d *diskIO) jobHeld(addressed job.Job) {
 	dir, _ := job.Unwrap(addressed)
 	d.queue(queueID(dir, job.Logs)).heldJobs++
-	d.machine.cluster.Check.JobSubmitted(d.machine.Index, addressed)
+	if !d.machine.cluster.Unmodelled {
+		d.machine.cluster.Check.JobSubmitted(d.machine.Index, addressed)
+	}
 }
 
 // Submit queues a job, which may be wrapped with the directory that it is for. It implements broker.Disk.
@@ -109,7 +111,7 @@ func (d *diskIO) Submit(addressed job.Job) {
 	dir, j := job.Unwrap(addressed)
 	if logs := d.queue(queueID(dir, job.Logs)); j.Lane() == job.Logs && logs.heldJobs > 0 {
 		logs.heldJobs--
-	} else {
+	} else if !m.cluster.Unmodelled {
 		m.cluster.Check.JobSubmitted(m.Index, addressed)
 	}
 	m.cluster.Recorder.Submit(m.Index, j)
@@ -328,7 +330,7 @@ func (d *diskIO) deliver(q *ioQueue) {
 	q.completions = q.completions[1:]
 	for _, r := range done.results {
 		r.Dir = q.dir
-		if r.Recovered != nil {
+		if r.Recovered != nil && !d.machine.cluster.Unmodelled {
 			d.checkRecovery(q.dir, r.Recovered)
 		}
 		d.machine.step(broker.JobDone{Result: r})

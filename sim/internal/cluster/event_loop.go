@@ -207,7 +207,9 @@ func (m *Machine) step(ev broker.Event) {
 	traceEvent(&c.Kernel.Trace, m.Name, ev)
 	if done, ok := ev.(broker.JobDone); ok {
 		m.jobDone(&done.Result)
-		c.Check.JobDone(m.Index, done.Result)
+		if !c.Unmodelled {
+			c.Check.JobDone(m.Index, done.Result)
+		}
 	}
 	for _, tap := range c.Taps {
 		tap.Stepping(m, ev)

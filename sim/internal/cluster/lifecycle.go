@@ -129,6 +129,7 @@ func (m *Machine) checkExit(reason error) {
 		c.Check.Violate("a node stops only when asked", "%s stopped without an error or a request", m.Name)
 	// After an offline recovery of the metadata quorum, nodes stop in order to join the recovered one.
 	case c.quorumRecovered && (errors.Is(reason, broker.ErrSuperseded) || errors.Is(reason, broker.ErrRestart)):
+	case c.Unmodelled && m.Node.Quorum() != nil && m.Node.Quorum().Fork() != nil: // most voters were restored from old copies
 	case m.OldRelease && errors.Is(reason, metadata.ErrUnsupportedLevel): // it started while the level was being raised
 		c.Count("upgrade: old release rejected")
 	case strings.HasPrefix(reason.Error(), "disk: all of log.dirs are offline"):
@@ -214,7 +215,7 @@ func (m *Machine) exit(reason error) {
 // endProcess checks the process a last time and discards it.
 func (m *Machine) endProcess(description string) {
 	c := m.cluster
-	if m.Node != nil {
+	if m.Node != nil && !c.Unmodelled {
 		// Run the full check of all its partitions.
 		c.Check.CheckAllPartitions(m.Index, m.Node.Table())
 	}

@@ -113,8 +113,9 @@ func timingSettings(t swarm.Timing, altersFiles bool) (settings []metadata.Confi
 	return settings
 }
 
-func storageConfig(run *swarm.Config) storage.Config {
-	cfg := storage.DefaultConfig()
+// StorageConfig returns the configuration of every node's stores.
+func (c *Cluster) StorageConfig() storage.Config {
+	run, cfg := &c.Config, storage.DefaultConfig()
 	cfg.LargeAppend = run.LargeAppend
 	cfg.JournalFileBytes = run.JournalFileBytes
 	cfg.JournalGrowBytes = run.JournalGrowBytes

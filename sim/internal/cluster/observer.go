@@ -45,7 +45,9 @@ func (NopObserver) StoppedCleanly(*Machine)           {}
 
 // applied shows a change of the node's metadata to the checkers.
 func (m *Machine) applied(delta metadata.Delta) {
-	m.cluster.Check.Applied(delta)
+	if !m.cluster.Unmodelled {
+		m.cluster.Check.Applied(delta)
+	}
 	for _, f := range m.cluster.OnApplied {
 		f(m, delta)
 	}
@@ -72,7 +74,7 @@ func (c *Cluster) FullCheckInterval() int64 { return c.fullCheckInterval }
 // (c.Check) verify its role in the quorum, its metadata, its partitions and its consumer groups.
 func (c *Cluster) checkAfterStep(m *Machine, ev broker.Event) {
 	c.steps++
-	if m.Node == nil {
+	if m.Node == nil || c.Unmodelled {
 		return
 	}
 	for _, o := range c.Observers {

@@ -93,7 +93,7 @@ func (p *peerLinks) find(to metadata.NodeID, kind wire.Link) *peerLink {
 func (p *peerLinks) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
 	if raft, ok := req.(*wire.QuorumMessages); ok {
 		for _, message := range raft.Messages {
-			if v, ok := quorum.VoteOf(message); ok {
+			if v, ok := quorum.VoteOf(message); ok && !p.machine.cluster.Unmodelled {
 				p.machine.cluster.Check.Voted(v)
 			}
 		}

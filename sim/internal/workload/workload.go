@@ -96,6 +96,7 @@ var registry = []func(*Set) hooks{
 	accessControl,
 	streamsGroup,
 	backupAndRestore,
+	operatorMistakes,
 }
 
 // Set is the workloads of one run.

@@ -1,0 +1,177 @@
+package drill
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/checker/lastcopy"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+)
+
+const checkAdvice = "the advice of health works"
+
+// maxRounds bounds how often the operator looks at health after a mistake.
+const maxRounds = 12
+
+// remedies lists the advice that the operator understands, most urgent first. A remedy gets the groups of one match of
+// its pattern in a problem's next step. Where health offers a choice, the pattern matches several times.
+var remedies = []struct {
+	pattern *regexp.Regexp
+	apply   func(d *drill, p health.Problem, groups []string)
+}{
+	{regexp.MustCompile(`to keep node (\d+)'s history`), chooseHistory},
+	{regexp.MustCompile(`pawl cluster elect \S+ \d+ --unclean --replica (\d+)`), electReplica},
+	{regexp.MustCompile(`accept data loss with pawl cluster elect`), electAny},
+	{regexp.MustCompile(`restore it in the store`), restoreObjects},
+}
+
+// followAdvice does what health advises until the cluster is healthy, and checks the records before each step.
+func followAdvice(d *drill) {
+	var problems []health.Problem
+	for range maxRounds {
+		d.RunFor(noticeTime)
+		d.checker.Check(d.copies())
+		if d.Ended() {
+			return
+		}
+		// Health is read first, since it must not depend on a consumer to notice a loss.
+		var notices []health.Problem
+		problems, notices = d.health()
+		for _, t := range d.topics {
+			explains := func(p health.Problem) bool { return explainsLoss(p, t.name) }
+			if !slices.ContainsFunc(slices.Concat(problems, notices), explains) {
+				served, err := d.consume(t.name)
+				d.checker.CheckServed(t.name, served, err)
+			}
+		}
+		if !applyRemedies(d, slices.Concat(problems, notices)) && len(problems) == 0 {
+			return
+		}
+	}
+	text := "health repeats its advice"
+	for _, p := range problems {
+		text += fmt.Sprintf("; %s %s: %s: %s", p.Kind, p.Name(), p.Text, p.Cause)
+	}
+	d.Check.Violate(checkAdvice, "%s", text)
+}
+
+// health returns what any of the nodes reports.
+func (s *site) health() (problems, notices []health.Problem) {
+	for _, m := range s.Machines {
+		if m.Node != nil && m.Monitor != nil {
+			problems = append(problems, m.Monitor.Status.Problems...)
+			notices = append(notices, m.Monitor.Status.Notices...)
+		}
+	}
+	for _, p := range slices.Concat(problems, notices) {
+		s.Kernel.Trace.Line("operator", fmt.Sprintf("health: %s %s: %s; %s; %s", p.Kind, p.Name(), p.Text, p.Cause, p.NextStep))
+	}
+	return problems, notices
+}
+
+// explainsLoss reports whether a problem tells the operator that records of a topic may not be served.
+func explainsLoss(p health.Problem, topic string) bool {
+	switch p.Kind {
+	case health.NoController, health.NodeFenced:
+		return true
+	case health.ObjectStoreFailing:
+		return topic == tiered
+	case health.NoLeader, health.UnderMinISR, health.ReplicaDiverged, health.RemoteLogFailing:
+		return p.Topic == topic
+	}
+	return false
+}
+
+// applyRemedies applies the most urgent remedy that is advised, once for each topic, and reports whether there was one.
+func applyRemedies(d *drill, problems []health.Problem) bool {
+	for _, remedy := range remedies {
+		var topics []string
+		for _, p := range problems {
+			matches := remedy.pattern.FindAllStringSubmatch(p.NextStep, -1)
+			if matches != nil && !slices.Contains(topics, p.Topic) && !slices.Contains(topics, "") {
+				topics = append(topics, p.Topic)
+				remedy.apply(d, p, pick(d.rng, matches...)[1:])
+			}
+		}
+		if topics != nil {
+			return true
+		}
+	}
+	return false
+}
+
+func number(digits string) int64 {
+	n, _ := strconv.ParseInt(digits, 10, 64) // a pattern has matched them
+	return n
+}
+
+// chooseHistory ends a fork of the metadata in favor of either side.
+func chooseHistory(d *drill, _ health.Problem, groups []string) {
+	newer := d.Machine(metadata.NodeID(number(groups[0])))
+	if d.sometimes() {
+		d.note("the newer node's history is chosen")
+		d.recoverQuorum(newer, slices.DeleteFunc(d.shuffledMachines(), func(m *cluster.Machine) bool { return m == newer }))
+		return
+	}
+	d.note("the majority's history is chosen")
+	d.stop(newer)
+	d.empty(newer)
+	d.start(newer)
+}
+
+// electReplica names the replica whose log stays. The cluster must then serve that log.
+func electReplica(d *drill, p health.Problem, groups []string) {
+	m := d.Machine(metadata.NodeID(number(groups[0])))
+	d.note("a replica is chosen", p.Topic, m.Name)
+	chosen := d.diskCopies(m)
+	req := uncleanElection(p)
+	wire.SetTag(&req.UnknownTags, wire.TagReplica, int64(m.NodeID()))
+	d.giveUpOtherLogs(p.Topic, chosen, storeCopies(d.store))
+	d.command(anyNode, req)
+	d.RunFor(sweepInterval)
+	served, err := d.consume(p.Topic)
+	if ids := d.checker.Protected(p.Topic, func(id lastcopy.ID) bool { return chosen.Has(id) && !served.Has(id) }); err == nil && len(ids) > 0 {
+		d.Check.Violate(checkAdvice, "the chosen replica's records are not served: %v of topic %s", ids, p.Topic)
+	}
+}
+
+// electAny leaves the choice of the replica to the controller.
+func electAny(d *drill, p health.Problem, _ []string) {
+	d.note("an unclean election is requested", p.Topic)
+	uploaded := storeCopies(d.store)
+	var before []lastcopy.Copies
+	for _, m := range d.Machines {
+		before = append(before, d.diskCopies(m))
+	}
+	d.command(anyNode, uncleanElection(p))
+	d.RunFor(taskInterval)
+	if state := d.partition(p.Topic); state != nil && state.Leader != metadata.NoNode {
+		d.giveUpOtherLogs(p.Topic, before[d.Machine(state.Leader).Index], uploaded)
+	}
+}
+
+func uncleanElection(p health.Problem) *kmsg.ElectLeadersRequest {
+	return &kmsg.ElectLeadersRequest{
+		ElectionType: 1, TimeoutMillis: int32(retryFor.Milliseconds()), Topics: []kmsg.ElectLeadersRequestTopic{{Topic: p.Topic, Partitions: []int32{*p.Partition}}},
+	}
+}
+
+// giveUpOtherLogs releases what an unclean election gives up: the records that only the other replicas have.
+func (d *drill) giveUpOtherLogs(topic string, elected, uploaded lastcopy.Copies) {
+	d.checker.Release(topic, func(id lastcopy.ID) bool { return !elected.Has(id) && !uploaded.Has(id) })
+}
+
+func restoreObjects(d *drill, p health.Problem, _ []string) {
+	if strings.Contains(p.Cause, "archived") {
+		d.note("the archived objects are restored")
+		clear(d.store.Archived)
+	}
+}

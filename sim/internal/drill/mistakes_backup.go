@@ -1,0 +1,148 @@
+package drill
+
+// This file has the mistakes that involve pawl backup.
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/internal/backup"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/sim/internal/checker/backups"
+	"github.com/pawlbroker/pawl/sim/internal/checker/lastcopy"
+	"github.com/pawlbroker/pawl/sim/internal/client/coroutine"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// restoreForeignBackup restores the backup of a cluster whose default retention is short.
+func restoreForeignBackup(d *drill) {
+	store, name := d.newStore(), fmt.Sprint("foreign-", len(d.steps))
+	d.elsewhere(1, d.newStore(), func(other *site) {
+		other.start(other.Machines...)
+		other.createTopic(name, 1, map[string]string{"retention.ms": "-1", "retention.bytes": "-1"})
+		d.write(other, &topic{name: name})
+		other.command(anyNode, &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+			ResourceType: kmsg.ConfigResourceTypeBroker,
+			Configs:      []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: pick(d.rng, "log.retention.ms", "log.retention.bytes"), Value: new("500")}},
+		}}})
+		other.mustSucceed("create", other.createBackup(store))
+	})
+	plan, err := backup.PlanRestore(d.backupEnv(store), backup.DefaultRestoreOptions())
+	if err == nil {
+		err = plan.Apply()
+	}
+	d.mustSucceed("restore", err)
+}
+
+// mistypeRetention expires a topic by mistake, and brings it back from a cold backup. Backups run all along.
+func mistypeRetention(d *drill) {
+	disks := d.coldCopy()
+	name := pick(d.rng, plain, tiered)
+	d.checker.Check(d.copies())
+	expired := d.checker.Protected(name, func(lastcopy.ID) bool { return true })
+	d.checker.Release(name, func(lastcopy.ID) bool { return true })
+	d.configure(name, "retention.ms", "1")
+	d.RunFor(sweepInterval)
+	d.backUp()
+
+	d.restoreDisks(disks, d.Machines)
+	for _, id := range expired {
+		d.checker.Acknowledged(id)
+	}
+	d.checker.Destroyed(d.copies()) // those that were only in the store
+	d.start(d.Machines...)
+	followAdvice(d)
+	d.produce()
+	d.backUp()
+}
+
+// backUpWipedCluster lets an empty cluster with the same id back up to the real one's prefix. When that is rejected,
+// the operator uses another prefix once, as the error advises, and the schedule tries again.
+func backUpWipedCluster(d *drill) {
+	d.backUp()
+	d.elsewhere(1, d.store, func(wiped *site) {
+		wiped.start(wiped.Machines...)
+		for _, store := range []objstore.Store{d.backups, d.newStore(), d.backups} {
+			if wiped.createBackup(store) != nil {
+				d.note("its backup is rejected")
+			}
+		}
+	})
+	d.checkBackups()
+}
+
+// archiveBackups archives the records that the next backup would share with the last.
+func archiveBackups(d *drill) {
+	d.backUp()
+	for _, key := range d.backups.Keys() {
+		d.backups.Archived[key] = !strings.HasPrefix(key, objstore.BackupPrefix)
+	}
+	d.produce()
+	d.backUp()
+}
+
+func (d *drill) backUp() {
+	d.note("a backup runs")
+	d.mustSucceed("create", d.createBackup(d.backups))
+	d.checkBackups()
+}
+
+// checkBackups requires the newest backup to have every protected record that the cluster serves.
+func (d *drill) checkBackups() {
+	env, saved := d.backupEnv(d.backups), lastcopy.Copies{}
+	manifest, err := backup.Load(env, "")
+	for i := 0; err == nil && i < len(manifest.Topics); i++ {
+		p := &manifest.Topics[i].Partitions[0]
+		err = backup.EachCommitted(env, p, p.Start, func(b record.Batch) error {
+			saved.Scan("the backup", b)
+			return nil
+		})
+	}
+	if err != nil {
+		d.Check.Violate(backups.CheckKept, "the newest backup cannot be read: %v", err)
+	}
+	for _, t := range d.topics {
+		served, _ := d.consume(t.name) // followAdvice checks errors
+		if ids := d.checker.Protected(t.name, func(id lastcopy.ID) bool { return served.Has(id) && !saved.Has(id) }); len(ids) > 0 {
+			d.Check.Violate(backups.CheckRecords, "the newest backup lacks records: %v of topic %s", ids, t.name)
+		}
+	}
+}
+
+// createBackup runs pawl backup create --keep 1.
+func (s *site) createBackup(store objstore.Store) error {
+	options := backup.DefaultCreateOptions()
+	options.Keep, options.ChunkBytes = 1, 500
+	_, err := backup.Create(s.backupEnv(store), options)
+	return err
+}
+
+func (s *site) mustSucceed(command string, err error) {
+	if err != nil {
+		s.Check.Violate(backups.CheckSucceeds, "%s fails: %v", command, err)
+	}
+}
+
+func (s *site) backupEnv(store objstore.Store) *backup.Env {
+	return &backup.Env{Runtime: sequential{s}, Cluster: s, Store: store, RetryFor: startLimit, Progress: func(backup.Progress) {}, Warn: func(string) {}}
+}
+
+// sequential is a backup.Runtime with one worker, which advances the simulation while it sleeps.
+type sequential struct{ site *site }
+
+func (r sequential) Now() clock.Instant          { return r.site.Kernel.Now() }
+func (r sequential) Wall() record.Timestamp      { return r.site.Clocks.Now() }
+func (sequential) Parallel(_ int, worker func()) { worker() }
+func (sequential) Lock()                         {}
+func (sequential) Unlock()                       {}
+
+func (r sequential) Sleep(d time.Duration) error {
+	if r.site.RunFor(d); r.site.Ended() {
+		return coroutine.ErrKilled
+	}
+	return nil
+}

@@ -1,0 +1,68 @@
+package drill
+
+// This file has the mistakes with the store of tiered topics.
+
+import (
+	"strings"
+
+	"github.com/pawlbroker/pawl/internal/remotelog"
+)
+
+// unmountStore leaves the nodes with the empty mount point for a while. What they write there is hidden afterwards.
+func unmountStore(d *drill) {
+	d.Objects = d.newStore()
+	d.produce()
+	if d.sometimes() {
+		d.restart()
+		d.produce()
+	}
+	d.Objects = d.store
+}
+
+// expireObjects deletes objects, as a lifecycle rule does. Their segments may still be on disk.
+func expireObjects(d *drill) {
+	d.produce()
+	d.destroy(func() {
+		for _, key := range d.someObjects() {
+			d.note("an object is deleted", key)
+			d.store.Set(key, nil)
+		}
+	})
+	if d.sometimes() {
+		d.RunFor(noticeTime)
+	}
+	d.dropLocalCopies()
+}
+
+// archiveObjects moves objects to a storage class that cannot be read.
+func archiveObjects(d *drill) {
+	for _, key := range d.someObjects() {
+		d.store.Archived[key] = true
+	}
+	d.dropLocalCopies()
+}
+
+// someObjects draws a third of the objects of tiered topics, or all of them.
+func (d *drill) someObjects() (keys []string) {
+	oneIn := pick(d.rng, 1, 3, 3)
+	for _, key := range d.store.Keys() {
+		if strings.HasPrefix(key, remotelog.Prefix) && d.rng.IntN(oneIn) == 0 {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// dropLocalCopies lowers the local retention, and may empty the caches.
+func (d *drill) dropLocalCopies() {
+	d.configure(tiered, "local.retention.bytes", "0")
+	if d.sometimes() {
+		d.restart()
+	}
+}
+
+func (d *drill) restart() {
+	d.note("all nodes restart")
+	d.stopOrKill(d.shuffledMachines()...)
+	d.start(d.Machines...)
+}
