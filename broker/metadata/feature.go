@@ -40,11 +40,13 @@ const (
 	LevelObjectStorage FeatureLevel = 11
 	// LevelSchemas enables the schema registry.
 	LevelSchemas FeatureLevel = 12
+	// LevelSafeguards enables the trash, and the safeguards of tiered topics against lost or foreign objects.
+	LevelSafeguards FeatureLevel = 13
 )
 
 // NewestLevel is the highest level that this build supports. Its value grows
 // with every release that adds a level.
-const NewestLevel = LevelSchemas
+const NewestLevel = LevelSafeguards
 
 // FeatureLevel returns the cluster's finalized level.
 func (m Image) FeatureLevel() FeatureLevel { return cmp.Or(m.featureLevel, LevelBase) }
