@@ -31,6 +31,7 @@ var remedies = []struct {
 	{regexp.MustCompile(`pawl cluster elect \S+ \d+ --unclean --replica (\d+)`), electReplica},
 	{regexp.MustCompile(`accept data loss with pawl cluster elect`), electAny},
 	{regexp.MustCompile(`restore it in the store`), restoreObjects},
+	{regexp.MustCompile(`stop node (\d+) and save the records`), dropStrayLogs},
 }
 
 // followAdvice does what health advises until the cluster is healthy, and checks the records before each step.
@@ -80,7 +81,7 @@ func (s *site) health() (problems, notices []health.Problem) {
 // explainsLoss reports whether a problem tells the operator that records of a topic may not be served.
 func explainsLoss(p health.Problem, topic string) bool {
 	switch p.Kind {
-	case health.NoController, health.NodeFenced:
+	case health.NoController, health.NodeFenced, health.StrayLog:
 		return true
 	case health.ObjectStoreFailing:
 		return topic == tiered
@@ -122,9 +123,20 @@ func chooseHistory(d *drill, _ health.Problem, groups []string) {
 		return
 	}
 	d.note("the majority's history is chosen")
-	d.stop(newer)
-	d.empty(newer)
-	d.start(newer)
+	d.replaceDisk(newer)
+}
+
+func (d *drill) replaceDisk(m *cluster.Machine) {
+	d.stop(m)
+	d.empty(m)
+	d.start(m)
+}
+
+func dropStrayLogs(d *drill, _ health.Problem, groups []string) {
+	if problems, _ := d.health(); len(problems) == 0 {
+		d.note("stray logs are dropped")
+		d.replaceDisk(d.Machine(metadata.NodeID(number(groups[0]))))
+	}
 }
 
 // electReplica names the replica whose log stays. The cluster must then serve that log.

@@ -45,7 +45,7 @@ func mistypeRetention(d *drill) {
 	d.checker.Check(d.copies())
 	expired := d.checker.Protected(name, func(lastcopy.ID) bool { return true })
 	d.checker.Release(name, func(lastcopy.ID) bool { return true })
-	d.configure(name, "retention.ms", "1")
+	d.expire(name)
 	d.RunFor(sweepInterval)
 	d.backUp()
 

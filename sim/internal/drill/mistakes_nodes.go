@@ -110,7 +110,7 @@ func startClone(d *drill) {
 		}
 		if d.sometimes() {
 			d.note("the clone expires its records")
-			clone.configure(tiered, "retention.ms", "1")
+			clone.expire(tiered)
 		}
 		clone.RunFor(noticeTime)
 	})

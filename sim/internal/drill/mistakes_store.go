@@ -55,7 +55,7 @@ func (d *drill) someObjects() (keys []string) {
 
 // dropLocalCopies lowers the local retention, and may empty the caches.
 func (d *drill) dropLocalCopies() {
-	d.configure(tiered, "local.retention.bytes", "0")
+	d.configure(tiered, map[string]string{"local.retention.bytes": "0"})
 	if d.sometimes() {
 		d.restart()
 	}

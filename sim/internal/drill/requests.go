@@ -83,8 +83,13 @@ func (s *site) command(topic string, req kmsg.Request) {
 	s.Check.Violate(checkAdvice, "%s fails: %v", kmsg.NameForKey(req.Key()), err)
 }
 
-func (s *site) configure(topic, name, value string) {
-	s.command(anyNode, keyed.Topic{Name: topic}.AlterConfigsRequest(map[string]string{name: value}))
+func (s *site) configure(topic string, configs map[string]string) {
+	s.command(anyNode, keyed.Topic{Name: topic}.AlterConfigsRequest(configs))
+}
+
+// expire lowers a topic's retention below the age of its records.
+func (s *site) expire(topic string) {
+	s.configure(topic, map[string]string{"retention.ms": "1", "local.retention.ms": "-2"})
 }
 
 // consume reads a topic from its start to its high watermark, or to the first error.
