@@ -126,6 +126,7 @@ func (n *Node) dropDeletedTopics(delta metadata.Delta, at partition.Moment) {
 			n.partitionTable.Drop(storage.LogID{Topic: t.ID, Partition: i}, true, metadata.ErrUnknownTopic, at, &n.out)
 			n.dirs.RemoveReplica(storage.LogID{Topic: t.ID, Partition: i})
 		}
+		n.dirs.TopicDeleted(t.ID)
 	}
 }
 

@@ -119,6 +119,9 @@ func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
 	for i, d := range n.dirs.All {
 		s.Dirs[i].Stalled = d.Stalled()
 	}
+	for _, id := range n.dirs.StrayLogs() {
+		s.StrayLogs = append(s.StrayLogs, telemetry.StrayLog{Topic: id.Topic, Index: id.Partition})
+	}
 	if detail&telemetry.WithGroups != 0 {
 		for active := range n.Coordinator().Runtime().ActiveShards() {
 			group.ShardOf(active.Shard).Sample(&s)

@@ -37,6 +37,7 @@ const (
 	UncleanElection    Kind = "unclean-election"
 	CorruptionRepaired Kind = "corruption-repaired"
 	DiskLow            Kind = "disk-low"
+	StrayLog           Kind = "stray-log"
 	DiskSlow           Kind = "disk-slow"
 	ConsumerLag        Kind = "consumer-lag"
 	DeadLettersBlocked Kind = "dead-letters-blocked"
@@ -95,6 +96,7 @@ func DefaultRules() []Rule {
 		{Kind: UncleanElection, Severity: Critical, Notice: true, Doc: "a replica that was not in sync became leader in the last 10 minutes"},
 		{Kind: CorruptionRepaired, Notice: true, Doc: "a node found corruption in the last 10 minutes, and has none left"},
 		{Kind: DiskLow, Notice: true, ForMs: minute, Threshold: 15, Unit: "percent", Doc: "free disk space is below the threshold"},
+		{Kind: StrayLog, Notice: true, Doc: "a node keeps a log that the metadata does not assign to it"},
 		{Kind: DiskSlow, Notice: true, Threshold: 800, Unit: "percent of expected", Doc: "a disk is many times slower than usual"},
 		{Kind: ConsumerLag, Notice: true, ForMs: 5 * minute, Threshold: 100_000, Unit: "records", Doc: "a group's lag in a partition is above the threshold"},
 		{Kind: DeadLettersBlocked, Notice: true, ForMs: minute, Doc: "a share group's dead letters cannot be written"},

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"github.com/pawlbroker/pawl/broker/internal/control/epochgap"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -36,7 +37,7 @@ func (f *follower) retainCommitted(p *Partition, resp *wire.FetchedPartition, at
 	mayTruncateCommitted := !ok ||
 		t.image.FeatureLevel() < metadata.LevelRecovery ||
 		p.topic.Config.UncleanLeaderAllowed ||
-		r.EpochOf(r.HighWatermark()-1) < state.UncleanEpoch
+		r.EpochOf(p.committedEnd()-1) < state.UncleanEpoch
 	if mayTruncateCommitted {
 		p.ensureRare().retained = nil
 		return false
@@ -47,11 +48,11 @@ func (f *follower) retainCommitted(p *Partition, resp *wire.FetchedPartition, at
 		// The range begins where the logs differ, but excludes records that either replica has deleted.
 		commonEnd := r.CommonEnd(replica.Divergence{Epoch: resp.Diverging.Epoch, End: resp.Diverging.End})
 		from := max(commonEnd, resp.LogStart, r.LogStart())
-		if from >= r.HighWatermark() {
+		if from >= p.committedEnd() {
 			return false
 		}
 		assert.Reached("partition: follower keeps committed records that its leader lacks")
-		retained = &retainedRange{from: from, to: r.HighWatermark(), epoch: r.Epoch()}
+		retained = &retainedRange{from: from, to: p.committedEnd(), epoch: r.Epoch()}
 		p.ensureRare().retained = retained
 		out.Lines = append(out.Lines, Line{Level: slog.LevelError,
 			Text: "the leader lacks committed records that this replica has; keeping them and staying out of sync; see pawl cluster health",
@@ -60,6 +61,17 @@ func (f *follower) retainCommitted(p *Partition, resp *wire.FetchedPartition, at
 	}
 	f.backOff(p, at)
 	return true
+}
+
+// committedEnd returns the end of the records that a follower must take for committed. After a crash, its high watermark
+// is only that of the last checkpoint. That is harmless while the metadata guarantees a complete leader, but a recovered
+// quorum guarantees none for the records from before the recovery.
+func (p *Partition) committedEnd() record.Offset {
+	r := &p.replica
+	if epochgap.Between(r.EpochOf(r.LogEnd()-1), r.Epoch()) {
+		return r.LogEnd()
+	}
+	return r.HighWatermark()
 }
 
 // retainedRange returns the committed records that this replica has and its present leader lacks, or nil.

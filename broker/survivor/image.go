@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/controller"
+	"github.com/pawlbroker/pawl/broker/internal/control/epochgap"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -22,9 +23,8 @@ import (
 // least to a multiple of that.
 
 const (
-	// counterGap is the gap for the 32-bit epochs of a partition. It is more leader changes than a partition
-	// can be expected to have had.
-	counterGap = 1 << 20
+	// counterGap is the gap for the 32-bit epochs of a partition.
+	counterGap = epochgap.Size
 	// Broker epochs and producer ids have 64 bits, so their gaps and generations are multiplied by these
 	// factors.
 	brokerEpochScale = 1 << 8

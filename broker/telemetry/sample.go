@@ -43,6 +43,7 @@ type Sample struct {
 	Shares       Shares
 	Tiering      Tiering
 	Access       Access
+	StrayLogs    []StrayLog
 	Limits       []health.Limit
 	Requests     []Request // sorted by API key; for each, the clients' entry precedes the brokers'
 	Peers        []Peer    // by node id
@@ -294,3 +295,9 @@ const (
 	RepairRecopying                    // the whole log is to be copied from the leader
 	RepairStalled                      // no reachable replica has a usable copy
 )
+
+// StrayLog is a log that a node keeps although the metadata does not assign it to that node.
+type StrayLog struct {
+	Topic metadata.TopicID
+	Index int32
+}

@@ -188,6 +188,14 @@ groups:
           summary: "The dead letters of a share group cannot be written."
           description: "pawl cluster alerts gives the cause."
 
+      - alert: PawlStrayLog
+        expr: sum by (job) (pawl_health_problems{kind="stray-log"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A node keeps records that are not served."
+          description: "pawl cluster health names the log."
+
       - alert: PawlLimitNear
         expr: sum by (job) (pawl_health_problems{kind="limit-near"}) > 0
         for: 5m

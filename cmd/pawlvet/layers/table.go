@@ -40,7 +40,7 @@ var importTable = map[string]string{
 	"broker/wire":           "storage storage/assert storage/codec storage/record broker/metadata broker/producer broker/replica broker/health broker/internal/protocol/api internal/objstore internal/backup/backupwire",
 	"broker/session":        "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/list",
 	"broker/fetcher":        "storage storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/component broker/internal/list",
-	"broker/partition":      "storage storage/assert storage/codec storage/job storage/record broker/clock broker/metadata broker/producer broker/replica broker/session broker/wire broker/telemetry broker/internal/access/quota broker/internal/component broker/internal/control/candidate broker/internal/disk/cleanup broker/internal/disk/diskspace broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/disk/logdir broker/internal/tier internal/backup/backupwire broker/internal/schemacheck",
+	"broker/partition":      "broker/internal/control/epochgap storage storage/assert storage/codec storage/job storage/record broker/clock broker/metadata broker/producer broker/replica broker/session broker/wire broker/telemetry broker/internal/access/quota broker/internal/component broker/internal/control/candidate broker/internal/disk/cleanup broker/internal/disk/diskspace broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/disk/logdir broker/internal/tier internal/backup/backupwire broker/internal/schemacheck",
 	"broker/controller":     "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/scram broker/internal/coordinators/sharestate broker/internal/control/accrual broker/internal/control/balance broker/internal/control/candidate broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/control/dirreport internal/backup/backupwire",
 	"broker/quorum":         "storage/assert broker/clock broker/internal/access/secret",
 	"broker/metalog":        "storage/assert broker/clock broker/metadata broker/quorum",
@@ -59,7 +59,7 @@ var importTable = map[string]string{
 	"broker/gate": "",
 
 	// Offline tools that the simulator runs too.
-	"broker/survivor": "storage storage/record storage/vfs broker/controller broker/metadata broker/quorum",
+	"broker/survivor": "broker/internal/control/epochgap storage storage/record storage/vfs broker/controller broker/metadata broker/quorum",
 
 	// The dispatcher and the production host.
 	"broker":            "storage storage/assert storage/job storage/record broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/group broker/membership broker/metadata broker/office broker/partition broker/producer broker/quorum broker/replica broker/wire broker/telemetry broker/health broker/predict broker/internal/access/apiauth broker/internal/access/audit broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/secret broker/internal/control/accrual broker/internal/coordinators/sharestate broker/internal/coordinators/coordination broker/internal/coordinators/transaction broker/internal/monitoring/meter broker/internal/monitoring/monitor broker/internal/protocol/api broker/internal/disk/logdir broker/internal/share internal/objstore broker/internal/objectqueue broker/internal/tier internal/registry/registrywire broker/internal/coordinators/schemastore",
@@ -83,6 +83,7 @@ var importTable = map[string]string{
 	"broker/internal/control/balance":               "broker/metadata",
 	"broker/internal/control/candidate":             "broker/metadata broker/wire storage storage/record",
 	"broker/internal/control/demotion":              "broker/metadata storage/assert",
+	"broker/internal/control/epochgap":              "storage/record",
 	"broker/internal/control/dirreport":             "broker/metadata broker/wire storage/record",
 	"broker/internal/coordinators/coordination":     "broker/clock broker/internal/component broker/metadata broker/replica broker/wire storage storage/assert storage/job storage/record",
 	"broker/internal/coordinators/coordinationtest": "broker/clock broker/internal/coordinators/coordination broker/metadata broker/wire storage storage/assert storage/codec storage/job storage/record",
@@ -91,7 +92,7 @@ var importTable = map[string]string{
 	"broker/internal/coordinators/transaction":      "broker/clock broker/internal/coordinators/coordination broker/internal/protocol/api broker/metadata broker/producer broker/replica broker/wire storage/assert storage/record internal/backup/backupwire",
 	"broker/internal/disk/cleanup":                  "broker/metadata storage storage/record",
 	"broker/internal/disk/diskspace":                "broker/clock",
-	"broker/internal/disk/logdir":                   "broker/clock broker/internal/component broker/internal/control/accrual broker/internal/disk/diskspace broker/metadata storage storage/assert storage/job broker/internal/control/dirreport storage/record",
+	"broker/internal/disk/logdir":                   "broker/internal/control/epochgap broker/clock broker/internal/component broker/internal/control/accrual broker/internal/disk/diskspace broker/metadata storage storage/assert storage/job broker/internal/control/dirreport storage/record",
 	"broker/internal/isoduration":                   "",
 	"broker/internal/list":                          "",
 	"broker/internal/monitoring/alert":              "broker/health",

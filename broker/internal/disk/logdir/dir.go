@@ -75,7 +75,8 @@ type Dir struct {
 	// unopened has the logs on disk that no open replica uses. A nil value marks one that must not be
 	// opened; see AbandonLog.
 	unopened          map[storage.LogID]*storage.RecoveredLog
-	requestedReplicas int // replicas that the controller is asked to assign here
+	strays            map[storage.LogID]*storage.RecoveredLog // see stray.go
+	requestedReplicas int                                     // replicas that the controller is asked to assign here
 
 	env         Env
 	checkpoints checkpointer
@@ -88,7 +89,7 @@ type Dir struct {
 
 // New returns a directory whose store is not open yet.
 func New(cfg Config, env Env) *Dir {
-	d := &Dir{Config: cfg, env: env, unopened: map[storage.LogID]*storage.RecoveredLog{}}
+	d := &Dir{Config: cfg, env: env, unopened: map[storage.LogID]*storage.RecoveredLog{}, strays: map[storage.LogID]*storage.RecoveredLog{}}
 	d.checkpoints = checkpointer{dir: d, intervalBytes: cfg.CheckpointBytes, retryAt: clock.Never, removeFilesAt: clock.Never}
 	d.deletes.dir = d
 	d.watchdog.detector.Min, d.watchdog.detector.Max = cfg.MinStall, cfg.MaxStall
@@ -119,6 +120,7 @@ func (d *Dir) Fail(err error) {
 	d.checkpoints = checkpointer{dir: d, retryAt: clock.Never, removeFilesAt: clock.Never}
 	d.deletes.pending = nil
 	clear(d.unopened)
+	clear(d.strays)
 	d.releaseHeld()
 }
 

@@ -10,7 +10,7 @@ package logdir
 //
 // OpenReplica opens a replica if its assignment is usable. Otherwise the replica waits, usually for a new
 // assignment, and the caller tries again later. resolveDir has the rules. The end of the file has the work
-// that is done once at startup: DeleteStrayLogs, CorruptLogs and MarkMissingLogs.
+// that is done once at startup: CorruptLogs and MarkMissingLogs.
 
 import (
 	"cmp"
@@ -79,6 +79,7 @@ func (s *Set) Full() bool {
 // It also deletes the replica's other logs, such as one left by an unfinished move between directories.
 // It keeps one that is longer than the opened log, because the image may be from a backup.
 func (s *Set) OpenReplica(image metadata.Image, id storage.LogID) (*Dir, *storage.RecoveredLog) {
+	s.reclaimStrays(id)
 	d := s.resolveDir(image, id)
 	if d == nil {
 		s.waiting[id] = struct{}{}
@@ -116,14 +117,15 @@ func logEndOffset(l *storage.RecoveredLog) record.Offset {
 	return l.View.End()
 }
 
+func lastEpoch(l *storage.RecoveredLog) record.LeaderEpoch {
+	if epochs := l.View.Epochs(); len(epochs) > 0 {
+		return epochs[len(epochs)-1].Epoch
+	}
+	return record.NoEpoch
+}
+
 // supersedes reports whether l continues other: it is longer, and not from an earlier leader epoch.
 func supersedes(l, other *storage.RecoveredLog) bool {
-	lastEpoch := func(l *storage.RecoveredLog) record.LeaderEpoch {
-		if epochs := l.View.Epochs(); len(epochs) > 0 {
-			return epochs[len(epochs)-1].Epoch
-		}
-		return record.NoEpoch
-	}
 	return l != nil && logEndOffset(l) > logEndOffset(other) && lastEpoch(l) >= lastEpoch(other)
 }
 
@@ -250,28 +252,6 @@ func (s *Set) chooseDirForNewReplica() (best *Dir) {
 
 // unknownUsableBytes stands for the free space of a file system that does not report it.
 const unknownUsableBytes = 1 << 40
-
-// DeleteStrayLogs deletes the unopened logs of deleted topics and of replicas that have left the node. It must
-// follow a call of OpenReplica for every local replica, so that a log of a known partition that is
-// neither open nor waiting is a stray. It keeps the logs of topics that the image does not know: the
-// metadata may have been lost, and wasting space is better than deleting records.
-func (s *Set) DeleteStrayLogs(image metadata.Image) {
-	for _, d := range s.All {
-		for _, id := range sortedIDs(d.unopened) {
-			_, waits := s.waiting[id]
-			_, known := image.Partition(id.Topic, id.Partition)
-			switch {
-			case waits || d.unopened[id] == nil: // still needed, or abandoned
-			case known || image.Deleted(id.Topic):
-				assert.Reached("broker: log of a deleted topic removed at start")
-				s.RemoveReplica(id)
-			default:
-				delete(d.unopened, id)
-				d.env.Log(slog.LevelWarn, "keeping a stray log of an unknown topic; it is not served", slog.String("log", id.String()), d.LogAttr())
-			}
-		}
-	}
-}
 
 // CorruptLogs returns the unopened logs of which no directory has an intact copy, for the node to report to the
 // controller at startup.

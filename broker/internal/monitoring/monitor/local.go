@@ -71,6 +71,7 @@ func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 			"find the error in the node's log; a pass needs free space for its output")
 	}
 
+	problems = append(problems, strayLogs(v)...)
 	problems = append(problems, expiringCertificates(v, host.Certificates)...)
 	problems = append(problems, nearLimits(v, slices.Concat(v.Limits, host.Limits))...)
 	for _, p := range host.Problems {

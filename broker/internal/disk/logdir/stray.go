@@ -1,0 +1,69 @@
+package logdir
+
+// A stray log belongs to no replica of the node, although nothing shows that it was deleted or reassigned. The metadata
+// may have been rolled back, so the log may be the last copy of its records. It is kept in Dir.strays and reported, until
+// its topic is deleted or the partition is assigned to the node again.
+
+import (
+	"log/slog"
+
+	"github.com/pawlbroker/pawl/broker/internal/control/epochgap"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// DeleteStrayLogs deletes the unopened logs of deleted topics and of replicas that have left the node, and keeps the
+// others as strays. It must follow a call of OpenReplica for every local replica.
+func (s *Set) DeleteStrayLogs(image metadata.Image) {
+	for _, d := range s.All {
+		for _, id := range sortedIDs(d.unopened) {
+			_, waits := s.waiting[id]
+			switch log := d.unopened[id]; {
+			case waits || log == nil: // still needed, or abandoned
+			case image.Deleted(id.Topic) || wasReassigned(image, log):
+				assert.Reached("broker: log of a deleted topic removed at start")
+				s.RemoveReplica(id)
+			default:
+				delete(d.unopened, id)
+				d.strays[id] = log
+				d.env.Log(slog.LevelWarn, "keeping a stray log that the metadata does not explain; it is not served", slog.String("log", id.String()), d.LogAttr())
+			}
+		}
+	}
+}
+
+// wasReassigned reports whether an image that omits a log's replica is newer than the log. A reassignment has then
+// removed the replica, after its records were copied.
+func wasReassigned(image metadata.Image, log *storage.RecoveredLog) bool {
+	p, known := image.Partition(log.ID.Topic, log.ID.Partition)
+	return known && lastEpoch(log) <= p.LeaderEpoch && !epochgap.Between(lastEpoch(log), p.LeaderEpoch)
+}
+
+// reclaimStrays makes the stray logs of a partition unopened logs again.
+func (s *Set) reclaimStrays(id storage.LogID) {
+	for _, d := range s.All {
+		if log := d.strays[id]; log != nil {
+			delete(d.strays, id)
+			d.unopened[id] = log
+		}
+	}
+}
+
+// TopicDeleted deletes the stray logs of a topic.
+func (s *Set) TopicDeleted(topic metadata.TopicID) {
+	for _, id := range s.StrayLogs() {
+		if id.Topic == topic {
+			s.reclaimStrays(id)
+			s.RemoveReplica(id)
+		}
+	}
+}
+
+// StrayLogs lists the stray logs of all directories.
+func (s *Set) StrayLogs() (ids []storage.LogID) {
+	for _, d := range s.All {
+		ids = append(ids, sortedIDs(d.strays)...)
+	}
+	return ids
+}

@@ -1,0 +1,28 @@
+package monitor
+
+import (
+	"encoding/hex"
+	"fmt"
+
+	"github.com/pawlbroker/pawl/broker/health"
+)
+
+// strayLogs reports the logs that the node keeps although the metadata does not assign them to it, as one problem.
+func strayLogs(v *view) []health.Problem {
+	if len(v.StrayLogs) == 0 {
+		return nil
+	}
+	first := v.StrayLogs[0]
+	topic := hex.EncodeToString(first.Topic[:])
+	if t, ok := v.Image.TopicByID(first.Topic); ok {
+		topic = t.Name
+	}
+	text := fmt.Sprintf("the node keeps a log of %s-%d, which is not served", topic, first.Index)
+	if len(v.StrayLogs) > 1 {
+		text += fmt.Sprintf(" (and %d more)", len(v.StrayLogs)-1)
+	}
+	return []health.Problem{localProblem(v, health.StrayLog, text,
+		"the metadata does not assign it to the node, but may be older than its records, as after pawl recover quorum",
+		fmt.Sprintf("stop node %d and save the records with pawl dump --records; to free the space, "+
+			"start it with an empty data directory once all its partitions are in sync on other nodes", v.Node))}
+}
