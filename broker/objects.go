@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"time"
+
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/objectqueue"
 	"github.com/pawlbroker/pawl/broker/internal/tier"
@@ -15,7 +17,16 @@ import (
 type objectTasks struct {
 	node  *Node
 	queue *objectqueue.Queue // nil if the node has no store
+	// usable says that the node has a store, and that its requests have not been failing for long.
+	usable bool
 }
+
+// A node gives up the leadership of tiered partitions once the store has rejected its requests for maxRejection, or
+// has been unavailable to it for maxOutage.
+const (
+	maxRejection = 2 * time.Second
+	maxOutage    = time.Minute
+)
 
 func (o *objectTasks) init(n *Node) {
 	o.node = n
@@ -23,6 +34,7 @@ func (o *objectTasks) init(n *Node) {
 		assert.That(n.env.Objects != nil, "broker: pawl.remote.url is set, but the host has no object store")
 		newStoreID := objstore.StoreID(n.env.Rand.Int64() | 1) // never 0, which means no store
 		o.queue = objectqueue.New(n.cfg.ClusterID, newStoreID)
+		o.usable = true
 	}
 }
 
@@ -87,6 +99,8 @@ func (o *objectTasks) handleResult(res objstore.Result) {
 	}
 	var out objectqueue.Out
 	o.queue.Done(res, o.node.env.Clock.Now(), &out)
+	status := o.queue.Status(o.node.env.Clock.Now())
+	o.usable = status.FailingFor < maxRejection || objstore.Retriable(status.Err) && status.FailingFor < maxOutage
 	o.node.out.Lines = append(o.node.out.Lines, out.Lines...)
 	for _, f := range out.Finished {
 		o.node.objectDone(f)

@@ -3,6 +3,7 @@ package broker
 import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/workloads/internal/traffic"
 )
 
 // sampleTiering adds the state of the object store to a sample that the partition table has filled in.
@@ -15,6 +16,8 @@ func (n *Node) sampleTiering(s *telemetry.Sample) {
 	t.CacheBytes = stats.CacheBytes
 	t.CacheHits, t.CacheLoads = stats.ChunkHits, stats.ChunkLoads
 	t.CorruptReads = stats.CorruptObjects
+	t.ForeignClaim = n.partitionTable.Tier().ForeignClaim()
+	t.Unknown = telemetry.KeptObjects(n.partitionTable.Tier().UnknownObjects())
 
 	status := n.objects.queue.Status(n.env.Clock.Now())
 	traffic := status.Traffic

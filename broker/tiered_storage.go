@@ -27,12 +27,18 @@ func (tc tierComponent) flush() bool {
 	if n.objects.enabled() {
 		manager.SetController(n.cluster.partitionsOpen && n.Leader() == n.cfg.ID)
 	}
+	if manager.NeedsStore() {
+		n.cluster.membership.SetNoStore(!n.objects.usable)
+	}
 	if !manager.HasWork() && manager.NextWake() > n.env.Clock.Now() {
 		return false
 	}
 	out := n.partitionTable.FlushTier(n.moment(), &n.out)
 	for _, task := range out.Tasks {
 		n.objects.submit(task)
+	}
+	if out.Claim != nil {
+		n.callController(&wire.AlterRemoteLog{Node: n.cfg.ID, BrokerEpoch: n.cluster.membership.Epoch(), Claim: out.Claim}, func(kmsg.Response) {})
 	}
 	if len(out.Commit) > 0 {
 		req := &wire.AlterRemoteLog{

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/storeclaim"
 )
 
 // AlterRemoteLog
@@ -18,6 +19,8 @@ import (
 //     follows the current version and lowers neither the start nor the end offset. Other changes are ignored, and so
 //     are those beyond the limits of one request.
 //   - A change adds objects only if the sender's store is the one that has the cluster's other objects.
+//   - After an unclean election, a change may lower the end offset; see metadata.RemoteLog.PrecedesUncleanElection.
+//   - A change of the claim is committed if it starts from the current lineage (package storeclaim).
 
 func init() { handle((*Controller).alterRemoteLog) }
 
@@ -27,6 +30,9 @@ func (c *Controller) alterRemoteLog(image metadata.Image, req *wire.AlterRemoteL
 	}
 	d := c.newDraft(image)       // collects the records; d.image has them applied
 	store := image.RemoteStore() // the id of the store with the cluster's objects, or 0
+	if claim := req.Claim; claim != nil && claim.From == storeclaim.LineageOf(image).String() {
+		_ = d.add(storeclaim.ParseLineage(claim.To).Record()) // the sender repeats a change that is not committed
+	}
 	for _, change := range req.Changes {
 		if !mayAlterRemoteLog(d.image, req.Node, change) {
 			continue
@@ -73,5 +79,5 @@ func mayAlterRemoteLog(image metadata.Image, sender metadata.NodeID, change wire
 		current = &metadata.RemoteLog{}
 	}
 	follows := next.Version == current.Version+1 && next.Generation == current.Generation
-	return follows && next.Start >= current.Start && next.End() >= current.End()
+	return follows && next.Start >= current.Start && (next.End() >= current.End() || current.PrecedesUncleanElection(p))
 }

@@ -112,6 +112,7 @@ type topicSpec struct {
 	assignments       []partitionAssignment
 	configs           []metadata.Config
 	nullConfigName    string // the name of a config with a null value, if any
+	tags              kmsg.Tags
 }
 
 type partitionAssignment struct {
@@ -129,7 +130,7 @@ type createdTopic struct {
 
 func topicSpecOf(t *kmsg.CreateTopicsRequestTopic) topicSpec {
 	// The request's strings may alias its frame, which the records outlive.
-	spec := topicSpec{name: strings.Clone(t.Topic), partitions: t.NumPartitions, replicationFactor: t.ReplicationFactor}
+	spec := topicSpec{name: strings.Clone(t.Topic), partitions: t.NumPartitions, replicationFactor: t.ReplicationFactor, tags: t.UnknownTags}
 	for _, a := range t.ReplicaAssignment {
 		spec.assignments = append(spec.assignments, partitionAssignment{a.Partition, toNodeIDs(a.Replicas)})
 	}
@@ -172,6 +173,9 @@ func (d *draft) createTopic(spec topicSpec, rng *rand.Rand) (createdTopic, error
 	records = append(records, &metadata.AddTopic{ID: t.ID, Name: t.Name, Configs: configs})
 	for i, replicas := range partitions {
 		records = append(records, d.newPartition(t, int32(i), replicas))
+	}
+	if records, err = d.withRemoteTopic(records, t, &spec.tags); err != nil {
+		return createdTopic{}, err
 	}
 	if err := d.addWithQuota(len(partitions), records...); err != nil {
 		return createdTopic{}, err

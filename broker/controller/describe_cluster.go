@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/storeclaim"
 )
 
 // The endpoint types of KIP-919.
@@ -33,6 +34,10 @@ func (v *View) DescribeCluster(req *kmsg.DescribeClusterRequest) *kmsg.DescribeC
 		return resp
 	}
 	resp.ClusterID, resp.EndpointType = v.ClusterID, servedType
+	if _, ok := wire.GetTag(&req.UnknownTags, wire.TagStoreClaims); ok && v.Image.FeatureLevel() >= metadata.LevelSafeguards {
+		wire.SetTagBytes(&resp.UnknownTags, wire.TagStoreClaims, []byte(storeclaim.LineageOf(v.Image).String()))
+		wire.SetTag(&resp.UnknownTags, wire.TagStoreID, int64(v.Image.RemoteStore()))
+	}
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = clusterOperations
 	}

@@ -73,7 +73,8 @@ func (c *Controller) Heartbeat(image metadata.Image, req *kmsg.BrokerHeartbeatRe
 }
 
 // updateBrokerState makes the first of these changes that a heartbeat calls for: of the disk-full flag, to
-// unfenced, a step of a controlled shutdown, or to fenced. It reports the result in resp.
+// unfenced, a step of a controlled shutdown, to fenced, or of its use of the object store. It reports the result
+// in resp.
 func (s *sequence) updateBrokerState(image metadata.Image, b *metadata.Broker, req *kmsg.BrokerHeartbeatRequest, resp *kmsg.BrokerHeartbeatResponse) {
 	switch {
 	case reportsDiskFull(image, req) != b.DiskFull && !req.WantShutdown && !req.WantFence:
@@ -95,6 +96,8 @@ func (s *sequence) updateBrokerState(image metadata.Image, b *metadata.Broker, r
 		s.fence(b.Node)
 		resp.IsFenced = true
 		resp.ShouldShutdown = req.WantShutdown
+	default:
+		s.updateNoStore(b.Node, reportsNoStore(req))
 	}
 }
 

@@ -202,6 +202,13 @@ func (d *draft) electLeader(p, to *metadata.Partition, mode electionMode, leavin
 		return slices.Contains(to.ELR, n) && !d.awaitsLogComparison(to, n)
 	}
 	hasSpace := func(n metadata.NodeID) bool { return electable(n) && !replicaDiskFull(d.image, p, n) }
+	// A replica without the object store counts like one without space, unless no other is better.
+	if slices.ContainsFunc(to.Replicas, func(n metadata.NodeID) bool { return replicaLacksStore(d.image, p, n) }) {
+		able := slices.DeleteFunc(slices.Clone(targetReplicas(to)), func(n metadata.NodeID) bool { return !hasSpace(n) || hasNoStore(d.image, n) })
+		if len(able) > 0 {
+			hasSpace = func(n metadata.NodeID) bool { return slices.Contains(able, n) }
+		}
+	}
 	healthy := func(n metadata.NodeID) bool { return hasSpace(n) && n != d.image.Demoted() }
 
 	// Take the first match, from the best choice to the worst. The target replicas are those that remain

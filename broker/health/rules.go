@@ -31,6 +31,8 @@ const (
 	ReplicaDiverged    Kind = "replica-diverged"
 	RemoteLogFailing   Kind = "remote-log-failing"
 	ObjectStoreFailing Kind = "object-store-failing"
+	StoreShared        Kind = "store-shared"
+	ObjectsKept        Kind = "objects-kept"
 	VoterSilent        Kind = "voter-silent"
 	NodeFenced         Kind = "node-fenced"
 	UnderReplicated    Kind = "under-replicated"
@@ -94,6 +96,8 @@ func DefaultRules() []Rule {
 		{Kind: UnderReplicated, ForMs: 5 * minute, Doc: "a replica is not in sync"},
 		{Kind: UncleanElection, Severity: Critical, Notice: true, Doc: "a replica that was not in sync became leader in the last 10 minutes"},
 		{Kind: CorruptionRepaired, Notice: true, Doc: "a node found corruption in the last 10 minutes, and has none left"},
+		{Kind: StoreShared, Notice: true, Doc: "another copy of the cluster has used the object store, so no object is deleted"},
+		{Kind: ObjectsKept, Notice: true, Doc: "the object store has records of another history of the cluster"},
 		{Kind: DiskLow, Notice: true, ForMs: minute, Threshold: 15, Unit: "percent", Doc: "free disk space is below the threshold"},
 		{Kind: DiskSlow, Notice: true, Threshold: 800, Unit: "percent of expected", Doc: "a disk is many times slower than usual"},
 		{Kind: ConsumerLag, Notice: true, ForMs: 5 * minute, Threshold: 100_000, Unit: "records", Doc: "a group's lag in a partition is above the threshold"},

@@ -181,6 +181,7 @@ type Member struct {
 	dirReportPending   bool
 	degraded           bool
 	diskFull           bool
+	noStore            bool
 	// diskStalled suspends the heartbeats while the disk completes no writes; see DiskStalled.
 	diskStalled bool
 
@@ -274,6 +275,9 @@ func (m *Member) SetLogsRetained() { m.logsRetained = true }
 
 // SetDegraded sets whether heartbeats report that the node predicts its own failure.
 func (m *Member) SetDegraded(degraded bool) { m.degraded = degraded }
+
+// SetNoStore sets whether heartbeats report that the node cannot use the object store of the tiered topics.
+func (m *Member) SetNoStore(noStore bool) { m.noStore = noStore }
 
 // singleNode reports whether this node is the only voter and the only broker.
 func (m *Member) singleNode() bool { return m.soleVoter && m.brokerCount <= 1 }
@@ -529,6 +533,9 @@ func (m *Member) sendHeartbeat(now clock.Instant, out *Out) {
 	}
 	if m.dirReportPending {
 		wire.SetTagBytes(&req.UnknownTags, dirreport.Tag, m.dirReport)
+	}
+	if m.noStore {
+		wire.SetTag(&req.UnknownTags, wire.TagNoStore, 1)
 	}
 	if m.degraded {
 		wire.SetTag(&req.UnknownTags, wire.TagDegraded, 1)

@@ -23,7 +23,8 @@ const MaxRemoteObjects = 1024
 // A data object (Level 0) holds record batches. A manifest (a higher Level) lists older objects, which keeps this record
 // small. Each covers the offsets [Base, Next).
 //
-// Start and End never decrease, except that disabling tiering drops the objects.
+// Start and End never decrease, except that disabling tiering drops the objects, and that the leader of an unclean
+// election drops those that contradict its committed records.
 type RemoteLog struct {
 	Topic TopicID
 	Index int32
@@ -50,6 +51,12 @@ func (r *RemoteLog) End() record.Offset {
 
 // Last returns the newest object, which must exist.
 func (r *RemoteLog) Last() remotelog.Object { return r.Objects[len(r.Objects)-1] }
+
+// PrecedesUncleanElection reports whether the log has objects, and the last may be older than p's latest unclean
+// election.
+func (r *RemoteLog) PrecedesUncleanElection(p *Partition) bool {
+	return len(r.Objects) > 0 && p.UncleanEpoch > 0 && (p.UncleanEpoch == p.LeaderEpoch || r.Last().Epoch < p.UncleanEpoch)
+}
 
 // SizeBytes returns the size of the record batches in the objects. For a manifest that has partly expired, it is an
 // estimate from the offsets.

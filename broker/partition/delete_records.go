@@ -15,6 +15,8 @@ package partition
 //   - There are two timeouts, both counted from the request's arrival. While the leader is writing the new start to its
 //     own disk, only maxDeletionWait applies. At other times, as while it waits for followers, the request's timeout
 //     applies too. Either gives REQUEST_TIMED_OUT, and the deletion may still happen.
+//   - A wire.SkipLostRequest deletes nothing that can be read. It gets OFFSET_NOT_AVAILABLE until a repetition finds
+//     it done, and OFFSET_OUT_OF_RANGE if its range has no lost records.
 //   - Batches are sent whole, so a fetch may return records below the log start offset, as in Kafka.
 
 import (
@@ -25,6 +27,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/tier"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/session"
@@ -96,6 +99,11 @@ func (dm *deletionManager) handle(c wire.Caller, body *kmsg.DeleteRecordsRequest
 			requested := &body.Topics[i].Partitions[j]
 			respPartition := kmsg.NewDeleteRecordsResponseTopicPartition()
 			respPartition.Partition, respPartition.LowWatermark = requested.Partition, -1
+			if from, to, ok := wire.SkippedRange(requested); ok {
+				respPartition.ErrorCode = wire.Code(dm.table.skipLost(respTopic.Topic, requested.Partition, tier.Range{From: from, To: to}))
+				respTopic.Partitions = append(respTopic.Partitions, respPartition)
+				continue
+			}
 			p, offset, err := dm.validate(respTopic.Topic, requested, arrived)
 			if err == nil && seen[p] {
 				err = errDuplicatePartition

@@ -105,6 +105,10 @@ func (f *follower) handleResponse(from metadata.NodeID, epoch record.LeaderEpoch
 		positionChanged = f.discardCorrupt(p, resp, out)
 	// The leader lacks committed records that this log has. retainCommitted has kept them and paused fetching.
 	case f.retainCommitted(p, resp, at, out):
+	// The log may be discarded next, so the store must have its records. A member of the ISR cannot wait for that.
+	case (errors.Is(resp.Err, storage.ErrOutOfRange) || resp.Err == nil && resp.Diverging.Epoch != record.NoEpoch) &&
+		p.outsideISRAndELR && f.table.rescues(p, resp.LogStart):
+		f.backOff(p, at)
 	// The leader has already deleted the records that this log needs next.
 	case errors.Is(resp.Err, storage.ErrOutOfRange) && resp.LogStart > p.replica.LogEnd():
 		f.resetToLeaderStart(p, resp, out)

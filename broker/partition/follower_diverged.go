@@ -47,6 +47,9 @@ func (f *follower) retainCommitted(p *Partition, resp *wire.FetchedPartition, at
 		// The range begins where the logs differ, but excludes records that either replica has deleted.
 		commonEnd := r.CommonEnd(replica.Divergence{Epoch: resp.Diverging.Epoch, End: resp.Diverging.End})
 		from := max(commonEnd, resp.LogStart, r.LogStart())
+		if p.contradictsRemoteLog() { // the leader has not deleted these offsets, but has uploaded other records
+			from = max(commonEnd, p.remoteLog().Start, r.LogStart())
+		}
 		if from >= r.HighWatermark() {
 			return false
 		}

@@ -59,7 +59,9 @@ func (dm *deletionManager) deleteBelow(p *Partition, start record.Offset, out *O
 // followLeaderStart makes a follower adopt its leader's log start offset. It goes no further than the follower's
 // own high watermark, so that the log start offset never exceeds that.
 func (dm *deletionManager) followLeaderStart(p *Partition, out *Out) {
-	if r := &p.replica; r.Following() {
+	if r := &p.replica; r.Following() && dm.table.rescues(p, p.leaderLogStart) {
+		dm.advanceStart(p, min(p.leaderLogStart, r.HighWatermark(), p.remoteLog().Start), out)
+	} else if r.Following() {
 		dm.advanceStart(p, min(p.leaderLogStart, r.HighWatermark()), out)
 	}
 }

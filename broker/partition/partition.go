@@ -78,6 +78,9 @@ type rareState struct {
 	remote               *metadata.RemoteLog // the list of uploaded objects, or nil
 	startedIn            *record.LeaderEpoch // the epoch whose leader told this follower where to start its log, or nil
 	producerReadFailures int                 // failed reads of producer state from the object store; see leaderResets
+	hold                 leaderHold          // see leaderResets
+	rescuedIn            *record.LeaderEpoch // the last epoch in which the replica has considered a tier.Manager.Rescue, or nil
+	rescuing             bool                // that rescue is running
 	tierCheckBytes       int64               // appendedBytes at which the tier manager next checks the partition
 
 	queuedMove *move // the move to another data directory that waits in mover.queue, or nil

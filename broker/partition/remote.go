@@ -10,12 +10,14 @@ package partition
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/tier"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/session"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -42,6 +44,16 @@ func (t *Table) FlushTier(at Moment, out *Out) tier.Out {
 		if p := t.partition(id); p != nil {
 			t.fetches.notifyAll(p, at, out)
 			t.remoteLookups.resume(p, at, out)
+			t.leaderResets.resume(p, at, out)
+		}
+	}
+	for _, id := range tierOut.Released {
+		t.leaderResets.release(t.partition(id), at, out)
+	}
+	for _, id := range tierOut.Rescued {
+		if p := t.partition(id); p != nil {
+			p.ensureRare().rescuing = false
+			t.deletions.followLeaderStart(p, out)
 			t.leaderResets.resume(p, at, out)
 		}
 	}
@@ -95,23 +107,48 @@ func (p *Partition) logStart() record.Offset {
 func (p *Partition) localView() storage.View { return p.view.From(min(p.logStart(), p.view.End())) }
 
 // localLog is the table's tier.LocalLogFunc. It describes a log to the manager, and reports false unless this broker
-// is serving it as the leader in the given epoch.
+// is its leader in the given epoch, and is serving or held.
 func (t *Table) localLog(id storage.LogID, epoch record.LeaderEpoch, now clock.Instant) (tier.LocalLog, bool) {
 	p := t.partition(id)
-	if p == nil || p.offlineErr != nil || !p.replica.IsActiveLeader() || p.replica.Epoch() != epoch || t.maintenance.stopped {
+	if p == nil || p.offlineErr != nil || p.replica.Epoch() != epoch || t.maintenance.stopped {
 		return tier.LocalLog{}, false
 	}
+	local := t.replicaLog(p)
+	if !p.replica.IsActiveLeader() {
+		local.Held = slices.Contains(t.leaderResets.waiting, p) && p.rare.hold.held
+		local.Chosen = local.Held && p.rare.hold.chosen
+		return local, local.Held
+	}
+	local.FollowerStart = p.maxFollowerStart()
+	local.Settled = p.replica.HighWatermarkCurrent()
+	local.SpaceLow = t.spaceOf(p).Low() || t.partialRetention.hasFullFollower(p)
+	local.MetadataRecent = t.MetadataRecent(now)
+	return local, true
+}
+
+// rescues reports whether a replica must keep its records below start, because they may be missing in the store. Only
+// the first call in a leader epoch has the store checked.
+func (t *Table) rescues(p *Partition, start record.Offset) bool {
+	if !p.hasObjects() {
+		return false
+	}
+	if rare, epoch := p.rare, p.replica.Epoch(); !rare.rescuing && (rare.rescuedIn == nil || *rare.rescuedIn != epoch) {
+		rare.rescuedIn = new(epoch)
+		local := t.replicaLog(p)
+		rare.rescuing = start > max(local.Start, rare.remote.Start) && t.tier.Rescue(rare.remote, epoch, local)
+	}
+	return p.rare.rescuing
+}
+
+// replicaLog describes the records of any replica.
+func (t *Table) replicaLog(p *Partition) tier.LocalLog {
 	return tier.LocalLog{
-		Log:            p.cleanupLog(),
-		View:           p.view,
-		Start:          max(p.replica.LogStart(), t.deletions.startJobs[p].to), // counts the deletions in flight
-		FollowerStart:  p.maxFollowerStart(),
-		Aborted:        p.producers.Aborted(),
-		Producers:      p.producers.SnapshotBelow,
-		Settled:        p.replica.HighWatermarkCurrent(),
-		SpaceLow:       t.spaceOf(p).Low() || t.partialRetention.hasFullFollower(p),
-		MetadataRecent: t.MetadataRecent(now),
-	}, true
+		Log:       p.cleanupLog(),
+		View:      p.view,
+		Start:     max(p.replica.LogStart(), t.deletions.startJobs[p].to), // counts the deletions in flight
+		Aborted:   p.producers.Aborted(),
+		Producers: p.producers.SnapshotBelow,
+	}
 }
 
 // maxFollowerStart returns the greatest local start offset that a follower has reported, in sync or not.
@@ -141,6 +178,21 @@ func (t *Table) checkFollowerStart(p *Partition, start record.Offset) {
 	if p.isTiered() && start > 0 && (p.remoteLog() == nil || start > p.remoteLog().End()) {
 		t.tier.Check(p.logID())
 	}
+}
+
+// skipLost handles a partition of a wire.SkipLostRequest.
+func (t *Table) skipLost(topic string, index int32, skip tier.Range) error {
+	p, err := t.find(topic, index)
+	if err == nil {
+		err = p.replica.CheckLeader(record.NoEpoch)
+	}
+	if err == nil {
+		err = t.tier.SkipLost(p.logID(), skip)
+	}
+	if errors.Is(err, tier.ErrPending) {
+		return wire.ErrOffsetNotAvailable
+	}
+	return err
 }
 
 // readRemote reads for a consumer whose offset is below the local log, from the chunk that holds it.

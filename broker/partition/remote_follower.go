@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/session"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/remotelog"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -51,6 +52,16 @@ func (p *Partition) endsWithRemoteLog(e *session.Entry) bool {
 	}
 	last := p.remoteLog().Last()
 	return e.Offset == last.Next && e.LastFetchedEpoch == last.LastEpoch
+}
+
+// contradictsRemoteLog reports whether the metadata shows that the store has another record at the offset of the
+// replica's last committed one.
+func (p *Partition) contradictsRemoteLog() bool {
+	remote, last := p.remoteLog(), p.replica.HighWatermark()-1
+	if remote == nil || last < max(remote.Start, p.replica.LogStart()) || last >= remote.End() {
+		return false
+	}
+	return remote.Objects[remotelog.Find(remote.Objects, last)].ExcludesEpoch(p.replica.EpochOf(last))
 }
 
 // startAt runs on the follower. It restarts an empty log at the starting point that the leader has sent.

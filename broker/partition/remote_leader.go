@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/tier"
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -17,6 +18,9 @@ import (
 // below the remote log or differ from it. The leader then resets its log: it discards it and continues at the end of
 // the remote one. It serves nothing while it waits for the producer state, which it reads from the last object.
 //
+// Before that, a leader may be held while the tier.Manager changes the remote log to fit its disk or the store. It
+// waits in the same way, and needs no reset if its log continues the result.
+//
 // check begins a reset, and resume submits its job.Reset once that state is loaded. The job's result goes to
 // follower.truncationDone, like that of any other reset.
 type leaderResets struct {
@@ -24,6 +28,13 @@ type leaderResets struct {
 	// waiting has the partitions that count as truncating, but whose job.Reset is not submitted yet.
 	waiting []*Partition
 	retryAt clock.Instant // after a failure, no reset is submitted before this time
+}
+
+// leaderHold is the decision whether to hold the leader of an epoch. The last two fields are those of tier.LocalLog.
+type leaderHold struct {
+	epoch        record.LeaderEpoch
+	decided      bool
+	held, chosen bool
 }
 
 // maxProducerReadFailures is how often the last object may be found corrupt before a reset does without it.
@@ -47,7 +58,8 @@ func (p *Partition) continuesRemoteLog() bool {
 // check begins or cancels the reset of a partition. It must follow everything that lets a replica serve as the leader,
 // and precede Table.applyReplicaOutput.
 func (lr *leaderResets) check(p *Partition, replicaOut *replica.Out, at Moment, out *Out) {
-	needed := p.replica.Leading() && p.offlineErr == nil && !p.continuesRemoteLog() && lr.leadsInImage(p)
+	leads := p.replica.Leading() && p.offlineErr == nil && (p.isTiered() || p.remoteLog() != nil) && lr.leadsInImage(p)
+	needed := leads && (lr.holds(p) || !p.continuesRemoteLog())
 	switch waiting := slices.Contains(lr.waiting, p); {
 	case waiting && !needed:
 		// Cancel the reset. To the replica, that is a truncation that has failed and left the log unchanged.
@@ -57,20 +69,40 @@ func (lr *leaderResets) check(p *Partition, replicaOut *replica.Out, at Moment, 
 		// The replica has ignored any advance of the log start offset while it was truncating.
 		p.replica.LogStartAdvanced(p.view.Start(), epochsOf(p.view))
 	case needed && !p.truncating:
-		assert.Reached("partition: leader does not continue the remote log")
-		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "the new leader lacks uploaded records; discarding its log to continue after them",
-			Attrs: append(p.attrs(), slog.Int64("offset", int64(p.remoteLog().End())), slog.Int64("log_end", int64(p.replica.LogEnd())))})
 		p.ensureRare().producerReadFailures = 0 // ensureRare allocates the partition's rarely used state
 		p.replica.ResetLeader()
 		p.truncating = true
 		lr.waiting = append(lr.waiting, p)
+		lr.table.tier.Check(p.logID())
 		lr.resume(p, at, out)
 	}
 }
 
+// holds reports whether the leader of p is held. The first call in a leader epoch decides that.
+func (lr *leaderResets) holds(p *Partition) bool {
+	t, hold := lr.table, &p.ensureRare().hold
+	if !hold.decided || hold.epoch != p.replica.Epoch() {
+		state, _ := t.image.Partition(p.topic.ID, p.index)
+		// Unless the topic allows unclean elections, only an operator holds one.
+		chosen := !p.continuesRemoteLog() && !p.topic.Config.UncleanLeaderAllowed && p.remoteLog().PrecedesUncleanElection(state)
+		// After a rollback all nodes have restarted, so the first leader is alone in the ISR.
+		mayAdopt := len(state.ISR) == 1 && t.image.FeatureLevel() >= metadata.LevelSafeguards && t.tier.MayBeRolledBack()
+		*hold = leaderHold{epoch: p.replica.Epoch(), decided: true, held: p.isTiered() && (chosen || mayAdopt), chosen: chosen}
+	}
+	return hold.held
+}
+
+// release ends the hold of a leader.
+func (lr *leaderResets) release(p *Partition, at Moment, out *Out) {
+	p.ensureRare().hold.held = false
+	lr.recheck(p, at, out)
+	lr.resume(p, at, out)
+	lr.table.tier.Check(p.logID())
+}
+
 // recheck is check for a caller that has no replica output of its own.
 func (lr *leaderResets) recheck(p *Partition, at Moment, out *Out) {
-	if p.remoteLog() == nil {
+	if p.remoteLog() == nil && !p.isTiered() {
 		return
 	}
 	before := p.observeState()
@@ -87,12 +119,13 @@ func (lr *leaderResets) leadsInImage(p *Partition) bool {
 
 // resume submits the reset of a partition that waits, if the producer state is at hand.
 func (lr *leaderResets) resume(p *Partition, at Moment, out *Out) {
-	if !slices.Contains(lr.waiting, p) || at.Now < lr.retryAt {
+	if !slices.Contains(lr.waiting, p) || at.Now < lr.retryAt || p.rare.hold.held || lr.table.rescues(p, p.replica.LogEnd()) {
 		return
 	}
 	var producers []byte
 	var err error
-	if p.hasObjects() {
+	// After a rollback, new producers may get the ids in that state, and would have their batches taken for duplicates.
+	if p.hasObjects() && !lr.table.tier.RolledBack() {
 		producers, err = lr.table.tier.Reader.Producers(p.remoteLog(), at.Now)
 	}
 	if errors.Is(err, tier.ErrPending) {
@@ -107,6 +140,9 @@ func (lr *leaderResets) resume(p *Partition, at Moment, out *Out) {
 		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "continuing without the producer state of the uploaded records; retried batches may be duplicated",
 			Attrs: append(p.attrs(), slog.String("err", err.Error()))})
 	}
+	assert.Reached("partition: leader does not continue the remote log")
+	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "the new leader lacks uploaded records; discarding its log to continue after them",
+		Attrs: append(p.attrs(), slog.Int64("offset", int64(p.remoteLog().End())), slog.Int64("log_end", int64(p.replica.LogEnd())))})
 	lr.remove(p)
 	lr.table.follower.submitReset(p, p.remoteLog().End(), producers, out)
 }

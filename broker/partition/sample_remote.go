@@ -1,6 +1,8 @@
 package partition
 
 import (
+	"errors"
+
 	"github.com/pawlbroker/pawl/broker/internal/tier"
 	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -32,7 +34,11 @@ func (t *Table) sampleRemote(p *Partition) *telemetry.RemoteLog {
 		s.UploadLagBytes = lagBytes
 		if err := t.tier.Problem(p.logID()); err != nil {
 			s.Error = err.Error()
+			if lost, ok := errors.AsType[*tier.LostError](err); ok {
+				s.LostFrom, s.LostTo = int64(lost.From), int64(lost.To)
+			}
 		}
+		s.Kept = telemetry.KeptObjects(t.tier.Kept(p.logID()))
 	}
 	return s
 }
@@ -43,6 +49,7 @@ func (t *Table) summarizeRemote(p *Partition, sum *telemetry.Tiering) {
 		remote := t.sampleRemote(p)
 		sum.SizeBytes += remote.SizeBytes
 		sum.UploadLagBytes += remote.UploadLagBytes
+		sum.KeptObjects += remote.Kept.Objects
 		if remote.Error != "" {
 			sum.FailingLogs++
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/controller"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/storeclaim"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -62,6 +63,10 @@ func (d *Directory) recoveredImage(generation uint32) (metadata.Image, error) {
 	records := []metadata.Record{
 		&metadata.BrokerEpochs{Next: metadata.BrokerEpoch(advanceCounter(int64(image.NextBrokerEpoch()), generation, brokerEpochScale))},
 		&metadata.ProducerIDs{Next: record.ProducerID(advanceCounter(int64(image.NextProducerID()), generation, producerIDScale))},
+	}
+	// The lost voters may have committed more objects. Without its claims the cluster finds that it was rolled back.
+	if len(storeclaim.LineageOf(image).Runs) > 0 {
+		records = append(records, storeclaim.Lineage{}.Record())
 	}
 	for t := range image.Topics() {
 		for p := range image.Partitions(t.ID) {

@@ -23,6 +23,18 @@ type Tiering struct {
 	// Reads that the cache has served, and chunks that were loaded into it.
 	CacheHits, CacheLoads int64
 	CorruptReads          int64 // found an object missing, truncated or changed
+
+	KeptObjects int // the sum of RemoteLog.Kept
+	// The active controller sets these. ForeignClaim is the key of the claim of another copy of the cluster, or empty.
+	// Unknown has the objects of partitions that the metadata has never had.
+	ForeignClaim string
+	Unknown      KeptObjects
+}
+
+// KeptObjects counts objects that the metadata does not explain.
+type KeptObjects struct {
+	Objects int
+	First   string // a key
 }
 
 // ObjectTasks counts the tasks of one queue of the object store.
@@ -48,4 +60,8 @@ type RemoteLog struct {
 	UploadLagBytes int64
 	// Error is why an object cannot be written or read although the store works, or empty.
 	Error string
+	// LostFrom and LostTo are the first range of offsets that cannot be read, if that is the Error.
+	LostFrom, LostTo int64
+	// Kept has the objects whose records are not in the partition.
+	Kept KeptObjects
 }

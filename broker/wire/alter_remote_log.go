@@ -21,7 +21,12 @@ type AlterRemoteLog struct {
 	BrokerEpoch metadata.BrokerEpoch
 	Store       objstore.StoreID // where the sender has written the new objects
 	Changes     []RemoteLogChange
+	// Claim, if it is not nil, needs the feature level metadata.LevelSafeguards.
+	Claim *ClaimChange
 }
+
+// ClaimChange replaces the text by which the metadata identifies the cluster's claims to its object store.
+type ClaimChange struct{ From, To string }
 
 // RemoteLogChange is one partition of an AlterRemoteLog.
 type RemoteLogChange struct {
@@ -54,6 +59,9 @@ func (a *AlterRemoteLog) AppendTo(b []byte) []byte {
 		b = kbin.AppendInt32(b, int32(c.LeaderEpoch))
 		b = kbin.AppendBytes(b, metadata.Encode([]metadata.Record{c.Log}))
 	}
+	if a.Claim != nil {
+		b = kbin.AppendCompactString(kbin.AppendCompactString(b, a.Claim.From), a.Claim.To)
+	}
 	return b
 }
 
@@ -81,6 +89,9 @@ func (a *AlterRemoteLog) ReadFrom(src []byte) error {
 		if c.Log == nil {
 			return fmt.Errorf("change %d is not a remote log", i)
 		}
+	}
+	if len(r.Src) > 0 {
+		a.Claim = &ClaimChange{From: r.CompactString(), To: r.CompactString()}
 	}
 	return r.Complete()
 }

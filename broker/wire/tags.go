@@ -52,6 +52,19 @@ const (
 	// TagReplica of an unclean ElectLeaders request is the replica to elect.
 	TagReplica = FirstTag + 71
 
+	// TagNoStore of a heartbeat is 1 while the cluster has tiered topics, and the broker cannot use their object store.
+	TagNoStore = FirstTag + 90
+	// TagStoreClaims of a DescribeCluster request asks for the same tag in the response, which identifies the cluster's
+	// claims to its object store.
+	TagStoreClaims = FirstTag + 91
+	// TagRemoteTopic of a topic in a CreateTopics request has the id and the uploaded records that the topic takes over.
+	TagRemoteTopic = FirstTag + 92
+	// TagStoreID accompanies TagRemoteTopic, and TagStoreClaims in a response. It identifies the store with the objects.
+	TagStoreID = FirstTag + 95
+	// The range of a SkipLostRequest.
+	tagSkipFrom = FirstTag + 93
+	tagSkipTo   = FirstTag + 94
+
 	// TagClientID of a CreateTopics that auto-creates topics is the client id that quotas charge.
 	TagClientID = FirstTag + 40
 

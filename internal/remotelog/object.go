@@ -108,6 +108,11 @@ func DecodeList(b []byte) ([]Object, error) {
 	return objects, nil
 }
 
+// ExcludesEpoch reports whether the descriptor rules out that any of the object's batches has a leader epoch.
+func (o Object) ExcludesEpoch(epoch record.LeaderEpoch) bool {
+	return epoch != record.NoEpoch && (epoch < o.FirstEpoch || o.LastEpoch != record.NoEpoch && epoch > o.LastEpoch)
+}
+
 func (id ID) valid() bool {
 	return 0 <= id.Base && id.Base < id.Next && id.Generation >= 0 && id.Epoch >= 0 && id.Level <= maxLevel
 }

@@ -14,7 +14,6 @@ package tier
 // the offsets for which it finds no object are treated as lost.
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -118,33 +117,10 @@ func (t *adoptTask) usableChain(s objstore.Store, candidates []remotelog.ID) ([]
 	}
 }
 
-// longestChain considers the chains that start at from, or else nearest after it, and picks the one that reaches
-// furthest. It returns at most its first maxAdopted objects. There may be several chains, because failed uploads leave
-// objects that nothing continues.
+// longestChain returns at most the first maxAdopted objects of remotelog.LongestChain.
 func longestChain(ids []remotelog.ID, from record.Offset) []remotelog.ID {
-	// Visit the objects by descending base offset, so that the best chain from the end of each is already known.
-	ids = slices.Clone(ids)
-	slices.SortStableFunc(ids, func(a, b remotelog.ID) int {
-		return cmp.Or(cmp.Compare(b.Base, a.Base), cmp.Compare(b.Epoch, a.Epoch), cmp.Compare(a.Nonce, b.Nonce))
-	})
-	type link struct {
-		id    remotelog.ID
-		reach record.Offset // the end of the best chain that begins with id
-	}
-	best := map[record.Offset]link{} // by the offset from which the object continues
-	start := record.Offset(math.MaxInt64)
-	for _, id := range ids {
-		start = max(id.Base, from)
-		if reach := max(id.Next, best[id.Next].reach); reach > best[start].reach {
-			best[start] = link{id, reach}
-		}
-	}
-	// start is now the lowest offset from which any object continues.
-	var chain []remotelog.ID
-	for l, ok := best[start]; ok && len(chain) < maxAdopted; l, ok = best[l.id.Next] {
-		chain = append(chain, l.id)
-	}
-	return chain
+	chain := remotelog.LongestChain(ids, from)
+	return chain[:min(len(chain), maxAdopted)]
 }
 
 // describe reads the descriptors of objects from their headers, or returns the first object that cannot be adopted.

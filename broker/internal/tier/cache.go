@@ -51,6 +51,7 @@ const (
 
 type entry struct {
 	key   cacheKey
+	nonce uint64 // of its object
 	task  *loadTask
 	bytes int64
 	state entryState

@@ -9,6 +9,7 @@ import (
 
 // settings are the broker settings of tiered storage. Package metadata documents them under the names in settingsOf.
 type settings struct {
+	broker   metadata.BrokerConfig
 	hasStore bool
 
 	taskInterval, sweepInterval time.Duration
@@ -32,6 +33,7 @@ func settingsOf(b metadata.BrokerConfig) settings {
 	const maxMillis = 1 << 40 // about 35 years, which cannot overflow a Duration
 	duration := func(name string) time.Duration { return time.Duration(min(b.Int(name), maxMillis)) * time.Millisecond }
 	return settings{
+		broker:   b,
 		hasStore: b.RemoteStorageEnabled(),
 
 		taskInterval:          max(duration("remote.log.manager.task.interval.ms"), minTaskInterval),

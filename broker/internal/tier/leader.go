@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"slices"
@@ -28,8 +29,8 @@ const retryDelay = time.Second
 //  2. It is in uploaded or manifest, and is proposed to the controller. It stays there while a proposal may still commit.
 //  3. The metadata has it, so it is part of remote.
 //
-// An object that expires or is never committed is garbage. It is removed by a sweep, which lists the keys under a
-// prefix and deletes those that the metadata does not need. Every object belongs to a generation, which counts how
+// A sweep removes the objects that expire, and an audit those that were never committed.
+// Every object belongs to a generation, which counts how
 // often tiering was disabled for the partition. Only the objects of the current generation are valid.
 type leader struct {
 	m     *Manager
@@ -57,10 +58,14 @@ type leader struct {
 	// corruption is the last failure to read one of the objects.
 	corruption corruption
 
+	reconciliation reconciliation
+	audit          audit
+	repair         repair
+	presence       presence
+
 	uploadAt       clock.Instant // no task is started earlier
 	activeUploadAt clock.Instant // the active segment is not uploaded earlier
 	proposeAt      clock.Instant // proposal is not sent again earlier
-	sweepAt        clock.Instant // when all its objects are next checked for garbage; 0 until the first advance
 	wakeAt         clock.Instant // the earliest entry in Manager.timers
 
 	isDue        bool // it is in Manager.due
@@ -70,7 +75,7 @@ type leader struct {
 }
 
 func newLeader(m *Manager, id storage.LogID, epoch record.LeaderEpoch) *leader {
-	return &leader{m: m, id: id, epoch: epoch, wakeAt: clock.Never}
+	return &leader{m: m, id: id, epoch: epoch, wakeAt: clock.Never, repair: repair{at: clock.Never}}
 }
 
 func (l *leader) partition() remotelog.Partition { return remotelog.Partition(l.id) }
@@ -91,7 +96,7 @@ func (l *leader) wake(at clock.Instant) {
 	}
 }
 
-// resign ends the leader epoch. The next leader's sweep finds the objects that have not been committed. A deleted
+// resign ends the leader epoch. The next leader's audit finds the objects that have not been committed. A deleted
 // topic has no next leader, and the controller's sweep of it may have ended already, so this node sweeps it.
 func (l *leader) resign() {
 	l.resigned = true
@@ -112,8 +117,13 @@ func (l *leader) setMetadata(tiered bool, remote *metadata.RemoteLog) {
 		return
 	}
 	l.proposal, l.proposeAt = nil, 0
+	if l.repair.proposed || remote.Generation != old.Generation {
+		l.repair.objects, l.repair.proposed = nil, false
+		l.corruption, l.presence.until = corruption{}, 0
+		l.audit.at = min(l.audit.at, l.m.after(1)) // removes what was replaced
+	}
 	if remote.Generation != old.Generation { // all objects of the old generation are garbage
-		l.uploaded, l.manifest = nil, nil
+		l.uploaded, l.manifest, l.repair.lost = nil, nil, nil
 		l.m.sweeper.sweep(l.partition().Prefix())
 		return
 	}
@@ -121,8 +131,8 @@ func (l *leader) setMetadata(tiered bool, remote *metadata.RemoteLog) {
 	l.dropObsolete()
 }
 
-// dropObsolete removes from uploaded and manifest the objects that are committed or never will be, and has the latter
-// deleted. There must be no proposal.
+// dropObsolete removes from uploaded and manifest the objects that are committed or never will be, and has the expired
+// ones deleted. There must be no proposal.
 func (l *leader) dropObsolete() {
 	end := l.remote.End()
 	l.uploaded = slices.DeleteFunc(l.uploaded, func(o remotelog.Object) bool {
@@ -142,13 +152,6 @@ func (l *leader) dropObsolete() {
 	}
 }
 
-// owns reports whether this leader is writing an object, or may yet commit it.
-func (l *leader) owns(id remotelog.ID) bool {
-	running := id.Nonce == l.uploading || id.Nonce == l.writingManifest
-	isManifest := l.manifest != nil && l.manifest.ID == id
-	return running || isManifest || slices.ContainsFunc(l.uploaded, func(o remotelog.Object) bool { return o.ID == id })
-}
-
 // uploadedEnd returns the offset from which the next object continues.
 func (l *leader) uploadedEnd() record.Offset {
 	if n := len(l.uploaded); n > 0 {
@@ -161,22 +164,25 @@ func (l *leader) localLog() (LocalLog, bool) {
 	if l.resigned {
 		return LocalLog{}, false
 	}
-	return l.m.localLog(l.id, l.epoch, l.m.at.Now)
+	local, ok := l.m.localLog(l.id, l.epoch, l.m.at.Now)
+	return local, ok && !local.Held
 }
 
-// advance starts the sweep, the retention and the uploads that are due, proposes any change, and sets the next timer.
+// advance starts the audit, the retention and the uploads that are due, proposes any change, and sets the next timer.
 func (l *leader) advance() {
 	if l.resigned {
 		return
 	}
 	m, now := l.m, l.m.at.Now
-	if l.sweepAt == 0 { // the first sweep finds what earlier leaders have left
-		l.sweepAt = now.Add(min(m.settings.taskInterval, m.settings.sweepInterval))
+	if l.audit.at == 0 { // the first audit finds what earlier leaders have left
+		l.audit.at = now.Add(min(m.settings.taskInterval, m.settings.sweepInterval))
 	}
-	if local, ok := l.localLog(); ok {
-		if now >= l.sweepAt && local.Settled { // the high watermark covers the earlier epochs
-			l.sweepAt = now.Add(m.settings.sweepInterval)
-			m.sweeper.sweep(l.partition().Prefix())
+	if local, ok := l.localLog(); local.Held {
+		l.reconcile(local)
+	} else if ok {
+		if local.Settled { // the high watermark covers the earlier epochs
+			l.startRepair(local)
+			m.audits.offer(l)
 		}
 		// Apply retention only if the topic's configuration is known to be up to date.
 		if l.tiered && local.MetadataRecent {
@@ -189,7 +195,7 @@ func (l *leader) advance() {
 		}
 	}
 	l.propose()
-	for _, at := range [...]clock.Instant{now.Add(m.settings.taskInterval), l.sweepAt, l.uploadAt, l.proposeAt} {
+	for _, at := range [...]clock.Instant{now.Add(m.settings.taskInterval), l.audit.at, l.repair.at, l.uploadAt, l.proposeAt} {
 		l.wake(at)
 	}
 }
@@ -198,23 +204,26 @@ func (l *leader) advance() {
 func (l *leader) propose() {
 	if l.proposal == nil && l.tiered {
 		l.dropObsolete()
-		l.proposal = l.nextVersion()
+		l.proposal, l.repair.proposed = l.nextVersion(), l.repair.objects != nil
 	}
 	if l.proposal != nil && l.m.at.Now >= l.proposeAt {
 		l.m.commits.add(l)
 	}
 }
 
-// nextVersion returns remote with the manifest, the uploaded objects and the wanted start offset, or nil if those
-// change nothing.
+// nextVersion returns remote with the repair, the manifest, the uploaded objects and the wanted start offset, or nil
+// if those change nothing.
 func (l *leader) nextVersion() *metadata.RemoteLog {
-	if l.manifest == nil && len(l.uploaded) == 0 && l.wantedStart <= l.remote.Start {
+	if l.repair.objects == nil && l.manifest == nil && len(l.uploaded) == 0 && l.wantedStart <= l.remote.Start {
 		return nil
 	}
 	next := *l.remote
 	next.Version++
 	next.Start = max(next.Start, l.wantedStart)
 	next.Objects = slices.Concat(l.remote.Objects, l.uploaded)
+	if repaired := l.repair.objects; repaired != nil {
+		next.Objects = slices.Concat(repaired, next.Objects[remotelog.Find(next.Objects, repaired[len(repaired)-1].Next):])
+	}
 	if l.manifest != nil {
 		assert.Reached("tier: manifest proposed")
 		from, to, _ := childrenOf(next.Objects, *l.manifest)
@@ -262,6 +271,6 @@ func (m *Manager) Problem(id storage.LogID) error {
 	case l.err != nil:
 		return l.err
 	default:
-		return l.corruption.current(l.remote)
+		return cmp.Or(l.repair.firstLost(l.remote.Start), l.corruption.current(l.remote))
 	}
 }

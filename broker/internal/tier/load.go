@@ -10,7 +10,7 @@ package tier
 
 import (
 	"fmt"
-	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -106,6 +106,7 @@ func (t *loadTask) done(m *Manager, output objstore.Output, err error) {
 		m.stats.LoadedBytes += t.chunk.Bytes
 		if l != nil && l.corruption.part == t.cacheKey {
 			l.corruption = corruption{}
+			l.repair.lost = slices.DeleteFunc(l.repair.lost, func(e LostError) bool { return e.From >= t.object.Base && e.To <= t.object.Next })
 		}
 		return
 	}
@@ -131,8 +132,8 @@ func (t *loadTask) failed(m *Manager, c *cache, e *entry, err error) {
 		return
 	}
 	if l.corruption.object != t.object.ID {
-		m.log(slog.LevelError, "cannot read an object; restore it in the object store, or delete its records with pawl topic trim", id,
-			slog.Int64("from_offset", int64(t.object.Base)), slog.Int64("to_offset", int64(t.object.Next)), slog.String("err", err.Error()))
+		l.repair.request(m.at.Now)
+		l.touch()
 	}
 	l.corruption = corruption{object: t.object.ID, part: t.cacheKey, err: err}
 }
@@ -165,7 +166,7 @@ func (r *Reader) cacheOf(key cacheKey) *cache {
 }
 
 func newEntry(task *loadTask, now clock.Instant) *entry {
-	return &entry{key: task.cacheKey, task: task, bytes: task.chunk.Bytes + entryOverheadBytes, usedAt: now}
+	return &entry{key: task.cacheKey, nonce: task.object.Nonce, task: task, bytes: task.chunk.Bytes + entryOverheadBytes, usedAt: now}
 }
 
 // load returns the cached result of a task, or queues it and returns ErrPending.
@@ -175,6 +176,10 @@ func (r *Reader) load(task loadTask) (any, error) {
 		return nil, fmt.Errorf("%w: %v", wire.ErrStorage, errNoStore)
 	}
 	e := c.use(task.cacheKey, m.at.Now)
+	if e != nil && e.state == loaded && e.nonce != task.object.Nonce { // the object has been replaced
+		c.remove(e)
+		e = nil
+	}
 	if e != nil && e.state == loaded {
 		return e.value, e.err
 	}

@@ -4,17 +4,20 @@
 // A Manager is a state machine. Its inputs only note what has changed; Flush does the work and returns the output. It
 // has these parts:
 //
-//	leader     one for each tiered partition that the node leads: uploads, manifests and retention
+//	leader     one for each tiered partition that the node leads: uploads, manifests, retention and repairs
 //	committer  proposals of the leaders' changes to the controller, which records them in the metadata
 //	uploader   scheduling of the leaders' uploads, within the node's limits
 //	Reader     cached reads of objects
+//	auditor    scheduling of the leaders' audits, which find missing and unlisted objects
 //	sweeper    deletion of objects that are no longer needed
+//	claimant   detection of the cluster's copies in the store, which stops all deletions there
 //
 // A partition's remote log is the list of its objects in the metadata. A data object holds record batches, and a
 // manifest is an object that lists older ones, which keeps the metadata small.
 package tier
 
 import (
+	"encoding/json"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
@@ -27,6 +30,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -47,6 +51,9 @@ type LocalLog struct {
 	SpaceLow bool
 	// MetadataRecent says that the topic's Config is up to date, so that its retention settings may be applied.
 	MetadataRecent bool
+	// Held says that the leader serves nothing until Out.Released names it. Chosen says that an operator has elected it
+	// although its log does not continue the remote log. See reconcile.go.
+	Held, Chosen bool
 }
 
 // LocalLogFunc returns the local log of a partition if the node serves it as the leader of the given epoch.
@@ -58,6 +65,10 @@ type Out struct {
 	Tasks []Task
 	// Commit, if it is not empty, is for the active controller. CommitDone must follow.
 	Commit []wire.RemoteLogChange
+	// Claim, if it is not nil, is for the active controller too, and needs no response.
+	Claim *wire.ClaimChange
+	// Released has the partitions whose held leaders may serve, and Rescued those for which a Rescue has ended.
+	Released, Rescued []storage.LogID
 	// DeleteLocal has the offsets below which leaders delete their local records.
 	DeleteLocal []LocalStart
 	// Loaded has the partitions in which a read that returned ErrPending should be repeated.
@@ -115,7 +126,14 @@ type Manager struct {
 	timers  clock.Deadlines[*leader] // may have obsolete entries, which only cause an extra advance
 	uploads uploader
 	commits committer
+	audits  auditor
 	sweeper sweeper
+	claims  claimant
+
+	newRescues   []*rescueCheck // for the next Flush
+	rescues      clock.Deadlines[*rescueCheck]
+	reconciledAt clock.Instant // when a reconcileTask last succeeded
+	sawTiered    bool          // the cluster has had a tiered topic since the node started
 
 	stats   Stats
 	out     Out
@@ -129,6 +147,7 @@ func New(localLog LocalLogFunc, rng *rand.Rand) *Manager {
 	m.uploads = uploader{m: m}
 	m.commits = committer{m: m}
 	m.sweeper = sweeper{m: m, queued: map[string]bool{}, fullSweepAt: clock.Never}
+	m.claims = claimant{m: m, listedAt: clock.Never, listAt: clock.Never, renewAt: clock.Never}
 	return m
 }
 
@@ -143,6 +162,9 @@ func (m *Manager) Configure(b metadata.BrokerConfig) {
 // HasStore reports whether the node has an object store.
 func (m *Manager) HasStore() bool { return m.settings.hasStore }
 
+// NeedsStore reports whether the cluster has had a tiered topic since the node started.
+func (m *Manager) NeedsStore() bool { return m.sawTiered }
+
 // FollowersSkipUploaded reports whether an empty follower starts at the end of the remote log.
 func (m *Manager) FollowersSkipUploaded() bool { return m.settings.followersSkipUploaded }
 
@@ -152,6 +174,10 @@ func (m *Manager) ListOffsetsTimeout() time.Duration { return m.settings.listOff
 // Start sets the node's id and the first image. Configure must come first.
 func (m *Manager) Start(self metadata.NodeID, image metadata.Image) {
 	m.self, m.image = self, image
+	for t := range image.Topics() {
+		m.sawTiered = m.sawTiered || t.Tiered()
+	}
+	m.claims.start()
 	for p := range image.PartitionsOf(self) {
 		m.update(storage.LogID{Topic: p.Topic, Partition: p.Index})
 	}
@@ -160,6 +186,8 @@ func (m *Manager) Start(self metadata.NodeID, image metadata.Image) {
 // SetImage applies a change of the metadata. image may be newer than delta.
 func (m *Manager) SetImage(image metadata.Image, delta metadata.Delta) {
 	m.image = image
+	m.sawTiered = m.sawTiered || slices.ContainsFunc(slices.Concat(delta.Created, delta.Configured), (*metadata.Topic).Tiered)
+	m.claims.setImage(delta)
 	for _, t := range slices.Concat(delta.Deleted, delta.Configured) {
 		for i := range t.Partitions {
 			m.update(storage.LogID{Topic: t.ID, Partition: i})
@@ -200,8 +228,21 @@ func (m *Manager) update(id storage.LogID) {
 	}
 }
 
-// SetController says whether this node is the active controller, which removes the objects of deleted topics.
-func (m *Manager) SetController(active bool) { m.sweeper.setController(active) }
+// eachLeader calls f for all leaders, in a fixed order.
+func (m *Manager) eachLeader(f func(*leader)) {
+	for p := range m.image.PartitionsOf(m.self) {
+		if l := m.leaders[storage.LogID{Topic: p.Topic, Partition: p.Index}]; l != nil {
+			f(l)
+		}
+	}
+}
+
+// SetController says whether this node is the active controller, which renews the cluster's claim and removes the
+// objects of deleted topics.
+func (m *Manager) SetController(active bool) {
+	m.sweeper.setController(active)
+	m.claims.setController(active)
+}
 
 // Check has the leader of a partition look for records to upload or delete.
 func (m *Manager) Check(id storage.LogID) {
@@ -233,7 +274,7 @@ func (m *Manager) CommitDone(at component.Moment) {
 
 // NextWake returns when Flush must be called, or clock.Never.
 func (m *Manager) NextWake() clock.Instant {
-	return min(m.timers.Next(), m.uploads.nextWake(), m.Reader.wakeAt, m.sweeper.fullSweepAt)
+	return min(m.timers.Next(), m.uploads.nextWake(), m.Reader.wakeAt, m.sweeper.fullSweepAt, m.claims.nextWake(), m.rescues.Next())
 }
 
 // HasWork reports whether an input needs a Flush.
@@ -256,7 +297,10 @@ func (m *Manager) Flush(at component.Moment) Out {
 	}
 	m.uploads.startQueued()
 	m.commits.send()
+	m.audits.startQueued()
+	m.advanceRescues()
 	m.sweeper.advance()
+	m.claims.advance()
 	m.Reader.startLoads()
 	out := m.out
 	m.out, m.hasWork = Out{}, len(m.due) > 0
@@ -271,6 +315,23 @@ func (m *Manager) Stats() Stats {
 }
 
 func (m *Manager) submit(task Task) { m.out.Tasks = append(m.out.Tasks, task) }
+
+// after returns the time at which a number of task intervals will have passed.
+func (m *Manager) after(intervals time.Duration) clock.Instant {
+	return m.at.Now.Add(intervals * min(m.settings.taskInterval, 24*time.Hour)) // the limit avoids an overflow
+}
+
+// encodeResult and decodeResult pass a task's result to the event loop.
+func encodeResult(result any) objstore.Output {
+	meta, err := json.Marshal(result)
+	assert.That(err == nil, "tier: result cannot be encoded")
+	return objstore.Output{Meta: meta}
+}
+
+func decodeResult[T any](output objstore.Output) (result T) {
+	assert.That(json.Unmarshal(output.Meta, &result) == nil, "tier: result cannot be decoded")
+	return result
+}
 
 // log adds a message about a partition.
 func (m *Manager) log(level slog.Level, text string, id storage.LogID, attrs ...slog.Attr) {

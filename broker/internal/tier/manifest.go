@@ -15,10 +15,8 @@ import (
 // The metadata thus grows only with the logarithm of the log's length.
 func (l *leader) startManifest() {
 	m, objects := l.m, l.remote.Objects
-	// l.writingManifest is the nonce of the manifest that is being written, and l.manifest is a written one that awaits its
-	// commit to the metadata. l.uploadAt is the end of the backoff after a failure.
-	inProgress := l.writingManifest != 0 || l.manifest != nil
-	if !m.settings.hasStore || inProgress || m.at.Now < l.uploadAt {
+	// l.uploadAt is the end of the backoff after a failure.
+	if !m.settings.hasStore || l.manifestPending() || l.repair.active() || m.at.Now < l.uploadAt {
 		return
 	}
 	n := m.settings.manifestObjects
@@ -26,11 +24,17 @@ func (l *leader) startManifest() {
 		if objects[i].Level == objects[i+n].Level {
 			o, data := remotelog.EncodeManifest(l.partition(), l.newID(), objects[i:i+n])
 			l.writingManifest = o.Nonce
+			if l.audit.running {
+				l.audit.spared = append(l.audit.spared, o.Nonce)
+			}
 			m.submit(&manifestTask{leader: l, manifest: o, key: l.partition().Key(o.ID), data: data})
 			return
 		}
 	}
 }
+
+// manifestPending reports whether a manifest is being written, or awaits its commit.
+func (l *leader) manifestPending() bool { return l.writingManifest != 0 || l.manifest != nil }
 
 // childrenOf returns the range [from, to) of objects that a manifest lists, or false if they are not all there.
 func childrenOf(objects []remotelog.Object, manifest remotelog.Object) (from, to int, ok bool) {

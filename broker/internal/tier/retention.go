@@ -93,7 +93,7 @@ func localRetention(local LocalLog) LocalLog {
 	return local
 }
 
-// deleteLocal deletes the local records that are below the log start offset, and those committed to the store that
+// deleteLocal deletes the local records that are below the log start offset, and those known to be in the store that
 // local retention does not keep. Followers take their start offset from the leader.
 func (l *leader) deleteLocal(local LocalLog) {
 	start := l.remote.Start
@@ -108,6 +108,10 @@ func (l *leader) deleteLocal(local LocalLog) {
 		deletable.HighWatermark = uploaded // retention stops at the high watermark
 		start = max(start, deletable.ExpiredBelow(l.m.at.Cluster))
 	}
+	if tiering := local.Config.Tiering; tiering != l.presence.settings { // a new limit may free much at once
+		l.presence.settings, l.presence.until = tiering, 0
+	}
+	start = l.presentBelow(max(local.Start, l.remote.Start), start)
 	if start = min(start, local.HighWatermark); start > local.Start {
 		l.m.out.DeleteLocal = append(l.m.out.DeleteLocal, LocalStart{l.id, start})
 	}

@@ -2,7 +2,6 @@ package tier
 
 import (
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -12,8 +11,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/remotelog"
-	"github.com/pawlbroker/pawl/storage"
-	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -25,19 +22,12 @@ const (
 	maxRangeSweeps = 1 << 12
 )
 
-// The sweeper deletes the objects that the metadata does not need. It lists one prefix at a time and judges each key
-// with isGarbage, so it needs no durable state, and repeating or interrupting a sweep is harmless.
+// The sweeper makes all deletions in the store, and none while that is shared with another history of the cluster.
 //
-// A leader sweeps the range that has just expired, and its whole partition after its election and periodically. The
-// active controller sweeps each topic that is deleted, and everything after its election and periodically.
-//
-// An object is committed once the partition's metadata.RemoteLog lists it, directly or through manifests. Its key holds
-// the remotelog.ID by which it is judged:
-//
-//   - Next is its end offset.
-//   - Level is 0 for an object with records. One of a higher level is a manifest, which lists those of the level below.
-//   - Generation counts how often tiering had been disabled for the topic, which drops all its objects.
-//   - Epoch is the leader epoch of its uploader.
+// A sweep finds the objects that a user or a policy has deleted. It lists one prefix at a time and judges each key with
+// isGarbage, so it needs no durable state, and repeating or interrupting it is harmless. A leader sweeps the range that
+// has just expired. The active controller sweeps each topic that is deleted, and everything after its election and
+// periodically.
 type sweeper struct {
 	m      *Manager
 	queue  []string // prefixes
@@ -52,6 +42,12 @@ type sweeper struct {
 	garbage  []string // keys that wait for a deleteTask
 	deleting int      // running deleteTasks
 
+	// withheld says that garbage was dropped because the store was shared.
+	withheld bool
+	// unknown has the objects of partitions that the metadata does not know, as of the last full sweep. The current one
+	// collects them in nextUnknown.
+	unknown, nextUnknown Kept
+
 	isController bool
 	fullSweepAt  clock.Instant
 }
@@ -60,7 +56,7 @@ func (s *sweeper) setController(active bool) {
 	if active == s.isController || !s.m.settings.hasStore {
 		return
 	}
-	s.isController, s.fullSweepAt = active, clock.Never
+	s.isController, s.fullSweepAt, s.unknown = active, clock.Never, Kept{}
 	if active {
 		s.fullSweepAt, s.m.hasWork = 0, true
 	}
@@ -113,30 +109,43 @@ func (s *sweeper) delete(key string) {
 
 // advance moves keys along from listing to deletion, as far as the limits allow.
 func (s *sweeper) advance() {
+	if s.withheld && !s.m.claims.shared() {
+		s.withheld = false
+		s.sweep(remotelog.Prefix)
+	}
 	if now := s.m.at.Now; now >= s.fullSweepAt {
 		s.fullSweepAt = now.Add(s.m.settings.sweepInterval)
 		s.sweep(remotelog.Prefix)
 	}
 	s.collectGarbage()
 	s.startDeletes()
+	s.collectGarbage() // there may be room again
 	s.listNextPage()
 }
 
-// collectGarbage moves the garbage among the listed keys to s.garbage. It stops at a key that cannot be judged until a
-// manifest has been loaded.
+// collectGarbage moves the garbage among the listed keys to s.garbage.
 func (s *sweeper) collectGarbage() {
 	for ; len(s.unjudged) > 0 && len(s.garbage) < maxGarbage/2; s.unjudged = s.unjudged[1:] {
-		garbage, err := s.isGarbage(s.unjudged[0])
-		if errors.Is(err, ErrPending) {
-			break
-		}
-		if garbage {
-			s.garbage = append(s.garbage, s.unjudged[0])
+		key := s.unjudged[0]
+		p, _, _ := remotelog.ParseKey(key)
+		if s.isGarbage(key) {
+			s.garbage = append(s.garbage, key)
+		} else if _, known := s.m.image.Partition(p.Topic, p.Partition); !known && s.prefix == remotelog.Prefix {
+			s.nextUnknown.add(key)
 		}
 	}
 }
 
+// UnknownObjects returns, on the active controller, the objects of partitions that the metadata has never had.
+func (m *Manager) UnknownObjects() Kept { return m.sweeper.unknown }
+
 func (s *sweeper) startDeletes() {
+	if len(s.garbage) > 0 && s.m.claims.shared() {
+		s.garbage, s.withheld = nil, true
+	}
+	if len(s.garbage) == 0 || !s.m.claims.current() {
+		return
+	}
 	for ; len(s.garbage) > 0 && s.deleting < maxDeleteTasks; s.garbage = s.garbage[1:] {
 		s.deleting++
 		s.m.submit(deleteTask{s.garbage[0]})
@@ -149,6 +158,12 @@ func (s *sweeper) listNextPage() {
 		return
 	}
 	if s.lastPage {
+		if s.prefix == remotelog.Prefix && s.isController {
+			if s.unknown = s.nextUnknown; s.unknown.Objects > 0 {
+				s.fullSweepAt = min(s.fullSweepAt, s.m.after(keptIntervals))
+			}
+		}
+		s.nextUnknown = Kept{}
 		s.prefix, s.token, s.lastPage = "", "", false
 	}
 	if s.prefix == "" && len(s.queue) > 0 {
@@ -161,51 +176,20 @@ func (s *sweeper) listNextPage() {
 	}
 }
 
-// isGarbage reports whether an object may be deleted. A true result holds for every later image too, so a stale image
-// only delays a deletion.
-//
-// It never deletes the only copy of records that nobody has deleted. An object that the metadata merely does not know
-// is kept, because the metadata may have been rolled back.
-func (s *sweeper) isGarbage(key string) (bool, error) {
-	m := s.m
-	p, id, ok := remotelog.ParseKey(key)
-	if !ok {
-		return false, nil
+// isGarbage reports whether a user or a policy has deleted an object's records. A true result holds for every later
+// image too, so a stale image only delays a deletion.
+func (s *sweeper) isGarbage(key string) bool {
+	p, id, _ := remotelog.ParseKey(key)
+	if s.m.image.Deleted(p.Topic) {
+		return true
 	}
-	if m.image.Deleted(p.Topic) {
-		return true, nil
-	}
-	if log := m.image.RemoteLog(p.Topic, p.Partition); log != nil {
-		belowStart := id.Generation == log.Generation && id.Next <= log.Start
-		if id.Generation < log.Generation || belowStart {
-			return true, nil
-		}
-	}
+	log := s.m.image.RemoteLog(p.Topic, p.Partition)
+	return log != nil && isExpired(log, id)
+}
 
-	// Any other object may be an upload that is about to be committed, which only the partition's leader can rule out.
-	// Its image has all commits of earlier leaders, since those precede its election. l.owns covers its own uploads.
-	l := m.leaders[storage.LogID(p)]
-	if l == nil || id.Generation != l.remote.Generation || l.owns(id) {
-		return false, nil
-	}
-	if id.Next > l.remote.End() {
-		// An uncommitted upload is garbage only if this leader can upload its records again.
-		local, ok := l.localLog()
-		hasRecords := ok && local.Start <= l.remote.End() && id.Next <= local.HighWatermark
-		return hasRecords && id.Epoch <= l.epoch, nil
-	}
-	newerLeadersManifest := id.Level > 0 && id.Epoch > l.epoch
-	if id.Next <= l.remote.Start || newerLeadersManifest {
-		return false, nil
-	}
-	// The remote log covers the object's offsets. Follow its manifests down to the object's level. If the log has
-	// another object there, this one is an orphan that nothing refers to.
-	found, err := m.Reader.descend(l.remote, id.Next-1, func(o remotelog.Object) bool { return o.Level > id.Level })
-	if err != nil || found.object.ID == id {
-		return false, err
-	}
-	assert.Reached("tier: orphan found")
-	return true, nil
+// isExpired reports whether an object ends at or below the log start offset, or tiering was disabled after its upload.
+func isExpired(log *metadata.RemoteLog, id remotelog.ID) bool {
+	return id.Generation < log.Generation || id.Generation == log.Generation && id.Next <= log.Start
 }
 
 // failed reports an error that is not a failure of the whole store. The next sweep repeats the work.

@@ -175,7 +175,7 @@ func (u *uploader) finish(l *leader) {
 	l.touch()
 }
 
-// done takes the result of an upload on the event loop. It adds the object to l.uploaded, or has it deleted if it
+// done takes the result of an upload on the event loop. It adds the object to l.uploaded, unless it
 // cannot be committed. The output describes the object even if its write has failed, since the store may have it
 // anyway.
 func (t *uploadTask) done(m *Manager, output objstore.Output, err error) {
@@ -204,7 +204,10 @@ func (t *uploadTask) done(m *Manager, output objstore.Output, err error) {
 	}
 	// Meanwhile the leadership may have ended, tiering may have been disabled, or retention may have passed the object.
 	if err != nil || !l.accepts(o.Generation) || o.Next <= l.uploadedEnd() {
-		m.sweeper.delete(t.partition.Key(o.ID))
+		// A repair or another leader may yet use the object, so unless it has expired it is left to an audit.
+		if key := t.partition.Key(o.ID); m.sweeper.isGarbage(key) {
+			m.sweeper.delete(key)
+		}
 		return
 	}
 	m.stats.UploadedObjects++

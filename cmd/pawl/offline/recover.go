@@ -17,13 +17,13 @@ import (
 func Recover(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Rebuild a stopped node's data directory after a disaster",
-		Long: `Rebuild the data directory of a stopped node. Each subcommand prints its plan, asks for confirmation, and keeps the
-files that it replaces. It can be run again after an interruption.`,
+		Short: "Rebuild a data directory or tiered topics after a disaster",
+		Long: `The subcommands quorum and logs rebuild the data directory of a stopped node, and keep the files that they replace. The
+others recover the tiered topics of a running cluster. Each can be run again after an interruption.`,
 		Example: "  pawl recover logs --data-dir /var/lib/pawl --dry-run",
 	}
 	cli.RequireSubcommand(cmd)
-	cmd.AddCommand(recoverQuorum(a), recoverLogs(a))
+	cmd.AddCommand(recoverQuorum(a), recoverLogs(a), recoverRemote(a), recoverStore(a), recoverSkip(a))
 	return cmd
 }
 
@@ -32,7 +32,7 @@ files that it replaces. It can be run again after an interruption.`,
 type recoveryPlan interface {
 	// describe prints the plan for the operator to confirm.
 	describe(w io.Writer)
-	// apply changes the directory, and returns a sentence with the next step.
+	// apply makes the changes, and returns a sentence with the next step.
 	apply() (next string, err error)
 }
 
@@ -47,11 +47,10 @@ var errNotConfirmed = errors.New("not confirmed, and nothing was changed; enter 
 // directories, print the plan, ask for confirmation, and apply the plan.
 func recoveryCommand(a *cli.App, cmd *cobra.Command, newPlan planner) *cobra.Command {
 	var flags dirFlags
-	var dryRun, yes, asJSON bool
+	var steps planFlags
 	flags.register(cmd)
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the plan without changing anything")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	steps.register(cmd)
+	cmd.Flags().Bool("json", false, "print JSON")
 	cmd.Args = cli.Positional()
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		paths, err := flags.paths()
@@ -59,7 +58,7 @@ func recoveryCommand(a *cli.App, cmd *cobra.Command, newPlan planner) *cobra.Com
 			return err
 		}
 		open := lockDirectory
-		if dryRun {
+		if steps.dryRun {
 			open = openForReading
 		}
 		dirs, unlock, err := openAll(paths, open)
@@ -71,34 +70,47 @@ func recoveryCommand(a *cli.App, cmd *cobra.Command, newPlan planner) *cobra.Com
 		if err != nil {
 			return err
 		}
-
-		needsConfirmation := !dryRun && !yes
-		// With --json, standard output must be only JSON, so a plan that needs confirmation goes to standard
-		// error.
-		if !asJSON {
-			plan.describe(a.Out)
-		} else if needsConfirmation {
-			plan.describe(a.Err)
-		}
-		if needsConfirmation && !terminal.Confirm(cmd.Context(), a.In, a.Err) {
-			return errNotConfirmed
-		}
-
-		nextStep := "Nothing was changed. Run the command without --dry-run to apply this plan."
-		if !dryRun {
-			if nextStep, err = plan.apply(); err != nil {
-				return fmt.Errorf("%s: %w; correct the cause and run the command again", strings.Join(paths, ","), err)
-			}
-		}
-		if asJSON {
-			return json.NewEncoder(a.Out).Encode(struct {
-				Applied bool         `json:"applied"`
-				Plan    recoveryPlan `json:"plan"`
-				Next    string       `json:"next"`
-			}{!dryRun, plan, nextStep})
-		}
-		_, err = fmt.Fprintln(a.Out, nextStep)
-		return err
+		return steps.run(a, cmd, plan, strings.Join(paths, ","))
 	}
 	return cmd
+}
+
+// planFlags decide whether a plan is applied.
+type planFlags struct{ dryRun, yes bool }
+
+func (f *planFlags) register(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "print the plan without changing anything")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
+}
+
+// run prints a plan, asks for confirmation, and applies it. subject names what it changes.
+func (f *planFlags) run(a *cli.App, cmd *cobra.Command, plan recoveryPlan, subject string) (err error) {
+	asJSON, _ := cmd.Flags().GetBool("json")
+	needsConfirmation := !f.dryRun && !f.yes
+	// With --json, standard output must be only JSON, so a plan that needs confirmation goes to standard
+	// error.
+	if !asJSON {
+		plan.describe(a.Out)
+	} else if needsConfirmation {
+		plan.describe(a.Err)
+	}
+	if needsConfirmation && !terminal.Confirm(cmd.Context(), a.In, a.Err) {
+		return errNotConfirmed
+	}
+
+	nextStep := "Nothing was changed. Run the command without --dry-run to apply this plan."
+	if !f.dryRun {
+		if nextStep, err = plan.apply(); err != nil {
+			return fmt.Errorf("%s: %w; correct the cause and run the command again", subject, err)
+		}
+	}
+	if asJSON {
+		return json.NewEncoder(a.Out).Encode(struct {
+			Applied bool         `json:"applied"`
+			Plan    recoveryPlan `json:"plan"`
+			Next    string       `json:"next"`
+		}{!f.dryRun, plan, nextStep})
+	}
+	_, err = fmt.Fprintln(a.Out, nextStep)
+	return err
 }

@@ -71,7 +71,15 @@ func (c *requestCheck) authorizeCreateTopic(name string) error {
 // createTopics authorizes the creation of each topic. It also withholds a new topic's settings from a
 // client without DESCRIBE_CONFIGS.
 func createTopics(c *requestCheck, req *kmsg.CreateTopicsRequest) {
-	removeDenied(c, "Topics", req.Topics, func(t *kmsg.CreateTopicsRequestTopic) error { return c.authorizeCreateTopic(t.Topic) })
+	removeDenied(c, "Topics", req.Topics, func(t *kmsg.CreateTopicsRequestTopic) error {
+		// The objects that a topic takes over may be those of any other topic.
+		if _, ok := wire.GetTagBytes(&t.UnknownTags, wire.TagRemoteTopic); ok {
+			if err := c.authorizeCluster(kmsg.ACLOperationAlter); err != nil {
+				return err
+			}
+		}
+		return c.authorizeCreateTopic(t.Topic)
+	})
 	editResponse(c, func(resp *kmsg.CreateTopicsResponse, access *authorizer.Access) {
 		for i := range resp.Topics {
 			t := &resp.Topics[i]

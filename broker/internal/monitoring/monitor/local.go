@@ -39,7 +39,7 @@ type localChecks struct {
 // run returns the node's local problems. v is the node's current state, and host has what only the process
 // around the deterministic core knows, such as its certificates.
 func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
-	problems := slices.Concat(corruptReplicas(v), divergedReplicas(v), blockedDeadLetters(v), failingStore(v), failingRemoteLogs(v))
+	problems := slices.Concat(corruptReplicas(v), divergedReplicas(v), blockedDeadLetters(v), failingStore(v), failingRemoteLogs(v), otherHistories(v))
 	add := func(kind health.Kind, text, cause, nextStep string) {
 		problems = append(problems, localProblem(v, kind, text, cause, nextStep))
 	}

@@ -30,7 +30,7 @@ func failingStore(v *view) []health.Problem {
 // failingRemoteLogs reports the tiered partitions that this node leads and cannot upload or read, although the store
 // works.
 func failingRemoteLogs(v *view) (problems []health.Problem) {
-	nextStep := "if an object is missing or corrupt, restore it in the store, or give up its records with pawl topic trim; the node's log has their offsets"
+	nextStep := "the node retries, and replaces a missing or corrupt object if it has the records; its log has the details"
 	if !v.Config.RemoteStorageEnabled() {
 		nextStep = "give this node the remote.log.storage.system.enable and pawl.remote.url of the other nodes, and restart it"
 	}
@@ -44,6 +44,38 @@ func failingRemoteLogs(v *view) (problems []health.Problem) {
 			Text: "an object of the partition cannot be read or written", Cause: truncateText(replica.Remote.Error, maxPathBytes),
 			NextStep: nextStep,
 		})
+		if r := replica.Remote; r.LostFrom < r.LostTo {
+			problems[len(problems)-1].NextStep = fmt.Sprintf("start any stopped replica, or make the objects readable in the store again; "+
+				"to give up only these records, run pawl recover skip %s %d %d-%d", replica.Topic, replica.Index, r.LostFrom, r.LostTo-1)
+		}
+	}
+	return problems
+}
+
+// otherHistories reports what the store has of other copies of the cluster.
+func otherHistories(v *view) (problems []health.Problem) {
+	if key := v.Tiering.ForeignClaim; key != "" {
+		problems = append(problems, localProblem(v, health.StoreShared,
+			"another copy of this cluster has used the object store, so no object is deleted",
+			"the cluster was cloned, restored or rebuilt; the other copy has written "+key,
+			"give a clone its own copy of the prefix; once the other copy will never use this one again, run pawl recover store"))
+	}
+	if unknown := v.Tiering.Unknown; unknown.Objects > 0 {
+		problems = append(problems, localProblem(v, health.ObjectsKept,
+			fmt.Sprintf("the store has objects of partitions that this cluster does not know: %d", unknown.Objects),
+			"another copy of the cluster, or its predecessor, has written "+unknown.First,
+			"to serve their topics, run pawl recover remote --from with this cluster's pawl.remote.url; or delete them in the store"))
+	}
+	for i := range v.Partitions {
+		if replica := &v.Partitions[i]; replica.Remote != nil && replica.Remote.Kept.Objects > 0 {
+			problems = append(problems, health.Problem{
+				Kind: health.ObjectsKept, Resource: health.Resource{Node: new(int32(v.Node)), Topic: replica.Topic, Partition: new(replica.Index)},
+				Text:  fmt.Sprintf("the store has objects whose records are not in the partition: %d", replica.Remote.Kept.Objects),
+				Cause: "a restore, a clone or an unclean election has left " + replica.Remote.Kept.First,
+				NextStep: "pawl dump --records exports an object, and the node's log has all keys; " +
+					"unless another copy of the cluster needs them, delete them in the store or let them expire with their offsets",
+			})
+		}
 	}
 	return problems
 }

@@ -104,16 +104,28 @@ func PendingManifest(log *metadata.RemoteLog, manifestObjects int) string {
 	return ""
 }
 
-// Garbage returns those of the store's keys that no partition needs. It omits an object whose records an election has
-// since dropped from the log. That may be their only copy, so it is removed only once the log has grown past it.
+// Garbage returns those of the store's keys that no partition needs. It omits a data object that may be the only one
+// with its records: it reaches beyond the remote log, or an election has dropped its records from the log.
 func (c *Checker) Garbage(keys []string) []string {
 	return slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
 		p, id, ok := remotelog.ParseKey(key)
 		if !ok {
 			return !strings.HasPrefix(key, remotelog.Prefix)
 		}
-		isLost := !c.newestImage.Deleted(p.Topic) && id.Next > c.partitionModel(storage.LogID(p)).newestEra().highWatermark
-		return isLost || c.ownerOf(key) != nil
+		r := c.remotes[storage.LogID(p)]
+		if r == nil || c.newestImage.Deleted(p.Topic) || id.Generation < r.log.Generation || id.Next <= r.log.Start {
+			return false
+		}
+		return c.ownerOf(key) != nil || id.Next > r.log.End() || id.Level == 0 && c.hasDroppedRecords(key)
+	})
+}
+
+// hasDroppedRecords reports whether a data object has a batch that is not committed in the current history.
+func (c *Checker) hasDroppedRecords(key string) bool {
+	data, _ := c.Host.ReadObject(key)
+	object, err := remotelog.Parse(data)
+	return err == nil && slices.ContainsFunc(object.Batches, func(b record.Batch) bool {
+		return c.differsFromCommitted(storage.LogID(object.Partition), b) != ""
 	})
 }
 

@@ -1,0 +1,149 @@
+package tier
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// This file gathers the evidence that a deletion needs: that another copy of the records exists.
+
+const (
+	// noOffset is above all offsets.
+	noOffset = record.Offset(math.MaxInt64)
+	// presenceIntervals is for how many task intervals an object counts as present after it was written or listed.
+	presenceIntervals = 10
+)
+
+// presence is a leader's knowledge that the objects for the offsets [from, to) are in the store. It lapses at until.
+type presence struct {
+	from, to record.Offset
+	until    clock.Instant
+	settings metadata.Tiering // a change of these ends it too
+	checking bool             // a presenceTask is running
+}
+
+// presentBelow returns how far towards wanted the local records from start on are known to be in the store. If that is
+// unknown, it has the store checked.
+func (l *leader) presentBelow(start, wanted record.Offset) record.Offset {
+	m, p := l.m, &l.presence
+	if m.at.Now >= p.until { // only the uploads to come are known
+		p.from, p.to, p.until = l.uploadedEnd(), noOffset, m.after(presenceIntervals)
+	}
+	if l.repair.active() || l.repair.failed || l.repair.at <= m.at.Now { // the repair may need the local records
+		return min(wanted, start)
+	}
+	if wanted <= start || start >= p.from {
+		return min(wanted, max(start, p.to))
+	}
+	if !p.checking && m.settings.hasStore {
+		p.checking = true
+		m.submit(&presenceTask{leader: l, log: l.remote, from: start})
+	}
+	return start
+}
+
+// A presenceTask finds the first offset, from a given one on, whose object is not in the store.
+type presenceTask struct {
+	leader *leader // only for done
+	log    *metadata.RemoteLog
+	from   record.Offset
+}
+
+func (*presenceTask) Class() objstore.Class { return objstore.Cleanup }
+func (*presenceTask) MemoryBytes() int64    { return 1 << 20 }
+func (t *presenceTask) String() string      { return fmt.Sprintf("check from=%d %v", t.from, t.log) }
+
+func (t *presenceTask) Run(s objstore.Store) (objstore.Output, error) {
+	p := remotelog.Partition(logID(t.log))
+	stored, err := p.List(s, p.RangePrefix(t.from+1, t.log.End()))
+	if err != nil {
+		return objstore.Output{}, err
+	}
+	leaves, _, err := stored.Expand(t.log.Objects, t.from)
+	return encodeResult(firstMissing(stored, leaves)), err
+}
+
+func (t *presenceTask) done(m *Manager, output objstore.Output, err error) {
+	l := t.leader
+	l.presence.checking = false
+	if err != nil { // the next advance repeats the check
+		return
+	}
+	l.touch()
+	missing := decodeResult[record.Offset](output)
+	if !l.accepts(t.log.Generation) || missing != noOffset && l.remote.Start > max(missing, t.log.Start) { // it may have expired
+		return
+	}
+	l.presence.from, l.presence.to, l.presence.until = t.from, missing, m.after(presenceIntervals)
+	if missing != noOffset {
+		l.repair.request(m.at.Now)
+	}
+}
+
+func listPartition(s objstore.Store, log *metadata.RemoteLog) (*remotelog.Listing, error) {
+	p := remotelog.Partition(logID(log))
+	return p.List(s, p.Prefix())
+}
+
+// firstMissing returns the base offset of the first of the leaves from Listing.Expand that cannot be read, or noOffset.
+func firstMissing(stored *remotelog.Listing, leaves []remotelog.Object) record.Offset {
+	for _, o := range leaves {
+		if o.Level > 0 || !stored.Has(o) {
+			return o.Base
+		}
+	}
+	return noOffset
+}
+
+// isDuplicate reports whether the data objects covering have all that the object id has at their offsets.
+func isDuplicate(stored *remotelog.Listing, id remotelog.ID, covering []remotelog.Object) (bool, error) {
+	object, err := stored.Read(id)
+	if errors.Is(err, objstore.ErrCorrupt) && len(covering) == 1 {
+		// A repair has replaced it if its header describes the same batches.
+		if o, headerErr := stored.Describe(id); headerErr == nil && describesSame(o, covering[0]) {
+			object, err = &remotelog.Contents{}, nil
+		}
+	}
+	if err != nil {
+		return false, err
+	}
+	for _, o := range covering {
+		if c, err := stored.Read(o.ID); err != nil || !covers(c.Batches, object.Batches) {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// describesSame reports whether two descriptors agree on the offsets, size, epochs and timestamps of their batches.
+func describesSame(a, b remotelog.Object) bool {
+	a.Nonce, a.Epoch, a.IndexBytes, a.IndexCRC = b.Nonce, b.Epoch, b.IndexBytes, b.IndexCRC
+	return a == b
+}
+
+// covers reports whether the consecutive batches of log have those of others that begin within them. It compares
+// their bytes, because a restored cluster uses both offsets and leader epochs again.
+func covers(log, others []record.Batch) bool {
+	isCompacted := func(b record.Batch) bool { return b.Count() <= b.LastOffsetDelta() || b.DeleteHorizon() }
+	for _, b := range others {
+		for len(log) > 0 && log[0].NextOffset() <= b.BaseOffset() {
+			log = log[1:]
+		}
+		if len(log) == 0 || b.BaseOffset() < log[0].BaseOffset() || b.Count() == 0 || bytes.Equal(b, log[0]) {
+			continue
+		}
+		// Before a topic was tiered, its replicas may have compacted a batch differently. A gap for lost records has no epoch.
+		if c := log[0]; c.LeaderEpoch() != b.LeaderEpoch() || !isCompacted(c) && !isCompacted(b) {
+			return false
+		}
+	}
+	return true
+}

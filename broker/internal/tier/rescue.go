@@ -1,0 +1,72 @@
+package tier
+
+import (
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// A leader checks the store before it deletes local records, and its followers rely on that. A replica that was away,
+// or whose new leader never had the records, cannot. Before it drops them it runs a rescue: it checks the store itself,
+// and uploads the records of the missing objects. The leader's repair finds those by their keys.
+
+// Rescue starts a rescue of a replica's committed records. Out.Rescued reports its end, which a failure of the store
+// also is, since replication must go on without it. It reports false if there is nothing to wait for.
+func (m *Manager) Rescue(log *metadata.RemoteLog, epoch record.LeaderEpoch, local LocalLog) bool {
+	from := max(local.Start, log.Start)
+	if !m.settings.hasStore || from >= min(log.End(), local.LastStable) {
+		return false
+	}
+	plan := m.newRepairPlan(log, epoch, local)
+	plan.dataOnly = true
+	check := &rescueCheck{presenceTask: presenceTask{log: log, from: from}, plan: plan}
+	m.newRescues, m.hasWork = append(m.newRescues, check), true
+	return true
+}
+
+// advanceRescues starts the new checks, and stops waiting for those that the store does not respond to.
+func (m *Manager) advanceRescues() {
+	for _, check := range m.newRescues {
+		m.rescues.Add(m.at.Now.Add(storeWait), check)
+		m.submit(check)
+	}
+	m.newRescues = nil
+	for m.rescues.Next() <= m.at.Now {
+		if check, _ := m.rescues.PopDue(m.at.Now); !check.ended {
+			check.ended = true
+			m.out.Rescued = append(m.out.Rescued, logID(check.log))
+		}
+	}
+}
+
+type rescueCheck struct {
+	presenceTask
+	plan  repairPlan
+	ended bool // only for the event loop
+}
+
+func (t *rescueCheck) done(m *Manager, output objstore.Output, err error) {
+	switch {
+	case t.ended:
+	case err == nil && decodeResult[record.Offset](output) < t.plan.upload.limit:
+		m.submit(&rescueUpload{t.plan})
+	default:
+		m.out.Rescued = append(m.out.Rescued, logID(t.log))
+	}
+	t.ended = true
+}
+
+type rescueUpload struct{ repairPlan }
+
+func (t *rescueUpload) done(m *Manager, _ objstore.Output, err error) {
+	// The replica now knows that it has the last copy, so it waits out a failure of the store.
+	if objstore.StoreFailed(err) {
+		next := *t
+		next.upload.id.Nonce = m.rand.Uint64() | 1
+		if next.log = m.image.RemoteLog(t.log.Topic, t.log.Index); next.log != nil && next.log.Generation == t.log.Generation {
+			m.submit(&next)
+			return
+		}
+	}
+	m.out.Rescued = append(m.out.Rescued, logID(t.log))
+}

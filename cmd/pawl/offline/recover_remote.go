@@ -1,0 +1,214 @@
+package offline
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/internal/storeclaim"
+)
+
+func recoverRemote(a *cli.App) *cobra.Command {
+	var from string
+	var source objstore.URL
+	var names []string
+	cmd := &cobra.Command{
+		Use:   "remote --from URL",
+		Short: "Serve the tiered topics of a lost cluster from its object store",
+		Long: `Create the tiered topics of a lost cluster in a running one, with their names, settings and uploaded records at their offsets.
+
+If URL is the running cluster's pawl.remote.url, that cluster takes over the prefix. Otherwise the objects are copied to its own
+prefix, and URL is only read. The command needs access to both. It is rejected while the other cluster runs.`,
+		Example: "  pawl recover remote --from s3://my-bucket/east --dry-run\n  pawl recover remote --from s3://my-bucket/east --topic events --yes",
+		PreRunE: func(*cobra.Command, []string) (err error) {
+			if source, err = objstore.ParseURL(from); err != nil {
+				return cli.Usage("--from: %v", err)
+			}
+			return nil
+		},
+	}
+	cmd.Flags().StringVar(&from, "from", "", "the lost cluster's pawl.remote.url")
+	cmd.Flags().StringArrayVar(&names, "topic", nil, "recover only this topic; may be repeated")
+	return storeCommand(a, cmd, func(ctx context.Context, c *storeCluster) (recoveryPlan, error) {
+		p := &remotePlan{From: source.String(), To: c.url.String(), Topics: []*remoteTopic{}, Present: []string{}, ctx: ctx, cluster: c}
+		return p, p.prepare(source, names)
+	})
+}
+
+type remotePlan struct {
+	From     string         `json:"from"`
+	To       string         `json:"to"`
+	InPlace  bool           `json:"in_place"` // the cluster takes over the prefix, and nothing is copied
+	LastUsed time.Time      `json:"last_used"`
+	Topics   []*remoteTopic `json:"topics"`
+	Present  []string       `json:"present"` // the topics that the cluster has already
+
+	ctx          context.Context
+	cluster      *storeCluster
+	claims       []foreignClaim
+	storeID      objstore.StoreID
+	otherMarkers []string
+}
+
+func (p *remotePlan) prepare(url objstore.URL, names []string) error {
+	c := p.cluster
+	source, err := openStore(p.ctx, url)
+	if err != nil {
+		return err
+	}
+	if p.claims, err = c.deadClaims(p.ctx, source); err != nil {
+		return fmt.Errorf("%s: %w", url, err)
+	}
+	retired, err := c.readClaims(source, storeclaim.RetiredPrefix)
+	if err != nil {
+		return err
+	}
+	catalogs := slices.Concat(p.claims, retired)
+	if len(catalogs) == 0 {
+		return fmt.Errorf("%s has no catalog of another cluster's tiered topics, which clusters write from %s %d on; pawl dump --records reads any object",
+			url, metadata.FeatureName, metadata.LevelSafeguards)
+	}
+	p.LastUsed = catalogs[0].written()
+	if err := p.inspectDestination(catalogs[0].Claim); err != nil {
+		return err
+	}
+	if p.InPlace {
+		source = c.store
+	}
+	topics, err := selectTopics(catalogs, names)
+	for _, topic := range topics {
+		if err := p.addTopic(source, topic); err != nil {
+			return fmt.Errorf("topic %s: %w", topic.Name, err)
+		}
+	}
+	return err
+}
+
+// inspectDestination finds out whether the cluster's store is the one with a claim, whatever their URLs.
+func (p *remotePlan) inspectDestination(claim storeclaim.Claim) (err error) {
+	for _, prefix := range []string{storeclaim.Prefix, storeclaim.RetiredPrefix} {
+		claims, err := storeclaim.List(p.cluster.store, prefix)
+		if err != nil {
+			return err
+		}
+		p.InPlace = p.InPlace || slices.Contains(claims, claim)
+	}
+	if p.storeID, p.otherMarkers, err = p.cluster.markers(); err == nil && !p.InPlace && (p.storeID == 0 || len(p.otherMarkers) > 0) {
+		return fmt.Errorf("%s, the cluster's pawl.remote.url, is not marked as its own; see pawl cluster health", p.To)
+	}
+	p.storeID = cmp.Or(p.storeID, objstore.StoreID(rand.Int64()|1))
+	return err
+}
+
+// selectTopics returns the topics of the first catalog, or each named one from the first catalog that has it.
+func selectTopics(catalogs []foreignClaim, names []string) (selected []storeclaim.Topic, err error) {
+	if len(names) == 0 {
+		return catalogs[0].Topics, nil
+	}
+	var all []storeclaim.Topic
+	for _, catalog := range catalogs {
+		all = append(all, catalog.Topics...)
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		i := slices.IndexFunc(all, func(t storeclaim.Topic) bool { return t.Name == name })
+		if i < 0 {
+			return nil, fmt.Errorf("the prefix has no tiered topic %s", name)
+		}
+		selected = append(selected, all[i])
+	}
+	return selected, nil
+}
+
+func (p *remotePlan) addTopic(source objstore.Store, topic storeclaim.Topic) error {
+	if existing, ok := p.cluster.topics[topic.Name]; ok && existing.ID == topic.ID {
+		p.Present = append(p.Present, topic.Name)
+		return nil
+	}
+	t, err := surveyTopic(source, topic)
+	if err != nil {
+		return err
+	}
+	t.Replication = min(t.Replication, p.cluster.brokers)
+	p.Topics = append(p.Topics, t)
+	const validateOnly = true
+	if err := p.create(t, validateOnly); err != nil {
+		return fmt.Errorf("%w; --topic selects the others", err)
+	}
+	return nil
+}
+
+func (p *remotePlan) create(t *remoteTopic, validateOnly bool) error {
+	a, req := p.cluster.app, kmsg.NewPtrCreateTopicsRequest()
+	req.Topics, req.ValidateOnly, req.TimeoutMillis = []kmsg.CreateTopicsRequestTopic{t.request(p.storeID)}, validateOnly, a.BrokerTimeoutMillis()
+	return a.WithController(p.ctx, t.Name, func(ctx context.Context, client *kgo.Client) error {
+		resp, err := req.RequestWith(ctx, client)
+		if err != nil || len(resp.Topics) != 1 {
+			return cmp.Or(err, errors.New("the response lacks the topic"))
+		}
+		if message := resp.Topics[0].ErrorMessage; message != nil && resp.Topics[0].ErrorCode != 0 {
+			return errors.New(*message)
+		}
+		return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+	})
+}
+
+func (p *remotePlan) describe(w io.Writer) {
+	fmt.Fprintf(w, "The lost cluster last used %s at %s.\n", p.From, p.LastUsed.Format(time.RFC3339))
+	for _, t := range p.Topics {
+		t.describe(w)
+	}
+	for _, name := range p.Present {
+		fmt.Fprintf(w, "%s: already in this cluster\n", name)
+	}
+	if p.InPlace {
+		fmt.Fprintln(w, "This cluster takes over the prefix, and deletes the objects that are beyond these retention settings.")
+	} else {
+		fmt.Fprintf(w, "The objects are copied to %s.\n", p.To)
+	}
+	fmt.Fprintln(w, "Records that were not uploaded are lost, and their offsets will be reused. Group offsets, ACLs and schemas are not recovered.")
+}
+
+func (p *remotePlan) apply() (string, error) {
+	if p.InPlace {
+		if err := p.takeOver(); err != nil {
+			return "", err
+		}
+	}
+	for _, t := range p.Topics {
+		const validateOnly = false
+		err := t.prepareObjects(p.cluster.store)
+		if err == nil {
+			err = p.create(t, validateOnly)
+		}
+		if err != nil {
+			return "", fmt.Errorf("topic %s: %w", t.Name, err)
+		}
+	}
+	return "The topics are recovered. Restart their producers and consumers.", nil
+}
+
+// takeOver replaces the lost cluster's claims and markers.
+func (p *remotePlan) takeOver() error {
+	c := p.cluster
+	err := c.retire(p.claims)
+	if err == nil {
+		err = objstore.PutBytes(c.store, objstore.OwnerKey(c.id, p.storeID), []byte(c.id+"\n"))
+	}
+	for i := 0; i < len(p.otherMarkers) && err == nil; i++ {
+		err = c.store.Delete(p.otherMarkers[i])
+	}
+	return err
+}

@@ -1,0 +1,64 @@
+package offline
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+)
+
+func recoverStore(a *cli.App) *cobra.Command {
+	return storeCommand(a, &cobra.Command{
+		Use:   "store",
+		Short: "Make a restored cluster the only user of its object store",
+		Long: `Declare that no other copy of a running cluster will use its object store again. After a restore, a recovery of the quorum
+or the start of a clone, the cluster deletes no objects until then, and pawl cluster health reports store-shared.
+
+The command needs access to the cluster's pawl.remote.url. It is rejected while another copy runs.`,
+		Example: "  pawl recover store --dry-run",
+	}, planStore)
+}
+
+type storePlan struct {
+	URL string `json:"url"`
+	// LastUsed has the time at which each other copy last renewed its claim.
+	LastUsed []time.Time `json:"last_used"`
+
+	cluster *storeCluster
+	claims  []foreignClaim
+}
+
+func planStore(ctx context.Context, c *storeCluster) (recoveryPlan, error) {
+	own, others, err := c.markers()
+	if err != nil {
+		return nil, err
+	}
+	if own == 0 || len(others) > 0 {
+		return nil, fmt.Errorf("%s is not marked as this cluster's; pawl recover remote takes over the prefix of a lost cluster", c.url)
+	}
+	plan := &storePlan{URL: c.url.String(), LastUsed: []time.Time{}, cluster: c}
+	plan.claims, err = c.deadClaims(ctx, c.store)
+	for _, claim := range plan.claims {
+		plan.LastUsed = append(plan.LastUsed, claim.written())
+	}
+	return plan, err
+}
+
+func (p *storePlan) describe(w io.Writer) {
+	if len(p.claims) == 0 {
+		fmt.Fprintf(w, "No other copy of the cluster has a claim to %s.\n", p.URL)
+		return
+	}
+	for _, at := range p.LastUsed {
+		fmt.Fprintf(w, "Another copy of the cluster last used %s at %s.\n", p.URL, at.Format(time.RFC3339))
+	}
+	fmt.Fprintln(w, "This cluster will delete the objects of the offsets and topics that it has deleted, even if another copy needs them.")
+}
+
+func (p *storePlan) apply() (string, error) {
+	return "The cluster is the only user of its store, and will notice that within a few minutes.", p.cluster.retire(p.claims)
+}
