@@ -3,7 +3,6 @@ package broker
 import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/internal/objstore"
-	"github.com/pawlbroker/pawl/workloads/internal/traffic"
 )
 
 // sampleTiering adds the state of the object store to a sample that the partition table has filled in.

@@ -334,7 +334,7 @@ func TestCorruptObjectIsNamedAndNeverServed(t *testing.T) {
 		}
 	}
 
-	// The log message advises deleting the records instead.
+	// Deleting the records ends the problem too.
 	h.objects.store.Set(key, nil)
 	h.fill(3)
 	h.restart()

@@ -21,6 +21,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/internal/storeclaim"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -158,6 +159,9 @@ func (h *harness) flush() {
 		out := h.manager.Flush(h.at())
 		h.tasks = append(h.tasks, out.Tasks...)
 		h.commit, h.sent = append(h.commit, out.Commit...), append(h.sent, out.Commit...)
+		if out.Claim != nil {
+			h.apply(storeclaim.ParseLineage(out.Claim.To).Record())
+		}
 		for _, d := range out.DeleteLocal {
 			if d.Offset > h.remote().End() {
 				h.t.Fatalf("local records below %d are deleted, with %v", d.Offset, h.remote())

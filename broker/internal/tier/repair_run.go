@@ -124,7 +124,7 @@ func (r *repairRun) search(o remotelog.Object, level uint8) (found []remotelog.O
 	var ids []remotelog.ID
 	described := map[remotelog.ID]remotelog.Object{}
 	for _, id := range r.stored.Within(o.Generation, level, from, o.Next) {
-		if id == o.ID || id.Base < o.Base || r.err != nil {
+		if id == o.ID || max(id.Base, r.log.Start) < from || r.err != nil {
 			continue
 		}
 		if c, err := r.stored.Describe(id); !r.failed(err) && r.stored.Has(c) && mayBePartOf(c, o) {

@@ -6,8 +6,10 @@ package workload
 
 import (
 	"maps"
+	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/storeclaim"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 )
 
@@ -39,3 +41,15 @@ func (s *Set) UploadRecoveryTopic() {
 
 // AwaitTiersSettled waits until uploads and retention have nothing left to do in any tiered partition.
 func (s *Set) AwaitTiersSettled() { (&tieringWorkload{set: s}).awaitSettled() }
+
+// retireLostClaims does what `pawl recover store` does after the recovery of a quorum. In any other run, all claims
+// must be the cluster's own.
+func (s *Set) retireLostClaims() {
+	lineage := storeclaim.LineageOf(s.Check.Newest())
+	for _, key := range s.Objects.Keys() {
+		claims := storeclaim.ParseLineage(strings.TrimPrefix(key, storeclaim.Prefix)).Runs
+		if s.Check.HasLostQuorum() && len(lineage.Foreign(claims)) > 0 {
+			s.Objects.Set(key, nil)
+		}
+	}
+}

@@ -161,6 +161,7 @@ func (w *tieringWorkload) awaitNoGarbage() {
 	s := w.set
 	s.RunFor(max(0, s.Objects.DisturbedUntil()-time.Duration(s.Kernel.Now())))
 	w.await(checkNoGarbage, func() string {
+		s.retireLostClaims()
 		if keys := s.Check.Garbage(s.Objects.Keys()); len(keys) > 0 {
 			return fmt.Sprintf("the store has unused objects: %d, such as %s", len(keys), keys[0])
 		}

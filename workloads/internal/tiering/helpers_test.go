@@ -13,6 +13,7 @@ import (
 
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/objstore/backend"
+	"github.com/pawlbroker/pawl/internal/storeclaim"
 	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 )
 
@@ -57,13 +58,15 @@ func (s store) objectFiles(t *testing.T) []string {
 	return files
 }
 
-// awaitNoObjects waits until the store has nothing but its owner's markers.
+// awaitNoObjects waits until the store has nothing but its owner's markers and claims.
 func (s store) awaitNoObjects(t *testing.T) {
 	t.Helper()
 	objects := s.open(t)
 	testcluster.Await(t, func() error {
 		left, err := objstore.ListAll(objects, "")
-		left = slices.DeleteFunc(left, func(o objstore.Object) bool { return strings.HasPrefix(o.Key, objstore.OwnerPrefix) })
+		left = slices.DeleteFunc(left, func(o objstore.Object) bool {
+			return strings.HasPrefix(o.Key, objstore.OwnerPrefix) || strings.HasPrefix(o.Key, storeclaim.Prefix) || strings.HasPrefix(o.Key, storeclaim.RetiredPrefix)
+		})
 		if len(left) > 0 {
 			err = fmt.Errorf("the store has %d objects: %.500s", len(left), fmt.Sprint(left))
 		}

@@ -153,6 +153,7 @@ func expectDamageReports(t *testing.T, s store) {
 	c.awaitAlert("remote-log-failing", "")
 
 	expectReport(intact[:len(intact)/2])
+	c.awaitAlert("remote-log-failing", "offsets 0 to")
 	end := regexp.MustCompile(`to_offset=(\d+)`).FindStringSubmatch(c.Nodes[0].Log())
 	if end == nil {
 		t.Fatal("the log lacks the object's offsets")

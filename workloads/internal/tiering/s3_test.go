@@ -125,6 +125,10 @@ func readWithJava(t *testing.T, addr, topic string, log testcluster.Log) {
 	t.Logf("Java has read all %d records and %d MiB of %s", len(log.Records), log.Bytes/mib, topic)
 }
 
+func TestLastCopySurvivesInS3(t *testing.T) {
+	runScenarios(t, func(t *testing.T) store { return store{url: s3URL(t)} })
+}
+
 func TestDamagedObjectInS3(t *testing.T) { expectDamageReports(t, store{url: s3URL(t)}) }
 
 func TestS3ErrorsAreNamed(t *testing.T) {

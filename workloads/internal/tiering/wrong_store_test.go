@@ -23,7 +23,7 @@ func setStore(n *testcluster.Node, s store) {
 	n.Settings = append(n.Settings, "pawl.remote.url="+s.url.String())
 }
 
-// The leader uploads nothing to the wrong store, until the cluster moves there.
+// A node with the wrong store leads only if no other can, and uploads nothing until the cluster moves there.
 func TestOneNodeHasAnotherStore(t *testing.T) {
 	t.Parallel()
 	right, wrong := newDirStore(t), newDirStore(t)
@@ -34,9 +34,7 @@ func TestOneNodeHasAnotherStore(t *testing.T) {
 	n.Stop()
 	setStore(n, wrong)
 	n.Start()
-	c.run("cluster move events 0 --to 3,1,2")
-	c.AwaitInSync()
-	c.run("cluster leaders --rebalance")
+	c.run("cluster move events 0 --to 3")
 	c.AwaitPartition("events", 0, func(d kadm.PartitionDetail) bool { return d.Leader == n.ID })
 
 	before := c.awaitOffsets("events", func(o offsets) bool { return o.End > 0 })
@@ -48,6 +46,11 @@ func TestOneNodeHasAnotherStore(t *testing.T) {
 	if files, err := os.ReadDir(wrong.url.Dir); err != nil || len(files) > 0 {
 		t.Errorf("the wrong store has %v, %v", files, err)
 	}
+
+	c.run("cluster move events 0 --to 3,1,2")
+	c.AwaitPartition("events", 0, func(d kadm.PartitionDetail) bool { return d.Leader != n.ID && len(d.ISR) == 3 })
+	c.expectFailure("cannot use the object store", "cluster elect events 0")
+	p.Verify(traffic.Cleanup{})
 
 	c.StopAndCheck()
 	must(t, os.CopyFS(wrong.url.Dir, os.DirFS(right.url.Dir)))
@@ -88,6 +91,9 @@ func TestStoreIsLostForGood(t *testing.T) {
 	c := newCluster(t, 1, newDirStore(t).url)
 	c.Start()
 	p, _ := c.fillStore()
+	c.run("topic config events --set local.retention.bytes=-2")
+	produce(p, mib)
+	c.awaitOffsets("events", func(o offsets) bool { return o.UploadedEnd > o.LocalStart })
 	n, empty := c.Nodes[0], newDirStore(t)
 	n.Stop()
 	setStore(n, empty)
@@ -98,12 +104,13 @@ func TestStoreIsLostForGood(t *testing.T) {
 	must(t, os.MkdirAll(filepath.Dir(marker), 0o700))
 	must(t, os.WriteFile(marker, nil, 0o600))
 	lost := c.awaitOffsets("events", func(o offsets) bool { return o.UploadedEnd > 0 })
-	c.run(fmt.Sprint("topic trim events --partition 0 --before ", lost.UploadedEnd))
+	c.follow(fmt.Sprint("recover skip events 0 0-", lost.LocalStart-1), "")
+	c.run("topic config events --set local.retention.bytes=1")
 	c.awaitAlert("object-store-failing", "")
 
 	produce(p, 2*mib)
 	c.awaitOffsets("events", func(o offsets) bool { return o.LocalStart > lost.End })
-	if log := c.Read("events")[0]; log.Start != lost.UploadedEnd || int64(len(log.Records)) != log.End-log.Start {
-		t.Errorf("%d records in [%d, %d), want all from %d on", len(log.Records), log.Start, log.End, lost.UploadedEnd)
+	if log := c.Read("events")[0]; int64(len(log.Records)) != log.End-lost.LocalStart {
+		t.Errorf("%d records in [%d, %d), want all from %d on", len(log.Records), log.Start, log.End, lost.LocalStart)
 	}
 }

@@ -18,3 +18,6 @@ func (c *Checker) QuorumLost() {
 func (c *Checker) BeforeRecovery(offset metadata.Offset) bool {
 	return c.lostQuorumOffset > 0 && offset <= c.lostQuorumOffset
 }
+
+// HasLostQuorum reports whether QuorumLost was called.
+func (c *Checker) HasLostQuorum() bool { return c.lostQuorumOffset > 0 }

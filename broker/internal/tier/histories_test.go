@@ -1,0 +1,166 @@
+package tier
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// snapshot returns a function that restores the metadata and the local log, and restarts the node.
+func (h *harness) snapshot() (restore func()) {
+	image, start, batches := h.image, h.view.Start(), slices.Clone(h.batches)
+	return func() {
+		var err error
+		h.disk, _, err = storage.Open(simdisk.New(), storage.DefaultConfig())
+		h.must(err)
+		for _, b := range batches {
+			h.view = h.disk.Commit([]storage.Write{{Log: testLog, Batches: []record.Batch{b}, SegmentBytes: 300, AppendTime: record.NoTimestamp}})[0].View
+		}
+		h.image, h.batches = image, batches
+		h.raiseStart(start)
+		h.restart()
+	}
+}
+
+func (h *harness) keysOf(match func(remotelog.ID) bool) []string {
+	return slices.DeleteFunc(h.store.Keys(), func(key string) bool {
+		_, id, ok := remotelog.ParseKey(key)
+		return !ok || !match(id)
+	})
+}
+
+func isData(id remotelog.ID) bool { return id.Level == 0 }
+
+func (h *harness) wantStored(keys []string) {
+	h.t.Helper()
+	for _, key := range keys {
+		if _, ok := h.store.Peek(key); !ok {
+			h.t.Fatalf("%s was deleted", key)
+		}
+	}
+}
+
+func (h *harness) skip(r Range) {
+	h.t.Helper()
+	_ = h.manager.SkipLost(testLog, r) // pending
+	h.advance(time.Second)
+	h.must(h.manager.SkipLost(testLog, r))
+}
+
+// Both histories have the same offsets, sizes and leader epochs.
+func TestObjectsOfAnotherHistoryAreKept(t *testing.T) {
+	h := newHarness(t)
+	h.append(11)
+	h.settle()
+	restore := h.snapshot()
+	h.append(100)
+	h.advance(time.Second)
+	theirs := h.keysOf(func(id remotelog.ID) bool { return isData(id) && id.Next > 11 })
+	restore()
+	for _, n := range []int{0, 120} {
+		h.append(n)
+		h.advance(time.Minute)
+		h.wantStored(theirs)
+		if kept := h.manager.Kept(testLog); kept != (Kept{len(theirs), theirs[0]}) {
+			t.Errorf("%+v are reported, want %d", kept, len(theirs))
+		}
+	}
+}
+
+// The clone is taken from a running cluster, and starts before that has renewed its claim.
+func TestCloneDeletesNothingUntilItIsAlone(t *testing.T) {
+	h := newHarness(t)
+	h.apply(&metadata.SetFeatureLevel{Level: metadata.LevelSafeguards})
+	h.manager.SetController(true)
+	h.append(30)
+	h.advance(13 * time.Second)
+	keys, clone := h.keysOf(isData), new(*h)
+	clone.snapshot()()
+	clone.manager.SetController(true)
+	clone.apply(&metadata.RemoveTopic{ID: testLog.Topic})
+	for range 60 {
+		clone.advance(time.Second)
+		h.advance(time.Second)
+	}
+	h.wantStored(keys)
+	if h.manager.ForeignClaim() == "" || h.manager.RolledBack() {
+		t.Errorf("the original sees the claim %q; rolled back: %t", h.manager.ForeignClaim(), h.manager.RolledBack())
+	}
+	h.store.Set(clone.manager.ForeignClaim(), nil)
+	if clone.advance(time.Minute); len(h.store.Keys()) != 1 {
+		t.Errorf("the store has %v, want only a claim", h.store.Keys())
+	}
+}
+
+// Any objects vanish. Exactly the records without another copy are reported, and they either return or are skipped.
+func TestRepairAgainstModel(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		h := newHarness(t)
+		h.setConfig("local.retention.bytes", "-1")
+		h.append(41)
+		h.settle()
+		start := record.Offset(rapid.IntRange(0, 20).Draw(t, "start"))
+		h.manager.DeleteBelow(testLog, start)
+		h.settle()
+		h.raiseStart(record.Offset(rapid.IntRange(int(start), 40).Draw(t, "local start")))
+		lost, removed := map[record.Offset]bool{}, map[string][]byte{}
+		for _, key := range h.keysOf(func(remotelog.ID) bool { return rapid.Bool().Draw(t, "vanishes") }) {
+			removed[key], _ = h.store.Peek(key)
+			h.store.Set(key, nil)
+			_, id, _ := remotelog.ParseKey(key)
+			for offset := max(start, id.Base); isData(id) && offset < min(id.Next, h.view.Start()); offset++ {
+				lost[offset] = true
+			}
+		}
+		h.setConfig("local.retention.bytes", "0")
+		h.advance(3 * time.Second)
+		h.restart()
+		h.advance(2 * time.Second)
+		if err := h.manager.Problem(testLog); (err != nil) != (len(lost) > 0) {
+			t.Fatalf("the problem is %v, with %v lost", err, lost)
+		}
+		if rapid.Bool().Draw(t, "return") {
+			for key, data := range removed {
+				h.store.Set(key, data)
+			}
+			h.advance(5 * time.Second)
+			h.checkSettled(start)
+			h.must(h.manager.Problem(testLog))
+			return
+		}
+		for h.manager.Problem(testLog) != nil {
+			h.skip(h.manager.Problem(testLog).(*LostError).Range)
+		}
+		for offset := start; offset < 40; offset++ {
+			if b := h.read(offset); b.IsGap() != lost[offset] || !b.IsGap() && !bytes.Equal(b, h.batches[offset]) {
+				t.Fatalf("offset %d is wrong, with %v lost", offset, lost)
+			}
+		}
+	})
+}
+
+func TestSkipKeepsTheIntactChunksOfACorruptObject(t *testing.T) {
+	h := newHarness(t)
+	h.append(30)
+	h.settle()
+	key := h.keysOf(isData)[0]
+	data, _ := h.store.Peek(key)
+	data = slices.Clone(data)
+	data[remotelog.HeaderBytes+65] ^= 1
+	h.store.Set(key, data)
+	h.skip(Range{0, 30})
+	if gap := h.read(0); !gap.IsGap() || gap.NextOffset() != 2 || !bytes.Equal(h.read(2), h.batches[2]) {
+		t.Errorf("the first batch ends at %d, want a gap for the first chunk", gap.NextOffset())
+	}
+	h.advance(time.Minute)
+	h.wantStored([]string{key})
+}
