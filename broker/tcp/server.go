@@ -29,6 +29,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// maxDecodeSlots keeps the memory for decompressing produced batches from growing with the number of processors.
+const maxDecodeSlots = 8
+
 // ErrClosed means that the server was shut down or closed.
 var ErrClosed = errors.New("server closed")
 
@@ -88,7 +91,7 @@ func New(cfg Config, log *slog.Logger) (*Server, error) {
 	s := &Server{
 		cfg: cfg, log: log, limitedLog: limitedLog{log: log}, start: time.Now(),
 		state:       transport.NewServer(transport.Config(cfg)),
-		decodeSlots: make(chan struct{}, runtime.GOMAXPROCS(0)),
+		decodeSlots: make(chan struct{}, min(runtime.GOMAXPROCS(0), maxDecodeSlots)),
 		listeners:   map[*listener]struct{}{},
 		byAddress:   map[string]int{},
 		conns:       map[uint64]*conn{},

@@ -43,7 +43,7 @@ func Check(b record.Batch, maxBytes int) (record.Facts, error) {
 // maxConcurrentBytes is the decompressed size up to which batches are validated concurrently.
 // Larger batches hold oversizedMu, so that peak memory is not maxBytes times the number of
 // processors.
-const maxConcurrentBytes = 64 << 20
+const maxConcurrentBytes = 8 << 20
 
 var oversizedMu sync.Mutex
 
