@@ -79,4 +79,10 @@ func TestSchemasInTheConsole(t *testing.T) {
 	f.expect("subjects", 200, `"total":1`, as("alice"))
 	f.expect("subject?name=t-value", 200, `"referencedBy":[]`, as("alice"))
 	f.expectChange(produce, `{"value":{"encoding":"schema","subject":"t-value","data":"7"}}`, 200, `"offset":3`, as("alice"))
+
+	// JSON that does not match its schema is shown.
+	dates, _, err := client.Register(t.Context(), registry.Submission{Subject: "dates", Content: registrywire.Content{Format: schema.JSON, Text: `{"format":"date"}`}})
+	f.check(err)
+	f.check(f.client.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: append([]byte{0, 0, 0, 0, byte(dates.Schema.ID)}, `"today"`...)}).FirstErr())
+	f.expect("topics/t/records/0/4", 200, `"json":{"encoding":"utf8","data":"\"today\""`, admin)
 }

@@ -67,7 +67,7 @@ func TestRegistryAPI(t *testing.T) {
 		{"POST /subjects/t-value " + submitting(`"int"`), 404, "40403"},
 		{"POST /subjects/t-value/versions " + submitting("{"), 422, "42201"},
 		{"POST /subjects/t-value/versions " + submitting(strings.Repeat(" ", 600_000)), 422, "42209"},
-		{"POST /subjects/t-value/versions " + submitting(strings.Repeat(" ", 3<<20)), 413, "exceeds"},
+		{"POST /subjects/t-value/versions " + submitting(strings.Repeat(" ", 3<<20)), 413, "larger than 2097152 bytes"},
 		{"GET /subjects/t-value/versions/0", 422, "42202"},
 		{"GET /subjects/:.other:s/versions", 422, "42208"},
 		{"GET /subjects?deleted=yes", 400, "boolean"},

@@ -14,24 +14,42 @@ const (
 	// maxBatchJobBytes bounds the recompressed batches that storage has not written yet. The memory that the transport
 	// reserves for a request does not cover them, since they can be far larger than the request.
 	maxBatchJobBytes = 32 << 20
+	// A batch is small or huge by its decompressed size. One huge batch is worked on at a time, which bounds the memory
+	// of decompression.
+	maxSmallBatchBytes, minHugeBatchBytes = 64 << 10, 8 << 20
 )
 
-// batchJobs submits the jobs that recompress produced batches or search them for invalid records. It
-// submits them in order and within the limits above.
+// The queues of batch jobs. A check is a job that needs no reservation. Conversions have one queue whatever their size,
+// because a later batch of a partition must not take the memory for which an earlier one waits.
+const (
+	conversions = iota
+	smallChecks
+	largeChecks
+	hugeChecks
+	batchQueues
+)
+
+// batchJobs submits the jobs that recompress produced batches or search them for invalid records, within the limits
+// above. Its queues take turns, and larger checks leave a slot free, so that they cannot starve small ones.
 type batchJobs struct {
-	waiting       []batchJob
-	running       map[job.Ticket]batchJob
-	reservedBytes int64 // the sum of the reservations that have been taken
+	waiting   [batchQueues][]batchJob
+	lastStart [batchQueues]int64 // the value of starts when each queue last had its turn
+	starts    int64
+	// largeRunning counts the running checks that are not small, and hugeRunning all jobs on huge batches.
+	largeRunning, hugeRunning int
+	running                   map[job.Ticket]batchJob
+	reservedBytes             int64 // the sum of the reservations that have been taken
 }
 
 // A batchJob is a job for one batch of a Produce request. done is called exactly once, with the job's result
 // or with the error of its cancellation.
 type batchJob struct {
-	job     job.Job
-	ticket  job.Ticket
-	request *pendingProduce
-	memory  *reservation // for the result, or nil
-	done    func(job.Result, Moment, *Out)
+	job          job.Job
+	ticket       job.Ticket
+	request      *pendingProduce
+	payloadBytes int          // of the batch, decompressed
+	memory       *reservation // for the result, or nil
+	done         func(job.Result, Moment, *Out)
 }
 
 // A reservation is the part of maxBatchJobBytes for one recompressed batch. It is taken when its job starts, and
@@ -42,29 +60,71 @@ type reservation struct {
 	users int
 }
 
+func (j batchJob) queue() int {
+	switch {
+	case j.memory != nil:
+		return conversions
+	case j.payloadBytes <= maxSmallBatchBytes:
+		return smallChecks
+	case j.payloadBytes < minHugeBatchBytes:
+		return largeChecks
+	}
+	return hugeChecks
+}
+
 func (q *batchJobs) add(j batchJob, out *Out) {
-	q.waiting = append(q.waiting, j)
+	q.waiting[j.queue()] = append(q.waiting[j.queue()], j)
 	q.startWaiting(out)
 }
 
-// addFirst is add for a job that must not wait behind the others. It must need no memory.
+// addFirst is add for a check that must not wait behind the others.
 func (q *batchJobs) addFirst(j batchJob, out *Out) {
-	q.waiting = slices.Insert(q.waiting, 0, j)
+	q.waiting[j.queue()] = slices.Insert(q.waiting[j.queue()], 0, j)
 	q.startWaiting(out)
 }
 
-// startWaiting submits the waiting jobs that fit. One job always fits an empty budget.
+// fits reports whether a job may take a free slot. One job always fits an empty budget.
+func (q *batchJobs) fits(j batchJob) bool {
+	switch {
+	case j.payloadBytes >= minHugeBatchBytes && q.hugeRunning > 0:
+		return false
+	case j.memory != nil:
+		return q.reservedBytes == 0 || q.reservedBytes+j.memory.bytes <= maxBatchJobBytes
+	}
+	return j.queue() == smallChecks || q.largeRunning < maxBatchJobs-1
+}
+
+// count adds delta to the counts of running jobs that include j.
+func (q *batchJobs) count(j batchJob, delta int) {
+	if j.queue() > smallChecks {
+		q.largeRunning += delta
+	}
+	if j.payloadBytes >= minHugeBatchBytes {
+		q.hugeRunning += delta
+	}
+}
+
+// startWaiting submits the waiting jobs that fit.
 func (q *batchJobs) startWaiting(out *Out) {
-	for len(q.waiting) > 0 && len(q.running) < maxBatchJobs {
-		j := q.waiting[0]
-		if j.memory != nil {
-			if q.reservedBytes > 0 && q.reservedBytes+j.memory.bytes > maxBatchJobBytes {
-				return
+	for len(q.running) < maxBatchJobs {
+		next := -1
+		for i, queue := range q.waiting {
+			if len(queue) > 0 && q.fits(queue[0]) && (next < 0 || q.lastStart[i] < q.lastStart[next]) {
+				next = i
 			}
+		}
+		if next < 0 {
+			return
+		}
+		j := q.waiting[next][0]
+		q.waiting[next][0] = batchJob{}
+		q.waiting[next] = q.waiting[next][1:]
+		q.starts++
+		q.lastStart[next] = q.starts
+		if j.memory != nil {
 			q.reservedBytes += j.memory.bytes
 		}
-		q.waiting[0] = batchJob{}
-		q.waiting = q.waiting[1:]
+		q.count(j, 1)
 		q.running[j.ticket] = j
 		out.Jobs = append(out.Jobs, j.job)
 	}
@@ -74,6 +134,7 @@ func (q *batchJobs) jobDone(ticket job.Ticket, res job.Result, at Moment, out *O
 	j, ok := q.running[ticket]
 	assert.That(ok, "partition: batch job completed twice")
 	delete(q.running, ticket)
+	q.count(j, -1)
 	j.done(res, at, out)
 	q.startWaiting(out)
 }
@@ -96,13 +157,15 @@ func (q *batchJobs) release(r *reservation, out *Out) {
 // cancel completes with err the waiting jobs of the selected requests.
 func (q *batchJobs) cancel(selected func(*pendingProduce) bool, err error, at Moment, out *Out) {
 	var cancelled []batchJob
-	q.waiting = slices.DeleteFunc(q.waiting, func(j batchJob) bool {
-		if !selected(j.request) {
-			return false
-		}
-		cancelled = append(cancelled, j)
-		return true
-	})
+	for i := range q.waiting {
+		q.waiting[i] = slices.DeleteFunc(q.waiting[i], func(j batchJob) bool {
+			if !selected(j.request) {
+				return false
+			}
+			cancelled = append(cancelled, j)
+			return true
+		})
+	}
 	for _, j := range cancelled {
 		if j.memory != nil {
 			j.memory.bytes = 0 // it was never taken

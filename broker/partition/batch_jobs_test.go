@@ -1,9 +1,14 @@
 package partition
 
 import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/schema/formats"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -34,5 +39,34 @@ func TestRecompressedBatchesAreBounded(t *testing.T) {
 	}
 	if got, held := s.table.Stats.BatchesIn, s.table.batchJobs.reservedBytes; got != batches || held != 0 || len(s.table.recompressor.queues) > 0 {
 		t.Errorf("%d batches are stored, and %d bytes are still reserved", got, held)
+	}
+}
+
+func TestLargeChecksLeaveRoomForSmallOnes(t *testing.T) {
+	q := batchJobs{running: map[job.Ticket]batchJob{}}
+	var out Out
+	const huge, large, small = minHugeBatchBytes, maxSmallBatchBytes + 1, maxSmallBatchBytes
+	for i, size := range []int{huge, huge, large, large, large, small, small} {
+		ticket := job.Ticket(i)
+		q.add(batchJob{job: job.CheckSchemas{Ticket: ticket}, ticket: ticket, payloadBytes: size, done: func(job.Result, Moment, *Out) {}}, &out)
+	}
+	for _, ticket := range []job.Ticket{5, 2, 0, 6, 3} {
+		q.jobDone(ticket, job.Result{}, Moment{}, &out)
+	}
+	var started []job.Ticket
+	for _, j := range out.Jobs {
+		started = append(started, j.(job.CheckSchemas).Ticket)
+	}
+	if want := []job.Ticket{0, 2, 5, 6, 3, 1, 4}; !slices.Equal(started, want) {
+		t.Errorf("started %v, want %v", started, want)
+	}
+}
+
+func TestManualHasTheMemoryOfBatchJobs(t *testing.T) {
+	const decompressionLimit = 100 << 20
+	const total = decompressionLimit + (maxBatchJobs-1)*minHugeBatchBytes + maxBatchJobs*formats.MaxParsedBytes + maxBatchJobBytes
+	page, err := os.ReadFile("../../docs/sizing.md")
+	if row := fmt.Sprintf("| converting and validating batches | %d |", total>>20); !strings.Contains(string(page), row) {
+		t.Errorf("docs/sizing.md lacks %q: %v", row, err)
 	}
 }

@@ -102,7 +102,7 @@ func (rc *recompressor) startJob(p *Partition, b *recompression, data wire.Produ
 		rc.finish(b, j, res)
 		rc.advance(p, at, out)
 	}
-	t.batchJobs.add(batchJob{job: j, ticket: j.Ticket, request: b.slot.request, memory: b.slot.memory, done: done}, out)
+	t.batchJobs.add(batchJob{job: j, ticket: j.Ticket, payloadBytes: j.PayloadBytes, request: b.slot.request, memory: b.slot.memory, done: done}, out)
 }
 
 // finish takes the result of a batch's job.

@@ -102,5 +102,5 @@ func (h *produceHandler) rejectRecords(b queuedBatch, cause *invalidRecordsError
 		h.reject(b.slot, err)
 		r.tryComplete(out)
 	}
-	t.batchJobs.add(batchJob{job: j, ticket: j.Ticket, request: r, done: done}, out)
+	t.batchJobs.add(batchJob{job: j, ticket: j.Ticket, payloadBytes: j.PayloadBytes, request: r, done: done}, out)
 }

@@ -67,7 +67,7 @@ func (v *schemaValidator) newJob(s *schemaValidation) batchJob {
 		Check:        s.check.Func(),
 	}
 	done := func(res job.Result, at Moment, out *Out) { v.jobDone(s, res, at, out) }
-	return batchJob{job: j, ticket: j.Ticket, request: s.batch.slot.request, done: done}
+	return batchJob{job: j, ticket: j.Ticket, payloadBytes: j.PayloadBytes, request: s.batch.slot.request, done: done}
 }
 
 func (v *schemaValidator) jobDone(s *schemaValidation, res job.Result, at Moment, out *Out) {
@@ -121,7 +121,7 @@ func (v *schemaValidator) apply(resolved *schemacheck.Out, at Moment, out *Out) 
 				wire.ErrNotEnoughReplicas, check.Err)
 			v.finish(s, err, at, out)
 		default:
-			// This job goes first, since the waiting ones may need memory that this batch, or those behind it, hold.
+			// This job goes first, since it has had its wait, and later batches of its partition wait for it.
 			v.table.batchJobs.addFirst(v.newJob(s), out)
 		}
 	}

@@ -7,6 +7,8 @@ package schema
 import (
 	"context"
 	"errors"
+
+	"github.com/pawlbroker/pawl/internal/memory"
 )
 
 // Format is a schema language, as in the schemaType field of the registry's API.
@@ -31,6 +33,10 @@ const (
 	MaxDepth = 100
 )
 
+// ParseFactor relates the memory of parsing to that of its result. A parser charges at least what it needs at its
+// peak, and at least ParseFactor times what the Schema keeps.
+const ParseFactor = 4
+
 var (
 	// ErrInvalid is wrapped by every error of a parser.
 	ErrInvalid = errors.New("invalid schema")
@@ -51,6 +57,8 @@ type Source struct {
 	// Lenient accepts what older registries accepted, such as an invalid Avro default. It is set for
 	// schemas that are already stored or are being imported.
 	Lenient bool
+	// Memory, if not nil, is charged for parsing; see ParseFactor.
+	Memory *memory.Allowance
 }
 
 // Import is a referenced schema, in the format of the schema that references it.
@@ -70,7 +78,11 @@ type Schema interface {
 	NormalizedText() string
 	// CheckReads returns the reasons why a consumer with this schema cannot read what a producer
 	// wrote with writer, which must have the same format. It returns none if the consumer can.
+	// It may call memory.Run.
 	CheckReads(writer Schema) []Incompatibility
+
+	// Within returns a copy, for one goroutine, whose Encode, Decode and Validate charge a for their memory.
+	Within(a *memory.Allowance) Schema
 
 	// The payloads below are what follows the schema id in a record. For Protobuf they start with
 	// the indexes of the message type.
@@ -78,8 +90,8 @@ type Schema interface {
 	// Encode converts a JSON value to a payload. For Protobuf, message is the name of the message
 	// type, or empty for the first one. The other formats reject a message that is not empty.
 	Encode(json []byte, message string) (payload []byte, err error)
-	// Decode converts a payload to compact JSON that Encode accepts. It fails if the JSON would
-	// be longer than maxBytes.
+	// Decode converts a payload to compact JSON, which Encode accepts if the payload is valid. It fails
+	// if the JSON would be longer than maxBytes.
 	Decode(payload []byte, maxBytes int) (json []byte, err error)
 	// Validate checks a payload, in time and memory proportional to its length.
 	Validate(payload []byte) error

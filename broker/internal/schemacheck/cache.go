@@ -2,7 +2,6 @@ package schemacheck
 
 import (
 	"maps"
-	"sync" //pawl:allow sync jobs share the result of a parse, which the event loop never reads
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -15,11 +14,10 @@ import (
 // records are validated by jobs, which run on other goroutines and so get only immutable parts of it.
 
 const (
-	// maxCacheBytes bounds the estimated memory of the cache, which always keeps its newest schema.
-	maxCacheBytes = 64 << 20
-	// A schema's memory is estimated as entryBytes plus bytesPerTextByte for each byte of its source.
-	entryBytes       = 4 << 10
-	bytesPerTextByte = 16
+	// maxCacheBytes bounds the cache, which has the sources of schemas. Package formats caches their parsed forms.
+	maxCacheBytes = 8 << 20
+	// entryBytes is the memory of a schema besides its text.
+	entryBytes = 1 << 10
 	// cacheLifetime is how long a schema can still be accepted after its version was deleted.
 	cacheLifetime = 5 * time.Minute
 )
@@ -29,23 +27,11 @@ type resolved struct {
 	// rejection is the error of every record that names the schema, or nil if the schema is usable.
 	rejection error
 	textBytes int
-	parse     func() (schema.Schema, error) // only jobs call it
+	load      func() (formats.Parsed, error) // only jobs call it
 }
 
 func newResolved(source schema.Source) *resolved {
-	parse := func() (schema.Schema, error) { return formats.Parse(source) }
-	return &resolved{textBytes: formats.TotalBytes(source), parse: sync.OnceValues(parse)}
-}
-
-func (s *resolved) validate(payload []byte) error {
-	if s.rejection != nil {
-		return s.rejection
-	}
-	parsed, err := s.parse()
-	if err != nil {
-		return err
-	}
-	return parsed.Validate(payload)
+	return &resolved{textBytes: formats.TotalBytes(source), load: formats.NewStored(source).Load}
 }
 
 // A schemaSet has schemas of one topic.
@@ -76,7 +62,7 @@ func (c *cache) add(key topicSchema, s *resolved, now clock.Instant) {
 	set := schemaSet{key.ref: s}
 	maps.Copy(set, c.byTopic[key.topic])
 	c.byTopic[key.topic] = set
-	e := cacheEntry{key, entryBytes + bytesPerTextByte*s.textBytes, now.Add(cacheLifetime)}
+	e := cacheEntry{key, entryBytes + s.textBytes, now.Add(cacheLifetime)}
 	c.entries = append(c.entries, e)
 	c.sizeBytes += e.sizeBytes
 	c.evict(now)
@@ -87,7 +73,7 @@ func (c *cache) evict(now clock.Instant) {
 	var copied map[string]bool // the topics whose sets this call has cloned, and so may modify
 	for len(c.entries) > 0 {
 		e := c.entries[0]
-		fits := c.sizeBytes <= maxCacheBytes || len(c.entries) == 1
+		fits := c.sizeBytes <= maxCacheBytes
 		if fits && now < e.expires {
 			return
 		}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/internal/schema"
+	"github.com/pawlbroker/pawl/internal/schema/formats"
 	"github.com/pawlbroker/pawl/internal/schema/serde"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -27,8 +28,8 @@ const (
 )
 
 var (
-	errTooManySchemas = fmt.Errorf("the batch names more than %d schemas, or %d bytes of them; send smaller batches",
-		maxBatchSchemas, maxBatchSchemaBytes)
+	errTooManySchemas = fmt.Errorf("the batch names more than %d schemas, or %d bytes of them, or %d once parsed; send smaller batches",
+		maxBatchSchemas, maxBatchSchemaBytes, formats.MaxParsedBytes)
 	errStopWalk = errors.New("enough rejected records")
 )
 
@@ -52,7 +53,7 @@ func (c *Check) Func() func(payload []byte, count int32) (job.SchemaReport, erro
 }
 
 func (c *Check) run(payload []byte, count int32) (job.SchemaReport, error) {
-	w := walk{Check: c, seen: map[job.SchemaRef]bool{}}
+	w := walk{Check: c, seen: map[job.SchemaRef]bool{}, parsed: map[job.SchemaRef]formats.Parsed{}}
 	err := record.Walk(payload, count, w.visit)
 	if errors.Is(err, errStopWalk) {
 		err = nil
@@ -65,7 +66,10 @@ type walk struct {
 	*Check
 	seen      map[job.SchemaRef]bool
 	textBytes int // of the schemas in seen
-	report    job.SchemaReport
+	// parsed keeps the schemas, so that none is parsed twice for a batch.
+	parsed      map[job.SchemaRef]formats.Parsed
+	parsedBytes int
+	report      job.SchemaReport
 }
 
 func (w *walk) visit(r record.Record) error {
@@ -97,14 +101,34 @@ func (w *walk) checkPart(part serde.Part, data []byte, r record.Record) string {
 	if err != nil {
 		return fmt.Sprintf("%s: %v", part, err)
 	}
-	s, err := w.find(job.SchemaRef{Key: part == serde.Key, ByGUID: named.ByGUID, ID: int32(named.ID), GUID: named.GUID})
+	ref := job.SchemaRef{Key: part == serde.Key, ByGUID: named.ByGUID, ID: int32(named.ID), GUID: named.GUID}
+	s, err := w.find(ref)
 	if s != nil {
-		err = s.validate(payload)
+		err = w.validate(ref, s, payload)
 	}
 	if err != nil {
 		return fmt.Sprintf("%s: schema %s: %v", part, named, err)
 	}
 	return ""
+}
+
+func (w *walk) validate(ref job.SchemaRef, s *resolved, payload []byte) error {
+	if s.rejection != nil {
+		return s.rejection
+	}
+	parsed, ok := w.parsed[ref]
+	if !ok && w.parsedBytes <= formats.MaxParsedBytes {
+		var err error
+		if parsed, err = s.load(); err != nil {
+			return err
+		}
+		w.parsedBytes += parsed.SizeBytes
+	}
+	if w.parsedBytes > formats.MaxParsedBytes {
+		return errTooManySchemas
+	}
+	w.parsed[ref] = parsed
+	return parsed.Validate(payload)
 }
 
 // find returns a schema, or nil after it has reported it as missing. It enforces the limits of a batch.

@@ -85,6 +85,9 @@ func (l *lookup) step(resp rw.Response, err error) (*resolved, error) {
 	}
 }
 
+// heldBytes returns the size of the texts that have been read.
+func (l *lookup) heldBytes() int { return max(l.totalBytes, len(l.root.Text)) }
+
 func (l *lookup) notRegistered() *resolved {
 	return &resolved{rejection: fmt.Errorf("not registered under subject %s", l.subject)}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
+	"github.com/pawlbroker/pawl/internal/schema"
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
@@ -23,12 +24,15 @@ import (
 const (
 	// maxLookups is how many schemas are read from the registry at once.
 	maxLookups = 256
+	// Once the lookups have read maxLookupBytes, those with more than their share of it fail.
+	maxLookupBytes = 2 * schema.MaxTotalBytes
 	// lookupTimeout bounds all the requests for one schema. A request is not retried, since the producer retries.
 	lookupTimeout = 5 * time.Second
 )
 
 var (
 	errBusy    = fmt.Errorf("%d other schemas are being fetched", maxLookups)
+	errFull    = fmt.Errorf("%d bytes of schemas are being fetched", maxLookupBytes)
 	errTimeout = fmt.Errorf("no result within %v", lookupTimeout)
 )
 
@@ -117,6 +121,9 @@ func (r *Resolver) HandleResponse(seq uint64, resp kmsg.Response, err error, now
 		decoded, err = rw.ResponseOf(resp)
 	}
 	result, err := p.step(decoded, err)
+	if result == nil && err == nil && p.heldBytes() > maxLookupBytes/maxLookups && r.lookupBytes() > maxLookupBytes {
+		err = errFull
+	}
 	if result == nil && err == nil { // the lookup needs another request
 		r.send(p, out)
 		return
@@ -131,6 +138,13 @@ func (r *Resolver) HandleResponse(seq uint64, resp kmsg.Response, err error, now
 	} else {
 		deliver(p.late, p.key.ref, result, err, out)
 	}
+}
+
+func (r *Resolver) lookupBytes() (total int) {
+	for _, p := range r.pending {
+		total += p.heldBytes()
+	}
+	return total
 }
 
 // deliver gives each check the result or the error of one of its lookups.

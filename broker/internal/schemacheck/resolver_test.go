@@ -29,8 +29,11 @@ func TestLateCheckRepeatsAFailedLookup(t *testing.T) {
 	}
 	respond(rw.Response{Entries: rw.Entries{Schemas: []rw.Schema{{ID: 1, Content: rw.Content{Format: schema.Avro, Text: `"int"`}}}}})
 	respond(rw.Response{State: rw.SubjectState{Versions: []rw.Version{{Subject: "t-value", Version: 1, ID: 1}}}})
-	if len(out.Ready) != 2 || late.fetched[ref].validate([]byte{2}) != nil {
-		t.Errorf("%d checks are ready", len(out.Ready))
+	if len(out.Ready) != 2 || late.fetched[ref].rejection != nil {
+		t.Fatalf("%d checks are ready", len(out.Ready))
+	}
+	if parsed, err := late.fetched[ref].load(); err != nil || parsed.Validate([]byte{2}) != nil {
+		t.Errorf("the late check has another schema: %v", err)
 	}
 }
 
@@ -57,10 +60,30 @@ func TestCacheIsBoundedAndLeavesRunningChecksAlone(t *testing.T) {
 	for id := range int32(100) {
 		r.cache.add(topicSchema{"t", job.SchemaRef{ID: id}}, large, 0)
 	}
-	if kept := len(r.cache.byTopic["t"]); r.cache.sizeBytes > maxCacheBytes || kept != 7 {
+	if kept := len(r.cache.byTopic["t"]); r.cache.sizeBytes > maxCacheBytes || kept != 15 {
 		t.Errorf("%d schemas of %d bytes", kept, r.cache.sizeBytes)
 	}
 	if len(running.cached) != 1 || running.cached[job.SchemaRef{ID: -1}] != large {
 		t.Errorf("the check's schemas have changed: %v", running.cached)
+	}
+}
+
+func TestLargeLookupsLeaveRoomForSmallOnes(t *testing.T) {
+	r := NewResolver()
+	fetch := func(id int32, textBytes int) error {
+		var out Out
+		check := r.NewCheck("t", false, true, 0)
+		r.Fetch(check, []job.SchemaRef{{ID: id}}, 0, &out)
+		resp := rw.Response{Entries: rw.Entries{Schemas: []rw.Schema{{ID: 1, Content: rw.Content{Format: schema.Avro, Text: strings.Repeat(" ", textBytes)}}}}}
+		r.HandleResponse(out.Requests[0].Seq, resp.Wrap(out.Requests[0].Body), nil, 0, &out)
+		return check.Err
+	}
+	for id := range int32(20) {
+		if err := fetch(id, schema.MaxTextBytes); (err == errFull) != (id >= maxLookupBytes/schema.MaxTextBytes) {
+			t.Errorf("lookup %d: %v", id, err)
+		}
+	}
+	if err := fetch(20, 1000); err != nil {
+		t.Error(err)
 	}
 }

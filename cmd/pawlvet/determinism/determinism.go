@@ -42,11 +42,11 @@ var Analyzer = &analysis.Analyzer{
 
 // exemptPackages lists the packages under broker, internal and sim that may be nondeterministic, because
 // they do real I/O. The schema formats are exempt because users' schemas and records have floating-point numbers,
-// and their libraries start goroutines. They never run on the event loop.
+// and their libraries start goroutines. They never run on the event loop, and neither does their memory budget.
 var exemptPackages = []string{
 	"broker/host", "broker/tcp", "broker/peer", "broker/standalone", "broker/admin",
 	"broker/internal/monitoring/history", "broker/internal/scripttest", "broker/security",
-	"internal/descriptors", "internal/objstore/backend", "internal/ports", "internal/rudehttp", "internal/schema",
+	"internal/descriptors", "internal/memory", "internal/objstore/backend", "internal/ports", "internal/rudehttp", "internal/schema",
 	"sim/cli", "sim/mutate", "sim/playground", "sim/zoo",
 }
 

@@ -69,7 +69,7 @@ var importTable = map[string]string{
 	"broker/tcp":        "broker broker/clock broker/metadata broker/transport broker/wire storage storage/assert storage/record storage/vfs broker/telemetry broker/security broker/internal/access/audit",
 	"broker/peer":       "broker broker/clock broker/metadata broker/transport broker/wire storage/assert broker/security",
 	"broker/standalone": "internal/descriptors broker broker/host broker/metadata broker/partition broker/peer broker/recording broker/tcp broker/wire storage storage/job storage/vfs broker/telemetry broker/health broker/predict broker/transport broker/security broker/internal/monitoring/history broker/internal/access/audit broker/internal/access/scram broker/internal/protocol/listeners internal/objstore internal/objstore/backend",
-	"broker/admin":      "internal/descriptors broker/metadata broker/partition broker/standalone broker/tcp broker/wire storage broker/telemetry broker/health broker/predict broker/security storage/record storage/codec broker/internal/monitoring/history broker/gate broker/clock broker/internal/access/authorizer broker/internal/access/audit broker/internal/control/balance broker/internal/protocol/api broker/transport broker/internal/access/quota internal/registry internal/registry/registrywire internal/schema internal/schema/formats internal/schema/jsontext internal/schema/serde",
+	"broker/admin":      "internal/memory internal/descriptors broker/metadata broker/partition broker/standalone broker/tcp broker/wire storage broker/telemetry broker/health broker/predict broker/security storage/record storage/codec broker/internal/monitoring/history broker/gate broker/clock broker/internal/access/authorizer broker/internal/access/audit broker/internal/control/balance broker/internal/protocol/api broker/transport broker/internal/access/quota internal/registry internal/registry/registrywire internal/schema internal/schema/formats internal/schema/jsontext internal/schema/serde",
 
 	// The internal packages of the core, by subject.
 	"broker/internal/access/apiauth":                "broker/internal/access/authorizer broker/internal/protocol/api broker/metadata broker/wire internal/backup/backupwire internal/registry/registrywire",
@@ -171,14 +171,15 @@ var importTable = map[string]string{
 	"internal/backup/backupwire": "",
 
 	// Schema formats and the schema registry, which the broker, the commands and the simulator share.
+	"internal/memory":                "",
 	"internal/registry":              "internal/registry/registrywire internal/schema",
 	"internal/registry/registrywire": "internal/schema",
-	"internal/schema":                "",
-	"internal/schema/avro":           "internal/schema internal/schema/jsontext",
-	"internal/schema/formats":        "internal/schema internal/schema/avro internal/schema/jsonschema internal/schema/protobuf",
-	"internal/schema/jsonschema":     "internal/schema internal/schema/jsontext",
+	"internal/schema":                "internal/memory",
+	"internal/schema/avro":           "internal/memory internal/schema internal/schema/jsontext",
+	"internal/schema/formats":        "internal/memory internal/schema internal/schema/avro internal/schema/jsonschema internal/schema/protobuf",
+	"internal/schema/jsonschema":     "internal/memory internal/schema internal/schema/jsontext",
 	"internal/schema/jsontext":       "internal/schema",
-	"internal/schema/protobuf":       "internal/schema",
+	"internal/schema/protobuf":       "internal/memory internal/schema internal/schema/jsontext",
 	"internal/schema/serde":          "internal/schema internal/schema/formats",
 
 	// Decoding of the files that users write.

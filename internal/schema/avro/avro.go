@@ -8,6 +8,7 @@ package avro
 import (
 	"fmt"
 
+	"github.com/pawlbroker/pawl/internal/memory"
 	"github.com/pawlbroker/pawl/internal/schema"
 	"github.com/pawlbroker/pawl/internal/schema/jsontext"
 )
@@ -15,10 +16,15 @@ import (
 type avroSchema struct {
 	root *node
 	text string // the stored text: root as printed by format, which the registry keeps in place of the source
+
+	memory *memory.Allowance
 }
 
 // Parse parses an Avro schema. The caller enforces the limits on the size of src.
 func Parse(src schema.Source) (schema.Schema, error) {
+	if err := src.Memory.Charge(parseBytes(src)); err != nil {
+		return nil, err
+	}
 	types := map[name]*node{}
 	for _, imported := range src.Imports {
 		// An import is a schema that src references. It is already stored, so flaws that older registries accepted,
@@ -36,6 +42,9 @@ func Parse(src schema.Source) (schema.Schema, error) {
 
 	// The stored text must parse again, but it can be longer and deeper than the source.
 	text := format(root, false) // not normalized
+	if err := src.Memory.Charge(schema.ParseFactor * len(text)); err != nil {
+		return nil, err
+	}
 	if len(text) > schema.MaxTextBytes {
 		return nil, fmt.Errorf("%w: its stored form has %d bytes, and the limit is %d", schema.ErrInvalid, len(text), schema.MaxTextBytes)
 	}
@@ -43,6 +52,25 @@ func Parse(src schema.Source) (schema.Schema, error) {
 		return nil, fmt.Errorf("%w: with each type defined at its first use, %w", schema.ErrInvalid, err)
 	}
 	return &avroSchema{root: root, text: string(text)}, nil
+}
+
+// parseBytes is the charge for parsing. Defaults and properties keep their part of the JSON tree.
+func parseBytes(src schema.Source) int {
+	keptBytes := func(text string) int {
+		c := jsontext.Count(blankComments(text))
+		return 2*c.Bytes + 104*c.Members + 320*max(c.Values-c.Members, 0)
+	}
+	total := keptBytes(src.Text)
+	for _, imported := range src.Imports {
+		total += keptBytes(imported.Text)
+	}
+	return schema.ParseFactor * total
+}
+
+func (s *avroSchema) Within(a *memory.Allowance) schema.Schema {
+	limited := *s
+	limited.memory = a
+	return &limited
 }
 
 func (s *avroSchema) Text() string {

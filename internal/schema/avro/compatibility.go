@@ -1,8 +1,10 @@
 package avro
 
 import (
+	"context"
 	"slices"
 
+	"github.com/pawlbroker/pawl/internal/memory"
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
@@ -20,6 +22,8 @@ const (
 	maxCompareDepth = 5000
 	// retainSteps is the cost of keeping a result, so that maxCompareSteps also limits memory.
 	retainSteps = 32
+	// The memory of a step, and of the stack for a level.
+	bytesPerStep, bytesPerLevel = 8, 2 << 10
 )
 
 func (s *avroSchema) CheckReads(writer schema.Schema) []schema.Incompatibility {
@@ -27,17 +31,23 @@ func (s *avroSchema) CheckReads(writer schema.Schema) []schema.Incompatibility {
 	if !ok {
 		return []schema.Incompatibility{{Kind: typeMismatch, Reason: "The reader is an Avro schema, and the writer is not."}}
 	}
-	// Compare exactly as Java does and, if that takes too much work, again with a shortcut.
-	const exact, skipMisnamed = false, true
-	result := compareSchemas(s.root, w.root, exact)
-	if result != nil && result.kind == tooComplex {
-		result = compareSchemas(s.root, w.root, skipMisnamed)
-	}
-	return explain(s.root, result)
+	var found []schema.Incompatibility
+	// If even the largest allowance is exceeded, the result is tooComplex.
+	_ = memory.Run(context.Background(), func(a *memory.Allowance) error {
+		// Compare exactly as Java does and, if that takes too much work, again with a shortcut.
+		const exact, skipMisnamed = false, true
+		result := compareSchemas(s.root, w.root, exact, a)
+		if result != nil && result.kind == tooComplex {
+			result = compareSchemas(s.root, w.root, skipMisnamed, a)
+		}
+		found = explain(s.root, result)
+		return nil
+	})
+	return found
 }
 
-func compareSchemas(reader, writer *node, skipMisnamed bool) *conflict {
-	c := comparison{results: map[pair]*conflict{}, stepsLeft: maxCompareSteps, skipMisnamed: skipMisnamed}
+func compareSchemas(reader, writer *node, skipMisnamed bool, a *memory.Allowance) *conflict {
+	c := comparison{results: map[pair]*conflict{}, stepsLeft: maxCompareSteps, skipMisnamed: skipMisnamed, memory: a}
 	result := c.compare(reader, writer)
 	if c.aborted != nil {
 		return c.aborted
@@ -56,6 +66,7 @@ type comparison struct {
 	results   map[pair]*conflict
 	stepsLeft int
 	depth     int
+	memory    *memory.Allowance
 	// skipMisnamed skips the branches of a reader's union that have the wrong name. Java compares
 	// their fields, which is too much work for unions of hundreds of records.
 	skipMisnamed bool
@@ -87,7 +98,8 @@ func (c *comparison) compare(reader, writer *node) *conflict {
 // spend reports whether the comparison can go on after the given amount of work.
 func (c *comparison) spend(steps int) bool {
 	c.stepsLeft -= steps
-	if c.aborted == nil && (c.stepsLeft < 0 || c.depth > maxCompareDepth) {
+	err := c.memory.Peak(bytesPerStep*(maxCompareSteps-c.stepsLeft) + bytesPerLevel*c.depth)
+	if c.aborted == nil && (err != nil || c.stepsLeft < 0 || c.depth > maxCompareDepth) {
 		c.aborted = &conflict{kind: tooComplex}
 	}
 	return c.aborted == nil

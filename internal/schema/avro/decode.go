@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"unicode/utf8"
 
+	"github.com/pawlbroker/pawl/internal/memory"
 	"github.com/pawlbroker/pawl/internal/schema"
 	"github.com/pawlbroker/pawl/internal/schema/jsontext"
 )
@@ -18,13 +19,16 @@ const (
 	valuesPerByte = 16
 )
 
+// outputCopies is the charge for each byte of output, whose buffer is copied when it grows.
+const outputCopies = 3
+
 func (s *avroSchema) Validate(payload []byte) error {
 	d := decoder{rest: payload}
 	return d.decode(s.root)
 }
 
 func (s *avroSchema) Decode(payload []byte, maxBytes int) ([]byte, error) {
-	d := decoder{rest: payload, printing: true, maxBytes: maxBytes}
+	d := decoder{rest: payload, printing: true, maxBytes: maxBytes, memory: s.memory}
 	err := d.decode(s.root)
 	if d.tooLong {
 		return nil, fmt.Errorf("the value is longer than %d bytes as JSON", maxBytes)
@@ -45,6 +49,7 @@ type decoder struct {
 	printing bool
 	out      []byte
 	maxBytes int
+	memory   *memory.Allowance
 	tooLong  bool
 }
 
@@ -95,9 +100,9 @@ func (d *decoder) value(n *node, depth int) *mismatch {
 	return d.reserve(0) // fails if this value has taken the output beyond its limit
 }
 
-// reserve fails if the output has no room for that many more bytes.
+// reserve fails if the output has no room for that many more bytes, which may be copied on their way.
 func (d *decoder) reserve(bytes int) *mismatch {
-	if d.printing && len(d.out)+bytes > d.maxBytes {
+	if d.printing && (len(d.out)+bytes > d.maxBytes || d.memory.Peak(outputCopies*(len(d.out)+2*bytes)) != nil) {
 		d.tooLong = true
 		return &mismatch{} // only ends the decoding; Decode reports tooLong instead
 	}
@@ -200,7 +205,16 @@ func (d *decoder) content(length int64) ([]byte, *mismatch) {
 	if m != nil {
 		return nil, m
 	}
-	return b, d.reserve(len(b))
+	if !d.printing {
+		return b, nil
+	}
+	size := len(b)
+	for _, c := range b {
+		if c < ' ' && (c < '\b' || c > '\r' || c == '\v') {
+			size += len(`\u0000`) - 1
+		}
+	}
+	return b, d.reserve(size)
 }
 
 func (d *decoder) string() ([]byte, *mismatch) {
@@ -362,7 +376,7 @@ func (d *decoder) element(n *node, index, depth int) *mismatch {
 	}
 	d.write(":")
 	if m := d.value(n.element, depth); m != nil {
-		return m.inEntry(string(key))
+		return m.inEntry(string(key[:min(len(key), 200)])) // more than the message shows
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/pawlbroker/pawl/internal/memory"
 	"github.com/pawlbroker/pawl/internal/schema"
 	"github.com/pawlbroker/pawl/internal/schema/jsontext"
 )
@@ -36,11 +37,14 @@ func (s *avroSchema) Encode(json []byte, message string) ([]byte, error) {
 	if message != "" {
 		return nil, fmt.Errorf("%w: message type %.100q was given, but only Protobuf schemas have message types", schema.ErrMismatch, message)
 	}
+	if err := s.memory.Charge(jsontext.Count(json).TreeBytes()); err != nil {
+		return nil, err
+	}
 	v, err := jsontext.Parse(json, schema.MaxDepth)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", schema.ErrMismatch, err)
 	}
-	e := encoder{out: []byte{}, stepsLeft: baseEncodeSteps + encodeStepsPerByte*len(json)}
+	e := encoder{out: []byte{}, memory: s.memory, stepsLeft: baseEncodeSteps + encodeStepsPerByte*len(json)}
 	m := e.value(s.root, v)
 	if e.stepsLeft < 0 {
 		m = mismatchf("the value's defaults or unwrapped unions take too much work; write more of it explicitly")
@@ -58,6 +62,7 @@ func (s *avroSchema) Encode(json []byte, message string) ([]byte, error) {
 // encoder converts JSON to Avro's binary encoding.
 type encoder struct {
 	out       []byte
+	memory    *memory.Allowance
 	stepsLeft int
 	// defaultDepth is the number of defaults that enclose the current value. In a default, a
 	// union's value is never wrapped and takes the first branch that matches.
@@ -77,6 +82,9 @@ func (e *encoder) string(text string) {
 // value writes v as type n. Like the methods below, it returns nil on success, and otherwise why v does not match.
 func (e *encoder) value(n *node, v *jsontext.Value) *mismatch {
 	e.stepsLeft -= 1 + len(v.Text)
+	if e.memory.Peak(outputCopies*(len(e.out)+len(v.Text))) != nil {
+		e.stepsLeft = -1
+	}
 	if e.stepsLeft < 0 {
 		return &mismatch{} // Encode supplies the reason
 	}
@@ -172,6 +180,11 @@ func (e *encoder) collection(n *node, v *jsontext.Value) *mismatch {
 
 func (e *encoder) record(n *node, v *jsontext.Value) *mismatch {
 	e.stepsLeft -= len(n.fields) + len(v.Members)
+	heldBytes := 1<<10 + 8*len(n.fields) // the stack and values, at each level of nesting
+	defer e.memory.Refund(heldBytes)
+	if e.memory.Charge(heldBytes) != nil {
+		return &mismatch{}
+	}
 	values := make([]*jsontext.Value, len(n.fields))
 	for _, member := range v.Members {
 		if i, ok := n.index[member.Name]; ok {
@@ -239,7 +252,7 @@ func (e *encoder) unwrapped(n *node, v *jsontext.Value) *mismatch {
 			continue
 		}
 		if m := e.branch(n, i, v); m != nil {
-			failures = append(failures, m)
+			failures = append(failures[:min(len(failures), 1)], m) // only a single one is reported
 			continue
 		}
 		if e.defaultDepth > 0 {

@@ -15,6 +15,10 @@ func Parse(src schema.Source) (schema.Schema, error) {
 	if err := checkLimits(src); err != nil {
 		return nil, fmt.Errorf("%w: %w", schema.ErrInvalid, err)
 	}
+	const baseBytes = 4 << 10
+	if err := src.Memory.Charge(schema.ParseFactor * (baseBytes + TotalBytes(src))); err != nil {
+		return nil, err
+	}
 	switch src.Format {
 	case schema.Avro, "":
 		return avro.Parse(src)

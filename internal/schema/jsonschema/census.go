@@ -35,6 +35,7 @@ const recursiveAnchor = "#"
 // subschemas, so it errs on the high side.
 type census struct {
 	values, subschemas, targets, pointerBytes, comparisons int
+	depths                                                 int // the sum over all values
 	// anchors counts the declarations of each dynamic anchor. buildGraph treats a reference to one as static if there
 	// is only one declaration.
 	anchors map[string]int
@@ -66,9 +67,16 @@ func (c *census) add(document any) error {
 	return nil
 }
 
+// compileBytes is the charge for compiling the documents. Any value can fail the metaschema, with errors that hold
+// its path.
+func (c *census) compileBytes() int {
+	return 2000*c.subschemas + 600*c.values + 8*c.pointerBytes + 64*c.depths
+}
+
 // position describes where in a document a value is.
 type position struct {
 	key, parentKey string
+	depth          int
 	// pointerBytes is the length of the value's JSON pointer and of the $id values above it.
 	pointerBytes int
 	// refs has the $ref values seen in the document.
@@ -76,11 +84,12 @@ type position struct {
 }
 
 func (p position) child(key string) position {
-	return position{key: key, parentKey: p.key, pointerBytes: p.pointerBytes + len(key) + 2, refs: p.refs}
+	return position{key: key, parentKey: p.key, depth: p.depth + 1, pointerBytes: p.pointerBytes + len(key) + 2, refs: p.refs}
 }
 
 func (c *census) visit(value any, at position) error {
 	c.values++
+	c.depths += at.depth
 	c.pointerBytes += at.pointerBytes
 	switch value := value.(type) {
 	case bool:

@@ -1,8 +1,10 @@
 package jsonschema
 
 import (
+	"context"
 	"encoding/json"
 
+	"github.com/pawlbroker/pawl/internal/memory"
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
@@ -23,6 +25,8 @@ const (
 	maxComparisonDepth = 5_000
 	// pairSteps is the cost of comparing and caching one pair of subschemas.
 	pairSteps = 32
+	// bytesPerComparisonStep is the charge for the results that a comparison keeps.
+	bytesPerComparisonStep = 16
 )
 
 // policy says which changes pass although the reader may reject some of the writer's values.
@@ -62,12 +66,16 @@ type goal struct {
 }
 
 func compare(reader, writer *node, p policy) []schema.Incompatibility {
-	c := comparison{
-		meter: meter{stepsLeft: maxComparisonSteps}, policy: p,
-		results: map[goal]problems{}, equalities: map[nodePair]bool{},
-	}
-	found := c.check(reader, c.conjoin(nil, writer))
-	if c.err != nil {
+	var found problems
+	err := memory.Run(context.Background(), func(a *memory.Allowance) error {
+		c := comparison{
+			meter: meter{stepsLeft: maxComparisonSteps, memory: a}, policy: p,
+			results: map[goal]problems{}, equalities: map[nodePair]bool{},
+		}
+		found = c.check(reader, c.conjoin(nil, writer))
+		return c.err
+	})
+	if err != nil {
 		found = problemf("SCHEMA_TOO_COMPLEX",
 			"comparing the reader with the writer exceeds the work limit; simplify their nested allOf, anyOf and oneOf")
 	}

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	library "github.com/santhosh-tekuri/jsonschema/v6"
+
+	"github.com/pawlbroker/pawl/internal/memory"
 )
 
 // This file converts a schema that the library has compiled to a graph of nodes, on which the package compares schemas
@@ -33,13 +35,20 @@ type graphBuilder struct {
 
 // buildGraph converts a compiled schema to nodes, and returns the root. It takes two passes, because references can
 // form cycles: the first creates and links the nodes, and the second (finish) computes what depends on a node's parts.
-func buildGraph(compiled *library.Schema, anchors map[string]int, digest [sha256.Size]byte) (*node, error) {
+func buildGraph(compiled *library.Schema, anchors map[string]int, digest [sha256.Size]byte, a *memory.Allowance) (*node, error) {
 	b := graphBuilder{anchors: anchors, digest: digest, bySchema: map[*library.Schema]*node{}}
 	root := b.node(compiled)
+	const bytesPerNode = 6000 // with its compiled schema, which may be a part of a metaschema
+	if err := a.Charge(bytesPerNode * len(b.nodes)); err != nil {
+		return nil, err
+	}
 	heights := map[*node]int{}
 	for _, n := range b.nodes {
 		if err := finish(n, heights); err != nil {
 			return nil, err
+		}
+		if n.compiled != nil {
+			replaceItems(n.compiled)
 		}
 	}
 	return root, nil
@@ -67,7 +76,7 @@ func finish(n *node, heights map[*node]int) error {
 	if height >= maxInPlaceDepth {
 		return fmt.Errorf("a chain of $ref, allOf, anyOf, oneOf, not and if is more than %d steps long", maxInPlaceDepth)
 	}
-	heights[n] = height + 1
+	heights[n], n.height = height+1, height+1
 	for _, part := range n.all {
 		n.types &= part.types
 	}

@@ -15,7 +15,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
+	"github.com/pawlbroker/pawl/internal/memory"
 	"github.com/pawlbroker/pawl/internal/schema"
 	"github.com/pawlbroker/pawl/internal/schema/jsontext"
 )
@@ -25,6 +27,7 @@ type Schema struct {
 	text           string
 	normalizedText string
 	root           *node
+	memory         *memory.Allowance
 }
 
 // Parse returns a *Schema. With source.Lenient, JSON that does not compile is accepted as a schema
@@ -41,6 +44,9 @@ func parse(source schema.Source) (*Schema, error) {
 	if err := checkSizes(source); err != nil {
 		return nil, err
 	}
+	if err := source.Memory.Peak(3 * jsontext.Count([]byte(source.Text)).TreeBytes()); err != nil {
+		return nil, err
+	}
 	tree, err := jsontext.Parse([]byte(source.Text), schema.MaxDepth)
 	if err != nil {
 		return nil, err
@@ -49,8 +55,11 @@ func parse(source schema.Source) (*Schema, error) {
 		return nil, fmt.Errorf("a JSON Schema is an object or a boolean, but this is of type %s", tree.Kind)
 	}
 	s := &Schema{text: tree.String(), normalizedText: tree.Sorted().String()}
-	digest := sha256.Sum256(fmt.Appendf(nil, "%q %q", s.normalizedText, source.Imports))
-	s.root, err = compile(s.text, source.Imports, digest)
+	digest := sha256.Sum256([]byte(s.normalizedText))
+	for _, imported := range source.Imports {
+		digest = sha256.Sum256(fmt.Appendf(nil, "%x %q %s", digest, imported.Name, imported.Text))
+	}
+	s.root, err = compile(s.text, source.Imports, digest, source.Memory)
 	if err != nil && source.Lenient {
 		s.root = opaqueNode("a schema that does not compile ("+clip(err.Error(), maxMessageBytes)+")", digest)
 		return s, nil
@@ -73,6 +82,13 @@ func checkSizes(source schema.Source) error {
 		return fmt.Errorf("the schema and its references have %d bytes, and the limit is %d", totalBytes, schema.MaxTotalBytes)
 	}
 	return nil
+}
+
+// Within implements schema.Schema.
+func (s *Schema) Within(a *memory.Allowance) schema.Schema {
+	limited := *s
+	limited.memory = a
+	return &limited
 }
 
 // Text returns the schema without white space, with its keys in their original order.
@@ -124,10 +140,14 @@ func (s *Schema) Encode(value []byte, message string) ([]byte, error) {
 	if message != "" {
 		return nil, errors.New("only Protobuf schemas have message types")
 	}
+	if err := s.Validate(value); err != nil {
+		return nil, err
+	}
 	return s.compact(value)
 }
 
-// Decode validates payload and removes its white space.
+// Decode removes the white space of payload. It does not validate, because a reader needs no schema to read JSON, and
+// the writer's validator may have had other rules.
 func (s *Schema) Decode(payload []byte, maxBytes int) ([]byte, error) {
 	value, err := s.compact(payload)
 	if err != nil {
@@ -140,18 +160,23 @@ func (s *Schema) Decode(payload []byte, maxBytes int) ([]byte, error) {
 }
 
 func (s *Schema) compact(value []byte) ([]byte, error) {
-	if err := s.Validate(value); err != nil {
+	if !utf8.Valid(value) {
+		return nil, fmt.Errorf("%w: JSON is not valid UTF-8", schema.ErrMismatch)
+	}
+	if err := s.memory.Charge(2 * len(value)); err != nil {
 		return nil, err
 	}
 	var out bytes.Buffer
-	err := json.Compact(&out, value)
-	return out.Bytes(), err
+	if err := json.Compact(&out, value); err != nil {
+		return nil, fmt.Errorf("%w: malformed JSON: %w", schema.ErrMismatch, err)
+	}
+	return bytes.Clone(out.Bytes()), nil // without the room for the white space
 }
 
 // Validate checks that payload is JSON that matches the schema. A payload also fails if checking it
 // would exceed the work limit for its length, or needs a keyword that cannot be evaluated.
 func (s *Schema) Validate(payload []byte) error {
-	if err := s.root.validate(payload); err != nil {
+	if err := s.root.validate(payload, s.memory); err != nil {
 		return fmt.Errorf("%w: %s", schema.ErrMismatch, clip(err.Error(), maxMessageBytes))
 	}
 	return nil

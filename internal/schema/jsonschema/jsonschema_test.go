@@ -205,6 +205,9 @@ func TestLenientSourceKeepsWhatDoesNotCompile(t *testing.T) {
 func TestValidate(t *testing.T) {
 	for _, test := range []struct{ text, valid, invalid, want string }{
 		{`{'properties':{'a':{'items':{'type':'integer'}}}}`, `{'a':[1.0]}`, `{'a':[1,'x','y']}`, "/a/1"},
+		{`{'items':[{'type':'null'}],'additionalItems':{'type':'integer'}}`, `[null,1]`, `[null,1,null]`, "/2"},
+		{`{'items':{'type':'null'},'additionalItems':false}`, `[null]`, `[1]`, "/0"},
+		{`{` + draft2020 + `'allOf':[{'items':{'type':'null'}}],'unevaluatedItems':false}`, `[null]`, `[1]`, "/0"},
 		{`{'required':['a']}`, `{'a':null}`, `{}`, "missing property"},
 		{`{` + draft4 + `'minimum':1,'exclusiveMinimum':true}`, `2`, `1`, "exclusiveMinimum"},
 		{`{` + draft6 + `'const':{'a':[10],'b':0}}`, `{'b':-0.0,'a':[1e1]}`, `{'a':[-10],'b':0}`, "enum"},
@@ -256,8 +259,23 @@ func TestEncodeAndDecode(t *testing.T) {
 	}
 	_, err := s.Encode([]byte(`1`), "")
 	wantError(t, err, schema.ErrMismatch, "want object")
-	_, err = s.Decode([]byte(`1`), 10)
-	wantError(t, err, schema.ErrMismatch, "want object")
+	_, err = s.Decode([]byte(`{`), 10)
+	wantError(t, err, schema.ErrMismatch, "malformed JSON")
+	_, err = s.Decode([]byte("\"\xff\""), 10)
+	wantError(t, err, schema.ErrMismatch, "UTF-8")
+}
+
+func TestDecodeReturnsAnyJSON(t *testing.T) {
+	for text, value := range map[string]string{
+		`{'format':'date-time'}`:        `"2026-01-02T03:04:05"`,
+		`{'pattern':'^(?!tmp)[a-z]+$'}`: `"abc"`,
+		`{'type':'object'}`:             `1e999`,
+		`true`:                          strings.Repeat("[", 101) + strings.Repeat("]", 101),
+	} {
+		if got, err := mustParse(t, text).Decode([]byte(value), 1000); string(got) != value {
+			t.Errorf("%s: got %s, %v", text, got, err)
+		}
+	}
 }
 
 // doubling returns a schema that expands to 2^60 copies of last.

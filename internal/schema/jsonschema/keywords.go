@@ -1,6 +1,9 @@
 package jsonschema
 
 import (
+	"slices"
+	"strconv"
+
 	library "github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
 )
@@ -67,5 +70,38 @@ func (uniqueItems) Validate(ctx *library.ValidatorContext, value any) {
 			return
 		}
 		indexes[key] = i
+	}
+}
+
+// replaceItems replaces the library's validation of an array's remaining items, which keeps an error for each of them,
+// with one that stops at the first error.
+func replaceItems(s *library.Schema) {
+	rest := remainingItems{len(s.PrefixItems), s.Items2020}
+	s.Items2020 = nil
+	switch items := s.Items.(type) {
+	case *library.Schema:
+		rest, s.Items, s.AdditionalItems = remainingItems{0, items}, nil, nil
+	case []*library.Schema:
+		if additional, ok := s.AdditionalItems.(*library.Schema); ok {
+			rest, s.AdditionalItems = remainingItems{len(items), additional}, nil
+		}
+	}
+	if rest.schema != nil {
+		s.Extensions = append(slices.Clip(s.Extensions), rest)
+	}
+}
+
+type remainingItems struct {
+	from   int
+	schema *library.Schema
+}
+
+func (r remainingItems) Validate(ctx *library.ValidatorContext, value any) {
+	items, _ := value.([]any)
+	for i := r.from; i < len(items); i++ {
+		if err := ctx.Validate(r.schema, items[i], []string{strconv.Itoa(i)}); err != nil {
+			ctx.AddErr(err)
+			return
+		}
 	}
 }

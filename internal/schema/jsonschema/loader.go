@@ -11,6 +11,7 @@ import (
 
 	library "github.com/santhosh-tekuri/jsonschema/v6"
 
+	"github.com/pawlbroker/pawl/internal/memory"
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
@@ -23,13 +24,14 @@ const baseURL = "registry:///"
 var errNotImported = errors.New("it is not among the schema's references, and files and URLs are never read")
 
 // compile returns the root node of a schema. digest identifies the text together with its imports.
-func compile(text string, imports []schema.Import, digest [sha256.Size]byte) (*node, error) {
+func compile(text string, imports []schema.Import, digest [sha256.Size]byte, a *memory.Allowance) (*node, error) {
 	l := newLoader(imports)
+	l.memory = a
 	document, err := l.read(text)
 	if err != nil {
 		return nil, err
 	}
-	patterns := patternCache{byText: map[string]*pattern{}}
+	patterns := patternCache{byText: map[string]*pattern{}, memory: a}
 	compiler := library.NewCompiler()
 	compiler.DefaultDraft(library.Draft7)
 	compiler.UseLoader(l)
@@ -41,7 +43,7 @@ func compile(text string, imports []schema.Import, digest [sha256.Size]byte) (*n
 	if err != nil {
 		return nil, describeCompileError(err)
 	}
-	return buildGraph(compiled, l.census.anchors, digest)
+	return buildGraph(compiled, l.census.anchors, digest, a)
 }
 
 func describeCompileError(err error) error {
@@ -60,6 +62,7 @@ type loader struct {
 	// addresses has the absolute address for each import's name, and texts the import at each address.
 	addresses, texts map[string]string
 	census           *census // counts the contents of all documents read, to enforce the size limits
+	memory           *memory.Allowance
 }
 
 func newLoader(imports []schema.Import) *loader {
@@ -91,11 +94,18 @@ func (l *loader) Load(address string) (any, error) {
 
 // read decodes a document for the library, checks the size limits, and binds its references to the imports.
 func (l *loader) read(text string) (any, error) {
+	if err := l.memory.Charge(schema.ParseFactor * decodedBytes([]byte(text))); err != nil {
+		return nil, err
+	}
+	before := *l.census
 	document, err := decode([]byte(text))
 	if err != nil {
 		return nil, err
 	}
 	if err := l.census.add(document); err != nil {
+		return nil, err
+	}
+	if err := l.memory.Charge(l.census.compileBytes() - before.compileBytes()); err != nil {
 		return nil, err
 	}
 	return document, l.bindRefs(document, false)

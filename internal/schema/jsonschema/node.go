@@ -34,6 +34,8 @@ type node struct {
 	// for an absent one. Two nodes with the same signature and pairwise equal children accept the same values.
 	signature [sha256.Size]byte
 	children  []*node
+	// height is the length of the longest chain of in-place subschemas that starts with the node.
+	height int
 
 	// all has the subschemas of $ref and allOf, a union each for anyOf and oneOf, and a leaf for the rest.
 	all                                     []*node

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"regexp/syntax"
 	"strings"
+
+	"github.com/pawlbroker/pawl/internal/memory"
 )
 
 // This file compiles the regular expressions of a schema for the validation library, santhosh-tekuri/jsonschema. JSON
@@ -16,6 +18,8 @@ const (
 	maxPatternBytes = 4096
 	// maxPatternsSize limits the sum of the sizes of a schema's distinct patterns.
 	maxPatternsSize = 200_000
+	// bytesPerInstruction is the charge for compiling.
+	bytesPerInstruction = 400
 )
 
 // pattern is a regular expression of a schema. It implements the library's Regexp.
@@ -51,6 +55,7 @@ func (p *pattern) excludes(other *pattern) bool {
 type patternCache struct {
 	byText    map[string]*pattern
 	totalSize int
+	memory    *memory.Allowance
 }
 
 var errPatternsTooLarge = fmt.Errorf("the schema's patterns need more than %d instructions", maxPatternsSize)
@@ -74,7 +79,12 @@ func (c *patternCache) compile(text string) (*pattern, error) {
 		if c.totalSize > maxPatternsSize {
 			return nil, errPatternsTooLarge
 		}
-		p.compiled, err = regexp.Compile(goSyntax(text))
+		if err := c.memory.Charge(4<<10 + bytesPerInstruction*(p.size+parseSize(text))); err != nil {
+			return nil, err
+		}
+		// The empty group prevents a one-pass program, in which each instruction has a copy of the characters that can
+		// come next. That takes megabytes for ^\pL{900}$.
+		p.compiled, err = regexp.Compile("()" + goSyntax(text))
 		if err != nil {
 			return nil, err
 		}

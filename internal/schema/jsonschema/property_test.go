@@ -218,7 +218,8 @@ func FuzzDecode(f *testing.F) {
 			wantError(t, err, schema.ErrMismatch, "")
 			return
 		}
-		if encoded, err := s.Encode(value, ""); err != nil || !bytes.Equal(encoded, value) {
+		valid := s.Validate(value) == nil
+		if encoded, err := s.Encode(value, ""); (err == nil) != valid || valid && !bytes.Equal(encoded, value) {
 			t.Fatalf("%s encodes to %s, %v", value, encoded, err)
 		}
 	})

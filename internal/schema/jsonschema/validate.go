@@ -9,6 +9,8 @@ import (
 
 	library "github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
+
+	"github.com/pawlbroker/pawl/internal/memory"
 )
 
 // Work is counted in steps. A step is about one map lookup.
@@ -25,27 +27,51 @@ const (
 	maxExplainedSteps = 1_000_000
 )
 
+// The memory that the library takes to validate a decoded value.
+const (
+	// bytesPerVisit is for the errors of one subschema, if they have no details.
+	bytesPerVisit = 200
+	// bytesPerExplainedStep is for errors with details.
+	bytesPerExplainedStep = 80
+	// bytesPerLevel is for the stack.
+	bytesPerLevel = 4 << 10
+	// bytesPerSetEntry is for an item or a property in a set, such as that of the unevaluated ones.
+	bytesPerSetEntry = 64
+)
+
 var errTooComplex = errors.New("checking it exceeds the work limit; simplify the schema's nested allOf, anyOf and oneOf, or its patterns")
 
 // validate checks a payload against n. It first computes the cost with a meter, and runs the library only if that is
 // within the limit for the payload's size. Only a cheap validation reports where the mismatch is.
-func (n *node) validate(payload []byte) error {
+func (n *node) validate(payload []byte, a *memory.Allowance) error {
+	if err := a.Charge(decodedBytes(payload)); err != nil {
+		return err
+	}
 	value, err := decode(payload)
 	if err != nil {
 		return err
 	}
 	limit := baseSteps + stepsPerByte*len(payload) + extraStepsPerByte*min(len(payload), extraBytes)
 	m := meter{stepsLeft: limit}
-	m.visit(n, value, 0)
-	switch {
-	case m.err != nil:
+	errorBytes := m.visit(n, value, 0)
+	if m.err != nil {
 		return m.err
-	case limit-m.stepsLeft <= maxExplainedSteps:
-		return firstCause(n.compiled.Validate(value))
-	case !n.matches(value):
+	}
+	if err := a.Charge(errorBytes + bytesPerLevel*m.maxDepth); err != nil {
+		return err
+	}
+	if n.matches(value) {
+		return nil
+	}
+	steps := limit - m.stepsLeft
+	explanationBytes := bytesPerExplainedStep*steps + 16*len(payload) // a message can quote the value
+	if steps > maxExplainedSteps || a.PeakBytes()+explanationBytes > memory.MaxBytes {
 		return errors.New("the value is too large for the mismatch to be located")
 	}
-	return nil
+	if err := a.Charge(explanationBytes); err != nil {
+		return err
+	}
+	return firstCause(n.compiled.Validate(value))
 }
 
 // matches reports whether n accepts a value whose cost has been metered. It validates against the negation of n,
@@ -88,49 +114,74 @@ func firstLeaf(tree *library.ValidationError) *library.ValidationError {
 // and the names of properties.
 type meter struct {
 	stepsLeft int
+	memory    *memory.Allowance // charged for the steps of a comparison; nil for a validation
+	maxDepth  int               // of subschemas
 	// err is set when the steps run out or a keyword cannot be evaluated. It ends the walk.
 	err error
 }
 
 func (m *meter) spend(steps int) {
 	m.stepsLeft -= steps
-	if m.stepsLeft < 0 && m.err == nil {
+	if (m.stepsLeft < 0 || m.memory.Charge(bytesPerComparisonStep*steps) != nil) && m.err == nil {
 		m.err = errTooComplex
 	}
 }
 
-// visit charges for applying n, which may be nil, and its subschemas to a value.
-func (m *meter) visit(n *node, value any, depth int) {
+// visit charges for applying n, which may be nil, and its subschemas to a value. It returns the most memory that
+// node.matches holds for that.
+func (m *meter) visit(n *node, value any, depth int) (bytes int) {
 	if n == nil || m.err != nil {
-		return
+		return 0
 	}
 	if n.opaque != "" { // n uses something that pawl cannot evaluate
 		m.err = fmt.Errorf("it cannot be checked against %s", n.opaque)
-		return
+		return 0
 	}
+	m.maxDepth = max(m.maxDepth, depth)
 	m.spend(visitSteps + depth/4) // Each error holds a copy of its path.
 	m.spend(breadth(value))
+	bytes = bytesPerVisit
 	if n.declaredTypes&typeOf(value) == 0 {
-		return
+		return bytes
 	}
 	if n.enum != nil || n.uniqueItems {
 		m.spendOnKey(value)
 	}
 	for _, child := range n.inPlace() { // the subschemas for the same value, such as those of allOf and not
-		m.visit(child, value, depth+1)
+		bytes += m.visit(child, value, depth+1)
 	}
 	switch value := value.(type) {
+	case json.Number:
+		bytes += 2 * bytesPerVisit // each of its bounds can fail
 	case string:
 		m.visitString(n, value)
-	case []any:
-		for i := 0; i < len(value) && m.err == nil; i++ {
-			m.visit(n.item(i), value[i], depth+1)
-			m.visit(n.contains, value[i], depth+1)
-			m.visit(n.unevaluatedItems, value[i], depth+1)
+		if n.format != "" {
+			bytes += 20 * len(value) // some formats split the string
 		}
+	case []any:
+		bytes += m.visitArray(n, value, depth)
 	case map[string]any:
-		m.visitObject(n, value, depth)
+		bytes += m.visitObject(n, value, depth)
 	}
+	return bytes
+}
+
+func (m *meter) visitArray(n *node, items []any, depth int) (bytes int) {
+	unevaluated := n.compiled.UnevaluatedItems != nil
+	if unevaluated || n.uniqueItems {
+		bytes = bytesPerSetEntry * len(items) * n.height
+	}
+	largest := 0 // of the items at whose first error the validation stops
+	for i := 0; i < len(items) && m.err == nil; i++ {
+		itemBytes := m.visit(n.item(i), items[i], depth+1)
+		if unevaluated || i < len(n.prefixItems) {
+			bytes += itemBytes
+		} else {
+			largest = max(largest, itemBytes)
+		}
+		bytes += m.visit(n.contains, items[i], depth+1) + m.visit(n.unevaluatedItems, items[i], depth+1)
+	}
+	return bytes + largest
 }
 
 // breadth is the cost of one pass over a value, without its members.
@@ -186,31 +237,39 @@ func (m *meter) spendOnPattern(p *pattern, value string) {
 	}
 }
 
-func (m *meter) visitObject(n *node, object map[string]any, depth int) {
+func (m *meter) visitObject(n *node, object map[string]any, depth int) (bytes int) {
 	m.spend(len(n.required) + len(n.dependentRequired) + len(n.dependentSchemas))
 	for _, names := range n.dependentRequired {
 		m.spend(len(names))
 	}
+	bytes = bytesPerVisit * len(n.dependentRequired)
+	unevaluated := n.compiled.UnevaluatedProperties != nil
+	largest := 0 // of the members at whose first error the validation stops
 	for name, member := range object {
 		if m.err != nil {
-			return
+			return 0
 		}
 		m.spend(len(name) / 64)
 		property, covered := n.properties[name]
-		m.visit(property, member, depth+1)
+		memberBytes := m.visit(property, member, depth+1)
 		for _, p := range n.patternProperties {
 			m.spendOnPattern(p.pattern, name)
 			if m.err == nil && p.pattern.MatchString(name) {
 				covered = true
-				m.visit(p.schema, member, depth+1)
+				memberBytes += m.visit(p.schema, member, depth+1)
 			}
 		}
 		if !covered {
-			m.visit(n.additionalProperties, member, depth+1)
+			memberBytes += m.visit(n.additionalProperties, member, depth+1)
 		}
-		m.visit(n.unevaluatedProperties, member, depth+1)
+		if unevaluated {
+			bytes += bytesPerSetEntry*n.height + memberBytes + m.visit(n.unevaluatedProperties, member, depth+1)
+		} else {
+			largest = max(largest, memberBytes)
+		}
 		if n.propertyNames != nil {
-			m.visit(n.propertyNames, name, depth+1)
+			bytes += 3 * m.visit(n.propertyNames, name, depth+1) // these errors always have details
 		}
 	}
+	return bytes + largest
 }

@@ -20,6 +20,12 @@ const (
 	maxExponent    = 400
 )
 
+// decodedBytes bounds the memory of decode. Even the smallest map has room for eight members.
+func decodedBytes(text []byte) int {
+	c := jsontext.Count(text)
+	return 5*c.Bytes + 64*c.Values + 340*c.Objects + 64*c.Members
+}
+
 // decode parses a schema or a payload into the values that the library takes.
 func decode(text []byte) (any, error) {
 	if err := jsontext.Check(text, schema.MaxDepth); err != nil {

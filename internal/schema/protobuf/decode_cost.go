@@ -18,6 +18,10 @@ const (
 	// estimateSlackBytes allows for what the estimate counts and JSON omits, such as a repeated
 	// occurrence of a singular field.
 	estimateSlackBytes = 1 << 20
+
+	// The memory of a message in dynamicpb, and of one of its fields or elements.
+	bytesPerMessage = 420
+	bytesPerValue   = 80
 )
 
 var (
@@ -39,6 +43,15 @@ type decodeCost struct {
 	// nameBytes counts the names of fields and enum values in the JSON. The rest of the JSON is
 	// proportional to the payload.
 	nameBytes int
+
+	messages, fields int
+	scalarBytes      int // at most, as JSON
+	copiedBytes      int
+}
+
+// memoryBytes bounds the memory of the conversion. The JSON is copied as its buffer grows, and once more afterwards.
+func (c *decodeCost) memoryBytes() int {
+	return bytesPerMessage*c.messages + bytesPerValue*(c.values+c.fields) + 5*(c.nameBytes+c.scalarBytes) + c.copiedBytes
 }
 
 func (c *decodeCost) check() error {
@@ -60,6 +73,7 @@ func (c *decodeCost) addMessage(message protoreflect.MessageDescriptor) error {
 	}
 	fields := message.Fields()
 	c.values++
+	c.messages++
 	c.steps += fields.Len()
 	for i := range fields.Len() {
 		field := fields.Get(i)
@@ -81,6 +95,9 @@ func (c *decodeCost) addField(field protoreflect.FieldDescriptor, startsRun bool
 	if c == nil || field == nil {
 		return nil
 	}
+	if startsRun {
+		c.fields++
+	}
 	if startsRun && (field.HasPresence() || field.IsExtension()) {
 		c.nameBytes += len(field.JSONName())
 	}
@@ -95,6 +112,16 @@ func (c *decodeCost) addScalar(field protoreflect.FieldDescriptor, encoded []byt
 		return nil
 	}
 	c.values++
+	c.scalarBytes += len(encoded) + len(`"false",`)
+	if field.Kind() == protoreflect.StringKind {
+		for _, b := range encoded {
+			if b < ' ' || b == '"' || b == '\\' {
+				c.scalarBytes += len(`\u0000`) - 1
+			}
+		}
+	} else {
+		c.scalarBytes += len(encoded)
+	}
 	if enum := field.Enum(); enum != nil {
 		number, _ := protowire.ConsumeVarint(encoded)
 		if value := enum.Values().ByNumber(protoreflect.EnumNumber(number)); value != nil {
@@ -110,5 +137,6 @@ func (c *decodeCost) addCopy(bytes int) error {
 		return nil
 	}
 	c.steps += bytes / 4
+	c.copiedBytes += bytes
 	return c.check()
 }

@@ -133,7 +133,7 @@ func endOfComment(text string, start int) int {
 }
 
 // checkTree bounds the imports and options of a parsed text before it becomes a descriptor.
-func checkTree(tree *ast.FileNode) error {
+func (l *loader) checkTree(tree *ast.FileNode) error {
 	var imports, optionValues, copiedBytes int
 	_ = ast.Walk(tree, &ast.SimpleVisitor{DoVisitNode: func(node ast.Node) error {
 		switch n := node.(type) {
@@ -160,19 +160,21 @@ func checkTree(tree *ast.FileNode) error {
 	if optionValues+copiedBytes/2 > maxOptionValues {
 		return fmt.Errorf("the options have more than %d values", maxOptionValues)
 	}
-	return nil
+	return l.charge(bytesPerOptionValue * (optionValues + copiedBytes/2))
 }
 
-// checkDeclarations bounds the declarations of a file before it is linked. It returns their number.
-func checkDeclarations(file *descriptorpb.FileDescriptorProto) (declarations int, err error) {
+// checkDeclarations bounds the declarations of a file before it is linked. It returns their number, and the
+// size of their full names.
+func checkDeclarations(file *descriptorpb.FileDescriptorProto) (declarations, nameBytes int, err error) {
 	if len(file.GetPackage()) > maxNameBytes {
-		return 0, fmt.Errorf("the package name is longer than %d bytes", maxNameBytes)
+		return 0, 0, fmt.Errorf("the package name is longer than %d bytes", maxNameBytes)
 	}
 	err = walk.DescriptorProtos(file, func(name protoreflect.FullName, declaration proto.Message) error {
 		if len(name) > maxNameBytes {
 			return fmt.Errorf("the full name %.60s... is longer than %d bytes", name, maxNameBytes)
 		}
 		declarations++
+		nameBytes += len(name)
 		members := 0
 		switch d := declaration.(type) {
 		case *descriptorpb.DescriptorProto:
@@ -188,7 +190,7 @@ func checkDeclarations(file *descriptorpb.FileDescriptorProto) (declarations int
 		}
 		return nil
 	})
-	return declarations, err
+	return declarations, nameBytes, err
 }
 
 func largestOneof(message *descriptorpb.DescriptorProto) int {

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 
+	"github.com/pawlbroker/pawl/internal/memory"
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
@@ -32,6 +33,26 @@ type loader struct {
 	// These are the totals of all files, which have limits.
 	tokens, declarations int
 	lookups              int64
+
+	memory       *memory.Allowance
+	chargedBytes int
+}
+
+// The charges for parsing.
+const (
+	bytesPerFile           = 64 << 10
+	bytesPerTextByte       = 12
+	bytesPerLine           = 24
+	bytesPerComment        = 128
+	bytesPerToken          = 600
+	bytesPerDescriptorByte = 200
+	bytesPerDeclaration    = 3000
+	bytesPerOptionValue    = 2000
+)
+
+func (l *loader) charge(bytes int) error {
+	l.chargedBytes += bytes
+	return l.memory.Charge(bytes)
 }
 
 type loadedFile struct {
@@ -49,6 +70,7 @@ func newLoader(source schema.Source, lenient bool) *loader {
 	l := &loader{
 		references: make(map[string]string, len(source.Imports)),
 		lenient:    lenient,
+		memory:     source.Memory,
 		loaded:     map[string]*loadedFile{},
 		files:      new(protoregistry.Files),
 	}
@@ -190,7 +212,7 @@ func (l *loader) interpretOptions(linked linker.Result, handler *reporter.Handle
 // checkCost rejects a file that would take long to link. In the worst case the linker searches
 // every import for every name, once for each prefix of the package.
 func (l *loader) checkCost(descriptor *descriptorpb.FileDescriptorProto, imports []*loadedFile) error {
-	declarations, err := checkDeclarations(descriptor)
+	declarations, nameBytes, err := checkDeclarations(descriptor)
 	if err != nil {
 		return err
 	}
@@ -207,5 +229,5 @@ func (l *loader) checkCost(descriptor *descriptorpb.FileDescriptorProto, imports
 	if l.lookups > maxLookups {
 		return fmt.Errorf("resolving the type names could take more than %d lookups; use fewer imports or fewer public imports", maxLookups)
 	}
-	return nil
+	return l.charge(bytesPerFile + bytesPerDeclaration*declarations + bytesPerTextByte*nameBytes)
 }

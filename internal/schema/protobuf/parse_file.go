@@ -37,6 +37,9 @@ func (l *loader) parseFile(name, text string) (unlinkedFile, error) {
 	if err != nil {
 		return l.parseText(name, text)
 	}
+	if err := l.charge(bytesPerDescriptorByte * len(encoded)); err != nil {
+		return unlinkedFile{}, err
+	}
 	return parseDescriptor(name, encoded)
 }
 
@@ -89,6 +92,10 @@ func (l *loader) parseText(name, text string) (unlinkedFile, error) {
 	if l.tokens > maxTokens {
 		return unlinkedFile{}, fmt.Errorf("the schema and its imports have more than %d tokens", maxTokens)
 	}
+	lines, comments := strings.Count(text, "\n"), strings.Count(text, "//")+strings.Count(text, "/*")
+	if err := l.charge(bytesPerTextByte*len(text) + bytesPerLine*lines + bytesPerComment*comments + bytesPerToken*tokens); err != nil {
+		return unlinkedFile{}, err
+	}
 	handler := reporter.NewHandler(nil)
 	tree, err := parser.Parse(name, strings.NewReader(text), handler)
 	if tree != nil && tree.Edition != nil && tree.Edition.Edition.AsString() != "2023" {
@@ -97,7 +104,7 @@ func (l *loader) parseText(name, text string) (unlinkedFile, error) {
 	if err != nil {
 		return unlinkedFile{}, err
 	}
-	if err := checkTree(tree); err != nil {
+	if err := l.checkTree(tree); err != nil {
 		return unlinkedFile{}, err
 	}
 	entries := map[ast.Node]bool{}

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/pawlbroker/pawl/internal/schema"
+	"github.com/pawlbroker/pawl/internal/schema/jsontext"
 )
 
 // This file converts between JSON and payloads in Confluent's format. A schema may define several message types, so a
@@ -29,8 +30,12 @@ func (s *Schema) Encode(value []byte, message string) (_ []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if countJSONValues(value) > maxValues {
+	counts := jsontext.Count(value)
+	if counts.Values-1 > maxValues {
 		return nil, errTooManyValues
+	}
+	if err := s.memory.Charge(s.encodeBytes(value, counts)); err != nil {
+		return nil, err
 	}
 	decoded := dynamicpb.NewMessage(descriptor)
 	decoder := protojson.UnmarshalOptions{AllowPartial: true, Resolver: s.types, RecursionLimit: schema.MaxDepth}
@@ -48,6 +53,26 @@ func (s *Schema) Encode(value []byte, message string) (_ []byte, err error) {
 	return payload, nil
 }
 
+// encodeBytes bounds the memory of encoding a JSON value.
+func (s *Schema) encodeBytes(value []byte, c jsontext.Counts) int {
+	has := func(name protoreflect.FullName) bool {
+		_, err := s.types.FindMessageByName(name)
+		return err == nil
+	}
+	// These well-known types are messages that JSON writes without an object, or a list that it writes as one string.
+	messages, values := c.Objects, c.Values
+	switch {
+	case has("google.protobuf.Value"):
+		messages += c.Values + c.Objects + bytes.Count(value, []byte("["))
+	case has("google.protobuf.Int32Value"), has("google.protobuf.Duration"), has("google.protobuf.Timestamp"), has("google.protobuf.FieldMask"):
+		messages = c.Values
+	}
+	if has("google.protobuf.FieldMask") {
+		values += bytes.Count(value, []byte(",")) + bytes.Count(value, []byte(`\u002`))
+	}
+	return 6*c.Bytes + bytesPerMessage*messages + bytesPerValue*(values+c.Members)
+}
+
 // Decode converts a payload to Protobuf's JSON form. It includes default values and omits unknown fields.
 func (s *Schema) Decode(payload []byte, maxBytes int) (_ []byte, err error) {
 	defer recoverAsError(&err)
@@ -63,6 +88,9 @@ func (s *Schema) Decode(payload []byte, maxBytes int) (_ []byte, err error) {
 			return nil, exceeded
 		}
 		return nil, mismatch(err)
+	}
+	if err := s.memory.Charge(cost.memoryBytes()); err != nil {
+		return nil, err
 	}
 	message := dynamicpb.NewMessage(descriptor)
 	if err := (proto.UnmarshalOptions{AllowPartial: true, DiscardUnknown: true, Resolver: s.types}).Unmarshal(body, message); err != nil {
@@ -156,20 +184,4 @@ func (s *Schema) decodeIndexes(payload []byte) (message protoreflect.MessageDesc
 		candidates = message.Messages()
 	}
 	return message, body, nil
-}
-
-// countJSONValues counts the elements and members in a JSON text, and each empty array or object as one more.
-func countJSONValues(text []byte) int {
-	count, inString := 0, false
-	for i := 0; i < len(text); i++ {
-		switch c := text[i]; {
-		case c == '"':
-			inString = !inString
-		case c == '\\':
-			i++
-		case !inString && (c == ',' || c == '[' || c == '{'):
-			count++
-		}
-	}
-	return count
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
 
+	"github.com/pawlbroker/pawl/internal/memory"
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
@@ -28,6 +29,7 @@ type Schema struct {
 	text       string
 	normalized string
 	serialized string
+	memory     *memory.Allowance
 }
 
 // Parse parses the text of a .proto file, or a FileDescriptorProto in base64. It returns a *Schema.
@@ -70,8 +72,11 @@ func parse(source schema.Source) (_ *Schema, err error) {
 // drops custom and invalid options.
 func build(source schema.Source) (*Schema, error) {
 	l := newLoader(source, false)
+	// A charge covers two builds, so that a text costs the same before and after it is formatted.
+	defer func() { source.Memory.Refund(l.chargedBytes) }()
 	root, err := l.load(rootName, source.Text)
 	if err != nil && source.Lenient {
+		source.Memory.Refund(l.chargedBytes)
 		l = newLoader(source, true)
 		root, err = l.load(rootName, source.Text)
 	}
@@ -93,7 +98,7 @@ func build(source schema.Source) (*Schema, error) {
 		return nil, err
 	}
 	s.serialized = base64.StdEncoding.EncodeToString(encoded)
-	return s, nil
+	return s, l.charge(schema.ParseFactor * (len(s.text) + len(s.normalized) + 2*len(s.serialized)))
 }
 
 // samePositions reports whether a and b have the same messages in the same order, at every level of nesting. The order
@@ -112,6 +117,13 @@ func samePositions(a, b protoreflect.MessageDescriptors) bool {
 		}
 	}
 	return true
+}
+
+// Within implements schema.Schema.
+func (s *Schema) Within(a *memory.Allowance) schema.Schema {
+	limited := *s
+	limited.memory = a
+	return &limited
 }
 
 // Text returns the schema as a .proto file without comments.

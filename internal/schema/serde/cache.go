@@ -18,7 +18,7 @@ const (
 	// foundLifetime is how long a schema stays usable after it was permanently deleted.
 	foundLifetime = 5 * time.Minute
 
-	// An entry's memory is estimated as entryBytes plus bytesPerTextByte for each byte of its source.
+	// An entry takes entryBytes. A parsed schema typically adds bytesPerTextByte for each byte of its source.
 	entryBytes       = 1 << 10
 	bytesPerTextByte = 16
 )
@@ -27,7 +27,7 @@ const (
 type result struct {
 	registered *Registered
 	err        error
-	textBytes  int
+	heldBytes  int
 }
 
 func (r result) missing() bool {
@@ -35,7 +35,7 @@ func (r result) missing() bool {
 }
 
 func (r result) sizeBytes() int {
-	return entryBytes + bytesPerTextByte*r.textBytes
+	return entryBytes + r.heldBytes
 }
 
 type entry struct {

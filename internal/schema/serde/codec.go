@@ -14,8 +14,11 @@ import (
 // DefaultCacheBytes is a cache size that holds a few thousand typical schemas.
 const DefaultCacheBytes = 64 << 20
 
-// maxParsing is the number of schemas that a Codec parses at a time. One can take a second, and much memory.
-const maxParsing = 2
+// AdmittedCacheBytes is the cache size of NewAdmitted.
+const AdmittedCacheBytes = 8 << 20
+
+// maxLoading is the number of schemas that a Codec fetches and parses at a time.
+const maxLoading = 4
 
 // errLookup marks a failure to get a schema from the registry, for which the record is not to blame.
 var errLookup = errors.New("cannot look up schema")
@@ -31,29 +34,65 @@ func IsRecordError(err error) bool {
 type Codec struct {
 	resolver schema.Resolver // gets schemas from the registry
 	cache    *cache
-	parsing  chan struct{} // a semaphore
+	loading  chan struct{} // a semaphore
+	admitted bool
 }
 
 // New returns a Codec that keeps about cacheBytes of parsed schemas, and at least the last one.
 func New(resolver schema.Resolver, cacheBytes int) *Codec {
-	return &Codec{resolver: resolver, cache: newCache(cacheBytes), parsing: make(chan struct{}, maxParsing)}
+	return &Codec{resolver: resolver, cache: newCache(cacheBytes), loading: make(chan struct{}, maxLoading)}
 }
 
-// Registered is a parsed schema with its id. It is immutable.
+// NewAdmitted returns a Codec for a node. It works within the budget of package memory, and caches only the sources of
+// schemas; see formats.Stored.
+func NewAdmitted(resolver schema.Resolver) *Codec {
+	c := New(resolver, AdmittedCacheBytes)
+	c.admitted = true
+	return c
+}
+
+// Registered is a valid schema with its id. It is immutable.
 type Registered struct {
 	ID     schema.ID
 	Format schema.Format
-	Schema schema.Schema
+	Stored *formats.Stored // if its Codec is from NewAdmitted
+	parsed schema.Schema   // otherwise
+}
+
+// use calls operation, perhaps several times, and names the schema in the error.
+func (r *Registered) use(ctx context.Context, operation func(schema.Schema) error) error {
+	if r.Stored == nil {
+		return r.wrap(ctx, operation(r.parsed))
+	}
+	return r.wrap(ctx, r.Stored.Use(ctx, operation))
+}
+
+func (r *Registered) wrap(ctx context.Context, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, ctx.Err()):
+		return fmt.Errorf("%w: id %d: waiting for memory: %w", errLookup, r.ID, err)
+	}
+	return fmt.Errorf("schema id %d: %w", r.ID, err)
 }
 
 // Encode converts JSON to a record's key or value, which starts with the schema's id. message names
 // a Protobuf message type, or is empty.
 func (r *Registered) Encode(json []byte, message string) ([]byte, error) {
-	payload, err := r.Schema.Encode(json, message)
-	if err != nil {
-		return nil, fmt.Errorf("schema id %d: %w", r.ID, err)
-	}
-	return join(r.ID, payload), nil
+	return r.EncodeContext(context.Background(), json, message)
+}
+
+// EncodeContext is Encode with a context that ends a wait for memory.
+func (r *Registered) EncodeContext(ctx context.Context, json []byte, message string) (data []byte, err error) {
+	err = r.use(ctx, func(s schema.Schema) error {
+		payload, err := s.Encode(json, message)
+		if err == nil {
+			data = join(r.ID, payload)
+		}
+		return err
+	})
+	return data, err
 }
 
 // Decoded is a record's key or value as JSON.
@@ -71,11 +110,12 @@ func (c *Codec) Decode(ctx context.Context, data, header []byte, maxBytes int) (
 	if err != nil {
 		return Decoded{}, err
 	}
-	json, err := r.Schema.Decode(payload, maxBytes)
-	if err != nil {
-		return Decoded{ID: r.ID, Format: r.Format}, fmt.Errorf("schema id %d: %w", r.ID, err)
-	}
-	return Decoded{ID: r.ID, Format: r.Format, JSON: json}, nil
+	decoded := Decoded{ID: r.ID, Format: r.Format}
+	err = r.use(ctx, func(s schema.Schema) (err error) {
+		decoded.JSON, err = s.Decode(payload, maxBytes)
+		return err
+	})
+	return decoded, err
 }
 
 // Validate checks that a record's key or value matches the registered schema that it names, and
@@ -85,10 +125,7 @@ func (c *Codec) Validate(ctx context.Context, data, header []byte) (schema.ID, e
 	if err != nil {
 		return 0, err
 	}
-	if err := r.Schema.Validate(payload); err != nil {
-		return r.ID, fmt.Errorf("schema id %d: %w", r.ID, err)
-	}
-	return r.ID, nil
+	return r.ID, r.use(ctx, func(s schema.Schema) error { return s.Validate(payload) })
 }
 
 // open returns the schema that a key or value names, and its payload without the schema's id.
@@ -109,6 +146,12 @@ func (c *Codec) ByID(ctx context.Context, id schema.ID) (*Registered, error) {
 // Lookup returns the schema that a record names.
 func (c *Codec) Lookup(ctx context.Context, ref Ref) (*Registered, error) {
 	return c.cache.get(ctx, ref, func() result {
+		select {
+		case c.loading <- struct{}{}:
+			defer func() { <-c.loading }()
+		case <-ctx.Done():
+			return result{err: resolverError(ref.String(), ctx.Err())}
+		}
 		id := ref.ID
 		var src schema.Source
 		var err error
@@ -148,19 +191,21 @@ func resolverError(what string, err error) error {
 }
 
 func (c *Codec) parse(ctx context.Context, id schema.ID, src schema.Source) result {
-	select {
-	case c.parsing <- struct{}{}:
-		defer func() { <-c.parsing }()
-	case <-ctx.Done():
-		return result{err: resolverError(Ref{ID: id}.String(), ctx.Err())}
-	}
 	src.Lenient = true // The registry has accepted it.
 	if src.Format == "" {
 		src.Format = schema.Avro
 	}
-	parsed, err := formats.Parse(src)
-	if err != nil {
-		return result{err: fmt.Errorf("schema id %d: %w", id, err)}
+	r, heldBytes := &Registered{ID: id, Format: src.Format}, formats.TotalBytes(src)
+	var err error
+	if c.admitted {
+		r.Stored = formats.NewStored(src)
+		_, err = r.Stored.LoadContext(ctx)
+	} else {
+		r.parsed, err = formats.Parse(src)
+		heldBytes *= bytesPerTextByte
 	}
-	return result{registered: &Registered{ID: id, Format: src.Format, Schema: parsed}, textBytes: formats.TotalBytes(src)}
+	if err != nil {
+		return result{err: r.wrap(ctx, err)}
+	}
+	return result{registered: r, heldBytes: heldBytes}
 }

@@ -231,20 +231,20 @@ func TestConcurrentCallersShareALookup(t *testing.T) {
 	})
 }
 
-func TestParsingWaitsForASlot(t *testing.T) {
+func TestLoadingWaitsForASlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New(newRegistry(), DefaultCacheBytes)
-		for range maxParsing {
-			c.parsing <- struct{}{}
+		for range maxLoading {
+			c.loading <- struct{}{}
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := c.ByID(ctx, 1); !errors.Is(err, context.DeadlineExceeded) || IsRecordError(err) {
 			t.Errorf("without a slot: got %v", err)
 		}
-		<-c.parsing
-		if _, err := c.ByID(t.Context(), 1); err != nil || len(c.parsing) != maxParsing-1 {
-			t.Errorf("with a slot: got %v, and %d slots stay in use", err, len(c.parsing))
+		<-c.loading
+		if _, err := c.ByID(t.Context(), 1); err != nil || len(c.loading) != maxLoading-1 {
+			t.Errorf("with a slot: got %v, and %d slots stay in use", err, len(c.loading))
 		}
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/broker/admin/internal/buffers"
 	"github.com/pawlbroker/pawl/broker/admin/internal/schemas"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/standalone"
@@ -168,6 +169,12 @@ func (h handler) serve(w http.ResponseWriter, req *http.Request) (err error) {
 		return err
 	}
 	defer release()
+
+	r.hold = buffers.NewHold(r.ctx, r.caller.Owner())
+	defer r.hold.Release()
+	if w, err = r.hold.Admit(w, req, maxBodyBytes, access.WriteError); err != nil {
+		return err
+	}
 
 	r.image, _ = r.node.Metadata()
 	if r.client, err = newClient(r.node); err != nil {

@@ -2,11 +2,14 @@ package console
 
 import (
 	"encoding/base64"
+	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/admin/internal/buffers"
 )
 
 // newRecord is the body of a request to produce one record.
@@ -98,7 +101,13 @@ func (p *newPayload) encode(r *request, field string) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		data, err := registered.Encode([]byte(p.Data), p.Message)
+		data, err := buffers.Keep(r.hold, func() ([]byte, int, error) {
+			data, err := registered.EncodeContext(r.ctx, []byte(p.Data), p.Message)
+			return data, 2 * len(data), err // with its batch
+		})
+		if errors.Is(err, buffers.ErrBusy) || r.ctx.Err() != nil {
+			return nil, buffers.ErrBusy
+		}
 		if err != nil {
 			return nil, badRequest("%s: %v", field, err)
 		}

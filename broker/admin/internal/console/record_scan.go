@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/aborted"
+	"github.com/pawlbroker/pawl/broker/admin/internal/buffers"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -22,9 +23,6 @@ import (
 //     next page can continue beyond them.
 
 const (
-	// maxBatchBytes bounds the decompressed size of a batch. A batch whose stored size is larger is
-	// bounded by that size instead.
-	maxBatchBytes = 32 << 20
 	// maxResponseBytes is franz-go's highest limit. A response has at least one whole batch.
 	maxResponseBytes = 1 << 30
 	// firstWindow is the number of offsets that a backward scan reads first. It is
@@ -42,6 +40,7 @@ type fetchFunc func(offset int64) (*kmsg.FetchResponseTopicPartition, error)
 type scan struct {
 	partition   int32
 	fetch       fetchFunc
+	hold        *buffers.Hold
 	from, to    int64
 	newestFirst bool // scan backward, starting at the end of the range
 	selector    *selector
@@ -157,7 +156,7 @@ func (s *scan) read(from, to int64, budgetBytes int, yield func(recordView) bool
 // readBatch yields the matching records of a batch in [from, to). It stops early if yield returns false or the time
 // is spent, and then returns the first offset that it did not examine.
 func (s *scan) readBatch(batch record.Batch, from, to int64, yield func(recordView) bool) (resumeAt int64, stopped bool, _ error) {
-	for entry, err := range codec.Records(batch, max(maxBatchBytes, len(batch))) {
+	for entry, err := range s.hold.Records(batch) {
 		if err != nil {
 			return 0, false, err
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"pgregory.net/rapid"
 
+	"github.com/pawlbroker/pawl/broker/admin/internal/buffers"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -49,7 +50,7 @@ func TestPagingReturnsEveryMatchOnce(t *testing.T) {
 		maxTime := rapid.SampledFrom([]time.Duration{0, time.Nanosecond}).Draw(t, "time")
 		var got []int64
 		for from := int64(0); from < to; {
-			s := &scan{fetch: fetch, from: from, to: to, newestFirst: newest, selector: hits, maxSelectTime: maxTime}
+			s := &scan{fetch: fetch, hold: buffers.NewHold(t.Context(), ""), from: from, to: to, newestFirst: newest, selector: hits, maxSelectTime: maxTime}
 			if err := s.run(limit, budget); err != nil || len(s.records) > limit {
 				t.Fatalf("%d records, error %v", len(s.records), err)
 			}

@@ -3,7 +3,9 @@ package console
 import (
 	"bytes"
 	"cmp"
+	"context"
 
+	"github.com/pawlbroker/pawl/internal/memory"
 	"github.com/pawlbroker/pawl/internal/schema"
 	"github.com/pawlbroker/pawl/internal/schema/jsontext"
 	"github.com/pawlbroker/pawl/internal/schema/serde"
@@ -37,8 +39,16 @@ func (s *selector) view(partition int32, b record.Batch, e codec.Entry) (recordV
 		return recordView{}, false
 	}
 	key, value := s.decodePart(e, e.Key, serde.Key), s.decodePart(e, e.Value, serde.Value)
-	if !s.meetsConditions(e, key, value) {
-		return recordView{}, false
+	if len(s.conditions) > 0 {
+		var matches bool
+		// A record that exceeds the largest allowance is shown, rather than hidden.
+		err := memory.Run(context.Background(), func(a *memory.Allowance) error {
+			matches = s.meetsConditions(a, e, key, value)
+			return nil
+		})
+		if err == nil && !matches {
+			return recordView{}, false
+		}
 	}
 	view := viewRecord(partition, b, e, s.maxFieldBytes)
 	if key != nil {
@@ -51,7 +61,7 @@ func (s *selector) view(partition int32, b record.Batch, e codec.Entry) (recordV
 }
 
 // meetsConditions reports whether all conditions hold for a record. key and value are the results of decodePart.
-func (s *selector) meetsConditions(e codec.Entry, key, value *decoded) bool {
+func (s *selector) meetsConditions(a *memory.Allowance, e codec.Entry, key, value *decoded) bool {
 	var keyFields, valueFields fields // parsed on first use
 	for _, c := range s.conditions {
 		var holds bool
@@ -60,12 +70,12 @@ func (s *selector) meetsConditions(e codec.Entry, key, value *decoded) bool {
 			holds = anyHeaderMatches(e, c)
 		case "key":
 			if keyFields.root == nil {
-				keyFields = fieldsOf(e.Key, key)
+				keyFields = fieldsOf(a, e.Key, key)
 			}
 			holds = c.holdsIn(keyFields)
 		default:
 			if valueFields.root == nil {
-				valueFields = fieldsOf(e.Value, value)
+				valueFields = fieldsOf(a, e.Value, value)
 			}
 			holds = c.holdsIn(valueFields)
 		}
@@ -91,12 +101,16 @@ func (s *selector) decodePart(e codec.Entry, data []byte, part serde.Part) *deco
 }
 
 // fieldsOf parses the decoded JSON of a key or a value if there is any, and otherwise its raw data.
-func fieldsOf(data []byte, d *decoded) fields {
-	if d == nil || d.err != nil {
-		return parseFields(data)
+func fieldsOf(a *memory.Allowance, data []byte, d *decoded) fields {
+	isDecoded := d != nil && d.err == nil
+	if isDecoded {
+		data = d.JSON
 	}
-	f := parseFields(d.JSON)
-	f.wrapsUnions = cmp.Or(d.Format, schema.Avro) == schema.Avro
+	if a.Charge(len(data)+jsontext.Count(data[:min(len(data), maxDecodedBytes)]).TreeBytes()) != nil {
+		return parseFields(nil)
+	}
+	f := parseFields(data)
+	f.wrapsUnions = isDecoded && cmp.Or(d.Format, schema.Avro) == schema.Avro
 	return f
 }
 

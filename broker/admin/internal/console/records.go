@@ -158,6 +158,7 @@ func (q recordQuery) newScans(r *request) (scans []*scan, err error) {
 		scans = append(scans, &scan{
 			partition:   p.Index,
 			fetch:       newFetchFunc(r, p, q.isolation),
+			hold:        r.hold,
 			from:        from,
 			to:          end,
 			newestFirst: q.newestFirst,
@@ -227,6 +228,7 @@ func getRecord(r *request) (any, error) {
 	s := scan{
 		partition: p.Index,
 		fetch:     newFetchFunc(r, p, readUncommitted),
+		hold:      r.hold,
 		from:      int64(offset),
 		to:        int64(offset) + 1,
 		selector:  &selector{decode: newDecodeFunc(r), maxFieldBytes: detailBytes},

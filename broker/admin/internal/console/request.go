@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/broker/admin/internal/buffers"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/standalone"
 )
@@ -39,6 +40,7 @@ type request struct {
 	node      *standalone.Broker
 	image     metadata.Image
 	caller    access.Caller
+	hold      *buffers.Hold            // until the response has been written
 	pathValue func(name string) string // returns the value of a wildcard in the URL pattern
 	query     query
 

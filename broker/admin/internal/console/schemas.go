@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/broker/admin/internal/buffers"
 	"github.com/pawlbroker/pawl/broker/admin/internal/schemas"
 	"github.com/pawlbroker/pawl/internal/registry"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
@@ -226,15 +227,26 @@ func compareVersions(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return comparison{Backward: checkReads(r, to, from), Forward: checkReads(r, from, to)}, nil
+	if from.Format != to.Format {
+		reasons := []incompatibility{{Reason: "the versions have different formats"}}
+		return comparison{Backward: reasons, Forward: reasons}, nil
+	}
+	var parsed [2]schema.Schema
+	for i, version := range []*serde.Registered{from, to} {
+		parsed[i], err = buffers.Keep(r.hold, func() (schema.Schema, int, error) {
+			p, err := version.Stored.LoadContext(r.ctx)
+			return p.Schema, p.SizeBytes, err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return comparison{Backward: checkReads(r, parsed[1], parsed[0]), Forward: checkReads(r, parsed[0], parsed[1])}, nil
 }
 
-func checkReads(r *request, reader, writer *serde.Registered) []incompatibility {
-	if reader.Format != writer.Format {
-		return []incompatibility{{Reason: "the versions have different formats"}}
-	}
+func checkReads(r *request, reader, writer schema.Schema) []incompatibility {
 	reasons := []incompatibility{}
-	for i, found := range reader.Schema.CheckReads(writer.Schema) {
+	for i, found := range reader.CheckReads(writer) {
 		if i == maxIncompatibilities {
 			r.warn("only the first %d incompatibilities are listed", maxIncompatibilities)
 			break

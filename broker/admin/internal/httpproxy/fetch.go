@@ -2,6 +2,7 @@ package httpproxy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -10,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/aborted"
+	"github.com/pawlbroker/pawl/broker/admin/internal/buffers"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -23,9 +24,6 @@ const (
 	maxRoundWait = 250 * time.Millisecond
 	// fetchTimeout is how long a leader may take beyond the wait.
 	fetchTimeout = 5 * time.Second
-	// maxBatchBytes bounds the decompressed size of a batch, and maxDecompressions the number of such buffers.
-	maxBatchBytes     = 32 << 20
-	maxDecompressions = 4
 )
 
 // cursor is the next offset to read in a partition.
@@ -156,6 +154,12 @@ func (f *fetcher) readPartition(ctx context.Context, c *cursor, data *kmsg.Fetch
 	if err := kerr.ErrorForCode(data.ErrorCode); err != nil {
 		return err
 	}
+	// The first batch of a response can exceed the size that newPage has reserved.
+	excessBytes := max(len(data.RecordBatches)-defaultPageBytes, 0)
+	if !f.page.hold.TryGrow(excessBytes) {
+		return buffers.ErrBusy
+	}
+	defer f.page.hold.Shrink(excessBytes)
 	filter := aborted.NewFilter(data.AbortedTransactions)
 	for rest := data.RecordBatches; len(rest) > 0 && !f.page.full; {
 		isFirst := len(rest) == len(data.RecordBatches)
@@ -180,16 +184,10 @@ func (f *fetcher) readPartition(ctx context.Context, c *cursor, data *kmsg.Fetch
 // readBatch adds a batch's records from the cursor's offset on to the page. A record that does not fit sets page.full
 // and is not added, so the cursor stays at it.
 func (f *fetcher) readBatch(ctx context.Context, c *cursor, batch record.Batch) error {
-	if batch.Codec() != codec.None {
-		slots := f.page.proxy.decompressions
-		select {
-		case slots <- struct{}{}:
-			defer func() { <-slots }()
-		case <-ctx.Done():
-			return ctx.Err()
+	for entry, err := range f.page.hold.Records(batch) {
+		if errors.Is(err, buffers.ErrBusy) {
+			return err
 		}
-	}
-	for entry, err := range codec.Records(batch, max(maxBatchBytes, len(batch))) {
 		if err != nil {
 			return fmt.Errorf("the batch %w: %w; the next one starts at offset %d", errUnreadable, err, batch.NextOffset())
 		}

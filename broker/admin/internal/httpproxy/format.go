@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/internal/memory"
 	"github.com/pawlbroker/pawl/internal/schema"
 	"github.com/pawlbroker/pawl/internal/schema/serde"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -82,24 +83,64 @@ func encodeJSON(text json.RawMessage) ([]byte, error) {
 	return compact.Bytes(), err
 }
 
-// decode converts a key or value of a record to JSON. recordErr is set instead if that record cannot be converted, and
-// err if the registry has failed.
-func (p *Proxy) decode(ctx context.Context, f format, r *record.Record, part serde.Part) (text []byte, recordErr, err error) {
-	data := r.Value
+// field is the key or the value of a record in a response: a prefix, JSON or bytes in base64, and a suffix.
+type field struct {
+	prefix, suffix string
+	text, binary   []byte
+}
+
+func (f field) size() int {
+	return len(f.prefix) + len(f.text) + base64.StdEncoding.EncodedLen(len(f.binary)) + len(f.suffix)
+}
+
+func (f field) appendTo(body []byte) []byte {
+	body = append(append(body, f.prefix...), f.text...)
+	return append(base64.StdEncoding.AppendEncode(body, f.binary), f.suffix...)
+}
+
+// decode converts a key or value of a record. One that does not fit the format becomes an object with its bytes, never
+// null, and the reason follows in key_error or value_error. An error says nothing about the record.
+func (p *Proxy) decode(ctx context.Context, f format, r *record.Record, part serde.Part) (field, error) {
+	data, name := r.Value, `,"`+string(part)+`":`
 	if part == serde.Key {
 		data = r.Key
 	}
+	var text []byte
+	var err error
 	switch {
 	case data == nil:
-		return []byte("null"), nil, nil
+		return field{prefix: name + "null"}, nil
 	case f == binaryFormat:
-		return append(base64.StdEncoding.AppendEncode([]byte{'"'}, data), '"'), nil, nil
+		return field{prefix: name + `"`, binary: data, suffix: `"`}, nil
 	case f == jsonFormat:
-		if text, recordErr = encodeJSON(data); recordErr != nil {
-			return nil, fmt.Errorf("not JSON: %w", recordErr), nil
-		}
-		return text, nil, nil
+		text, err = decodePlainJSON(ctx, data)
+	default:
+		text, err = p.decodeWithSchema(ctx, data, r, part)
 	}
+	switch {
+	case err == nil:
+		return field{prefix: name, text: text}, nil
+	case ctx.Err() != nil || !serde.IsRecordError(err):
+		return field{}, access.CodedErrorf(codeKafkaRetriable, "%v", err)
+	}
+	reason, _ := json.Marshal(fmt.Sprintf("%.1000v", err)) // a string always encodes
+	return field{prefix: name + `{"undecoded_base64":"`, binary: data, suffix: fmt.Sprintf(`"},"%s_error":%s`, part, reason)}, nil
+}
+
+func decodePlainJSON(ctx context.Context, data []byte) (text []byte, err error) {
+	err = memory.Run(ctx, func(a *memory.Allowance) (err error) {
+		if err := a.Charge(len(data)); err != nil {
+			return err
+		}
+		if text, err = encodeJSON(data); err != nil {
+			return fmt.Errorf("not JSON: %w", err)
+		}
+		return nil
+	})
+	return text, err
+}
+
+func (p *Proxy) decodeWithSchema(ctx context.Context, data []byte, r *record.Record, part serde.Part) ([]byte, error) {
 	// A record header may identify the schema, in place of a prefix of the data.
 	var guid []byte
 	for key, value := range r.Headers() {
@@ -108,11 +149,5 @@ func (p *Proxy) decode(ctx context.Context, f format, r *record.Record, part ser
 		}
 	}
 	decoded, err := p.registry.Codec().Decode(ctx, data, guid, maxDecodedBytes)
-	if serde.IsRecordError(err) {
-		return nil, err, nil
-	}
-	if err != nil {
-		return nil, nil, access.CodedErrorf(codeKafkaRetriable, "%v", err)
-	}
-	return decoded.JSON, nil, nil
+	return decoded.JSON, err
 }

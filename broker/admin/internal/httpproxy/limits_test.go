@@ -1,7 +1,6 @@
 package httpproxy
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"testing"
@@ -44,26 +43,6 @@ func TestConsumersExpireAndAreLimited(t *testing.T) {
 		if _, err := table.acquire(t.Context(), key); access.CodeOf(err) != codeConsumerNotFound {
 			t.Errorf("after the idle timeout: %v", err)
 		}
-	})
-}
-
-func TestBudget(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newBudget(100)
-		expect := func(principal string, bytes int, want bool) {
-			t.Helper()
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			defer cancel()
-			if err := b.reserve(ctx, principal, bytes); (err == nil) != want {
-				t.Errorf("%d bytes for %s: %v", bytes, principal, err)
-			}
-		}
-		expect("a", 50, true)
-		expect("a", 1, false)
-		expect("b", 50, true)
-		expect("c", 1, false)
-		time.AfterFunc(time.Second, func() { b.release("a", 50) })
-		expect("c", 50, true)
 	})
 }
 

@@ -3,7 +3,6 @@ package httpproxy
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"math"
 	"net/http"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/broker/admin/internal/buffers"
 	"github.com/pawlbroker/pawl/internal/schema/serde"
 	"github.com/pawlbroker/pawl/storage/codec"
 )
@@ -26,6 +26,7 @@ const (
 // page collects the records of one response as a JSON array.
 type page struct {
 	proxy    *Proxy
+	hold     *buffers.Hold
 	format   format
 	maxBytes int
 	deadline time.Time // until which the request waits for records
@@ -34,7 +35,7 @@ type page struct {
 	full bool   // no further record is accepted
 }
 
-// newPage reads the parameters timeout and max_bytes, and reserves the page's memory.
+// newPage reads the parameters timeout and max_bytes, and reserves the memory of a Fetch response.
 func (r *request) newPage(f format, defaultTimeout time.Duration) (*page, error) {
 	millis, timeoutErr := r.intParam("timeout", defaultTimeout.Milliseconds(), 0, math.MaxInt64)
 	bytes, bytesErr := r.intParam("max_bytes", defaultPageBytes, 1, math.MaxInt64)
@@ -42,8 +43,8 @@ func (r *request) newPage(f format, defaultTimeout time.Duration) (*page, error)
 		return nil, err
 	}
 	timeout := time.Duration(min(millis, maxPollTimeout.Milliseconds())) * time.Millisecond
-	p := &page{proxy: r.Proxy, format: f, maxBytes: int(min(bytes, maxPageBytes)), deadline: time.Now().Add(timeout)}
-	return p, r.reserveMemory(p.maxBytes + p.fetchBytes())
+	p := &page{proxy: r.Proxy, hold: r.hold, format: f, maxBytes: int(min(bytes, maxPageBytes)), deadline: time.Now().Add(timeout)}
+	return p, r.hold.Grow(defaultPageBytes)
 }
 
 // fetchBytes is the size limit of one Fetch response.
@@ -53,44 +54,42 @@ func (p *page) isEmpty() bool { return len(p.body) == 0 }
 
 // add appends a record, or sets full if it does not fit. The first record always fits.
 func (p *page) add(ctx context.Context, tp topicPartition, e *codec.Entry) error {
-	text, err := p.encodeElement(ctx, tp, e)
-	if err != nil {
+	// Topic names need no escaping.
+	start, end := `,{"topic":"`+tp.Topic+`"`, fmt.Sprintf(`,"partition":%d,"offset":%d}`, tp.Partition, e.Offset)
+	var size, capacity, transientBytes int
+	fields, err := buffers.Keep(p.hold, func() (fields [2]field, bytes int, err error) {
+		size, capacity, transientBytes = len(p.body)+len(start)+len(end)+len("]\n"), cap(p.body), 0
+		for i, part := range []serde.Part{serde.Key, serde.Value} {
+			if fields[i], err = p.proxy.decode(ctx, p.format, &e.Record, part); err != nil {
+				return fields, 0, err
+			}
+			size += fields[i].size()
+			transientBytes += cap(fields[i].text)
+		}
+		p.full = !p.isEmpty() && size > p.maxBytes
+		if p.full {
+			return fields, 0, nil
+		}
+		if size > capacity {
+			capacity = max(size, min(2*capacity, p.maxBytes))
+			transientBytes += cap(p.body)
+		}
+		return fields, capacity - cap(p.body) + transientBytes, nil
+	})
+	if err != nil || p.full {
 		return err
 	}
-	switch {
-	case p.isEmpty():
-		text[0] = '[' // in place of the comma
-		p.body = text
-	case len(p.body)+len(text)+len("]\n") > p.maxBytes:
-		p.full = true
-	default:
-		p.body = append(p.body, text...)
+	defer p.hold.Shrink(transientBytes)
+	if capacity > cap(p.body) {
+		p.body = append(make([]byte, 0, capacity), p.body...)
 	}
+	p.body = append(p.body, start...)
+	p.body[0] = '[' // in place of the first comma
+	for _, f := range fields {
+		p.body = f.appendTo(p.body)
+	}
+	p.body = append(p.body, end...)
 	return nil
-}
-
-// encodeElement returns a comma followed by a record's JSON object. A key or value that cannot be converted becomes
-// null, with the reason in key_error or value_error. It returns an error only if the schema registry has failed.
-func (p *page) encodeElement(ctx context.Context, tp topicPartition, e *codec.Entry) ([]byte, error) {
-	// Topic names need no escaping.
-	text := fmt.Appendf(nil, `,{"topic":"%s"`, tp.Topic)
-	for _, field := range []struct {
-		name string
-		part serde.Part
-	}{{"key", serde.Key}, {"value", serde.Value}} {
-		decoded, conversionErr, err := p.proxy.decode(ctx, p.format, &e.Record, field.part)
-		if err != nil {
-			return nil, err
-		}
-		if conversionErr != nil {
-			reason, _ := json.Marshal(fmt.Sprintf("%.1000v", conversionErr)) // a string always encodes
-			text = fmt.Appendf(text, `,"%s":null,"%s_error":%s`, field.name, field.name, reason)
-		} else {
-			text = fmt.Appendf(text, `,"%s":%s`, field.name, decoded)
-		}
-	}
-	text = fmt.Appendf(text, `,"partition":%d,"offset":%d}`, tp.Partition, e.Offset)
-	return text, nil
 }
 
 // send writes the response, and reports whether all of it was passed to an open connection.

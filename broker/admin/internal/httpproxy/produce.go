@@ -14,7 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/broker/admin/internal/buffers"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/memory"
 	"github.com/pawlbroker/pawl/internal/registry"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 	"github.com/pawlbroker/pawl/internal/schema"
@@ -25,6 +27,10 @@ const (
 	produceTimeout = 30 * time.Second
 	// maxEncodedBytes bounds the records of one request. A schema's defaults can make them larger than the body.
 	maxEncodedBytes = 2 * maxProduceBodyBytes
+	// bytesPerRecord is the memory of a record and its result, besides the data.
+	bytesPerRecord = 1 << 10
+	// parseCopies is the memory for parsing a body, in which three nested decoders have a growing buffer each.
+	parseCopies = 10
 )
 
 type produceResponse struct {
@@ -83,11 +89,18 @@ func produce(r *request) (any, error) {
 	encodedBytes := 0
 	for i, element := range body.records {
 		record, err := element.encode(topic.Name, target.Partition, key, value)
+		if errors.Is(err, buffers.ErrBusy) || r.ctx.Err() != nil {
+			return nil, buffers.ErrBusy
+		}
 		if err == nil && record.Partition >= topic.Partitions {
 			err = partitionNotFound(topic, record.Partition)
 		}
 		if err != nil {
 			resp.Offsets[i] = failedResult(err)
+			const errorCopies = 8 // with its escaped form in the response
+			if err := r.hold.Grow(max(errorCopies*len(*resp.Offsets[i].Error)-bytesPerRecord/2, 0)); err != nil {
+				return nil, err
+			}
 			continue
 		}
 		encodedBytes += len(record.Key) + len(record.Value)
@@ -96,12 +109,6 @@ func produce(r *request) (any, error) {
 		}
 		records = append(records, record)
 		results = append(results, &resp.Offsets[i])
-	}
-	// readBody has reserved four times the size of the body, half of it for the records and their batches. Reserve more
-	// if the encoded records have outgrown that half.
-	excessBytes := max(encodedBytes-r.reservedBytes/2, 0)
-	if err := r.reserveMemory(excessBytes); err != nil {
-		return nil, err
 	}
 	r.sendRecords(records, results)
 	return resp, nil
@@ -133,7 +140,18 @@ func (r *request) readProduceBody() (format, *produceBody, error) {
 	if err != nil {
 		return "", nil, err
 	}
-	body, err := parseProduceBody(text)
+	body, err := buffers.Keep(r.hold, func() (body *produceBody, bytes int, err error) {
+		err = memory.Run(r.ctx, func(a *memory.Allowance) (err error) {
+			if err := a.Charge(parseCopies * len(text)); err != nil {
+				return err
+			}
+			if body, err = parseProduceBody(text); err == nil {
+				bytes = bytesPerRecord * len(body.records)
+			}
+			return err
+		})
+		return body, bytes, err
+	})
 	if err != nil {
 		return "", nil, err
 	}
@@ -213,7 +231,13 @@ func (r *request) newEncoder(f format, subject string, text *string, id *schema.
 		return nil, nil, access.CodedErrorf(codeInvalidSchema, "schema %d has the type %s, but Content-Type names %s",
 			*id, registered.Format, f)
 	}
-	return func(text json.RawMessage) ([]byte, error) { return registered.Encode(text, "") }, id, nil
+	return func(text json.RawMessage) ([]byte, error) {
+		return buffers.Keep(r.hold, func() ([]byte, int, error) {
+			data, err := registered.EncodeContext(r.ctx, text, "")
+			// readBody has counted a record and its batch of the size of text. Defaults can make them larger.
+			return data, 2 * max(len(data)-len(text), 0), err
+		})
+	}, id, nil
 }
 
 // schemaError translates an error of the registry, whose codes mean something else to a client of the proxy.

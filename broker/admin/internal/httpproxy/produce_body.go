@@ -3,10 +3,12 @@ package httpproxy
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/broker/admin/internal/buffers"
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
@@ -89,13 +91,21 @@ func (r produceRecord) encode(topic string, partition int32, key, value encoder)
 	var err error
 	if r.Key != nil {
 		if record.Key, err = key(*r.Key); err != nil {
-			return nil, access.CodedErrorf(codeConversion, "key: %.1000v", err)
+			return nil, conversionError("key", err)
 		}
 	}
 	if r.Value != nil {
 		if record.Value, err = value(*r.Value); err != nil {
-			return nil, access.CodedErrorf(codeConversion, "value: %.1000v", err)
+			return nil, conversionError("value", err)
 		}
 	}
 	return record, nil
+}
+
+// conversionError blames a key or value for an encoder's error, unless the node is busy.
+func conversionError(part string, err error) error {
+	if errors.Is(err, buffers.ErrBusy) {
+		return err
+	}
+	return access.CodedErrorf(codeConversion, "%s: %.1000v", part, err)
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/broker/admin/internal/buffers"
 	"github.com/pawlbroker/pawl/broker/standalone"
 	"github.com/pawlbroker/pawl/internal/schema"
 	"github.com/pawlbroker/pawl/internal/schema/serde"
@@ -37,11 +38,8 @@ type Registry interface {
 type Proxy struct {
 	node      *standalone.Broker
 	registry  Registry
-	memory    *budget
 	consumers consumerTable
-	// decompressions is a semaphore for the buffers of compressed batches.
-	decompressions chan struct{}
-	mux            *http.ServeMux
+	mux       *http.ServeMux
 }
 
 // endpoint returns the body of a 200 response, or nil for a 204.
@@ -87,10 +85,8 @@ var routes = []route{
 func New(node *standalone.Broker, registry Registry) *Proxy {
 	p := &Proxy{
 		node: node, registry: registry,
-		memory:         newBudget(maxMemoryBytes),
-		consumers:      consumerTable{byKey: map[consumerKey]*consumer{}},
-		decompressions: make(chan struct{}, maxDecompressions),
-		mux:            http.NewServeMux(),
+		consumers: consumerTable{byKey: map[consumerKey]*consumer{}},
+		mux:       http.NewServeMux(),
 	}
 	methods := map[string][]string{}
 	for _, r := range routes {
@@ -125,7 +121,8 @@ func (p *Proxy) handler(e endpoint) http.HandlerFunc {
 		ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
 		defer cancel()
 		r := &request{Proxy: p, ctx: ctx, http: req, w: w, caller: access.CallerOf(req)}
-		defer r.releaseMemory()
+		r.hold = buffers.NewHold(ctx, r.caller.Owner())
+		defer r.hold.Release()
 		var body any
 		err := r.checkReady()
 		if err == nil {

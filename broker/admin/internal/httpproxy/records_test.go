@@ -46,7 +46,7 @@ func TestProduceAndRead(t *testing.T) {
 	c.produce("/topics/t", `{"records":[{"key":"MQ==","value":"/wA="},{"key":"Mg=="},{"value":"","partition":0}]}`, "0@0 2@0 0@1")
 	json.produce("/topics/t/partitions/0", records(`{ "a": [1e400, "<b>"] }`, `null`), "0@2 0@3")
 	c.expectValues(read+"0", `"/wA=" "" "eyJhIjpbMWU0MDAsIjxiPiJdfQ==" null`)
-	json.expect("GET "+read+"0", "", `200 [{"topic":"t","key":1,"value":null,"value_error":"not JSON: not UTF-8","partition":0,"offset":0},`)
+	json.expect("GET "+read+"0", "", `200 [{"topic":"t","key":1,"value":{"undecoded_base64":"/wA="},"value_error":"not JSON: not UTF-8","partition":0,"offset":0},`)
 	json.expectValues(read+"2", `{"a":[1e400,"<b>"]} null`)
 	json.expectValues(read+"2&max_bytes=1", `{"a":[1e400,"<b>"]}`)
 	json.expectValues(read+"4&timeout=0", "")

@@ -8,68 +8,34 @@ import (
 	"io"
 	"net/http"
 	"strconv"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/broker/admin/internal/buffers"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/schema/jsontext"
 )
 
-const (
-	// maxControlBodyBytes bounds the bodies that have no records.
-	maxControlBodyBytes = 256 << 10
-	// memoryTimeout leaves time to read the body within the HTTP server's read timeout.
-	memoryTimeout = 5 * time.Second
-)
+// maxControlBodyBytes bounds the bodies that have no records.
+const maxControlBodyBytes = 256 << 10
 
 // request is one call of an endpoint.
 type request struct {
 	*Proxy
-	ctx           context.Context
-	http          *http.Request
-	w             http.ResponseWriter
-	caller        access.Caller
-	reservedBytes int
-}
-
-// reserveMemory reserves bytes until the response has been written.
-func (r *request) reserveMemory(bytes int) error {
-	ctx, cancel := context.WithTimeout(r.ctx, memoryTimeout)
-	defer cancel()
-	if err := r.memory.reserve(ctx, r.caller.Principal, bytes); err != nil {
-		return err
-	}
-	r.reservedBytes += bytes
-	return nil
-}
-
-func (r *request) releaseMemory() {
-	if r.reservedBytes > 0 {
-		r.memory.release(r.caller.Principal, r.reservedBytes)
-	}
+	ctx    context.Context
+	http   *http.Request
+	w      http.ResponseWriter
+	caller access.Caller
+	hold   *buffers.Hold // until the response has been written
 }
 
 // readBody returns a body of at most maxBytes. It also reserves the memory for the body's decoded form.
 func (r *request) readBody(maxBytes int) ([]byte, error) {
 	const copies = 4 // the body, its parsed fields, the records and their batches
-	errTooLarge := tooLarge("the body is larger than %d bytes", maxBytes)
-	size := r.http.ContentLength
-	if size > int64(maxBytes) {
-		return nil, errTooLarge
-	}
-	if size < 0 {
-		size = int64(maxBytes)
-	}
-	if err := r.reserveMemory(copies * int(size)); err != nil {
+	body, err := r.hold.ReadBody(r.http, maxBytes, copies)
+	if err != nil {
 		return nil, err
-	}
-	body, err := io.ReadAll(io.LimitReader(r.http.Body, int64(maxBytes)+1))
-	switch {
-	case err != nil:
-		return nil, access.Errorf(http.StatusBadRequest, "read the body: %v", err)
-	case len(body) > maxBytes:
-		return nil, errTooLarge
 	}
 	return body, nil
 }
@@ -78,6 +44,9 @@ func (r *request) readBody(maxBytes int) ([]byte, error) {
 func (r *request) decodeBody(v any) error {
 	body, err := r.readBody(maxControlBodyBytes)
 	if err != nil || len(bytes.TrimSpace(body)) == 0 {
+		return err
+	}
+	if err := r.hold.Grow(jsontext.Count(body).TreeBytes()); err != nil {
 		return err
 	}
 	return decodeJSON(body, v)

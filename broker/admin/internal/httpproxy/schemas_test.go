@@ -30,8 +30,8 @@ func TestSchemaFormats(t *testing.T) {
 
 		read := topic + "/partitions/0/records?offset="
 		c.expectValues(read+"0&max_bytes=1", s.stored)
-		in.expectValues(read+"0", good+" null "+good+" null "+good)
-		in.expect("GET "+read+"3", "", `"value":null,"value_error":"id 99`)
+		in.expectValues(read+"0", good+" null "+good+` {"undecoded_base64":"AAAAAGM="} `+good)
+		in.expect("GET "+read+"3", "", `"},"value_error":"id 99`)
 		in.expect("GET "+read+"4", "", `"key":`+good)
 		c.expect("POST /consumers/"+s.format, `{"name":"i","auto.offset.reset":"earliest","format":"`+s.format+`"}`, "200")
 		instance := in.at("/consumers/" + s.format + "/instances/i")

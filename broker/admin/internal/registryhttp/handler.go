@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/broker/admin/internal/buffers"
 	"github.com/pawlbroker/pawl/broker/admin/internal/schemas"
 	"github.com/pawlbroker/pawl/internal/schema"
 )
@@ -142,10 +143,16 @@ func withoutTrailingSlash(next http.Handler) http.Handler {
 func (ro route) handle(service *schemas.Service, w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()
-	r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes)
+	hold := buffers.NewHold(ctx, access.CallerOf(r).Owner())
+	defer hold.Release()
+	w, err := hold.Admit(w, r, maxBodyBytes, access.WriteServiceError)
+	if err != nil {
+		access.WriteServiceError(w, err)
+		return
+	}
 	req := &request{ctx: ctx, http: r, query: r.URL.Query(), view: service.As(access.CallerOf(r))}
 	var result any
-	err := req.checkQuery(strings.Fields(ro.query))
+	err = req.checkQuery(strings.Fields(ro.query))
 	if err == nil {
 		result, err = ro.serve(req)
 	}

@@ -3,7 +3,6 @@ package registryhttp
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"io"
 	"net/http"
 	"net/url"
@@ -123,9 +122,6 @@ func (r *request) id() (schema.ID, error) {
 // decode reads the JSON body. Clients of other versions send fields that pawl does not know, so those are ignored.
 func (r *request) decode(body any) error {
 	text, err := io.ReadAll(r.http.Body)
-	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
-		return access.Errorf(http.StatusRequestEntityTooLarge, "The body exceeds %d bytes", maxBodyBytes)
-	}
 	if err == nil {
 		err = json.Unmarshal(text, body)
 	}

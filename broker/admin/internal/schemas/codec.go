@@ -16,7 +16,7 @@ func (s *Service) Codec() *serde.Codec {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.codec == nil || s.codecTopic != topicID {
-		s.codec, s.codecTopic = serde.New(&s.client, serde.DefaultCacheBytes), topicID
+		s.codec, s.codecTopic = serde.NewAdmitted(&s.client), topicID
 	}
 	return s.codec
 }

@@ -45,7 +45,7 @@ type Service struct {
 // For returns the service of a node.
 func For(b *standalone.Broker) *Service {
 	s := &Service{broker: b, parsing: access.NewSlots("checks of schemas", maxParsing, maxParsing/2), inFlight: make(chan struct{}, maxInFlight)}
-	s.client = registry.Client{Send: s.send, Parse: formats.Parse, Backoff: backoff}
+	s.client = registry.Client{Send: s.send, Parse: formats.ParseAdmitted, Backoff: backoff}
 	return s
 }
 
