@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -98,6 +100,25 @@ func TestMalformedRecordFailsAlone(t *testing.T) {
 	}
 	if got := p.ok("", "consume", "orders", "--count", "1"); got != "plain\n" {
 		t.Errorf("without --decode: %q", got)
+	}
+}
+
+func TestStoredRecordsAreNotWithheld(t *testing.T) {
+	p := cluster(t)
+	url, _ := stubRegistry(t)
+	p.ok("", "topic", "create", "orders", "--partitions", "1")
+	const mismatch = `{"id":"x"}` + "\n"
+	malformed := []string{"\x00\x00\x00\x00\x01\x80", "\x00\x00\x00\x00\x02\x08\x81\x01", "\x00\x00\x00\x00\x03\xff"}
+	p.ok("\x00\x00\x00\x00\x03"+mismatch+strings.Join(malformed, "\n"), "produce", "orders", "--raw")
+	code, out, stderr := p.run("", "consume", "orders", "--decode", "--registry", url, "--group", "g", "--count", "4")
+	advice := regexp.MustCompile(`run: pawl (.*)`).FindAllStringSubmatch(stderr, -1)
+	if code != 1 || out != mismatch || len(advice) != len(malformed) {
+		t.Fatalf("exit %d:\n%s%s", code, out, stderr)
+	}
+	for i, value := range malformed {
+		if got := p.ok("", strings.Fields(advice[i][1])...); !strings.Contains(got, base64.StdEncoding.EncodeToString([]byte(value))) {
+			t.Errorf("%s: %s", advice[i][1], got)
+		}
 	}
 }
 
