@@ -29,6 +29,9 @@ const (
 	busyBytes = 4 << 20
 	// headroomBytes is how far the soft memory limit lies above the request memory.
 	headroomBytes = 512 << 20
+	// While the live heap is within budgetedBytes, which covers the budgets in docs/sizing.md, garbage may fill the heap
+	// only up to budgetedLimitBytes.
+	budgetedBytes, budgetedLimitBytes = 1664 << 20, 1792 << 20
 	// tuneInterval is how often tuneMemory samples the broker's activity.
 	tuneInterval = 500 * time.Millisecond
 	// idleAfter is how long a broker must be idle before it returns memory to the operating system.
@@ -39,7 +42,11 @@ const (
 // that a large broker does not collect continuously, but leaves a quarter of the
 // cgroup's limit to the page cache, socket buffers and the binary.
 func softLimit(requestBytes, cgroupBytes, liveBytes int64) int64 {
-	limit := max(requestBytes+headroomBytes, 2*liveBytes)
+	limit := 2 * liveBytes
+	if liveBytes <= budgetedBytes {
+		limit = min(limit, budgetedLimitBytes)
+	}
+	limit = max(limit, requestBytes+headroomBytes)
 	if cgroupBytes > 0 {
 		limit = min(limit, cgroupBytes/4*3)
 	}

@@ -12,7 +12,8 @@ func TestSoftLimit(t *testing.T) {
 		{256, 0, 10, 768},
 		{256, 4000, 10, 768},
 		{100, 400, 10, 300},
-		{256, 0, 1000, 2000},
+		{256, 0, 1000, 1792},
+		{256, 0, 2000, 4000},
 		{256, 2000, 1000, 1500},
 	} {
 		if got := softLimit(c.requestMiB<<20, c.cgroupMiB<<20, c.liveMiB<<20); got != c.wantMiB<<20 {

@@ -1,0 +1,55 @@
+package serve
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/pawlbroker/pawl/internal/memory"
+	"github.com/pawlbroker/pawl/internal/schema/formats"
+)
+
+// Packages admin and partition check their own rows of the table.
+func TestDefaultsFitTheManualAndTheManifest(t *testing.T) {
+	read := func(path string) string {
+		text, err := os.ReadFile("../../../" + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+	reference := read("docs/configuration.md") // generated from the code
+	defaultOf := func(key string) int64 {
+		n, _ := strconv.ParseInt(regexp.MustCompile("(?m)^\\| `" + key + "` .*?`(\\d+)`").FindStringSubmatch(reference)[1], 10, 64)
+		return n
+	}
+	_, section, _ := strings.Cut(read("docs/sizing.md"), "## Memory")
+	rows, totalMiB := map[string]int64{}, int64(0)
+	for _, row := range regexp.MustCompile(`(?m)^\| (.*?) \| (\d+) \|`).FindAllStringSubmatch(section, -1) {
+		rows[row[1]], _ = strconv.ParseInt(row[2], 10, 64)
+		totalMiB += rows[row[1]]
+	}
+	for use, bytes := range map[string]int64{
+		"Kafka requests":                 defaultOf("pawl.memory.max"),
+		"decompressing produced batches": 8*8<<20 + defaultOf("socket.request.max.bytes"),
+		"compaction":                     defaultOf("log.cleaner.dedupe.buffer.size"),
+		"Kafka connections":              defaultOf("max.connections") * 20 << 10,
+		"work on records and schemas":    memory.TotalBytes,
+		"parsed schemas":                 formats.CacheBytes + 4*formats.MaxParsedBytes,
+	} {
+		if rows[use] != bytes>>20 {
+			t.Errorf("%s: the manual has %d MiB, and the code %d", use, rows[use], bytes>>20)
+		}
+	}
+	if !strings.Contains(section, fmt.Sprintf("**%d,%03d MiB**", totalMiB/1000, totalMiB%1000)) ||
+		!strings.Contains(read("deploy/statefulset.yaml"), fmt.Sprintf("limits: {memory: %gGi}", float64(totalMiB)/1024)) {
+		t.Errorf("the rows add up to %d MiB, unlike the manual's total or the manifest's limit", totalMiB)
+	}
+	liveBytes := (totalMiB - rows["garbage and the program"]) << 20
+	if limit := softLimit(defaultOf("pawl.memory.max"), 0, liveBytes); limit <= liveBytes || limit>>20 > totalMiB*7/8 {
+		t.Errorf("with all budgets in use the soft limit is %d MiB", limit>>20)
+	}
+}
