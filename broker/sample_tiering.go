@@ -15,6 +15,8 @@ func (n *Node) sampleTiering(s *telemetry.Sample) {
 	t.CacheBytes = stats.CacheBytes
 	t.CacheHits, t.CacheLoads = stats.ChunkHits, stats.ChunkLoads
 	t.CorruptReads = stats.CorruptObjects
+	t.ForeignClaim = n.partitionTable.Tier().ForeignClaim()
+	t.Unknown = telemetry.KeptObjects(n.partitionTable.Tier().UnknownObjects())
 
 	status := n.objects.queue.Status(n.env.Clock.Now())
 	traffic := status.Traffic

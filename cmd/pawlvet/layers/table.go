@@ -17,7 +17,8 @@ var importTable = map[string]string{
 	"storage/job":        "storage storage/assert storage/codec storage/record storage/vfs",
 
 	// Object stores, for the broker, the simulator and the commands.
-	"internal/remotelog":         "storage/record",
+	"internal/storeclaim":        "broker/metadata internal/objstore internal/remotelog storage/record",
+	"internal/remotelog":         "storage/record internal/objstore",
 	"internal/objstore":          "",
 	"internal/objstore/backend":  "internal/objstore",
 	"internal/objstore/simstore": "internal/objstore",
@@ -40,8 +41,8 @@ var importTable = map[string]string{
 	"broker/wire":           "storage storage/assert storage/codec storage/record broker/metadata broker/producer broker/replica broker/health broker/internal/protocol/api internal/objstore internal/backup/backupwire",
 	"broker/session":        "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/list",
 	"broker/fetcher":        "storage storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/component broker/internal/list",
-	"broker/partition":      "broker/internal/control/epochgap storage storage/assert storage/codec storage/job storage/record broker/clock broker/metadata broker/producer broker/replica broker/session broker/wire broker/telemetry broker/internal/access/quota broker/internal/component broker/internal/control/candidate broker/internal/disk/cleanup broker/internal/disk/diskspace broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/disk/logdir broker/internal/tier internal/backup/backupwire broker/internal/schemacheck",
-	"broker/controller":     "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/scram broker/internal/coordinators/sharestate broker/internal/control/accrual broker/internal/control/balance broker/internal/control/candidate broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/control/dirreport internal/backup/backupwire",
+	"broker/partition":      "broker/internal/control/epochgap storage storage/assert storage/codec storage/job storage/record broker/clock broker/metadata broker/producer broker/replica broker/session broker/wire broker/telemetry broker/internal/access/quota broker/internal/component broker/internal/control/candidate broker/internal/disk/cleanup broker/internal/disk/diskspace broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/disk/logdir broker/internal/tier internal/backup/backupwire broker/internal/schemacheck internal/remotelog",
+	"broker/controller":     "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/scram broker/internal/coordinators/sharestate broker/internal/control/accrual broker/internal/control/balance broker/internal/control/candidate broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/control/dirreport internal/backup/backupwire internal/storeclaim internal/objstore",
 	"broker/quorum":         "storage/assert broker/clock broker/internal/access/secret",
 	"broker/metalog":        "storage/assert broker/clock broker/metadata broker/quorum",
 	"broker/membership":     "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/component broker/internal/control/candidate broker/internal/protocol/listeners broker/internal/control/dirreport",
@@ -59,7 +60,7 @@ var importTable = map[string]string{
 	"broker/gate": "",
 
 	// Offline tools that the simulator runs too.
-	"broker/survivor": "broker/internal/control/epochgap storage storage/record storage/vfs broker/controller broker/metadata broker/quorum",
+	"broker/survivor": "broker/internal/control/epochgap storage storage/record storage/vfs broker/controller broker/metadata broker/quorum internal/storeclaim",
 
 	// The dispatcher and the production host.
 	"broker":            "storage storage/assert storage/job storage/record broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/group broker/membership broker/metadata broker/office broker/partition broker/producer broker/quorum broker/replica broker/wire broker/telemetry broker/health broker/predict broker/internal/access/apiauth broker/internal/access/audit broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/secret broker/internal/control/accrual broker/internal/coordinators/sharestate broker/internal/coordinators/coordination broker/internal/coordinators/transaction broker/internal/monitoring/meter broker/internal/monitoring/monitor broker/internal/protocol/api broker/internal/disk/logdir broker/internal/share internal/objstore broker/internal/objectqueue broker/internal/tier internal/registry/registrywire broker/internal/coordinators/schemastore",
@@ -69,7 +70,7 @@ var importTable = map[string]string{
 	"broker/tcp":        "broker broker/clock broker/metadata broker/transport broker/wire storage storage/assert storage/record storage/vfs broker/telemetry broker/security broker/internal/access/audit",
 	"broker/peer":       "broker broker/clock broker/metadata broker/transport broker/wire storage/assert broker/security",
 	"broker/standalone": "internal/descriptors broker broker/host broker/metadata broker/partition broker/peer broker/recording broker/tcp broker/wire storage storage/job storage/vfs broker/telemetry broker/health broker/predict broker/transport broker/security broker/internal/monitoring/history broker/internal/access/audit broker/internal/access/scram broker/internal/protocol/listeners internal/objstore internal/objstore/backend",
-	"broker/admin":      "internal/descriptors broker/metadata broker/partition broker/standalone broker/tcp broker/wire storage broker/telemetry broker/health broker/predict broker/security storage/record storage/codec broker/internal/monitoring/history broker/gate broker/clock broker/internal/access/authorizer broker/internal/access/audit broker/internal/control/balance broker/internal/protocol/api broker/transport broker/internal/access/quota internal/registry internal/registry/registrywire internal/schema internal/schema/formats internal/schema/jsontext internal/schema/serde",
+	"broker/admin":      "internal/memory internal/descriptors broker/metadata broker/partition broker/standalone broker/tcp broker/wire storage broker/telemetry broker/health broker/predict broker/security storage/record storage/codec broker/internal/monitoring/history broker/gate broker/clock broker/internal/access/authorizer broker/internal/access/audit broker/internal/control/balance broker/internal/protocol/api broker/transport broker/internal/access/quota internal/registry internal/registry/registrywire internal/schema internal/schema/formats internal/schema/jsontext internal/schema/serde",
 
 	// The internal packages of the core, by subject.
 	"broker/internal/access/apiauth":                "broker/internal/access/authorizer broker/internal/protocol/api broker/metadata broker/wire internal/backup/backupwire internal/registry/registrywire",
@@ -105,7 +106,7 @@ var importTable = map[string]string{
 	"broker/internal/schemacheck":                   "broker/clock internal/registry/registrywire internal/schema internal/schema/formats internal/schema/serde storage/job storage/record",
 	"broker/internal/scripttest":                    "",
 	"broker/internal/share":                         "broker/clock broker/internal/component broker/internal/coordinators/sharestate broker/internal/isoduration broker/internal/list broker/internal/protocol/listeners broker/metadata broker/partition broker/replica broker/wire storage storage/assert storage/job storage/record broker/internal/tier",
-	"broker/internal/tier":                          "broker/clock broker/internal/component broker/internal/disk/cleanup broker/internal/list broker/metadata broker/producer broker/wire internal/objstore internal/remotelog storage storage/assert storage/record",
+	"broker/internal/tier":                          "broker/clock broker/internal/component broker/internal/disk/cleanup broker/internal/list broker/metadata broker/producer broker/wire internal/objstore internal/remotelog storage storage/assert storage/record internal/storeclaim",
 
 	// Checkers and workloads, which do not import the broker.
 	"linearizability/history":   "",
@@ -136,7 +137,7 @@ var importTable = map[string]string{
 	"sim/film":      "broker broker/clock broker/metadata broker/partition broker/quorum broker/wire linearizability linearizability/anomaly linearizability/history sim/kernel sim/simnet storage storage/job storage/record workloads",
 	"sim/report":    "broker/clock sim/film",
 	"sim/client":    "broker/clock broker/metadata linearizability/history sim/kernel sim/plan sim/simnet sim/internal/checker/ownership storage/assert storage/codec storage/record workloads",
-	"sim":           "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/survivor broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/internal/checker/replication sim/client sim/digest sim/film sim/kernel sim/internal/checker/liveness sim/plan sim/simdisk sim/simnet sim/swarm sim/internal/checker/ownership storage storage/assert storage/codec storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets broker/telemetry broker/health broker/predict broker/gate internal/objstore internal/objstore/simstore internal/remotelog internal/backup internal/registry internal/registry/registrywire internal/schema internal/schema/avro",
+	"sim":           "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/survivor broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/internal/checker/replication sim/client sim/digest sim/film sim/kernel sim/internal/checker/liveness sim/plan sim/simdisk sim/simnet sim/swarm sim/internal/checker/ownership storage storage/assert storage/codec storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets broker/telemetry broker/health broker/predict broker/gate internal/objstore internal/objstore/simstore internal/remotelog internal/backup internal/registry internal/registry/registrywire internal/schema internal/schema/avro internal/storeclaim",
 	"sim/extension": "broker/metadata linearizability/history sim/kernel sim/swarm",
 	"sim/zoo":       "",
 	"sim/shrink":    "sim/plan sim/swarm",
@@ -172,14 +173,15 @@ var importTable = map[string]string{
 	"internal/backup/backupwire": "",
 
 	// Schema formats and the schema registry, which the broker, the commands and the simulator share.
+	"internal/memory":                "",
 	"internal/registry":              "internal/registry/registrywire internal/schema",
 	"internal/registry/registrywire": "internal/schema",
-	"internal/schema":                "",
-	"internal/schema/avro":           "internal/schema internal/schema/jsontext",
-	"internal/schema/formats":        "internal/schema internal/schema/avro internal/schema/jsonschema internal/schema/protobuf",
-	"internal/schema/jsonschema":     "internal/schema internal/schema/jsontext",
+	"internal/schema":                "internal/memory",
+	"internal/schema/avro":           "internal/memory internal/schema internal/schema/jsontext",
+	"internal/schema/formats":        "internal/memory internal/schema internal/schema/avro internal/schema/jsonschema internal/schema/protobuf",
+	"internal/schema/jsonschema":     "internal/memory internal/schema internal/schema/jsontext",
 	"internal/schema/jsontext":       "internal/schema",
-	"internal/schema/protobuf":       "internal/schema",
+	"internal/schema/protobuf":       "internal/memory internal/schema internal/schema/jsontext",
 	"internal/schema/serde":          "internal/schema internal/schema/formats",
 
 	// Decoding of the files that users write.
