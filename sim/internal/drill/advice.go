@@ -2,18 +2,20 @@ package drill
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/storeclaim"
 	"github.com/pawlbroker/pawl/sim/internal/checker/lastcopy"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 const checkAdvice = "the advice of health works"
@@ -30,7 +32,8 @@ var remedies = []struct {
 	{regexp.MustCompile(`to keep node (\d+)'s history`), chooseHistory},
 	{regexp.MustCompile(`pawl cluster elect \S+ \d+ --unclean --replica (\d+)`), electReplica},
 	{regexp.MustCompile(`accept data loss with pawl cluster elect`), electAny},
-	{regexp.MustCompile(`restore it in the store`), restoreObjects},
+	{regexp.MustCompile(`pawl recover skip \S+ 0 (\d+)-(\d+)`), restoreOrSkip},
+	{regexp.MustCompile(`pawl recover store`), retireOtherClaims},
 	{regexp.MustCompile(`stop node (\d+) and save the records`), dropStrayLogs},
 }
 
@@ -46,14 +49,11 @@ func followAdvice(d *drill) {
 		// Health is read first, since it must not depend on a consumer to notice a loss.
 		var notices []health.Problem
 		problems, notices = d.health()
+		reported := slices.Concat(problems, notices)
 		for _, t := range d.topics {
-			explains := func(p health.Problem) bool { return explainsLoss(p, t.name) }
-			if !slices.ContainsFunc(slices.Concat(problems, notices), explains) {
-				served, err := d.consume(t.name)
-				d.checker.CheckServed(t.name, served, err)
-			}
+			checkReported(d, t.name, reported)
 		}
-		if !applyRemedies(d, slices.Concat(problems, notices)) && len(problems) == 0 {
+		if !applyRemedies(d, reported) && len(problems) == 0 {
 			return
 		}
 	}
@@ -76,6 +76,18 @@ func (s *site) health() (problems, notices []health.Problem) {
 		s.Kernel.Trace.Line("operator", fmt.Sprintf("health: %s %s: %s; %s; %s", p.Kind, p.Name(), p.Text, p.Cause, p.NextStep))
 	}
 	return problems, notices
+}
+
+// checkReported reads a topic, unless health reports that it may be incomplete. Kept objects explain only their own records.
+func checkReported(d *drill, topic string, reported []health.Problem) {
+	if slices.ContainsFunc(reported, func(p health.Problem) bool { return explainsLoss(p, topic) }) {
+		return
+	}
+	served, err := d.consume(topic)
+	if slices.ContainsFunc(reported, func(p health.Problem) bool { return p.Kind == health.ObjectsKept && p.Topic == topic }) {
+		maps.Copy(served, storeCopies(d.store))
+	}
+	d.checker.CheckServed(topic, served, err)
 }
 
 // explainsLoss reports whether a problem tells the operator that records of a topic may not be served.
@@ -181,9 +193,24 @@ func (d *drill) giveUpOtherLogs(topic string, elected, uploaded lastcopy.Copies)
 	d.checker.Release(topic, func(id lastcopy.ID) bool { return !elected.Has(id) && !uploaded.Has(id) })
 }
 
-func restoreObjects(d *drill, p health.Problem, _ []string) {
-	if strings.Contains(p.Cause, "archived") {
+// restoreOrSkip restores the archived objects, or else gives up a range. That releases no record that has a copy.
+func restoreOrSkip(d *drill, p health.Problem, groups []string) {
+	if len(d.store.Archived) > 0 {
 		d.note("the archived objects are restored")
 		clear(d.store.Archived)
+		return
+	}
+	d.note("pawl recover skip runs", groups[0], groups[1])
+	req := wire.SkipLostRequest(p.Topic, 0, record.Offset(number(groups[0])), record.Offset(number(groups[1])+1))
+	req.TimeoutMillis = int32(retryFor.Milliseconds())
+	d.command(p.Topic, req)
+}
+
+// retireOtherClaims lets the cluster delete objects again.
+func retireOtherClaims(d *drill, p health.Problem, _ []string) {
+	d.note("pawl recover store runs")
+	claims, _ := storeclaim.List(d.store, storeclaim.Prefix) // the store has no faults
+	for _, claim := range storeclaim.LineageOf(d.Machine(metadata.NodeID(*p.Node)).Node.Image()).Foreign(claims) {
+		d.store.Set(claim.Key(), nil)
 	}
 }

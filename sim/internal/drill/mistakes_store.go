@@ -19,8 +19,10 @@ func unmountStore(d *drill) {
 	d.Objects = d.store
 }
 
-// expireObjects deletes objects, as a lifecycle rule does. Their segments may still be on disk.
+// expireObjects deletes objects, as a lifecycle rule does. Their segments may still be on disk. No check can exclude
+// that an object vanishes just before its segment is deleted, so the local retention is off at that moment.
 func expireObjects(d *drill) {
+	d.configure(tiered, map[string]string{"local.retention.bytes": "-2", "local.retention.ms": "-2"})
 	d.produce()
 	d.destroy(func() {
 		for _, key := range d.someObjects() {

@@ -9,6 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checker/lastcopy"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/sim/simnet"
 	"github.com/pawlbroker/pawl/sim/swarm"
@@ -67,19 +68,28 @@ func (d *drill) newSite(nodes int64, store *simstore.Store) *site {
 	return s
 }
 
-// elsewhere uses a second cluster. The drill's own stands still meanwhile, and then catches up.
+// elsewhere uses a second cluster. The drill's own keeps running.
 func (d *drill) elsewhere(nodes int64, store *simstore.Store, use func(*site)) {
 	if d.Ended() {
 		return
 	}
 	other := d.newSite(nodes, store)
 	other.Kernel.Run(d.Kernel.Now())
+	lockstep{other, d.site}.Happen(0, 0)
 	use(other)
 	d.Kernel.Trace.Word(uint64(other.Kernel.Trace.Sum()))
 	if v := other.Check.First(); v != nil {
 		d.Check.Violate(v.Check, "%s; in the second cluster", v.Text)
 	}
-	d.RunFor(other.Kernel.Now().Sub(d.Kernel.Now()))
+}
+
+// lockstep is a recurring event of one site that advances another to the same time.
+type lockstep struct{ ahead, behind *site }
+
+// Happen implements kernel.Handler.
+func (l lockstep) Happen(kernel.EventType, uint64) {
+	l.behind.RunFor(l.ahead.Kernel.Now().Sub(l.behind.Kernel.Now()))
+	l.ahead.Kernel.After(5*time.Millisecond, l, 0, 0)
 }
 
 func (s *site) start(machines ...*cluster.Machine) {
