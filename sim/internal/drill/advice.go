@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -103,15 +104,19 @@ func explainsLoss(p health.Problem, topic string) bool {
 	return false
 }
 
-// applyRemedies applies the most urgent remedy that is advised, once for each topic, and reports whether there was one.
+// applyRemedies applies the most urgent remedy that is advised, and reports whether there was one. An election is held
+// for each topic that needs it.
 func applyRemedies(d *drill, problems []health.Problem) bool {
 	for _, remedy := range remedies {
 		var topics []string
 		for _, p := range problems {
 			matches := remedy.pattern.FindAllStringSubmatch(p.NextStep, -1)
-			if matches != nil && !slices.Contains(topics, p.Topic) && !slices.Contains(topics, "") {
-				topics = append(topics, p.Topic)
-				remedy.apply(d, p, pick(d.rng, matches...)[1:])
+			if matches == nil || slices.Contains(topics, p.Topic) {
+				continue
+			}
+			remedy.apply(d, p, pick(d.rng, matches...)[1:])
+			if topics = append(topics, p.Topic); !strings.Contains(p.NextStep, "pawl cluster elect") {
+				break
 			}
 		}
 		if topics != nil {

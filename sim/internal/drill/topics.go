@@ -65,10 +65,12 @@ func (d *drill) produce() {
 
 // write produces records until one fails, and returns those that are acknowledged and, in a transaction, committed.
 func (d *drill) write(s *site, t *topic) (acknowledged []lastcopy.ID) {
+	// The manual advises new ids after a rollback, since the coordinator may issue an old one's epoch again.
+	transactionalID := fmt.Sprint(t.name, len(d.steps))
 	options := record.Options{Transactional: t.transactional}
 	if t.transactional {
 		resp, err := s.send(metadata.TransactionState,
-			&kmsg.InitProducerIDRequest{TransactionalID: &t.name, TransactionTimeoutMillis: 2000, ProducerID: -1, ProducerEpoch: -1})
+			&kmsg.InitProducerIDRequest{TransactionalID: &transactionalID, TransactionTimeoutMillis: 2000, ProducerID: -1, ProducerEpoch: -1})
 		if err != nil {
 			return nil
 		}
@@ -84,7 +86,7 @@ func (d *drill) write(s *site, t *topic) (acknowledged []lastcopy.ID) {
 		batch := record.NewBuilder().Append(s.Clocks.Now(), []byte(key), id.Value()).Build(options)
 		req := keyed.Topic{Name: t.name}.ProduceRequest(batch, retryFor).(*kmsg.ProduceRequest)
 		if t.transactional {
-			req.TransactionID = &t.name
+			req.TransactionID = &transactionalID
 			options.Producer.BaseSequence++
 		}
 		if _, err := s.send(t.name, req); err != nil {
@@ -93,7 +95,7 @@ func (d *drill) write(s *site, t *topic) (acknowledged []lastcopy.ID) {
 		acknowledged = append(acknowledged, id)
 	}
 	if p := options.Producer; p != nil {
-		end := &kmsg.EndTxnRequest{TransactionalID: t.name, ProducerID: int64(p.ID), ProducerEpoch: int16(p.Epoch), Commit: d.rng.IntN(5) > 0}
+		end := &kmsg.EndTxnRequest{TransactionalID: transactionalID, ProducerID: int64(p.ID), ProducerEpoch: int16(p.Epoch), Commit: d.rng.IntN(5) > 0}
 		if _, err := s.send(metadata.TransactionState, end); err != nil || !end.Commit {
 			return nil
 		}
