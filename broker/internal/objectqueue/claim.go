@@ -75,7 +75,7 @@ func (t claimTask) listMarkers(s objstore.Store) (ids []objstore.StoreID, err er
 	for _, m := range markers {
 		owner, id := objstore.ParseOwnerKey(m.Key)
 		if id == 0 || m.Key != objstore.OwnerKey(t.clusterID, id) {
-			return nil, fmt.Errorf("%w: it has the marker of cluster %s, and this is cluster %s; give pawl.remote.url another prefix",
+			return nil, fmt.Errorf("%w: it has the marker of cluster %s, and this is cluster %s; give pawl.remote.url another prefix, or see pawl recover remote",
 				objstore.ErrForeign, owner, t.clusterID)
 		}
 		ids = append(ids, id)
