@@ -379,6 +379,7 @@ func TestDeletedTopicLeavesNoObjects(t *testing.T) {
 	unknown := remotelog.Partition{Topic: [16]byte{7}}.Key(remotelog.ID{Next: 1})
 	h.objects.store.Set(unknown, []byte("of a topic that the metadata may have lost"))
 	h.start()
+	h.advance(5 * time.Second) // a restarted node first waits for the claims of other copies
 	if keys := h.storedKeys(); !slices.Equal(keys, []string{unknown}) {
 		t.Errorf("left: %v", keys)
 	}
