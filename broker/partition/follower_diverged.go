@@ -55,6 +55,9 @@ func (f *follower) retainCommitted(p *Partition, resp *wire.FetchedPartition, at
 			return false
 		}
 		assert.Reached("partition: follower keeps committed records that its leader lacks")
+		if from >= r.HighWatermark() {
+			assert.Reached("partition: follower keeps records above its high watermark")
+		}
 		retained = &retainedRange{from: from, to: p.committedEnd(), epoch: r.Epoch()}
 		p.ensureRare().retained = retained
 		out.Lines = append(out.Lines, Line{Level: slog.LevelError,

@@ -37,7 +37,11 @@ func (s *Set) DeleteStrayLogs(image metadata.Image) {
 // removed the replica, after its records were copied.
 func wasReassigned(image metadata.Image, log *storage.RecoveredLog) bool {
 	p, known := image.Partition(log.ID.Topic, log.ID.Partition)
-	return known && lastEpoch(log) <= p.LeaderEpoch && !epochgap.Between(lastEpoch(log), p.LeaderEpoch)
+	if known && (lastEpoch(log) > p.LeaderEpoch || epochgap.Between(lastEpoch(log), p.LeaderEpoch)) {
+		assert.Reached("logdir: log is newer than the metadata")
+		return false
+	}
+	return known
 }
 
 // reclaimStrays makes the stray logs of a partition unopened logs again.

@@ -1,0 +1,63 @@
+package drill
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/swarm"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+func run(t *testing.T, seed uint64, kind int) *cluster.Cluster {
+	t.Helper()
+	cfg, err := swarm.Parse(fmt.Sprint("mistakes=1 mistake_kind=", kind))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := cluster.New(seed, cfg)
+	assert.CountReached(c.Count)
+	defer assert.CountReached(nil)
+	Run(c)
+	if v := c.Check.First(); v != nil {
+		t.Fatalf("seed %d, %v: %s: %s", seed, cfg, v.Check, v.Text)
+	}
+	return c
+}
+
+// runUntil runs drills until each of the events or coverage points has occurred.
+func runUntil(t *testing.T, kind int, events ...string) {
+	t.Helper()
+	for seed := uint64(1); len(events) > 0; seed++ {
+		if seed > 300 {
+			t.Fatalf("mistake %d never leads to %q", kind, events)
+		}
+		counts := run(t, seed, kind).Counts
+		events = slices.DeleteFunc(events, func(event string) bool { return counts[event] > 0 })
+	}
+}
+
+func TestEveryMistakeIsSurvived(t *testing.T) {
+	for i, mistake := range mistakes {
+		first, again := run(t, 1, i+1), run(t, 1, i+1)
+		if first.Counts["drill: record acknowledged"] == 0 || first.Kernel.Trace.Sum() != again.Kernel.Trace.Sum() {
+			t.Errorf("%s: the drill has no records, or is not deterministic: %v", mistake.name, first.Counts)
+		}
+	}
+	if _, err := swarm.Parse(fmt.Sprint("mistake_kind=", len(mistakes)+1)); err == nil {
+		t.Error("an unknown mistake is accepted")
+	}
+}
+
+// A remedy whose pattern no longer matches the text of a notice would go unnoticed otherwise.
+func TestEveryRemedyIsAdvised(t *testing.T) {
+	runUntil(t, 2, "drill: the newer node's history is chosen", "drill: the majority's history is chosen", "drill: a replica is chosen",
+		"drill: an unclean election is requested", "drill: pawl recover store runs")
+	runUntil(t, 7, "drill: pawl recover skip runs")
+	runUntil(t, 8, "drill: the archived objects are restored")
+}
+
+func TestRejoiningNodeKeepsWhatTheSurvivorLacks(t *testing.T) {
+	runUntil(t, 4, "drill: stray logs are dropped", "logdir: log is newer than the metadata", "partition: follower keeps records above its high watermark")
+}
