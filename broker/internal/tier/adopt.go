@@ -177,15 +177,20 @@ func (t *adoptTask) done(m *Manager, output objstore.Output, err error) {
 	if objects[0].Base > t.from { // the remote log is empty, or Run would have written a gap
 		l.wantedStart = max(l.wantedStart, objects[0].Base)
 	}
-	offsets := []slog.Attr{slog.Int64("from_offset", int64(objects[0].Base)), slog.Int64("to_offset", int64(l.uploadedEnd()))}
 	if isGap {
 		assert.Reached("tier: lost offsets replaced by a gap")
-		m.log(slog.LevelError, "records are neither on the leader's disk nor in the object store; consumers will skip them", l.id, offsets...)
+		m.log(slog.LevelError, "records are neither on the leader's disk nor in the object store; consumers will skip them", l.id,
+			Range{objects[0].Base, objects[0].Next}.attrs()...)
 		return
 	}
+	l.noteAdopted(objects)
+}
+
+func (l *leader) noteAdopted(objects []remotelog.Object) {
 	assert.Reached("tier: objects adopted")
-	m.stats.AdoptedObjects += int64(len(objects))
-	m.log(slog.LevelWarn, "adopting objects that the cluster metadata does not list", l.id, offsets...)
+	l.m.stats.AdoptedObjects += int64(len(objects))
+	l.m.log(slog.LevelWarn, "adopting objects that the cluster metadata does not list", l.id,
+		Range{objects[0].Base, objects[len(objects)-1].Next}.attrs()...)
 }
 
 // isCorruption reports whether an object is missing, truncated or changed.

@@ -61,6 +61,9 @@ func (c *claimant) needed() bool {
 func (c *claimant) setImage(delta metadata.Delta) {
 	if len(delta.BrokerConfigs) > 0 {
 		c.lineage, c.m.hasWork = storeclaim.LineageOf(c.m.image), true
+		if c.listAt == clock.Never && c.shared() { // the listing is so old that the lineage has dropped its claims
+			c.stored, c.listedAt = nil, clock.Never
+		}
 	}
 	c.changed = c.changed || len(delta.RemoteLogs) > 0
 	// The catalog gets topics and their settings at once. Recovery finds later objects by their keys.

@@ -202,13 +202,12 @@ func (t *reconcileTask) done(m *Manager, output objstore.Output, err error) {
 	if r.finished = next.End() == t.log.End(); r.finished {
 		return
 	}
-	text := "dropping uploaded records that contradict the elected replica; their objects are kept"
 	if r.adopted = next.End() > t.log.End(); r.adopted {
-		text = "adopting objects that the cluster metadata does not list"
 		next.Start = max(next.Start, next.Objects[0].Base)
-		m.stats.AdoptedObjects += int64(len(next.Objects) - len(t.log.Objects))
+		l.noteAdopted(next.Objects[len(t.log.Objects):])
+	} else {
+		m.log(slog.LevelWarn, "dropping uploaded records that contradict the elected replica; their objects are kept", l.id,
+			Range{next.End(), t.log.End()}.attrs()...)
 	}
-	m.log(slog.LevelWarn, text, l.id,
-		slog.Int64("from_offset", int64(min(next.End(), t.log.End()))), slog.Int64("to_offset", int64(max(next.End(), t.log.End()))))
 	l.proposal = &next
 }

@@ -19,6 +19,10 @@ const recheckIntervals = 4
 // Range is the offsets [From, To).
 type Range struct{ From, To record.Offset }
 
+func (r Range) attrs() []slog.Attr {
+	return []slog.Attr{slog.Int64("from_offset", int64(r.From)), slog.Int64("to_offset", int64(r.To))}
+}
+
 // LostError reports records of a tiered partition that are neither in a readable object nor on the leader's disk.
 type LostError struct {
 	Range
@@ -106,19 +110,16 @@ func (t *repairTask) done(m *Manager, output objstore.Output, err error) {
 	r.running = false
 	l.touch()
 	if err != nil || !l.accepts(t.log.Generation) {
-		r.at, r.failed = m.at.Now.Add(retryDelay), true
+		r.at, r.failed = m.after(1), true
 		if err != nil {
 			l.taskFailed(err)
 		}
 		return
 	}
 	res := decodeResult[repairResult](output)
-	offsets := func(r Range) []slog.Attr {
-		return []slog.Attr{slog.Int64("from_offset", int64(r.From)), slog.Int64("to_offset", int64(r.To))}
-	}
 	for _, lost := range res.Lost {
 		if lost.To > l.remote.Start && !slices.Contains(r.lost, lost) {
-			m.log(slog.LevelError, "uploaded records cannot be read; see pawl cluster health", l.id, append(offsets(lost.Range), slog.String("err", lost.Cause))...)
+			m.log(slog.LevelError, "uploaded records cannot be read; see pawl cluster health", l.id, append(lost.attrs(), slog.String("err", lost.Cause))...)
 		}
 	}
 	if r.failed {
@@ -134,7 +135,7 @@ func (t *repairTask) done(m *Manager, output objstore.Output, err error) {
 		l.corruption = corruption{}
 	}
 	if res.Skipped {
-		m.log(slog.LevelWarn, "giving up lost records at an operator's request", l.id, offsets(t.skip)...)
+		m.log(slog.LevelWarn, "giving up lost records at an operator's request", l.id, t.skip.attrs()...)
 	}
 	if t.skip == r.skip {
 		r.skipDone, r.skipFound = !res.Partial, r.skipFound || res.Skipped
