@@ -22,8 +22,26 @@ import (
 // dirStore keeps each object in a file whose path below root is the key. Several processes may share root, for
 // example over NFS.
 type dirStore struct {
-	ctx  context.Context
-	root string
+	ctx    context.Context
+	root   string
+	marker string // if set, the key of an object without which requests fail
+}
+
+// RequireMarker implements objstore.RequireMarker. An unmounted store leaves its mount point, an empty directory.
+func (d dirStore) RequireMarker(key string) objstore.Store {
+	d.marker = key
+	return d
+}
+
+func (d dirStore) checkMarker() error {
+	if d.marker == "" {
+		return nil
+	}
+	_, err := os.Stat(d.path(d.marker))
+	if isMissing(err) && d.checkRoot() == nil {
+		return objstore.MissingMarker(d.marker)
+	}
+	return d.classify("get", d.marker, err)
 }
 
 const (
@@ -38,7 +56,7 @@ const (
 func (d dirStore) path(key string) string { return filepath.Join(d.root, filepath.FromSlash(key)) }
 
 func (d dirStore) Put(key string, body io.ReaderAt, size int64) error {
-	if err := objstore.CheckPut(key, size); err != nil {
+	if err := cmp.Or(objstore.CheckPut(key, size), d.checkMarker()); err != nil {
 		return err
 	}
 	reader := newBodyReader(body, size)
@@ -84,6 +102,7 @@ func (d dirStore) writeFile(name string, body io.Reader) error {
 	if err != nil {
 		return err
 	}
+	d.shareWithGroup(name, 0o640)
 	for err == nil {
 		if err = d.ctx.Err(); err == nil {
 			_, err = io.CopyN(f, body, stepBytes)
@@ -103,10 +122,23 @@ func (d dirStore) makeDirs(dir string) error {
 	if err := d.makeDirs(path.Dir(dir)); err != nil {
 		return err
 	}
-	if err := os.Mkdir(d.path(dir), 0o750); !errors.Is(err, fs.ErrExist) {
-		return err
+	err := os.Mkdir(d.path(dir), 0o750)
+	if err == nil {
+		d.shareWithGroup(d.path(dir), fs.ModeSetgid|0o770)
 	}
-	return nil
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	return err
+}
+
+// shareWithGroup sets the mode of a new file or directory, whatever the umask, if the root is set up for several users:
+// setgid, and writable by its group. Errors are ignored, since some network file systems have fixed modes.
+func (d dirStore) shareWithGroup(name string, mode fs.FileMode) {
+	const shared = fs.ModeSetgid | 0o020
+	if root, err := os.Stat(d.root); err == nil && root.Mode()&shared == shared {
+		_ = os.Chmod(name, mode)
+	}
 }
 
 func syncDir(name string) error {
@@ -128,7 +160,7 @@ func (d dirStore) removeAbandoned() {
 }
 
 func (d dirStore) Get(key string, offset, maxBytes int64) ([]byte, error) {
-	if err := objstore.CheckGet(key, offset, maxBytes); err != nil {
+	if err := cmp.Or(objstore.CheckGet(key, offset, maxBytes), d.checkMarker()); err != nil {
 		return nil, err
 	}
 	data, err := d.get(key, offset, maxBytes)
@@ -162,7 +194,7 @@ func (d dirStore) get(key string, offset, maxBytes int64) ([]byte, error) {
 }
 
 func (d dirStore) Delete(key string) error {
-	if err := objstore.CheckKey(key); err != nil {
+	if err := cmp.Or(objstore.CheckKey(key), d.checkMarker()); err != nil {
 		return err
 	}
 	return d.classify("delete", key, d.delete(key))
@@ -196,7 +228,7 @@ func (d dirStore) delete(key string) error {
 }
 
 func (d dirStore) List(prefix, token string) (objstore.Page, error) {
-	if err := objstore.CheckPrefix(prefix); err != nil {
+	if err := cmp.Or(objstore.CheckPrefix(prefix), d.checkMarker()); err != nil {
 		return objstore.Page{}, err
 	}
 	var page objstore.Page

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -49,5 +50,32 @@ func TestPutRemovesAbandonedFiles(t *testing.T) {
 	}
 	if objects, err := objstore.ListAll(s, ""); len(objects) != 1 || err != nil {
 		t.Errorf("listed %v, %v", objects, err)
+	}
+}
+
+func TestBareMountPointIsLeftAlone(t *testing.T) {
+	root := t.TempDir()
+	s := objstore.RequireMarker(dirStore{ctx: t.Context(), root: root}, "owners/a/1")
+	for operation, err := range requestAll(s) {
+		if !errors.Is(err, objstore.ErrWrongStore) {
+			t.Errorf("%s: %v", operation, err)
+		}
+	}
+	if files, _ := os.ReadDir(root); len(files) > 0 {
+		t.Errorf("the mount point has %v", files)
+	}
+}
+
+func TestDirectoriesInheritGroupAccess(t *testing.T) {
+	for mode, want := range map[os.FileMode]os.FileMode{os.ModeSetgid | 0o775: os.ModeSetgid | 0o020, 0o777: 0} {
+		s := dirStore{ctx: t.Context(), root: t.TempDir()}
+		if err := errors.Join(os.Chmod(s.root, mode), objstore.PutBytes(s, "a/b/c", nil)); err != nil {
+			t.Fatal(err)
+		}
+		for _, dir := range []string{tempDir, "a", "a/b"} {
+			if info, err := os.Stat(s.path(dir)); err != nil || info.Mode()&(os.ModeSetgid|0o027) != want {
+				t.Errorf("%s in a root of mode %v: %v, %v", dir, mode, info, err)
+			}
+		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"os"
 	"strings"
 	"time"
@@ -20,6 +21,8 @@ import (
 	"github.com/pawlbroker/pawl/internal/objstore"
 )
 
+const defaultRegion = "us-east-1"
+
 // s3Client is the state that all requests to one S3 store share. It uses only requests that every compatible
 // store has: single PUTs with Content-MD5, ranged GETs, single DELETEs and ListObjectsV2.
 type s3Client struct {
@@ -28,7 +31,8 @@ type s3Client struct {
 	host         string
 	secure       bool
 	region       string
-	credentials  *credentials.Credentials
+	dualStack    bool // AWS is reached by its names for both IPv4 and IPv6
+	credentials  credentialCache
 	transport    *http.Transport
 	stallTimeout time.Duration // how long a request may go without progress
 }
@@ -46,8 +50,8 @@ func newS3Client(u objstore.URL) (*s3Client, error) {
 		bucket:       u.Bucket,
 		host:         host,
 		secure:       scheme == "https",
-		region:       cmp.Or(u.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), "us-east-1"),
-		credentials:  credentials.NewChainCredentials(credentialProviders()),
+		region:       cmp.Or(u.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), s3utils.GetRegionFromURL(url.URL{Host: host}), defaultRegion),
+		dualStack:    strings.Contains(host, ".dualstack.") || strings.EqualFold(os.Getenv("AWS_USE_DUALSTACK_ENDPOINT"), "true"),
 		stallTimeout: 20 * time.Second,
 	}
 	if u.Prefix != "" {
@@ -63,10 +67,14 @@ func newS3Client(u objstore.URL) (*s3Client, error) {
 
 // newCore returns a minio client that makes one attempt. The region is fixed, so it caches nothing.
 func (c *s3Client) newCore(keys credentials.Value, transport http.RoundTripper) (*minio.Core, error) {
-	return minio.NewCore(c.host, &minio.Options{
+	core, err := minio.NewCore(c.host, &minio.Options{
 		Creds:  credentials.NewStaticV4(keys.AccessKeyID, keys.SecretAccessKey, keys.SessionToken),
 		Secure: c.secure, Region: c.region, Transport: transport, MaxRetries: 1,
 	})
+	if err == nil {
+		core.SetS3EnableDualstack(c.dualStack)
+	}
+	return core, err
 }
 
 // s3Store is an s3Client whose requests end with ctx.
@@ -84,14 +92,15 @@ func (s s3Store) request(operation, key string, send func(context.Context, *mini
 	}
 	watchdog := startWatchdog(s.ctx, s.transport, s.stallTimeout)
 	defer watchdog.stop()
-	core, err := s.newCore(keys, watchdog)
+	transport := &s3Transport{base: watchdog, keys: keys, region: s.region, host: s.host}
+	core, err := s.newCore(keys, transport)
 	if err == nil {
 		err = send(watchdog.ctx, core)
 	}
 	if err == nil {
 		return nil
 	}
-	return s.classify(operation, key, cmp.Or(context.Cause(watchdog.ctx), err))
+	return s.classify(operation, key, transport.host, cmp.Or(context.Cause(watchdog.ctx), err))
 }
 
 func (s s3Store) Put(key string, body io.ReaderAt, size int64) error {
@@ -188,6 +197,9 @@ func (s s3Store) List(prefix, token string) (page objstore.Page, err error) {
 		if err != nil {
 			return err
 		}
+		if result.Name == "" { // any XML document parses as an empty listing
+			return errNotS3
+		}
 		if result.IsTruncated && result.NextContinuationToken == token {
 			return errors.New("the listing does not advance")
 		}
@@ -197,7 +209,8 @@ func (s s3Store) List(prefix, token string) (page objstore.Page, err error) {
 		for _, o := range result.Contents {
 			// Other keys, such as the folder markers of web consoles, are not pawl's.
 			if key, ok := strings.CutPrefix(o.Key, s.prefix); ok && strings.HasPrefix(key, prefix) && objstore.CheckKey(key) == nil {
-				page.Objects = append(page.Objects, objstore.Object{Key: key, Size: o.Size})
+				archived := o.StorageClass == "GLACIER" || o.StorageClass == "DEEP_ARCHIVE"
+				page.Objects = append(page.Objects, objstore.Object{Key: key, Size: o.Size, Archived: archived})
 			}
 		}
 		return nil

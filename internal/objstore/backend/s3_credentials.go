@@ -2,10 +2,10 @@ package backend
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
-	"os"
-	"strings"
+	"sync"
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -13,35 +13,66 @@ import (
 	"github.com/pawlbroker/pawl/internal/objstore"
 )
 
-// credentialProviders returns the sources of credentials, in the order of AWS's tools: environment variables, the
-// shared files, and then the role of a web identity, a container or an instance.
-func credentialProviders() []credentials.Provider {
-	providers := []credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}}
-	// credentials.IAM asks the instance metadata service unless one of these names another source.
-	hasRole := os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != "" ||
-		os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") != "" ||
-		os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI") != ""
-	if hasRole || !strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true") {
-		providers = append(providers, &credentials.IAM{})
-	}
-	return providers
-}
-
-// credentialsTimeout bounds the requests for temporary credentials.
+// credentialsTimeout bounds an attempt to get credentials. While the old ones are valid, it also separates two attempts.
 const credentialsTimeout = 10 * time.Second
 
-// currentCredentials returns the cached credentials, or new ones if they have expired. It drops the errors of the
-// providers, which may quote a line of a credentials file.
+// credentialCache renews temporary credentials before they expire, and keeps them while that fails.
+type credentialCache struct {
+	mu      sync.Mutex
+	keys    credentials.Value
+	renewAt time.Time
+}
+
+func hasKeys(v credentials.Value) bool { return v.AccessKeyID != "" && v.SecretAccessKey != "" }
+
+func (c *credentialCache) valid() bool {
+	return hasKeys(c.keys) && (c.keys.Expiration.IsZero() || time.Now().Before(c.keys.Expiration))
+}
+
+func (c *credentialCache) get(retrieve func() (credentials.Value, error)) (keys credentials.Value, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case !c.valid():
+		keys, err = retrieve()
+	case time.Now().Before(c.renewAt):
+		return c.keys, nil
+	default: // other requests use the old keys meanwhile
+		c.renewAt = time.Now().Add(credentialsTimeout)
+		c.mu.Unlock()
+		keys, err = retrieve()
+		c.mu.Lock()
+	}
+	switch {
+	case err == nil && keys.Expiration.IsZero(): // they may still be replaced, as in a file
+		c.keys, c.renewAt = keys, time.Now().Add(credentialsTimeout)
+	case err == nil:
+		c.keys, c.renewAt = keys, time.Now().Add(time.Until(keys.Expiration)/5*4)
+	case c.valid():
+	case hasKeys(c.keys) && errors.Is(err, errNoCredentials): // the source has worked before
+		return keys, fmt.Errorf("the credentials have expired: %v", err)
+	default:
+		return keys, err
+	}
+	return c.keys, nil
+}
+
+// currentCredentials returns the credentials for a request. The failure of their source is an outage, but the lack of
+// one needs an operator.
 func (s s3Store) currentCredentials() (credentials.Value, error) {
-	ctx, cancel := context.WithTimeout(s.ctx, credentialsTimeout)
-	defer cancel()
-	keys, err := s.credentials.GetWithContext(&credentials.CredContext{Client: &http.Client{Transport: s.transport}, Context: ctx})
+	keys, err := s.credentials.get(func() (credentials.Value, error) {
+		ctx, cancel := context.WithTimeout(s.ctx, credentialsTimeout)
+		defer cancel()
+		return retrieveCredentials(&credentials.CredContext{Client: &http.Client{Transport: s.transport}, Context: ctx})
+	})
 	switch {
 	case s.ctx.Err() != nil:
-		return credentials.Value{}, fmt.Errorf("%w: %v", objstore.ErrUnavailable, s.ctx.Err())
-	case err != nil || keys.AccessKeyID == "" || keys.SecretAccessKey == "":
-		return credentials.Value{}, fmt.Errorf("%w: no credentials for bucket %s; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, write ~/.aws/credentials, or assign a role",
-			objstore.ErrDenied, s.bucket)
+		return keys, fmt.Errorf("%w: %v", objstore.ErrUnavailable, s.ctx.Err())
+	case errors.Is(err, errNoCredentials):
+		return keys, fmt.Errorf("%w: bucket %s: %v; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, write ~/.aws/credentials, or assign a role",
+			objstore.ErrDenied, s.bucket, err)
+	case err != nil:
+		return keys, fmt.Errorf("%w: bucket %s: %v", objstore.ErrUnavailable, s.bucket, err)
 	}
 	return keys, nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -28,9 +29,6 @@ func isolateCredentials(t *testing.T) string {
 	t.Setenv("AWS_CONFIG_FILE", filepath.Join(dir, "config"))
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", filepath.Join(dir, "credentials"))
 	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
-	if providers := credentialProviders(); len(providers) != 2 {
-		t.Fatalf("%d providers, want only the environment and the files", len(providers))
-	}
 	return filepath.Join(dir, "credentials")
 }
 
@@ -43,13 +41,70 @@ func useStaticKeys(t *testing.T) {
 
 // serve returns a client of a server on loopback.
 func serve(t *testing.T, handler http.HandlerFunc) *Client {
+	return serveAt(t, objstore.URL{Bucket: "logs", Prefix: "east", Endpoint: "http://127.0.0.1", Region: "us-east-1"}, handler)
+}
+
+// serveAt returns a client whose every connection, also for credentials and whatever its host, goes to a server on loopback.
+func serveAt(t *testing.T, u objstore.URL, handler http.HandlerFunc) *Client {
 	server := httptest.NewServer(handler)
 	t.Cleanup(server.Close)
-	client, err := Open(objstore.URL{Bucket: "logs", Prefix: "east", Endpoint: server.URL, Region: "us-east-1"})
+	client, err := Open(u)
 	if err != nil {
 		t.Fatal(err)
 	}
+	dial := func(context.Context, string, string) (net.Conn, error) {
+		return net.Dial("tcp", server.Listener.Addr().String())
+	}
+	client.s3.transport = &http.Transport{DialContext: dial, DialTLSContext: dial, DisableCompression: true}
 	return client
+}
+
+// requestAll returns the error of each kind of request.
+func requestAll(s objstore.Store) map[string]error {
+	_, getErr := s.Get("a", 0, 1)
+	_, listErr := s.List("", "")
+	return map[string]error{"get": getErr, "list": listErr, "put": objstore.PutBytes(s, "a", []byte("x")), "delete": s.Delete("a")}
+}
+
+func TestGatewayResponsesAreAnOutage(t *testing.T) {
+	useStaticKeys(t)
+	const page = "<html><body>Back soon</body></html>"
+	for _, tc := range []struct {
+		status     int
+		etag, body string
+	}{{200, "", page}, {200, `"1"`, page}, {200, "", ""}, {404, "", page}, {404, "", "no route"}, {404, "", ""}, {403, "", page}, {416, "", page}} {
+		client := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Last-Modified", time.Unix(0, 0).UTC().Format(http.TimeFormat))
+			w.Header().Set("ETag", tc.etag)
+			w.WriteHeader(tc.status)
+			io.WriteString(w, tc.body)
+		})
+		for operation, err := range requestAll(client.Store(t.Context())) {
+			if !errors.Is(err, objstore.ErrUnavailable) {
+				t.Errorf("%s with the response %v: %v", operation, tc, err)
+			}
+		}
+	}
+}
+
+func TestAWSHosts(t *testing.T) {
+	useStaticKeys(t)
+	for _, tc := range []struct{ endpoint, region, want string }{
+		{"", "eu-west-1", "logs.s3.eu-west-1.amazonaws.com"},
+		{"", "xx-new-1", "logs.s3.xx-new-1.amazonaws.com"},
+		{"https://s3.eu-west-1.amazonaws.com", "", "logs.s3.eu-west-1.amazonaws.com"},
+		{"https://s3.dualstack.eu-west-1.amazonaws.com", "eu-west-1", "logs.s3.dualstack.eu-west-1.amazonaws.com"},
+	} {
+		client := serveAt(t, objstore.URL{Bucket: "logs", Endpoint: tc.endpoint, Region: tc.region}, func(w http.ResponseWriter, r *http.Request) {
+			if r.Host != tc.want {
+				t.Errorf("%v: the request is for %s", tc, r.Host)
+			}
+			w.WriteHeader(http.StatusBadGateway)
+		})
+		if err := client.Store(t.Context()).Delete("a"); !strings.Contains(fmt.Sprint(err), tc.want+": HTTP 502") {
+			t.Errorf("%v: %v", tc, err)
+		}
+	}
 }
 
 func TestErrorResponses(t *testing.T) {
@@ -64,6 +119,7 @@ func TestErrorResponses(t *testing.T) {
 		{404, "NoSuchBucket", "", objstore.ErrNoBucket, "no bucket logs"},
 		{301, "PermanentRedirect", "eu-west-1", objstore.ErrNoBucket, "add region=eu-west-1"},
 		{403, "InvalidAccessKeyId", "", objstore.ErrDenied, "InvalidAccessKeyId"},
+		{403, "InvalidObjectState", "", objstore.ErrArchived, "s3://logs/east/a"},
 		{403, "RequestTimeTooSkewed", "", objstore.ErrDenied, "clock"},
 		{400, "ExpiredToken", "", objstore.ErrDenied, "ExpiredToken"},
 		{503, "SlowDown", "", objstore.ErrThrottled, "HTTP 503"},
@@ -98,6 +154,7 @@ func TestBadResponsesToGet(t *testing.T) {
 	} {
 		client := serve(t, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Last-Modified", time.Unix(0, 0).UTC().Format(http.TimeFormat))
+			w.Header().Set("ETag", `"1"`)
 			w.Header().Set("Content-Length", "4")
 			w.Header().Set("Content-Range", tc.contentRange)
 			io.WriteString(w, tc.body)
@@ -124,7 +181,8 @@ func FuzzRangeLength(f *testing.F) {
 func TestPutIsOneRequestWithMD5(t *testing.T) {
 	useStaticKeys(t)
 	requests := make(chan string, 2)
-	client := serve(t, func(_ http.ResponseWriter, r *http.Request) {
+	client := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("ETag", `"1"`)
 		body, _ := io.ReadAll(r.Body)
 		requests <- fmt.Sprint(r.Method, " ", r.URL, " ", r.Header.Get("Content-MD5"), " ", string(body))
 	})
