@@ -14,6 +14,28 @@ type objectHost struct {
 	store *simstore.Store
 	ids   []objstore.TaskID
 	tasks []objstore.Task
+	// denies, if set, selects the keys that cannot be read or deleted.
+	denies func(key string) bool
+}
+
+// restrictedStore applies objectHost.denies.
+type restrictedStore struct {
+	objstore.Store
+	denies func(key string) bool
+}
+
+func (s restrictedStore) Get(key string, offset, maxBytes int64) ([]byte, error) {
+	if s.denies != nil && s.denies(key) {
+		return nil, objstore.ErrDenied
+	}
+	return s.Store.Get(key, offset, maxBytes)
+}
+
+func (s restrictedStore) Delete(key string) error {
+	if s.denies != nil && s.denies(key) {
+		return objstore.ErrDenied
+	}
+	return s.Store.Delete(key)
 }
 
 // reset drops the tasks of the previous process.
@@ -35,7 +57,7 @@ func (o *objectHost) runTasks(h *coordinatorHost) bool {
 	for i, task := range tasks {
 		o.store.TakeElapsed() // late writes are due after the elapsed time
 		if !h.stopped {
-			h.node.Step(broker.ObjectDone{Result: objstore.Run(o.store, ids[i], task)})
+			h.node.Step(broker.ObjectDone{Result: objstore.Run(restrictedStore{o.store, o.denies}, ids[i], task)})
 		}
 	}
 	return len(tasks) > 0

@@ -487,3 +487,59 @@ func TestNodeWithAnotherStoreUploadsNothing(t *testing.T) {
 	h.fill(1)
 	h.wantRecords(0, 29)
 }
+
+func TestBrieflyUnmountedStoreLosesNothing(t *testing.T) {
+	for _, uploaded := range []int{0, 8} {
+		h := newTieredHost(t)
+		h.advance(time.Second)
+		if uploaded > 0 {
+			h.fill(uploaded)
+		}
+		store, mounted := h.objects.store, *h.objects.store
+		*store = *simstore.New(rand.New(rand.NewPCG(1, 2)), func() time.Duration { return 0 })
+		h.enqueue(slices.Repeat([]int{1}, 20)...)
+		h.advance(6 * time.Second)
+		*store = mounted
+		h.fill(1)
+		h.wantRecords(0, uploaded+21)
+	}
+}
+
+func TestReadDuringAFailureOfTheStoreBlamesNoObject(t *testing.T) {
+	for name, fail := range map[string]func(tieredHost){
+		"unmounted": func(h tieredHost) { h.objects.store.Faults.EmptyUntil = math.MaxInt64 },
+		"denied":    func(h tieredHost) { h.objects.denies = func(string) bool { return true } },
+	} {
+		h := newTieredHost(t, "pawl.remote.manifest.objects=64")
+		h.fill(4)
+		fail(h)
+		p := h.fetch("t", 0, 0)
+		if err := h.node.Table().Tier().Problem(h.log()); p.ErrorCode != 0 || len(p.RecordBatches) > 0 || err != nil {
+			t.Errorf("%s: error code %d, %d bytes, problem %v", name, p.ErrorCode, len(p.RecordBatches), err)
+		}
+	}
+}
+
+func TestDeniedObjectFailsAlone(t *testing.T) {
+	h := newTieredHost(t, "pawl.remote.manifest.objects=64", "pawl.remote.sweep.interval.ms=60000")
+	h.fill(4)
+	h.fill(3)
+	held, attempts := h.storedKeys()[0], 0
+	h.objects.denies = func(key string) bool {
+		if key == held {
+			attempts++
+		}
+		return key == held
+	}
+	h.wantCode(h.fetch("t", 0, 0).ErrorCode, kerr.KafkaStorageError)
+	h.wantRecords(4, 3)
+	attempts = 0
+	h.deleteRecords(7)
+	h.advance(10 * time.Second)
+	if keys := h.storedKeys(); len(keys) != 1 || attempts != 1 {
+		t.Errorf("%d attempts to delete the object; the store has %v", attempts, keys)
+	}
+	h.objects.denies = nil
+	h.advance(2 * time.Minute)
+	h.wantOnlyLiveObjects()
+}

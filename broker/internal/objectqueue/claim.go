@@ -1,6 +1,7 @@
 package objectqueue
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -18,9 +19,12 @@ import (
 // While the cluster has no objects, any of its markers will do, and the task writes one if the store has none. Each
 // marker has a key of its own, since stores have no portable conditional write. Of two clusters that claim a store at
 // once, at least one sees the other's marker in its second listing.
+//
+// A running node never changes stores, because it may have uploaded objects that it has yet to commit.
 type claimTask struct {
 	clusterID string
 	want      objstore.StoreID // the store id that the metadata names, or 0 while the cluster has no objects
+	seen      objstore.StoreID // the result of the last claim that succeeded, or 0
 	fresh     objstore.StoreID // the store id to use if the task writes a marker
 }
 
@@ -37,18 +41,19 @@ func claimedID(output objstore.Output) objstore.StoreID {
 	return objstore.StoreID(binary.BigEndian.Uint64(output.Meta))
 }
 
+func (t claimTask) marker(id objstore.StoreID) string { return objstore.OwnerKey(t.clusterID, id) }
+
 func (t claimTask) claim(s objstore.Store) (objstore.StoreID, error) {
 	ids, err := t.listMarkers(s)
 	switch {
 	case err != nil:
 		return 0, err
-	case slices.Contains(ids, t.want):
-		return t.want, nil
-	case t.want != 0:
-		return 0, fmt.Errorf("%w: it lacks the marker %s; correct pawl.remote.url, or mount the directory that all nodes share",
-			objstore.ErrWrongStore, objstore.OwnerKey(t.clusterID, t.want))
+	case t.want != 0 && !slices.Contains(ids, t.want):
+		return 0, objstore.MissingMarker(t.marker(t.want))
+	case t.seen != 0 && !slices.Contains(ids, t.seen):
+		return 0, fmt.Errorf("%w; if this is the right store, restart the node", objstore.MissingMarker(t.marker(t.seen)))
 	case len(ids) > 0:
-		return slices.Min(ids), nil
+		return cmp.Or(t.want, t.seen, slices.Min(ids)), nil
 	}
 
 	// The store has no marker. Claim it, and list again to detect a concurrent claim.
@@ -59,10 +64,12 @@ func (t claimTask) claim(s objstore.Store) (objstore.StoreID, error) {
 	if len(backups) > 0 {
 		return 0, fmt.Errorf("%w: it holds backups; give pawl.remote.url another prefix", objstore.ErrForeign)
 	}
-	if err := objstore.PutBytes(s, objstore.OwnerKey(t.clusterID, t.fresh), []byte(t.clusterID+"\n")); err != nil {
+	if err := objstore.PutBytes(s, t.marker(t.fresh), []byte(t.clusterID+"\n")); err != nil {
 		return 0, err
 	}
-	_, err = t.listMarkers(s)
+	if ids, err = t.listMarkers(s); err == nil && !slices.Contains(ids, t.fresh) {
+		err = fmt.Errorf("%w: it does not list the marker %s, which it has just accepted", objstore.ErrUnavailable, t.marker(t.fresh))
+	}
 	return t.fresh, err
 }
 
@@ -74,7 +81,7 @@ func (t claimTask) listMarkers(s objstore.Store) (ids []objstore.StoreID, err er
 	}
 	for _, m := range markers {
 		owner, id := objstore.ParseOwnerKey(m.Key)
-		if id == 0 || m.Key != objstore.OwnerKey(t.clusterID, id) {
+		if id == 0 || m.Key != t.marker(id) {
 			return nil, fmt.Errorf("%w: it has the marker of cluster %s, and this is cluster %s; give pawl.remote.url another prefix",
 				objstore.ErrForeign, owner, t.clusterID)
 		}

@@ -20,10 +20,9 @@ const (
 // a marker object that names the cluster and a random store id. Each probe looks for that marker, and writes it if the
 // store is unclaimed and the cluster has no objects yet.
 type probe struct {
-	task    claimTask        // does the check; task.want is the id given to RequireStore
-	running objstore.TaskID  // or 0
-	owned   bool             // the store is known to be this cluster's, so tasks may run
-	store   objstore.StoreID // from the last probe that succeeded
+	task    claimTask       // does the check; task.want is the id given to RequireStore
+	running objstore.TaskID // or 0
+	owned   bool            // the store is known to be this cluster's, so tasks may run
 	due     clock.Instant
 	backoff backoff
 }
@@ -36,13 +35,13 @@ func (q *Queue) RequireStore(id objstore.StoreID) {
 		return
 	}
 	p.task.want = id
-	if id != 0 && id != p.store {
+	if id != 0 && id != p.task.seen {
 		p.owned, p.due = false, 0
 	}
 }
 
 // StoreID returns the id of the node's store, or 0 if that is not known yet.
-func (q *Queue) StoreID() objstore.StoreID { return q.probe.store }
+func (q *Queue) StoreID() objstore.StoreID { return q.probe.task.seen }
 
 // nextProbe returns when the next probe starts, or clock.Never while one runs. While probes succeed, one starts early
 // for a failing class that no longer gets tasks, so that the probe can end the failure of that class.
@@ -72,7 +71,7 @@ func (q *Queue) probeDone(r runningTask, res objstore.Result, now clock.Instant,
 		return
 	}
 	p.owned = true
-	p.store = store
+	p.task.seen = store
 	p.backoff = backoff{}
 	p.due = now.Add(probeInterval)
 	for class := range q.classes {

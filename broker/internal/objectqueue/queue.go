@@ -7,6 +7,7 @@
 package objectqueue
 
 import (
+	"errors"
 	"log/slog"
 	"time"
 
@@ -120,7 +121,7 @@ func (q *Queue) nextStart(class objstore.Class) clock.Instant {
 // Poll starts the tasks that may run now.
 func (q *Queue) Poll(now clock.Instant, out *Out) {
 	if q.nextProbe() <= now {
-		q.probe.running = q.start(q.probe.task, now, out)
+		q.probe.running = q.start(q.probe.task, q.probe.task, now, out)
 	}
 	for class := range objstore.Class(objstore.Classes) {
 		c := &q.classes[class]
@@ -130,15 +131,16 @@ func (q *Queue) Poll(now clock.Instant, out *Out) {
 			c.waiting = c.waiting[1:]
 			c.running++
 			c.runningBytes += task.MemoryBytes()
-			q.start(task, now, out)
+			q.start(task, checkedTask{task, q.probe.task.marker(q.StoreID())}, now, out)
 		}
 	}
 }
 
-func (q *Queue) start(task objstore.Task, now clock.Instant, out *Out) objstore.TaskID {
+// start has the host execute run on behalf of task.
+func (q *Queue) start(task, run objstore.Task, now clock.Instant, out *Out) objstore.TaskID {
 	q.lastID++
 	q.running[q.lastID] = runningTask{task, now}
-	out.Started = append(out.Started, Started{q.lastID, task})
+	out.Started = append(out.Started, Started{q.lastID, run})
 	return q.lastID
 }
 
@@ -153,6 +155,9 @@ func (q *Queue) Done(res objstore.Result, now clock.Instant, out *Out) {
 	} else {
 		q.classes[r.task.Class()].done(r, res, now)
 		out.Finished = append(out.Finished, Finished{r.task, res.Output, res.Err})
+		if errors.Is(res.Err, objstore.ErrWrongStore) && q.probe.owned {
+			q.probe.owned, q.probe.due = false, now
+		}
 	}
 	q.logHealth(res.Err, now, out)
 }

@@ -95,9 +95,9 @@ func TestLimitsHoldAndEveryTaskFinishesOnce(t *testing.T) {
 				var running [objstore.Classes]int
 				var memory [objstore.Classes]int64
 				for _, s := range h.out.Started {
-					if task, ok := s.Task.(testTask); ok {
-						running[task.class]++
-						memory[task.class] += task.memory
+					if task, ok := s.Task.(checkedTask); ok {
+						running[task.Class()]++
+						memory[task.Class()] += task.MemoryBytes()
 					}
 				}
 				for class, n := range running {
@@ -213,5 +213,48 @@ func TestHungStore(t *testing.T) {
 	h.queue.Poll(h.now, &h.out)
 	if s := h.queue.Status(h.now.Add(probeInterval)); !errors.Is(s.Err, objstore.ErrUnavailable) || s.FailingFor != probeInterval {
 		t.Errorf("status %+v", s)
+	}
+}
+
+func TestMarkerThatIsNotListedClaimsNothing(t *testing.T) {
+	h := newHarness()
+	h.store.Faults.EmptyUntil = time.Hour
+	h.runFor(time.Second, func() {})
+	if err := h.queue.Status(h.now).Err; !errors.Is(err, objstore.ErrUnavailable) || h.queue.StoreID() != 0 {
+		t.Errorf("id %d, error %v", h.queue.StoreID(), err)
+	}
+}
+
+// The node has claimed a bare mount point, over which the cluster's store is then mounted.
+func TestNodeChangesStoresOnlyByARestart(t *testing.T) {
+	for _, want := range []objstore.StoreID{0, 7} {
+		h := newHarness()
+		h.runFor(0, func() {})
+		h.store.Set(objstore.OwnerKey("this", 5), nil)
+		h.store.Set(objstore.OwnerKey("this", 7), []byte{})
+		h.queue.RequireStore(want)
+		h.runFor(probeInterval, func() {})
+		if err := h.queue.Status(h.now).Err; !errors.Is(err, objstore.ErrWrongStore) || !strings.Contains(err.Error(), "restart") || h.queue.StoreID() != 5 {
+			t.Errorf("id %d, error %v", h.queue.StoreID(), err)
+		}
+		h.queue = New("this", 9)
+		h.queue.RequireStore(want)
+		h.runFor(0, func() {})
+		if h.queue.StoreID() != 7 {
+			t.Errorf("id %d after the restart", h.queue.StoreID())
+		}
+	}
+}
+
+func TestUploadTakesOneMoreRequest(t *testing.T) {
+	for class, want := range map[objstore.Class]int64{objstore.Upload: 2, objstore.Download: 1, objstore.Cleanup: 1} {
+		h := newHarness()
+		h.runFor(0, func() {})
+		before := h.queue.traffic.Requests()
+		h.queue.Submit(testTask{class: class})
+		h.runFor(time.Second, func() {})
+		if got := h.queue.traffic.Requests() - before; got != want {
+			t.Errorf("%v: %d requests, want %d", class, got, want)
+		}
 	}
 }

@@ -131,7 +131,11 @@ func (t *loadTask) failed(m *Manager, c *cache, e *entry, err error) {
 		return
 	}
 	if l.corruption.object != t.object.ID {
-		m.log(slog.LevelError, "cannot read an object; restore it in the object store, or delete its records with pawl topic trim", id,
+		text := "cannot read an object; restore it in the object store, or delete its records with pawl topic trim"
+		if !isCorruption(err) {
+			text = "cannot read an object that exists; restore it from its archive, or correct its permissions"
+		}
+		m.log(slog.LevelError, text, id,
 			slog.Int64("from_offset", int64(t.object.Base)), slog.Int64("to_offset", int64(t.object.Next)), slog.String("err", err.Error()))
 	}
 	l.corruption = corruption{object: t.object.ID, part: t.cacheKey, err: err}

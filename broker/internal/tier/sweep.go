@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/component"
@@ -49,8 +50,9 @@ type sweeper struct {
 	unjudged      []string // the rest of the last page
 	lastPage      bool
 
-	garbage  []string // keys that wait for a deleteTask
-	deleting int      // running deleteTasks
+	garbage  []string      // keys that wait for a deleteTask
+	deleting int           // running deleteTasks
+	warnAt   clock.Instant // when a failure may next be logged
 
 	isController bool
 	fullSweepAt  clock.Instant
@@ -210,6 +212,10 @@ func (s *sweeper) isGarbage(key string) (bool, error) {
 
 // failed reports an error that is not a failure of the whole store. The next sweep repeats the work.
 func (s *sweeper) failed(err error) {
+	if s.m.at.Now < s.warnAt {
+		return
+	}
+	s.warnAt = s.m.at.Now.Add(time.Minute) // a hold may cover thousands of objects
 	s.m.out.Lines = append(s.m.out.Lines, component.Line{
 		Level: slog.LevelWarn, Text: "cannot remove unused objects", Attrs: []slog.Attr{slog.String("err", err.Error())},
 	})

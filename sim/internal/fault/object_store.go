@@ -14,7 +14,7 @@ import (
 
 func init() {
 	registerStoreFault("store-outage", storeOutage,
-		"For up to 12 s every request to the object store times out, or is rejected as unavailable, throttled, denied or without a bucket")
+		"For up to 12 s every request to the object store times out, reaches an empty store, or is rejected as unavailable, throttled, denied or without a bucket")
 	registerStoreFault("store-errors", storeErrors,
 		"For up to 3 s some requests fail, are throttled or are slow, bodies break off or have a changed bit, and pages of listings are short or empty")
 	registerStoreFault("store-late-write", storeLateWrites,
@@ -33,8 +33,13 @@ func storeOutage(f *occurrence) {
 	// With a nil error, requests time out.
 	errs := []error{nil, nil, objstore.ErrUnavailable, objstore.ErrThrottled, objstore.ErrDenied, objstore.ErrNoBucket}
 	faults := &f.cluster.Objects.Faults
-	faults.OutageErr = errs[f.rng.IntN(len(errs))]
-	faults.OutageUntil = time.Duration(f.until(kernel.Skewed(f.rng, 100*time.Millisecond, 12*time.Second)))
+	err := errs[f.rng.IntN(len(errs))]
+	until := time.Duration(f.until(kernel.Skewed(f.rng, 100*time.Millisecond, 12*time.Second)))
+	if kernel.Percent(f.rng, 25) {
+		faults.EmptyUntil = until
+	} else {
+		faults.OutageErr, faults.OutageUntil = err, until
+	}
 }
 
 func storeErrors(f *occurrence) {

@@ -12,3 +12,9 @@ func TestUnitKeepsDataWhereverItIs(t *testing.T) {
 		t.Errorf("the unit has %q", settings)
 	}
 }
+
+func TestUnitRunsWhileNetworkFileSystemsAreMounted(t *testing.T) {
+	if !regexp.MustCompile(`(?m)^After=.*\bremote-fs\.target`).MatchString(read(t, repository+"/deploy/debian/pawl.service")) {
+		t.Error("the unit is not ordered after remote-fs.target")
+	}
+}

@@ -107,3 +107,19 @@ func TestStoreIsLostForGood(t *testing.T) {
 		t.Errorf("%d records in [%d, %d), want all from %d on", len(log.Records), log.Start, log.End, lost.UploadedEnd)
 	}
 }
+
+func TestStoreIsUnmountedUnderARunningNode(t *testing.T) {
+	t.Parallel()
+	s := newDirStore(t)
+	c := newCluster(t, 1, s.url)
+	c.Start()
+	p, before := c.fillStore()
+	s.setDown(true)
+	must(t, os.Mkdir(s.url.Dir, 0o700)) // the mount point
+	produce(p, 2*mib)
+	c.awaitAlert("object-store-failing", wrongStoreCause)
+	must(t, os.RemoveAll(s.url.Dir))
+	s.setDown(false)
+	c.awaitOffsets("events", func(o offsets) bool { return o.LocalStart > before.End })
+	p.Verify(traffic.Cleanup{})
+}
