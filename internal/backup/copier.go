@@ -73,6 +73,9 @@ func (c *copier) copyToTarget() error {
 		return c.discard(errDiverged)
 	}
 	if !c.target.atCut {
+		if c.target.start < c.copy.Start { // deleted records are back, as after a cold restore
+			c.copy = Partition{}
+		}
 		c.advanceStart(c.target.start)
 	}
 	if c.isUnchecked() && c.copy.LastCRC != 0 { // the CRC is 0 if the last batch has no records
@@ -358,7 +361,7 @@ func (c *copier) beginChunk(base record.Offset) error {
 	}
 	last := c.copy.Chunks[n-1]
 	data, err := c.repository.getChunk(last)
-	if isDamage(err) {
+	if isUnreadable(err) {
 		c.env.Warn(fmt.Sprintf("%v; copying %s again", err, c.target.partitionRef))
 		return c.discard(transientError{err})
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -74,10 +75,12 @@ type creation struct {
 	meter      meter
 
 	id, clusterID string
-	// previousID is the newest backup that was complete when the copies were adopted.
-	previousID string
-	// previousTopics has the topic ids of the newest readable backup.
-	previousTopics map[string]bool
+	// earlier lists the backups that were complete when the copies were adopted.
+	earlier []manifestObject
+	// previous is the newest readable one of them, or nil.
+	previous *Manifest
+	// numberedSaves counts the numbered progress objects. Only the worker that is saving uses it.
+	numberedSaves int
 	// settings has the topics' settings as of the last round before the cut.
 	settings map[string]resourceSettings
 	// cutAfter is the earliest time for the next cut.
@@ -123,7 +126,7 @@ func Create(env *Env, options CreateOptions) (*Created, error) {
 	}
 	created := &Created{Summary: m.summary(), CopiedBytes: c.meter.bytes()}
 	recordErr := c.recordTime(m.TimeMillis)
-	created.Deleted, err = c.repository.prune(c.id, options.Keep)
+	created.Deleted, err = c.repository.prune(m, options.Keep)
 	return created, wrapf(cmp.Or(recordErr, err), "backup %s is complete, but the cleanup has failed", c.id)
 }
 
@@ -137,11 +140,11 @@ func beginCreation(env *Env, options CreateOptions) (*creation, error) {
 		return nil, err
 	}
 	complete, err := c.repository.listManifests(manifestPrefix)
-	if err != nil || newestID(complete) <= c.previousID {
+	if err != nil || newestID(complete) <= newestID(c.earlier) {
 		return c, err
 	}
 	// A backup that has finished meanwhile may be deleting the chunks that were adopted.
-	if err := c.repository.delete(progressPrefix + c.id); err != nil {
+	if _, err := c.repository.deleteAll([]string{progressPrefix + c.id}); err != nil {
 		return nil, err
 	}
 	return beginCreation(env, options)
@@ -250,9 +253,11 @@ func (c *creation) copyCut(cut *cut) (*Manifest, error) {
 
 	m := c.snapshot()
 	m.TimeMillis = int64(cut.at)
+	m.TopicDefaults = Settings{}
 	for i := range m.Topics {
 		t := &m.Topics[i]
-		t.Settings, t.Inherited = settings[t.Name].own.portable(), settings[t.Name].inherited
+		t.Settings, t.Inherited = settings[t.Name].own.portable(), settings[t.Name].inherited.only(cleanupSettings)
+		maps.Copy(m.TopicDefaults, settings[t.Name].inherited)
 		for j := range t.Partitions {
 			// Note the size of a copy that was made from scratch, so that later backups can tell how much it has grown.
 			t.Partitions[j].FullBytes = cmp.Or(t.Partitions[j].FullBytes, t.Partitions[j].Bytes())
@@ -309,14 +314,15 @@ func (c *creation) copyAll(step string, targets []copyTarget) error {
 
 // commit stores the manifest, which makes the backup complete.
 func (c *creation) commit(m *Manifest) error {
-	sizes, err := c.repository.chunkSizes()
+	stored, err := c.repository.listChunks()
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(c.checkNotSuperseded(), checkPresent(m.objects(), sizes)); err != nil {
+	if err := cmp.Or(c.checkNotSuperseded(), stored.checkReadable(m.objects())); err != nil {
 		return err
 	}
-	if err := c.repository.putManifest(manifestPrefix, m); err != nil {
+	m.Lineage = m.lineageAfter(c.previous, c.earlier)
+	if err := c.repository.putManifest(manifestPrefix+c.id, m); err != nil {
 		return err
 	}
 	// A newer backup that has not seen the manifest may delete its chunks.

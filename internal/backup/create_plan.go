@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -70,13 +71,13 @@ func (c *creation) prepare() (*CreatePlan, error) {
 	all := slices.Concat(attempts, complete)
 	slices.SortStableFunc(all, func(a, b manifestObject) int { return cmp.Compare(a.id, b.id) })
 	c.id = nextID(newestID(all), c.options.Nonce)
-	c.previousID = newestID(complete)
+	c.earlier = complete
 
 	base, err := c.newestIntact(complete)
 	if err == nil && base != nil {
 		err = c.checkContinues(base, topo)
 	}
-	if err == nil && newestID(attempts) > c.previousID {
+	if err == nil && newestID(attempts) > newestID(complete) {
 		base, err = c.newestIntact(all)
 	}
 	if err != nil || base == nil || c.options.Full {
@@ -86,13 +87,10 @@ func (c *creation) prepare() (*CreatePlan, error) {
 	return plan, c.adopt(base)
 }
 
-// checkContinues checks that the cluster has not been wiped since the previous backup, and sets c.previousTopics.
+// checkContinues checks that the cluster has not been wiped since the previous backup, and sets c.previous.
 func (c *creation) checkContinues(previous *Manifest, topo *topology) error {
-	c.previousTopics = map[string]bool{}
-	for _, t := range previous.Topics {
-		c.previousTopics[t.ID] = true
-	}
-	if c.hasPreviousTopic(topo) {
+	c.previous = previous
+	if topo.hasTopicOf(previous) {
 		return nil
 	}
 	return c.env.retry(retriable, func() error {
@@ -104,24 +102,36 @@ func (c *creation) checkContinues(previous *Manifest, topo *topology) error {
 	})
 }
 
-func (c *creation) hasPreviousTopic(topo *topology) bool {
-	return slices.ContainsFunc(topo.topics, func(t *topicInfo) bool { return c.previousTopics[t.hexID()] })
+func (topo *topology) hasTopicOf(m *Manifest) bool {
+	return slices.ContainsFunc(m.Topics, func(t Topic) bool { return topo.byName[t.Name] != nil && topo.byName[t.Name].hexID() == t.ID })
 }
 
-// checkNotWiped returns an error if the cluster has none of the newest backup's topics, and lacks the setting in which
-// every backup records its time. Such a cluster has been started again on empty disks, which may give it the same id,
-// and its backups must not displace the old ones.
+// checkNotWiped returns an error if earlier backups have topics, and nothing shows that they are this cluster's: it has
+// none of the newest one's topics, and has recorded the time of none. Such a cluster has been started again on empty
+// disks, which may give it the same id, and its backups must not displace the old ones.
 func (c *creation) checkNotWiped(topo *topology) error {
-	if len(c.previousTopics) == 0 || c.hasPreviousTopic(topo) {
+	if c.previous == nil || topo.hasTopicOf(c.previous) {
 		return nil
 	}
 	// The broker name "" selects the cluster-wide settings.
 	settings, err := c.client.describeSettings(kmsg.ConfigResourceTypeBroker, []string{""})
-	if err != nil || settings[""].value(metadata.LastBackupConfig) != "" {
+	if err != nil {
 		return err
 	}
-	return fmt.Errorf("%w: this one has the same id, but none of the topics of backup %s; restore that backup, and choose another prefix for new ones",
-		objstore.ErrForeign, c.previousID)
+	var wiped error
+	for _, o := range slices.Backward(c.earlier) {
+		switch m, err := c.repository.getManifest(o); {
+		case isUnreadable(err):
+		case err != nil:
+			return err
+		case settings[""].value(metadata.LastBackupConfig) == strconv.FormatInt(m.TimeMillis, 10):
+			return nil
+		case wiped == nil && len(m.Topics) > 0:
+			wiped = fmt.Errorf("%w: this one has the same id, but none of the topics of backup %s; restore that backup, and choose another prefix for new ones",
+				objstore.ErrForeign, m.ID)
+		}
+	}
+	return wiped
 }
 
 // checkVisible returns an error if ACLs hide a topic, which the backup would silently lack.
@@ -153,7 +163,9 @@ func (c *creation) newestIntact(list []manifestObject) (*Manifest, error) {
 	for _, o := range slices.Backward(list) {
 		m, err := c.repository.getManifest(o)
 		switch {
-		case isDamage(err):
+		case errors.Is(err, objstore.ErrArchived) && o.Key == manifestPrefix+o.id: // it may be another cluster's
+			return nil, fmt.Errorf("%w; or choose another prefix", err)
+		case isUnreadable(err):
 			c.env.Warn(fmt.Sprintf("%v; ignoring it", err))
 		case err == nil && m.ClusterID != c.clusterID:
 			return nil, fmt.Errorf("%w: %s is from cluster %s, and this is cluster %s; choose another prefix",
@@ -165,16 +177,19 @@ func (c *creation) newestIntact(list []manifestObject) (*Manifest, error) {
 	return nil, nil
 }
 
-// adopt takes over the copies of an earlier backup, except those that are damaged or hold mostly compacted records.
+// adopt takes over the copies of an earlier backup, except those that are unreadable or hold mostly compacted records.
 func (c *creation) adopt(base *Manifest) error {
-	sizes, err := c.repository.chunkSizes()
+	stored, err := c.repository.listChunks()
 	if err != nil {
 		return err
 	}
+	var topics []Topic
 	for _, t := range base.Topics {
+		t.Partitions = slices.Clone(t.Partitions) // base may be c.previous
+		topics = append(topics, t)
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			if err := checkPresent(p.Chunks, sizes); err != nil {
+			if err := stored.checkReadable(p.Chunks); err != nil {
 				c.env.Warn(fmt.Sprintf("%v; copying partition %s-%d again", err, t.Name, i))
 				*p = Partition{}
 			}
@@ -187,6 +202,6 @@ func (c *creation) adopt(base *Manifest) error {
 			}
 		}
 	}
-	c.setTopics(base.Topics)
+	c.setTopics(topics)
 	return nil
 }

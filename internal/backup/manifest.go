@@ -53,6 +53,11 @@ type Manifest struct {
 	Quotas   []Quota  `json:"quotas,omitempty"`
 	// Schemas is nil if the schema registry was empty.
 	Schemas *Schemas `json:"schemas,omitempty"`
+	// TopicDefaults has the values that topics took from the brokers. Backups of earlier releases lack it.
+	TopicDefaults Settings `json:"topicDefaults,omitempty"`
+	// Lineage has the ids of this backup and of earlier ones, of which none lists an object that an earlier one had
+	// dropped. It maps each to the number of objects that the backup has both written and listed.
+	Lineage map[string]int `json:"lineage,omitempty"`
 }
 
 // Schemas is the copy of the schema registry.

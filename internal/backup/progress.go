@@ -6,8 +6,12 @@ package backup
 // periodically as a progress object, from which an interrupted backup resumes.
 
 import (
+	"errors"
 	"fmt"
 	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/internal/objstore"
 )
 
 func (c *creation) setTopics(topics []Topic) {
@@ -74,13 +78,25 @@ func (c *creation) saveProgress() error {
 	began := c.env.Now()
 	err := c.checkNotSuperseded()
 	if err == nil {
-		err = c.repository.putManifest(progressPrefix, c.snapshot())
+		err = c.putProgress(c.snapshot())
 	}
 	c.env.Lock()
 	defer c.env.Unlock()
 	c.saving = false
-	c.saveAt = c.env.Now().Add(max(c.options.SaveInterval, saveBackoff*c.env.Now().Sub(began)))
+	c.saveAt = c.env.Now().Add(max(time.Duration(1+c.numberedSaves)*c.options.SaveInterval, saveBackoff*c.env.Now().Sub(began)))
 	return err
+}
+
+// putProgress replaces the progress object. If the store forbids that, it adds numbered ones, which saveProgress spaces
+// further and further apart.
+func (c *creation) putProgress(m *Manifest) error {
+	if c.numberedSaves == 0 {
+		if err := c.repository.putManifest(progressPrefix+c.id, m); !errors.Is(err, objstore.ErrDenied) {
+			return err
+		}
+	}
+	c.numberedSaves++
+	return c.repository.putManifest(fmt.Sprintf("%s%s.%08d", progressPrefix, c.id, c.numberedSaves), m)
 }
 
 // newChunkKey returns a key that no backup has used.

@@ -1,8 +1,12 @@
 package backup
 
 import (
-	"maps"
+	"cmp"
+	"errors"
+	"fmt"
 	"slices"
+
+	"github.com/pawlbroker/pawl/internal/objstore"
 )
 
 // This file deletes old backups from the object store (FORMAT.md). A complete backup has a manifest, which lists its
@@ -37,63 +41,145 @@ func expiredIDs(complete []manifestObject, keep int) []string {
 	return ids
 }
 
-// prune runs after the backup with the id current is complete. It deletes all but the newest keep backups, all progress
+// prune runs after the backup current is complete. It deletes all but the newest keep backups, all progress
 // objects, and then the chunks that no remaining backup needs. It returns the ids of the deleted backups. If there is a
 // newer backup or attempt, which may share any chunk, it deletes nothing and returns ErrSuperseded.
-func (r repository) prune(current string, keep int) (deleted []string, err error) {
+func (r repository) prune(current *Manifest, keep int) (deleted []string, err error) {
 	complete, attempts, err := r.listAll()
 	if err != nil {
 		return nil, err
 	}
-	if newestID(complete) != current || newestID(attempts) > current {
+	if newestID(complete) != current.ID || newestID(attempts) > current.ID {
 		return nil, ErrSuperseded
 	}
-	deleted = expiredIDs(complete, keep)
 	var keys []string
-	for _, o := range complete[:len(deleted)] {
+	for _, o := range slices.Concat(complete[:len(expiredIDs(complete, keep))], attempts) {
 		keys = append(keys, o.Key)
 	}
-	for _, o := range attempts {
-		keys = append(keys, o.Key)
-	}
-	if err := r.deleteAll(keys); err != nil {
+	gone, err := r.deleteAll(keys)
+	if err != nil {
 		return nil, err
 	}
-	unused, err := r.unusedChunks(current, complete[len(deleted):])
-	if err != nil {
-		return deleted, err
+	deleted = []string{}
+	var kept []manifestObject
+	for _, o := range complete {
+		if gone[o.Key] {
+			deleted = append(deleted, o.id)
+		} else {
+			kept = append(kept, o)
+		}
 	}
-	return deleted, r.deleteAll(unused)
+	unused, err := r.unusedChunks(current, kept)
+	if err == nil {
+		_, err = r.deleteAll(unused)
+	}
+	return deleted, err
+}
+
+// lineageAfter returns the Lineage of m, which follows previous, or nil. It leaves out the backups that are not stored.
+func (m *Manifest) lineageAfter(previous *Manifest, stored []manifestObject) map[string]int {
+	previous = cmp.Or(previous, &Manifest{})
+	lineage, shared, continues := map[string]int{m.ID: 0}, previous.keys(), true
+	for _, c := range m.objects() {
+		if creator, _ := creatorOf(c.Key); creator == m.ID {
+			lineage[m.ID]++
+		} else if creator <= previous.ID && !shared[c.Key] {
+			continues = false
+		}
+	}
+	for _, o := range stored {
+		if count, ok := previous.Lineage[o.id]; ok && continues {
+			lineage[o.id] = count
+		}
+	}
+	return lineage
+}
+
+// keys returns the set of the keys of m.objects.
+func (m *Manifest) keys() map[string]bool {
+	keys := map[string]bool{}
+	for _, c := range m.objects() {
+		keys[c.Key] = true
+	}
+	return keys
+}
+
+// candidate is a chunk that may be unused.
+type candidate struct{ key, creator string }
+
+// listCandidates returns the stored chunks, except those that the manifest of current shows to be in use, and those of
+// newer backups.
+func (r repository) listCandidates(current *Manifest, kept []manifestObject) (candidates []candidate, err error) {
+	objects, err := r.list(chunkPrefix)
+	written := map[string]int{}
+	for _, o := range objects {
+		if creator, ok := creatorOf(o.Key); ok && creator <= current.ID {
+			candidates = append(candidates, candidate{o.Key, creator})
+			written[creator]++
+		}
+	}
+	used, usesAll := current.keys(), map[string]bool{}
+	for _, o := range kept {
+		usesAll[o.id] = written[o.id] == current.Lineage[o.id]
+	}
+	return slices.DeleteFunc(candidates, func(c candidate) bool { return used[c.key] || usesAll[c.creator] }), err
 }
 
 // unusedChunks returns the keys of the chunks that no kept manifest lists, except those of a backup newer than current.
-func (r repository) unusedChunks(current string, kept []manifestObject) ([]string, error) {
-	unused, err := r.chunkSizes()
+// It reads only the manifests that may list a candidate, which is usually just the oldest.
+func (r repository) unusedChunks(current *Manifest, kept []manifestObject) (unused []string, err error) {
+	candidates, err := r.listCandidates(current, kept)
 	if err != nil {
 		return nil, err
 	}
-	// A corrupt manifest may list any chunk that its own or an older backup created. Those chunks stay for a manual
-	// repair, until that backup expires.
-	newestCorruptID := ""
+	lastInLineage := ""
 	for _, o := range kept {
-		m, err := r.getManifest(o)
-		if isDamage(err) {
-			newestCorruptID = o.id
+		after := "" // o lists no remaining candidate of this or an older backup
+		if _, ok := current.Lineage[o.id]; ok {
+			after, lastInLineage = lastInLineage, o.id
+		}
+		mayList := func(c candidate) bool { return after < c.creator && c.creator <= o.id }
+		if o.id == current.ID || !slices.ContainsFunc(candidates, mayList) {
 			continue
 		}
-		if err != nil {
+		switch m, err := r.getManifest(o); {
+		case isUnreadable(err): // its chunks stay for a manual repair, until the backup expires
+			candidates = slices.DeleteFunc(candidates, mayList)
+		case err != nil:
 			return nil, err
-		}
-		for _, c := range m.objects() {
-			delete(unused, c.Key)
+		default:
+			used := m.keys()
+			candidates = slices.DeleteFunc(candidates, func(c candidate) bool { return used[c.key] })
 		}
 	}
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(unused)), func(key string) bool {
-		creator, ok := creatorOf(key)
-		return !ok || creator > current || creator <= newestCorruptID
-	}), nil
+	for _, c := range candidates {
+		unused = append(unused, c.key)
+	}
+	return unused, nil
 }
 
-func (r repository) deleteAll(keys []string) error {
-	return r.env.forEach(len(keys), copyWorkers, func(i int) error { return r.delete(keys[i]) })
+// deleteAll returns the keys that it has deleted. It only warns of those that the store forbids it to delete, as a
+// write-once bucket does for a time.
+func (r repository) deleteAll(keys []string) (gone map[string]bool, err error) {
+	denials := make([]error, len(keys))
+	err = r.env.forEach(len(keys), copyWorkers, func(i int) error {
+		err := r.delete(keys[i])
+		if errors.Is(err, objstore.ErrDenied) {
+			denials[i], err = err, nil
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	gone = map[string]bool{}
+	for i, key := range keys {
+		if denials[i] == nil {
+			gone[key] = true
+		}
+	}
+	if denial := cmp.Or(denials...); denial != nil {
+		r.env.Warn(fmt.Sprintf("%d of %d obsolete objects stay until a later backup may delete them: %v", len(keys)-len(gone), len(keys), denial))
+	}
+	return gone, nil
 }

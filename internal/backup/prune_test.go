@@ -2,12 +2,17 @@ package backup
 
 import (
 	"errors"
+	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -45,7 +50,7 @@ func TestPrune(t *testing.T) {
 			for i, key := range keys {
 				p.Chunks = append(p.Chunks, Chunk{Key: key, Bytes: 1, Base: record.Offset(i), Next: record.Offset(i + 1)})
 			}
-			if err := r.putManifest(manifestPrefix, &Manifest{ID: id(sequence), Topics: []Topic{{Name: "t", Partitions: []Partition{p}}}}); err != nil {
+			if err := r.putManifest(manifestPrefix+id(sequence), &Manifest{ID: id(sequence), Topics: []Topic{{Name: "t", Partitions: []Partition{p}}}}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -54,8 +59,107 @@ func TestPrune(t *testing.T) {
 		}
 		var deleted []string
 		store.OnDelete = func(key string, _ []byte) { deleted = append(deleted, key) }
-		if _, err := r.prune(id("3"), 2); !errors.Is(err, test.want) || !slices.Equal(deleted, test.deleted) {
+		m, _ := Load(r.env, id("3"))
+		if _, err := r.prune(m, 2); !errors.Is(err, test.want) || !slices.Equal(deleted, test.deleted) {
 			t.Errorf("%s: deleted %v with the error %v; want %v and %v", name, deleted, err, test.deleted, test.want)
 		}
 	}
+}
+
+// series makes backups of arbitrary chunks, and counts the reads of its store.
+type series struct {
+	*simstore.Store
+	newest *Manifest
+	count  int
+	reads  int
+}
+
+func newSeries() *series {
+	return &series{Store: simstore.New(rand.New(rand.NewPCG(1, 1)), func() time.Duration { return 0 })}
+}
+
+func (s *series) Get(key string, offset, maxBytes int64) ([]byte, error) {
+	s.reads++
+	return s.Store.Get(key, offset, maxBytes)
+}
+
+func (s *series) repository() repository { return repository{&Env{Runtime: sequential{}, Store: s}} }
+
+// begin stores two chunks of a new backup.
+func (s *series) begin() (id string, keys []string) {
+	s.count++
+	id = fmt.Sprintf("%08d-00000000", s.count)
+	keys = []string{chunkPrefix + id + "/a", chunkPrefix + id + "/b"}
+	for _, key := range keys {
+		s.Set(key, []byte{0})
+	}
+	return id, keys
+}
+
+// finish completes a backup that lists keys, and prunes.
+func (s *series) finish(t rapid.TB, id string, keys []string, keep int) {
+	r, p := s.repository(), Partition{End: record.Offset(len(keys))}
+	for i, key := range keys {
+		p.Chunks = append(p.Chunks, Chunk{Key: key, Bytes: 1, Base: record.Offset(i), Next: record.Offset(i + 1)})
+	}
+	c := newCreation(r.env, CreateOptions{})
+	c.id, c.previous = id, s.newest
+	c.earlier, _ = r.listManifests(manifestPrefix)
+	s.newest = &Manifest{ID: id, Topics: []Topic{{Name: "t", Partitions: []Partition{p}}}}
+	commitErr := c.commit(s.newest)
+	if _, err := r.prune(s.newest, keep); err != nil || commitErr != nil {
+		t.Fatal(commitErr, err)
+	}
+}
+
+func TestPruneReadsAtMostOneManifest(t *testing.T) {
+	for keep, want := range map[int]int{0: 0, 48: 1} {
+		s := newSeries()
+		var shared []string
+		for range 60 {
+			id, keys := s.begin()
+			shared, s.reads = append(shared, keys[0]), 0
+			s.finish(t, id, append(shared, keys[1]), keep) // the next backup rewrites the last chunk
+		}
+		if s.reads != want {
+			t.Errorf("keeping %d: %d reads, want %d", keep, s.reads, want)
+		}
+	}
+}
+
+func TestPruneKeepsExactlyTheListedChunks(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		s := newSeries()
+		r := s.repository()
+		oneIn := func(n int, what string) bool { return rapid.IntRange(1, n).Draw(t, what) == n }
+		for range 10 {
+			id, _ := s.begin()
+			if oneIn(5, "interrupted") {
+				continue
+			}
+			stored, _ := r.list(chunkPrefix)
+			revives := s.newest == nil || oneIn(5, "lists dropped chunks")
+			var keys []string
+			for _, o := range stored {
+				if creator, _ := creatorOf(o.Key); (revives || creator > s.newest.ID || s.newest.keys()[o.Key]) && !oneIn(3, "dropped") {
+					keys = append(keys, o.Key)
+				}
+			}
+			previous := s.newest
+			s.finish(t, id, keys, rapid.IntRange(0, 6).Draw(t, "keep"))
+			if oneIn(8, "overlooked by the next backup") {
+				s.newest = previous
+			}
+			want := map[string]bool{}
+			kept, _ := r.listManifests(manifestPrefix)
+			for _, o := range kept {
+				m, _ := r.getManifest(o)
+				maps.Copy(want, m.keys())
+			}
+			stored, _ = r.list(chunkPrefix)
+			if len(stored) != len(want) || slices.ContainsFunc(stored, func(o objstore.Object) bool { return !want[o.Key] }) {
+				t.Fatalf("the store has %v, want %v", stored, want)
+			}
+		}
+	})
 }

@@ -73,35 +73,47 @@ func (r repository) list(prefix string) (objects []objstore.Object, err error) {
 func (r repository) listManifests(prefix string) (list []manifestObject, err error) {
 	objects, err := r.list(prefix)
 	for _, o := range objects {
-		if id := strings.TrimPrefix(o.Key, prefix); validID(id) {
+		if id, _, numbered := strings.Cut(strings.TrimPrefix(o.Key, prefix), "."); validID(id) && (!numbered || prefix == progressPrefix) {
 			list = append(list, manifestObject{o, id})
 		}
 	}
 	return list, err
 }
 
-// chunkSizes returns the size of every stored chunk, by key.
-func (r repository) chunkSizes() (map[string]int64, error) {
+// chunkListing has the stored chunks, by key.
+type chunkListing map[string]objstore.Object
+
+func (r repository) listChunks() (chunkListing, error) {
 	objects, err := r.list(chunkPrefix)
-	sizes := make(map[string]int64, len(objects))
+	stored := make(chunkListing, len(objects))
 	for _, o := range objects {
-		sizes[o.Key] = o.Size
+		stored[o.Key] = o
 	}
-	return sizes, err
+	return stored, err
 }
 
-// checkPresent returns an error for the first chunk that a result of chunkSizes lacks, or lists with another size.
-func checkPresent(chunks []Chunk, sizes map[string]int64) error {
+// checkPresent returns an error for the first chunk that is missing, or has another size.
+func (l chunkListing) checkPresent(chunks []Chunk) error {
 	for _, c := range chunks {
-		size, ok := sizes[c.Key]
+		o, ok := l[c.Key]
 		if !ok {
 			return fmt.Errorf("%w: %s", objstore.ErrNotFound, c.Key)
 		}
-		if size != c.Bytes {
-			return fmt.Errorf("%w: %s has %d bytes instead of %d", objstore.ErrCorrupt, c.Key, size, c.Bytes)
+		if o.Size != c.Bytes {
+			return fmt.Errorf("%w: %s has %d bytes instead of %d", objstore.ErrCorrupt, c.Key, o.Size, c.Bytes)
 		}
 	}
 	return nil
+}
+
+// checkReadable is checkPresent for a new backup, which must not depend on an archived chunk.
+func (l chunkListing) checkReadable(chunks []Chunk) error {
+	for _, c := range chunks {
+		if l[c.Key].Archived {
+			return fmt.Errorf("%w: %s", objstore.ErrArchived, c.Key)
+		}
+	}
+	return l.checkPresent(chunks)
 }
 
 // get reads an object and passes it to check. One that is corrupt is read again, since the transfer may be at fault.
@@ -125,19 +137,30 @@ func (r repository) get(key string, maxBytes int64, check func([]byte) error) (e
 // put may write an object more than once, and a write may land late. That is harmless: chunks and manifests never
 // change, and older progress is still valid.
 func (r repository) put(key string, data []byte) error {
-	return r.env.retry(objstore.Retriable, func() error { return objstore.PutBytes(r.env.Store, key, data) })
+	attempts := 0
+	err := r.env.retry(objstore.Retriable, func() error {
+		attempts++
+		return objstore.PutBytes(r.env.Store, key, data)
+	})
+	// A write-once store rejects the repetition of a write whose response was lost.
+	if attempts > 1 && errors.Is(err, objstore.ErrDenied) {
+		if _, readErr := r.getChunk(Chunk{Key: key, Bytes: int64(len(data)), SHA256: checksum(data)}); readErr == nil {
+			return nil
+		}
+	}
+	return err
 }
 
 func (r repository) delete(key string) error {
 	return r.env.retry(objstore.Retriable, func() error { return r.env.Store.Delete(key) })
 }
 
-func (r repository) putManifest(prefix string, m *Manifest) error {
+func (r repository) putManifest(key string, m *Manifest) error {
 	data, err := m.encode()
 	if err != nil {
 		return err
 	}
-	return r.put(prefix+m.ID, data)
+	return r.put(key, data)
 }
 
 func (r repository) getManifest(o manifestObject) (m *Manifest, err error) {
@@ -190,3 +213,6 @@ func (r repository) getChunk(c Chunk) (verified []byte, err error) {
 func isDamage(err error) bool {
 	return errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrCorrupt)
 }
+
+// isUnreadable reports whether err says that one object is damaged or archived.
+func isUnreadable(err error) bool { return isDamage(err) || errors.Is(err, objstore.ErrArchived) }

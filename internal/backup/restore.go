@@ -21,14 +21,15 @@ import (
 // A topic is TopicMissing until createTopics creates it. It is then TopicPartial, and closed to producers, while it
 // receives its records and offsets. openTopics makes it TopicRestored, an ordinary topic.
 type restoration struct {
-	env           *Env
-	options       RestoreOptions
-	client        *client
-	meter         meter
-	manifest      *Manifest
-	topics        []TopicPlan
-	schemas       registry.Snapshot
-	hasAuthorizer bool
+	env            *Env
+	options        RestoreOptions
+	client         *client
+	meter          meter
+	manifest       *Manifest
+	topics         []TopicPlan
+	schemas        registry.Snapshot
+	brokerSettings brokerSettingsPlan
+	hasAuthorizer  bool
 }
 
 // steps returns the steps of the restore. Each is safe to repeat. Only a restore of the whole cluster includes the
@@ -125,17 +126,22 @@ func (r *restoration) createTopics(*topology) error {
 	})
 }
 
-// validateTopic checks that a topic can be created, and returns the settings to create it with. A setting that the
-// original topic inherited is set explicitly if this cluster's default differs.
+// validateTopic checks that a topic can be created, and returns the settings to create it with. If this cluster has
+// another default for a setting that the original topic inherited, that is set explicitly or noted in t.otherDefaults.
 func (r *restoration) validateTopic(t *TopicPlan) (Settings, error) {
 	const validateOnly = true
 	settings := maps.Clone(t.settings.own)
 	settings[metadata.RestoreIDConfig] = Text(t.restoreID)
 	settings[metadata.RestorePendingConfig] = "true"
 	effective, err := r.createTopic(t, settings, validateOnly)
+	t.otherDefaults = Settings{}
 	for name, value := range t.settings.inherited { //pawl:unordered each by itself
-		if _, isOwn := settings[name]; !isOwn && effective[name] != value {
+		switch _, isOwn := settings[name]; {
+		case isOwn || effective[name] == value:
+		case slices.Contains(recordSettings, name):
 			settings[name] = value
+		default:
+			t.otherDefaults[name] = effective[name]
 		}
 	}
 	if errors.Is(err, kerr.InvalidConfig) {
@@ -271,10 +277,6 @@ func (r *restoration) openingChanges(t *TopicPlan) []settingChange {
 		changes = append(changes, setSetting(name, string(settings[name])))
 	}
 	return changes
-}
-
-func (r *restoration) restoreBrokerSettings(*topology) error {
-	return r.addSettings(kmsg.ConfigResourceTypeBroker, "", r.manifest.Settings, "the brokers")
 }
 
 func (r *restoration) restoreGroupSettings(*topology) error {

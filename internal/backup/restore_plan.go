@@ -84,6 +84,8 @@ type TopicPlan struct {
 	settings  resourceSettings // with RestoreOptions.Settings applied
 	existing  resourceSettings // of the topic in the cluster, unless it is missing
 	restoreID string           // the value of metadata.RestoreIDConfig
+	// otherDefaults has the values that the topic will inherit in place of its original ones.
+	otherDefaults Settings
 }
 
 // PlanRestore checks that a backup can be restored, and changes nothing.
@@ -111,7 +113,7 @@ func PlanRestore(env *Env, options RestoreOptions) (*RestorePlan, error) {
 		restoration: r,
 	}
 	if options.isWhole() {
-		plan.Settings, plan.Users, plan.ACLs, plan.Quotas = len(m.Settings), len(m.Users), len(m.ACLs), len(m.Quotas)
+		plan.Settings, plan.Users, plan.ACLs, plan.Quotas = len(m.Settings)-len(r.brokerSettings.skipped), len(m.Users), len(m.ACLs), len(m.Quotas)
 	}
 	return plan, nil
 }
@@ -131,7 +133,7 @@ func (r *restoration) checkCluster() error {
 	if err != nil && r.options.isWhole() {
 		return err
 	}
-	if err := cmp.Or(r.checkRestoredMatch(), r.checkGroupPermissions(), r.checkSchemas()); err != nil {
+	if err := cmp.Or(r.checkRestoredMatch(), r.checkGroupPermissions(), r.checkSchemas(), r.planBrokerSettings()); err != nil {
 		return err
 	}
 	brokers := int16(min(topo.brokers, 1<<14)) // capped to fit the type
@@ -149,7 +151,7 @@ func (r *restoration) selectTopics() error {
 			return fmt.Errorf("backup %s has no topic %q; pawl backup restore --dry-run lists its topics", r.manifest.ID, name)
 		}
 	}
-	sizes, err := repository{r.env}.chunkSizes()
+	stored, err := repository{r.env}.listChunks()
 	if err != nil {
 		return err
 	}
@@ -164,7 +166,7 @@ func (r *restoration) selectTopics() error {
 			return fmt.Errorf("the topic name %s is reserved; restore that topic with another --prefix, and the others with --topic", name)
 		}
 		for index, p := range t.Partitions {
-			if err := checkPresent(p.Chunks, sizes); err != nil {
+			if err := stored.checkPresent(p.Chunks); err != nil {
 				return fmt.Errorf("partition %s-%d: %w; pawl backup verify finds an intact backup", t.Name, index, err)
 			}
 		}
@@ -174,7 +176,7 @@ func (r *restoration) selectTopics() error {
 		// portable drops the settings that make no sense in another cluster.
 		r.topics = append(r.topics, TopicPlan{
 			Name: r.options.Prefix + t.Name, Partitions: len(t.Partitions), Bytes: t.Bytes(),
-			source: t, settings: resourceSettings{own.portable(), t.Inherited}, restoreID: r.manifest.ID + "/" + t.Name,
+			source: t, settings: resourceSettings{own.portable(), r.manifest.inheritedBy(t)}, restoreID: r.manifest.ID + "/" + t.Name,
 		})
 	}
 	return nil
@@ -264,7 +266,7 @@ func (r *restoration) selectGroups() (groups []Group) {
 }
 
 func (r *restoration) warnings() []string {
-	warnings := []string{}
+	warnings := append([]string{}, r.defaultsWarnings()...)
 	for _, t := range r.topics {
 		if t.State == TopicMissing && r.options.Replication == 0 && t.Replication < t.source.Replication {
 			warnings = append(warnings, fmt.Sprintf("topic %s: the replication factor is lowered from %d to %d, the number of active brokers",

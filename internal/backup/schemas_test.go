@@ -37,7 +37,7 @@ func putSchemaBackup(t *testing.T, env *Env, id string, snapshot registry.Snapsh
 	t.Helper()
 	schemas, err := repository{env}.putSchemas(id, snapshot)
 	m := &Manifest{ID: id, Schemas: schemas}
-	if err := errors.Join(err, repository{env}.putManifest(manifestPrefix, m)); err != nil {
+	if err := errors.Join(err, repository{env}.putManifest(manifestPrefix+m.ID, m)); err != nil {
 		t.Fatal(err)
 	}
 	return m
@@ -50,7 +50,7 @@ func TestSchemasAreStoredAndExpire(t *testing.T) {
 	}
 	expired := putSchemaBackup(t, env, nextID(testID, 0), sampleSnapshot())
 	kept := putSchemaBackup(t, env, nextID(expired.ID, 0), sampleSnapshot())
-	if _, err := (repository{env}).prune(kept.ID, 1); err != nil {
+	if _, err := (repository{env}).prune(kept, 1); err != nil {
 		t.Fatal(err)
 	}
 	if keys := store.Keys(); len(keys) != 4 || slices.ContainsFunc(keys, func(key string) bool { return !strings.Contains(key, kept.ID) }) {
@@ -74,7 +74,7 @@ func TestVerifyFindsDamagedSchemas(t *testing.T) {
 		env, store := newTestEnv()
 		m := putSchemaBackup(t, env, testID, sampleSnapshot())
 		damage(store, m.Schemas)
-		if err := (repository{env}).putManifest(manifestPrefix, m); err != nil {
+		if err := (repository{env}).putManifest(manifestPrefix+m.ID, m); err != nil {
 			t.Fatal(err)
 		}
 		if results, err := Verify(env, ""); err != nil || len(results[0].Problems) != 1 || !strings.Contains(results[0].Problems[0], want) {

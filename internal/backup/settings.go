@@ -11,9 +11,18 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// cleanupSettings decide which records a topic keeps. A restored topic gets their values even if it had inherited them,
-// since another cluster may have other defaults.
+// cleanupSettings are the settings in Topic.Inherited.
 var cleanupSettings = []string{"cleanup.policy", "retention.bytes", "retention.ms"}
+
+// brokerDefaults returns the broker settings from which a topic setting takes its default, if it has an effect.
+func brokerDefaults(name string) []metadata.Synonym {
+	for _, d := range metadata.TopicConfigs() {
+		if d.Name == name && !d.Inert {
+			return d.Inherits
+		}
+	}
+	return nil
+}
 
 // validationSettings make a topic reject records that do not match their schemas. Its older records need not match, so
 // a restore turns them on only after it has appended the records.
@@ -31,12 +40,18 @@ func (s Settings) portable() Settings {
 	return s
 }
 
+func (s Settings) only(names []string) Settings {
+	s = maps.Clone(s)
+	maps.DeleteFunc(s, func(name string, _ Text) bool { return !slices.Contains(names, name) })
+	return s
+}
+
 func (s Settings) names() []string { return slices.Sorted(maps.Keys(s)) }
 
 // resourceSettings is the configuration of a topic, a group or all brokers.
 type resourceSettings struct {
 	own       Settings // set for the resource itself
-	inherited Settings // those of cleanupSettings that own lacks
+	inherited Settings // those that a topic takes from the brokers
 }
 
 func (r resourceSettings) value(name string) string {
@@ -88,7 +103,7 @@ func (c *client) describeSettings(kind kmsg.ConfigResourceType, names []string) 
 				case config.Value == nil:
 				case metadata.ConfigSource(config.Source) == ownSources[kind]:
 					s.own[config.Name] = Text(*config.Value)
-				case slices.Contains(cleanupSettings, config.Name):
+				case brokerDefaults(config.Name) != nil:
 					s.inherited[config.Name] = Text(*config.Value)
 				}
 			}

@@ -73,7 +73,7 @@ func Load(env *Env, id string) (*Manifest, error) {
 // Verified is the result of Verify for one backup.
 type Verified struct {
 	Summary
-	// Problems has a line for each missing or corrupt object.
+	// Problems has a line for each missing, corrupt or archived object.
 	Problems []string `json:"problems"`
 }
 
@@ -112,7 +112,7 @@ func (c Chunk) identity() chunkIdentity { return chunkIdentity{c.Key, c.SHA256} 
 
 func (v *verifier) verify(o manifestObject) (Verified, error) {
 	m, err := v.getManifest(o)
-	if isDamage(err) {
+	if isUnreadable(err) {
 		return Verified{Summary{ID: o.id}, []string{err.Error()}}, nil
 	}
 	if err != nil {
@@ -133,7 +133,7 @@ func (v *verifier) verify(o manifestObject) (Verified, error) {
 		return result, err
 	}
 	_, err = LoadSchemas(v.env, m)
-	if isDamage(err) {
+	if isUnreadable(err) {
 		result.Problems = append(result.Problems, fmt.Sprintf("schemas: %v", err))
 		return result, nil
 	}
@@ -150,7 +150,7 @@ func (v *verifier) verifyNewChunks(m *Manifest) error {
 	problems := make([]string, len(unchecked))
 	err := v.env.forEach(len(unchecked), copyWorkers, func(i int) error {
 		err := v.verifyChunk(unchecked[i])
-		if isDamage(err) {
+		if isUnreadable(err) {
 			problems[i] = err.Error()
 		} else if err != nil {
 			return err

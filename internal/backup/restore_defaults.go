@@ -1,0 +1,102 @@
+package backup
+
+// This file deals with a cluster whose defaults differ from those of the backup. Its own topics must not change, and the
+// restored ones must behave as they did, unless the plan says otherwise.
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// recordSettings decide which records a topic accepts and keeps, and in what form. A restored topic gets their values
+// even if it had inherited them. The other settings suit a cluster's size and disks, so they follow the new cluster.
+var recordSettings = append([]string{
+	"compression.type", "delete.retention.ms", "max.compaction.lag.ms", "max.decompressed.message.bytes", "max.message.bytes",
+	"message.timestamp.after.max.ms", "message.timestamp.before.max.ms", "message.timestamp.type", "min.compaction.lag.ms",
+}, cleanupSettings...)
+
+// inheritedBy returns the defaults that applied to a topic, as far as the backup records them.
+func (m *Manifest) inheritedBy(t *Topic) Settings {
+	inherited := Settings{}
+	maps.Copy(inherited, m.TopicDefaults)
+	maps.Copy(inherited, t.Inherited)
+	return inherited
+}
+
+// brokerSettingsPlan divides the cluster-wide settings of a backup that the cluster lacks.
+type brokerSettingsPlan struct {
+	added, skipped Settings
+	otherTopic     string // the reason for skipped
+}
+
+// planBrokerSettings sets r.brokerSettings. A cluster with topics of its own gets none, since they would apply to those.
+func (r *restoration) planBrokerSettings() error {
+	if !r.options.isWhole() || len(r.manifest.Settings) == 0 {
+		return nil
+	}
+	existing, err := r.client.describeSettings(kmsg.ConfigResourceTypeBroker, []string{""})
+	if err != nil {
+		return err
+	}
+	lacking := maps.Clone(r.manifest.Settings)
+	for _, name := range existing[""].own.names() {
+		delete(lacking, name)
+	}
+	restored := map[string]bool{}
+	for _, t := range r.topics {
+		restored[t.Name] = true
+	}
+	topics, err := r.client.listResources(kmsg.ConfigResourceTypeTopic)
+	if i := slices.IndexFunc(topics, func(name string) bool { return !restored[name] && !metadata.IsInternal(name) }); i >= 0 {
+		r.brokerSettings = brokerSettingsPlan{skipped: lacking, otherTopic: topics[i]}
+	} else {
+		r.brokerSettings = brokerSettingsPlan{added: lacking}
+	}
+	return err
+}
+
+func (r *restoration) restoreBrokerSettings(*topology) error {
+	if len(r.brokerSettings.added) == 0 {
+		return nil
+	}
+	// A topic may have been created while the plan awaited its confirmation.
+	if err := r.planBrokerSettings(); err != nil {
+		return err
+	}
+	if len(r.brokerSettings.skipped) > 0 {
+		return fmt.Errorf("topic %s has been created since the plan was made", r.brokerSettings.otherTopic)
+	}
+	return r.addSettings(kmsg.ConfigResourceTypeBroker, "", r.brokerSettings.added, "the brokers")
+}
+
+// defaultsWarnings names the cluster-wide settings that are left out, and the topic settings that will have other values.
+func (r *restoration) defaultsWarnings() (warnings []string) {
+	if p := r.brokerSettings; len(p.skipped) > 0 {
+		var list []string
+		for _, name := range p.skipped.names() {
+			list = append(list, name+"="+string(p.skipped[name]))
+		}
+		warnings = append(warnings, fmt.Sprintf("these cluster-wide settings are not restored, because they would apply to existing topics such as %s: %s",
+			p.otherTopic, strings.Join(list, ", ")))
+	}
+	missing := r.topicsIn(TopicMissing)
+	if len(missing) > 0 && r.manifest.TopicDefaults == nil {
+		warnings = append(warnings, "the backup is from an earlier release, which recorded only the defaults of cleanup.policy and retention; "+
+			"for other settings, such as max.message.bytes, the topics follow this cluster's defaults")
+	}
+	isAdded := func(s metadata.Synonym) bool { return r.brokerSettings.added[s.Name] != "" }
+	for _, name := range r.manifest.TopicDefaults.names() {
+		changed := slices.DeleteFunc(slices.Clone(missing), func(t *TopicPlan) bool { return t.otherDefaults[name] == "" })
+		if len(changed) > 0 && !slices.ContainsFunc(brokerDefaults(name), isAdded) {
+			warnings = append(warnings, fmt.Sprintf("%s changes from %s to this cluster's default of %s in %d of the topics, such as %s; to keep it, add --set %[1]s=%[2]s",
+				name, r.manifest.TopicDefaults[name], changed[0].otherDefaults[name], len(changed), changed[0].Name))
+		}
+	}
+	return warnings
+}
