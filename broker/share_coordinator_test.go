@@ -65,7 +65,7 @@ func TestShareGroupStateSurvivesARestart(t *testing.T) {
 		t.Errorf("assigned %v", got)
 	}
 	partitions := h.call(describeShareOffsets(group)).(*kmsg.DescribeShareGroupOffsetsResponse).Groups[0].Topics[0].Partitions
-	if first, second := partitions[0], partitions[1]; first.StartOffset != 0 || first.Lag != 0 || second.StartOffset != -1 || second.Lag != -1 {
+	if first, second := partitions[0], partitions[1]; first.StartOffset != 0 || first.Lag != 0 || second.StartOffset != 0 || second.Lag != 0 {
 		t.Errorf("got %+v and %+v", first, second)
 	}
 
@@ -88,7 +88,7 @@ func TestShareGroupsNeedTheirFeatureLevel(t *testing.T) {
 	h.want(h.call(joinShareGroup("g", "t")), kerr.UnsupportedVersion)
 	h.want(h.call(alterShareOffsets("g", "t")), kerr.UnsupportedVersion)
 	h.want(h.call(findShareCoordinator(6, key.String())), kerr.InvalidRequest)
-	h.want(h.call(sharestate.CreateRequest([]sharestate.Key{key}, 1)), kerr.NotCoordinator)
+	h.want(h.call(sharestate.CreateRequest([]sharestate.Key{key}, 1, func(sharestate.Key) record.Offset { return -1 })), kerr.NotCoordinator)
 }
 
 func TestShareGroupAuthorization(t *testing.T) {

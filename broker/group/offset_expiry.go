@@ -173,6 +173,9 @@ func (expiryCheck) fire(s *Shard, at Moment, out *Out) {
 	if done {
 		// Release the memory of deleted groups and offsets.
 		s.shrink()
+		if len(s.share.byID) > 0 {
+			out.followUps = append(out.followUps, s.share.expireUnused)
+		}
 	} else {
 		wait = cleanupResumeDelay
 	}

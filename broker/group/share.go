@@ -27,6 +27,7 @@ type shareGroup struct {
 	sessions   map[string]*shareSession // by member id
 	stale      bool                     // the members or their topics may have changed since the last refresh
 	paused     bool                     // syncState waits to retry after a failure; see share_state.go
+	unused     bool                     // the last expiry check found no members or topics, and no record has followed
 	rebalances []wire.Rebalance         // the most recent, oldest first
 }
 
@@ -82,7 +83,7 @@ func (g *shareGroup) subscribedTopics() []string {
 // and then has the share coordinators initialize or delete the partitions' state as needed. cause is for the
 // rebalance history.
 func (g *shareGroup) refresh(cause wire.Rebalance, at Moment, out *Out) {
-	if !g.stale {
+	if !g.stale || g.shard.share.byID[g.id] != g {
 		return
 	}
 	g.stale = false

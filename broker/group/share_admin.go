@@ -9,6 +9,7 @@ package group
 // lets the next one start.
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/sharestate"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
@@ -32,6 +34,8 @@ type shareAdminRequest struct {
 	// change is the work of a request that changes state. It returns an error if it has changed nothing, and
 	// otherwise calls finish, now or later.
 	change func(at Moment, out *Out) error
+	// discards returns the share partitions whose state change would replace or delete, without duplicates.
+	discards func(*shareGroup) []sharestate.Key
 }
 
 // newShareAdminRequest starts the timeout of a request. A change that has begun continues after it.
@@ -55,7 +59,7 @@ func (r *shareAdminRequest) respond(resp kmsg.Response, err error, out *Out) {
 		resp = wire.ErrorResponse(r.body, err)
 	}
 	out.reply(r.caller, resp)
-	r.body, r.change = nil, nil
+	r.body, r.change, r.discards = nil, nil, nil
 }
 
 // submit runs change after the group's earlier state changes.
@@ -70,10 +74,27 @@ func (r *shareAdminRequest) submit(change func(Moment, *Out) error, at Moment, o
 	r.run(at, out)
 }
 
+// run starts the change, unless it would discard pending dead letters. Each share coordinator refuses that too, but
+// by then the change would have taken effect in the other partitions.
 func (r *shareAdminRequest) run(at Moment, out *Out) {
-	if err := r.change(at, out); err != nil {
-		r.finish(nil, err, out)
+	change := r.change // a timeout clears it
+	call := &stateCall{shard: r.shard, group: r.group, request: sharestate.DeadLettersRequest}
+	if g, err := r.emptyGroup(); err == nil && sharestate.HasDeadLetterTopic(r.shard.image, r.group) {
+		call.keys = r.discards(g)
 	}
+	call.done = func(results stateResults, at Moment, out *Out) {
+		for _, k := range call.keys {
+			// Any other error means that the partition has no state.
+			if err := results[k].Err; errors.Is(err, wire.ErrNonEmptyGroup) || errors.Is(err, wire.ErrCoordinatorNotAvailable) {
+				r.finish(nil, err, out)
+				return
+			}
+		}
+		if err := change(at, out); err != nil {
+			r.finish(nil, err, out)
+		}
+	}
+	call.start(at, out)
 }
 
 // finish responds to a request that was submitted, and ends its state change.
@@ -98,6 +119,7 @@ func (r *shareAdminRequest) emptyGroup() (*shareGroup, error) {
 func (s *Shard) deleteShareGroup(c wire.Caller, body *kmsg.DeleteGroupsRequest, at Moment, out *Out) {
 	r := s.newShareAdminRequest(c, body.Groups[0], body, at)
 	resp := &kmsg.DeleteGroupsResponse{Version: body.Version, Groups: []kmsg.DeleteGroupsResponseGroup{{Group: r.group}}}
+	r.discards = func(g *shareGroup) []sharestate.Key { return g.partitionsOf(g.topics.ids()...) }
 	r.submit(func(_ Moment, out *Out) error {
 		g, err := r.emptyGroup()
 		if err != nil {

@@ -2,7 +2,9 @@ package group
 
 // AlterShareGroupOffsets (key 91) sets the start offsets of share partitions, and discards their delivery state.
 //
-//   - It creates the group if necessary. A group with members is NON_EMPTY_GROUP.
+//   - It creates the group if necessary. A group with members is NON_EMPTY_GROUP, and so is one with pending dead
+//     letters in the partitions.
+//   - The topic's other partitions start at 0 if they have no state yet, as in Kafka.
 //   - An unknown partition or an offset below -1 fails only that partition. With -1, share.auto.offset.reset applies.
 //   - After COORDINATOR_NOT_AVAILABLE, any of the partitions may have been reset.
 
@@ -33,6 +35,10 @@ func init() {
 
 func (s *Shard) alterShareGroupOffsets(c wire.Caller, _ *wire.Request, body *kmsg.AlterShareGroupOffsetsRequest, at Moment, out *Out) {
 	r := s.newShareAdminRequest(c, body.GroupID, body, at)
+	r.discards = func(*shareGroup) []sharestate.Key {
+		_, keys, _ := s.parseStartOffsets(r.group, body)
+		return keys
+	}
 	// The change waits for the group's earlier ones.
 	r.submit(func(at Moment, out *Out) error { return s.resetStartOffsets(r, body, at, out) }, at, out)
 }
@@ -66,7 +72,8 @@ func (s *Shard) resetStartOffsets(r *shareAdminRequest, body *kmsg.AlterShareGro
 	}
 	finish := func(err error, _ Moment, out *Out) { r.finish(resp, err, out) }
 	out.afterReplay(func(_ Moment, out *Out) {
-		s.share.byID[r.group].initializeState(keys, reset, finish, out)
+		g := s.share.byID[r.group]
+		g.initializeState(g.topics.withTopicsOf(keys, s.image), keys, reset, finish, out)
 	}, at)
 	return nil
 }

@@ -2,7 +2,7 @@ package group
 
 // DeleteShareGroupOffsets (key 92) deletes a share group's state of whole topics.
 //
-//   - The group must exist and have no members.
+//   - The group must exist and have no members, and no pending dead letters in the topics.
 //   - A topic that does not exist, or of which the group has no state, is UNKNOWN_TOPIC_OR_PARTITION.
 //   - After COORDINATOR_NOT_AVAILABLE, a deletion that has begun is completed in the background.
 
@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/sharestate"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
@@ -25,6 +26,13 @@ func init() {
 
 func (s *Shard) deleteShareGroupOffsets(c wire.Caller, _ *wire.Request, body *kmsg.DeleteShareGroupOffsetsRequest, at Moment, out *Out) {
 	r := s.newShareAdminRequest(c, body.GroupID, body, at)
+	r.discards = func(g *shareGroup) []sharestate.Key {
+		named := map[string]bool{}
+		for _, t := range body.Topics {
+			named[t.Topic] = true
+		}
+		return g.partitionsOf(g.topics.idsWhere(func(_ metadata.TopicID, t shareTopic) bool { return named[t.name] })...)
+	}
 	// The function runs once the group's earlier state changes have finished.
 	r.submit(func(_ Moment, out *Out) error {
 		g, err := r.emptyGroup()

@@ -118,8 +118,7 @@ func decodeShareAssignment(b []byte) (a shareAssignment, err error) {
 type shareTopicList int
 
 const (
-	// initializingTopics have no initialized partition yet. Their arrays of partitions are written empty, since
-	// the members' subscriptions say which are needed.
+	// initializingTopics have initializing partitions, or no initialized one. They may also be in the next list.
 	initializingTopics shareTopicList = iota
 	initializedTopics
 	deletingTopics // these have no array of partitions
@@ -128,7 +127,7 @@ const (
 func (list shareTopicList) includes(_ metadata.TopicID, t shareTopic) bool {
 	switch list {
 	case initializingTopics:
-		return !t.deleting && len(t.initialized) == 0
+		return len(t.initializing) > 0 || !t.deleting && len(t.initialized) == 0
 	case initializedTopics:
 		return len(t.initialized) > 0
 	default:
@@ -144,7 +143,10 @@ func (ts shareTopics) encode() []byte {
 		for _, id := range ids {
 			b = kbin.AppendUuid(b, id)
 			b = kbin.AppendCompactString(b, ts[id].name)
-			if list != deletingTopics {
+			switch list {
+			case initializingTopics:
+				b = appendInts(b, ts[id].initializing)
+			case initializedTopics:
 				b = appendInts(b, ts[id].initialized)
 			}
 			b = endStruct(b)
@@ -159,6 +161,9 @@ func decodeShareTopics(b []byte) (shareTopics, error) {
 		for list := initializingTopics; list <= deletingTopics; list++ {
 			for range r.CompactArrayLen() {
 				id, t := readShareTopic(r, list)
+				if list == initializedTopics {
+					t.initializing = ts[id].initializing
+				}
 				ts[id] = t
 			}
 		}
@@ -172,13 +177,13 @@ func readShareTopic(r *kbin.Reader, list shareTopicList) (metadata.TopicID, shar
 	t := shareTopic{name: r.CompactString()}
 	switch list {
 	case initializingTopics:
-		readInts(r) // unused
+		t.initializing = readInts(r)
 	case initializedTopics:
 		t.initialized = readInts(r)
 	case deletingTopics:
 		t.deleting = true
 	}
-	if !isStrictlyAscending(t.initialized) {
+	if !isStrictlyAscending(t.initialized) || !isStrictlyAscending(t.initializing) {
 		failReader(r)
 	}
 	skipTags(r)

@@ -31,6 +31,7 @@ func (k shareKey) replay(s *Shard, value []byte) error {
 // apply decodes and applies the value of a key. After an error the durable state is unchanged. A change of the members
 // or the topics marks the group as stale, so that it is refreshed.
 func (g *shareGroup) apply(k shareKey, value []byte) error {
+	g.unused = false
 	switch k.kind {
 	case shareEpochKey:
 		return replayField(&g.epoch, value, decodeShareEpoch)

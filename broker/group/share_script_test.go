@@ -181,6 +181,21 @@ func (s *shareScript) run(line string) {
 	case "consume":
 		k := sharestate.Key{Group: "g", TopicID: s.TopicID(topic), Partition: s.number("p")}
 		s.consume(k, int64(s.number("start")), s.number("count"), func(code int16) { fmt.Fprintf(&s.text, "%s: %s\n", line, shareCodeName(code)) })
+	case "reject": // stores offset 0 as archiving
+		p := kmsg.WriteShareGroupStateRequestTopicPartition{Partition: s.number("p"), StateEpoch: -1}
+		p.StateBatches = []kmsg.WriteShareGroupStateRequestTopicPartitionStateBatch{{DeliveryState: int8(sharestate.Archiving)}}
+		s.states.Request(&kmsg.WriteShareGroupStateRequest{GroupID: "g", Topics: []kmsg.WriteShareGroupStateRequestTopic{
+			{TopicID: s.TopicID(topic), Partitions: []kmsg.WriteShareGroupStateRequestTopicPartition{p}},
+		}}, func(kmsg.Response) {})
+	case "deliver-call":
+		s.deliver(s.takeCall(0))
+	case "deliver-first-partition":
+		c := s.takeCall(0)
+		req := c.Request.(*kmsg.InitializeShareGroupStateRequest)
+		req.Topics = req.Topics[:1]
+		s.deliver(c)
+	case "check-expiry":
+		s.advance(DefaultConfig().RetentionCheck)
 	case "stored":
 		s.text.WriteString("stored:")
 		for k, state := range sharestate.StoreOf(s.states.Shard()).All() {

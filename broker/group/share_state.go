@@ -18,6 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/sharestate"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // syncRetryDelay is the pause after a change that syncState began has failed.
@@ -52,7 +53,7 @@ func (s *Shard) endStateChange(id string, out *Out) {
 }
 
 // syncState begins the next change that the group needs, if any: it finishes deletions, and initializes the
-// partitions of subscribed topics. The end of each change calls it again.
+// partitions of the topics that the group knows or subscribes to. The end of each change calls it again.
 func (g *shareGroup) syncState(at Moment, out *Out) {
 	s := g.shard
 	if g.paused || s.share.changes[g.id] != nil || s.share.byID[g.id] != g {
@@ -71,9 +72,16 @@ func (g *shareGroup) syncState(at Moment, out *Out) {
 	if len(obsolete) > 0 {
 		s.share.changes[g.id] = &stateChange{}
 		g.deleteState(obsolete, finish, out)
-	} else if keys := g.uninitializedPartitions(); len(keys) > 0 {
+		return
+	}
+	topics := g.topics.withSubscribed(g.subscribedTopics(), s.image)
+	if keys := g.uninitializedPartitions(topics); len(keys) > 0 {
 		s.share.changes[g.id] = &stateChange{}
-		g.initializeState(keys, sharestate.CreateRequest, finish, out)
+		firstOffset := func(k sharestate.Key) record.Offset { return topics[k.TopicID].firstOffset(k.Partition) }
+		create := func(keys []sharestate.Key, stateEpoch int32) kmsg.Request {
+			return sharestate.CreateRequest(keys, stateEpoch, firstOffset)
+		}
+		g.initializeState(topics, keys, create, finish, out)
 	}
 }
 
@@ -88,15 +96,15 @@ func (g *shareGroup) pauseSync(err error, at Moment, out *Out) {
 	}))
 }
 
-// uninitializedPartitions returns the partitions of subscribed topics that cannot be assigned yet.
-func (g *shareGroup) uninitializedPartitions() (keys []sharestate.Key) {
-	for _, name := range g.subscribedTopics() {
-		t, ok := g.shard.image.Topic(name)
-		if !ok || len(g.topics[t.ID].initialized) == int(t.Partitions) {
+// uninitializedPartitions returns the partitions of known topics that cannot be assigned yet. The topics must exist.
+func (g *shareGroup) uninitializedPartitions(topics shareTopics) (keys []sharestate.Key) {
+	for _, id := range topics.ids() {
+		t, _ := g.shard.image.TopicByID(id)
+		if !topics[id].isKnown() || len(topics[id].initialized) == int(t.Partitions) {
 			continue
 		}
 		for index := range t.Partitions {
-			if !g.topics[t.ID].isInitialized(index) {
+			if !topics[id].isInitialized(index) {
 				keys = append(keys, sharestate.Key{Group: g.id, TopicID: t.ID, Partition: index})
 			}
 		}
@@ -112,9 +120,9 @@ type stateRequestFunc func(keys []sharestate.Key, stateEpoch int32) kmsg.Request
 type stateChangeDone func(err error, at Moment, out *Out)
 
 // initializeState sends share partitions an InitializeShareGroupState, and makes them assignable. They must
-// exist, and their topics must not be in deletion.
-func (g *shareGroup) initializeState(keys []sharestate.Key, request stateRequestFunc, done stateChangeDone, out *Out) {
-	g.putTopics(g.topics.withTopicsOf(keys, g.shard.image), out)
+// exist, and their topics must not be in deletion. topics is the group's next list, which includes those.
+func (g *shareGroup) initializeState(topics shareTopics, keys []sharestate.Key, request stateRequestFunc, done stateChangeDone, out *Out) {
+	g.putTopics(topics, out)
 	g.callWithNewEpoch(keys, request, func(results stateResults, at Moment, out *Out) {
 		var initialized []sharestate.Key
 		var err error
@@ -132,12 +140,7 @@ func (g *shareGroup) initializeState(keys []sharestate.Key, request stateRequest
 // deleteState deletes the state of every partition of some of the group's topics, and then forgets them. The
 // share coordinators remove the state of a deleted topic on their own.
 func (g *shareGroup) deleteState(ids []metadata.TopicID, done stateChangeDone, out *Out) {
-	var keys []sharestate.Key
-	for _, id := range ids {
-		for p := range g.shard.image.Partitions(id) {
-			keys = append(keys, sharestate.Key{Group: g.id, TopicID: id, Partition: p.Index})
-		}
-	}
+	keys := g.partitionsOf(ids...)
 	g.putTopics(g.topics.withDeleting(ids), out)
 	g.callWithNewEpoch(keys, sharestate.DeleteRequest, func(results stateResults, at Moment, out *Out) {
 		var err error
@@ -151,6 +154,16 @@ func (g *shareGroup) deleteState(ids []metadata.TopicID, done stateChangeDone, o
 		}
 		done(err, at, out)
 	}, out)
+}
+
+// partitionsOf returns the group's share partitions in some topics, whether or not they have state.
+func (g *shareGroup) partitionsOf(ids ...metadata.TopicID) (keys []sharestate.Key) {
+	for _, id := range ids {
+		for p := range g.shard.image.Partitions(id) {
+			keys = append(keys, sharestate.Key{Group: g.id, TopicID: id, Partition: p.Index})
+		}
+	}
+	return keys
 }
 
 // callWithNewEpoch takes the next state epoch, and starts a stateCall once that and the records in out have

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/sharestate"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // shareTopics lists the topics for which the share coordinator may have state of a group. A topic is added
@@ -16,7 +17,22 @@ type shareTopics map[metadata.TopicID]shareTopic
 type shareTopic struct {
 	name        string
 	initialized []int32 // the partitions that are known to have state, ascending
-	deleting    bool    // the state is being deleted, and initialized is empty
+	deleting    bool    // the state is being deleted, and the lists are empty
+	// initializing has the partitions that existed when the group first subscribed to the topic, until they are
+	// initialized. Only they start at share.auto.offset.reset. It is ascending.
+	initializing []int32
+}
+
+// isKnown reports whether the group has begun to consume the topic.
+func (t shareTopic) isKnown() bool { return len(t.initialized)+len(t.initializing) > 0 }
+
+// firstOffset returns the start offset of a partition that has no state, or -1 for share.auto.offset.reset. With
+// "latest", an added partition would lose the records that precede its first fetch (KAFKA-20742).
+func (t shareTopic) firstOffset(index int32) record.Offset {
+	if _, ok := slices.BinarySearch(t.initializing, index); ok {
+		return -1
+	}
+	return 0
 }
 
 func (t shareTopic) isInitialized(index int32) bool {
@@ -51,6 +67,21 @@ func (ts shareTopics) withTopicsOf(keys []sharestate.Key, image metadata.Image) 
 	return next
 }
 
+// withSubscribed adds the named topics that exist and are not known yet. No topic may be in deletion.
+func (ts shareTopics) withSubscribed(names []string, image metadata.Image) shareTopics {
+	next := ts.clone()
+	for _, name := range names {
+		if t, ok := image.Topic(name); ok && !ts[t.ID].isKnown() {
+			added := shareTopic{name: name}
+			for index := range t.Partitions {
+				added.initializing = append(added.initializing, index)
+			}
+			next[t.ID] = added
+		}
+	}
+	return next
+}
+
 // withInitialized marks share partitions as initialized. Their topics must be listed.
 func (ts shareTopics) withInitialized(keys []sharestate.Key) shareTopics {
 	added := map[metadata.TopicID][]int32{}
@@ -61,7 +92,9 @@ func (ts shareTopics) withInitialized(keys []sharestate.Key) shareTopics {
 	for id, indexes := range added { //pawl:unordered each entry is updated independently
 		indexes = append(indexes, ts[id].initialized...)
 		slices.Sort(indexes)
-		next[id] = shareTopic{name: ts[id].name, initialized: slices.Compact(indexes)}
+		t := shareTopic{name: ts[id].name, initialized: slices.Compact(indexes)}
+		t.initializing = slices.DeleteFunc(slices.Clone(ts[id].initializing), t.isInitialized)
+		next[id] = t
 	}
 	return next
 }

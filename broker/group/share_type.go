@@ -74,18 +74,27 @@ func (t *shareGroups) onLoaded(_ *Shard, at Moment, out *Out) {
 	}
 }
 
-// imageChanged refreshes the groups that a created or deleted topic affects. The others look for added
-// partitions at their next heartbeat.
-func (t *shareGroups) imageChanged(_ *Shard, _ metadata.Image, delta metadata.Delta, _ Moment, out *Out) {
-	if len(delta.Partitions)+len(delta.Deleted) == 0 {
+// imageChanged refreshes the groups that a created, grown or deleted topic affects, even those without members.
+func (t *shareGroups) imageChanged(_ *Shard, oldImage metadata.Image, delta metadata.Delta, _ Moment, out *Out) {
+	if len(t.byID) == 0 || len(delta.Partitions)+len(delta.Deleted) == 0 {
 		return
 	}
+	var changed []metadata.TopicID
+	for _, p := range delta.Partitions {
+		if _, existed := oldImage.Partition(p.Topic, p.Index); !existed {
+			changed = append(changed, p.Topic)
+		}
+	}
+	for _, t := range delta.Deleted {
+		changed = append(changed, t.ID)
+	}
+	changed = slices.Compact(changed)
 	var affected []string
 	for id, g := range t.byID { //pawl:unordered sorted below
 		g.stale = true
 		isSubscribed := func(t *metadata.Topic) bool { return g.subscribes(t.Name) }
-		hasState := func(t *metadata.Topic) bool { return g.topics[t.ID].name != "" }
-		if slices.ContainsFunc(delta.Created, isSubscribed) || slices.ContainsFunc(delta.Deleted, hasState) {
+		hasState := func(id metadata.TopicID) bool { return g.topics[id].name != "" }
+		if slices.ContainsFunc(delta.Created, isSubscribed) || slices.ContainsFunc(changed, hasState) {
 			affected = append(affected, id)
 		}
 	}

@@ -31,10 +31,10 @@ func CreateTopicRequest(k Key) kmsg.Request {
 	return &kmsg.FindCoordinatorRequest{Version: 6, CoordinatorType: shareKeyType, CoordinatorKeys: []string{k.String()}}
 }
 
-// CreateRequest returns a request that initializes share partitions without a start offset. A partition that
+// CreateRequest returns a request that initializes share partitions. A partition that
 // has state keeps it, so repeating the request loses no progress.
-func CreateRequest(keys []Key, stateEpoch int32) kmsg.Request {
-	req := newInitializeRequest(keys, stateEpoch, func(Key) record.Offset { return unset })
+func CreateRequest(keys []Key, stateEpoch int32, startOffset func(Key) record.Offset) kmsg.Request {
+	req := newInitializeRequest(keys, stateEpoch, startOffset)
 	wire.SetTag(&req.UnknownTags, tagKeepState, 1)
 	return req
 }
@@ -73,6 +73,16 @@ func SummaryRequest(keys []Key) kmsg.Request {
 	return req
 }
 
+// DeadLettersRequest returns a request that changes nothing. Its result is a wire.ErrNonEmptyGroup for each share
+// partition that has pending dead letters.
+func DeadLettersRequest(keys []Key) kmsg.Request {
+	req := &readRequest{Version: peerVersion(kmsg.ReadShareGroupState), GroupID: keys[0].Group}
+	for _, k := range keys {
+		req.Topics = append(req.Topics, readTopic{TopicID: k.TopicID, Partitions: []readPartition{{Partition: k.Partition, LeaderEpoch: unset}}})
+	}
+	return req
+}
+
 // Result is the outcome of one of those requests for one share partition.
 type Result struct {
 	Err error
@@ -89,6 +99,9 @@ type Result struct {
 func Results(group string, resp kmsg.Response) map[Key]Result {
 	results := map[Key]Result{}
 	resultOf := func(code int16, tags *kmsg.Tags) Result {
+		if code == wire.Code(errDeadLettersPending) {
+			return Result{Err: errDeadLettersPending}
+		}
 		epoch, _ := wire.GetTag(tags, tagStateEpoch)
 		return Result{Err: wire.ErrorOf(code), StateEpoch: int32(epoch)}
 	}
@@ -103,6 +116,18 @@ func Results(group string, resp kmsg.Response) map[Key]Result {
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
 				results[Key{group, t.TopicID, p.Partition}] = resultOf(p.ErrorCode, &p.UnknownTags)
+			}
+		}
+	case *readResponse:
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				result := resultOf(p.ErrorCode, &p.UnknownTags)
+				for _, b := range p.StateBatches {
+					if DeliveryState(b.DeliveryState) == Archiving {
+						result.Err = errDeadLettersPending
+					}
+				}
+				results[Key{group, t.TopicID, p.Partition}] = result
 			}
 		}
 	case *summaryResponse:

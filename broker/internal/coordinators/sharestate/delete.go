@@ -2,7 +2,8 @@ package sharestate
 
 // DeleteShareGroupState (key 86) deletes the state of a share partition. It succeeds if there is none.
 //
-// With tagStateEpoch, state of a higher epoch is kept, and the result is FENCED_STATE_EPOCH.
+// With tagStateEpoch, state of a higher epoch is kept, and the result is FENCED_STATE_EPOCH. State with pending dead
+// letters is kept too, with NON_EMPTY_GROUP.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -38,12 +39,18 @@ func (s *shard) delete(req *deleteRequest, k Key, _ *deletePartition, _ moment) 
 		return nil, err
 	}
 	result := deleteResult{Partition: k.Partition}
-	switch epoch, hasEpoch := wire.GetTag(&req.UnknownTags, tagStateEpoch); {
+	epoch, hasEpoch := wire.GetTag(&req.UnknownTags, tagStateEpoch)
+	if hasEpoch {
+		s.deletions.add(k.Group, int32(epoch))
+	}
+	switch {
 	case state == nil:
 	case hasEpoch && epoch < int64(state.StateEpoch):
-		err := fencedStateEpoch(int32(epoch), state)
+		err := fencedStateEpoch(int32(epoch), state.StateEpoch)
 		result.ErrorCode, result.ErrorMessage = wire.Code(err), wire.Message(err)
 		wire.SetTag(&result.UnknownTags, tagStateEpoch, int64(state.StateEpoch))
+	case s.hasPendingDeadLetters(k, state):
+		return nil, errDeadLettersPending
 	default:
 		s.stage(k, nil)
 	}

@@ -4,12 +4,15 @@ package sharestate
 // group's progress in one partition: a start offset, and batches that give the delivery states of later offsets. Its
 // state epoch is that of the last initialization. If the state exists, the request's state epoch decides:
 //
-//   - A higher epoch replaces the start offset and discards the batches. The leader epoch is kept.
+//   - A higher epoch replaces the start offset and discards the batches. The leader epoch is kept. While dead
+//     letters are pending, it is NON_EMPTY_GROUP instead.
 //   - If the request has pawl's tagged field tagKeepState, a higher epoch is stored and nothing else changes, so a
 //     repeated creation loses no progress.
 //   - The same epoch is a retry, and changes nothing.
 //   - A lower epoch is FENCED_STATE_EPOCH. The response has the stored one in the tagged field tagStateEpoch.
 //   - Epoch -1 (unset) acts like a higher one, but keeps the stored epoch.
+//
+// Without state, an epoch below that of the group's last deletion is fenced.
 
 import (
 	"fmt"
@@ -61,14 +64,20 @@ func (s *shard) initialize(req *initializeRequest, k Key, p *initializePartition
 	}
 	result := initializeResult{Partition: k.Partition}
 	_, keep := wire.GetTag(&req.UnknownTags, tagKeepState)
+	lastEpoch := s.deletions.epochOf(k.Group)
+	if old != nil {
+		lastEpoch = old.StateEpoch
+	}
 	switch {
+	case p.StateEpoch != unset && p.StateEpoch < lastEpoch:
+		err := fencedStateEpoch(p.StateEpoch, lastEpoch)
+		result.ErrorCode, result.ErrorMessage = wire.Code(err), wire.Message(err)
+		wire.SetTag(&result.UnknownTags, tagStateEpoch, int64(lastEpoch))
 	case old == nil:
 		s.stage(k, &state)
-	case p.StateEpoch != unset && p.StateEpoch < old.StateEpoch:
-		err := fencedStateEpoch(p.StateEpoch, old)
-		result.ErrorCode, result.ErrorMessage = wire.Code(err), wire.Message(err)
-		wire.SetTag(&result.UnknownTags, tagStateEpoch, int64(old.StateEpoch))
 	case p.StateEpoch != unset && p.StateEpoch == old.StateEpoch: // a retry
+	case !keep && s.hasPendingDeadLetters(k, old):
+		return nil, errDeadLettersPending
 	default:
 		if keep {
 			assert.Reached("share coordinator: initialization repeated")
@@ -80,6 +89,6 @@ func (s *shard) initialize(req *initializeRequest, k Key, p *initializePartition
 	return &initializeResponse{Version: req.Version, Topics: []initializeTopicResult{{TopicID: k.TopicID, Partitions: []initializeResult{result}}}}, nil
 }
 
-func fencedStateEpoch(epoch int32, state *State) error {
-	return fmt.Errorf("%w: got %d, and the share partition is at %d", wire.ErrFencedStateEpoch, epoch, state.StateEpoch)
+func fencedStateEpoch(epoch, stored int32) error {
+	return fmt.Errorf("%w: got %d, and the share partition is at %d", wire.ErrFencedStateEpoch, epoch, stored)
 }

@@ -121,7 +121,7 @@ func (s *script) parseRequest(command string) kmsg.Request {
 	stateEpoch, leaderEpoch := s.number("state", "1"), s.number("leader", "0")
 	switch command {
 	case "create":
-		return CreateRequest(keys, stateEpoch)
+		return CreateRequest(keys, stateEpoch, func(Key) record.Offset { return -1 })
 	case "reset":
 		return ResetRequest(keys, stateEpoch, starts)
 	case "delete":

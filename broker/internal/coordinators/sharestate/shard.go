@@ -40,6 +40,8 @@ type shard struct {
 	image metadata.Image
 	store Store // the states that the log's records hold, without the staged changes
 
+	deletions recentDeletions
+
 	staged      map[Key]*State // nil for a deletion
 	stagedBytes int            // at least the size of their records
 	replies     []wire.Reply   // the responses that wait for flush

@@ -55,7 +55,7 @@ func (s *shard) write(req *writeRequest, k Key, p *writePartition, _ moment) (km
 	}
 	if p.StateEpoch != unset && p.StateEpoch != old.StateEpoch {
 		assert.Reached("share coordinator: write from before a reset fenced")
-		return nil, fencedStateEpoch(p.StateEpoch, old)
+		return nil, fencedStateEpoch(p.StateEpoch, old.StateEpoch)
 	}
 	state, err := old.afterWrite(p)
 	if err != nil {
