@@ -112,6 +112,7 @@ func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
 	m.disk.Sample(&s)
 	s.Disk.Stalled = n.diskStalled()
 	s.Shares = n.sampleShares()
+	s.Limits = append(s.Limits, n.cluster.shares.manager.Limits()...)
 	n.partitionTable.Sample(&s, detail)
 	n.sampleTiering(&s)
 	// The table has created s.Dirs, in the order of n.dirs.All.

@@ -17,7 +17,7 @@ func (n *Node) sampleShares() telemetry.Shares {
 	s := telemetry.Shares{
 		Sessions: sample.Sessions, Acquired: stats.Acquired, Redelivered: stats.Redelivered,
 		Accepted: stats.Accepted, Released: stats.Released, Rejected: stats.Rejected,
-		Expired: stats.LocksExpired, Exhausted: stats.Exhausted, DeadLetters: stats.DeadLetters,
+		Expired: stats.LocksExpired, Exhausted: stats.Exhausted, DeadLetters: stats.DeadLetters, OversizedDeadLetters: stats.DeadLettersOversized,
 		DeadLetterFailures: stats.DeadLetterFailures, StateWriteFailures: stats.StateWriteFailures, SessionsRejected: stats.SessionsRejected,
 	}
 	for _, p := range sample.Partitions {

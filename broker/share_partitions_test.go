@@ -3,6 +3,7 @@ package broker_test
 import (
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"reflect"
 	"slices"
 	"strings"
@@ -516,6 +517,48 @@ func TestDeadLettersStayPendingUntilTheQueueIsUsable(t *testing.T) {
 	wantStrings(t, h.deadLetters(), "key|value0|id|t|0|0|g|1|Offset rejected by client.|ID", "key|value2|id|t|0|2|g|2|Offset delivery count exceeded the threshold.|ID")
 	wantStrings(t, h.member("b").fetch())
 	h.wantProgress(3, 0)
+}
+
+func TestOversizedDeadLettersDoNotBlock(t *testing.T) {
+	text, noise := []byte(strings.Repeat("job ", 50_000)), make([]byte, 5000)
+	rand.NewChaCha8([32]byte{}).Read(noise)
+	for _, c := range []struct {
+		setting   string
+		value     []byte
+		oversized int64
+	}{
+		{"compression.type=producer", text, 0},
+		{"compression.type=lz4", text, 0},
+		{"compression.type=uncompressed", text, 1},
+		{"max.decompressed.message.bytes=100000", text, 1},
+		{"compression.type=gzip", noise, 1},
+	} {
+		t.Run(c.setting, func(t *testing.T) {
+			h := newQueueHost(t)
+			h.want(h.call(newTopics(1, "dlq.t")))
+			h.configureTopic("dlq.t", queueEnable, "max.message.bytes=5000", c.setting)
+			h.configureGroup(fromEarliest, queueConfig, "errors.deadletterqueue.copy.record.enable=true")
+			batch, err := record.NewBuilder().Append(h.Wall(), []byte("key"), c.value).Compressed(record.Options{}, codec.Gzip, codec.Compress)
+			if err != nil {
+				t.Fatal(err)
+			}
+			h.enqueue(1)
+			h.want(h.as("ANONYMOUS", h.produceRequest(batch, "t")))
+			h.enqueue(1)
+			a := h.member("a")
+			wantStrings(t, a.fetch(), "0-2#1")
+			wantStrings(t, a.ack(acks(0, 2, ackReject)))
+			h.wantProgress(3, 0)
+			want := "key|" + string(c.value)
+			if c.oversized > 0 {
+				want = "|"
+			}
+			letters, counted := h.deadLetters(), h.node.ShareSample().Stats.DeadLettersOversized
+			if len(letters) != 3 || !strings.HasPrefix(letters[1], want+"|t|0|1|g|") || counted != c.oversized {
+				t.Errorf("dead letters %.40q, of which %d count as oversized", letters, counted)
+			}
+		})
+	}
 }
 
 func TestCompactedQueueIsExplained(t *testing.T) {

@@ -434,6 +434,8 @@ func (c *coder) copiedRecords(r *job.Result) {
 	number(c, &r.Copied.Handled)
 	number(c, &r.Copied.Missing)
 	number(c, &r.Copied.NullKey)
+	number(c, &r.Copied.Oversized)
+	number(c, &r.Copied.PayloadBytes)
 	hasBatch := r.Batch != nil
 	c.boolean(&hasBatch)
 	if hasBatch {

@@ -12,6 +12,7 @@ type Shares struct {
 	Expired                      int64 // their locks timed out
 	Exhausted                    int64 // they reached the delivery count limit
 	DeadLetters                  int64 // committed to a dead-letter topic
+	OversizedDeadLetters         int64 // the part of those that lack their record because of its size
 
 	// Counters of failed attempts.
 	DeadLetterFailures, StateWriteFailures, SessionsRejected int64

@@ -1,8 +1,10 @@
 package job
 
 import (
+	"cmp"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/codec"
@@ -19,7 +21,7 @@ type (
 		storage.BatchQuery
 	}
 
-	// CopyRecords builds an uncompressed batch of copies of a log's records, for a dead-letter topic. It handles
+	// CopyRecords builds a batch of copies of a log's records, for a dead-letter topic. It handles
 	// Records in order, at least one, and stops before the batch would exceed MaxBytes. Transaction markers are left
 	// out, so the batch is nil if the job has handled nothing else.
 	CopyRecords struct {
@@ -29,8 +31,17 @@ type (
 		KeyAndValue bool         // otherwise a copy has only the headers
 		Timestamp   record.Timestamp
 		MaxBytes    int
+		Limit       CopyLimit
 	}
 )
+
+// CopyLimit handles a copy that is too large even for a batch of its own. The copy is compressed, or if that does not
+// suffice, reduced to RecordCopy.Headers. The zero value imposes no limit.
+type CopyLimit struct {
+	BatchBytes   int    // at least CopyRecords.MaxBytes
+	PayloadBytes int    // a larger copy is not compressed
+	Compression  string // the topic's compression.type
+}
 
 // A RecordCopy names a record to copy, and the headers to append to the record's own. If the log no longer has the
 // record, the copy consists of these headers alone.
@@ -41,9 +52,11 @@ type RecordCopy struct {
 
 // CopiedRecords describes the batch that a CopyRecords job has built.
 type CopiedRecords struct {
-	Handled int   // how many of CopyRecords.Records, from the first, were copied or skipped as markers
-	Missing int   // copies of records that the log no longer has
-	NullKey int32 // index of the first copy without a key, or -1
+	Handled      int   // how many of CopyRecords.Records, from the first, were copied or skipped as markers
+	Missing      int   // copies of records that the log no longer has
+	NullKey      int32 // index of the first copy without a key, or -1
+	Oversized    int   // copies that CopyLimit has reduced to their added headers
+	PayloadBytes int   // the size of the batch's records without compression
 }
 
 func (j ListBatches) String() string {
@@ -106,11 +119,41 @@ func (j CopyRecords) run() (record.Batch, *CopiedRecords, error) {
 		}
 		builder.Append(j.Timestamp, r.Key, r.Value, headers...)
 		copied.Handled++
+		copied.PayloadBytes = builder.Size() - record.HeaderSize
+		if j.Limit.BatchBytes > 0 && builder.Size() > j.Limit.BatchBytes { // so this is the first copy
+			if found {
+				if batch := j.Limit.compress(builder, source.batch.Codec()); batch != nil {
+					return batch, copied, nil
+				}
+				copied.Oversized++
+			}
+			builder = record.NewBuilder().Append(j.Timestamp, nil, nil, c.Headers...)
+			copied.NullKey, copied.PayloadBytes = 0, builder.Size()-record.HeaderSize
+			break
+		}
 	}
 	if builder.Count() == 0 {
 		return nil, copied, nil
 	}
 	return builder.Build(record.Options{}), copied, nil
+}
+
+// compress returns a compressed batch within the limit, or nil. Unless the topic has a codec, it tries that of the
+// source, which the application is known to read, and then gzip, which every client does.
+func (l CopyLimit) compress(b *record.Builder, source int8) record.Batch {
+	if l.Compression == "uncompressed" || b.Size()-record.HeaderSize > l.PayloadBytes {
+		return nil
+	}
+	codecs := slices.Compact([]int8{cmp.Or(source, codec.Gzip), codec.Gzip})
+	if id, err := codec.Parse(l.Compression); err == nil {
+		codecs = []int8{id}
+	}
+	for _, id := range codecs {
+		if batch, err := b.Compressed(record.Options{}, id, codec.Compress); err == nil && len(batch) <= l.BatchBytes {
+			return batch
+		}
+	}
+	return nil
 }
 
 func maxRecordSize(r record.Record, headers []record.Header) int {

@@ -116,6 +116,10 @@ func TestCopyRecords(t *testing.T) {
 		if res.Batch == nil {
 			return nil, *res.Copied
 		}
+		if want := len(res.Batch) - record.HeaderSize; res.Copied.PayloadBytes != want {
+			t.Errorf("a payload of %d bytes, want %d", res.Copied.PayloadBytes, want)
+		}
+		res.Copied.PayloadBytes = 0
 		for e := range codec.Records(res.Batch, 1<<20) {
 			text := fmt.Sprintf("%s=%s", e.Key, e.Value)
 			for key := range e.Headers() {

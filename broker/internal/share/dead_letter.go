@@ -12,6 +12,7 @@ package share
 // sends the job's batch to the queue's leader, and finish archives the records or schedules a retry.
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -37,6 +38,7 @@ const (
 	maxDeadLetterAttempts   = 8   // in flight on a broker; each holds one batch
 	maxDeadLettersPerBatch  = 500 // records
 	maxDeadLetterBatchBytes = 1 << 20
+	maxDeadLetterBytes      = 64 << 20 // of one copy without compression; every node accepts that much
 	maxDeadLetterRetryDelay = 5 * time.Second
 	deadLetterTimeoutMillis = 5000 // of the Produce and CreateTopics requests
 
@@ -182,11 +184,26 @@ func (d *deadLetterWriter) start(a *deadLetterAttempt) {
 		d.finish(a, fmt.Errorf("cannot read the records: %w", err))
 		return
 	}
+	limit := copyLimit(a.queue.Config(m.broker))
 	m.out.Jobs = append(m.out.Jobs, job.CopyRecords{
 		Ticket: m.newTicket(p, func(res job.Result) { d.produce(a, res) }),
 		View:   log.View, Records: a.records, KeyAndValue: cfg.copyRecord, Timestamp: m.at.Time(),
-		MaxBytes: min(int(a.queue.Config(m.broker).MaxMessageBytes), maxDeadLetterBatchBytes),
+		MaxBytes: min(limit.BatchBytes, maxDeadLetterBatchBytes), Limit: limit,
 	})
+}
+
+// copyLimit returns the limits within which the leader of a dead-letter queue accepts a batch.
+func copyLimit(cfg metadata.TopicConfig) job.CopyLimit {
+	limit := job.CopyLimit{
+		BatchBytes:   min(int(cfg.MaxMessageBytes), maxDeadLetterBytes),
+		PayloadBytes: int(min(cmp.Or(cfg.MaxDecompressedMessageBytes, maxDeadLetterBytes), maxDeadLetterBytes)),
+		Compression:  cfg.CompressionType,
+	}
+	if limit.Compression != "producer" && limit.Compression != "uncompressed" {
+		limit.BatchBytes -= limit.BatchBytes/256 + 32 // the leader compresses the batch, which may enlarge it
+	}
+	limit.BatchBytes = max(limit.BatchBytes, 1)
+	return limit
 }
 
 // useRemoteChunk handles an attempt whose first retained record is only in the object store. It points log.View at the
@@ -290,6 +307,11 @@ func (d *deadLetterWriter) produce(a *deadLetterAttempt, res job.Result) {
 		assert.Reached("share: dead letters committed")
 		m.stats.DeadLetters += letters
 		m.stats.DeadLettersWithoutRecord += missing
+		if res.Copied.Oversized > 0 {
+			m.stats.DeadLettersOversized += int64(res.Copied.Oversized)
+			m.log(slog.LevelWarn, "wrote a dead letter without its record, which is too large for the dead-letter topic", a.partition,
+				slog.Int64("offset", int64(a.records[len(a.records)-1].Offset)))
+		}
 		if missing > 0 {
 			m.log(slog.LevelWarn, "wrote dead letters without their records, which retention or compaction had removed", a.partition,
 				slog.Int64("records", missing))
@@ -308,10 +330,10 @@ func (d *deadLetterWriter) checkBatch(queue *metadata.Topic, res job.Result) err
 			fmt.Sprintf("topic %s is compacted, but a dead letter has no key", queue.Name),
 			fmt.Sprintf("run pawl topic config %s --set cleanup.policy=delete", queue.Name),
 		}
-	case size > maxBytes:
+	case size > maxBytes: // even the broker's headers do not fit
 		return configError{
 			fmt.Sprintf("a dead letter has %d bytes, but max.message.bytes of topic %s is %d", size, queue.Name, maxBytes),
-			fmt.Sprintf("run pawl topic config %s --set max.message.bytes=%d", queue.Name, size),
+			fmt.Sprintf("run pawl topic config %s --set max.message.bytes=%d", queue.Name, max(size, maxDeadLetterBatchBytes)),
 		}
 	}
 	return nil
@@ -331,7 +353,7 @@ func (a *deadLetterAttempt) produceRequest(res job.Result) wire.Request {
 	// A request to this node is not decoded, so it needs what decoding would have found out about the batch.
 	decoded := wire.ProduceEntry{
 		Batch: batch,
-		Sizes: record.Sizes{PayloadBytes: len(batch) - record.HeaderSize},
+		Sizes: record.Sizes{PayloadBytes: res.Copied.PayloadBytes},
 		Facts: record.Facts{MinTimestamp: batch.MaxTimestamp(), MaxTimestamp: batch.MaxTimestamp(), NullKey: res.Copied.NullKey},
 	}
 	return wire.Request{Body: req, Produce: []wire.ProduceEntry{decoded}}

@@ -103,7 +103,7 @@ func New(cfg Config) *Manager {
 		jobs:    map[job.Ticket]func(job.Result){},
 	}
 	m.partitions = partitionSet{m: m, byLog: map[storage.LogID][]*sharePartition{}}
-	m.sessions = sessionCache{m: m, byMember: map[memberKey]*session{}}
+	m.sessions = sessionCache{m: m, byMember: map[memberKey]*session{}, usage: map[scope]usage{}}
 	m.requests = requestHandler{m: m}
 	m.fetcher = fetcher{m: m}
 	m.persister = persister{m: m}

@@ -354,7 +354,7 @@ func TestSessionsHaveBoundedPartitions(t *testing.T) {
 	h := newTestHost(t, 1, 1)
 	h.fetch("a", 10)
 	req := h.fetchRequest("a", 10)
-	req.Topics = []kmsg.ShareFetchRequestTopic{{Partitions: make([]kmsg.ShareFetchRequestTopicPartition, maxSessionEntries)}}
+	req.Topics = []kmsg.ShareFetchRequestTopic{{Partitions: make([]kmsg.ShareFetchRequestTopicPartition, maxConnectionEntries)}}
 	seq := h.submit(req)
 	h.flush()
 	if code := h.replies[seq].(*kmsg.ShareFetchResponse).ErrorCode; code != kerr.ShareSessionLimitReached.Code {

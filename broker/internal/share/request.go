@@ -145,7 +145,7 @@ func (h *requestHandler) handleAcknowledge(r *request, req *kmsg.ShareAcknowledg
 	if req.ShareSessionEpoch == openEpoch {
 		return fmt.Errorf("%w: only ShareFetch opens a session", wire.ErrShareSessionEpoch)
 	}
-	s, err := h.m.sessions.begin(r.memberKey, req.ShareSessionEpoch, r.caller.Conn, nil)
+	s, err := h.m.sessions.begin(r, req.ShareSessionEpoch, nil)
 	if err != nil {
 		return err
 	}
@@ -187,7 +187,7 @@ func (h *requestHandler) handleFetch(r *request, req *kmsg.ShareFetchRequest, th
 	if closing {
 		named = nil
 	}
-	s, err := m.sessions.begin(r.memberKey, req.ShareSessionEpoch, r.caller.Conn, named)
+	s, err := m.sessions.begin(r, req.ShareSessionEpoch, named)
 	if err != nil {
 		return err
 	}

@@ -68,6 +68,8 @@ type Stats struct {
 	// DeadLettersWithoutRecord is the part of DeadLetters whose record retention or compaction had removed. Those
 	// have only the __dlq.errors.* headers.
 	DeadLettersWithoutRecord int64
+	// DeadLettersOversized is the part that has only those headers because the record was too large.
+	DeadLettersOversized int64
 }
 
 // Sample summarizes the share partitions whose start offsets are known. It changes nothing.

@@ -17,12 +17,6 @@ const (
 	closeEpoch = -1
 )
 
-// A session may name partitions that do not exist, so their number needs limits of its own.
-const (
-	maxSessionEntries = 100_000
-	maxBrokerEntries  = 1_000_000
-)
-
 type memberKey struct{ group, member string }
 
 // A session is the set of partitions that one member of a share group fetches from this broker (KIP-932). A fetch
@@ -31,7 +25,8 @@ type memberKey struct{ group, member string }
 type session struct {
 	memberKey
 	conn    uint64 // the connection that opened it
-	epoch   int32  // of the next request
+	scopes  [scopeKinds]scope
+	epoch   int32 // of the next request
 	entries []*entry
 	byLog   map[storage.LogID]*entry
 	next    int      // the position in entries at which the next fetch begins, so that partitions take turns
@@ -67,26 +62,22 @@ type sessionCache struct {
 	m        *Manager
 	byMember map[memberKey]*session
 	all      list.List[session] // oldest first
-	entries  int                // of all sessions
+	usage    map[scope]usage    // of the scopes that have sessions
 }
 
 // begin returns the session of a request and advances its epoch. named has the partitions that the request
 // is about to add to it.
-func (c *sessionCache) begin(key memberKey, epoch int32, conn uint64, named []storage.LogID) (*session, error) {
-	s := c.byMember[key]
-	maxSessions := c.m.broker.Int("group.share.max.share.sessions")
+func (c *sessionCache) begin(r *request, epoch int32, named []storage.LogID) (*session, error) {
+	s := c.byMember[r.memberKey]
 	switch {
 	case epoch != openEpoch && s == nil:
 		return nil, wire.ErrShareSessionNotFound
 	case epoch != openEpoch && epoch != closeEpoch && epoch != s.epoch:
 		return nil, fmt.Errorf("%w: %d, want %d", wire.ErrShareSessionEpoch, epoch, s.epoch)
-	case s == nil && int64(len(c.byMember)) >= maxSessions:
+	}
+	if err := c.checkLimits(r, s, epoch, named); err != nil {
 		c.m.stats.SessionsRejected++
-		return nil, fmt.Errorf("%w: the broker's group.share.max.share.sessions is %d", wire.ErrShareSessionLimit, maxSessions)
-	case !c.hasRoom(s, epoch, named):
-		c.m.stats.SessionsRejected++
-		return nil, fmt.Errorf("%w: a share session may have %d partitions, and those of a broker %d in all",
-			wire.ErrShareSessionLimit, maxSessionEntries, maxBrokerEntries)
+		return nil, err
 	}
 	if epoch == openEpoch {
 		if s != nil {
@@ -94,26 +85,13 @@ func (c *sessionCache) begin(key memberKey, epoch int32, conn uint64, named []st
 			assert.Reached("share: session replaced")
 			c.remove(s)
 		}
-		s = &session{memberKey: key, conn: conn, byLog: map[storage.LogID]*entry{}}
-		c.byMember[key] = s
+		s = &session{memberKey: r.memberKey, conn: r.caller.Conn, scopes: scopesOf(r), byLog: map[storage.LogID]*entry{}}
+		c.byMember[s.memberKey] = s
+		c.charge(s, usage{sessions: 1})
 		c.all.PushBack(s, &s.link)
 	}
 	s.epoch = s.epoch%math.MaxInt32 + 1 // wraps around to 1
 	return s, nil
-}
-
-// hasRoom reports whether a request may add partitions to s, which is nil or is replaced if epoch is openEpoch.
-func (c *sessionCache) hasRoom(s *session, epoch int32, named []storage.LogID) bool {
-	kept, added := 0, len(named)
-	if epoch != openEpoch {
-		kept = len(s.entries)
-		for _, id := range named {
-			if s.byLog[id] != nil {
-				added--
-			}
-		}
-	}
-	return kept+added <= maxSessionEntries && c.entries+added <= maxBrokerEntries
 }
 
 // add adds a partition to a session, and reports whether it is new.
@@ -124,7 +102,7 @@ func (c *sessionCache) add(s *session, id storage.LogID) bool {
 	e := &entry{session: s, log: id}
 	s.byLog[id] = e
 	s.entries = append(s.entries, e)
-	c.entries++
+	c.charge(s, usage{entries: 1})
 	return true
 }
 
@@ -143,7 +121,7 @@ func (c *sessionCache) forget(s *session, ids []storage.LogID) {
 }
 
 func (c *sessionCache) drop(e *entry) {
-	c.entries--
+	c.charge(e.session, usage{entries: -1})
 	if p := e.partition; p != nil {
 		e.detach()
 		c.m.partitions.touch(p) // the next Flush unloads p if it is unused now
@@ -156,6 +134,7 @@ func (c *sessionCache) remove(s *session) {
 	for _, e := range s.entries {
 		c.drop(e)
 	}
+	c.charge(s, usage{sessions: -1})
 	delete(c.byMember, s.memberKey)
 	c.all.Remove(&s.link)
 }

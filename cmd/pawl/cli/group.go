@@ -224,6 +224,9 @@ func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group string,
 	if dryRun {
 		outcome = "would delete"
 	} else if _, err := admin.DeleteGroup(ctx, group); err != nil {
+		if description.Type == shareGroupType {
+			err = explainBusyShareGroup(err, group)
+		}
 		return fmt.Errorf("group %s: %w", group, err)
 	}
 	result := struct {

@@ -381,7 +381,9 @@ func (r *redriver) topicOf(ctx context.Context, a recordAddress) (kadm.TopicDeta
 
 func (r *redriver) send(ctx context.Context, record *kgo.Record) error {
 	if r.producers[record.Topic] == nil {
-		p, err := r.app.newProducer(ctx, record.Topic, []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner())})
+		// A large record may have fit its topic only with a stronger codec than the client's default.
+		opts := []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.GzipCompression())}
+		p, err := r.app.newProducer(ctx, record.Topic, opts)
 		if err != nil {
 			return err
 		}

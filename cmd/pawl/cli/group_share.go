@@ -78,7 +78,16 @@ func fetchShareOffsets(ctx context.Context, admin *kadm.Client, group string) (k
 // alterShareOffsets sets the start offsets of a share group without members. It creates the group if necessary.
 func alterShareOffsets(ctx context.Context, admin *kadm.Client, group string, offsets kadm.Offsets) error {
 	results, err := admin.AlterShareGroupOffsets(ctx, group, offsets)
-	return cmp.Or(err, results.Error())
+	return explainBusyShareGroup(cmp.Or(err, results.Error()), group)
+}
+
+// explainBusyShareGroup explains NON_EMPTY_GROUP for a share group that has just been seen without members.
+func explainBusyShareGroup(err error, group string) error {
+	if !errors.Is(err, kerr.NonEmptyGroup) {
+		return err
+	}
+	return fmt.Errorf("it has dead letters that are not written yet, or a new member: see pawl cluster health, and try again; "+
+		"to discard the dead letters, run: pawl group config %s --unset %s", group, deadLetterTopicSetting)
 }
 
 // addShareOffsets adds the start offsets and the lag, which the broker computes.

@@ -103,6 +103,43 @@ func TestShareGroupCommands(t *testing.T) {
 	p.refused(ExitFailure, "group workers: unknown", "group", "describe", "workers")
 }
 
+func TestQueueGainsAPartition(t *testing.T) {
+	p, _ := queue(t, false)
+	p.line("topic add-partitions jobs 1")
+	p.ok("a\nb\n", "produce", "jobs", "--partition", "2")
+	p.await("group describe workers", "lag 2 ")
+	p.expect("consume jobs --group workers --share --count 2", "^a b$")
+}
+
+func TestResetKeepsPendingDeadLetters(t *testing.T) {
+	p, _ := queue(t, false)
+	p.line("topic config dlq.jobs --set " + deadLetterEnableSetting + "=false")
+	p.ok("a", "produce", "jobs")
+	p.line("consume jobs --group workers --share --ack reject --count 1")
+	const seek, advice = "group seek workers --topic jobs --to end", "group config workers --unset " + deadLetterTopicSetting
+	p.refused(ExitFailure, advice, strings.Fields(seek)...)
+	p.refused(ExitFailure, advice, "group", "delete", "workers")
+	p.expect("group describe workers", "lag 1 ")
+	p.line(advice)
+	p.line(seek)
+}
+
+func TestRedriveOfAnOversizedRecord(t *testing.T) {
+	p, _ := queue(t, true)
+	p.line("topic config jobs --set max.message.bytes=14000")
+	p.line("topic config dlq.jobs --set max.message.bytes=5000")
+	var job string // fits jobs with gzip, but not with snappy
+	for len(job) < 25000 {
+		job += fmt.Sprintf("%x", rand.Text())
+	}
+	p.ok(job, "produce", "jobs", "--compression", "gzip")
+	p.reject("workers", 1)
+	p.redrive(ExitOK)
+	if got := p.line("consume jobs --group workers --share --count 1"); got != job {
+		t.Errorf("got %d bytes that are not the job", len(got))
+	}
+}
+
 // The manual's commands also work before any worker has created the group.
 func TestDocumentedResetOfAQueue(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/queues.md")

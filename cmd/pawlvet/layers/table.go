@@ -103,7 +103,7 @@ var importTable = map[string]string{
 	"broker/internal/protocol/listeners":            "broker/metadata broker/wire",
 	"broker/internal/schemacheck":                   "broker/clock internal/registry/registrywire internal/schema internal/schema/formats internal/schema/serde storage/job storage/record",
 	"broker/internal/scripttest":                    "",
-	"broker/internal/share":                         "broker/clock broker/internal/component broker/internal/coordinators/sharestate broker/internal/isoduration broker/internal/list broker/internal/protocol/listeners broker/metadata broker/partition broker/replica broker/wire storage storage/assert storage/job storage/record broker/internal/tier",
+	"broker/internal/share":                         "broker/clock broker/internal/component broker/internal/coordinators/sharestate broker/internal/isoduration broker/internal/list broker/internal/protocol/listeners broker/metadata broker/partition broker/replica broker/wire storage storage/assert storage/job storage/record broker/internal/tier broker/health",
 	"broker/internal/tier":                          "broker/clock broker/internal/component broker/internal/disk/cleanup broker/internal/list broker/metadata broker/producer broker/wire internal/objstore internal/remotelog storage storage/assert storage/record",
 
 	// Checkers and workloads, which do not import the broker.

@@ -32,7 +32,7 @@ func testBlockedDeadLetters(t *testing.T, binary string) {
 	c.AwaitOutput("lag 1\n", "group", "describe", "workers")
 	c.awaitSent("dead-letters-blocked", 0, "resolved")
 
-	run("topic config dlq.jobs --set errors.deadletterqueue.group.enable=false --set max.message.bytes=1000")
+	run("topic config dlq.jobs --set errors.deadletterqueue.group.enable=false --set max.message.bytes=100")
 	c.CreateTopic("barrier", 1) // every node that knows this topic has applied the change
 	run("consume jobs --group workers --share --ack reject --count 1")
 	followAdvice("is not a dead-letter")

@@ -5,7 +5,7 @@ import "github.com/pawlbroker/pawl/broker/telemetry"
 // writeShares writes the metrics of the share partitions that this node leads.
 func writeShares(w *writer, s *telemetry.Shares) {
 	w.gauge("pawl_share_sessions", "Open share sessions.").writeInt("", int64(s.Sessions))
-	w.counter("pawl_share_sessions_rejected_total", "Share sessions that were rejected because of group.share.max.share.sessions.").
+	w.counter("pawl_share_sessions_rejected_total", "Share sessions that were rejected by a limit of the broker, a principal or a connection.").
 		writeInt("", s.SessionsRejected)
 	w.gauge("pawl_share_locked_records", "Records that share consumers hold.").writeInt("", s.Locked)
 	w.counter("pawl_share_deliveries_total", "Records that share consumers acquired.").writeInt("", s.Acquired)
@@ -18,6 +18,7 @@ func writeShares(w *writer, s *telemetry.Shares) {
 	w.counter("pawl_share_exhausted_records_total", "Records that reached the delivery count limit.").writeInt("", s.Exhausted)
 	w.counter("pawl_share_state_write_failures_total", "Failed writes to a share coordinator.").writeInt("", s.StateWriteFailures)
 	w.counter("pawl_dead_letters_total", "Records that were committed to a dead-letter topic.").writeInt("", s.DeadLetters)
+	w.counter("pawl_dead_letters_oversized_total", "Dead letters without their records, which were too large.").writeInt("", s.OversizedDeadLetters)
 	w.counter("pawl_dead_letters_failures_total", "Failed attempts to write dead letters.").writeInt("", s.DeadLetterFailures)
 	w.gauge("pawl_dead_letters_pending", "Records that wait for their dead letters to be committed.").writeInt("", s.PendingDeadLetters)
 }
