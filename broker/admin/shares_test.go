@@ -2,6 +2,7 @@ package admin
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -10,7 +11,7 @@ import (
 )
 
 func TestShareGroupInConsoleAndMetrics(t *testing.T) {
-	f := newFixture(t, "PLAINTEXT", nil)
+	f := newFixture(t, "PLAINTEXT", nil, "group.share.max.share.sessions=2")
 	f.createTopics(1, "jobs")
 	for range 10 {
 		f.check(f.client.ProduceSync(t.Context(), &kgo.Record{Topic: "jobs", Value: []byte("x")}).FirstErr())
@@ -41,6 +42,8 @@ func TestShareGroupInConsoleAndMetrics(t *testing.T) {
 		f.expect("/metrics", http.StatusOK, "\n"+series+"\n")
 	}
 
+	f.await("health", "raise group.share.max.share.sessions") // the worker has its principal's only session
+
 	// The lag does not depend on a running consumer.
 	worker.Close()
 	f.await("/metrics", "\npawl_share_sessions 0\n")
@@ -49,6 +52,44 @@ func TestShareGroupInConsoleAndMetrics(t *testing.T) {
 	_, err = f.admin.DeleteRecords(t.Context(), offsets)
 	f.check(err)
 	f.expect("group?id=workers", http.StatusOK, `"lag":2,"member":"","lost":4`)
+}
+
+func TestDeadLettersInConsoleFollowACLs(t *testing.T) {
+	f, _ := newSecureFixture(t)
+	f.createTopics(1, "jobs", "dlq.jobs")
+	f.check(f.client.ProduceSync(t.Context(), &kgo.Record{Topic: "jobs"}).FirstErr())
+	configure := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "workers",
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "errors.deadletterqueue.topic.name", Value: new("dlq.jobs")}},
+	}}}
+	_, err := configure.RequestWith(t.Context(), f.client)
+	f.check(err)
+	var offsets kadm.Offsets
+	offsets.AddOffset("jobs", 0, 0, -1)
+	_, err = f.admin.AlterShareGroupOffsets(t.Context(), "workers", offsets)
+	f.check(err)
+	worker := f.newClient(kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs"))
+	worker.MarkAcks(kgo.AckReject, worker.PollFetches(t.Context()).Records()...)
+	f.check(worker.FlushAcks(t.Context()))
+
+	const page, cause = "group?id=workers", "is not a dead-letter queue"
+	f.await(page, cause, as("admin"))
+	for _, step := range []struct {
+		acls          *kadm.ACLBuilder
+		op            kadm.ACLOperation
+		shown, hidden string
+	}{
+		{kadm.NewACLs().Groups("workers"), kadm.OpDescribe, `"type":"share"`, "dlq.jobs"},
+		{kadm.NewACLs().Groups("workers"), kadm.OpDescribeConfigs, `"deadLetterTopic":"dlq.jobs","deadLetters":null`, `"jobs"`},
+		{kadm.NewACLs().Topics("jobs"), kadm.OpDescribe, "records waiting: 1", cause},
+		{kadm.NewACLs().Topics("dlq.jobs"), kadm.OpDescribe, cause, `"deadLetters":null`},
+	} {
+		f.grantAlice(step.acls, step.op)
+		f.await(page, step.shown, as("alice"))
+		if body := f.expect(page, http.StatusOK, step.shown, as("alice")); strings.Contains(body, step.hidden) {
+			t.Errorf("%s is shown along with %s", step.hidden, step.shown)
+		}
+	}
 }
 
 func TestStreamsGroupInConsole(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 	"time"
 
@@ -71,6 +72,27 @@ func TestConsole(t *testing.T) {
 
 	c.Nodes[1].Kill()
 	runScript(t, "no_quorum", node)
+}
+
+func TestConsoleQueue(t *testing.T) {
+	c := testcluster.New(t, testcluster.Build(t, "."), 1, "pawl.monitor.interval.ms=500", "share.coordinator.state.topic.num.partitions=1")
+	c.Nodes[0].HTTP = testcluster.FreeAddress(t)
+	c.Start()
+	run := func(line string) { c.MustRun(strings.Fields(line)...) }
+	run("topic create mail --partitions 1")
+	run("topic create dlq.mail --config errors.deadletterqueue.group.enable=true")
+	run("group config mail's --set errors.deadletterqueue.topic.name=dlq.mail")
+	run("group seek mail's --share --topic mail --to start")
+	check(t, c.Client(kgo.DefaultProduceTopic("mail")).ProduceSync(t.Context(), kgo.StringRecord("a"), kgo.StringRecord("b"), kgo.StringRecord("c")).FirstErr())
+	run("consume mail --group mail's --share --ack reject --count 1")
+	c.AwaitOutput("lag 2\n", "group", "describe", "mail's")
+	run("topic config dlq.mail --set errors.deadletterqueue.group.enable=false")
+	run("consume mail --group mail's --share --ack reject --count 2")
+	runScript(t, "queue", c.Nodes[0])
+	run("topic config dlq.mail --set errors.deadletterqueue.group.enable=true")
+	c.AwaitOutput("lag 0\n", "group", "describe", "mail's")
+	run("group redrive mail's")
+	c.AwaitOutput("lag 3\n", "group", "describe", "mail's")
 }
 
 func TestConsoleLogin(t *testing.T) {

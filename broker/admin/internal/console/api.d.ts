@@ -190,6 +190,18 @@ declare namespace API {
     offsets: Page<{ topic: string; partition: number; committed: number | null; endOffset: number | null; lag: number | null; member: string; lost?: number }>;
     /** Oldest first. `said` is the client's own reason. */
     rebalances: { at: number; generation: number; reason: string; said?: string; member?: string; client?: string; host?: string }[];
+    /** Only for a share group, with DESCRIBE_CONFIGS on it. */
+    queue?: Queue;
+  }
+
+  interface Queue {
+    settings: Config[];
+    /** The partitions whose dead letters cannot be written. */
+    blocked: Problem[];
+    /** Empty if the group has none. */
+    deadLetterTopic: string;
+    /** The records that this topic retains, of any group. */
+    deadLetters: number | null;
   }
 
   type SchemaFormat = "AVRO" | "PROTOBUF" | "JSON";

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -134,6 +135,9 @@ func resetOffsets(r *request, admin *kadm.Client, body offsetReset) (any, error)
 		err = admin.CommitAllOffsets(r.ctx, g.ID, offsets)
 	}
 	r.caller.AuditChange("GROUP", g.ID, describeReset(g, t, r.image, offsets), err)
+	if errors.Is(err, kerr.NonEmptyGroup) {
+		return nil, kafkaError(err, "the group has members, or dead letters that are not written yet")
+	}
 	return cursor(body.Offsets), kafkaError(err, "")
 }
 

@@ -64,6 +64,7 @@ type groupDetail struct {
 	Members    []member         `json:"members"`
 	Offsets    page[*position]  `json:"offsets"`
 	Rebalances []wire.Rebalance `json:"rebalances"`
+	Queue      *queueDetail     `json:"queue,omitempty"`
 }
 
 func listGroups(r *request) (any, error) {
@@ -93,6 +94,7 @@ func getGroup(r *request) (any, error) {
 		Members:    emptyIfNil(g.members),
 		Offsets:    paginate(&r.query, positions),
 		Rebalances: emptyIfNil(g.rebalances),
+		Queue:      describeQueue(r, g),
 	}, nil
 }
 

@@ -105,6 +105,15 @@ function align(series) {
   })];
 }
 
+/**
+ * Returns the indexes of a line's samples that have no neighbor, and so need a dot.
+ * @type {(plot: uPlot, line: number) => number[]}
+ */
+function isolatedSamples(plot, line) {
+  const present = Array.from(plot.data[line], (value) => typeof value === "number");
+  return present.flatMap((has, i) => (has && !present[i - 1] && !present[i + 1] ? [i] : []));
+}
+
 /** @param {number} index */
 const colorOf = (index) => palette[index % palette.length];
 
@@ -163,8 +172,10 @@ class Chart {
         { ...axis, size: 68, space: 24, grid: { stroke: "#80889926", width: 1 }, incrs: this.metric.steps ?? decimalSteps,
           values: (_plot, ticks) => ticks.map(this.metric.format) },
       ],
-      series: [{}, ...this.#lines.map(({ color: stroke }) => (
-        { stroke, fill: this.#lines.length === 1 ? `${stroke}18` : undefined, width: 2, points: { show: false } }))],
+      series: [{}, ...this.#lines.map(({ color: stroke }) => ({
+        stroke, fill: this.#lines.length === 1 ? `${stroke}18` : undefined, width: 2,
+        points: { show: false, size: 6, fill: stroke, filter: isolatedSamples },
+      }))],
       hooks: { setCursor: [(plot) => this.#showValues(plot)], draw: [(plot) => this.#showValues(plot)] },
     };
   }

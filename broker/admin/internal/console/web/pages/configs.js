@@ -27,14 +27,17 @@ export function configPanel(view, path, edit) {
     view.region(async (get) => {
       /** @type {API.Config[]} */
       const configs = await get(path);
-      const shown = configs
-        .filter((c) => c.name.includes(view.params.search?.toLowerCase() ?? "") && (isSet(c) || !view.params.set))
-        .sort((a, b) => Number(isSet(b)) - Number(isSet(a)));
-      return card("", table(shown, "No settings match.", [
-        ["Setting", (c) => [h("strong", {}, c.name), h("p", "muted", c.doc)], "wrap"],
-        ["Value", (c) => h("div", "editable", h("div", {}, valueCell(c)), edit && actionButton(view, "Edit", () => edit(c))), "wrap"],
-        ["Source", (c) => badge(c.source.replace("_CONFIG", "").replaceAll("_", " ").toLowerCase(), isSet(c) ? "info" : "")],
-      ]));
+      const shown = configs.filter((c) => c.name.includes(view.params.search?.toLowerCase() ?? "") && (isSet(c) || !view.params.set));
+      return card("", configTable(view, shown, edit));
     }, () => 0),
   ];
+}
+
+/** @type {(view: View, configs: API.Config[], edit?: (config: API.Config) => void) => HTMLElement} */
+export function configTable(view, configs, edit) {
+  return table(configs.toSorted((a, b) => Number(isSet(b)) - Number(isSet(a))), "No settings match.", [
+    ["Setting", (c) => [h("strong", {}, c.name), h("p", "muted", c.doc)], "wrap"],
+    ["Value", (c) => h("div", "editable", h("div", {}, valueCell(c)), edit && actionButton(view, "Edit", () => edit(c))), "wrap"],
+    ["Source", (c) => badge(c.source.replace("_CONFIG", "").replaceAll("_", " ").toLowerCase(), isSet(c) ? "info" : "")],
+  ]);
 }

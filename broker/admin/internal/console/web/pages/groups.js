@@ -2,8 +2,10 @@ import { groupMetrics, rangePicker, usageGrid, usageRanges } from "../lib/charts
 import { pager, search } from "../lib/controls.js";
 import { actionButton } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
-import { count, sentence, time, unknown } from "../lib/format.js";
-import { badge, card, clip, groupLink, heading, inline, link, meter, muted, nodeLink, partitionLinks, stats, table, topicLink } from "../lib/ui.js";
+import { count, plural, sentence, time, unknown } from "../lib/format.js";
+import { badge, card, clip, empty, groupLink, heading, inline, link, meter, muted, nodeLink, partitionLinks, stats, table, topicLink } from "../lib/ui.js";
+import { facts, problemItem } from "./alerts.js";
+import { configTable } from "./configs.js";
 import { resetOffsets } from "./group_reset.js";
 /** @import { View } from "../lib/view.js" */
 
@@ -54,6 +56,7 @@ export function groupPage(view) {
           ["Coordinator", nodeLink(group.coordinator)],
         ),
         group.offsets.items.some((p) => p.lost) && h("p", "notice warning", "Records were deleted before this group read them."),
+        group.queue && deadLetterCard(id, group.queue),
         chart,
         card("Offsets", offsetTable(group), pager(view, group.offsets)),
         card("Members", table(group.members, "The group has no members.", [
@@ -75,9 +78,29 @@ export function groupPage(view) {
           ["Reason", (r) => [sentence(r.reason), r.said && h("p", "muted", `Client: ${r.said}`)], "wrap"],
           ["Client id", (r) => clip(r.client ?? unknown)],
         ])),
+        group.queue && card("Settings", configTable(view, group.queue.settings)),
       ];
     }),
   ];
+}
+
+/**
+ * Quotes the last argument of a command. Clients choose group ids, and an operator may paste the result into a shell.
+ * @param {string} text
+ */
+const shellArgument = (text) => (/^\w[\w.:-]*$/.test(text) ? text : `-- '${text.replaceAll("'", "'\\''")}'`);
+
+/** @type {(id: string, queue: API.Queue) => HTMLElement} */
+function deadLetterCard(id, { blocked, deadLetterTopic, deadLetters }) {
+  if (!deadLetterTopic) return card("Dead letters", empty("The group has no dead-letter topic, so it discards the records that it gives up on."));
+  const distinct = blocked.filter((p, i) => blocked.findIndex((other) => other.cause === p.cause) === i);
+  return card("Dead letters",
+    distinct.map((p) => problemItem(p, `blocked in ${plural(blocked.filter((other) => other.cause === p.cause).length, "partition")}`)),
+    h("div", "problem", facts([
+      ["Topic", topicLink(deadLetterTopic)],
+      ["Records", deadLetters === null ? unknown : [count(deadLetters), muted(" in the topic, including any that were sent back")]],
+      ["Send back", h("code", {}, `pawl group redrive ${shellArgument(id)}`)],
+    ])));
 }
 
 /** @param {API.GroupDetail} group */
