@@ -20,7 +20,7 @@ func TestShareGroupWorkloadMakesProgress(t *testing.T) {
 	}
 	for _, event := range []string{
 		"accepted", "rejected", "renewed", "redelivered", "exhausted", "gap delivered", "dead letter", "offsets reset", "offsets described",
-		"invalid acknowledgement", "coordinator compared with its log", "accepted after faults",
+		"invalid acknowledgement", "coordinator compared with its log", "accepted after faults", "partition added",
 	} {
 		if r.Faults["share groups: "+event] == 0 {
 			t.Errorf("counter %q is zero", event)

@@ -94,6 +94,8 @@ func (w *shareWorkload) drawTopics() []kafka.NewTopic {
 
 	topics := []kafka.NewTopic{load.JobsTopic, cleanedTopic}
 	if s.Config.Share.DeadLetters != noDeadLetters {
+		load.DeadLetterTopic.Configs["max.message.bytes"] = fmt.Sprint(share.MaxLetterBytes)
+		load.DeadLetterTopic.Configs["compression.type"] = "producer"
 		// The base feature level lacks the setting. The operator or the final check then adds it.
 		if s.Config.Cleanup.Upgrade == noUpgrade {
 			load.DeadLetterTopic.Configs[sharegroup.DeadLetterEnable] = "true"

@@ -346,20 +346,36 @@ func extents(m *backup.Manifest) (list []string) {
 	return list
 }
 
-// offsets returns the groups' offsets. A share group's start offset counts as at least the log start offset, to which
-// a leader raises it whenever it loads the share partition.
+// offsets returns the groups' offsets.
 func offsets(m *backup.Manifest) (groups []backup.Group) {
 	for _, g := range m.Groups {
-		list := slices.Clone(g.Offsets)
-		for i, o := range list {
-			topic := slices.IndexFunc(m.Topics, func(t backup.Topic) bool { return t.Name == o.Topic })
-			if g.Share && topic >= 0 {
-				list[i].Offset = max(o.Offset, m.Topics[topic].Partitions[o.Partition].Start)
-			}
+		list := g.Offsets
+		if g.Share {
+			list = startOffsets(m, list)
 		}
 		if len(list) > 0 {
 			groups = append(groups, backup.Group{ID: g.ID, Share: g.Share, Offsets: list})
 		}
 	}
 	return groups
+}
+
+// startOffsets returns where a share group resumes in the topics in which it has offsets. The coordinator starts
+// their other partitions at 0, and a leader raises any start offset to that of its log.
+func startOffsets(m *backup.Manifest, stored []backup.Offset) (list []backup.Offset) {
+	for _, t := range m.Topics {
+		if !slices.ContainsFunc(stored, func(o backup.Offset) bool { return o.Topic == t.Name }) {
+			continue
+		}
+		for i, p := range t.Partitions {
+			start := backup.Offset{Topic: t.Name, Partition: int32(i), Offset: p.Start}
+			for _, o := range stored {
+				if o.Topic == t.Name && o.Partition == start.Partition {
+					start.Offset = max(start.Offset, o.Offset)
+				}
+			}
+			list = append(list, start)
+		}
+	}
+	return list
 }

@@ -31,6 +31,7 @@ const (
 	CheckDeliveryCount = "delivery counts rise"
 	CheckFencing       = "stale share state writes change nothing"
 	CheckDeadLetters   = "rejected and exhausted records reach the dead-letter topic"
+	CheckAdded         = "added partitions are consumed from their start"
 	CheckReplay        = "share state survives compaction"
 
 	CheckDelivered   = "share consumers get the committed records"
@@ -69,12 +70,16 @@ type Checker struct {
 	partitions map[Key]*partition
 	ordered    []*partition // in the order of their creation
 	sessions   map[sessionKey]*session
-	resets     []reset // the operator's requests to reset or delete offsets
+	added      map[Key]bool // created after the group had subscribed to the topic
+	resets     []reset      // the operator's requests to reset or delete offsets
 }
 
 // New returns a checker that has seen nothing.
 func New(host Host) *Checker {
-	return &Checker{host: host, groups: map[string]*groupSettings{}, partitions: map[Key]*partition{}, sessions: map[sessionKey]*session{}}
+	return &Checker{
+		host: host, groups: map[string]*groupSettings{}, partitions: map[Key]*partition{}, sessions: map[sessionKey]*session{},
+		added: map[Key]bool{},
+	}
 }
 
 func (c *Checker) tick() sequence {
@@ -92,6 +97,8 @@ type partition struct {
 	epochs []*stateEpoch
 	// deleted says that the last of them has ended without a successor.
 	deleted bool
+	// subscribed says that a subscription has stored it without a start offset.
+	subscribed bool
 	// snapshot is the last committed record of the share partition, unless it is deleted.
 	snapshot Snapshot
 	// letters has, for each offset, when its latest dead letter was committed.

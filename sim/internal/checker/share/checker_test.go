@@ -163,16 +163,34 @@ func (f *fixture) release() {
 	end(0)
 }
 
-// writeLetter commits a dead letter of offset 0.
+// writeLetter commits a dead letter of offset 0. Without a value it has no key either.
 func (f *fixture) writeLetter(value string, headers ...record.Header) {
 	for _, h := range [][2]string{{"topic", "jobs"}, {"partition", "0"}, {"offset", "0"}, {"group", testKey.Group}, {"delivery.count", "1"}, {"message", ""}, {"topic.id", metadata.TopicID(testKey.Log.Topic).String()}} {
 		headers = append(headers, record.Header{Key: letterHeaderPrefix + h[0], Value: []byte(h[1])})
 	}
 	letters := cleanup.New(func() (_, _ record.Timestamp) { return 0, 0 })
 	b := record.NewBuilder().Append(0, []byte("k"), []byte(value), headers...).Build(record.Options{})
+	if value == "" {
+		b = record.NewBuilder().Append(0, nil, nil, headers...).Build(record.Options{})
+	}
 	b.Assign(0, 0)
 	letters.Append(b)
 	f.DeadLetterCommitted(letters.Commit(0, 0).Records[0].Record)
+}
+
+// rejectWithoutCopy gives offset 0 a value, rejects it, and commits a dead letter with only the broker's headers.
+func (f *fixture) rejectWithoutCopy(value string) {
+	f.partition(testKey).committed(0).Value = []byte(value)
+	f.reject()
+	f.writeLetter("")
+}
+
+// grow adds a partition, and stores its first state.
+func (f *fixture) grow(start record.Offset) {
+	added := testKey
+	added.Log.Partition++
+	f.PartitionCreated(added.Log)
+	f.stateStored(f.partition(added), Snapshot{StateEpoch: 2, Start: start})
 }
 
 func (f *fixture) deliver(offset int64, batch record.Batch) {
@@ -250,6 +268,14 @@ func TestChecks(t *testing.T) {
 		{"dead letter of an accepted record", func(f *fixture) { f.accept(); f.writeLetter("v", jobHeader) }, CheckDeadLetters, "a dead letter's record"},
 		{"lost headers", func(f *fixture) { f.reject(); f.writeLetter("v") }, CheckLetterCopy, "a dead letter differs"},
 		{"wrong value", func(f *fixture) { f.reject(); f.writeLetter("w", jobHeader) }, CheckLetterCopy, "a dead letter differs"},
+		{"oversized record", func(f *fixture) { f.rejectWithoutCopy(strings.Repeat("ab", MaxLetterBytes)) }, "", ""},
+		{"large record not compressed", func(f *fixture) { f.rejectWithoutCopy(strings.Repeat("a", MaxLetterBytes)) }, CheckLetterCopy, "a dead letter differs"},
+		{"small record not copied", func(f *fixture) { f.rejectWithoutCopy("v") }, CheckLetterCopy, "a dead letter differs"},
+		{"reset after a dead letter", func(f *fixture) { f.reject(); f.writeLetter("v", jobHeader); f.reset(1) }, "", ""},
+		{"reset before a dead letter", func(f *fixture) { f.reject(); f.reset(1) }, CheckDeadLetters, "a reset or deletion"},
+
+		{"added partition", func(f *fixture) { f.grow(0) }, "", ""},
+		{"added partition without a start", func(f *fixture) { f.grow(noOffset) }, CheckAdded, ""},
 
 		{"loaded state", func(f *fixture) { f.release(); f.load(map[Key]Snapshot{testKey: f.stored}) }, "", ""},
 		{"old state loaded", func(f *fixture) { old := f.stored; f.release(); f.load(map[Key]Snapshot{testKey: old}) }, CheckReplay, "a coordinator's state differs"},

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -60,6 +61,31 @@ func (c *Checker) DeadLetterCommitted(letter record.Record) {
 	}
 }
 
+// checkNoLetterPending checks that a state epoch that ends has written the dead letters of its archiving records.
+func (c *Checker) checkNoLetterPending(p *partition, e *stateEpoch) {
+	for _, b := range p.snapshot.Batches {
+		for offset := b.Base; b.State == Archiving && offset < b.Next; offset++ {
+			if !p.group.everWithoutDeadLetters && p.letters[offset] < e.since && p.committed(offset).State != cleanup.Marker {
+				c.host.Violate(CheckDeadLetters, "a reset or deletion discards a pending dead letter: %v, offset %d", p, offset)
+			}
+		}
+	}
+}
+
+// MaxLetterBytes is the max.message.bytes of the dead-letter topic.
+const MaxLetterBytes = 2000
+
+// mayBeOversized reports whether a record's copy may exceed MaxLetterBytes even though compression removes the runs
+// of one byte from its value.
+func mayBeOversized(r record.Record) bool {
+	const overheadBytes = 500 // of the batch and the added headers
+	size := overheadBytes + len(r.Key) + len(slices.Compact(slices.Clone(r.Value)))
+	for key, value := range r.Headers() {
+		size += 2 + len(key) + len(value)
+	}
+	return size > MaxLetterBytes
+}
+
 // mayHaveLetter reports whether the record at offset was stored as archiving. The checker cannot see the last write of
 // a state epoch if the share coordinator stores it together with the reset that ends the epoch. So in an epoch that has
 // ended, it is enough that the record may have been discarded.
@@ -91,11 +117,11 @@ func splitHeaders(r record.Record) (described map[string]string, own []record.He
 
 // isCopiedBy reports whether a dead letter has the headers, key and value of the record at offset. headers are the
 // letter's, without those that describe it. The key and value may be missing if the group has ever had their copying
-// disabled. The letter may be entirely empty if the record may have been removed from the log.
+// disabled. The letter may be entirely empty if the record may have been removed from the log, or be too large.
 func (p *partition) isCopiedBy(offset record.Offset, letter record.Record, headers []record.Header) bool {
 	original := p.committed(offset)
 	isBare := letter.Key == nil && letter.Value == nil
-	if isBare && headers == nil && p.log.MayBeRemoved(original) {
+	if isBare && headers == nil && (p.log.MayBeRemoved(original) || mayBeOversized(original.Record)) {
 		return true
 	}
 	_, want := splitHeaders(original.Record)

@@ -75,9 +75,16 @@ func Attach(c *cluster.Cluster, groups []string, deadLetterTopic string, count f
 	})
 	c.Observers = append(c.Observers, o)
 	c.Taps = append(c.Taps, o)
+	created := map[storage.LogID]bool{}
 	c.OnApplied = append(c.OnApplied, func(_ *cluster.Machine, delta metadata.Delta) {
 		for _, t := range delta.Created {
 			o.topicNames[t.ID] = t.Name
+		}
+		for _, p := range delta.Partitions {
+			if id := (storage.LogID{Topic: p.Topic, Partition: p.Index}); !created[id] {
+				created[id] = true
+				o.PartitionCreated(id)
+			}
 		}
 	})
 	others := c.Check.Host.Replicated

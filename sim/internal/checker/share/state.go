@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
+	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -115,8 +116,11 @@ func (c *Checker) stateDeleted(p *partition) {
 	if e == nil {
 		return
 	}
-	if _, exists := c.host.Topic(p.Log.Topic); exists && !c.mayReset(p, noOffset) {
-		c.host.Violate(CheckFencing, "state is deleted without a request: %v", p)
+	if _, exists := c.host.Topic(p.Log.Topic); exists {
+		if !c.mayReset(p, noOffset) {
+			c.host.Violate(CheckFencing, "state is deleted without a request: %v", p)
+		}
+		c.checkNoLetterPending(p, e)
 	}
 	e.endedAt = now
 	p.deleted = true
@@ -167,8 +171,16 @@ func (c *Checker) advanceEpoch(p *partition, s *Snapshot) *stateEpoch {
 		return old
 	}
 	if old != nil {
+		c.checkNoLetterPending(p, old)
 		old.endedAt = c.now
 		c.host.Count("state epoch reset")
+	}
+	p.subscribed = p.subscribed || s.Start == noOffset
+	if c.added[p.Key] && !isRequested && !c.mayReset(p, noOffset) {
+		c.host.Count("partition added")
+		if s.Start != 0 {
+			c.host.Violate(CheckAdded, "an added partition does not start at 0: %v starts at %d", p, s.Start)
+		}
 	}
 	e := &stateEpoch{numbers: []int32{s.StateEpoch}, since: c.now, initial: noOffset, start: noOffset, records: map[record.Offset]*recordState{}}
 	if isRequested {
@@ -178,6 +190,15 @@ func (c *Checker) advanceEpoch(p *partition, s *Snapshot) *stateEpoch {
 	p.deleted = false
 	p.snapshot = Snapshot{Start: noOffset}
 	return e
+}
+
+// PartitionCreated must be called once for each new partition, before it can have state.
+func (c *Checker) PartitionCreated(id storage.LogID) {
+	for _, p := range c.ordered {
+		if p.Log.Topic == id.Topic && p.subscribed {
+			c.added[Key{p.Group, id}] = true
+		}
+	}
 }
 
 // checkInitial checks the start offset that a leader has chosen by share.auto.offset.reset.

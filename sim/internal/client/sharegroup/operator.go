@@ -20,8 +20,8 @@ const DeadLetterEnable = "errors.deadletterqueue.group.enable"
 const maxResetAttempts = 3
 
 // operator is a simulated administrator, which sends at most one request each time it is scheduled (a turn). It
-// resets and describes offsets, changes group settings, reassigns partitions, and creates and deletes topics. Only an
-// empty group can be reset, so it first marks the group as vacated, which makes the consumers leave, and attempts the
+// resets and describes offsets, changes group settings, reassigns partitions, and creates, grows and deletes topics.
+// Only an empty group can be reset, so it first marks the group as vacated, which makes the consumers leave, and attempts the
 // reset in its next turns.
 type operator struct {
 	*Client
@@ -48,7 +48,8 @@ func (o *operator) takeTurn() {
 	g := pick(o.rng, o.Groups...)
 	// Consumers give a group its initial settings only while it has none, so the operator must not set one first.
 	isConfigured := len(o.Image().GroupConfigs(g.ID)) > 0
-	switch roll := o.rng.IntN(12); {
+	scratch, hasScratch := o.Image().Topic(o.ScratchTopic.Name)
+	switch roll := o.rng.IntN(14); {
 	case o.resetting != nil:
 		o.reset()
 	case roll < 2:
@@ -68,6 +69,12 @@ func (o *operator) takeTurn() {
 		o.send(o.DrawReassignment(history.Partition{Topic: topic, Index: o.rng.Int32N(TopicPartitions)}, o.conns.Nodes(), o.rng))
 	case roll == 9:
 		o.sendToCoordinator("describe a share group", g, &kmsg.ShareGroupDescribeRequest{GroupIDs: []string{g.ID}}, func(kmsg.Response) {})
+	case roll >= 12 && !hasScratch:
+		o.toggleTopic(o.ScratchTopic)
+	case roll >= 12 && scratch.Partitions < 2*TopicPartitions:
+		o.send("add a partition to "+scratch.Name, &kmsg.CreatePartitionsRequest{
+			Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: scratch.Name, Count: scratch.Partitions + 1}}, TimeoutMillis: 1000,
+		})
 	default:
 		o.describeOffsets(g)
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/share"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -20,14 +21,21 @@ func (w *Workload) StartJobProducer(maxPause time.Duration) *Client {
 
 func (c *Client) produce() {
 	topic := c.JobsTopic
-	if _, exists := c.Image().Topic(c.ScratchTopic.Name); exists && c.rng.IntN(3) == 0 {
-		topic = c.ScratchTopic
+	if scratch, exists := c.Image().Topic(c.ScratchTopic.Name); exists && c.rng.IntN(3) == 0 {
+		topic.Name, topic.Partitions = scratch.Name, scratch.Partitions
 	}
 	p := history.Partition{Topic: topic.Name, Index: c.rng.Int32N(topic.Partitions)}
 	b := record.NewBuilder()
 	for range pick(c.rng, 1, 1, 2, 3, 5, 8, 40) {
 		job := strconv.AppendUint(nil, c.rng.Uint64N(1<<20), 36)
 		c.Boundary.Append(b, c.rng, c.WallClock(), job[:1], c.Boundary.Value(b, c.rng, job), record.Header{Key: "job", Value: job})
+	}
+	if c.rng.IntN(8) == 0 { // a record whose dead letter fits only if it is compressed, or not at all
+		value := make([]byte, share.MaxLetterBytes)
+		for i := range pick(c.rng, 0, len(value)) {
+			value[i] = byte(c.rng.Uint32())
+		}
+		b.Append(c.WallClock(), []byte("large"), value)
 	}
 	req := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: int32(c.Timeout.Milliseconds()), Topics: []kmsg.ProduceRequestTopic{{
 		Topic: p.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: p.Index, Records: b.Build(record.Options{})}},

@@ -38,7 +38,7 @@ type Workload struct {
 	Groups  []*Group
 	// Subscription lists the topics that every consumer subscribes to.
 	Subscription []string
-	// JobsTopic keeps all its records. The operator creates and deletes ScratchTopic.
+	// JobsTopic keeps all its records. The operator creates, grows and deletes ScratchTopic.
 	JobsTopic, ScratchTopic kafka.NewTopic
 	DeadLetterTopic         kafka.NewTopic
 	// BreakDeadLetters lets the operator delete and disable DeadLetterTopic.
