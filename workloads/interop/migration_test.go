@@ -29,6 +29,8 @@ func TestMigration(t *testing.T) {
 	source.commitEnd("lagging")
 	readByLagging := len(source.records[0])
 
+	source.createQueue()
+
 	target := testcluster.New(t, binary, 3)
 	target.Start()
 	shipped, err := os.ReadFile("../../deploy/mirrormaker.properties")
@@ -38,7 +40,7 @@ func TestMigration(t *testing.T) {
 	mirror := startProcess(t, exec.Command(args[0], args[1:]...))
 	admin := kadm.NewClient(target.Client())
 	mirror.await(func() error {
-		return hasTopicConfigs(t.Context(), admin, "retention.ms=-1", "cleanup.policy=compact", "min.cleanable.dirty.ratio=1.0E-4")
+		return hasTopicConfigs(t.Context(), admin, "retention.ms=-1", "cleanup.policy=compact", "min.cleanable.dirty.ratio=1.0E-4", "remote.log.copy.disable=true")
 	})
 
 	// Kafka stays in use during the copy. Then its producers stop and a group catches up.
@@ -49,7 +51,9 @@ func TestMigration(t *testing.T) {
 	mirror.await(func() error { return hasTopicConfigs(t.Context(), admin, "max.message.bytes=2000000") })
 	mirror.await(func() error { return hasOffsetsWithin(t.Context(), admin, "current", end, end) })
 	mirror.await(func() error { return hasOffsetsWithin(t.Context(), admin, "lagging", 1, readByLagging) })
+	mirror.await(func() error { return hasQueueRecords(t.Context(), admin) })
 	mirror.Kill()
+	migrateQueue(t, source, target)
 
 	for partition, log := range target.Read(migratedTopic) {
 		if got, want := describeRecords(log.Records), describeRecords(source.records[partition]); !slices.Equal(got, want) {
@@ -74,7 +78,8 @@ type migrationSource struct {
 
 func startMigrationSource(t *testing.T) *migrationSource {
 	s := &migrationSource{t: t, addr: testcluster.FreeAddress(t)}
-	startKafka(t, quickJVM, []string{"PLAINTEXT://" + s.addr}, "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1")
+	startKafka(t, quickJVM, []string{"PLAINTEXT://" + s.addr}, "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1",
+		"share.coordinator.state.topic.num.partitions=1", "share.coordinator.state.topic.replication.factor=1", "share.coordinator.state.topic.min.isr=1")
 	s.producer = franz(t, s.addr, kgo.TransactionalID("shop"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	s.admin = kadm.NewClient(s.producer)
 	s.must(s.admin.CreateTopic(t.Context(), int32(len(s.records)), 1, map[string]*string{
