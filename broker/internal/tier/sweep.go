@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/component"
@@ -39,8 +40,9 @@ type sweeper struct {
 	unjudged      []string // the rest of the last page
 	lastPage      bool
 
-	garbage  []string // keys that wait for a deleteTask
-	deleting int      // running deleteTasks
+	garbage  []string      // keys that wait for a deleteTask
+	deleting int           // running deleteTasks
+	warnAt   clock.Instant // when a failure may next be logged
 
 	// withheld says that garbage was dropped because the store was shared.
 	withheld bool
@@ -194,6 +196,10 @@ func isExpired(log *metadata.RemoteLog, id remotelog.ID) bool {
 
 // failed reports an error that is not a failure of the whole store. The next sweep repeats the work.
 func (s *sweeper) failed(err error) {
+	if s.m.at.Now < s.warnAt {
+		return
+	}
+	s.warnAt = s.m.at.Now.Add(time.Minute) // a hold may cover thousands of objects
 	s.m.out.Lines = append(s.m.out.Lines, component.Line{
 		Level: slog.LevelWarn, Text: "cannot remove unused objects", Attrs: []slog.Attr{slog.String("err", err.Error())},
 	})
