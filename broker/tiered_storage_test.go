@@ -15,6 +15,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 	"github.com/pawlbroker/pawl/internal/remotelog"
 	"github.com/pawlbroker/pawl/sim/simdisk"
@@ -533,6 +534,9 @@ func TestDeniedObjectFailsAlone(t *testing.T) {
 		return key == held
 	}
 	h.wantCode(h.fetch("t", 0, 0).ErrorCode, kerr.KafkaStorageError)
+	h.want(h.call(wire.SkipLostRequest("t", 0, 0, 4)), kerr.OffsetNotAvailable)
+	h.advance(time.Second)
+	h.want(h.call(wire.SkipLostRequest("t", 0, 0, 4)), kerr.OffsetOutOfRange) // the object is not lost
 	h.wantRecords(4, 3)
 	attempts = 0
 	h.deleteRecords(7)

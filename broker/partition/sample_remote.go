@@ -34,7 +34,7 @@ func (t *Table) sampleRemote(p *Partition) *telemetry.RemoteLog {
 		s.UploadLagBytes = lagBytes
 		if err := t.tier.Problem(p.logID()); err != nil {
 			s.Error = err.Error()
-			if lost, ok := errors.AsType[*tier.LostError](err); ok {
+			if lost, ok := errors.AsType[*tier.LostError](err); ok && !lost.Exists {
 				s.LostFrom, s.LostTo = int64(lost.From), int64(lost.To)
 			}
 		}

@@ -60,7 +60,7 @@ type RemoteLog struct {
 	UploadLagBytes int64
 	// Error is why an object cannot be written or read although the store works, or empty.
 	Error string
-	// LostFrom and LostTo are the first range of offsets that cannot be read, if that is the Error.
+	// LostFrom and LostTo are the first range of offsets whose objects are missing or corrupt, if that is the Error.
 	LostFrom, LostTo int64
 	// Kept has the objects whose records are not in the partition.
 	Kept KeptObjects

@@ -188,6 +188,14 @@ groups:
           summary: "The dead letters of a share group cannot be written."
           description: "pawl cluster alerts gives the cause."
 
+      - alert: PawlOtherHistoryInStore
+        expr: sum by (job) (pawl_health_problems{kind=~"store-shared|objects-kept"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Another copy of the cluster has used the object store, so objects are kept."
+          description: "pawl cluster health has the next step."
+
       - alert: PawlLimitNear
         expr: sum by (job) (pawl_health_problems{kind="limit-near"}) > 0
         for: 5m

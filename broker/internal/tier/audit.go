@@ -79,9 +79,14 @@ func (a *auditor) startQueued() {
 		if l.manifest != nil {
 			l.audit.spared = append(l.audit.spared, l.manifest.Nonce)
 		}
-		l.m.submit(&auditTask{
-			leader: l, log: l.remote, epoch: l.epoch, highWatermark: local.HighWatermark, different: l.audit.last.Different,
-		})
+		task := &auditTask{
+			leader: l, log: l.remote, epoch: l.epoch, view: local.View, highWatermark: local.HighWatermark,
+			pending: []uint64{l.uploading}, different: l.audit.last.Different,
+		}
+		for _, o := range l.uploaded {
+			task.pending = append(task.pending, o.Nonce)
+		}
+		l.m.submit(task)
 	}
 }
 
@@ -89,7 +94,9 @@ type auditTask struct {
 	leader        *leader // only for done
 	log           *metadata.RemoteLog
 	epoch         record.LeaderEpoch
+	view          storage.View
 	highWatermark record.Offset
+	pending       []uint64       // the nonces of the leader's uncommitted uploads
 	different     []remotelog.ID // from the last audit
 }
 
@@ -145,11 +152,10 @@ func (t *auditTask) judge(stored *remotelog.Listing, leaves []remotelog.Object, 
 		case isExpired(t.log, id):
 			res.Garbage = append(res.Garbage, id)
 			continue
-		case id.Next > t.log.End():
-			// It may be an upload that is about to be committed, and is compared once the log covers it.
-			if id.Level == 0 && id.Next > t.highWatermark {
-				res.Beyond = append(res.Beyond, id)
-			}
+		case id.Next > t.log.End() && id.Level > 0, slices.Contains(t.pending, id.Nonce):
+			continue
+		case id.Next > max(t.log.End(), t.highWatermark):
+			res.Beyond = append(res.Beyond, id)
 			continue
 		case firstMissing(stored, covering) != noOffset: // the repair may need it
 			continue
@@ -158,12 +164,12 @@ func (t *auditTask) judge(stored *remotelog.Listing, leaves []remotelog.Object, 
 				res.Partial = true
 				continue
 			}
-			same, err := isDuplicate(stored, id, covering)
+			same, err := t.compare(stored, id, covering)
 			if objstore.StoreFailed(err) {
 				res.Partial = true
 				return res, err
 			}
-			if errors.Is(err, objstore.ErrNotFound) { // it has just been deleted or has expired
+			if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, storage.ErrGone) { // it has just been deleted or has expired
 				continue
 			}
 			if err != nil {
@@ -176,11 +182,20 @@ func (t *auditTask) judge(stored *remotelog.Listing, leaves []remotelog.Object, 
 		case id.Level == 0 && differs:
 			res.Different, previous = append(res.Different, id), id
 			res.Kept.add(stored.Key(id))
+		case id.Next > t.log.End(): // it may yet be committed
 		case id.Epoch <= t.epoch && id.Generation == t.log.Generation: // a later leader may have committed its own
 			res.Garbage = append(res.Garbage, id)
 		}
 	}
 	return res, nil
+}
+
+// compare reports whether a data object agrees with the committed objects or, if it ends above them, with the disk.
+func (t *auditTask) compare(stored *remotelog.Listing, id remotelog.ID, covering []remotelog.Object) (bool, error) {
+	if id.Next > t.log.End() {
+		return hasLocalRecords(stored, id, t.view)
+	}
+	return isDuplicate(stored, id, covering)
 }
 
 func (t *auditTask) done(m *Manager, output objstore.Output, err error) {

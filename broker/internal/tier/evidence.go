@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -121,6 +122,23 @@ func isDuplicate(stored *remotelog.Listing, id remotelog.ID, covering []remotelo
 		}
 	}
 	return true, nil
+}
+
+// hasLocalRecords reports whether a data object has the local records at its offsets.
+func hasLocalRecords(stored *remotelog.Listing, id remotelog.ID, view storage.View) (bool, error) {
+	from, to := max(id.Base, view.Start()), min(id.Next, view.End())
+	if from >= to {
+		return true, nil
+	}
+	object, err := stored.Read(id)
+	for err == nil && from < to {
+		batches, err := view.ReadBatches(from, 1<<20)
+		if len(batches) == 0 || !covers(object.Batches, batches) {
+			return false, err
+		}
+		from = batches[len(batches)-1].NextOffset()
+	}
+	return err == nil, err
 }
 
 // describesSame reports whether two descriptors agree on the offsets, size, epochs and timestamps of their batches.

@@ -66,7 +66,7 @@ func TestObjectsOfAnotherHistoryAreKept(t *testing.T) {
 	h.advance(time.Second)
 	theirs := h.keysOf(func(id remotelog.ID) bool { return isData(id) && id.Next > 11 })
 	restore()
-	for _, n := range []int{0, 120} {
+	for _, n := range []int{0, 3, 120} {
 		h.append(n)
 		h.advance(time.Minute)
 		h.wantStored(theirs)

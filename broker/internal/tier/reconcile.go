@@ -159,30 +159,13 @@ func (t *reconcileTask) continuation(stored *remotelog.Listing) ([]remotelog.Obj
 		}
 	}
 	for i, o := range more {
-		if same, err := t.hasLocalRecords(stored, o); objstore.StoreFailed(err) {
+		if same, err := hasLocalRecords(stored, o.ID, t.view); objstore.StoreFailed(err) {
 			return nil, err
 		} else if !same {
 			return more[:i], nil
 		}
 	}
 	return more, nil
-}
-
-// hasLocalRecords reports whether a data object has the local records at its offsets.
-func (t *reconcileTask) hasLocalRecords(stored *remotelog.Listing, o remotelog.Object) (bool, error) {
-	from, to := max(o.Base, t.view.Start()), min(o.Next, t.view.End())
-	if from >= to {
-		return true, nil
-	}
-	object, err := stored.Read(o.ID)
-	for err == nil && from < to {
-		batches, err := t.view.ReadBatches(from, 1<<20)
-		if len(batches) == 0 || !covers(object.Batches, batches) {
-			return false, err
-		}
-		from = batches[len(batches)-1].NextOffset()
-	}
-	return err == nil, err
 }
 
 func (t *reconcileTask) done(m *Manager, output objstore.Output, err error) {

@@ -27,6 +27,8 @@ func (r Range) attrs() []slog.Attr {
 type LostError struct {
 	Range
 	Cause string
+	// Exists says that the objects are only archived or restricted. Their records cannot be given up.
+	Exists bool
 }
 
 func (e *LostError) Error() string {

@@ -189,6 +189,11 @@ func (r *repairRun) check(o remotelog.Object) error {
 	followsLost := len(r.Lost) > 0 && r.Lost[len(r.Lost)-1].To == o.Base
 	switch {
 	case o.Nonce == 0:
+		for _, id := range r.stored.Within(o.Generation, 0, o.Base, o.Next) {
+			if _, err := r.stored.Describe(id); r.failed(err) && !isCorruption(err) {
+				return err
+			}
+		}
 		return fmt.Errorf("%w below %s", objstore.ErrNotFound, r.stored.Prefix())
 	case !inDoubt && r.stored.Has(o):
 		return nil
@@ -207,7 +212,7 @@ func (r *repairRun) rewrite(o remotelog.Object, cause error) (written []remotelo
 	if o.Next > r.upload.limit {
 		lost.To = o.Next
 	}
-	if lost.From < lost.To && (lost.From < r.skip.From || lost.To > r.skip.To) {
+	if lost.From < lost.To && (!isCorruption(cause) || lost.From < r.skip.From || lost.To > r.skip.To) {
 		r.noteLost(lost, cause)
 		return unchanged
 	}
@@ -235,10 +240,11 @@ func (r *repairRun) rewrite(o remotelog.Object, cause error) (written []remotelo
 }
 
 func (r *repairRun) noteLost(lost Range, cause error) {
-	if n := len(r.Lost); n > 0 && r.Lost[n-1].To == lost.From {
+	exists := !isCorruption(cause)
+	if n := len(r.Lost); n > 0 && r.Lost[n-1].To == lost.From && r.Lost[n-1].Exists == exists {
 		r.Lost[n-1].To = lost.To
 	} else if n < maxReported {
-		r.Lost = append(r.Lost, LostError{lost, cause.Error()})
+		r.Lost = append(r.Lost, LostError{lost, cause.Error(), exists})
 	}
 }
 

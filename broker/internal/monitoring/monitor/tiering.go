@@ -30,7 +30,7 @@ func failingStore(v *view) []health.Problem {
 // failingRemoteLogs reports the tiered partitions that this node leads and cannot upload or read, although the store
 // works.
 func failingRemoteLogs(v *view) (problems []health.Problem) {
-	nextStep := "the node retries, and replaces a missing or corrupt object if it has the records; its log has the details"
+	nextStep := "restore an archived object, or correct its permissions; the node retries, and its log has the details"
 	if !v.Config.RemoteStorageEnabled() {
 		nextStep = "give this node the remote.log.storage.system.enable and pawl.remote.url of the other nodes, and restart it"
 	}
