@@ -92,7 +92,7 @@ func failedTxnOffsetCommit(req *kmsg.TxnOffsetCommitRequest, err error, image me
 func checkCommitPartition(image metadata.Image, version int16, name string, id metadata.TopicID, index int32) error {
 	topic, exists := image.Topic(name)
 	if version >= 6 {
-		topic, exists = image.TopicByID(id)
+		topic, exists = image.LiveTopicByID(id)
 		if !exists {
 			return metadata.ErrUnknownTopicID
 		}

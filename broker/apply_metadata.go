@@ -62,6 +62,13 @@ func (n *Node) openPartitions() {
 			slog.Int("needed", int(metadata.LevelLogDirs)))
 	}
 
+	level := c.image().FeatureLevel()
+	isNew := level == metadata.LevelBase && c.image().NeverRestarted()
+	if level < metadata.LevelSafeguards && !isNew && c.brokerConfig.Int(metadata.TrashRetentionConfig) > 0 {
+		n.log(slog.LevelWarn, "the trash is off, and deletions are final, until the feature level is raised; run pawl cluster upgrade",
+			slog.Int("needed", int(metadata.LevelSafeguards)))
+	}
+
 	c.coordinators.setImage(c.image(), metadata.Delta{})
 	n.objects.setImage(c.image())
 	n.partitionTable.Tier().Start(n.cfg.ID, c.image())
@@ -102,6 +109,7 @@ func (n *Node) applyDelta(delta metadata.Delta) {
 	}
 
 	n.dropDeletedTopics(delta, at)
+	n.renameTopics(delta, at)
 	n.assignChangedPartitions(delta)
 	n.reconfigureTopics(delta, at)
 
@@ -126,6 +134,17 @@ func (n *Node) dropDeletedTopics(delta metadata.Delta, at partition.Moment) {
 			n.partitionTable.Drop(storage.LogID{Topic: t.ID, Partition: i}, true, metadata.ErrUnknownTopic, at, &n.out)
 			n.dirs.RemoveReplica(storage.LogID{Topic: t.ID, Partition: i})
 		}
+	}
+}
+
+// renameTopics hides the topics that have entered the trash, and serves those that have left it.
+func (n *Node) renameTopics(delta metadata.Delta, at partition.Moment) {
+	for _, t := range delta.Renamed {
+		n.partitionTable.TopicDeleted(t.OriginalName())
+		if current, ok := n.Image().TopicByID(t.ID); ok {
+			t = current
+		}
+		n.partitionTable.Rename(t.ID, t.Name, at, &n.out)
 	}
 }
 
@@ -155,10 +174,14 @@ func (n *Node) assignChangedPartitions(delta metadata.Delta) {
 func (n *Node) reconfigureTopics(delta metadata.Delta, at partition.Moment) {
 	configured := slices.Values(delta.Configured)
 	if len(delta.BrokerConfigs) > 0 {
-		configured = n.Image().Topics()
+		configured = n.Image().AllTopics()
 	}
 	for t := range configured {
-		n.partitionTable.Configure(t.Name, n.partitionTopic(t).Config, at, &n.out)
+		// The image may be newer than the delta, and the name may have passed to another topic.
+		if t, ok := n.Image().TopicByID(t.ID); ok {
+			n.partitionTable.Rename(t.ID, t.Name, at, &n.out)
+			n.partitionTable.Configure(t.Name, n.partitionTopic(t).Config, at, &n.out)
+		}
 	}
 }
 

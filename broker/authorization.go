@@ -122,7 +122,7 @@ func (az *authorization) finish(r *wire.Reply) {
 // fetches and idle fetch sessions again, so that a revoked permission takes effect. It also clears the
 // cached decisions when a topic is deleted.
 func (az *authorization) imageChanged(d metadata.Delta) {
-	if len(d.Deleted) > 0 {
+	if len(d.Deleted)+len(d.Renamed) > 0 {
 		az.cache.Clear()
 	}
 	n, before := az.node, az.acls

@@ -110,6 +110,7 @@ func (n *Node) spaceMeasured(d *logdir.Dir, res job.Result) {
 	if isFirst && n.phase < closing {
 		n.assignWaiting()
 	}
+	n.cluster.membership.SetTrashToEvict(n.partitionTable.TrashToEvict(d.Index, n.env.Clock.Now()))
 	// Tell the membership, which reports it to the controller, whether all directories are full.
 	n.cluster.membership.DiskFull(n.dirs.Full(), n.env.Clock.Now(), &n.cluster.membershipOut)
 }

@@ -107,6 +107,9 @@ func (n *Node) dispatch(route api.Route, r *Request) bool {
 		} else {
 			view := n.metadataView(r)
 			view.AdmitMutation = n.quotas.mutationLimit(r) // the controller mutation quota (KIP-599)
+			if now, ok := n.ClusterTime(); ok {
+				view.ClusterTime = now
+			}
 			c.controller.Request(r.Caller, &r.Request, *view, n.env.Clock.Now(), n.env.Clock.Wall(), &c.controllerOut)
 		}
 	case api.SchemaCoordinator:

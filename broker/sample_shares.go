@@ -41,7 +41,7 @@ func (n *Node) sampleShareGroups() (groups []telemetry.Group) {
 	offsets := map[string][]telemetry.GroupOffset{} // by group
 	n.ShareStores(func(_ storage.LogID, _ record.LeaderEpoch, store *ShareStore) {
 		for key, state := range store.All() {
-			if topic, exists := image.TopicByID(key.TopicID); exists && state.StartOffset >= 0 {
+			if topic, exists := image.LiveTopicByID(key.TopicID); exists && state.StartOffset >= 0 {
 				offsets[key.Group] = append(offsets[key.Group], telemetry.GroupOffset{
 					Topic: topic.Name, Partition: key.Partition, CommitMillis: int64(state.WrittenAt),
 					Offset: int64(state.StartOffset) + int64(max(state.DeliveryCompleteCount, 0)),

@@ -26,7 +26,7 @@ var (
 // have bootstrapped a quorum, the node discards it and joins s at its next start. Any other metadata may
 // be newer than that of s, so only an operator may discard it.
 func (n *Node) leaveSupersededQuorum(s *quorum.Successor) {
-	if n.Image().TopicCount() > 0 {
+	if n.Image().PartitionCount() > 0 {
 		assert.Reached("broker: stopped by a recovered quorum")
 		n.stop(fmt.Errorf("%w, and node %d belongs to the new one; to join it and keep this node's partitions, run pawl recover quorum --rejoin --data-dir %s and start again; "+
 			"if the recovery was a mistake, stop node %d first and start this node unchanged", ErrSuperseded, s.Node, n.cfg.DataDir, s.Node))

@@ -48,7 +48,7 @@ func (c *Controller) AlterConfigs(image metadata.Image, req *kmsg.AlterConfigsRe
 	for i := range req.Resources {
 		occurrences[configResource{req.Resources[i].ResourceType, req.Resources[i].ResourceName}]++
 	}
-	d := c.newDraft(image)
+	d, retention := c.newDraft(image), c.newRetentionChange(image)
 	for i := range req.Resources {
 		entry := &req.Resources[i]
 		r := configResource{entry.ResourceType, entry.ResourceName}
@@ -58,6 +58,9 @@ func (c *Controller) AlterConfigs(image metadata.Image, req *kmsg.AlterConfigsRe
 		}
 		const replaceAll = true
 		err := d.alterResource(r, occurrences[r], ops, replaceAll)
+		if err == nil {
+			retention.altered(r, false)
+		}
 		result := kmsg.NewAlterConfigsResponseResource()
 		result.ResourceType, result.ResourceName = entry.ResourceType, entry.ResourceName
 		result.ErrorCode, result.ErrorMessage = wire.Code(err), wire.Message(err)
@@ -66,7 +69,7 @@ func (c *Controller) AlterConfigs(image metadata.Image, req *kmsg.AlterConfigsRe
 	if req.ValidateOnly {
 		return Result{Response: resp}
 	}
-	return Result{Records: d.records, Response: resp}
+	return retention.result(d, resp)
 }
 
 func init() { handle((*Controller).IncrementalAlterConfigs) }
@@ -81,12 +84,15 @@ func (c *Controller) IncrementalAlterConfigs(image metadata.Image, req *kmsg.Inc
 	for i := range req.Resources {
 		occurrences[configResource{req.Resources[i].ResourceType, req.Resources[i].ResourceName}]++
 	}
-	d := c.newDraft(image)
+	d, retention := c.newDraft(image), c.newRetentionChange(image)
 	for i := range req.Resources {
 		entry := &req.Resources[i]
 		r := configResource{entry.ResourceType, entry.ResourceName}
 		const replaceAll = false
 		err := d.alterResource(r, occurrences[r], incrementalOps(entry), replaceAll)
+		if skip, _ := wire.GetTag(&entry.UnknownTags, wire.TagTrashSkip); err == nil {
+			retention.altered(r, skip == 1)
+		}
 		result := kmsg.NewIncrementalAlterConfigsResponseResource()
 		result.ResourceType, result.ResourceName = entry.ResourceType, entry.ResourceName
 		result.ErrorCode, result.ErrorMessage = wire.Code(err), wire.Message(err)
@@ -95,7 +101,12 @@ func (c *Controller) IncrementalAlterConfigs(image metadata.Image, req *kmsg.Inc
 	if req.ValidateOnly {
 		return Result{Response: resp}
 	}
-	return Result{Records: d.records, Response: resp}
+	res := retention.result(d, resp)
+	for i := range resp.Resources {
+		r := &resp.Resources[i]
+		setTrashNotice(&r.UnknownTags, retention.notice(configResource{r.ResourceType, r.ResourceName}))
+	}
+	return res
 }
 
 // configResource identifies a config resource, such as a topic or broker.
@@ -203,7 +214,7 @@ func (d *draft) alterBroker(name string, ops []configOp, replaceAll bool) error 
 	return d.addConfigRecords(records, func(next metadata.Image) []metadata.Record {
 		// A lower default of min.insync.replicas may let partitions commit again, which ends their ELRs.
 		var elrChanges []metadata.Record
-		for t := range next.Topics() {
+		for t := range next.AllTopics() {
 			if next.MinISR(t) < d.image.MinISR(t) {
 				elrChanges = append(elrChanges, clearELRs(next, t.ID)...)
 			}

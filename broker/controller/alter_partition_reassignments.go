@@ -42,6 +42,11 @@ func init() { handle((*Controller).AlterPartitionReassignments) }
 
 // AlterPartitionReassignments starts, replaces or cancels reassignments.
 func (c *Controller) AlterPartitionReassignments(image metadata.Image, req *kmsg.AlterPartitionAssignmentsRequest) Result {
+	if r, err := wire.TrashRequestOf(req); err != nil {
+		return Result{Response: wire.ErrorResponse(req, err)}
+	} else if r != nil {
+		return c.trashRequest(image, req, r)
+	}
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
 	resp.Version = req.Version
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange || len(req.Topics) == 0

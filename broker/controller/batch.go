@@ -28,7 +28,7 @@ type partitionName struct {
 // findPartition looks up a partition. A request may list any number of unknown partitions, so only
 // the first MaxRecords errors include the name.
 func (b *batch) findPartition(name partitionName) (*metadata.Topic, *metadata.Partition, error) {
-	if t, ok := b.image.Topic(name.topic); ok {
+	if t, ok := b.image.AnyTopic(name.topic); ok {
 		if p, ok := b.image.Partition(t.ID, name.index); ok {
 			return t, p, nil
 		}

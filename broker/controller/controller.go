@@ -50,6 +50,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // Config configures a Controller.
@@ -97,6 +98,8 @@ type Controller struct {
 	// AdmitMutation, if set, charges the creation or deletion of partitions to that request's
 	// quota, or returns the error with which to reject it.
 	AdmitMutation func(partitions int) error
+	// ClusterTime is the wall time that the cluster agrees on, or 0 if it is unknown.
+	ClusterTime record.Timestamp
 }
 
 // New returns a controller.

@@ -72,7 +72,10 @@ func (c *Controller) DeleteTopics(image metadata.Image, req *kmsg.DeleteTopicsRe
 			err = errTopicRepeated
 		default:
 			t.Topic, t.TopicID = &topic.Name, topic.ID
-			err = d.addWithQuota(int(topic.Partitions), &metadata.RemoveTopic{ID: topic.ID})
+			record, notice := c.deletionRecord(image, topic)
+			if err = d.addWithQuota(int(topic.Partitions), record); err == nil {
+				setTrashNotice(&t.UnknownTags, notice)
+			}
 		}
 		inResponse[ref] = true
 		t.ErrorCode, t.ErrorMessage = wire.Code(err), wire.Message(err)
@@ -110,7 +113,7 @@ func (r topicReference) find(image metadata.Image) (*metadata.Topic, error) {
 	case !r.isValid():
 		return nil, fmt.Errorf("%w: a topic has neither name nor id", metadata.ErrInvalidRequest)
 	case !r.hasName:
-		if t, ok := image.TopicByID(r.id); ok {
+		if t, ok := image.LiveTopicByID(r.id); ok {
 			return t, nil
 		}
 		return nil, fmt.Errorf("%w: %s", metadata.ErrUnknownTopicID, r.id)

@@ -134,7 +134,7 @@ func metadataKeyOf(t *kmsg.MetadataRequestTopic) metadataKey {
 
 func (v *View) findTopic(key metadataKey) (*metadata.Topic, error) {
 	if !key.byName {
-		if t, ok := v.Image.TopicByID(key.id); ok {
+		if t, ok := v.Image.LiveTopicByID(key.id); ok {
 			return t, nil
 		}
 		return nil, fmt.Errorf("%w: %s", metadata.ErrUnknownTopicID, key.id)

@@ -50,7 +50,7 @@ func newPlanBuilder(s *sequence, usage balance.Usage, task *PlanTask) *planBuild
 			n.State = balance.Cordoned
 		}
 	}
-	for t := range image.Topics() {
+	for t := range image.AllTopics() {
 		for p := range image.Partitions(t.ID) {
 			target := plannedReplicas(image, p)
 			size := usage.MaxReplicaBytes(t.Name, p.Index, p.Replicas...)

@@ -11,7 +11,7 @@ import (
 func describePlan(image metadata.Image, usage balance.Usage) wire.BalancePlan {
 	plan := wire.BalancePlan{Moves: []wire.BalanceMove{}, Nodes: []wire.BalanceNode{}}
 	before, after := brokerLoads{}, brokerLoads{}
-	for t := range image.Topics() {
+	for t := range image.AllTopics() {
 		for p := range image.Partitions(t.ID) {
 			from := originalReplicas(p)
 			to := plannedReplicas(image, p)

@@ -22,7 +22,7 @@ const maxChangesPerRound = 1000
 // auto.leader.rebalance.enable.
 func (c *Controller) ElectPreferredLeaders(image metadata.Image) (res Result, more bool) {
 	s := c.newSequence(image)
-	for t := range image.Topics() {
+	for t := range image.AllTopics() {
 		for p := range image.Partitions(t.ID) {
 			if p.Leader == metadata.NoNode {
 				continue
@@ -68,7 +68,7 @@ func (c *Controller) PublishMinISR(image metadata.Image) Result {
 	s := c.newSequence(image)
 	// Apply the record to the scratch image only, to compare each topic's new minimum with that in image.
 	s.applyToImage(record)
-	for t := range s.image.Topics() {
+	for t := range s.image.AllTopics() {
 		if s.image.MinISR(t) < image.MinISR(t) {
 			s.records = append(s.records, clearELRs(s.image, t.ID)...)
 		}

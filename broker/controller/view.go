@@ -5,6 +5,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // View is the state from which a node serves read-only requests about the cluster.
@@ -27,6 +28,8 @@ type View struct {
 	// AdmitMutation, if set, charges created or deleted partitions to the client's quota, or returns the
 	// error with which to reject the request.
 	AdmitMutation func(partitions int) error
+	// ClusterTime is the wall time that the cluster agrees on, or 0 if it is unknown.
+	ClusterTime record.Timestamp
 }
 
 // isUnfenced reports whether a broker is registered and unfenced.

@@ -311,7 +311,7 @@ func (s *Shard) classicAssignment(m *consumerMember, partitions partitionSet) []
 		a.Version = max(0, sub.Version)
 	}
 	for _, t := range partitions {
-		if topic, ok := s.image.TopicByID(t.topic); ok {
+		if topic, ok := s.image.LiveTopicByID(t.topic); ok {
 			a.Topics = append(a.Topics, kmsg.ConsumerMemberAssignmentTopic{Topic: topic.Name, Partitions: t.partitions})
 		}
 	}

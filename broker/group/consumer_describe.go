@@ -98,7 +98,7 @@ func (s *Shard) describeMember(g *consumerGroup, m *consumerMember) kmsg.Consume
 
 // describePartitions adds a topic's partitions to a, unless the topic has been deleted.
 func (s *Shard) describePartitions(id metadata.TopicID, partitions []int32, a *kmsg.Assignment) {
-	topic, ok := s.image.TopicByID(id)
+	topic, ok := s.image.LiveTopicByID(id)
 	if !ok {
 		return
 	}

@@ -49,13 +49,16 @@ func (t *consumerGroups) imageChanged(s *Shard, oldImage metadata.Image, delta m
 // necessary at its next heartbeat. topicsStale means that the subscribed topics or their partition counts may
 // have changed, and regexesStale that a regular expression may match different topics.
 func (t *consumerGroups) topicsChanged(image metadata.Image, delta metadata.Delta) {
-	createdOrDeleted := len(delta.Created)+len(delta.Deleted) > 0
+	createdOrDeleted := len(delta.Created)+len(delta.Deleted)+len(delta.Renamed) > 0
 	// changed has the topics with a new or changed partition. It may list a topic more than once.
 	var changed []metadata.TopicID
 	for _, p := range delta.Partitions {
 		if n := len(changed); n == 0 || changed[n-1] != p.Topic {
 			changed = append(changed, p.Topic)
 		}
+	}
+	for _, topic := range delta.Renamed {
+		changed = append(changed, topic.ID)
 	}
 	if !createdOrDeleted && len(changed) == 0 {
 		return
@@ -76,7 +79,7 @@ func (t *consumerGroups) topicsChanged(image metadata.Image, delta metadata.Delt
 		// the counts as of the group's last check.
 		for _, id := range changed {
 			if n, counted := g.partitionCounts[id]; counted && !g.topicsStale {
-				topic, ok := image.TopicByID(id)
+				topic, ok := image.LiveTopicByID(id)
 				g.topicsStale = !ok || topic.Partitions != n
 			}
 		}
@@ -87,13 +90,13 @@ func (t *consumerGroups) topicsChanged(image metadata.Image, delta metadata.Delt
 // was deleted, or one of the changed topics is subscribed to and was not known then.
 func (g *consumerGroup) subscribedTopicsChanged(changed []metadata.TopicID) bool {
 	for id := range g.partitionCounts { //pawl:unordered any deleted topic suffices
-		if _, ok := g.shard.image.TopicByID(id); !ok {
+		if _, ok := g.shard.image.LiveTopicByID(id); !ok {
 			return true
 		}
 	}
 	return slices.ContainsFunc(changed, func(id metadata.TopicID) bool {
 		_, counted := g.partitionCounts[id]
-		t, exists := g.shard.image.TopicByID(id)
+		t, exists := g.shard.image.LiveTopicByID(id)
 		return !counted && exists && g.subscribes(t.Name)
 	})
 }

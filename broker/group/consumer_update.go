@@ -358,7 +358,7 @@ func (u *memberUpdate) previousMemberID() string {
 
 // subscribes reports whether a topic exists and the member subscribes to it.
 func (u *memberUpdate) subscribes(id metadata.TopicID) bool {
-	topic, ok := u.shard.image.TopicByID(id)
+	topic, ok := u.shard.image.LiveTopicByID(id)
 	if !ok {
 		return false
 	}

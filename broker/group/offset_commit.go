@@ -178,7 +178,7 @@ func initCommitResponse(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitR
 // exist.
 func (s *Shard) lookupTopic(byID bool, id metadata.TopicID, name string) (*metadata.Topic, error) {
 	if byID {
-		if t, ok := s.image.TopicByID(id); ok {
+		if t, ok := s.image.LiveTopicByID(id); ok {
 			return t, nil
 		}
 		return nil, metadata.ErrUnknownTopicID

@@ -37,6 +37,9 @@ type offsetCleanup struct {
 
 	deletedTopics map[string]struct{} // names of deleted topics that may still have offsets
 	scanAll       bool                // check all topics, since any may have been deleted before the load
+
+	moveBlocked bool // an offset of a renamed topic waits for a transaction
+	moveDue     bool // a timer will call moveOffsets
 }
 
 // cleanupResumeDelay is the pause before a cleanup continues after reaching its size limit.
@@ -76,6 +79,9 @@ func (s *Shard) startOffsetCleanup(at Moment, out *Out) {
 	}
 	s.cleanup.scanAll = true
 	s.deleteOrphans(at, out)
+	if s.image.FeatureLevel() >= metadata.LevelSafeguards {
+		out.afterReplay(s.moveOffsets, at)
+	}
 	s.timers.Add(at.Now.Add(max(s.cfg.RetentionCheck, cleanupResumeDelay)), expiryCheck{})
 }
 
@@ -89,6 +95,8 @@ func (s *Shard) topicsDeleted(d metadata.Delta, at Moment, out *Out) {
 	}
 	for _, t := range d.Deleted {
 		s.cleanup.deletedTopics[t.Name] = struct{}{}
+		// Offsets that have been in the trash may have another key.
+		s.cleanup.scanAll = s.cleanup.scanAll || t.InTrash()
 	}
 	s.deleteOrphans(at, out)
 }
@@ -216,6 +224,9 @@ func (s *Shard) eachExpiry(id string, offsets *groupOffsets, yield func(block *o
 			// Two kinds of offset do not expire: one of a subscribed topic, unless it was committed for a
 			// deleted topic of the same name, and one whose partition has a commit pending in a transaction.
 			if (subscribed && offset.belongsTo(topic)) || offsets.hasPendingOffset(block.topic, offset.partition) {
+				continue
+			}
+			if s.isParked(block.topic, offset.topicID) {
 				continue
 			}
 			retentionStart := offset.commitTime

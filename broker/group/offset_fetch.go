@@ -143,7 +143,7 @@ func fetchOffset(offsets *groupOffsets, t *metadata.Topic, index int32, requireS
 	if t == nil {
 		return p
 	}
-	if requireStable && offsets.hasPendingOffset(t.Name, index) {
+	if requireStable && (offsets.hasPendingOffset(t.Name, index) || offsets.isMoving(t, index)) {
 		p.ErrorCode = wire.Code(wire.ErrUnstableOffset)
 		return p
 	}

@@ -97,6 +97,7 @@ func (s *Shard) endTransaction(producerID record.ProducerID, commit bool) {
 			continue // deleted by a tombstone
 		}
 		pending := offsets.pending[tp]
+		s.pendingOffsetEnded(k.topic, pending[i].topicID)
 		if commit && !pending[i].superseded {
 			s.putOffset(k, pending[i].committedOffset)
 			// The offsets of other open transactions that precede this one in the log can no longer take

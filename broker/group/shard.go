@@ -161,6 +161,9 @@ func (s *Shard) SetImage(image metadata.Image, delta metadata.Delta, at Moment, 
 		t.imageChanged(s, oldImage, delta, at, out)
 	}
 	s.topicsDeleted(delta, at, out)
+	if len(delta.Renamed) > 0 {
+		out.afterReplay(s.moveOffsets, at)
+	}
 }
 
 // NextWake returns when Wake is due, or clock.Never.

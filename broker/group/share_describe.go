@@ -59,7 +59,7 @@ func (g *shareGroup) describe(desc *kmsg.ShareGroupDescribeResponseGroup) {
 			SubscribedTopicNames: m.topicNames,
 		}
 		for _, t := range a.partitions {
-			if topic, ok := g.shard.image.TopicByID(t.Topic); ok {
+			if topic, ok := g.shard.image.LiveTopicByID(t.Topic); ok {
 				assigned := kmsg.ShareGroupDescribeResponseGroupMemberAssignmentTopicPartition{
 					TopicID:    t.Topic,
 					Topic:      topic.Name,

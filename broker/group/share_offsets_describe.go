@@ -77,9 +77,9 @@ func (q *shareOffsetsQuery) listPartitions(requested []kmsg.DescribeShareGroupOf
 	}
 	if requested == nil {
 		for _, id := range topics.ids() {
-			if _, exists := image.TopicByID(id); exists && len(topics[id].initialized) > 0 {
+			if t, exists := image.LiveTopicByID(id); exists && len(topics[id].initialized) > 0 {
 				requested = append(requested, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{
-					Topic:      topics[id].name,
+					Topic:      t.Name,
 					Partitions: topics[id].initialized,
 				})
 			}

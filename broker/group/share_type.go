@@ -77,7 +77,7 @@ func (t *shareGroups) onLoaded(_ *Shard, at Moment, out *Out) {
 // imageChanged refreshes the groups that a created or deleted topic affects. The others look for added
 // partitions at their next heartbeat.
 func (t *shareGroups) imageChanged(_ *Shard, _ metadata.Image, delta metadata.Delta, _ Moment, out *Out) {
-	if len(delta.Partitions)+len(delta.Deleted) == 0 {
+	if len(delta.Partitions)+len(delta.Deleted)+len(delta.Renamed) == 0 {
 		return
 	}
 	var affected []string
@@ -85,7 +85,8 @@ func (t *shareGroups) imageChanged(_ *Shard, _ metadata.Image, delta metadata.De
 		g.stale = true
 		isSubscribed := func(t *metadata.Topic) bool { return g.subscribes(t.Name) }
 		hasState := func(t *metadata.Topic) bool { return g.topics[t.ID].name != "" }
-		if slices.ContainsFunc(delta.Created, isSubscribed) || slices.ContainsFunc(delta.Deleted, hasState) {
+		if slices.ContainsFunc(delta.Created, isSubscribed) || slices.ContainsFunc(delta.Deleted, hasState) ||
+			slices.ContainsFunc(delta.Renamed, isSubscribed) || slices.ContainsFunc(delta.Renamed, hasState) {
 			affected = append(affected, id)
 		}
 	}

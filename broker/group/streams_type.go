@@ -41,7 +41,7 @@ func (t *streamsGroups) addToHash(h fnvHash) fnvHash {
 
 // imageChanged makes each group check its topics at its next heartbeat.
 func (t *streamsGroups) imageChanged(_ *Shard, _ metadata.Image, delta metadata.Delta, _ Moment, _ *Out) {
-	if len(delta.Created)+len(delta.Deleted)+len(delta.Partitions) == 0 {
+	if len(delta.Created)+len(delta.Deleted)+len(delta.Renamed)+len(delta.Partitions) == 0 {
 		return
 	}
 	for _, g := range *t { //pawl:unordered each entry is updated independently

@@ -45,6 +45,7 @@ const (
 	CompactionFailing  Kind = "compaction-failing"
 	CertificateExpiry  Kind = "certificate-expiry"
 	BackupOld          Kind = "backup-old"
+	RetentionHeld      Kind = "retention-held"
 	RestoreUnfinished  Kind = "restore-unfinished"
 	DiskFilling        Kind = "disk-filling"
 	RetentionLoss      Kind = "retention-loss"
@@ -104,6 +105,7 @@ func DefaultRules() []Rule {
 		{Kind: CertificateExpiry, Notice: true, Threshold: 30, Unit: "days", Doc: "a TLS certificate expires within the threshold"},
 		{Kind: BackupOld, Notice: true, Threshold: 26 * 60, Unit: "minutes", Doc: "the last backup has reached the age of the threshold"},
 		{Kind: RestoreUnfinished, Notice: true, ForMs: 60 * minute, Doc: "the restore of a topic has not finished"},
+		{Kind: RetentionHeld, Notice: true, ForMs: minute, Doc: "a lowered retention will delete records when pawl.trash.retention.ms has passed"},
 		{Kind: DiskFilling, Notice: true, Threshold: 90, Unit: "windows", Doc: "a disk is predicted to fill up"},
 		{Kind: RetentionLoss, Notice: true, Threshold: 120, Unit: "windows", Doc: "a group is predicted to lose unread records to retention"},
 		{Kind: DiskDegrading, Notice: true, Threshold: 275, Unit: "percent of expected", Doc: "a disk is getting slower"},

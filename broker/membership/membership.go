@@ -179,6 +179,7 @@ type Member struct {
 	candidateLogs      []byte // see ReportCandidateLogs; for the next heartbeat, or nil
 	dirReport          []byte // see ReportDirs
 	dirReportPending   bool
+	trashToEvict       []byte
 	degraded           bool
 	diskFull           bool
 	// diskStalled suspends the heartbeats while the disk completes no writes; see DiskStalled.
@@ -274,6 +275,9 @@ func (m *Member) SetLogsRetained() { m.logsRetained = true }
 
 // SetDegraded sets whether heartbeats report that the node predicts its own failure.
 func (m *Member) SetDegraded(degraded bool) { m.degraded = degraded }
+
+// SetTrashToEvict sets the value of wire.TagTrashEvict in heartbeats, or nil for none.
+func (m *Member) SetTrashToEvict(ids []byte) { m.trashToEvict = ids }
 
 // singleNode reports whether this node is the only voter and the only broker.
 func (m *Member) singleNode() bool { return m.soleVoter && m.brokerCount <= 1 }
@@ -529,6 +533,9 @@ func (m *Member) sendHeartbeat(now clock.Instant, out *Out) {
 	}
 	if m.dirReportPending {
 		wire.SetTagBytes(&req.UnknownTags, dirreport.Tag, m.dirReport)
+	}
+	if m.trashToEvict != nil {
+		wire.SetTagBytes(&req.UnknownTags, wire.TagTrashEvict, m.trashToEvict)
 	}
 	if m.degraded {
 		wire.SetTag(&req.UnknownTags, wire.TagDegraded, 1)

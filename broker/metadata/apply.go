@@ -49,6 +49,9 @@ func (m Image) clone() Image {
 	if m.remoteLogs != nil {
 		m.remoteLogs = cloneTree(m.remoteLogs, byKey)
 	}
+	if m.trash != nil {
+		m.trash = cloneTree(m.trash, byName)
+	}
 	if m.logDirs != nil {
 		m.cloneDirTrees()
 	}
@@ -70,6 +73,8 @@ func (m *Image) apply(r Record) error {
 		return m.addTopic(r)
 	case *RemoveTopic:
 		return m.removeTopic(r)
+	case *SetTrash:
+		return m.setTrash(r)
 	case *Partition:
 		return m.setPartition(r)
 	case *ConfigureTopic:
@@ -227,9 +232,7 @@ func (m *Image) removeTopic(r *RemoveTopic) error {
 	if !ok {
 		return ErrUnknownTopicID
 	}
-	m.byName.Delete(namedTopic{name: t.Name})
-	m.byCollisionKey.Delete(collisionEntry{key: collisionKey(t.Name)})
-	m.removeFromHash(t.addTopicRecord())
+	m.releaseName(t)
 	for i := range t.Partitions {
 		p, _ := treeDelete(m.partitions, keyOf(t.ID, i))
 		m.updateIndexes(p, nil)
@@ -239,6 +242,17 @@ func (m *Image) removeTopic(r *RemoveTopic) error {
 	}
 	m.addTombstone(t.ID)
 	return nil
+}
+
+// releaseName removes t from the indexes by name and from the Hash.
+func (m *Image) releaseName(t *Topic) {
+	m.byName.Delete(namedTopic{name: t.Name})
+	m.byCollisionKey.Delete(collisionEntry{key: collisionKey(t.Name)})
+	m.removeFromHash(t.addTopicRecord())
+	if t.Trash != (Trash{}) {
+		m.trash.Delete(namedTopic{name: t.Name})
+		m.removeFromHash(t.TrashRecord(t.Trash))
+	}
 }
 
 // addTombstone records the id of a deleted topic, and evicts the oldest id beyond
@@ -279,7 +293,7 @@ func (m *Image) setPartition(r *Partition) error {
 		return fmt.Errorf("the topic has %d partitions", t.Partitions)
 	default:
 		m.updateIndexes(nil, r)
-		m.replaceTopic(&Topic{ID: t.ID, Name: t.Name, Partitions: t.Partitions + 1, Configs: t.Configs})
+		m.replaceTopic(&Topic{ID: t.ID, Name: t.Name, Partitions: t.Partitions + 1, Configs: t.Configs, Trash: t.Trash})
 	}
 	m.partitions.ReplaceOrInsert(r.entry())
 	m.addToHash(r)
@@ -383,7 +397,7 @@ func (m *Image) setTopicConfig(r *ConfigureTopic) error {
 	default:
 		configs = slices.Insert(configs, i, Config{r.Name, r.Value})
 	}
-	changed := &Topic{ID: t.ID, Name: t.Name, Partitions: t.Partitions, Configs: configs}
+	changed := &Topic{ID: t.ID, Name: t.Name, Partitions: t.Partitions, Configs: configs, Trash: t.Trash}
 	m.replaceTopic(changed)
 	m.removeFromHash(t.addTopicRecord())
 	m.addToHash(changed.addTopicRecord())
@@ -396,7 +410,12 @@ func (m *Image) setTopicConfig(r *ConfigureTopic) error {
 // replaceTopic stores t in the indexes by name and by id. The caller updates the Hash if needed; the
 // partition count is not part of it.
 func (m *Image) replaceTopic(t *Topic) {
-	m.byName.ReplaceOrInsert(namedTopic{t.Name, t})
+	if !t.InTrash() {
+		m.byName.ReplaceOrInsert(namedTopic{t.Name, t})
+	}
+	if t.Trash != (Trash{}) {
+		m.trash.ReplaceOrInsert(namedTopic{t.Name, t})
+	}
 	m.byID.ReplaceOrInsert(keyed[Topic]{keyOf(t.ID, 0), t})
 }
 

@@ -97,6 +97,8 @@ func (d *decoder) record(k recordKind) Record {
 		return &AddTopic{ID: d.id(), Name: d.string(), Configs: d.configs()}
 	case kindRemoveTopic:
 		return &RemoveTopic{d.id()}
+	case kindSetTrash:
+		return d.setTrash()
 	case kindPartition:
 		return d.partition()
 	case kindPartitionWithELR, kindPartitionWithRestarted:

@@ -61,7 +61,7 @@ func ValidateDynamic(node NodeID, c Config) error {
 		return fmt.Errorf("%w: %s cannot be updated dynamically", ErrInvalidRequest, c.Name)
 	case node == EveryBroker && isListenerConfig(c.Name):
 		return fmt.Errorf("%w: %s cannot be set cluster-wide, only for one broker", ErrInvalidRequest, c.Name)
-	case node != EveryBroker && c.Name == minISRConfig:
+	case node != EveryBroker && (c.Name == minISRConfig || c.Name == TrashRetentionConfig):
 		return fmt.Errorf("%w: %s is cluster-wide and cannot be set per broker", ErrInvalidConfig, c.Name)
 	}
 	// Validate returns an ErrInvalidConfig. Keep its text, but replace that error with ErrInvalidRequest.

@@ -238,6 +238,8 @@ func (t *Topic) Config(b BrokerConfig) TopicConfig {
 	if IsInternal(t.Name) && t.Name != ShareGroupState && t.Name != Schemas {
 		c.Compact, c.Delete = true, false
 	}
+	retention := t.Trash.Held.Max(Retention{c.RetentionMillis, c.RetentionBytes})
+	c.RetentionMillis, c.RetentionBytes = retention.Millis, retention.Bytes
 	if t.Restoring() {
 		c.suspendCleanup()
 	}

@@ -18,6 +18,7 @@ type Topic struct {
 	Name       string
 	Partitions int32    // the partition count
 	Configs    []Config // the topic's overrides, sorted by name
+	Trash      Trash
 }
 
 // Broker is one registered broker.
@@ -51,6 +52,7 @@ type Image struct {
 	logDirs          tree[*LogDirs] // nil until the first record, like replicaDirs
 	replicaDirs      tree[replicaDir]
 	remoteLogs       tree[keyed[RemoteLog]] // nil until the first record
+	trash            tree[namedTopic]       // the topics whose Trash is set; nil until the first record
 	nextTombstoneSeq uint64                 // seq of the next tombstone
 	nextProducerID   record.ProducerID
 	nextBrokerEpoch  BrokerEpoch
@@ -95,10 +97,10 @@ func (m Image) Topic(name string) (*Topic, bool) {
 	return t.topic, ok
 }
 
-// TopicByID finds a topic by id.
+// TopicByID finds a topic by id, even in the trash.
 func (m Image) TopicByID(id TopicID) (*Topic, bool) { return treeLookup(m.byID, keyOf(id, 0)) }
 
-// Topics iterates over all topics, sorted by name.
+// Topics iterates over the topics outside the trash, sorted by name.
 func (m Image) Topics() iter.Seq[*Topic] {
 	return func(yield func(*Topic) bool) {
 		treeItems(m.byName)(func(t namedTopic) bool { return yield(t.topic) })
@@ -265,8 +267,12 @@ func (m Image) Records() []Record {
 	for b := range m.Brokers() {
 		records = append(records, b)
 	}
-	for t := range m.Topics() {
-		records = append(records, &AddTopic{t.ID, t.Name, t.Configs})
+	// A topic in the trash gives up its name before a later one takes it.
+	for t := range m.AllTopics() {
+		records = append(records, t.addTopicRecord())
+		if t.Trash != (Trash{}) {
+			records = append(records, t.TrashRecord(t.Trash))
+		}
 		for p := range m.Partitions(t.ID) {
 			records = append(records, p)
 		}

@@ -193,6 +193,7 @@ const (
 	kindLogDirs                 recordKind = 24
 	kindReplicaDir              recordKind = 25
 	kindRemoteLog               recordKind = 26
+	kindSetTrash                recordKind = 30
 )
 
 // kind returns the oldest kind that can represent the record, so that older releases can read it unless it

@@ -14,7 +14,7 @@ func Restore(prev Image, offset Offset, records []Record) (Image, Delta, error) 
 	// records for removals. So add records that point at whatever prev has and next may lack: topics, brokers,
 	// broker configs and the directory assignments of replicas. These records are never applied.
 	changed := slices.Clone(records)
-	for t := range prev.Topics() {
+	for t := range prev.AllTopics() {
 		if _, ok := next.TopicByID(t.ID); !ok {
 			changed = append(changed, &RemoveTopic{t.ID})
 		}

@@ -124,7 +124,7 @@ func (l *Log) KnowsTopics(ids []metadata.TopicID) bool {
 			image, _, _ = metadata.Apply(image, image.Offset()+1, records) // an error is reported at the commit
 		}
 	}
-	return image.TopicCount() > 0 || slices.ContainsFunc(ids, image.Deleted)
+	return image.TopicCount()+image.PartitionCount() > 0 || slices.ContainsFunc(ids, image.Deleted)
 }
 
 // Applied returns the index of the last applied entry.

@@ -31,6 +31,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/controller"
 	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/internal/control/candidate"
+	"github.com/pawlbroker/pawl/broker/internal/control/trash"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/metalog"
 	"github.com/pawlbroker/pawl/broker/quorum"
@@ -123,6 +124,7 @@ type Office struct {
 	previousLeader formerLeader
 	balancer       balancer          // plans and starts replica moves
 	demoter        demoter           // moves leadership off a broker that predicts its own failure
+	trash          trash.Sweeper     // expires deleted topics and held retentions
 	leaderless     leaderlessWarning // warns while there is no active controller
 	// outsiders tracks nodes that are not in this quorum, such as voters that have lost their data.
 	outsiders       *quorum.Outsiders

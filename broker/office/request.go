@@ -37,6 +37,9 @@ func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.Vi
 		p.deadline = now.Add(max(time.Duration(t.Timeout())*time.Millisecond, minRequestTimeout))
 	}
 
+	if heartbeat, ok := r.Body.(*kmsg.BrokerHeartbeatRequest); ok {
+		o.sweepTrash(heartbeat, now, view.ClusterTime, out)
+	}
 	// The balancer takes over the requests that concern the rebalance plan.
 	if handled := o.balancer.tryEnqueue(p, now, out); handled {
 		return
@@ -45,6 +48,7 @@ func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.Vi
 	// this package.
 	c := o.controller.WithContext(r.Context())
 	c.AdmitMutation = view.AdmitMutation // the client's quota for creating and deleting partitions
+	c.ClusterTime = view.ClusterTime
 	if res, ok := c.Decide(o.log.ProposedImage(), r.Body, o.rand); ok {
 		o.proposeResult(p, res, now, out)
 		return

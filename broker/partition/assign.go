@@ -14,7 +14,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/storage"
-	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
@@ -164,14 +163,13 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 
 // openPartition creates the state of a newly assigned partition.
 func (t *Table) openPartition(info Topic, id storage.LogID, dir job.Dir, recovered *storage.RecoveredLog, at Moment, out *Out) *Partition {
-	tp := t.topics[info.Name]
+	tp := t.topicsByID[info.ID]
 	if tp == nil {
 		tp = &topic{Topic: info}
 		tp.parseThrottles(t.node.Self)
-		t.topics[info.Name] = tp
+		t.setName(tp, info.Name, at, out)
 		t.topicsByID[info.ID] = tp
 	}
-	assert.That(tp.ID == info.ID, "partition: duplicate topic name")
 	if missing := int(id.Partition) + 1 - len(tp.partitions); missing > 0 {
 		tp.partitions = append(tp.partitions, make([]*Partition, missing)...)
 	}

@@ -27,6 +27,15 @@ type catalog struct {
 
 // find returns an open partition. An offline partition comes with its error.
 func (c *catalog) find(name string, index int32) (*Partition, error) {
+	p, err := c.findAny(name, index)
+	if p != nil && p.topic.inTrash {
+		return nil, fmt.Errorf("%w: %s-%d", metadata.ErrUnknownTopic, name, index)
+	}
+	return p, err
+}
+
+// findAny is find that includes the trash.
+func (c *catalog) findAny(name string, index int32) (*Partition, error) {
 	if tp := c.topics[name]; tp != nil && index >= 0 && int(index) < len(tp.partitions) && tp.partitions[index] != nil {
 		p := tp.partitions[index]
 		return p, p.offlineErr
@@ -42,10 +51,10 @@ func (c *catalog) find(name string, index int32) (*Partition, error) {
 
 // findByID is find for a topic that is named by its id.
 func (c *catalog) findByID(id metadata.TopicID, index int32) (*Partition, error) {
-	if p := c.partition(storage.LogID{Topic: id, Partition: index}); p != nil {
+	if p := c.partition(storage.LogID{Topic: id, Partition: index}); p != nil && !p.topic.inTrash {
 		return p, p.offlineErr
 	}
-	known, ok := c.image.TopicByID(id)
+	known, ok := c.image.LiveTopicByID(id)
 	switch {
 	case !ok:
 		return nil, fmt.Errorf("%w: %s", metadata.ErrUnknownTopicID, id)
@@ -65,7 +74,7 @@ func (c *catalog) findLeader(name string, index int32) *Partition {
 
 // topicName returns the name of a topic, or "" if the id is unknown.
 func (c *catalog) topicName(id metadata.TopicID) string {
-	if known, ok := c.image.TopicByID(id); ok {
+	if known, ok := c.image.LiveTopicByID(id); ok {
 		return known.Name
 	}
 	return ""

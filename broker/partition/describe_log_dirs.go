@@ -54,7 +54,7 @@ func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, first LogDir, 
 		}
 	}
 	for _, p := range t.sortedPartitions() {
-		if body.Topics != nil && !requested[p.topic.Name][p.index] {
+		if body.Topics != nil && !requested[p.topic.Name][p.index] || p.topic.inTrash && req.Peer == wire.NoPeer {
 			continue
 		}
 		r := &p.replica

@@ -15,7 +15,7 @@ func (pr *partitionReader) mayRead(p *Partition, e *session.Entry, params *fetch
 	}
 	name := e.Topic().Name
 	if p != nil {
-		name = p.topic.Name
+		name = p.topic.clientName()
 	} else if params.version >= topicIDVersion {
 		name = pr.table.topicName(e.Topic().ID)
 		if name == "" {

@@ -75,7 +75,7 @@ func (t *Table) Glance(id storage.LogID) (Glance, bool) {
 
 func (p *Partition) glance() Glance {
 	return Glance{
-		Topic:          p.topic.Name,
+		Topic:          p.topic.clientName(),
 		Log:            p.logID(),
 		LeaderEpoch:    p.replica.Epoch(),
 		LogStart:       p.logStart(),

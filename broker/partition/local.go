@@ -71,7 +71,7 @@ func (t *Table) ReadLocal(r LocalRead, at Moment, out *Out) { t.local.read(r, at
 
 // writable returns a partition that accepts the broker's own appends.
 func (l *localIO) writable(topic string, index int32) (*Partition, error) {
-	p, err := l.table.find(topic, index)
+	p, err := l.table.findAny(topic, index)
 	if err != nil {
 		return nil, err
 	}

@@ -31,6 +31,7 @@ type topic struct {
 	// The partitions that leader.replication.throttled.replicas and its follower counterpart list for this
 	// broker.
 	leaderThrottled, followerThrottled throttledSet
+	inTrash                            bool // hidden from clients
 }
 
 // A Partition is this broker's replica of one partition. It combines three parts:

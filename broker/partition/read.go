@@ -96,6 +96,11 @@ const (
 func (pr *partitionReader) read(e *session.Entry, params *fetchParams, maxBytes int64, at Moment, out *Out) (res readResult) {
 	pr.table.Stats.FetchLooks++
 	p, err := pr.table.findByEntry(e, params.version)
+	if p == nil && params.peer != wire.NoPeer { // followers replicate the trash too
+		if p = pr.table.partition(storage.LogID{Topic: e.Topic().ID, Partition: e.Index()}); p != nil {
+			err = p.offlineErr
+		}
+	}
 	// A lack of permission takes precedence, so that the error does not reveal whether the topic exists.
 	if !pr.mayRead(p, e, params) {
 		p, err = nil, wire.ErrTopicAuthorization
@@ -105,8 +110,8 @@ func (pr *partitionReader) read(e *session.Entry, params *fetchParams, maxBytes 
 		pr.addLeader(&res, err, e, params.version)
 		return res
 	}
-	if !e.Watched() && e.Session() != nil {
-		p.watch.Add(e)
+	if e.Session() != nil {
+		p.watch.Adopt(e)
 	}
 
 	// Validate the fetcher's position, and find the offset below which it may read.

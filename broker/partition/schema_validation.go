@@ -53,7 +53,7 @@ func (e *schemaMismatchError) addRecordErrors(slot produceSlot) {
 // start begins the validation of a queued batch. Every validation ends with a call of finish.
 func (v *schemaValidator) start(p *Partition, b *recompression, at Moment, out *Out) {
 	cfg := &p.topic.Config
-	check := v.resolver.NewCheck(p.topic.Name, cfg.ValidateKeySchema, cfg.ValidateValueSchema, at.Now)
+	check := v.resolver.NewCheck(p.topic.clientName(), cfg.ValidateKeySchema, cfg.ValidateValueSchema, at.Now)
 	b.validating = true
 	v.table.batchJobs.add(v.newJob(&schemaValidation{p, b, b.ProduceEntry, check}), out)
 }

@@ -125,6 +125,14 @@ func (w *Watch) Add(e *Entry) {
 	w.entries.PushBack(e, &e.watchLink)
 }
 
+// Adopt makes w the entry's watch. It may have had another, if its topic name has passed to another topic.
+func (w *Watch) Adopt(e *Entry) {
+	if e.watch != w {
+		e.unwatch()
+		w.Add(e)
+	}
+}
+
 func (e *Entry) unwatch() {
 	if e.watch != nil {
 		e.watch.entries.Remove(&e.watchLink)

@@ -63,7 +63,7 @@ func (d *Directory) recoveredImage(generation uint32) (metadata.Image, error) {
 		&metadata.BrokerEpochs{Next: metadata.BrokerEpoch(advanceCounter(int64(image.NextBrokerEpoch()), generation, brokerEpochScale))},
 		&metadata.ProducerIDs{Next: record.ProducerID(advanceCounter(int64(image.NextProducerID()), generation, producerIDScale))},
 	}
-	for t := range image.Topics() {
+	for t := range image.AllTopics() {
 		for p := range image.Partitions(t.ID) {
 			leaderEpoch := advanceCounter(int64(p.LeaderEpoch), generation, 1)
 			epoch := advanceCounter(int64(p.Epoch), generation, 1)

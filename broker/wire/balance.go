@@ -74,7 +74,7 @@ const maxBalanceRequestBytes = 16 << 10
 // Request returns the Kafka request that carries r.
 func (r BalanceRequest) Request() *kmsg.AlterPartitionAssignmentsRequest {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-	setJSON(&req.UnknownTags, r)
+	setJSON(&req.UnknownTags, tagBalance, r)
 	return req
 }
 
@@ -82,14 +82,14 @@ func (r BalanceRequest) Request() *kmsg.AlterPartitionAssignmentsRequest {
 func (p BalancePlan) Response(req kmsg.Request) kmsg.Response {
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
 	resp.Version = req.GetVersion()
-	setJSON(&resp.UnknownTags, p)
+	setJSON(&resp.UnknownTags, tagBalance, p)
 	return resp
 }
 
-func setJSON(tags *kmsg.Tags, v any) {
+func setJSON(tags *kmsg.Tags, key uint32, v any) {
 	text, err := json.Marshal(v)
-	assert.That(err == nil, "wire: cannot encode a balance message")
-	tags.Set(tagBalance, text)
+	assert.That(err == nil, "wire: cannot encode a JSON message")
+	tags.Set(key, text)
 }
 
 // BalanceRequestOf returns the BalanceRequest in a request, or nil if there is none.

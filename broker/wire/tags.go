@@ -49,6 +49,15 @@ const (
 	// tagBalance carries a BalanceRequest or a BalancePlan.
 	tagBalance = FirstTag + 22
 
+	// tagTrash carries a TrashRequest or a TrashListing.
+	tagTrash = FirstTag + 130
+	// TagTrashEvict of a heartbeat has the concatenated ids of the topics whose space in the trash the broker needs.
+	TagTrashEvict = FirstTag + 130
+	// TagTrashSkip of a resource in an IncrementalAlterConfigs request is 1 to apply its lowered retention at once.
+	TagTrashSkip = FirstTag + 130
+	// TagTrashNotice of a result of DeleteTopics or IncrementalAlterConfigs is a text that says what the trash has kept.
+	TagTrashNotice = FirstTag + 131
+
 	// TagReplica of an unclean ElectLeaders request is the replica to elect.
 	TagReplica = FirstTag + 71
 

@@ -95,16 +95,17 @@ func (ps *partitionSet) find(group string, id storage.LogID) (*sharePartition, i
 // for a client.
 func (ps *partitionSet) leaderEpoch(id storage.LogID) (record.LeaderEpoch, error) {
 	image := &ps.m.image
+	t, ok := image.LiveTopicByID(id.Topic)
+	if !ok {
+		return 0, metadata.ErrUnknownTopicID
+	}
 	if state, ok := image.Partition(id.Topic, id.Partition); ok {
 		if state.Leader != ps.m.cfg.Self {
 			return 0, replica.ErrNotLeader
 		}
 		return state.LeaderEpoch, nil
 	}
-	if t, ok := image.TopicByID(id.Topic); ok {
-		return 0, fmt.Errorf("%w: %s-%d", metadata.ErrUnknownTopic, t.Name, id.Partition)
-	}
-	return 0, metadata.ErrUnknownTopicID
+	return 0, fmt.Errorf("%w: %s-%d", metadata.ErrUnknownTopic, t.Name, id.Partition)
 }
 
 // open returns a share partition, and begins to load it if necessary.
@@ -158,7 +159,7 @@ func (ps *partitionSet) unloadDeposed(delta metadata.Delta) {
 	check := func(id storage.LogID) {
 		for _, p := range slices.Clone(ps.byLog[id]) {
 			epoch, err := ps.leaderEpoch(id)
-			if err == nil && epoch != p.leaderEpoch {
+			if err == nil && (epoch != p.leaderEpoch || ps.isRenamed(p)) {
 				err = replica.ErrNotLeader
 			}
 			if err != nil {
@@ -167,7 +168,7 @@ func (ps *partitionSet) unloadDeposed(delta metadata.Delta) {
 			}
 		}
 	}
-	for _, t := range delta.Deleted {
+	for _, t := range slices.Concat(delta.Deleted, delta.Renamed) {
 		for i := range t.Partitions {
 			check(storage.LogID{Topic: t.ID, Partition: i})
 		}
@@ -175,6 +176,11 @@ func (ps *partitionSet) unloadDeposed(delta metadata.Delta) {
 	for _, state := range delta.Partitions {
 		check(storage.LogID{Topic: state.Topic, Partition: state.Index})
 	}
+}
+
+func (ps *partitionSet) isRenamed(p *sharePartition) bool {
+	t, _ := ps.m.image.TopicByID(p.TopicID)
+	return t.Name != p.topic
 }
 
 // touch makes the next Flush advance p. It must follow every change to p.

@@ -298,7 +298,7 @@ func (m *Manager) authorize(r *request, id storage.LogID) error {
 	if m.cfg.Authorize == nil {
 		return nil
 	}
-	t, ok := m.image.TopicByID(id.Topic)
+	t, ok := m.image.LiveTopicByID(id.Topic)
 	if !ok {
 		return metadata.ErrUnknownTopicID
 	}

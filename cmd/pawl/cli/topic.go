@@ -34,7 +34,7 @@ func (a *App) topicCommand() *cobra.Command {
 	}
 	RequireSubcommand(cmd)
 	a.ClientFlags(cmd)
-	cmd.AddCommand(a.topicCreate(), a.topicList(), a.topicDescribe(), a.topicDelete(),
+	cmd.AddCommand(a.topicCreate(), a.topicList(), a.topicDescribe(), a.topicDelete(), a.topicUndelete(), a.topicPurge(),
 		a.topicAddPartitions(), a.topicConfig(), a.topicTrim())
 	return cmd
 }
@@ -142,11 +142,14 @@ func parseKeyValues(flag string, list []string) (map[string]string, error) {
 }
 
 func (a *App) topicList() *cobra.Command {
-	var internal bool
+	var internal, deleted bool
 	cmd := &cobra.Command{
 		Use: "list", Short: "List topics", Args: Positional(),
 		Example: "  pawl topic list --json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if deleted {
+				return a.WithController(cmd.Context(), "", a.listTrash)
+			}
 			return a.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error {
 				list := admin.ListTopics
 				if internal {
@@ -179,6 +182,7 @@ func (a *App) topicList() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&internal, "internal", false, "include internal topics")
+	cmd.Flags().BoolVar(&deleted, "deleted", false, "list the topics in the trash instead")
 	return cmd
 }
 
@@ -403,6 +407,7 @@ func (a *App) topicAddPartitions() *cobra.Command {
 
 func (a *App) topicConfig() *cobra.Command {
 	var set, unset []string
+	var now bool
 	cmd := &cobra.Command{
 		Use: "config NAME", Short: "Show or change a topic's configuration",
 		Args: Positional("NAME"),
@@ -413,21 +418,21 @@ func (a *App) topicConfig() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if len(changes) == 0 {
+			if len(changes) == 0 && !now {
 				return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
 					return a.showConfig(ctx, admin, args[0])
 				})
 			}
 			return a.WithController(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client) error {
 				admin := a.Admin(client)
-				responses, err := admin.AlterTopicConfigs(ctx, changes, args[0])
-				if err != nil {
-					return err
+				resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: args[0]}
+				for _, c := range changes {
+					resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{
+						Name: c.Name, Op: kmsg.IncrementalAlterConfigOp(c.Op), Value: c.Value,
+					})
 				}
-				for _, r := range responses {
-					if r.Err != nil {
-						return WithMessage(r.Err, r.ErrMessage)
-					}
+				if err := a.AlterConfig(ctx, client, resource, now); err != nil {
+					return err
 				}
 				if slices.ContainsFunc(changes, func(c kadm.AlterConfig) bool { return c.Name == "min.insync.replicas" }) {
 					a.printMinISRWarning(ctx, admin, args[0])
@@ -441,6 +446,7 @@ func (a *App) topicConfig() *cobra.Command {
 	cmd.Flags().StringArrayVar(&set, "set", nil, "set key=value")
 	cmd.Flags().StringArrayVar(&unset, "unset", nil, "reset a key to the broker's default")
 	cmd.Flags().Var(cmd.Flags().Lookup("unset").Value, "delete", "same as --unset")
+	cmd.Flags().BoolVar(&now, "now", false, "apply a lowered retention without waiting for pawl.trash.retention.ms")
 	return cmd
 }
 

@@ -48,6 +48,7 @@ type configRow struct {
 func configCommand(a *cli.App) *cobra.Command {
 	var node int32
 	var set, remove []string
+	var now bool
 	cmd := &cobra.Command{
 		Use: "config", Short: "Show or change broker settings while the cluster runs", Args: cli.Positional(),
 		Long: `Show or change the dynamic broker settings of the whole cluster, or with --node those of one node. A node's own value
@@ -69,13 +70,13 @@ Without --set and --delete, the command lists what is set for the whole cluster,
 			if err != nil {
 				return err
 			}
-			if len(changes) == 0 {
+			if len(changes) == 0 && !now {
 				return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
 					return showConfig(ctx, a, client, scope)
 				})
 			}
 			return a.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				return changeConfig(ctx, a, client, scope, changes)
+				return changeConfig(ctx, a, client, scope, changes, now)
 			})
 		},
 	}
@@ -83,6 +84,7 @@ Without --set and --delete, the command lists what is set for the whole cluster,
 	cmd.Flags().StringArrayVar(&set, "set", nil, "set key=value; may be repeated")
 	cmd.Flags().StringArrayVar(&remove, "delete", nil, "delete the dynamic value of a key; may be repeated")
 	cmd.Flags().Var(cmd.Flags().Lookup("delete").Value, "unset", "same as --delete")
+	cmd.Flags().BoolVar(&now, "now", false, "apply lowered defaults of retention without waiting for pawl.trash.retention.ms")
 	return cmd
 }
 
@@ -162,7 +164,7 @@ func describeConfig(ctx context.Context, client *kgo.Client, scope configScope) 
 	return rows, nil
 }
 
-func changeConfig(ctx context.Context, a *cli.App, client *kgo.Client, scope configScope, changes []configChange) error {
+func changeConfig(ctx context.Context, a *cli.App, client *kgo.Client, scope configScope, changes []configChange, now bool) error {
 	result := struct {
 		Node    *configScope `json:"node"` // nil for the whole cluster
 		Set     []string     `json:"set"`
@@ -181,7 +183,7 @@ func changeConfig(ctx context.Context, a *cli.App, client *kgo.Client, scope con
 		}
 		result.Deleted = append(result.Deleted, c.Name)
 	}
-	if err := alterConfig(ctx, client, scope, changes...); err != nil {
+	if err := a.AlterConfig(ctx, client, scope.resource(changes...), now); err != nil {
 		return err
 	}
 	return a.Print(result, func(w io.Writer) { fmt.Fprintf(w, "changed the configuration of %v\n", scope) })
@@ -203,20 +205,6 @@ func checkDeletable(ctx context.Context, client *kgo.Client, scope configScope, 
 	return err
 }
 
-// alterConfig sends changes to the bootstrap broker, which forwards them to the controller.
-// The client would route them to the node that they concern, which may be down.
-func alterConfig(ctx context.Context, client *kgo.Client, scope configScope, changes ...configChange) error {
-	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: scope.resourceName(), Configs: changes,
-	}}}
-	resp, err := client.SeedBrokers()[0].RetriableRequest(ctx, req)
-	if err != nil {
-		return err
-	}
-	for _, r := range resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
-		if err := responseError(r.ErrorCode, r.ErrorMessage); err != nil {
-			return err
-		}
-	}
-	return nil
+func (s configScope) resource(changes ...configChange) kmsg.IncrementalAlterConfigsRequestResource {
+	return kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: s.resourceName(), Configs: changes}
 }

@@ -89,7 +89,7 @@ func setCordon(ctx context.Context, a *cli.App, node int32, cordoned bool) error
 		change.Op, change.Value = kmsg.IncrementalAlterConfigOpSet, kmsg.StringPtr("*")
 	}
 	return a.WithController(ctx, "", func(ctx context.Context, client *kgo.Client) error {
-		return alterConfig(ctx, client, configScope(node), change)
+		return a.AlterConfig(ctx, client, configScope(node).resource(change), false)
 	})
 }
 

@@ -76,7 +76,7 @@ type offlinePartition struct {
 // of its committed records.
 func newQuorumPlan(dir string, node *survivor.Directory, running *runningNodes) *quorumPlan {
 	plan := &quorumPlan{metadataLog: describeLog(dir, node, running), Offline: []offlinePartition{}}
-	for t := range node.Image.Topics() {
+	for t := range node.Image.AllTopics() {
 		for p := range node.Image.Partitions(t.ID) {
 			if node.HasAllCommitted(p) {
 				plan.Complete++

@@ -161,7 +161,7 @@ func (l groupLoader) addCommits(fetched *kmsg.OffsetFetchResponseGroup) {
 	// A non-nil Lag tells addLag that the group's committed offsets are known.
 	g.Lag = new(int64)
 	for _, t := range fetched.Topics {
-		if topic, ok := l.r.image.TopicByID(t.TopicID); ok {
+		if topic, ok := l.r.image.LiveTopicByID(t.TopicID); ok {
 			t.Topic = topic.Name // version 10 has only the id
 		}
 		if !l.shows(t.Topic) {

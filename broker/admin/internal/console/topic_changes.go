@@ -63,7 +63,7 @@ func deleteTopic(r *request, admin *kadm.Client, body confirmation) (any, error)
 	if metadata.IsInternal(t.Name) {
 		return nil, badRequest("topic %s is internal and holds a coordinator's state, so the console does not delete it", t.Name)
 	}
-	if err := body.require(t.Name, fmt.Sprintf("this deletes topic %s with all its records, and cannot be undone", t.Name)); err != nil {
+	if err := body.require(t.Name, fmt.Sprintf("this deletes topic %s with all its records, and cannot be undone unless the trash is on", t.Name)); err != nil {
 		return nil, err
 	}
 	deleted, err := admin.DeleteTopic(r.ctx, t.Name)
@@ -71,7 +71,7 @@ func deleteTopic(r *request, admin *kadm.Client, body confirmation) (any, error)
 		return nil, kafkaError(err, deleted.ErrMessage)
 	}
 	r.awaitMetadata(func(image metadata.Image) bool {
-		_, ok := image.TopicByID(t.ID)
+		_, ok := image.LiveTopicByID(t.ID)
 		return !ok
 	})
 	return changedTopic{t.Name}, nil
@@ -109,7 +109,7 @@ func configureTopic(r *request, admin *kadm.Client, body configChange) (any, err
 		return nil, err
 	}
 	r.awaitMetadata(func(image metadata.Image) bool {
-		now, ok := image.TopicByID(t.ID)
+		now, ok := image.LiveTopicByID(t.ID)
 		return !ok || (len(now.Configs) == len(overrides) && maps.Equal(effectiveConfigs(now.Configs, defaults), after))
 	})
 	return changedTopic{t.Name}, nil

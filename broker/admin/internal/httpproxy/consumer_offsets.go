@@ -90,7 +90,7 @@ func (c *consumer) commitPositions(ctx context.Context, client *kgo.Client) erro
 	var offsets []partitionOffset
 	for tp, p := range assigned {
 		current := c.get(p) // a copy, because rebalances change positions in the background
-		if _, exists := image.TopicByID(current.topicID); exists && current.uncommitted {
+		if _, exists := image.LiveTopicByID(current.topicID); exists && current.uncommitted {
 			offsets = append(offsets, partitionOffset{topicPartition: tp, Offset: &current.offset})
 		}
 	}

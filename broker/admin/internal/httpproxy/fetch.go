@@ -78,8 +78,9 @@ func groupByLeader(image metadata.Image, cursors []*cursor) ([]metadata.NodeID, 
 	byLeader := map[metadata.NodeID][]*cursor{}
 	for _, c := range cursors {
 		partition, exists := image.Partition(c.topicID, c.Partition)
+		_, live := image.LiveTopicByID(c.topicID)
 		switch {
-		case !exists:
+		case !exists || !live:
 			c.err = kerr.UnknownTopicOrPartition
 		case partition.Leader == metadata.NoNode:
 			c.err = kerr.LeaderNotAvailable

@@ -63,7 +63,7 @@ func writePartitions(w *writer, s *telemetry.Sample, limit *seriesLimit) {
 	}
 	if isActiveController(s) {
 		for state := range s.Image.Leaderless() {
-			if t, ok := s.Image.TopicByID(state.Topic); ok && limit.tryAdmit() {
+			if t, ok := s.Image.LiveTopicByID(state.Topic); ok && limit.tryAdmit() {
 				states.add(partitionLabels(t.Name, state.Index), partitionState{state, s.Image.EffectiveMinISR(state)})
 			}
 		}

@@ -51,8 +51,11 @@ func init() {
 	})
 	registerRule(func(c *requestCheck, req *kmsg.AlterPartitionAssignmentsRequest) {
 		// pawl's requests to balance replicas travel in a tagged field of this API. Asking for the status
-		// of a balance changes nothing, so it needs only DESCRIBE.
-		if balance, _ := wire.BalanceRequestOf(req); balance != nil && balance.Action == wire.BalanceStatus {
+		// of a balance changes nothing, so it needs only DESCRIBE. So does listing the trash. An undelete needs ALTER on the
+		// cluster, since rights to a name say nothing about the records of an earlier topic with that name.
+		balance, _ := wire.BalanceRequestOf(req)
+		trash, _ := wire.TrashRequestOf(req)
+		if balance != nil && balance.Action == wire.BalanceStatus || trash != nil && trash.Action == wire.TrashList {
 			c.requireAllowed(c.authorizeCluster(describe)) // like ListPartitionReassignments
 		} else {
 			c.requireAllowed(c.authorizeAPI(authorizer.ClusterName))
@@ -127,7 +130,7 @@ func deleteTopics(c *requestCheck, req *kmsg.DeleteTopicsRequest) {
 	editResponse(c, func(resp *kmsg.DeleteTopicsResponse, access *authorizer.Access) {
 		for i := range resp.Topics {
 			result := &resp.Topics[i]
-			t, exists := image.TopicByID(result.TopicID)
+			t, exists := image.LiveTopicByID(result.TopicID)
 			if exists && result.Topic == nil && access.Allows(describe, authorizer.Topic, t.Name) {
 				result.Topic = &t.Name
 			}

@@ -154,7 +154,7 @@ func (c *requestCheck) authorizeTopic(op kmsg.ACLOperation, name string) error {
 // authorizeTopicID authorizes an operation on the topic with an id. It rejects an unknown id, since the handler
 // may run on newer metadata in which the topic exists.
 func (c *requestCheck) authorizeTopicID(op kmsg.ACLOperation, id metadata.TopicID) error {
-	t, ok := c.image.TopicByID(id)
+	t, ok := c.image.LiveTopicByID(id)
 	if !ok {
 		return metadata.ErrUnknownTopicID
 	}

@@ -129,7 +129,7 @@ func failOffsets(partitions []kmsg.OffsetFetchResponseGroupTopicPartition, err e
 // authorizeOffsetsTopic returns an error unless the client has DESCRIBE on a topic of the response.
 func authorizeOffsetsTopic(t kmsg.OffsetFetchResponseGroupTopic, version int16, image metadata.Image, access *authorizer.Access) error {
 	if version >= offsetTopicIDVersion {
-		known, ok := image.TopicByID(t.TopicID)
+		known, ok := image.LiveTopicByID(t.TopicID)
 		if !ok {
 			return metadata.ErrUnknownTopicID
 		}

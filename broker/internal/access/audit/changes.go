@@ -199,6 +199,9 @@ func electLeaders(req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse
 // balance request, which changes a topic's replication factor or acts on the whole cluster. A dry run and a
 // status query change nothing, and are not logged.
 func alterReassignments(req *kmsg.AlterPartitionAssignmentsRequest, resp *kmsg.AlterPartitionAssignmentsResponse, add addChangeFunc) {
+	if trash, _ := wire.TrashRequestOf(req); trash != nil && trash.Action != wire.TrashList {
+		add(topicResource, trash.Topic, resp.ErrorCode, fmt.Sprintf("action=%s as=%s", trash.Action, trash.As))
+	}
 	if balance, _ := wire.BalanceRequestOf(req); balance != nil {
 		switch {
 		case balance.DryRun || balance.Action == wire.BalanceStatus:

@@ -57,7 +57,7 @@ func (s *shard) addPartitionsToTxn(_ *wire.Request, req *addRequest, at moment, 
 		for _, index := range topic.Partitions {
 			p := Partition{topic.Topic, index}
 			partitions = append(partitions, p)
-			if !partitionExists(s.image, p, &topic.UnknownTags) {
+			if metadata.IsTrashName(p.Topic) || !partitionExists(s.image, p, &topic.UnknownTags) {
 				failed[p] = metadata.ErrUnknownTopic
 			}
 		}
@@ -73,7 +73,7 @@ func (s *shard) addPartitionsToTxn(_ *wire.Request, req *addRequest, at moment, 
 	var err error
 	switch {
 	case txn.VerifyOnly:
-		err = s.verifyPartitions(txn.TransactionalID, owner, partitions, failed)
+		err = s.verifyPartitions(txn.TransactionalID, owner, partitions, failed, at, fx)
 	case req.Version >= batchedAddVersion:
 		err = s.addPartitions(txn.TransactionalID, owner, partitions, ProtocolV2, at, fx)
 	default:
@@ -89,7 +89,7 @@ func (s *shard) addPartitionsToTxn(_ *wire.Request, req *addRequest, at moment, 
 // verifyPartitions adds to failed the partitions that are not in the producer's ongoing transaction. It returns an
 // error if the transactional id is unknown, or owner is not its current producer. A transaction whose
 // markers are still being written counts as ended.
-func (s *shard) verifyPartitions(id string, owner Producer, partitions []Partition, failed map[Partition]error) error {
+func (s *shard) verifyPartitions(id string, owner Producer, partitions []Partition, failed map[Partition]error, at moment, fx *effects) error {
 	st, err := s.stateAfterMarkers(id)
 	if err := cmp.Or(err, st.checkOwner(owner)); err != nil {
 		return err
@@ -98,6 +98,8 @@ func (s *shard) verifyPartitions(id string, owner Producer, partitions []Partiti
 		if !st.hasPartition(p) {
 			assert.Reached("transaction: verification failed")
 			failed[p] = wire.ErrTransactionAbortable
+		} else if st.noteTopicIDs(s.image, []Partition{p}) { // the name has passed to another topic
+			writeState(id, st, nil, at, fx)
 		}
 	}
 	return nil
@@ -112,7 +114,8 @@ func (s *shard) addPartitions(id string, owner Producer, partitions []Partition,
 		return err
 	}
 	isNew := func(p Partition) bool { return !st.hasPartition(p) }
-	if st.status == ongoing && !slices.ContainsFunc(partitions, isNew) {
+	newTopic := st.noteTopicIDs(s.image, partitions)
+	if st.status == ongoing && !newTopic && !slices.ContainsFunc(partitions, isNew) {
 		return nil
 	}
 	if st.status != ongoing {

@@ -46,7 +46,8 @@ type completion struct {
 	id    string // the transactional id
 	// pendingMarkers maps each partition that lacks its marker to the broker to which the marker is in flight,
 	// or to NoNode if it has to be sent (again). It is nil until the Prepare record commits.
-	pendingMarkers map[Partition]metadata.NodeID
+	pendingMarkers map[markerTarget]metadata.NodeID
+	targets        []markerTarget // the initial keys of pendingMarkers, in order
 
 	// Failed markers are sent again at retryAt, after a backoff that doubles each time. The first failure
 	// from warnAt on is logged.
@@ -101,8 +102,9 @@ func (s *shard) newCompletion(id string, at moment) *completion {
 
 // start runs when the Prepare record has committed.
 func (c *completion) start(at moment, fx *effects) {
-	c.pendingMarkers = map[Partition]metadata.NodeID{}
-	for _, p := range c.shard.entries[c.id].partitions {
+	c.pendingMarkers = map[markerTarget]metadata.NodeID{}
+	c.targets = c.shard.entries[c.id].markerTargets(c.shard.image)
+	for _, p := range c.targets {
 		c.pendingMarkers[p] = metadata.NoNode
 	}
 	c.sendMarkers(at, fx)
@@ -114,14 +116,14 @@ func (c *completion) start(at moment, fx *effects) {
 func (c *completion) sendMarkers(at moment, fx *effects) {
 	s := c.shard
 	e := s.entries[c.id]
-	byLeader := map[metadata.NodeID][]Partition{}
-	for _, p := range e.partitions {
+	byLeader := map[metadata.NodeID][]markerTarget{}
+	for _, p := range c.targets {
 		sentTo, unwritten := c.pendingMarkers[p]
 		if !unwritten {
 			continue
 		}
 		// This image is no older than the one in which p was added, so a missing partition was deleted.
-		leader, exists := leaderOf(s.image, p)
+		leader, exists := leaderOf(s.image, p.resolve(s.image))
 		if !exists {
 			assert.Reached("transaction: marker dropped for a deleted topic")
 			delete(c.pendingMarkers, p)
@@ -131,10 +133,14 @@ func (c *completion) sendMarkers(at moment, fx *effects) {
 		}
 	}
 	for _, leader := range slices.Sorted(maps.Keys(byLeader)) {
+		partitions := make([]Partition, len(byLeader[leader]))
+		for i, target := range byLeader[leader] {
+			partitions[i] = target.resolve(s.image)
+		}
 		fx.Calls = append(fx.Calls, coordination.Call{
-			To: leader, Request: s.markerRequest(e, byLeader[leader]), Batcher: markerBatcher{},
+			To: leader, Request: s.markerRequest(e, sortedSet(slices.Clone(partitions))), Batcher: markerBatcher{},
 			Done: func(resp kmsg.Response, err error, at moment, fx *effects) {
-				c.handleResults(leader, byLeader[leader], markerResults(resp, err), at, fx)
+				c.handleResults(leader, byLeader[leader], partitions, markerResults(resp, err), at, fx)
 			},
 		})
 	}
@@ -144,16 +150,16 @@ func (c *completion) sendMarkers(at moment, fx *effects) {
 // handleResults takes the results of one call of sendMarkers to a broker. It retries even a failure that says that
 // this coordinator is fenced. Those retries end when the runtime learns of the new coordinator and unloads
 // the shard.
-func (c *completion) handleResults(broker metadata.NodeID, partitions []Partition, results partitionResults, at moment, fx *effects) {
+func (c *completion) handleResults(broker metadata.NodeID, targets []markerTarget, sentAs []Partition, results partitionResults, at moment, fx *effects) {
 	if c.shard.completions[c.id] != c {
 		return // the completion has finished, through a call to a newer leader
 	}
-	for _, p := range partitions {
+	for i, p := range targets {
 		sentTo, unwritten := c.pendingMarkers[p]
 		// ErrFenced means that the partition has seen a newer producer epoch, so it has nothing left to
 		// end. Any other failure is ignored if the marker has since been written, or sent to another
 		// broker.
-		if err := results.errorFor(p); err == nil || errors.Is(err, producer.ErrFenced) {
+		if err := results.errorFor(sentAs[i]); err == nil || errors.Is(err, producer.ErrFenced) {
 			delete(c.pendingMarkers, p)
 		} else if unwritten && sentTo == broker {
 			c.retryLater(p, err, at, fx)
@@ -163,7 +169,7 @@ func (c *completion) handleResults(broker metadata.NodeID, partitions []Partitio
 }
 
 // retryLater marks p's marker as not in flight, and makes the shard wake when the backoff has passed.
-func (c *completion) retryLater(p Partition, err error, at moment, fx *effects) {
+func (c *completion) retryLater(p markerTarget, err error, at moment, fx *effects) {
 	assert.Reached("transaction: marker retried")
 	c.shard.Stats.MarkerRetries++
 	c.pendingMarkers[p] = metadata.NoNode

@@ -49,10 +49,13 @@ func (s *shard) describe(id string) Description {
 	partitions := e.partitions
 	// An id in a Prepare state has a completion, which tracks the missing markers once the Prepare record commits.
 	if c := s.completions[id]; c != nil && c.pendingMarkers != nil {
-		partitions = slices.DeleteFunc(slices.Clone(partitions), func(p Partition) bool {
-			_, unwritten := c.pendingMarkers[p]
-			return !unwritten
-		})
+		partitions = nil
+		for _, target := range c.targets {
+			if _, unwritten := c.pendingMarkers[target]; unwritten {
+				partitions = append(partitions, target.Partition)
+			}
+		}
+		partitions = slices.Compact(partitions)
 	}
 	for topic, indexes := range byTopic(partitions) {
 		d.Topics = append(d.Topics, kmsg.DescribeTransactionsResponseTransactionStateTopic{Topic: topic, Partitions: indexes})

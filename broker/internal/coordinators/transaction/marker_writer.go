@@ -65,7 +65,7 @@ func (w *MarkerWriter) Write(req *kmsg.WriteTxnMarkersRequest, fromClient bool, 
 					}
 				}
 				p := Partition{t.Topic, index}
-				if markerErr != nil || !partitionExists(image, p, &t.UnknownTags) {
+				if markerErr != nil || fromClient && metadata.IsTrashName(p.Topic) || !partitionExists(image, p, &t.UnknownTags) {
 					done(cmp.Or(markerErr, metadata.ErrUnknownTopic))
 					continue
 				}

@@ -30,7 +30,7 @@ const (
 // topicTags returns the tagged fields that carry the id of the named topic. They are empty if the image
 // lacks the topic.
 func topicTags(image metadata.Image, name string) (tags kmsg.Tags) {
-	if t, ok := image.Topic(name); ok {
+	if t, ok := image.AnyTopic(name); ok {
 		wire.SetTagBytes(&tags, tagTopicID, t.ID[:])
 	}
 	return tags
@@ -38,13 +38,13 @@ func topicTags(image metadata.Image, name string) (tags kmsg.Tags) {
 
 // partitionExists reports whether the image has partition p. If tags has a topic id, the topic must have that id.
 func partitionExists(image metadata.Image, p Partition, tags *kmsg.Tags) bool {
-	t, ok := image.Topic(p.Topic)
+	t, ok := image.AnyTopic(p.Topic)
 	id, tagged := wire.GetTagBytes(tags, tagTopicID)
 	return ok && p.Index >= 0 && p.Index < t.Partitions && (!tagged || bytes.Equal(id, t.ID[:]))
 }
 
 func leaderOf(image metadata.Image, p Partition) (leader metadata.NodeID, exists bool) {
-	if t, ok := image.Topic(p.Topic); ok {
+	if t, ok := image.AnyTopic(p.Topic); ok {
 		if state, ok := image.Partition(t.ID, p.Index); ok {
 			return state.Leader, true
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -21,6 +22,7 @@ const (
 	keyVersion       = 0
 	valueVersion     = 1
 	tagPreviousEpoch = wire.FirstTag
+	tagTopicIDs      = wire.FirstTag // on a topic: its state.topicIDs, concatenated
 )
 
 var errMalformed = errors.New("malformed transaction state record")
@@ -52,7 +54,15 @@ func (st state) encode() []byte {
 		value.Topics = []kmsg.TxnMetadataValueTopic{}
 	}
 	for topic, indexes := range byTopic(st.partitions) {
-		value.Topics = append(value.Topics, kmsg.TxnMetadataValueTopic{Topic: topic, Partitions: indexes})
+		t := kmsg.TxnMetadataValueTopic{Topic: topic, Partitions: indexes}
+		var ids []byte
+		for _, id := range st.topicIDs[topic] {
+			ids = append(ids, id[:]...)
+		}
+		if ids != nil {
+			wire.SetTagBytes(&t.UnknownTags, tagTopicIDs, ids)
+		}
+		value.Topics = append(value.Topics, t)
 	}
 	if st.previous.Epoch != noEpoch {
 		wire.SetTag(&value.UnknownTags, tagPreviousEpoch, int64(st.previous.Epoch))
@@ -78,6 +88,13 @@ func decodeState(b []byte) (state, error) {
 	for _, t := range value.Topics {
 		for _, index := range t.Partitions {
 			st.partitions = append(st.partitions, Partition{t.Topic, index})
+		}
+		const idBytes = len(metadata.TopicID{})
+		for ids, _ := wire.GetTagBytes(&t.UnknownTags, tagTopicIDs); len(ids) >= idBytes && len(t.Partitions) > 0; ids = ids[idBytes:] {
+			if st.topicIDs == nil {
+				st.topicIDs = map[string][]metadata.TopicID{}
+			}
+			st.topicIDs[t.Topic] = append(st.topicIDs[t.Topic], metadata.TopicID(ids))
 		}
 	}
 	st.partitions = sortedSet(st.partitions)

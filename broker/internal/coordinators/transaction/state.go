@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -90,6 +91,8 @@ type state struct {
 	nextID               record.ProducerID
 	partitions           []Partition      // a sorted set, never changed in place
 	startedAt, updatedAt record.Timestamp // when the last transaction began, and when this record was written
+	// topicIDs has the ids of the topics in partitions, by name. It is never changed in place.
+	topicIDs map[string][]metadata.TopicID
 }
 
 func (st state) isPrepared() bool { return st.status == prepareCommit || st.status == prepareAbort }
@@ -118,7 +121,7 @@ func (st state) afterMarkers() state {
 		st.current = Producer{ID: st.nextID}
 	}
 	st.nextID = record.NoProducer
-	st.partitions = nil
+	st.partitions, st.topicIDs = nil, nil
 	return st
 }
 

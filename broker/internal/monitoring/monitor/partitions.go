@@ -98,6 +98,10 @@ func addPartitionProblem(d *diagnosis, kind health.Kind, t *metadata.Topic, p *m
 	default:
 		problem.Text = "not in sync: " + formatNodes(missing)
 	}
+	if t.InTrash() {
+		problem.AffectsClients = false
+		problem.NextStep += "; or erase this deleted topic with pawl topic purge " + t.Name
+	}
 	d.add(problem)
 }
 

@@ -94,7 +94,15 @@ func (t *timeline) recordMetadataChange(image metadata.Image, deltas []metadata.
 		}
 		t.recordTopicChanges(wall, d.Deleted, "deleted")
 		t.recordTopicChanges(wall, d.Created, "created")
-		t.recordTopicChanges(wall, d.Configured, "configuration changed")
+		for i, topic := range d.Configured {
+			change := "configuration changed"
+			if renamed := slices.Contains(d.Renamed, topic); renamed && topic.InTrash() {
+				change = "moved to the trash"
+			} else if renamed {
+				change = "undeleted"
+			}
+			t.recordTopicChanges(wall, d.Configured[i:i+1], change)
+		}
 		for _, p := range d.Partitions {
 			if id := (partitionID{p.Topic, p.Index}); !seenPartitions[id] {
 				seenPartitions[id] = true

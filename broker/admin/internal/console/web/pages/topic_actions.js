@@ -37,7 +37,7 @@ export function deleteTopic(view, name) {
     label: "Delete",
     fields: [],
     name,
-    warning: `This deletes ${name} with all its records, and cannot be undone.`,
+    warning: `This deletes ${name} with all its records, and cannot be undone unless the trash is on.`,
     async submit(confirm) {
       await send("DELETE", topicPath(name), { confirm });
       location.hash = "#/topics";

@@ -1,0 +1,153 @@
+package controller
+
+// While the trash is on, a topic whose retention is lowered holds the former retention for pawl.trash.retention.ms. The
+// settings themselves change at once, so tools read back what they have written.
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// retentionChange decides which retentions one request to alter configs holds or releases.
+type retentionChange struct {
+	controller *Controller
+	before     metadata.Image
+	// topics has the altered topics, and whether the operator wants their retention applied now. brokersNow is the same
+	// wish for broker settings.
+	topics     map[string]bool
+	brokersNow bool
+	// notices has the notices for the operator, by topic. That for broker settings has the empty name.
+	notices map[string]string
+}
+
+func (c *Controller) newRetentionChange(before metadata.Image) *retentionChange {
+	return &retentionChange{controller: c, before: before, topics: map[string]bool{}, notices: map[string]string{}}
+}
+
+// altered notes a resource whose change was accepted.
+func (rc *retentionChange) altered(r configResource, now bool) {
+	switch r.kind {
+	case kmsg.ConfigResourceTypeTopic:
+		rc.topics[r.name] = now
+	case kmsg.ConfigResourceTypeBroker:
+		rc.brokersNow = rc.brokersNow || now
+	}
+}
+
+// notice returns the notice for an altered resource, once result has been called.
+func (rc *retentionChange) notice(r configResource) string {
+	switch r.kind {
+	case kmsg.ConfigResourceTypeTopic:
+		return rc.notices[r.name]
+	case kmsg.ConfigResourceTypeBroker:
+		return rc.notices[""]
+	}
+	return ""
+}
+
+// result returns the records of d, after those that hold retentions and before those that release them. These may be
+// too many for one batch, and in that order any prefix is safe.
+func (rc *retentionChange) result(d *draft, resp kmsg.Response) Result {
+	c := rc.controller
+	millis, blocked := c.trashRetention(rc.before)
+	defaultsChanged := slices.ContainsFunc(d.records, func(r metadata.Record) bool {
+		b, ok := r.(*metadata.ConfigureBroker)
+		return ok && isRetentionDefault(metadata.Config{Name: b.Name})
+	})
+	topics := d.image.AllTopics()
+	if millis == 0 && blocked == "" {
+		topics = d.image.Trash() // earlier holds can still be released
+	}
+	defaults := rc.brokerDefaults(d.image)
+	var holds, releases []metadata.Record
+	for t := range topics {
+		now, altered := rc.topics[t.Name]
+		if !altered && !defaultsChanged && !rc.brokersNow || metadata.IsInternal(t.Name) {
+			continue
+		}
+		old, _ := rc.before.TopicByID(t.ID)
+		held, lowered, needed := compareRetention(old, t, defaults)
+		wasHeld := t.Trash.Held != metadata.Retention{}
+		inherited := !altered && (!wasHeld || t.Trash.Inherited)
+		key, command := "", "pawl cluster config"
+		if altered {
+			key, command = t.Name, "pawl topic config "+t.Name
+		}
+		next := t.Trash
+		switch {
+		case now || inherited && rc.brokersNow || !needed:
+			next.Held, next.Inherited = metadata.Retention{}, false
+			if !t.InTrash() {
+				next = metadata.Trash{}
+			}
+			if wasHeld {
+				releases = append(releases, t.TrashRecord(next))
+			}
+		case lowered && millis == 0:
+			rc.notices[key] = blocked
+		case lowered:
+			next.Held, next.Inherited = held, inherited
+			if !t.InTrash() {
+				next.Since, next.KeepMillis = c.ClusterTime, millis
+			}
+			holds = append(holds, t.TrashRecord(next))
+			rc.notices[key] = fmt.Sprintf("the lower retention takes effect in %v: set it back to keep the records, or apply it with %s --now",
+				time.Duration(millis)*time.Millisecond, command)
+		}
+	}
+	all := slices.Concat(holds, d.records, releases)
+	if len(all) == len(d.records) || len(splitIntoBatches(d.cfg, all)) == 1 {
+		return Result{Records: all, Response: resp}
+	}
+	return Result{Records: all, Response: resp,
+		batches: slices.Concat(splitIntoBatches(d.cfg, holds), Result{Records: d.records}.Batches(), splitIntoBatches(d.cfg, releases))}
+}
+
+func isRetentionDefault(c metadata.Config) bool {
+	return strings.HasPrefix(c.Name, "log.retention.") || c.Name == "log.cleanup.policy"
+}
+
+// brokerDefaults is a broker's configuration before and after a request.
+type brokerDefaults struct{ before, after metadata.BrokerConfig }
+
+// brokerDefaults returns the cluster-wide defaults, and those of each broker that has a retention of its own.
+func (rc *retentionChange) brokerDefaults(after metadata.Image) []brokerDefaults {
+	of := func(node metadata.NodeID) brokerDefaults {
+		static := rc.controller.cfg.Broker
+		return brokerDefaults{static.WithDynamic(rc.before, node), static.WithDynamic(after, node)}
+	}
+	list := []brokerDefaults{of(metadata.EveryBroker)}
+	for b := range after.Brokers() {
+		if slices.ContainsFunc(slices.Concat(rc.before.BrokerConfigs(b.Node), after.BrokerConfigs(b.Node)), isRetentionDefault) {
+			list = append(list, of(b.Node))
+		}
+	}
+	return list
+}
+
+// compareRetention returns the retention to hold for a topic, whether the request lowers the topic's retention on some
+// broker, and whether the settings of some broker keep less than held.
+func compareRetention(before, after *metadata.Topic, defaults []brokerDefaults) (held metadata.Retention, lowered, needed bool) {
+	held = before.Trash.Held
+	for _, b := range defaults {
+		from, to := configuredRetention(before, b.before), configuredRetention(after, b.after)
+		if to.Max(from) != to {
+			held, lowered = held.Max(from), true
+		}
+		needed = needed || to.Max(held) != to
+	}
+	return held, lowered, needed
+}
+
+func configuredRetention(t *metadata.Topic, b metadata.BrokerConfig) metadata.Retention {
+	if c := metadata.TypedTopicConfig(t.Configs, b); c.Delete {
+		return metadata.Retention{Millis: c.RetentionMillis, Bytes: c.RetentionBytes}
+	}
+	return metadata.Retention{Millis: -1, Bytes: -1}
+}

@@ -1,0 +1,105 @@
+package controller
+
+// This file moves topics into the trash and out of it. metadata/trash.go describes their state there.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// trashRetention returns how long the trash keeps what enters it now. If that is 0 against the setting, blocked says why.
+func (c *Controller) trashRetention(image metadata.Image) (millis int64, blocked string) {
+	millis = c.cfg.Broker.WithDynamic(image, metadata.EveryBroker).Int(metadata.TrashRetentionConfig)
+	if millis > 0 && image.FeatureLevel() < metadata.LevelSafeguards {
+		return 0, fmt.Sprintf("the trash is off: it needs %s %d; see pawl cluster upgrade", metadata.FeatureName, metadata.LevelSafeguards)
+	}
+	return millis, ""
+}
+
+// deletionRecord returns the record that deletes t, and a notice for the operator or "". An internal topic bypasses the
+// trash, because its coordinator could not go back to the old state.
+func (c *Controller) deletionRecord(image metadata.Image, t *metadata.Topic) (_ metadata.Record, notice string) {
+	millis, blocked := c.trashRetention(image)
+	if millis == 0 || metadata.IsInternal(t.Name) {
+		return &metadata.RemoveTopic{ID: t.ID}, blocked
+	}
+	trash := t.Trash
+	trash.Deletion, trash.Since, trash.KeepMillis = 1, c.ClusterTime, millis
+	for earlier := range image.TrashedAs(t.Name) {
+		trash.Deletion = max(trash.Deletion, earlier.Trash.Deletion+1)
+	}
+	return t.TrashRecord(trash), fmt.Sprintf("the topic stays in the trash for %v: pawl topic undelete %s brings it back, and pawl topic purge %[2]s erases it",
+		time.Duration(millis)*time.Millisecond, t.Name)
+}
+
+func setTrashNotice(tags *kmsg.Tags, notice string) {
+	if notice != "" {
+		wire.SetTagBytes(tags, wire.TagTrashNotice, []byte(notice))
+	}
+}
+
+// trashRequest handles the request r, which req has carried.
+func (c *Controller) trashRequest(image metadata.Image, req kmsg.Request, r *wire.TrashRequest) Result {
+	if r.Action == wire.TrashList {
+		return Result{Response: c.listTrash(image).Response(req)}
+	}
+	d := c.newDraft(image)
+	var err error
+	switch t, ok := image.AnyTopic(r.Topic); {
+	case !ok || !t.InTrash():
+		err = fmt.Errorf("%w: %s is not in the trash", metadata.ErrInvalidRequest, r.Topic)
+	case r.Action == wire.TrashPurge:
+		err = d.add(&metadata.RemoveTopic{ID: t.ID})
+	case r.Action == wire.TrashUndelete:
+		err = c.undelete(d, t, r.As)
+	default:
+		err = fmt.Errorf("%w: unknown action %q", metadata.ErrInvalidRequest, r.Action)
+	}
+	if err != nil {
+		return Result{Response: wire.ErrorResponse(req, err)}
+	}
+	return Result{Records: d.records, Response: wire.TrashListing{}.Response(req)}
+}
+
+func (c *Controller) undelete(d *draft, t *metadata.Topic, name string) error {
+	if metadata.IsInternal(name) {
+		return fmt.Errorf("%w: the topic name %s is reserved", metadata.ErrInvalidRequest, name)
+	}
+	if err := d.checkNameAvailable(name); err != nil {
+		return err
+	}
+	r := &metadata.SetTrash{Topic: t.ID, Name: name}
+	// The retention could not be raised in the trash, so its wait starts again.
+	if t.Trash.Held != (metadata.Retention{}) {
+		r.Trash = t.Trash
+		r.Trash.Deletion, r.Trash.Since = 0, c.ClusterTime
+	}
+	return d.add(r)
+}
+
+func (c *Controller) listTrash(image metadata.Image) (l wire.TrashListing) {
+	if millis, blocked := c.trashRetention(image); millis == 0 {
+		l.Off = cmp.Or(blocked, "the trash is off: "+metadata.TrashRetentionConfig+" is 0")
+	}
+	l.Topics = []wire.TrashedTopic{}
+	for _, t := range slices.SortedStableFunc(image.Trash(), func(a, b *metadata.Topic) int {
+		return cmp.Or(cmp.Compare(a.OriginalName(), b.OriginalName()), cmp.Compare(a.Trash.Deletion, b.Trash.Deletion))
+	}) {
+		if !t.InTrash() {
+			continue
+		}
+		entry := wire.TrashedTopic{Topic: t.OriginalName(), TrashName: t.Name, Partitions: t.Partitions}
+		if since := int64(t.Trash.Since); since != 0 {
+			entry.DeletedAt, entry.ExpiresAt = since, since+t.Trash.KeepMillis
+		}
+		l.Topics = append(l.Topics, entry)
+	}
+	return l
+}

@@ -1,0 +1,34 @@
+package monitor
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/health"
+)
+
+// heldRetentions reports each topic whose lowered retention is not in effect yet.
+func heldRetentions(d *diagnosis) {
+	problems := d.byKind[health.RetentionHeld]
+	for t := range d.Image.Trash() {
+		if t.InTrash() {
+			continue
+		}
+		if len(problems.listed) >= max(d.maxPerKind, 1) {
+			problems.omitted++
+			d.omitted++
+			continue
+		}
+		left := t.Trash.KeepMillis
+		if t.Trash.Since != 0 {
+			left -= min(max(d.WallMillis-int64(t.Trash.Since), 0), left)
+		}
+		d.add(health.Problem{
+			Kind:     health.RetentionHeld,
+			Resource: health.Resource{Topic: t.Name},
+			Text:     fmt.Sprintf("a lower retention takes effect in %v", time.Duration(left/1000)*time.Second),
+			Cause:    fmt.Sprintf("until then the trash keeps retention.ms=%d and retention.bytes=%d", t.Trash.Held.Millis, t.Trash.Held.Bytes),
+			NextStep: fmt.Sprintf("set the retention back to keep the records, or apply it with pawl topic config %s --now", t.Name),
+		})
+	}
+}

@@ -1,0 +1,28 @@
+package office
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/control/trash"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// sweepTrash gives up the entries of the trash that a heartbeat asks to evict, or else those that have expired.
+func (o *Office) sweepTrash(req *kmsg.BrokerHeartbeatRequest, now clock.Instant, clusterTime record.Timestamp, out *Out) {
+	image, node := o.log.ProposedImage(), metadata.NodeID(req.BrokerID)
+	if b, ok := image.Broker(node); !ok || int64(b.Epoch) != req.BrokerEpoch || !o.log.Quorum().AcceptsProposals() {
+		return
+	}
+	ids, _ := wire.GetTagBytes(&req.UnknownTags, wire.TagTrashEvict)
+	d := trash.Evict(image, node, ids)
+	if len(d.Records) == 0 {
+		d = o.trash.Sweep(image, now, clusterTime)
+	}
+	if len(d.Records) > 0 {
+		out.Lines = append(out.Lines, d.Lines...)
+		o.propose([][]metadata.Record{d.Records}, pendingResponse{}, now, out)
+	}
+}

@@ -1,0 +1,178 @@
+package cli
+
+// This file has the commands and flags of the trash.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+)
+
+func (a *App) topicUndelete() *cobra.Command {
+	var as string
+	cmd := &cobra.Command{
+		Use: "undelete NAME", Short: "Bring a deleted topic back from the trash", Args: Positional("NAME"),
+		Long: `Bring a deleted topic back from the trash, with its records, settings and group offsets. If several had the name, the one
+that was deleted last comes back. Select another by its name in the trash, which pawl topic list --deleted shows.`,
+		Example: "  pawl topic undelete orders\n  pawl topic undelete orders --as orders-old",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.withTrashed(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client, found []wire.TrashedTopic) error {
+				earlier, t := found[:len(found)-1], found[len(found)-1]
+				if !cmd.Flags().Changed("as") {
+					as = t.Topic
+				}
+				_, err := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashUndelete, Topic: t.TrashName, As: as})
+				if errors.Is(err, kerr.TopicAlreadyExists) {
+					return fmt.Errorf("the name %s is in use: choose another with --as, or delete that topic and run pawl topic undelete %s", as, t.TrashName)
+				} else if err != nil {
+					return err
+				}
+				if len(earlier) > 0 {
+					fmt.Fprintf(a.Err, "note: the trash has earlier topics of that name: %s\n", trashNames(earlier))
+				}
+				return a.Print(topicOutcome{as, "undeleted"}, func(w io.Writer) { fmt.Fprintf(w, "undeleted topic %s\n", terminal.Quote(as)) })
+			})
+		},
+	}
+	cmd.Flags().StringVar(&as, "as", "", "a new name for the topic, whose ACLs then apply to its records")
+	return cmd
+}
+
+func (a *App) topicPurge() *cobra.Command {
+	var all bool
+	cmd := &cobra.Command{
+		Use: "purge NAME", Short: "Erase a deleted topic from the trash", Args: Positional("NAME"), Example: "  pawl topic purge orders",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.withTrashed(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client, found []wire.TrashedTopic) error {
+				if len(found) > 1 && !all {
+					return fmt.Errorf("the trash has %d topics of that name: add --all, or name one of %s", len(found), trashNames(found))
+				}
+				for _, t := range found {
+					if _, err := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashPurge, Topic: t.TrashName}); err != nil {
+						return err
+					}
+				}
+				return a.Print(topicOutcome{args[0], "purged"}, func(w io.Writer) { fmt.Fprintf(w, "purged topic %s\n", args[0]) })
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&all, "all", false, "erase every deleted topic that had the name")
+	return cmd
+}
+
+func (a *App) listTrash(ctx context.Context, client *kgo.Client) error {
+	listing, err := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashList})
+	if err != nil {
+		return err
+	}
+	a.printNote(listing.Off)
+	format := func(millis int64) string {
+		if millis == 0 {
+			return "-"
+		}
+		return time.UnixMilli(millis).UTC().Format(time.RFC3339)
+	}
+	return a.Print(listing.Topics, func(w io.Writer) {
+		Row(w, "TOPIC", "PARTITIONS", "DELETED", "EXPIRES", "NAME IN THE TRASH")
+		for _, t := range listing.Topics {
+			Row(w, t.Topic, t.Partitions, format(t.DeletedAt), format(t.ExpiresAt), t.TrashName)
+		}
+	})
+}
+
+// withTrashed calls f with the topics in the trash that have or had a name, in the order of their deletion. It fails if
+// there are none.
+func (a *App) withTrashed(ctx context.Context, name string, f func(context.Context, *kgo.Client, []wire.TrashedTopic) error) error {
+	return a.WithController(ctx, "", func(ctx context.Context, client *kgo.Client) error {
+		listing, err := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashList})
+		if err != nil {
+			return err
+		}
+		found := slices.DeleteFunc(listing.Topics, func(t wire.TrashedTopic) bool { return t.Topic != name && t.TrashName != name })
+		if len(found) == 0 {
+			a.printNote(listing.Off)
+			return fmt.Errorf("topic %s is not in the trash: see pawl topic list --deleted", name)
+		}
+		return f(ctx, client, found)
+	})
+}
+
+func trashNames(topics []wire.TrashedTopic) string {
+	var names []string
+	for _, t := range topics {
+		names = append(names, terminal.Quote(t.TrashName))
+	}
+	return strings.Join(names, ", ")
+}
+
+func (a *App) requestTrash(ctx context.Context, client *kgo.Client, r wire.TrashRequest) (wire.TrashListing, error) {
+	req := r.Request()
+	req.TimeoutMillis = a.BrokerTimeoutMillis()
+	resp, err := req.RequestWith(ctx, client)
+	if err == nil {
+		err = resultError(resp.ErrorCode, resp.ErrorMessage)
+	}
+	if err != nil {
+		return wire.TrashListing{}, err
+	}
+	listing, ok := wire.TrashListingOf(resp)
+	if !ok {
+		return listing, errors.New("the cluster has no trash: its controller is not pawl, or is an older release")
+	}
+	return listing, nil
+}
+
+func resultError(code int16, message *string) error {
+	err := kerr.ErrorForCode(code)
+	if err == nil || message == nil {
+		return err
+	}
+	return WithMessage(err, *message)
+}
+
+// AlterConfig changes the configs of one resource, and prints what the trash keeps. With now, a lowered retention
+// does not wait.
+func (a *App) AlterConfig(ctx context.Context, client *kgo.Client, resource kmsg.IncrementalAlterConfigsRequestResource, now bool) error {
+	if now {
+		wire.SetTag(&resource.UnknownTags, wire.TagTrashSkip, 1)
+	}
+	send := client.Request
+	// The client would send the change of a broker to that broker, which may be down. Any other forwards it too.
+	if resource.ResourceType == kmsg.ConfigResourceTypeBroker {
+		send = client.SeedBrokers()[0].RetriableRequest
+	}
+	resp, err := send(ctx, &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}})
+	if err != nil {
+		return err
+	}
+	for _, r := range resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
+		if err := resultError(r.ErrorCode, r.ErrorMessage); err != nil {
+			return err
+		}
+		a.printTrashNotice(&r.UnknownTags)
+	}
+	return nil
+}
+
+func (a *App) printTrashNotice(tags *kmsg.Tags) {
+	text, _ := wire.GetTagBytes(tags, wire.TagTrashNotice)
+	a.printNote(string(text))
+}
+
+func (a *App) printNote(text string) {
+	if text != "" {
+		fmt.Fprintln(a.Err, "note: "+terminal.Quote(text))
+	}
+}
