@@ -93,6 +93,8 @@ spec:
               value: "3"
             - name: PAWL_MIN_INSYNC_REPLICAS
               value: "2"
+            - name: PAWL_TRASH_RETENTION_MS
+              value: "86400000"
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: peer, containerPort: 9093}

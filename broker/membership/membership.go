@@ -180,6 +180,7 @@ type Member struct {
 	dirReport          []byte // see ReportDirs
 	dirReportPending   bool
 	trashToEvict       []byte
+	hasTrash           bool
 	degraded           bool
 	diskFull           bool
 	// diskStalled suspends the heartbeats while the disk completes no writes; see DiskStalled.
@@ -283,12 +284,12 @@ func (m *Member) SetTrashToEvict(ids []byte) { m.trashToEvict = ids }
 func (m *Member) singleNode() bool { return m.soleVoter && m.brokerCount <= 1 }
 
 // needsHeartbeat reports whether heartbeats are due. A single node needs neither a
-// lease nor the controller's time, so it sends them only to report a change.
+// lease nor the controller's time, so it sends them only to report a change, or to have the trash swept.
 func (m *Member) needsHeartbeat() bool {
 	// Below LevelCleanup the image cannot record a full disk, so the two would never come to agree.
 	diskChanged := m.diskFull != m.diskFullInImage && m.level >= metadata.LevelCleanup
 	hasReport := len(m.unackedDamagedLogs) > 0 || len(m.candidateLogs) > 0 || diskChanged || m.dirReportPending
-	return !m.singleNode() || m.shuttingDown || hasReport
+	return !m.singleNode() || m.shuttingDown || hasReport || m.hasTrash
 }
 
 // Epoch returns the broker epoch of this process, or -1.
@@ -350,6 +351,11 @@ func (m *Member) SetImage(image metadata.Image, applied metadata.Offset, now clo
 		m.observeRegistration(image, now, out)
 		justJoined := m.joined && !wasJoined
 		m.observeLevel(image, justJoined, now, out)
+		m.hasTrash = false
+		for range image.Trash() {
+			m.hasTrash = true
+			break
+		}
 		// A single node has no heartbeat scheduled. The new image may require one, as when a second broker
 		// has registered.
 		if m.soleVoter && m.nextSendAt == clock.Never && m.needsHeartbeat() {

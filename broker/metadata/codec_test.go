@@ -10,6 +10,7 @@ var everyRecord = []Record{
 	&RegisterBroker{Node: 1, Incarnation: IncarnationID{1, 2}, Epoch: 7, Host: "host", Port: 9092, Rack: "rack"},
 	&RegisterBroker{Node: 2, Epoch: 8, Host: "host", Port: 9092, PeerHost: "peer", PeerPort: 9093, Directory: [16]byte{1, 15: 2}, Fenced: true},
 	&RegisterBroker{Node: 2, Epoch: 8, InShutdown: true},
+	&SetTrash{TopicID{1}, "t", Trash{Deletion: 2, Held: Retention{-1, 3}, Inherited: true, Since: 4, KeepMillis: 5}},
 	&BrokerChange{2, 8, true, false},
 	&BrokerChange{2, 8, false, true},
 	&UnregisterBroker{2},

@@ -259,5 +259,8 @@ func (t *Table) Drop(id storage.LogID, remove bool, err error, at Moment, out *O
 	p.watch.Clear()
 	if remove {
 		t.submit(p, job.Delete{Log: id}, out)
+		if tp.inTrash {
+			t.dirOf(p).trash.purged = true
+		}
 	}
 }

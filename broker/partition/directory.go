@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/internal/control/trash"
 	"github.com/pawlbroker/pawl/broker/internal/disk/diskspace"
 	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
 	"github.com/pawlbroker/pawl/broker/replica"
@@ -29,7 +28,7 @@ type directory struct {
 	appendPins   []batchPin
 	staleResults map[storage.LogID]int // counts the results still to come for dropped partitions
 	unreadable   []*Partition          // logs that had a read error at startup
-	evictor      trash.Evictor
+	trash        dirTrash
 }
 
 // SetDirs sets the data directories, in place of the single default one that New creates. It must be called

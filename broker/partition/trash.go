@@ -4,6 +4,7 @@ package partition
 
 import (
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/control/trash"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/job"
 )
@@ -42,6 +43,15 @@ func (tp *topic) clientName() string {
 	return tp.Name
 }
 
+// dirTrash is the state of the trash in one directory.
+type dirTrash struct {
+	evictor trash.Evictor
+	// The files of a purged log do not wait for file.delete.delay.ms. purged is set until the checkpoint that removes them is
+	// requested, and removedBy is then its number.
+	purged    bool
+	removedBy int64
+}
+
 // TrashToEvict follows each measurement of a directory. It returns the value of wire.TagTrashEvict, or nil.
 func (t *Table) TrashToEvict(measured job.Dir, now clock.Instant) (ids []byte) {
 	size := func(id metadata.TopicID) (bytes int64) {
@@ -54,10 +64,17 @@ func (t *Table) TrashToEvict(measured job.Dir, now clock.Instant) (ids []byte) {
 		}
 		return bytes
 	}
-	t.dirs[measured].evictor.Update(t.image, &t.dirs[measured].Space, size, now)
+	dir := t.dirs[measured]
+	if dir.trash.purged {
+		dir.trash.purged, dir.trash.removedBy = false, dir.RequestCheckpoint()
+	}
+	if dir.LastDurableCheckpoint() < dir.trash.removedBy && dir.Space.AllowsWrite(essentialWrite) { // else it may never finish
+		dir.trash.evictor.Postpone(now)
+	}
+	dir.trash.evictor.Update(t.image, &dir.Space, size, now)
 	for _, d := range t.dirs {
 		if d.Online() {
-			ids = append(ids, d.evictor.Request...)
+			ids = append(ids, d.trash.evictor.Request...)
 		}
 	}
 	return ids

@@ -65,7 +65,7 @@ func (c *Config) hasUnsyncedTopic() bool { return c.Lax == laxOSFlush || c.Load.
 
 // noSyncingLoad disables the workloads whose writes are synced.
 const noSyncingLoad = "pipelines=0 passers=0 committers=0 members=0 streams_members=0 " +
-	"keyed_topics=0 producer_expiry_ms=0 tenants=0 txn_writers=0 share_consumers=0 schema_clients=0"
+	"keyed_topics=0 producer_expiry_ms=0 tenants=0 txn_writers=0 share_consumers=0 schema_clients=0 trash_ms=0"
 
 var exclusions = []exclusion{
 	{
@@ -127,7 +127,7 @@ var exclusions = []exclusion{
 		applies: func(c *Config) bool {
 			others := c.Pipelines + c.Passers + c.Committers + c.Members + c.Streams.Members +
 				c.Cleanup.Topics + c.Access.Tenants + c.Transactions.Writers + c.Share.Consumers
-			return c.Lax == laxOSFlush && c.Producers+c.Schemas.Clients+others > 0
+			return c.Lax == laxOSFlush && c.Producers+c.Schemas.Clients+c.Trash.RetentionMillis+others > 0
 		},
 		remedies: []remedy{
 			assign("lax=0"), assign("lax=1"),

@@ -171,6 +171,8 @@ type Config struct {
 	Backup Backup
 	// Schemas configures the clients of the schema registry.
 	Schemas Schemas
+	// Trash configures the trash, and the client that undeletes topics.
+	Trash Trash
 	// Clients configures what applies to the clients of all workloads.
 	Clients Clients
 	// Monitor enables (1) or disables (-1) the client that calls the describe APIs. With 0 the seed decides.
@@ -284,6 +286,7 @@ func (c *Config) fields() []field {
 	out = append(out, c.Tiering.fields()...)
 	out = append(out, c.Backup.fields()...)
 	out = append(out, c.Schemas.fields()...)
+	out = append(out, c.Trash.fields()...)
 	out = append(out, c.extensions.fields()...)
 	out = append(out, c.Clients.fields()...)
 	for f := range Faults() {
@@ -485,6 +488,7 @@ func draw(seed uint64, nodes int, duration time.Duration, faults []Fault, interv
 	c.drawTiering(seed)
 	c.drawBackup(seed)
 	c.drawSchemas(seed)
+	c.drawTrash(seed)
 	c.drawSearch(seed)
 	c.drawDegradation(seed)
 	c.drawDisks(seed)

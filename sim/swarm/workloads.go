@@ -88,6 +88,7 @@ var drawnWorkloads = []workload{
 	switchedBy("tiering", func(c *Config) *int64 { return &c.Tiering.Percent }, 70),
 	switchedBy("backup", func(c *Config) *int64 { return &c.Backup.PauseMillis }, 300),
 	switchedBy("schemas", func(c *Config) *int64 { return &c.Schemas.Clients }, 3),
+	switchedBy("trash", func(c *Config) *int64 { return &c.Trash.RetentionMillis }, 4000),
 	switchedBy("topic-churn", func(c *Config) *int64 { return &c.Passers }, 1),
 	switchedBy("topic-admins", func(c *Config) *int64 { return &c.Admins }, 2),
 	switchedBy("access", func(c *Config) *int64 { return &c.Access.Tenants }, 2),

@@ -365,10 +365,9 @@ func (a *App) topicDelete() *cobra.Command {
 				return fmt.Errorf("topic %s holds the schema registry: after its deletion, ids are issued again and stored records "+
 					"are decoded with the wrong schemas; add --force if no stored record or running client uses its ids", args[0])
 			}
-			return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
-				deleted, err := admin.DeleteTopic(ctx, args[0])
-				if err != nil {
-					return WithMessage(err, deleted.ErrMessage)
+			return a.WithClient(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client) error {
+				if err := a.deleteTopic(ctx, client, args[0]); err != nil {
+					return err
 				}
 				return a.Print(topicOutcome{args[0], "deleted"}, func(w io.Writer) {
 					fmt.Fprintf(w, "deleted topic %s\n", args[0])
@@ -378,6 +377,21 @@ func (a *App) topicDelete() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "allow deleting "+metadata.Schemas+", which resets the schema registry")
 	return cmd
+}
+
+// deleteTopic deletes any topic, including that of the schema registry.
+func (a *App) deleteTopic(ctx context.Context, client *kgo.Client, topic string) error {
+	req := &kmsg.DeleteTopicsRequest{TopicNames: []string{topic}, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &topic}}}
+	req.TimeoutMillis = a.BrokerTimeoutMillis()
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil {
+		return err
+	}
+	if len(resp.Topics) != 1 {
+		return errors.New("the response lacks the topic")
+	}
+	a.printTrashNotice(&resp.Topics[0].UnknownTags)
+	return resultError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 }
 
 func (a *App) topicAddPartitions() *cobra.Command {

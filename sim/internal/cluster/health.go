@@ -182,7 +182,7 @@ func (c *Cluster) TraceState() {
 	for b := range image.Brokers() {
 		trace.Text("image", b)
 	}
-	for topic := range image.Topics() {
+	for topic := range image.AllTopics() {
 		for p := range image.Partitions(topic.ID) {
 			trace.Line("image", fmt.Sprintf("%s: %v", topic.Name, p))
 		}

@@ -32,6 +32,7 @@ const (
 	streamsConnections     = 8500
 	schemaConnections      = 8700
 	schemaAuditConnections = 8750
+	trashConnections       = 8800
 	backupConnections      = 8900
 	reconfigureConnections = 9000
 	proberConnections      = 9400

@@ -35,6 +35,7 @@ func TestEveryDynamicSettingIsChanged(t *testing.T) {
 	run, values := swarm.Base(), rebalancerSettings()
 	values[demotionSwitch.SettingKey] = []string{"true", "false"}
 	values[SettingKey{kmsg.ConfigResourceTypeTopic, sharegroup.DeadLetterEnable}] = []string{"true", "false"}
+	values[SettingKey{kmsg.ConfigResourceTypeBroker, metadata.TrashRetentionConfig}] = []string{"0"}
 	// The backup workload changes these through pawl backup.
 	values[SettingKey{kmsg.ConfigResourceTypeBroker, metadata.LastBackupConfig}] = nil
 	values[SettingKey{kmsg.ConfigResourceTypeTopic, metadata.RestoreIDConfig}] = nil

@@ -86,6 +86,7 @@ var registry = []func(*Set) hooks{
 	consumerGroup,
 	monitor,
 	upgrade,
+	trash,          // takes no id, and is empty before the following ones verify
 	transactional,  // takes no ids; logCleanup verifies its topics too
 	shareGroups,    // likewise, and it consumes the topics of the transactions
 	tiering,        // likewise

@@ -32,11 +32,14 @@ type Evictor struct {
 	nextAt  clock.Instant
 }
 
+// Postpone reports that space is about to be freed.
+func (e *Evictor) Postpone(now clock.Instant) { e.nextAt = now.Add(settleTime) }
+
 // Update sets Request after a measurement of the directory. size returns the bytes that a topic has there. The oldest
 // deleted topics go first, until they cover the shortage. Held retentions follow only if space is low.
 func (e *Evictor) Update(image metadata.Image, space *diskspace.Monitor, size func(metadata.TopicID) int64, now clock.Instant) {
 	if len(requested(image, e.Request)) < len(e.Request)/idBytes {
-		e.nextAt = now.Add(settleTime)
+		e.Postpone(now)
 	}
 	e.Request = nil
 	shortage := max(2*space.Reserve(), min(space.Total()/headroomDivisor, maxHeadroomBytes)) - space.Free()

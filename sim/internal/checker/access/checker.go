@@ -168,10 +168,12 @@ func (c *Checker) ImageChanged(m *cluster.Machine) {
 		c.names[t.ID] = t.Name
 	}
 	c.tenantTopics = slices.DeleteFunc(c.tenantTopics, func(t *metadata.Topic) bool {
-		if image.Deleted(t.ID) {
+		now, exists := image.TopicByID(t.ID)
+		deleted := image.Deleted(t.ID) || exists && now.InTrash()
+		if deleted {
 			c.checkLabels(m, deletionLabel(t.Name))
 		}
-		return image.Deleted(t.ID)
+		return deleted
 	})
 	for a := range image.ACLs().All() {
 		c.checkLabels(m, tenant.FindLabels([]byte(a.Name))...)

@@ -24,7 +24,7 @@ func (c *checker) checkReplication() {
 		return
 	}
 	image := c.Check.Newest()
-	for topic := range image.Topics() {
+	for topic := range image.AllTopics() {
 		for p := range image.Partitions(topic.ID) {
 			if leader, ok := c.status(p.Leader, p); ok {
 				c.checkPartition(topic, p, &leader)

@@ -107,6 +107,8 @@ type Checker struct {
 	// spaceWasLow says that some node has measured less free space than twice its disk reserve. Retention
 	// may then delete parts of segments.
 	spaceWasLow bool
+	// SpaceWasShort says that space was low, or less than a twentieth of a disk was free. The trash may then give way.
+	SpaceWasShort bool
 
 	remotes      map[storage.LogID]*remoteModel
 	remoteOffset metadata.Offset // of the newest image that remotes reflect

@@ -343,15 +343,15 @@ func (c *Checker) partitionsToCheck(image metadata.Image) iter.Seq2[history.Part
 		if c.Incremental {
 			for _, id := range c.changedPartitions {
 				topic, _ := image.TopicByID(id.Topic)
-				if p, ok := image.Partition(id.Topic, id.Partition); ok && !yield(history.Partition{Topic: topic.Name, Index: p.Index}, p) {
+				if p, ok := image.Partition(id.Topic, id.Partition); ok && !yield(history.Partition{Topic: topic.OriginalName(), Index: p.Index}, p) {
 					return
 				}
 			}
 			return
 		}
-		for topic := range image.Topics() {
+		for topic := range image.AllTopics() {
 			for p := range image.Partitions(topic.ID) {
-				if !yield(history.Partition{Topic: topic.Name, Index: p.Index}, p) {
+				if !yield(history.Partition{Topic: topic.OriginalName(), Index: p.Index}, p) {
 					return
 				}
 			}
@@ -510,9 +510,9 @@ func (c *Checker) DescribeDivergence() string {
 			return fmt.Sprintf("node %d has metadata to %d, another to %d", node.id, node.imageOffset, c.newestImage.Offset())
 		}
 	}
-	for topic := range c.newestImage.Topics() {
+	for topic := range c.newestImage.AllTopics() {
 		for p := range c.newestImage.Partitions(topic.ID) {
-			name := history.Partition{Topic: topic.Name, Index: p.Index}
+			name := history.Partition{Topic: topic.OriginalName(), Index: p.Index}
 			if c.lostWhileEmpty(p) {
 				continue
 			}

@@ -501,6 +501,7 @@ func (c *Checker) applyResult(node *nodeState, result job.Result) {
 			if result.Space.Total > 0 && result.Space.Free/2 < c.Host.ReserveBytes+reserveChangeBytes {
 				c.spaceWasLow = true
 			}
+			c.SpaceWasShort = c.SpaceWasShort || c.spaceWasLow || result.Space.Free < result.Space.Total/20
 		}
 	case job.Flush:
 		if result.Err == nil {

@@ -58,12 +58,12 @@ func (c *Checker) checkRemoteLogs(image metadata.Image) {
 			r.live, r.data = nil, nil
 		}
 	}
-	for t := range image.Topics() {
+	for t := range image.AllTopics() {
 		for p := range image.Partitions(t.ID) {
 			id := storage.LogID{Topic: t.ID, Partition: p.Index}
 			if c.remotes[id] == nil && t.Tiered() {
 				c.remotes[id] = &remoteModel{
-					name: history.Partition{Topic: t.Name, Index: p.Index}, log: &metadata.RemoteLog{},
+					name: history.Partition{Topic: t.OriginalName(), Index: p.Index}, log: &metadata.RemoteLog{},
 					endWhenAssigned: map[metadata.NodeID]record.Offset{},
 				}
 			}

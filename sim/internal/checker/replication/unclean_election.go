@@ -208,7 +208,7 @@ func (c *Checker) Applied(delta metadata.Delta) {
 		}
 		name := history.Partition{Index: p.Index}
 		if topic, ok := c.newestImage.TopicByID(p.Topic); ok {
-			name.Topic = topic.Name
+			name.Topic = topic.OriginalName()
 		}
 		if !isUncleanElection(old, p) {
 			// The election is clean for the controller, but the leader's files were altered and it may

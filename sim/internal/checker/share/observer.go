@@ -64,7 +64,7 @@ func Attach(c *cluster.Cluster, groups []string, deadLetterTopic string, count f
 	o.Checker = New(Host{
 		Log: c.Check.ModelOf,
 		Topic: func(id metadata.TopicID) (string, bool) {
-			_, exists := c.Check.Newest().TopicByID(id)
+			_, exists := c.Check.Newest().LiveTopicByID(id)
 			return o.topicNames[id], exists
 		},
 		// A node may send corrupt bytes once a fault has corrupted a running machine's disk (Rotten), or a failed sync

@@ -93,7 +93,7 @@ func (w *Workload) Partitions() (partitions []storage.LogID) {
 
 // nameOf returns the name of a partition, or false if its topic was deleted.
 func (w *Workload) nameOf(id storage.LogID) (history.Partition, bool) {
-	topic, ok := w.Image().TopicByID(id.Topic)
+	topic, ok := w.Image().LiveTopicByID(id.Topic)
 	if !ok {
 		return history.Partition{}, false
 	}

@@ -1,0 +1,272 @@
+package workload
+
+// The trash workload turns the trash on, so the deletions and retention changes of all other workloads pass through it
+// under their own checkers. Its client deletes and undeletes topics, and checks what comes back.
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/coroutine"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	checkTrashKeeps   = "the trash keeps a topic for its time"
+	checkTrashEmpties = "the trash empties"
+	checkUndelete     = "an undeleted topic has its records and offsets"
+
+	trashGroup    = "undeleter"
+	trashAttempts = 40
+)
+
+type trashWorkload struct {
+	set     *Set
+	process *coroutine.Process
+	conns   *kafka.Cluster
+	turns   *schedule.Turns
+	rounds  int
+	retired bool
+	// ambiguous is set once a commit of this round has gone without a response, and so may still take effect.
+	ambiguous bool
+}
+
+func trash(s *Set) hooks {
+	if s.Config.Trash.RetentionMillis == 0 {
+		return hooks{}
+	}
+	w := &trashWorkload{set: s, process: coroutine.New(s.Kernel, s.Clocks.Now())}
+	return hooks{
+		settings: []metadata.Config{cluster.Setting(metadata.TrashRetentionConfig, s.Config.Trash.RetentionMillis)},
+		start:    w.start, verify: w.verify, close: w.process.Close,
+	}
+}
+
+func (w *trashWorkload) start() {
+	s := w.set
+	s.superUsers = append(s.superUsers, kafka.ClientID(trashConnections))
+	w.conns = s.dial(0, trashConnections, max(s.requestTimeout(), time.Second))
+	w.conns.Require(kmsg.DeleteTopics, 6, 6) // by id, so that a late request spares the next topic of the name
+	w.turns = s.schedule.ForClient("undeleter")
+	w.turns.Schedule(0, w, 0)
+	s.background = append(s.background, w)
+}
+
+func (w *trashWorkload) Retire()    { w.retired = true }
+func (w *trashWorkload) Idle() bool { return w.process.Done() }
+
+// Happen takes a turn. It implements kernel.Handler.
+func (w *trashWorkload) Happen(kernel.EventType, uint64) {
+	if w.retired || w.set.FaultsEnded {
+		return
+	}
+	rng := w.turns.Begin()
+	w.turns.Describe("delete and undelete a topic")
+	w.process.Go(func() {
+		w.round(rng)
+		w.turns.Schedule(kernel.Between(rng, 200*time.Millisecond, time.Second), w, 0)
+	})
+}
+
+// round deletes a topic, sometimes reuses its name, and undeletes it. It gives up if faults keep a step from succeeding.
+func (w *trashWorkload) round(rng *rand.Rand) {
+	s := w.set
+	if s.Check.Newest().FeatureLevel() < metadata.LevelSafeguards {
+		return
+	}
+	w.rounds++
+	w.ambiguous = false
+	name := fmt.Sprint("undone-", w.rounds)
+	id, ok := w.create(name)
+	if !ok {
+		return
+	}
+	value := []byte("record of " + name)
+	offset, ok := w.produce(name, value)
+	if !ok || !w.commit(name, offset+1) {
+		return
+	}
+	deletedAt, keep := s.Kernel.Now(), cluster.Millis(s.Config.Trash.RetentionMillis)
+	if !w.delete(id) {
+		return
+	}
+	inTrash, as := metadata.TrashName(name, id), name
+	if rng.IntN(3) > 0 {
+		other, ok := w.create(name)
+		if !ok || !w.commit(name, 1000) || rng.IntN(2) == 0 || !w.delete(other) {
+			as += "-old"
+		}
+	}
+	_ = w.process.Sleep(kernel.Between(rng, 0, keep/4)) // it fails only when the run has ended
+	w.change(wire.TrashRequest{Action: wire.TrashUndelete, Topic: inTrash, As: as}.Request(), func(m metadata.Image) bool {
+		_, ok := m.AnyTopic(inTrash)
+		return !ok
+	})
+	if age := s.Kernel.Now().Sub(deletedAt); s.Check.Newest().Deleted(id) && age < keep/2 && s.Clocks.Reliable() && !s.Check.SpaceWasShort {
+		s.Check.Violate(checkTrashKeeps, "%s is gone after %v of %v", inTrash, age, keep)
+	}
+	if t, ok := s.Check.Newest().LiveTopicByID(id); ok {
+		w.checkUndeleted(t, offset, value)
+	}
+	if w.delete(id) && rng.IntN(2) == 0 {
+		purge := wire.TrashRequest{Action: wire.TrashPurge, Topic: metadata.TrashName(as, id)}
+		w.change(purge.Request(), func(m metadata.Image) bool { return m.Deleted(id) })
+	}
+}
+
+// checkUndeleted requires the record at an offset, and the committed offset after it.
+func (w *trashWorkload) checkUndeleted(t *metadata.Topic, offset int64, value []byte) {
+	s, p := w.set, history.Partition{Topic: t.Name}
+	if !w.awaitKnown(t) {
+		return
+	}
+	part, fetch := kmsg.NewFetchRequestTopicPartition(), kmsg.NewPtrFetchRequest()
+	part.FetchOffset, part.PartitionMaxBytes = offset, 1<<20
+	fetch.Topics = []kmsg.FetchRequestTopic{{Topic: t.Name, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
+	fetched, ok := w.request(p, false, fetch).(*kmsg.FetchResponse)
+	committed, ok2 := w.request(p, true, kafka.OffsetFetchRequest(trashGroup, p)).(*kmsg.OffsetFetchResponse)
+	// A late duplicate of the deletion may have struck meanwhile.
+	if _, live := s.Check.Newest().LiveTopicByID(t.ID); !ok || !ok2 || !live || w.ambiguous || s.DataLost() || s.Check.Rotten || s.Check.Beyond {
+		return
+	}
+	if len(fetched.Topics) == 0 || !bytes.Contains(fetched.Topics[0].Partitions[0].RecordBatches, value) {
+		s.Check.Violate(checkUndelete, "%s lacks its record at offset %d", t.Name, offset)
+	}
+	if got, _, _, _ := kafka.DecodeOffsetFetch(committed); got != offset+1 {
+		s.Check.Violate(checkUndelete, "%s has the committed offset %d, want %d", t.Name, got, offset+1)
+	}
+	s.Count("trash: undeleted topic checked")
+}
+
+func (w *trashWorkload) create(name string) (metadata.TopicID, bool) {
+	spec := w.set.NewTopic(name, 1)
+	var t *metadata.Topic
+	if !w.change(spec.Request(), func(m metadata.Image) (ok bool) { t, ok = m.Topic(name); return ok }) {
+		return metadata.TopicID{}, false
+	}
+	return t.ID, w.awaitKnown(t)
+}
+
+// awaitKnown waits until t's name stands for t on every serving node.
+func (w *trashWorkload) awaitKnown(t *metadata.Topic) bool {
+	defer w.conns.InvalidateLeader(history.Partition{Topic: t.Name})
+	return w.retry(func() bool {
+		return !slices.ContainsFunc(w.set.Machines, func(m *cluster.Machine) bool {
+			if !m.Serving() {
+				return false
+			}
+			known, ok := m.Node.Image().Topic(t.Name)
+			return !ok || known.ID != t.ID
+		})
+	})
+}
+
+func (w *trashWorkload) delete(id metadata.TopicID) bool {
+	req := &kmsg.DeleteTopicsRequest{TimeoutMillis: 5000, Topics: []kmsg.DeleteTopicsRequestTopic{{TopicID: id}}}
+	return w.change(req, func(m metadata.Image) bool {
+		_, live := m.LiveTopicByID(id)
+		return !live
+	})
+}
+
+func (w *trashWorkload) produce(name string, value []byte) (offset int64, ok bool) {
+	t, batch := keyed.Topic{Name: name}, record.NewBuilder().Append(w.set.Clocks.Now(), nil, value).Build(record.Options{})
+	resp, ok := w.request(t.Partition(), false, t.ProduceRequest(batch, w.conns.Timeout/2)).(*kmsg.ProduceResponse)
+	if !ok {
+		return 0, false
+	}
+	return resp.Topics[0].Partitions[0].BaseOffset, true
+}
+
+func (w *trashWorkload) commit(name string, offset int64) bool {
+	part, req := kmsg.NewOffsetCommitRequestTopicPartition(), kmsg.NewPtrOffsetCommitRequest()
+	part.Offset = offset
+	req.Group, req.Topics = trashGroup, []kmsg.OffsetCommitRequestTopic{{Topic: name, Partitions: []kmsg.OffsetCommitRequestTopicPartition{part}}}
+	return w.request(history.Partition{Topic: name}, true, req) != nil
+}
+
+// change repeats a request to the controller until the newest metadata satisfies done.
+func (w *trashWorkload) change(req kmsg.Request, done func(metadata.Image) bool) bool {
+	return w.retry(func() bool {
+		if !done(w.set.Check.Newest()) {
+			w.process.Await(func(wake func()) { w.conns.Send(req, func(kmsg.Response, error) { wake() }) })
+		}
+		return done(w.set.Check.Newest())
+	})
+}
+
+// request repeats a request to p's leader or the group's coordinator, and returns the first response without errors, or nil.
+func (w *trashWorkload) request(p history.Partition, toCoordinator bool, req kmsg.Request) (success kmsg.Response) {
+	w.retry(func() bool {
+		w.process.Await(func(wake func()) {
+			handle := func(resp kmsg.Response, err error) {
+				if err == nil && len(kafka.ErrorCodes(resp)) == 0 {
+					success = resp
+				} else {
+					w.conns.InvalidateLeader(p)
+					w.conns.InvalidateCoordinator(trashGroup)
+				}
+				w.ambiguous = w.ambiguous || err != nil && req.Key() == kmsg.OffsetCommit.Int16()
+				wake()
+			}
+			if toCoordinator {
+				w.conns.SendToCoordinator(trashGroup, req, handle)
+			} else {
+				w.conns.SendToLeader(p, nil, req, handle)
+			}
+		})
+		return success != nil
+	})
+	return success
+}
+
+func (w *trashWorkload) retry(attempt func() bool) bool {
+	for i := 0; i < trashAttempts && !w.retired && w.process.Err() == nil; i++ {
+		if attempt() {
+			return true
+		}
+		_ = w.process.Sleep(50 * time.Millisecond) // the loop checks its error
+	}
+	return false
+}
+
+// verify runs a round without faults. It then turns the trash off and waits until it is empty, because the final checks
+// of the other workloads expect deletions to free their space.
+func (w *trashWorkload) verify() {
+	s := w.set
+	if s.LivenessWaived() || s.Check.Newest().FeatureLevel() < metadata.LevelSafeguards {
+		return
+	}
+	w.retired = false
+	w.process.Go(func() { w.round(s.Kernel.Stream("undeleter after faults")) })
+	s.RunUntil(cluster.HealLimit, w.Idle)
+	w.retired = true
+	s.RunUntil(cluster.HealLimit, w.Idle)
+	w.conns.Disconnect()
+
+	off := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	settingTarget{SettingKey: SettingKey{kmsg.ConfigResourceTypeBroker, metadata.TrashRetentionConfig}}.addTo(off, "0")
+	s.requestWithRetries(nil, off)
+	if left := s.Poll(cluster.HealLimit+cluster.Millis(s.Config.Trash.RetentionMillis), func() string {
+		for t := range s.Check.Newest().Trash() {
+			return t.TrashRecord(t.Trash).String()
+		}
+		return ""
+	}); left != "" {
+		s.Check.Violate(checkTrashEmpties, "%s", left)
+	}
+	s.AwaitConvergence()
+}
