@@ -183,6 +183,7 @@ type Member struct {
 	hasTrash           bool
 	degraded           bool
 	diskFull           bool
+	noStore            bool
 	// diskStalled suspends the heartbeats while the disk completes no writes; see DiskStalled.
 	diskStalled bool
 
@@ -279,6 +280,9 @@ func (m *Member) SetDegraded(degraded bool) { m.degraded = degraded }
 
 // SetTrashToEvict sets the value of wire.TagTrashEvict in heartbeats, or nil for none.
 func (m *Member) SetTrashToEvict(ids []byte) { m.trashToEvict = ids }
+
+// SetNoStore sets whether heartbeats report that the node cannot use the object store of the tiered topics.
+func (m *Member) SetNoStore(noStore bool) { m.noStore = noStore }
 
 // singleNode reports whether this node is the only voter and the only broker.
 func (m *Member) singleNode() bool { return m.soleVoter && m.brokerCount <= 1 }
@@ -542,6 +546,9 @@ func (m *Member) sendHeartbeat(now clock.Instant, out *Out) {
 	}
 	if m.trashToEvict != nil {
 		wire.SetTagBytes(&req.UnknownTags, wire.TagTrashEvict, m.trashToEvict)
+	}
+	if m.noStore {
+		wire.SetTag(&req.UnknownTags, wire.TagNoStore, 1)
 	}
 	if m.degraded {
 		wire.SetTag(&req.UnknownTags, wire.TagDegraded, 1)
