@@ -174,7 +174,7 @@ func (m *Manager) ListOffsetsTimeout() time.Duration { return m.settings.listOff
 // Start sets the node's id and the first image. Configure must come first.
 func (m *Manager) Start(self metadata.NodeID, image metadata.Image) {
 	m.self, m.image = self, image
-	for t := range image.Topics() {
+	for t := range image.AllTopics() {
 		m.sawTiered = m.sawTiered || t.Tiered()
 	}
 	m.claims.start()
