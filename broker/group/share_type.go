@@ -76,7 +76,7 @@ func (t *shareGroups) onLoaded(_ *Shard, at Moment, out *Out) {
 
 // imageChanged refreshes the groups that a created, grown or deleted topic affects, even those without members.
 func (t *shareGroups) imageChanged(_ *Shard, oldImage metadata.Image, delta metadata.Delta, _ Moment, out *Out) {
-	if len(t.byID) == 0 || len(delta.Partitions)+len(delta.Deleted) == 0 {
+	if len(t.byID) == 0 || len(delta.Partitions)+len(delta.Deleted)+len(delta.Renamed) == 0 {
 		return
 	}
 	var changed []metadata.TopicID
@@ -85,7 +85,7 @@ func (t *shareGroups) imageChanged(_ *Shard, oldImage metadata.Image, delta meta
 			changed = append(changed, p.Topic)
 		}
 	}
-	for _, t := range delta.Deleted {
+	for _, t := range slices.Concat(delta.Deleted, delta.Renamed) {
 		changed = append(changed, t.ID)
 	}
 	changed = slices.Compact(changed)
@@ -94,7 +94,7 @@ func (t *shareGroups) imageChanged(_ *Shard, oldImage metadata.Image, delta meta
 		g.stale = true
 		isSubscribed := func(t *metadata.Topic) bool { return g.subscribes(t.Name) }
 		hasState := func(id metadata.TopicID) bool { return g.topics[id].name != "" }
-		if slices.ContainsFunc(delta.Created, isSubscribed) || slices.ContainsFunc(changed, hasState) {
+		if slices.ContainsFunc(delta.Created, isSubscribed) || slices.ContainsFunc(delta.Renamed, isSubscribed) || slices.ContainsFunc(changed, hasState) {
 			affected = append(affected, id)
 		}
 	}

@@ -68,7 +68,7 @@ func (d *Directory) recoveredImage(generation uint32) (metadata.Image, error) {
 	if len(storeclaim.LineageOf(image).Runs) > 0 {
 		records = append(records, storeclaim.Lineage{}.Record())
 	}
-	for t := range image.Topics() {
+	for t := range image.AllTopics() {
 		for p := range image.Partitions(t.ID) {
 			leaderEpoch := advanceCounter(int64(p.LeaderEpoch), generation, 1)
 			epoch := advanceCounter(int64(p.Epoch), generation, 1)
