@@ -33,7 +33,8 @@ var remedies = []struct {
 	{regexp.MustCompile(`to keep node (\d+)'s history`), chooseHistory},
 	{regexp.MustCompile(`pawl cluster elect \S+ \d+ --unclean --replica (\d+)`), electReplica},
 	{regexp.MustCompile(`accept data loss with pawl cluster elect`), electAny},
-	{regexp.MustCompile(`pawl recover skip \S+ 0 (\d+)-(\d+)`), restoreOrSkip},
+	{regexp.MustCompile(`pawl recover skip \S+ 0 (\d+)-(\d+)`), skipLost},
+	{regexp.MustCompile(`restore an archived object`), restoreArchived},
 	{regexp.MustCompile(`pawl recover store`), retireOtherClaims},
 	{regexp.MustCompile(`stop node (\d+) and save the records`), dropStrayLogs},
 }
@@ -198,13 +199,13 @@ func (d *drill) giveUpOtherLogs(topic string, elected, uploaded lastcopy.Copies)
 	d.checker.Release(topic, func(id lastcopy.ID) bool { return !elected.Has(id) && !uploaded.Has(id) })
 }
 
-// restoreOrSkip restores the archived objects, or else gives up a range. That releases no record that has a copy.
-func restoreOrSkip(d *drill, p health.Problem, groups []string) {
-	if len(d.store.Archived) > 0 {
-		d.note("the archived objects are restored")
-		clear(d.store.Archived)
-		return
-	}
+func restoreArchived(d *drill, _ health.Problem, _ []string) {
+	d.note("the archived objects are restored")
+	clear(d.store.Archived)
+}
+
+// skipLost gives up a range of offsets. That releases no record that has a copy.
+func skipLost(d *drill, p health.Problem, groups []string) {
 	d.note("pawl recover skip runs", groups[0], groups[1])
 	req := wire.SkipLostRequest(p.Topic, 0, record.Offset(number(groups[0])), record.Offset(number(groups[1])+1))
 	req.TimeoutMillis = int32(retryFor.Milliseconds())
