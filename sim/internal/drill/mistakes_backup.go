@@ -91,7 +91,8 @@ func (d *drill) backUp() {
 	d.checkBackups()
 }
 
-// checkBackups requires the newest backup to have every protected record that the cluster serves.
+// checkBackups requires the newest backup to have every protected record that the cluster serves. A transaction whose
+// end was lost in a rollback is exempt, since a backup has only whole ones.
 func (d *drill) checkBackups() {
 	env, saved := d.backupEnv(d.backups), lastcopy.Copies{}
 	manifest, err := backup.Load(env, "")
@@ -106,8 +107,8 @@ func (d *drill) checkBackups() {
 		d.Check.Violate(backups.CheckKept, "the newest backup cannot be read: %v", err)
 	}
 	for _, t := range d.topics {
-		served, _ := d.consume(t.name) // followAdvice checks errors
-		if ids := d.checker.Protected(t.name, func(id lastcopy.ID) bool { return served.Has(id) && !saved.Has(id) }); len(ids) > 0 {
+		read, _ := d.consume(t.name) // followAdvice checks errors
+		if ids := d.checker.Protected(t.name, func(id lastcopy.ID) bool { return read.committed.Has(id) && !saved.Has(id) }); len(ids) > 0 {
 			d.Check.Violate(backups.CheckRecords, "the newest backup lacks records: %v of topic %s", ids, t.name)
 		}
 	}

@@ -92,16 +92,39 @@ func (s *site) expire(topic string) {
 	s.configure(topic, map[string]string{"retention.ms": "1", "local.retention.ms": "-2"})
 }
 
+// reading is what a consumer has received. committed lacks the transactional records that no commit marker follows.
+type reading struct {
+	served, committed lastcopy.Copies
+	open              map[record.ProducerID][]byte
+}
+
+func (r *reading) add(b record.Batch) {
+	const place = "a fetch"
+	r.served.Scan(place, b)
+	switch marker, isMarker := b.Marker(); {
+	case isMarker:
+		if marker.Commit {
+			r.committed.Scan(place, r.open[b.ProducerID()])
+		}
+		delete(r.open, b.ProducerID())
+	case b.Transactional():
+		r.open[b.ProducerID()] = append(r.open[b.ProducerID()], b...)
+	default:
+		r.committed.Scan(place, b)
+	}
+}
+
 // consume reads a topic from its start to its high watermark, or to the first error.
-func (s *site) consume(name string) (lastcopy.Copies, error) {
+func (s *site) consume(name string) (reading, error) {
 	const earliest = -2
-	t, served := keyed.Topic{Name: name}, lastcopy.Copies{}
+	t := keyed.Topic{Name: name}
+	read := reading{served: lastcopy.Copies{}, committed: lastcopy.Copies{}, open: map[record.ProducerID][]byte{}}
 	if s.partition(name) == nil { // the metadata has lost the topic
-		return served, nil
+		return read, nil
 	}
 	resp, err := s.send(name, kafka.ListOffsetsRequest(t.Partition(), earliest, -1))
 	if err != nil {
-		return served, err
+		return read, err
 	}
 	next := record.Offset(resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset)
 	for end := next + 1; next < end; {
@@ -121,14 +144,14 @@ func (s *site) consume(name string) (lastcopy.Copies, error) {
 				if b, rest, err = record.Cut(rest); err != nil {
 					return err
 				}
-				served.Scan(name, b)
+				read.add(b)
 				next = b.NextOffset()
 			}
 			return nil
 		})
 		if err != nil {
-			return served, fmt.Errorf("offset %d: %w", next, err)
+			return read, fmt.Errorf("offset %d: %w", next, err)
 		}
 	}
-	return served, nil
+	return read, nil
 }
