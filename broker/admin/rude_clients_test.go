@@ -2,7 +2,6 @@ package admin
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -90,10 +89,10 @@ func TestRudeClientsFailAlone(t *testing.T) {
 	}
 	polite, rude := client("polite", 1), client("rude", 2)
 	// On an overloaded machine, or during a failover, a client may have to try again. No other failure is allowed.
-	expectServed := func(c *rudehttp.Client) {
+	expectServed := func() {
 		t.Helper()
 		eventually(t, func() error {
-			err := c.Behave(t.Context())
+			err := polite.Behave(t.Context())
 			if errors.Is(err, rudehttp.ErrRetriable) {
 				t.Log(err)
 			} else if err != nil {
@@ -102,76 +101,64 @@ func TestRudeClientsFailAlone(t *testing.T) {
 			return err
 		})
 	}
-	// during runs event beside repeated floods. awaitFlood returns when one ends and the next starts.
-	during := func(what string, event func(awaitFlood func())) {
-		t.Log(what)
-		var running sync.WaitGroup
-		defer running.Wait()
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		starting := make(chan struct{})
-		running.Go(func() {
-			// Longer and longer floods stall for longer, and leave a slow machine time for the event.
-			for d := 300 * time.Millisecond; ctx.Err() == nil; d += d / 2 {
-				floodCtx, cancel := context.WithTimeout(ctx, d)
-				rude.Flood(floodCtx)
-				cancel()
-				select {
-				case starting <- struct{}{}:
-				default:
-				}
-			}
-		})
-		event(func() { <-starting })
-	}
 
 	t.Log("each route in turn")
+	crowdSize := 200
+	if testing.Short() {
+		crowdSize = 10 // the floods below still have hundreds of connections to each port
+	}
 	var sweep sync.WaitGroup
 	t.Cleanup(sweep.Wait)
-	sweep.Go(func() { rude.Sweep(t.Context()) })
-	expectServed(polite)
+	sweep.Go(func() { rude.Sweep(t.Context(), crowdSize) })
+	expectServed()
 	sweep.Wait()
 
-	during("the node pauses", func(awaitFlood func()) {
-		release := target.Pause()
-		awaitFlood()
-		awaitFlood()
-		release(false)
-		expectServed(polite)
-	})
-	during("the other nodes crash in turn", func(awaitFlood func()) {
-		for _, n := range nodes[1:] {
-			awaitFlood()
-			n.Pause()(true)
-			n.stop()
-			eventually(t, func() error {
-				image, _ := target.Metadata()
-				if b, _ := image.Broker(n.cfg.Node.ID); !b.Fenced {
-					return fmt.Errorf("node %d is not fenced", b.Node)
-				}
-				return nil
-			})
-			n.start()
-			n.awaitInSync()
-		}
-		expectServed(polite)
-	})
-	during("the node stops and starts", func(awaitFlood func()) {
-		awaitFlood()
-		if err := target.stop(); err != nil {
-			t.Error(err)
-		}
-		// Without the others it stays in its startup.
-		releases := []func(bool){nodes[1].Pause(), nodes[2].Pause()}
-		target.start()
-		awaitFlood()
-		awaitFlood()
-		for _, release := range releases {
-			release(false)
-		}
-		target.awaitInSync()
-		expectServed(polite)
-	})
+	// flood replaces the connections of the previous flood.
+	hangUp := func() {}
+	defer func() { hangUp() }()
+	flood := func() {
+		hangUp()
+		hangUp = rude.Flood(t.Context())
+	}
+
+	t.Log("the node pauses")
+	resume := target.Pause()
+	flood()
+	flood()
+	resume(false)
+	expectServed()
+
+	t.Log("the other nodes hang and crash in turn")
+	for _, n := range nodes[1:] {
+		kill := n.Pause()
+		flood()
+		kill(true)
+		n.stop()
+		eventually(t, func() error {
+			image, _ := target.Metadata()
+			if b, _ := image.Broker(n.cfg.Node.ID); !b.Fenced {
+				return fmt.Errorf("node %d is not fenced", b.Node)
+			}
+			return nil
+		})
+		n.start()
+		awaitInSync(nodes)
+	}
+	expectServed()
+
+	t.Log("the node stops and starts")
+	flood()
+	if err := target.stop(); err != nil {
+		t.Error(err)
+	}
+	others := []func(bool){nodes[1].Pause(), nodes[2].Pause()} // which keeps the node in its startup
+	target.start()
+	flood()
+	for _, resume := range others {
+		resume(false)
+	}
+	awaitInSync(nodes)
+	expectServed()
 }
 
 // eventually polls a condition until it returns nil.
@@ -224,9 +211,7 @@ func newHTTPCluster(t *testing.T) (nodes []*httpNode) {
 		n.start()
 		nodes = append(nodes, n)
 	}
-	for _, n := range nodes {
-		n.awaitInSync()
-	}
+	awaitInSync(nodes)
 	return nodes
 }
 
@@ -249,13 +234,15 @@ func (n *httpNode) start() {
 	n.t.Cleanup(func() { stop() })
 }
 
-func (n *httpNode) awaitInSync() {
-	eventually(n.t, func() error {
-		if reasons := n.NotReady() + strings.Join(n.UnsafeToRestart(1), ""); reasons != "" {
-			return errors.New(reasons)
-		}
-		return nil
-	})
+func awaitInSync(nodes []*httpNode) {
+	for _, n := range nodes {
+		eventually(n.t, func() error {
+			if reasons := n.NotReady() + strings.Join(n.UnsafeToRestart(1), ""); reasons != "" {
+				return errors.New(reasons)
+			}
+			return nil
+		})
+	}
 }
 
 // Write receives the node's log, which has the panics that net/http has recovered.

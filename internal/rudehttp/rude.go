@@ -10,9 +10,6 @@ import (
 	"time"
 )
 
-// crowdSize is the number of connections that send the same request at once.
-const crowdSize = 200
-
 // behavior misuses a connection, which is reset when it returns or ctx ends. It ignores errors, since the server may
 // close the connection at any time.
 type behavior func(ctx context.Context, conn *net.TCPConn, request []byte)
@@ -52,10 +49,14 @@ func sendHalfBody(_ context.Context, conn *net.TCPConn, request []byte) {
 	}
 }
 
-// sendMany pipelines requests, so that large responses exceed the sockets' buffers.
+// sendMany pipelines requests, enough for the responses with the large record to exceed the sockets' buffers.
 func sendMany(_ context.Context, conn *net.TCPConn, request []byte) {
 	conn.SetReadBuffer(1)
-	conn.Write(bytes.Repeat(request, 8))
+	count := 2
+	if bytes.Contains(request, []byte("-large/")) {
+		count = 8
+	}
+	conn.Write(bytes.Repeat(request, count))
 }
 
 // hangUpSoon waits between 20 µs and 20 ms.
@@ -76,65 +77,81 @@ func thenStall(first behavior) behavior {
 	}
 }
 
-// Sweep goes through the Script. For each step it opens a connection with each behavior and a crowd of 200, all of which
-// hang up when the crowd gets its first response. It then completes the step, so that the next finds what it needs.
-func (c *Client) Sweep(ctx context.Context) {
+// Sweep goes through the Script. For each step it opens a connection with each behavior, and crowdSize more that wait
+// for a response. All hang up at the first one. It then completes the step, so that the next finds what it needs.
+func (c *Client) Sweep(ctx context.Context, crowdSize int) {
 	for _, step := range Script {
-		stepCtx, hangUp := context.WithCancel(ctx)
-		var running, sent sync.WaitGroup
-		request := c.misbehave(stepCtx, &running, step)
-		sent.Add(crowdSize)
+		open := c.newConnections(ctx)
+		request := open.misbehave(step)
+		finished := make(chan struct{}, crowdSize)
 		for range crowdSize {
-			running.Go(func() {
-				markSent := sync.OnceFunc(sent.Done)
-				c.connect(stepCtx, step.Port, func(conn *net.TCPConn) {
-					conn.Write(request)
-					markSent()
-					conn.Read(make([]byte, 1))
-				})
-				markSent()
-				sent.Wait()
-				hangUp()
-			})
+			open.start(step.Port, awaitResponse, request, func() { finished <- struct{}{} })
 		}
-		running.Wait()
-		hangUp()
+		open.dialing.Wait()
+		<-finished
+		open.hangUp()
 		c.do(ctx, step) // fails if a rude request has deleted the object
 	}
 }
 
-// Flood opens a connection with each behavior for all steps at once, and returns when ctx has ended. The requests
-// refer to what an earlier call of Behave has created.
-func (c *Client) Flood(ctx context.Context) {
-	var running sync.WaitGroup
+// Flood opens a connection with each behavior for all steps at once, and returns when the node has accepted them. Those
+// that stall stay open until hangUp is called. The requests refer to what an earlier Sweep or Behave has created.
+func (c *Client) Flood(ctx context.Context) (hangUp func()) {
+	open := c.newConnections(ctx)
 	for _, i := range rand.Perm(len(Script)) {
-		c.misbehave(ctx, &running, Script[i])
+		open.misbehave(Script[i])
 	}
-	running.Wait()
-	<-ctx.Done()
+	open.dialing.Wait()
+	for port := range c.addrs {
+		c.do(ctx, Step{port, "GET /missing"}) // a listener accepts in order
+	}
+	return open.hangUp
+}
+
+// connections are rude connections that hang up together.
+type connections struct {
+	client           *Client
+	ctx              context.Context
+	cancel           context.CancelFunc
+	dialing, running sync.WaitGroup
+}
+
+func (c *Client) newConnections(ctx context.Context) *connections {
+	ctx, cancel := context.WithCancel(ctx)
+	return &connections{client: c, ctx: ctx, cancel: cancel}
+}
+
+func (c *connections) hangUp() {
+	c.cancel()
+	c.running.Wait()
 }
 
 // misbehave starts each behavior, and returns the encoded request.
-func (c *Client) misbehave(ctx context.Context, running *sync.WaitGroup, step Step) []byte {
-	c.variables["MILLIS"] = "1"
+func (c *connections) misbehave(step Step) []byte {
+	c.client.variables["MILLIS"] = "1"
 	var request bytes.Buffer
-	c.request(step).Write(&request) // a Buffer does not fail
+	c.client.request(step).Write(&request) // a Buffer does not fail
 	for _, b := range behaviors {
-		running.Go(func() { c.connect(ctx, step.Port, func(conn *net.TCPConn) { b(ctx, conn, request.Bytes()) }) })
+		c.start(step.Port, b, request.Bytes(), func() {})
 	}
 	return request.Bytes()
 }
 
-// connect calls use with a new connection, unless the node is down.
-func (c *Client) connect(ctx context.Context, port Port, use func(*net.TCPConn)) {
-	conn, err := c.dialer.DialContext(ctx, "tcp", c.addrs[port])
-	if err != nil {
-		return
-	}
-	defer conn.Close()
-	socket := conn.(*net.TCPConn)
-	socket.SetLinger(0) // leaves no port in TIME_WAIT
-	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	defer stop()
-	use(socket)
+// start runs a behavior on a new connection, unless the node is down, and then calls done.
+func (c *connections) start(port Port, b behavior, request []byte, done func()) {
+	c.dialing.Add(1)
+	c.running.Go(func() {
+		defer done()
+		conn, err := c.client.dialer.DialContext(c.ctx, "tcp", c.client.addrs[port])
+		c.dialing.Done()
+		if err != nil {
+			return
+		}
+		defer conn.Close()
+		socket := conn.(*net.TCPConn)
+		socket.SetLinger(0) // leaves no port in TIME_WAIT
+		stop := context.AfterFunc(c.ctx, func() { conn.Close() })
+		defer stop()
+		b(c.ctx, socket, request)
+	})
 }

@@ -158,5 +158,5 @@ var Script = []Step{
 var expectedErrors = []string{
 	"TOPIC_ALREADY_EXISTS", "already has the instance", // from an earlier run
 	"no such endpoint", "login is not enabled",
-	"profiling already in use", "tracing is already enabled", // a process has one of each
+	"Could not enable CPU profiling", "Could not enable tracing", // a process has one of each
 }
