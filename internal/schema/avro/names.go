@@ -4,8 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-
-	twmb "github.com/twmb/avro"
+	"unicode"
 )
 
 // maxNameBytes limits a name, a symbol and a namespace, each of which is compared many times.
@@ -17,10 +16,21 @@ func (p *parser) checkName(simple string) error {
 		return errors.New("a name is empty")
 	case len(simple) > maxNameBytes:
 		return fmt.Errorf("name %.40q... is longer than %d bytes", simple, maxNameBytes)
-	case !p.lenient && twmb.JavaNaming(simple) != nil:
+	case !p.lenient && !isValidName(simple):
 		return fmt.Errorf("name %q must consist of letters, digits and underscores, and not start with a digit", simple)
 	}
 	return nil
+}
+
+// isValidName applies the rule of Java's library, which takes any letter or digit that is one UTF-16 code unit.
+func isValidName(name string) bool {
+	for i, r := range name {
+		allowed := r == '_' || unicode.IsLetter(r) || i > 0 && unicode.IsDigit(r)
+		if !allowed || r > 0xffff {
+			return false
+		}
+	}
+	return true
 }
 
 func (p *parser) checkTypeName(n name) error {
