@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -174,6 +175,80 @@ func TestRegistryAuditsChanges(t *testing.T) {
 		}
 		if !ok {
 			t.Errorf("%s: logged %q, want %q", step.request, got, step.line)
+		}
+	}
+}
+
+func TestRegistryFindsAndRegistersMetadata(t *testing.T) {
+	f := newRegistryFixture(t)
+	const lookup = "GET /subjects/s/metadata?key=major&value="
+	onlyMetadata := "{" + withProperty("major", "2") + "}"
+	f.callRegistry(lookup+"1", 404, "40401")
+	f.registerSchema("s", onlyMetadata, 422, "42201")
+	f.registerSchema("s", submitting(`{"type":"integer"}`, `"schemaType":"JSON","metadata":{"properties":{"major":"1","a":"b"}}`), 200, "")
+	f.registerSchema("s", submitting(`{"type":"number"}`, `"schemaType":"JSON"`, withProperty("major", "1")), 200, "")
+	f.registerSchema("s", `{"metadata":null}`, 422, "42201")
+	for range 2 {
+		f.registerSchema("s", onlyMetadata, 200, `"version":3`)
+	}
+	f.callRegistry(lookup+"2", 200, "number")
+	f.callRegistry(lookup+"1", 200, `"version":2`)
+	f.callRegistry(lookup+"1&key=a&value=b", 200, `"version":1`)
+	f.callRegistry(lookup+"2&key=a&value=", 404, "40403")
+	f.callRegistry(lookup+"1&key=a", 400, "pairs")
+	f.callRegistry("DELETE /subjects/s/versions/2", 200, "")
+	f.callRegistry(lookup+"1", 200, `"version":1`)
+	f.callRegistry(lookup+"1&deleted=true", 200, `"version":2`)
+}
+
+func TestRegistryEvolvesSchemasWithLaxNames(t *testing.T) {
+	f := newRegistryFixture(t)
+	record := func(field string) string { return strings.Replace(avroRecord(field), `"R"`, `"eu-db.shop.R"`, 1) }
+	f.callRegistry(`PUT /mode/s {"mode":"IMPORT"}`, 200, "")
+	f.registerSchema("s", submitting(record(""), `"id":7`), 200, "")
+	f.callRegistry("DELETE /mode/s", 200, "")
+	f.registerSchema("s", "{"+withProperty("a", "b")+"}", 200, `"version":2`)
+	evolved := submitting(record(`{"name":"a","type":"int","default":0}`))
+	f.registerSchema("s", evolved, 422, "set validateNewSchemas to false")
+	f.callRegistry(`PUT /config/s {"validateNewSchemas":false}`, 200, "")
+	f.callRegistry("GET /config/s", 200, `"validateNewSchemas":false`)
+	f.registerSchema("s", evolved, 200, `"version":3`)
+	f.registerSchema("s", submitting(record(`{"name":"b","type":"int"}`)), 409, "")
+	f.registerSchema("other", evolved, 422, "42201")
+}
+
+func TestRegistryNamesUnsupportedFeatures(t *testing.T) {
+	f := newRegistryFixture(t)
+	manual, err := os.ReadFile("../../docs/schema-registry.md")
+	f.check(err)
+	f.registerSchema("s", submitting(`"int"`, `"propagateSchemaTags":false,"ts":1`), 200, "")
+	f.callRegistry(`PUT /config {"validateRules":false,"defaultRuleSet":{},"aliasForDeks":null}`, 200, "")
+	f.callRegistry(`PUT /config {"compatability":"FULL"}`, 422, "not supported: compatability")
+	f.callRegistry("GET /schemas/ids/1?subject=:.:s&aliases=False", 200, "int")
+	for _, c := range []struct {
+		request string
+		status  int
+		name    string
+	}{
+		{"GET /contexts/.qa/subjects", 404, "contexts"},
+		{"GET /schemas/ids/1?subject=:.qa:s", 422, "context"},
+		{"GET /subjects?subjectPrefix=:.qa:", 422, "context"},
+		{"GET /config/:.qa:", 422, "context"},
+		{"POST /subjects/s " + submitting(`"R"`, `"references":[{"name":"R","subject":":.qa:r","version":1}]`), 422, "context"},
+		{"POST /subjects/s/versions/1/tags {}", 404, "schema tags"},
+		{"POST /subjects/s/versions " + submitting(`"int"`, `"schemaTagsToAdd":[{"tags":["PII"]}]`), 422, "schemaTagsToAdd"},
+		{"GET /schemas/ids/1?findTags=*", 400, "findTags"},
+		{"GET /catalog/v1/types/tagdefs", 404, "catalog"},
+		{"GET /exporters", 404, "exporters"},
+		{"GET /dek-registry/v1/keks", 404, "encryption keys"},
+		{"GET /associations/resources/-/t", 404, "associations"},
+		{`PUT /config/s {"aliasForDeks":"t"}`, 422, "aliasForDeks"},
+		{`PUT /config/s {"defaultRuleSet":{"domainRules":[{}]}}`, 422, "defaultRuleSet"},
+		{`PUT /mode {"mode":"FORWARD"}`, 422, "FORWARD"},
+	} {
+		f.callRegistry(c.request, c.status, c.name)
+		if _, listed, _ := strings.Cut(string(manual), "## Differences"); !strings.Contains(listed, c.name) {
+			t.Errorf("the manual does not list %s", c.name)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context" //pawl:allow sync contexts are only passed on to Send and Backoff
 	"errors"
+	"fmt"
 	"slices"
 
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
@@ -11,7 +12,7 @@ import (
 )
 
 // Submission is a schema as a user has written it, for one subject. An empty format means Avro, and a reference may
-// name schema.LatestVersion.
+// name schema.LatestVersion. One with metadata or rules but no text has the schema of the latest version.
 type Submission struct {
 	Subject string
 	rw.Content
@@ -59,11 +60,19 @@ func (c *Client) resolveAndPin(ctx context.Context, content rw.Content) (schema.
 
 // prepare reads a submission's subject and references, and parses it into a candidate.
 func (c *Client) prepare(ctx context.Context, s Submission) (*candidate, error) {
-	content, err := checkContent(s.Subject, s.Content)
+	state, err := c.Subject(ctx, s.Subject)
 	if err != nil {
 		return nil, err
 	}
-	state, err := c.Subject(ctx, s.Subject)
+	keepsSchema := s.Text == "" && (hasFields(s.Metadata) || hasFields(s.RuleSet))
+	if keepsSchema {
+		latest, err := c.latestSchema(ctx, state)
+		if err != nil {
+			return nil, err
+		}
+		s.Format, s.Text, s.References = latest.Format, latest.Text, latest.References
+	}
+	content, err := checkContent(s.Subject, s.Content)
 	if err != nil {
 		return nil, err
 	}
@@ -74,14 +83,18 @@ func (c *Client) prepare(ctx context.Context, s Submission) (*candidate, error) 
 	cand := &candidate{subject: s.Subject, content: content, targets: targets, state: state, settings: settingsOf(state)}
 	cand.normalize = s.Normalize || cand.settings.Option(OptionNormalize) == "true"
 
-	// A new schema must parse strictly. One that parses only leniently may still match a stored version.
-	source.Lenient = false
+	// A new schema must parse strictly by default. One that parses only leniently may still match a stored version.
+	isAvro := content.Format == schema.Avro
+	source.Lenient = keepsSchema || isAvro && cand.settings.Option(OptionValidateNew) == "false"
 	cand.parsed, cand.registerErr = c.parse(source)
 	if cand.registerErr != nil {
 		source.Lenient = true
 		cand.parsed, err = c.parse(source)
 		if err != nil {
 			return nil, cand.registerErr
+		}
+		if isAvro {
+			cand.registerErr = fmt.Errorf("%w; to accept it, set %s to false in the subject's config", cand.registerErr, OptionValidateNew)
 		}
 	}
 	if i := slices.IndexFunc(targets, func(v rw.Version) bool { return v.Deleted }); i >= 0 {
@@ -169,16 +182,21 @@ func idsOf(versions []rw.Version) []schema.ID {
 	return ids
 }
 
+// latestSchema returns the schema of the latest live version, or the zero value.
+func (c *Client) latestSchema(ctx context.Context, state rw.SubjectState) (rw.Schema, error) {
+	live := rw.Live(state.Versions)
+	if len(live) == 0 {
+		return rw.Schema{}, nil
+	}
+	return c.Schema(ctx, live[len(live)-1].ID)
+}
+
 // inherit completes the candidate's metadata and rules, from the latest live version and from the configuration.
 func (c *Client) inherit(ctx context.Context, cand *candidate) error {
 	own := &cand.content
-	var latest rw.Schema
-	if live := rw.Live(cand.state.Versions); len(live) > 0 {
-		var err error
-		latest, err = c.Schema(ctx, live[len(live)-1].ID)
-		if err != nil {
-			return err
-		}
+	latest, err := c.latestSchema(ctx, cand.state)
+	if err != nil {
+		return err
 	}
 	own.RuleSet = cmp.Or(own.RuleSet, latest.RuleSet)
 	if own.Metadata != "" {
@@ -186,7 +204,6 @@ func (c *Client) inherit(ctx context.Context, cand *candidate) error {
 	}
 	inherited, _ := parseMetadata(latest.Metadata) // unknown fields are an error, but the known ones are decoded
 	delete(inherited.Properties, versionProperty)  // "confluent:version" describes only its own version
-	var err error
 	own.Metadata, err = withConfigured(inherited.String(), cand.settings)
 	return err
 }

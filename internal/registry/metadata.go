@@ -91,6 +91,21 @@ func compactObject(field, text string) (string, error) {
 	return text, nil
 }
 
+// hasFields reports whether text is a JSON object other than {}.
+func hasFields(text string) bool {
+	compact, _ := compactObject("", text)
+	return compact != ""
+}
+
+// hasProperties reports whether stored metadata has all of the properties.
+func hasProperties(text string, wanted []rw.Option) bool {
+	m, _ := parseMetadata(text) // as in property
+	return !slices.ContainsFunc(wanted, func(p rw.Option) bool {
+		value, ok := m.Properties[p.Name]
+		return !ok || value != p.Value
+	})
+}
+
 // GUIDOf returns the GUID of a new schema: the MD5 of its text, references, metadata and rules.
 func GUIDOf(c rw.Content) schema.GUID {
 	input := []byte(c.Text)

@@ -7,6 +7,7 @@ package registry
 // soft-deleted.
 
 import (
+	"cmp"
 	"context" //pawl:allow sync contexts are only passed on to Send and Backoff
 	"slices"
 
@@ -95,6 +96,26 @@ func (c *Client) Versions(ctx context.Context, subject string, deleted bool) ([]
 		err = rw.NoSuchSubject(subject)
 	}
 	return state.Versions, err
+}
+
+// LatestWithMetadata returns the newest version of a subject whose metadata has all of the properties.
+func (c *Client) LatestWithMetadata(ctx context.Context, subject string, properties []rw.Option, deleted bool) (found Registered, err error) {
+	versions, err := c.Versions(ctx, subject, deleted)
+	if err != nil {
+		return Registered{}, err
+	}
+	slices.Reverse(versions)
+	err = c.EachSchema(ctx, idsOf(versions), func(i int, s rw.Schema) error {
+		if !hasProperties(s.Metadata, properties) {
+			return nil
+		}
+		found = Registered{versions[i], s}
+		return errFound
+	})
+	if err == errFound {
+		return found, nil
+	}
+	return Registered{}, cmp.Or(err, rw.Errorf(rw.SchemaNotFound, "Schema not found: no version of subject '%s' has that metadata", subject))
 }
 
 // ListVersions returns the versions, also the soft-deleted ones, of the subjects that begin with prefix.

@@ -39,6 +39,7 @@ var setup = []Step{
 var Script = []Step{
 	{Registry, "POST " + subject + "/versions" + schema},
 	{Registry, "POST " + subject + schema},
+	{Registry, "GET " + subject + "/metadata"},
 	{Registry, "GET " + subject + "/versions"},
 	{Registry, "GET " + subject + "/versions/1"},
 	{Registry, "GET " + subject + "/versions/1/schema"},

@@ -2,6 +2,7 @@
 package registryhttp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -56,6 +57,7 @@ func routes(clusterID string) []route {
 		{"GET", "/subjects", "List the subjects", "subjectPrefix deleted deletedOnly" + page, nil, []string{}, listSubjects},
 		{"POST", "/subjects/{subject}", "Look up the version that has a schema", "normalize deleted format", schemaBody{}, schemaBody{}, lookup},
 		{"DELETE", "/subjects/{subject}", "Delete all versions", "permanent", nil, []int32{}, deleteSubject},
+		{"GET", "/subjects/{subject}/metadata", "Get the newest version that has some metadata", "key value deleted format", nil, schemaBody{}, getByMetadata},
 		{"GET", "/subjects/{subject}/versions", "List the versions", "deleted deletedOnly" + page, nil, []int32{}, listVersions},
 		{"POST", "/subjects/{subject}/versions", "Register a schema, or import it with its id", "normalize format", schemaBody{}, schemaBody{}, register},
 		{"GET", version, "Get a version", "deleted format", nil, schemaBody{}, getVersion},
@@ -123,10 +125,7 @@ func Handler(service *schemas.Service, clusterID string) http.Handler {
 			access.WriteServiceError(w, access.Errorf(http.StatusMethodNotAllowed, "HTTP 405 Method Not Allowed"))
 		})
 	}
-	// Serializers probe routes that pawl lacks, and continue only after a 404.
-	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
-		access.WriteServiceError(w, access.Errorf(http.StatusNotFound, "HTTP 404 Not Found"))
-	})
+	mux.HandleFunc("/", notFound)
 	return withoutTrailingSlash(mux)
 }
 
@@ -152,7 +151,7 @@ func (ro route) handle(service *schemas.Service, w http.ResponseWriter, r *http.
 	}
 	req := &request{ctx: ctx, http: r, query: r.URL.Query(), view: service.As(access.CallerOf(r))}
 	var result any
-	err = req.checkQuery(strings.Fields(ro.query))
+	err = cmp.Or(req.checkQuery(strings.Fields(ro.query)), req.checkSupported())
 	if err == nil {
 		result, err = ro.serve(req)
 	}

@@ -31,7 +31,7 @@ func parameterType(name string) string {
 	switch name {
 	case "offset", "limit":
 		return "integer"
-	case "subjectPrefix", "subject", "format":
+	case "subjectPrefix", "subject", "format", "key", "value":
 		return "string"
 	}
 	return "boolean"
@@ -119,7 +119,7 @@ func (r *request) id() (schema.ID, error) {
 	return schema.ID(id), nil
 }
 
-// decode reads the JSON body. Clients of other versions send fields that pawl does not know, so those are ignored.
+// decode reads the JSON body. It ignores unknown fields, since clients send back what other registries have returned.
 func (r *request) decode(body any) error {
 	text, err := io.ReadAll(r.http.Body)
 	if err == nil {

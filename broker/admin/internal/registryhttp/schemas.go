@@ -86,8 +86,7 @@ func textOf(get func(*request) (any, error)) func(*request) (any, error) {
 	}
 }
 
-// getByID returns the schema with an id. It ignores the parameter subject, which in Confluent's API selects the id's
-// context (a namespace), because pawl has only the default context.
+// getByID returns the schema with an id. The parameter subject only selects a context, which checkSupported has checked.
 func getByID(r *request) (any, error) {
 	id, err := r.id()
 	if err != nil {

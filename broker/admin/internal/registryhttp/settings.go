@@ -20,16 +20,11 @@ type configBody struct {
 	CompatibilityPolicy *string         `json:"compatibilityPolicy,omitempty"`
 	Normalize           *bool           `json:"normalize,omitempty"`
 	ValidateFields      *bool           `json:"validateFields,omitempty"`
+	ValidateNewSchemas  *bool           `json:"validateNewSchemas,omitempty"`
 	Alias               *string         `json:"alias,omitempty"`
 	CompatibilityGroup  *string         `json:"compatibilityGroup,omitempty"`
 	DefaultMetadata     json.RawMessage `json:"defaultMetadata,omitempty"`
 	OverrideMetadata    json.RawMessage `json:"overrideMetadata,omitempty"`
-}
-
-// unsupportedConfig has the settings of other registries that pawl accepts only at their defaults.
-type unsupportedConfig struct {
-	ValidateRules                   bool
-	DefaultRuleSet, OverrideRuleSet map[string]any
 }
 
 type modeBody struct {
@@ -62,6 +57,9 @@ func (b configBody) options() (options []rw.Option) {
 	if b.ValidateFields != nil {
 		add(registry.OptionValidateFields, new(strconv.FormatBool(*b.ValidateFields)))
 	}
+	if b.ValidateNewSchemas != nil {
+		add(registry.OptionValidateNew, new(strconv.FormatBool(*b.ValidateNewSchemas)))
+	}
 	add(registry.OptionAlias, b.Alias)
 	add(registry.OptionGroup, b.CompatibilityGroup)
 	addJSON(registry.OptionDefaultMetadata, b.DefaultMetadata)
@@ -81,6 +79,9 @@ func configOf(level registry.Level, option func(name string) string) configBody 
 	}
 	if value := option(registry.OptionValidateFields); value != "" {
 		b.ValidateFields = new(value == "true")
+	}
+	if value := option(registry.OptionValidateNew); value != "" {
+		b.ValidateNewSchemas = new(value == "true")
 	}
 	if value := option(registry.OptionPolicy); value != "" {
 		b.CompatibilityPolicy = &value
@@ -109,15 +110,12 @@ func getConfig(r *request) (any, error) {
 }
 
 func putConfig(r *request) (any, error) {
-	var body struct {
-		configBody
-		unsupportedConfig
-	}
+	var body configChange
 	if err := r.decode(&body); err != nil {
 		return nil, err
 	}
-	if body.ValidateRules || len(body.DefaultRuleSet)+len(body.OverrideRuleSet) > 0 {
-		return nil, coded(rw.InvalidConfig, "validateRules, defaultRuleSet and overrideRuleSet are not supported")
+	if len(body.unsupported) > 0 {
+		return nil, coded(rw.InvalidConfig, "These settings are not supported: %.200s", strings.Join(body.unsupported, ", "))
 	}
 	if err := r.view.SetConfig(r.ctx, r.scope(), body.options()...); err != nil {
 		return nil, err

@@ -4,10 +4,13 @@ package registryhttp
 // the registry through r.view, which applies the caller's ACLs.
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
+	"net/http"
 	"strings"
 
+	"github.com/pawlbroker/pawl/broker/admin/internal/access"
 	"github.com/pawlbroker/pawl/internal/registry"
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
 	"github.com/pawlbroker/pawl/internal/schema"
@@ -48,6 +51,23 @@ func getVersion(r *request) (any, error) {
 	return r.respondWith(r.view.Version(r.ctx, subject, version, r.flag("deleted")))
 }
 
+// getByMetadata pairs the repeated parameters key and value by position.
+func getByMetadata(r *request) (any, error) {
+	keys, values := r.query["key"], r.query["value"]
+	if len(keys) != len(values) {
+		return nil, access.Errorf(http.StatusBadRequest, "The parameters key and value must come in pairs")
+	}
+	var properties []rw.Option
+	for i, key := range keys {
+		properties = append(properties, rw.Option{Name: key, Value: values[i]})
+	}
+	subject, err := r.subject()
+	if err != nil {
+		return nil, err
+	}
+	return r.respondWith(r.view.LatestWithMetadata(r.ctx, subject, properties, r.flag("deleted")))
+}
+
 func listReferrers(r *request) (any, error) {
 	subject, version, err := r.subjectAndVersion()
 	if err != nil {
@@ -59,18 +79,23 @@ func listReferrers(r *request) (any, error) {
 
 // submission reads the schema that a request submits for a subject.
 func (r *request) submission(subject string) (registry.Submission, schemaBody, error) {
-	var body schemaBody
+	var body struct {
+		schemaBody
+		tagEdits
+	}
 	err := r.decode(&body)
+	err = cmp.Or(err, body.tagEdits.check())
 	// Clients may prefix a subject with ":.:", Confluent's name for the default namespace.
 	for i := range body.References {
 		body.References[i].Subject = unqualified(body.References[i].Subject)
+		err = cmp.Or(err, checkContext(body.References[i].Subject))
 	}
 	// Python's client caches the response, and expects the schema in the form that it sent. So respond to a base64
 	// file descriptor as if the query had asked for that format.
 	if body.SchemaType == schema.Protobuf && isBase64(body.Schema) {
 		r.query.Set("format", serialized)
 	}
-	return registry.Submission{Subject: subject, Content: body.content(), Normalize: r.flag("normalize")}, body, err
+	return registry.Submission{Subject: subject, Content: body.content(), Normalize: r.flag("normalize")}, body.schemaBody, err
 }
 
 // isBase64 tells a file descriptor from a .proto file, which is never valid base64.

@@ -103,6 +103,14 @@ func (v *View) Version(ctx context.Context, subject string, version int32, delet
 	return result(v.client.Version(ctx, subject, version, deleted))
 }
 
+// LatestWithMetadata returns the newest version of a subject whose metadata has all of the properties.
+func (v *View) LatestWithMetadata(ctx context.Context, subject string, properties []rw.Option, deleted bool) (registry.Registered, error) {
+	if err := v.RequireRead(subject); err != nil {
+		return registry.Registered{}, err
+	}
+	return result(v.client.LatestWithMetadata(ctx, subject, properties, deleted))
+}
+
 // ReferencedBy returns the ids of the schemas that reference a version.
 func (v *View) ReferencedBy(ctx context.Context, subject string, version int32) ([]schema.ID, error) {
 	if err := v.RequireRead(subject); err != nil {
