@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
 	"github.com/pawlbroker/pawl/internal/schema"
@@ -64,6 +65,7 @@ func (c *Client) prepare(ctx context.Context, s Submission) (*candidate, error) 
 	if err != nil {
 		return nil, err
 	}
+	s.Text = strings.TrimPrefix(s.Text, "\ufeff") // the byte order mark of a file that the client has read
 	keepsSchema := s.Text == "" && (hasFields(s.Metadata) || hasFields(s.RuleSet))
 	if keepsSchema {
 		latest, err := c.latestSchema(ctx, state)

@@ -31,6 +31,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/pawlbroker/pawl/broker/textfile"
 )
 
 // ErrMutant means that a mutant's file is malformed or no longer applies.
@@ -136,6 +138,9 @@ func Load(dir string) ([]Mutant, error) {
 		text, err := os.ReadFile(name)
 		if err != nil {
 			return nil, err
+		}
+		if text, err = textfile.Normalize(text); err != nil {
+			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 		m, err := Parse(filepath.Base(name), string(text))
 		if err != nil {

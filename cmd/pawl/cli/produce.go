@@ -58,7 +58,7 @@ func (a *App) produceCommand() *cobra.Command {
 Lines end with LF, CRLF or CR. A byte order mark is dropped, and UTF-16 is converted to UTF-8. Blank lines are skipped
 with --file or --key-separator; otherwise they are records, as in kafka-console-producer. --raw turns all of this off.
 
-With --whole, the input is a single record, byte for byte.
+With --whole, the input is a single record, byte for byte unless --encode reads it as JSON.
 
 With --json, the lines of pawl consume --json and pawl dump --records are read as the records that they describe: key, value,
 headers and timestamp. Their topic, partition and offset are ignored. With --records, every line is such an object.

@@ -33,7 +33,7 @@ type lineReader struct {
 
 func newLineReader(in io.Reader, f produceFlags, maxRecordBytes func() int) *lineReader {
 	r := &lineReader{flags: f, maxRecordBytes: maxRecordBytes}
-	if !f.raw && !f.whole {
+	if !f.raw && (!f.whole || f.encode.value.enabled) {
 		in = textfile.NewReader(in) // normalizes the encoding and the line endings
 		r.skipBlank = f.fromFile() || f.separator != "" || f.allJSON || f.encode.enabled()
 		r.checkUTF8 = f.fromFile()

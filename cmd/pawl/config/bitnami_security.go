@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -130,7 +129,7 @@ func (l *loader) deriveStores(listeners []string) error {
 		value := filepath.Join(l.bitnami.certDirs[i], file.name)
 		// The PEM keys take the file's content instead of its path.
 		if !strings.HasSuffix(key, ".location") {
-			text, err := os.ReadFile(value)
+			text, err := readText(value)
 			if err != nil {
 				return fmt.Errorf("%w: %s: %w", ErrValue, key, err)
 			}

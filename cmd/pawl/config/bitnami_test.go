@@ -147,3 +147,14 @@ func TestJAASFileOverridesAnUnprefixedEntry(t *testing.T) {
 		}
 	}
 }
+
+func TestSecretFilesAreReadAsEditorsSaveThem(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "secret")
+	for _, saved := range []string{"\ufeffpw\r\n", "\xff\xfep\x00w\x00\r\x00\n\x00"} {
+		writeFile(t, path, []byte(saved))
+		variables := map[string]string{"KAFKA_CLIENT_PASSWORDS_FILE": path}
+		if err := readVariableFiles(variables); err != nil || variables["KAFKA_CLIENT_PASSWORDS"] != "pw" {
+			t.Errorf("%q: got %q, %v", saved, variables, err)
+		}
+	}
+}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -123,7 +122,7 @@ func (s *setting) applyImageConventions(name string) error {
 			s.value = filepath.Join(secretsDir, s.value)
 		}
 		if strings.HasSuffix(key, ".password") {
-			password, err := os.ReadFile(s.value)
+			password, err := readText(s.value)
 			if err != nil { // without the path, which may be a password given by mistake
 				return fmt.Errorf("%s: %w: want a readable file in %s: %w", s.source, ErrValue, secretsDir, errors.Unwrap(err))
 			}

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/security"
+	"github.com/pawlbroker/pawl/broker/textfile"
 )
 
 const loginTimeout, loginBackoff = 10 * time.Second, 200 * time.Millisecond
@@ -114,6 +115,9 @@ func loadPassword(file string) (string, error) {
 	if errors.Is(err, os.ErrNotExist) {
 		text = []byte(rand.Text() + "\n")
 		err = os.WriteFile(file, text, 0o600)
+	}
+	if err == nil {
+		text, err = textfile.Normalize(text)
 	}
 	return strings.TrimSpace(string(text)), err
 }

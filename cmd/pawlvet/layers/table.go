@@ -69,7 +69,7 @@ var importTable = map[string]string{
 	"broker/tcp":        "broker broker/clock broker/metadata broker/transport broker/wire storage storage/assert storage/record storage/vfs broker/telemetry broker/security broker/internal/access/audit",
 	"broker/peer":       "broker broker/clock broker/metadata broker/transport broker/wire storage/assert broker/security",
 	"broker/standalone": "internal/descriptors broker broker/host broker/metadata broker/partition broker/peer broker/recording broker/tcp broker/wire storage storage/job storage/vfs broker/telemetry broker/health broker/predict broker/transport broker/security broker/internal/monitoring/history broker/internal/access/audit broker/internal/access/scram broker/internal/protocol/listeners internal/objstore internal/objstore/backend",
-	"broker/admin":      "internal/memory internal/descriptors broker/metadata broker/partition broker/standalone broker/tcp broker/wire storage broker/telemetry broker/health broker/predict broker/security storage/record storage/codec broker/internal/monitoring/history broker/gate broker/clock broker/internal/access/authorizer broker/internal/access/audit broker/internal/control/balance broker/internal/protocol/api broker/transport broker/internal/access/quota internal/registry internal/registry/registrywire internal/schema internal/schema/formats internal/schema/jsontext internal/schema/serde",
+	"broker/admin":      "internal/memory internal/descriptors broker/metadata broker/partition broker/standalone broker/tcp broker/wire storage broker/telemetry broker/health broker/predict broker/security storage/record storage/codec broker/internal/monitoring/history broker/gate broker/clock broker/internal/access/authorizer broker/internal/access/audit broker/internal/control/balance broker/internal/protocol/api broker/transport broker/internal/access/quota internal/registry internal/registry/registrywire internal/schema internal/schema/formats internal/schema/jsontext internal/schema/serde broker/textfile",
 
 	// The internal packages of the core, by subject.
 	"broker/internal/access/apiauth":                "broker/internal/access/authorizer broker/internal/protocol/api broker/metadata broker/wire internal/backup/backupwire internal/registry/registrywire",
@@ -137,7 +137,7 @@ var importTable = map[string]string{
 	"sim/client":    "broker/clock broker/metadata linearizability/history sim/kernel sim/plan sim/simnet sim/internal/checker/ownership storage/assert storage/codec storage/record workloads",
 	"sim":           "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/survivor broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/internal/checker/replication sim/client sim/digest sim/film sim/kernel sim/internal/checker/liveness sim/plan sim/simdisk sim/simnet sim/swarm sim/internal/checker/ownership storage storage/assert storage/codec storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets broker/telemetry broker/health broker/predict broker/gate internal/objstore internal/objstore/simstore internal/backup internal/registry internal/registry/registrywire internal/schema internal/schema/avro",
 	"sim/extension": "broker/metadata linearizability/history sim/kernel sim/swarm",
-	"sim/zoo":       "",
+	"sim/zoo":       "broker/textfile",
 	"sim/shrink":    "sim/plan sim/swarm",
 	"sim/mutate":    "sim/mutate/lever",
 	"sim/cli":       "broker/clock broker/recording sim sim/film sim/kernel sim/mutate sim/mutate/lever sim/plan sim/report sim/shrink sim/swarm sim/zoo broker/predict broker/textfile",
@@ -189,8 +189,8 @@ var importTable = map[string]string{
 	"cmd/pawl":                anyImport,
 	"cmd/pawl/cli":            anyImport,
 	"cmd/pawl/cluster":        "broker/metadata broker/wire cmd/pawl/cli broker/health",
-	"cmd/pawl/config":         "broker/admin broker/host broker/metadata broker/security",
-	"cmd/pawl/dev":            "broker/security cmd/pawl/cli internal/ports",
+	"cmd/pawl/config":         "broker/admin broker/host broker/metadata broker/security broker/textfile",
+	"cmd/pawl/dev":            "broker/security cmd/pawl/cli internal/ports broker/textfile",
 	"cmd/pawl/offline":        anyImport,
 	"cmd/pawl/pawltest":       "broker/standalone cmd/pawl/config internal/ports sim/simdisk storage/vfs",
 	"cmd/pawl/serve":          anyImport,

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/pawlbroker/pawl/broker/textfile"
 )
 
 const (
@@ -91,7 +93,7 @@ func (g *Guard) Login(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var c credentials
-	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxLoginBytes)).Decode(&c)
+	err := json.NewDecoder(textfile.NewReader(http.MaxBytesReader(w, r.Body, maxLoginBytes))).Decode(&c)
 	hasUser, hasToken := c.User != "", c.Token != ""
 	if err != nil || hasUser == hasToken { // exactly one of the two is required
 		WriteError(w, Errorf(http.StatusBadRequest, "want a JSON object of at most %d bytes, with user and password or with token",

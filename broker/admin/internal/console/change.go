@@ -1,6 +1,7 @@
 package console
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"io"
@@ -70,9 +71,12 @@ func (r *request) isRemoteAnonymous() bool {
 }
 
 func readBody(req *http.Request, body any) error {
-	decoder := json.NewDecoder(http.MaxBytesReader(nil, req.Body, maxBodyBytes))
+	text, err := access.ReadText(http.MaxBytesReader(nil, req.Body, maxBodyBytes))
+	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.DisallowUnknownFields()
-	err := decoder.Decode(body)
+	if err == nil {
+		err = decoder.Decode(body)
+	}
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return access.Errorf(http.StatusRequestEntityTooLarge, "the request is larger than %d bytes", maxBodyBytes)
 	}

@@ -37,6 +37,9 @@ func (r *request) readBody(maxBytes int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if body, err = access.DecodeText(body); err != nil {
+		return nil, access.Errorf(http.StatusBadRequest, "read the body: %v", err)
+	}
 	return body, nil
 }
 

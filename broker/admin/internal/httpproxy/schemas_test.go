@@ -46,6 +46,12 @@ func TestSchemaFormats(t *testing.T) {
 	c.in("avro").expect("POST /topics/avro", `{"key_schema":"\"int\"","records":[{"key":1}]}`, `200 {"key_schema_id":4,"value_schema_id":null,`)
 }
 
+func TestBodyAndSchemaMayHaveAByteOrderMark(t *testing.T) {
+	in := newCluster(t, 1, nil).in("avro")
+	in.produce("/topics/a", "\ufeff"+withSchema("\ufeff\"int\"\r\n", records("1")), "0@0")
+	in.fails("POST /topics/a", withSchema(`"string"`, records("\"\xf6\"")), 400)
+}
+
 func TestResetOfTheRegistryDropsCachedSchemas(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	in := c.in("avro")

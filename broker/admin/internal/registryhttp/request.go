@@ -3,7 +3,6 @@ package registryhttp
 import (
 	"context"
 	"encoding/json"
-	"io"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -121,7 +120,7 @@ func (r *request) id() (schema.ID, error) {
 
 // decode reads the JSON body. It ignores unknown fields, since clients send back what other registries have returned.
 func (r *request) decode(body any) error {
-	text, err := io.ReadAll(r.http.Body)
+	text, err := access.ReadText(r.http.Body)
 	if err == nil {
 		err = json.Unmarshal(text, body)
 	}

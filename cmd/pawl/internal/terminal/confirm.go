@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"github.com/pawlbroker/pawl/broker/textfile"
 )
 
 // Confirm asks the operator whether to apply a plan. The end of the input and an interrupt both mean no.
@@ -13,7 +15,7 @@ func Confirm(ctx context.Context, in io.Reader, out io.Writer) bool {
 	fmt.Fprint(out, "Apply this plan? [yes/no] ")
 	input := make(chan string, 1)
 	go func() {
-		line, _ := bufio.NewReader(io.LimitReader(in, 1<<10)).ReadString('\n')
+		line, _ := bufio.NewReader(textfile.NewReader(io.LimitReader(in, 1<<10))).ReadString('\n')
 		input <- line
 	}()
 	var line string
