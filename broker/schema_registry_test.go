@@ -76,6 +76,52 @@ func TestSchemaTopicIsCreatedByTheFirstWrite(t *testing.T) {
 	}
 }
 
+func TestOnlyAResetDeletesTheSchemaTopic(t *testing.T) {
+	h := newSecuredHost(t, "int")
+	h.allow("app DELETE TOPIC " + metadata.Schemas)
+	wantID := func(name string, want schema.ID) {
+		t.Helper()
+		if id, err := registerType(h.registry(), name); id != want || err != nil {
+			t.Fatalf("got id %d, %v; want %d", id, err, want)
+		}
+	}
+	wantID("int", 1)
+	h.want(h.as("app", &kmsg.DeleteTopicsRequest{Version: 5, TimeoutMillis: 1000, TopicNames: []string{metadata.Schemas}}), kerr.PolicyViolation)
+	byID := []kmsg.DeleteTopicsRequestTopic{{TopicID: h.topicID(metadata.Schemas)}}
+	h.want(h.as("app", &kmsg.DeleteTopicsRequest{Version: 6, TimeoutMillis: 1000, Topics: byID}), kerr.PolicyViolation)
+	reset := registrywire.ResetRequest(metadata.Schemas)
+	reset.Version = 6
+	h.want(h.as("other", reset), kerr.TopicAuthorizationFailed)
+	wantID("long", 2)
+	h.want(h.as("app", reset))
+	wantID("float", 1)
+}
+
+func TestSchemaIDsSkipAheadOnceForEachUncleanElection(t *testing.T) {
+	h := securedHost{newCoordinatorHost(t, simdisk.New(), metadata.NewestLevel)}
+	elect := &kmsg.ElectLeadersRequest{Version: 2, ElectionType: 1, TimeoutMillis: 1000,
+		Topics: []kmsg.ElectLeadersRequestTopic{{Topic: metadata.Schemas, Partitions: []int32{0}}}}
+	wire.SetTag(&elect.UnknownTags, wire.TagReplica, 1)
+	var last schema.ID
+	register := func(name string, skips bool) {
+		t.Helper()
+		id, err := registerType(h.registry(), name)
+		if err != nil || skips && id <= last+1_000_000 || !skips && id != last+1 {
+			t.Fatalf("got id %d after %d: %v", id, last, err)
+		}
+		last = id
+	}
+	register("int", false)
+	h.want(h.call(elect))
+	register("long", true)
+	register("float", false)
+	h.restart()
+	register("double", false)
+	h.want(h.call(elect))
+	h.restart()
+	register("bytes", true)
+}
+
 func TestSchemaRegistryNeedsItsFeatureLevel(t *testing.T) {
 	h := securedHost{newCoordinatorHost(t, simdisk.New(), metadata.LevelSchemas-1)}
 	if _, err := registerType(h.registry(), "int"); !errors.Is(err, registry.ErrFeatureLevel) || !strings.Contains(err.Error(), fmt.Sprint(metadata.LevelSchemas)) {

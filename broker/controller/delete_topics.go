@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 )
 
 // DeleteTopics
@@ -17,6 +18,7 @@ import (
 //     the response, with INVALID_REQUEST.
 //   - With delete.topic.enable=false every topic fails with TOPIC_DELETION_DISABLED, or
 //     before v3 with INVALID_REQUEST.
+//   - The schema registry's topic is POLICY_VIOLATION, unless the request is a reset.
 //
 // Versions:
 //   - v5 adds the error message.
@@ -70,6 +72,9 @@ func (c *Controller) DeleteTopics(image metadata.Image, req *kmsg.DeleteTopicsRe
 		case ref.hasName && occurrences[topicReference{id: topic.ID}] > 0:
 			t.TopicID = topic.ID
 			err = errTopicRepeated
+		case topic.Name == metadata.Schemas && image.FeatureLevel() >= metadata.LevelSchemas && !registrywire.IsReset(req):
+			t.Topic, t.TopicID = &topic.Name, topic.ID
+			err = errNeedsReset
 		default:
 			t.Topic, t.TopicID = &topic.Name, topic.ID
 			err = d.addWithQuota(int(topic.Partitions), &metadata.RemoveTopic{ID: topic.ID})
@@ -80,6 +85,9 @@ func (c *Controller) DeleteTopics(image metadata.Image, req *kmsg.DeleteTopicsRe
 	}
 	return Result{Records: d.records, Response: resp}
 }
+
+var errNeedsReset = fmt.Errorf("%w: %s holds the schema registry, whose ids would be issued again; to reset it, run pawl topic delete %[2]s --force",
+	metadata.ErrPolicyViolation, metadata.Schemas)
 
 var errTopicRepeated = fmt.Errorf("%w: the topic occurs more than once in the request", metadata.ErrInvalidRequest)
 

@@ -108,7 +108,7 @@ func retireUnused(schemas []rw.Schema, versions []rw.Version) (complete bool) {
 	}
 	for i, s := range schemas {
 		if !needed[s.ID] {
-			schemas[i].Content = rw.Content{}
+			schemas[i] = s.Retire()
 		} else if !s.Retired() {
 			delete(needed, s.ID)
 		}
@@ -174,7 +174,10 @@ func (c *Client) Restore(ctx context.Context, s Snapshot, validateOnly bool) err
 }
 
 func (c *Client) restorePages(ctx context.Context, s Snapshot, validateOnly bool) error {
-	for _, page := range s.split() {
+	pages := s.split()
+	// The highest id goes first, so that no registration during the restore takes an id of the snapshot.
+	slices.Reverse(pages[:len(paginate(s.Schemas))])
+	for _, page := range pages {
 		if _, err := c.call(ctx, rw.Request{Op: rw.OpRestore, Entries: page, ValidateOnly: validateOnly}); err != nil {
 			return err
 		}

@@ -22,6 +22,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 )
 
 // This file implements `pawl topic`.
@@ -361,10 +362,9 @@ func (a *App) topicDelete() *cobra.Command {
 				return fmt.Errorf("topic %s holds the schema registry: after its deletion, ids are issued again and stored records "+
 					"are decoded with the wrong schemas; add --force if no stored record or running client uses its ids", args[0])
 			}
-			return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
-				deleted, err := admin.DeleteTopic(ctx, args[0])
-				if err != nil {
-					return WithMessage(err, deleted.ErrMessage)
+			return a.WithClient(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client) error {
+				if err := a.deleteTopic(ctx, client, args[0]); err != nil {
+					return err
 				}
 				return a.Print(topicOutcome{args[0], "deleted"}, func(w io.Writer) {
 					fmt.Fprintf(w, "deleted topic %s\n", args[0])
@@ -374,6 +374,24 @@ func (a *App) topicDelete() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "allow deleting "+metadata.Schemas+", which resets the schema registry")
 	return cmd
+}
+
+// deleteTopic deletes any topic, including that of the schema registry.
+func (a *App) deleteTopic(ctx context.Context, client *kgo.Client, topic string) error {
+	if topic != metadata.Schemas {
+		deleted, err := a.Admin(client).DeleteTopic(ctx, topic)
+		return WithMessage(err, deleted.ErrMessage)
+	}
+	req := registrywire.ResetRequest(topic)
+	req.TimeoutMillis = a.BrokerTimeoutMillis()
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil {
+		return err
+	}
+	if len(resp.Topics) != 1 {
+		return registrywire.ErrMalformed
+	}
+	return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
 }
 
 func (a *App) topicAddPartitions() *cobra.Command {

@@ -13,6 +13,9 @@ import (
 // tag is the tagged field (KIP-482) that turns a DescribeCluster request into a Request, and that carries the Response.
 const tag = 10120
 
+// resetTag, on a DeleteTopics request, allows it to delete the registry's topic.
+const resetTag = 10121
+
 // Op is the kind of a Request. The comment of each operation names the fields of the Request that it reads, and the
 // fields of the Response that it fills.
 //
@@ -116,9 +119,23 @@ func (r *Request) Wrap() kmsg.Request {
 	return req
 }
 
-func payloadOf(tags *kmsg.Tags) (payload []byte, ok bool) {
+// ResetRequest returns a request to delete a topic, even if that resets the registry.
+func ResetRequest(topic string) *kmsg.DeleteTopicsRequest {
+	req := kmsg.NewPtrDeleteTopicsRequest()
+	req.TopicNames, req.Topics = []string{topic}, []kmsg.DeleteTopicsRequestTopic{{Topic: &topic}}
+	req.UnknownTags.Set(resetTag, []byte{})
+	return req
+}
+
+// IsReset reports whether req is from ResetRequest.
+func IsReset(req *kmsg.DeleteTopicsRequest) bool {
+	_, ok := payloadOf(&req.UnknownTags, resetTag)
+	return ok
+}
+
+func payloadOf(tags *kmsg.Tags, wanted uint32) (payload []byte, ok bool) {
 	tags.Each(func(key uint32, value []byte) {
-		if key == tag {
+		if key == wanted {
 			payload, ok = value, true
 		}
 	})
@@ -131,7 +148,7 @@ func OpOf(req kmsg.Request) (op Op, ok bool) {
 	if !ok {
 		return 0, false
 	}
-	payload, ok := payloadOf(&carrier.UnknownTags)
+	payload, ok := payloadOf(&carrier.UnknownTags, tag)
 	if len(payload) > 0 {
 		op = Op(payload[0])
 	}
@@ -140,7 +157,7 @@ func OpOf(req kmsg.Request) (op Op, ok bool) {
 
 // RequestOf is the inverse of Request.Wrap.
 func RequestOf(req *kmsg.DescribeClusterRequest) (Request, error) {
-	payload, _ := payloadOf(&req.UnknownTags)
+	payload, _ := payloadOf(&req.UnknownTags, tag)
 	return decode(payload, (*coder).request)
 }
 
@@ -158,7 +175,7 @@ func ResponseOf(resp kmsg.Response) (Response, error) {
 	if !ok {
 		return Response{}, ErrMalformed
 	}
-	payload, present := payloadOf(&carrier.UnknownTags)
+	payload, present := payloadOf(&carrier.UnknownTags, tag)
 	switch err := kerr.TypedErrorForCode(carrier.ErrorCode); {
 	case err == kerr.UnsupportedVersion, err == nil && !present: // an older broker ignores the field
 		return Response{}, ErrFeatureLevel

@@ -4,7 +4,9 @@ package registrywire
 
 import (
 	"cmp"
+	"hash/crc32"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pawlbroker/pawl/internal/schema"
@@ -48,6 +50,25 @@ type Schema struct {
 // Retired reports whether the last version with this schema was permanently deleted. Only the identifiers remain, so
 // that the id never gets another meaning.
 func (s Schema) Retired() bool { return s.Format == "" }
+
+// Retire returns s as a retired schema. Its Text is a checksum of the former content, since the GUID proves nothing: an
+// import chooses it.
+func (s Schema) Retire() Schema {
+	checksum := s.Text
+	if !s.Retired() {
+		checksum = strconv.FormatUint(uint64(crc32.ChecksumIEEE(encode(&Schema{Content: s.Content}, (*coder).schema))), 16)
+	}
+	return Schema{ID: s.ID, GUID: s.GUID, Content: Content{Text: checksum}}
+}
+
+// SameAs reports whether two schemas have, or had, the same content. A retired one may lack its checksum.
+func (s Schema) SameAs(other Schema) bool {
+	if !s.Retired() && !other.Retired() {
+		return s.Equal(other.Content)
+	}
+	a, b := s.Retire().Text, other.Retire().Text
+	return s.GUID == other.GUID && (a == b || a == "" || b == "")
+}
 
 // Version is one version of a subject.
 type Version struct {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 )
 
 func withSchema(text, body string) string {
@@ -56,7 +58,7 @@ func TestResetOfTheRegistryDropsCachedSchemas(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	in := c.in("avro")
 	in.produce("/topics/a", withSchema(`"int"`, records("1")), "0@0")
-	_, err := kadm.NewClient(c.client).DeleteTopic(t.Context(), "__pawl_schemas")
+	_, err := registrywire.ResetRequest("__pawl_schemas").RequestWith(t.Context(), c.client)
 	check(t, err)
 	in.expect("POST /topics/b", withSchema(`"string"`, records(`"s"`)), `200 {"key_schema_id":null,"value_schema_id":1,`)
 	in.expectValues("/topics/b/partitions/0/records?offset=0", `"s"`)

@@ -1,8 +1,8 @@
 package schemastore
 
 // Deletion has two steps. A soft deletion marks a live version as deleted, and its schema stays readable by id. A
-// permanent deletion then removes the version. A schema that no version uses any more is retired: only its id and GUID
-// remain, so that the id is never reused.
+// permanent deletion then removes the version. A schema that no version uses any more is retired: only its id, GUID
+// and checksum remain, so that the id is never reused.
 
 import (
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
@@ -82,7 +82,7 @@ func (s *store) delete(versions []rw.Version, permanent bool, res *result) error
 		examined[v.ID] = true
 		old, err := s.schema(v.ID)
 		if _, used := first(s.usesOf(v.ID), remains); !used && err == nil {
-			res.write(schemaRecord(rw.Schema{ID: old.ID, GUID: old.GUID}))
+			res.write(schemaRecord(old.Retire()))
 		}
 	}
 	res.Versions = versions

@@ -26,15 +26,12 @@ func (s *store) register(req *rw.Request, res *result) error {
 	}
 	stored, known := s.withContent(req.Schema.Content)
 	if !known {
-		highest := schema.ID(0)
-		if last := s.schemas.last(); last != nil {
-			highest = last.ID
-		}
-		if highest == math.MaxInt32 {
-			return rw.Errorf(rw.NotPermitted, "The registry has used the highest schema id")
+		id, err := s.newID(res)
+		if err != nil {
+			return err
 		}
 		stored = req.Schema
-		stored.ID = highest + 1
+		stored.ID = id
 	}
 	return s.addVersion(state, rw.Version{Subject: req.Subject, ID: stored.ID}, stored, res)
 }
@@ -71,23 +68,6 @@ func (s *store) importVersion(req *rw.Request, res *result) error {
 		return checkSameID(old, v)
 	}
 	return s.addVersion(state, v, stored, res)
-}
-
-// checkID returns an error if a schema's id means, or has ever meant, another schema. A schema is retired once its last
-// version is permanently deleted. It then has no content, so it is compared by its GUID.
-func (s *store) checkID(added rw.Schema) error {
-	old, exists := s.schemas.get(&added)
-	switch {
-	case added.ID <= 0:
-		return rw.Errorf(rw.InvalidSchema, "The schema id %d is not positive", added.ID)
-	case !exists:
-		return nil
-	case old.Retired() && old.GUID != added.GUID:
-		return rw.Errorf(rw.NotPermitted, "Schema id %d belonged to another schema, which was permanently deleted; ids are never reused", added.ID)
-	case added.Retired() && old.GUID != added.GUID, !old.Retired() && !added.Retired() && !old.Equal(added.Content):
-		return rw.Errorf(rw.NotPermitted, "Overwrite new schema with id %d is not permitted: it belongs to another schema", added.ID)
-	}
-	return nil
 }
 
 func checkSameID(old, added rw.Version) error {

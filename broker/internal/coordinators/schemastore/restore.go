@@ -52,7 +52,7 @@ func (s *store) restoreSchemas(schemas []rw.Schema, res *result) error {
 			return errUnordered
 		}
 		if added.Retired() {
-			added.Content = rw.Content{}
+			added = added.Retire()
 		} else if err := added.Check(); err != nil {
 			return err
 		}

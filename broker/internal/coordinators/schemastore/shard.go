@@ -67,12 +67,20 @@ func (s *shard) Handle(caller wire.Caller, r *wire.Request, _ coordination.Momen
 	fx.Reply(caller, resp)
 }
 
-// The registry has no timers, and does not depend on the cluster's metadata.
+// Start implements coordination.Shard.
+func (s *shard) Start(image metadata.Image, _ coordination.Moment, _ *coordination.Effects) {
+	s.store.noteElection(image)
+}
 
-func (*shard) Start(metadata.Image, coordination.Moment, *coordination.Effects)                    {}
-func (*shard) SetImage(metadata.Image, metadata.Delta, coordination.Moment, *coordination.Effects) {}
-func (*shard) NextWake() clock.Instant                                                             { return clock.Never }
-func (*shard) Wake(coordination.Moment, *coordination.Effects)                                     {}
+// SetImage implements coordination.Shard.
+func (s *shard) SetImage(image metadata.Image, _ metadata.Delta, _ coordination.Moment, _ *coordination.Effects) {
+	s.store.noteElection(image)
+}
+
+// The registry has no timers.
+
+func (*shard) NextWake() clock.Instant                         { return clock.Never }
+func (*shard) Wake(coordination.Moment, *coordination.Effects) {}
 
 // result is the outcome of an operation: its response, and the records that make it true.
 type result struct {

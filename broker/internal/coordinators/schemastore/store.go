@@ -24,7 +24,7 @@ const (
 //
 // A schema is content with an id. A version gives a schema a number within a subject, and several versions may use one
 // schema. A schema may reference versions, and is then their referrer. Once its last version is permanently deleted, a
-// schema is retired: it keeps only its id and GUID.
+// schema is retired: it keeps only its id, GUID and checksum.
 //
 // Each table is a sorted set of rows, in the order that newStore defines. A lookup takes a row in which only the key
 // fields are set. table.from yields the rows from such a key on, for as long as its predicate holds.
@@ -40,6 +40,7 @@ type store struct {
 	uses      table[rw.Version] // the versions, by the id of their schema
 	referrers table[rw.Version] // a row per reference: Subject and Version are its target, and ID is the referrer
 
+	gap       idGap
 	sizeBytes int
 	// digest is the sum of the hashes of all versions and settings. It tells a client whether the pages of a listing
 	// describe the same state.
@@ -82,6 +83,9 @@ func (s *store) putSchema(added *rw.Schema) {
 		for _, r := range old.References {
 			s.referrers.remove(rw.Version{Subject: r.Subject, Version: r.Version, ID: old.ID})
 		}
+	}
+	if added.GUID == s.gap.guid {
+		s.gap.pending = 0
 	}
 	s.schemas.put(added)
 	s.sizeBytes += rowBytes + added.Size()

@@ -72,6 +72,8 @@ func TestImportNeverGivesAnIDAnotherMeaning(t *testing.T) {
 	f.host.Removes = func() bool { return true }
 	f.cluster.FailOver(f.host, 0)
 	wantCode(t, rw.NotPermitted, add("t", 1, 70, "y"))
+	_, err = f.Import(ctx, "t", 1, rw.Schema{ID: 70, GUID: registry.GUIDOf(avro("x")), Content: avro("edited")})
+	wantCode(t, rw.NotPermitted, err)
 	wantCode(t, 0, add("t", 1, 5, "x"))
 
 	_, err = f.SetMode(ctx, rw.Global, "", false)
@@ -184,6 +186,19 @@ func TestRestoreFindsConflictsBeforeItWrites(t *testing.T) {
 	if len(f.host.Log) != records {
 		t.Error("a rejected restore has written")
 	}
+}
+
+func TestRegistrationDuringARestoreTakesNoneOfItsIDs(t *testing.T) {
+	f, ctx := newFixture(), t.Context()
+	f.before = func(rw.Op) bool {
+		if f.store().sizeBytes > 0 {
+			f.before = nil
+			_, _, err := f.Register(ctx, registry.Submission{Subject: "new", Content: avro("new")})
+			wantCode(t, 0, err)
+		}
+		return false
+	}
+	wantCode(t, 0, f.Restore(ctx, large(), false))
 }
 
 // seed returns a store with a version that another references.

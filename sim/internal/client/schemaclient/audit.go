@@ -1,9 +1,13 @@
 package schemaclient
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/registry"
 	"github.com/pawlbroker/pawl/sim/internal/checker/schemas"
 )
@@ -14,6 +18,9 @@ const auditSubject = "audit"
 // so that the next audit shows whether the highest id is remembered. variant makes that schema unique, so it must
 // differ in each call.
 func (c *Client) Audit(variant int) error {
+	// The broker must reject this deletion, or the reads below contradict the history.
+	c.send(context.Background(), &kmsg.DeleteTopicsRequest{TimeoutMillis: 1000,
+		TopicNames: []string{metadata.Schemas}, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: new(metadata.Schemas)}}})
 	var ops []schemas.Operation
 	// Each write with an unknown outcome may have used an id.
 	highestID := c.load.highestID + int32(c.load.History.Unresolved())
