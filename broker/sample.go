@@ -115,6 +115,7 @@ func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
 	s.Limits = append(s.Limits, n.cluster.shares.manager.Limits()...)
 	n.partitionTable.Sample(&s, detail)
 	n.sampleTiering(&s)
+	n.sampleSchemas(&s)
 	// The table has created s.Dirs, in the order of n.dirs.All.
 	m.disk.SampleDirs(s.Dirs)
 	for i, d := range n.dirs.All {

@@ -15,6 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/schemastore"
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 )
@@ -23,6 +24,13 @@ func newSchemaCoordinator(c Config) *coordination.Runtime {
 	return coordination.New(schemastore.Definition(), coordination.Config{
 		Timeout: 5 * time.Second, LoadBytes: 1 << 20, RetryDelay: 100 * time.Millisecond, MaxReloadDelay: 2 * time.Second,
 	}, c.ID)
+}
+
+// sampleSchemas adds the registry's limits, if this node is its coordinator.
+func (n *Node) sampleSchemas(s *telemetry.Sample) {
+	for active := range n.cluster.coordinators.byRoute(api.SchemaCoordinator).ActiveShards() {
+		s.Limits = append(s.Limits, schemastore.Limits(active.Shard)...)
+	}
 }
 
 // schemaRouter takes the requests of the schema registry to the schema coordinator: the leader of the only partition

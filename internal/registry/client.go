@@ -37,6 +37,8 @@ type Client struct {
 	// AtMostOnce keeps Register and Import from trying again after a lost response. With it every operation is
 	// linearizable. Without it, a version that another client deletes in between can be registered twice.
 	AtMostOnce bool
+	// User is that of each request; see registrywire.Request.
+	User string
 }
 
 // Delay is a suitable wait for Client.Backoff.
@@ -74,6 +76,7 @@ type sendError struct{ error }
 func (e sendError) Unwrap() error { return e.error }
 
 func (c *Client) attempt(ctx context.Context, req *rw.Request) (rw.Response, error) {
+	req.User = c.User
 	resp, err := c.Send(ctx, req.Wrap())
 	if _, fromBroker := errors.AsType[*kerr.Error](err); fromBroker { // such as a failed login
 		return rw.Response{}, err

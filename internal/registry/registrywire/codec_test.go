@@ -45,6 +45,10 @@ func fuzzRoundTrip[T any](f *testing.F, code func(*coder, *T)) {
 	full := filled[T]()
 	if r, ok := any(&full).(*Request); ok {
 		r.After.Deleted, r.After.Imported = false, false // a cursor is only a key
+		if got, err := RequestOf(r.Wrap().(*kmsg.DescribeClusterRequest)); err != nil || got.User != r.User {
+			f.Fatalf("got the user %q, %v; want %q", got.User, err, r.User)
+		}
+		r.User = "" // it has its own tagged field
 	}
 	encoded := encode(&full, code)
 	if got, err := decode(encoded, code); err != nil || !reflect.DeepEqual(got, full) {

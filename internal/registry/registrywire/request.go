@@ -16,6 +16,9 @@ const tag = 10120
 // resetTag, on a DeleteTopics request, allows it to delete the registry's topic.
 const resetTag = 10121
 
+// userTag carries Request.User, beside the encoded request so that older coordinators ignore it.
+const userTag = 10122
+
 // Op is the kind of a Request. The comment of each operation names the fields of the Request that it reads, and the
 // fields of the Response that it fills.
 //
@@ -90,6 +93,9 @@ type Request struct {
 	Entries  Entries
 
 	Deleted, Permanent, Force, ValidateOnly bool
+
+	// User, if set, is the principal whose share of the registry limits a write.
+	User string
 }
 
 // Response is the result of a Request.
@@ -116,6 +122,9 @@ var (
 func (r *Request) Wrap() kmsg.Request {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.UnknownTags.Set(tag, encode(r, (*coder).request))
+	if r.User != "" {
+		req.UnknownTags.Set(userTag, []byte(r.User))
+	}
 	return req
 }
 
@@ -158,7 +167,10 @@ func OpOf(req kmsg.Request) (op Op, ok bool) {
 // RequestOf is the inverse of Request.Wrap.
 func RequestOf(req *kmsg.DescribeClusterRequest) (Request, error) {
 	payload, _ := payloadOf(&req.UnknownTags, tag)
-	return decode(payload, (*coder).request)
+	user, _ := payloadOf(&req.UnknownTags, userTag)
+	r, err := decode(payload, (*coder).request)
+	r.User = string(user)
+	return r, err
 }
 
 // Wrap returns the Kafka response to req that carries r.

@@ -24,8 +24,14 @@ type View struct {
 	caller  access.Caller
 }
 
-// As returns the view of a caller.
-func (s *Service) As(caller access.Caller) *View { return &View{s, &s.client, caller} }
+// As returns the view of a caller. Only a caller that may configure the whole registry may fill it.
+func (s *Service) As(caller access.Caller) *View {
+	client := s.client
+	if !caller.Allowed(kmsg.ACLOperationAlterConfigs, kmsg.ACLResourceTypeCluster, "kafka-cluster") {
+		client.User = caller.Principal
+	}
+	return &View{s, &client, caller}
+}
 
 // topicOf returns the topic whose ACLs apply to a subject.
 func topicOf(subject string) string {

@@ -79,7 +79,7 @@ func rowsOf[T any](t *table[T]) []T { return slices.Concat(t.chunks...) }
 
 // contents returns all of a store that does not depend on the order of its changes.
 func (s *store) contents() []any {
-	return []any{rowsOf(&s.schemas), rowsOf(&s.versions), rowsOf(&s.settings), rowsOf(&s.byGUID), rowsOf(&s.byContent), rowsOf(&s.uses), rowsOf(&s.referrers), s.sizeBytes, s.digest}
+	return []any{rowsOf(&s.schemas), rowsOf(&s.versions), rowsOf(&s.settings), rowsOf(&s.byGUID), rowsOf(&s.byContent), rowsOf(&s.uses), rowsOf(&s.referrers), s.sizeBytes, s.digest, s.subjects.byName}
 }
 
 // model is the specification of a registry whose only level is BACKWARD.

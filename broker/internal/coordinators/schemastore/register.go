@@ -97,6 +97,9 @@ func (s *store) addVersion(state rw.SubjectState, v rw.Version, stored rw.Schema
 	if len(state.Versions) >= rw.MaxVersions {
 		return tooManyVersions(v.Subject)
 	}
+	if err := s.checkSubjectRoom(v.Subject, stored); err != nil && !v.Imported {
+		return err
+	}
 	if _, err := s.schema(stored.ID); err != nil {
 		res.write(schemaRecord(stored))
 	}

@@ -37,7 +37,8 @@ func (s *store) restore(req *rw.Request, res *result) error {
 	if req.ValidateOnly {
 		res.records = nil
 	}
-	return s.checkRoom(addedBytes)
+	// Sizes are estimates, so the backup of a full registry needs some slack.
+	return s.checkRoom(addedBytes - rw.PageBytes)
 }
 
 // errUnordered rejects a page that could have one key twice.

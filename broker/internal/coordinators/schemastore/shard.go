@@ -90,12 +90,15 @@ type result struct {
 
 func (r *result) write(record coordination.Record) { r.records = append(r.records, record) }
 
-// serve decides a request. It does not change the store.
+// serve decides a request. It changes only the users' shares, which are not stored.
 func (s *store) serve(carrier *kmsg.DescribeClusterRequest) (kmsg.Response, []coordination.Record) {
 	var res result
 	req, err := rw.RequestOf(carrier)
 	if err == nil {
 		err = s.decide(&req, &res)
+	}
+	if err == nil {
+		err = s.chargeUser(&req, res.records)
 	}
 	if rejection, ok := errors.AsType[*rw.Error](err); ok {
 		res = result{Response: rw.Response{Rejection: *rejection}}

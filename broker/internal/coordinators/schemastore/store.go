@@ -13,13 +13,6 @@ import (
 	"github.com/pawlbroker/pawl/internal/schema"
 )
 
-const (
-	// maxStoreBytes bounds the memory of the registry.
-	maxStoreBytes = 512 << 20
-	// rowBytes is about what an entry needs in the tables, besides its encoded size.
-	rowBytes = 192
-)
-
 // store is the schema registry's state in memory, built from the records of its topic.
 //
 // A schema is content with an id. A version gives a schema a number within a subject, and several versions may use one
@@ -41,6 +34,8 @@ type store struct {
 	referrers table[rw.Version] // a row per reference: Subject and Version are its target, and ID is the referrer
 
 	gap       idGap
+	subjects  subjectSizes
+	users     userShares
 	sizeBytes int
 	// digest is the sum of the hashes of all versions and settings. It tells a client whether the pages of a listing
 	// describe the same state.
@@ -48,7 +43,7 @@ type store struct {
 }
 
 func newStore() *store {
-	var s store
+	s := store{subjects: newSubjectSizes(), users: newUserShares()}
 	byID := func(a, b *rw.Schema) int { return cmp.Compare(a.ID, b.ID) }
 	s.schemas.compare = byID
 	s.versions.compare = rw.CompareVersions
@@ -75,7 +70,18 @@ func hashOf(value []byte) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
+// schemaBytes returns the size of a schema, or 0 if it has not been replayed.
+func (s *store) schemaBytes(id schema.ID) int {
+	if found, ok := s.schemas.get(&rw.Schema{ID: id}); ok {
+		return found.Size()
+	}
+	return 0
+}
+
 func (s *store) putSchema(added *rw.Schema) {
+	for v := range s.usesOf(added.ID) { // in a compacted log a version may precede its schema
+		s.subjects.add(v.Subject, 0, added.Size()-s.schemaBytes(added.ID))
+	}
 	if old, ok := s.schemas.get(added); ok {
 		s.sizeBytes -= rowBytes + old.Size()
 		s.byGUID.remove(old)
@@ -102,6 +108,7 @@ func (s *store) putVersion(v rw.Version) {
 	s.removeVersion(v)
 	s.versions.put(v)
 	s.uses.put(v)
+	s.subjects.add(v.Subject, 1, s.schemaBytes(v.ID))
 	s.sizeBytes += rowBytes + v.Size()
 	s.digest += hashOf(versionRecord(v).Value)
 }
@@ -110,6 +117,7 @@ func (s *store) removeVersion(key rw.Version) {
 	if old, ok := s.versions.get(key); ok {
 		s.versions.remove(old)
 		s.uses.remove(old)
+		s.subjects.add(old.Subject, -1, -s.schemaBytes(old.ID))
 		s.sizeBytes -= rowBytes + old.Size()
 		s.digest -= hashOf(versionRecord(old).Value)
 	}
@@ -172,14 +180,6 @@ func (s *store) stateOf(subject string) rw.SubjectState {
 	state := s.settingsOf(subject)
 	state.Versions = s.versionsOf(subject)
 	return state
-}
-
-// checkRoom returns an error unless the registry may grow by addedBytes.
-func (s *store) checkRoom(addedBytes int) error {
-	if s.sizeBytes+addedBytes > maxStoreBytes {
-		return rw.Errorf(rw.NotPermitted, "The registry has reached its limit of %d MiB; delete subjects permanently to make room", maxStoreBytes>>20)
-	}
-	return nil
 }
 
 // first returns the first value of a sequence that satisfies wanted.
