@@ -143,6 +143,7 @@ func TestKafkaClientsNeedPermissionForTheSchemaRegistry(t *testing.T) {
 	h := newSecuredHost(t, "int")
 	h.allow("app ALL TOPIC int", "app DESCRIBE CLUSTER kafka-cluster", "app ALTER_CONFIGS CLUSTER kafka-cluster")
 	c := registryClient(func(req kmsg.Request) wire.Body { return h.as("app", req) }, h.advance)
+	h.want(h.as("other", (&registrywire.Request{Op: registrywire.OpPing}).Wrap()))
 	for _, step := range []struct {
 		want  error
 		grant string

@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -14,7 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
+	"github.com/pawlbroker/pawl/internal/registry/registrywire"
+	"github.com/pawlbroker/pawl/internal/schema/serde"
 )
 
 // This file is the producer behind `pawl produce`. Two things make it more than one franz-go client:
@@ -158,18 +162,25 @@ func mayDescribeConfigs(ctx context.Context, client *kgo.Client, topic string) b
 func (a *App) maxMessageBytes(ctx context.Context, client *kgo.Client, topic string) int {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
 	defer cancel()
-	if !mayDescribeConfigs(ctx, client, topic) {
-		return defaultMaxMessageBytes
+	if n, err := strconv.ParseInt(a.readableConfig(ctx, client, topic)["max.message.bytes"], 10, 32); err == nil {
+		return int(n)
 	}
+	return defaultMaxMessageBytes
+}
+
+// readableConfig returns a topic's settings, or none if they cannot be read.
+func (a *App) readableConfig(ctx context.Context, client *kgo.Client, topic string) map[string]string {
+	if !mayDescribeConfigs(ctx, client, topic) {
+		return nil
+	}
+	values := map[string]string{}
 	configs, _ := a.Admin(client).DescribeTopicConfigs(ctx, topic)
 	for _, resource := range configs {
 		for _, c := range resource.Configs {
-			if n, err := strconv.ParseInt(c.MaybeValue(), 10, 32); err == nil && c.Key == "max.message.bytes" {
-				return int(n)
-			}
+			values[c.Key] = c.MaybeValue()
 		}
 	}
-	return defaultMaxMessageBytes
+	return values
 }
 
 func (p *producer) close() {
@@ -310,7 +321,7 @@ func (p *producer) explainFailure(ctx context.Context) error {
 				topic, size, kerr.MessageTooLarge.Message, suggested)
 		}
 	}
-	if errors.Is(err, kgo.ErrRecordTimeout) || errors.Is(err, kerr.KafkaStorageError) {
+	if errors.Is(err, kgo.ErrRecordTimeout) || errors.Is(err, kerr.KafkaStorageError) || errors.Is(err, kerr.NotEnoughReplicas) {
 		if cause := p.diagnosePartition(ctx, topic, r.Partition); cause != nil {
 			return cause
 		}
@@ -318,8 +329,8 @@ func (p *producer) explainFailure(ctx context.Context) error {
 	return p.app.explain(err, topic)
 }
 
-// diagnosePartition returns why a partition accepts no records: a full disk in its ISR, or else a health problem that
-// a replica reports. It returns nil if it finds no cause.
+// diagnosePartition returns why a partition accepts no records: a full disk in its ISR, a health problem that a replica
+// reports, or an outage of the schema registry. It returns nil if it finds no cause.
 func (p *producer) diagnosePartition(ctx context.Context, topic string, partition int32) error {
 	ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
 	defer cancel()
@@ -335,5 +346,32 @@ func (p *producer) diagnosePartition(ctx context.Context, topic string, partitio
 	if problem := probe.PartitionProblem(ctx, p.admin, state.Replicas, topic, partition); problem != nil {
 		return fmt.Errorf("%s: %s (%s): %s", problem.Name(), problem.Text, problem.Cause, problem.NextStep)
 	}
+	if state.Leader >= 0 && p.mayNeedRegistry(ctx) && ctx.Err() == nil && isRegistryDown(ctx, p.admin.Broker(int(state.Leader))) {
+		return fmt.Errorf("topic %s: the schema registry is unavailable, so records cannot be validated: see what pawl cluster health says about %s",
+			topic, metadata.Schemas)
+	}
 	return nil
+}
+
+// mayNeedRegistry reports whether the topic has schema validation or, if that cannot be read, whether the failed record
+// begins with a schema id.
+func (p *producer) mayNeedRegistry(ctx context.Context) bool {
+	config := p.app.readableConfig(ctx, p.admin, p.result.Topic)
+	return slices.ContainsFunc([]serde.Part{serde.Key, serde.Value}, func(part serde.Part) bool {
+		if len(config) > 0 {
+			return strings.EqualFold(config["confluent."+string(part)+".schema.validation"], "true")
+		}
+		_, _, err := serde.Split(*partOf(p.result.failedRecord, part), nil)
+		return err == nil
+	})
+}
+
+// isRegistryDown reports whether a broker that has just responded fails to reach the schema coordinator.
+func isRegistryDown(ctx context.Context, broker *kgo.Broker) bool {
+	resp, err := broker.Request(ctx, (&registrywire.Request{Op: registrywire.OpPing}).Wrap())
+	if err != nil {
+		return errors.Is(ctx.Err(), context.DeadlineExceeded)
+	}
+	_, err = registrywire.ResponseOf(resp)
+	return kerr.IsRetriable(err)
 }

@@ -52,6 +52,8 @@ const (
 	OpListSchemas
 	// OpListSettings lists the Settings from After.Subject on, and returns the Digest.
 	OpListSettings
+	// OpPing returns nothing, and needs no permission. An older coordinator rejects it as an invalid request.
+	OpPing
 )
 
 // The writes.

@@ -2,6 +2,9 @@ package disaster
 
 import (
 	"context"
+	"fmt"
+	"os"
+	"path/filepath"
 	"reflect"
 	"testing"
 	"time"
@@ -65,5 +68,31 @@ func expectSchemas(t *testing.T, c *testcluster.Cluster, want registry.Snapshot)
 	t.Helper()
 	if got := dumpSchemas(t, c); !reflect.DeepEqual(got, want) {
 		t.Fatalf("the registry has\n%+v\nwant\n%+v", got, want)
+	}
+}
+
+func TestOnlyReplicaOfTheRegistryIsLost(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, "offsets.topic.replication.factor=1")
+	address, lost := testcluster.FreeAddress(t), c.Nodes[2]
+	c.Nodes[0].Settings = append(c.Nodes[0].Settings, "pawl.registry.listen="+address)
+	c.Start()
+	createOn(c, "orders", "1")
+	c.MustRun("topic", "config", "orders", "--set", "confluent.value.schema.validation=true")
+	lostID := registerAvro(t, c, "orders-value", `"int"`)
+	c.MustRun("cluster", "move", "__pawl_schemas", "0", "--to", fmt.Sprint(lost.ID))
+	destroy(t, lost)
+
+	file := filepath.Join(t.TempDir(), "record")
+	must(t, os.WriteFile(file, []byte{0, 0, 0, 0, byte(lostID), 2}, 0o600))
+	produce := []string{"produce", "orders", "--whole", "--file", file, "--timeout", "1s"}
+	c.AwaitOutput("as when its topic has no leader", append(produce, "--encode", "--registry", address)...)
+	c.AwaitOutput("the schema registry is unavailable", produce...)
+	c.AwaitOutput("__pawl_schemas", "cluster", "health")
+
+	lost.Start()
+	c.AwaitOutput("elected", "cluster", "elect", "__pawl_schemas", "0", "--unclean", "--replica", fmt.Sprint(lost.ID))
+	if id := registerAvro(t, c, "users-value", `"long"`); id == lostID {
+		t.Errorf("id %d has a second meaning", id)
 	}
 }

@@ -176,6 +176,9 @@ func describeTopicPartitions(c *requestCheck, req *kmsg.DescribeTopicPartitionsR
 // reveals all schemas anyway. A write needs ALTER on the cluster, with which a client could grant itself any
 // permission.
 func (c *requestCheck) authorizeSchemas(op registrywire.Op) error {
+	if op == registrywire.OpPing {
+		return nil
+	}
 	if op.IsWrite() {
 		return c.authorizeCluster(kmsg.ACLOperationAlter)
 	}

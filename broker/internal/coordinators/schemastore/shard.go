@@ -135,6 +135,7 @@ func (s *store) decide(req *rw.Request, res *result) error {
 		s.listSchemas(req, res)
 	case rw.OpListSettings:
 		s.listSettings(req, res)
+	case rw.OpPing:
 	case rw.OpRegister:
 		return s.register(req, res)
 	case rw.OpImport:

@@ -131,6 +131,9 @@ func (c *Client) unavailableError(last error) error {
 	if errors.Is(last, io.EOF) {
 		remedy = "check that this is the address of a schema registry, and not of a broker"
 	}
+	if errors.Is(last, context.DeadlineExceeded) {
+		last = errors.New("no response, as when its topic has no leader")
+	}
 	return &Error{text: fmt.Sprintf("the schema registry at %s was unavailable for %v (%v): %s", c, c.timeout, last, remedy)}
 }
 
