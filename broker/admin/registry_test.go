@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/registryhttp"
+	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
 // serveRegistry makes the fixture serve the routes of pawl.registry.listen, and returns the HTTP server's log.
@@ -150,6 +151,10 @@ func TestRegistryAppliesTheACLsOfTopics(t *testing.T) {
 	f.callRegistry("GET /associations/resources/-/own", 404, "", as("alice"))
 	f.callRegistry("POST /subjects/own-key/versions "+submitting(`"int"`), 200, `"id":2`, as("alice"))
 	f.callRegistry("GET /schemas/ids/2", 200, "int", as("alice"))
+	sample, err := f.broker.Sample(t.Context(), telemetry.Summary)
+	if limits := fmt.Sprint(sample.Limits); !strings.Contains(limits, "schema registry bytes of User:alice") {
+		t.Errorf("alice's share is not the largest in %s: %v", limits, err)
+	}
 	for _, list := range []string{"/subjects", "/schemas"} {
 		if body := f.callRegistry("GET "+list, 200, "own-key", as("alice")); strings.Contains(body, "hidden") {
 			t.Errorf("%s: %s", list, body)
@@ -158,6 +163,7 @@ func TestRegistryAppliesTheACLsOfTopics(t *testing.T) {
 	f.callRegistry(`PUT /config/own {"alias":"hidden-value"}`, 200, "", as("admin"))
 	for _, request := range []string{
 		"GET /schemas/ids/1", "GET /schemas/ids/1/subjects", "GET /subjects/hidden-value/versions/1", "GET /subjects/own/versions/1",
+		"GET /subjects/hidden-value/metadata",
 		"POST /subjects/hidden-value/versions " + submitting(`"int"`),
 		"POST /subjects/own-value/versions " + submitting(`["R"]`, `"references":[{"name":"R","subject":"hidden-value","version":1}]`),
 		"POST /subjects/own-value/versions " + submitting(`"int"`, `"id":9`),

@@ -15,7 +15,7 @@ func TestTopicRejectsRecordsWithoutTheirSchema(t *testing.T) {
 	s.expect(0, "\ufeff{\r\n\"id\":8}\r\n", "produce orders --encode --whole")
 	s.expect(0, "\xff\xfe{\x00\"\x00i\x00d\x00\"\x00:\x009\x00}\x00", "produce orders --encode --whole")
 	s.expect(0, "", "consume orders --decode --until-end", `{"id":8}`, `{"id":9}`)
-	s.expect(0, "\ufeffyes\r\n", "schema delete orders-value --permanent")
+	s.expect(0, "\ufeffyes\r\n", "schema delete orders-value --version 1 --permanent")
 
 	s.expect(0, "", "topic create latest --config cleanup.policy=compact")
 	s.expect(1, "v\n", "produce latest", "INVALID_RECORD", "--key")

@@ -121,7 +121,8 @@ pawl cluster elect TOPIC PARTITION --unclean brings one online with the loss sho
 	}
 	table.Flush()
 	if slices.ContainsFunc(p.Offline, func(o offlinePartition) bool { return o.Topic == metadata.Schemas }) {
-		fmt.Fprintf(w, "\nAfter an unclean election of %s, %s.\n", metadata.Schemas, lostSchemasAdvice)
+		fmt.Fprintf(w, "\nAfter an unclean election of %s, schemas may be missing; before clients register any, "+
+			"run pawl backup restore --from URL --only-schemas.\n", metadata.Schemas)
 	}
 }
 

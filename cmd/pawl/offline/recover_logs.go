@@ -36,7 +36,8 @@ var (
 )
 
 // lostSchemasAdvice is for a plan that gives up records of the schema registry's topic.
-const lostSchemasAdvice = "the registry may give the ids of lost schemas to new ones; before clients register any, run pawl backup restore --from URL --only-schemas"
+const lostSchemasAdvice = "the registry may give the ids of lost schemas to new ones; before clients register any, " +
+	"run pawl cluster elect " + metadata.Schemas + " 0 --unclean --replica NODE, which skips those ids, and pawl backup restore --from URL --only-schemas"
 
 func recoverLogs(a *cli.App) *cobra.Command {
 	var lastCopy bool
