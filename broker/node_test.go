@@ -430,7 +430,7 @@ func TestProducerExpirationIsDynamic(t *testing.T) {
 // A user may have created __consumer_offsets with a max.message.bytes below the size of one
 // batch of the group coordinator. The commit must still succeed.
 func TestOffsetCommitMayExceedMaxMessageBytes(t *testing.T) {
-	n := newSingleNode(t, simdisk.New())
+	n := newSingleNode(t, simdisk.New(), metadata.Config{Name: "offsets.topic.num.partitions", Value: "1"})
 	n.createTopic(t, "t", 300)
 	n.createTopic(t, metadata.ConsumerOffsets, 1)
 	for range 3 { // the coordinator loads it

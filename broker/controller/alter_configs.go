@@ -152,7 +152,7 @@ func (d *draft) alterTopic(name string, ops []configOp, replaceAll bool) error {
 	if !found {
 		return fmt.Errorf("%w: %s", metadata.ErrUnknownTopic, name)
 	}
-	if err := checkSchemaValidation(name, after, d.brokerConfig()); err != nil {
+	if err := cmp.Or(checkSchemaValidation(name, after, d.brokerConfig()), d.checkInternalChange(name, before, after)); err != nil {
 		return err
 	}
 	if err := cmp.Or(checkCleanupPolicy(name, before, after), metadata.CheckTiering(name, before, after, d.brokerConfig())); err != nil {

@@ -97,6 +97,8 @@ type Controller struct {
 	// AdmitMutation, if set, charges the creation or deletion of partitions to that request's
 	// quota, or returns the error with which to reject it.
 	AdmitMutation func(partitions int) error
+	// FromClient is set if that request is a client's, rather than a node's own.
+	FromClient bool
 }
 
 // New returns a controller.
@@ -136,10 +138,11 @@ type draft struct {
 	records       []metadata.Record
 	bytes         int
 	admitMutation func(partitions int) error // may be nil
+	fromClient    bool
 }
 
 func (c *Controller) newDraft(image metadata.Image) *draft {
-	return &draft{cfg: &c.cfg, image: image, admitMutation: c.AdmitMutation}
+	return &draft{cfg: &c.cfg, image: image, admitMutation: c.AdmitMutation, fromClient: c.FromClient}
 }
 
 // addWithQuota adds records that create or delete partitions, after charging that number of partitions to the

@@ -20,7 +20,7 @@ import (
 //   - A repeated topic has one entry in the response, with INVALID_REQUEST.
 //   - A partition count or replication factor of -1 selects the broker's default
 //     (KIP-464), in every version. Internal topics have their own defaults, also for
-//     configs.
+//     configs, and a client cannot choose other values.
 //   - With manual assignments both numbers must be -1. The assignments must cover
 //     partitions 0 to n-1 with the same number of replicas, all on registered brokers.
 //     Each partition needs one broker that is neither fenced nor shutting down.
@@ -152,7 +152,10 @@ func (d *draft) createTopic(spec topicSpec, rng *rand.Rand) (createdTopic, error
 	if spec.nullConfigName != "" {
 		return createdTopic{}, fmt.Errorf("%w: %s has no value", metadata.ErrInvalidConfig, spec.nullConfigName)
 	}
-	spec = d.withInternalDefaults(spec)
+	spec, err := d.withInternalDefaults(spec)
+	if err != nil {
+		return createdTopic{}, err
+	}
 	configs, err := metadata.ValidateTopicConfigs(spec.configs, d.brokerConfig())
 	if err != nil {
 		return createdTopic{}, err

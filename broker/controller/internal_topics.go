@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
@@ -44,6 +45,7 @@ func internalTopicSpec(name string, cfg metadata.BrokerConfig, nodeCount int) to
 	case metadata.Schemas:
 		setSize("offsets.topic.num.partitions", "offsets.topic.replication.factor")
 		spec.partitions = 1
+		setConfig("pawl.flush", "fsync")
 		setConfig("segment.bytes", cfg.Text("offsets.topic.segment.bytes"))
 		setConfig("min.insync.replicas", cfg.Text("transaction.state.log.min.isr"))
 		setConfig("max.message.bytes", strconv.Itoa(groupTopicMaxBatchBytes))
@@ -52,11 +54,23 @@ func internalTopicSpec(name string, cfg metadata.BrokerConfig, nodeCount int) to
 	return spec
 }
 
+// hasCoordinator reports whether a topic is internal. Below the feature level of its coordinator, the name may belong to
+// a user's topic.
+func (d *draft) hasCoordinator(topic string) bool {
+	switch topic {
+	case metadata.ShareGroupState:
+		return d.image.FeatureLevel() >= metadata.LevelQueues
+	case metadata.Schemas:
+		return d.image.FeatureLevel() >= metadata.LevelSchemas
+	}
+	return metadata.IsInternal(topic)
+}
+
 // withInternalDefaults fills in what a request to create an internal topic leaves
-// unspecified.
-func (d *draft) withInternalDefaults(spec topicSpec) topicSpec {
+// unspecified. Only a node may specify other values, which are those of its own configuration.
+func (d *draft) withInternalDefaults(spec topicSpec) (topicSpec, error) {
 	if !metadata.IsInternal(spec.name) {
-		return spec
+		return spec, nil
 	}
 	defaults := internalTopicSpec(spec.name, d.brokerConfig(), d.image.PlacementNodes(d.cfg.MinNodes))
 	if len(spec.assignments) == 0 && spec.partitions == -1 {
@@ -70,7 +84,64 @@ func (d *draft) withInternalDefaults(spec topicSpec) topicSpec {
 			spec.configs = append(spec.configs, c)
 		}
 	}
-	return spec
+	if d.fromClient && d.hasCoordinator(spec.name) {
+		return spec, checkInternalSpec(spec, defaults)
+	}
+	return spec, nil
+}
+
+func checkInternalSpec(spec, want topicSpec) error {
+	reject := func(kind error, what string) error {
+		return fmt.Errorf("%w: the internal topic %s gets the broker's settings; omit %.100s", kind, spec.name, what)
+	}
+	for _, c := range spec.configs {
+		if !slices.Contains(want.configs, c) {
+			return reject(metadata.ErrInvalidConfig, c.Name)
+		}
+	}
+	switch {
+	case len(spec.assignments) > 0:
+		return reject(metadata.ErrInvalidReplicaAssignment, "the assignment")
+	case spec.partitions != want.partitions:
+		return reject(metadata.ErrInvalidPartitions, "the partition count")
+	case spec.replicationFactor != want.replicationFactor:
+		return reject(metadata.ErrInvalidReplicationFactor, "the replication factor")
+	}
+	return nil
+}
+
+// minInternalBytes is the least batch or segment size that a client may give an internal topic, unless the broker's
+// own is smaller.
+const minInternalBytes = 1 << 20
+
+// checkInternalChange rejects a change that makes an internal topic less durable than the broker has made it, or too
+// small for its coordinator's batches. Unchanged settings pass. The values have been validated.
+func (d *draft) checkInternalChange(topic string, before, after []metadata.Config) (err error) {
+	if !d.hasCoordinator(topic) {
+		return nil
+	}
+	own := map[string]string{}
+	for _, c := range internalTopicSpec(topic, d.brokerConfig(), 1).configs {
+		own[c.Name] = c.Value
+	}
+	diffConfigs(before, after, func(c metadata.Config, unset bool) {
+		value, want := strings.TrimSpace(c.Value), own[c.Name]
+		switch c.Name {
+		case "unclean.leader.election.enable", "pawl.flush":
+			if want != "" && (unset || !strings.EqualFold(value, want)) {
+				err = fmt.Errorf("%w: %s of %s must be %s, or coordinator state could be lost", metadata.ErrInvalidConfig, c.Name, topic, want)
+			}
+		case "max.message.bytes", "segment.bytes":
+			least := minInternalBytes
+			if n, parseErr := strconv.Atoi(want); parseErr == nil {
+				least = min(least, n)
+			}
+			if n, _ := strconv.Atoi(value); !unset && n < least {
+				err = fmt.Errorf("%w: %s of the internal topic %s must be at least %d", metadata.ErrInvalidConfig, c.Name, topic, least)
+			}
+		}
+	})
+	return err
 }
 
 // checkCleanupPolicy rejects a change that leaves an internal topic with a policy

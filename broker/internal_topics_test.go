@@ -1,0 +1,65 @@
+package broker_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/simdisk"
+)
+
+func TestClientsCannotMisconfigureInternalTopics(t *testing.T) {
+	h := securedHost{newCoordinatorHost(t, simdisk.New(), metadata.NewestLevel)}
+	// alter applies NAME=VALUE, or removes NAME.
+	alter := func(topic, setting string) wire.Body {
+		name, value, set := strings.Cut(setting, "=")
+		config := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value}
+		if !set {
+			config.Op = kmsg.IncrementalAlterConfigOpDelete
+		}
+		return h.call(&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{config},
+		}}})
+	}
+	h.want(h.call(&kmsg.DeleteTopicsRequest{Version: 5, TimeoutMillis: 1000, TopicNames: []string{metadata.ConsumerOffsets}}))
+	for _, topic := range []string{metadata.ConsumerOffsets, metadata.TransactionState, metadata.ShareGroupState, metadata.Schemas} {
+		h.want(h.call(topicWith(topic, "max.message.bytes=1")), kerr.InvalidConfig)
+		h.want(h.call(newTopics(5, topic)), kerr.InvalidPartitions)
+		assigned := newTopics(-1, topic)
+		assigned.Topics[0].ReplicationFactor = -1
+		assigned.Topics[0].ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{1}}}
+		h.want(h.call(assigned), kerr.InvalidReplicaAssignment)
+		h.want(h.call(newTopics(-1, topic)))
+		h.want(alter(topic, "max.message.bytes=1"), kerr.InvalidConfig)
+		h.want(alter(topic, "segment.bytes=14"), kerr.InvalidConfig)
+	}
+	for _, setting := range []string{"unclean.leader.election.enable=true", "unclean.leader.election.enable", "pawl.flush=os"} {
+		h.want(alter(metadata.Schemas, setting), kerr.InvalidConfig)
+	}
+
+	// The settings that would stop a producer do not stop a coordinator.
+	for _, setting := range strings.Fields(`segment.bytes=1048576 min.insync.replicas=9 compression.type=zstd max.decompressed.message.bytes=1
+		message.timestamp.type=LogAppendTime message.timestamp.before.max.ms=0 retention.ms=1 pawl.restore.pending=true`) {
+		h.want(alter(metadata.Schemas, setting))
+	}
+	id, err := registerType(h.registry(), "int")
+	h.restart()
+	if _, readErr := h.registry().ByID(t.Context(), id); err != nil || readErr != nil {
+		t.Error(err, readErr)
+	}
+}
+
+func TestClientsCannotUnderReplicateAnInternalTopic(t *testing.T) {
+	w := newTestCluster(t, 3, 3)
+	w.ready()
+	for _, n := range w.list() {
+		resp := n.roundTrip(wire.Request{Body: newTopics(1, metadata.Schemas)}).Body.(*kmsg.CreateTopicsResponse)
+		if err := kerr.ErrorForCode(resp.Topics[0].ErrorCode); err != kerr.InvalidReplicationFactor {
+			t.Errorf("node %d: got %v", n.id, err)
+		}
+	}
+}
