@@ -1,7 +1,7 @@
 package schemaclient
 
 import (
-	"context"
+	"context" //pawl:allow sync the registry client needs one, which is never cancelled
 	"errors"
 	"fmt"
 
