@@ -208,7 +208,7 @@ rapid: ## all property tests with a random seed, and more cases than the default
 	done
 
 ##@ Tests with real processes
-.PHONY: interop avro-oracle test-s3 test-s3-short conformance kill9 upgrade fixtures monitoring availability soak test-packaging test-deb
+.PHONY: interop avro-oracle test-s3 test-s3-short conformance kill9 upgrade fixtures monitoring availability soak soak-clients test-packaging test-deb
 
 interop: ## test third-party Kafka clients against a real broker
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop ./workloads/interop)
@@ -252,7 +252,10 @@ availability: build ## real processes with slow links, SIGSTOP, no quorum and bu
 	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags availability ./workloads/internal/availability -pawl $(CURDIR)/bin/pawl $(AVAIL))
 
 soak: ## three nodes on small disks under load, topic churn and kill -9; Linux only (SOAK="-partitions 1000 -budget-mib 128 -rounds 20 -round 15s")
-	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags soak ./workloads/internal/soak $(SOAK))
+	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags soak -run TestSoak ./workloads/internal/soak $(SOAK))
+
+soak-clients: ## three nodes beside rude and memory-hungry clients, with their peak memory; Linux only (SOAK="-duration 10m")
+	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags soak -run TestRudeClients ./workloads/internal/soak $(SOAK))
 
 test-packaging: ## test the archive, make install, and the container files as plain processes (Linux)
 	@$(call again,$(GO) -C workloads/internal/packaging test -count=1 -v -timeout 30m)
