@@ -100,6 +100,8 @@ type Controller struct {
 	AdmitMutation func(partitions int) error
 	// ClusterTime is the wall time that the cluster agrees on, or 0 if it is unknown.
 	ClusterTime record.Timestamp
+	// FromClient is set if that request is a client's, rather than a node's own.
+	FromClient bool
 }
 
 // New returns a controller.
@@ -139,10 +141,11 @@ type draft struct {
 	records       []metadata.Record
 	bytes         int
 	admitMutation func(partitions int) error // may be nil
+	fromClient    bool
 }
 
 func (c *Controller) newDraft(image metadata.Image) *draft {
-	return &draft{cfg: &c.cfg, image: image, admitMutation: c.AdmitMutation}
+	return &draft{cfg: &c.cfg, image: image, admitMutation: c.AdmitMutation, fromClient: c.FromClient}
 }
 
 // addWithQuota adds records that create or delete partitions, after charging that number of partitions to the

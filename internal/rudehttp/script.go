@@ -39,6 +39,7 @@ var setup = []Step{
 var Script = []Step{
 	{Registry, "POST " + subject + "/versions" + schema},
 	{Registry, "POST " + subject + schema},
+	{Registry, "GET " + subject + "/metadata"},
 	{Registry, "GET " + subject + "/versions"},
 	{Registry, "GET " + subject + "/versions/1"},
 	{Registry, "GET " + subject + "/versions/1/schema"},
@@ -158,5 +159,5 @@ var Script = []Step{
 var expectedErrors = []string{
 	"TOPIC_ALREADY_EXISTS", "already has the instance", // from an earlier run
 	"no such endpoint", "login is not enabled",
-	"profiling already in use", "tracing is already enabled", // a process has one of each
+	"Could not enable CPU profiling", "Could not enable tracing", // a process has one of each
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 )
 
 // This file implements `pawl topic`.
@@ -382,6 +383,9 @@ func (a *App) topicDelete() *cobra.Command {
 // deleteTopic deletes any topic, including that of the schema registry.
 func (a *App) deleteTopic(ctx context.Context, client *kgo.Client, topic string) error {
 	req := &kmsg.DeleteTopicsRequest{TopicNames: []string{topic}, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &topic}}}
+	if topic == metadata.Schemas {
+		req = registrywire.ResetRequest(topic)
+	}
 	req.TimeoutMillis = a.BrokerTimeoutMillis()
 	resp, err := req.RequestWith(ctx, client)
 	if err != nil {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 )
 
 func withSchema(text, body string) string {
@@ -46,11 +48,17 @@ func TestSchemaFormats(t *testing.T) {
 	c.in("avro").expect("POST /topics/avro", `{"key_schema":"\"int\"","records":[{"key":1}]}`, `200 {"key_schema_id":4,"value_schema_id":null,`)
 }
 
+func TestBodyAndSchemaMayHaveAByteOrderMark(t *testing.T) {
+	in := newCluster(t, 1, nil).in("avro")
+	in.produce("/topics/a", "\ufeff"+withSchema("\ufeff\"int\"\r\n", records("1")), "0@0")
+	in.fails("POST /topics/a", withSchema(`"string"`, records("\"\xf6\"")), 400)
+}
+
 func TestResetOfTheRegistryDropsCachedSchemas(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	in := c.in("avro")
 	in.produce("/topics/a", withSchema(`"int"`, records("1")), "0@0")
-	_, err := kadm.NewClient(c.client).DeleteTopic(t.Context(), "__pawl_schemas")
+	_, err := registrywire.ResetRequest("__pawl_schemas").RequestWith(t.Context(), c.client)
 	check(t, err)
 	in.expect("POST /topics/b", withSchema(`"string"`, records(`"s"`)), `200 {"key_schema_id":null,"value_schema_id":1,`)
 	in.expectValues("/topics/b/partitions/0/records?offset=0", `"s"`)

@@ -24,8 +24,14 @@ type View struct {
 	caller  access.Caller
 }
 
-// As returns the view of a caller.
-func (s *Service) As(caller access.Caller) *View { return &View{s, &s.client, caller} }
+// As returns the view of a caller. Only a caller that may configure the whole registry may fill it.
+func (s *Service) As(caller access.Caller) *View {
+	client := s.client
+	if !caller.Allowed(kmsg.ACLOperationAlterConfigs, kmsg.ACLResourceTypeCluster, "kafka-cluster") {
+		client.User = caller.Principal
+	}
+	return &View{s, &client, caller}
+}
 
 // topicOf returns the topic whose ACLs apply to a subject.
 func topicOf(subject string) string {
@@ -101,6 +107,14 @@ func (v *View) Version(ctx context.Context, subject string, version int32, delet
 		return registry.Registered{}, err
 	}
 	return result(v.client.Version(ctx, subject, version, deleted))
+}
+
+// LatestWithMetadata returns the newest version of a subject whose metadata has all of the properties.
+func (v *View) LatestWithMetadata(ctx context.Context, subject string, properties []rw.Option, deleted bool) (registry.Registered, error) {
+	if err := v.RequireRead(subject); err != nil {
+		return registry.Registered{}, err
+	}
+	return result(v.client.LatestWithMetadata(ctx, subject, properties, deleted))
 }
 
 // ReferencedBy returns the ids of the schemas that reference a version.
