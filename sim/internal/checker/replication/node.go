@@ -217,7 +217,10 @@ func (c *Checker) checkReplica(node *nodeState, status partition.Glance) {
 	}
 	if replica.topic == "" {
 		replica.topic = status.Topic
-		c.logIDs[p] = status.Log
+		// A replica of a deleted topic may open late, as in the trash, when the name belongs to a newer topic.
+		if owner, ok := c.newestImage.Topic(p.Topic); !ok || owner.ID != c.logIDs[p].Topic {
+			c.logIDs[p] = status.Log
+		}
 	}
 	if status.Repairing {
 		replica.foundCorruption = ""
@@ -225,7 +228,7 @@ func (c *Checker) checkReplica(node *nodeState, status partition.Glance) {
 
 	if status.Damage != nil {
 		replica.corrupt = true
-		c.handleCorruptionReport(node, p, status.Damage.Error())
+		c.handleCorruptionReport(node, status.Log, p, status.Damage.Error())
 		if !replica.modelInvalid { // otherwise the model does not describe this log, which is not served
 			c.observeHighWatermark(node, replica, status, p, status.LeaderEpoch == replica.epoch)
 		}
@@ -310,10 +313,10 @@ func (c *Checker) observeHighWatermark(node *nodeState, replica *replicaState, s
 //
 // A single node has no other copy to repair the log from, so the partition is added to Damage. In a cluster
 // the corruption counts as a data loss of this node.
-func (c *Checker) handleCorruptionReport(node *nodeState, p history.Partition, problem string) {
-	c.noteLostReplica(node, c.logIDs[p])
-	if part, ok := c.newestImage.Partition(c.logIDs[p].Topic, p.Index); ok {
-		node.replica(c.logIDs[p]).corruptionEpoch = part.Epoch
+func (c *Checker) handleCorruptionReport(node *nodeState, id storage.LogID, p history.Partition, problem string) {
+	c.noteLostReplica(node, id)
+	if part, ok := c.newestImage.Partition(id.Topic, p.Index); ok {
+		node.replica(id).corruptionEpoch = part.Epoch
 	}
 	if !c.mayBeCorrupt(node) {
 		if c.ReadErrors {
@@ -721,7 +724,7 @@ func (c *Checker) checkRecoveredLog(node *nodeState, log *storage.RecoveredLog) 
 	replica.wasTruncated = false
 	p := history.Partition{Topic: replica.topic, Index: log.ID.Partition}
 	if log.Damage != nil {
-		c.handleCorruptionReport(node, p, log.Damage.Error())
+		c.handleCorruptionReport(node, log.ID, p, log.Damage.Error())
 		// The loss precedes this process, so it counts as reported once this process serves.
 		if node.dataLoss == lostWhileRunning {
 			node.dataLoss = lostUnreported
