@@ -13,6 +13,12 @@ import (
 // tag is the tagged field (KIP-482) that turns a DescribeCluster request into a Request, and that carries the Response.
 const tag = 10120
 
+// resetTag, on a DeleteTopics request, allows it to delete the registry's topic.
+const resetTag = 10121
+
+// userTag carries Request.User, beside the encoded request so that older coordinators ignore it.
+const userTag = 10122
+
 // Op is the kind of a Request. The comment of each operation names the fields of the Request that it reads, and the
 // fields of the Response that it fills.
 //
@@ -46,6 +52,8 @@ const (
 	OpListSchemas
 	// OpListSettings lists the Settings from After.Subject on, and returns the Digest.
 	OpListSettings
+	// OpPing returns nothing, and needs no permission. An older coordinator rejects it as an invalid request.
+	OpPing
 )
 
 // The writes.
@@ -87,6 +95,9 @@ type Request struct {
 	Entries  Entries
 
 	Deleted, Permanent, Force, ValidateOnly bool
+
+	// User, if set, is the principal whose share of the registry limits a write.
+	User string
 }
 
 // Response is the result of a Request.
@@ -113,12 +124,29 @@ var (
 func (r *Request) Wrap() kmsg.Request {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.UnknownTags.Set(tag, encode(r, (*coder).request))
+	if r.User != "" {
+		req.UnknownTags.Set(userTag, []byte(r.User))
+	}
 	return req
 }
 
-func payloadOf(tags *kmsg.Tags) (payload []byte, ok bool) {
+// ResetRequest returns a request to delete a topic, even if that resets the registry.
+func ResetRequest(topic string) *kmsg.DeleteTopicsRequest {
+	req := kmsg.NewPtrDeleteTopicsRequest()
+	req.TopicNames, req.Topics = []string{topic}, []kmsg.DeleteTopicsRequestTopic{{Topic: &topic}}
+	req.UnknownTags.Set(resetTag, []byte{})
+	return req
+}
+
+// IsReset reports whether req is from ResetRequest.
+func IsReset(req *kmsg.DeleteTopicsRequest) bool {
+	_, ok := payloadOf(&req.UnknownTags, resetTag)
+	return ok
+}
+
+func payloadOf(tags *kmsg.Tags, wanted uint32) (payload []byte, ok bool) {
 	tags.Each(func(key uint32, value []byte) {
-		if key == tag {
+		if key == wanted {
 			payload, ok = value, true
 		}
 	})
@@ -131,7 +159,7 @@ func OpOf(req kmsg.Request) (op Op, ok bool) {
 	if !ok {
 		return 0, false
 	}
-	payload, ok := payloadOf(&carrier.UnknownTags)
+	payload, ok := payloadOf(&carrier.UnknownTags, tag)
 	if len(payload) > 0 {
 		op = Op(payload[0])
 	}
@@ -140,8 +168,11 @@ func OpOf(req kmsg.Request) (op Op, ok bool) {
 
 // RequestOf is the inverse of Request.Wrap.
 func RequestOf(req *kmsg.DescribeClusterRequest) (Request, error) {
-	payload, _ := payloadOf(&req.UnknownTags)
-	return decode(payload, (*coder).request)
+	payload, _ := payloadOf(&req.UnknownTags, tag)
+	user, _ := payloadOf(&req.UnknownTags, userTag)
+	r, err := decode(payload, (*coder).request)
+	r.User = string(user)
+	return r, err
 }
 
 // Wrap returns the Kafka response to req that carries r.
@@ -158,7 +189,7 @@ func ResponseOf(resp kmsg.Response) (Response, error) {
 	if !ok {
 		return Response{}, ErrMalformed
 	}
-	payload, present := payloadOf(&carrier.UnknownTags)
+	payload, present := payloadOf(&carrier.UnknownTags, tag)
 	switch err := kerr.TypedErrorForCode(carrier.ErrorCode); {
 	case err == kerr.UnsupportedVersion, err == nil && !present: // an older broker ignores the field
 		return Response{}, ErrFeatureLevel

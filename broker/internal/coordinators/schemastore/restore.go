@@ -37,7 +37,8 @@ func (s *store) restore(req *rw.Request, res *result) error {
 	if req.ValidateOnly {
 		res.records = nil
 	}
-	return s.checkRoom(addedBytes)
+	// Sizes are estimates, so the backup of a full registry needs some slack.
+	return s.checkRoom(addedBytes - rw.PageBytes)
 }
 
 // errUnordered rejects a page that could have one key twice.
@@ -52,7 +53,7 @@ func (s *store) restoreSchemas(schemas []rw.Schema, res *result) error {
 			return errUnordered
 		}
 		if added.Retired() {
-			added.Content = rw.Content{}
+			added = added.Retire()
 		} else if err := added.Check(); err != nil {
 			return err
 		}

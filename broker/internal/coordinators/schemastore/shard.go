@@ -67,12 +67,20 @@ func (s *shard) Handle(caller wire.Caller, r *wire.Request, _ coordination.Momen
 	fx.Reply(caller, resp)
 }
 
-// The registry has no timers, and does not depend on the cluster's metadata.
+// Start implements coordination.Shard.
+func (s *shard) Start(image metadata.Image, _ coordination.Moment, _ *coordination.Effects) {
+	s.store.noteElection(image)
+}
 
-func (*shard) Start(metadata.Image, coordination.Moment, *coordination.Effects)                    {}
-func (*shard) SetImage(metadata.Image, metadata.Delta, coordination.Moment, *coordination.Effects) {}
-func (*shard) NextWake() clock.Instant                                                             { return clock.Never }
-func (*shard) Wake(coordination.Moment, *coordination.Effects)                                     {}
+// SetImage implements coordination.Shard.
+func (s *shard) SetImage(image metadata.Image, _ metadata.Delta, _ coordination.Moment, _ *coordination.Effects) {
+	s.store.noteElection(image)
+}
+
+// The registry has no timers.
+
+func (*shard) NextWake() clock.Instant                         { return clock.Never }
+func (*shard) Wake(coordination.Moment, *coordination.Effects) {}
 
 // result is the outcome of an operation: its response, and the records that make it true.
 type result struct {
@@ -82,12 +90,15 @@ type result struct {
 
 func (r *result) write(record coordination.Record) { r.records = append(r.records, record) }
 
-// serve decides a request. It does not change the store.
+// serve decides a request. It changes only the users' shares, which are not stored.
 func (s *store) serve(carrier *kmsg.DescribeClusterRequest) (kmsg.Response, []coordination.Record) {
 	var res result
 	req, err := rw.RequestOf(carrier)
 	if err == nil {
 		err = s.decide(&req, &res)
+	}
+	if err == nil {
+		err = s.chargeUser(&req, res.records)
 	}
 	if rejection, ok := errors.AsType[*rw.Error](err); ok {
 		res = result{Response: rw.Response{Rejection: *rejection}}
@@ -124,6 +135,7 @@ func (s *store) decide(req *rw.Request, res *result) error {
 		s.listSchemas(req, res)
 	case rw.OpListSettings:
 		s.listSettings(req, res)
+	case rw.OpPing:
 	case rw.OpRegister:
 		return s.register(req, res)
 	case rw.OpImport:
