@@ -108,6 +108,7 @@ func (n *Node) applyDelta(delta metadata.Delta) {
 		n.updateBrokers()
 	}
 
+	n.dirs.DeleteStraysOf(delta.Deleted)
 	n.dropDeletedTopics(delta, at)
 	n.renameTopics(delta, at)
 	n.assignChangedPartitions(delta)
@@ -134,7 +135,6 @@ func (n *Node) dropDeletedTopics(delta metadata.Delta, at partition.Moment) {
 			n.partitionTable.Drop(storage.LogID{Topic: t.ID, Partition: i}, true, metadata.ErrUnknownTopic, at, &n.out)
 			n.dirs.RemoveReplica(storage.LogID{Topic: t.ID, Partition: i})
 		}
-		n.dirs.TopicDeleted(t.ID)
 	}
 }
 

@@ -75,7 +75,7 @@ func (s *site) health() (problems, notices []health.Problem) {
 		}
 	}
 	for _, p := range slices.Concat(problems, notices) {
-		s.Kernel.Trace.Line("operator", fmt.Sprintf("health: %s %s: %s; %s; %s", p.Kind, p.Name(), p.Text, p.Cause, p.NextStep))
+		s.Kernel.Trace.Line("admin", fmt.Sprintf("health: %s %s: %s; %s; %s", p.Kind, p.Name(), p.Text, p.Cause, p.NextStep))
 	}
 	return problems, notices
 }

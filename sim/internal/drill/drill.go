@@ -96,7 +96,7 @@ func (d *drill) note(step string, details ...any) {
 		step += fmt.Sprint(" ", details)
 	}
 	d.steps = append(d.steps, step)
-	d.Kernel.Trace.Line("operator", step)
+	d.Kernel.Trace.Line("admin", step)
 }
 
 func (d *drill) newStore() *simstore.Store {

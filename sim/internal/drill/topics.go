@@ -58,7 +58,7 @@ func (d *drill) produce() {
 			d.checker.Acknowledged(id)
 			d.run.Count("drill: record acknowledged")
 		}
-		d.Kernel.Trace.Line("operator", fmt.Sprint("produced to ", t.name, ": ", ids))
+		d.Kernel.Trace.Line("admin", fmt.Sprint("produced to ", t.name, ": ", ids))
 	}
 	d.RunFor(3 * taskInterval)
 }

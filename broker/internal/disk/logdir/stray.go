@@ -54,12 +54,14 @@ func (s *Set) reclaimStrays(id storage.LogID) {
 	}
 }
 
-// TopicDeleted deletes the stray logs of a topic.
-func (s *Set) TopicDeleted(topic metadata.TopicID) {
-	for _, id := range s.StrayLogs() {
-		if id.Topic == topic {
-			s.reclaimStrays(id)
-			s.RemoveReplica(id)
+// DeleteStraysOf deletes the stray logs of topics that have been deleted.
+func (s *Set) DeleteStraysOf(deleted []*metadata.Topic) {
+	for _, t := range deleted {
+		for _, id := range s.StrayLogs() {
+			if id.Topic == t.ID {
+				s.reclaimStrays(id)
+				s.RemoveReplica(id)
+			}
 		}
 	}
 }
