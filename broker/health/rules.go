@@ -55,6 +55,12 @@ const (
 	MonitoringFailure  Kind = "monitoring-failure"
 )
 
+// The kinds of Status.Advice, which have no rules.
+const (
+	SingleReplica Kind = "single-replica"
+	SingleRack    Kind = "single-rack"
+)
+
 // Rule turns the problems of one kind into alerts.
 type Rule struct {
 	Kind     Kind     `json:"kind"`

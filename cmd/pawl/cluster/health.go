@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +31,9 @@ type healthReport struct {
 	Notices  []problem `json:"notices"`
 	Omitted  int       `json:"omitted,omitempty"` // problems and notices beyond the status's size limits
 
+	Advice        []problem `json:"advice,omitempty"`
+	AdviceOmitted int       `json:"adviceOmitted,omitempty"`
+
 	brokers, partitions int // counts, for the text output
 }
 
@@ -51,11 +55,20 @@ One responsive broker in --brokers is enough, even without a quorum.`,
 				return a.Print(report, report.print)
 			})
 			if err == nil && !report.Healthy {
-				err = fmt.Errorf("%w: %s", errUnhealthy, plural.Count(len(report.Problems), "problem"))
+				err = fmt.Errorf("%w: %s", errUnhealthy, plural.Count(countCauses(report.Problems), "problem"))
 			}
 			return err
 		},
 	}
+}
+
+// countCauses counts problems with the same cause once.
+func countCauses(problems []problem) int {
+	causes := map[string]bool{}
+	for i, p := range problems {
+		causes[cmp.Or(p.Cause, fmt.Sprint(i))] = true
+	}
+	return len(causes)
 }
 
 // checkHealth builds the report from the status that the brokers' health monitors provide, if possible.
@@ -72,6 +85,7 @@ func checkHealth(ctx context.Context, a *cli.App, client *kgo.Client) (*healthRe
 		return deriveHealth(ctx, client, a.Admin(client))
 	}
 	report := &healthReport{Problems: status.Problems, Notices: status.Notices, Omitted: status.Omitted, partitions: status.Partitions}
+	report.Advice, report.AdviceOmitted = status.Advice, status.AdviceOmitted
 	// s holds only the brokers, for featureLevels. That skips fenced brokers, so unreachable ones are marked
 	// as fenced too.
 	var s clusterState

@@ -44,6 +44,13 @@ func (r *healthReport) print(w io.Writer) {
 		fmt.Fprintf(w, "%d more are not listed\n", r.Omitted)
 	}
 	printAdvice(w, r.Notices)
+	shown := r.Advice[:min(len(r.Advice), maxRowsPerKind)]
+	for _, p := range shown {
+		fmt.Fprintln(w, "advice:", terminal.Quote(fmt.Sprintf("%s: %s; %s", p.Topic, p.Text, p.NextStep)))
+	}
+	if more := len(r.Advice) - len(shown) + r.AdviceOmitted; more > 0 {
+		fmt.Fprintf(w, "advice: %d more; see --json\n", more)
+	}
 }
 
 // printAdvice appends the causes of problems to other output.

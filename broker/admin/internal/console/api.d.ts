@@ -348,6 +348,9 @@ declare namespace API {
     problems: Problem[];
     notices: Problem[];
     omitted?: number;
+    /** Topics that would not survive the loss of one disk or rack. */
+    advice?: Problem[];
+    adviceOmitted?: number;
     alerts: Alert[];
     silences: Silence[];
     rules: { kind: string; enabled: boolean; severity: string; forMs: number; threshold?: number; unit?: string; doc: string }[];

@@ -99,6 +99,7 @@ type Monitor struct {
 	timeline    timeline         // collects the cluster's events between two ticks
 	rebalances  rebalanceTracker // turns the rebalances of groups into events
 	predictions predictions      // turns the failure predictor's forecasts into problems
+	redundancy  redundancy
 	alerts      *alert.Manager
 	election    alert.Election // chooses the notifier
 
@@ -348,5 +349,7 @@ func (m *Monitor) status(v *view, diag *diagnosis) *health.Status {
 	}
 	s.LastBackupAt = v.lastBackupMillis
 	s.Problems, s.Notices = diag.problemsAndNotices()
+	m.redundancy.update(v.Image)
+	s.Advice, s.AdviceOmitted = m.redundancy.advice, m.redundancy.omitted
 	return s
 }

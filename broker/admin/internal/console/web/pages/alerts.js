@@ -79,6 +79,14 @@ export function alertsPage(view) {
         ...[...problems, ...notices].map((p) => problemItem(p)),
         omitted ? empty(`${count(omitted)} more are not shown.`) : problems.length + notices.length === 0 && empty("There are no problems."),
       ]),
+      Advice: panel(({ advice = [], adviceOmitted = 0 }) => [
+        table(advice, "There is no advice on replicas or racks.", [
+          ["Topic", resourceLinks],
+          ["Risk", (p) => p.text, "wrap"],
+          ["Next step", (p) => p.nextStep, "wrap"],
+        ]),
+        adviceOmitted > 0 && empty(`${count(adviceOmitted)} more are not shown.`),
+      ]),
       Rules: panel(({ rules }) => table(rules, "There are no rules.", [
         ["Rule", (r) => h("strong", {}, r.kind)],
         ["Condition", (r) => sentence(r.doc), "wrap"],

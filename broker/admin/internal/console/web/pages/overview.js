@@ -47,7 +47,7 @@ function clusterStats(cluster, health) {
 }
 
 /** @param {API.Health} health */
-function healthCard({ problems, notices, alerts, at, lastBackupAt }) {
+function healthCard({ problems, notices, alerts, at, lastBackupAt, advice = [], adviceOmitted = 0 }) {
   const firing = alerts.filter((a) => a.state === "firing").length;
   const critical = problems.some((p) => p.severity === "critical");
   const affected = problems.some((p) => p.affectsClients);
@@ -58,6 +58,7 @@ function healthCard({ problems, notices, alerts, at, lastBackupAt }) {
   return card("",
     h("div", `verdict ${tone}`, icon(problems.length ? "alerts" : "check"), h("strong", {}, verdict),
       h("span", {}, `${plural(problemItems.length, "problem")} · ${plural(noticeItems.length, "notice")} · ${backup}`),
+      advice.length > 0 && link("alerts", { tab: "advice" }, `${plural(advice.length + adviceOmitted, "topic")} at risk`),
       link("alerts", {}, `${plural(firing, "alert")} firing`)),
     [...problemItems, ...noticeItems].slice(0, maxProblems));
 }
