@@ -14,7 +14,8 @@ import (
 )
 
 // TestCommandsWhileABrokerHangs stops the controller, which is also a leader, a coordinator and the
-// first bootstrap broker. The commands start before the cluster has noticed.
+// first bootstrap broker. The commands start before the cluster has noticed. No timeout ends before the
+// test does, so a command succeeds only by detecting the hung broker, however slow the machine is.
 func TestCommandsWhileABrokerHangs(t *testing.T) {
 	d := develop(t, 3, "--secure", "--set", "offsets.topic.num.partitions=3", "--set", "group.initial.rebalance.delay.ms=0")
 	d.change("topic", "create", "orders", "--partitions", "3")
@@ -29,8 +30,8 @@ func TestCommandsWhileABrokerHangs(t *testing.T) {
 	hung := info.Controller - 1
 	d.Brokers = slices.Concat(d.Brokers[hung:], d.Brokers[:hung])
 
-	// This consumer has its connections before the broker stops. It gives up before franz-go's own timeout.
-	running := program(d.ctx, t, "consume", "orders", "--count", "4", "--timeout", "10s", "--command-config", d.Security.ClientConfig)
+	// This consumer has its connections before the broker stops.
+	running := program(d.ctx, t, "consume", "orders", "--count", "4", "--timeout", limit.String(), "--command-config", d.Security.ClientConfig)
 	pipe, err := running.StdoutPipe()
 	if err == nil {
 		err = running.Start()
@@ -70,7 +71,7 @@ func TestCommandsWhileABrokerHangs(t *testing.T) {
 	var commands sync.WaitGroup
 	for line, want := range wants {
 		commands.Go(func() {
-			if out, errs, err := d.run("line\n", strings.Fields(line)...); err != nil || !strings.Contains(out, want) {
+			if out, errs, err := d.run("line\n", append(strings.Fields(line), "--timeout", limit.String())...); err != nil || !strings.Contains(out, want) {
 				t.Errorf("pawl %s: %v, want %q in:\n%s%s", line, err, want, out, errs)
 			}
 		})

@@ -76,6 +76,8 @@ func (a *App) newClient(seeds []string, dialOpts []kgo.Opt, extra ...kgo.Opt) (*
 		kgo.MetadataMinAge(100 * time.Millisecond),
 		// The retries end before the command does, so that it can report the broker's error.
 		kgo.RetryTimeout(a.timeout.Duration - a.timeout.Duration/10),
+		// A slow broker gets all of a longer --timeout, up to franz-go's limit. The dialer detects a hung one.
+		kgo.RequestTimeoutOverhead(min(max(a.timeout.Duration, defaultTimeout), 15*time.Minute)),
 		kgo.RequestRetries(math.MaxInt32),
 		kgo.RetryBackoffFn(func(tries int) time.Duration { return min(time.Duration(max(tries, 1))*retryStep, maxRetryBackoff) }),
 	}
