@@ -208,7 +208,7 @@ func (c *client) writeOffsets(group string, share bool, topic *topicInfo, offset
 		err = c.commitOffsets(node, group, topic, offsets)
 	}
 	if errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.NonEmptyGroup) || errors.Is(err, kerr.RebalanceInProgress) {
-		return fmt.Errorf("group %q has members; stop them and repeat the command, or add --skip-offsets", group)
+		return fmt.Errorf("group %q has members or pending dead letters; stop its members and repeat the command, or add --skip-offsets", group)
 	}
 	return wrapf(err, "restore the offsets of group %q", group)
 }
