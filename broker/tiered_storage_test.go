@@ -15,6 +15,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 	"github.com/pawlbroker/pawl/internal/remotelog"
 	"github.com/pawlbroker/pawl/sim/simdisk"
@@ -334,7 +335,7 @@ func TestCorruptObjectIsNamedAndNeverServed(t *testing.T) {
 		}
 	}
 
-	// The log message advises deleting the records instead.
+	// Deleting the records ends the problem too.
 	h.objects.store.Set(key, nil)
 	h.fill(3)
 	h.restart()
@@ -379,6 +380,7 @@ func TestDeletedTopicLeavesNoObjects(t *testing.T) {
 	unknown := remotelog.Partition{Topic: [16]byte{7}}.Key(remotelog.ID{Next: 1})
 	h.objects.store.Set(unknown, []byte("of a topic that the metadata may have lost"))
 	h.start()
+	h.advance(5 * time.Second) // a restarted node first waits for the claims of other copies
 	if keys := h.storedKeys(); !slices.Equal(keys, []string{unknown}) {
 		t.Errorf("left: %v", keys)
 	}
@@ -532,6 +534,9 @@ func TestDeniedObjectFailsAlone(t *testing.T) {
 		return key == held
 	}
 	h.wantCode(h.fetch("t", 0, 0).ErrorCode, kerr.KafkaStorageError)
+	h.want(h.call(wire.SkipLostRequest("t", 0, 0, 4)), kerr.OffsetNotAvailable)
+	h.advance(time.Second)
+	h.want(h.call(wire.SkipLostRequest("t", 0, 0, 4)), kerr.OffsetOutOfRange) // the object is not lost
 	h.wantRecords(4, 3)
 	attempts = 0
 	h.deleteRecords(7)

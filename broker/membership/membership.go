@@ -179,8 +179,11 @@ type Member struct {
 	candidateLogs      []byte // see ReportCandidateLogs; for the next heartbeat, or nil
 	dirReport          []byte // see ReportDirs
 	dirReportPending   bool
+	trashToEvict       []byte
+	hasTrash           bool
 	degraded           bool
 	diskFull           bool
+	noStore            bool
 	// diskStalled suspends the heartbeats while the disk completes no writes; see DiskStalled.
 	diskStalled bool
 
@@ -275,16 +278,22 @@ func (m *Member) SetLogsRetained() { m.logsRetained = true }
 // SetDegraded sets whether heartbeats report that the node predicts its own failure.
 func (m *Member) SetDegraded(degraded bool) { m.degraded = degraded }
 
+// SetTrashToEvict sets the value of wire.TagTrashEvict in heartbeats, or nil for none.
+func (m *Member) SetTrashToEvict(ids []byte) { m.trashToEvict = ids }
+
+// SetNoStore sets whether heartbeats report that the node cannot use the object store of the tiered topics.
+func (m *Member) SetNoStore(noStore bool) { m.noStore = noStore }
+
 // singleNode reports whether this node is the only voter and the only broker.
 func (m *Member) singleNode() bool { return m.soleVoter && m.brokerCount <= 1 }
 
 // needsHeartbeat reports whether heartbeats are due. A single node needs neither a
-// lease nor the controller's time, so it sends them only to report a change.
+// lease nor the controller's time, so it sends them only to report a change, or to have the trash swept.
 func (m *Member) needsHeartbeat() bool {
 	// Below LevelCleanup the image cannot record a full disk, so the two would never come to agree.
 	diskChanged := m.diskFull != m.diskFullInImage && m.level >= metadata.LevelCleanup
 	hasReport := len(m.unackedDamagedLogs) > 0 || len(m.candidateLogs) > 0 || diskChanged || m.dirReportPending
-	return !m.singleNode() || m.shuttingDown || hasReport
+	return !m.singleNode() || m.shuttingDown || hasReport || m.hasTrash
 }
 
 // Epoch returns the broker epoch of this process, or -1.
@@ -346,6 +355,11 @@ func (m *Member) SetImage(image metadata.Image, applied metadata.Offset, now clo
 		m.observeRegistration(image, now, out)
 		justJoined := m.joined && !wasJoined
 		m.observeLevel(image, justJoined, now, out)
+		m.hasTrash = false
+		for range image.Trash() {
+			m.hasTrash = true
+			break
+		}
 		// A single node has no heartbeat scheduled. The new image may require one, as when a second broker
 		// has registered.
 		if m.soleVoter && m.nextSendAt == clock.Never && m.needsHeartbeat() {
@@ -529,6 +543,12 @@ func (m *Member) sendHeartbeat(now clock.Instant, out *Out) {
 	}
 	if m.dirReportPending {
 		wire.SetTagBytes(&req.UnknownTags, dirreport.Tag, m.dirReport)
+	}
+	if m.trashToEvict != nil {
+		wire.SetTagBytes(&req.UnknownTags, wire.TagTrashEvict, m.trashToEvict)
+	}
+	if m.noStore {
+		wire.SetTag(&req.UnknownTags, wire.TagNoStore, 1)
 	}
 	if m.degraded {
 		wire.SetTag(&req.UnknownTags, wire.TagDegraded, 1)

@@ -28,6 +28,7 @@ type directory struct {
 	appendPins   []batchPin
 	staleResults map[storage.LogID]int // counts the results still to come for dropped partitions
 	unreadable   []*Partition          // logs that had a read error at startup
+	trash        dirTrash
 }
 
 // SetDirs sets the data directories, in place of the single default one that New creates. It must be called

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/controller"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/storeclaim"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -63,7 +64,11 @@ func (d *Directory) recoveredImage(generation uint32) (metadata.Image, error) {
 		&metadata.BrokerEpochs{Next: metadata.BrokerEpoch(advanceCounter(int64(image.NextBrokerEpoch()), generation, brokerEpochScale))},
 		&metadata.ProducerIDs{Next: record.ProducerID(advanceCounter(int64(image.NextProducerID()), generation, producerIDScale))},
 	}
-	for t := range image.Topics() {
+	// The lost voters may have committed more objects. Without its claims the cluster finds that it was rolled back.
+	if len(storeclaim.LineageOf(image).Runs) > 0 {
+		records = append(records, storeclaim.Lineage{}.Record())
+	}
+	for t := range image.AllTopics() {
 		for p := range image.Partitions(t.ID) {
 			leaderEpoch := advanceCounter(int64(p.LeaderEpoch), generation, 1)
 			epoch := advanceCounter(int64(p.Epoch), generation, 1)
