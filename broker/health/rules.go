@@ -39,6 +39,7 @@ const (
 	UncleanElection    Kind = "unclean-election"
 	CorruptionRepaired Kind = "corruption-repaired"
 	DiskLow            Kind = "disk-low"
+	StrayLog           Kind = "stray-log"
 	DiskSlow           Kind = "disk-slow"
 	ConsumerLag        Kind = "consumer-lag"
 	DeadLettersBlocked Kind = "dead-letters-blocked"
@@ -106,6 +107,7 @@ func DefaultRules() []Rule {
 		{Kind: StoreShared, Notice: true, Doc: "another copy of the cluster has used the object store, so no object is deleted"},
 		{Kind: ObjectsKept, Notice: true, Doc: "the object store has records of another history of the cluster"},
 		{Kind: DiskLow, Notice: true, ForMs: minute, Threshold: 15, Unit: "percent", Doc: "free disk space is below the threshold"},
+		{Kind: StrayLog, Notice: true, Doc: "a node keeps a log that the metadata does not assign to it"},
 		{Kind: DiskSlow, Notice: true, Threshold: 800, Unit: "percent of expected", Doc: "a disk is many times slower than usual"},
 		{Kind: ConsumerLag, Notice: true, ForMs: 5 * minute, Threshold: 100_000, Unit: "records", Doc: "a group's lag in a partition is above the threshold"},
 		{Kind: DeadLettersBlocked, Notice: true, ForMs: minute, Doc: "a share group's dead letters cannot be written"},

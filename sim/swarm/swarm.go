@@ -171,6 +171,8 @@ type Config struct {
 	Backup Backup
 	// Schemas configures the clients of the schema registry.
 	Schemas Schemas
+	// Mistakes configures the drill of an operator's mistakes.
+	Mistakes Mistakes
 	// Trash configures the trash, and the client that undeletes topics.
 	Trash Trash
 	// Clients configures what applies to the clients of all workloads.
@@ -286,6 +288,7 @@ func (c *Config) fields() []field {
 	out = append(out, c.Tiering.fields()...)
 	out = append(out, c.Backup.fields()...)
 	out = append(out, c.Schemas.fields()...)
+	out = append(out, c.Mistakes.fields()...)
 	out = append(out, c.Trash.fields()...)
 	out = append(out, c.extensions.fields()...)
 	out = append(out, c.Clients.fields()...)
@@ -494,6 +497,7 @@ func draw(seed uint64, nodes int, duration time.Duration, faults []Fault, interv
 	c.drawDisks(seed)
 	c.drawStages(seed, duration == 0)
 	c.drawClients(seed)
+	c.drawMistakes(seed, duration == 0)
 	return c
 }
 

@@ -6,6 +6,7 @@
 //	delay         bounds for the waits that no fault explains
 //	cleanup       the reference model of retention and compaction
 //	transactions  atomicity, isolation, fencing and exactly-once processing
+//	lastcopy      the last copy of each record, also beyond the fault model
 //	ownership     partition ownership in consumer groups, as the members see it
 //	access        authorization and quotas
 //	liveness      a probe client that requires each API to work on a healed cluster
