@@ -99,7 +99,7 @@ func (o *objectTasks) handleResult(res objstore.Result) {
 	}
 	var out objectqueue.Out
 	o.queue.Done(res, o.node.env.Clock.Now(), &out)
-	status := o.queue.Status(o.node.env.Clock.Now())
+	status := o.queue.TransferStatus(o.node.env.Clock.Now())
 	o.usable = status.FailingFor < maxRejection || objstore.Retriable(status.Err) && status.FailingFor < maxOutage
 	o.node.out.Lines = append(o.node.out.Lines, out.Lines...)
 	for _, f := range out.Finished {

@@ -258,3 +258,17 @@ func TestUploadTakesOneMoreRequest(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedCleanupIsNoFailureOfTransfers(t *testing.T) {
+	for class := range objstore.Class(objstore.Classes) {
+		h := newHarness()
+		h.runFor(0, func() {})
+		h.store.Faults.OutageUntil = time.Minute
+		h.queue.Submit(testTask{class: class})
+		h.runFor(0, func() {})
+		transfers, all := h.queue.TransferStatus(h.now).Err, h.queue.Status(h.now).Err
+		if all == nil || (transfers == nil) != (class == objstore.Cleanup) {
+			t.Errorf("class %d: the error is %v, and that of transfers %v", class, all, transfers)
+		}
+	}
+}

@@ -46,3 +46,10 @@ func (q *Queue) Status(now clock.Instant) Status {
 	}
 	return s
 }
+
+// TransferStatus is Status without the failures of cleanups. A node that may not delete can still upload and read.
+func (q *Queue) TransferStatus(now clock.Instant) Status {
+	transfers := *q
+	transfers.classes[objstore.Cleanup].backoff = backoff{}
+	return transfers.Status(now)
+}
