@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"math"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -26,6 +27,8 @@ func TestRemoteTopicIsValidated(t *testing.T) {
 	for _, topic := range []storeclaim.Topic{
 		{ID: id}, {Partitions: valid}, {ID: h.topicID("t"), Partitions: valid},
 		{ID: id, Partitions: []storeclaim.Partition{{LeaderEpoch: -1}}},
+		{ID: id, Partitions: []storeclaim.Partition{{Generation: math.MaxInt32}}},
+		{ID: id, Partitions: []storeclaim.Partition{{Start: math.MaxInt64}}},
 		{ID: id, Partitions: []storeclaim.Partition{{Objects: make([]byte, remotelog.DescriptorBytes)}}},
 	} {
 		h.want(h.call(remoteTopicRequest(topic)), kerr.InvalidRequest)

@@ -33,7 +33,8 @@ func (d *draft) withRemoteTopic(records []metadata.Record, t *metadata.Topic, ta
 	records[0].(*metadata.AddTopic).ID = t.ID
 	for i, partition := range remote.Partitions {
 		log, err := remote.RemoteLog(i)
-		if err != nil || partition.LeaderEpoch < 0 || partition.LeaderEpoch > math.MaxInt32-1<<20 {
+		mayOverflow := max(int32(partition.LeaderEpoch), partition.Generation) > math.MaxInt32-1<<20 || log.End() > 1<<62
+		if err != nil || partition.LeaderEpoch < 0 || mayOverflow {
 			return nil, fmt.Errorf("%w: the objects or the leader epoch of partition %d are invalid", metadata.ErrInvalidRequest, i)
 		}
 		p := records[1+i].(*metadata.Partition)
