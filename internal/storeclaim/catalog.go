@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/crc32"
+	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/objstore"
@@ -43,8 +44,8 @@ type Partition struct {
 	Objects     []byte             `json:"objects"` // as remotelog.AppendList encodes them
 }
 
-// TopicsOf describes the tiered topics of an image. Their settings include the total retention even if it is the
-// broker's default, so that the default of another cluster deletes nothing.
+// TopicsOf describes the tiered topics of an image. Their settings include the total retention that is in effect,
+// even if it is the broker's default or is held by the trash, so that another cluster deletes nothing more.
 func TopicsOf(image metadata.Image, broker metadata.BrokerConfig) (topics []Topic) {
 	for t := range image.Topics() {
 		if !t.Tiered() {
@@ -55,7 +56,11 @@ func TopicsOf(image metadata.Image, broker metadata.BrokerConfig) (topics []Topi
 			"retention.ms": fmt.Sprint(cfg.RetentionMillis), "retention.bytes": fmt.Sprint(cfg.RetentionBytes),
 		}}
 		for _, c := range t.Configs {
-			topic.Configs[c.Name] = c.Value
+			// Without uploads, the local retention must equal the total one.
+			followsTotal := cfg.Tiering.CopyDisabled && strings.HasPrefix(c.Name, "local.retention.")
+			if _, set := topic.Configs[c.Name]; !set && !followsTotal {
+				topic.Configs[c.Name] = c.Value
+			}
 		}
 		for p := range image.Partitions(t.ID) {
 			log := cmp.Or(image.RemoteLog(t.ID, p.Index), &metadata.RemoteLog{})

@@ -103,6 +103,8 @@ type auditTask struct {
 type auditResult struct {
 	Missing bool
 	Garbage []remotelog.ID
+	// Copies maps the key of each duplicate in Garbage to those of the committed objects with its records.
+	Copies map[string][]string
 	// Different has the objects whose records are not those of the log. Kept counts them, and those in Beyond, which
 	// end above the leader's high watermark.
 	Different, Beyond []remotelog.ID
@@ -142,6 +144,7 @@ func (t *auditTask) Run(s objstore.Store) (objstore.Output, error) {
 // judge sorts the unlisted objects. After an error, the result is partial.
 func (t *auditTask) judge(stored *remotelog.Listing, leaves []remotelog.Object, unlisted []remotelog.ID) (res auditResult, err error) {
 	compared := 0
+	res.Copies = map[string][]string{}
 	var previous remotelog.ID // the last of res.Different
 	for _, id := range unlisted {
 		covering := leaves[remotelog.Find(leaves, id.Base):min(remotelog.Find(leaves, id.Next-1)+1, len(leaves))]
@@ -185,6 +188,11 @@ func (t *auditTask) judge(stored *remotelog.Listing, leaves []remotelog.Object, 
 		case id.Next > t.log.End(): // it may yet be committed
 		case id.Epoch <= t.epoch && id.Generation == t.log.Generation: // a later leader may have committed its own
 			res.Garbage = append(res.Garbage, id)
+			if key := stored.Key(id); id.Level == 0 {
+				for _, o := range covering {
+					res.Copies[key] = append(res.Copies[key], stored.Key(o.ID))
+				}
+			}
 		}
 	}
 	return res, nil
@@ -217,7 +225,8 @@ func (t *auditTask) done(m *Manager, output objstore.Output, err error) {
 	for _, id := range res.Garbage {
 		if !slices.Contains(l.audit.spared, id.Nonce) {
 			assert.Reached("tier: orphan found")
-			m.sweeper.delete(l.partition().Key(id))
+			key := l.partition().Key(id)
+			m.sweeper.delete(key, res.Copies[key]...)
 		}
 	}
 	// The leader's own uploads may have passed the high watermark that the task was given.
@@ -232,7 +241,7 @@ func (t *auditTask) done(m *Manager, output objstore.Output, err error) {
 	} else if res.Kept.Objects > 0 {
 		l.audit.at = min(l.audit.at, m.after(keptIntervals))
 	}
-	res.Garbage = nil
+	res.Garbage, res.Copies = nil, nil
 	l.audit.last = res
 	if res.Missing {
 		l.presence.until = 0

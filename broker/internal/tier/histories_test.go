@@ -2,6 +2,7 @@ package tier
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/internal/storeclaim"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -163,4 +165,59 @@ func TestSkipKeepsTheIntactChunksOfACorruptObject(t *testing.T) {
 	}
 	h.advance(time.Minute)
 	h.wantStored([]string{key})
+}
+
+// A restarted node finds the duplicate long before it may delete anything.
+func TestDuplicateThatBecomesTheLastCopyIsKept(t *testing.T) {
+	h := newHarness(t)
+	h.apply(&metadata.SetFeatureLevel{Level: metadata.LevelSafeguards})
+	h.append(30)
+	h.settle()
+	key := h.keysOf(isData)[0]
+	data, _ := h.store.Peek(key)
+	c, err := remotelog.Parse(data)
+	h.must(err)
+	duplicate, parts := remotelog.EncodeData(c.Partition, remotelog.ID{Nonce: 1}, remotelog.Data{Batches: c.Batches}, 150)
+	h.store.Set(c.Partition.Key(duplicate.ID), bytes.Join(parts, nil))
+	h.restart()
+	h.advance(2 * time.Second)
+	h.store.Set(key, nil)
+	h.advance(time.Minute)
+	h.checkSettled(0)
+}
+
+// A node with many partitions queues more checks than the store serves within storeWait.
+func TestRescueWaitsWhileTheStoreResponds(t *testing.T) {
+	h := newHarness(t)
+	h.setConfig("local.retention.bytes", "-1")
+	h.append(30)
+	h.settle()
+	local, _ := h.localLog(testLog, 0, h.now)
+	for range 5 {
+		h.manager.Rescue(h.remote(), 0, local)
+	}
+	h.flush()
+	for range 3 {
+		h.now = h.now.Add(storeWait / 2)
+		h.runTask(0)
+		if ended := len(h.manager.Flush(h.at()).Rescued); ended != 1 {
+			t.Fatalf("one check has ended %d rescues", ended)
+		}
+	}
+	h.now = h.now.Add(storeWait)
+	if ended := len(h.manager.Flush(h.at()).Rescued); ended != 2 {
+		t.Errorf("an outage has ended %d rescues, want the last 2", ended)
+	}
+}
+
+func TestCatalogHasTheRetentionThatTheTrashHolds(t *testing.T) {
+	h := newHarness(t)
+	h.setConfig("retention.bytes", "300")
+	h.setConfig("remote.log.copy.disable", "true")
+	h.apply(&metadata.SetFeatureLevel{Level: metadata.LevelSafeguards})
+	h.apply(&metadata.SetTrash{Topic: testLog.Topic, Name: "t", Trash: metadata.Trash{Held: metadata.Retention{Millis: -1, Bytes: 9000}}})
+	want := map[string]string{"remote.storage.enable": "true", "remote.log.copy.disable": "true", "retention.ms": "-1", "retention.bytes": "9000"}
+	if got := storeclaim.TopicsOf(h.image, h.broker)[0].Configs; !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
 }

@@ -130,10 +130,11 @@ type Manager struct {
 	sweeper sweeper
 	claims  claimant
 
-	newRescues   []*rescueCheck // for the next Flush
-	rescues      clock.Deadlines[*rescueCheck]
-	reconciledAt clock.Instant // when a reconcileTask last succeeded
-	sawTiered    bool          // the cluster has had a tiered topic since the node started
+	newRescues       []*rescueCheck // for the next Flush
+	rescues          clock.Deadlines[*rescueCheck]
+	rescuesWaitUntil clock.Instant // storeWait after a rescueCheck last succeeded
+	reconciledAt     clock.Instant // when a reconcileTask last succeeded
+	sawTiered        bool          // the cluster has had a tiered topic since the node started
 
 	stats   Stats
 	out     Out

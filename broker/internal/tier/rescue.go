@@ -32,7 +32,11 @@ func (m *Manager) advanceRescues() {
 	}
 	m.newRescues = nil
 	for m.rescues.Next() <= m.at.Now {
-		if check, _ := m.rescues.PopDue(m.at.Now); !check.ended {
+		switch check, _ := m.rescues.PopDue(m.at.Now); {
+		case check.ended:
+		case m.at.Now < m.rescuesWaitUntil: // it is only queued behind others
+			m.rescues.Add(m.rescuesWaitUntil, check)
+		default:
 			check.ended = true
 			m.out.Rescued = append(m.out.Rescued, logID(check.log))
 		}
@@ -46,6 +50,9 @@ type rescueCheck struct {
 }
 
 func (t *rescueCheck) done(m *Manager, output objstore.Output, err error) {
+	if err == nil {
+		m.rescuesWaitUntil = m.at.Now.Add(storeWait)
+	}
 	switch {
 	case t.ended:
 	case err == nil && decodeResult[record.Offset](output) < t.plan.upload.limit:

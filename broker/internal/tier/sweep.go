@@ -2,6 +2,7 @@ package tier
 
 import (
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -40,7 +41,7 @@ type sweeper struct {
 	unjudged      []string // the rest of the last page
 	lastPage      bool
 
-	garbage  []string      // keys that wait for a deleteTask
+	garbage  []deleteTask  // not started yet
 	deleting int           // running deleteTasks
 	warnAt   clock.Instant // when a failure may next be logged
 
@@ -102,10 +103,10 @@ func (s *sweeper) expired(p remotelog.Partition, log *metadata.RemoteLog, start 
 	}
 }
 
-// delete queues the deletion of an object that can never be committed.
-func (s *sweeper) delete(key string) {
+// delete queues the deletion of an object that can never be committed, or whose records are in other objects.
+func (s *sweeper) delete(key string, copies ...string) {
 	if len(s.garbage) < maxGarbage {
-		s.garbage = append(s.garbage, key)
+		s.garbage = append(s.garbage, deleteTask{key, copies})
 	}
 }
 
@@ -131,7 +132,7 @@ func (s *sweeper) collectGarbage() {
 		key := s.unjudged[0]
 		p, _, _ := remotelog.ParseKey(key)
 		if s.isGarbage(key) {
-			s.garbage = append(s.garbage, key)
+			s.garbage = append(s.garbage, deleteTask{key: key})
 		} else if _, known := s.m.image.Partition(p.Topic, p.Partition); !known && s.prefix == remotelog.Prefix {
 			s.nextUnknown.add(key)
 		}
@@ -150,7 +151,7 @@ func (s *sweeper) startDeletes() {
 	}
 	for ; len(s.garbage) > 0 && s.deleting < maxDeleteTasks; s.garbage = s.garbage[1:] {
 		s.deleting++
-		s.m.submit(deleteTask{s.garbage[0]})
+		s.m.submit(s.garbage[0])
 	}
 }
 
@@ -241,13 +242,22 @@ func (listTask) done(m *Manager, output objstore.Output, err error) {
 }
 
 // A deleteTask deletes an object.
-type deleteTask struct{ key string }
+type deleteTask struct {
+	key string
+	// copies are the keys of the objects that make it redundant. One may be lost while the task waits, as in an outage.
+	copies []string
+}
 
 func (deleteTask) Class() objstore.Class { return objstore.Cleanup }
 func (deleteTask) MemoryBytes() int64    { return 0 }
 func (t deleteTask) String() string      { return "delete " + t.key }
 
 func (t deleteTask) Run(s objstore.Store) (objstore.Output, error) {
+	for _, key := range t.copies {
+		if _, err := s.Get(key, 0, 1); err != nil {
+			return objstore.Output{}, err
+		}
+	}
 	return objstore.Output{}, s.Delete(t.key)
 }
 
@@ -256,7 +266,8 @@ func (t deleteTask) done(m *Manager, _ objstore.Output, err error) {
 	s.deleting--
 	switch {
 	case objstore.StoreFailed(err):
-		s.delete(t.key)
+		s.delete(t.key, t.copies...)
+	case errors.Is(err, objstore.ErrNotFound): // a copy has expired or is lost, so the next audit decides again
 	case err != nil:
 		s.failed(err)
 	default:
