@@ -80,7 +80,10 @@ func (r *shareAdminRequest) run(at Moment, out *Out) {
 	change := r.change // a timeout clears it
 	call := &stateCall{shard: r.shard, group: r.group, request: sharestate.DeadLettersRequest}
 	if g, err := r.emptyGroup(); err == nil && sharestate.HasDeadLetterTopic(r.shard.image, r.group) {
-		call.keys = r.discards(g)
+		call.keys = slices.DeleteFunc(r.discards(g), func(k sharestate.Key) bool {
+			_, live := r.shard.image.LiveTopicByID(k.TopicID)
+			return !live
+		})
 	}
 	call.done = func(results stateResults, at Moment, out *Out) {
 		for _, k := range call.keys {

@@ -27,11 +27,13 @@ func init() {
 func (s *Shard) deleteShareGroupOffsets(c wire.Caller, _ *wire.Request, body *kmsg.DeleteShareGroupOffsetsRequest, at Moment, out *Out) {
 	r := s.newShareAdminRequest(c, body.GroupID, body, at)
 	r.discards = func(g *shareGroup) []sharestate.Key {
-		named := map[string]bool{}
+		named := map[metadata.TopicID]bool{}
 		for _, t := range body.Topics {
-			named[t.Topic] = true
+			if id, err := g.topicWithState(t.Topic); err == nil {
+				named[id] = true
+			}
 		}
-		return g.partitionsOf(g.topics.idsWhere(func(_ metadata.TopicID, t shareTopic) bool { return named[t.name] })...)
+		return g.partitionsOf(g.topics.idsWhere(func(id metadata.TopicID, _ shareTopic) bool { return named[id] })...)
 	}
 	// The function runs once the group's earlier state changes have finished.
 	r.submit(func(_ Moment, out *Out) error {

@@ -160,6 +160,15 @@ func (s *shareScript) run(line string) {
 		s.Grow(topic, s.number("by"))
 	case "delete-topic":
 		s.Apply(&metadata.RemoveTopic{ID: s.TopicID(topic)})
+	case "trash":
+		if s.Image.FeatureLevel() < metadata.LevelSafeguards {
+			s.Apply(&metadata.SetFeatureLevel{Level: metadata.LevelSafeguards})
+		}
+		s.Apply(&metadata.SetTrash{Topic: s.TopicID(topic), Name: topic, Trash: metadata.Trash{Deletion: 1}})
+	case "undelete":
+		for t := range s.Image.TrashedAs(topic) {
+			s.Apply(&metadata.SetTrash{Topic: t.ID, Name: s.args["as"]})
+		}
 	case "configure":
 		s.Apply(&metadata.ConfigureGroup{Group: "g", Name: s.args["name"], Value: s.args["value"]})
 	case "pause", "resume":

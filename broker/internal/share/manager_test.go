@@ -41,6 +41,7 @@ type testHost struct {
 	writes     []Call
 	confirms   int
 	jobs       int
+	calls      int
 }
 
 func newTestHost(tb testing.TB, partitions int32, batches int) *testHost {
@@ -97,6 +98,7 @@ func (h *testHost) flush() {
 		}
 		h.confirms += len(out.Confirm)
 		h.jobs += len(out.Jobs)
+		h.calls += len(out.Calls)
 		for _, res := range job.Run(h.holder, out.Jobs) {
 			h.m.JobDone(res, h.at())
 		}
@@ -252,6 +254,18 @@ func TestWritesInFlightAreBounded(t *testing.T) {
 	}
 	h.completeWrite(maxWritesInFlight-1, nil)
 	h.want(last)
+}
+
+func TestUndeleteLooksForPendingDeadLetters(t *testing.T) {
+	h := newTestHost(t, 1, 1)
+	h.apply(&metadata.SetFeatureLevel{Level: metadata.LevelSafeguards},
+		&metadata.ConfigureGroup{Group: "g", Name: "errors.deadletterqueue.topic.name", Value: "dlq.t"})
+	h.apply(&metadata.SetTrash{Topic: topicID, Name: "t", Trash: metadata.Trash{Deletion: 1}})
+	inTrash := h.calls
+	h.apply(&metadata.SetTrash{Topic: topicID, Name: "t"})
+	if inTrash != 0 || h.calls != 1 {
+		t.Errorf("got %d calls to the share coordinator before the undelete and %d after, want 0 and 1", inTrash, h.calls)
+	}
 }
 
 func TestDeposedLeaderConfirmsNothing(t *testing.T) {

@@ -36,12 +36,19 @@ func (r *resumer) start() {
 	}
 }
 
-// queueElected queues the partitions that this broker leads in a new epoch.
+// queueElected queues the partitions that this broker leads in a new epoch, and those of undeleted topics.
 func (r *resumer) queueElected(delta metadata.Delta) {
 	before := r.applied
 	r.applied = delta.Image
-	if len(delta.Partitions) == 0 || !r.mayHaveDeadLetters() {
+	if len(delta.Partitions)+len(delta.Renamed) == 0 || !r.mayHaveDeadLetters() {
 		return
+	}
+	for _, t := range delta.Renamed {
+		for p := range r.applied.Partitions(t.ID) {
+			if p.Leader == r.m.cfg.Self && !t.InTrash() {
+				r.enqueue(storage.LogID{Topic: p.Topic, Partition: p.Index})
+			}
+		}
 	}
 	for _, p := range delta.Partitions {
 		if old, existed := before.Partition(p.Topic, p.Index); existed && p.Leader == r.m.cfg.Self && p.LeaderEpoch != old.LeaderEpoch {

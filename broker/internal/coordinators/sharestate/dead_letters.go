@@ -22,7 +22,9 @@ func HasDeadLetterTopic(image metadata.Image, group string) bool {
 	})
 }
 
-// hasPendingDeadLetters reports whether resetting or deleting a state would lose dead letters.
+// hasPendingDeadLetters reports whether resetting or deleting a state would lose dead letters. Those of a topic in
+// the trash do not count, since no leader writes them.
 func (s *shard) hasPendingDeadLetters(k Key, state *State) bool {
-	return HasDeadLetterTopic(s.image, k.Group) && slices.ContainsFunc(state.Batches, func(b Batch) bool { return b.State == Archiving })
+	_, live := s.image.LiveTopicByID(k.TopicID)
+	return live && HasDeadLetterTopic(s.image, k.Group) && slices.ContainsFunc(state.Batches, func(b Batch) bool { return b.State == Archiving })
 }
