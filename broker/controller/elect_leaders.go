@@ -2,6 +2,7 @@ package controller
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -54,12 +55,14 @@ func (c *Controller) ElectLeaders(image metadata.Image, req *kmsg.ElectLeadersRe
 	resp.Topics = []kmsg.ElectLeadersResponseTopic{}
 	b := c.newBatch(image)
 	var elect electFunc
+	all := image.Topics()
 	emptyList := req.Topics != nil && len(req.Topics) == 0 // elects nothing, so the type is not checked
 	switch {
 	case req.Version == 0 || req.ElectionType == electionTypePreferred || emptyList:
 		elect = b.electPreferred
 	case req.ElectionType == electionTypeUnclean:
 		elect = b.electLeaderlessUnclean
+		all = image.AllTopics() // an offline partition in the trash makes the cluster unhealthy too
 		if node, ok := wire.GetTag(&req.UnknownTags, wire.TagReplica); ok {
 			elect = func(_ *metadata.Topic, p *metadata.Partition) error { return b.electReplica(p, metadata.NodeID(node)) }
 		}
@@ -68,17 +71,17 @@ func (c *Controller) ElectLeaders(image metadata.Image, req *kmsg.ElectLeadersRe
 		return Result{Response: wire.ErrorResponse(req, err)}
 	}
 	if req.Topics == nil {
-		resp.Topics = b.electAll(elect)
+		resp.Topics = b.electAll(all, elect)
 	} else {
 		resp.Topics = b.electRequested(req.Topics, elect)
 	}
 	return Result{Records: b.finish(), Response: resp}
 }
 
-// electAll runs elect for every partition of the cluster.
-func (b *batch) electAll(elect electFunc) []kmsg.ElectLeadersResponseTopic {
+// electAll runs elect for every partition of the topics. A topic in the trash is listed only if it needed an election.
+func (b *batch) electAll(all iter.Seq[*metadata.Topic], elect electFunc) []kmsg.ElectLeadersResponseTopic {
 	topics := []kmsg.ElectLeadersResponseTopic{}
-	for t := range b.image.Topics() {
+	for t := range all {
 		topic := kmsg.NewElectLeadersResponseTopic()
 		topic.Topic = t.Name
 		for p := range b.image.Partitions(t.ID) {
@@ -86,7 +89,9 @@ func (b *batch) electAll(elect electFunc) []kmsg.ElectLeadersResponseTopic {
 				topic.Partitions = append(topic.Partitions, electionResult(p.Index, err))
 			}
 		}
-		topics = append(topics, topic)
+		if !t.InTrash() || len(topic.Partitions) > 0 {
+			topics = append(topics, topic)
+		}
 	}
 	return topics
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,6 +29,8 @@ type storePlan struct {
 	URL string `json:"url"`
 	// LastUsed has the time at which each other copy last renewed its claim.
 	LastUsed []time.Time `json:"last_used"`
+	// Absent names the tiered topics that another copy served and this cluster does not.
+	Absent []string `json:"absent"`
 
 	cluster *storeCluster
 	claims  []foreignClaim
@@ -40,10 +44,15 @@ func planStore(ctx context.Context, c *storeCluster) (recoveryPlan, error) {
 	if own == 0 || len(others) > 0 {
 		return nil, fmt.Errorf("%s is not marked as this cluster's; pawl recover remote takes over the prefix of a lost cluster", c.url)
 	}
-	plan := &storePlan{URL: c.url.String(), LastUsed: []time.Time{}, cluster: c}
+	plan := &storePlan{URL: c.url.String(), LastUsed: []time.Time{}, Absent: []string{}, cluster: c}
 	plan.claims, err = c.deadClaims(ctx, c.store)
 	for _, claim := range plan.claims {
 		plan.LastUsed = append(plan.LastUsed, claim.written())
+		for _, t := range claim.Topics {
+			if c.topics[t.Name].ID != t.ID && !slices.Contains(plan.Absent, t.Name) {
+				plan.Absent = append(plan.Absent, t.Name)
+			}
+		}
 	}
 	return plan, err
 }
@@ -57,6 +66,11 @@ func (p *storePlan) describe(w io.Writer) {
 		fmt.Fprintf(w, "Another copy of the cluster last used %s at %s.\n", p.URL, at.Format(time.RFC3339))
 	}
 	fmt.Fprintln(w, "This cluster will delete the objects of the offsets and topics that it has deleted, even if another copy needs them.")
+	if len(p.Absent) > 0 {
+		fmt.Fprintf(w, "warning: another copy had topics that this cluster lacks: %s\n", strings.Join(p.Absent, ", "))
+		fmt.Fprintln(w, "Those that were deleted here, or have expired from the trash, lose all their objects. To keep them, copy the prefix first.")
+		fmt.Fprintln(w, "pawl recover remote --from COPY --topic NAME then serves them in another cluster.")
+	}
 }
 
 func (p *storePlan) apply() (string, error) {

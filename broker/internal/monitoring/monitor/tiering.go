@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
 // failingStore reports that the node's requests to the object store fail. Brief retriable failures are normal.
@@ -45,8 +46,12 @@ func failingRemoteLogs(v *view) (problems []health.Problem) {
 			NextStep: nextStep,
 		})
 		if r := replica.Remote; r.LostFrom < r.LostTo {
-			problems[len(problems)-1].NextStep = fmt.Sprintf("start any stopped replica, or make the objects readable in the store again; "+
-				"to give up only these records, run pawl recover skip %s %d %d-%d", replica.Topic, replica.Index, r.LostFrom, r.LostTo-1)
+			giveUp := fmt.Sprintf("to give up only these records, run pawl recover skip %s %d %d-%d", replica.Topic, replica.Index, r.LostFrom, r.LostTo-1)
+			if metadata.IsTrashName(replica.Topic) {
+				giveUp = fmt.Sprintf("to give up only these records, first run pawl topic undelete %s; "+
+					"or erase this deleted topic with pawl topic purge %[1]s", replica.Topic)
+			}
+			problems[len(problems)-1].NextStep = "start any stopped replica, or make the objects readable in the store again; " + giveUp
 		}
 	}
 	return problems
@@ -64,7 +69,8 @@ func otherHistories(v *view) (problems []health.Problem) {
 		problems = append(problems, localProblem(v, health.ObjectsKept,
 			fmt.Sprintf("the store has objects of partitions that this cluster does not know: %d", unknown.Objects),
 			"another copy of the cluster, or its predecessor, has written "+unknown.First,
-			"to serve their topics, run pawl recover remote --from with this cluster's pawl.remote.url; or delete them in the store"))
+			"to serve their topics, run pawl recover remote --from with this cluster's pawl.remote.url; "+
+				"it omits deleted topics, whose objects pawl dump --records exports; or delete them in the store"))
 	}
 	for i := range v.Partitions {
 		if replica := &v.Partitions[i]; replica.Remote != nil && replica.Remote.Kept.Objects > 0 {
