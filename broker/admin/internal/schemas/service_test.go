@@ -21,7 +21,7 @@ func TestConcurrentParsingIsLimited(t *testing.T) {
 			<-finish
 			return n, nil
 		}
-		as := func(user int) *View { return s.As(access.Caller{Principal: fmt.Sprint(user)}) }
+		as := func(user int) *View { return &View{service: s, caller: access.Caller{Principal: fmt.Sprint(user)}} }
 		for user := range maxParsing + 3 {
 			go withParser(t.Context(), as(user), operation)
 		}
