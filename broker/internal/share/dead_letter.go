@@ -298,7 +298,7 @@ func (d *deadLetterWriter) produce(a *deadLetterAttempt, res job.Result) {
 	letters, missing := int64(batch.Count()), int64(res.Copied.Missing)
 	m.call(state.Leader, a.produceRequest(res), func(resp kmsg.Response, err error) {
 		if err == nil {
-			err = produceError(resp)
+			err = produceError(resp, a.queue.Name)
 		}
 		if err != nil {
 			d.finish(a, fmt.Errorf("cannot produce to %s-%d: %w", a.queue.Name, a.index, err))
@@ -360,7 +360,7 @@ func (a *deadLetterAttempt) produceRequest(res job.Result) wire.Request {
 }
 
 // produceError returns the error of the only partition of a Produce response.
-func produceError(resp kmsg.Response) error {
+func produceError(resp kmsg.Response, queue string) error {
 	produced, ok := resp.(*kmsg.ProduceResponse)
 	if !ok || len(produced.Topics) != 1 || len(produced.Topics[0].Partitions) != 1 {
 		return wire.ErrMalformed
@@ -368,6 +368,11 @@ func produceError(resp kmsg.Response) error {
 	switch result := &produced.Topics[0].Partitions[0]; {
 	case result.ErrorCode == wire.CodeNone:
 		return nil
+	case result.ErrorCode == kerr.InvalidRecord.Code && result.ErrorMessage != nil: // checkBatch has ruled out a missing key
+		return configError{
+			fmt.Sprintf("topic %s rejects a dead letter: %s", queue, *result.ErrorMessage),
+			fmt.Sprintf("run pawl topic config %s --set confluent.key.schema.validation=false --set confluent.value.schema.validation=false", queue),
+		}
 	case result.ErrorMessage != nil:
 		return errors.New(*result.ErrorMessage)
 	default:
