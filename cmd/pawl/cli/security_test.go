@@ -26,8 +26,12 @@ func TestUserCommands(t *testing.T) {
 			t.Errorf("pawl %s: exit %d, %s", args, code, err)
 		}
 	}
-	p.table("two", "user update alice --mechanism scram-sha-512 --iterations 5000", "alice SCRAM-SHA-512 5000")
+	code, _, warning := p.run("two", "user", "update", "alice", "--mechanism", "SCRAM-SHA-512", "--iterations", "6000")
+	if code != ExitOK || !strings.Contains(warning, "SCRAM-SHA-256 is unchanged") {
+		t.Errorf("updating one mechanism: exit %d, %q", code, warning)
+	}
 	p.table("", "user delete alice --mechanism SCRAM-SHA-256", "alice SCRAM-SHA-256 4096")
+	p.table("two", "user update alice --mechanism scram-sha-512 --iterations 5000", "alice SCRAM-SHA-512 5000")
 	p.table("", "user list", "alice SCRAM-SHA-512 5000")
 }
 

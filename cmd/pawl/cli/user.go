@@ -150,6 +150,11 @@ input, so that it stays out of the shell's history and the process list.`,
 					}
 					written = append(written, c)
 				}
+				for _, c := range existing {
+					if !slices.Contains(mechanisms, c.mechanism) {
+						fmt.Fprintf(a.Err, "warning: the password for %s is unchanged and still logs in: omit --mechanism to change both\n", c.Mechanism)
+					}
+				}
 				return printCredentials(a, written)
 			})
 		},
