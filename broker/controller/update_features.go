@@ -112,7 +112,7 @@ func checkReservedTopic(image metadata.Image, level metadata.FeatureLevel) error
 		if !exists || !becomesReserved {
 			return nil
 		}
-		return fmt.Errorf("%w: %s cannot be raised to %d: %s the name of topic %s; copy the records that you need, then run pawl topic delete %[5]s",
+		return fmt.Errorf("%w: %s cannot be raised to %d: %s the name of topic %s; copy the records that you need, then run pawl topic delete %[5]s --force",
 			metadata.ErrInvalidUpdateVersion, metadata.FeatureName, level, subject, topic)
 	}
 	return cmp.Or(

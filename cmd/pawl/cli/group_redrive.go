@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
@@ -106,6 +107,7 @@ type redriver struct {
 	sent     map[recordAddress]bool
 	// lastRead is the last fetch from a source partition, which often has the record of the next dead letter too.
 	lastRead fetchedRange
+	trash    *wire.TrashListing // nil until a dead letter names a deleted topic
 }
 
 // fetchedRange has all records of a partition from start up to end.
@@ -316,6 +318,11 @@ func (r *redriver) redriveLetter(ctx context.Context, letter *kgo.Record) error 
 	}
 	record, err := r.findRecord(ctx, letter, source)
 	topicDeleted := errors.Is(err, errTopicDeleted)
+	if topicDeleted || errors.As(err, &unusableLetterError{}) {
+		if err := r.checkTrash(ctx, source); err != nil {
+			return err
+		}
+	}
 	if err != nil && !topicDeleted {
 		return err
 	}
@@ -338,6 +345,29 @@ func (r *redriver) redriveLetter(ctx context.Context, letter *kgo.Record) error 
 	}
 	// The record gets a new timestamp, or retention could delete it before it is delivered.
 	return r.send(ctx, &kgo.Record{Topic: source.topic, Partition: source.partition, Key: record.Key, Value: record.Value, Headers: record.Headers})
+}
+
+// checkTrash fails if the source topic is in the trash, so that the position stays at a record that can come back.
+func (r *redriver) checkTrash(ctx context.Context, source recordAddress) error {
+	if r.trash == nil {
+		r.trash = &wire.TrashListing{}
+		err := r.call(ctx, "", func(ctx context.Context) (err error) {
+			*r.trash, err = r.app.requestTrash(ctx, r.client, wire.TrashRequest{Action: wire.TrashList})
+			return err
+		})
+		if errors.Is(err, kerr.ClusterAuthorizationFailed) {
+			r.app.printNote(fmt.Sprintf("you may not list the trash; if topic %s is undeleted, go back to its dead letters with pawl group seek %s --share --topic %s --to start",
+				source.topic, r.progressGroup(), r.result.Topic))
+		} else if err != nil && !errors.Is(err, errNoTrash) {
+			return err
+		}
+	}
+	for _, t := range r.trash.Topics {
+		if t.Topic == source.topic && strings.HasSuffix(t.TrashName, source.topicID) {
+			return fmt.Errorf("its topic is in the trash: purge it, or to send the record, first run: pawl topic undelete %s", terminal.Quote(t.TrashName))
+		}
+	}
+	return nil
 }
 
 // findRecord returns the record to send for a dead letter. If the letter has no copy, the result is nil for a record

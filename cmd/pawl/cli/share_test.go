@@ -124,6 +124,54 @@ func TestResetKeepsPendingDeadLetters(t *testing.T) {
 	p.line(seek)
 }
 
+func TestRedriveStopsAtATopicInTheTrash(t *testing.T) {
+	for _, copyRecords := range []bool{true, false} {
+		p, _ := realCluster(t, pawltest.Set("pawl.trash.retention.ms", "3600000"))
+		p.line("topic create jobs")
+		p.line("topic create dlq.jobs --config errors.deadletterqueue.group.enable=true")
+		p.addWorkers("workers", copyRecords)
+		p.ok("a", "produce", "jobs")
+		p.reject("workers", 1)
+		if code, _, errs := p.run("", "topic", "delete", "jobs"); code != ExitOK {
+			t.Fatal(errs)
+		}
+		_, advice := p.redrive(ExitFailure)
+		p.expect(advice, "undeleted topic jobs")
+		p.await("group describe workers", "jobs 0 ")
+		if out, _ := p.redrive(ExitOK); !strings.Contains(out, "sent 1 record") {
+			t.Errorf("copy=%t: the run after the undelete prints %q", copyRecords, out)
+		}
+	}
+}
+
+func TestRemedyForAValidatedDeadLetterTopic(t *testing.T) {
+	p, _ := queue(t, true)
+	p.line("topic config dlq.jobs --set confluent.value.schema.validation=true")
+	p.ok("a", "produce", "jobs")
+	p.line("consume jobs --group workers --share --ack reject --count 1")
+	const remedy = "topic config dlq.jobs --set confluent.key.schema.validation=false --set confluent.value.schema.validation=false"
+	app := &App{timeout: timeoutFlag{Duration: time.Minute}}
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+		report := app.FetchHealthReports(t.Context(), []string{p.brokers})[0]
+		if status, _ := json.Marshal(report.Status); strings.Contains(string(status), remedy) {
+			break
+		} else if time.Now().After(deadline) {
+			t.Fatalf("the health report lacks the remedy: %s, %v", status, report.Err)
+		}
+	}
+	p.line(remedy)
+	p.await("group describe workers", "lag 0 ")
+}
+
+func TestMistakesWithInternalTopics(t *testing.T) {
+	p, _ := queue(t, false)
+	p.refused(ExitFailure, "INVALID_PARTITIONS (", "topic", "add-partitions", "__share_group_state", "1")
+	for _, topic := range []string{"__consumer_offsets", "__transaction_state", "__share_group_state"} {
+		p.refused(ExitFailure, "add --force", "topic", "delete", topic)
+	}
+	p.expect("topic delete __share_group_state --force", "deleted topic")
+}
+
 func TestRedriveOfAnOversizedRecord(t *testing.T) {
 	p, _ := queue(t, true)
 	p.line("topic config jobs --set max.message.bytes=14000")

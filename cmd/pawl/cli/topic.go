@@ -105,17 +105,21 @@ func WithMessage(err error, message string) error {
 	if message == "" {
 		return err
 	}
-	if err == kerr.InvalidRequest {
-		return invalidRequest(message)
+	if err == kerr.InvalidRequest || err == kerr.InvalidPartitions {
+		return undescribedError{err.(*kerr.Error), message}
 	}
 	return fmt.Errorf("%w (%s)", err, message)
 }
 
-// invalidRequest omits the standard description of INVALID_REQUEST, which blames the client library.
-type invalidRequest string
+// undescribedError omits a standard description that misleads: that of INVALID_REQUEST blames the client library, and
+// that of INVALID_PARTITIONS a count below 1.
+type undescribedError struct {
+	code    *kerr.Error
+	message string
+}
 
-func (e invalidRequest) Error() string { return kerr.InvalidRequest.Message + " (" + string(e) + ")" }
-func (invalidRequest) Unwrap() error   { return kerr.InvalidRequest }
+func (e undescribedError) Error() string { return e.code.Message + " (" + e.message + ")" }
+func (e undescribedError) Unwrap() error { return e.code }
 
 // ExplainPartitionError explains an error about one partition. Brokers return the same error for an
 // unknown partition as for an unknown topic.
@@ -366,6 +370,10 @@ func (a *App) topicDelete() *cobra.Command {
 				return fmt.Errorf("topic %s holds the schema registry: after its deletion, ids are issued again and stored records "+
 					"are decoded with the wrong schemas; add --force if no stored record or running client uses its ids", args[0])
 			}
+			if metadata.IsInternal(args[0]) && !force {
+				return fmt.Errorf("topic %s is internal: its deletion is final, and erases the state of every group or transaction in it, "+
+					"so consumers may skip records; add --force to delete it anyway", args[0])
+			}
 			return a.WithClient(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client) error {
 				if err := a.deleteTopic(ctx, client, args[0]); err != nil {
 					return err
@@ -376,7 +384,7 @@ func (a *App) topicDelete() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "allow deleting "+metadata.Schemas+", which resets the schema registry")
+	cmd.Flags().BoolVar(&force, "force", false, "allow deleting an internal topic; deleting "+metadata.Schemas+" resets the schema registry")
 	return cmd
 }
 

@@ -117,6 +117,8 @@ func trashNames(topics []wire.TrashedTopic) string {
 	return strings.Join(names, ", ")
 }
 
+var errNoTrash = errors.New("the cluster has no trash: its controller is not pawl, or is an older release")
+
 func (a *App) requestTrash(ctx context.Context, client *kgo.Client, r wire.TrashRequest) (wire.TrashListing, error) {
 	req := r.Request()
 	req.TimeoutMillis = a.BrokerTimeoutMillis()
@@ -129,7 +131,7 @@ func (a *App) requestTrash(ctx context.Context, client *kgo.Client, r wire.Trash
 	}
 	listing, ok := wire.TrashListingOf(resp)
 	if !ok {
-		return listing, errors.New("the cluster has no trash: its controller is not pawl, or is an older release")
+		return listing, errNoTrash
 	}
 	return listing, nil
 }

@@ -117,7 +117,7 @@ func TestReservedTopicBlocksUpgrade(t *testing.T) {
 	if _, err := kadm.NewClient(client).CreateTopic(t.Context(), 1, 1, nil, metadata.ShareGroupState); err != nil {
 		t.Fatal(err)
 	}
-	p.refused(cli.ExitFailure, "pawl topic delete "+metadata.ShareGroupState, "upgrade")
+	p.refused(cli.ExitFailure, "pawl topic delete "+metadata.ShareGroupState+" --force", "upgrade")
 	if _, err := kadm.NewClient(client).DeleteTopic(t.Context(), metadata.ShareGroupState); err != nil {
 		t.Fatal(err)
 	}
