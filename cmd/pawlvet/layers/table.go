@@ -91,7 +91,7 @@ var importTable = map[string]string{
 	"broker/internal/coordinators/coordinationtest": "broker/clock broker/internal/coordinators/coordination broker/metadata broker/wire storage storage/assert storage/codec storage/job storage/record",
 	"broker/internal/coordinators/schemastore":      "broker/clock broker/internal/coordinators/coordination broker/metadata broker/wire internal/registry/registrywire internal/schema storage/record broker/health",
 	"broker/internal/coordinators/sharestate":       "broker/clock broker/internal/coordinators/coordination broker/internal/protocol/api broker/metadata broker/wire storage/assert storage/record",
-	"broker/internal/coordinators/transaction":      "broker/clock broker/internal/coordinators/coordination broker/internal/protocol/api broker/metadata broker/producer broker/replica broker/wire storage/assert storage/record internal/backup/backupwire",
+	"broker/internal/coordinators/transaction":      "broker/clock broker/internal/control/epochgap broker/internal/coordinators/coordination broker/internal/protocol/api broker/metadata broker/producer broker/replica broker/wire storage/assert storage/record internal/backup/backupwire",
 	"broker/internal/disk/cleanup":                  "broker/metadata storage storage/record",
 	"broker/internal/disk/diskspace":                "broker/clock",
 	"broker/internal/disk/logdir":                   "broker/internal/control/epochgap broker/clock broker/internal/component broker/internal/control/accrual broker/internal/disk/diskspace broker/metadata storage storage/assert storage/job broker/internal/control/dirreport storage/record",

@@ -48,6 +48,8 @@ type drill struct {
 	store   *simstore.Store // of tiered topics
 	backups *simstore.Store
 	steps   []string // what the operator has done
+
+	recovered bool // the last mistake is remedied
 }
 
 // Run runs the drill that a run's configuration asks for, and reports a violation to the run's checker.
@@ -76,6 +78,7 @@ func Run(run *cluster.Cluster) {
 		mistakes[kind].commit(d)
 		followAdvice(d)
 	}
+	d.recovered = true
 	// New records reuse the offsets of any that the cluster has forgotten.
 	d.produce()
 	followAdvice(d)

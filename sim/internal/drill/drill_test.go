@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -60,4 +61,28 @@ func TestEveryRemedyIsAdvised(t *testing.T) {
 
 func TestRejoiningNodeKeepsWhatTheSurvivorLacks(t *testing.T) {
 	runUntil(t, 4, "drill: stray logs are dropped", "logdir: log is newer than the metadata", "partition: follower keeps records above its high watermark")
+}
+
+// The topics have seen producer epochs that the elected replica of __transaction_state has not.
+func TestTransactionalIDsSurviveLostCoordinatorState(t *testing.T) {
+	original := mistakes[0]
+	defer func() { mistakes[0] = original }()
+	mistakes[0].commit = func(d *drill) {
+		stale, lost := d.Machines[0], d.Machines[1]
+		for _, topic := range d.topics {
+			topic.transactional = true
+		}
+		d.reassign(metadata.TransactionState, int32(stale.NodeID()), int32(lost.NodeID()))
+		d.configure(metadata.TransactionState, map[string]string{"min.insync.replicas": "1"})
+		d.RunFor(noticeTime)
+		d.produce()
+		d.stop(stale)
+		d.RunFor(2 * sessionTimeout)
+		d.produce()
+		d.stop(lost)
+		d.empty(lost)
+		d.start(stale)
+		d.start(lost)
+	}
+	runUntil(t, 1, "transaction: new producer id after a loss of state")
 }

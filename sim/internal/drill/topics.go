@@ -1,9 +1,11 @@
 package drill
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -65,12 +67,10 @@ func (d *drill) produce() {
 
 // write produces records until one fails, and returns those that are acknowledged and, in a transaction, committed.
 func (d *drill) write(s *site, t *topic) (acknowledged []lastcopy.ID) {
-	// The manual advises new ids after a rollback, since the coordinator may issue an old one's epoch again.
-	transactionalID := fmt.Sprint(t.name, len(d.steps))
 	options := record.Options{Transactional: t.transactional}
 	if t.transactional {
 		resp, err := s.send(metadata.TransactionState,
-			&kmsg.InitProducerIDRequest{TransactionalID: &transactionalID, TransactionTimeoutMillis: 2000, ProducerID: -1, ProducerEpoch: -1})
+			&kmsg.InitProducerIDRequest{TransactionalID: &t.name, TransactionTimeoutMillis: 2000, ProducerID: -1, ProducerEpoch: -1})
 		if err != nil {
 			return nil
 		}
@@ -86,16 +86,19 @@ func (d *drill) write(s *site, t *topic) (acknowledged []lastcopy.ID) {
 		batch := record.NewBuilder().Append(s.Clocks.Now(), []byte(key), id.Value()).Build(options)
 		req := keyed.Topic{Name: t.name}.ProduceRequest(batch, retryFor).(*kmsg.ProduceRequest)
 		if t.transactional {
-			req.TransactionID = &transactionalID
+			req.TransactionID = &t.name
 			options.Producer.BaseSequence++
 		}
 		if _, err := s.send(t.name, req); err != nil {
+			if d.recovered && errors.Is(err, kerr.InvalidProducerEpoch) {
+				d.Check.Violate(checkAdvice, "topic %s fences a new producer", t.name)
+			}
 			break
 		}
 		acknowledged = append(acknowledged, id)
 	}
 	if p := options.Producer; p != nil {
-		end := &kmsg.EndTxnRequest{TransactionalID: transactionalID, ProducerID: int64(p.ID), ProducerEpoch: int16(p.Epoch), Commit: d.rng.IntN(5) > 0}
+		end := &kmsg.EndTxnRequest{TransactionalID: t.name, ProducerID: int64(p.ID), ProducerEpoch: int16(p.Epoch), Commit: d.rng.IntN(5) > 0}
 		if _, err := s.send(metadata.TransactionState, end); err != nil || !end.Commit {
 			return nil
 		}

@@ -27,6 +27,7 @@ type harness struct {
 	image       metadata.Image
 	at          moment
 	epoch       int32
+	unclean     int32 // the epoch of the last unclean election
 
 	log       []codec.Entry
 	committed int                     // records of log
@@ -66,7 +67,7 @@ func (h *harness) leader(topic metadata.TopicID, index int32, node metadata.Node
 	nodes := []metadata.NodeID{1, 2, 3}
 	return &metadata.Partition{
 		Topic: topic, Index: index, Replicas: nodes, ISR: nodes, Leader: node,
-		LeaderEpoch: record.LeaderEpoch(h.epoch), Epoch: metadata.PartitionEpoch(h.epoch),
+		LeaderEpoch: record.LeaderEpoch(h.epoch), Epoch: metadata.PartitionEpoch(h.epoch), UncleanEpoch: record.LeaderEpoch(h.unclean),
 	}
 }
 

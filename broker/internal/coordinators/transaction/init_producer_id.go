@@ -72,6 +72,13 @@ func (s *shard) assignNextProducer(id string, claimed Producer, timeoutMillis in
 		return noProducer, err
 	}
 	if !isRetry {
+		// Lost records may have issued the next epochs. Partitions that have seen those would fence the producer, or
+		// take its batches for duplicates, so it gets a new id.
+		if exists && st.lossEpoch != s.lossEpoch {
+			assert.Reached("transaction: new producer id after a loss of state")
+			st.current = noProducer
+		}
+		st.lossEpoch = s.lossEpoch
 		if st.current, err = s.nextProducer(st.current); err != nil {
 			return noProducer, err
 		}

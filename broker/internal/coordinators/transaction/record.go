@@ -22,6 +22,7 @@ const (
 	keyVersion       = 0
 	valueVersion     = 1
 	tagPreviousEpoch = wire.FirstTag
+	tagLossEpoch     = wire.FirstTag + 1
 	tagTopicIDs      = wire.FirstTag // on a topic: its state.topicIDs, concatenated
 )
 
@@ -67,6 +68,9 @@ func (st state) encode() []byte {
 	if st.previous.Epoch != noEpoch {
 		wire.SetTag(&value.UnknownTags, tagPreviousEpoch, int64(st.previous.Epoch))
 	}
+	if st.lossEpoch != 0 {
+		wire.SetTag(&value.UnknownTags, tagLossEpoch, int64(st.lossEpoch))
+	}
 	return value.AppendTo(make([]byte, 0, 128))
 }
 
@@ -84,6 +88,9 @@ func decodeState(b []byte) (state, error) {
 	}
 	if epoch, ok := wire.GetTag(&value.UnknownTags, tagPreviousEpoch); ok && int16(epoch) >= 0 {
 		st.previous = producerOf(value.PreviousProducerID, int16(epoch))
+	}
+	if epoch, ok := wire.GetTag(&value.UnknownTags, tagLossEpoch); ok {
+		st.lossEpoch = record.LeaderEpoch(epoch)
 	}
 	for _, t := range value.Topics {
 		for _, index := range t.Partitions {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/control/epochgap"
 	"github.com/pawlbroker/pawl/broker/internal/scripttest"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -85,6 +86,13 @@ func (s *script) run(line string) {
 		s.advance(time.Duration(s.numbers("ms", "")[0]) * time.Millisecond)
 	case "failover":
 		s.records = s.committed
+		s.failOver(0)
+	case "unclean-election":
+		s.apply(&metadata.SetFeatureLevel{Level: metadata.LevelRecovery})
+		s.unclean = s.epoch
+		s.failOver(0)
+	case "recover-quorum":
+		s.epoch += epochgap.Size
 		s.failOver(0)
 	case "lead":
 		s.apply(s.leader(dataTopic, s.numbers("t", "0")[0], metadata.NodeID(s.numbers("node", "")[0])))

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/control/epochgap"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -19,6 +20,9 @@ type shard struct {
 	*Coordinator
 	epoch record.LeaderEpoch // the coordinator epoch
 	image metadata.Image
+	// lossEpoch changes whenever the partition may have lost committed records: with an unclean election, and with a
+	// recovery of the quorum. It is 0 before the first.
+	lossEpoch record.LeaderEpoch
 
 	entries     map[string]*entry
 	deadlines   map[string]clock.Instant // when the transaction of each id in the Ongoing state times out
@@ -43,9 +47,15 @@ type entry struct {
 	offset record.Offset // of the record
 }
 
-func (c *Coordinator) newShard(_ int32, epoch record.LeaderEpoch, image metadata.Image) coordination.Shard {
+func (c *Coordinator) newShard(index int32, epoch record.LeaderEpoch, image metadata.Image) coordination.Shard {
+	lossEpoch := epoch - epoch%epochgap.Size
+	if t, ok := image.Topic(metadata.TransactionState); ok {
+		if p, ok := image.Partition(t.ID, index); ok {
+			lossEpoch = max(lossEpoch, p.UncleanEpoch)
+		}
+	}
 	return &shard{
-		Coordinator: c, epoch: epoch, image: image,
+		Coordinator: c, epoch: epoch, image: image, lossEpoch: lossEpoch,
 		entries: map[string]*entry{}, deadlines: map[string]clock.Instant{}, completions: map[string]*completion{},
 		nextExpiryScan: clock.Never, nextTimeoutScan: clock.Never, nextCompletionScan: clock.Never,
 	}

@@ -93,6 +93,8 @@ type state struct {
 	startedAt, updatedAt record.Timestamp // when the last transaction began, and when this record was written
 	// topicIDs has the ids of the topics in partitions, by name. It is never changed in place.
 	topicIDs map[string][]metadata.TopicID
+	// lossEpoch is the shard's lossEpoch when InitProducerId last assigned a producer.
+	lossEpoch record.LeaderEpoch
 }
 
 func (st state) isPrepared() bool { return st.status == prepareCommit || st.status == prepareAbort }
