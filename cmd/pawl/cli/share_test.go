@@ -163,13 +163,9 @@ func TestRemedyForAValidatedDeadLetterTopic(t *testing.T) {
 	p.await("group describe workers", "lag 0 ")
 }
 
-func TestMistakesWithInternalTopics(t *testing.T) {
+func TestInternalTopicGetsNoMorePartitions(t *testing.T) {
 	p, _ := queue(t, false)
 	p.refused(ExitFailure, "INVALID_PARTITIONS (", "topic", "add-partitions", "__share_group_state", "1")
-	for _, topic := range []string{"__consumer_offsets", "__transaction_state", "__share_group_state"} {
-		p.refused(ExitFailure, "add --force", "topic", "delete", topic)
-	}
-	p.expect("topic delete __share_group_state --force", "deleted topic")
 }
 
 func TestRedriveOfAnOversizedRecord(t *testing.T) {

@@ -370,10 +370,6 @@ func (a *App) topicDelete() *cobra.Command {
 				return fmt.Errorf("topic %s holds the schema registry: after its deletion, ids are issued again and stored records "+
 					"are decoded with the wrong schemas; add --force if no stored record or running client uses its ids", args[0])
 			}
-			if metadata.IsInternal(args[0]) && !force {
-				return fmt.Errorf("topic %s is internal: its deletion is final, and erases the state of every group or transaction in it, "+
-					"so consumers may skip records; add --force to delete it anyway", args[0])
-			}
 			return a.WithClient(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client) error {
 				if err := a.deleteTopic(ctx, client, args[0]); err != nil {
 					return err
@@ -384,7 +380,7 @@ func (a *App) topicDelete() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "allow deleting an internal topic; deleting "+metadata.Schemas+" resets the schema registry")
+	cmd.Flags().BoolVar(&force, "force", false, "allow deleting "+metadata.Schemas+", which resets the schema registry")
 	return cmd
 }
 
