@@ -3,7 +3,6 @@ package offline
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -11,9 +10,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
@@ -87,6 +83,9 @@ func (p *remotePlan) prepare(url objstore.URL, names []string) error {
 	}
 	if p.InPlace {
 		source = c.store
+		if err := c.checkNotDeleted(p.ctx, c.absentTopics(p.claims)); err != nil {
+			return err
+		}
 	}
 	topics, err := selectTopics(catalogs, names)
 	for _, topic := range topics {
@@ -144,25 +143,10 @@ func (p *remotePlan) addTopic(source objstore.Store, topic storeclaim.Topic) err
 	t.Replication = min(t.Replication, p.cluster.brokers)
 	p.Topics = append(p.Topics, t)
 	const validateOnly = true
-	if err := p.create(t, validateOnly); err != nil {
+	if err := p.cluster.create(p.ctx, t, p.storeID, validateOnly); err != nil {
 		return fmt.Errorf("%w; --topic selects the others", err)
 	}
 	return nil
-}
-
-func (p *remotePlan) create(t *remoteTopic, validateOnly bool) error {
-	a, req := p.cluster.app, kmsg.NewPtrCreateTopicsRequest()
-	req.Topics, req.ValidateOnly, req.TimeoutMillis = []kmsg.CreateTopicsRequestTopic{t.request(p.storeID)}, validateOnly, a.BrokerTimeoutMillis()
-	return a.WithController(p.ctx, t.Name, func(ctx context.Context, client *kgo.Client) error {
-		resp, err := req.RequestWith(ctx, client)
-		if err != nil || len(resp.Topics) != 1 {
-			return cmp.Or(err, errors.New("the response lacks the topic"))
-		}
-		if message := resp.Topics[0].ErrorMessage; message != nil && resp.Topics[0].ErrorCode != 0 {
-			return errors.New(*message)
-		}
-		return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
-	})
 }
 
 func (p *remotePlan) describe(w io.Writer) {
@@ -191,7 +175,7 @@ func (p *remotePlan) apply() (string, error) {
 		const validateOnly = false
 		err := t.prepareObjects(p.cluster.store)
 		if err == nil {
-			err = p.create(t, validateOnly)
+			err = p.cluster.create(p.ctx, t, p.storeID, validateOnly)
 		}
 		if err != nil {
 			return "", fmt.Errorf("topic %s: %w", t.Name, err)

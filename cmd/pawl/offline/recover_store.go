@@ -11,18 +11,23 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/internal/storeclaim"
 )
 
 func recoverStore(a *cli.App) *cobra.Command {
-	return storeCommand(a, &cobra.Command{
+	var giveUp []string
+	cmd := &cobra.Command{
 		Use:   "store",
 		Short: "Make a restored cluster the only user of its object store",
 		Long: `Declare that no other copy of a running cluster will use its object store again. After a restore, a recovery of the quorum
 or the start of a clone, the cluster deletes no objects until then, and pawl cluster health reports store-shared.
 
-The command needs access to the cluster's pawl.remote.url. It is rejected while another copy runs.`,
+The command needs access to the cluster's pawl.remote.url. It is rejected while another copy runs, and if another copy served
+a topic that this cluster has deleted, unless --give-up names that topic.`,
 		Example: "  pawl recover store --dry-run",
-	}, planStore)
+	}
+	cmd.Flags().StringSliceVar(&giveUp, "give-up", nil, "deleted topics whose objects may be erased although another copy served them")
+	return storeCommand(a, cmd, func(ctx context.Context, c *storeCluster) (recoveryPlan, error) { return planStore(ctx, c, giveUp) })
 }
 
 type storePlan struct {
@@ -36,7 +41,7 @@ type storePlan struct {
 	claims  []foreignClaim
 }
 
-func planStore(ctx context.Context, c *storeCluster) (recoveryPlan, error) {
+func planStore(ctx context.Context, c *storeCluster, giveUp []string) (recoveryPlan, error) {
 	own, others, err := c.markers()
 	if err != nil {
 		return nil, err
@@ -45,16 +50,22 @@ func planStore(ctx context.Context, c *storeCluster) (recoveryPlan, error) {
 		return nil, fmt.Errorf("%s is not marked as this cluster's; pawl recover remote takes over the prefix of a lost cluster", c.url)
 	}
 	plan := &storePlan{URL: c.url.String(), LastUsed: []time.Time{}, Absent: []string{}, cluster: c}
-	plan.claims, err = c.deadClaims(ctx, c.store)
+	if plan.claims, err = c.deadClaims(ctx, c.store); err != nil {
+		return nil, err
+	}
 	for _, claim := range plan.claims {
 		plan.LastUsed = append(plan.LastUsed, claim.written())
-		for _, t := range claim.Topics {
-			if c.topics[t.Name].ID != t.ID && !slices.Contains(plan.Absent, t.Name) {
-				plan.Absent = append(plan.Absent, t.Name)
-			}
+	}
+	absent := c.absentTopics(plan.claims)
+	for _, t := range absent {
+		plan.Absent = append(plan.Absent, t.Name)
+	}
+	for _, name := range giveUp {
+		if !slices.Contains(plan.Absent, name) {
+			return nil, fmt.Errorf("--give-up %s: this cluster serves that topic, or no other copy claims it", name)
 		}
 	}
-	return plan, err
+	return plan, c.checkNotDeleted(ctx, slices.DeleteFunc(absent, func(t storeclaim.Topic) bool { return slices.Contains(giveUp, t.Name) }))
 }
 
 func (p *storePlan) describe(w io.Writer) {
@@ -68,8 +79,7 @@ func (p *storePlan) describe(w io.Writer) {
 	fmt.Fprintln(w, "This cluster will delete the objects of the offsets and topics that it has deleted, even if another copy needs them.")
 	if len(p.Absent) > 0 {
 		fmt.Fprintf(w, "warning: another copy had topics that this cluster lacks: %s\n", strings.Join(p.Absent, ", "))
-		fmt.Fprintln(w, "Those that were deleted here, or have expired from the trash, lose all their objects. To keep them, copy the prefix first.")
-		fmt.Fprintln(w, "pawl recover remote --from COPY --topic NAME then serves them in another cluster.")
+		fmt.Fprintln(w, "Deleted ones that --give-up names lose all their objects. The objects of the others are kept.")
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -69,6 +70,7 @@ func openStore(ctx context.Context, url objstore.URL) (objstore.Store, error) {
 
 func (c *storeCluster) describe(ctx context.Context, client *kgo.Client) error {
 	req := kmsg.NewPtrDescribeClusterRequest()
+	req.IncludeClusterAuthorizedOperations = true
 	wire.SetTag(&req.UnknownTags, wire.TagStoreClaims, 1)
 	resp, err := req.RequestWith(ctx, client)
 	if err == nil {
@@ -76,6 +78,9 @@ func (c *storeCluster) describe(ctx context.Context, client *kgo.Client) error {
 	}
 	if err != nil {
 		return err
+	}
+	if resp.ClusterAuthorizedOperations&(1<<kmsg.ACLOperationDescribe) == 0 { // the response then has no tags
+		return kerr.ClusterAuthorizationFailed
 	}
 	lineage, ok := wire.GetTagBytes(&resp.UnknownTags, wire.TagStoreClaims)
 	if !ok {
@@ -98,6 +103,21 @@ func (c *storeCluster) describe(ctx context.Context, client *kgo.Client) error {
 		}
 	}
 	return cmp.Or(err, errors.New("the cluster has no object store; set remote.log.storage.system.enable=true and pawl.remote.url on every node"))
+}
+
+func (c *storeCluster) create(ctx context.Context, t *remoteTopic, store objstore.StoreID, validateOnly bool) error {
+	a, req := c.app, kmsg.NewPtrCreateTopicsRequest()
+	req.Topics, req.ValidateOnly, req.TimeoutMillis = []kmsg.CreateTopicsRequestTopic{t.request(store)}, validateOnly, a.BrokerTimeoutMillis()
+	return a.WithController(ctx, t.Name, func(ctx context.Context, client *kgo.Client) error {
+		resp, err := req.RequestWith(ctx, client)
+		if err != nil || len(resp.Topics) != 1 {
+			return cmp.Or(err, errors.New("the response lacks the topic"))
+		}
+		if message := resp.Topics[0].ErrorMessage; message != nil && resp.Topics[0].ErrorCode != 0 {
+			return errors.New(*message)
+		}
+		return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+	})
 }
 
 // A foreignClaim is the claim of another cluster, or of another copy of this one.
@@ -164,6 +184,47 @@ func (c *storeCluster) checkNotRenewed(s objstore.Store, claims []foreignClaim) 
 		return errLiveCluster
 	}
 	return err
+}
+
+// absentTopics returns the topics of the claims that the cluster does not serve under any name.
+func (c *storeCluster) absentTopics(claims []foreignClaim) (absent []storeclaim.Topic) {
+	seen := map[[16]byte]bool{}
+	for _, t := range c.topics {
+		seen[t.ID] = true
+	}
+	for _, claim := range claims {
+		for _, t := range claim.Topics {
+			if !seen[t.ID] {
+				seen[t.ID], absent = true, append(absent, t)
+			}
+		}
+	}
+	return absent
+}
+
+// checkNotDeleted fails if the cluster has deleted or trashed one of the absent topics, whose objects only the foreign
+// claims then protect. The controller reveals that when it validates a new topic with the same id.
+func (c *storeCluster) checkNotDeleted(ctx context.Context, absent []storeclaim.Topic) error {
+	var deleted []string
+	for _, t := range absent {
+		probe := &remoteTopic{
+			Name: fmt.Sprintf("%x", t.ID[:]), id: t.ID, Replication: min(t.Replication, c.brokers),
+			Configs:    map[string]string{"remote.storage.enable": "true", "cleanup.policy": "delete"},
+			Partitions: []*remotePartition{{log: &metadata.RemoteLog{}}},
+		}
+		const anyStore, validateOnly = 1, true
+		if err := c.create(ctx, probe, anyStore, validateOnly); err != nil && strings.Contains(err.Error(), "has deleted") {
+			deleted = append(deleted, t.Name)
+		} else if err != nil {
+			return fmt.Errorf("checking whether this cluster has deleted topic %s: %w", t.Name, err)
+		}
+	}
+	if len(deleted) == 0 {
+		return nil
+	}
+	return fmt.Errorf("another copy served topics that this cluster has deleted, and all their objects would be erased: %s. "+
+		"To keep one, undelete it if it is in the trash, or copy the prefix and run pawl recover remote --from COPY --topic NAME in another cluster. "+
+		"To erase them here, run pawl recover store --give-up %s", strings.Join(deleted, ", "), strings.Join(deleted, ","))
 }
 
 // retire ends the foreign claims to the cluster's store, and keeps their catalogs.

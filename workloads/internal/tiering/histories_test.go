@@ -196,9 +196,18 @@ func recoveredQuorumAdoptsObjects(t *testing.T, newStore func(*testing.T) store)
 	c.expectKeys(known, missed, c.write("later", 2))
 
 	c.DeleteTopic("events")
-	c.follow("recover store", "--yes")
+	c.follow("recover store", "--yes --give-up events")
 	s.awaitNoObjects(t)
 	c.awaitAlert("store-shared", "")
+}
+
+func TestUnauthorizedRecoverySaysSo(t *testing.T) {
+	t.Parallel()
+	s := newDirStore(t)
+	c := newCluster(t, 1, s.url, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+	c.Start()
+	c.expectFailure("CLUSTER_AUTHORIZATION_FAILED", "recover store --yes")
+	c.expectFailure("CLUSTER_AUTHORIZATION_FAILED", "recover remote --yes --from "+s.url.String())
 }
 
 func cloneHarmsNothing(t *testing.T, newStore func(*testing.T) store) {

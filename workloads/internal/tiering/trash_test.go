@@ -45,7 +45,7 @@ func TestUncleanElectionOfAllIncludesTheTrash(t *testing.T) {
 	c.expectKeys(keys)
 }
 
-func TestRecoverStoreNamesTheTopicsThatItWouldErase(t *testing.T) {
+func TestRecoverStoreErasesOnlyTopicsThatAreGivenUp(t *testing.T) {
 	t.Parallel()
 	s := newDirStore(t)
 	c, keys := trashEvents(t, 1, s)
@@ -59,8 +59,15 @@ func TestRecoverStoreNamesTheTopicsThatItWouldErase(t *testing.T) {
 	node.Stop()
 	node.Dir = cold
 	c.Start()
+	const advice = "recover store --give-up events"
+	c.expectFailure(advice, "recover store --yes")
+	c.run("topic undelete events")
+	c.run("recover store --dry-run")
+	c.run("topic delete events")
 	c.run("topic purge events")
-	expectMatches(t, c.run("recover store --dry-run"), "lacks: events", "copy the prefix")
+	c.expectFailure(advice, "recover store --yes")
+	c.expectFailure(advice, "recover remote --yes --from "+s.url.String())
+	c.expectFailure("no other copy claims it", "recover store --yes --give-up events,typo")
 
 	node.Stop()
 	saved := copyDir(t, strings.TrimPrefix(s.url.String(), "file://"))
@@ -68,4 +75,8 @@ func TestRecoverStoreNamesTheTopicsThatItWouldErase(t *testing.T) {
 	other.Start()
 	other.run("recover remote --yes --topic events --from file://" + saved)
 	other.expectKeys(keys, later)
+
+	c.Start()
+	expectMatches(t, c.run(advice+" --yes"), "lacks: events")
+	s.awaitNoObjects(t)
 }
