@@ -150,9 +150,14 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 		// before the last report of the corruption arrived, so repeat the report.
 		p.reportOffline(out)
 	}
+	// The object store may have records that a salvage has given up, so its objects take precedence.
+	prefersObjects := wasSalvaged && p.hasObjects()
+	if prefersObjects {
+		p.rare.hold = leaderHold{epoch: state.LeaderEpoch, decided: true}
+	}
 	// A new leader of a tiered partition discards its log if that does not continue the uploaded records.
 	t.leaderResets.check(p, &replicaOut, at, out)
-	if wasSalvaged && p.hasObjects() { // the object store may have records that the salvage has given up
+	if prefersObjects {
 		t.deletions.advanceStart(p, min(p.remoteLog().End(), p.replica.HighWatermark()), out)
 	}
 	// Carry out the replica's output, and tell the fetcher what to fetch from which leader.
