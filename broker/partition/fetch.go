@@ -114,7 +114,7 @@ type fetchParams struct {
 
 	arrived       clock.Instant
 	readCommitted bool
-	forBackup     bool  // the consumer gets the compaction state too
+	forBackup     bool  // the consumer gets the compaction state too, and the aborted transactions of objects
 	minBytes      int64 // over all partitions
 }
 
@@ -275,7 +275,7 @@ func (h *fetchHandler) submitReads(f *pendingFetch, out *Out) {
 			abortIndex = chunk.Aborted
 		}
 		var aborted *storage.AbortIndex
-		if f.readCommitted {
+		if f.readCommitted || f.forBackup && part.remote != nil {
 			aborted = new(abortIndex)
 		}
 		out.Jobs = append(out.Jobs, job.Read{

@@ -108,7 +108,9 @@ func (b *responseBuilder) add(result *responsePartition) {
 	//   - The partition is unknown or unauthorized. Its list is empty.
 	wasReadCommitted := b.fetch.readCommitted && result.errorCode == wire.CodeNone && result.more == nil
 	unknownOrUnauthorized := result.partition == nil && result.errorCode != wire.Code(replica.ErrNotLeader)
-	if wasReadCommitted || unknownOrUnauthorized {
+	// A backup gets it too with records from an object, whose markers may be lost.
+	backsUpObject := b.fetch.forBackup && hasRecords && result.remote != nil
+	if wasReadCommitted || unknownOrUnauthorized || backsUpObject {
 		part.Aborted = &result.aborted
 	}
 	if hasRecords {

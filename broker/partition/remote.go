@@ -217,7 +217,7 @@ func (pr *partitionReader) readRemote(p *Partition, e *session.Entry, params *fe
 		return
 	}
 	res.region, _ = view.Find(from, res.limit, maxBytes)
-	if params.readCommitted {
+	if params.readCommitted || params.forBackup {
 		res.aborted, _ = view.FindAborted(source.Aborted, from, res.limit)
 	}
 }

@@ -73,6 +73,9 @@ func (c *copier) copyToTarget() error {
 		return c.discard(errDiverged)
 	}
 	if !c.target.atCut {
+		if c.isEmpty() { // offsets that were only skipped are not checked for divergence
+			c.copy.End = c.copy.Start
+		}
 		if c.target.start < c.copy.Start { // deleted records are back, as after a cold restore
 			c.copy = Partition{}
 		}
@@ -83,11 +86,19 @@ func (c *copier) copyToTarget() error {
 			return err
 		}
 	}
+	if c.isUnchecked() {
+		if err := c.readOutcomes(); err != nil {
+			return err
+		}
+	}
 	// Even a complete copy needs one fetch, which checks its last epoch for divergence.
 	for c.copy.End < end.offset || c.isUnchecked() {
 		if err := c.fetch(); err != nil {
 			return err
 		}
+	}
+	if c.target.atCut && slices.ContainsFunc(c.copy.Open, c.isDecided) {
+		return c.lostMarker()
 	}
 	return nil
 }
@@ -277,7 +288,7 @@ func (c *copier) addFetched(p *kmsg.FetchResponseTopicPartition) error {
 		return err
 	}
 	from := c.copy.End
-	rest := p.RecordBatches
+	rest, aborted := p.RecordBatches, abortListOf(p)
 	for len(rest) > 0 && !c.reachedCut() {
 		batch, after, err := record.Cut(rest) // splits off one batch and checks its CRC
 		if err == nil {
@@ -287,7 +298,7 @@ func (c *copier) addFetched(p *kmsg.FetchResponseTopicPartition) error {
 		if err != nil {
 			return transient("batch after offset %d: %w", c.copy.End, err)
 		}
-		if err := c.add(batch); err != nil {
+		if err := c.addWithOutcome(batch, aborted); err != nil {
 			return err
 		}
 		rest = after

@@ -113,6 +113,8 @@ type Partition struct {
 	// checkedIn is the last leader epoch in which this command has found the copy to be a prefix of the leader's log.
 	// It is not stored, because a cluster that is restored from a cold backup repeats its epochs.
 	checkedIn *record.LeaderEpoch
+	// outcomes has what tiered objects said of Open at that check.
+	outcomes map[Transaction]outcome
 }
 
 // Chunk is an object with record batches, the first of which begins at Base. The last ends at Next.

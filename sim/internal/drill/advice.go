@@ -85,11 +85,11 @@ func checkReported(d *drill, topic string, reported []health.Problem) {
 	if slices.ContainsFunc(reported, func(p health.Problem) bool { return explainsLoss(p, topic) }) {
 		return
 	}
-	read, err := d.consume(topic)
+	served, err := d.consume(topic)
 	if slices.ContainsFunc(reported, func(p health.Problem) bool { return p.Kind == health.ObjectsKept && p.Topic == topic }) {
-		maps.Copy(read.served, storeCopies(d.store))
+		maps.Copy(served, storeCopies(d.store))
 	}
-	d.checker.CheckServed(topic, read.served, err)
+	d.checker.CheckServed(topic, served, err)
 }
 
 // explainsLoss reports whether a problem tells the operator that records of a topic may not be served.
@@ -167,8 +167,8 @@ func electReplica(d *drill, p health.Problem, groups []string) {
 	d.giveUpOtherLogs(p.Topic, chosen, storeCopies(d.store))
 	d.command(anyNode, req)
 	d.RunFor(sweepInterval)
-	read, err := d.consume(p.Topic)
-	if ids := d.checker.Protected(p.Topic, func(id lastcopy.ID) bool { return chosen.Has(id) && !read.served.Has(id) }); err == nil && len(ids) > 0 {
+	served, err := d.consume(p.Topic)
+	if ids := d.checker.Protected(p.Topic, func(id lastcopy.ID) bool { return chosen.Has(id) && !served.Has(id) }); err == nil && len(ids) > 0 {
 		d.Check.Violate(checkAdvice, "the chosen replica's records are not served: %v of topic %s", ids, p.Topic)
 	}
 }

@@ -26,7 +26,7 @@ var mistakes = []struct {
 }{
 	{"one node is restored from an old copy", true, func(d *drill) { restoreOldCopies(d, 1) }},
 	{"most nodes are restored from old copies", true, func(d *drill) { restoreOldCopies(d, 2) }},
-	{"all nodes are restored from old copies", false, func(d *drill) { restoreOldCopies(d, len(d.Machines)) }},
+	{"all nodes are restored from old copies", false, restoreCluster},
 	{"the quorum is recovered from a stale node", true, recoverFromStaleNode},
 	{"a clone shares the store", false, startClone},
 	{"the store is unmounted", false, unmountStore},
@@ -49,7 +49,8 @@ type drill struct {
 	backups *simstore.Store
 	steps   []string // what the operator has done
 
-	recovered bool // the last mistake is remedied
+	recovered  bool // the last mistake is remedied
+	backUpOpen bool // a backup runs before each transaction of the tiered topic ends
 }
 
 // Run runs the drill that a run's configuration asks for, and reports a violation to the run's checker.

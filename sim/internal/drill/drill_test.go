@@ -86,3 +86,16 @@ func TestTransactionalIDsSurviveLostCoordinatorState(t *testing.T) {
 	}
 	runUntil(t, 1, "transaction: new producer id after a loss of state")
 }
+
+func TestBackupsSurviveLostMarkers(t *testing.T) {
+	original := mistakes[2]
+	defer func() { mistakes[2] = original }()
+	mistakes[2].commit = func(d *drill) {
+		for _, topic := range d.topics {
+			topic.transactional = topic.name == tiered
+		}
+		d.produce()
+		original.commit(d)
+	}
+	runUntil(t, 3, "backup: uploaded batch is aborted", "backup: open transaction has lost its marker")
+}

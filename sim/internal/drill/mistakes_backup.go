@@ -4,6 +4,7 @@ package drill
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -36,6 +37,13 @@ func restoreForeignBackup(d *drill) {
 		err = plan.Apply()
 	}
 	d.mustSucceed("restore", err)
+}
+
+// restoreCluster restores all nodes, and backs up the result. The adopted objects may end within a transaction.
+func restoreCluster(d *drill) {
+	restoreOldCopies(d, len(d.Machines))
+	followAdvice(d)
+	d.backUp()
 }
 
 // mistypeRetention expires a topic by mistake, and brings it back from a cold backup. Backups run all along.
@@ -91,8 +99,7 @@ func (d *drill) backUp() {
 	d.checkBackups()
 }
 
-// checkBackups requires the newest backup to have every protected record that the cluster serves. A transaction whose
-// end was lost in a rollback is exempt, since a backup has only whole ones.
+// checkBackups requires the newest backup to have every protected record that the cluster serves, and no aborted one.
 func (d *drill) checkBackups() {
 	env, saved := d.backupEnv(d.backups), lastcopy.Copies{}
 	manifest, err := backup.Load(env, "")
@@ -107,8 +114,11 @@ func (d *drill) checkBackups() {
 		d.Check.Violate(backups.CheckKept, "the newest backup cannot be read: %v", err)
 	}
 	for _, t := range d.topics {
-		read, _ := d.consume(t.name) // followAdvice checks errors
-		if ids := d.checker.Protected(t.name, func(id lastcopy.ID) bool { return read.committed.Has(id) && !saved.Has(id) }); len(ids) > 0 {
+		if i := slices.IndexFunc(t.aborted, saved.Has); i >= 0 {
+			d.Check.Violate(backups.CheckRecords, "the newest backup has an aborted record: %v of topic %s", t.aborted[i], t.name)
+		}
+		served, _ := d.consume(t.name) // followAdvice checks errors
+		if ids := d.checker.Protected(t.name, func(id lastcopy.ID) bool { return served.Has(id) && !saved.Has(id) }); len(ids) > 0 {
 			d.Check.Violate(backups.CheckRecords, "the newest backup lacks records: %v of topic %s", ids, t.name)
 		}
 	}

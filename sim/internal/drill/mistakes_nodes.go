@@ -16,7 +16,9 @@ import (
 // without the others, and producers may return before the operator has looked at health.
 func restoreOldCopies(d *drill, count int) {
 	disks := d.coldCopy()
+	d.backUpOpen = count == len(d.Machines) && d.sometimes()
 	d.produce()
+	d.backUpOpen = false
 	machines := d.shuffledMachines()
 	restored := machines[:count]
 	d.restoreDisks(disks, restored)

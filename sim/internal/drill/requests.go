@@ -92,39 +92,16 @@ func (s *site) expire(topic string) {
 	s.configure(topic, map[string]string{"retention.ms": "1", "local.retention.ms": "-2"})
 }
 
-// reading is what a consumer has received. committed lacks the transactional records that no commit marker follows.
-type reading struct {
-	served, committed lastcopy.Copies
-	open              map[record.ProducerID][]byte
-}
-
-func (r *reading) add(b record.Batch) {
-	const place = "a fetch"
-	r.served.Scan(place, b)
-	switch marker, isMarker := b.Marker(); {
-	case isMarker:
-		if marker.Commit {
-			r.committed.Scan(place, r.open[b.ProducerID()])
-		}
-		delete(r.open, b.ProducerID())
-	case b.Transactional():
-		r.open[b.ProducerID()] = append(r.open[b.ProducerID()], b...)
-	default:
-		r.committed.Scan(place, b)
-	}
-}
-
 // consume reads a topic from its start to its high watermark, or to the first error.
-func (s *site) consume(name string) (reading, error) {
+func (s *site) consume(name string) (lastcopy.Copies, error) {
 	const earliest = -2
-	t := keyed.Topic{Name: name}
-	read := reading{served: lastcopy.Copies{}, committed: lastcopy.Copies{}, open: map[record.ProducerID][]byte{}}
+	t, served := keyed.Topic{Name: name}, lastcopy.Copies{}
 	if s.partition(name) == nil { // the metadata has lost the topic
-		return read, nil
+		return served, nil
 	}
 	resp, err := s.send(name, kafka.ListOffsetsRequest(t.Partition(), earliest, -1))
 	if err != nil {
-		return read, err
+		return served, err
 	}
 	next := record.Offset(resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset)
 	for end := next + 1; next < end; {
@@ -144,14 +121,14 @@ func (s *site) consume(name string) (reading, error) {
 				if b, rest, err = record.Cut(rest); err != nil {
 					return err
 				}
-				read.add(b)
+				served.Scan(name, b)
 				next = b.NextOffset()
 			}
 			return nil
 		})
 		if err != nil {
-			return read, fmt.Errorf("offset %d: %w", next, err)
+			return served, fmt.Errorf("offset %d: %w", next, err)
 		}
 	}
-	return read, nil
+	return served, nil
 }

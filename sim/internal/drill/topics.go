@@ -28,6 +28,7 @@ const tailAge = 3 * time.Second
 type topic struct {
 	name          string
 	transactional bool
+	aborted       []lastcopy.ID
 }
 
 func createTopics(d *drill) {
@@ -55,6 +56,9 @@ func (s *site) createTopic(name string, replicas int16, configs map[string]strin
 // produce writes a few segments to each topic that accepts them, and leaves time for their upload.
 func (d *drill) produce() {
 	for _, t := range d.topics {
+		if d.backUpOpen && t.name == compacted { // losing backed-up records of it would require a full backup
+			continue
+		}
 		ids := d.write(d.site, t)
 		for _, id := range ids {
 			d.checker.Acknowledged(id)
@@ -99,6 +103,12 @@ func (d *drill) write(s *site, t *topic) (acknowledged []lastcopy.ID) {
 	}
 	if p := options.Producer; p != nil {
 		end := &kmsg.EndTxnRequest{TransactionalID: t.name, ProducerID: int64(p.ID), ProducerEpoch: int16(p.Epoch), Commit: d.rng.IntN(5) > 0}
+		if !end.Commit {
+			t.aborted = append(t.aborted, acknowledged...)
+		}
+		if d.backUpOpen && t.name == tiered && s.createBackup(d.backups) == nil {
+			d.note("a backup has an open transaction")
+		}
 		if _, err := s.send(metadata.TransactionState, end); err != nil || !end.Commit {
 			return nil
 		}
