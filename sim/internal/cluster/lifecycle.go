@@ -347,6 +347,7 @@ func (m *Machine) RestartCleanly() {
 		o.StoppedCleanly(m)
 	}
 
+	keptForReplay := c.Check.CheckpointsSuspended(m.Index)
 	leftoversBefore := c.Reached[leftoverRemoved]
 	nextGeneration := m.Generation + 1
 	started := c.RunUntil(HealLimit, func() bool { return m.dead || m.Serving() })
@@ -354,7 +355,7 @@ func (m *Machine) RestartCleanly() {
 		c.LivenessFailure = m.Name + " did not start after a clean shutdown"
 	}
 	// Only the first start after the shutdown is checked, since a failed start may leave files.
-	if c.Reached[leftoverRemoved] > leftoversBefore && m.Generation == nextGeneration {
+	if c.Reached[leftoverRemoved] > leftoversBefore && m.Generation == nextGeneration && !keptForReplay {
 		c.Check.Violate("clean shutdown leaves no orphaned files", "%s removed some when it started", m.Name)
 	}
 	if m.Node != nil {

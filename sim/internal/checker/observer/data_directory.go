@@ -146,6 +146,8 @@ func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir, old Fil
 				continue
 			}
 			return fmt.Sprintf("%s has %s of %d bytes, which is no segment of its log", m.Name, f.Name, f.Size)
+		// The journal refers to large appends by position, so their segments stay until a checkpoint supersedes it.
+		case c.Check.CheckpointsSuspended(m.Index):
 		case start == end:
 			return fmt.Sprintf("%s has %s, but the log is empty", m.Name, f.Name)
 		// This segment begins at or below the log start, so the previous one holds only deleted records.
