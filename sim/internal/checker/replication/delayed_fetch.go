@@ -26,8 +26,9 @@ func (c *Checker) checkDelayedFetches(node *nodeState, table *partition.Table) {
 				end = status.LastStable
 			}
 			// The partition has nothing to return yet: the fetch is at its end, or the node is a new
-			// leader whose high watermark does not yet cover the earlier epochs.
-			if part.Offset >= end || status.Leader == node.id && !status.Settled {
+			// leader whose high watermark does not yet cover the earlier epochs, or that is still comparing its log
+			// with the object store.
+			if part.Offset >= end || status.Leader == node.id && !(status.Settled && status.Leads) {
 				canGrow = true
 				continue
 			}
