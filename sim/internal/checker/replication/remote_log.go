@@ -142,7 +142,7 @@ func (c *Checker) checkRemoteStart(id storage.LogID, r *remoteModel, start recor
 		if next <= model.Deletable {
 			continue
 		}
-		if failure := r.expire(model, next, partition.bytesFrom(next)); failure != nil {
+		if failure := r.expire(model, next, partition.bytesFrom(next)+r.growthFrom(next, partition)); failure != nil {
 			c.Violate(failure.Check, "%s; %s in the remote log", failure.Text, r.name)
 			return
 		}
@@ -152,6 +152,20 @@ func (c *Checker) checkRemoteStart(id storage.LogID, r *remoteModel, start recor
 			r.name, start, model.Deletable)
 	}
 	assert.Reached("checker: tiered records expired")
+}
+
+// growthFrom returns by how much the objects from an offset on exceed the batches that were produced. Compaction, before
+// the topic was tiered, may have enlarged a batch: a delete horizon lengthens its timestamp deltas.
+func (r *remoteModel) growthFrom(offset record.Offset, partition *partitionModel) (bytes int64) {
+	for _, o := range r.data {
+		if o.Base >= offset {
+			bytes += o.Bytes
+		}
+	}
+	if bytes == 0 {
+		return 0
+	}
+	return max(0, bytes-(partition.bytesFrom(offset)-partition.bytesFrom(r.log.End())))
 }
 
 // expire checks that retention may delete the records below start, under any configuration that the leader may have
