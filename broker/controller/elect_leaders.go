@@ -137,7 +137,7 @@ func (b *batch) electPreferred(_ *metadata.Topic, p *metadata.Partition) error {
 	if replicaDiskFull(b.image, p, first) {
 		return fmt.Errorf("%w: the disk of broker %d is full", metadata.ErrPreferredLeaderNotAvailable, first)
 	}
-	if replicaLacksStore(b.image, p, first) {
+	if b.image.LacksStore(p, first) {
 		return fmt.Errorf("%w: broker %d cannot use the object store; see pawl cluster health", metadata.ErrPreferredLeaderNotAvailable, first)
 	}
 	// A broker is demoted when its disk or network is degrading, and then gains no leadership.

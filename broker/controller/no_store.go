@@ -1,8 +1,6 @@
 package controller
 
 import (
-	"strconv"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -12,15 +10,12 @@ import (
 // A broker that cannot use the object store can neither upload nor serve old records, so it leads a tiered partition
 // only if no other replica can.
 
-// noStoreConfig names the config of metadata.ControllerStaticConfig that marks such a broker.
-func noStoreConfig(n metadata.NodeID) string { return "pawl.remote.unusable." + strconv.Itoa(int(n)) }
-
 func noStoreRecord(n metadata.NodeID, noStore bool) metadata.Record {
-	return &metadata.ConfigureBroker{Node: metadata.ControllerStaticConfig, Name: noStoreConfig(n), Unset: !noStore}
+	return &metadata.ConfigureBroker{Node: metadata.ControllerStaticConfig, Name: metadata.NoStoreConfig(n), Unset: !noStore}
 }
 
 func hasNoStore(image metadata.Image, n metadata.NodeID) bool {
-	_, marked := image.BrokerConfig(metadata.ControllerStaticConfig, noStoreConfig(n))
+	_, marked := image.BrokerConfig(metadata.ControllerStaticConfig, metadata.NoStoreConfig(n))
 	return marked
 }
 
@@ -29,19 +24,13 @@ func reportsNoStore(req *kmsg.BrokerHeartbeatRequest) bool {
 	return noStore != 0
 }
 
-// replicaLacksStore reports whether p is tiered, and node n cannot use the store.
-func replicaLacksStore(image metadata.Image, p *metadata.Partition, n metadata.NodeID) bool {
-	t, ok := image.TopicByID(p.Topic)
-	return ok && t.Tiered() && hasNoStore(image, n)
-}
-
 // updateNoStore records a broker's report, and moves the leaderships that it should not have.
 func (s *sequence) updateNoStore(n metadata.NodeID, noStore bool) {
 	if noStore != hasNoStore(s.image, n) {
 		s.records = append(s.records, noStoreRecord(n, noStore))
 	} else if noStore { // by the second report, the other brokers have reported a failure that they share
 		for p := range s.image.PartitionsOf(n) {
-			if p.Leader == n && replicaLacksStore(s.image, p, n) {
+			if p.Leader == n && s.image.LacksStore(p, n) {
 				s.addChange(p, *p, electionOnline)
 			}
 		}

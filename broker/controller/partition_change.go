@@ -203,9 +203,9 @@ func (d *draft) electLeader(p, to *metadata.Partition, mode electionMode, leavin
 	}
 	hasSpace := func(n metadata.NodeID) bool { return electable(n) && !replicaDiskFull(d.image, p, n) }
 	// A replica without the object store counts like one without space, unless no other is better.
-	if slices.ContainsFunc(to.Replicas, func(n metadata.NodeID) bool { return replicaLacksStore(d.image, p, n) }) {
-		able := slices.DeleteFunc(slices.Clone(targetReplicas(to)), func(n metadata.NodeID) bool { return !hasSpace(n) || hasNoStore(d.image, n) })
-		if len(able) > 0 {
+	if slices.ContainsFunc(to.Replicas, func(n metadata.NodeID) bool { return d.image.LacksStore(p, n) }) {
+		able := slices.DeleteFunc(slices.Clone(to.Replicas), func(n metadata.NodeID) bool { return !hasSpace(n) || hasNoStore(d.image, n) })
+		if len(intersect(able, targetReplicas(to))) > 0 {
 			hasSpace = func(n metadata.NodeID) bool { return slices.Contains(able, n) }
 		}
 	}

@@ -117,7 +117,7 @@ func (pl *planBuilder) planMoves(opts balance.Options, restoreLeaders bool) erro
 // canTakeOver reports whether node n does not lead p but could now: it is in sync and has disk space, and no
 // reassignment is in progress.
 func (pl *planBuilder) canTakeOver(p *metadata.Partition, n metadata.NodeID) bool {
-	return !p.Reassigning() && p.Leader != n && slices.Contains(p.ISR, n) && !replicaDiskFull(pl.image, p, n) && !replicaLacksStore(pl.image, p, n)
+	return !p.Reassigning() && p.Leader != n && slices.Contains(p.ISR, n) && !replicaDiskFull(pl.image, p, n) && !pl.image.LacksStore(p, n)
 }
 
 // planDrain plans to move all replicas off the requested nodes. It also cordons the nodes, that is, closes them

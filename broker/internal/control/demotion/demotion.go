@@ -75,10 +75,10 @@ func moveLeaders(image metadata.Image, reports Reports, from metadata.NodeID, ma
 			continue
 		}
 		// A new leader must be another active broker that is not degraded and has disk space for the
-		// partition.
+		// partition, and the object store if it needs that.
 		healthy := slices.DeleteFunc(slices.Clone(p.ISR), func(n metadata.NodeID) bool {
 			b, ok := image.Broker(n)
-			return n == from || !ok || !b.Active() || image.DirState(n, p.Topic, p.Index).Full || reports[n]
+			return n == from || !ok || !b.Active() || image.DirState(n, p.Topic, p.Index).Full || reports[n] || image.LacksStore(p, n)
 		})
 		if len(healthy) == 0 {
 			continue

@@ -25,11 +25,14 @@ func TestWrongDecisionsViolateTheirCheck(t *testing.T) {
 	fence := func(node metadata.NodeID) metadata.Record {
 		return &metadata.BrokerChange{Node: node, Epoch: metadata.BrokerEpoch(node), Fenced: true}
 	}
+	loseStore := func(node metadata.NodeID) metadata.Record {
+		return &metadata.ConfigureBroker{Node: metadata.ControllerStaticConfig, Name: metadata.NoStoreConfig(node)}
+	}
 	added := func(replicas ...metadata.NodeID) records {
 		return records{&metadata.Partition{Topic: topic, Index: 1, Replicas: replicas, ISR: replicas, Leader: replicas[0]}}
 	}
 	start := records{
-		&metadata.AddTopic{ID: topic, Name: "t", Configs: []metadata.Config{{Name: "min.insync.replicas", Value: "2"}}},
+		&metadata.AddTopic{ID: topic, Name: "t", Configs: []metadata.Config{{Name: "min.insync.replicas", Value: "2"}, {Name: "remote.storage.enable", Value: "true"}}},
 		&metadata.Partition{Topic: topic, Replicas: nodes{1, 2, 3}, ISR: nodes{1, 2, 3}, Leader: 1},
 	}
 	for node := metadata.NodeID(1); node <= 4; node++ {
@@ -56,6 +59,9 @@ func TestWrongDecisionsViolateTheirCheck(t *testing.T) {
 		{"failover to the third replica", records{state(3, nodes{2, 3}, nil), fence(1)}, "the best replica is elected"},
 		{"no failover", records{state(metadata.NoNode, nodes{2, 3}, nil), fence(1)}, "a replica that should lead is elected"},
 		{"needless election", records{state(2, nodes{1, 2, 3}, nil)}, "every election has a cause"},
+		{"leader without the store", records{loseStore(1), state(2, nodes{1, 2, 3}, nil)}, ""},
+		{"successor without the store", records{loseStore(1), loseStore(2), state(2, nodes{1, 2, 3}, nil)}, "every election has a cause"},
+		{"failover without the store", records{loseStore(2), state(2, nodes{2, 3}, nil), fence(1)}, "the best replica is elected"},
 		{"needless leader epoch", records{bumped}, "epochs rise exactly when they must"},
 		{"fencing drops another replica", records{state(1, nodes{1}, nodes{2, 3}), fence(2)}, "the controller keeps working replicas in the ISR"},
 		{"shrink below the minimum", records{state(1, nodes{1}, nodes{2, 3})}, ""},

@@ -17,10 +17,12 @@ import (
 type fitness int
 
 const (
-	healthy   fitness = iota
-	demoted           // its node predicts its own failure
-	full              // its directory is full
-	departing         // a reassignment removes it
+	healthy fitness = iota
+	demoted         // its node predicts its own failure
+	noStore         // the partition is tiered, and its node cannot use the object store
+	demotedNoStore
+	full      // its directory is full
+	departing // a reassignment removes it
 	unavailable
 )
 
@@ -32,6 +34,10 @@ func fitnessOf(image metadata.Image, p *metadata.Partition, node metadata.NodeID
 		return departing
 	case isFull(image, p, node):
 		return full
+	case image.LacksStore(p, node) && node == image.Demoted():
+		return demotedNoStore
+	case image.LacksStore(p, node):
+		return noStore
 	case node == image.Demoted():
 		return demoted
 	}
@@ -140,6 +146,9 @@ func (c change) leaderCouldStay() bool {
 	if isFull(c.after, next, leader) && fitnessOf(c.after, next, next.Leader) < full {
 		return false
 	}
+	if c.after.LacksStore(next, leader) && fitnessOf(c.after, next, next.Leader) < noStore {
+		return false
+	}
 	// A departing leader stays until all target replicas are in sync. The exception is a leader that is in Adding too:
 	// it was added by a reassignment that has since been cancelled or replaced.
 	mustDepart := isSubset(target(next), next.ISR) || slices.Contains(next.Adding, leader)
@@ -156,6 +165,7 @@ func (c change) checkVoluntaryElection() {
 	switch {
 	case !isPreferred && old.Leader != c.after.Demoted(), !isSameSet(old.ISR, next.ISR):
 		c.fail("every election has a cause", "the former leader could have stayed", old.Leader)
+	case fitnessOf(c.after, next, next.Leader) == noStore && c.after.LacksStore(next, old.Leader):
 	case fitnessOf(c.after, next, next.Leader) != healthy:
 		c.fail("the best replica is elected", "a demoted or full replica displaces a working leader", next.Leader)
 	}

@@ -90,10 +90,10 @@ func (c *demotionChecker) checkDecision(before, after metadata.Image, node metad
 	}
 }
 
-// couldKeepLeader reports whether no failure, full directory, shutdown or reassignment forced an election.
+// couldKeepLeader reports whether no failure, full directory, unusable store, shutdown or reassignment forced an election.
 func couldKeepLeader(image metadata.Image, old, p *metadata.Partition) bool {
 	b, ok := image.Broker(old.Leader)
 	full := image.DirState(old.Leader, p.Topic, p.Index).Full
 	reassigning := len(old.Adding)+len(old.Removing)+len(p.Adding)+len(p.Removing) > 0
-	return ok && b.Active() && !full && slices.Contains(p.ISR, old.Leader) && !reassigning
+	return ok && b.Active() && !full && !image.LacksStore(p, old.Leader) && slices.Contains(p.ISR, old.Leader) && !reassigning
 }
