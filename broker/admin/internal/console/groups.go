@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -100,7 +101,15 @@ func getGroup(r *request) (any, error) {
 
 // findGroup returns one group with its details.
 func findGroup(r *request, id string) (*group, error) {
-	found := findGroups(r, func(candidate string) bool { return candidate == id })
+	match := func(candidate string) bool { return candidate == id }
+	found := findGroups(r, match)
+	// No broker lists a group while its coordinator moves, so look again once it has one.
+	if _, mayExist := r.image.Topic(metadata.ConsumerOffsets); len(found) == 0 && len(r.warnings) == 0 && mayExist {
+		if !hasCoordinator(r, id) {
+			return nil, fmt.Errorf("the coordinator of group %q is not available; try again", id)
+		}
+		found = findGroups(r, match)
+	}
 	if len(found) == 0 {
 		// A warning means that a broker did not list its groups, so the group may exist after all.
 		if len(r.warnings) > 0 {
@@ -110,6 +119,17 @@ func findGroup(r *request, id string) (*group, error) {
 	}
 	describeGroups(r, found, r.mayDescribeTopic)
 	return found[0], nil
+}
+
+// hasCoordinator reports whether a broker has loaded the partition of __consumer_offsets to which a group id belongs.
+func hasCoordinator(r *request, id string) bool {
+	describe := func() *kmsg.DescribeGroupsRequest { return &kmsg.DescribeGroupsRequest{Groups: []string{id}} }
+	for _, resp := range broadcast[*kmsg.DescribeGroupsResponse](r, describe) {
+		if len(resp.Groups) == 1 && !kerr.IsRetriable(kerr.ErrorForCode(resp.Groups[0].ErrorCode)) {
+			return true
+		}
+	}
+	return false
 }
 
 // findGroups asks all brokers for their groups, and returns the matching ones that the caller may
