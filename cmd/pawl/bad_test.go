@@ -122,6 +122,7 @@ func TestDirectoryOfAnotherVersionIsRefused(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
+		killAtCleanup(t, cmd)
 		return cmd, said
 	}
 	dir := t.TempDir()
@@ -179,6 +180,7 @@ func serveOne(ctx context.Context, t *testing.T, http string, args ...string) *s
 	if err := s.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+	killAtCleanup(t, s.cmd)
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(s.said.text())

@@ -48,6 +48,14 @@ func program(ctx context.Context, t testing.TB, args ...string) *exec.Cmd {
 	return cmd
 }
 
+// killAtCleanup ends a started node before the test's directories are removed. Canceling its context would not wait.
+func killAtCleanup(t testing.TB, cmd *exec.Cmd) {
+	t.Cleanup(func() {
+		cmd.Process.Kill() // errors mean that it has exited
+		cmd.Process.Wait()
+	})
+}
+
 // freeBase finds a port such that those of a cluster of pawl dev are free. UDP
 // sockets with the same numbers keep other tests off them until this one ends.
 func freeBase(t testing.TB, nodes int) int {
@@ -202,6 +210,7 @@ func (d *developed) start(node int, change func(args []string) []string) *exec.C
 	if err := cmd.Start(); err != nil {
 		d.t.Fatal(err)
 	}
+	killAtCleanup(d.t, cmd)
 	if text, err := bufio.NewReader(out).ReadString('\n'); text != "ready\n" {
 		d.t.Fatalf("node %d says %q: %v", node, text, err)
 	}
