@@ -10,33 +10,24 @@ import (
 	"github.com/pawlbroker/pawl/sim/zoo"
 )
 
-// This file builds the simulator binaries for pawlsim zoo, which needs one for each mutant (a patch that puts a
-// known bug into the broker). The patched sources reach the compiler through go build -overlay.
-//
-// A build takes longer than most mutants take to detect, so most are compiled into one combined binary. At its
-// start, that binary looks at its own file name: as ID.exe it activates the mutant with that id, and under any
-// other name none. A hard link thus selects a mutant. A mutant that changes more than function bodies cannot be
-// combined, and gets a build of its own.
-
-// mutantBuilder provides a simulator binary for each mutant.
+// mutantBuilder provides a simulator binary for each mutant: a hard link to the combined binary (zoo.Combine), or else
+// a build of its own.
 type mutantBuilder struct {
 	root     string   // of the module
 	dir      string   // temporary; holds the binaries
 	combined []string // the ids of the mutants in the combined binary
 }
 
-// newMutantBuilder builds the combined binary. It includes a second variant of each mutant, with the broker's
-// assertions disabled, for the case that an assertion fails before a checker can detect the bug.
+// newMutantBuilder builds the combined binary, which can run each mutant with and without assertions.
 func newMutantBuilder(root, dir string, mutants []zoo.Mutant) (*mutantBuilder, error) {
-	variants := slices.Clone(mutants)
-	for _, m := range mutants {
-		variants = append(variants, m.WithoutAssertions())
-	}
-	overlay, ids, err := zoo.Combine(root, dir, variants)
+	overlay, ids, err := zoo.Combine(root, dir, append(slices.Clone(mutants), zoo.Mutant{}.WithoutAssertions()))
 	if err != nil {
 		return nil, err
 	}
-	b := &mutantBuilder{root: root, dir: dir, combined: ids}
+	b := &mutantBuilder{root: root, dir: dir}
+	for _, id := range ids {
+		b.combined = append(b.combined, id, zoo.Mutant{ID: id}.WithoutAssertions().ID)
+	}
 	return b, buildSimulator(root, b.unmutated(), "-overlay", overlay)
 }
 

@@ -19,8 +19,9 @@ import (
 
 // Combine writes an overlay for go build that contains the given mutants, and returns its name and the ids
 // of the mutants in it. The program runs one of them if its file is named ID.exe, and otherwise none.
-// Combine leaves out a mutant that changes anything but the bodies of functions; build that with
-// Mutant.Overlay.
+// Combine leaves out a mutant that does more than change function bodies and add declarations; build that with
+// Mutant.Overlay. If Mutant{}.WithoutAssertions() is among them, each mutant also runs under the id that
+// WithoutAssertions gives it.
 func Combine(root, dir string, mutants []Mutant) (overlay string, ids []string, err error) {
 	sources := map[string]*source{} // by path
 	for _, m := range mutants {
@@ -34,28 +35,31 @@ func Combine(root, dir string, mutants []Mutant) (overlay string, ids []string, 
 		}
 		ids = append(ids, m.ID)
 		for _, v := range variants {
-			v.add(len(ids))
+			v.add(m.ID)
 		}
 	}
 
 	files := map[string]string{}
 	for path, s := range sources { //pawl:unordered written to a map
 		files[path] = s.rewritten()
-		files[filepath.Join(filepath.Dir(path), "zoo_active_mutant.go")] = selector(s.syntax.Name.Name, ids)
+		files[filepath.Join(filepath.Dir(path), "zoo_active_mutant.go")] = fmt.Sprintf(selector, s.syntax.Name.Name, withoutAssertions)
 	}
 	overlay, err = writeOverlay(dir, "combined", files)
 	return overlay, ids, err
 }
 
-// selector returns a file that declares activeMutant: the number of the active mutant, from 1, or 0.
-func selector(packageName string, ids []string) string {
-	numbers := map[string]int{}
-	for i, id := range ids {
-		numbers[id+".exe"] = i + 1
-	}
-	const text = "package %s\n\nimport (\"os\"; \"path/filepath\")\n\nvar activeMutant = %#v[filepath.Base(os.Args[0])]\n"
-	return fmt.Sprintf(text, packageName, numbers)
+// selector is the text of the file that each changed package gets. It does not depend on the mutants, so that a
+// package stays in the build cache while those of other packages change.
+const selector = `package %s
+
+import ("os"; "path/filepath"; "strings")
+
+func isActiveMutant(id string) bool {
+	const suffix = %q
+	name := strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe")
+	return name == id || name == id+suffix || id == suffix && strings.HasSuffix(name, suffix)
 }
+`
 
 // source is a parsed file, and what Combine adds to it.
 type source struct {
@@ -86,14 +90,14 @@ func (s *source) rewritten() string {
 	return b.String() + s.text[copied-1:] + s.copies
 }
 
-// variant is one function as a mutant changes it.
+// variant is one function as a mutant changes it, or a declaration that it adds.
 type variant struct {
 	file     *source
-	function *ast.FuncDecl // the original
+	function *ast.FuncDecl // the original, or nil
 	body     string
 }
 
-// variantsOf returns the functions that differ in the changed files, or false if they are not the only
+// variantsOf returns the changed functions and added declarations, or false if they are not the only
 // difference or cannot be copied. It adds the originals of the files to sources.
 func variantsOf(sources map[string]*source, changed map[string]string) (variants []variant, ok bool) {
 	for _, path := range slices.Sorted(maps.Keys(changed)) {
@@ -110,62 +114,87 @@ func variantsOf(sources map[string]*source, changed map[string]string) (variants
 		}
 		before := sources[path]
 		after, err := parseSource(changed[path])
-		if err != nil || len(after.syntax.Decls) != len(before.syntax.Decls) {
+		if err != nil {
 			return nil, false
 		}
-		for i, oldDecl := range before.syntax.Decls {
-			newDecl := after.syntax.Decls[i]
-			if before.between(oldDecl.Pos(), oldDecl.End()) == after.between(newDecl.Pos(), newDecl.End()) {
+		remaining := before.syntax.Decls
+		for _, decl := range after.syntax.Decls {
+			head, body := after.split(decl)
+			var oldHead, oldBody string
+			if len(remaining) > 0 {
+				oldHead, oldBody = before.split(remaining[0])
+			}
+			switch {
+			case head != oldHead && strings.HasPrefix(head, "import"):
+				return nil, false
+			case head != oldHead:
+				variants = append(variants, variant{before, nil, head + body})
 				continue
+			case body != oldBody:
+				f := remaining[0].(*ast.FuncDecl)
+				if f.Type.TypeParams != nil {
+					return nil, false
+				}
+				variants = append(variants, variant{before, f, body})
 			}
-			oldFunc, wasFunc := oldDecl.(*ast.FuncDecl)
-			newFunc, isFunc := newDecl.(*ast.FuncDecl)
-			if !wasFunc || !isFunc || !canForward(oldFunc) {
-				return nil, false
-			}
-			if before.between(oldFunc.Pos(), oldFunc.Body.Pos()) != after.between(newFunc.Pos(), newFunc.Body.Pos()) {
-				return nil, false
-			}
-			variants = append(variants, variant{before, oldFunc, after.between(newFunc.Body.Pos(), newFunc.Body.End())})
+			remaining = remaining[1:]
+		}
+		if len(remaining) > 0 {
+			return nil, false
 		}
 	}
 	return variants, true
 }
 
-// canForward reports whether a function can pass its receiver and all its parameters to a copy of itself.
-func canForward(f *ast.FuncDecl) bool {
-	fields := f.Type.Params.List
-	if f.Recv != nil {
-		fields = slices.Concat(fields, f.Recv.List)
+// split returns the text of a function's signature and body. Any other declaration has only a head.
+func (s *source) split(decl ast.Decl) (head, body string) {
+	end := decl.End()
+	if f, ok := decl.(*ast.FuncDecl); ok && f.Body != nil {
+		end = f.Body.Pos()
 	}
-	isBlank := func(name *ast.Ident) bool { return name.Name == "_" }
-	isUnnamed := func(field *ast.Field) bool { return len(field.Names) == 0 || slices.ContainsFunc(field.Names, isBlank) }
-	return f.Type.TypeParams == nil && !slices.ContainsFunc(fields, isUnnamed)
+	return s.between(decl.Pos(), end), s.between(end, decl.End())
 }
 
-// add adds the copy of the function to its file, and the call that the mutant with the given number makes.
-func (v variant) add(number int) {
+// arguments returns the expressions that pass on the parameters of a field. One without a name gets its zero value.
+func (s *source) arguments(field *ast.Field) []string {
+	zero := "(*new(" + strings.Replace(s.between(field.Type.Pos(), field.Type.End()), "...", "[]", 1) + "))"
+	args := slices.Repeat([]string{zero}, max(1, len(field.Names)))
+	for i, name := range field.Names {
+		if name.Name != "_" {
+			args[i] = name.Name
+		}
+	}
+	return args
+}
+
+// add adds the copy of the function to its file, and the call that the given mutant makes.
+func (v variant) add(id string) {
 	f, file := v.function, v.file
-	name := fmt.Sprintf("mutant%d%s", number, f.Name.Name)
+	if f == nil {
+		if !strings.Contains(file.copies, v.body) { // mutants may share a declaration
+			file.copies += "\n" + v.body + "\n"
+		}
+		return
+	}
+	name := fmt.Sprintf("mutant%x%s%d", id, f.Name.Name, f.Pos())
 	file.copies += "\n" + file.between(f.Pos(), f.Name.Pos()) + name + file.between(f.Name.End(), f.Body.Pos()) + v.body + "\n"
+	file.copies += fmt.Sprintf("var %sActive = isActiveMutant(%q)\n", name, id)
 
 	var args []string
 	for _, field := range f.Type.Params.List {
-		for _, param := range field.Names {
-			args = append(args, param.Name)
-		}
+		args = append(args, file.arguments(field)...)
 		if _, variadic := field.Type.(*ast.Ellipsis); variadic {
 			args[len(args)-1] += "..."
 		}
 	}
 	call := name + "(" + strings.Join(args, ", ") + ")"
 	if f.Recv != nil {
-		call = f.Recv.List[0].Names[0].Name + "." + call
+		call = file.arguments(f.Recv.List[0])[0] + "." + call
 	}
 	if f.Type.Results == nil {
 		call += "; return"
 	} else {
 		call = "return " + call
 	}
-	file.calls[f] += fmt.Sprintf(" if activeMutant == %d { %s };", number, call)
+	file.calls[f] += fmt.Sprintf(" if %sActive { %s };", name, call)
 }

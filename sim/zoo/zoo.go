@@ -159,17 +159,23 @@ func IsInternalCheck(check string) bool { return check == "assertion" || check =
 // disableAssertions is the edit that turns assertions off.
 var disableAssertions = Edit{File: "storage/assert/assert.go", Old: "	if !ok {\n", New: "	if false && !ok {\n"}
 
+const withoutAssertions = "-deaf"
+
 // WithoutAssertions returns the mutant with assertions disabled as well, so that only the external checkers
 // can detect it. Its id gets the suffix "-deaf".
 func (m Mutant) WithoutAssertions() Mutant {
 	m.Edits = append(slices.Clone(m.Edits), disableAssertions)
-	m.ID += "-deaf"
+	m.ID += withoutAssertions
 	return m
 }
 
 // disableCheckers returns the edit that turns the named checkers off.
 func disableCheckers(checks []string) Edit {
-	return Edit{File: "sim/internal/checker/replication/blind.go", Old: "var blind = []string{}\n", New: fmt.Sprintf("var blind = %#v\n", checks)}
+	body := "\treturn false"
+	for _, check := range checks {
+		body += fmt.Sprintf(" || check == %q", check)
+	}
+	return Edit{File: "sim/internal/checker/replication/blind.go", Old: "\treturn false\n", New: body + "\n"}
 }
 
 // Overlay writes the mutant's changed files to dir, with a file for go build's -overlay,

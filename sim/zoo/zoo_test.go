@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -80,7 +81,7 @@ func TestChecksCanBeMadeBlindAndAssertionsDeaf(t *testing.T) {
 		t.Fatal(err)
 	}
 	for file, want := range map[string]string{
-		"sim/internal/checker/replication/blind.go": `var blind = []string{"a", "b"}`, "storage/assert/assert.go": "if false && !ok {",
+		"sim/internal/checker/replication/blind.go": `check == "a" || check == "b"`, "storage/assert/assert.go": "if false && !ok {",
 	} {
 		text, err := os.ReadFile(files.Replace[filepath.Join(root, file)])
 		if err != nil || !strings.Contains(string(text), want) {
@@ -131,8 +132,15 @@ func TestEveryMutantApplies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, combined, err := zoo.Combine(root, t.TempDir(), mutants)
+	if err != nil {
+		t.Fatal(err)
+	}
 	seen := map[string]bool{}
 	for _, m := range mutants {
+		if !slices.Contains(combined, m.ID) {
+			t.Errorf("%s cannot share the binary of the others", m.ID)
+		}
 		if _, err := m.Overlay(root, t.TempDir()); err != nil {
 			t.Error(err)
 		}
@@ -177,10 +185,11 @@ func TestCombinedProgramRunsTheMutantThatItIsNamedAfter(t *testing.T) {
 	}
 	root, dir := module(t), t.TempDir()
 	overlay, ids, err := zoo.Combine(root, dir, []zoo.Mutant{
-		mutant("A", "2 * x", "x"), mutant("B", "func main", "var y int\n\nfunc main"), mutant("C", "x := 21", "x := 5"),
+		mutant("A", "2 * x", "x"), mutant("B", "func main", "func init"),
+		mutant("C", "func main() {\n\tx := 21", "var y = 5\n\nfunc main() {\n\tx := y"),
 	})
 	if err != nil || strings.Join(ids, "") != "AC" {
-		t.Fatalf("combined %v, want only those that change bodies: %v", ids, err)
+		t.Fatalf("combined %v, want only those that keep all declarations: %v", ids, err)
 	}
 	binary := filepath.Join(dir, "program")
 	build := exec.Command("go", "build", "-overlay", overlay, "-o", binary, ".")
@@ -188,7 +197,7 @@ func TestCombinedProgramRunsTheMutantThatItIsNamedAfter(t *testing.T) {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%s %v", out, err)
 	}
-	for name, want := range map[string]string{"A.exe": "21\n", "C.exe": "10\n", "other.exe": "42\n"} {
+	for name, want := range map[string]string{"A.exe": "21\n", "C-deaf.exe": "10\n", "other.exe": "42\n"} {
 		if err := os.Link(binary, filepath.Join(dir, name)); err != nil {
 			t.Fatal(err)
 		}

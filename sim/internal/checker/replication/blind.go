@@ -1,6 +1,7 @@
 package replication
 
-// blind lists the checks whose violations are ignored. It is empty in a normal build. Mutation
-// tests (sim/zoo) patch this line to disable a check, to show that other checks detect the same
-// bug.
-var blind = []string{}
+// isBlind reports whether the violations of a check are ignored. A mutant (sim/zoo) may replace the body, to show that
+// other checks detect the same bug.
+func isBlind(check string) bool {
+	return false
+}

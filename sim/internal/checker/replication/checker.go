@@ -238,9 +238,9 @@ func (c *Checker) filesWereChanged(id storage.LogID) bool {
 }
 
 // Violate records a violation, unless one is already recorded or a mutation test has disabled the check by
-// listing it in blind.
+// changing isBlind.
 func (c *Checker) Violate(check, format string, args ...any) {
-	if c.firstViolation == nil && !slices.Contains(blind, check) {
+	if c.firstViolation == nil && !isBlind(check) {
 		c.firstViolation = &Violation{Check: check, Text: fmt.Sprintf(format, args...), About: args}
 	}
 }
