@@ -13,6 +13,7 @@ import (
 // runOptions holds the flags that configure a run. A run's configuration is drawn at random from its seed (package
 // swarm), and these flags restrict or override that choice.
 type runOptions struct {
+	size        string
 	nodes       int
 	workload    string
 	duration    time.Duration
@@ -26,6 +27,7 @@ type runOptions struct {
 func (o *runOptions) addFlags(cmd *cobra.Command) {
 	o.addCommonFlags(cmd)
 	f := cmd.Flags()
+	f.StringVar(&o.size, "size", "", "small (a few features and faults), long (30s or more of thin load) or full (many of each); by default the seed chooses")
 	f.BoolVar(&o.forceFaults, "force-faults", false, "enable all of --faults, instead of those that the seed draws")
 	f.BoolVar(&o.baseline, "baseline", false, "run and measure the fixed baseline of pawlsim compare, instead of a drawn configuration; the defaults become "+
 		fmt.Sprintf("--nodes %d --faults %s --duration 20s", baselineNodes, baselineFaults))
@@ -51,9 +53,9 @@ func (o *runOptions) setBaselineDefaults(cmd *cobra.Command) {
 // addCommonFlags registers the flags that also suit the commands which inject faults in their own way.
 func (o *runOptions) addCommonFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.IntVar(&o.nodes, "nodes", 1, "number of nodes, up to 7; 0 lets the seed choose")
+	f.IntVar(&o.nodes, "nodes", 0, "number of nodes, up to 7; 0 lets the seed choose")
 	f.StringVar(&o.workload, "workload", "all", "workloads to run: all lets the seed choose; or comma-separated names from: "+strings.Join(swarm.WorkloadNames(), ", "))
-	f.DurationVar(&o.duration, "duration", 0, "simulated time with load and faults; 0 is 2s, or 10s with more than one node")
+	f.DurationVar(&o.duration, "duration", 0, "simulated time with load and faults; 0 lets the seed choose")
 	f.StringVar(&o.faults, "faults", "all", "faults to allow: all, none, or comma-separated names")
 	f.Var((*settingsFlag)(&o.set), "set", "space-separated name=value pairs that override the seed's settings, such as min.insync.replicas=2; may be repeated")
 	f.BoolVar(&o.verbatim, "verbatim", false, "apply --set as given, even if the checkers may then report false alarms")
@@ -61,7 +63,7 @@ func (o *runOptions) addCommonFlags(cmd *cobra.Command) {
 
 func (o *runOptions) options() swarm.Options {
 	return swarm.Options{
-		Nodes: o.nodes, Duration: o.duration, Faults: o.faults, ForceFaults: o.forceFaults,
+		Size: swarm.Size(o.size), Nodes: o.nodes, Duration: o.duration, Faults: o.faults, ForceFaults: o.forceFaults,
 		Workloads: o.workload, Set: o.set, Verbatim: o.verbatim, Baseline: o.baseline,
 	}
 }
@@ -89,8 +91,11 @@ func (o *runOptions) flags() []string {
 	return append(args, o.switches()...)
 }
 
-// switches returns the boolean flags that are set.
+// switches returns the flags that are set, of those that only some commands have.
 func (o *runOptions) switches() (args []string) {
+	if o.size != "" {
+		args = append(args, "--size", o.size)
+	}
 	if o.forceFaults {
 		args = append(args, "--force-faults")
 	}
@@ -106,7 +111,7 @@ func (o *runOptions) switches() (args []string) {
 // args formats the options for a command line with which the user can repeat the run. It leaves out defaults.
 func (o *runOptions) args() string {
 	s := ""
-	if o.nodes != 1 || o.baseline {
+	if o.nodes != 0 || o.baseline {
 		s += fmt.Sprintf(" --nodes %d", o.nodes)
 	}
 	if o.workload != "all" && o.workload != "" {

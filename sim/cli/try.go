@@ -119,7 +119,7 @@ const tailDuration = 30 * time.Millisecond
 // runWithoutFaults runs the seed without faults, up to the requested number of operations.
 func (e *exhaustFlags) runWithoutFaults() (sim.Result, error) {
 	o := e.runOptions
-	o.faults = "none"
+	o.size, o.faults = "full", "none"
 	// Unless the user has chosen settings or workloads, apply loadSettings verbatim: on top of what the seed has
 	// drawn, without the adjustments that resolve conflicts between the two.
 	o.verbatim = o.verbatim || o.set == "" && o.workload == "all"

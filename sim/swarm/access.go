@@ -25,8 +25,7 @@ func (a *Access) fields() []field {
 // drawAccess enables access control in a quarter of the runs.
 func (c *Config) drawAccess(seed uint64) {
 	rng := kernel.Stream(seed, "swarm access")
-	// The tenants' writes would sync the topic with pawl.flush=os as a side effect.
-	if rng.IntN(4) == 0 && c.Lax != laxOSFlush {
+	if rng.IntN(4) == 0 {
 		c.Access = Access{
 			Tenants:      2 + rng.Int64N(2),
 			AllowIfNoACL: rng.Int64N(3) / 2, // 1 in a third of these runs

@@ -50,9 +50,7 @@ func (c *Config) drawBackup(seed uint64) {
 	if c.Transactions.Writers > 0 {
 		oneIn = 4
 	}
-	// c.Lax adds a topic that may lose records, which with laxOSFlush is a topic with pawl.flush=os. Such a run has
-	// little to back up: its other writers are turned off, and a lossy topic's backup cannot be checked.
-	if rng.IntN(oneIn) > 0 || c.Lax == laxOSFlush {
+	if rng.IntN(oneIn) > 0 {
 		c.Backup.PauseMillis = 0
 	}
 }

@@ -76,8 +76,6 @@ func (c *Cleanup) fields() []field {
 // lowSpaceReserveBytes is a disk reserve that the writes in flight never reach.
 const lowSpaceReserveBytes = 64 << 20
 
-// drawCleanup chooses the Cleanup of a seed at random, and removes the workloads that conflict with it. A value that
-// is repeated in a call of pick is more likely.
 func (c *Config) drawCleanup(seed uint64) {
 	rng := kernel.Stream(seed, "swarm cleanup")
 	c.Cleanup = Cleanup{
@@ -103,22 +101,7 @@ func (c *Config) drawCleanup(seed uint64) {
 		ExtraJournals:        pick(rng, 0, 0, 0, 8),
 		ReuseMillis:          pick(kernel.Stream(seed, "swarm reuse"), 0, 500, 3000, 3000),
 	}
-	if c.Cleanup.ReserveBytes > 0 && pick(rng, 0, 1) == 1 {
-		c.Cleanup.LowSpace = 1
-		c.Cleanup.ReserveBytes = lowSpaceReserveBytes
-	}
-	// Writes to the keyed topics would sync the topic with pawl.flush=os as a side effect.
-	if c.Lax == laxOSFlush {
-		c.Cleanup.Topics = 0
-	}
-	if c.Cleanup.Topics == 0 {
-		c.Cleanup.ProducerExpiryMillis = 0
-	}
-	// Idempotent clients may retry for longer than the expiry time, which would cause duplicates that
-	// their checks do not allow. Use plain producers instead, and drop the pipelined producers (Pipelines) and
-	// the client that creates and deletes a topic (Passers).
-	if c.Cleanup.ProducerExpiryMillis > 0 {
-		c.Producers += c.Idempotent
-		c.Idempotent, c.Pipelines, c.Passers = 0, 0, 0
+	if c.Cleanup.ReserveBytes > 0 {
+		c.Cleanup.LowSpace = pick(rng, 0, 1)
 	}
 }

@@ -45,7 +45,6 @@ func (c *Config) UsesPrincipals() bool {
 	return c.Clients.Principals == 1 && c.Cleanup.Upgrade == 0 && c.Access.AllowIfNoACL == 0
 }
 
-// drawClients draws Clients. It must be called after drawSearch and drawStages.
 func (c *Config) drawClients(seed uint64) {
 	rng := kernel.Stream(seed, "swarm clients")
 	c.Clients = Clients{
@@ -58,21 +57,5 @@ func (c *Config) drawClients(seed uint64) {
 	c.Clients.MembersStartOver = pick(kernel.Stream(seed, "swarm members start over"), 0, 1, 1, 1)
 	if c.Access.Tenants > 0 {
 		c.Clients.Principals = 1
-	}
-	if !c.UsesPrincipals() {
-		c.Clients.Principals = 0
-	}
-	if c.Clients.Principals == 0 {
-		c.Clients.QuotaBytesPerSecond = 0
-	}
-
-	// A transaction needs a coordinator and several partitions at once, so it seldom commits unless faults are paced.
-	// Give more of the paced runs transactions. A single node counts as paced, since it recovers at once. A run that
-	// stacks lasting faults (StageMillis) does not. Runs that start at the base feature level or have an unsynced topic
-	// are left alone.
-	paced := c.Search.Burst > 0 && c.Search.StageMillis == 0 || c.Nodes == 1
-	mayCommit := paced && c.Cleanup.Upgrade == 0 && c.Lax != laxOSFlush
-	if writers := pick(rng, 0, 0, 0, 0, 2, 4); mayCommit && c.Transactions.Writers == 0 {
-		c.Transactions.Writers = writers
 	}
 }

@@ -24,12 +24,10 @@ func (d *Degradation) fields() []field {
 	}
 }
 
-// drawDegradation draws a gradual fault, among those whose abrupt counterpart the run has. It must be
-// called after drawSearch, and skips the runs without Search settings: single nodes and runs with few
-// faults.
+// drawDegradation draws a gradual fault, among those whose abrupt counterpart the run has.
 func (c *Config) drawDegradation(seed uint64) {
 	rng := kernel.Stream(seed, "swarm degradation")
-	if c.Search == (Search{}) || rng.IntN(3) != 0 {
+	if rng.IntN(3) != 0 {
 		return
 	}
 	// The last match in a random order wins, which is a uniform choice.
@@ -38,8 +36,5 @@ func (c *Config) drawDegradation(seed uint64) {
 			c.Degradation.Kind = int64(i + 1)
 		}
 	}
-	// Demotion is left off in runs that start at the base feature level.
-	if c.Cleanup.Upgrade == 0 {
-		c.Degradation.DemotionMillis = pick(rng, 100, 100, 400)
-	}
+	c.Degradation.DemotionMillis = pick(rng, 100, 100, 400)
 }

@@ -37,13 +37,7 @@ func (d *Disks) fields() []field {
 // of all runs get the production sync code.
 func (c *Config) drawDisks(seed uint64) {
 	rng := kernel.Stream(seed, "swarm disks")
-	several := rng.IntN(4) == 0
-	for f := range Faults() {
-		if c.IntervalMillis(f) > 0 && f.spec().NeedsDisks {
-			several = true
-		}
-	}
-	if several {
+	if rng.IntN(4) == 0 || c.hasFault(needsDisks) {
 		c.Disks = Disks{
 			More:               pick(rng, 1, 1, 2),
 			MetadataOnly:       pick(rng, 0, 0, 0, 1),

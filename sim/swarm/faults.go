@@ -1,6 +1,7 @@
 package swarm
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"slices"
@@ -103,6 +104,31 @@ func drawInterval(seed uint64, f Fault) int64 {
 	}
 	return spec.IntervalsMillis[rng.IntN(len(spec.IntervalsMillis))]
 }
+
+// forcedInterval is like drawInterval, but never 0.
+func forcedInterval(seed uint64, f Fault) int64 {
+	return cmp.Or(drawInterval(seed, f), pick(kernel.Stream(seed, "swarm forced fault", uint64(f)), f.spec().IntervalsMillis...))
+}
+
+// makeFaultsDue makes every enabled fault fall due in the first half of the load. A fault is first due within twice
+// its mean interval.
+func (c *Config) makeFaultsDue() {
+	for f := range Faults() {
+		c.SetIntervalMillis(f, min(c.IntervalMillis(f), max(c.DurationMillis/4, 1)))
+	}
+}
+
+func (c *Config) disableFaults(matches func(Fault) bool) {
+	for f := range Faults() {
+		if matches(f) {
+			c.SetIntervalMillis(f, 0)
+		}
+	}
+}
+
+func needsPeers(f Fault) bool { return f.spec().NeedsPeers }
+func needsDisks(f Fault) bool { return f.spec().NeedsDisks }
+func needsStore(f Fault) bool { return f.spec().NeedsStore }
 
 func (c *Config) interval(f Fault) *int64 {
 	if f < FaultKinds {

@@ -38,18 +38,18 @@ type kafkaValue struct {
 }
 
 var kafkaSettings = []kafkaSetting{
-	// Topics. The setting lax adds the lossy topic, which may lose records: 1 is laxUnclean, and 3 is laxOSFlush.
+	// Topics. The setting lax adds the lossy topic, which may lose records: 1 is UncleanByConfig, and 3 is Unsynced.
 	{name: "num.partitions", setting: "partitions"},
 	{name: "replication.factor", setting: "replication"},
 	{name: "default.replication.factor", setting: "replication"},
 	{name: "min.insync.replicas", setting: "min_isr"},
 	{name: "unclean.leader.election.enable", workload: "lossy", values: []kafkaValue{
 		{value: "true", words: "lax=1", loadWords: "load_unclean=1"},
-		{value: "false", words: "keyed_unclean=0", loadWords: "load_unclean=0", undo: replaceLax(laxUnclean)},
+		{value: "false", words: "keyed_unclean=0", loadWords: "load_unclean=0", undo: replaceLax(UncleanByConfig)},
 	}},
 	{name: "pawl.flush", workload: "lossy", values: []kafkaValue{
 		{value: "os", words: "lax=3", loadWords: "load_unsynced=1"},
-		{value: "fsync", loadWords: "load_unsynced=0", undo: replaceLax(laxOSFlush)},
+		{value: "fsync", loadWords: "load_unsynced=0", undo: replaceLax(Unsynced)},
 	}},
 	{name: "flush.ms", setting: "flush_ms", zeroIsDefault: true},
 	{name: "flush.messages", setting: "flush_messages", zeroIsDefault: true},
@@ -116,14 +116,14 @@ func enumerate(setting string, values ...string) (out []kafkaValue) {
 // replaceLax returns a function that changes Config.Lax, which says why the lossy topic may lose records, if it
 // equals cause. A single node then has no lossy topic. A cluster keeps it, with the unclean elections that an
 // operator requests.
-func replaceLax(cause int64) func(*Config) {
+func replaceLax(cause Loss) func(*Config) {
 	return func(c *Config) {
 		switch {
-		case c.Lax != cause:
+		case c.LossyTopic() != cause:
 		case c.Nodes == 1:
 			c.Lax = 0
 		default:
-			c.Lax = laxByOperator
+			c.Lax = int64(UncleanByOperator)
 		}
 	}
 }

@@ -1,13 +1,10 @@
 package swarm
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
 // Options are a user's choices for a run, as the flags of pawlsim give them. The seed draws the rest.
@@ -27,6 +24,8 @@ type Options struct {
 	// Baseline starts from the fixed configuration of the function Baseline instead of a drawn one. That gives a
 	// measured run (Config.Measured), which measures a fixed load instead of running the usual workloads.
 	Baseline bool
+	// Size is the size of a drawn run. With "" the seed chooses.
+	Size Size
 }
 
 // NamedFaults returns the faults that the options list by name.
@@ -41,6 +40,12 @@ func (o Options) NamedFaults() []Fault {
 // Config returns the configuration of a seed. If a choice conflicts with a setting that the seed has drawn, that
 // setting is changed, and adjustments says how and why. Choices that conflict with each other are an ErrConfig.
 func (o Options) Config(seed uint64) (c Config, adjustments []string, err error) {
+	switch {
+	case !slices.Contains([]Size{"", Small, Long, Full}, o.Size):
+		return Config{}, nil, fmt.Errorf("%w: --size %s: want small, long or full", ErrConfig, o.Size)
+	case o.Baseline && o.Size != "":
+		return Config{}, nil, fmt.Errorf("%w: --size does not apply to the baseline", ErrConfig)
+	}
 	// A named fault that conflicts with another choice is an error also for the seeds that leave it out.
 	// Otherwise a sweep would stop at an arbitrary seed.
 	if !o.ForceFaults && !o.Baseline && !o.Verbatim && len(o.NamedFaults()) > 0 {
@@ -58,12 +63,12 @@ func (o Options) Config(seed uint64) (c Config, adjustments []string, err error)
 
 // buildOnEnoughNodes is build with larger clusters as a fallback, if the user has left the size to the seed.
 func (o Options) buildOnEnoughNodes(seed uint64, forceFaults bool) (*builder, error) {
-	b, err := o.build(seed, o.Nodes, forceFaults)
-	if o.Nodes != 0 || o.Baseline || o.Verbatim {
+	b, err := o.build(seed, forceFaults)
+	if o.Nodes != 0 || o.Baseline {
 		return b, err
 	}
-	for nodes := 3; err != nil && nodes <= MaxNodes; nodes += 2 {
-		if b, err = o.build(seed, nodes, forceFaults); err == nil {
+	for o.Nodes = 3; err != nil && o.Nodes <= MaxNodes; o.Nodes += 2 {
+		if b, err = o.build(seed, forceFaults); err == nil {
 			b.adjustments = append(b.adjustments, fmt.Sprintf("nodes=%d: the drawn cluster is too small for the other flags", b.Nodes))
 		}
 	}
@@ -79,11 +84,18 @@ type builder struct {
 	// required lists the workloads that must run.
 	required    []*workload
 	adjustments []string
+	// conflict describes the first constraint that the choices do not allow to be met.
+	conflict error
+}
+
+// chosenAmong returns those of the named settings that the user has chosen.
+func (b *builder) chosenAmong(names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return b.chosen[name] == "" })
 }
 
 // build draws a configuration, or takes the baseline, and applies the user's faults, workloads and settings to
 // it. It then changes the drawn settings that conflict with those.
-func (o Options) build(seed uint64, nodes int, forceFaults bool) (*builder, error) {
+func (o Options) build(seed uint64, forceFaults bool) (*builder, error) {
 	faults, err := ParseFaults(o.Faults)
 	if err != nil {
 		return nil, err
@@ -92,13 +104,12 @@ func (o Options) build(seed uint64, nodes int, forceFaults bool) (*builder, erro
 		return nil, fmt.Errorf("%w: --force-faults needs faults", ErrConfig)
 	}
 	b := &builder{chosen: map[string]string{}}
-	switch {
-	case o.Baseline:
-		b.Config = Baseline(nodes, o.Duration, faults)
-	case forceFaults:
-		b.Config = drawForced(seed, nodes, o.Duration, faults)
-	default:
-		b.Config = draw(seed, nodes, o.Duration, faults, drawInterval)
+	if o.Baseline {
+		b.Config = Baseline(o.Nodes, o.Duration, faults)
+	} else {
+		drawn := o
+		drawn.ForceFaults = forceFaults
+		b.Config = drawn.draw(seed, faults)
 	}
 	b.chosen["nodes"] = fmt.Sprint("--nodes ", b.Nodes)
 	if err := b.chooseNamedFaults(o); err != nil {
@@ -109,8 +120,11 @@ func (o Options) build(seed uint64, nodes int, forceFaults bool) (*builder, erro
 	if err != nil {
 		return nil, err
 	}
-	b.selectWorkloads(selected)
 	onlySelected := selected != nil
+	if onlySelected {
+		b.required = selected
+		b.runOnly(strings.Split(o.Workloads, ","), b.workloads())
+	}
 	// A fault of the object store needs the workload that uses the store.
 	if i := slices.IndexFunc(o.NamedFaults(), needsStore); i >= 0 {
 		if err := b.require("tiering", "--faults "+o.NamedFaults()[i].String(), onlySelected); err != nil {
@@ -122,17 +136,15 @@ func (o Options) build(seed uint64, nodes int, forceFaults bool) (*builder, erro
 			return nil, err
 		}
 	}
-	// If the run has no object store, disable the store's faults, except those that the user has chosen.
-	b.dropStoreFaults(func(f Fault) bool { return b.chosen["every_ms."+f.String()] != "" })
+	b.dropStoreFaults()
 	if err := b.checkChoicesTakeEffect(o); err != nil {
 		return nil, err
 	}
-	// An exclusion is a combination of settings that the checkers do not support, or in which one has no effect. Only
-	// the user's settings and workloads can bring one about.
-	if !o.Verbatim && (o.Set != "" || onlySelected) {
-		if err := b.avoidExclusions(); err != nil {
+	if !o.Verbatim && (o.Set != "" || b.required != nil) {
+		if err := b.constrain(); err != nil {
 			return nil, err
 		}
+		b.dropStoreFaults()
 	}
 	return b, b.Validate()
 }
@@ -171,18 +183,6 @@ func (b *builder) checkChoicesTakeEffect(o Options) error {
 		}
 	}
 	return nil
-}
-
-// drawForced is like Draw, but enables every listed fault that the cluster allows. A fault is first due within twice its
-// mean interval, so an interval of at most a quarter of the load makes it due in the first half.
-func drawForced(seed uint64, nodes int, duration time.Duration, faults []Fault) Config {
-	c := draw(seed, nodes, duration, faults, func(seed uint64, f Fault) int64 {
-		return cmp.Or(drawInterval(seed, f), pick(kernel.Stream(seed, "swarm forced fault", uint64(f)), f.spec().IntervalsMillis...))
-	})
-	for _, f := range faults {
-		c.SetIntervalMillis(f, min(c.IntervalMillis(f), max(c.DurationMillis/4, 1)))
-	}
-	return c
 }
 
 // set applies one word of Options.Set. A Kafka setting is first translated to the simulator's, and may enable the
@@ -225,6 +225,16 @@ func (b *builder) set(word string, onlySelected, verbatim bool) error {
 			return err
 		}
 		b.chosen[setting] = word
+		if setting == "scenario" && verbatim {
+			before := b.Config
+			b.prepareScenario()
+			b.Config = b.WithSettingsFrom(before, b.chosenAmong(settingNames()))
+		}
+		if strings.HasPrefix(setting, "every_ms.store-") && value != "0" {
+			if err := b.require("tiering", word, onlySelected); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }

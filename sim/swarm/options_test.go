@@ -20,12 +20,13 @@ func TestDrawMakesNoExcludedCombination(t *testing.T) {
 	all, _ := ParseFaults("all")
 	for seed := range uint64(1000) {
 		c := Draw(seed, 0, 0, all)
-		if got := mustConfig(t, Options{Faults: "all"}, seed); got != c {
+		if got := mustConfig(t, Options{Faults: "all", Size: Full}, seed); got != c {
 			t.Fatalf("seed %d: the default options change %v", seed, got.DifferingSettings(c))
 		}
-		for _, e := range exclusions {
-			if e.ifChosen == "" && e.applies(&c) {
-				t.Fatalf("seed %d: %s", seed, e.reason)
+		for _, size := range []Size{Small, Long, Full} {
+			b := builder{Config: mustConfig(t, Options{Faults: "all", Size: size}, seed)}
+			if err := b.constrain(); err != nil || len(b.adjustments) > 0 {
+				t.Fatalf("%s seed %d: %v, %v", size, seed, err, b.adjustments)
 			}
 		}
 	}
@@ -80,8 +81,7 @@ func TestEveryKafkaSettingTakesEffectUnderEverySeed(t *testing.T) {
 			for seed := range uint64(25) {
 				c := mustConfig(t, o, seed)
 				want := c
-				assign(words)(&want)
-				if want != c {
+				if err := want.Set(words); err != nil || want != c {
 					t.Fatalf("%s, seed %d: %v were changed again", o.Set, seed, c.DifferingSettings(want))
 				}
 			}
@@ -93,7 +93,7 @@ func TestDrawnSettingsGiveWayToChosenOnes(t *testing.T) {
 	changed := 0
 	for seed := range uint64(100) {
 		c, adjustments, err := Options{Faults: "all", Set: "pawl.flush=os"}.Config(seed)
-		if err != nil || c.Lax != laxOSFlush || c.Nodes > 1 && c.Destroys() {
+		if err != nil || c.LossyTopic() != Unsynced || c.Nodes > 1 && c.Destroys() {
 			t.Fatalf("seed %d: %v: %s", seed, err, c)
 		}
 		changed += len(adjustments)
@@ -115,7 +115,6 @@ func TestConflictingChoicesAreRejectedUnderEverySeed(t *testing.T) {
 		{Faults: "bit-rot", Set: "min.insync.replicas=1"},
 		{Faults: "wipe", Workloads: "voter-churn"},
 		{Faults: "all", Workloads: "upgrade,demotion"},
-		{Faults: "all", Set: "pawl.flush=os group.protocol=consumer"},
 		{Faults: "all", Set: "condition=1 broker.session.timeout.ms=600"},
 		{Faults: "rollback", Set: "pawl.recovery.wait.ms=100"},
 	} {

@@ -14,8 +14,7 @@ func (s *Schemas) fields() []field {
 
 func (c *Config) drawSchemas(seed uint64) {
 	rng := kernel.Stream(seed, "swarm schemas")
-	// The registry's records would sync the topic with pawl.flush=os as a side effect.
-	if rng.IntN(3) == 0 && c.Lax != laxOSFlush {
+	if rng.IntN(3) == 0 {
 		c.Schemas.Clients = pick(rng, 2, 3, 4)
 	}
 }

@@ -69,19 +69,17 @@ func (c *Config) searchFields() []field {
 	}
 }
 
-// drawSearch draws Search and Timing. It adjusts other settings, so it must be called after they are
-// drawn. It skips single nodes, which recover in milliseconds, and runs with fewer than manyFaults kinds
-// of fault.
-func (c *Config) drawSearch(seed uint64) {
-	// Count the enabled faults, which are those with an interval above 0. The faults that are registered by
-	// name are left out, so that registering one changes no other setting of a seed.
+// hasManyFaults counts only the enumerated faults, so that registering one changes no other setting of a full run.
+func (c *Config) hasManyFaults() bool {
 	enabled := int64(0)
 	for _, intervalMillis := range c.Faults {
 		enabled += min(intervalMillis, 1)
 	}
-	if c.Nodes == 1 || enabled < manyFaults {
-		return
-	}
+	return enabled >= manyFaults
+}
+
+// drawSearch draws Search and Timing for a cluster.
+func (c *Config) drawSearch(seed uint64) {
 	rng := kernel.Stream(seed, "swarm search")
 	c.Search = Search{
 		Burst:             pick(rng, 0, 1, 2, 2, 3, 5),
@@ -102,13 +100,9 @@ func (c *Config) drawSearch(seed uint64) {
 	if c.Search.FetchWaitMillis > 0 || c.Search.Burst > 0 { // otherwise a few runs would take most of the CPU time
 		c.ThinkMicros = max(c.ThinkMicros, 20_000)
 	}
-	// A latency check needs the default timeouts, on which its bounds are based. It also needs producer
-	// state not to expire, because its client retries batches.
-	if rng.IntN(4) == 0 && c.Cleanup.ProducerExpiryMillis == 0 {
+	if rng.IntN(4) == 0 {
 		c.Search.Condition = 1 + rng.Int64N(maxCondition)
-		c.useDefaultTimeouts()
 	}
-	c.PatienceMillis = max(c.PatienceMillis, c.minPatienceMillis())
 }
 
 // useDefaultTimeouts sets the timeouts on which the bounds of a latency check are based.
@@ -116,15 +110,4 @@ func (c *Config) useDefaultTimeouts() {
 	c.Timing = Timing{LeaseMillis: c.Timing.LeaseMillis}
 	c.SessionMillis = Plain().SessionMillis
 	c.LagMillis = max(c.LagMillis, 5000)
-}
-
-// minPatienceMillis returns the shortest request timeout that the run's clients may have, or 0 if any will do.
-func (c *Config) minPatienceMillis() int64 {
-	// A run with Upgrade starts at the base feature level, where a read without a valid lease waits for the
-	// next heartbeat. With a short or no lease, the clients' request timeout (PatienceMillis) must allow
-	// for that.
-	if c.Cleanup.Upgrade != 0 && c.Timing.LeaseMillis != 0 {
-		return 2 * max(c.Timing.HeartbeatMillis, 100)
-	}
-	return 0
 }

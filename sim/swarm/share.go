@@ -49,9 +49,8 @@ func (c *Config) drawShare(seed uint64) {
 		MisbehavePercent: pick(rng, 0, 5, 20),
 		OperateMillis:    pick(rng, 0, 300, 1000),
 	}
-	// Share groups make a run about half as costly again, so one run in six has them. Their writes would sync the
-	// topic with pawl.flush=os as a side effect.
-	if rng.IntN(6) > 0 || c.Lax == laxOSFlush {
+	// Share groups make a run about half as costly again, so one run in six has them.
+	if rng.IntN(6) > 0 {
 		c.Share.Consumers = 0
 	}
 }

@@ -15,11 +15,10 @@ const (
 // (Search.Condition). defaultDuration says that the user has not chosen the duration, so it may be extended.
 func (c *Config) drawStages(seed uint64, defaultDuration bool) {
 	rng := kernel.Stream(seed, "swarm stages")
-	if c.Search == (Search{}) || c.Search.Condition != 0 || rng.IntN(5) != 0 {
+	if c.Search.Condition != 0 || rng.IntN(5) != 0 {
 		return
 	}
 	c.Search.StageMillis = pick(rng, 2000, 3000, 4000)
-	c.useStageTimeouts()
 	for f := range Faults() {
 		c.SetIntervalMillis(f, c.IntervalMillis(f)*stagedSlowdown)
 	}
@@ -29,8 +28,8 @@ func (c *Config) drawStages(seed uint64, defaultDuration bool) {
 	}
 }
 
-// useStageTimeouts shortens the timeouts, so that the cluster adapts to a fault within one stage.
-func (c *Config) useStageTimeouts() {
+// useShortTimeouts shortens the timeouts, so that the cluster adapts to a fault within two seconds.
+func (c *Config) useShortTimeouts() {
 	c.LagMillis = min(c.LagMillis, 1500)
 	c.SessionMillis = min(c.SessionMillis, 1000)
 }

@@ -19,8 +19,7 @@ func (s *Streams) fields() []field {
 
 func (c *Config) drawStreams(seed uint64) {
 	rng := kernel.Stream(seed, "swarm streams group")
-	// The group's records would sync the topic with pawl.flush=os as a side effect.
-	if rng.IntN(6) == 0 && c.Lax != laxOSFlush {
+	if rng.IntN(6) == 0 {
 		c.Streams = Streams{Members: pick(rng, 2, 4, 5), Standbys: pick(rng, 0, 1, 1, 2)}
 	}
 }

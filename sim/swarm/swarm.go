@@ -14,12 +14,13 @@
 //     pawl.flush=os, it is not synced, and the run avoids other load, whose syncs would make it durable too.
 //   - The base feature level is the oldest metadata version. Runs that test upgrades start at it
 //     (Cleanup.Upgrade), and lack the newer features at first.
-//   - The text form of a Config consists of words, each name=value. All values are integers.
+//   - The text form of a Config consists of words, each name=value. All values but that of scenario are integers.
 //
 // Source: Groce et al., "Swarm Testing", ISSTA 2012.
 package swarm
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -128,7 +129,9 @@ type Config struct {
 	// SnapshotEntries is the number of metadata log entries that triggers a snapshot.
 	SnapshotEntries int64
 
-	// Search paces the faults and selects scenarios.
+	// Scenario selects the scripted scenarios.
+	Scenario Scenario
+	// Search paces the faults.
 	Search Search
 	// Timing configures leases and failure detection.
 	Timing Timing
@@ -193,13 +196,6 @@ type Config struct {
 
 // MaxNodes is the maximum cluster size.
 const MaxNodes = 7
-
-// The values of Config.Lax.
-const (
-	laxUnclean    = 1
-	laxByOperator = 2
-	laxOSFlush    = 3
-)
 
 // ErrConfig means that a configuration is malformed or invalid.
 var ErrConfig = errors.New("run configuration")
@@ -275,6 +271,7 @@ func (c *Config) fields() []field {
 		{"split_percent", &c.SplitPercent, 0, 100},
 		{"restart_percent", &c.RestartPercent, 0, 100},
 		{"monitor", &c.Monitor, -1, 1},
+		{"scenario", (*int64)(&c.Scenario), 0, int64(len(scenarioSpecs)) - 1},
 	}
 	out = append(out, c.Load.fields()...)
 	out = append(out, c.Cleanup.fields()...)
@@ -299,22 +296,22 @@ func (c *Config) fields() []field {
 }
 
 // String returns the settings that differ from Plain, the simplest configuration, as name=value words.
-func (c Config) String() string {
-	var b strings.Builder
-	plain := Plain()
-	others := plain.fields()
+func (c Config) String() string { return c.differences(Plain()) }
+
+// differences formats the settings in which c differs from other.
+func (c *Config) differences(other Config) string {
+	var words []string
+	others := other.fields()
 	for i, f := range c.fields() {
-		if *f.value == *others[i].value {
-			continue
+		switch {
+		case *f.value == *others[i].value:
+		case f.name == "scenario":
+			words = append(words, "scenario="+c.Scenario.String())
+		default:
+			words = append(words, fmt.Sprintf("%s=%d", f.name, *f.value))
 		}
-		if b.Len() > 0 {
-			b.WriteByte(' ')
-		}
-		b.WriteString(f.name)
-		b.WriteByte('=')
-		b.WriteString(strconv.FormatInt(*f.value, 10))
 	}
-	return b.String()
+	return strings.Join(words, " ")
 }
 
 // Set applies name=value words to c and validates the result.
@@ -335,6 +332,14 @@ func (c *Config) setWord(word, givenName string) error {
 	i := slices.IndexFunc(fields, func(f field) bool { return f.name == name })
 	if i < 0 {
 		return fmt.Errorf("%w: unknown setting %q", ErrConfig, name)
+	}
+	if name == "scenario" {
+		s := slices.Index(scenarioNames(), value)
+		if s < 0 {
+			return fmt.Errorf("%w: %s, want one of %s", ErrConfig, word, strings.Join(scenarioNames(), ", "))
+		}
+		c.Scenario = Scenario(s)
+		return nil
 	}
 	f := fields[i]
 	v, err := strconv.ParseInt(value, 10, 64)
@@ -401,26 +406,63 @@ func Base() Config {
 	}
 }
 
-// pick draws one of the choices. Repeating a value makes it more likely.
-func pick(rng *rand.Rand, choices ...int64) int64 { return choices[rng.IntN(len(choices))] }
+// oneOf draws one of the choices. Repeating a value makes it more likely.
+func oneOf[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }
 
-// Draw derives a configuration from a seed. It enables a random subset of faults. If nodes is 0, the
+// pick is oneOf for the value of a setting.
+func pick(rng *rand.Rand, choices ...int64) int64 { return oneOf(rng, choices...) }
+
+// Draw derives a configuration of size Full from a seed. It enables a random subset of faults. If nodes is 0, the
 // cluster size is drawn too. If duration is 0, it is two seconds for a single node and ten for a cluster.
 //
 // Each kernel.Stream is an independent random generator, named for its purpose. A setting with a stream of
 // its own can be added without changing what a seed draws for the others.
 func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config {
-	c := draw(seed, nodes, duration, faults, drawInterval)
-	// If the run has no object store, disable all faults of the store. The callback would select those to keep.
-	c.dropStoreFaults(func(Fault) bool { return false })
+	c := Options{Size: Full, Nodes: nodes, Duration: duration}.draw(seed, faults)
+	c.dropStoreFaults()
 	return c
 }
 
-// draw is Draw with the function that decides each fault's interval. It leaves the faults of the object store enabled
-// in a run without one, since the user's choices may yet add it.
-func draw(seed uint64, nodes int, duration time.Duration, faults []Fault, interval func(seed uint64, f Fault) int64) Config {
+// draw returns a configuration that meets the constraints. It leaves the faults of the object store enabled in a run
+// without one, since the user's choices may yet add it.
+func (o Options) draw(seed uint64, faults []Fault) Config {
+	var b builder
+	if o.SizeOf(seed) == Full {
+		b.Config = o.drawFull(seed, faults)
+	} else {
+		b.Config = o.drawFocused(seed, faults)
+	}
+	_ = b.constrain() // only choices can be in the way
+	return b.Config
+}
+
+func (o Options) drawFull(seed uint64, faults []Fault) Config {
+	interval := drawInterval
+	if o.ForceFaults {
+		interval = forcedInterval
+	}
+	c := drawCommon(seed, o.Nodes, faults, interval)
+	if c.Nodes > 1 {
+		c.DurationMillis = 10_000
+	}
+	c.DurationMillis = cmp.Or(o.Duration.Milliseconds(), c.DurationMillis)
+	if c.Nodes > 1 && c.hasManyFaults() {
+		c.drawSearch(seed)
+		c.drawDegradation(seed)
+		c.drawStages(seed, o.Duration == 0)
+	}
+	c.drawMoreTransactions(seed)
+	c.drawFlush(seed)
+	c.drawMistakes(seed, o.Duration == 0)
+	if o.ForceFaults {
+		c.makeFaultsDue()
+	}
+	return c
+}
+
+// drawCommon draws the settings that runs of all sizes start from. interval decides each fault's interval.
+func drawCommon(seed uint64, nodes int, faults []Fault, interval func(seed uint64, f Fault) int64) Config {
 	c := Base()
-	c.DurationMillis = duration.Milliseconds()
 	c.extensions = defaultExtensions()
 
 	rng := kernel.Stream(seed, "swarm")
@@ -465,12 +507,6 @@ func draw(seed uint64, nodes int, duration time.Duration, faults []Fault, interv
 	c.Admission = drawAdmission(seed)
 	c.Scrub = drawScrub(seed)
 	c.Compression = drawCompression(seed)
-	if duration == 0 {
-		c.DurationMillis = 2000
-		if c.Nodes > 1 {
-			c.DurationMillis = 10_000
-		}
-	}
 	for _, f := range faults {
 		if c.Nodes > 1 || !f.spec().NeedsPeers {
 			c.SetIntervalMillis(f, interval(seed, f))
@@ -481,7 +517,6 @@ func draw(seed uint64, nodes int, duration time.Duration, faults []Fault, interv
 	}
 
 	// The order matters from here on: some of these read or adjust settings that were drawn before.
-	c.drawFlush(seed)
 	c.drawCleanup(seed)
 	c.Scaling = drawScaling(seed)
 	c.drawShare(seed)
@@ -492,12 +527,8 @@ func draw(seed uint64, nodes int, duration time.Duration, faults []Fault, interv
 	c.drawBackup(seed)
 	c.drawSchemas(seed)
 	c.drawTrash(seed)
-	c.drawSearch(seed)
-	c.drawDegradation(seed)
 	c.drawDisks(seed)
-	c.drawStages(seed, duration == 0)
 	c.drawClients(seed)
-	c.drawMistakes(seed, duration == 0)
 	return c
 }
 
@@ -529,15 +560,10 @@ func (c *Config) drawMembers(seed uint64) {
 	if rng.IntN(4) == 0 {
 		c.MemberRebalanceMillis = 20_000 // long enough to notice a rebalance that waits for the timeout
 	}
-	if c.MemberKind == 1 {
-		rng = kernel.Stream(seed, "swarm members' choice")
-		c.MemberTopics = pick(rng, 0, 2, 3)
-	}
+	c.MemberTopics = pick(kernel.Stream(seed, "swarm members' choice"), 0, 2, 3)
 }
 
-// drawReplication draws the replication settings. The faults must already be drawn: if one of them destroys
-// a node's data, the run gets at least two replicas and a minimum ISR of two, so that acknowledged records
-// survive.
+// drawReplication draws the replication settings. The faults must already be drawn.
 func (c *Config) drawReplication(seed uint64) {
 	rng := kernel.Stream(seed, "swarm replication")
 	c.Replication = min(c.Nodes, pick(rng, 3, 3, 3, 2, 1))
@@ -552,35 +578,32 @@ func (c *Config) drawReplication(seed uint64) {
 	c.Lax = pick(rng, 0, 0, 0, 1, 2)
 	c.LaxReplicas = pick(rng, 2, 2, 3)
 	if c.Destroys() {
-		c.Replication = max(c.Replication, 2)
-		c.MinISR = max(c.MinISR, 2)
-		if !c.AltersFiles() {
-			// One in four of these runs lets corruption hit every node.
-			c.Ruin = max(0, kernel.Stream(seed, "swarm ruin").Int64N(4)-2)
-		}
-	} else if rng := kernel.Stream(seed, "swarm hasty"); rng.IntN(2) == 0 {
-		// Concurrent voter changes may leave the quorum too small to survive a lost disk, so only runs that
-		// destroy no data have them.
-		c.Hasty = 2
+		c.Ruin = pick(kernel.Stream(seed, "swarm ruin"), 0, 0, 0, 1)
+	} else {
+		c.Hasty = pick(kernel.Stream(seed, "swarm hasty"), 2, 0)
 	}
 }
 
-// drawFlush gives one run in eight a topic with pawl.flush=os. It then reduces the other load,
-// whose syncs would make that topic durable too. Clusters with destructive faults are excluded, since those
-// could remove every copy of its records.
+// drawFlush gives some runs a topic with pawl.flush=os and little other load.
 func (c *Config) drawFlush(seed uint64) {
 	if c.Nodes > 1 && c.Destroys() || kernel.Stream(seed, "swarm flush").IntN(8) != 0 {
 		return
 	}
-	c.Lax = laxOSFlush
+	c.Lax = int64(Unsynced)
 	c.ThinkMicros = 200_000
-	c.Producers, c.Pipelines, c.Passers, c.Committers, c.Members = 0, 0, 0, 0, 0
+	c.avoidSyncs()
 
 	// Unsynced appends outrun the checkpoints only with a short interval, a slow disk and a fast network.
 	if kernel.Stream(seed, "swarm late checkpoints").IntN(4) == 0 {
 		c.CheckpointBytes, c.DiskMicros, c.NetMicros = 1, 20_000, 200
 		c.MaxBatch, c.MaxRecord = 16, 3000
 	}
+}
+
+// avoidSyncs disables the workloads whose syncs would make a topic with pawl.flush=os durable too.
+func (c *Config) avoidSyncs() {
+	zero(&c.Producers, &c.Pipelines, &c.Passers, &c.Committers, &c.Members, &c.Streams.Members, &c.Cleanup.Topics, &c.Access.Tenants,
+		&c.Transactions.Writers, &c.Share.Consumers, &c.Schemas.Clients, &c.Trash.RetentionMillis, &c.Backup.PauseMillis)()
 }
 
 // Tolerates reports whether a cluster with this configuration is expected to survive fault f on a node.

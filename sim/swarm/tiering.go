@@ -37,7 +37,6 @@ func (t *Tiering) fields() []field {
 	}
 }
 
-// drawTiering draws c.Tiering from the seed. It reads c.Cleanup, so it must be called after drawCleanup.
 func (c *Config) drawTiering(seed uint64) {
 	rng := kernel.Stream(seed, "swarm tiering")
 	c.Tiering = Tiering{
@@ -52,19 +51,14 @@ func (c *Config) drawTiering(seed uint64) {
 		StoreMicros:     pick(rng, 500, 3000, 20_000),
 		PageObjects:     pick(rng, 0, 20),
 	}
-	// Tiering is off in three runs of four, and whenever the cluster stays at the base feature level, which lacks it.
-	const staysAtBaseLevel = 2
-	if rng.IntN(4) > 0 || c.Cleanup.Upgrade == staysAtBaseLevel {
+	if rng.IntN(4) > 0 {
 		c.Tiering.Percent = 0
 	}
 }
 
-func needsStore(f Fault) bool { return f.spec().NeedsStore }
-
-// dropStoreFaults disables the faults that need an object store if the run has no store. A fault stays enabled if keep
-// returns true for it, as for one whose interval was set explicitly.
-func (c *Config) dropStoreFaults(keep func(Fault) bool) {
+// dropStoreFaults disables the faults of the object store if the run has no store.
+func (c *Config) dropStoreFaults() {
 	if c.Tiering.Percent == 0 {
-		withoutFaults(func(f Fault) bool { return needsStore(f) && !keep(f) })(c)
+		c.disableFaults(needsStore)
 	}
 }

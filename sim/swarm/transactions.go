@@ -48,8 +48,13 @@ func (c *Config) drawTransactions(seed uint64) {
 		MaxEpoch:       pick(rng, 0, 1, 5),
 		AbortedEntries: pick(rng, 0, 2, 4, 8),
 	}
-	// Transactional writes would sync the topic with pawl.flush=os as a side effect.
-	if c.Lax == laxOSFlush {
-		c.Transactions.Writers = 0
+}
+
+// drawMoreTransactions adds transactions to some of the runs in which they are likely to commit: those with paced
+// faults, and single nodes, which recover at once.
+func (c *Config) drawMoreTransactions(seed uint64) {
+	paced := c.Search.Burst > 0 && c.Search.StageMillis == 0 || c.Nodes == 1
+	if paced && c.FeatureLevels() == LatestLevel && c.Transactions.Writers == 0 {
+		c.Transactions.Writers = pick(kernel.Stream(seed, "swarm more transactions"), 0, 0, 0, 0, 2, 4)
 	}
 }

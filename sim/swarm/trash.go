@@ -14,8 +14,7 @@ func (t *Trash) fields() []field {
 
 func (c *Config) drawTrash(seed uint64) {
 	rng := kernel.Stream(seed, "swarm trash")
-	// The workload's records would sync the topic with pawl.flush=os as a side effect.
-	if rng.IntN(4) == 0 && c.Lax != laxOSFlush {
+	if rng.IntN(4) == 0 {
 		c.Trash.RetentionMillis = pick(rng, 1000, 4000)
 	}
 }

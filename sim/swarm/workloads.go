@@ -73,13 +73,12 @@ var drawnWorkloads = []workload{
 		disable: func(c *Config) { c.Cleanup.Topics, c.Cleanup.ProducerExpiryMillis = 0, 0 },
 	},
 	{
-		// Lax adds a topic that may lose records, through pawl.flush=os or, in a cluster, through unclean elections.
 		name: "lossy",
-		runs: func(c *Config) bool { return c.Lax == laxOSFlush || c.Lax > 0 && c.Nodes > 1 },
+		runs: func(c *Config) bool { return c.LossyTopic() == Unsynced || c.Lax > 0 && c.Nodes > 1 },
 		enable: func(c *Config) {
-			c.Lax = cmp.Or(c.Lax, laxUnclean)
+			c.Lax = cmp.Or(c.Lax, int64(UncleanByConfig))
 			if c.Nodes == 1 {
-				c.Lax = laxOSFlush
+				c.Lax = int64(Unsynced)
 			}
 		},
 		disable: func(c *Config) { c.Lax = 0 },
@@ -92,7 +91,12 @@ var drawnWorkloads = []workload{
 	switchedBy("trash", func(c *Config) *int64 { return &c.Trash.RetentionMillis }, 4000),
 	switchedBy("topic-churn", func(c *Config) *int64 { return &c.Passers }, 1),
 	switchedBy("topic-admins", func(c *Config) *int64 { return &c.Admins }, 2),
-	switchedBy("access", func(c *Config) *int64 { return &c.Access.Tenants }, 2),
+	{
+		name:    "access",
+		runs:    func(c *Config) bool { return c.Access.Tenants > 0 },
+		enable:  func(c *Config) { c.Access.Tenants = cmp.Or(c.Access.Tenants, 2) },
+		disable: func(c *Config) { c.Access = Access{} },
+	},
 	switchedBy("principals", func(c *Config) *int64 { return &c.Clients.Principals }, 1),
 	switchedBy("upgrade", func(c *Config) *int64 { return &c.Cleanup.Upgrade }, 1),
 	{
@@ -179,19 +183,17 @@ func parseWorkloads(text string, known []workload) (selected []*workload, err er
 	return selected, nil
 }
 
-// selectWorkloads enables the selected workloads and disables the others. It does nothing for nil.
-func (b *builder) selectWorkloads(selected []*workload) {
-	if selected == nil {
-		return
-	}
-	b.required = selected
-	for _, w := range b.workloads() {
-		if !b.requires(w.name) {
-			w.disable(&b.Config)
+// runOnly enables the named workloads, and disables the rest of those that are known.
+func (c *Config) runOnly(names []string, known []workload) {
+	for _, w := range known {
+		if !slices.Contains(names, w.name) {
+			w.disable(c)
 		}
 	}
-	for _, w := range selected {
-		w.enable(&b.Config)
+	for _, w := range known {
+		if slices.Contains(names, w.name) {
+			w.enable(c)
+		}
 	}
 }
 

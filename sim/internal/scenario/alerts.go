@@ -7,6 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 const checkOneAlert = "a node's outage is one alert"
@@ -21,7 +22,7 @@ func notifierOutage(e *env) {
 	if len(e.Machines[0].Voters()) < 3 || e.Check.Newest().FeatureLevel() < metadata.LevelOperations {
 		return
 	}
-	if !kernel.Percent(e.Kernel.Stream("notifier outage"), 25) {
+	if !e.runs(swarm.NotifierOutage, kernel.Percent(e.Kernel.Stream("notifier outage"), 25)) {
 		return
 	}
 

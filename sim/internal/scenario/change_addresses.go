@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 // changeAddresses restarts all nodes at new peer addresses, as when a copy of a cluster is started
@@ -10,7 +11,7 @@ import (
 func changeAddresses(e *env) {
 	rng := e.Kernel.Stream("change addresses")
 	// Run in an eighth of the runs that have a healthy cluster and no operator clients.
-	if len(e.Machines) == 1 || rng.IntN(8) != 0 || e.LivenessWaived() || e.AnyCorrupted() || e.HasOperators() || !e.AllServing() {
+	if len(e.Machines) == 1 || !e.runs(swarm.ChangeAddresses, rng.IntN(8) == 0) || e.LivenessWaived() || e.AnyCorrupted() || e.HasOperators() || !e.AllServing() {
 		return
 	}
 	e.Count("all addresses changed")

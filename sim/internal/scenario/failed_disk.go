@@ -8,6 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
@@ -27,7 +28,7 @@ func failedDisk(e *env) {
 	// returns its statistics without the details.
 	dirs := m.Node.Sample(0).Dirs
 	tooFewDirs := len(dirs) < 2 || len(dirs) == 2 && e.MetadataOnly()
-	if tooFewDirs || e.Config.Cleanup.LowSpace == 1 {
+	if tooFewDirs || e.Config.Cleanup.LowSpace == 1 || !e.runs(swarm.FailedDisk, true) {
 		return
 	}
 

@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/member"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/workload"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 // groupScenario scripts changes to the workload's consumer group. Under load its members stall and crash at random;
@@ -41,7 +42,7 @@ func groupLifecycle(e *env) {
 	if !g.awaitStable(cluster.HealLimit) {
 		return
 	}
-	if e.shouldSkip("group changes") {
+	if !e.runs(swarm.GroupChanges, !e.shouldSkip("group changes")) {
 		g.stopCommits() // later scenarios need idle logs
 		return
 	}

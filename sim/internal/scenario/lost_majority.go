@@ -12,6 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition"
 	offline "github.com/pawlbroker/pawl/broker/survivor"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -33,7 +34,7 @@ func lostMajority(e *env) {
 	rng := e.Kernel.Stream("lost majority")
 	// Run in a quarter of the runs that have an intact cluster and no operators, the clients that change replicas or
 	// voters. Liveness is waived if the run has failed, or faults have destroyed more than the cluster can repair.
-	if len(e.Machines) == 1 || rng.IntN(4) != 0 || e.LivenessWaived() || e.AnyCorrupted() || e.HasOperators() {
+	if len(e.Machines) == 1 || !e.runs(swarm.LostMajority, rng.IntN(4) == 0) || e.LivenessWaived() || e.AnyCorrupted() || e.HasOperators() {
 		return
 	}
 	if e.Group != nil { // the group's partition of __consumer_offsets may be lost

@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checker/liveness"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/simnet"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 // probeAvailability runs a random subset of the scenarios that use a probe client (liveness.Prober), which has a topic
@@ -30,16 +31,16 @@ func probeAvailability(e *env) {
 	if controller := e.Controller(); controller != nil && rng.IntN(2) == 0 {
 		m = controller
 	}
-	if rng.IntN(2) == 0 {
+	if e.runs(swarm.ProbeAPIs, rng.IntN(2) == 0) {
 		exerciseAPIs(e, rng)
 	}
-	if rng.IntN(3) == 0 && !e.shouldSkip("one node down") {
+	if e.runs(swarm.OneNodeDown, rng.IntN(3) == 0 && !e.shouldSkip("one node down")) {
 		oneNodeDown(e, m, rng)
 	}
-	if rng.IntN(4) == 0 && !e.shouldSkip("majority down") {
+	if e.runs(swarm.MajorityDown, rng.IntN(4) == 0 && !e.shouldSkip("majority down")) {
 		majorityDown(e, rng)
 	}
-	if rng.IntN(4) == 0 && !e.shouldSkip("leaks") {
+	if e.runs(swarm.Leaks, rng.IntN(4) == 0 && !e.shouldSkip("leaks")) {
 		findLeaks(e)
 	}
 }

@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"github.com/pawlbroker/pawl/sim/internal/workload"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 // tryIntrusiveSettings checks dynamic settings that reject, change or endanger records, and so cannot be
@@ -9,7 +10,7 @@ import (
 // produce requests. It must run before the load, while the other topics are empty.
 func tryIntrusiveSettings(e *env) {
 	const perRun = 3
-	if e.Config.Search.ReconfigureMillis == 0 || e.Failed() {
+	if e.Config.Search.ReconfigureMillis == 0 || e.Failed() || !e.runs(swarm.IntrusiveSettings, true) {
 		return
 	}
 	order := e.Kernel.Stream("intrusive settings").Perm(len(workload.IntrusiveSettings))

@@ -8,6 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -23,7 +24,7 @@ func scatteredCorruption(e *env) {
 	image := e.Check.Newest()
 	rng := e.Kernel.Stream("scattered corruption")
 	topic, ok := image.Topic(cluster.MainTopic)
-	if !ok || image.FeatureLevel() < metadata.LevelRecovery || e.shouldSkip("scattered corruption") {
+	if !ok || image.FeatureLevel() < metadata.LevelRecovery || !e.runs(swarm.ScatteredCorruption, !e.shouldSkip("scattered corruption")) {
 		return
 	}
 	id := storage.LogID{Topic: topic.ID, Partition: rng.Int32N(topic.Partitions)}

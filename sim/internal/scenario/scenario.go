@@ -33,6 +33,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/workload"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/plan"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 // afterFaults lists the scenarios in the order in which they run, once the load has
@@ -143,12 +144,24 @@ func runLoad(e *env, p *plan.Plan, faults *fault.Injector, visit func(clock.Inst
 	faults.Stop()
 }
 
+// runs reports whether the run has a scenario. If its configuration selects none by name, byChance decides.
+func (e *env) runs(s swarm.Scenario, byChance bool) bool {
+	runs := e.Config.Scenario == s || e.Config.Scenario == swarm.AnyScenarios && byChance
+	if runs {
+		e.Count("scenario " + s.String())
+	}
+	return runs
+}
+
 // shouldSkip reports whether this run leaves out a long scenario.
 func (e *env) shouldSkip(scenario string) bool {
 	return kernel.Percent(e.Kernel.Stream("skip "+scenario), int(e.Config.Search.SkipPercent))
 }
 
 func restartAll(e *env) {
+	if e.Config.Scenario == swarm.NoScenario {
+		return
+	}
 	for _, m := range e.Machines {
 		m.RestartCleanly()
 	}

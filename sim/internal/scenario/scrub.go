@@ -7,6 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -18,7 +19,7 @@ const scrubLimit = 10 * time.Minute
 // scrub must find it. A replicated log must get its bytes back, and a sole replica must
 // stay in service.
 func silentCorruption(e *env) {
-	if e.Config.Scrub.BytesPerSecond == 0 || e.shouldSkip("scrub") || e.LivenessWaived() || e.AnyCorrupted() || !e.AllServing() {
+	if e.Config.Scrub.BytesPerSecond == 0 || !e.runs(swarm.SilentCorruption, !e.shouldSkip("scrub")) || e.LivenessWaived() || e.AnyCorrupted() || !e.AllServing() {
 		return
 	}
 	rng := e.Kernel.Stream("silent corruption")

@@ -6,6 +6,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/workload"
+	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
 )
 
@@ -15,7 +16,7 @@ import (
 func uncleanCompactedFailover(e *env) {
 	const compactionLimit = 3 * time.Second
 	topic, ok := e.Check.Newest().Topic(workload.UncleanCompactedTopic)
-	if !ok || e.LivenessWaived() || e.AnyCorrupted() || e.HasOperators() {
+	if !ok || e.LivenessWaived() || e.AnyCorrupted() || e.HasOperators() || !e.runs(swarm.UncleanCompacted, true) {
 		return
 	}
 	id := storage.LogID{Topic: topic.ID} // the topic has one partition, with two replicas

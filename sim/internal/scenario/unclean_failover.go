@@ -7,6 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/workload"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 // uncleanFailover tests an unclean election in the lossy topic, which may lose committed records. It lets one replica
@@ -15,7 +16,7 @@ import (
 func uncleanFailover(e *env) {
 	const index = 0 // the partition that is tested
 	// The test needs intact data, and no operator clients, which would change replicas, voters or min ISR meanwhile.
-	if !e.LossyTopics[workload.LossyTopic] || e.Ended() || e.DataLost() || e.HasOperators() {
+	if !e.LossyTopics[workload.LossyTopic] || e.Ended() || e.DataLost() || e.HasOperators() || !e.runs(swarm.UncleanFailover, true) {
 		return
 	}
 	ready := e.RunUntil(cluster.HealLimit, func() bool {

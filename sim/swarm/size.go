@@ -1,0 +1,187 @@
+package swarm
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
+	"strings"
+
+	"github.com/pawlbroker/pawl/sim/kernel"
+)
+
+// Size is the first thing that a seed draws. Most bugs need only two or three features and faults, and are found
+// soonest by many cheap runs that have little else.
+type Size string
+
+// The sizes. Small and long runs are called focused.
+const (
+	Small Size = "small" // a few seconds, with up to three features and three kinds of fault
+	Long  Size = "long"  // half a minute of thin load, with a few ordered or repeated faults
+	Full  Size = "full"  // what Draw returns: about a dozen workloads and kinds of fault
+)
+
+// SizeOf returns the size of a seed's run. Drawn sizes share the CPU time about 70:15:15.
+func (o Options) SizeOf(seed uint64) Size {
+	switch perMille := kernel.Stream(seed, "swarm size").IntN(1000); {
+	case o.Size != "":
+		return o.Size
+	case perMille < 7:
+		return Full
+	case perMille < 32:
+		return Long
+	}
+	return Small
+}
+
+// favouredFeatures get chances beyond the one of each workload, because they have the most states or are meant to be
+// combined.
+var favouredFeatures = strings.Fields(`transactions transactions transactions,cleanup groups groups,offsets cleanup cleanup
+	tiering tiering,cleanup backup,transactions share-groups pipelines lossy operator offsets,topic-admins access,principals`)
+
+// failoverFaults make another process take over. Most focused runs have one.
+var failoverFaults = []Fault{Kill, Kill, Power, Power, Power, Restart, Restart, Isolate, Isolate, Pause, Partition, Blackout}
+
+// drawFocused draws a small or long run with some of the allowed faults.
+func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
+	rng := kernel.Stream(seed, "swarm focus")
+	nodes := cmp.Or(int64(o.Nodes), pick(rng, 1, 1, 1, 1, 1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5))
+	features := strings.Split(o.Workloads, ",")
+	if o.Workloads == "" || o.Workloads == "all" {
+		features = drawFeatures(seed, nodes)
+	}
+	faults := allowed
+	if !o.ForceFaults {
+		faults = drawFaults(seed, nodes, allowed, slices.Contains(features, "tiering") || slices.ContainsFunc(o.NamedFaults(), needsStore))
+	}
+	c := drawCommon(seed, int(nodes), faults, forcedInterval)
+	if nodes > 1 {
+		c.drawSearch(seed)
+		c.drawDegradation(seed)
+	}
+	c.drawVariants(seed)
+	c.runOnly(features, drawnWorkloads)
+	if o.SizeOf(seed) == Small {
+		c.makeSmall(rng)
+	} else {
+		c.makeLong(rng)
+	}
+	c.DurationMillis = cmp.Or(o.Duration.Milliseconds(), c.DurationMillis)
+	c.makeFaultsDue()
+	c.drawScenario(seed)
+	return c
+}
+
+// drawFeatures returns appendlog and one to three other workloads.
+func drawFeatures(seed uint64, nodes int64) []string {
+	rng := kernel.Stream(seed, "swarm features")
+	candidates := slices.Concat(namesOf(drawnWorkloads), favouredFeatures)
+	features := []string{"appendlog", "tail"}
+	for want := len(features) + oneOf(rng, 1, 2, 2, 3); len(features) < want; {
+		for name := range strings.SplitSeq(oneOf(rng, candidates...), ",") {
+			w := drawnWorkloads[slices.Index(candidates, name)]
+			// A drill of mistakes costs as much as several runs, and does not interact with the other workloads.
+			unsuited := w.needsPeers && nodes == 1 || name == "mistakes" && rng.IntN(4) > 0
+			if !unsuited && len(features) < want && !slices.Contains(features, name) {
+				features = append(features, name)
+			}
+		}
+	}
+	return features
+}
+
+// drawFaults returns up to three of the allowed faults that suit the cluster.
+func drawFaults(seed uint64, nodes int64, allowed []Fault, hasStore bool) (faults []Fault) {
+	rng := kernel.Stream(seed, "swarm faults")
+	for i := range pick(rng, 0, 1, 1, 1, 2, 2, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3) {
+		unsuited := func(f Fault) bool {
+			return needsPeers(f) && nodes == 1 || needsStore(f) && !hasStore || slices.Contains(faults, f) || !slices.Contains(allowed, f)
+		}
+		var preferred []Fault
+		switch {
+		case i == 0 && rng.IntN(4) > 0:
+			preferred = slices.Clone(failoverFaults)
+		case i == 1 && rng.IntN(2) == 0:
+			preferred = slices.DeleteFunc(slices.Clone(allowed), func(f Fault) bool { return !needsStore(f) })
+		}
+		candidates := slices.DeleteFunc(preferred, unsuited)
+		if len(candidates) == 0 {
+			candidates = slices.DeleteFunc(slices.Clone(allowed), unsuited)
+		}
+		if len(candidates) > 0 {
+			faults = append(faults, oneOf(rng, candidates...))
+		}
+	}
+	return faults
+}
+
+// drawVariants draws the variants of the workloads that drawCommon usually leaves out.
+func (c *Config) drawVariants(seed uint64) {
+	rng := kernel.Stream(seed, "swarm variants")
+	c.Lax = int64(oneOf(rng, UncleanByConfig, UncleanByOperator, Unsynced))
+	c.Cleanup.Upgrade = int64(oneOf(rng, UpgradedLevel, UpgradedLevel, UpgradedLevel, BaseLevel))
+	c.Access.AllowIfNoACL, c.Access.Quotas = pick(rng, 0, 0, 0, 1), rng.Int64N(2)
+	c.Streams.Standbys = rng.Int64N(3)
+	c.Mistakes.Count = 1
+}
+
+// makeSmall shortens the run and its timeouts, so that failovers and the work of each feature complete under load.
+func (c *Config) makeSmall(rng *rand.Rand) {
+	c.DurationMillis = 1000
+	c.ThinkMicros = pick(rng, 10_000, 20_000, 40_000)
+	c.Search.MaxFaultMillis = 300
+	if c.Nodes > 1 {
+		c.DurationMillis = pick(rng, 2000, 2000, 3000)
+		c.ThinkMicros *= 2
+		c.Search.MaxFaultMillis = pick(rng, 300, 1200, 1200, 2000)
+		c.useShortTimeouts()
+		c.Timing.ElectionMillis = 500
+	}
+	c.Search.FetchWaitMillis = pick(rng, 20, 60, 60, 0)
+	c.Partitions = min(c.Partitions, 3)
+	c.OperateMillis = min(c.OperateMillis, 500)
+	c.Backup.PauseMillis = min(c.Backup.PauseMillis, 500)
+	c.Trash.RetentionMillis = min(c.Trash.RetentionMillis, 1000)
+	c.Cleanup.CheckMillis = min(c.Cleanup.CheckMillis, 200)
+}
+
+// makeLong thins the load and the faults, so that the run can outlast the long timeouts.
+func (c *Config) makeLong(rng *rand.Rand) {
+	c.DurationMillis = pick(rng, 30_000, 30_000, 40_000)
+	c.ThinkMicros = pick(rng, 200_000, 400_000)
+	c.Search.MaxFaultMillis, c.Search.FetchWaitMillis = 0, 0
+	c.Partitions = min(c.Partitions, 3)
+	c.Cleanup.CheckMillis = 700
+	interval := pick(rng, 2500, 5000)
+	if c.Nodes > 1 && rng.IntN(2) == 0 {
+		c.Search.StageMillis, interval = pick(rng, 2000, 3000, 4000), c.DurationMillis
+	}
+	for f := range Faults() {
+		if c.IntervalMillis(f) > 0 {
+			c.SetIntervalMillis(f, interval)
+		}
+	}
+}
+
+// drawScenario gives some focused runs a latency check, or one scenario that suits their workloads.
+func (c *Config) drawScenario(seed uint64) {
+	rng := kernel.Stream(seed, "swarm scenario")
+	c.Scenario, c.Search.SkipPercent = oneOf(rng, NoScenario, NoScenario, RestartAll), 0
+	if c.Search.Condition > 0 && rng.IntN(8) == 0 {
+		return
+	}
+	c.Search.Condition = 0
+	// A scenario that needs a certain workload suits few runs, so it is tried more often.
+	next := *c
+	switch rng.IntN(8) {
+	case 0, 1:
+		next.Scenario = ProbeAPIs + Scenario(rng.IntN(len(scenarioSpecs)-int(ProbeAPIs)))
+	case 2, 3, 4, 5:
+		next.Scenario = oneOf(rng, GroupChanges, GroupChanges, UncleanFailover, UncleanCompacted, IntrusiveSettings)
+	case 6:
+		next.Scenario = oneOf(rng, ProbeAPIs, c.Scenario)
+	}
+	next.prepareScenario()
+	if !slices.ContainsFunc(drawnWorkloads, func(w workload) bool { return w.runs(c) != w.runs(&next) }) {
+		*c = next
+	}
+}
