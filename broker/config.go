@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -266,7 +267,7 @@ func (c Config) peerAddress() string {
 	if c.PeerPort == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s:%d", c.PeerHost, c.PeerPort)
+	return c.PeerHost + ":" + strconv.Itoa(int(c.PeerPort))
 }
 
 func (c Config) validateDirs() error {

@@ -125,10 +125,11 @@ func (cs *coordinators) wake(clock.Instant) {
 // flush drains the output of the coordinators, and reports whether there was any.
 func (cs *coordinators) flush() (busy bool) {
 	n := cs.node
-	for i, c := range cs.list {
-		if c.out.Empty() {
+	for i := range cs.list {
+		if cs.list[i].out.Empty() {
 			continue
 		}
+		c := cs.list[i] // escapes to the heap, so it is declared only if there is output
 		cs.flushAppends(c)
 		out := c.out
 		c.out = coordination.Out{}

@@ -42,7 +42,7 @@ func (m Image) clone() Image {
 	m.underReplicated = cloneTree(m.underReplicated, byKey)
 	m.reassigning = cloneTree(m.reassigning, byKey)
 	m.plannedMoves = cloneTree(m.plannedMoves, byKey)
-	m.brokers = cloneTree(m.brokers, byNode)
+	m.brokers = cloneTree(m.brokers, byKey)
 	m.brokerConfigs = cloneTree(m.brokerConfigs, byNodeAndName)
 	m.tombstones = cloneTree(m.tombstones, bySeq)
 	m.deletedIDs = cloneTree(m.deletedIDs, lessID)
@@ -133,7 +133,7 @@ func (m *Image) registerBroker(r *RegisterBroker) error {
 	b := *r
 	// The image stores a copy, since records are immutable and this field is set here (see ChangedAt).
 	b.changedAt = m.offset
-	m.brokers.ReplaceOrInsert(&b)
+	m.brokers.ReplaceOrInsert(keyed[Broker]{nodeKey(b.Node), &b})
 	m.addToHash(&b)
 	m.setNextBrokerEpoch(max(m.nextBrokerEpoch, r.Epoch+1))
 	return nil
@@ -147,7 +147,7 @@ func (m *Image) changeBroker(r *BrokerChange) error {
 	b := *old
 	b.Fenced, b.InShutdown = r.Fenced, r.InShutdown
 	b.changedAt = m.offset
-	m.brokers.ReplaceOrInsert(&b)
+	m.brokers.ReplaceOrInsert(keyed[Broker]{nodeKey(b.Node), &b})
 	m.removeFromHash(old)
 	m.addToHash(&b)
 	return nil
@@ -196,7 +196,7 @@ func (m *Image) setNextBrokerEpoch(next BrokerEpoch) {
 }
 
 func (m *Image) unregisterBroker(r *UnregisterBroker) error {
-	old, ok := m.brokers.Delete(&Broker{Node: r.Node})
+	old, ok := treeDelete(m.brokers, nodeKey(r.Node))
 	if !ok {
 		return fmt.Errorf("no such broker")
 	}

@@ -160,11 +160,13 @@ func validateConfigs(resource string, table []*ConfigDef, configs []Config, leve
 	return sorted, nil
 }
 
-// findValue looks up a value in configs, which must be sorted by name.
+// findValue looks up a value in configs. The lists are short and most names differ in length, so a scan is faster
+// than a binary search.
 func findValue(configs []Config, name string) (value string, ok bool) {
-	i, ok := slices.BinarySearchFunc(configs, Config{Name: name}, compareConfig)
-	if !ok {
-		return "", false
+	for i := range configs {
+		if configs[i].Name == name {
+			return configs[i].Value, true
+		}
 	}
-	return configs[i].Value, true
+	return "", false
 }

@@ -26,6 +26,9 @@ func (b BrokerConfig) WithDynamic(image Image, node NodeID) BrokerConfig {
 	// b share them.
 	if value, ok := image.BrokerConfig(ControllerStaticConfig, minISRConfig); ok {
 		i, found := slices.BinarySearchFunc(b.static, Config{Name: minISRConfig}, compareConfig)
+		if found && b.static[i].Value == value {
+			return b
+		}
 		b.static = slices.Clone(b.static)
 		if !found {
 			b.static = slices.Insert(b.static, i, Config{})

@@ -295,9 +295,17 @@ func TypedTopicConfig(configs []Config, b BrokerConfig) TopicConfig {
 	return c
 }
 
+var topicConfigsByName = func() map[string]*ConfigDef {
+	index := make(map[string]*ConfigDef, len(topicConfigs))
+	for _, d := range topicConfigs {
+		index[d.Name] = d
+	}
+	return index
+}()
+
 // topicConfigText returns the effective value of a topic setting, which must be defined.
 func topicConfigText(configs []Config, b BrokerConfig, name string) string {
-	d, ok := findConfig(topicConfigs, name)
+	d, ok := topicConfigsByName[name]
 	assert.That(ok, "metadata: no such topic configuration")
 	value, _ := d.resolve(configs, FromTopic, b)
 	return strings.TrimSpace(value)

@@ -45,11 +45,11 @@ type Image struct {
 	reassigning     tree[keyed[Partition]]
 	// plannedMoves has the replica moves that the controller has planned and not finished.
 	plannedMoves     tree[keyed[PlannedMove]]
-	brokers          tree[*Broker]
+	brokers          tree[keyed[Broker]]
 	brokerConfigs    tree[brokerConfig]
 	tombstones       tree[tombstone] // in order of deletion
 	deletedIDs       tree[TopicID]
-	logDirs          tree[*LogDirs] // nil until the first record, like replicaDirs
+	logDirs          tree[keyed[LogDirs]] // nil until the first record, like replicaDirs
 	replicaDirs      tree[replicaDir]
 	remoteLogs       tree[keyed[RemoteLog]] // nil until the first record
 	trash            tree[namedTopic]       // the topics whose Trash is set; nil until the first record
@@ -124,11 +124,12 @@ func (m Image) Partition(id TopicID, index int32) (*Partition, bool) {
 
 // Partitions iterates over the partitions of a topic, sorted by index.
 func (m Image) Partitions(id TopicID) iter.Seq[*Partition] {
+	partitions := m.partitions // capturing m would copy it to the heap
 	return func(yield func(*Partition) bool) {
-		if m.partitions == nil {
+		if partitions == nil {
 			return
 		}
-		m.partitions.AscendGreaterOrEqual(keyed[Partition]{key: keyOf(id, 0)}, func(p keyed[Partition]) bool {
+		partitions.AscendGreaterOrEqual(keyed[Partition]{key: keyOf(id, 0)}, func(p keyed[Partition]) bool {
 			return p.value.Topic == id && yield(p.value)
 		})
 	}
@@ -140,15 +141,16 @@ func (m Image) PartitionCount() int { return treeLen(m.partitions) }
 // PartitionsOf iterates over the partitions that have a replica on node, sorted by topic
 // id and index.
 func (m Image) PartitionsOf(node NodeID) iter.Seq[*Partition] {
+	replicas, partitions := m.replicasByNode, m.partitions
 	return func(yield func(*Partition) bool) {
-		if m.replicasByNode == nil {
+		if replicas == nil {
 			return
 		}
-		m.replicasByNode.AscendGreaterOrEqual(replicaKey{node: node}, func(r replicaKey) bool {
+		replicas.AscendGreaterOrEqual(replicaKey{node: node}, func(r replicaKey) bool {
 			if r.node != node {
 				return false
 			}
-			p, _ := treeLookup(m.partitions, r.partitionKey())
+			p, _ := treeLookup(partitions, r.partitionKey())
 			return yield(p)
 		})
 	}
@@ -225,10 +227,10 @@ func (m Image) BrokerConfigs(node NodeID) []Config {
 }
 
 // Broker finds a registered broker by id.
-func (m Image) Broker(node NodeID) (*Broker, bool) { return treeGet(m.brokers, &Broker{Node: node}) }
+func (m Image) Broker(node NodeID) (*Broker, bool) { return treeLookup(m.brokers, nodeKey(node)) }
 
 // Brokers iterates over the registered brokers, sorted by id.
-func (m Image) Brokers() iter.Seq[*Broker] { return treeItems(m.brokers) }
+func (m Image) Brokers() iter.Seq[*Broker] { return treeValues(m.brokers) }
 
 // BrokerCount returns the number of registered brokers.
 func (m Image) BrokerCount() int { return treeLen(m.brokers) }

@@ -52,10 +52,7 @@ type replicaDir struct {
 
 // LogDirs returns a node's directories, or nil if it has never had more than one.
 func (m Image) LogDirs(node NodeID) *LogDirs {
-	if m.logDirs == nil {
-		return nil
-	}
-	dirs, _ := m.logDirs.Get(&LogDirs{Node: node})
+	dirs, _ := treeLookup(m.logDirs, nodeKey(node))
 	return dirs
 }
 
@@ -102,8 +99,8 @@ func (m *Image) setLogDirs(r *LogDirs) error {
 	case m.logDirs == nil:
 		m.cloneDirTrees()
 	}
-	if old, ok := m.logDirs.ReplaceOrInsert(r); ok {
-		m.removeFromHash(old)
+	if old, ok := m.logDirs.ReplaceOrInsert(keyed[LogDirs]{nodeKey(r.Node), r}); ok {
+		m.removeFromHash(old.value)
 	}
 	m.addToHash(r)
 	return nil
@@ -134,7 +131,7 @@ func (m *Image) removeReplicaDir(node NodeID, topic TopicID, index int32) {
 
 // appendDirRecords adds the records of a snapshot that follow those of the partitions.
 func (m Image) appendDirRecords(records []Record) []Record {
-	for dirs := range treeItems(m.logDirs) {
+	for dirs := range treeValues(m.logDirs) {
 		records = append(records, dirs)
 	}
 	return m.appendReplicaDirs(records)
@@ -193,6 +190,6 @@ func (r *ReplicaDir) String() string {
 }
 
 func (m *Image) cloneDirTrees() {
-	m.logDirs = cloneTree(m.logDirs, func(a, b *LogDirs) bool { return a.Node < b.Node })
+	m.logDirs = cloneTree(m.logDirs, byKey)
 	m.replicaDirs = cloneTree(m.replicaDirs, func(a, b replicaDir) bool { return byReplica(a.replicaKey, b.replicaKey) })
 }

@@ -46,6 +46,9 @@ func keyOf(id TopicID, index int32) treeKey {
 	return treeKey{binary.BigEndian.Uint64(id[:8]), binary.BigEndian.Uint64(id[8:]), index}
 }
 
+// nodeKey is the key of an entry that belongs to a node.
+func nodeKey(node NodeID) treeKey { return treeKey{index: int32(node)} }
+
 func (k treeKey) less(other treeKey) bool {
 	switch {
 	case k.high != other.high:
@@ -56,7 +59,7 @@ func (k treeKey) less(other treeKey) bool {
 	return k.index < other.index
 }
 
-// keyed is a tree entry whose value belongs to a partition or, with index 0, to a topic.
+// keyed is a tree entry whose value belongs to a node, to a partition or, with index 0, to a topic.
 type keyed[T any] struct {
 	key   treeKey
 	value *T
@@ -82,7 +85,6 @@ func (k treeKey) replicaKey(node NodeID) replicaKey { return replicaKey{k.high, 
 func (r replicaKey) partitionKey() treeKey          { return treeKey{r.high, r.low, r.index} }
 
 func byName(a, b namedTopic) bool             { return a.name < b.name }
-func byNode(a, b *Broker) bool                { return a.Node < b.Node }
 func bySeq(a, b tombstone) bool               { return a.seq < b.seq }
 func lessID(a, b TopicID) bool                { return compareID(a, b) < 0 }
 func compareID(a, b TopicID) int              { return bytes.Compare(a[:], b[:]) }

@@ -241,6 +241,7 @@ func (t *Table) Drop(id storage.LogID, remove bool, err error, at Moment, out *O
 	if tp.openCount == 0 {
 		delete(t.topics, tp.Name)
 		delete(t.topicsByID, tp.ID)
+		t.topicOrder = nil
 	}
 	// Count the log's outstanding jobs, so that their results are discarded and not taken for those of a
 	// later replica of the partition.

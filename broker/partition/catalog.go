@@ -10,12 +10,14 @@ import (
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/session"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
 )
 
 // catalog holds the open partitions and what the broker knows of the cluster.
 type catalog struct {
 	topics     map[string]*topic
 	topicsByID map[metadata.TopicID]*topic // the same topics
+	topicOrder []*topic                    // the result of sortedTopics; nil after a change of topics
 	node       replica.Node                // the state that this broker's replicas share; its Brokers has the order of brokers
 	brokers    []BrokerInfo                // ascending by id
 	image      metadata.Image
@@ -104,8 +106,8 @@ func (c *catalog) stillOpen(p *Partition) bool { return c.partition(p.logID()) =
 // sortedPartitions lists the open partitions by topic name and index.
 func (c *catalog) sortedPartitions() []*Partition {
 	var out []*Partition
-	for _, name := range sortedKeys(c.topics) {
-		for _, p := range c.topics[name].partitions {
+	for _, tp := range c.sortedTopics() {
+		for _, p := range tp.partitions {
 			if p != nil {
 				out = append(out, p)
 			}
@@ -114,7 +116,16 @@ func (c *catalog) sortedPartitions() []*Partition {
 	return out
 }
 
-func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+// sortedTopics lists the topics by name. The caller must not modify the result.
+func (c *catalog) sortedTopics() []*topic {
+	if c.topicOrder == nil && len(c.topics) > 0 {
+		for _, name := range slices.Sorted(maps.Keys(c.topics)) {
+			c.topicOrder = append(c.topicOrder, c.topics[name])
+		}
+	}
+	assert.That(len(c.topicOrder) == len(c.topics), "partition: the order of topics is stale")
+	return c.topicOrder
+}
 
 // broker returns a registered broker, or nil.
 func (c *catalog) broker(id metadata.NodeID) *BrokerInfo {

@@ -50,14 +50,8 @@ type Status struct {
 
 // Glances calls visit for each open partition, ordered by topic name and index.
 func (t *Table) Glances(visit func(Glance)) {
-	var buf [8]string // avoids an allocation if there are few topics
-	names := buf[:0]
-	for name := range t.topics { //pawl:unordered sorted below
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	for _, name := range names {
-		for _, p := range t.topics[name].partitions {
+	for _, tp := range t.sortedTopics() {
+		for _, p := range tp.partitions {
 			if p != nil {
 				visit(p.glance())
 			}
@@ -157,8 +151,9 @@ func (t *Table) DelayedFetches(visit func(DelayedFetch)) {
 
 // Status lists the open partitions by topic name and index.
 func (t *Table) Status() []Status {
-	var out []Status
-	for _, p := range t.sortedPartitions() {
+	partitions := t.sortedPartitions()
+	out := slices.Grow([]Status(nil), len(partitions))
+	for _, p := range partitions {
 		st := Status{
 			Glance:       p.glance(),
 			Producers:    p.producers.Len(),

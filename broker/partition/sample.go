@@ -131,9 +131,9 @@ func (t *Table) Sample(s *telemetry.Sample, detail telemetry.Detail) {
 func (t *Table) samplePartitions(s *telemetry.Sample) {
 	s.Topics = make([]telemetry.Topic, 0, len(t.topics))
 	s.Partitions = make([]telemetry.Partition, 0, s.Replicas.Count)
-	for _, name := range sortedKeys(t.topics) {
-		topicSample := telemetry.Topic{Name: name, Traffic: t.topics[name].traffic}
-		for _, p := range t.topics[name].partitions {
+	for _, tp := range t.sortedTopics() {
+		topicSample := telemetry.Topic{Name: tp.Name, Traffic: tp.traffic}
+		for _, p := range tp.partitions {
 			if p != nil {
 				part := p.sample()
 				part.Remote = t.sampleRemote(p)

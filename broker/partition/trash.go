@@ -16,6 +16,7 @@ func (t *Table) Rename(id metadata.TopicID, name string, at Moment, out *Out) {
 		return
 	}
 	delete(t.topics, tp.Name)
+	t.topicOrder = nil
 	t.setName(tp, name, at, out)
 	// The fetches look their partitions up again, and those of consumers fail.
 	for _, p := range tp.partitions {
@@ -33,6 +34,7 @@ func (t *Table) setName(tp *topic, name string, at Moment, out *Out) {
 	}
 	tp.Name, tp.inTrash = name, metadata.IsTrashName(name)
 	t.topics[name] = tp
+	t.topicOrder = nil
 }
 
 // clientName returns the name under which a request in progress has found the topic.

@@ -123,13 +123,14 @@ func (m Message) String() string {
 // of its kind.
 func (m Message) Marshal() []byte {
 	if m.raftMessage != nil {
-		b := binary.AppendUvarint([]byte{msgRaft}, m.quorum)
+		const heartbeatBytes = 96 // enough for most messages without entries
+		b := binary.AppendUvarint(append(make([]byte, 0, heartbeatBytes), msgRaft), m.quorum)
 		b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, m.raftMessage)
 		assertNoError(err)
 		if m.nonce == 0 {
 			return b
 		}
-		extension := binary.AppendUvarint(nil, m.nonce)
+		extension := binary.AppendUvarint(make([]byte, 0, heartbeatBytes), m.nonce)
 		if m.logSummary != nil {
 			extension = m.logSummary.appendTo(extension)
 		}

@@ -132,7 +132,7 @@ func (q *Quorum) reportChanges(out *Out) {
 		case NoNode: // a follower hears only from the leader, so the others' silence meant nothing
 			q.liveness.listeningSince = q.self.now
 		}
-		out.Leader = &leader
+		out.Leader = new(leader)
 	}
 	if !sameMembers(q.self.members, q.reportedMembers) {
 		q.reportedMembers = q.self.members

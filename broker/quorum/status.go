@@ -35,7 +35,7 @@ type MemberStatus struct {
 // Members returns the members at the applied index, sorted by node. It is empty until this
 // node belongs to a quorum.
 func (q *Quorum) Members() []Member {
-	list := []Member{}
+	list := make([]Member, 0, len(q.self.members.members))
 	for _, m := range q.self.members.members {
 		list = append(list, Member{nodeOf(m.id), incarnationOf(m.id), m.voter})
 	}

@@ -10,6 +10,7 @@ package codec
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -83,13 +84,27 @@ func compress(id int8, level int, dst, src []byte) ([]byte, error) {
 	return dst, fmt.Errorf("%w: %d", ErrUnknownCodec, id)
 }
 
+// smallZstdBytes is the largest zstd input that Decompress decodes in a pooled buffer. A frame that does not declare its
+// size needs a spare block, which costs more than a copy of the output.
+const smallZstdBytes = 16 << 10
+
 // Decompress returns the decompressed form of src in a new slice, or src itself for None.
 // It accepts what Kafka clients send: multi-member gzip, snappy as a raw block or in
 // xerial framing, and lz4 and zstd frames without a dictionary.
 //
 // It returns ErrUnknownCodec, ErrCorrupt, or ErrTooLarge if the output exceeds maxBytes.
 func Decompress(id int8, src []byte, maxBytes int) ([]byte, error) {
-	return decompress(id, nil, src, maxBytes)
+	if id != Zstd || len(src) > smallZstdBytes {
+		return decompress(id, nil, src, maxBytes)
+	}
+	buffer := buffers.Get().(*[]byte)
+	defer buffers.Put(buffer)
+	payload, err := decompress(id, *buffer, src, maxBytes)
+	if cap(payload) > maxPooledBytes {
+		return payload, err
+	}
+	retainGrown(buffer, payload)
+	return slices.Clone(payload), err
 }
 
 // decompress is like Decompress, but reuses dst's capacity if it suffices. The contents of

@@ -93,6 +93,7 @@ type Runtime struct {
 	topic          metadata.TopicID
 	partitionCount int32                // 0 while the topic does not exist
 	ledPartitions  map[int32]*partition // the partitions that this node leads, by index
+	ledIndexes     []int32              // the sorted keys of ledPartitions; replaced, never changed in place
 
 	inFlight      map[uint64]*partition // reads, loads and appends, by sequence number
 	lastSeq       uint64                // the last key used in inFlight
@@ -170,7 +171,7 @@ func (rt *Runtime) SetImage(image metadata.Image, delta metadata.Delta, at Momen
 
 // sortedPartitions yields the led partitions in order.
 func (rt *Runtime) sortedPartitions(yield func(*partition) bool) {
-	for _, index := range slices.Sorted(maps.Keys(rt.ledPartitions)) {
+	for _, index := range rt.ledIndexes {
 		if !yield(rt.ledPartitions[index]) {
 			return
 		}
@@ -198,6 +199,7 @@ func (rt *Runtime) addPartition(index int32, epoch record.LeaderEpoch) *partitio
 		load: loadState{retryAt: clock.Never}, requests: map[uint64]pendingRequest{},
 	}
 	rt.ledPartitions[index] = p
+	rt.ledIndexes = slices.Sorted(maps.Keys(rt.ledPartitions))
 	return p
 }
 
@@ -206,6 +208,7 @@ func (rt *Runtime) addPartition(index int32, epoch record.LeaderEpoch) *partitio
 func (rt *Runtime) unload(p *partition, out *Out) {
 	p.unloaded = true
 	delete(rt.ledPartitions, p.index)
+	rt.ledIndexes = slices.Sorted(maps.Keys(rt.ledPartitions))
 	p.failAll(wire.ErrNotCoordinator, out)
 	for _, w := range p.pendingWrites {
 		if w.onMarkerDone != nil {

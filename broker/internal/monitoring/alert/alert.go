@@ -68,7 +68,7 @@ func (m *Manager) sortedKeys() []string { return slices.Sorted(maps.Keys(m.alert
 // Evaluate advances the alerts. It returns those that have fired or resolved since the
 // last call.
 func (m *Manager) Evaluate(in Input) []health.Alert {
-	rules := map[health.Kind]health.Rule{}
+	rules := make(map[health.Kind]health.Rule, len(in.Rules))
 	for _, r := range in.Rules {
 		rules[r.Kind] = r
 	}
