@@ -104,6 +104,9 @@ func (n *inode) write(p []byte, at int64) {
 	}
 	n.markDirty(sectorOf(at), sectorCount(end))
 	if end > int64(len(n.data)) {
+		if end > int64(cap(n.data)) { // append would grow a large file by only a quarter
+			n.data = append(make([]byte, 0, max(end, 2*at)), n.data[:at]...)
+		}
 		n.data = append(n.data[:at], p...)
 		n.unsyncedSizes = append(n.unsyncedSizes, end)
 		return

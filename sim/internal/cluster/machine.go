@@ -141,14 +141,9 @@ func (m *Machine) Serving() bool {
 }
 
 // View returns the running node's view of a log, or the zero view if the log is not open.
-func (m *Machine) View(id storage.LogID) (view storage.View) {
-	// Glances visits the status of each open replica.
-	m.Node.Table().Glances(func(status partition.Glance) {
-		if status.Log == id {
-			view = status.View
-		}
-	})
-	return view
+func (m *Machine) View(id storage.LogID) storage.View {
+	status, _ := m.Node.Table().Glance(id)
+	return status.View
 }
 
 // Now implements broker.Clock.

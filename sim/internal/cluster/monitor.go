@@ -10,9 +10,20 @@ import (
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 const webhookLatency = 5 * time.Millisecond
+
+// monitored reports whether the nodes run their health monitors, which cost a tenth of a run. They do if a scenario
+// or demotion may need them, and in one of five other runs.
+func (c *Cluster) monitored() bool {
+	switch c.Config.Scenario {
+	case swarm.AnyScenarios, swarm.NotifierOutage, swarm.LostMajority:
+		return true
+	}
+	return c.Config.Degradation.DemotionMillis > 0 || c.Kernel.Stream("health monitors").IntN(5) == 0
+}
 
 // monitorSettings lets alerts fire and resolve within a run.
 func monitorSettings() []metadata.Config {

@@ -40,9 +40,10 @@ type peerLink struct {
 	id      int // index in links
 	to      metadata.NodeID
 	kind    wire.Link
-	removed bool          // its node is no longer a peer; it stays in links to keep the ids valid
-	conn    simnet.ConnID // 0 while disconnected
-	timerAt clock.Instant // of the next timerPeerDeadline
+	removed bool                // its node is no longer a peer; it stays in links to keep the ids valid
+	conn    simnet.ConnID       // 0 while disconnected
+	timerAt clock.Instant       // of the next timerPeerDeadline
+	written []transport.Request // by the last write; the next reuses the slice
 }
 
 // SetPeers closes the links to nodes that the list lacks, and creates links to new ones. It implements
@@ -162,9 +163,10 @@ func (l *peerLink) handleTimer() {
 // write sends the link's queued requests.
 func (l *peerLink) write() {
 	m := l.owner.machine
-	for _, r := range l.Take(nil) {
+	l.written = l.Take(l.written)
+	for _, r := range l.written {
 		var frame []byte
-		m.runCatchingPanics(func() { frame = r.AppendTo(nil) })
+		m.runCatchingPanics(func() { frame = r.AppendTo(make([]byte, 0, smallFrameBytes)) })
 		if m.Node == nil {
 			return
 		}

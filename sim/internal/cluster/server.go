@@ -29,6 +29,8 @@ const (
 	SASLPort = 9094
 	// SASLListener is the name of the client listener that requires a login.
 	SASLListener = "TENANTS"
+	// smallFrameBytes is the initial capacity of a frame, which most frames do not exceed.
+	smallFrameBytes = 128
 )
 
 // server connects a process's transport.Server to the simulated network. The transport.Server is the
@@ -188,7 +190,9 @@ func (s *server) read(c *serverConn) {
 func (s *server) dispatch(c *serverConn, req broker.Request) {
 	// The Identify hook may give a principal to a client that has not logged in.
 	if identify := s.machine.cluster.Identify; identify != nil && c.fromClient && !c.requiresSASL {
-		identify(s.machine, &req.Request)
+		identified := req.Request // a copy, so that other requests stay off the heap
+		identify(s.machine, &identified)
+		req.Request = identified
 	}
 	if !wire.OneWay(req.Body) {
 		// Only a Fetch has a deadline, and only if the node is already serving.
@@ -304,7 +308,7 @@ func (s *server) serve(id simnet.ConnID) {
 // sent.
 func (s *server) send(c *serverConn, resp *transport.Response) bool {
 	m := s.machine
-	var frame wire.Frame
+	frame := wire.Frame{Bytes: make([]byte, 0, smallFrameBytes)}
 	var data []byte
 	var err error
 	m.runCatchingPanics(func() {
