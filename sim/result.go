@@ -8,6 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
 	"github.com/pawlbroker/pawl/sim/internal/measure"
 	"github.com/pawlbroker/pawl/sim/plan"
@@ -58,8 +59,23 @@ type Result struct {
 	// LivenessWaived says that some liveness checks were skipped, because faults may have
 	// destroyed more than the cluster can repair.
 	LivenessWaived bool
+	// Unchecked lists, sorted, the reasons why parts of the run were not checked. It is empty if all were.
+	Unchecked []string
+	// Exemptions counts the exemptions that were granted, by their names in ExemptionNames.
+	Exemptions map[string]ExemptionCount
 	// Measurements is set by a run that starts from swarm.Baseline, if its verdict is OK.
 	Measurements *Measurements
+}
+
+// ExemptionCount says how often faults granted an exemption, and how often a check would have failed without it.
+type ExemptionCount = exempt.Count
+
+// ExemptionNames lists all exemptions in alphabetical order. CHECKS.md describes them.
+func ExemptionNames() (names []string) {
+	for _, name := range exempt.Names() {
+		names = append(names, string(name))
+	}
+	return names
 }
 
 // Measurements describes what the clients of a measured run have experienced.
@@ -95,6 +111,8 @@ func (w *World) result() Result {
 		Followed:       c.Net.RetryCandidates(),
 		Known:          c.Aborted,
 		LivenessWaived: c.LivenessEverWaived(),
+		Unchecked:      c.Exempt.Unchecked(),
+		Exemptions:     c.Exempt.Counts(),
 	}
 	if c.FaultsEnded {
 		r.AfterHealing = k.Now().Sub(c.LoadEnd)

@@ -15,4 +15,4 @@ type (
 )
 
 // New returns a checker for a cluster of the given size.
-func New(nodes int) *Checker { return replication.New(nodes) }
+func New(nodes int) *Checker { return replication.NewWithFlags(nodes) }

@@ -25,6 +25,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/sim/simnet"
@@ -50,6 +51,8 @@ type Cluster struct {
 	// Check is the replication checker, a model of what the nodes must hold. All parts of the simulator
 	// report violations to it, and it keeps the first.
 	Check *replication.Checker
+	// Exempt holds the exemptions that faults have granted, and what was left unchecked. It is Check.Exempt.
+	Exempt *exempt.Set
 	// Recorder records the timeline. It may be nil, which most of its methods accept.
 	Recorder *film.Recorder
 
@@ -108,7 +111,6 @@ type Cluster struct {
 	steps             int64                 // of all nodes
 	fullCheckInterval int64                 // steps between a node's full checks; 0 without CheckIncrementally
 	quorumRecovered   bool                  // Machine.RecoverQuorum was called
-	livenessWaived    bool                  // LivenessWaived has returned true because of a fault
 	lastCopyWiped     bool                  // a replaced disk held the only copy of a partition
 }
 
@@ -144,6 +146,10 @@ func New(seed uint64, cfg swarm.Config) *Cluster {
 	})
 	c.Clocks = WallClocks{cluster: c, maxAheadMillis: make([]int64, cfg.Nodes)}
 	c.Check.Host = checkerHost(c)
+	c.Exempt = c.Check.Exempt
+	if cfg.Cleanup.ProducerExpiryMillis > 0 {
+		c.Exempt.Grant(exempt.ProducerExpiry, exempt.Anywhere())
+	}
 	for i := range int(cfg.Nodes) {
 		c.Machines = append(c.Machines, &Machine{cluster: c, Index: i, Name: nodeName(metadata.NodeID(i + 1)), Disk: simdisk.New()})
 		c.Machines[i].initDrives()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage"
@@ -289,8 +290,8 @@ func (d *diskIO) runStorageCode(event string, dir job.Dir, lane job.Lane, jobs i
 		}
 		c.Check.Unsynced(m.Index)
 	}
-	if !c.Check.ReadErrors && m.sumDisks(failedReads) > 0 {
-		c.Check.ReadErrors = true
+	if m.sumDisks(failedReads) > 0 {
+		c.Exempt.Grant(exempt.ReadError, exempt.Node(m.NodeID()))
 	}
 	c.Kernel.Trace.Event(m.Name, event, uint64(dir)*job.Lanes+uint64(lane), uint64(jobs), uint64(disk.Sum()))
 	if c.Recorder != nil {

@@ -10,6 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 )
 
@@ -90,24 +92,28 @@ func (c *Cluster) LivenessWaived() bool {
 		return true
 	}
 	waived := c.AnyDead() || c.DataLost() || c.LastCopyCorrupt()
-	c.livenessWaived = c.livenessWaived || waived
+	if waived {
+		c.Exempt.Skip(livenessWaived)
+	}
 	return waived
 }
 
 // LivenessEverWaived reports whether faults have made any caller of LivenessWaived skip a
 // check, even if the cluster was repaired afterwards.
-func (c *Cluster) LivenessEverWaived() bool { return c.livenessWaived }
+func (c *Cluster) LivenessEverWaived() bool {
+	return slices.Contains(c.Exempt.Unchecked(), livenessWaived)
+}
+
+const livenessWaived = "liveness waived"
 
 // DataLost reports whether faults may have destroyed every copy of some data. That is so if the last
 // copy was wiped or destroyed, if corruption may hit every node (Config.Ruin) and has occurred, or if a
 // disk of an unreplicated cluster was corrupted or wiped.
 func (c *Cluster) DataLost() bool {
-	allCopiesDestroyed := c.Check.Gone
-	if c.lastCopyWiped || allCopiesDestroyed {
+	if c.lastCopyWiped || c.Exempt.Holds(exempt.Anywhere(), exempt.LastCopyLost) {
 		return true
 	}
-	corruptionInjected := c.Check.Rotten
-	if c.Config.Ruin > 0 && corruptionInjected {
+	if c.Config.Ruin > 0 && c.AnyCorrupted() {
 		return true
 	}
 	return c.Config.Replication == 1 && slices.ContainsFunc(c.Machines, func(m *Machine) bool { return m.Corrupted || m.wiped })
@@ -130,9 +136,9 @@ func (c *Cluster) LastCopyCorrupt() bool {
 
 // OffsetsCorrupt reports whether a partition of __consumer_offsets is beyond repair.
 func (c *Cluster) OffsetsCorrupt() bool {
-	// Check.Damage has an entry for each partition with corruption that cannot be repaired.
-	for p := range c.Check.Damage { //pawl:unordered any match gives the same result
-		if p.Topic == metadata.ConsumerOffsets {
+	topic, ok := c.Check.Newest().Topic(metadata.ConsumerOffsets)
+	for i := int32(0); ok && i < topic.Partitions; i++ {
+		if c.Exempt.Holds(exempt.Partition(history.Partition{Topic: topic.Name, Index: i}), exempt.Unrepairable) {
 			return true
 		}
 	}

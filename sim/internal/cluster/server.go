@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/sim/simnet"
@@ -317,9 +318,10 @@ func (s *server) send(c *serverConn, resp *transport.Response) bool {
 		}
 	})
 	// frame.Holes are the parts of the response that are read from files. If a failed sync has evicted cached
-	// pages during this process, those parts may have wrong content. Check.Dropped makes the checker excuse that.
+	// pages during this process, those parts may have wrong content.
 	if len(frame.Holes) > 0 && m.sumDisks((*simdisk.Disk).Evictions) > m.dropsAtBoot {
-		m.cluster.Check.Dropped = true // the node is about to learn of the failed sync and stop
+		m.cluster.Exempt.Grant(exempt.CorruptResponse, exempt.Node(m.NodeID()))
+		m.cluster.Exempt.Grant(exempt.DroppedPages, exempt.Node(m.NodeID())) // the node is about to learn of the failed sync and stop
 		m.cluster.Count("region sent after a failed sync")
 	}
 	switch {
@@ -331,7 +333,7 @@ func (s *server) send(c *serverConn, resp *transport.Response) bool {
 		m.cluster.Kernel.Trace.Line(m.Name, err.Error())
 		var regionErr *storage.RegionError
 		if errors.As(err, &regionErr) {
-			m.cluster.Check.ReadErrors = true // the checker now lets the node treat the log as corrupt
+			m.cluster.Exempt.Grant(exempt.ReadError, exempt.Node(m.NodeID()))
 			m.step(broker.ReadFailed{RegionError: regionErr})
 		}
 	default:

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -68,7 +69,7 @@ func (c *WallClocks) acceptOffset(m *Machine) {
 // expires data. It implements cleanup.Clock.
 func (c *WallClocks) bounds() (earliest, latest record.Timestamp) {
 	// Once a clock has drifted beyond the supported bound, any time is possible.
-	if excessiveDrift := c.cluster.Check.Beyond; excessiveDrift {
+	if c.cluster.Exempt.Holds(exempt.Anywhere(), exempt.ClockDrift) {
 		return 0, math.MaxInt64 / 2
 	}
 	ahead := slices.Clone(c.maxAheadMillis)
@@ -91,5 +92,7 @@ func (c *WallClocks) bounds() (earliest, latest record.Timestamp) {
 }
 
 // Reliable reports whether data must expire on time: no wall clock has been moved, and no monotonic clock has
-// drifted beyond the supported bound (Check.Beyond).
-func (c *WallClocks) Reliable() bool { return !c.stepped && !c.cluster.Check.Beyond }
+// drifted beyond the supported bound.
+func (c *WallClocks) Reliable() bool {
+	return !c.stepped && !c.cluster.Exempt.Holds(exempt.Anywhere(), exempt.ClockDrift)
+}

@@ -1,12 +1,12 @@
 package fault
 
-// This file has the faults of wall clocks and monotonic clocks. Setting Check.Beyond tells the checkers
-// that a clock has left the drift bound on which leases rely.
+// This file has the faults of wall clocks and monotonic clocks.
 
 import (
 	"time"
 
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
@@ -28,7 +28,7 @@ func drift(f *occurrence) {
 // driftBeyondBound breaks the assumption of leases, so reads may be stale afterwards.
 func driftBeyondBound(f *occurrence) {
 	f.count()
-	f.cluster.Check.Beyond = true
+	f.cluster.Exempt.Grant(exempt.ClockDrift, exempt.Node(f.target.NodeID()))
 	driftsPPM := []int64{frozenPPM, -900_000, -500_000, 500_000, 4_000_000}
 	f.target.SetDrift(driftsPPM[f.rng.IntN(len(driftsPPM))])
 }
@@ -38,7 +38,7 @@ func suspend(f *occurrence) {
 	if !isRunning(f.target) {
 		return
 	}
-	f.cluster.Check.Beyond = true
+	f.cluster.Exempt.Grant(exempt.ClockDrift, exempt.Node(f.target.NodeID()))
 	pauseFor(f, kernel.Skewed(f.rng, time.Millisecond, 14*time.Second))
 	f.target.SetDrift(frozenPPM)
 	f.undoAt(f.target.PausedUntil, func() { f.target.SetDrift(0) })

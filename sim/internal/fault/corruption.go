@@ -57,15 +57,13 @@ func corrupt(f *occurrence) {
 		return
 	}
 
-	// Tell the checkers that corruption is now to be expected (Rotten), and which files have wrong bytes
-	// (Changed). The disk counts the faults that change bytes. It counts a broken sector only when a read
-	// fails, so breaking one is counted here.
+	// The disk counts the faults that change bytes, but a broken sector only when a read fails.
 	f.target.Corrupted = true
-	f.cluster.Check.Rotten = true
+	f.cluster.Check.FileCorrupted(f.target.Index, file.Name)
 	if kind == swarm.BadSector {
 		f.count()
 	} else {
-		f.cluster.Check.Changed = append(f.cluster.Check.Changed, file.Name)
+		f.cluster.Check.FileChanged(f.target.Index, file.Name)
 	}
 	f.cluster.Kernel.Trace.Line("fault", kind.String()+" in "+file.Name)
 }

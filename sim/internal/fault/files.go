@@ -97,7 +97,7 @@ func corruptFile(f *occurrence) {
 		}
 		data[pos] ^= byte(1 + f.rng.IntN(255))
 		// The checker must know the file, because no checksum covers a batch's base offset.
-		f.cluster.Check.Changed = append(f.cluster.Check.Changed, name)
+		f.cluster.Check.FileChanged(f.target.Index, name)
 		return name + " changed"
 	})
 }

@@ -52,8 +52,7 @@ func newGroup(r *run) *group {
 	g := &group{Cluster: r.Cluster, owned: make([]bool, cfg.Partitions), interrupted: make([]bool, cfg.Partitions)}
 	topic, _ := r.Check.Newest().Topic(cluster.MainTopic)
 	numbering := kafka.NewPartitionNumbering(topic.ID, func([16]byte) string { return cluster.MainTopic })
-	clocksDriftedTooFar := func() bool { return r.Check.Beyond }
-	checker := ownership.New(r.Check.Violate, clocksDriftedTooFar)
+	checker := ownership.New(r.Check.Violate, r.Exempt.ExcusesStale)
 	// turns schedules the members' actions. Its plan is an empty one, because the run's plan does not list them.
 	turns := schedule.New(r.Kernel, &plan.Plan{})
 	for i := range int(cfg.Load.Consumers) {

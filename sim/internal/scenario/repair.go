@@ -40,9 +40,8 @@ func scatteredCorruption(e *env) {
 		return
 	}
 	e.Count("scattered corruption")
-	restoreChecker := e.allowCorruption()
-	defer restoreChecker()
 	for i, batchIndex := range rng.Perm(len(originals))[:len(state.Replicas)] {
+		defer e.allowCorruption(state.Replicas[i], id)()
 		damageBatch(e.Machine(state.Replicas[i]), id, originals[batchIndex].BaseOffset(), rng)
 	}
 

@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"time"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/transport"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -43,8 +46,7 @@ func silentCorruption(e *env) {
 		return
 	}
 	e.Count("silent corruption")
-	restoreChecker := e.allowCorruption()
-	defer restoreChecker()
+	defer e.allowCorruption(m.NodeID(), replica.Log)()
 
 	found := func() bool { return table.Stats.ScrubCorruptions > statsBefore.ScrubCorruptions }
 	// The pass in progress may be past the batch already, so allow for the end of a second one.
@@ -83,12 +85,12 @@ func corruptibleReplicas(table *partition.Table) (candidates []partition.Glance)
 	return candidates
 }
 
-// allowCorruption lets the checker accept bytes that become corrupt after a node has verified them, until
-// the returned function is called.
-func (e *env) allowCorruption() (restore func()) {
-	previous := e.Check.Rotten
-	e.Check.Rotten = true
-	return func() { e.Check.Rotten = previous }
+// allowCorruption lets a node find corruption in a log of the main topic, until the returned function is called.
+func (e *env) allowCorruption(node metadata.NodeID, id storage.LogID) (revoke func()) {
+	scope := exempt.Scope{Node: node, Partition: history.Partition{Topic: cluster.MainTopic, Index: id.Partition}}
+	e.Exempt.Grant(exempt.CorruptFile, scope)
+	e.Exempt.Grant(exempt.CorruptResponse, scope)
+	return func() { e.Exempt.Revoke(node, exempt.CorruptFile, exempt.CorruptResponse) }
 }
 
 // storedBatch returns the batch that holds an offset, or no bytes if it cannot be read.

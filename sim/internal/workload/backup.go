@@ -83,9 +83,9 @@ func (w *backupWorkload) connect(host, number int, timeout time.Duration) *kafka
 }
 
 // violate reports a violation, unless faults have destroyed committed records, or clocks have drifted further than the
-// brokers' leases tolerate (Check.Beyond).
+// brokers' leases tolerate.
 func (w *backupWorkload) violate(check, format string, args ...any) {
-	if s := w.set; !s.Check.Beyond && !s.DataLost() && !s.OffsetsCorrupt() {
+	if s := w.set; !s.DataLost() && !s.OffsetsCorrupt() && !s.Exempt.ExcusesStale() {
 		s.Check.Violate(check, format, args...)
 	}
 }
@@ -215,13 +215,8 @@ func (w *backupWorkload) verify() {
 	w.setStoreFaults(0)
 	s.RunFor(max(w.store.DisturbedUntil()-time.Duration(s.Kernel.Now()), 0)) // for late writes
 	rng := s.Kernel.Stream("backup after faults")
-	// Check.Rotten says that a fault has corrupted a running machine's disk. A log may then be unreadable, so a new
-	// backup need not succeed.
-	if !s.Check.Rotten {
-		succeeded := w.backUpWithoutFaults(rng)
-		if !succeeded {
-			return
-		}
+	if !w.backUpWithoutFaults(rng) {
+		return
 	}
 	if keep := int(s.Config.Backup.Keep); keep > 0 {
 		w.complete = w.complete[max(len(w.complete)-keep, 0):]

@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -134,11 +135,11 @@ func (c *cleanupWorkload) start() {
 }
 
 // checkLookup checks the result of a client's timestamp lookup against the model, the checker's own copy of the
-// log. known is the offset below which clients had seen records before the lookup. The check is skipped after
-// disk corruption (Rotten) or excessive clock drift (Beyond).
+// log. known is the offset below which clients had seen records before the lookup.
 func (c *cleanupWorkload) checkLookup(p history.Partition, target record.Timestamp, known record.Offset, f cleanup.LookupResult) {
-	if checker := c.set.Check; !checker.Rotten && !checker.Beyond {
-		c.reportFailure(p, checker.Model(p).VerifyLookup(target, known, f))
+	failure := c.set.Check.Model(p).VerifyLookup(target, known, f)
+	if failure != nil && !c.set.Exempt.Excuses(exempt.Partition(p), exempt.ClockDrift, exempt.CorruptResponse) {
+		c.reportFailure(p, failure)
 	}
 }
 

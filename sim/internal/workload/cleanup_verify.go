@@ -46,8 +46,8 @@ func (c *cleanupWorkload) verify() {
 	s.AwaitConvergence()
 	c.awaitCleanup()
 	for _, t := range c.load.Topics {
-		// Injected corruption (Rotten) and unclean elections may legitimately have lost records.
-		if !s.LivenessWaived() && !s.Check.Rotten && !t.UncleanElections {
+		// Unclean elections may legitimately have lost records.
+		if !s.LivenessWaived() && !t.UncleanElections {
 			c.verifyByConsuming(t)
 		}
 	}

@@ -106,8 +106,7 @@ func (g *Group) start() {
 		}
 	}
 	// Clocks that have drifted beyond their bound make timeouts unpredictable, which relaxes the checker.
-	clocksDrifted := func() bool { return s.Check.Beyond }
-	g.ownership = ownership.New(violate, clocksDrifted)
+	g.ownership = ownership.New(violate, s.Exempt.ExcusesStale)
 
 	mainTopic, _ := s.Check.Newest().Topic(cluster.MainTopic)
 	g.Numbering = kafka.NewPartitionNumbering(mainTopic.ID, func(id [16]byte) string {

@@ -76,6 +76,7 @@ func (s *Set) Drain(limit time.Duration) bool {
 	if !s.DataLost() && !s.LastCopyCorrupt() && s.LivenessFailure == "" {
 		s.LivenessFailure = s.DescribePending()
 	}
+	s.Exempt.Skip("final reads incomplete")
 	for _, a := range s.actors {
 		a.Abandon()
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/liveness"
 	"github.com/pawlbroker/pawl/sim/internal/checker/schemas"
 	"github.com/pawlbroker/pawl/sim/internal/client/coroutine"
@@ -132,7 +131,7 @@ func (w *schemaWorkload) Retire() { w.retired = true }
 func (w *schemaWorkload) Idle() bool { return w.load.Process.Done() }
 
 func (w *schemaWorkload) violate(check, format string, args ...any) {
-	if !w.waived {
+	if !w.waived && !(check == schemas.CheckLinearizable && w.set.Exempt.ExcusesStale()) {
 		w.set.Check.Violate(check, format, args...)
 	}
 }
@@ -140,22 +139,22 @@ func (w *schemaWorkload) violate(check, format string, args ...any) {
 // checkBeforeDataLoss is called before each result is recorded. Once faults may have destroyed records of the
 // registry, it checks the history so far, and waives all later checks.
 func (w *schemaWorkload) checkBeforeDataLoss() {
-	if s := w.set; s.DataLost() || s.Check.Damage[history.Partition{Topic: metadata.Schemas}] != "" {
+	if w.set.DataLost() {
 		w.checkHistory()
 		w.waived = true
 	}
 }
 
-// checkHistory checks the operations so far. It does nothing once clocks have drifted further than leases allow,
-// because reads may then be stale. Check.Beyond records such a drift.
+// checkHistory checks the operations so far.
 func (w *schemaWorkload) checkHistory() {
-	if w.waived || w.set.Check.Beyond {
+	if w.waived {
 		return
 	}
 	if w.load.History.Check() {
 		w.load.Count("history checked")
 	} else {
 		w.load.Count("history too long to check")
+		w.set.Exempt.Skip("schema history search limit")
 	}
 }
 

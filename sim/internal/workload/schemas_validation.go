@@ -40,16 +40,14 @@ func (w *schemaWorkload) newProducer(client *schemaclient.Client) *schemaclient.
 	return &schemaclient.Producer{
 		Client:          client,
 		Acked:           func(base record.Offset, b record.Batch) { check.Acked(schemaclient.Validated.Partition(), base, b) },
-		ReadsMayBeStale: func() bool { return check.Beyond }, // clocks have drifted further than leases allow
+		ReadsMayBeStale: check.Exempt.ExcusesStale,
 	}
 }
 
 // scanValidated reads the topic, because an invalid batch must not be stored even if it was not acknowledged.
 func (w *schemaWorkload) scanValidated() {
 	s, p := w.set, schemaclient.Validated.Partition()
-	// Stop if the registry is no longer required to be available (mustServe), or if a fault has corrupted a disk
-	// (Rotten), which may make the log unreadable.
-	for offset := record.Offset(0); w.mustServe() && !s.Check.Rotten; {
+	for offset := record.Offset(0); w.mustServe(); {
 		resp, ok := s.requestWithRetries(&p, schemaclient.Validated.FetchRequest(offset, 1<<20)).(*kmsg.FetchResponse)
 		if !ok {
 			return

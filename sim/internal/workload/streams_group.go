@@ -29,8 +29,7 @@ func streamsGroup(s *Set) hooks {
 		return hooks{}
 	}
 	w := &streamsWorkload{set: s}
-	// Beyond is set once a fault has made clocks drift beyond the bound that the checkers assume.
-	clocksDrifted := func() bool { return s.Check.Beyond }
+	clocksDrifted := s.Exempt.ExcusesStale
 	violateHeld := func(_, format string, args ...any) { w.violate("a process holds a task once", format, args...) }
 	// Active checks that no task is active on two members. Held checks that no two threads of one process hold the same
 	// task, whether active or standby. Internal is only a template for the settings of the internal topics.

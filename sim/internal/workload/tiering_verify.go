@@ -203,13 +203,13 @@ var uploadEverything = map[string]string{
 }
 
 // readFromStore waits until a topic's records are uploaded and removed from the disks. It then consumes the topic and
-// compares it with the checker's model of its records, unless disk corruption was injected (Check.Rotten).
+// compares it with the checker's model of its records.
 func (w *tieringWorkload) readFromStore(t keyed.Topic) {
 	s := w.set
 	w.alter(t, uploadEverything)
 	w.produce(t)
 	w.awaitSettled()
-	if !s.LivenessWaived() && !s.Check.Rotten {
+	if !s.LivenessWaived() {
 		w.own.verifyByConsuming(t)
 		s.Count("tiering: topic read from the store")
 	}

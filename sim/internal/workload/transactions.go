@@ -65,7 +65,6 @@ func transactional(s *Set) hooks {
 		HasLeader:          s.hasLeader,
 		BuildBatch:         w.buildBatch,
 		Count:              w.countEvent,
-		MayReadStale:       func() bool { return s.Check.Beyond }, // clocks have drifted beyond the supported bound
 	}
 	w.load.Timeout = max(w.load.Timeout, 200*time.Millisecond) // a request may need several commits
 
@@ -120,7 +119,7 @@ func (w *txnWorkload) Starting(_ *cluster.Machine, c *broker.Config) {
 // violate reports a violation. Once clocks have drifted beyond the supported bound, a deposed
 // coordinator may still respond, so only the checks that concern a single partition apply.
 func (w *txnWorkload) violate(check, format string, args ...any) {
-	if !w.set.Check.Beyond || check == transactions.CheckAborted || check == transactions.CheckUncommitted {
+	if check == transactions.CheckAborted || check == transactions.CheckUncommitted || !w.set.Exempt.ExcusesStale() {
 		w.set.Check.Violate(check, format, args...)
 	}
 }
@@ -263,7 +262,7 @@ func (w *txnWorkload) startMembers() (members []*member.Member) {
 		SessionTimeout:   session,
 		RebalanceTimeout: session,
 	}
-	owners := ownership.New(w.violate, w.load.MayReadStale)
+	owners := ownership.New(w.violate, w.set.Exempt.ExcusesStale)
 	for i, name := range numberedNames("txn-member", run.Transactions.Processors) {
 		cfg.ConsumerProtocol = run.MemberKind == ConsumerProtocol || cfg.MixedProtocols && i%2 == 0
 		// JoinGroup and SyncGroup use the second set of connections, which has a longer timeout.

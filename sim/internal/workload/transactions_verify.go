@@ -41,11 +41,8 @@ func (w *txnWorkload) verify() {
 	if cfg.Processors > 0 {
 		w.awaitClient(transactions.CheckOffsets, "the offsets do not become stable", w.load.StartOutputAuditor())
 	}
-	// The scanner reads every partition to its last stable offset. That may be impossible if the disk of a running
-	// node was corrupted (Rotten).
-	if !s.Check.Rotten {
-		w.awaitClient(transactions.CheckLastStable, "a consumer does not reach the end", w.load.StartScanner())
-	}
+	// The scanner reads every partition to its last stable offset.
+	w.awaitClient(transactions.CheckLastStable, "a consumer does not reach the end", w.load.StartScanner())
 	// All ids are idle now, so all must expire, unless a clock fault may delay that.
 	if cfg.ExpiryMillis > 0 && s.Clocks.Reliable() {
 		anyState := func(string) bool { return true }

@@ -20,6 +20,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -115,7 +116,8 @@ func (w *trashWorkload) round(rng *rand.Rand) {
 		_, ok := m.AnyTopic(inTrash)
 		return !ok
 	})
-	if age := s.Kernel.Now().Sub(deletedAt); s.Check.Newest().Deleted(id) && age < keep/2 && s.Clocks.Reliable() && !s.Check.SpaceWasShort {
+	if age := s.Kernel.Now().Sub(deletedAt); s.Check.Newest().Deleted(id) && age < keep/2 && s.Clocks.Reliable() &&
+		!s.Exempt.Excuses(exempt.Anywhere(), exempt.TrashEviction) {
 		s.Check.Violate(checkTrashKeeps, "%s is gone after %v of %v", inTrash, age, keep)
 	}
 	if t, ok := s.Check.Newest().LiveTopicByID(id); ok {
@@ -139,13 +141,14 @@ func (w *trashWorkload) checkUndeleted(t *metadata.Topic, offset int64, value []
 	fetched, ok := w.request(p, false, fetch).(*kmsg.FetchResponse)
 	committed, ok2 := w.request(p, true, kafka.OffsetFetchRequest(trashGroup, p)).(*kmsg.OffsetFetchResponse)
 	// A late duplicate of the deletion may have struck meanwhile.
-	if _, live := s.Check.Newest().LiveTopicByID(t.ID); !ok || !ok2 || !live || w.ambiguous || s.DataLost() || s.Check.Rotten || s.Check.Beyond {
+	if _, live := s.Check.Newest().LiveTopicByID(t.ID); !ok || !ok2 || !live || w.ambiguous || s.DataLost() {
 		return
 	}
-	if len(fetched.Topics) == 0 || !bytes.Contains(fetched.Topics[0].Partitions[0].RecordBatches, value) {
+	hasRecord := len(fetched.Topics) > 0 && bytes.Contains(fetched.Topics[0].Partitions[0].RecordBatches, value)
+	if !hasRecord && !s.Exempt.Excuses(exempt.Anywhere(), exempt.ClockDrift, exempt.CorruptResponse) {
 		s.Check.Violate(checkUndelete, "%s lacks its record at offset %d", t.Name, offset)
 	}
-	if got, _, _, _ := kafka.DecodeOffsetFetch(committed); got != offset+1 {
+	if got, _, _, _ := kafka.DecodeOffsetFetch(committed); got != offset+1 && !s.Exempt.ExcusesStale() {
 		s.Check.Violate(checkUndelete, "%s has the committed offset %d, want %d", t.Name, got, offset+1)
 	}
 	s.Count("trash: undeleted topic checked")

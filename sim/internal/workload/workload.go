@@ -7,9 +7,7 @@
 // workloads share this vocabulary:
 //   - Config is the run's configuration (swarm.Config), which is drawn from the seed.
 //   - Check is the checker of the run. It keeps a model, which is its own copy of every log. Check.Newest
-//     is the newest metadata image that any node has. Check.Rotten is set once a fault has corrupted the
-//     disk of a running machine, and Check.Beyond once clocks have drifted further than leases allow. Both
-//     relax some checks.
+//     is the newest metadata image that any node has.
 //   - Check.Violate reports a violation, which ends the run. Setting LivenessFailure reports that something
 //     did not complete in time, usually within cluster.HealLimit.
 //   - LivenessWaived is true if progress can no longer be required: the run has failed, or faults have

@@ -149,11 +149,10 @@ func (c *checker) advancing(key waitKey, offset, goal int64, limit time.Duration
 // later. It reports none once clocks have drifted further than the broker tolerates.
 func (c *checker) bound(key waitKey, since clock.Instant, limit time.Duration, quietSince func() clock.Instant) {
 	now := c.Kernel.Now()
-	clocksDrifted := c.Check.Beyond
-	if now.Sub(since) <= limit || clocksDrifted {
+	if now.Sub(since) <= limit {
 		return
 	}
-	if quiet := quietSince(); now.Sub(quiet) > limit {
+	if quiet := quietSince(); now.Sub(quiet) > limit && !c.Exempt.ExcusesStale() {
 		c.Check.Violate(key.check, "%s; %s for %v, of which %v without a disturbance, with a bound of %v",
 			key.what, c.describe(key), now.Sub(since), now.Sub(max(since, quiet)), limit)
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -53,9 +54,7 @@ func (c dataDirChecker) check(m *cluster.Machine, dir job.Dir) {
 	files := m.NewFileSystem(dir)
 	defer files.Close()
 	problems, err := storage.Check(files)
-	// Rotten says that a fault has flipped bits or broken sectors on some machine.
-	mayBeCorrupt := c.Check.Rotten || c.Check.WasAltered(m.Index)
-	if !mayBeCorrupt && (err != nil || len(problems) > 0) {
+	if (err != nil || len(problems) > 0) && !c.Exempt.Excuses(exempt.Node(m.NodeID()), exempt.CorruptFile, exempt.AlteredFiles) {
 		c.Check.Violate("data directories pass pawl check", "%s: %v %v", m.Name, problems, err)
 	}
 }

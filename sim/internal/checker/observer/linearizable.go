@@ -1,9 +1,12 @@
 package observer
 
 import (
+	"strings"
+
 	"github.com/pawlbroker/pawl/linearizability"
 	"github.com/pawlbroker/pawl/linearizability/anomaly"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -17,9 +20,15 @@ func (c linearizabilityChecker) Finish(all *history.History) {
 	h := c.withoutCorruptPartitions(all)
 	verdict := linearizability.Check(h, linearizability.DefaultOptions())
 	c.Recorder.RecordLinearization(h, verdict) // add the result to the run's timeline
-	clocksDrifted := c.Check.Beyond
+	for _, part := range verdict.Unjudged {
+		if strings.Contains(part, "limit") {
+			c.Exempt.Skip("Porcupine search limit")
+		} else {
+			c.Exempt.Skip("history incomplete")
+		}
+	}
 	for _, finding := range verdict.Findings {
-		if clocksDrifted && (finding.Kind == anomaly.StaleRead || finding.Kind == anomaly.DeletedRead) {
+		if (finding.Kind == anomaly.StaleRead || finding.Kind == anomaly.DeletedRead) && c.Exempt.ExcusesStale() {
 			continue
 		}
 		if finding.Kind == anomaly.Duplicate && c.Check.ProducerStateMayBeLost(finding.Partition, record.Offset(finding.Offsets[0])) {
@@ -27,8 +36,8 @@ func (c linearizabilityChecker) Finish(all *history.History) {
 		}
 		c.Check.Violate("linearizable", "%s", finding)
 	}
-	if !clocksDrifted {
-		for _, d := range verdict.Disagreements {
+	for _, d := range verdict.Disagreements {
+		if !c.Exempt.ExcusesStale() {
 			c.Check.Violate("linearizability checkers agree", "%s", d)
 		}
 	}
@@ -37,17 +46,18 @@ func (c linearizabilityChecker) Finish(all *history.History) {
 // withoutCorruptPartitions drops the partitions that a node has reported as corrupt. They may
 // lose records. They must still serve no wrong ones, but that was checked for each response.
 func (c linearizabilityChecker) withoutCorruptPartitions(all *history.History) *history.History {
-	if len(c.Check.Damage) == 0 {
+	if !c.Exempt.Holds(exempt.Anywhere(), exempt.Unrepairable) {
 		return all
 	}
+	intact := func(p history.Partition) bool { return !c.Exempt.Holds(exempt.Partition(p), exempt.Unrepairable) }
 	filtered := &history.History{}
 	for _, op := range all.Operations {
-		if c.Check.Damage[op.Partition] == "" && (op.Group == "" || !c.OffsetsCorrupt()) {
+		if intact(op.Partition) && (op.Group == "" || !c.OffsetsCorrupt()) {
 			filtered.Add(op)
 		}
 	}
 	for _, log := range all.Final {
-		if c.Check.Damage[log.Partition] == "" {
+		if intact(log.Partition) {
 			filtered.Final = append(filtered.Final, log)
 		}
 	}

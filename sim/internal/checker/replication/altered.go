@@ -8,6 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -30,6 +31,7 @@ type writtenBatch struct {
 func (c *Checker) FilesAltered(nodeIndex int) {
 	node := c.nodes[nodeIndex]
 	node.altered = true
+	c.Exempt.Grant(exempt.AlteredFiles, exempt.Node(node.id))
 	node.dataLoss = lostUnreported
 	c.Losses++
 	// Forget the node's votes for itself. They may be gone from its disk, and no other node need have heard

@@ -29,14 +29,7 @@
 //   - A replica is electable if it is in the ISR or is an eligible leader replica (ELR, KIP-966).
 //   - A Damage field of a status or of a recovered log is the corruption that keeps the log offline, or nil.
 //
-// Faults excuse some violations. The simulator records such faults in exported fields of Checker:
-//
-//   - Rotten: bytes on a running machine's disk were corrupted.
-//   - Dropped: a node read bytes that a failed sync may have dropped from the page cache.
-//   - ReadErrors: a read may have failed transiently.
-//   - Beyond: clocks have drifted beyond the supported bound.
-//   - Gone: every electable copy of some partition was destroyed.
-//   - Damage: the partitions whose corruption cannot be repaired.
+// Faults excuse some violations; see package exempt.
 package replication
 
 import (
@@ -51,6 +44,7 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/sim/internal/client/boundary"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -104,11 +98,6 @@ type Checker struct {
 	lostQuorumTerm   quorum.Term     // the last term of that quorum
 
 	cleanupTopics map[metadata.TopicID]bool // topics with retention or compaction
-	// spaceWasLow says that some node has measured less free space than twice its disk reserve. Retention
-	// may then delete parts of segments.
-	spaceWasLow bool
-	// SpaceWasShort says that space was low, or less than a twentieth of a disk was free. The trash may then give way.
-	SpaceWasShort bool
 
 	remotes      map[storage.LogID]*remoteModel
 	remoteOffset metadata.Offset // of the newest image that remotes reflect
@@ -129,27 +118,15 @@ type Checker struct {
 	// replica must have caught up.
 	Peace func() bool
 
-	// The following fields record faults that excuse some violations.
+	// Exempt holds the exemptions of the run, for all checkers.
+	Exempt *exempt.Set
 
-	// Damage describes the unrepairable corruption of each partition. Such a partition may
-	// lose records, but must not serve others in their place. With more than one replica
-	// nothing is unrepairable.
+	// Deprecated: Use Exempt. Only a checker from NewWithFlags reads these flags.
+	Beyond, Rotten, Dropped, Gone, ReadErrors bool
+	// Deprecated: Use exempt.Unrepairable.
 	Damage map[history.Partition]string
-	// Beyond is set once clocks have exceeded the drift bound on which linearizable reads rely.
-	Beyond bool
-	// Rotten is set once bits were flipped or sectors broken on a running machine, so bytes
-	// may become corrupt after the node has verified them.
-	Rotten bool
-	// Changed lists the files whose durable bytes were changed on a running machine.
+	// Deprecated: Use FileChanged.
 	Changed []string
-	// Dropped is set once a node has read bytes to send that a failed sync may have dropped from
-	// the page cache, before it knew of the failure.
-	Dropped bool
-	// Gone is set once simultaneous faults have destroyed every electable copy of a partition.
-	Gone bool
-	// ReadErrors is set once a read may have failed transiently. The node may then treat the
-	// log as corrupt until it restarts.
-	ReadErrors bool
 
 	// The following fields are statistics.
 
@@ -213,6 +190,7 @@ func New(nodes int) *Checker {
 		imageHashes:       map[metadata.Offset]uint64{},
 		raftLeaders:       map[quorum.Term]metadata.NodeID{},
 		votes:             map[quorum.Vote]uint64{},
+		Exempt:            exempt.NewSet(),
 		Damage:            map[history.Partition]string{},
 	}
 	for i := range nodes {
@@ -229,12 +207,39 @@ func New(nodes int) *Checker {
 
 func (c *Checker) isSingleNode() bool { return len(c.nodes) == 1 }
 
-// mayBeCorrupt reports whether an injected fault may have changed the bytes of a node's files.
-func (c *Checker) mayBeCorrupt(node *nodeState) bool { return c.Rotten || node.altered }
+// excusesCorruption reports whether a fault explains corruption that was found in a replica's files.
+func (c *Checker) excusesCorruption(node *nodeState, id storage.LogID) bool {
+	return c.Exempt.Excuses(node.scope(id), exempt.CorruptFile, exempt.AlteredFiles)
+}
 
-// filesWereChanged reports whether a fault has changed a file of a log on a running machine.
-func (c *Checker) filesWereChanged(id storage.LogID) bool {
-	return slices.ContainsFunc(c.Changed, func(file string) bool { return isLogFile(file, id) })
+func (n *nodeState) scope(id storage.LogID) exempt.Scope {
+	return exempt.Scope{Node: n.id, Partition: n.replica(id).name(id)}
+}
+
+// scopeOfFile returns the replica to which a file belongs, or the whole node for a shared file such as a journal.
+func (n *nodeState) scopeOfFile(file string) exempt.Scope {
+	for id := range n.replicas { //pawl:unordered at most one log matches
+		if isLogFile(file, id) {
+			return n.scope(id)
+		}
+	}
+	return exempt.Node(n.id)
+}
+
+// FileCorrupted records that a fault has changed a file, or made a part of it unreadable, on a running machine.
+func (c *Checker) FileCorrupted(nodeIndex int, file string) {
+	scope := c.nodes[nodeIndex].scopeOfFile(file)
+	c.Exempt.Grant(exempt.CorruptFile, scope)
+	if strings.HasPrefix(file, "logs/") {
+		c.Exempt.Grant(exempt.CorruptResponse, scope)
+	}
+}
+
+// FileChanged records that a fault has changed bytes of a file, which may be ones that no CRC covers.
+func (c *Checker) FileChanged(nodeIndex int, file string) {
+	if strings.HasPrefix(file, "logs/") {
+		c.Exempt.Grant(exempt.CorruptHeader, c.nodes[nodeIndex].scopeOfFile(file))
+	}
 }
 
 // Violate records a violation, unless one is already recorded or a mutation test has disabled the check by
@@ -278,7 +283,7 @@ func (c *Checker) Served(p history.Partition, b record.Batch) bool {
 func (c *Checker) hasCorruptBaseOffset(p history.Partition, base record.Offset, b batchID) bool {
 	id := c.logIDs[p]
 	model := c.partitions[id]
-	if model == nil || !c.filesWereChanged(id) {
+	if model == nil || !c.Exempt.Holds(exempt.Partition(p), exempt.CorruptHeader) {
 		return false
 	}
 	for _, era := range model.eras {
@@ -287,7 +292,7 @@ func (c *Checker) hasCorruptBaseOffset(p history.Partition, base record.Offset, 
 			shifted := original.id
 			shifted.next += base - original.base
 			if original.base != base && shifted == b {
-				return true
+				return c.Exempt.Excuses(exempt.Partition(p), exempt.CorruptHeader)
 			}
 		}
 	}
@@ -342,7 +347,7 @@ func (c *Checker) checkObserved(how string, p history.Partition, base record.Off
 // Spoiled is called when a client has received bytes that are not a valid batch. That is a violation unless a disk
 // fault explains it.
 func (c *Checker) Spoiled(p history.Partition, offset record.Offset, problem string) {
-	if !c.Rotten && !c.Dropped {
+	if !c.Exempt.Excuses(exempt.Partition(p), exempt.CorruptResponse) {
 		c.Violate("only produced records are served", "%s at %d: %s", p, offset, problem)
 	}
 }
@@ -351,9 +356,12 @@ func (c *Checker) Spoiled(p history.Partition, offset record.Offset, problem str
 // position. A node must never return it for an offset that clients have seen, however stale
 // the node is, unless the offset may have been deleted.
 func (c *Checker) OutOfRange(p history.Partition, offset record.Offset) {
-	observed := c.clientLog(p)
-	knownEnd := observed.observedEnd
-	if offset <= knownEnd && offset >= c.deletableOffset(p) && c.Damage[p] == "" {
+	c.checkLostPosition(p, offset, exempt.Unrepairable)
+}
+
+func (c *Checker) checkLostPosition(p history.Partition, offset record.Offset, exemptions ...exempt.Name) {
+	knownEnd := c.Known(p)
+	if offset <= knownEnd && offset >= c.deletableOffset(p) && !c.Exempt.Excuses(exempt.Partition(p), exemptions...) {
 		c.Violate("an offset that was served is in range", "%s: %d is out of range, but clients saw offset %d and deleted only below %d",
 			p, offset, knownEnd, c.deletableOffset(p))
 	}
@@ -365,7 +373,7 @@ func (c *Checker) Known(p history.Partition) record.Offset { return c.clientLog(
 // Ends checks the end offset that a leader returned. knownEnd is the result of Known when the
 // request was sent.
 func (c *Checker) Ends(p history.Partition, knownEnd, end record.Offset) {
-	if end < knownEnd && !c.Beyond && !c.Gone && c.Damage[p] == "" {
+	if end < knownEnd && !c.Exempt.Excuses(exempt.Partition(p), exempt.ClockDrift, exempt.LastCopyLost, exempt.Unrepairable) {
 		c.Violate("no stale reads", "%s ends at %d, but clients already saw end offset %d", p, end, knownEnd)
 	}
 }
@@ -374,15 +382,13 @@ func (c *Checker) Ends(p history.Partition, knownEnd, end record.Offset) {
 // makes it lose its position. Corruption excuses it, because no CRC covers a batch's leader
 // epoch.
 func (c *Checker) Severed(p history.Partition, offset record.Offset) {
-	if !c.Rotten {
-		c.OutOfRange(p, offset)
-	}
+	c.checkLostPosition(p, offset, exempt.Unrepairable, exempt.CorruptResponse)
 }
 
 // Missed is called when a lookup by timestamp has returned a wrong result. That is a violation unless corruption
 // or clock drift explains it.
 func (c *Checker) Missed(p history.Partition, problem string) {
-	if !c.Rotten && !c.Beyond && c.Damage[p] == "" {
+	if !c.Exempt.Excuses(exempt.Partition(p), exempt.ClockDrift, exempt.Unrepairable, exempt.CorruptResponse) {
 		c.Violate("timestamp lookups are correct", "%s: %s", p, problem)
 	}
 }
@@ -399,7 +405,7 @@ func (c *Checker) Issued(id record.ProducerID, epoch record.ProducerEpoch) {
 func (c *Checker) Refused(p history.Partition, problem string) {
 	c.Refusals++
 	// Once a producer has expired, a delayed retry can set its sequence back.
-	if c.Damage[p] == "" && c.Host.ProducerExpiryMillis == 0 {
+	if !c.Exempt.Excuses(exempt.Partition(p), exempt.Unrepairable, exempt.ProducerExpiry) {
 		c.Violate("in-order sequences are accepted", "%s: %s", p, problem)
 	}
 }

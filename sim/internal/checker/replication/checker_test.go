@@ -29,7 +29,7 @@ func TestWrongBaseOffsetIsExcusedOnlyByCorruption(t *testing.T) {
 		{"moved, and another log has changed", other, at(14, "a"), true, true},
 		{"another batch", id, at(14, "b"), true, true},
 	} {
-		c := New(1)
+		c := NewWithFlags(1)
 		c.logIDs[p] = id
 		c.partitionModel(id).eras[0].committed = []batchEntry{newBatchEntry(at(15, "a"))}
 		c.Changed = []string{"logs/" + tc.changed.String() + ".00000000000000000000.0.log"}

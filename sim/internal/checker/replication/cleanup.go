@@ -7,6 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -94,7 +95,8 @@ func (c *Checker) cleanupModel(id storage.LogID) *cleanup.Log {
 func (c *Checker) producerMayHaveExpired(p history.Partition, earlier, later record.Offset) bool {
 	model := c.Model(p)
 	expiry := c.Host.ProducerExpiryMillis
-	return model != nil && expiry > 0 && model.MillisBetween(earlier, later) >= expiry*9/10
+	return model != nil && expiry > 0 && model.MillisBetween(earlier, later) >= expiry*9/10 &&
+		c.Exempt.Excuses(exempt.Partition(p), exempt.ProducerExpiry)
 }
 
 // reportFailure records a failure of the model's checks, if there is one.
@@ -106,8 +108,8 @@ func (c *Checker) reportFailure(node *nodeState, id storage.LogID, failure *clea
 
 // isMisplaced reports whether b failed verification only because a fault has corrupted its base offset or
 // leader epoch. The CRC covers neither, so the node could not have detected that.
-func (c *Checker) isMisplaced(id storage.LogID, b record.Batch) bool {
-	return c.filesWereChanged(id) && c.cleanupModel(id).IsMisplaced(b)
+func (c *Checker) isMisplaced(id storage.LogID, p history.Partition, b record.Batch) bool {
+	return c.cleanupModel(id).IsMisplaced(b) && c.Exempt.Excuses(exempt.Partition(p), exempt.CorruptHeader)
 }
 
 // originalBatches returns the batches of an append as their leaders wrote them. A follower may have fetched
@@ -121,7 +123,7 @@ func (c *Checker) originalBatches(node *nodeState, j job.Append) (batches []reco
 	for _, b := range j.Batches {
 		stored, failure := model.Verify(b)
 		if failure != nil {
-			if !c.isMisplaced(j.Log, b) {
+			if !c.isMisplaced(j.Log, node.replica(j.Log).name(j.Log), b) {
 				c.reportFailure(node, j.Log, failure)
 			}
 			batches = append(batches, b)
@@ -178,7 +180,7 @@ func (c *Checker) checkAppend(node *nodeState, j job.Append) {
 func (c *Checker) checkServedAgainstModel(p history.Partition, b record.Batch) bool {
 	stored, failure := c.Model(p).Verify(b)
 	if failure != nil {
-		if !c.isMisplaced(c.logIDs[p], b) {
+		if !c.isMisplaced(c.logIDs[p], p, b) {
 			c.Violate(failure.Check, "%s; %s as served", failure.Text, p)
 		}
 		return false
@@ -213,15 +215,16 @@ func (c *Checker) checkRaiseStart(node *nodeState, j job.RaiseStart) {
 	}
 	c.checkCleanupLevel(node, j)
 	view := c.Host.View(node.index(), j.Log)
+	config := c.Host.TopicConfig(node.index(), j.Log.Topic)
 	var retainedBytes int64
+	failure := model.Expire(j.Start, config, view, retainedBytes)
 	// Retention by size deletes whole segments, unless disk space is low. Then it may delete part of one, so the model
 	// needs the exact size of what remains. It also needs that size after a move between directories, which changes the
 	// segments, because a decision from before the move may be carried out after it.
-	if c.spaceWasLow || node.replica(j.Log).wasMoved {
+	if failure != nil && (node.replica(j.Log).wasMoved || c.Exempt.Excuses(exempt.Anywhere(), exempt.LowSpace)) {
 		retainedBytes = c.bytesFrom(node, j.Log, view, j.Start)
+		failure = model.Expire(j.Start, config, view, retainedBytes)
 	}
-	config := c.Host.TopicConfig(node.index(), j.Log.Topic)
-	failure := model.Expire(j.Start, config, view, retainedBytes)
 	// A move may have held the job back, so the settings from the time of the move can justify it too.
 	if configAtMove := node.replica(j.Log).configAtMove; failure != nil && configAtMove != nil {
 		failureAtMove := model.Expire(j.Start, *configAtMove, view, retainedBytes)
@@ -232,8 +235,7 @@ func (c *Checker) checkRaiseStart(node *nodeState, j job.RaiseStart) {
 	c.reportFailure(node, j.Log, failure)
 }
 
-// reserveChangeBytes is the most that a workload adds to Host.ReserveBytes during a run. applyResult (node.go)
-// allows for it when it sets Checker.spaceWasLow.
+// reserveChangeBytes is the most that a workload adds to Host.ReserveBytes during a run.
 const reserveChangeBytes = 2000
 
 // bytesFrom returns the size of a log from an offset on. For the segment that contains the offset, it
@@ -302,7 +304,7 @@ func (c *Checker) auditFiles(node *nodeState, id storage.LogID, view storage.Vie
 				// its bytes.
 				model.Unobserved = true
 				changePending := len(replica.truncations) > 0 || len(replica.log.pendingStarts) > 0 || replica.deleting || replica.pendingSplits > 0
-				if !changePending && !node.dirs[replica.dir].unsyncedMayBeLost && !c.mayBeCorrupt(node) {
+				if !changePending && !node.dirs[replica.dir].unsyncedMayBeLost && !c.excusesCorruption(node, id) {
 					c.Violate(cleanup.CheckUnchanged, "a segment is corrupt: %s on node %d: %v", name, node.id, err)
 				}
 				return nil
@@ -310,7 +312,7 @@ func (c *Checker) auditFiles(node *nodeState, id storage.LogID, view storage.Vie
 			stored, failure := model.Verify(b)
 			if failure != nil {
 				model.Unobserved = true
-				if !c.isMisplaced(id, b) {
+				if !c.isMisplaced(id, replica.name(id), b) {
 					c.reportFailure(node, id, failure)
 				}
 				return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -96,9 +97,9 @@ func (c *Checker) checkLogMatching(node *nodeState, id storage.LogID, replica *r
 // the offset at which its log was last empty, so only replicas with the same origin are compared.
 func (c *Checker) checkProducerState(node *nodeState, replica *replicaState, id storage.LogID, end record.Offset, hash uint64) {
 	// Skip a log that is empty or that the model does not describe at this moment. The states are also
-	// not comparable if the model was rebuilt from altered files, or if producers expire.
+	// not comparable if the model was rebuilt from altered files.
 	modelIsBehind := len(replica.truncations) > 0 || replica.log.end() != end
-	if modelIsBehind || end == 0 || replica.log.rebuiltFromFiles || c.Host.ProducerExpiryMillis > 0 {
+	if modelIsBehind || end == 0 || replica.log.rebuiltFromFiles {
 		return
 	}
 	model := c.partitionModel(id)
@@ -114,7 +115,7 @@ func (c *Checker) checkProducerState(node *nodeState, replica *replicaState, id 
 	if replica.log.compacted && end < model.compactedAt {
 		return // compaction preserves the producer state only as of the log end at which it ran
 	}
-	if other, ok := model.producerHashes[key]; ok && other != hash {
+	if other, ok := model.producerHashes[key]; ok && other != hash && !c.Exempt.Excuses(node.scope(id), exempt.ProducerExpiry) {
 		c.Violate("replicas agree on producers", "%s on node %d at %d: %#x, was %#x elsewhere or before", replica.name(id), node.id, end, hash, other)
 	}
 	model.producerHashes[key] = hash
@@ -473,17 +474,17 @@ func completesReassignment(old, next *metadata.Partition) bool {
 }
 
 // checkISRShrink checks that no active replica leaves the ISR while there are no faults. That
-// would mean that its replication has stalled. Leader changes are exempt, and so are runs with corruption
-// (c.Rotten) or read errors, which a replica may notice at any later time.
+// would mean that its replication has stalled. Leader changes are exempt, and so are corruption and
+// read errors on the leader or that replica, which they may notice at any later time.
 func (c *Checker) checkISRShrink(name history.Partition, old, p *metadata.Partition) {
 	// Peace reports whether the last fault was so long ago that every replica must have caught up.
-	if p.LeaderEpoch != old.LeaderEpoch || c.Peace == nil || !c.Peace() || c.Rotten || c.ReadErrors {
+	if p.LeaderEpoch != old.LeaderEpoch || c.Peace == nil || !c.Peace() {
 		return
 	}
 	for _, id := range old.ISR {
 		b, ok := c.newestImage.Broker(id)
 		leftISR := slices.Contains(p.Replicas, id) && !slices.Contains(p.ISR, id)
-		if ok && b.Active() && leftISR {
+		if ok && b.Active() && leftISR && !c.excusesFaultyDisk(id) && !c.excusesFaultyDisk(p.Leader) {
 			c.Violate("healthy replicas stay in the ISR", "%s: node %d was removed, from %v to %v", name, id, old, p)
 		}
 	}
@@ -546,4 +547,10 @@ func (c *Checker) partitionDivergence(name history.Partition, id storage.LogID, 
 		}
 	}
 	return ""
+}
+
+// excusesFaultyDisk reports whether corruption or a read error may have taken a node's replica out of service. Files
+// that were altered while the node was down do not count.
+func (c *Checker) excusesFaultyDisk(node metadata.NodeID) bool {
+	return c.Exempt.Excuses(exempt.Node(node), exempt.ReadError, exempt.CorruptFile)
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -40,9 +41,9 @@ func (c *Checker) Deleted(p history.Partition, start record.Offset) {
 }
 
 // Begins returns the highest log start offset acknowledged to a client. It returns 0 once clocks have drifted beyond
-// the allowed bound (c.Beyond), because reads may then be stale.
+// the allowed bound, because reads may then be stale.
 func (c *Checker) Begins(p history.Partition) record.Offset {
-	if c.Beyond {
+	if c.Exempt.Holds(exempt.Anywhere(), exempt.ClockDrift) {
 		return 0
 	}
 	return c.clientLog(p).confirmedStart
@@ -73,11 +74,11 @@ func (c *Checker) checkElectableStarts(id storage.LogID, p history.Partition) {
 		node := c.nodes[member-1]
 		// A member is exempt if its model describes a log in another directory, if it has lost data that
 		// the controller does not know of yet, if it restarted with altered files and so must not be
-		// elected, or if its log is corrupt. c.Damage lists the partitions that are corrupt beyond repair.
+		// elected, or if its log is corrupt.
 		replica := node.replica(id)
 		mustNotBeElected := node.altered && slices.Contains(part.Restarted, member)
-		exempt := !c.modelApplies(node, part) || node.dataLoss != noUnreportedLoss || mustNotBeElected || replica.corrupt || c.Damage[p] != ""
-		if actual := c.LogStart(node.index(), id); !exempt && actual < start {
+		skip := !c.modelApplies(node, part) || node.dataLoss != noUnreportedLoss || mustNotBeElected || replica.corrupt
+		if actual := c.LogStart(node.index(), id); !skip && actual < start && !c.Exempt.Excuses(exempt.Partition(p), exempt.Unrepairable) {
 			c.Violate("deleted records stay deleted", "%s: node %d is electable with log start %d, but clients saw log start %d; %v",
 				p, member, actual, start, part)
 		}

@@ -1,16 +1,39 @@
 package replication
 
 import (
+	"slices"
+
 	"github.com/pawlbroker/pawl/broker/coordinator"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // This file keeps the released names of declarations that have been renamed.
+
+// NewWithFlags is New for callers that report faults by setting the deprecated flags of Checker.
+func NewWithFlags(nodes int) *Checker {
+	c := New(nodes)
+	c.Exempt.Assumed = func(name exempt.Name, scope exempt.Scope) bool {
+		inScope := func(file string) bool { return isLogFile(file, c.logIDs[scope.Partition]) }
+		return map[exempt.Name]bool{
+			exempt.ClockDrift:      c.Beyond,
+			exempt.CorruptFile:     c.Rotten,
+			exempt.CorruptHeader:   slices.ContainsFunc(c.Changed, inScope),
+			exempt.CorruptResponse: c.Rotten || c.Dropped,
+			exempt.DroppedPages:    c.Dropped,
+			exempt.LastCopyLost:    c.Gone,
+			exempt.ProducerExpiry:  c.Host.ProducerExpiryMillis > 0,
+			exempt.ReadError:       c.ReadErrors,
+			exempt.Unrepairable:    c.Damage[scope.Partition] != "",
+		}[name]
+	}
+	return c
+}
 
 // Deprecated: Use DescribeDivergence.
 func (c *Checker) Apart() string { return c.DescribeDivergence() }

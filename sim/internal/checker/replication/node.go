@@ -9,6 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -318,14 +319,15 @@ func (c *Checker) handleCorruptionReport(node *nodeState, id storage.LogID, p hi
 	if part, ok := c.newestImage.Partition(id.Topic, p.Index); ok {
 		node.replica(id).corruptionEpoch = part.Epoch
 	}
-	if !c.mayBeCorrupt(node) {
-		if c.ReadErrors {
+	if !c.excusesCorruption(node, id) {
+		if c.Exempt.Excuses(exempt.Node(node.id), exempt.ReadError) {
 			return // only a transient read error explains the report, so no data is lost
 		}
 		c.Violate("no spurious corruption", "%s: %s", p, problem)
 	}
 	if c.isSingleNode() {
 		c.Damage[p] = problem
+		c.Exempt.Grant(exempt.Unrepairable, exempt.Partition(p))
 	} else {
 		node.dataLoss = lostWhileRunning
 		c.Losses++
@@ -335,8 +337,9 @@ func (c *Checker) handleCorruptionReport(node *nodeState, id storage.LogID, p hi
 // noteLostReplica is called when a node loses a log. It sets c.Gone if that was the partition's last
 // electable copy.
 func (c *Checker) noteLostReplica(node *nodeState, id storage.LogID) {
-	if !c.Gone && !c.isSingleNode() {
-		c.Gone = c.noIntactCandidate(node, id)
+	if !c.isSingleNode() && c.noIntactCandidate(node, id) {
+		c.Gone = true
+		c.Exempt.Grant(exempt.LastCopyLost, exempt.Partition(node.replica(id).name(id)))
 	}
 }
 
@@ -433,8 +436,7 @@ func (c *Checker) JobDone(nodeIndex int, result job.Result) {
 	switch result.Job.(type) {
 	case job.ReadBatches: // it reads for a move between directories, which may have been cancelled
 	case job.Scrub: // the background scan for corruption; it may leave a corrupt log in service
-		// c.Dropped means that a failed sync may have dropped bytes from the page cache, which looks like corruption.
-		if isCorruption(result.Err) && !c.mayBeCorrupt(node) && !c.Dropped {
+		if isCorruption(result.Err) && !c.Exempt.Excuses(exempt.Node(node.id), exempt.CorruptFile, exempt.AlteredFiles, exempt.DroppedPages) {
 			c.Violate("the scrub reports only real corruption", "node %d: %v", node.id, result.Err)
 		}
 	case job.Inspect, job.ReadCopy, job.Patch, job.SwapRewrite: // the steps of a repair
@@ -501,10 +503,13 @@ func (c *Checker) applyResult(node *nodeState, result job.Result) {
 			node.dirs[result.Dir].belowReserve = result.Space.Total > 0 && result.Space.Free < c.Host.ReserveBytes
 			// Below twice its reserve a node may expire parts of segments. A workload may have raised the
 			// reserve by up to reserveChangeBytes.
-			if result.Space.Total > 0 && result.Space.Free/2 < c.Host.ReserveBytes+reserveChangeBytes {
-				c.spaceWasLow = true
+			isLow := result.Space.Total > 0 && result.Space.Free/2 < c.Host.ReserveBytes+reserveChangeBytes
+			if isLow {
+				c.Exempt.Grant(exempt.LowSpace, exempt.Node(node.id))
 			}
-			c.SpaceWasShort = c.SpaceWasShort || c.spaceWasLow || result.Space.Free < result.Space.Total/20
+			if isLow || result.Space.Free < result.Space.Total/20 {
+				c.Exempt.Grant(exempt.TrashEviction, exempt.Node(node.id))
+			}
 		}
 	case job.Flush:
 		if result.Err == nil {
@@ -591,6 +596,7 @@ func (l *replicaState) finishTruncation(inDoubt bool) record.LeaderEpoch {
 // ProcessExited records that a node's process has exited.
 func (c *Checker) ProcessExited(nodeIndex int) {
 	node := c.nodes[nodeIndex]
+	c.Exempt.Revoke(node.id, exempt.DroppedPages)
 	node.imageOffset = 0
 	node.lastStatuses = node.lastStatuses[:0]
 	node.recovering = true
@@ -626,6 +632,7 @@ func (c *Checker) Wiped(nodeIndex int) {
 	node.replicas = map[storage.LogID]*replicaState{}
 	node.dataLoss = lostUnreported
 	node.altered = false
+	c.Exempt.Revoke(node.id, exempt.CorruptFile, exempt.AlteredFiles, exempt.ReadError)
 	c.Losses++
 }
 
@@ -707,11 +714,11 @@ func (c *Checker) DirRecovered(nodeIndex int, dir job.Dir, recovered *storage.Re
 	node.uncleanStart = earlierDirUnclean || thisDirUnclean
 	node.recovering = false
 	state.unsyncedMayBeLost = false
-	if clean && !recovered.Clean && !c.mayBeCorrupt(node) {
+	if clean && !recovered.Clean && !c.Exempt.Excuses(exempt.Node(node.id), exempt.CorruptFile, exempt.AlteredFiles) {
 		c.Violate("clean shutdown is detected", "the store reports an unclean shutdown")
 	}
 	// Groups counts the groups of writes that recovery has replayed from the journal (the write-ahead log).
-	if clean && recovered.Groups > 0 && !c.mayBeCorrupt(node) {
+	if clean && recovered.Groups > 0 && !c.Exempt.Excuses(exempt.Node(node.id), exempt.CorruptFile, exempt.AlteredFiles) {
 		c.Violate("a clean start replays nothing", "%d groups of %d bytes", recovered.Groups, recovered.Bytes)
 	}
 }
@@ -778,7 +785,7 @@ func (c *Checker) checkReplayedProducers(replica *replicaState, log *storage.Rec
 	switch {
 	case err != nil:
 		c.Violate("producer state can be replayed", "%s: %v", p, err)
-	case end == replica.hashedAt && hash != replica.producerHash && end > 0 && c.Host.ProducerExpiryMillis == 0:
+	case end == replica.hashedAt && hash != replica.producerHash && end > 0 && !c.Exempt.Excuses(exempt.Partition(p), exempt.ProducerExpiry):
 		c.Violate("replayed producer state matches live state", "%s at %d: %#x, was %#x", p, end, hash, replica.producerHash)
 	}
 }
@@ -865,10 +872,10 @@ func (c *Checker) checkMissingLogs(node *nodeState, dir job.Dir, recovered *stor
 			continue
 		}
 		c.allowTailLoss(node, replica, 0)
-		// A log that has held synced records may be missing only if it was being deleted, or if a fault has wiped,
-		// altered or corrupted (c.Rotten) the node's files.
+		// A log that has held synced records may be missing only if it was being deleted, or if a fault has wiped
+		// or altered the node's files.
 		hadRecords := len(replica.log.entries)+int(replica.log.start) > 0
-		explainedByFault := node.dataLoss != noUnreportedLoss || replica.modelInvalid || c.Rotten
+		explainedByFault := node.dataLoss != noUnreportedLoss || replica.modelInvalid
 		if hadRecords && !replica.deleting && !explainedByFault {
 			c.Violate("synced records survive a crash", "%s on node %d is gone; its end was %d", replica.name(id), node.id, replica.log.end())
 		}
@@ -891,7 +898,7 @@ func (c *Checker) checkAcknowledgedLogsExist(node *nodeState, dir job.Dir, recov
 			return log.ID.Partition == p.Index && node.replica(log.ID).topic == p.Topic
 		})
 		acked := c.clientLogs[p].observedEnd
-		if acked > 0 && !present && node.replica(c.logIDs[p]).dir == dir && !c.unsyncedAllowed[p] && c.Damage[p] == "" {
+		if acked > 0 && !present && node.replica(c.logIDs[p]).dir == dir && !c.unsyncedAllowed[p] && !c.Exempt.Excuses(exempt.Partition(p), exempt.Unrepairable) {
 			c.Violate("acknowledged records survive a crash", "%s is gone; acknowledged was %d", p, acked)
 		}
 	}

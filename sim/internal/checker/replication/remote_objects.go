@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/internal/remotelog"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -107,15 +108,15 @@ func (c *Checker) checkNewObject(id storage.LogID, r *remoteModel, o remotelog.O
 		return liveObject{}
 	}
 	for _, b := range contents.Batches {
-		// Skip records that may have been deleted. Skip all if faults may have lost committed records, by destroying
-		// every electable copy of some partition (Gone) or by corrupting this one beyond repair (Damage).
-		if b.NextOffset() <= c.deletableOffset(r.name) || c.Gone || c.Damage[r.name] != "" {
+		if b.NextOffset() <= c.deletableOffset(r.name) {
 			continue
 		}
-		if problem := c.differsFromCommitted(id, b); problem != "" {
-			c.Violate(checkNameObjectRecords, "%s; %s in %s", problem, r.name, key)
-		} else if problem := c.differsFromIndex(id, b, contents); problem != "" {
-			c.Violate(checkNameObjectIndex, "%s; %s in %s", problem, r.name, key)
+		check, problem := checkNameObjectRecords, c.differsFromCommitted(id, b)
+		if problem == "" {
+			check, problem = checkNameObjectIndex, c.differsFromIndex(id, b, contents)
+		}
+		if problem != "" && !c.Exempt.Excuses(exempt.Partition(r.name), exempt.LastCopyLost, exempt.Unrepairable) {
+			c.Violate(check, "%s; %s in %s", problem, r.name, key)
 		}
 	}
 	return liveObject{o, contents.Children}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -117,7 +118,7 @@ func (c *Checker) checkLocalRemoval(node *nodeState, j job.RaiseStart) {
 	assert.Reached("checker: local copy of uploaded records removed")
 	config := c.Host.TopicConfig(node.index(), j.Log.Topic)
 	// A move between directories may hold a job until the settings or the leader have changed.
-	if !replica.isLeader || !config.Tiering.Enabled || c.spaceWasLow || replica.wasMoved {
+	if !replica.isLeader || !config.Tiering.Enabled || replica.wasMoved {
 		return
 	}
 	c.checkLocalRetention(node, j, config)
@@ -143,7 +144,7 @@ func (c *Checker) checkLocalRetention(node *nodeState, j job.RaiseStart, config 
 		age := int64(now - e.maxTimestamp)
 		byTime := millis >= 0 && age >= millis
 		bySize := bytes >= 0 && bytesFromBase(segments, e.id.next) >= bytes
-		if !byTime && !bySize {
+		if !byTime && !bySize && !c.Exempt.Excuses(exempt.Anywhere(), exempt.LowSpace) {
 			c.Violate(checkNameLocalRetention, "%s on node %d: offset %d is %d ms old, and local retention is %d ms and %d bytes",
 				r.name, node.id, e.base, age, millis, bytes)
 			return

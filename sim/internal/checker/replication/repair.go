@@ -3,6 +3,7 @@ package replication
 import (
 	"slices"
 
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -15,10 +16,9 @@ func (c *Checker) checkRepairResult(node *nodeState, result job.Result) {
 	switch j := result.Job.(type) {
 	case job.Inspect, job.ReadCopy:
 		// These jobs only read: Inspect to locate corruption, and ReadCopy to supply batches for another replica's
-		// repair. They may also find bytes missing that were never synced. Dropped and ReadErrors say that the run has
-		// had a read after a failed sync, or a transient read error.
-		explainedByFault := c.mayBeCorrupt(node) || c.Dropped || c.ReadErrors || node.mayHaveLostUnsynced()
-		if isCorruption(result.Err) && !explainedByFault {
+		// repair. They may also find bytes missing that were never synced.
+		if isCorruption(result.Err) && !node.mayHaveLostUnsynced() &&
+			!c.Exempt.Excuses(exempt.Node(node.id), exempt.CorruptFile, exempt.AlteredFiles, exempt.DroppedPages, exempt.ReadError) {
 			c.Violate("no spurious corruption", "node %d: %v: %v", node.id, j, result.Err)
 		}
 	case job.Patch:

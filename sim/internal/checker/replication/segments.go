@@ -11,9 +11,6 @@ import (
 // recovery has recomputed that. Timestamp lookups and retention rely on it, but show an error only if this replica
 // later leads and gets a request for just those records.
 func (c *Checker) checkSegments(node *nodeState, id storage.LogID, view storage.View) {
-	if c.mayBeCorrupt(node) {
-		return
-	}
 	segments := slices.Collect(view.Segments())
 	for i, name := range view.Files() {
 		segment := segments[i]
@@ -24,12 +21,12 @@ func (c *Checker) checkSegments(node *nodeState, id storage.LogID, view storage.
 				return // a later job may have changed the file
 			}
 			data, size = rest, size+int64(len(b))
-			if b.Count() > 0 && b.MaxTimestamp() > segment.Newest {
+			if b.Count() > 0 && b.MaxTimestamp() > segment.Newest && !c.excusesCorruption(node, id) {
 				c.Violate("segments are described correctly",
 					"the greatest timestamp is too low: %s on node %d has %d, and a batch at offset %d has %d",
 					name, node.id, segment.Newest, b.BaseOffset(), b.MaxTimestamp())
 			}
-			if size >= segment.Bytes && (size != segment.Bytes || b.NextOffset() != segment.Next) {
+			if size >= segment.Bytes && (size != segment.Bytes || b.NextOffset() != segment.Next) && !c.excusesCorruption(node, id) {
 				c.Violate("segments are described correctly",
 					"the end is wrong: %s on node %d ends at offset %d and byte %d, and its last batch at %d and %d",
 					name, node.id, segment.Next, segment.Bytes, b.NextOffset(), size)

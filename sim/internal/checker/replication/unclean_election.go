@@ -129,7 +129,8 @@ func (c *Checker) beginEra(model *partitionModel, i int, leader *replicaState, p
 		return
 	}
 	c.Forgone++ // counts the elections that lost committed records
-	if !leader.tailLost || len(newEra.alternatives) > 0 {
+	isIntact := func(node metadata.NodeID) bool { return !c.excusesFaultyDisk(node) }
+	if !leader.tailLost || slices.ContainsFunc(newEra.alternatives, isIntact) {
 		c.Violate("unsynced records survive while a replica has them",
 			"%s: node %d leads epoch %d with log end %d, below the committed offset %d; tail lost in a power cut: %t; other candidates: %v",
 			p, newEra.electedLeader, newEra.firstEpoch, newEra.highWatermark, previousHighWatermark, leader.tailLost, newEra.alternatives)
@@ -168,10 +169,9 @@ func (c *Checker) AllowUnsyncedAppends(p history.Partition) { c.unsyncedAllowed[
 
 // cleanCandidates returns the ISR and ELR members that could have been elected instead of next.Leader. It
 // excludes those that restarted after a crash or were unregistered, since they may have lost records. It
-// returns nil if it cannot tell: old is not the state directly before next, or corruption or read errors
-// may have ruled out any member.
+// returns nil if it cannot tell: old is not the state directly before next.
 func (c *Checker) cleanCandidates(old, next *metadata.Partition) (nodes []metadata.NodeID) {
-	if next.Epoch != old.Epoch+1 || c.Rotten || c.ReadErrors {
+	if next.Epoch != old.Epoch+1 {
 		return nil
 	}
 	for _, id := range slices.Concat(old.ISR, old.ELR) {

@@ -15,6 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -67,9 +68,7 @@ func Attach(c *cluster.Cluster, groups []string, deadLetterTopic string, count f
 			_, exists := c.Check.Newest().LiveTopicByID(id)
 			return o.topicNames[id], exists
 		},
-		// A node may send corrupt bytes once a fault has corrupted a running machine's disk (Rotten), or a failed sync
-		// may have dropped them from the page cache (Dropped).
-		MayBeCorrupt: func() bool { return c.Check.Rotten || c.Check.Dropped },
+		MayBeCorrupt: func() bool { return c.Exempt.Excuses(exempt.Anywhere(), exempt.CorruptResponse) },
 		Violate:      o.Violate,
 		Count:        count,
 	})
@@ -101,15 +100,16 @@ func Attach(c *cluster.Cluster, groups []string, deadLetterTopic string, count f
 func (o *Observer) Stop() { o.stopped = true }
 
 // Applies reports whether the checks still apply. It stops the observer for good once faults have destroyed committed
-// records, or clocks have drifted so far (Check.Beyond) that a deposed leader or coordinator may still serve.
+// records.
 func (o *Observer) Applies() bool {
-	c := o.cluster
-	o.stopped = o.stopped || c.Check.Beyond || len(c.Check.Damage) > 0 || c.DataLost()
+	o.stopped = o.stopped || o.cluster.DataLost()
 	return !o.stopped
 }
 
-// Violate reports a violation if the checks still apply.
+// Violate reports a violation if the checks still apply. If clock drift excuses it, a deposed leader or coordinator
+// may have served, which the model cannot follow, so the observer stops.
 func (o *Observer) Violate(check, format string, args ...any) {
+	o.stopped = o.stopped || o.cluster.Exempt.ExcusesStale()
 	if o.Applies() {
 		o.cluster.Check.Violate(check, format, args...)
 	}

@@ -43,8 +43,6 @@ type Workload struct {
 	Connect func() *kafka.Cluster
 	Turns   func(name string) *schedule.Turns
 	Count   func(event string)
-	// MayReadStale reports whether clocks were too wrong for leases to hold.
-	MayReadStale func() bool
 
 	// TransactionTimeout is the producers' transaction.timeout.ms.
 	TransactionTimeout time.Duration

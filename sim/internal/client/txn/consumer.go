@@ -87,7 +87,7 @@ func (c *Client) listOffset(p history.Partition, target record.Timestamp, next f
 			return
 		}
 		offset := record.Offset(resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset)
-		if target == kafka.LatestTimestamp && !c.MayReadStale() {
+		if target == kafka.LatestTimestamp {
 			c.Ledger.CheckLastStableOffset(p, offset, atLeast)
 		}
 		next(offset)

@@ -1,0 +1,143 @@
+// Package exempt records what the checkers of a run let pass. A fault grants a named exemption for a node and a
+// partition, which lasts until it is revoked. A check consults it only when it would otherwise fail, so each counted
+// use was needed. The package also collects the reasons why parts of a run were not checked at all.
+package exempt
+
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/linearizability/history"
+)
+
+// Name identifies an exemption. Unless its comment says otherwise, an exemption lasts for the rest of the run.
+type Name string
+
+const (
+	// AlteredFiles says that a node's files were rolled back, truncated, removed or changed while it was down, so it may
+	// find corruption, until its disks are replaced.
+	AlteredFiles Name = "altered-files"
+	// ClockDrift says that a clock has left the drift bound of leases, so reads may be stale and timeouts wrong.
+	ClockDrift Name = "clock-drift"
+	// CorruptFile says that a file was corrupted on a running machine. It ends when the disks are replaced.
+	CorruptFile Name = "corrupt-file"
+	// CorruptHeader says that a batch's base offset or leader epoch may have changed. No CRC covers them.
+	CorruptHeader Name = "corrupt-header"
+	// CorruptResponse says that a node may have served bytes that changed after it had verified them.
+	CorruptResponse Name = "corrupt-response"
+	// DroppedPages says that a process has read bytes that a failed sync may have dropped. It ends with the process.
+	DroppedPages Name = "dropped-pages"
+	// LastCopyLost says that simultaneous faults have destroyed every electable copy of a partition.
+	LastCopyLost Name = "last-copy-lost"
+	// LowSpace says that a node has measured less free space than twice the disk reserve. Leaders, also on other
+	// nodes, may then delete parts of segments, and uploaded segments early.
+	LowSpace Name = "low-space"
+	// ProducerExpiry says that producer ids expire within the run, on each replica by its own clock.
+	ProducerExpiry Name = "producer-expiry"
+	// ReadError says that a read has failed, so the node may treat a log as corrupt, until its disks are replaced.
+	ReadError Name = "read-error"
+	// TrashEviction says that a disk was so full that deleted topics may leave the trash early.
+	TrashEviction Name = "trash-eviction"
+	// Unrepairable says that a single node has reported a partition as corrupt. The partition may lose records, but
+	// must not serve others in their place.
+	Unrepairable Name = "unrepairable"
+)
+
+// Names lists all exemptions in alphabetical order.
+func Names() []Name {
+	return []Name{
+		AlteredFiles, ClockDrift, CorruptFile, CorruptHeader, CorruptResponse, DroppedPages, LastCopyLost, LowSpace,
+		ProducerExpiry, ReadError, TrashEviction, Unrepairable,
+	}
+}
+
+// Scope is what an exemption or a check concerns. Node 0 stands for any node, and an empty topic for any partition.
+type Scope struct {
+	Node      metadata.NodeID
+	Partition history.Partition
+}
+
+// Anywhere returns the scope of the whole cluster.
+func Anywhere() Scope { return Scope{} }
+
+// Node returns the scope of all partitions on a node.
+func Node(id metadata.NodeID) Scope { return Scope{Node: id} }
+
+// Partition returns the scope of all replicas of a partition.
+func Partition(p history.Partition) Scope { return Scope{Partition: p} }
+
+func (s Scope) overlaps(other Scope) bool {
+	sameNode := s.Node == 0 || other.Node == 0 || s.Node == other.Node
+	return sameNode && (s.Partition.Topic == "" || other.Partition.Topic == "" || s.Partition == other.Partition)
+}
+
+// Count says how often an exemption was granted, and how often a check would have failed without it.
+type Count struct {
+	Granted int64 `json:"granted"`
+	Used    int64 `json:"used"`
+}
+
+// Set holds the exemptions of one run.
+type Set struct {
+	// Assumed, if set, reports exemptions that hold without a grant.
+	Assumed func(Name, Scope) bool
+
+	grants    map[Name][]Scope
+	counts    map[string]Count
+	unchecked []string
+}
+
+// NewSet returns a set without exemptions.
+func NewSet() *Set { return &Set{grants: map[Name][]Scope{}, counts: map[string]Count{}} }
+
+// Grant starts an exemption, unless it is in force with the same scope.
+func (s *Set) Grant(name Name, scope Scope) {
+	if !slices.Contains(s.grants[name], scope) {
+		s.grants[name] = append(s.grants[name], scope)
+		count := s.counts[string(name)]
+		count.Granted++
+		s.counts[string(name)] = count
+	}
+}
+
+// Revoke ends exemptions that were granted for a node.
+func (s *Set) Revoke(node metadata.NodeID, names ...Name) {
+	for _, name := range names {
+		s.grants[name] = slices.DeleteFunc(s.grants[name], func(granted Scope) bool { return granted.Node == node })
+	}
+}
+
+// Holds reports whether an exemption is in force for any part of a scope. It counts no use, so checks call Excuses.
+func (s *Set) Holds(scope Scope, name Name) bool {
+	return slices.ContainsFunc(s.grants[name], scope.overlaps) || s.Assumed != nil && s.Assumed(name, scope)
+}
+
+// Excuses is called by a check that is about to fail. It reports whether one of the exemptions holds, and counts a
+// use of the first that does.
+func (s *Set) Excuses(scope Scope, names ...Name) bool {
+	for _, name := range names {
+		if s.Holds(scope, name) {
+			count := s.counts[string(name)]
+			count.Used++
+			s.counts[string(name)] = count
+			return true
+		}
+	}
+	return false
+}
+
+// ExcusesStale is Excuses for a stale response or a wrong timeout, which ClockDrift on any node explains.
+func (s *Set) ExcusesStale() bool { return s.Excuses(Anywhere(), ClockDrift) }
+
+// Counts returns the counts of the exemptions that were granted, by name.
+func (s *Set) Counts() map[string]Count { return s.counts }
+
+// Skip records that a part of the run was not checked. The reason is a short constant, by which sweeps count runs.
+func (s *Set) Skip(reason string) {
+	if i, found := slices.BinarySearch(s.unchecked, reason); !found {
+		s.unchecked = slices.Insert(s.unchecked, i, reason)
+	}
+}
+
+// Unchecked returns the distinct reasons that Skip was given, sorted.
+func (s *Set) Unchecked() []string { return s.unchecked }
