@@ -4,9 +4,6 @@ import "github.com/pawlbroker/pawl/sim/kernel"
 
 // Clients has the settings of a simulated run that apply to the clients of all workloads. A zero field is off, and a
 // field that is described as "0 or 1" is a switch.
-//
-// Faults are called paced if, after a burst of them (Search.Burst), the next must wait until clients have made
-// progress.
 type Clients struct {
 	// Principals runs every request under a principal that has exactly the permissions that Kafka requires for
 	// it, and sends copies of requests under principals that lack one: 0 or 1. See UsesPrincipals.
@@ -26,6 +23,8 @@ type Clients struct {
 	// MembersStartOver makes group members sometimes join again while the coordinator still knows them, classic
 	// ones with another subscription: 0 or 1.
 	MembersStartOver int64
+	// Slowdown multiplies the pauses of the clients of transactions, share groups, cleanup and tiering.
+	Slowdown int64
 }
 
 func (c *Clients) fields() []field {
@@ -36,6 +35,7 @@ func (c *Clients) fields() []field {
 		{"shared_topics", &c.SharedTopics, 0, 1},
 		{"txn_eager", &c.EagerTransactions, 0, 1},
 		{"members_start_over", &c.MembersStartOver, 0, 1},
+		{"slowdown", &c.Slowdown, 0, 100},
 	}
 }
 

@@ -44,7 +44,7 @@ var failoverFaults = []Fault{Kill, Kill, Power, Power, Power, Restart, Restart, 
 // drawFocused draws a small or long run with some of the allowed faults.
 func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
 	rng := kernel.Stream(seed, "swarm focus")
-	nodes := cmp.Or(int64(o.Nodes), pick(rng, 1, 1, 1, 1, 1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5))
+	nodes := cmp.Or(int64(o.Nodes), pick(rng, 1, 1, 1, 1, 1, 1, 1, 1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5))
 	features := strings.Split(o.Workloads, ",")
 	if o.Workloads == "" || o.Workloads == "all" {
 		features = drawFeatures(seed, nodes)
@@ -59,6 +59,7 @@ func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
 		c.drawDegradation(seed)
 	}
 	c.drawVariants(seed)
+	c.dropCostlySettings(rng)
 	c.runOnly(features, drawnWorkloads)
 	if o.SizeOf(seed) == Small {
 		c.makeSmall(rng)
@@ -122,22 +123,47 @@ func (c *Config) drawVariants(seed uint64) {
 	c.Access.AllowIfNoACL, c.Access.Quotas = pick(rng, 0, 0, 0, 1), rng.Int64N(2)
 	c.Streams.Standbys = rng.Int64N(3)
 	c.Mistakes.Count = 1
+	c.Transactions.Writers = pick(rng, 1, 1, 3)
+}
+
+// dropCostlySettings gives each setting that multiplies the cost of a run an even chance of a cheap value, so that few
+// runs pay for several.
+func (c *Config) dropCostlySettings(rng *rand.Rand) {
+	for _, drop := range []func(){
+		zero(&c.SplitPercent), zero(&c.Compression, &c.Compressed), zero(&c.Scrub.BytesPerSecond), zero(&c.Disks.More),
+		zero(&c.Cleanup.OpenFiles), zero(&c.Cleanup.BufferBytes), zero(&c.Disks.SyncStepBytes),
+		set(&c.NetMicros, min(c.NetMicros, 3000)), set(&c.DiskMicros, min(c.DiskMicros, 5000)), set(&c.MaxRecord, min(c.MaxRecord, 300)),
+		set(&c.CheckpointBytes, max(c.CheckpointBytes, 8<<10)), set(&c.ReadBytes, max(c.ReadBytes, 1000)), set(&c.FreeMillis, 60_000),
+	} {
+		if rng.IntN(2) == 0 {
+			drop()
+		}
+	}
+	c.Partitions = min(c.Partitions, pick(rng, 1, 2, 3))
+	c.Producers, c.Deleters = min(c.Producers, 1), min(c.Deleters, 1)
+	c.Idempotent, c.Readers = min(c.Idempotent, 2), min(c.Readers, 2)
+	c.Members, c.Committers = min(c.Members, 3), min(c.Committers, 3)
 }
 
 // makeSmall shortens the run and its timeouts, so that failovers and the work of each feature complete under load.
 func (c *Config) makeSmall(rng *rand.Rand) {
 	c.DurationMillis = 1000
-	c.ThinkMicros = pick(rng, 10_000, 20_000, 40_000)
+	c.ThinkMicros = pick(rng, 15_000, 40_000, 60_000)
 	c.Search.MaxFaultMillis = 300
 	if c.Nodes > 1 {
-		c.DurationMillis = pick(rng, 2000, 2000, 3000)
+		c.DurationMillis = pick(rng, 1500, 2000, 2000, 2500)
+		c.Clients.Slowdown = pick(rng, 1, 2, 3)
 		c.ThinkMicros *= 2
 		c.Search.MaxFaultMillis = pick(rng, 300, 1200, 1200, 2000)
 		c.useShortTimeouts()
 		c.Timing.ElectionMillis = 500
 	}
 	c.Search.FetchWaitMillis = pick(rng, 20, 60, 60, 0)
-	c.Partitions = min(c.Partitions, 3)
+	if rng.IntN(4) > 0 {
+		c.MemberSessionMillis, c.MemberRebalanceMillis = 300, min(c.MemberRebalanceMillis, 900)
+		c.Transactions.TimeoutMillis, c.Share.LockMillis = 300, 200
+	}
+	c.Cleanup.AlterMillis = min(c.Cleanup.AlterMillis, 300)
 	c.OperateMillis = min(c.OperateMillis, 500)
 	c.Backup.PauseMillis = min(c.Backup.PauseMillis, 500)
 	c.Trash.RetentionMillis = min(c.Trash.RetentionMillis, 1000)
@@ -147,9 +173,9 @@ func (c *Config) makeSmall(rng *rand.Rand) {
 // makeLong thins the load and the faults, so that the run can outlast the long timeouts.
 func (c *Config) makeLong(rng *rand.Rand) {
 	c.DurationMillis = pick(rng, 30_000, 30_000, 40_000)
-	c.ThinkMicros = pick(rng, 200_000, 400_000)
+	c.ThinkMicros = pick(rng, 300_000, 600_000)
+	c.Clients.Slowdown = 12
 	c.Search.MaxFaultMillis, c.Search.FetchWaitMillis = 0, 0
-	c.Partitions = min(c.Partitions, 3)
 	c.Cleanup.CheckMillis = 700
 	interval := pick(rng, 2500, 5000)
 	if c.Nodes > 1 && rng.IntN(2) == 0 {

@@ -174,3 +174,8 @@ func (s *Set) History() *history.History {
 	}
 	return merged
 }
+
+// pause returns the longest pause of a client whose usual one is d.
+func (s *Set) pause(d time.Duration) time.Duration {
+	return d * time.Duration(max(s.Config.Clients.Slowdown, 1))
+}

@@ -194,7 +194,7 @@ func (w *shareWorkload) start() {
 
 // startClients starts the producers and the consumers.
 func (w *shareWorkload) startClients() (clients []backgroundClient) {
-	const pause = 60 * time.Millisecond
+	pause := w.set.pause(60 * time.Millisecond)
 	const idempotent = false
 	for i, name := range numberedNames("share-consumer", w.set.Config.Share.Consumers) {
 		group := w.load.Groups[i%3/2] // every third consumer is in the second group

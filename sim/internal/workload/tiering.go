@@ -115,7 +115,7 @@ func (s *Set) withTiering(t kafka.NewTopic) kafka.NewTopic {
 }
 
 func (w *tieringWorkload) start() {
-	const pause = 50 * time.Millisecond
+	pause := w.set.pause(50 * time.Millisecond)
 	s, load := w.set, &w.own.load
 	connections := 0
 	connect := func() *kafka.Cluster {

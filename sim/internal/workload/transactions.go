@@ -222,7 +222,7 @@ func (w *txnWorkload) start() {
 }
 
 func (w *txnWorkload) startClients() (clients []backgroundClient) {
-	const pause = 20 * time.Millisecond
+	pause := w.set.pause(20 * time.Millisecond)
 	// Some runs replace the first two transactional ids with unusual ones that a broker could mishandle or confuse.
 	ids := w.set.boundary().IDs(w.set.Kernel.Stream("transactional ids"), [2]string{"writer-0", "writer-1"})
 	for i, name := range numberedNames("txn-writer", w.set.Config.Transactions.Writers) {
