@@ -102,6 +102,7 @@ func (s *shrinker) removeClients() {
 // The duration is left to shortenLoad and shortenGaps.
 func (s *shrinker) resetSettings() {
 	plain := swarm.Plain()
+	plain.Scenario = min(s.best.Config.Scenario, swarm.NoScenario) // the zero value would add scenarios
 	differing := func() []string {
 		return slices.DeleteFunc(s.best.Config.DifferingSettings(plain), func(name string) bool { return name == "duration_ms" })
 	}

@@ -178,6 +178,9 @@ func (b *builder) constrainChoices() {
 	if b.chosen["acks"] != "" && !b.Measured() && b.Acks != -1 && b.Producers == 0 {
 		b.invalid("an idempotent producer needs acks=all", set(&b.Acks, -1), set(&b.Producers, 1))
 	}
+	if b.chosen["skip_percent"] != "" && b.Search.SkipPercent > 0 && b.Scenario > NoScenario {
+		b.invalid("a scenario that is selected by name is not skipped", zero(&b.Search.SkipPercent))
+	}
 	if b.Load.Cooperative > 0 && b.GroupProtocol() == ConsumerProtocol {
 		b.invalid("partition.assignment.strategy belongs to group.protocol=classic", zero(&b.Load.Cooperative))
 	}

@@ -136,6 +136,12 @@ func (o Options) build(seed uint64, forceFaults bool) (*builder, error) {
 			return nil, err
 		}
 	}
+	if err := b.requireUsers(onlySelected, o.Verbatim); err != nil {
+		return nil, err
+	}
+	if b.chosen["skip_percent"] != "" && b.chosen["scenario"] == "" {
+		b.Scenario = AnyScenarios
+	}
 	b.dropStoreFaults()
 	if err := b.checkChoicesTakeEffect(o); err != nil {
 		return nil, err
@@ -213,8 +219,7 @@ func (b *builder) set(word string, onlySelected, verbatim bool) error {
 				ErrConfig, b.chosen[setting], word)
 		}
 		if !slices.Contains(settingNames(), setting) {
-			return fmt.Errorf("%w: unknown setting %q; want one of Kafka's: %s; or one of the simulator's: %s",
-				ErrConfig, name, strings.Join(kafkaSettingNames(), ", "), strings.Join(settingNames(), ", "))
+			return fmt.Errorf("%w: unknown setting %q; the nearest are %s", ErrConfig, name, strings.Join(nearestSettings(name), ", "))
 		}
 		if !verbatim {
 			if err := b.checkApplies(setting, word); err != nil {
@@ -230,13 +235,23 @@ func (b *builder) set(word string, onlySelected, verbatim bool) error {
 			b.prepareScenario()
 			b.Config = b.WithSettingsFrom(before, b.chosenAmong(settingNames()))
 		}
-		if strings.HasPrefix(setting, "every_ms.store-") && value != "0" {
-			if err := b.require("tiering", word, onlySelected); err != nil {
-				return err
-			}
-		}
 	}
 	return nil
+}
+
+// nearestSettings returns the few settings that share the most pairs of adjacent characters with name.
+func nearestSettings(name string) []string {
+	similarity := func(setting string) (shared int) {
+		for i := range len(name) - 1 {
+			if strings.Contains(setting, name[i:i+2]) {
+				shared++
+			}
+		}
+		return 10*shared - len(setting)
+	}
+	names := append(kafkaSettingNames(), settingNames()...)
+	slices.SortStableFunc(names, func(a, b string) int { return similarity(b) - similarity(a) })
+	return slices.Compact(names)[:3]
 }
 
 // authorizerSettings are the Kafka settings that the workloads of access control choose.

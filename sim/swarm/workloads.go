@@ -10,9 +10,6 @@ import (
 )
 
 // This file translates --workload, a list of names, to the settings of Config that turn each workload on and off.
-//
-// There are two kinds of run. An ordinary run draws its Config at random from the seed, and may have any of
-// drawnWorkloads. A measured run starts from a fixed Config, the baseline, and measures a fixed load.
 
 // workload names a workload of package sim, and says which settings make it run.
 type workload struct {
@@ -219,6 +216,46 @@ func (b *builder) require(name, word string, onlySelected bool) error {
 	// Restore the settings that the user has chosen, which enable may have overwritten.
 	b.Config = b.WithSettingsFrom(before, b.chosenAmong(settingNames()))
 	b.required = append(b.required, found[0])
+	return nil
+}
+
+// settingUsers lists the prefixes of the settings that only some workloads use.
+var settingUsers = []struct{ prefixes, workloads string }{
+	{"txn_", "transactions"},
+	{"share_", "share-groups"},
+	{"streams_", "streams-group"},
+	{"member", "groups streams-group transactions share-groups"},
+	{"tier_ store_ every_ms.store-", "tiering"},
+	{"keyed_", "cleanup"},
+	{"keys alter_ms", "cleanup transactions share-groups tiering"},
+	{"backup_", "backup"},
+	{"mistake_kind", "mistakes"},
+	{"quotas allow_if_no_acl", "access"},
+	{"disk_move_", "disk-moves"},
+	{"plan_ms continuous_rebalance", "rebalance"},
+	{"growth operate_offsets", "operator"},
+	{"operate_ms", "operator voter-churn"},
+	{"fleeting forget_per_mille", "offsets"},
+	{"lax_replicas", "lossy"},
+}
+
+// requireUsers makes a workload run for each chosen setting that would have no effect without one.
+func (b *builder) requireUsers(onlySelected, verbatim bool) error {
+	for _, f := range b.fields() {
+		if b.chosen[f.name] == "" || *f.value == 0 || (verbatim || b.Measured()) && !strings.HasPrefix(f.name, "every_ms.") {
+			continue
+		}
+		for _, u := range settingUsers {
+			users := strings.Fields(u.workloads)
+			matches := slices.ContainsFunc(strings.Fields(u.prefixes), func(prefix string) bool { return strings.HasPrefix(f.name, prefix) })
+			used := slices.ContainsFunc(drawnWorkloads, func(w workload) bool { return slices.Contains(users, w.name) && w.runs(&b.Config) })
+			if matches && !used {
+				if err := b.require(users[0], b.chosen[f.name], onlySelected); err != nil {
+					return err
+				}
+			}
+		}
+	}
 	return nil
 }
 

@@ -121,7 +121,7 @@ func (c *cleanupWorkload) start() {
 	if len(c.load.Topics) == 0 {
 		return
 	}
-	pause := s.pause(50 * time.Millisecond)
+	pause := c.set.pause(50 * time.Millisecond)
 	s := c.set
 	connect := func(i int) *kafka.Cluster { return s.connect(i%len(s.Shared), keyedConnections+i, 2*c.load.Timeout) }
 	const plain, idempotent = false, true

@@ -177,5 +177,8 @@ func (s *Set) History() *history.History {
 
 // pause returns the longest pause of a client whose usual one is d.
 func (s *Set) pause(d time.Duration) time.Duration {
+	if s.FaultsEnded {
+		return d
+	}
 	return d * time.Duration(max(s.Config.Clients.Slowdown, 1))
 }
