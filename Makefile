@@ -6,9 +6,9 @@ SHELL       := /bin/bash
 .DEFAULT_GOAL := help
 
 GO       ?= go
-SEEDS    ?= 1-1000
-CI_SEEDS ?= 1-100
-CI_NODES ?= 1 0
+SEEDS    ?= 1-20000
+CI_SEEDS ?= 1-500
+CI_NODES ?= 0
 CI_REQUESTS ?= 3000
 CI_ZOO   ?= G06,G11,L-delete,M07,M16,R01,R24,S08b,T05,X06
 FUZZTIME ?= 20s
@@ -102,8 +102,8 @@ playground: build ## build the browser playground, a static site, into docs/play
 ##@ Checks before a commit, and in CI
 .PHONY: test test-long test-unit test-processes test-sim test-seeds test-mutants check vet staticcheck check-plot test-examples console-check apidiff
 
-test: ## what every commit needs: vet, test-unit and 20 simulation seeds
-	@MAKE="$(MAKE)" .ci/steps build vet test-unit "test-seeds CI_SEEDS=1-20 CI_NODES=0"
+test: ## what every commit needs: vet, test-unit and 100 simulation seeds
+	@MAKE="$(MAKE)" .ci/steps build vet test-unit "test-seeds CI_SEEDS=1-100"
 
 # The first list mostly waits for timers, and the second only computes.
 test-long: build ## the rest of CI: real processes, upgrades, the race detector, packaging, conformance, monitoring, staticcheck, apidiff, seeds and mutants
@@ -122,7 +122,7 @@ test-processes: ## the Go tests that start brokers as processes, except those of
 test-sim: ## the Go tests that run whole simulations
 	@$(call again,$(GOTEST) -timeout 1h $(SIM_TESTS))
 
-test-seeds: build ## run seeds twice and compare their trace hashes, on one node and as each seed chooses (CI_SEEDS=1-100 CI_NODES="1 0")
+test-seeds: build ## run seeds twice and compare their trace hashes (CI_SEEDS=1-500)
 	@for nodes in $(CI_NODES); do .ci/seeds $(CI_SEEDS) $$nodes; done
 
 test-mutants: build ## a sample of make zoo (CI_ZOO) and of make mutate
@@ -159,15 +159,15 @@ apidiff: ## the exported Go API must be compatible with each of RELEASES, or wit
 ##@ Simulation
 .PHONY: sim exhaust determinism zoo mutate maelstrom
 
-sim: build ## simulate single nodes and clusters; 1,000 or more seeds must hit every fault and coverage point (SEEDS=1-1000)
-	@$(call again,bin/pawlsim sweep --seeds $(SEEDS))
-	@$(call again,bin/pawlsim sweep --require-marks --nodes 0 --seeds $(SEEDS))
-	@$(call again,bin/pawlsim sweep --once --nodes 0 --faults $(BEYOND) --seeds $(SEEDS))
+sim: build ## simulate single nodes and clusters; 10,000 or more seeds must hit every fault and coverage point (SEEDS=1-20000)
+	@$(call again,bin/pawlsim sweep --require-marks --seeds $(SEEDS))
+	@$(call again,bin/pawlsim sweep --once --faults $(BEYOND) --seeds $(SEEDS))
 
 exhaust: build ## inject a fault at each call of a short run, then a second power failure at each call of recovery (up to an hour)
 	@$(call again,bin/pawlsim exhaust --states 20 --pairs 10)
 	@$(call again,bin/pawlsim exhaust --faults power --states 1 --twice)
 
+determinism: SEEDS = 1-1000
 determinism: ## compare trace hashes across six builds, including WebAssembly under Node.js (SEEDS=1-1000)
 	@$(call again,.ci/determinism $(SEEDS))
 

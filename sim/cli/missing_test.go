@@ -13,7 +13,8 @@ import (
 // whole is a sweep in which everything has happened.
 func whole(seeds int) (s sweepSummary, wanted map[swarm.Fault]bool) {
 	wanted = map[swarm.Fault]bool{}
-	s = sweepSummary{Seeds: seeds, Faults: map[string]int64{}, Reached: map[string]int64{}}
+	s = newSweepSummary()
+	s.Seeds, s.Sizes[swarm.Full] = seeds, seeds
 	for kind := range swarm.Faults() {
 		wanted[kind] = true
 		s.Faults[sim.FaultCounter(kind)] = 1
@@ -98,5 +99,22 @@ func TestShareOfWaivedRunsIsBounded(t *testing.T) {
 		if line := fmt.Sprintf("liveness waived in %d of %d runs", c.waived, c.seeds); !strings.Contains(text.String(), line) {
 			t.Errorf("the summary lacks %q", line)
 		}
+	}
+}
+
+func TestSummaryFitsAScreenAndEndsWithTheVerdict(t *testing.T) {
+	s, _ := whole(0)
+	name := sim.ExemptionNames()[0]
+	s.add(&runReport{Verdict: sim.OK, Unchecked: []string{"a", "b"}, Exemptions: map[string]sim.ExemptionCount{name: {Granted: 3}}})
+	s.add(&runReport{Seed: 7, Verdict: sim.Stuck, Exemptions: map[string]sim.ExemptionCount{name: {Granted: 1, Used: 4}}})
+	var summary, details strings.Builder
+	s.print(&summary)
+	text := summary.String()
+	if strings.Count(text, "\n") > 24 || !strings.Contains(text, "1 runs (50.0%) not fully checked") ||
+		!strings.HasSuffix(text, "\nFAIL: 2 seeds, 1 failed; the first is seed 7\n") {
+		t.Errorf("summary:\n%s", text)
+	}
+	if s.printDetails(&details); !strings.Contains(details.String(), "2        1  "+name) {
+		t.Errorf("details:\n%s", &details)
 	}
 }

@@ -64,7 +64,7 @@ func mutateCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&m.packages, "packages", mutate.Packages(), "packages to mutate")
-	f.IntVar(&m.seeds, "seeds", 5, "number of seeds to try per mutant")
+	f.IntVar(&m.seeds, "seeds", 40, "number of seeds to try per mutant")
 	f.DurationVar(&m.timeLimit, "time", 0, "start no new mutant after this time; 0 is no limit")
 	f.IntVar(&m.maxMutants, "changes", 0, "number of reached mutants to try; 0 is all")
 	f.IntVar(&m.minScore, "least", 0, "exit with status 1 if the mutation score is below this percentage")
@@ -245,7 +245,7 @@ func (r *mutationRun) parallel(n int, unit string, do func(worker *probeWorker, 
 // Seeds 1 to baselineSeeds are run without a mutant, to find those that pass and the
 // mutants that they reach. baselineLimitMS is the time limit of each.
 const (
-	baselineSeeds   = 100
+	baselineSeeds   = 600
 	baselineLimitMS = 600_000
 )
 

@@ -20,10 +20,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// This file implements pawlsim run and pawlsim replay. A plan describes a run: its seed and
-// configuration, and optionally each fault and client operation. A bundle is a file from which a
-// run can be repeated. The trace hash covers all events of a run, so equal runs have equal hashes.
-
 // runReport is the result of one run, as --json prints it. The JSON names are a stable interface.
 type runReport struct {
 	Seed        uint64           `json:"seed"`
@@ -41,6 +37,10 @@ type runReport struct {
 	Reached     map[string]int64 `json:"reached"`         // counts of coverage points
 	Repro       string           `json:"repro"`           // the command that repeats the run
 	Waived      bool             `json:"liveness_waived"` // some liveness checks were skipped
+
+	Size       swarm.Size                    `json:"size,omitempty"`
+	Unchecked  []string                      `json:"unchecked,omitempty"` // why parts of the run were not checked
+	Exemptions map[string]sim.ExemptionCount `json:"exemptions,omitempty"`
 
 	Adjusted      []string          `json:"adjusted,omitempty"`              // drawn settings that were changed to suit the flags, and why
 	LeftOut       []string          `json:"faults_left_out,omitempty"`       // named in --faults, and not enabled by the seed
@@ -66,6 +66,7 @@ func newRunReport(r *sim.Result, o *runOptions, wall time.Duration) runReport {
 		SimulatedMS: r.Simulated.Milliseconds(), HealedMS: r.AfterHealing.Milliseconds(), WallMS: wall.Milliseconds(), Events: r.Events,
 		Ops: operationCounts{r.OK, r.Failed, r.Unknown}, Faults: r.Faults, Reached: r.Reached, Waived: r.LivenessWaived,
 		Repro: fmt.Sprintf("%s run --seed %d%s", program(), r.Plan.Seed, o.args()),
+		Size:  o.options().SizeOf(r.Plan.Seed), Unchecked: r.Unchecked, Exemptions: r.Exemptions,
 	}
 	// A run with --baseline records no history. Each record that its producer was given counts as an operation.
 	if m := r.Measurements; m != nil {
@@ -87,6 +88,9 @@ func (r *runReport) print(w io.Writer) {
 	}
 	fmt.Fprintf(w, "\n  hash %s, %d ms simulated, %d events, operations: %d ok, %d failed, %d unknown\n  reproduce: %s\n",
 		r.TraceHash, r.SimulatedMS, r.Events, r.Ops.OK, r.Ops.Failed, r.Ops.Unknown, r.Repro)
+	if len(r.Unchecked) > 0 {
+		fmt.Fprintln(w, "  not fully checked:", strings.Join(r.Unchecked, "; "))
+	}
 	for _, adjustment := range r.Adjusted {
 		fmt.Fprintln(w, "  adjusted", adjustment)
 	}

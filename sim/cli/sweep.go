@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"os/exec"
 	"runtime"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -21,14 +19,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
-
-// This file implements pawlsim sweep, which runs a range of seeds and sums up the results. Each seed runs
-// twice, and the hashes of the two event traces must be equal, which checks that the simulator is
-// deterministic. With n workers, each takes every n-th seed. A worker is usually a child process (pawlsim
-// work) that prints one JSON report for each seed.
-//
-// With --require-marks, the sweep also fails if its runs tested too little. A mark is a coverage point: a
-// named situation that the simulator counts whenever a run reaches it. sim/marks.txt lists them.
 
 // seedRange is a range, both ends inclusive.
 type seedRange struct{ from, to uint64 }
@@ -54,6 +44,7 @@ type sweepFlags struct {
 	keepGoing       bool
 	once            bool
 	asJSON          bool
+	details         bool
 	requireCoverage bool // --require-marks
 	cpuLimit        time.Duration
 }
@@ -81,9 +72,10 @@ func sweepCommand() *cobra.Command {
 	f.IntVar(&s.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
 	f.BoolVar(&s.keepGoing, "keep-going", false, "continue after a failing seed")
 	f.BoolVar(&s.asJSON, "json", false, "print one JSON object for each seed, and a summary")
+	f.BoolVar(&s.details, "details", false, "also print the count of each fault effect, coverage point and exemption")
 	f.BoolVar(&s.requireCoverage, "require-marks", false, fmt.Sprintf(
 		"fail if an enabled fault never took effect (from %d seeds), "+
-			"or if a coverage point in sim/marks.txt was never reached or over %d%% of runs waived liveness (from %d seeds)",
+			"or if a coverage point in sim/marks.txt was never reached or over %d%% of runs waived liveness (from %d seeds; a full-size run counts as ten)",
 		minSeedsForFaults, maxWaivedPercent, minSeedsForCoverage))
 	return cmd
 }
@@ -223,16 +215,29 @@ func spawn(args []string, stderr io.Writer) (next func(any) error, stop func(), 
 	if err := cmd.Start(); err != nil {
 		return nil, nil, err
 	}
-	dec := json.NewDecoder(out)
-	next = func(v any) error {
-		err := dec.Decode(v)
-		if err != nil {
-			err = fmt.Errorf("%s %s: %w", self, strings.Join(args, " "), errors.Join(err, cmd.Wait()))
+	// Reading ahead keeps this process busy while the caller waits for a long run of another.
+	values := make(chan json.RawMessage, 256)
+	var readErr error
+	go func() {
+		defer close(values)
+		for dec := json.NewDecoder(out); ; {
+			var value json.RawMessage
+			if readErr = dec.Decode(&value); readErr != nil {
+				return
+			}
+			values <- value
 		}
-		return err
+	}()
+	next = func(v any) error {
+		if value, ok := <-values; ok {
+			return json.Unmarshal(value, v)
+		}
+		return fmt.Errorf("%s %s: %w", self, strings.Join(args, " "), errors.Join(readErr, cmd.Wait()))
 	}
 	return next, func() {
 		_ = cmd.Process.Kill()
+		for range values {
+		}
 		_ = cmd.Wait()
 	}, nil
 }
@@ -269,7 +274,7 @@ func (s *sweepFlags) run(stdout, stderr io.Writer) error {
 // collect reads and prints the workers' reports, up to the first failure unless --keep-going is set, and then
 // prints their summary.
 func (s *sweepFlags) collect(workers []worker, r seedRange, stdout, stderr io.Writer) error {
-	sum := sweepSummary{Faults: map[string]int64{}, Reached: map[string]int64{}}
+	sum := newSweepSummary()
 	enabled := map[swarm.Fault]bool{} // the faults that some run has enabled
 	start := time.Now()
 	enc := json.NewEncoder(stdout)
@@ -312,134 +317,15 @@ func (s *sweepFlags) collect(workers []worker, r seedRange, stdout, stderr io.Wr
 			return err
 		}
 	} else {
+		if s.details {
+			sum.printDetails(stdout)
+		}
 		sum.print(stdout)
 	}
 	if sum.Failed > 0 || len(sum.Missing) > 0 {
 		return errRunFailed
 	}
 	return nil
-}
-
-// sweepSummary holds the totals of a sweep. Waived counts the runs that
-// skipped liveness checks because faults may have destroyed too much.
-type sweepSummary struct {
-	Seeds         int              `json:"seeds"`
-	Failed        int              `json:"red"`
-	SimulatedMS   int64            `json:"simulated_ms"`
-	WallMS        int64            `json:"wall_ms"`
-	CPUMS         int64            `json:"cpu_ms"`
-	Events        int64            `json:"events"`
-	Ops           operationCounts  `json:"ops"`
-	Faults        map[string]int64 `json:"faults"`
-	Reached       map[string]int64 `json:"reached"`
-	FailedSeeds   []uint64         `json:"red_seeds"`
-	Waived        int              `json:"liveness_waived"`         // runs
-	WaivedPercent int              `json:"liveness_waived_percent"` // of Seeds, rounded up
-	faultGaps
-	Missing []string `json:"missing,omitempty"` // what --require-marks has not seen
-}
-
-func (s *sweepSummary) add(r *runReport) {
-	s.Seeds++
-	if r.Verdict != sim.OK {
-		s.Failed++
-		s.FailedSeeds = append(s.FailedSeeds, r.Seed)
-	}
-	if r.Waived {
-		s.Waived++
-	}
-	s.WaivedPercent = (100*s.Waived + s.Seeds - 1) / s.Seeds
-	s.faultGaps.add(r)
-	s.SimulatedMS += r.SimulatedMS
-	s.CPUMS += r.CPUMS
-	s.Events += r.Events
-	s.Ops.OK += r.Ops.OK
-	s.Ops.Failed += r.Ops.Failed
-	s.Ops.Unknown += r.Ops.Unknown
-	for name, n := range r.Faults { //pawl:unordered sums
-		s.Faults[name] += n
-	}
-	for name, n := range r.Reached { //pawl:unordered sums
-		s.Reached[name] += n
-	}
-}
-
-// A short sweep may miss a fault or a coverage point by chance. So --require-marks demands that every enabled
-// fault took effect only in a sweep of at least minSeedsForFaults seeds, and that every coverage point was
-// reached only in one of at least minSeedsForCoverage.
-const (
-	minSeedsForFaults   = 500
-	minSeedsForCoverage = 1000
-)
-
-// maxWaivedPercent is the highest percentage of runs that may skip (waive) their liveness checks, in a sweep
-// of at least minSeedsForCoverage seeds. sim/CHECKS.md gives the measured percentage.
-const maxWaivedPercent = 20
-
-// addEnabledFaults adds the faults that a run's configuration enables to the set.
-func addEnabledFaults(enabled map[swarm.Fault]bool, config string) error {
-	cfg, err := swarm.Parse(config)
-	for kind := range swarm.Faults() {
-		enabled[kind] = enabled[kind] || cfg.IntervalMillis(kind) > 0
-	}
-	return err
-}
-
-// coverageGaps returns the failures of --require-marks: enabled faults that never took effect,
-// coverage points that contradict sim/marks.txt, and too many runs without liveness checks.
-func (s *sweepSummary) coverageGaps(enabled map[swarm.Fault]bool) []string {
-	var out []string
-	for kind := range swarm.Faults() {
-		if s.Seeds >= minSeedsForFaults && enabled[kind] && s.Faults[sim.FaultCounter(kind)] == 0 {
-			out = append(out, fmt.Sprintf("fault %s never took effect: no %q", kind, sim.FaultCounter(kind)))
-		}
-		for _, point := range sim.FaultCoveragePoints(kind) {
-			if s.Seeds >= minSeedsForCoverage && enabled[kind] && s.Reached[point] == 0 {
-				out = append(out, "never injected: "+point)
-			}
-		}
-	}
-	// In sim/marks.txt, Beyond is the reason why a point is unreachable, and Rare the reason why a
-	// long sweep may miss it. A point with neither must be reached.
-	for _, m := range sim.Marks() {
-		n := s.Reached[m.Name]
-		switch {
-		case m.Beyond != "" && n > 0:
-			out = append(out, fmt.Sprintf("coverage point %q was reached, but sim/marks.txt lists it as unreachable", m.Name))
-		case m.Beyond == "" && m.Rare == "" && n == 0 && s.Seeds >= minSeedsForCoverage:
-			out = append(out, fmt.Sprintf("coverage point %q was never reached", m.Name))
-		}
-	}
-	if s.Seeds >= minSeedsForCoverage && s.WaivedPercent > maxWaivedPercent {
-		out = append(out, fmt.Sprintf("liveness checks in %d%% of runs; at most %d%% may waive them", s.WaivedPercent, maxWaivedPercent))
-	}
-	return out
-}
-
-func (s *sweepSummary) print(w io.Writer) {
-	fmt.Fprintf(w, "%d seeds, %d failed; %.1f s simulated, %d events, operations: %d ok, %d failed, %d unknown; %.1f s\n",
-		s.Seeds, s.Failed, float64(s.SimulatedMS)/1000, s.Events, s.Ops.OK, s.Ops.Failed, s.Ops.Unknown, float64(s.WallMS)/1000)
-	simulatedMS := float64(s.SimulatedMS)
-	cpuMS := float64(max(s.CPUMS, 1))
-	operations := float64(s.Ops.OK + s.Ops.Failed + s.Ops.Unknown)
-	fmt.Fprintf(w, "per CPU second: %.0f s simulated at %.0f operations/s, %.1f seeds\n",
-		simulatedMS/cpuMS, 1000*operations/max(simulatedMS, 1), 1000*float64(s.Seeds)/cpuMS)
-	fmt.Fprintf(w, "liveness waived in %d of %d runs (%d%%)\n", s.Waived, s.Seeds, s.WaivedPercent)
-	printCounts(w, "fault effects and events", s.Faults)
-	printCounts(w, "coverage points", s.Reached)
-	for _, line := range s.faultGaps.describe(s.Seeds) {
-		fmt.Fprintln(w, line)
-	}
-	for _, what := range s.Missing {
-		fmt.Fprintln(w, "missing:", what)
-	}
-}
-
-func printCounts(w io.Writer, title string, counts map[string]int64) {
-	fmt.Fprintf(w, "%s:\n", title)
-	for _, name := range slices.Sorted(maps.Keys(counts)) {
-		fmt.Fprintf(w, "  %8d  %s\n", counts[name], name)
-	}
 }
 
 // progress shows a status line on a terminal. It prints nothing to a pipe or file.

@@ -17,20 +17,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/zoo"
 )
 
-// This file implements pawlsim zoo, which tests that the simulator still detects known bugs.
-//
-// The zoo (sim/zoo) is a set of mutants. Each is a small patch that puts a bug into the broker. Its file also
-// names the faults and settings under which the bug shows, and the checkers that are expected to detect it.
-// For each mutant, the command builds a simulator with the patch and runs seeds. The mutant is killed when an
-// expected checker fails on a seed that passes without the patch.
-//
-// The broker's own assertions often notice the bug first. They do not count, because the checkers are what is
-// being tested, so the command then searches again with assertions disabled.
-//
-// A mutant's baseline is the number of seeds that a kill takes on average, as saved in
-// sim/zoo/pace.txt. The baseline limits the number of seeds, so the command also fails if the simulator has
-// become much slower at finding bugs.
-
 // detection records which check detected a mutant, and the effort that it took.
 type detection struct {
 	Check       string `json:"check"`
@@ -289,6 +275,7 @@ func (z *zooFlags) tryToKill(m zoo.Mutant, builder *mutantBuilder, maxSeeds int)
 
 // mutantCommand returns a simulator command with the mutant's run settings.
 func mutantCommand(binary string, m zoo.Mutant, args ...string) *exec.Cmd {
+	args = append(args, "--size", m.Size, "--workload", m.Workload)
 	return exec.Command(binary, append(args, "--json", "--nodes", m.Nodes, "--duration", m.Duration, "--faults", m.Faults, "--set", m.Set, "--verbatim")...)
 }
 

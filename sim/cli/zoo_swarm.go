@@ -15,11 +15,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/zoo"
 )
 
-// This file implements pawlsim zoo --swarm. It runs each mutant under the default swarm, in
-// which every seed draws its own random settings and faults, instead of the settings that the
-// mutant's file names. A mutant is a patch that puts a known bug into the broker, and the zoo is
-// their collection. A seed kills a mutant if its run fails with the patch and passes without.
-
 // sampleMutants draws n mutants. A mutant's rank depends only on the seed and its id, so the
 // sample changes little when the zoo grows.
 func sampleMutants(mutants []zoo.Mutant, n int, seed uint64) []zoo.Mutant {

@@ -48,6 +48,8 @@ type Mutant struct {
 	Set       string   // value of pawlsim's --set
 	Nodes     string   // value of pawlsim's --nodes; 1 by default
 	Duration  string   // value of pawlsim's --duration
+	Size      string   // value of pawlsim's --size
+	Workload  string   // value of pawlsim's --workload
 	Checkers  []string // checkers of which any one may kill it
 	Blind     []string // checkers that are disabled
 	Edits     []Edit
@@ -67,6 +69,7 @@ func Parse(name, text string) (Mutant, error) {
 	singleValued := map[string]*string{
 		"id": &m.ID, "title": &m.Title, "source": &m.Source, "mechanism": &m.Mechanism,
 		"faults": &m.Faults, "set": &m.Set, "nodes": &m.Nodes, "duration": &m.Duration, "file": &file,
+		"size": &m.Size, "workload": &m.Workload,
 	}
 	lines := strings.Split(text, "\n")
 	for i := 0; i < len(lines); i++ {
