@@ -66,6 +66,10 @@ func (n *Node) broker(id metadata.NodeID) (Broker, bool) {
 // and reports no progress until it has stopped leading.
 const electionGrace = 550 * time.Millisecond
 
+// maxJoinLag is the lag at which the high watermark begins to wait for a follower that is several reports behind, so
+// that it can join the ISR.
+const maxJoinLag = 200 * time.Millisecond
+
 // leaderState is the state of a leader that has followers, in one leader epoch.
 type leaderState struct {
 	// electedAt is when this replica became leader in the epoch.
@@ -124,6 +128,10 @@ type followerProgress struct {
 	// syncedAtReport is the leader's synced offset at reportAt, or -1 before the first
 	// report.
 	syncedAtReport record.Offset
+	// goal is the leader's synced offset at goalAt, the time of an earlier report. It stays until the follower has
+	// reached it. It is valid only after the first report.
+	goal   record.Offset
+	goalAt clock.Instant
 }
 
 func newLeaderState(now clock.Instant) *leaderState { return &leaderState{electedAt: now} }
@@ -303,6 +311,16 @@ func (r *Replica) recordReport(f *followerProgress, report Report, n *Node, now 
 		f.caughtUpAt = max(f.caughtUpAt, f.reportAt)
 	default:
 		keepsUp = false
+	}
+	// A follower fetches ahead of its syncs, so under steady load it may always be several reports behind. It then
+	// keeps up if it reaches its goal quickly.
+	hasGoal := f.syncedAtReport >= 0
+	if hasGoal && report.Durable >= f.goal {
+		f.caughtUpAt = max(f.caughtUpAt, f.goalAt)
+		keepsUp = keepsUp || now.Sub(f.goalAt) <= maxJoinLag
+	}
+	if !hasGoal || report.Durable >= f.goal {
+		f.goal, f.goalAt = r.synced, now
 	}
 	f.durable = max(f.durable, report.Durable)
 	f.logStart = report.LogStart
