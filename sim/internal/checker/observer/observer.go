@@ -35,6 +35,7 @@ func Attach(c *cluster.Cluster) []Checker {
 		openFilesChecker{b},
 		metricsChecker{b, map[int]*eventCounts{}},
 		&cordonChecker{base: b},
+		&snapshotChecker{base: b},
 		newDemotionChecker(b),
 		dataDirChecker{b},
 		dirAssignmentChecker{b},

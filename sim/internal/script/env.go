@@ -1,0 +1,197 @@
+package script
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/sim/internal/checker/decision"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/simnet"
+	"github.com/pawlbroker/pawl/sim/swarm"
+	"github.com/pawlbroker/pawl/storage"
+)
+
+const (
+	topic = "scripted"
+	// waitLimit bounds every wait. It is below the defaults of replica.lag.time.max.ms and pawl.recovery.wait.ms.
+	waitLimit = 15 * time.Second
+	// commitTime bounds the time from a decision of the controller until a script sees it.
+	commitTime = 25 * time.Millisecond
+)
+
+type node = metadata.NodeID
+
+// env is a script's cluster and client.
+type env struct {
+	*cluster.Cluster // nil before boot
+	conns            *kafka.Cluster
+
+	run   *cluster.Cluster
+	rng   *rand.Rand
+	check string
+
+	// A script may change these before boot.
+	config     swarm.Config
+	unmodelled bool
+}
+
+// boot starts the cluster. The voters are its first nodes.
+func (e *env) boot(nodes, voters int64, settings ...metadata.Config) {
+	e.config.Nodes, e.config.Voters, e.config.Replication = nodes, min(voters, nodes), nodes
+	e.config.NetMicros, e.config.DiskMicros, e.config.JournalFileBytes = 300, 300, 8<<10
+	e.config.SnapshotEntries = pick[int64](e.rng, 2, 5, 10_000)
+	e.Cluster = cluster.New(e.rng.Uint64(), e.config)
+	e.Kernel.Trace.PrintWith(&e.run.Kernel.Trace)
+	e.Settings, e.Unmodelled = settings, e.unmodelled
+	e.Observers = append(e.Observers, fetcherSettings{})
+	if !e.unmodelled {
+		decision.Attach(e.Cluster)
+	}
+	var hosts []simnet.Host
+	for _, m := range e.Machines {
+		hosts = append(hosts, m.Host())
+	}
+	violate := func(what string) { e.Check.Violate("protocol conformance", "%s", what) }
+	e.conns = kafka.NewCluster(e.Kernel, e.Net, 0, cluster.ClientHost(0), hosts, waitLimit, violate)
+	e.conns.UseNewestVersions()
+	e.conns.DisableChecks()
+	e.Boot()
+	e.await("the cluster forms", func() bool {
+		return e.image().FeatureLevel() == metadata.NewestLevel && len(e.Controller().Voters()) == int(e.config.Voters)
+	})
+	e.settle()
+}
+
+// fetcherSettings applies the settings of replica fetches, as a real host does.
+type fetcherSettings struct{ cluster.NopObserver }
+
+func (fetcherSettings) Starting(_ *cluster.Machine, cfg *broker.Config) {
+	cfg.Fetcher.MaxWait = cluster.Millis(cfg.Broker.Int("replica.fetch.wait.max.ms"))
+	cfg.Fetcher.PartitionMaxBytes = int32(cfg.Broker.Int("replica.fetch.max.bytes"))
+}
+
+// require ends the script unless ok holds and no checker has failed.
+func (e *env) require(ok bool, format string, args ...any) {
+	if !ok {
+		e.Check.Violate(e.check, format, args...)
+	}
+	if e.Ended() {
+		panic(ended{})
+	}
+}
+
+// requireEqual requires that two values print the same.
+func (e *env) requireEqual(what string, got, want any) {
+	e.require(fmt.Sprint(got) == fmt.Sprint(want), "%s: got %v, want %v", what, got, want)
+}
+
+// await runs until done holds, and returns how long that took.
+func (e *env) await(what string, done func() bool) time.Duration {
+	start := e.Kernel.Now()
+	e.require(e.RunUntil(waitLimit, done), "timed out waiting until %s", what)
+	return e.Kernel.Now().Sub(start)
+}
+
+// never requires that a condition stays false for a time.
+func (e *env) never(d time.Duration, what string, happens func() bool) {
+	e.require(!e.RunUntil(d, happens), "%s", what)
+}
+
+// settle waits until the stopped nodes are fenced, and the others serve, have the same metadata and are in sync.
+func (e *env) settle() {
+	e.await("the cluster settles", e.RateLimited(func() bool {
+		return e.Controller() != nil && !slices.ContainsFunc(e.Machines, e.isUnsettled)
+	}))
+}
+
+func (e *env) isUnsettled(m *cluster.Machine) bool {
+	image := e.image()
+	b, registered := image.Broker(m.NodeID())
+	if m.HeldDown {
+		return registered && !b.Fenced
+	}
+	for p := range image.PartitionsOf(m.NodeID()) {
+		if !slices.Contains(p.ISR, m.NodeID()) {
+			return true
+		}
+	}
+	return !registered || !b.Active() || !m.Serving() || !m.Node.Leased() || m.Node.Image().Hash() != image.Hash()
+}
+
+// image returns the controller's metadata, which is empty without a controller.
+func (e *env) image() (image metadata.Image) {
+	if m := e.Controller(); m != nil {
+		image = m.Node.Image()
+	}
+	return image
+}
+
+// partition returns the newest state of the topic's first partition.
+func (e *env) partition() *metadata.Partition {
+	t, ok := e.Check.Newest().Topic(topic)
+	e.require(ok, "the topic is missing")
+	p, _ := e.Check.Newest().Partition(t.ID, 0)
+	return p
+}
+
+func (e *env) inSync(n node) bool { return slices.Contains(e.partition().ISR, n) }
+
+// replica returns the state of that partition on a running node.
+func (e *env) replica(n node) partition.Glance {
+	status, _ := e.Machine(n).Node.Table().Glance(storage.LogID{Topic: e.partition().Topic})
+	return status
+}
+
+func (e *env) oneIn(n int) bool { return e.rng.IntN(n) == 0 }
+
+// anyNode draws a running node.
+func (e *env) anyNode() node {
+	return pick(e.rng, slices.DeleteFunc(e.NodeIDs(), func(n node) bool { return e.Machine(n).HeldDown })...)
+}
+
+func (e *env) kill(nodes ...node) {
+	for _, n := range nodes {
+		e.Machine(n).HeldDown = true
+		e.Machine(n).Kill()
+	}
+}
+
+// stop shuts a node down or kills it.
+func (e *env) stop(n node) {
+	if m := e.Machine(n); !e.oneIn(3) {
+		m.HeldDown = true
+		m.Shutdown()
+		e.await("a node stops", func() bool { return m.Node == nil })
+	}
+	e.kill(n)
+}
+
+func (e *env) start(nodes ...node) {
+	for _, n := range nodes {
+		e.Machine(n).ReleaseHold()
+	}
+}
+
+func (e *env) restart(n node) {
+	e.stop(n)
+	e.start(n)
+	e.settle()
+}
+
+// block holds back the packets between a node and some others, until the returned function is called.
+func (e *env) block(n node, others ...node) (unblock func()) {
+	eachLink := func(change func(from, to simnet.Host)) {
+		for _, other := range others {
+			change(e.Machine(n).Host(), e.Machine(other).Host())
+			change(e.Machine(other).Host(), e.Machine(n).Host())
+		}
+	}
+	eachLink(e.Net.Block)
+	return func() { eachLink(e.Net.Unblock) }
+}

@@ -1,0 +1,117 @@
+package script
+
+import (
+	"cmp"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/kernel"
+)
+
+// changeMinISR changes min.insync.replicas at each level while followers come and go.
+func changeMinISR(e *env) {
+	e.config.MinISR = pick[int64](e.rng, 1, 2, 3)
+	e.boot(3, 1)
+	e.create(topic, 1, 1, 2, 3)
+	overrides := map[resource]int{}
+	for step := range 16 {
+		switch follower := pick[node](e.rng, 2, 3); {
+		case step%6 > 0:
+			r, value := pick(e.rng, topic, allBrokers, allBrokers), pick(e.rng, "", "", "1", "2", "3", "4")
+			e.configure(r, "min.insync.replicas", value)
+			overrides[r], _ = strconv.Atoi(value) // 0 once it is deleted
+		case e.Machine(follower).HeldDown:
+			e.start(follower)
+		default:
+			e.stop(follower)
+		}
+		e.settle()
+		if len(e.partition().ISR) >= min(cmp.Or(overrides[topic], overrides[allBrokers], int(e.config.MinISR)), 3) {
+			e.await("earlier records commit", func() bool { return e.replica(1).HighWatermark == e.replica(1).LogEnd })
+			e.produce(acksAll, message{})
+			continue
+		}
+		before := e.replica(1)
+		e.produce(acksAll, message{}, kerr.NotEnoughReplicas)
+		e.requireEqual("the offset after a rejected batch", e.produce(1, message{}).BaseOffset, int64(before.LogEnd))
+		e.never(commitTime, "a record commits below the minimum", func() bool { return e.replica(1).HighWatermark > before.HighWatermark })
+	}
+}
+
+// bootWithShortLag creates a partition on nodes 2 and 3, apart from the controller. A silent follower leaves the ISR
+// long before it is fenced.
+func bootWithShortLag(e *env) {
+	e.config.LagMillis, e.config.Timing.MinSessionMillis = 250, e.config.SessionMillis
+	e.boot(3, 1, cluster.Setting("replica.fetch.wait.max.ms", e.config.LagMillis))
+	e.create(topic, 1, 2, 3)
+	e.produce(acksAll, message{})
+}
+
+// trailLeader appends so often that a distant follower, whose lag is small, is never at the log end.
+func trailLeader(e *env) {
+	bootWithShortLag(e)
+	e.RunFor(leaseGrace)
+	if e.oneIn(2) {
+		unblock := e.block(2, 3)
+		e.produce(acksAll, message{}) // commits once the follower has left the ISR
+		unblock()
+	}
+	e.Net.AddLatency(e.Machine(2).Host(), e.Machine(3).Host(), kernel.Between(e.rng, 10*time.Millisecond, 25*time.Millisecond))
+	e.Machine(3).CommitDelay = pick(e.rng, 0, 10*time.Millisecond)
+	for range 70 {
+		wasInSync := e.inSync(3)
+		e.produce(1, message{})
+		e.never(5*time.Millisecond, "the follower was removed", func() bool { return wasInSync && !e.inSync(3) })
+	}
+	e.require(e.inSync(3), "the follower has not joined")
+}
+
+// delayISRChange delays a leader's request to add a follower until that process has ended (KIP-841, KIP-903).
+func delayISRChange(e *env) {
+	bootWithShortLag(e)
+	unblockFollower := e.block(2, 3)
+	e.produce(acksAll, message{}) // commits once the follower has left the ISR
+	unblockController := e.block(2, 1)
+	unblockFollower()
+	e.await("the leader asks to add the follower", func() bool { return e.Machine(2).Node.Table().Status()[0].Lags[0].MayLead })
+	unblockFollower = e.block(2, 3)
+	isFenced := func() bool {
+		b, _ := e.image().Broker(3)
+		return b.Fenced
+	}
+	e.stop(3)
+	e.await("the follower is fenced", isFenced)
+	if e.oneIn(2) {
+		e.start(3)
+		e.await("the follower is unfenced", func() bool { return !isFenced() })
+	}
+	unblockController()
+	e.never(300*time.Millisecond, "the follower has joined the ISR", func() bool { return e.inSync(3) })
+	e.produce(acksAll, message{})
+	unblockFollower()
+	e.start(3)
+	e.settle()
+}
+
+// leaseGrace is the longest time for which a former leader may serve reads.
+const leaseGrace = 550 * time.Millisecond
+
+// replaceLeader moves the leadership away from a node that cannot learn of it, by an election or a reassignment.
+func replaceLeader(e *env) {
+	bootWithShortLag(e)
+	e.block(2, 1, 3)
+	if e.oneIn(2) {
+		e.request(1, reassignment(3))
+	} else {
+		e.request(1, reassignment(3, 2))
+		e.request(1, &kmsg.ElectLeadersRequest{TimeoutMillis: timeoutMillis})
+	}
+	e.await("the follower leads", func() bool { return e.replica(3).Leads })
+	e.produce(1, message{})
+	stayed := e.await("the former leader leaves the ISR", func() bool { return !e.inSync(2) })
+	e.require(stayed >= leaseGrace-commitTime, "it left after %v", stayed)
+}

@@ -1,0 +1,127 @@
+package script
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+)
+
+func without(nodes []node, others ...node) []node {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n node) bool { return slices.Contains(others, n) })
+}
+
+func sameNodes(a, b []node) bool { return len(a) == len(b) && len(without(a, b...)) == 0 }
+
+// changeReassignments starts, replaces and cancels reassignments. Those to a stopped node stay in progress.
+func changeReassignments(e *env) {
+	const stopped node = 4
+	e.config.MinISR = pick[int64](e.rng, 1, 2)
+	e.boot(4, 1)
+	original := someOf[node](e.rng, 1, 2, 3)
+	target := original
+	e.create(topic, 1, original...)
+	e.stop(stopped)
+	for range 6 {
+		e.settle()
+		e.produce(acksAll, message{})
+		next := someOf(e.rng, e.NodeIDs()...)
+		req := reassignment(next...)
+		req.AllowReplicationFactorChange = !e.oneIn(4)
+		switch {
+		case e.oneIn(3):
+			e.request(e.anyNode(), reassignment(), errorIf(sameNodes(target, original), kerr.NoReassignmentInProgress))
+			target = original
+		case e.oneIn(6):
+			e.request(e.anyNode(), reassignment(invalidReplicas(e)...), kerr.InvalidReplicaAssignment)
+		case !req.AllowReplicationFactorChange && len(next) != len(original):
+			e.request(e.anyNode(), req, kerr.InvalidReplicationFactor)
+		default:
+			e.request(e.anyNode(), req)
+			e.requireEqual("the target replicas", without(e.partition().Replicas, e.partition().Removing...), next)
+			target = next
+		}
+		if !slices.Contains(target, stopped) {
+			original = target
+		}
+		if e.oneIn(8) {
+			e.restart(1)
+		}
+		adding, removing := without(target, original...), without(original, target...)
+		e.await(fmt.Sprintf("the partition moves from %v to %v", original, target), func() bool {
+			p := e.partition()
+			return sameNodes(p.Replicas, slices.Concat(original, adding)) && sameNodes(p.Adding, adding) && sameNodes(p.Removing, removing)
+		})
+	}
+}
+
+// planMoves has an empty node filled, on request or in continuous mode, which must then replace a dead one.
+func planMoves(e *env) {
+	e.boot(3, 1, cluster.Setting("pawl.rebalance.interval.ms", 200), cluster.Setting("pawl.rebalance.dead.node.timeout.ms", 200))
+	e.create(topic, 3, 1, 2)
+	e.produce(acksAll, message{})
+	before := e.image().Hash()
+	e.request(e.anyNode(), wire.BalanceRequest{Action: wire.BalanceDrain, Nodes: []node{2}, DryRun: true}.Request())
+	e.request(e.anyNode(), wire.BalanceRequest{Action: wire.BalanceDrain, Nodes: []node{2, 3}}.Request(), kerr.InvalidReplicaAssignment)
+	e.require(e.image().Hash() == before, "a dry run or an impossible plan has changed the metadata")
+
+	continuous := e.oneIn(2)
+	if continuous {
+		e.configure(allBrokers, "pawl.rebalance.continuous", "true")
+	} else {
+		e.request(e.anyNode(), wire.BalanceRequest{Action: wire.BalanceEven}.Request())
+	}
+	awaitReplicas := func(want [3]int) (leaders [3]int) {
+		e.await(fmt.Sprint("the nodes have ", want, " replicas"), e.RateLimited(func() bool {
+			var replicas [3]int
+			for p := range e.image().Partitions(e.partition().Topic) {
+				for _, n := range p.Replicas {
+					replicas[n-1]++
+				}
+			}
+			return replicas == want && e.image().PlannedMoveCount() == 0
+		}))
+		for p := range e.image().Partitions(e.partition().Topic) {
+			leaders[p.Replicas[0]-1]++
+		}
+		return leaders
+	}
+	e.requireEqual("the preferred leaders by node", awaitReplicas([3]int{2, 2, 2}), [3]int{1, 1, 1})
+	if continuous {
+		e.stop(2)
+		awaitReplicas([3]int{3, 0, 3})
+	}
+}
+
+// throttleReplica copies a log under the leader's or the follower's throttle, and then lifts the throttle (KIP-73).
+func throttleReplica(e *env) {
+	const batchBytes, batches = 200, 40 // at two batches a second, the copy outlasts waitLimit
+	e.boot(2, 1, cluster.Setting("replica.fetch.max.bytes", 1))
+	e.create(topic, 1, 1)
+	for range batches {
+		e.produce(acksAll, message{valueBytes: batchBytes})
+	}
+	throttled, prefix := node(1), "leader.replication.throttled."
+	if e.oneIn(2) {
+		throttled, prefix = 2, "follower.replication.throttled."
+	}
+	brokers := pick(e.rng, allBrokers, brokerResource(throttled))
+	e.configure(brokers, prefix+"rate", fmt.Sprint(2*batchBytes))
+	e.configure(topic, prefix+"replicas", pick(e.rng, "*", fmt.Sprint("1:1,0:", throttled)))
+	if e.oneIn(2) {
+		e.restart(throttled)
+	}
+	e.request(1, reassignment(1, 2))
+	took := e.await("the copy advances", func() bool { return e.replica(2).LogEnd >= 3 })
+	e.require(took >= 900*time.Millisecond, "three batches were copied in %v", took)
+	if e.oneIn(2) {
+		e.configure(brokers, prefix+"rate", "")
+	} else {
+		e.configure(topic, prefix+"replicas", pick(e.rng, "", "1:1,1:2,0:3"))
+	}
+	e.settle()
+}

@@ -1,0 +1,114 @@
+package script
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/simdisk"
+)
+
+// changeVoters adds or removes a voter. The change must outlast snapshots and a restart of all nodes.
+func changeVoters(e *env) {
+	e.boot(3, pick[int64](e.rng, 2, 3))
+	voters := e.Controller().Voters()
+	state := e.request(e.anyNode(), kafka.DescribeQuorumRequest()).(*kmsg.DescribeQuorumResponse).Topics[0].Partitions[0]
+	member := pick(e.rng, slices.Concat(state.CurrentVoters, state.Observers)...)
+	if n := node(member.ReplicaID); slices.Contains(voters, n) {
+		e.request(e.anyNode(), &kmsg.RemoveRaftVoterRequest{VoterID: member.ReplicaID, VoterDirectoryID: member.ReplicaDirectoryID})
+		voters = without(voters, n)
+	} else {
+		e.request(e.anyNode(), &kmsg.AddRaftVoterRequest{
+			TimeoutMillis: timeoutMillis, AckWhenCommitted: true, VoterID: member.ReplicaID, VoterDirectoryID: member.ReplicaDirectoryID,
+		})
+		voters = append(voters, n)
+	}
+	e.settle()
+	for i := range e.rng.IntN(10) {
+		e.create(fmt.Sprint(topic, i), 1, 1)
+	}
+	e.kill(e.NodeIDs()...)
+	e.start(e.NodeIDs()...)
+	e.settle()
+	for _, m := range e.Machines {
+		q := m.Node.Quorum()
+		e.requireEqual("the voters on "+m.Name, m.Voters(), voters)
+		e.require(!slices.ContainsFunc(q.Members(), q.AwaitsPromotion), "%s would promote an observer", m.Name)
+	}
+}
+
+// awaitAbsentNode restarts two of three nodes. First the quorum and then a partition must wait for the third.
+func awaitAbsentNode(e *env) {
+	const wait, electionTime = 1500 * time.Millisecond, 6 * time.Second
+	e.config.MinISR, e.config.SessionMillis = 2, 1000
+	e.config.Timing.RecoveryWaitMillis = pick(e.rng, wait.Milliseconds(), wait.Milliseconds(), -1)
+	e.boot(3, 3)
+	absent := e.anyNode()
+	present := without(e.NodeIDs(), absent)
+	e.create(topic, 1, present[0], absent)
+	e.produce(acksAll, message{})
+	e.kill(e.NodeIDs()...)
+	e.start(present...)
+	hasController := func() bool { return e.Controller() != nil }
+	if e.config.Timing.RecoveryWaitMillis < 0 {
+		e.never(2*wait, "a controller was elected despite an unlimited wait", hasController)
+	} else {
+		took := e.await("a controller is elected", hasController)
+		e.require(took >= wait && took < wait+electionTime, "a controller was elected after %v", took)
+		e.await("the partition has no leader", func() bool { return e.partition().Leader == metadata.NoNode })
+		took = e.await("the restarted replica leads", func() bool { return e.partition().Leader == present[0] })
+		e.require(took >= wait && took < wait+electionTime, "the restarted replica was elected after %v", took)
+	}
+	e.start(absent)
+	e.settle()
+	e.requireEqual("the next offset", e.produce(acksAll, message{}).BaseOffset, 1)
+}
+
+// forkHistory restores two of three voters from old copies, and lets them commit other changes than the third has.
+func forkHistory(e *env) {
+	e.unmodelled = true
+	e.config.SessionMillis, e.config.Timing.RecoveryWaitMillis = 1000, 200
+	e.boot(3, 3)
+	newer := e.Machine(e.anyNode())
+	restored := without(e.NodeIDs(), newer.NodeID())
+	var copies []simdisk.Contents
+	for _, n := range restored {
+		copies = append(copies, e.Machine(n).Disk.Contents())
+	}
+	if e.oneIn(2) { // both histories then have the next term
+		e.restart(e.Controller().NodeID())
+	}
+	for i := range 3 { // a later entry makes the commit of an earlier one durable
+		e.create(fmt.Sprint("newer-", i), 1, newer.NodeID())
+	}
+	e.kill(restored...)
+	unblock := e.block(newer.NodeID(), restored...)
+	newer.HeldDown = true
+	if e.oneIn(2) {
+		newer.Kill()
+	}
+	for i, n := range restored {
+		e.Machine(n).ReplaceFiles(0, copies[i])
+	}
+	e.start(restored...)
+	e.settle()
+	for i := range 1 + e.rng.IntN(8) {
+		e.create(fmt.Sprint("forked-", i), 1, restored[0])
+	}
+	unblock()
+	newer.ReleaseHold()
+	hasAdopted := func() (adopted bool) {
+		if newer.Node != nil {
+			_, adopted = newer.Node.Image().Topic("forked-0")
+		}
+		return adopted
+	}
+	e.await("the newer node finds the fork", func() bool {
+		return hasAdopted() || newer.Node != nil && newer.Node.Quorum() != nil && newer.Node.Quorum().Fork() != nil
+	})
+	e.never(500*time.Millisecond, "the newer node serves, or has the other history", func() bool { return hasAdopted() || newer.Serving() })
+}

@@ -1,0 +1,118 @@
+package script
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	timeoutMillis = 10_000
+	acksAll       = -1
+)
+
+// request sends a request once. The response must have exactly the given errors, in order; nil ones are ignored.
+func (e *env) request(to node, req kmsg.Request, want ...error) (resp kmsg.Response) {
+	api := kmsg.NameForKey(req.Key())
+	var err error
+	e.conns.SendWithTopicIDs(int(to)-1, req, func(r kmsg.Response, sendErr error) { resp, err = r, sendErr })
+	e.await(api+" returns", func() bool { return resp != nil || err != nil })
+	e.require(err == nil, "%s: %v", api, err)
+	var got []error
+	for _, code := range kafka.ErrorCodes(resp) {
+		got = append(got, kerr.ErrorForCode(code))
+	}
+	e.requireEqual("the errors of "+api, got, slices.DeleteFunc(want, func(err error) bool { return err == nil }))
+	return resp
+}
+
+// errorIf returns err if the condition holds.
+func errorIf(condition bool, err error) error {
+	if condition {
+		return err
+	}
+	return nil
+}
+
+func ids(nodes []node) (list []int32) {
+	for _, n := range nodes {
+		list = append(list, int32(n))
+	}
+	return list
+}
+
+// create creates a topic whose partitions all have the same replicas.
+func (e *env) create(name string, partitions int32, replicas ...node) {
+	t := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: -1, ReplicationFactor: -1}
+	for i := range partitions {
+		t.ReplicaAssignment = append(t.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: i, Replicas: ids(replicas)})
+	}
+	e.request(e.anyNode(), &kmsg.CreateTopicsRequest{TimeoutMillis: timeoutMillis, Topics: []kmsg.CreateTopicsRequestTopic{t}})
+	e.settle()
+}
+
+// reassignment returns the request that moves the first partition. Without replicas it cancels the move.
+func reassignment(replicas ...node) *kmsg.AlterPartitionAssignmentsRequest {
+	return &kmsg.AlterPartitionAssignmentsRequest{
+		TimeoutMillis: timeoutMillis, AllowReplicationFactorChange: true,
+		Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{
+			Topic: topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: ids(replicas)}},
+		}},
+	}
+}
+
+// A resource has configs. It is the topic, a node's id or allBrokers.
+type resource string
+
+const allBrokers resource = ""
+
+func (r resource) kind() kmsg.ConfigResourceType {
+	if r == topic {
+		return kmsg.ConfigResourceTypeTopic
+	}
+	return kmsg.ConfigResourceTypeBroker
+}
+
+type (
+	configChange   = kmsg.IncrementalAlterConfigsRequestResourceConfig
+	resourceChange = kmsg.IncrementalAlterConfigsRequestResource
+)
+
+// configure sets a config, or deletes it if the value is empty.
+func (e *env) configure(r resource, name, value string) {
+	change := configChange{Name: name, Value: &value}
+	if value == "" {
+		change = configChange{Name: name, Op: kmsg.IncrementalAlterConfigOpDelete}
+	}
+	e.request(e.anyNode(), &kmsg.IncrementalAlterConfigsRequest{
+		Resources: []resourceChange{{ResourceType: r.kind(), ResourceName: string(r), Configs: []configChange{change}}},
+	})
+}
+
+// message describes a batch of one record.
+type message struct {
+	timestamp  record.Timestamp // 0 for the current time
+	valueBytes int
+	keyless    bool
+}
+
+// produce writes to the leader of the first partition.
+func (e *env) produce(acks int16, m message, want ...error) kmsg.ProduceResponseTopicPartition {
+	if m.timestamp == 0 {
+		m.timestamp = e.Clocks.Now()
+	}
+	key := []byte("key")
+	if m.keyless {
+		key = nil
+	}
+	b := record.NewBuilder()
+	b.Append(m.timestamp, key, make([]byte, m.valueBytes))
+	req := &kmsg.ProduceRequest{Acks: acks, TimeoutMillis: timeoutMillis, Topics: []kmsg.ProduceRequestTopic{{
+		Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: b.Build(record.Options{})}},
+	}}}
+	return e.request(e.partition().Leader, req, want...).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+}

@@ -1,0 +1,69 @@
+// Package script checks promises that need an exact sequence of events, or a cluster in which nothing else happens.
+//
+// A script is sequential code that draws its parameters, boots a small cluster of its own, and advances the simulation
+// whenever it waits. It has the only client and injects the only faults, so it can predict every response. The checkers
+// of replication and of the controller's decisions also watch that cluster.
+package script
+
+import (
+	"math/rand/v2"
+
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/swarm"
+)
+
+type script struct {
+	check string // the name of its violations
+	play  func(*env)
+}
+
+var scripts = []script{
+	{"topics follow their requests", changeTopics},
+	{"configs follow their requests and take effect", changeConfigs},
+	{"commits follow the minimum ISR", changeMinISR},
+	{"segments roll and expire by their settings", rollSegments},
+	{"reassignments follow their requests", changeReassignments},
+	{"plans are even, or change nothing", planMoves},
+	{"throttles limit replicas that catch up", throttleReplica},
+	{"a trailing follower is in the ISR", trailLeader},
+	{"an outdated ISR change is rejected", delayISRChange},
+	{"a former leader stays in the ISR for its lease", replaceLeader},
+	{"voters follow their requests", changeVoters},
+	{"recovery waits as long as configured", awaitAbsentNode},
+	{"no node adopts a forked history", forkHistory},
+}
+
+// ended is the panic that leaves a script after a violation.
+type ended struct{}
+
+// Run plays a random script, and reports a violation to the run's checker. The run's cluster stands still meanwhile.
+func Run(run *cluster.Cluster) {
+	rng := run.Kernel.Stream("script")
+	pick(rng, scripts...).run(run, rng)
+}
+
+func (s script) run(run *cluster.Cluster, rng *rand.Rand) {
+	run.Count("script: " + s.check)
+	run.Kernel.Trace.Line("admin", "script: "+s.check)
+	e := &env{run: run, rng: rng, check: s.check, config: swarm.Plain()}
+	defer func() {
+		if r := recover(); r != nil && r != (ended{}) {
+			panic(r)
+		}
+		run.Kernel.Trace.Word(uint64(e.Kernel.Trace.Sum()))
+		if v := e.Check.First(); v != nil {
+			run.Check.Violate(v.Check, "%s; in a script's cluster", v.Text)
+		}
+	}()
+	s.play(e)
+}
+
+func pick[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }
+
+// someOf returns at least one of the choices, in a random order.
+func someOf[T any](rng *rand.Rand, choices ...T) (some []T) {
+	for _, i := range rng.Perm(len(choices))[rng.IntN(len(choices)):] {
+		some = append(some, choices[i])
+	}
+	return some
+}
