@@ -69,8 +69,14 @@ func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
 	c.DurationMillis = cmp.Or(o.Duration.Milliseconds(), c.DurationMillis)
 	c.makeFaultsDue()
 	c.drawScenario(seed)
+	if rng := kernel.Stream(seed, "swarm script"); rng.IntN(2) == 0 && cmp.Or(o.Workloads, "all") == "all" {
+		c.Script = 1 + rng.Int64N(maxScript)
+	}
 	return c
 }
+
+// maxScript is far above the number of scripts, so that all are about equally likely.
+const maxScript = 1000
 
 // drawFeatures returns appendlog and one to three other workloads.
 func drawFeatures(seed uint64, nodes int64) []string {

@@ -176,6 +176,8 @@ type Config struct {
 	Schemas Schemas
 	// Mistakes configures the drill of an operator's mistakes.
 	Mistakes Mistakes
+	// Script selects a script by its number in CHECKS.md, modulo their count. With 0 the run has none.
+	Script int64
 	// Trash configures the trash, and the client that undeletes topics.
 	Trash Trash
 	// Clients configures what applies to the clients of all workloads.
@@ -286,6 +288,7 @@ func (c *Config) fields() []field {
 	out = append(out, c.Backup.fields()...)
 	out = append(out, c.Schemas.fields()...)
 	out = append(out, c.Mistakes.fields()...)
+	out = append(out, field{"script", &c.Script, 0, maxScript})
 	out = append(out, c.Trash.fields()...)
 	out = append(out, c.extensions.fields()...)
 	out = append(out, c.Clients.fields()...)

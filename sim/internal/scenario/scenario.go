@@ -30,6 +30,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
+	"github.com/pawlbroker/pawl/sim/internal/script"
 	"github.com/pawlbroker/pawl/sim/internal/workload"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/plan"
@@ -66,6 +67,7 @@ func Run(p *plan.Plan, load *workload.Set, faults *fault.Injector, visit func(ne
 	if !setUp(e) {
 		return
 	}
+	script.Run(e.Cluster)
 	// Two scenarios need a cluster without load, and run before it.
 	boundedLatency(e)
 	tryIntrusiveSettings(e)

@@ -17,6 +17,7 @@ type script struct {
 	play  func(*env)
 }
 
+// scripts are numbered from 1. Mutants select them by number, so add new ones at the end.
 var scripts = []script{
 	{"topics follow their requests", changeTopics},
 	{"configs follow their requests and take effect", changeConfigs},
@@ -36,16 +37,17 @@ var scripts = []script{
 // ended is the panic that leaves a script after a violation.
 type ended struct{}
 
-// Run plays a random script, and reports a violation to the run's checker. The run's cluster stands still meanwhile.
+// Run plays the run's script, if any, and reports a violation to its checker. The run's cluster stands still meanwhile.
 func Run(run *cluster.Cluster) {
-	rng := run.Kernel.Stream("script")
-	pick(rng, scripts...).run(run, rng)
+	if number := int(run.Config.Script); number > 0 {
+		scripts[(number-1)%len(scripts)].run(run)
+	}
 }
 
-func (s script) run(run *cluster.Cluster, rng *rand.Rand) {
+func (s script) run(run *cluster.Cluster) {
 	run.Count("script: " + s.check)
 	run.Kernel.Trace.Line("admin", "script: "+s.check)
-	e := &env{run: run, rng: rng, check: s.check, config: swarm.Plain()}
+	e := &env{run: run, rng: run.Kernel.Stream("script"), check: s.check, config: swarm.Plain()}
 	defer func() {
 		if r := recover(); r != nil && r != (ended{}) {
 			panic(r)

@@ -13,7 +13,7 @@ var seeds = flag.Uint64("seeds", 5, "runs of each script")
 
 func play(s script, seed uint64) *cluster.Cluster {
 	run := cluster.New(seed, swarm.Plain())
-	s.run(run, run.Kernel.Stream("script"))
+	s.run(run)
 	return run
 }
 

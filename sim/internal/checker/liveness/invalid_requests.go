@@ -13,8 +13,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/client"
 )
 
-// The Prober is a client that tests a healthy cluster, using a topic of its own. This file has its invalid requests.
-
 // offsetsPartition is a partition of an internal topic, which clients must not write to.
 var offsetsPartition = history.Partition{Topic: metadata.ConsumerOffsets}
 

@@ -12,10 +12,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/client"
 )
 
-// The Prober is a client with a topic of its own, so it can predict every response. Its assignment holds the expected
-// replicas of each partition, leader first. eventually repeats a request until the given function accepts the
-// response, and reports a violation at a deadline or on an error that is not retriable.
-
 // The first versions of Produce and Fetch whose responses name the current leader
 // (KIP-951).
 const (

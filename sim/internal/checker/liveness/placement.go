@@ -11,10 +11,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/client"
 )
 
-// This file has the checks of replica placement that the Prober, a test client, runs on a healed cluster. eventually
-// repeats a request while its callback returns notYet or a retriable error, and reports any other error or a timeout as
-// a violation. errorFor ignores the errors listed after the code, which a retry gets if an earlier attempt took effect.
-
 // CheckBalancedPlacement checks automatic replica placement. It creates a topic with one partition per node
 // and doubles that number. Leadership must be balanced, and so must the load that moves
 // when a node fails. The topic is deleted afterwards.

@@ -13,11 +13,6 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// The probes in this file check that the APIs work. The Prober has a topic and a group of its own, so it can predict every
-// response. Each check goes through eventually, which repeats a request until its callback returns nil, and reports a
-// violation at a deadline or on an error that is not retriable. notYet asks for another attempt. The extra arguments of
-// errorFor count as success, because a retry gets those errors if an earlier attempt took effect.
-
 // RunRandomProbes adds a partition to the topic, writes to every partition, and then runs a random
 // half of the API probes. CreateTopic must have been called.
 func (c *Prober) RunRandomProbes() {

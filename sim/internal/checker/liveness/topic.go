@@ -13,13 +13,6 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file has the Prober's checks of topics, produces and fetches. The Prober is a client that tests a cluster after
-// its faults are healed. It has a topic of its own, so it can predict every response.
-//
-// Each check calls eventually, which repeats a request until the callback returns nil, and reports a violation after a
-// timeout or an error that is not retriable. notYet(got, want) asks for another attempt. errorFor converts an error
-// code, and treats the errors listed after it as success, since a retry gets those if an earlier attempt took effect.
-
 // assignNextPartition chooses the replicas of a new partition and adds it to the expected
 // state. Leaders rotate over the nodes.
 func (c *Prober) assignNextPartition() []int32 {

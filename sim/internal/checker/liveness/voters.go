@@ -10,10 +10,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/client"
 )
 
-// This file has the check of voter changes that the Prober, a test client, runs on a healed cluster. eventually repeats
-// a request while its callback returns a retriable error, and reports any other error or a timeout as a violation.
-// errorFor ignores the errors listed after the code, which a retry gets if an earlier attempt took effect.
-
 // voter identifies a member of the metadata quorum by its node and data directory.
 type voter struct {
 	node      int32
