@@ -78,6 +78,9 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 	if err := s.reclaimAbandoned(); err != nil {
 		return s.failUnlessFull(err)
 	}
+	if err := s.limitHeldJournal(); err != nil && !errors.Is(err, ErrNoSpace) {
+		return s.failUnlessFull(err)
+	}
 	// Start a new journal file, so that the checkpoint supersedes whole files. If the disk is too full for
 	// that, free space for the next attempt.
 	if err := s.journal.Rotate(); err != nil {
@@ -161,22 +164,6 @@ func (s *Store) reclaimWithoutCheckpoint(finished []*reusedFile) (err error) {
 		return err
 	}
 	return trimTails(finished)
-}
-
-// hasUnreadableLog reports whether an I/O error kept recovery from reading some log. Only the last
-// checkpoint and the journal after it describe that log, so both must be kept for the next start,
-// or until the log is reset or deleted.
-func (s *Store) hasUnreadableLog() bool {
-	if !s.mayHaveUnreadableLog {
-		return false
-	}
-	for _, l := range s.logs { //pawl:unordered whether there is one
-		if l.state.unreadable {
-			return true
-		}
-	}
-	s.mayHaveUnreadableLog = false // only recovery finds such logs
-	return false
 }
 
 // CheckpointBytes returns the size of the last checkpoint that was begun.

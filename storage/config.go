@@ -25,7 +25,13 @@ type Config struct {
 	// ReplaceCorruptQuorum makes Open move a corrupt quorum journal aside and start an empty
 	// one. It is for a node that can copy the metadata log from others.
 	ReplaceCorruptQuorum bool
+	// MaxHeldJournalBytes is how much journal is kept for logs that recovery could not read, so that the next Open
+	// can try again. Beyond it they count as corrupt. Zero means DefaultMaxHeldJournalBytes.
+	MaxHeldJournalBytes int64
 }
+
+// DefaultMaxHeldJournalBytes is the default of Config.MaxHeldJournalBytes.
+const DefaultMaxHeldJournalBytes = 4 << 30
 
 // DefaultConfig returns the broker's default storage configuration.
 func DefaultConfig() Config {

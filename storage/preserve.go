@@ -23,15 +23,19 @@ type preservedFile struct {
 	from, to int64 // the file holds the byte range [from, to) of the segment
 }
 
-// preserveBatches reads the journal again, starting at from, and saves the batches of corrupt logs. They go
-// to their position in their segment. If that file is missing or ends before the position, they go to a new
+// errReplayEnd ends a scan of the journal after the groups that were replayed.
+var errReplayEnd = errors.New("end of the replayed groups")
+
+func (v *logState) isCorrupt() bool    { return v.damage != nil && !v.unreadable }
+func (v *logState) isUnreadable() bool { return v.unreadable }
+
+// preserveBatches reads the replayed journal again, starting at from, and saves the batches of the selected logs. They
+// go to their position in their segment. If that file is missing or ends before the position, they go to a new
 // file that is named for their first offset.
-func (r *replay) preserveBatches(from journal.From) (err error) {
-	// A log that is offline because of an I/O error needs none of this. No checkpoint is written
-	// while it exists, so the journal stays.
+func (r *replay) preserveBatches(from journal.From, selected func(*logState) bool) (err error) {
 	corrupt := func(id LogID) bool {
 		l := r.logs[id]
-		return l != nil && l.state.damage != nil && !l.state.unreadable
+		return l != nil && selected(l.state)
 	}
 	if !r.hasBatches || !slices.ContainsFunc(r.store.sortedLogIDs(), corrupt) {
 		return nil
@@ -68,8 +72,14 @@ func (r *replay) preserveBatches(from journal.From) (err error) {
 			}
 			f.to = max(f.to, rec.pos+int64(len(rec.batches)))
 		}
+		if g.Number == r.currentGroup.Number {
+			return errReplayEnd
+		}
 		return nil
 	})
+	if errors.Is(err, errReplayEnd) {
+		err = nil
+	}
 	if err != nil || len(files) == 0 {
 		return err
 	}

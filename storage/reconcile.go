@@ -59,7 +59,7 @@ func (r *replay) reconcileFiles(names []string, from journal.From) error {
 		}
 		r.store.logs[id].state = l.state
 	}
-	if err := r.preserveBatches(from); err != nil {
+	if err := r.preserveBatches(from, (*logState).isCorrupt); err != nil {
 		return err
 	}
 	if err := r.removeOrphans(names, wanted); err != nil {

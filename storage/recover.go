@@ -24,15 +24,14 @@ func (c Config) journalConfig() journal.Config {
 // Recovery is idempotent, so a crash during Open is safe.
 func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	s := &Store{
-		fs:                   fsys,
-		cfg:                  cfg,
-		logs:                 map[LogID]*Log{},
-		logsDirDirty:         true, // a killed process may have left unsynced entries
-		mayHaveUnreadableLog: true, // recovery may fail to read a log, so hasUnreadableLog must look
-		deletedGenerations:   map[LogID]uint32{},
-		strayFiles:           map[LogID][]string{},
-		unsynced:             map[LogID]checkpointNumber{},
-		quorum:               quorumJournal{fs: fsys, cfg: cfg},
+		fs:                 fsys,
+		cfg:                cfg,
+		logs:               map[LogID]*Log{},
+		logsDirDirty:       true, // a killed process may have left unsynced entries
+		deletedGenerations: map[LogID]uint32{},
+		strayFiles:         map[LogID][]string{},
+		unsynced:           map[LogID]checkpointNumber{},
+		quorum:             quorumJournal{fs: fsys, cfg: cfg},
 	}
 	var recovered Recovered
 
@@ -101,6 +100,7 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	if recovered.Logs, err = replayer.recoveredLogs(); err != nil {
 		return nil, recovered, err
 	}
+	replayer.holdJournal(replayFrom)
 	return s, recovered, nil
 }
 

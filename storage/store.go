@@ -158,8 +158,8 @@ type Store struct {
 	// base describes the full checkpoint on which incremental ones build: they hold only the logs that have changed
 	// since it (see checkpoint_incremental.go). It is nil unless checkpoints may be incremental.
 	base *checkpointBase
-	// mayHaveUnreadableLog is cleared once hasUnreadableLog has found none.
-	mayHaveUnreadableLog bool
+	// held is nil once hasUnreadableLog has found none.
+	held *heldJournal
 
 	upgraded        bool             // checkpoints use the newest format; never reset
 	lastBegun       checkpointNumber // the last checkpoint begun, which may not be durable yet

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/pawlbroker/pawl/internal/descriptors"
+	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
@@ -47,4 +48,5 @@ func (c *Config) scaleToDisk(totalBytes int64) {
 	c.Storage.JournalFileBytes = min(c.Storage.JournalFileBytes, maxFileBytes)
 	filesInShare := share / max(c.Storage.JournalFileBytes, 1)
 	c.Storage.ExtraJournals = cmp.Or(c.Storage.ExtraJournals, min(filesInShare, maxExtraJournals))
+	c.Storage.MaxHeldJournalBytes = cmp.Or(c.Storage.MaxHeldJournalBytes, min(totalBytes/4, storage.DefaultMaxHeldJournalBytes))
 }
