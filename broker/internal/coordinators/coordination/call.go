@@ -12,9 +12,8 @@ import (
 )
 
 const (
-	// maxBatchesInFlight is how many batchable requests of one API may be outstanding to
-	// one broker. Further calls queue, so batches form only under load and add no delay
-	// otherwise.
+	// maxBatchesInFlight is how many batchable requests may be outstanding to one destination. Further calls
+	// queue, so batches form only under load and add no delay otherwise.
 	maxBatchesInFlight = 8
 	// maxCallsPerBatch bounds the size of a combined request.
 	maxCallsPerBatch = 256
@@ -43,13 +42,14 @@ type shardCall struct {
 	from *partition // nil for Runtime.Call
 }
 
-// destination identifies the calls that can share a request: those of one API to one broker.
+// destination identifies the calls that can share a request: those of one API and BatchKey to one broker.
 type destination struct {
-	broker metadata.NodeID
-	apiKey int16
+	broker   metadata.NodeID
+	apiKey   int16
+	batchKey string
 }
 
-func (c Call) destination() destination { return destination{c.To, c.Request.Key()} }
+func (c Call) destination() destination { return destination{c.To, c.Request.Key(), c.BatchKey} }
 
 // callQueues tracks the shards' calls until their responses arrive.
 type callQueues struct {

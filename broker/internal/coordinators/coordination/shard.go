@@ -91,8 +91,11 @@ const ActiveController metadata.NodeID = -2
 type Call struct {
 	To      metadata.NodeID
 	Request kmsg.Request
-	// Batcher, if set, lets the runtime combine the call with others of the same API.
+	// Batcher, if set, lets the runtime combine the call with others of the same API and BatchKey.
 	Batcher Batcher
+	// BatchKey identifies the partitions that the response waits for. Calls with different keys do not wait for each
+	// other, so a partition that cannot commit delays only its own.
+	BatchKey string
 	// Done receives either the response or an error.
 	Done func(resp kmsg.Response, err error, at Moment, fx *Effects)
 }

@@ -79,8 +79,8 @@ func (s *toyShard) Handle(caller wire.Caller, r *wire.Request, at Moment, fx *Ef
 		reply(at, fx)
 	case "sleep":
 		s.timers.Add(at.Now.Add(time.Second), reply)
-	case "call":
-		fx.Calls = append(fx.Calls, Call{To: 2, Request: r.Body, Batcher: toyBatcher{}, Done: func(resp kmsg.Response, err error, _ Moment, fx *Effects) {
+	case "call", "other-call":
+		fx.Calls = append(fx.Calls, Call{To: 2, Request: r.Body, Batcher: toyBatcher{}, BatchKey: verb, Done: func(resp kmsg.Response, err error, _ Moment, fx *Effects) {
 			if err != nil {
 				resp = toyReply(err.Error())
 			}

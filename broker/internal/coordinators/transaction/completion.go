@@ -137,8 +137,9 @@ func (c *completion) sendMarkers(at moment, fx *effects) {
 		for i, target := range byLeader[leader] {
 			partitions[i] = target.resolve(s.image)
 		}
+		sorted := sortedSet(slices.Clone(partitions))
 		fx.Calls = append(fx.Calls, coordination.Call{
-			To: leader, Request: s.markerRequest(e, sortedSet(slices.Clone(partitions))), Batcher: markerBatcher{},
+			To: leader, Request: s.markerRequest(e, sorted), Batcher: markerBatcher{}, BatchKey: batchKey(sorted...),
 			Done: func(resp kmsg.Response, err error, at moment, fx *effects) {
 				c.handleResults(leader, byLeader[leader], partitions, markerResults(resp, err), at, fx)
 			},

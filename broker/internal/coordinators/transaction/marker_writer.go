@@ -15,7 +15,7 @@ import (
 
 const (
 	// coordinatorMarkerTimeout is short because a response that waits for one slow
-	// partition delays those behind it. The coordinator retries.
+	// partition withholds the results of the others. The coordinator retries.
 	coordinatorMarkerTimeout = time.Second
 	adminMarkerTimeout       = 30 * time.Second
 )

@@ -6,6 +6,7 @@ package transaction
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"slices"
 
@@ -108,6 +109,16 @@ func markerResults(resp kmsg.Response, err error) partitionResults {
 		}
 	}
 	return r
+}
+
+// batchKey returns the Call.BatchKey of a request that waits for the given partitions.
+func batchKey(partitions ...Partition) string {
+	var key []byte
+	for _, p := range partitions {
+		key = append(append(key, p.Topic...), ':')
+		key = binary.BigEndian.AppendUint32(key, uint32(p.Index))
+	}
+	return string(key)
 }
 
 // markerBatcher combines WriteTxnMarkers requests of one marker each.
