@@ -32,17 +32,9 @@ const (
 // set, secures the socket, and then the state machine exchanges identities with the peer. connect calls onUp after the
 // second.
 func (l *link) connect(ctx context.Context, onUp func()) error {
-	conn, err := l.client.dial(ctx, "tcp", net.JoinHostPort(l.peer.Host, strconv.Itoa(int(l.peer.Port))))
+	conn, err := l.dial(ctx)
 	if err != nil {
 		return err
-	}
-	if l.client.handshake != nil {
-		handshakeCtx, cancel := context.WithTimeout(ctx, l.client.cfg.CallTimeout)
-		conn, err = l.client.handshake(handshakeCtx, conn, l.peer.Host)
-		cancel()
-		if err != nil {
-			return err
-		}
 	}
 	// Until connect returns, the end of ctx closes the connection, which unblocks the reader and the writer.
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
@@ -73,6 +65,21 @@ func (l *link) connect(ctx context.Context, onUp func()) error {
 		return writeErr
 	}
 	return err
+}
+
+// dial opens a connection, and runs the client's security handshake if it has one.
+func (l *link) dial(ctx context.Context) (net.Conn, error) {
+	l.mu.Lock()
+	ctx, release := l.interruptible(ctx)
+	l.mu.Unlock()
+	defer release()
+	conn, err := l.client.dial(ctx, "tcp", net.JoinHostPort(l.peer.Host, strconv.Itoa(int(l.peer.Port))))
+	if err != nil || l.client.handshake == nil {
+		return conn, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, l.client.cfg.CallTimeout)
+	defer cancel()
+	return l.client.handshake(ctx, conn, l.peer.Host)
 }
 
 // read drives the link's state machine with input from the connection until an error occurs.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"net"
 	"sync"
@@ -32,6 +33,7 @@ type link struct {
 	conn         net.Conn      // nil while disconnected
 	readDeadline clock.Instant // conn's read deadline
 	writable     sync.Cond     // wakes the writer, or run before the first dial
+	interrupt    *time.Timer   // ends the context of the latest backoff or dial; nil before the first
 
 	// lastLoggedErr is the last connection error that was logged, at loggedAt. Only run uses them.
 	lastLoggedErr string
@@ -65,6 +67,29 @@ func (l *link) updateReadDeadline() {
 	if at := l.state.Deadline(); l.conn != nil && at < l.readDeadline {
 		l.readDeadline = at
 		l.conn.SetReadDeadline(l.client.start.Add(time.Duration(at))) // if this fails, so does the read
+	}
+}
+
+// peerConnected passes on the hello of an inbound connection, which may shorten whatever the link waits for.
+func (l *link) peerConnected(hello *wire.PeerHello) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	before := l.state.Deadline()
+	l.state.PeerConnected(hello)
+	l.updateReadDeadline()
+	if at := l.state.Deadline(); at < before && l.interrupt != nil {
+		l.interrupt.Reset(at.Sub(l.client.now()))
+	}
+}
+
+// interruptible returns a context that peerConnected can end, and the function that releases it. The caller holds mu.
+func (l *link) interruptible(ctx context.Context) (context.Context, func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	timer := time.AfterFunc(math.MaxInt64, cancel)
+	l.interrupt = timer
+	return ctx, func() {
+		timer.Stop()
+		cancel()
 	}
 }
 
@@ -126,12 +151,15 @@ func (l *link) awaitBackoff(ctx context.Context) bool {
 			l.writable.Wait()
 		}
 		dial, _ := l.state.Expire(l.client.now()) // a link that is down cannot time out
-		at := l.state.Deadline()
-		l.mu.Unlock()
 		if dial {
+			l.mu.Unlock()
 			return true
 		}
-		sleep(ctx, at.Sub(l.client.now()))
+		at := l.state.Deadline()
+		backoffCtx, release := l.interruptible(ctx)
+		l.mu.Unlock()
+		sleep(backoffCtx, at.Sub(l.client.now()))
+		release()
 	}
 	return false
 }

@@ -118,14 +118,11 @@ func (c *Client) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
 	}
 }
 
-// PeerConnected takes the hello of an inbound connection, and closes the links to an earlier process of that node.
+// PeerConnected takes the hello of an inbound connection, and reconnects the links to that node if it has restarted.
 func (c *Client) PeerConnected(hello *wire.PeerHello) {
 	for kind := range wire.Link(wire.LinkCount) {
 		if l := c.findLink(hello.Node, kind); l != nil {
-			l.mu.Lock()
-			l.state.PeerConnected(hello)
-			l.updateReadDeadline()
-			l.mu.Unlock()
+			l.peerConnected(hello)
 		}
 	}
 }

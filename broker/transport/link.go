@@ -18,6 +18,10 @@ import (
 // minStableUptime is how long a connection must last to reset the backoff.
 const minStableUptime = time.Second
 
+// restartGrace replaces DialTimeout for an attempt during which the peer turns out to have restarted. A recent attempt
+// has probably reached the new process.
+const restartGrace = 100 * time.Millisecond
+
 type linkState uint8
 
 const (
@@ -50,6 +54,7 @@ type Link struct {
 	// These fields are shared between goroutines, under the host's mutex. Only the reader changes state.
 	state            linkState
 	deadline         clock.Instant // when the backoff ends (linkDown) or the dial times out (linkDialing)
+	dialedAt         clock.Instant
 	upSince          clock.Instant
 	backoff          time.Duration // delay after the next failed dial
 	flapBackoff      time.Duration // delay if the next connection fails within minStableUptime
@@ -96,12 +101,20 @@ func (l *Link) InFlight() int { return len(l.calls) }
 // peer reported one in the last handshake.
 func (l *Link) Duplicate() string { return l.duplicateAddress }
 
-// PeerConnected reports the hello of an inbound connection. If it shows that the link's peer has restarted,
-// the link expires at once: a power failure resets no connection, so its calls would wait for their timeout.
-// Each process has this effect once, so that one with a duplicate node id cannot keep the link down.
+// PeerConnected reports the hello of an inbound connection. If it shows that the link's peer has restarted, the
+// link reconnects without a backoff. A machine without power neither resets nor refuses connections, so calls and
+// connection attempts would wait for their timeouts. Each process has this effect once, so that one with a duplicate
+// node id cannot keep the link down.
 func (l *Link) PeerConnected(hello *wire.PeerHello) {
-	if l.Up() && hello.Node == l.to.ID && hello.Incarnation != l.incarnation && hello.Incarnation != l.successor {
-		l.successor, l.stale = hello.Incarnation, true
+	if hello.Node != l.to.ID || hello.Incarnation == l.incarnation || hello.Incarnation == l.successor {
+		return
+	}
+	l.successor, l.backoff, l.flapBackoff = hello.Incarnation, 0, 0
+	switch {
+	case l.state != linkDown:
+		l.stale = true
+	case !l.onDemand:
+		l.deadline = l.dialedAt
 	}
 }
 
@@ -154,10 +167,12 @@ func (l *Link) Take(spare []Request) []Request {
 // Deadline returns when to call Expire, or clock.Never.
 func (l *Link) Deadline() clock.Instant {
 	switch {
+	case l.stale && l.Up():
+		return l.upSince
+	case l.stale:
+		return l.dialedAt.Add(restartGrace)
 	case l.state <= linkDialing:
 		return l.deadline
-	case l.stale:
-		return l.upSince
 	case len(l.calls) > 0:
 		return l.calls[0].deadline
 	}
@@ -171,7 +186,7 @@ func (l *Link) Expire(now clock.Instant) (dial bool, err error) {
 	case now < l.Deadline():
 		return false, nil
 	case l.state == linkDown:
-		l.state = linkDialing
+		l.state, l.dialedAt = linkDialing, now
 		l.deadline = addSaturating(now, l.cfg.DialTimeout)
 		return true, nil
 	case l.stale:

@@ -98,6 +98,36 @@ func TestCallsFailOnceThePeerHasRestarted(t *testing.T) {
 	}
 }
 
+func TestLinkRedialsOnceThePeerHasRestarted(t *testing.T) {
+	restarted := node1
+	restarted.Incarnation[15]++
+	for state := range linkUp {
+		l, now := newLink(wire.LinkControl), clock.Instant(time.Second)
+		for range 10 {
+			l.Disconnect(now, ErrTimeout, false)
+		}
+		if state >= linkDialing {
+			now = l.Deadline()
+			l.Expire(now)
+		}
+		if state == linkHandshake {
+			l.Connected(now)
+		}
+		l.PeerConnected(&restarted)
+		if state != linkDown {
+			_, err := l.Expire(now)
+			wantErr(t, err, nil)
+			now = now.Add(restartGrace)
+			_, err = l.Expire(now)
+			wantErr(t, err, errPeerRestarted)
+			l.Disconnect(now, err, false)
+		}
+		if dial, _ := l.Expire(now); !dial {
+			t.Errorf("state %d: the link waits for %v", state, l.Deadline().Sub(now))
+		}
+	}
+}
+
 func TestLinkOnDemand(t *testing.T) {
 	for _, reachable := range []bool{true, false} {
 		l := newLink(wire.EagerLinkCount)
