@@ -27,8 +27,7 @@ func silentCorruption(e *env) {
 	}
 	rng := e.Kernel.Stream("silent corruption")
 	m := e.Machines[rng.IntN(len(e.Machines))]
-	table := m.Node.Table()
-	candidates := corruptibleReplicas(table)
+	candidates := corruptibleReplicas(m.Node.Table())
 	if len(candidates) == 0 {
 		return
 	}
@@ -40,7 +39,6 @@ func silentCorruption(e *env) {
 		return
 	}
 	pos := region.Pos + rng.Int64N(region.Len)
-	statsBefore := table.Stats
 	flipped := m.DiskAt(replica.Dir).FlipBit(region.File.Name(), pos, 0)
 	if !flipped {
 		return
@@ -48,31 +46,53 @@ func silentCorruption(e *env) {
 	e.Count("silent corruption")
 	defer e.allowCorruption(m.NodeID(), replica.Log)()
 
-	found := func() bool { return table.Stats.ScrubCorruptions > statsBefore.ScrubCorruptions }
-	// The pass in progress may be past the batch already, so allow for the end of a second one.
-	e.RunUntil(scrubLimit, func() bool { return found() || table.Stats.ScrubPasses >= statsBefore.ScrubPasses+2 })
-	state, _ := e.Check.Newest().Partition(replica.Log.Topic, replica.Log.Partition)
+	isIntact := func() bool {
+		if !m.Serving() {
+			return false
+		}
+		_, current := storedBatch(m.View(replica.Log), offset)
+		return bytes.Equal(current, original)
+	}
+	found, offline := awaitScrub(e, m, replica.Log)
 	switch {
 	case e.Failed():
-	case !found():
+	case !found && !offline && !isIntact(): // another reader may have had it repaired, or had copied it already
 		e.Check.Violate("the scrub finds corruption", "%s: %s at %d", m.Name, region.File.Name(), pos)
-	case len(state.Replicas) == 1:
-		table.Glances(func(current partition.Glance) {
-			if current.Log == replica.Log && current.Damage != nil {
-				e.Check.Violate("the scrub leaves a sole replica in service", "%s: %v", m.Name, current.Damage)
-			}
-		})
+	case len(partitionOf(e, replica).Replicas) == 1:
+		if found && offline {
+			e.Check.Violate("the scrub leaves a sole replica in service", "%s: %s", m.Name, region.File.Name())
+		}
 		m.DiskAt(replica.Dir).FlipBit(region.File.Name(), pos, 0) // restores the bit, since no replica can
+		if offline {
+			m.Kill()
+			e.AwaitConvergence()
+		}
 	default:
-		repaired := e.RunUntil(scrubLimit, e.RateLimited(func() bool {
-			_, current := storedBatch(m.View(replica.Log), offset)
-			return bytes.Equal(current, original)
-		}))
+		repaired := e.RunUntil(scrubLimit, e.RateLimited(isIntact))
 		if !repaired && !e.Failed() {
 			e.Check.Violate("the scrub repairs a replica", "%s: %s at %d", m.Name, region.File.Name(), pos)
 		}
 		e.AwaitConvergence()
 	}
+}
+
+// awaitScrub waits until a node's scrub has found corruption, or one process has ended two passes, since the first may
+// be past the batch already. It also returns when the log goes offline, because another reader has found it first.
+func awaitScrub(e *env, m *cluster.Machine, id storage.LogID) (found, offline bool) {
+	generation, before := m.Generation, m.Node.Table().Stats
+	e.RunUntil(scrubLimit, func() bool {
+		if !m.Serving() {
+			return false
+		}
+		if m.Generation != generation { // the counters start again
+			generation, before = m.Generation, partition.Stats{}
+		}
+		table := m.Node.Table()
+		replica, _ := table.Glance(id)
+		found, offline = table.Stats.ScrubCorruptions > before.ScrubCorruptions, replica.Damage != nil
+		return found || offline || table.Stats.ScrubPasses >= before.ScrubPasses+2
+	})
+	return found, offline
 }
 
 // corruptibleReplicas returns the status of a node's intact replicas of the main topic that hold committed records.

@@ -8,6 +8,7 @@
 package decision
 
 import (
+	"reflect"
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -49,7 +50,7 @@ func (e *entry) check() {
 			c := change{entry: e, topic: topic, old: old, next: next}
 			c.checkMissedElection()
 			c.checkRestarts()
-			if old != next {
+			if !reflect.DeepEqual(old, next) { // a snapshot replaces unchanged partitions too
 				c.checkEpochs()
 				c.checkElection()
 				c.checkISR()

@@ -86,6 +86,16 @@ func TestWrongDecisionsViolateTheirCheck(t *testing.T) {
 			t.Errorf("%s violates %q, want %q", test.name, got, test.want)
 		}
 	}
+
+	copied := *start[1].(*metadata.Partition)
+	start[1] = &copied
+	snapshot, _, err := metadata.Apply(metadata.Image{}, 1, start)
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := entry{before: before, after: snapshot, requests: newRequests(), defaults: defaults}
+	e.violate = func(check, _ string, _ ...any) { t.Errorf("a snapshot that changes nothing violates %q", check) }
+	e.check()
 }
 
 func TestALongGapLengthensTheSessionTimeout(t *testing.T) {
