@@ -68,7 +68,7 @@ func notifierOutage(e *env) {
 // reported as a violation with the text what, which ends the run, so the result is then false. The result is also
 // false, without a violation, if faults have destroyed so much that progress cannot be required (LivenessWaived).
 func awaitAlerts(e *env, what string, done func() bool) bool {
-	inTime := e.RunUntil(cluster.HealLimit, done)
+	inTime := e.RunUntil(cluster.HealLimit, e.RateLimited(done))
 	if !inTime && !e.Ended() && !e.LivenessWaived() {
 		e.Check.Violate(checkOneAlert, "%s", what)
 	}

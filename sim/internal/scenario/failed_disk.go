@@ -74,15 +74,14 @@ func checkFailover(e *env, m *cluster.Machine, replica partition.Glance) {
 	if !markedOffline && !e.Failed() {
 		e.LivenessFailure = "the controller does not learn of a failed disk"
 	}
-	e.RunFor(cluster.SettleTime)
-	if e.Failed() {
-		return
+	failedOver := func() bool {
+		p := partitionOf(e, replica)
+		return p.Leader != m.NodeID() && (p.Leader == metadata.NoNode) == (len(p.Replicas) == 1)
 	}
-	p := partitionOf(e, replica)
-	isLeaderless := p.Leader == metadata.NoNode
-	wasOnlyReplica := len(p.Replicas) == 1
-	if isLeaderless != wasOnlyReplica {
-		e.Check.Violate("replicas on other nodes take over from a failed disk", "%v", p)
+	e.RunUntil(cluster.SettleTime, failedOver)
+	e.RunFor(5 * heartbeatInterval) // the controller learns of any other consequence
+	if !failedOver() && !e.Failed() {
+		e.Check.Violate("replicas on other nodes take over from a failed disk", "%v", partitionOf(e, replica))
 	}
 }
 

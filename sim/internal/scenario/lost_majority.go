@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	offline "github.com/pawlbroker/pawl/broker/survivor"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
@@ -41,7 +42,8 @@ func lostMajority(e *env) {
 		for _, m := range e.Group.Members {
 			m.LeaveForGood()
 		}
-		e.RunFor(adminLimit + 3*newGroup(e).sessionTimeout)
+		g := newGroup(e)
+		g.describeUntil(adminLimit+3*g.sessionTimeout, func(got kafka.GroupDescription) bool { return len(got.Members) == 0 })
 	}
 	e.AwaitConvergence()
 	e.CreateRecoveryTopic()
@@ -219,7 +221,7 @@ func releaseInAnyOrder(e *env, rng *rand.Rand) {
 	for _, i := range rng.Perm(len(e.Machines)) {
 		if m := e.Machines[i]; m.HeldDown {
 			m.ReleaseHold()
-			e.RunFor(time.Duration(rng.IntN(1500)) * time.Millisecond)
+			e.RunUntil(time.Duration(rng.IntN(1500))*time.Millisecond, m.Serving)
 		}
 	}
 }

@@ -119,14 +119,14 @@ func awaitWorkloads(e *env, m *cluster.Machine, outageStart clock.Instant) {
 	// A member may have to time out both JoinGroup and FindCoordinator on the node.
 	limit := cluster.HealLimit + 3*cluster.Millis(e.Config.MemberRebalanceMillis)
 	var groupProblem string
-	completed := e.RunUntil(limit, func() bool {
+	completed := e.RunUntil(limit, e.RateLimited(func() bool {
 		groupProblem = ""
 		if e.Group != nil && e.FaultsEnded && !e.OffsetsCorrupt() {
 			e.Group.ResumeStalled()
 			groupProblem = newGroup(e).assignmentProblem()
 		}
 		return e.CompletedSince(outageStart) && groupProblem == ""
-	})
+	}))
 	if !completed && !e.LivenessWaived() {
 		e.Check.Violate("operations complete", "while only %s is down: %s; %s", m.Name, e.DescribePending(), groupProblem)
 	}

@@ -53,10 +53,10 @@ func reclaimSpace(e *env) {
 }
 
 // findLeaks repeatedly creates, uses and deletes a topic and a group, and measures the maps and slices
-// of each node. One that grows in every round after the warm-up, which fills pools and caches, is a
-// leak.
+// of each node. One that grows in every round after the warm-up is a leak; pools and caches are full before
+// the last. It ends as soon as none has kept growing.
 func findLeaks(e *env) {
-	const warmUpRounds, measuredRounds = 3, 5
+	const warmUpRounds, measuredRounds = 2, 6
 	// A node holds some memory of a deleted topic until its files are deleted, so a long deletion delay would look like
 	// a leak.
 	if e.LivenessWaived() || len(e.Machines) == 1 || !e.AllServing() || e.Config.FreeMillis > maxDeleteDelayMillis {
@@ -79,18 +79,19 @@ func findLeaks(e *env) {
 			footprint := observer.Footprint(m.Node)
 			grown := map[string]int{}
 			for field, n := range footprint { //pawl:unordered the fields are independent
-				if round >= warmUpRounds && n > sizes[i][field] {
+				if growth[i][field] == round-warmUpRounds && n > sizes[i][field] {
 					grown[field] = growth[i][field] + 1
 				}
 			}
 			sizes[i], growth[i] = footprint, grown
 		}
+		if round >= warmUpRounds && !slices.ContainsFunc(growth, func(fields map[string]int) bool { return len(fields) > 0 }) {
+			return
+		}
 	}
 	for i, m := range e.Machines {
 		for _, field := range slices.Sorted(maps.Keys(growth[i])) {
-			if growth[i][field] == measuredRounds {
-				e.Check.Violate("no memory leak", "%s: %s has grown to %d elements", m.Name, field, sizes[i][field])
-			}
+			e.Check.Violate("no memory leak", "%s: %s has grown to %d elements", m.Name, field, sizes[i][field])
 		}
 	}
 }
