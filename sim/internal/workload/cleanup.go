@@ -26,10 +26,6 @@ const (
 
 // cleanupWorkload writes keyed topics that expire or are compacted.
 type cleanupWorkload struct {
-	// workloadIsPending says that the last call of auditReplicas found unfinished cleanup in a topic that is not
-	// internal, or replicas that disagree on a log start offset.
-	workloadIsPending bool
-
 	set  *Set
 	load keyed.Workload
 }

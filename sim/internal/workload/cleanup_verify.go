@@ -9,7 +9,6 @@ package workload
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -53,40 +52,20 @@ func (c *cleanupWorkload) verify() {
 	}
 }
 
-// awaitCleanup waits until no cleanup is pending. With a small log.cleaner.dedupe.buffer.size, compaction needs many
-// passes, so a timeout is a violation only if compaction has made no progress since the previous one. The violation
-// also ends the loop, because Poll returns "" at once in a run that has failed.
+// awaitCleanup waits until no cleanup is pending. With a small log.cleaner.dedupe.buffer.size a pass of compaction may
+// advance by only one record, so the group stops committing offsets meanwhile.
 func (c *cleanupWorkload) awaitCleanup() {
 	s := c.set
-	for {
-		before, internalBefore := c.compactionProgress()
-		began := s.Kernel.Now()
-		pending := s.Poll(cluster.HealLimit, func() string {
-			pending := c.auditReplicas()
-			if s.Kernel.Now().Sub(began) >= outpacedAfter && c.isOutpaced(internalBefore) {
-				return ""
-			}
-			return pending
-		})
-		if pending == "" {
-			return
-		}
-		if after, _ := c.compactionProgress(); after <= before {
-			s.Check.Violate(checkCleanupEnds, "%s", pending)
+	if s.Group != nil {
+		for _, m := range s.Group.Members {
+			m.StopConsuming()
+			defer m.ResumeConsuming()
 		}
 	}
-}
-
-// outpacedAfter is how long awaitCleanup waits for internal topics whose compaction advances but does not catch up.
-// Each pass over such a log is audited, so the cost of a longer wait grows with its square.
-const outpacedAfter = 10 * time.Second
-
-// isOutpaced reports whether the internal topics may be growing faster than they are compacted. That can happen if the
-// run limits the cleaner's buffer (DedupeBytes) and has a consumer group, which keeps committing offsets. The last
-// auditReplicas must have found nothing else pending, and the internal topics' compactionProgress must exceed before.
-func (c *cleanupWorkload) isOutpaced(before record.Offset) bool {
-	_, after := c.compactionProgress()
-	return c.set.Config.Cleanup.DedupeBytes > 0 && c.set.Group != nil && !c.workloadIsPending && after > before
+	pass := cluster.Millis(s.Config.Cleanup.CheckMillis) + cluster.SettleTime
+	if pending := s.pollBacklog(cluster.HealLimit, pass, c.dirtyRecords, c.auditReplicas); pending != "" {
+		s.Check.Violate(checkCleanupEnds, "%s", pending)
+	}
 }
 
 // forEachReplica calls f for every running replica of the topics with retention or compaction. It skips partitions
@@ -105,24 +84,19 @@ func (c *cleanupWorkload) forEachReplica(f func(name history.Partition, p *metad
 	}
 }
 
-// compactionProgress measures the progress of compaction. It sums the offset up to which each replica is
-// compacted, separately for the internal topics, which keep growing.
-func (c *cleanupWorkload) compactionProgress() (workload, internal record.Offset) {
-	c.forEachReplica(func(name history.Partition, _ *metadata.Partition, m *cluster.Machine, id storage.LogID) {
-		if metadata.IsInternal(name.Topic) {
-			internal += m.View(id).Compaction().Clean
-		} else {
-			workload += m.View(id).Compaction().Clean
-		}
+// dirtyRecords counts the offsets of all replicas that are not compacted.
+func (c *cleanupWorkload) dirtyRecords() (count int64) {
+	c.forEachReplica(func(_ history.Partition, _ *metadata.Partition, m *cluster.Machine, id storage.LogID) {
+		view := m.View(id)
+		count += int64(view.End() - max(view.Start(), view.Compaction().Clean))
 	})
-	return workload, internal
+	return count
 }
 
 // auditReplicas audits every replica against the checker's model of its log. It describes cleanup that some replica has
-// yet to do, or returns "". It also sets c.workloadIsPending if more remains than the cleanup of internal topics.
+// yet to do, or returns "".
 func (c *cleanupWorkload) auditReplicas() (pending string) {
 	checker := c.set.Check
-	c.workloadIsPending = false
 	c.forEachReplica(func(name history.Partition, p *metadata.Partition, m *cluster.Machine, id storage.LogID) {
 		// The replica must have the same log start offset as its leader. LogStart takes a machine's index,
 		// which is its node id minus one.
@@ -130,11 +104,9 @@ func (c *cleanupWorkload) auditReplicas() (pending string) {
 		if leaderStart := checker.LogStart(int(p.Leader)-1, id); start != leaderStart {
 			pending = fmt.Sprintf("replicas disagree on the log start: %s begins at %d on %s, at %d on its leader",
 				name, start, m.Name, leaderStart)
-			c.workloadIsPending = true
 		}
 		if remaining := checker.PendingCleanup(m.Index, id, p.Leader == m.NodeID()); remaining != "" {
 			pending = fmt.Sprintf("%s; %s on %s", remaining, name, m.Name)
-			c.workloadIsPending = c.workloadIsPending || !metadata.IsInternal(name.Topic)
 		}
 	})
 	return pending

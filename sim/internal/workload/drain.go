@@ -103,21 +103,6 @@ func (s *Set) awaitQuiescence(limit time.Duration) bool {
 	return false
 }
 
-// longestThrottle bounds how long a connection may stay muted, with requests behind it, because the load has
-// exceeded the clients' shared quota.
-func (s *Set) longestThrottle() time.Duration {
-	rate := s.Config.Clients.QuotaBytesPerSecond
-	if rate == 0 {
-		return 0
-	}
-	// Each connection can add the bytes of its requests in flight before it is muted.
-	excessBytes := int64(1 << 20)
-	if s.Config.Share.Consumers > 0 { // their producers have connections of their own
-		excessBytes *= 2
-	}
-	return time.Duration(excessBytes/rate) * time.Second
-}
-
 // finalReads runs the last phase of the recorded workloads, and has the tail consumer read to the current
 // end. The limit starts again whenever that consumer has advanced.
 func (s *Set) finalReads(limit time.Duration) bool {

@@ -38,6 +38,8 @@ func (s *Set) enablePrincipals() {
 	}
 	if rate := s.Config.Clients.QuotaBytesPerSecond; rate > 0 {
 		s.requestWithRetries(nil, quotaRequest(float64(rate)))
+		s.throttles.kernel = s.Kernel
+		s.Taps = append(s.Taps, &s.throttles)
 	}
 	s.AwaitConvergence()
 	// Without the ACLs every request would stay a super user's, and the workload would test nothing.

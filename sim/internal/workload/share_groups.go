@@ -256,23 +256,24 @@ func (w *shareWorkload) stop(clients []backgroundClient) {
 	w.set.RunUntil(cluster.HealLimit, func() bool { return allIdle(clients) })
 }
 
-// await waits until pending returns "", and reports a violation if its result stays the same for too long. Abandoned
-// locks must expire first. The whole wait has no limit, since records on their last attempt are delivered singly.
+// await waits until pending returns "". Abandoned locks must expire first, and records on their last attempt are
+// delivered singly, which takes a fetch and an acknowledgement for each.
 func (w *shareWorkload) await(pending func() string) {
 	s := w.set
 	longestLock := cluster.Millis(cmp.Or(s.Config.Share.LockMillis, 30_000))
-	var previous string
-	for {
-		what := s.Poll(cluster.HealLimit+longestLock, pending)
-		switch what {
-		case "":
-			return
-		case previous:
-			w.observer.Violate(share.CheckDrained, "%s", what)
-			return
-		}
-		previous = what
+	if what := s.pollBacklog(cluster.HealLimit+longestLock, 2*w.load.Timeout, w.backlog, pending); what != "" {
+		w.observer.Violate(share.CheckDrained, "%s", what)
 	}
+}
+
+// backlog counts the records from each share partition's start offset on.
+func (w *shareWorkload) backlog() (count int64) {
+	for _, g := range w.load.Groups {
+		for _, id := range w.load.Partitions() {
+			count += w.observer.Backlog(share.Key{Group: g.ID, Log: id})
+		}
+	}
+	return count
 }
 
 // describeUnfinished describes a record that some group has yet to finish, or returns "".

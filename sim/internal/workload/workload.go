@@ -112,8 +112,9 @@ type Set struct {
 	Probe *kafka.Cluster
 
 	hooks        []hooks
-	schedule     *schedule.Schedule   // decides when clients act; nil before Start
-	prober       *principal.Prober    // nil unless Config.Clients.Principals is set
+	schedule     *schedule.Schedule // decides when clients act; nil before Start
+	prober       *principal.Prober  // nil unless Config.Clients.Principals is set
+	throttles    throttleTap
 	ledger       *transactions.Ledger // nil without transactions
 	commits      int64                // committed transactions
 	superUsers   []string             // the client ids that get no principal, because they may send any request

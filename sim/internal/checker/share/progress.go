@@ -71,6 +71,15 @@ func (c *Checker) CheckDescription(before Progress, got *kmsg.DescribeShareGroup
 	}
 }
 
+// Backlog counts the committed records from a share partition's start offset on.
+func (c *Checker) Backlog(key Key) int64 {
+	p := c.partition(key)
+	if e := p.current(); e != nil && e.start != noOffset {
+		return int64(len(p.log.CommittedFrom(e.start)))
+	}
+	return int64(len(p.log.CommittedFrom(0)))
+}
+
 // Unfinished describes the first committed record that a group has yet to finish, or returns "". It ignores records
 // that the group may skip, unless their dead letter has yet to be written (Archiving).
 func (c *Checker) Unfinished(key Key) string {

@@ -89,6 +89,9 @@ func (m *Member) DropPattern() bool {
 // StopConsuming stops fetches and commits.
 func (m *Member) StopConsuming() { m.consumingStopped = true }
 
+// ResumeConsuming undoes StopConsuming.
+func (m *Member) ResumeConsuming() { m.consumingStopped = false }
+
 // LeaveForGood makes the member leave for good. A classic static member stops without LeaveGroup.
 func (m *Member) LeaveForGood() {
 	if m.ended {

@@ -1,0 +1,43 @@
+package workload
+
+// This file derives the limits of the waits that depend on how much the load has left behind.
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/kernel"
+)
+
+// pollBacklog is Poll for work that takes up to perItem for each item of a backlog. It gives up after a period in which
+// the backlog has not shrunk, and after one period more than the initial backlog needs.
+func (s *Set) pollBacklog(period, perItem time.Duration, backlog func() int64, pending func() string) string {
+	deadline := s.Kernel.Now().Add(period + time.Duration(backlog())*perItem)
+	for {
+		before := backlog()
+		what := s.Poll(min(period, deadline.Sub(s.Kernel.Now())), pending)
+		if what == "" || backlog() >= before || s.Kernel.Now() >= deadline {
+			return what
+		}
+	}
+}
+
+// throttleTap is a cluster.Tap that records when the last throttle time that a node has announced ends.
+type throttleTap struct {
+	kernel *kernel.Kernel
+	until  clock.Instant
+}
+
+func (*throttleTap) Stepping(*cluster.Machine, broker.Event) {}
+func (*throttleTap) Logged(*cluster.Machine, []slog.Attr)    {}
+
+func (t *throttleTap) Replied(_ *cluster.Machine, _ broker.Caller, resp wire.Response) {
+	t.until = max(t.until, t.kernel.Now().Add(resp.Mute))
+}
+
+// longestThrottle returns how long a connection may still be muted because the load has exceeded the shared quota.
+func (s *Set) longestThrottle() time.Duration { return max(0, s.throttles.until.Sub(s.Kernel.Now())) }
