@@ -5,7 +5,7 @@
 // one of those, such as a restart, a pause or a disk error. Each counts as quiet once it has had time to recover from
 // its last disturbance. When all are quiet, the wait must end within a bound that follows from the run's network and
 // disk delays. Faults elsewhere excuse nothing. In most runs the bound is far below the broker's timers, so a wait
-// that only a timer ends is a violation.
+// that only a timer ends is a violation. Commits have a stricter rule too, in availability.go.
 //
 // The checker inspects the cluster at intervals (sample), and passes each wait that it finds to one of three methods:
 //   - waiting, for a condition that must end;
@@ -28,8 +28,12 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 )
 
-// sampleInterval is the least time between two inspections of the cluster.
-const sampleInterval = 10 * time.Millisecond
+const (
+	// sampleInterval is the least time between two samples of the machines. Every second sample also looks for waits.
+	sampleInterval = 10 * time.Millisecond
+	// idleSamples is the number of samples between two inspections of the logs while nothing happens to them.
+	idleSamples = 10
+)
 
 type checker struct {
 	cluster.NopObserver
@@ -37,11 +41,16 @@ type checker struct {
 	disturbances
 	requests   requests
 	heartbeats heartbeats
+	leaders    []map[storage.LogID]*leadership // by machine
 
-	static     metadata.BrokerConfig // the same on every node
-	nextSample clock.Instant
-	samples    int64
-	waits      map[waitKey]*wait
+	// The broker settings, in simulated time on the slowest clock. They are the same on every node.
+	heartbeatInterval, electionTimeout, minSessionTimeout, sessionTimeout time.Duration
+
+	nextSample  clock.Instant
+	samples     int64
+	logsActive  bool          // a log may have changed since inspectedAt
+	inspectedAt clock.Instant // when the logs were last inspected
+	waits       map[waitKey]*wait
 }
 
 // waitKey identifies a wait. check is the name of the check that fails if it lasts too long, and what describes it.
@@ -56,27 +65,32 @@ type waitKey struct {
 
 // wait is a condition that has held at every sample since an instant.
 type wait struct {
-	since  clock.Instant
-	target int64 // the offset that must be reached, if any
-	sample int64 // the number of the latest sample at which the condition held
+	since      clock.Instant
+	target     int64           // the offset that must be reached, if any
+	sample     int64           // the number of the latest sample at which the condition held
+	partitions []partitionName // of a transaction
 }
 
 // Attach adds the checker to a cluster that has not booted.
 func Attach(c *cluster.Cluster) {
 	k := &checker{Cluster: c, disturbances: newDisturbances(c), waits: map[waitKey]*wait{}}
 	k.requests.pending = make([][]request, len(c.Machines))
-	k.requests.markerLinkBusyAt = make([]clock.Instant, len(c.Machines))
+	k.leaders = make([]map[storage.LogID]*leadership, len(c.Machines))
 	c.Observers = append(c.Observers, k)
 	c.Taps = append(c.Taps, k)
-	c.OnApplied = append(c.OnApplied, k.applied)
+	c.OnApplied = append(c.OnApplied, k.applied, k.trackLeaders)
 }
 
 // Starting implements cluster.Observer.
 func (c *checker) Starting(m *cluster.Machine, cfg *broker.Config) {
-	c.static = cfg.Broker
+	setting := func(name string) time.Duration { return withDrift(cluster.Millis(cfg.Broker.Int(name))) }
+	c.heartbeatInterval = setting("broker.heartbeat.interval.ms")
+	c.electionTimeout = setting("controller.quorum.election.timeout.ms")
+	c.minSessionTimeout = setting("pawl.session.min.timeout.ms")
+	c.sessionTimeout = setting("broker.session.timeout.ms")
 	c.requests.pending[m.Index] = nil
+	c.leaders[m.Index] = map[storage.LogID]*leadership{}
 	c.disturb(m)
-	c.restarted(m)
 }
 
 // Logged implements cluster.Tap.
@@ -90,8 +104,13 @@ func (c *checker) Stepping(m *cluster.Machine, ev broker.Event) {
 		c.sample()
 	}
 	c.observeHeartbeats(m, ev)
-	if req, ok := ev.(broker.Request); ok {
-		c.beginRequest(m, &req)
+	switch ev := ev.(type) {
+	case broker.JobDone:
+		c.logsActive = true
+	case broker.Request:
+		c.logsActive = c.logsActive || ev.Produce != nil
+		c.observeProgress(m, &ev)
+		c.beginRequest(m, &ev)
 	}
 }
 
@@ -99,10 +118,17 @@ func (c *checker) Stepping(m *cluster.Machine, ev broker.Event) {
 func (c *checker) sample() {
 	c.samples++
 	c.sampleDisturbances()
+	if c.samples%2 != 0 {
+		return
+	}
+	if c.logsActive || len(c.waits) > 0 || c.samples%idleSamples == 0 {
+		c.logsActive = false
+		c.checkReplication()
+		c.checkTransactions()
+		c.inspectedAt = c.now()
+	}
 	c.checkPendingRequests()
 	c.checkMetadata()
-	c.checkReplication()
-	c.checkTransactions()
 	for key, w := range c.waits { //pawl:unordered each by itself
 		if w.sample != c.samples {
 			delete(c.waits, key)
@@ -113,12 +139,6 @@ func (c *checker) sample() {
 // roundTrip is the bound for one replicated write, including its time in queues.
 func (c *checker) roundTrip() time.Duration {
 	return 30*time.Millisecond + time.Duration(10*c.Config.NetMicros+10*c.Config.DiskMicros)*time.Microsecond
-}
-
-// setting converts a static broker setting, whose unit is milliseconds, to the simulated time that it takes on the
-// slowest clock.
-func (c *checker) setting(name string) time.Duration {
-	return withDrift(cluster.Millis(c.static.Int(name)))
 }
 
 // withDrift returns the longest simulated time in which a node's clock advances by d.

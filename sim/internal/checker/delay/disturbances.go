@@ -7,7 +7,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
-	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage"
@@ -21,14 +20,9 @@ const (
 	changeRecovery = 200 * time.Millisecond
 )
 
-// disturbances tracks what may excuse a long wait, such as for a response, for replication or for an election. The
-// checker applies a time limit to a wait only once all that it involves is quiet. A disturbance is the effect of a
-// fault, or a change of a partition or of the controller. Faults are detected from the state of machines and links,
-// which is sampled at intervals, so this file does not depend on the fault plan.
-//
-// A node, link or partition is quiet once a recovery time has passed since its last disturbance. The methods whose
-// names end in Quiet return that instant, which may be in the future. Their maximum is when several things are all
-// quiet.
+// disturbances tracks what may excuse a long wait. Faults are detected from the state of machines and links, not from
+// the plan. The methods whose names end in Quiet return the instant from which something is quiet, which may be in the
+// future.
 type disturbances struct {
 	cluster    *cluster.Cluster
 	machines   []machineState
@@ -41,10 +35,15 @@ type disturbances struct {
 }
 
 type machineState struct {
-	disturbedUntil clock.Instant
+	disturbedUntil clock.Instant // or 0
+	bootingUntil   clock.Instant // when the first process was last seen starting, which counts as a change
+	hasServed      bool
+	sampledAt      clock.Instant
 	wasDisturbed   bool  // at the last sample
 	diskErrors     int64 // at the last sample
-	powerCuts      int   // the number of power cuts before the latest start
+
+	quorumQuiet  clock.Instant // cached at quorumSample
+	quorumSample int64
 }
 
 func newDisturbances(c *cluster.Cluster) disturbances {
@@ -60,21 +59,6 @@ func (d *disturbances) disturb(m *cluster.Machine) {
 	s := &d.machines[m.Index]
 	s.disturbedUntil = max(s.disturbedUntil, d.now())
 	s.wasDisturbed = true
-}
-
-// restarted records the start of a process. A dial to a machine without power hangs instead of being refused, so
-// after a power cut the other nodes reach the machine only once their pending dials have timed out.
-func (d *disturbances) restarted(m *cluster.Machine) {
-	powerCuts := 0
-	for _, cut := range d.cluster.PowerCuts {
-		if cut.On == int64(m.NodeID()) {
-			powerCuts++
-		}
-	}
-	if s := &d.machines[m.Index]; powerCuts > s.powerCuts {
-		s.powerCuts = powerCuts
-		s.disturbedUntil = max(s.disturbedUntil, d.now().Add(transport.DefaultLinkConfig().DialTimeout))
-	}
 }
 
 // sampleDisturbances samples every machine, and notes the election of a new controller.
@@ -94,6 +78,14 @@ func (d *disturbances) sampleDisturbances() {
 // sampleMachine extends a machine's disturbance if it is impaired now or was at the last sample.
 func (d *disturbances) sampleMachine(m *cluster.Machine) {
 	s := &d.machines[m.Index]
+	if s.sampledAt == d.now() {
+		return
+	}
+	s.sampledAt = d.now()
+	if !s.hasServed && m.Generation == 1 && !d.cluster.FaultsActive {
+		s.bootingUntil, s.hasServed, s.wasDisturbed = d.now(), m.Serving(), false
+		return
+	}
 	var diskErrors int64
 	for _, disk := range m.Disks {
 		for fault := range simdisk.Faults {
@@ -127,6 +119,17 @@ func (d *disturbances) applied(m *cluster.Machine, delta metadata.Delta) {
 		}
 		d.disturbPartition(p, recovery)
 	}
+	// A leader may have been waiting for a replica that was about to join the ISR. Fencing that changes no partition.
+	for _, node := range delta.Brokers {
+		if b, ok := delta.Image.Broker(node); ok && !b.Fenced {
+			continue
+		}
+		for p := range delta.Image.PartitionsOf(node) {
+			if !slices.Contains(delta.Partitions, p) {
+				d.disturbPartition(p, faultRecovery)
+			}
+		}
+	}
 }
 
 func (d *disturbances) disturbPartition(p *metadata.Partition, recovery time.Duration) {
@@ -139,16 +142,25 @@ func logOf(p *metadata.Partition) storage.LogID {
 
 // nodesQuiet returns the time from which some nodes and the links between them are quiet.
 func (d *disturbances) nodesQuiet(nodes ...metadata.NodeID) clock.Instant {
-	var until clock.Instant
-	for _, node := range nodes {
+	var booting, disturbed clock.Instant
+	for i, node := range nodes {
 		m := d.cluster.Machine(node)
 		d.sampleMachine(m)
-		until = max(until, d.machines[m.Index].disturbedUntil)
-		for _, other := range nodes {
-			until = max(until, d.cluster.Net.DisturbedUntil(m.Host(), d.cluster.Machine(other).Host()))
+		booting = max(booting, d.machines[m.Index].bootingUntil)
+		disturbed = max(disturbed, d.machines[m.Index].disturbedUntil)
+		for _, other := range nodes[:i] {
+			disturbed = max(disturbed, d.linkDisturbedUntil(m, d.cluster.Machine(other)))
 		}
 	}
-	return until.Add(faultRecovery)
+	if disturbed == 0 {
+		return booting.Add(changeRecovery)
+	}
+	return max(booting, disturbed).Add(faultRecovery)
+}
+
+// linkDisturbedUntil returns the end of the latest disturbance in either direction between two machines, or 0.
+func (d *disturbances) linkDisturbedUntil(a, b *cluster.Machine) clock.Instant {
+	return max(d.cluster.Net.DisturbedUntil(a.Host(), b.Host()), d.cluster.Net.DisturbedUntil(b.Host(), a.Host()))
 }
 
 // quorumQuiet returns the time from which the controller, a majority of the voters, and the given nodes with their links to the

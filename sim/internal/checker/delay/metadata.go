@@ -13,15 +13,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// This file checks that the controller acts in time. The checker samples the cluster at intervals, and passes each wait
-// that it finds, with a time limit, to one of three methods: waiting, for a condition that must end; advancing, for an
-// offset that must reach a goal; or bound, for a wait whose start is known.
-//
-// Faults excuse a delay, so a limit counts only from the instant at which everything involved is quiet, that is, has
-// had time to recover from its last fault or change. nodesQuiet gives that instant for some nodes, quorumQuiet for
-// those together with the controller and a majority of the voters, and c.partitions for a partition. withDrift
-// lengthens a duration to allow for a node's slow clock.
-
 // leaseGrace is how long the controller waits for a lease to expire.
 const leaseGrace = 550 * time.Millisecond
 
@@ -30,7 +21,7 @@ func (c *checker) checkMetadata() {
 	image := c.Check.Newest()
 	if c.controller == nil {
 		// A voter waits for up to two election timeouts, and the votes may split.
-		limit := 6 * c.setting("controller.quorum.election.timeout.ms")
+		limit := 6 * c.electionTimeout
 		allQuiet := func() clock.Instant { return c.nodesQuiet(c.NodeIDs()...) }
 		c.waiting(controllerWait("no controller is elected", metadata.NoNode), limit, allQuiet)
 		return
@@ -39,7 +30,7 @@ func (c *checker) checkMetadata() {
 		c.checkBroker(image, m)
 	}
 	for p := range image.Leaderless() {
-		c.checkLeaderless(image, p)
+		c.checkLeaderless(p)
 	}
 	for p := range image.Reassigning() {
 		c.checkReassigning(p)
@@ -57,7 +48,7 @@ func (c *checker) checkBroker(image metadata.Image, m *cluster.Machine) {
 	b, registered := image.Broker(node)
 	if m.Node != nil {
 		// Raft repeats a lost or rejected append only after a heartbeat, of which an election timeout has several.
-		limit := c.roundTrip() + c.setting("controller.quorum.election.timeout.ms")/2
+		limit := c.roundTrip() + c.electionTimeout/2
 		c.advancing(controllerWait("a node lacks committed metadata", node), appliedOffset(m), int64(image.Offset()), limit, quiet)
 	}
 	switch {
@@ -73,12 +64,12 @@ func (c *checker) checkBroker(image metadata.Image, m *cluster.Machine) {
 
 // twoHeartbeats bounds the time in which a broker sends two heartbeats and the controller acts on each.
 func (c *checker) twoHeartbeats() time.Duration {
-	return 2*c.roundTrip() + 2*c.setting("broker.heartbeat.interval.ms")
+	return 2*c.roundTrip() + 2*c.heartbeatInterval
 }
 
 // checkLeaderless bounds the time of an election among the eligible leader replicas, which report their logs in heartbeats.
-func (c *checker) checkLeaderless(image metadata.Image, p *metadata.Partition) {
-	isOffline := func(node metadata.NodeID) bool { return image.Offline(node, p) }
+func (c *checker) checkLeaderless(p *metadata.Partition) {
+	isOffline := func(node metadata.NodeID) bool { return c.Check.Newest().Offline(node, p) }
 	if len(p.ISR) > 0 || len(p.ELR) == 0 || slices.ContainsFunc(p.ELR, isOffline) {
 		return
 	}
@@ -162,8 +153,8 @@ func (c *checker) observeHeartbeats(m *cluster.Machine, ev broker.Event) {
 // silence returns since when the controller has not heard from a broker, and an upper bound of how long it waits from
 // then before it fences the broker.
 func (c *checker) silence(node metadata.NodeID) (since clock.Instant, timeout time.Duration) {
-	interval := c.setting("broker.heartbeat.interval.ms")
-	timeout = max(c.setting("pawl.session.min.timeout.ms"), 3*interval)
+	interval := c.heartbeatInterval
+	timeout = max(c.minSessionTimeout, 3*interval)
 	b := c.heartbeats.brokers[node]
 	if b == nil || c.heartbeats.controller != c.controller || c.heartbeats.term != c.term {
 		b = &heartbeatHistory{last: c.electedAt}
@@ -176,5 +167,5 @@ func (c *checker) silence(node metadata.NodeID) (since clock.Instant, timeout ti
 	default: // the controller's timeout, the mean of the gaps plus eight deviations, is less than this
 		timeout = max(timeout, 6*withDrift(b.longestGap))
 	}
-	return b.last, max(min(timeout, c.setting("broker.session.timeout.ms")), withDrift(leaseGrace))
+	return b.last, max(min(timeout, c.sessionTimeout), withDrift(leaseGrace))
 }

@@ -8,26 +8,18 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
-
-// This file checks that replication is timely. At each sample, a periodic inspection of the cluster, it reports the
-// waits that it finds: c.advancing takes an offset and the goal that it must reach, and c.waiting a condition that must
-// end. A waitKey identifies the same wait across samples.
-//
-// A wait's time limit runs only once the nodes and partitions involved are quiet, which means that a recovery time has
-// passed since a fault or a change last disturbed them. The functions with "quiet" in their names return that instant.
 
 // checkReplication bounds the time in which each partition commits, and its followers learn of that or catch up.
 func (c *checker) checkReplication() {
-	if c.samples%2 != 0 { // only every second sample reads all partitions
-		c.retainWaits("replication is not delayed")
-		return
-	}
 	image := c.Check.Newest()
 	for topic := range image.AllTopics() {
+		isCounted := topic.Name == cluster.MainTopic && c.FaultsActive && c.samples%idleSamples == 0
 		for p := range image.Partitions(topic.ID) {
-			if leader, ok := c.status(p.Leader, p); ok {
-				c.checkPartition(topic, p, &leader)
+			isArmed := c.checkPartition(topic, p)
+			if isCounted {
+				c.countArmed(p, isArmed)
 			}
 		}
 	}
@@ -52,6 +44,7 @@ func (c *checker) status(node metadata.NodeID, p *metadata.Partition) (status pa
 			recovery = changeRecovery
 		}
 		c.disturbPartition(p, recovery)
+		c.logsActive = true
 		return status, false
 	}
 	return status, true
@@ -59,8 +52,13 @@ func (c *checker) status(node metadata.NodeID, p *metadata.Partition) (status pa
 
 // checkPartition checks that the leader commits its records, and that the ISR learns its high watermark and log start
 // offset. The other replicas must catch up, unless they may be throttled or the run's faults alter the files of stopped
-// nodes.
-func (c *checker) checkPartition(topic *metadata.Topic, p *metadata.Partition, leader *partition.Glance) {
+// nodes. It reports whether checkAvailability applies.
+func (c *checker) checkPartition(topic *metadata.Topic, p *metadata.Partition) (isArmed bool) {
+	leader, ok := c.status(p.Leader, p)
+	if !ok {
+		return false
+	}
+	var following nodeSet
 	key := func(what string, node metadata.NodeID) waitKey {
 		return waitKey{check: "replication is not delayed", what: what, node: node, log: leader.Log}
 	}
@@ -72,6 +70,9 @@ func (c *checker) checkPartition(topic *metadata.Topic, p *metadata.Partition, l
 			continue
 		}
 		follower, ok := c.status(node, p)
+		if ok && follower.InSync && follower.LeaderEpoch == leader.LeaderEpoch {
+			following |= setOf(node)
+		}
 		switch {
 		case !ok:
 		case slices.Contains(p.ISR, node):
@@ -79,9 +80,10 @@ func (c *checker) checkPartition(topic *metadata.Topic, p *metadata.Partition, l
 			startKey := key("a follower lacks the log start offset", node)
 			c.advancing(startKey, int64(follower.LogStart), int64(leader.LogStart), limit, func() clock.Instant { return c.logStartQuiet(p, node) })
 		case !isThrottled(c.Check.Newest(), topic, p) && !c.Config.AltersFiles():
-			c.checkCatchUp(key("a follower does not catch up", node), p, &follower, leader)
+			c.checkCatchUp(key("a follower does not catch up", node), p, &follower, &leader)
 		}
 	}
+	return c.checkAvailability(c.Machine(p.Leader), &leader, following)
 }
 
 // checkCatchUp checks that a replica outside the ISR keeps copying, and then joins the ISR.
@@ -105,14 +107,4 @@ const fetchWait = 500 * time.Millisecond
 func isThrottled(image metadata.Image, topic *metadata.Topic, p *metadata.Partition) bool {
 	_, planned := image.PlannedMove(p.Topic, p.Index)
 	return planned || slices.ContainsFunc(topic.Configs, func(c metadata.Config) bool { return strings.HasSuffix(c.Name, ".throttled.replicas") })
-}
-
-// retainWaits marks the waits of a check that skips this sample as seen. The checker would otherwise forget them, since
-// it takes a wait that a sample does not report to have ended.
-func (c *checker) retainWaits(check string) {
-	for key, w := range c.waits { //pawl:unordered each by itself
-		if key.check == check {
-			w.sample = c.samples
-		}
-	}
 }

@@ -17,21 +17,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// This file checks that a node responds to each request in time. beginRequest gives the request a time limit and a
-// scope, which is the parts of the cluster that it may wait for. Faults in those parts excuse a delay, so the limit
-// runs only once all of them are quiet: they have had time to recover from their last disturbance. Each method whose
-// name ends in Quiet returns that instant for some part, and requestQuiet takes the latest.
-//
-// Limits are built from roundTrip, the bound for one replicated write. withDrift extends a timeout of the broker to
-// allow for a slow clock.
-
 // requests holds the requests, of clients and of other nodes, that have no response yet.
 type requests struct {
 	pending [][]request // by machine
-	// markerLinkBusyAt has, by machine, the latest time at which a request that it sent on wire.LinkMarker, the
-	// connection for transaction markers, had been pending for longer than roundTrip. The machine's later markers wait
-	// behind that request, whatever their partitions.
-	markerLinkBusyAt []clock.Instant
 	// longestRebalance is the longest time for which a member may hold up its group.
 	longestRebalance time.Duration
 }
@@ -51,14 +39,13 @@ const (
 
 // request is a request that a node has received and not yet responded to.
 type request struct {
-	caller       broker.Caller
-	key          int16
-	markerSender metadata.NodeID // the node that sent it on wire.LinkMarker, or NoNode
-	since        clock.Instant   // when it arrived
-	term         quorum.Term     // of the controller that the node knew then
-	limit        time.Duration
-	scope        scope
-	partitions   []partitionName
+	caller     broker.Caller
+	key        int16
+	since      clock.Instant // when it arrived
+	term       quorum.Term   // of the controller that the node knew then
+	limit      time.Duration
+	scope      scope
+	partitions []partitionName
 	// partitionsQuiet is the time from which the partitions and the links to their leaders are quiet. It is kept
 	// between checks, so that a partition's disturbance still counts after the partition is deleted.
 	partitionsQuiet clock.Instant
@@ -78,10 +65,6 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 		return
 	}
 	r := request{caller: req.Caller, key: req.Body.Key(), since: c.Kernel.Now(), limit: c.roundTrip(), scope: needsQuorum}
-	r.markerSender = metadata.NoNode
-	if req.Peer != wire.NoPeer && wire.LinkOf(req.Body) == wire.LinkMarker {
-		r.markerSender = req.Peer
-	}
 	if q := m.Node.Quorum(); q != nil && m.Node.Connected() {
 		r.term = q.Leader().Term
 	}
@@ -165,7 +148,7 @@ func (c *checker) addAPIWaits(r *request, req *broker.Request) {
 			r.scope, r.limit = needsEverything, 3*r.limit+c.confirmation()
 		}
 	case *kmsg.UpdateFeaturesRequest: // it waits for a new heartbeat from every node
-		r.scope, r.limit = needsEverything, r.limit+2*c.setting("broker.heartbeat.interval.ms")
+		r.scope, r.limit = needsEverything, r.limit+2*c.heartbeatInterval
 	case *kmsg.AddRaftVoterRequest, *kmsg.RemoveRaftVoterRequest:
 		r.scope, r.limit = needsEverything, r.limit+withDrift(5*time.Second)
 		c.voterRequestAt = r.since
@@ -178,6 +161,15 @@ func (c *checker) addAPIWaits(r *request, req *broker.Request) {
 
 func (r *request) add(topic string, id metadata.TopicID, index int32) {
 	r.partitions = append(r.partitions, partitionName{strings.Clone(topic), id, index})
+}
+
+// resolve returns a partition's newest metadata.
+func (c *checker) resolve(name partitionName) (*metadata.Partition, bool) {
+	image := c.Check.Newest()
+	if topic, ok := image.Topic(name.topic); ok {
+		name.id = topic.ID
+	}
+	return image.Partition(name.id, name.index)
 }
 
 // validatesSchemas reports whether a partition's leader may wait for the schema registry before it appends.
@@ -196,7 +188,7 @@ func (c *checker) confirmation() time.Duration {
 	if c.Config.Timing.LeaseMillis == 0 {
 		return 0
 	}
-	return c.setting("broker.heartbeat.interval.ms")
+	return c.heartbeatInterval
 }
 
 // Replied implements cluster.Tap.
@@ -219,18 +211,13 @@ func (c *checker) checkPendingRequests() {
 	}
 }
 
-// checkRequest checks that a request has not been pending at m for too long. If it came from another node, it also
-// records that the node's later markers may be waiting behind it.
+// checkRequest checks that a request has not been pending at m for too long.
 func (c *checker) checkRequest(m *cluster.Machine, r *request) {
-	if now := c.Kernel.Now(); r.markerSender != metadata.NoNode && now.Sub(r.since) > c.roundTrip() {
-		c.requests.markerLinkBusyAt[c.Machine(r.markerSender).Index] = now
-	}
 	limit := r.limit
 	if r.scope&needsMembers != 0 {
 		limit += c.requests.longestRebalance
 	}
 	key := waitKey{check: "requests are not delayed", what: kmsg.NameForKey(r.key), node: m.NodeID(), id: "pending"}
-	// bound reports a violation if more than limit has passed since both the arrival and the quiet time.
 	c.bound(key, r.since, limit, func() clock.Instant { return c.requestQuiet(m.NodeID(), r) })
 }
 
@@ -263,11 +250,7 @@ func (c *checker) requestQuiet(node metadata.NodeID, r *request) clock.Instant {
 		}
 	}
 	for _, name := range r.partitions {
-		id := name.id
-		if topic, ok := image.Topic(name.topic); ok {
-			id = topic.ID
-		}
-		if p, ok := image.Partition(id, name.index); ok {
+		if p, ok := c.resolve(name); ok {
 			r.partitionsQuiet = max(r.partitionsQuiet, c.reachQuiet(p, node))
 		}
 		quiet = max(quiet, r.partitionsQuiet)

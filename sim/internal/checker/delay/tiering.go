@@ -11,10 +11,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
-// This file adapts the checker's time limits to tiered storage. A node must respond to a request within request.limit,
-// once everything in request.scope is quiet. Something is quiet when it has had time to recover from its last
-// disturbance, such as a fault. c.Objects is the simulated object store, or nil if the run has none.
-
 const (
 	// storeBackoff is the longest time for which a node leaves the object store alone after a failure.
 	storeBackoff = 2 * time.Second

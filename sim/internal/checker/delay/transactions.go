@@ -4,6 +4,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
@@ -25,13 +27,35 @@ func (c *checker) checkTransactions() {
 			}
 			id := t.TransactionalID + " begun at " + strconv.FormatInt(t.StartTimestamp, 10)
 			key := waitKey{check: check, what: "a decided transaction is not complete", node: m.NodeID(), id: id}
-			c.waiting(key, 2*c.roundTrip(), func() clock.Instant {
-				quiet := max(c.quorumQuiet(m.NodeID()), c.topicQuiet(metadata.TransactionState, m.NodeID()), c.requests.markerLinkBusyAt[m.Index])
-				for _, topic := range t.Topics {
-					quiet = max(quiet, c.topicQuiet(topic.Topic, m.NodeID()))
-				}
-				return quiet
-			})
+			// The description lists only unwritten markers, but each shares its request with the others of its leader.
+			if c.waits[key] == nil {
+				c.waits[key] = &wait{since: c.now(), partitions: partitionsOf(&t)}
+			}
+			w := c.waits[key]
+			w.sample = c.samples
+			c.bound(key, w.since, 2*c.roundTrip(), func() clock.Instant { return c.markersQuiet(m.NodeID(), w.partitions) })
 		}
 	}
+}
+
+func partitionsOf(t *kmsg.DescribeTransactionsResponseTransactionState) (names []partitionName) {
+	for _, topic := range t.Topics {
+		for _, index := range topic.Partitions {
+			names = append(names, partitionName{topic: topic.Topic, index: index})
+		}
+	}
+	return names
+}
+
+// markersQuiet returns the time from which a coordinator and the partitions of one transaction are quiet.
+func (c *checker) markersQuiet(coordinator metadata.NodeID, partitions []partitionName) clock.Instant {
+	quiet := max(c.quorumQuiet(coordinator), c.topicQuiet(metadata.TransactionState, coordinator))
+	for _, name := range partitions {
+		p, ok := c.resolve(name)
+		if !ok {
+			return c.notQuiet()
+		}
+		quiet = max(quiet, c.reachQuiet(p, coordinator))
+	}
+	return quiet
 }

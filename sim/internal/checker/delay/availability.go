@@ -1,0 +1,140 @@
+package delay
+
+// This file checks that a healthy partition commits, whatever happens elsewhere. A commit may depend only on:
+//   - the leader, and the ISR as the leader knows it, which must have its minimum size;
+//   - those followers' links to the leader, and their knowing the leader epoch and that they are in sync;
+//   - a follower that is joining, because it has reported its progress since it left the ISR;
+//   - the metadata quorum only if nodes have several disks, since it records the directory of each replica.
+//
+// After a disturbance of these, the first commit of a later record proves that no backoff remains. The bound applies
+// from then on, and otherwise after the longest backoff.
+
+import (
+	"time"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const checkAvailable = "healthy partitions commit in time"
+
+// longestBackoff is that of a link, followed by that of a fetcher.
+const longestBackoff = 500*time.Millisecond + faultRecovery
+
+// nodeSet has a bit for each node id.
+type nodeSet uint64
+
+func setOf(nodes ...metadata.NodeID) (set nodeSet) {
+	for _, node := range nodes {
+		set |= 1 << node
+	}
+	return set
+}
+
+// leadership is the state of a partition at the process that leads it.
+type leadership struct {
+	state    *metadata.Partition // as that process knows it
+	reported nodeSet             // the followers that have sent progress since they last left the ISR
+
+	inspectedAt  clock.Instant // the latest inspection that found the partition healthy, or 0
+	healthySince clock.Instant
+	logEnd       record.Offset // at healthySince
+	armedAt      clock.Instant // the bound applies from then on
+}
+
+// trackLeaders records that a machine has applied a metadata change.
+func (c *checker) trackLeaders(m *cluster.Machine, delta metadata.Delta) {
+	c.logsActive = true
+	led := c.leaders[m.Index]
+	for _, p := range delta.Partitions {
+		if p.Leader != m.NodeID() {
+			delete(led, logOf(p))
+			continue
+		}
+		next := &leadership{state: p}
+		if old := led[logOf(p)]; old != nil {
+			removed := setOf(old.state.ISR...) &^ setOf(p.ISR...)
+			next.reported = old.reported & setOf(p.Replicas...) &^ removed
+		}
+		led[logOf(p)] = next
+	}
+}
+
+func (c *checker) observeProgress(m *cluster.Machine, req *broker.Request) {
+	if progress, ok := req.Body.(*wire.Progress); ok {
+		for _, p := range progress.Partitions {
+			if l := c.leaders[m.Index][storage.LogID{Topic: p.Topic, Partition: p.Index}]; l != nil {
+				l.reported |= setOf(progress.Node)
+			}
+		}
+	}
+}
+
+// checkAvailability bounds the time in which a healthy partition commits, and reports whether the bound applies now.
+// following has the intact replicas that take themselves to be in sync with this leader.
+func (c *checker) checkAvailability(m *cluster.Machine, leader *partition.Glance, following nodeSet) bool {
+	l, now := c.leaders[m.Index][leader.Log], c.now()
+	if l == nil || !leader.Leads || leader.PartitionEpoch != l.state.Epoch {
+		return false
+	}
+	disturbedUntil := c.commitDisturbedUntil(m, l, following)
+	switch {
+	case disturbedUntil >= now:
+		return false
+	case disturbedUntil >= l.healthySince || l.inspectedAt != c.inspectedAt:
+		l.healthySince, l.logEnd, l.armedAt = now, leader.LogEnd, now.Add(longestBackoff)
+	case leader.HighWatermark > l.logEnd:
+		l.armedAt = min(l.armedAt, now)
+	}
+	l.inspectedAt = now
+	key := waitKey{check: checkAvailable, what: "records are not committed", node: m.NodeID(), log: leader.Log}
+	c.advancing(key, int64(leader.HighWatermark), int64(leader.LogEnd), c.roundTrip(), func() clock.Instant { return l.armedAt })
+	return l.armedAt <= now
+}
+
+// commitDisturbedUntil returns the end of the latest disturbance of what a commit may depend on.
+func (c *checker) commitDisturbedUntil(leader *cluster.Machine, l *leadership, following nodeSet) (until clock.Instant) {
+	followers := setOf(l.state.ISR...) &^ setOf(leader.NodeID())
+	isJoining := l.reported&^followers != 0
+	isUnderMinISR := len(l.state.ISR) < len(l.state.Replicas) && len(l.state.ISR) < leader.Node.Image().EffectiveMinISR(l.state)
+	if isJoining || isUnderMinISR || followers&^following != 0 {
+		return clock.Never
+	}
+	for _, node := range l.state.ISR {
+		m := c.Machine(node)
+		if m.Corrupted {
+			return clock.Never
+		}
+		until = max(until, c.machines[m.Index].disturbedUntil)
+		if m != leader {
+			until = max(until, c.linkDisturbedUntil(leader, m))
+		}
+		if m.DiskCount() > 1 {
+			until = max(until, c.controllerQuiet(m))
+		}
+	}
+	return until
+}
+
+// controllerQuiet is quorumQuiet for one machine, computed once for each sample.
+func (c *checker) controllerQuiet(m *cluster.Machine) clock.Instant {
+	s := &c.machines[m.Index]
+	if s.quorumSample != c.samples {
+		s.quorumSample, s.quorumQuiet = c.samples, c.quorumQuiet(m.NodeID())
+	}
+	return s.quorumQuiet
+}
+
+// countArmed counts for how much of the load a partition's commits are bounded, by either rule.
+func (c *checker) countArmed(p *metadata.Partition, isArmed bool) {
+	c.Count("commit bound: samples")
+	if isArmed || c.partitionQuiet(p) <= c.now() {
+		c.Count("commit bound: samples armed")
+	}
+}

@@ -1,0 +1,93 @@
+package delay
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/workload"
+	"github.com/pawlbroker/pawl/sim/plan"
+	"github.com/pawlbroker/pawl/sim/swarm"
+)
+
+// fixture is a cluster under load, in which an isolated follower has left the ISR and is not fenced yet.
+type fixture struct {
+	*checker
+	follower      *cluster.Machine
+	dropsProgress bool
+}
+
+type faultyNode struct {
+	*broker.Node
+	fixture *fixture
+}
+
+func (n faultyNode) Step(ev broker.Event) {
+	req, _ := ev.(broker.Request)
+	if _, isProgress := req.Body.(*wire.Progress); !isProgress || !n.fixture.dropsProgress {
+		n.Node.Step(ev)
+	}
+}
+
+func newFixture(t *testing.T) *fixture {
+	cfg := swarm.Plain()
+	cfg.Nodes, cfg.Voters, cfg.Replication, cfg.MinISR = 3, 3, 3, 2
+	cfg.Idempotent, cfg.ThinkMicros, cfg.PatienceMillis, cfg.LagMillis, cfg.Timing.MinSessionMillis = 1, 10_000, 100, 300, 5000
+	p, c := plan.Of(1, cfg), cluster.New(1, cfg)
+	load := workload.New(c)
+	Attach(c)
+	f := &fixture{checker: c.Taps[len(c.Taps)-1].(*checker)}
+	c.NewNode = func(cfg broker.Config, env broker.Env) cluster.Node { return faultyNode{broker.New(cfg, env), f} }
+	c.Boot()
+	c.RunUntil(cluster.HealLimit, c.AllServing)
+	kafka.CreateTopic(c.Kernel, load.Shared[0], load.Topics()[0], func() {})
+	c.RunFor(time.Second)
+	load.Start(&p)
+	for _, m := range c.Machines {
+		if m != c.Controller() && m.NodeID() != f.partition().Leader {
+			f.follower = m
+		}
+	}
+	for _, m := range c.Machines {
+		c.Net.Block(f.follower.Host(), m.Host())
+	}
+	if !c.RunUntil(cluster.HealLimit, func() bool { return len(f.partition().ISR) == 2 }) {
+		t.Fatalf("the ISR does not shrink: %v", c.Check.First())
+	}
+	return f
+}
+
+func (f *fixture) partition() *metadata.Partition {
+	p, _ := f.resolve(partitionName{topic: cluster.MainTopic})
+	return p
+}
+
+func TestAFaultOutsideTheISRExcusesNoCommit(t *testing.T) {
+	f := newFixture(t)
+	if f.RunFor(time.Second); f.Ended() {
+		t.Fatal(f.Check.First())
+	}
+	f.dropsProgress = true
+	f.RunFor(time.Second)
+	if v := f.Check.First(); v == nil || v.Check != checkAvailable {
+		t.Errorf("got %v, want a violation of %q", v, checkAvailable)
+	}
+}
+
+func TestFencingDoesNotMakeThePastQuiet(t *testing.T) {
+	f := newFixture(t)
+	fenced := f.RunUntil(cluster.HealLimit, func() bool {
+		b, _ := f.Check.Newest().Broker(f.follower.NodeID())
+		return b.Fenced
+	})
+	for range 2 { // as the controller applies it, and after the leader has
+		if quiet := f.partitionQuiet(f.partition()); !fenced || quiet < f.now() {
+			t.Errorf("fenced %t, quiet for %v: %v", fenced, f.now().Sub(quiet), f.Check.First())
+		}
+		f.RunFor(changeRecovery / 2)
+	}
+}
