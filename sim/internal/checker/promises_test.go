@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -34,14 +35,10 @@ func sources(t *testing.T) (tests, simulator string) {
 }
 
 func TestPromisesNameRealCheckersAndTests(t *testing.T) {
-	page, err := os.ReadFile(root + "/sim/PROMISES.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	tests, simulator := sources(t)
 	name := regexp.MustCompile("`([^`]+)`")
 	rows := 0
-	for line := range strings.Lines(string(page)) {
+	for line := range strings.Lines(readPage(t, "sim/PROMISES.md")) {
 		if !strings.HasPrefix(line, "| ") || strings.HasPrefix(line, "| Promise |") {
 			continue
 		}
@@ -64,5 +61,36 @@ func TestPromisesNameRealCheckersAndTests(t *testing.T) {
 	}
 	if rows == 0 {
 		t.Error("the page lists no promise")
+	}
+}
+
+func readPage(t *testing.T, path string) string {
+	page, err := os.ReadFile(filepath.Join(root, path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(page)
+}
+
+func TestEveryGuaranteeHasAChecker(t *testing.T) {
+	_, table, _ := strings.Cut(readPage(t, "sim/PROMISES.md"), "## [Guarantees]")
+	table, _, _ = strings.Cut(table, "\n## ")
+	var checked []string
+	for line := range strings.Lines(table) {
+		if strings.Contains(line, "| unchecked |") {
+			t.Errorf("a guarantee has no checker: %s", line)
+		} else if cells := strings.Split(line, "|"); len(cells) > 1 {
+			checked = append(checked, strings.TrimSpace(cells[1]))
+		}
+	}
+	page, _, _ := strings.Cut(readPage(t, "docs/guarantees.md"), "## What is not promised")
+	guarantees := regexp.MustCompile(`(?m)^[-|] ([A-Z][^|\n]*)`).FindAllStringSubmatch(page, -1)
+	if len(guarantees) == 0 {
+		t.Error("the page lists no guarantee")
+	}
+	for _, guarantee := range guarantees {
+		if !slices.ContainsFunc(checked, func(row string) bool { return strings.HasPrefix(guarantee[1], row) }) {
+			t.Errorf("sim/PROMISES.md has no row for %q", guarantee[1])
+		}
 	}
 }

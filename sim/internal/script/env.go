@@ -121,7 +121,11 @@ func (e *env) isUnsettled(m *cluster.Machine) bool {
 			return true
 		}
 	}
-	return !registered || !b.Active() || !m.Serving() || !m.Node.Leased() || m.Node.Image().Hash() != image.Hash()
+	if !registered || !b.Active() || !m.Serving() {
+		return true
+	}
+	lacksLease := e.config.Timing.LeaseMillis >= 0 && !m.Node.Leased()
+	return lacksLease || m.Node.Image().Hash() != image.Hash()
 }
 
 // image returns the controller's metadata, which is empty without a controller.

@@ -6,8 +6,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
@@ -102,16 +103,26 @@ const leaseGrace = 550 * time.Millisecond
 
 // replaceLeader moves the leadership away from a node that cannot learn of it, by an election or a reassignment.
 func replaceLeader(e *env) {
+	const confirmTimeout = 100 * time.Millisecond
+	e.config.Timing.ConfirmMillis = confirmTimeout.Milliseconds()
+	driftPPM := int64(-100_000)
+	if e.oneIn(3) { // without leases, clocks have no bound
+		e.config.Timing.LeaseMillis, driftPPM = -1, -500_000
+	}
 	bootWithShortLag(e)
+	e.Machine(2).SetDrift(driftPPM)
 	e.block(2, 1, 3)
 	if e.oneIn(2) {
 		e.request(1, reassignment(3))
 	} else {
 		e.request(1, reassignment(3, 2))
-		e.request(1, &kmsg.ElectLeadersRequest{TimeoutMillis: timeoutMillis})
+		e.request(1, election(preferred))
 	}
 	e.await("the follower leads", func() bool { return e.replica(3).Leads })
 	e.produce(1, message{})
 	stayed := e.await("the former leader leaves the ISR", func() bool { return !e.inSync(2) })
 	e.require(stayed >= leaseGrace-commitTime, "it left after %v", stayed)
+	deadline := e.Kernel.Now().Add(2*confirmTimeout + commitTime)
+	e.request(2, kafka.ListOffsetsRequest(history.Partition{Topic: topic}, kafka.LatestTimestamp, -1), kerr.NotLeaderForPartition)
+	e.require(e.Kernel.Now() <= deadline, "it rejected a read after more than pawl.read.confirm.timeout.ms")
 }

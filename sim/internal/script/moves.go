@@ -7,7 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
@@ -95,6 +97,18 @@ func planMoves(e *env) {
 		e.stop(2)
 		awaitReplicas([3]int{3, 0, 3})
 	}
+}
+
+// growInternalTopic creates an internal topic while a node takes no replicas.
+func growInternalTopic(e *env) {
+	e.boot(2, 1)
+	e.configure(brokerResource(2), metadata.CordonConfig, "*")
+	e.request(1, (&kafka.NewTopic{Name: metadata.ConsumerOffsets, Partitions: -1, Replication: -1}).Request())
+	replicas := func() int { return len(slices.Collect(e.image().PartitionsOf(2))) }
+	e.requireEqual("the replicas of the cordoned node", replicas(), 0)
+	e.configure(brokerResource(2), metadata.CordonConfig, "")
+	e.await("the topic grows", e.RateLimited(func() bool { return replicas() == cluster.OffsetsPartitions }))
+	e.settle()
 }
 
 // throttleReplica copies a log under the leader's or the follower's throttle, and then lifts the throttle (KIP-73).

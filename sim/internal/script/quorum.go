@@ -41,27 +41,37 @@ func changeVoters(e *env) {
 	}
 }
 
-// awaitAbsentNode restarts two of three nodes. First the quorum and then a partition must wait for the third.
+// awaitAbsentNode restarts all nodes but one. A quorum of three, and then a partition, must wait for that node.
 func awaitAbsentNode(e *env) {
-	const wait, electionTime = 1500 * time.Millisecond, 6 * time.Second
-	e.config.MinISR, e.config.SessionMillis = 2, 1000
-	e.config.Timing.RecoveryWaitMillis = pick(e.rng, wait.Milliseconds(), wait.Milliseconds(), -1)
-	e.boot(3, 3)
-	absent := e.anyNode()
-	present := without(e.NodeIDs(), absent)
-	e.create(topic, 1, present[0], absent)
+	const (
+		wait         = 1500 * time.Millisecond
+		electionTime = 6 * time.Second
+		absent       = 3
+	)
+	unlimited, voters := e.oneIn(3), pick[int64](e.rng, 1, 3, 3, 5)
+	e.config.MinISR, e.config.SessionMillis, e.config.Timing.RecoveryWaitMillis = 2, 1000, wait.Milliseconds()
+	if unlimited {
+		e.config.Timing.RecoveryWaitMillis = -1
+	}
+	requireWait := func(what string, done func() bool) {
+		if unlimited {
+			e.never(wait, what+" despite an unlimited wait", done)
+			return
+		}
+		took := e.await(what, done)
+		e.require(took >= wait && took < wait+electionTime, "%s after %v", what, took)
+	}
+	e.boot(max(voters, 3), voters)
+	e.create(topic, 1, 2, absent)
 	e.produce(acksAll, message{})
 	e.kill(e.NodeIDs()...)
-	e.start(present...)
-	hasController := func() bool { return e.Controller() != nil }
-	if e.config.Timing.RecoveryWaitMillis < 0 {
-		e.never(2*wait, "a controller was elected despite an unlimited wait", hasController)
-	} else {
-		took := e.await("a controller is elected", hasController)
-		e.require(took >= wait && took < wait+electionTime, "a controller was elected after %v", took)
+	e.start(without(e.NodeIDs(), absent)...)
+	if voters == 3 {
+		requireWait("a controller is elected", func() bool { return e.Controller() != nil })
+	}
+	if voters != 3 || !unlimited {
 		e.await("the partition has no leader", func() bool { return e.partition().Leader == metadata.NoNode })
-		took = e.await("the restarted replica leads", func() bool { return e.partition().Leader == present[0] })
-		e.require(took >= wait && took < wait+electionTime, "the restarted replica was elected after %v", took)
+		requireWait("the restarted replica is elected", func() bool { return e.partition().Leader != metadata.NoNode })
 	}
 	e.start(absent)
 	e.settle()

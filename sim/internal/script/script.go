@@ -32,6 +32,8 @@ var scripts = []script{
 	{"voters follow their requests", changeVoters},
 	{"recovery waits as long as configured", awaitAbsentNode},
 	{"no node adopts a forked history", forkHistory},
+	{"a stale replica leads exactly when allowed", electStaleReplica},
+	{"internal topics grow", growInternalTopic},
 }
 
 // ended is the panic that leaves a script after a violation.
