@@ -32,7 +32,8 @@ const softMemoryLimit = 1 << 30
 
 // Main runs a command line and returns the exit status.
 func Main(args []string, stdout, stderr io.Writer) int {
-	debug.SetGCPercent(2000) // runs are short and leave mostly garbage, so collect rarely
+	adviseHugePages()
+	debug.SetGCPercent(800) // runs are short and leave mostly garbage, so collect rarely
 	debug.SetMemoryLimit(softMemoryLimit)
 	root := &cobra.Command{
 		Use:           "pawlsim",
