@@ -114,6 +114,9 @@ type process struct {
 	exiting        bool  // Env.Stop was called
 	exitReason     error // the argument of Env.Stop
 	dropsAtBoot    int64 // the disks' Evictions (failed syncs that dropped cached pages) at the process's start
+
+	topicConfigs   map[metadata.TopicID]metadata.TopicConfig // cached results of topicConfig
+	topicConfigsAt metadata.Offset                           // the image that they come from
 }
 
 // NodeID returns the node's id. Ids start at 1.

@@ -20,7 +20,7 @@ import (
 
 const (
 	clusterID = "c2ltdWxhdGVkLWNsdXN0ZQ" // 22 characters of URL-safe base64
-	// OffsetsPartitions is the size of __consumer_offsets with more than one node.
+	// OffsetsPartitions is the size of __consumer_offsets. A full run of one node keeps the default.
 	OffsetsPartitions = 2
 	// defaultOpenFiles is more than a run needs.
 	defaultOpenFiles = 1 << 16
@@ -51,6 +51,9 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 		Setting("pawl.scrub.interval.ms", cmp.Or(run.Scrub.IntervalMillis, 1000)),
 		Setting("pawl.segment.reuse.ms", run.Cleanup.ReuseMillis),
 		Setting("pawl.disk.reserve.bytes", run.Cleanup.ReserveBytes))
+	if len(c.Machines) > 1 || run.Scenario != swarm.AnyScenarios {
+		settings = append(settings, Setting("offsets.topic.num.partitions", OffsetsPartitions))
+	}
 	if len(c.Machines) > 1 {
 		cfg.Host, cfg.Port = m.Name, clientPort
 		cfg.PeerHost, cfg.PeerPort = m.Name, m.peerAddress().Port
@@ -61,7 +64,6 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 		cfg.Rack = kafka.Rack(m.Index)
 		cfg.Membership.JumpProbation = jumpProbation // how long a node distrusts its wall clock after a jump
 		settings = append(settings,
-			Setting("offsets.topic.num.partitions", OffsetsPartitions),
 			Setting("offsets.retention.check.interval.ms", run.ExpiryMillis),
 			Setting("offsets.retention.minutes", int64(c.OffsetsRetention()/time.Minute)),
 			Setting("offsets.topic.replication.factor", run.Replication),

@@ -129,6 +129,20 @@ func isControlPlane(ev broker.Event) bool {
 	return false
 }
 
+// topicConfig resolves a topic's configuration in the node's metadata. It is zero for an unknown topic.
+func (m *Machine) topicConfig(id metadata.TopicID) metadata.TopicConfig {
+	image := m.Node.Image()
+	if m.topicConfigs == nil || m.topicConfigsAt != image.Offset() {
+		m.topicConfigs, m.topicConfigsAt = map[metadata.TopicID]metadata.TopicConfig{}, image.Offset()
+	}
+	config, cached := m.topicConfigs[id]
+	if t, ok := image.TopicByID(id); ok && !cached {
+		config = t.Config(m.cluster.brokerConfig.WithDynamic(image, m.NodeID()))
+		m.topicConfigs[id] = config
+	}
+	return config
+}
+
 // checkerHost returns the callbacks through which the replication checker reads the machines' state. Modelled
 // selects the topics for which it models retention and compaction.
 func checkerHost(c *Cluster) replication.Host {
@@ -139,13 +153,7 @@ func checkerHost(c *Cluster) replication.Host {
 		Clock:                c.Clocks.bounds,
 		Level:                func(node int) metadata.FeatureLevel { return c.Machines[node].Node.Image().FeatureLevel() },
 		View:                 func(node int, id storage.LogID) storage.View { return c.Machines[node].View(id) },
-		TopicConfig: func(node int, id metadata.TopicID) (config metadata.TopicConfig) {
-			m := c.Machines[node]
-			if t, ok := m.Node.Image().TopicByID(id); ok {
-				config = t.Config(c.brokerConfig.WithDynamic(m.Node.Image(), m.NodeID()))
-			}
-			return config
-		},
+		TopicConfig:          func(node int, id metadata.TopicID) metadata.TopicConfig { return c.Machines[node].topicConfig(id) },
 		ResolveConfig: func(image metadata.Image, t *metadata.Topic) metadata.TopicConfig {
 			return t.Config(c.brokerConfig.WithDynamic(image, metadata.EveryBroker))
 		},

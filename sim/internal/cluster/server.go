@@ -41,7 +41,8 @@ type server struct {
 	machine   *Machine
 	transport *transport.Server
 	conns     map[simnet.ConnID]*serverConn
-	timerAt   clock.Instant // of the next timerServerDeadline
+	timerAt   clock.Instant        // of the next timerServerDeadline
+	spare     []transport.Response // reused by serve
 
 	// pending has the requests that the node must reply to, even on closed connections.
 	pending map[broker.Caller]pendingRequest
@@ -287,7 +288,8 @@ func (s *server) serve(id simnet.ConnID) {
 	}
 	c.scheduled = false
 	if c.Writable() {
-		responses := c.Take(nil)
+		responses := c.Take(s.spare)
+		s.spare = responses
 		allSent := true
 		for i := 0; i < len(responses) && allSent; i++ {
 			allSent = s.send(c, &responses[i])

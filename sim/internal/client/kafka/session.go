@@ -315,7 +315,7 @@ func (s *Session) write(p *pendingRequest) {
 	s.lastCorrelationID++
 	p.correlationID = s.lastCorrelationID
 	p.sentAt = s.k.Now()
-	frame := cmp.Or(p.verbatim, s.formatter).AppendRequest(nil, p.req, p.correlationID)
+	frame := cmp.Or(p.verbatim, s.formatter).AppendRequest(make([]byte, 0, 192), p.req, p.correlationID)
 	s.k.Trace.Event(s.name, "ask", uint64(p.req.Key()), uint64(p.req.GetVersion()), uint64(p.correlationID))
 	if p.noResponse {
 		s.net.Send(s.conn, simnet.Dialer, frame)
