@@ -351,3 +351,23 @@ func TestManyGoroutinesShareThePools(t *testing.T) {
 	}
 	done.Wait()
 }
+
+func TestDecompressedBytesSurviveLaterCalls(t *testing.T) {
+	var results [][]byte
+	for i := range byte(10) {
+		compressed, err := Compress(Zstd, nil, bytes.Repeat([]byte{i}, 100))
+		if err != nil {
+			t.Fatal(err)
+		}
+		result, err := Decompress(Zstd, compressed, 1<<20)
+		if err != nil {
+			t.Fatal(err)
+		}
+		results = append(results, result)
+	}
+	for i, result := range results {
+		if !bytes.Equal(result, bytes.Repeat([]byte{byte(i)}, 100)) {
+			t.Errorf("result %d has changed to %v", i, result)
+		}
+	}
+}
