@@ -55,8 +55,8 @@ type Options struct {
 	// digest stay equal, so an exhaustive search can end the second.
 	Cut func(event int64, diskDigest uint64) bool
 	// Covered, if not nil, is called whenever the load phase reaches a coverage point or changes the state of
-	// a partition. It gets a name for the situation, which may change between releases, the time since the
-	// load began, and the node concerned or 0.
+	// a node or a partition. It gets a name for the situation, which may change between releases, the time since the
+	// load began, and the node concerned.
 	Covered func(feature string, at time.Duration, node int64)
 }
 
@@ -88,12 +88,15 @@ func newWorld(p plan.Plan) *World {
 func (w *World) run(opts Options) (Result, error) {
 	c := w.cluster
 	w.observe(opts)
-	var features *coverage.Observer // its Reached does nothing while it is nil
 	if opts.Covered != nil {
-		features = coverage.Attach(c, opts.Covered)
+		coverage.Attach(c, func(s coverage.Situation) {
+			opts.Covered(s.Name, c.Kernel.Now().Sub(c.LoadStart), int64(s.Machine.NodeID()))
+		})
 	}
 	assert.CountReached(func(point string) {
-		features.Reached(point)
+		for _, notify := range c.OnReached {
+			notify(point)
+		}
 		c.Reached[point]++
 		c.Recorder.Reached(point)
 	})

@@ -5,19 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"os"
+	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/sim"
-	"github.com/pawlbroker/pawl/sim/internal/search"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/plan"
 )
 
-// searchFlags holds the flags of pawlsim search, which mixes new seeds with variations of the runs that reached
-// something rare. A run is described by its plan: its seed, its configuration, and when each fault occurs and each
-// client acts. Package search varies the plans.
+// searchFlags holds the flags of pawlsim search, which mixes new seeds with variations of the latest run
+// that reached a new situation.
 type searchFlags struct {
 	runOptions
 	seed          uint64
@@ -32,7 +33,7 @@ func searchCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "search",
 		Short: "Run seeds, and vary the faults of runs that reach new coverage or states",
-		Long: "Run new seeds, keep those that reach a new coverage point or state, and run them again\n" +
+		Long: "Run new seeds, keep the latest that reached a new coverage point or state, and run it again\n" +
 			"with other faults after that moment. The first failing run is saved as a plan.\n" +
 			"The same flags give the same runs. For several cores, start one search for each,\n" +
 			"with seeds that are at least --runs apart.",
@@ -88,18 +89,15 @@ func (s *searchFlags) run(stdout, stderr io.Writer) error {
 func (s *searchFlags) search(stderr io.Writer) (sum searchSummary, err error) {
 	progress := newProgress(stderr)
 	defer progress.clear()
-	// A feature is a coverage point or a state that a run has reached. The corpus keeps a passing run for each
-	// feature, from which it derives the varied plans.
-	corpus := search.NewCorpus(s.seed)
+	features := map[string]bool{} // the situations so far
+	var novel plan.Plan           // the latest run that reached a new one
+	var novelAt time.Duration     // and when it did
 	rng := kernel.Stream(s.seed, "search mix")
 	start := cpu()
 	for sum.Runs < s.runs && sum.Failure == nil {
 		var p plan.Plan
-		varied := false
-		if kernel.Percent(rng, s.variedPercent) {
-			p, varied = corpus.Vary()
-		}
-		if varied {
+		if novel.Decided && kernel.Percent(rng, s.variedPercent) {
+			p = vary(novel, novelAt, rng)
 			sum.Varied++
 		} else {
 			p.Seed = s.seed + uint64(sum.Runs-sum.Varied)
@@ -107,26 +105,44 @@ func (s *searchFlags) search(stderr io.Writer) (sum searchSummary, err error) {
 				return sum, err
 			}
 		}
-		var trail search.Trail // collects the features of this run
+		covered := func(feature string, at time.Duration, _ int64) {
+			if !features[feature] {
+				features[feature], novelAt = true, at
+			}
+		}
 		// A run that exceeds the CPU limit exits the process, so its plan must be saved first.
 		beforeExit := func() { s.reportEndless(&p, stderr) }
-		r, err := simulateWithin(defaultCPULimit, beforeExit, p, sim.Options{Covered: trail.Add})
+		r, err := simulateWithin(defaultCPULimit, beforeExit, p, sim.Options{Covered: covered})
 		if err != nil {
 			return sum, err
 		}
 		sum.Runs++
-		if r.Verdict == sim.OK {
-			complete := r.Plan // a copy, so that the corpus does not retain the rest of the result
-			corpus.Add(&complete, &trail)
-		} else {
+		if len(features) > sum.Features {
+			novel = r.Plan
+		}
+		if r.Verdict != sim.OK {
 			report := newRunReport(&r, &s.runOptions, 0)
 			report.Repro, sum.saveErr = s.save(&r.Plan)
 			sum.Failure = &report
 		}
-		sum.Features, sum.CPUMS = corpus.Features(), (cpu() - start).Milliseconds()
+		sum.Features, sum.CPUMS = len(features), (cpu() - start).Milliseconds()
 		progress.show("%d of %d runs, %d features", sum.Runs, s.runs, sum.Features)
 	}
 	return sum, nil
+}
+
+// vary returns a plan whose faults after a time have other targets, durations and effects. Without such faults, it
+// varies them all, or else the seed.
+func vary(p plan.Plan, after time.Duration, rng *rand.Rand) plan.Plan {
+	if len(p.Faults) == 0 {
+		return plan.Of(rng.Uint64(), p.Config)
+	}
+	p.Faults = slices.Clone(p.Faults)
+	first := slices.IndexFunc(p.Faults, func(f plan.Fault) bool { return f.At > after })
+	for i := max(first, 0); i < len(p.Faults); i++ {
+		p.Faults[i] = plan.Fault{Kind: p.Faults[i].Kind, N: uint64(rng.Uint32()), At: p.Faults[i].At}
+	}
+	return p
 }
 
 // save writes the plan of a failing run, and returns the command that repeats the run. If the plan cannot be

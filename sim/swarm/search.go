@@ -10,8 +10,7 @@ type Search struct {
 	Burst int64
 	// MaxFaultMillis caps the drawn duration of a fault.
 	MaxFaultMillis int64
-	// AimPercent is the share of elections, ISR changes and reassignments that are followed at once by a
-	// fault on the leader or controller.
+	// AimPercent is the share of a sequence's faults that are aimed at a coverage point or a change of state.
 	AimPercent int64
 	// FetchWaitMillis replaces 500 ms as the longest time for which a client's fetch may
 	// wait, and so block a shared connection.
@@ -24,9 +23,10 @@ type Search struct {
 	Condition int64
 	// ReconfigureMillis is the longest pause between two changes of dynamic settings.
 	ReconfigureMillis int64
-	// StageMillis is the time between lasting faults that are stacked on different nodes, so that the
-	// cluster settles in a degraded state before each.
+	// StageMillis is about how long a fault of a sequence waits for the effect of the previous one.
 	StageMillis int64
+	// ReadBackMillis is the longest time after the load in which the faults stay, and clients only read.
+	ReadBackMillis int64
 }
 
 // Timing holds the brokers' timing settings. A zero field leaves the default in place.
@@ -60,6 +60,7 @@ func (c *Config) searchFields() []field {
 		{"condition", &s.Condition, 0, maxCondition},
 		{"reconfigure_ms", &s.ReconfigureMillis, 0, 1 << 30},
 		{"stage_ms", &s.StageMillis, 0, 10_000},
+		{"read_back_ms", &s.ReadBackMillis, 0, 10_000},
 		{"lease_ms", &t.LeaseMillis, -1, 500},
 		{"heartbeat_ms", &t.HeartbeatMillis, 0, 2000},
 		{"min_session_ms", &t.MinSessionMillis, 0, 1 << 30},

@@ -72,6 +72,7 @@ func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
 	if rng := kernel.Stream(seed, "swarm script"); rng.IntN(2) == 0 && cmp.Or(o.Workloads, "all") == "all" {
 		c.Script = 1 + rng.Int64N(maxScript)
 	}
+	c.drawAim(seed, o.SizeOf(seed))
 	return c
 }
 

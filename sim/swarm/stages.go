@@ -3,8 +3,7 @@ package swarm
 import "github.com/pawlbroker/pawl/sim/kernel"
 
 const (
-	// stagedDurationMillis is the default duration of a run with stages. It has room for about two rounds. In a
-	// round, two or three long faults begin one stage (Search.StageMillis) apart, and then all end.
+	// stagedDurationMillis is the default duration of a run with stages. It has room for a few sequences of faults.
 	stagedDurationMillis = 24_000
 	// stagedSlowdown multiplies the intervals of such a run's other faults.
 	stagedSlowdown = 16

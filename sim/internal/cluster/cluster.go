@@ -71,6 +71,8 @@ type Cluster struct {
 	Taps []Tap
 	// OnApplied are called for each log entry or snapshot that a node applies to its metadata.
 	OnApplied []func(*Machine, metadata.Delta)
+	// OnReached are called for each hit of a coverage point.
+	OnReached []func(point string)
 	// SASL, if set, adds the SASLListener and opens the peer listener to clients. It returns
 	// the authentication of a new connection to either.
 	SASL func(m *Machine, conn uint64, peerListener bool) *transport.SASL
@@ -99,6 +101,8 @@ type Cluster struct {
 	FaultsEnded bool
 	// LivenessFailure describes a liveness failure, if there was one.
 	LivenessFailure string
+	// Running is the machine whose production code is executing, or nil.
+	Running *Machine
 	// Aborted says that OnPowerCut ended the run.
 	Aborted bool
 	// Counts counts events by name.

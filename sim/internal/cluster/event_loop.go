@@ -282,7 +282,10 @@ func (m *Machine) afterStep() {
 
 // runCatchingPanics runs production code. A panic becomes a violation and ends the process.
 func (m *Machine) runCatchingPanics(f func()) {
+	outer := m.cluster.Running
+	m.cluster.Running = m
 	defer func() {
+		m.cluster.Running = outer
 		panicValue := recover() //pawl:allow recover this is the host: it ends the run
 		if panicValue == nil {
 			return

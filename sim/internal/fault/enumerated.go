@@ -3,12 +3,7 @@ package fault
 import "github.com/pawlbroker/pawl/sim/swarm"
 
 // enumerated maps each fault constant of package swarm, such as swarm.Kill, to its implementation. The
-// list is closed: a new fault is added by name, with register. In each entry:
-//
-//   - counter is the name under which the run counts the fault's effect.
-//   - clusterWide says that the fault has no single target.
-//   - disturbs says which nodes may be unreachable or slow while it lasts. The default is all.
-//   - unpaced exempts it from the pacer, which holds faults back so that clients can make progress between bursts.
+// list is closed: a new fault is added by name, with register.
 var enumerated = [swarm.FaultKinds]kind{
 	swarm.Kill:      {inject: kill, counter: "kill"},
 	swarm.KillAgain: {inject: killWhileStarting, counter: "kill soon after a kill"},

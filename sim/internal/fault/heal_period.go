@@ -20,35 +20,29 @@ const healPollInterval = 10 * time.Millisecond
 // nothing else wrong, and checks that the cluster stays available. The caller polls OutageDue, and runs
 // that scenario with RunOutage.
 type healPeriod struct {
-	fault         *occurrence   // the fault that began the latest period
-	startedAt     clock.Instant // when the latest period began
-	skipped       []swarm.Fault // the kinds of fault that fell due during the period
-	outageFollows bool          // the fault's target is taken down afterwards
-	outageDue     bool          // the cluster has recovered, and RunOutage has yet to be called
+	fault     *occurrence   // the fault that began the latest period
+	startedAt clock.Instant // when the latest period began
+	skipped   []swarm.Fault // the kinds of fault that fell due during the period
+	outageDue bool          // the cluster has recovered, and RunOutage has yet to be called
 }
 
 // startHealPeriod implements swarm.HealPeriod: it starts a heal period.
 func startHealPeriod(f *occurrence) {
 	f.count()
-	const outageFollows = false
-	f.healPeriod.begin(f, outageFollows)
+	f.healPeriod.begin(f)
 }
 
 // healBeforeOutage implements swarm.Absence: it starts a heal period, after which only the target is
 // taken down.
-func healBeforeOutage(f *occurrence) {
-	const outageFollows = true
-	f.healPeriod.begin(f, outageFollows)
-}
+func healBeforeOutage(f *occurrence) { f.healPeriod.begin(f) }
 
 // begin undoes all faults, starts the operator's repairs, and schedules the first check for recovery. In a
 // replayed plan the fault has a duration, and the period lasts at least that long.
-func (h *healPeriod) begin(f *occurrence, outageFollows bool) {
+func (h *healPeriod) begin(f *occurrence) {
 	f.heal()
 	f.StartRepairs()
 	h.fault = f
 	h.startedAt = f.cluster.Kernel.Now()
-	h.outageFollows = outageFollows
 	f.cluster.Kernel.After(max(healPollInterval, f.planned().For), h, 0, 0)
 }
 
@@ -64,8 +58,8 @@ func (h *healPeriod) Happen(kernel.EventType, uint64) {
 	// because faults have destroyed the last copy of some data or left a node unable to start.
 	case c.DataLost() || c.LastCopyCorrupt() || c.AnyDead() || serving && f.clients.CompletedSince(h.startedAt):
 		f.planned().For = lasted // recorded in the plan for replays
-		h.outageDue = h.outageFollows
-		if !h.outageFollows {
+		h.outageDue = f.planned().Kind == swarm.Absence
+		if !h.outageDue {
 			h.end()
 		}
 	case lasted >= cluster.HealLimit:

@@ -14,7 +14,7 @@
 //     Only a run with Config.Ruin corrupts others too.
 //   - The checkers (Cluster.Check) verify the run. They are told of faults that excuse a loss or a delay.
 //     Check.Newest is the newest metadata image that any node has applied.
-//   - The pacer holds disruptive faults back and injects them in bursts, so that clients make progress in between.
+//   - The sequencer paces and aims the faults of a first run.
 //   - The timeline is the optional record of a run from which reports are drawn. Cluster.Recorder writes it.
 package fault
 
@@ -38,7 +38,7 @@ type Clients interface {
 	CompletedSince(clock.Instant) bool
 	// Appends counts the acknowledged appends of the recorded workloads.
 	Appends() int64
-	// Commits counts the committed transactions, and reports whether the pacer should wait for them.
+	// Commits counts the committed transactions, and reports whether the sequencer should wait for them.
 	Commits() (n int64, awaited bool)
 	// DescribePending says what the clients are waiting for.
 	DescribePending() string
@@ -63,7 +63,7 @@ type Injector struct {
 	undos       []pendingUndo          // the pending ends of lasting faults
 	healCount   int                    // calls of heal, each of which cancels the repeating faults
 
-	pacer      pacer          // groups disruptive faults into bursts
+	sequencer  sequencer      // unused in a replay
 	rolling    rollingRestart // the rolling restart in progress
 	delayer    messageDelayer // delays single messages between nodes
 	healPeriod healPeriod     // the latest pause in the faults
@@ -112,20 +112,23 @@ func (in *Injector) Start(p *plan.Plan) {
 	in.Calls = make([][swarm.FaultKinds]int64, len(c.Machines))
 	in.addCalls(-1) // Stop adds the final counters, which leaves the difference
 	startGradual(c, in.victim)
-	// A decided plan lists every fault. Otherwise each kind recurs at random intervals, and further faults
-	// follow transitions such as elections.
+	// A decided plan lists every fault. Otherwise each kind recurs at random intervals, and the sequencer
+	// adds more.
 	if p.Decided {
 		for _, f := range p.Faults {
 			in.after(f.At, func() { in.inject(f) })
 		}
 		return
 	}
-	in.pacer.start(in)
-	attachTransitionTrigger(in)
-	startStages(in)
+	in.sequencer.start(in)
 	for kind := range swarm.Faults() {
 		in.schedule(kind)
 	}
+}
+
+// loadEnd returns when the load is to end. The faults outlast it in a run that reads back.
+func loadEnd(c *cluster.Cluster) clock.Instant {
+	return c.LoadStart.Add(cluster.Millis(c.Config.DurationMillis))
 }
 
 // Stop ends all faults for the rest of the run.
@@ -158,7 +161,7 @@ func (in *Injector) stream(kind swarm.Fault, n uint64) *rand.Rand {
 
 // schedule draws the time of the next fault of a kind, if the run has that kind. When it is due, the fault is
 // injected and the next one scheduled. During a heal period the fault is skipped instead, and the kind is
-// scheduled again when the period ends. A disruptive fault may also be queued by the pacer, which then
+// scheduled again when the period ends. A disruptive fault may also be queued by the sequencer, which then
 // injects and reschedules it.
 func (in *Injector) schedule(kind swarm.Fault) {
 	meanInterval := cluster.Millis(in.cluster.Config.IntervalMillis(kind))
@@ -166,12 +169,15 @@ func (in *Injector) schedule(kind swarm.Fault) {
 		return
 	}
 	delay := kernel.Between(in.stream(kind, in.occurrences[kind]), 0, 2*meanInterval)
+	if in.cluster.Kernel.Now().Add(delay) > loadEnd(in.cluster) {
+		return
+	}
 	in.cluster.Kernel.After(delay, callback(func() {
 		if !in.cluster.FaultsActive {
 			in.healPeriod.skipped = append(in.healPeriod.skipped, kind)
 			return
 		}
-		queued := in.pacer.enqueue(kind)
+		queued := in.sequencer.enqueue(kind)
 		if !queued {
 			in.injectNext(plan.Fault{Kind: kind})
 			in.schedule(kind)
@@ -273,7 +279,7 @@ func (in *Injector) heal() {
 	in.rolling.active = false
 	in.delayer.delay = 0
 	in.healCount++
-	in.pacer.endsAt = c.Kernel.Now()
+	in.sequencer.endsAt = c.Kernel.Now()
 	c.Kernel.Trace.Event("world", "healed", 0, 0, 0)
 	c.Recorder.EndFaults()
 }

@@ -1,8 +1,7 @@
 package fault
 
 // This file has the faults that block or degrade network links. The on...Link functions choose a link and a duration,
-// and a linkFault says what happens to the link. An occurrence is one injection of a fault. It has the machine to hit
-// (target) and the random stream, and its method count records in the run's counters that the fault took effect.
+// and a linkFault says what happens to the link.
 
 import (
 	"fmt"

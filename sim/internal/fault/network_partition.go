@@ -8,9 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
-// This file has the faults that partition the network. Each takes an occurrence, which is one injection of the fault
-// with its target machine and its random stream, and blocks some links for a while. A link is one direction between
-// two hosts. The hosts are the nodes, and Config.Sessions client hosts that the simulated clients share.
+// This file has the faults that partition the network.
 
 // drawLeader draws the controller or the leader of a partition. It may return nil.
 func drawLeader(c *cluster.Cluster, rng *rand.Rand) *cluster.Machine {

@@ -1,11 +1,6 @@
 package fault
 
 // This file has the faults that kill, restart or pause processes, or cut a machine's power.
-//
-// Each fault is a function of an occurrence, f, which is one injection of it into the machine f.target. f.planned is
-// its entry in the run's plan. f.until returns when it ends: after the given duration, unless the plan sets another or
-// the run caps it. f.repeat calls a function until then, after each delay that the function returns. f.count records
-// that the fault took effect, for the effects that the machine or the disk does not count itself.
 
 import (
 	"time"
@@ -45,7 +40,8 @@ func killAll(f *occurrence) {
 func cutPower(f *occurrence) {
 	f.target.MinDowntime = f.planned().For
 	// In a run that measures a fixed load, the time of the cut must not depend on what the node does.
-	if f.rng.IntN(4) == 0 || f.cluster.Config.Measured() {
+	// After the load, the node may make no further call.
+	if f.rng.IntN(4) == 0 || f.cluster.Config.Measured() || f.cluster.Kernel.Now() > loadEnd(f.cluster) {
 		f.target.PowerOff()
 	} else {
 		// Cut the power at one of the next 40 calls. The second argument selects how much of a write survives.

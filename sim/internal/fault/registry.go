@@ -29,8 +29,7 @@ type kind struct {
 	target func(*cluster.Cluster) *cluster.Machine
 	// oneVictim says that the fault hits the same node every time, even in a run that corrupts several.
 	oneVictim bool
-	// unpaced says that the fault cannot make partitions unavailable. It therefore bypasses the pacer, which holds
-	// other faults back so that clients can make progress between bursts of them.
+	// unpaced says that the fault cannot make partitions unavailable. The sequencer never holds it back.
 	unpaced bool
 }
 

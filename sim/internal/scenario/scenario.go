@@ -143,6 +143,7 @@ func runLoad(e *env, p *plan.Plan, faults *fault.Injector, visit func(clock.Inst
 	if e.Ended() {
 		p.Config.DurationMillis = e.Kernel.Now().Sub(e.LoadStart).Milliseconds() + 1
 	}
+	readBack(e, p, faults)
 	faults.Stop()
 }
 
@@ -153,6 +154,20 @@ func (e *env) runs(s swarm.Scenario, byChance bool) bool {
 		e.Count("scenario " + s.String())
 	}
 	return runs
+}
+
+// readBack checks the outcome before healing can hide a loss. The writers stop, a node usually crashes, and the
+// clients read from whatever is left.
+func readBack(e *env, p *plan.Plan, faults *fault.Injector) {
+	limit := cluster.Millis(e.Config.Search.ReadBackMillis)
+	if limit == 0 || !e.FaultsActive || e.Failed() {
+		return
+	}
+	crashWindow := limit / 16
+	e.StopWriters()
+	faults.Crash(p, crashWindow)
+	e.RunFor(crashWindow)
+	e.ReadBack(limit - crashWindow)
 }
 
 // shouldSkip reports whether this run leaves out a long scenario.

@@ -85,7 +85,8 @@ func transactional(s *Set) hooks {
 	s.Check.Host.Replicated = w.load.Ledger.Replicated
 	s.ledger = w.load.Ledger
 	s.Observers = append(s.Observers, w)
-	return hooks{settings: w.settings(), topics: topics, prepare: w.prepare, start: w.start, verify: w.verify}
+	reader := func() backgroundClient { return w.load.StartConsumer(10 * time.Millisecond) }
+	return hooks{settings: w.settings(), topics: topics, prepare: w.prepare, start: w.start, reader: reader, verify: w.verify}
 }
 
 func (w *txnWorkload) settings() []metadata.Config {

@@ -52,6 +52,8 @@ type hooks struct {
 	prepare func()
 	// start starts the clients.
 	start func()
+	// reader starts a client that only reads, for Set.ReadBack.
+	reader func() backgroundClient
 	// repair is called every second while faults are off.
 	repair func()
 	// verify is called once the faults and the load have ended and the nodes have
@@ -120,6 +122,7 @@ type Set struct {
 	superUsers   []string             // the client ids that get no principal, because they may send any request
 	nextClientID int                  // ids issued by newClient
 	recorded     []workloads.Workload // the workloads whose operations form the history
+	readBacks    []*readBack          // their wrappers, if the run reads back
 	actors       []*actor.Actor       // the clients of the recorded workloads
 	background   []backgroundClient   // the clients outside the history, which Drain also stops
 	external     externals            // the workloads and checkers of other modules
