@@ -50,7 +50,11 @@ func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
 		features = drawFeatures(seed, nodes)
 	}
 	faults := allowed
-	if !o.ForceFaults {
+	divergenceFaults := drawDivergenceFaults(seed, o.SizeOf(seed), nodes, allowed)
+	diverges := divergenceFaults != nil && !o.ForceFaults
+	if diverges {
+		faults = divergenceFaults
+	} else if !o.ForceFaults {
 		faults = drawFaults(seed, nodes, allowed, slices.Contains(features, "tiering") || slices.ContainsFunc(o.NamedFaults(), needsStore))
 	}
 	c := drawCommon(seed, int(nodes), faults, forcedInterval)
@@ -68,11 +72,14 @@ func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
 	}
 	c.DurationMillis = cmp.Or(o.Duration.Milliseconds(), c.DurationMillis)
 	c.makeFaultsDue()
+	c.drawAim(seed, o.SizeOf(seed))
+	if diverges {
+		c.favourDivergence(seed)
+	}
 	c.drawScenario(seed)
 	if rng := kernel.Stream(seed, "swarm script"); rng.IntN(2) == 0 && cmp.Or(o.Workloads, "all") == "all" {
 		c.Script = 1 + rng.Int64N(maxScript)
 	}
-	c.drawAim(seed, o.SizeOf(seed))
 	return c
 }
 

@@ -78,9 +78,20 @@ func (q *sequence) isOver(f plan.Fault) bool {
 	return c.Kernel.Now() > c.LoadStart.Add(f.At+f.For) && m.Serving() && !m.Stopping
 }
 
-// drawTarget draws the node that a situation concerns, if there is one, or one of its counterparts: the subject's
-// leader, any of its replicas, or the controller.
+// drawTarget draws a target, and twice again while that is the only voter, without which no leader is elected.
 func (q *sequence) drawTarget(concerned *cluster.Machine) *cluster.Machine {
+	target := q.drawRole(concerned)
+	for range 2 {
+		if q.cluster.Config.Voters == 1 && target.Index == 0 {
+			target = q.drawRole(nil)
+		}
+	}
+	return target
+}
+
+// drawRole draws the node that a situation concerns, if there is one, or one of its counterparts: the subject's
+// leader, any of its replicas, or the controller.
+func (q *sequence) drawRole(concerned *cluster.Machine) *cluster.Machine {
 	c, p := q.cluster, q.partition()
 	replica := c.Machine(pick(q.rng, p.Replicas))
 	switch {
