@@ -48,7 +48,11 @@ type shrinker struct {
 // try runs p, and keeps it as the best plan if it fails. It skips invalid plans, and those
 // with a fault that their configuration is not expected to tolerate.
 func (s *shrinker) try(p plan.Plan) bool {
-	intolerable := func(f plan.Fault) bool { return !p.Config.Tolerates(f.Kind, f.On) }
+	cfg := p.Config
+	for _, f := range p.Faults {
+		cfg.SetIntervalMillis(f.Kind, 1)
+	}
+	intolerable := func(f plan.Fault) bool { return !cfg.Tolerates(f.Kind, f.On) }
 	if p.Validate() != nil || slices.ContainsFunc(p.Faults, intolerable) {
 		return false
 	}

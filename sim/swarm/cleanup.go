@@ -89,7 +89,7 @@ func (c *Config) drawCleanup(seed uint64) {
 		BufferBytes:          pick(rng, 0, 32, 500),
 		BytesPerSecond:       pick(rng, 0, 0, 200_000),
 		OffsetsSegmentBytes:  pick(rng, 0, 500, 4000),
-		ProducerExpiryMillis: pick(rng, 0, 0, 0, 0, 0, 0, 0, 0, 1000, 3000),
+		ProducerExpiryMillis: pick(rng, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1000, 3000),
 		FlushMillis:          pick(rng, 0, 0, 5, 30),
 		FlushMessages:        pick(rng, 0, 0, 0, 6),
 		OneWrongClock:        pick(rng, 0, 1, 1),

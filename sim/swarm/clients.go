@@ -39,10 +39,9 @@ func (c *Clients) fields() []field {
 	}
 }
 
-// UsesPrincipals reports whether Clients.Principals applies. That needs a cluster that supports ACLs from its
-// start, and denies by default.
+// UsesPrincipals reports whether Clients.Principals applies. That needs a cluster that denies by default.
 func (c *Config) UsesPrincipals() bool {
-	return c.Clients.Principals == 1 && c.Cleanup.Upgrade == 0 && c.Access.AllowIfNoACL == 0
+	return c.Clients.Principals == 1 && c.Access.AllowIfNoACL == 0
 }
 
 func (c *Config) drawClients(seed uint64) {

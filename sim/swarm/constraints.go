@@ -15,18 +15,18 @@ func (b *builder) constrain() error {
 	// A change may break a constraint that was checked before it.
 	const maxPasses = 8
 	for range maxPasses {
-		changes := len(b.adjustments)
+		before, adjustments := b.Config, len(b.adjustments)
 		b.constrainCluster()
 		b.constrainScenario()
 		b.constrainDataLoss()
 		b.constrainWorkloads()
 		b.constrainTimeouts()
 		b.constrainChoices()
-		if b.conflict != nil || len(b.adjustments) == changes {
+		if b.conflict != nil || b.Config == before && len(b.adjustments) == adjustments {
 			return b.conflict
 		}
 	}
-	return fmt.Errorf("%w: the flags conflict with %s", ErrConfig, b.adjustments[len(b.adjustments)-1])
+	return fmt.Errorf("%w: the flags conflict with %s", ErrConfig, strings.Join(b.adjustments[max(len(b.adjustments)-2, 0):], "; and with "))
 }
 
 func (b *builder) constrainCluster() {
@@ -82,19 +82,26 @@ func (b *builder) constrainScenario() {
 
 func (b *builder) constrainDataLoss() {
 	keepData := b.without(Fault.Destroys)
-	if b.Nodes > 1 && b.Destroys() && b.MinISR < 2 {
-		b.unsupported("a fault that destroys data may take the only copy of a record unless min.insync.replicas is at least 2",
+	othersFail := b.hasFault(func(f Fault) bool { return !f.Destroys() }) || b.CorruptsAnyNode() || b.FeatureLevels() != LatestLevel
+	if b.Nodes > 1 && b.Destroys() && b.MinISR < 2 && (b.Replication < 2 || othersFail || b.LossyTopic() != NoLossyTopic || b.Measured()) {
+		b.unsupported("with min.insync.replicas=1, a fault that destroys data may take the only copy of a record unless other replicas stay in sync",
 			func() { b.Replication, b.MinISR = max(b.Replication, 2), 2 }, keepData)
 	}
 	if b.VoterChurners() > 0 && b.Destroys() {
-		b.unsupported("concurrent voter changes may leave the quorum too small to survive a fault that destroys data", zero(&b.Hasty), keepData)
+		const reason = "with a fault that destroys data, voter changes need three voters that stay and a fourth node"
+		if b.Nodes <= StableVoters {
+			b.unsupported(reason, zero(&b.Hasty), keepData)
+		} else if b.Voters < StableVoters {
+			b.unsupported(reason, set(&b.Voters, StableVoters), zero(&b.Hasty), keepData)
+		}
 	}
 	if b.CorruptsAnyNode() && b.AltersFiles() {
 		b.unsupported("a node's altered files cannot be repaired if corruption may hit every node", zero(&b.Ruin), b.without(Fault.AltersFiles))
 	}
-	if b.hasUnsyncedTopic() && b.Nodes > 1 && b.Destroys() {
-		b.unsupported("with pawl.flush=os, a fault that destroys data may leave a partition without a leader",
-			set(&b.Lax, int64(UncleanByConfig)), keepData)
+	unmodelled := func(f Fault) bool { return f.Destroys() && (f != Wipe || b.Measured()) }
+	if b.hasUnsyncedTopic() && b.Nodes > 1 && b.hasFault(unmodelled) {
+		b.unsupported("with pawl.flush=os, a fault that destroys data may take the only synced copy of a record",
+			func() { b.Lax, b.Load.Unsynced = min(b.Lax, int64(UncleanByConfig)), 0 }, b.without(unmodelled))
 	}
 	if b.Load.Unclean > 0 && b.Destroys() {
 		b.unsupported("with unclean elections, a fault that destroys data may leave a choice of replicas to an operator, and the baseline has none",
@@ -104,27 +111,17 @@ func (b *builder) constrainDataLoss() {
 
 func (b *builder) constrainWorkloads() {
 	upgrade, expiry := &b.Cleanup.Upgrade, &b.Cleanup.ProducerExpiryMillis
-	if *expiry > 0 && b.Cleanup.Topics == 0 {
-		b.unsupported("the checker allows for the expiry of producer ids only on the topics of the cleanup workload",
-			zero(expiry), set(&b.Cleanup.Topics, 1))
+	if *expiry > 0 && b.Idempotent > 0 {
+		b.unsupported("an idempotent producer that retries after its id has expired stores duplicates",
+			func() { b.Producers, b.Idempotent = b.Producers+b.Idempotent, 0 }, zero(expiry), zero(&b.Idempotent))
 	}
-	if *expiry > 0 && b.Idempotent+b.Pipelines+b.Passers > 0 {
-		drop := zero(&b.Idempotent, &b.Pipelines, &b.Passers)
-		replace := func() {
-			b.Producers += b.Idempotent
-			drop()
-		}
-		b.unsupported("an idempotent producer that retries after its id has expired stores duplicates", replace, zero(expiry), drop)
+	if b.Tiering.Percent+b.Degradation.DemotionMillis+b.Clients.Principals > 0 && b.FeatureLevels() == BaseLevel {
+		b.invalid("the base feature level lacks tiering, demotion and ACLs",
+			set(upgrade, int64(UpgradedLevel)), zero(&b.Tiering.Percent, &b.Degradation.DemotionMillis, &b.Clients.Principals))
 	}
-	if b.Degradation.DemotionMillis > 0 && b.FeatureLevels() != LatestLevel {
-		b.unsupported("demotion is not available at the base feature level", zero(&b.Degradation.DemotionMillis), zero(upgrade))
-	}
-	if b.Tiering.Percent > 0 && b.FeatureLevels() == BaseLevel {
-		b.invalid("tiering is not available at the base feature level", set(upgrade, int64(UpgradedLevel)), zero(&b.Tiering.Percent))
-	}
-	usePrincipals := func() { b.Clients.Principals, *upgrade, b.Access.AllowIfNoACL = 1, 0, 0 }
-	if b.Clients.Principals > 0 && !b.UsesPrincipals() {
-		b.invalid("principals need a cluster that supports ACLs from its start, and denies by default", zero(&b.Clients.Principals), usePrincipals)
+	usePrincipals := func() { b.Clients.Principals, b.Access.AllowIfNoACL = 1, 0 }
+	if b.Clients.Principals > 0 && b.Access.AllowIfNoACL > 0 {
+		b.invalid("principals need a cluster that denies by default", zero(&b.Clients.Principals), usePrincipals)
 	}
 	if b.Clients.QuotaBytesPerSecond > 0 && b.Clients.Principals == 0 {
 		b.invalid("the quota of all clients needs principals", zero(&b.Clients.QuotaBytesPerSecond), usePrincipals)
@@ -198,6 +195,10 @@ func (b *builder) unsupported(reason string, changes ...func()) {
 // b.conflict to the message and the choices that are in the way.
 func (b *builder) resolve(reason, message string, changes []func()) {
 	if b.conflict != nil {
+		return
+	}
+	if b.chosen == nil { // everything is drawn
+		changes[0]()
 		return
 	}
 	before := b.Config

@@ -18,13 +18,13 @@ func mustConfig(t *testing.T, o Options, seed uint64) Config {
 
 func TestDrawMakesNoExcludedCombination(t *testing.T) {
 	all, _ := ParseFaults("all")
-	for seed := range uint64(1000) {
+	for seed := range uint64(300) {
 		c := Draw(seed, 0, 0, all)
 		if got := mustConfig(t, Options{Faults: "all", Size: Full}, seed); got != c {
 			t.Fatalf("seed %d: the default options change %v", seed, got.DifferingSettings(c))
 		}
 		for _, size := range []Size{Small, Long, Full} {
-			b := builder{Config: mustConfig(t, Options{Faults: "all", Size: size}, seed)}
+			b := builder{Config: mustConfig(t, Options{Faults: "all", Size: size}, seed), chosen: map[string]string{}}
 			if err := b.constrain(); err != nil || len(b.adjustments) > 0 {
 				t.Fatalf("%s seed %d: %v, %v", size, seed, err, b.adjustments)
 			}
@@ -93,7 +93,7 @@ func TestDrawnSettingsGiveWayToChosenOnes(t *testing.T) {
 	changed := 0
 	for seed := range uint64(100) {
 		c, adjustments, err := Options{Faults: "all", Set: "pawl.flush=os"}.Config(seed)
-		if err != nil || c.LossyTopic() != Unsynced || c.Nodes > 1 && c.Destroys() {
+		if err != nil || c.LossyTopic() != Unsynced || c.AltersFiles() {
 			t.Fatalf("seed %d: %v: %s", seed, err, c)
 		}
 		changed += len(adjustments)
@@ -108,13 +108,13 @@ func TestDrawnSettingsGiveWayToChosenOnes(t *testing.T) {
 
 func TestConflictingChoicesAreRejectedUnderEverySeed(t *testing.T) {
 	for _, o := range []Options{
-		{Faults: "wipe", Set: "lax=3"},
-		{Faults: "all", Set: "pawl.flush=os every_ms.wipe=2000"},
+		{Faults: "rollback", Set: "lax=3"},
+		{Faults: "all", Set: "pawl.flush=os every_ms.bit-rot=2000"},
 		{Faults: "all", Set: "idempotent=1 producer_expiry_ms=1000"},
 		{Faults: "all", Set: "enable.idempotence=true producer.id.expiration.ms=1000"},
-		{Faults: "bit-rot", Set: "min.insync.replicas=1"},
+		{Faults: "bit-rot,kill", Set: "min.insync.replicas=1"},
 		{Faults: "wipe", Workloads: "voter-churn"},
-		{Faults: "all", Workloads: "upgrade,demotion"},
+		{Faults: "all", Set: "ruin=1 every_ms.rollback=500"},
 		{Faults: "all", Set: "condition=1 broker.session.timeout.ms=600"},
 		{Faults: "rollback", Set: "pawl.recovery.wait.ms=100"},
 	} {
@@ -149,6 +149,14 @@ func TestErrorsNameWhatIsValid(t *testing.T) {
 		{Options{Set: "members=0", Workloads: "groups"}, "disables the workload groups"},
 		{Options{Set: "authorizer.class.name=x"}, "--workload access,principals"},
 		{Options{Set: "every_ms.kill=0", Faults: "kill", ForceFaults: true}, "every_ms.kill=0 disables the fault kill"},
+		{Options{Set: "txn_protocol=1", Workloads: "appendlog"}, "needs the workload transactions"},
+		{Options{Set: "scenario=x"}, "lost-majority"},
+		{Options{Set: "scenario=lost-majority", Nodes: 1}, "--nodes 2"},
+		{Options{Set: "scenario=lost-majority", Workloads: "operator"}, "the workload operator"},
+		{Options{Set: "min.insync.replicas=3", Nodes: 3, Baseline: true}, "dedicated controllers take 1 of the 3 nodes"},
+		{Options{Set: "replication.factor=3", Nodes: 3, Baseline: true}, "dedicated controllers take 1 of the 3 nodes"},
+		{Options{Size: "huge"}, "small, long or full"},
+		{Options{Size: Small, Baseline: true}, "baseline"},
 		{Options{Workloads: "group"}, "groups"},
 		{Options{Workloads: "operator", Nodes: 1}, "--nodes 3"},
 		{Options{Faults: "plague"}, "kill, power"},

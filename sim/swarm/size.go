@@ -57,6 +57,10 @@ func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
 	} else if !o.ForceFaults {
 		faults = drawFaults(seed, nodes, allowed, slices.Contains(features, "tiering") || slices.ContainsFunc(o.NamedFaults(), needsStore))
 	}
+	needsSpareNode := slices.Contains(features, "voter-churn") && slices.ContainsFunc(faults, Fault.Destroys)
+	if needsSpareNode && o.Nodes == 0 {
+		nodes = max(nodes, StableVoters+1)
+	}
 	c := drawCommon(seed, int(nodes), faults, forcedInterval)
 	if nodes > 1 {
 		c.drawSearch(seed)
@@ -107,6 +111,13 @@ func drawFeatures(seed uint64, nodes int64) []string {
 // drawFaults returns up to three of the allowed faults that suit the cluster.
 func drawFaults(seed uint64, nodes int64, allowed []Fault, hasStore bool) (faults []Fault) {
 	rng := kernel.Stream(seed, "swarm faults")
+	destroying := slices.DeleteFunc(slices.Clone(allowed), func(f Fault) bool { return !f.Destroys() })
+	switch {
+	case nodes == 1 && len(destroying) < len(allowed) && rng.IntN(5) > 0: // little can be checked once the only copy is corrupt
+		allowed = slices.DeleteFunc(slices.Clone(allowed), Fault.Destroys)
+	case nodes > 1 && len(destroying) > 0 && rng.IntN(25) == 0: // only these runs can have a minimum ISR of 1 and lose data
+		allowed = destroying
+	}
 	for i := range pick(rng, 0, 1, 1, 1, 2, 2, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3) {
 		unsuited := func(f Fault) bool {
 			return needsPeers(f) && nodes == 1 || needsStore(f) && !hasStore || slices.Contains(faults, f) || !slices.Contains(allowed, f)
@@ -137,7 +148,8 @@ func (c *Config) drawVariants(seed uint64) {
 	c.Access.AllowIfNoACL, c.Access.Quotas = pick(rng, 0, 0, 0, 1), rng.Int64N(2)
 	c.Streams.Standbys = rng.Int64N(3)
 	c.Mistakes.Count = 1
-	c.Transactions.Writers = pick(rng, 1, 1, 3)
+	c.Ruin *= pick(rng, 0, 0, 0, 1)
+	c.Transactions.Writers = pick(rng, 1, 2, 3)
 }
 
 // dropCostlySettings gives each setting that multiplies the cost of a run an even chance of a cheap value, so that few
@@ -166,7 +178,7 @@ func (c *Config) makeSmall(rng *rand.Rand) {
 	c.Search.MaxFaultMillis = 300
 	if c.Nodes > 1 {
 		c.DurationMillis = pick(rng, 1500, 2000, 2000, 2500)
-		c.Clients.Slowdown = pick(rng, 1, 2, 3)
+		c.Clients.Slowdown = pick(rng, 1, 1, 2)
 		c.ThinkMicros *= 2
 		c.Search.MaxFaultMillis = pick(rng, 300, 1200, 1200, 2000)
 		c.useShortTimeouts()
@@ -178,6 +190,7 @@ func (c *Config) makeSmall(rng *rand.Rand) {
 		c.Transactions.TimeoutMillis, c.Share.LockMillis = 300, 200
 	}
 	c.Cleanup.AlterMillis = min(c.Cleanup.AlterMillis, 300)
+	c.Cleanup.ProducerExpiryMillis = min(c.Cleanup.ProducerExpiryMillis, 1000)
 	c.OperateMillis = min(c.OperateMillis, 500)
 	c.Backup.PauseMillis = min(c.Backup.PauseMillis, 500)
 	c.Trash.RetentionMillis = min(c.Trash.RetentionMillis, 1000)

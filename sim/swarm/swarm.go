@@ -199,6 +199,9 @@ type Config struct {
 // MaxNodes is the maximum cluster size.
 const MaxNodes = 7
 
+// StableVoters is the number of nodes that voter churn leaves in the quorum if faults destroy data.
+const StableVoters = 3
+
 // ErrConfig means that a configuration is malformed or invalid.
 var ErrConfig = errors.New("run configuration")
 
@@ -582,9 +585,8 @@ func (c *Config) drawReplication(seed uint64) {
 	c.LaxReplicas = pick(rng, 2, 2, 3)
 	if c.Destroys() {
 		c.Ruin = pick(kernel.Stream(seed, "swarm ruin"), 0, 0, 0, 1)
-	} else {
-		c.Hasty = pick(kernel.Stream(seed, "swarm hasty"), 2, 0)
 	}
+	c.Hasty = pick(kernel.Stream(seed, "swarm hasty"), 2, 0)
 }
 
 // drawFlush gives some runs a topic with pawl.flush=os and little other load.
@@ -618,10 +620,10 @@ func (c *Config) Tolerates(f Fault, node int64) bool {
 	case c.Nodes == 1:
 		return !f.spec().NeedsPeers
 	case f.Destroys():
-		// Acknowledged records need a second copy, and so does the metadata log: the node must not be the
-		// only voter, and no concurrent voter changes (Hasty) may shrink the quorum.
+		b := builder{Config: *c}
+		b.SetIntervalMillis(f, 1)
 		isOnlyVoter := c.Voters <= 1 && node == 1
-		return min(c.Replication, c.MinISR) > 1 && c.Hasty == 0 && !isOnlyVoter
+		return !isOnlyVoter && !b.changedBy(b.constrainDataLoss)
 	}
 	return true
 }

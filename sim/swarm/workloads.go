@@ -63,12 +63,7 @@ var drawnWorkloads = []workload{
 	switchedBy("streams-group", func(c *Config) *int64 { return &c.Streams.Members }, 4),
 	switchedBy("offsets", func(c *Config) *int64 { return &c.Committers }, 2),
 	switchedBy("transactions", func(c *Config) *int64 { return &c.Transactions.Writers }, 3),
-	{
-		name:    "cleanup",
-		runs:    func(c *Config) bool { return c.Cleanup.Topics > 0 },
-		enable:  func(c *Config) { c.Cleanup.Topics = max(c.Cleanup.Topics, 1) },
-		disable: func(c *Config) { c.Cleanup.Topics, c.Cleanup.ProducerExpiryMillis = 0, 0 },
-	},
+	switchedBy("cleanup", func(c *Config) *int64 { return &c.Cleanup.Topics }, 1),
 	{
 		name: "lossy",
 		runs: func(c *Config) bool { return c.LossyTopic() == Unsynced || c.Lax > 0 && c.Nodes > 1 },

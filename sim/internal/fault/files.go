@@ -135,11 +135,16 @@ func pickPosition(rng *rand.Rand, data []byte) int {
 // order. change edits the target's files and describes what it did, or returns "".
 func (f *occurrence) changeFiles(change func(simdisk.Contents) string) {
 	c := f.cluster
+	// With a minimum ISR of 1, records survive only while another in-sync replica keeps running.
+	othersMustRun := c.Config.MinISR == 1
+	if othersMustRun && f.target.HoldsLastCopy() {
+		return
+	}
 	stop := (*cluster.Machine).Kill
 	if f.rng.IntN(3) == 0 {
 		stop = (*cluster.Machine).PowerOff
 	}
-	if f.rng.IntN(2) == 0 {
+	if f.rng.IntN(2) == 0 && !othersMustRun {
 		c.Count("files changed while all nodes were down")
 		for _, m := range c.Machines {
 			if f.rng.IntN(2) == 0 {

@@ -18,14 +18,13 @@ var demotionSwitch = settingTarget{SettingKey: SettingKey{kmsg.ConfigResourceTyp
 // scenarios expect preferred leaders.
 func degradation(s *Set) hooks {
 	intervalMillis := s.Config.Degradation.DemotionMillis
-	// Demotion needs a feature level that a run with an upgrade may lack at first.
-	if intervalMillis == 0 || s.Config.Cleanup.Upgrade != noUpgrade {
+	if intervalMillis == 0 {
 		return hooks{}
 	}
-	setEnabled := func(value string) {
+	setEnabled := func(value string) kmsg.Request {
 		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 		demotionSwitch.addTo(req, value)
-		s.requestWithRetries(nil, req)
+		return req
 	}
 	await := func(pending func() string) {
 		if what := s.Poll(cluster.HealLimit, pending); what != "" {
@@ -39,10 +38,13 @@ func degradation(s *Set) hooks {
 			cluster.Setting("pawl.predict.window.ms", 100),
 			cluster.Setting("pawl.monitor.interval.ms", 100),
 		},
-		prepare: func() { setEnabled("true") },
+		prepare: func() { s.configure(setEnabled("true")) },
 		verify: func() {
+			if s.Check.Newest().FeatureLevel() == metadata.LevelBase {
+				return
+			}
 			await(func() string { return pendingDemotion(s) })
-			setEnabled("false")
+			s.requestWithRetries(nil, setEnabled("false"))
 			await(func() string {
 				if node := s.Check.Newest().Demoted(); node != metadata.NoNode {
 					return fmt.Sprintf("node %d is demoted although demotion is disabled", node)

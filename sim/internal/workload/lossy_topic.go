@@ -9,6 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/producer"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 const (
@@ -17,33 +18,26 @@ const (
 	lossyPartitions = 2
 )
 
-// Values of swarm.Config.Lax.
-const (
-	uncleanByConfig  = 1 // the topic has unclean.leader.election.enable
-	uncleanByCommand = 2 // an operator requests unclean elections
-	unsynced         = 3 // the topic has pawl.flush=os
-)
-
-// lossyTopic is the workload that writes and reads a topic that may lose acknowledged records. Config.Lax
+// lossyTopic is the workload that writes and reads a topic that may lose acknowledged records. The run
 // selects the cause: unclean leader elections, or appends that are not synced. The checker is told which
 // loss to allow, and still reports any other.
 func lossyTopic(s *Set) hooks {
-	mode := s.Config.Lax
-	if mode == 0 || mode != unsynced && len(s.Machines) == 1 {
+	mode := s.Config.LossyTopic()
+	if mode == swarm.NoLossyTopic || mode != swarm.Unsynced && len(s.Machines) == 1 {
 		return hooks{}
 	}
-	s.LossyTopics[LossyTopic] = mode != unsynced // whether the topic may have unclean elections
+	s.LossyTopics[LossyTopic] = mode != swarm.Unsynced // whether the topic may have unclean elections
 	for i := range int32(lossyPartitions) {
 		p := history.Partition{Topic: LossyTopic, Index: i}
-		if mode != unsynced {
+		if mode != swarm.Unsynced {
 			s.Check.AllowSingleCopy(p) // one replica may hold the only copy of committed records
 		}
-		// Tell the checker which loss to allow. With uncleanByCommand, none is allowed until the client
+		// Tell the checker which loss to allow. With swarm.UncleanByOperator, none is allowed until the client
 		// requests an election, so the client tells the checker itself at that moment.
 		switch mode {
-		case uncleanByConfig:
+		case swarm.UncleanByConfig:
 			s.Check.AllowUncleanElection(p)
-		case unsynced:
+		case swarm.Unsynced:
 			s.Check.AllowUnsyncedAppends(p)
 		}
 	}
@@ -53,7 +47,7 @@ func lossyTopic(s *Set) hooks {
 		// repair runs every second while faults are off. It requests the elections that need an operator.
 		repair: func() {
 			for i := range int32(lossyPartitions) {
-				if p, ok := s.LossyPartition(i); ok && p.Leader == metadata.NoNode && mode == uncleanByCommand {
+				if p, ok := s.LossyPartition(i); ok && p.Leader == metadata.NoNode && needsOperator(s, p) {
 					s.Lossy.Elect(i)
 				}
 			}
@@ -68,10 +62,19 @@ func lossyTopic(s *Set) hooks {
 	}
 }
 
+// needsOperator reports whether a partition without a leader needs a request for an unclean election. An unsynced one
+// does if no replica is eligible, although all are back, and one may have lost its disk.
+func needsOperator(s *Set, p *metadata.Partition) bool {
+	if s.Config.LossyTopic() == swarm.Unsynced {
+		return len(p.ELR) == 0 && s.AllServing() && s.Config.IntervalMillis(swarm.Wipe) > 0
+	}
+	return s.Config.LossyTopic() == swarm.UncleanByOperator
+}
+
 func newLossyTopic(s *Set) kafka.NewTopic {
 	run := &s.Config
 	t := s.NewTopic(LossyTopic, lossyPartitions)
-	if run.Lax == unsynced {
+	if run.LossyTopic() == swarm.Unsynced {
 		t.Configs["pawl.flush"] = "os"
 		if run.Cleanup.FlushMillis > 0 {
 			t.Configs["flush.ms"] = fmt.Sprint(run.Cleanup.FlushMillis)
@@ -83,7 +86,7 @@ func newLossyTopic(s *Set) kafka.NewTopic {
 	}
 	t.Replication = int16(min(run.LaxReplicas, run.Nodes))
 	t.Configs["min.insync.replicas"] = "1"
-	if run.Lax == uncleanByConfig {
+	if run.LossyTopic() == swarm.UncleanByConfig {
 		t.Configs["unclean.leader.election.enable"] = "true"
 	}
 	return t
@@ -93,14 +96,14 @@ func newLossyTopic(s *Set) kafka.NewTopic {
 // and announces each to the checker through Forcing.
 func startLossyClient(s *Set) {
 	cfg := s.clientConfig()
-	if s.Config.Lax == unsynced {
+	if s.Config.LossyTopic() == swarm.Unsynced {
 		cfg.MaxPause = 0
 	}
 	id, conns := s.newClient()
 	topic := producer.LossyTopic{
 		Name:       LossyTopic,
 		Partitions: lossyPartitions,
-		Force:      s.Config.Lax == uncleanByCommand,
+		Force:      s.Config.LossyTopic() == swarm.UncleanByOperator,
 		Forcing:    s.Check.AllowUncleanElection,
 	}
 	s.Lossy = producer.NewLossy(s.Kernel, conns, s.schedule.ForClient("gambler"), id, topic, s.Check, cfg)

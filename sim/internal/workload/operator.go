@@ -25,7 +25,7 @@ func operator(s *Set) hooks {
 	}
 	// Changing the voters can leave a quorum of two, which does not survive the loss of a disk. So a
 	// small quorum is left alone in runs that destroy data.
-	if run.Voters >= 3 || !run.Destroys() {
+	if run.Voters >= 3 && run.VoterChurners() == 0 || !run.Destroys() {
 		cfg.Voters = int(run.Voters)
 	}
 	if run.Clients.SharedTopics == 1 {

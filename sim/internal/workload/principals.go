@@ -33,17 +33,15 @@ func principals(s *Set) hooks {
 func (s *Set) enablePrincipals() {
 	acls := principal.ACLs()
 	lastACL := acls[len(acls)-1]
-	if s.requestWithRetries(nil, createACLsRequest(acls)) == nil {
-		return
-	}
+	s.configure(createACLsRequest(acls))
 	if rate := s.Config.Clients.QuotaBytesPerSecond; rate > 0 {
-		s.requestWithRetries(nil, quotaRequest(float64(rate)))
+		s.configure(quotaRequest(float64(rate)))
 		s.throttles.kernel = s.Kernel
 		s.Taps = append(s.Taps, &s.throttles)
 	}
 	s.AwaitConvergence()
 	// Without the ACLs every request would stay a super user's, and the workload would test nothing.
-	if !s.Failed() && !s.Check.Newest().ACLs().Contains(lastACL) {
+	if !s.Failed() && s.Config.Cleanup.Upgrade == noUpgrade && !s.Check.Newest().ACLs().Contains(lastACL) {
 		s.Check.Violate("acknowledged ACL changes are durable", "the ACLs of the principals are missing")
 	}
 	s.Identify = func(m *cluster.Machine, req *wire.Request) { s.identify(m, req, lastACL) }
@@ -74,7 +72,7 @@ func (s *Set) identify(m *cluster.Machine, req *wire.Request, lastACL metadata.A
 
 // probeDenial shows a client's request to the prober, if the run has one.
 func (s *Set) probeDenial(node int, req kmsg.Request) {
-	if s.prober != nil {
+	if s.prober != nil && s.Check.Newest().FeatureLevel() > metadata.LevelBase {
 		s.prober.Observe(node, req)
 	}
 }

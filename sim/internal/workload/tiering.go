@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 // tieredTopic is the tiering workload's own topic.
@@ -26,7 +27,7 @@ var tierablePrefixes = []string{cluster.MainTopic, LossyTopic, keyedPrefix, "txn
 type tieringWorkload struct {
 	set *Set
 	// own runs the cleanup workload's clients and final check on tieredTopic. That topic is left out if the run has a
-	// topic with pawl.flush=os (Config.Lax is unsynced), because its writes would sync that topic too.
+	// topic with pawl.flush=os, because its writes would sync that topic too.
 	own cleanupWorkload
 }
 
@@ -47,7 +48,7 @@ func tiering(s *Set) hooks {
 	w := &tieringWorkload{set: s, own: cleanupWorkload{set: s}}
 	w.own.load = w.own.newLoad()
 	h := hooks{settings: w.settings(), start: w.start, verify: w.verify}
-	if s.Config.Lax != unsynced {
+	if s.Config.LossyTopic() != swarm.Unsynced {
 		h.topics = append(h.topics, w.addOwnTopic())
 	}
 	return h

@@ -4,8 +4,7 @@ import "github.com/pawlbroker/pawl/sim/internal/client/ops"
 
 // topicChurn creates, fills, reads and deletes a topic over and over under one name.
 func topicChurn(s *Set) hooks {
-	// Passers is the number of such clients: 0 or 1.
-	if s.Config.Passers == 0 {
+	if !s.Config.ChurnsTopic() {
 		return hooks{}
 	}
 	var churn *ops.TopicChurn
@@ -16,6 +15,7 @@ func topicChurn(s *Set) hooks {
 			turns := s.schedule.ForClient("passer")
 			template := s.withTiering(s.NewTopic("passing", 1))
 			churn = ops.NewTopicChurn(s.Kernel, conns, turns, id, template, s.Check, s.clientConfig(), violate)
+			churn.ProducerExpires = s.Config.Cleanup.ProducerExpiryMillis > 0
 			s.background = append(s.background, churn)
 		},
 		count: func(counts map[string]int64) {

@@ -197,3 +197,38 @@ func (u *upgrader) verify() {
 	}
 	s.AwaitConvergence()
 }
+
+// configure sends a request that needs the newest feature level. It blocks, except in a run with an upgrade, where the
+// request is sent under load once the level is raised, if that happens in time.
+func (s *Set) configure(req kmsg.Request) {
+	if s.Config.Cleanup.Upgrade == noUpgrade {
+		s.requestWithRetries(nil, req)
+		return
+	}
+	(&deferredRequest{s, req}).retry()
+}
+
+// deferredRequest is a request that waits for the upgrade.
+type deferredRequest struct {
+	set *Set
+	req kmsg.Request
+}
+
+func (d *deferredRequest) retry() { d.set.Kernel.After(50*time.Millisecond, d, 0, 0) }
+
+// Happen implements kernel.Handler.
+func (d *deferredRequest) Happen(kernel.EventType, uint64) {
+	switch s := d.set; {
+	case s.FaultsEnded:
+	case s.Check.Newest().FeatureLevel() == metadata.LevelBase:
+		d.retry()
+	default:
+		s.Probe.Send(d.req, func(resp kmsg.Response, err error) {
+			if err != nil || len(kafka.ErrorCodes(resp)) > 0 {
+				d.retry()
+				return
+			}
+			s.Count("upgrade: " + kmsg.NameForKey(d.req.Key()) + " accepted")
+		})
+	}
+}

@@ -3,6 +3,7 @@ package workload
 import (
 	"github.com/pawlbroker/pawl/sim/internal/client/ops"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 // voterChurn adds and removes voters concurrently. Each client has its own connections,
@@ -11,11 +12,13 @@ func voterChurn(s *Set) hooks {
 	var clients []*ops.VoterChurn
 	return hooks{
 		start: func() {
-			// Config.Hasty is the number of these clients.
 			for i, name := range numberedNames("hasty", s.Config.Hasty) {
 				host := len(s.Shared) + i
 				conns := s.connect(host, host, s.requestTimeout())
 				c := ops.NewVoterChurn(s.Kernel, conns, s.schedule.ForClient(name), cluster.Millis(s.Config.OperateMillis))
+				if s.Config.Destroys() {
+					c.Stable = swarm.StableVoters
+				}
 				clients = append(clients, c)
 				s.background = append(s.background, c)
 			}

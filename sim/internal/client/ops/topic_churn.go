@@ -52,6 +52,8 @@ type TopicChurn struct {
 	expectedEnd    record.Offset // expected log end offset
 	fetched        []byte        // batches fetched so far in the current step
 
+	// ProducerExpires makes the client abandon a topic after a failed write, whose retry could be stored twice.
+	ProducerExpires bool
 	// Passed counts the deleted topics.
 	Passed int64
 	// Again counts the deleted topics whose name was reused.
@@ -354,6 +356,9 @@ func (tc *TopicChurn) write() {
 		return
 	}
 	batch := tc.nextBatch()
+	if tc.ProducerExpires {
+		tc.failures = maxFailures + 1
+	}
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks = -1
 	req.TimeoutMillis = int32(tc.cluster.Timeout / time.Millisecond / 2)

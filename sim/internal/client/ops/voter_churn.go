@@ -25,6 +25,8 @@ type VoterChurn struct {
 
 	members []quorumMember // as last described
 
+	// Stable is the highest id of the nodes that the client leaves alone.
+	Stable int32
 	// Done counts the acknowledged changes by kind.
 	Done map[string]int64
 }
@@ -107,7 +109,7 @@ func (vc *VoterChurn) changeRandomMember() {
 		}
 	}
 	m := &vc.members[vc.rng.IntN(len(vc.members))]
-	if m.isVoter && voters <= minVoters {
+	if m.node <= vc.Stable || m.isVoter && voters <= minVoters {
 		return
 	}
 	m.isVoter = !m.isVoter

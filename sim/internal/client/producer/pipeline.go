@@ -211,7 +211,7 @@ func (p *Pipeline) handleProduce(entry *unackedBatch, round uint64, resp kmsg.Re
 		p.acked++
 		p.send()
 	case got.ErrorCode == 0:
-		p.watcher.Refused(p.partition, "a batch was stored before its predecessor")
+		p.abandonProducerID("a batch was stored before its predecessor")
 		p.scheduleResend()
 	default:
 		// A later batch may get a sequence error because its predecessor failed. For the oldest batch it
@@ -219,13 +219,20 @@ func (p *Pipeline) handleProduce(entry *unackedBatch, round uint64, resp kmsg.Re
 		code := got.ErrorCode
 		isSequenceError := code == kafka.CodeOutOfOrderSequence || code == kafka.CodeDuplicateSequence || code == kafka.CodeUnknownProducer
 		if entry == p.unacked[0] && isSequenceError {
-			p.watcher.Refused(p.partition, kafka.CodeName(code))
+			p.abandonProducerID(kafka.CodeName(code))
 		}
 		if _, moved := kafka.Classify(got.ErrorCode); moved {
 			p.cluster.InvalidateLeader(p.partition)
 		}
 		p.scheduleResend()
 	}
+}
+
+// abandonProducerID reports that the broker has lost track of the sequences. If that is excused, as after the expiry
+// of the id, the producer gives up its batches and starts over (KIP-360).
+func (p *Pipeline) abandonProducerID(reason string) {
+	p.watcher.Refused(p.partition, reason)
+	p.unacked, p.hasProducerID = nil, false
 }
 
 // initProducerID requests a new producer id. If that fails, a later turn tries again.
