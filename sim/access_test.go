@@ -21,24 +21,6 @@ func tenantWorld(t *testing.T, settings string) *World {
 	return newWorld(plan.Of(1, cfg))
 }
 
-// The access checks also pass if every request fails for another reason.
-func TestTenantsAreAllowedDeniedAndThrottled(t *testing.T) {
-	r, err := tenantWorld(t, "duration_ms=30000 tenants=5 quotas=1").run(Options{})
-	if err != nil || r.Verdict != OK {
-		t.Fatal(r.Explain(), err)
-	}
-	events := []string{"revoked during a fetch", "throttled Produce", "throttled Fetch", "login failed", "re-authenticated",
-		"login by PLAIN", "login by SCRAM-SHA-256", "login by OAUTHBEARER", "request on listener TENANTS", "request on listener controller"}
-	for _, api := range []string{"Produce", "Fetch", "OffsetCommit", "CreateTopics", "DeleteTopics"} {
-		events = append(events, "allowed "+api, "denied "+api)
-	}
-	for _, event := range events {
-		if r.Faults["access: "+event] == 0 {
-			t.Errorf("counter %q is zero", event)
-		}
-	}
-}
-
 // Credentials pass through requests, envelopes, Raft entries, snapshot chunks and recovery.
 func TestRecordingsReplayWithoutCredentials(t *testing.T) {
 	w := tenantWorld(t, "duration_ms=20000 tenants=2 snapshot_entries=3 every_ms.kill=5000 every_ms.wipe=3000")

@@ -22,30 +22,14 @@ func (c *throttleCounter) Replied(_ *cluster.Machine, _ broker.Caller, r wire.Re
 
 // The checks of principals and limits also pass if no request is probed and no limit is reached.
 func TestAllClientsMeetPrincipalsQuotasAndLimits(t *testing.T) {
-	const settings = "duration_ms=8000 think_us=50000 committers=2 members=2 keyed_topics=1 txn_writers=2 txn_processors=1 " +
+	const settings = "duration_ms=4000 think_us=50000 committers=2 members=2 keyed_topics=1 txn_writers=2 txn_processors=1 " +
 		"principals=1 client_quota_bytes_per_s=50000 boundary_percent=90 shared_topics=1 txn_eager=1 members_start_over=1"
-	w := tenantWorld(t, settings)
 	var throttled throttleCounter
-	w.cluster.Taps = append(w.cluster.Taps, &throttled)
-	r, err := w.run(Options{})
-	if err != nil || r.Verdict != OK {
-		t.Fatal(r.Explain(), err)
-	}
+	tap := func(w *World) { w.cluster.Taps = append(w.cluster.Taps, &throttled) }
+	reachesWith(t, tap, threeNodes+settings, "transactions: committed",
+		"principals: denied {Produce,Fetch,ListOffsets,OffsetCommit,OffsetFetch,JoinGroup,InitProducerID,AddPartitionsToTxn,TxnOffsetCommit,EndTxn}",
+		"response: {Produce MESSAGE_TOO_LARGE,OffsetCommit OFFSET_METADATA_TOO_LARGE,OffsetFetch UNSTABLE_OFFSET_COMMIT}")
 	if throttled.n == 0 {
 		t.Error("no response is throttled")
-	}
-	events := []string{"transactions: committed"}
-	for _, api := range []string{"Produce", "Fetch", "ListOffsets", "OffsetCommit", "OffsetFetch", "JoinGroup", "InitProducerID", "AddPartitionsToTxn", "TxnOffsetCommit", "EndTxn"} {
-		events = append(events, "principals: denied "+api)
-	}
-	for _, event := range events {
-		if r.Faults[event] == 0 {
-			t.Errorf("counter %q is zero", event)
-		}
-	}
-	for _, point := range []string{"response: Produce MESSAGE_TOO_LARGE", "response: OffsetCommit OFFSET_METADATA_TOO_LARGE", "response: OffsetFetch UNSTABLE_OFFSET_COMMIT"} {
-		if r.Reached[point] == 0 {
-			t.Errorf("%q is not reached", point)
-		}
 	}
 }

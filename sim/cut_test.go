@@ -11,8 +11,8 @@ import (
 
 // exhaust ends a run whose power cut has left what another has, see sim.Options.Cut.
 func TestWhatFollowsAPowerCutDependsOnWhatItLeft(t *testing.T) {
-	cfg := swarm.Draw(1, 3, 30*time.Millisecond, nil)
-	cfg.Search.SkipPercent = 100
+	cfg := swarm.Base()
+	cfg.Nodes, cfg.Voters, cfg.Replication, cfg.DurationMillis, cfg.Scenario = 3, 3, 3, 60, swarm.NoScenario
 	base, err := sim.Run(plan.Of(1, cfg), sim.Options{})
 	if err != nil || base.Verdict != sim.OK {
 		t.Fatal(base.Explain(), err)

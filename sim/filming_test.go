@@ -2,21 +2,15 @@ package sim_test
 
 import (
 	"testing"
-	"time"
 
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/plan"
-	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 func TestTheFilmDoesNotChangeTheRun(t *testing.T) {
-	all, err := swarm.ParseFaults("all")
-	if err != nil {
-		t.Fatal(err)
-	}
 	for seed := range uint64(8) {
-		cfg := swarm.Draw(seed, 0, time.Second, all)
+		cfg := drawn(t, seed, small)
 		var f film.Film
 		filmed, err := sim.Run(plan.Of(seed, cfg), sim.Options{Film: &f})
 		if err != nil {

@@ -13,7 +13,7 @@ import (
 // pause was to end.
 func TestAPauseIsOverWhenFaultsEnd(t *testing.T) {
 	cfg := swarm.Base()
-	cfg.Nodes, cfg.Voters, cfg.Replication, cfg.DurationMillis = 3, 3, 3, 1000
+	cfg.Nodes, cfg.Voters, cfg.Replication, cfg.DurationMillis, cfg.Scenario = 3, 3, 3, 1000, swarm.NoScenario
 	for seed := range uint64(8) {
 		p := plan.Of(seed, cfg)
 		p.Decided, p.Faults = true, []plan.Fault{{Kind: swarm.LongPause, At: 500 * time.Millisecond, On: 1, For: 50 * time.Second}}

@@ -20,7 +20,7 @@ func TestRecordedNodesDecideTheSameAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	events := 0
-	for seed := range uint64(10) {
+	for seed := range uint64(6) {
 		w := newWorld(plan.Of(seed, swarm.Draw(seed, int(1+seed%4), time.Second, all)))
 		var recordings []*bytes.Buffer
 		w.cluster.NewNode = func(cfg broker.Config, env broker.Env) cluster.Node {

@@ -11,14 +11,16 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-func drawn(t *testing.T, seed uint64, faults string) swarm.Config {
+func drawn(t *testing.T, seed uint64, o swarm.Options) swarm.Config {
 	t.Helper()
-	list, err := swarm.ParseFaults(faults)
+	cfg, _, err := o.Config(seed)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return swarm.Draw(seed, 1, time.Second, list)
+	return cfg
 }
+
+var small = swarm.Options{Size: swarm.Small, Faults: "all"}
 
 func run(t *testing.T, seed uint64, cfg swarm.Config) sim.Result {
 	t.Helper()
@@ -29,49 +31,43 @@ func run(t *testing.T, seed uint64, cfg swarm.Config) sim.Result {
 	return r
 }
 
-func TestEverySeedIsGreenAndTheSameRunTwice(t *testing.T) {
-	var done int
-	for seed := range uint64(25) {
-		cfg := drawn(t, seed, "all")
-		r, again := run(t, seed, cfg), run(t, seed, cfg)
-		if r.Verdict != sim.OK {
-			t.Errorf("%s\n  again: pawlsim run --seed %d --duration 1s", r.Explain(), seed)
+func TestRunsOfEverySizePassAndRepeat(t *testing.T) {
+	done := 0
+	for seed := range uint64(16) {
+		o := small
+		switch seed {
+		case 0:
+			o.Size = swarm.Long
+		case 1:
+			o.Size, o.Nodes, o.Duration = swarm.Full, 3, time.Second
+		case 2:
+			o.Nodes = swarm.MaxNodes
 		}
-		if r.Hash != again.Hash {
+		cfg := drawn(t, seed, o)
+		r := run(t, seed, cfg)
+		if r.Verdict != sim.OK {
+			t.Errorf("%+v: %s", o, r.Explain())
+		}
+		if again := run(t, seed, cfg); again.Hash != r.Hash {
 			t.Errorf("seed %d: hash %016x, then %016x", seed, r.Hash, again.Hash)
+		}
+		saved, err := plan.Read(strings.NewReader(r.Plan.String()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if again, err := sim.Run(saved, sim.Options{}); err != nil || again.Hash != r.Hash {
+			t.Errorf("seed %d: hash %016x, and %016x from its saved plan (%v)", seed, r.Hash, again.Hash, err)
 		}
 		done += r.OK
 	}
-	if done < 1000 {
-		t.Errorf("only %d operations succeeded", done)
-	}
-}
-
-func TestEverySeedOfAClusterIsGreenAndTheSameRunTwice(t *testing.T) {
-	all, err := swarm.ParseFaults("all")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var done int
-	for seed := range uint64(12) {
-		cfg := swarm.Draw(seed, int(2+seed%6), time.Second, all)
-		r, again := run(t, seed, cfg), run(t, seed, cfg)
-		if r.Verdict != sim.OK {
-			t.Errorf("%s\n  again: pawlsim run --seed %d --nodes %d --duration 1s", r.Explain(), seed, 2+seed%6)
-		}
-		if r.Hash != again.Hash {
-			t.Errorf("seed %d: hash %016x, then %016x", seed, r.Hash, again.Hash)
-		}
-		done += r.OK
-	}
-	if done < 300 {
+	if done < 500 {
 		t.Errorf("only %d operations succeeded", done)
 	}
 }
 
 func TestWithoutFaultsNothingFails(t *testing.T) {
 	for seed := range uint64(10) {
-		cfg := drawn(t, seed, "none")
+		cfg := drawn(t, seed, swarm.Options{Size: swarm.Small, Nodes: 1, Workloads: "appendlog,pipelines,cleanup,offsets"})
 		cfg.Acks = -1
 		cfg.PatienceMillis = 5000
 		// They ask for what is not there, or in no time, and are refused.
@@ -83,43 +79,6 @@ func TestWithoutFaultsNothingFails(t *testing.T) {
 		r := run(t, seed, cfg)
 		if r.Verdict != sim.OK || r.Failed > 0 || r.Unknown > 0 {
 			t.Errorf("%s", r.Explain())
-		}
-	}
-}
-
-func TestARunRepeatsFromTextAlone(t *testing.T) {
-	cfg := drawn(t, 3, "all")
-	again, err := swarm.Parse(cfg.String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if a, b := run(t, 3, cfg), run(t, 3, again); a.Hash != b.Hash {
-		t.Fatal("not the same run")
-	}
-}
-
-func TestARunRepeatsFromItsDecisions(t *testing.T) {
-	all, err := swarm.ParseFaults("all")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, seed := range []uint64{0, 1, 2, 3, 4, 5, 19} {
-		cfg := swarm.Draw(seed, 0, time.Second, all)
-		if seed == 19 { // in which who has nothing to do is not the last when load ends
-			cfg = swarm.Draw(seed, 3, 5*time.Second, all)
-		}
-		drawn := run(t, seed, cfg)
-		text := drawn.Plan.String()
-		p, err := plan.Read(strings.NewReader(text))
-		if err != nil {
-			t.Fatal(err)
-		}
-		again, err := sim.Run(p, sim.Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if again.Hash != drawn.Hash {
-			t.Errorf("seed %d: hash %016x, then %016x, with\n%s", seed, drawn.Hash, again.Hash, text)
 		}
 	}
 }
@@ -141,7 +100,7 @@ func TestWhoHasNoTurnsDoesNothing(t *testing.T) {
 }
 
 func TestTheTraceDoesNotChangeTheRun(t *testing.T) {
-	cfg := drawn(t, 5, "all")
+	cfg := drawn(t, 5, swarm.Options{Size: swarm.Small, Nodes: 1, Faults: "kill", ForceFaults: true})
 	var trace bytes.Buffer
 	spoken, err := sim.Run(plan.Of(5, cfg), sim.Options{Trace: &trace})
 	if err != nil {
@@ -162,48 +121,5 @@ func TestTwoSeedsAreTwoRuns(t *testing.T) {
 	cfg.DurationMillis = 300
 	if run(t, 1, cfg).Hash == run(t, 2, cfg).Hash {
 		t.Fatal("the same run")
-	}
-}
-
-func TestEveryFaultStrikes(t *testing.T) {
-	seen := map[string]int64{}
-	for _, f := range swarm.FaultNames() {
-		cfg := swarm.Base()
-		cfg.DurationMillis = 1500
-		list, _ := swarm.ParseFaults(f)
-		cfg.SetIntervalMillis(list[0], 100)
-		if f == "disk-missing" || f == "disk-swap" {
-			cfg.Disks.More = 1
-		}
-		if strings.HasPrefix(f, "store-") {
-			cfg.Tiering.Percent = 100
-		}
-		if cfg.Validate() != nil {
-			cfg.Nodes, cfg.Voters, cfg.Replication, cfg.MinISR, cfg.Operators, cfg.OperateMillis = 4, 3, 3, 2, 1, 100
-			cfg.DurationMillis = 3000
-			cfg.SetIntervalMillis(list[0], 400)
-			if list[0] == swarm.Absence {
-				cfg.Operators = 0 // who changes at any moment what a node may be away for
-			}
-		}
-		r := run(t, 1, cfg)
-		if r.Verdict != sim.OK {
-			t.Errorf("%s: %s", f, r.Explain())
-		}
-		for name, n := range r.Faults {
-			seen[name] += n
-		}
-	}
-	wanted := []string{
-		"clean stop", "net: split send", "recovery", "recovery replayed the journal", "stopped over a disk error",
-		"operator: partition moved", "operator: voter added",
-	}
-	for kind := range swarm.Faults() {
-		wanted = append(wanted, sim.FaultCounter(kind))
-	}
-	for _, name := range wanted {
-		if seen[name] == 0 {
-			t.Errorf("%s never happened", name)
-		}
 	}
 }

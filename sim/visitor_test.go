@@ -14,8 +14,7 @@ import (
 func TestARunWithAVisitorRepeatsFromItsDecisions(t *testing.T) {
 	kinds := []swarm.Fault{swarm.Kill, swarm.Power, swarm.Pause, swarm.Isolate, swarm.DiskFull, swarm.BitRot}
 	for seed := range uint64(4) {
-		cfg := swarm.Draw(seed, 3, 3*time.Second, nil)
-		cfg.Hasty = 0 // so few may vote in the end that the quorum does not survive a corrupt disk
+		cfg := drawn(t, seed, swarm.Options{Size: swarm.Small, Nodes: 3, Duration: 3 * time.Second, Workloads: "appendlog,offsets", Set: "min_isr=2"})
 		for _, kind := range kinds {
 			cfg.Faults[kind] = 1 << 40 // it is possible, and does not strike on its own
 		}

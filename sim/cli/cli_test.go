@@ -118,7 +118,7 @@ func TestAFailureIsShrunkAndRunAgain(t *testing.T) {
 }
 
 func TestReportTellsOfARun(t *testing.T) {
-	args := []string{"report", "--seed", "7", "--duration", "300ms"}
+	args := []string{"report", "--seed", "7", "--nodes", "1", "--duration", "300ms"}
 	status, text, errs := pawlsim(args...)
 	if status != 0 || errs != "" || !strings.HasPrefix(text, "seed 7: ok") || !strings.Contains(text, "leader n1") {
 		t.Fatalf("status %d: %s%s", status, errs, text)

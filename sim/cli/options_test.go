@@ -2,10 +2,13 @@ package cli_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 type runJSON struct {
@@ -40,18 +43,22 @@ func runAsJSON(t *testing.T, line string) (r runJSON) {
 }
 
 func TestWorkloadSelectsAndIsKeptInTheRepro(t *testing.T) {
-	const run = "pawlsim run --seed 3 --duration 1s --faults none --workload "
+	const run = "pawlsim run --size small --duration 1s --faults none --workload "
 	groups, appendlog := runAsJSON(t, run+"groups"), runAsJSON(t, run+"appendlog")
 	if groups.Faults["member: partition given"] == 0 || appendlog.Faults["member: partition given"] != 0 {
 		t.Errorf("groups: %v\nappendlog: %v", groups.Faults, appendlog.Faults)
 	}
-	if again := runAsJSON(t, groups.Repro); again.TraceHash != groups.TraceHash {
+	if again := runAsJSON(t, groups.Repro); again.TraceHash != groups.TraceHash || !strings.Contains(groups.Repro, "--size small") {
 		t.Errorf("%s is another run", groups.Repro)
 	}
 }
 
 func TestAMissingFaultIsReportedAndCanBeForced(t *testing.T) {
-	const run = "pawlsim run --seed 1 --duration 500ms --workload appendlog --faults kill"
+	seed := uint64(1)
+	for swarm.Draw(seed, 1, 0, []swarm.Fault{swarm.Kill}).Faults[swarm.Kill] > 0 {
+		seed++
+	}
+	run := fmt.Sprint("pawlsim run --size full --nodes 1 --duration 500ms --workload appendlog --faults kill --seed ", seed)
 	if r := runAsJSON(t, run); !slices.Equal(r.LeftOut, []string{"kill"}) {
 		t.Errorf("left out: %v", r.LeftOut)
 	}
@@ -65,7 +72,7 @@ func TestAMissingFaultIsReportedAndCanBeForced(t *testing.T) {
 		t.Errorf("without effect: %v", r.WithoutEffect)
 	}
 
-	const sweep = "pawlsim sweep --seeds 1-2 --once --jobs 2 --duration 200ms --workload appendlog --faults kill,isolate"
+	const sweep = "pawlsim sweep --nodes 1 --seeds 1-2 --once --jobs 2 --duration 200ms --workload appendlog --faults kill,isolate"
 	if _, out, _ := pawlsim(splitCommand(sweep)...); !strings.Contains(out, "fault isolate was left out of 2 of 2 runs") {
 		t.Error(out)
 	}
@@ -89,12 +96,12 @@ func TestVerbatimRunsWhatIsOtherwiseRejected(t *testing.T) {
 
 func TestFlagsWithoutEffectAreRejected(t *testing.T) {
 	tests := map[string]string{
-		"run --trace - --only n9":         "one of n1, net, image",
-		"replay --nodes 3 --only n3,disk": `"disk": want a client such as c0, or one of n1, n2, n3, net`,
-		"run --only n1":                   "--trace -",
+		"run --nodes 1 --trace - --only n9": "one of n1, net, image",
+		"replay --nodes 3 --only n3,disk":   `"disk": want a client such as c0, or one of n1, n2, n3, net`,
+		"run --only n1":                     "--trace -",
 	}
 	for _, command := range []string{"replay", "report", "shrink"} {
-		for _, flag := range strings.Fields("--seed=1 --nodes=3 --workload=x --duration=1s --faults=kill --set=a=1 --force-faults --verbatim --baseline") {
+		for _, flag := range strings.Fields("--seed=1 --size=small --nodes=3 --workload=x --duration=1s --faults=kill --set=a=1 --force-faults --verbatim --baseline") {
 			tests[command+" --bundle 1.plan "+flag] = "edit the plan"
 		}
 	}

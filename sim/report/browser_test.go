@@ -33,7 +33,7 @@ func TestReportsInABrowser(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name string, args ...string) {
 		var out bytes.Buffer
-		if status := cli.Main(append([]string{"report", "--out", filepath.Join(dir, name)}, args...), &out, &out); status != 0 {
+		if status := cli.Main(append([]string{"report", "--size", "full", "--out", filepath.Join(dir, name)}, args...), &out, &out); status != 0 {
 			t.Fatalf("%s: exit status %d: %s", name, status, &out)
 		}
 	}

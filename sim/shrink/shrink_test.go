@@ -40,7 +40,7 @@ turn reader-2 70 at 2ms
 
 // The judge is too strict: it wants no connection to be lost.
 func TestASmallRunFailsAsALargeOneDoes(t *testing.T) {
-	faults, err := swarm.ParseFaults("kill,pause,reset,slow-disk")
+	cfg, err := swarm.Parse("duration_ms=300 producers=2 think_us=5000 disk_us=5000 scenario=none every_ms.kill=50 every_ms.reset=30")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func TestASmallRunFailsAsALargeOneDoes(t *testing.T) {
 		}
 		return r.Plan, r.Unknown > 0
 	}
-	large, fails := try(plan.Of(5, swarm.Draw(5, 1, 300*time.Millisecond, faults)))
+	large, fails := try(plan.Of(5, cfg))
 	if !fails {
 		t.Fatal("every operation has an outcome")
 	}
