@@ -178,6 +178,9 @@ func (c *Config) makeSmall(rng *rand.Rand) {
 	c.Search.MaxFaultMillis = 300
 	if c.Nodes > 1 {
 		c.DurationMillis = pick(rng, 1500, 2000, 2000, 2500)
+		if c.FeatureLevels() == UpgradedLevel { // a rolling restart comes first
+			c.DurationMillis = 3000
+		}
 		c.Clients.Slowdown = pick(rng, 1, 1, 2)
 		c.ThinkMicros *= 2
 		c.Search.MaxFaultMillis = pick(rng, 300, 1200, 1200, 2000)

@@ -11,7 +11,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
-	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -50,9 +49,6 @@ func logCleanup(s *Set) hooks {
 	}
 	for _, t := range c.load.Topics {
 		s.CleanupTopics[t.Name] = true
-	}
-	if cfg.ProducerExpiryMillis > 0 && s.Config.Pipelines > 0 {
-		s.CleanupTopics[cluster.MainTopic] = true // the model has the append times, which show whether an id may have expired
 	}
 	return hooks{settings: c.brokerConfigs(), topics: c.topics(), start: c.start, verify: c.verify, count: c.addCounts}
 }

@@ -63,10 +63,11 @@ func lossyTopic(s *Set) hooks {
 }
 
 // needsOperator reports whether a partition without a leader needs a request for an unclean election. An unsynced one
-// does if no replica is eligible, although all are back, and one may have lost its disk.
+// does in a run with disk wipes, if all nodes are back and no eligible replica has its directory.
 func needsOperator(s *Set, p *metadata.Partition) bool {
 	if s.Config.LossyTopic() == swarm.Unsynced {
-		return len(p.ELR) == 0 && s.AllServing() && s.Config.IntervalMillis(swarm.Wipe) > 0
+		online := func(node metadata.NodeID) bool { return !s.Check.Newest().Offline(node, p) }
+		return !slices.ContainsFunc(p.ELR, online) && s.AllServing() && s.Config.IntervalMillis(swarm.Wipe) > 0
 	}
 	return s.Config.LossyTopic() == swarm.UncleanByOperator
 }

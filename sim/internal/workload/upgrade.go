@@ -101,7 +101,7 @@ func (u *upgrader) Happen(kernel.EventType, uint64) {
 	s := u.set
 	rng := u.turns.Begin()
 	u.rolling = true
-	pause := kernel.Between(rng, 0, 400*time.Millisecond)
+	pause := kernel.Between(rng, 0, min(400*time.Millisecond, cluster.Millis(s.Config.DurationMillis)/20))
 	oldIndex := slices.IndexFunc(s.Machines, func(m *cluster.Machine) bool { return m.OldRelease })
 	if oldIndex >= 0 && s.FaultsActive && rng.IntN(3) > 0 {
 		u.turns.Describe("restart " + s.Machines[oldIndex].Name)
