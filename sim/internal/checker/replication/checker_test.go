@@ -1,13 +1,107 @@
 package replication
 
 import (
+	"cmp"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/coordinator"
+	"github.com/pawlbroker/pawl/broker/group"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/internal/remotelog"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
+
+// fixture is a cluster of two nodes, of which the first leads a partition and has committed one record.
+type fixture struct {
+	*Checker
+	leader *replicaState
+}
+
+func batchAt(base record.Offset, value string) record.Batch {
+	b := record.NewBuilder().Append(7, nil, []byte(value)).Build(record.Options{})
+	b.Assign(base, 0)
+	return b
+}
+
+func newFixture(id storage.LogID, p history.Partition) fixture {
+	f := fixture{Checker: New(2)}
+	f.Host.Level = func(int) metadata.FeatureLevel { return metadata.LevelCleanup }
+	f.Host.TopicConfig = func(int, metadata.TopicID) metadata.TopicConfig { return metadata.TopicConfig{} }
+	f.Host.ReadObject = func(string) ([]byte, bool) { return nil, false }
+	f.logIDs[p] = id
+	f.leader = f.nodes[0].newReplica(id, p.Topic, 0)
+	f.write(0, batchAt(0, "a"))
+	f.leader.process.isLeader, f.leader.last.highWatermark = true, 1
+	f.checkNewLeader(f.leader)
+	f.advanceCommitted(f.leader)
+	return f
+}
+
+func (f fixture) write(nodeIndex int, b record.Batch) {
+	var j job.Append
+	j.Log, j.Batches = f.leader.id, []record.Batch{b}
+	f.JobSubmitted(nodeIndex, j)
+	f.JobDone(nodeIndex, job.Result{Job: j})
+}
+
+func TestEachCheckerFails(t *testing.T) {
+	id, p := storage.LogID{Topic: [16]byte{1}}, history.Partition{Topic: "log"}
+	corruptOn := func(nodeIndex int, wiped bool) func(fixture) {
+		return func(f fixture) {
+			f.FileCorrupted(nodeIndex, "logs/"+id.String()+".0.0.log")
+			if wiped {
+				f.Wiped(nodeIndex)
+			}
+			f.handleCorruptionReport(f.leader, "wrong CRC")
+		}
+	}
+	for _, test := range []struct {
+		name, want string
+		run        func(fixture)
+	}{
+		{"correct", "", func(f fixture) { f.write(1, batchAt(0, "a")); f.Served(p, batchAt(0, "a")) }},
+		{"faults, exempt", "", corruptOn(0, false)},
+		{"faults, another node exempt", "no spurious corruption", corruptOn(1, false)},
+		{"faults, no longer exempt", "no spurious corruption", corruptOn(0, true)},
+		{"clients", "clients see only committed records", func(f fixture) { f.Served(p, batchAt(1, "a")) }},
+		{"commits", "logs match", func(f fixture) { f.write(1, batchAt(0, "b")) }},
+		{"jobs", "appends are contiguous", func(f fixture) { f.write(0, batchAt(2, "b")) }},
+		{"status", "high watermark is monotonic", func(f fixture) { f.checkReplica(f.nodes[0], &partition.Glance{Log: id}) }},
+		{"recovery", "synced records survive a crash", func(f fixture) { f.Recovered(0, &storage.Recovered{}, false, false) }},
+		{"files", "compaction keeps the offsets of a log", func(f fixture) { f.checkSwap(f.leader, storage.View{}) }},
+		{"cleanup", cleanup.CheckPolicy, func(f fixture) { f.JobSubmitted(0, job.Compact{Log: id}) }},
+		{"remote", checkNameObjectsExist, func(f fixture) {
+			objects := []remotelog.Object{{ID: remotelog.ID{Next: 1}}}
+			f.checkCommittedObjects(id, &remoteModel{log: &metadata.RemoteLog{Objects: objects}})
+		}},
+		{"tiers", checkNameLocalRemoval, func(f fixture) {
+			f.tierChecker.remotes[id] = &remoteModel{log: &metadata.RemoteLog{}}
+			f.checkLocalRemoval(f.leader, job.RaiseStart{Log: id, Start: 1})
+		}},
+		{"groups", "group state matches its log", func(f fixture) {
+			key, value := kmsg.OffsetCommitKey{Version: 1, Group: "g", Topic: "log"}, kmsg.OffsetCommitValue{Version: 3}
+			shard := group.New(group.DefaultConfig(), nil, metadata.Image{})
+			if err := shard.Replay(group.Record{Key: key.AppendTo(nil), Value: value.AppendTo(nil)}); err != nil {
+				t.Fatal(err)
+			}
+			f.leader.last.logEnd = 1
+			f.checkGroupShard(f.leader, coordinator.ShardStatus{Log: id, Groups: shard})
+		}},
+	} {
+		f := newFixture(id, p)
+		test.run(f)
+		if got := cmp.Or(f.First(), &Violation{}); got.Check != test.want {
+			t.Errorf("%s: got %+v, want %q", test.name, got, test.want)
+		}
+	}
+}
 
 func TestWrongBaseOffsetIsExcusedOnlyByCorruption(t *testing.T) {
 	id, other := storage.LogID{Topic: [16]byte{1}}, storage.LogID{Topic: [16]byte{2}}
@@ -59,8 +153,8 @@ func TestRestoredLogIsDiscardedOnlyWithUncommittedGaps(t *testing.T) {
 		model.eras[0].committed, model.eras[0].highWatermark = []batchEntry{committed}, 10
 		model.eras[0].recordHighWatermark(0)
 		replica := c.nodes[0].replica(id)
-		replica.log.entries, replica.highWatermark = tc.entries, 10
-		c.applyReset(c.nodes[0], job.Reset{Log: id}, 1)
+		replica.log.entries, replica.last.highWatermark = tc.entries, 10
+		c.applyReset(replica, job.Reset{Log: id}, 1)
 		if (c.First() != nil) != tc.violation {
 			t.Errorf("%s: got violation %+v", name, c.First())
 		}

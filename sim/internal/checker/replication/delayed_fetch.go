@@ -8,7 +8,7 @@ import (
 
 // checkDelayedFetches checks a node's delayed client fetches. A fetch may wait only if it has less than
 // MinBytes (available) and more data could still fit in its response (canGrow).
-func (c *Checker) checkDelayedFetches(node *nodeState, table *partition.Table) {
+func (c *statusChecker) checkDelayedFetches(node *nodeState, table *partition.Table) {
 	table.DelayedFetches(func(fetch partition.DelayedFetch) {
 		var available int64
 		canGrow := false
@@ -42,7 +42,7 @@ func (c *Checker) checkDelayedFetches(node *nodeState, table *partition.Table) {
 			limited, inMemory := status.View.Find(part.Offset, end, limit)
 			// The records may have left memory while the fetch waited, if a later append has rolled the
 			// segment or the log was truncated.
-			if !inMemory && (end < status.LogEnd || node.replica(status.Log).wasTruncated) {
+			if !inMemory && (end < status.LogEnd || node.replica(status.Log).process.wasTruncated) {
 				canGrow = true
 				continue
 			}

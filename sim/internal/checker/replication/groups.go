@@ -7,18 +7,20 @@ import (
 	"github.com/pawlbroker/pawl/broker/coordinator"
 	"github.com/pawlbroker/pawl/broker/group"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file checks that a group coordinator's state depends only on its log. A shard holds the groups of
-// one __consumer_offsets partition. The checker keeps the records of each append to such a partition in the
-// replica model, replays them into a shard of its own, and compares the hashes of the two shards.
-//
-// The replica model (logModel) is the checker's list of a replica's batches, with one entry for each. An entry is in
-// flight from the submission of its append until the disk's result. Two kinds of hash occur: a chain hash covers a
-// batch and all before it, and so identifies a log, and a state hash covers the groups of a shard.
+// groupChecker checks that a group coordinator's state depends only on its log. A shard holds the groups of one
+// __consumer_offsets partition. The checker replays the records of the replica model into a shard of its own, and
+// compares the state hashes of the two.
+type groupChecker struct {
+	*clusterModel
+	offsetsTopics map[metadata.TopicID]bool // the ids that __consumer_offsets has had
+	replays       map[storage.LogID]*groupReplays
+}
 
 // groupReplays computes the expected state hashes of one partition. It caches them by the log's chain hash,
 // so each distinct log is replayed only once, whichever coordinators have it. Its shard gets no cluster
@@ -31,7 +33,7 @@ type groupReplays struct {
 
 // recordGroupRecords stores the records of a submitted append to __consumer_offsets in its in-flight
 // entries.
-func (c *Checker) recordGroupRecords(log *logModel, j job.Append) {
+func (c *groupChecker) recordGroupRecords(log *logModel, j job.Append) {
 	if !c.offsetsTopics[j.Log.Topic] {
 		return
 	}
@@ -50,21 +52,26 @@ func (c *Checker) recordGroupRecords(log *logModel, j job.Append) {
 // CheckGroups checks the group shards that a node serves. Each must equal a replay of its log up
 // to the log end: a shard replays its own records at once, and stops serving if their
 // append fails. Unless all is set, it checks only the shards whose log end has changed.
-func (c *Checker) CheckGroups(nodeIndex int, co *coordinator.Coordinator, all bool) {
+func (c *groupChecker) CheckGroups(nodeIndex int, co *coordinator.Coordinator, all bool) {
 	node := c.nodes[nodeIndex]
+	hasChanged := func(replica *replicaState) bool {
+		return replica.process.isLeader && replica.process.groupsCheckedAt != replica.last.logEnd
+	}
+	if !all && !slices.ContainsFunc(node.offsetsReplicas, hasChanged) {
+		return
+	}
 	co.ActiveShards(func(status coordinator.ShardStatus) {
 		replica := node.replica(status.Log)
-		if all || replica.groupsCheckedAt != replica.logEnd {
-			replica.groupsCheckedAt = replica.logEnd
-			c.checkGroupShard(node, status)
+		if all || replica.process.groupsCheckedAt != replica.last.logEnd {
+			replica.process.groupsCheckedAt = replica.last.logEnd
+			c.checkGroupShard(replica, status)
 		}
 	})
 }
 
 // checkGroupShard compares the state hash (Sum) of one shard with that of a replay of its log.
-func (c *Checker) checkGroupShard(node *nodeState, status coordinator.ShardStatus) {
-	replica := node.replica(status.Log)
-	if !replica.isLeader || replica.epoch != status.Epoch {
+func (c *groupChecker) checkGroupShard(replica *replicaState, status coordinator.ShardStatus) {
+	if !replica.process.isLeader || replica.last.epoch != status.Epoch {
 		return // the coordinator has not seen the leader change yet
 	}
 	inFlight, chain, ok := replica.inFlightToEnd()
@@ -74,16 +81,20 @@ func (c *Checker) checkGroupShard(node *nodeState, status coordinator.ShardStatu
 	if !ok || replica.log.start > 0 || replica.log.origin > 0 { // origin is the offset at which the log was last empty
 		return
 	}
-	c.Replayed++
-	model := c.partitionModel(status.Log)
-	want, ok := model.groupReplays.stateHashes[chain]
+	*c.stats.replayed++
+	replays := c.replays[status.Log]
+	if replays == nil {
+		replays = &groupReplays{stateHashes: map[uint64]uint64{}}
+		c.replays[status.Log] = replays
+	}
+	want, ok := replays.stateHashes[chain]
 	if !ok {
-		want = model.groupReplays.replay(slices.Concat(replica.log.entries, inFlight), chain)
-		model.groupReplays.stateHashes[chain] = want
+		want = replays.replay(slices.Concat(replica.log.entries, inFlight), chain)
+		replays.stateHashes[chain] = want
 	}
 	if got := status.Groups.Sum(); got != want {
 		c.Violate("group state matches its log", "%s on node %d in epoch %d at %d: %#x, but replay gives %#x",
-			replica.name(status.Log), node.id, status.Epoch, replica.logEnd, got, want)
+			replica.name(), replica.node.id, status.Epoch, replica.last.logEnd, got, want)
 	}
 }
 
@@ -92,7 +103,7 @@ func (c *Checker) checkGroupShard(node *nodeState, status coordinator.ShardStatu
 func (l *replicaState) inFlightToEnd() ([]batchEntry, uint64, bool) {
 	var inFlight []batchEntry
 	end, chain := l.log.end(), l.log.chain()
-	for end < l.logEnd {
+	for end < l.last.logEnd {
 		// Search from the newest. If two batches have the same offset, the disk rejected the earlier one,
 		// and that result has not been delivered yet.
 		i := len(l.log.inFlight) - 1
@@ -108,7 +119,7 @@ func (l *replicaState) inFlightToEnd() ([]batchEntry, uint64, bool) {
 		end = e.id.next
 		inFlight = append(inFlight, e)
 	}
-	return inFlight, chain, len(l.truncations) == 0 && end == l.logEnd
+	return inFlight, chain, len(l.pending.truncations) == 0 && end == l.last.logEnd
 }
 
 // replay returns the state hash for a log. It continues from the previous call if that

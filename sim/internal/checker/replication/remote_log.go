@@ -13,13 +13,24 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file checks the changes to remote logs. The remote log of a tiered partition is a metadata record that lists its
-// objects in the object store: data objects, which hold batches, and manifests, which list older objects. Its Version
-// rises with every change, and its Generation whenever tiering is disabled.
+// remoteChecker checks the remote logs of tiered partitions, and their objects. A remote log is a metadata record that
+// lists data objects (level 0), which hold batches and their index, and manifests, which list older objects. Its Version
+// rises with every change, and its Generation whenever tiering is disabled. An object is committed once it is listed.
 //
-// The checker's other models of a partition ignore tiering, so clients must see the same whichever tier serves them.
-// remote_objects.go checks the objects, remote_replica.go the local logs, and remote_pending.go what is left to do once
-// the faults have ended.
+// The other models ignore tiering, so clients must see the same whichever tier serves them.
+type remoteChecker struct {
+	*clusterModel
+	cleanup interface {
+		ModelOf(id storage.LogID) *cleanup.Log
+	}
+	clients interface {
+		Deleting(p history.Partition, below record.Offset)
+		deletableOffset(p history.Partition) record.Offset
+	}
+	remotes      map[storage.LogID]*remoteModel
+	remoteOffset metadata.Offset // of the newest image that remotes reflect
+	writtenKeys  map[string]bool // every key that the object store has had
+}
 
 const checkNameRemoteLog = "the remote log only advances"
 
@@ -49,7 +60,7 @@ type remoteModel struct {
 }
 
 // checkRemoteLogs updates the remote models from an image, unless they reflect a newer one.
-func (c *Checker) checkRemoteLogs(image metadata.Image) {
+func (c *remoteChecker) checkRemoteLogs(image metadata.Image) {
 	if c.Host.ReadObject == nil || image.Offset() <= c.remoteOffset {
 		return
 	}
@@ -76,7 +87,7 @@ func (c *Checker) checkRemoteLogs(image metadata.Image) {
 }
 
 // updateRemote brings the model of partition p up to date with an image, and checks any change of its remote log.
-func (c *Checker) updateRemote(id storage.LogID, r *remoteModel, image metadata.Image, t *metadata.Topic, p *metadata.Partition) {
+func (c *remoteChecker) updateRemote(id storage.LogID, r *remoteModel, image metadata.Image, t *metadata.Topic, p *metadata.Partition) {
 	if t != r.topic {
 		r.topic = t
 		r.configs = append(r.configs, c.Host.ResolveConfig(image, t))
@@ -101,15 +112,15 @@ func (c *Checker) updateRemote(id storage.LogID, r *remoteModel, image metadata.
 }
 
 // checkRemoteChange checks the step from r.log to next, and lets the models allow the deletions that it implies.
-func (c *Checker) checkRemoteChange(id storage.LogID, r *remoteModel, next *metadata.RemoteLog, tiered bool) {
+func (c *remoteChecker) checkRemoteChange(id storage.LogID, r *remoteModel, next *metadata.RemoteLog, tiered bool) {
 	old := r.log
 	goesBack := next.Version < old.Version || next.Start < old.Start || next.End() < old.End()
 	switch {
-	case c.lostQuorumOffset > 0 && next.Version < old.Version: // the recovered quorum has older metadata
+	case c.meta.HasLostQuorum() && next.Version < old.Version: // the recovered quorum has older metadata
 		clear(r.endWhenAssigned)
 	case next.Generation > old.Generation && !tiered:
 		assert.Reached("checker: tiering disabled")
-		c.Deleting(r.name, old.End())
+		c.clients.Deleting(r.name, old.End())
 		clear(r.endWhenAssigned)
 	case goesBack || next.Generation != old.Generation || !tiered:
 		c.Violate(checkNameRemoteLog, "%s: from %v to %v, tiered: %t", r.name, old, next, tiered)
@@ -122,9 +133,9 @@ func (c *Checker) checkRemoteChange(id storage.LogID, r *remoteModel, next *meta
 
 // checkRemoteStart checks that a client's request or retention justifies a new log start offset, by the rules for an
 // untiered partition. For retention.bytes each batch counts once, however many disks and objects hold it.
-func (c *Checker) checkRemoteStart(id storage.LogID, r *remoteModel, start record.Offset) {
-	deletable := c.deletableOffset(r.name)
-	model := c.cleanupModel(id)
+func (c *remoteChecker) checkRemoteStart(id storage.LogID, r *remoteModel, start record.Offset) {
+	deletable := c.clients.deletableOffset(r.name)
+	model := c.cleanup.ModelOf(id)
 	if start <= deletable {
 		return
 	}
@@ -180,33 +191,44 @@ func (r *remoteModel) expire(model *cleanup.Log, start record.Offset, retainedBy
 	return failure
 }
 
-// bytesFrom returns the most that a leader's log can hold from an offset on: the committed batches, and all that were
-// written after them.
-func (t *partitionModel) bytesFrom(offset record.Offset) (bytes int64) {
-	era := t.newestEra() // the log as it has been since the last unclean election
-	for _, e := range era.committed {
-		if e.id.next > offset {
-			bytes += e.bytes
-		}
-	}
-	for key, w := range t.written { //pawl:unordered a sum
-		if key.base >= era.highWatermark {
-			bytes += w.bytes
-		}
-	}
-	return bytes
-}
-
 // uploadedEnd returns the offset below which a partition's records are in committed objects or deleted.
-func (c *Checker) uploadedEnd(id storage.LogID) record.Offset {
+func (c *remoteChecker) uploadedEnd(id storage.LogID) record.Offset {
 	if r := c.remotes[id]; r != nil {
 		return r.uploadedEnd
 	}
 	return 0
 }
 
+// remoteEnd returns the end of the records that the newest metadata lists in objects.
+func (c *remoteChecker) remoteEnd(id storage.LogID) record.Offset {
+	if r := c.remotes[id]; r != nil {
+		return r.log.End()
+	}
+	return 0
+}
+
+// LogStart returns the log start offset that a node would serve as the leader, which has the newest metadata.
+func (c *remoteChecker) LogStart(nodeIndex int, id storage.LogID) record.Offset {
+	localStart := c.nodes[nodeIndex].replica(id).log.start
+	if r := c.remotes[id]; r != nil {
+		return logStartWith(r.log, localStart)
+	}
+	return localStart
+}
+
+// logStartWith returns the log start offset of a replica whose local log begins at localStart. remote may be nil.
+func logStartWith(remote *metadata.RemoteLog, localStart record.Offset) record.Offset {
+	switch {
+	case remote == nil:
+		return localStart
+	case len(remote.Objects) > 0:
+		return remote.Start
+	}
+	return max(remote.Start, localStart)
+}
+
 // MayBeRemote reports whether some replica may have no local copy of an offset that the object store has had.
-func (c *Checker) MayBeRemote(p history.Partition, offset record.Offset) bool {
+func (c *remoteChecker) MayBeRemote(p history.Partition, offset record.Offset) bool {
 	r := c.remotes[c.logIDs[p]]
 	return r != nil && offset < min(r.maxLocalStart, r.uploadedEnd)
 }
@@ -214,8 +236,8 @@ func (c *Checker) MayBeRemote(p history.Partition, offset record.Offset) bool {
 // ListedStart checks the log start offset, or the local one, in a ListOffsets response. atLeast is the highest start
 // offset that a client had seen when the request was sent (Begins). Any offset is accepted once faults have destroyed
 // records beyond repair.
-func (c *Checker) ListedStart(p history.Partition, local bool, offset, atLeast record.Offset) {
-	atMost := c.deletableOffset(p)
+func (c *remoteChecker) ListedStart(p history.Partition, local bool, offset, atLeast record.Offset) {
+	atMost := c.clients.deletableOffset(p)
 	if local {
 		atMost = max(atMost, c.uploadedEnd(c.logIDs[p]))
 	}
@@ -225,7 +247,7 @@ func (c *Checker) ListedStart(p history.Partition, local bool, offset, atLeast r
 }
 
 // ListedUploadedEnd checks the end of the uploaded records that a ListOffsets response implies.
-func (c *Checker) ListedUploadedEnd(p history.Partition, end record.Offset) {
+func (c *remoteChecker) ListedUploadedEnd(p history.Partition, end record.Offset) {
 	if r := c.remotes[c.logIDs[p]]; r == nil || !slices.Contains(r.ends, end) {
 		c.Violate(CheckTierOffsets, "no upload was committed up to this offset: %s at %d", p, end)
 	}

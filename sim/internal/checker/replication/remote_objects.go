@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"strings"
 
 	"github.com/pawlbroker/pawl/internal/remotelog"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
@@ -11,14 +12,6 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
-
-// This file checks the objects of tiered partitions when they are written, committed and deleted. An object is
-// committed once the metadata refers to it. A data object (level 0) holds batches and their index, and a manifest
-// lists other objects.
-//
-// A remoteModel, called r here, is the checker's state for one such partition. r.log is the partition's list of
-// objects in the newest metadata. An object is live if r.log refers to it, directly or through manifests, and it ends
-// above the log start offset.
 
 const (
 	checkNameObjectNames   = "object names are never reused"
@@ -34,7 +27,7 @@ type liveObject struct {
 }
 
 // ObjectWritten must be called before the object store creates or replaces an object.
-func (c *Checker) ObjectWritten(key string, _ []byte) {
+func (c *remoteChecker) ObjectWritten(key string, _ []byte) {
 	if _, _, ok := remotelog.ParseKey(key); ok && c.writtenKeys[key] {
 		c.Violate(checkNameObjectNames, "a second put: %s", key)
 	}
@@ -42,14 +35,14 @@ func (c *Checker) ObjectWritten(key string, _ []byte) {
 }
 
 // ObjectDeleted must be called before the object store removes an object.
-func (c *Checker) ObjectDeleted(key string, _ []byte) {
+func (c *remoteChecker) ObjectDeleted(key string, _ []byte) {
 	if r := c.ownerOf(key); r != nil {
 		c.Violate(checkNameObjectsExist, "an object is deleted above the log start offset: %s, of %s with %v", key, r.name, r.log)
 	}
 }
 
 // ownerOf returns the model of the partition whose metadata needs an object, or nil.
-func (c *Checker) ownerOf(key string) *remoteModel {
+func (c *remoteChecker) ownerOf(key string) *remoteModel {
 	p, id, _ := remotelog.ParseKey(key)
 	if r := c.remotes[storage.LogID(p)]; r != nil && r.live[id].ID == id {
 		return r
@@ -59,7 +52,7 @@ func (c *Checker) ownerOf(key string) *remoteModel {
 
 // checkCommittedObjects recomputes from r.log the live objects (r.live) and the data objects among them (r.data). It
 // checks the objects that are new, and that the data objects cover the offsets from the log's start to its end.
-func (c *Checker) checkCommittedObjects(id storage.LogID, r *remoteModel) {
+func (c *remoteChecker) checkCommittedObjects(id storage.LogID, r *remoteModel) {
 	live := make(map[remotelog.ID]liveObject, len(r.live))
 	var data []remotelog.Object
 	var visit func([]remotelog.Object)
@@ -95,7 +88,7 @@ func (c *Checker) checkCommittedObjects(id storage.LogID, r *remoteModel) {
 }
 
 // checkNewObject reads and checks an object that has just been committed.
-func (c *Checker) checkNewObject(id storage.LogID, r *remoteModel, o remotelog.Object) liveObject {
+func (c *remoteChecker) checkNewObject(id storage.LogID, r *remoteModel, o remotelog.Object) liveObject {
 	key := remotelog.Partition(id).Key(o.ID)
 	data, ok := c.Host.ReadObject(key)
 	if !ok {
@@ -108,7 +101,7 @@ func (c *Checker) checkNewObject(id storage.LogID, r *remoteModel, o remotelog.O
 		return liveObject{}
 	}
 	for _, b := range contents.Batches {
-		if b.NextOffset() <= c.deletableOffset(r.name) {
+		if b.NextOffset() <= c.clients.deletableOffset(r.name) {
 			continue
 		}
 		check, problem := checkNameObjectRecords, c.differsFromCommitted(id, b)
@@ -124,10 +117,10 @@ func (c *Checker) checkNewObject(id storage.LogID, r *remoteModel, o remotelog.O
 
 // differsFromCommitted describes how an uploaded batch differs from the committed ones, or returns "". Compaction may
 // have rewritten the batch before the topic was tiered. So if the topic has a model of its retention and compaction
-// (cleanupModel), that first maps the batch to the originals from which it derives.
-func (c *Checker) differsFromCommitted(id storage.LogID, b record.Batch) string {
+// (ModelOf), that first maps the batch to the originals from which it derives.
+func (c *remoteChecker) differsFromCommitted(id storage.LogID, b record.Batch) string {
 	originals := []record.Batch{b}
-	if model := c.cleanupModel(id); model != nil {
+	if model := c.cleanup.ModelOf(id); model != nil {
 		stored, failure := model.Verify(b)
 		if failure != nil {
 			return failure.Text
@@ -150,7 +143,7 @@ func (c *Checker) differsFromCommitted(id storage.LogID, b record.Batch) string 
 }
 
 // differsFromIndex describes what an object's index gets wrong about one of its batches, or returns "".
-func (c *Checker) differsFromIndex(id storage.LogID, b record.Batch, object *remotelog.Contents) string {
+func (c *remoteChecker) differsFromIndex(id storage.LogID, b record.Batch, object *remotelog.Contents) string {
 	base, epochs := b.BaseOffset(), object.Index.Epochs
 	if i := sort.Search(len(epochs), func(i int) bool { return epochs[i].Start > base }); epochs[i-1].Epoch != b.LeaderEpoch() {
 		return fmt.Sprintf("a leader epoch is wrong: offset %d has %d, and the index %v", base, b.LeaderEpoch(), epochs)
@@ -158,7 +151,7 @@ func (c *Checker) differsFromIndex(id storage.LogID, b record.Batch, object *rem
 	if b.MaxTimestamp() > min(object.Index.ChunkAt(base).MaxTimestamp, object.Object.MaxTimestamp) {
 		return fmt.Sprintf("a greatest timestamp is too low: offset %d has %d", base, b.MaxTimestamp())
 	}
-	model := c.cleanupModel(id)
+	model := c.cleanup.ModelOf(id)
 	// The index must list a batch's transaction exactly if it was aborted. The cleanup model knows the outcome,
 	// unless an unclean election has given the partition several histories (Diverged).
 	if model == nil || model.Diverged || !b.Transactional() || b.Control() || b.Count() == 0 {
@@ -174,4 +167,29 @@ func (c *Checker) differsFromIndex(id storage.LogID, b record.Batch, object *rem
 		return fmt.Sprintf("the aborted transactions are wrong: offset %d is listed: %t", base, listed)
 	}
 	return ""
+}
+
+// Garbage returns those of the store's keys that no partition needs. It omits a data object that may be the only one
+// with its records: it reaches beyond the remote log, or an election has dropped its records from the log.
+func (c *remoteChecker) Garbage(keys []string) []string {
+	return slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
+		p, id, ok := remotelog.ParseKey(key)
+		if !ok {
+			return !strings.HasPrefix(key, remotelog.Prefix)
+		}
+		r := c.remotes[storage.LogID(p)]
+		if r == nil || c.meta.Newest().Deleted(p.Topic) || id.Generation < r.log.Generation || id.Next <= r.log.Start {
+			return false
+		}
+		return c.ownerOf(key) != nil || id.Next > r.log.End() || id.Level == 0 && c.hasDroppedRecords(key)
+	})
+}
+
+// hasDroppedRecords reports whether a data object has a batch that is not committed in the current history.
+func (c *remoteChecker) hasDroppedRecords(key string) bool {
+	data, _ := c.Host.ReadObject(key)
+	object, err := remotelog.Parse(data)
+	return err == nil && slices.ContainsFunc(object.Batches, func(b record.Batch) bool {
+		return c.differsFromCommitted(storage.LogID(object.Partition), b) != ""
+	})
 }

@@ -3,26 +3,20 @@ package replication
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/remotelog"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file serves to check that tiered storage eventually does its work. Each Pending function describes work that is
-// still due on an idle tiered partition without open transactions, or returns "" if none is left. The caller waits for
-// that. nodeIndex is the index of the partition's leader.
-//
-// c.remotes has the checker's model of each partition in the object store: log is what the metadata says, and data
-// lists the objects that hold records.
+// Each Pending function describes work that is still due on an idle tiered partition without open transactions, or
+// returns "" if none is left. nodeIndex is the index of the partition's leader.
 //
 // A time limit, such as retention.ms, must take effect on the records with timestamps up to horizon, which is about
 // when the wait began. horizon is 0 after a clock fault, and then no time limit has to take effect.
 
 // PendingUpload describes a sealed segment that is due for its upload.
-func (c *Checker) PendingUpload(nodeIndex int, id storage.LogID, horizon record.Timestamp) string {
+func (c *tierChecker) PendingUpload(nodeIndex int, id storage.LogID, horizon record.Timestamp) string {
 	tiering := c.Host.TopicConfig(nodeIndex, id.Topic).Tiering
 	end := c.remotes[id].log.End()
 	for s := range c.Host.View(nodeIndex, id).Segments() {
@@ -39,7 +33,7 @@ func (c *Checker) PendingUpload(nodeIndex int, id storage.LogID, horizon record.
 }
 
 // PendingLocalRetention describes a segment that local retention must remove.
-func (c *Checker) PendingLocalRetention(nodeIndex int, id storage.LogID, horizon record.Timestamp) string {
+func (c *tierChecker) PendingLocalRetention(nodeIndex int, id storage.LogID, horizon record.Timestamp) string {
 	config, view := c.Host.TopicConfig(nodeIndex, id.Topic), c.Host.View(nodeIndex, id)
 	millis, bytes := config.LocalRetention()
 	segments := slices.DeleteFunc(slices.Collect(view.Segments()), func(s storage.SegmentInfo) bool { return s.Next <= view.Start() })
@@ -59,7 +53,7 @@ func (c *Checker) PendingLocalRetention(nodeIndex int, id storage.LogID, horizon
 }
 
 // PendingRemoteRetention describes an object that total retention must delete.
-func (c *Checker) PendingRemoteRetention(nodeIndex int, id storage.LogID, horizon record.Timestamp) string {
+func (c *tierChecker) PendingRemoteRetention(nodeIndex int, id storage.LogID, horizon record.Timestamp) string {
 	r, config := c.remotes[id], c.Host.TopicConfig(nodeIndex, id.Topic)
 	if len(r.data) == 0 {
 		return ""
@@ -79,9 +73,9 @@ func (c *Checker) PendingRemoteRetention(nodeIndex int, id storage.LogID, horizo
 
 // PendingAdoption describes records of a tiered partition that some replica lacks and the metadata lists in no object,
 // as after the recovery of a quorum.
-func (c *Checker) PendingAdoption(id storage.LogID) string {
+func (c *tierChecker) PendingAdoption(id storage.LogID) string {
 	r := c.remotes[id]
-	p, ok := c.newestImage.Partition(id.Topic, id.Partition)
+	p, ok := c.meta.Newest().Partition(id.Topic, id.Partition)
 	if r == nil || !ok || !r.topic.Tiered() || r.configs[len(r.configs)-1].Tiering.CopyDisabled {
 		return ""
 	}
@@ -102,31 +96,6 @@ func PendingManifest(log *metadata.RemoteLog, manifestObjects int) string {
 		}
 	}
 	return ""
-}
-
-// Garbage returns those of the store's keys that no partition needs. It omits a data object that may be the only one
-// with its records: it reaches beyond the remote log, or an election has dropped its records from the log.
-func (c *Checker) Garbage(keys []string) []string {
-	return slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
-		p, id, ok := remotelog.ParseKey(key)
-		if !ok {
-			return !strings.HasPrefix(key, remotelog.Prefix)
-		}
-		r := c.remotes[storage.LogID(p)]
-		if r == nil || c.newestImage.Deleted(p.Topic) || id.Generation < r.log.Generation || id.Next <= r.log.Start {
-			return false
-		}
-		return c.ownerOf(key) != nil || id.Next > r.log.End() || id.Level == 0 && c.hasDroppedRecords(key)
-	})
-}
-
-// hasDroppedRecords reports whether a data object has a batch that is not committed in the current history.
-func (c *Checker) hasDroppedRecords(key string) bool {
-	data, _ := c.Host.ReadObject(key)
-	object, err := remotelog.Parse(data)
-	return err == nil && slices.ContainsFunc(object.Batches, func(b record.Batch) bool {
-		return c.differsFromCommitted(storage.LogID(object.Partition), b) != ""
-	})
 }
 
 // maxAwaitedMillis is the longest retention or lag that a check waits for.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -12,12 +13,16 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file checks the local logs of tiered partitions. Such a partition has two start offsets. Its log start offset
-// is the first that clients can read, possibly from the object store. A replica's local start is the first on its disk,
-// and is higher once it has removed uploaded records.
-//
-// Checker.remotes has an entry for each partition that is or was tiered. Records below Checker.deletableOffset have
-// expired or a client has asked to delete them, so neither tier has to keep them.
+// tierChecker checks the local logs of tiered partitions. Such a partition's log start offset is the first that clients
+// can read from either tier. A replica's local start is the first on its disk.
+type tierChecker struct {
+	*clusterModel
+	clients interface {
+		deletableOffset(p history.Partition) record.Offset
+		noteRebuilt(p history.Partition)
+	}
+	remotes map[storage.LogID]*remoteModel // shared with remoteChecker
+}
 
 const (
 	checkNameLocalRemoval   = "local records stay until their upload is committed"
@@ -39,41 +44,20 @@ const (
 // checkEarlierProducers checks that a replica that appends or becomes the leader does not still await the state of its
 // earlier producers. It is excused if their records have become deletable, or after an unclean election. The check is
 // put off while a Truncate or Reset job is pending, since a Reset may bring that state.
-func (c *Checker) checkEarlierProducers(node *nodeState, id storage.LogID) {
-	replica := node.replica(id)
-	if replica.log.earlierProducers != producersAwaited || len(replica.truncations) > 0 {
+func (c *tierChecker) checkEarlierProducers(replica *replicaState) {
+	if replica.log.earlierProducers != producersAwaited || len(replica.pending.truncations) > 0 {
 		return
 	}
-	p := replica.name(id)
-	if replica.log.origin > c.deletableOffset(p) && !c.hadUncleanElection(p) {
-		c.Violate(checkNameProducers, "%s on node %d: the log starts at %d without producer state", p, node.id, replica.log.origin)
+	p := replica.name()
+	if replica.log.origin > c.clients.deletableOffset(p) && !c.hadUncleanElection(p) {
+		c.Violate(checkNameProducers, "%s on node %d: the log starts at %d without producer state", p, replica.node.id, replica.log.origin)
 	}
 	replica.log.earlierProducers = producersUnknown
-	c.clientLog(p).replicaRebuilt = true // the replica goes on without that state; see ProducerStateMayBeLost
-}
-
-// logStartWith returns the log start offset of a replica whose local log begins at localStart. remote may be nil.
-func logStartWith(remote *metadata.RemoteLog, localStart record.Offset) record.Offset {
-	switch {
-	case remote == nil:
-		return localStart
-	case len(remote.Objects) > 0:
-		return remote.Start
-	}
-	return max(remote.Start, localStart)
-}
-
-// LogStart returns the log start offset that a node would serve as the leader, which has the newest metadata.
-func (c *Checker) LogStart(nodeIndex int, id storage.LogID) record.Offset {
-	localStart := c.nodes[nodeIndex].replica(id).log.start
-	if r := c.remotes[id]; r != nil {
-		return logStartWith(r.log, localStart)
-	}
-	return localStart
+	c.clients.noteRebuilt(p) // the replica goes on without that state; see ProducerStateMayBeLost
 }
 
 // knownLogStart returns the log start offset that follows from a replica's view and its node's metadata.
-func (c *Checker) knownLogStart(node *nodeState, status partition.Glance) record.Offset {
+func (c *tierChecker) knownLogStart(node *nodeState, status *partition.Glance) record.Offset {
 	if c.remotes[status.Log] == nil {
 		return status.View.Start()
 	}
@@ -82,7 +66,7 @@ func (c *Checker) knownLogStart(node *nodeState, status partition.Glance) record
 
 // localStart returns the start offset of a replica's own log. A tiered partition's log start offset comes from the
 // metadata, which may be ahead of a follower's log or behind it.
-func (c *Checker) localStart(status partition.Glance) record.Offset {
+func (c *tierChecker) localStart(status *partition.Glance) record.Offset {
 	if c.remotes[status.Log] != nil {
 		return status.View.Start()
 	}
@@ -90,7 +74,7 @@ func (c *Checker) localStart(status partition.Glance) record.Offset {
 }
 
 // noteLocalStart records that a replica's local log is about to begin at an offset.
-func (c *Checker) noteLocalStart(id storage.LogID, start record.Offset) {
+func (c *tierChecker) noteLocalStart(id storage.LogID, start record.Offset) {
 	if r := c.remotes[id]; r != nil {
 		r.maxLocalStart = max(r.maxLocalStart, start)
 	}
@@ -99,39 +83,39 @@ func (c *Checker) noteLocalStart(id storage.LogID, start record.Offset) {
 // removesLocalCopy reports whether a job removes only the local copy of records, which must remain readable from the
 // object store. That is assumed if they were uploaded, or if the node knows that the topic is tiered, because only a
 // change of the metadata deletes records from such a topic.
-func (c *Checker) removesLocalCopy(node *nodeState, j job.RaiseStart) bool {
+func (c *tierChecker) removesLocalCopy(replica *replicaState, j job.RaiseStart) bool {
 	r := c.remotes[j.Log]
-	if r == nil || j.Start <= c.deletableOffset(r.name) {
+	if r == nil || j.Start <= c.clients.deletableOffset(r.name) {
 		return false
 	}
-	return j.Start <= r.uploadedEnd || c.Host.TopicConfig(node.index(), j.Log.Topic).Tiering.Enabled
+	return j.Start <= r.uploadedEnd || c.Host.TopicConfig(replica.node.index(), j.Log.Topic).Tiering.Enabled
 }
 
 // checkLocalRemoval checks a job for which removesLocalCopy holds. The records must be in committed objects. On a
 // leader they must also be beyond the local retention, unless disk space is low.
-func (c *Checker) checkLocalRemoval(node *nodeState, j job.RaiseStart) {
-	r, replica := c.remotes[j.Log], node.replica(j.Log)
+func (c *tierChecker) checkLocalRemoval(replica *replicaState, j job.RaiseStart) {
+	r := c.remotes[j.Log]
 	if j.Start > r.uploadedEnd {
-		c.Violate(checkNameLocalRemoval, "%s on node %d: the local log is to start at %d, with %v", r.name, node.id, j.Start, r.log)
+		c.Violate(checkNameLocalRemoval, "%s on node %d: the local log is to start at %d, with %v", r.name, replica.node.id, j.Start, r.log)
 		return
 	}
 	assert.Reached("checker: local copy of uploaded records removed")
-	config := c.Host.TopicConfig(node.index(), j.Log.Topic)
+	config := c.Host.TopicConfig(replica.node.index(), j.Log.Topic)
 	// A move between directories may hold a job until the settings or the leader have changed.
-	if !replica.isLeader || !config.Tiering.Enabled || replica.wasMoved {
+	if !replica.process.isLeader || !config.Tiering.Enabled || replica.move.completed {
 		return
 	}
-	c.checkLocalRetention(node, j, config)
+	c.checkLocalRetention(replica, j, config)
 }
 
 // checkLocalRetention checks that each batch that a job removes from a leader's disk is beyond the local retention,
 // by time or by size.
-func (c *Checker) checkLocalRetention(node *nodeState, j job.RaiseStart, config metadata.TopicConfig) {
-	r, replica := c.remotes[j.Log], node.replica(j.Log)
+func (c *tierChecker) checkLocalRetention(replica *replicaState, j job.RaiseStart, config metadata.TopicConfig) {
+	r := c.remotes[j.Log]
 	millis, bytes := config.LocalRetention()
-	segments := slices.Collect(c.Host.View(node.index(), j.Log).Segments())
+	segments := slices.Collect(c.Host.View(replica.node.index(), j.Log).Segments())
 	_, now := c.Host.Clock()
-	from := c.deletableOffset(r.name)
+	from := c.clients.deletableOffset(r.name)
 	for _, start := range replica.log.pendingStarts { // earlier jobs were checked by the settings of their time
 		if start < j.Start {
 			from = max(from, start)
@@ -146,7 +130,7 @@ func (c *Checker) checkLocalRetention(node *nodeState, j job.RaiseStart, config 
 		bySize := bytes >= 0 && bytesFromBase(segments, e.id.next) >= bytes
 		if !byTime && !bySize && !c.Exempt.Excuses(exempt.Anywhere(), exempt.LowSpace) {
 			c.Violate(checkNameLocalRetention, "%s on node %d: offset %d is %d ms old, and local retention is %d ms and %d bytes",
-				r.name, node.id, e.base, age, millis, bytes)
+				r.name, replica.node.id, e.base, age, millis, bytes)
 			return
 		}
 	}
@@ -154,8 +138,9 @@ func (c *Checker) checkLocalRetention(node *nodeState, j job.RaiseStart, config 
 
 // checkFirstCopy checks an append to a replica that was assigned after records had been uploaded. If its log is empty,
 // it must start after them.
-func (c *Checker) checkFirstCopy(node *nodeState, j job.Append) {
-	r, log := c.remotes[j.Log], &node.replica(j.Log).log
+func (c *tierChecker) checkFirstCopy(replica *replicaState, j job.Append) {
+	node := replica.node
+	r, log := c.remotes[j.Log], &replica.log
 	if r == nil || !c.Host.FollowersSkipUploaded {
 		return
 	}

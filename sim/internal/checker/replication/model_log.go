@@ -20,9 +20,7 @@ import (
 // The batches in entries are contiguous, and the first may begin below start. They are always the batches
 // as their leader wrote them, even if compaction has since rewritten them on disk.
 //
-// Logs are compared by chain hashes. A batch's chain hash covers that batch and all before it, so two logs with the
-// same chain hash at an offset are equal up to there. Every chain begins with the hash 0. The value 0 also stands for a
-// hash that is unknown (see chainAt), so in both cases it says that no earlier batch is known.
+// Every chain of hashes begins with 0, which also stands for an unknown hash (see chainAt).
 //
 // A log's origin is normally 0. When a follower discards its log and restarts it at a later offset, that offset becomes
 // the origin. Unlike start, the origin stays where it is when old records are deleted.

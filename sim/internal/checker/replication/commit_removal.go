@@ -1,0 +1,112 @@
+package replication
+
+import (
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// This file checks the jobs that remove records from a replica, and applies them to its model.
+
+// checkTruncation checks that a follower that drops its records from the offset from on keeps all those
+// between its own log start and high watermark. It knows that they are committed, so it must keep them even
+// if its leader has lost them. The check is skipped while an earlier truncation is pending, and for a
+// partition that may lose committed records through unclean elections or unsynced appends.
+func (c *commitChecker) checkTruncation(replica *replicaState, from record.Offset) {
+	p := replica.name()
+	dropsCommitted := max(from, replica.last.logStart) < replica.last.highWatermark
+	mayLoseCommitted := c.uncleanAllowed[p] || c.unsyncedAllowed[p]
+	if dropsCommitted && len(replica.pending.truncations) == 0 && !mayLoseCommitted {
+		c.Violate("a follower keeps what it knows to be committed", "%s on node %d: truncates to %d, below its high watermark %d",
+			p, replica.node.id, from, replica.last.highWatermark)
+	}
+}
+
+// applyTruncation checks a follower's truncation to the offset end in a leader epoch, and applies it to the
+// replica model.
+//
+// The follower must keep everything that was committed before that epoch, because its leader has all of
+// that. It may drop records that were committed since. A later leader may have committed them, or this
+// leader may have been still writing them when it told the follower to truncate. In either case the
+// follower must be outside the ISR, which checkElectable verifies.
+func (c *commitChecker) applyTruncation(replica *replicaState, end record.Offset, epoch record.LeaderEpoch) {
+	const mayTruncateAgain = true // a follower may need several truncations to find where its log diverges
+	replica.enterEra(c.partitionModel(replica.id), epoch, end, mayTruncateAgain)
+	c.checkDroppedTail(replica, end, epoch)
+	replica.log.truncate(end)
+	// The saved hash of the producer state is for an offset that no longer exists.
+	if replica.last.hashedAt > end {
+		replica.last.hashedAt = -1
+	}
+	c.checkElectable(replica.id, replica.name())
+}
+
+// checkDroppedTail checks that the records that a replica drops from end on were not committed
+// before epoch.
+func (c *commitChecker) checkDroppedTail(replica *replicaState, end record.Offset, epoch record.LeaderEpoch) {
+	model := c.partitionModel(replica.id)
+	era := model.eras[model.eraOf(epoch)]
+	committed := era.committedBefore(epoch)
+	for _, e := range replica.log.entries {
+		if e.id.next <= end || e.id.next > committed {
+			continue
+		}
+		// Dropping a batch is wrong only if it is the committed one, and not a divergent one at the same
+		// offset. Even that is allowed if the log is corrupt, or if the replica model may be outdated.
+		i, ok := findEntry(era.committed, e.base)
+		isCommitted := ok && era.committed[i].chain == e.chain
+		if isCommitted && replica.node.modelsAreCurrent() && !replica.process.corrupt {
+			c.Violate("committed records are not truncated", "%s on node %d: truncated to %d in epoch %d, below the committed offset %d",
+				replica.name(), replica.node.id, end, epoch, committed)
+			break
+		}
+	}
+}
+
+// applyReset checks a Reset job, which empties a log and restarts it at j.Start, and applies it to the model.
+// epoch is the leader epoch in which the job was submitted.
+func (c *commitChecker) applyReset(replica *replicaState, j job.Reset, epoch record.LeaderEpoch) {
+	deletable := c.clients.deletableOffset(replica.name())
+	if j.Start > max(deletable, c.remote.uploadedEnd(j.Log)) {
+		c.Violate("no unrequested deletion", "%s on node %d: reset to %d, but deletion was requested only below %d",
+			replica.name(), replica.node.id, j.Start, deletable)
+	}
+	// A follower of a compacted or restored log may have to discard committed records and copy them again.
+	// checkElectable, below, verifies that it is outside the ISR and ELR.
+	model := c.partitionModel(j.Log)
+	cleanupLog := c.cleanup.ModelOf(j.Log)
+	mayRecopyCompacted := cleanupLog != nil && cleanupLog.MayNeedRecopy(replica.log.end())
+	if !mayRecopyCompacted && !model.mayRecopyRestored(replica, epoch) {
+		c.checkDroppedTail(replica, j.Start, epoch) // the leader has deleted the earlier records
+	}
+	replica.log = logModel{start: j.Start, origin: j.Start}
+	switch {
+	case j.Snapshot != "": // the job brings the producer state of the earlier records
+		replica.log.earlierProducers = producersReceived
+		replica.log.producersCompleteAt = model.newestEra().highWatermark
+	case j.Start > deletable: // earlier records remain in the object store
+		replica.log.earlierProducers = producersAwaited
+	default:
+		c.clients.noteRebuilt(replica.name())
+	}
+	replica.loss.modelInvalid = false
+	replica.commit.era = model.eraOf(epoch)
+	replica.log.continueCommitted(model.eras[replica.commit.era].committed)
+	replica.last.highWatermark, replica.commit.maxHighWatermark, replica.last.logStart = 0, 0, 0
+	replica.last.hashedAt = -1
+	c.checkElectable(j.Log, replica.name())
+}
+
+// applyRaisedStart checks a replica's new log start offset and applies it to the model.
+func (c *commitChecker) applyRaisedStart(replica *replicaState, newStart record.Offset) {
+	node := replica.node
+	era := c.partitionModel(replica.id).newestEra()
+	if newStart > era.highWatermark && node.dataLoss == noUnreportedLoss {
+		c.Violate("only committed records are deleted", "%s on node %d: log start %d exceeds the committed offset %d",
+			replica.name(), node.id, newStart, era.highWatermark)
+	}
+	if deletable := c.clients.deletableOffset(replica.name()); newStart > max(deletable, c.remote.uploadedEnd(replica.id)) {
+		c.Violate("no unrequested deletion", "%s on node %d: log start is %d, but deletion was requested only below %d",
+			replica.name(), node.id, newStart, deletable)
+	}
+	replica.log.raiseStart(newStart)
+}
