@@ -58,6 +58,8 @@ type Verdict struct {
 	// Windows is the number of windows that Porcupine checked, and Searched the number of
 	// operations in them. Left counts the operations that were dropped to bound the search.
 	Windows, Searched, Left int
+	// Undecided counts the windows in which a cross-check reached its search limit. The exact check covers them.
+	Undecided int
 	// Judged holds the windows that Porcupine checked.
 	Judged []*model.Window
 	// Suspects holds the windows that Porcupine found illegal; see
@@ -341,6 +343,7 @@ func (v *Verdict) crossCheck(name string, windows []*model.Window, exactFailed, 
 		case model.Unknown:
 			// The exact check covers this window; only the cross-check is missing.
 			unknown = true
+			v.Undecided++
 		}
 	}
 	wholeHistoryLegal := !illegal && !unknown && len(windows) == 1 && windows[0].Whole

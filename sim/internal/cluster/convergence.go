@@ -13,7 +13,11 @@ import (
 // that takes longer than HealLimit, it sets LivenessFailure, unless the run has ended or the last copy of a
 // partition is corrupt.
 func (c *Cluster) AwaitConvergence() {
-	if c.DataLost() || c.Failed() {
+	if c.Failed() {
+		return
+	}
+	if c.DataLost() {
+		c.Exempt.Skip(livenessWaived)
 		return
 	}
 	difference := ""
@@ -21,7 +25,11 @@ func (c *Cluster) AwaitConvergence() {
 		difference = c.firstDifference()
 		return difference == ""
 	})
-	if !converged && !c.Ended() && !c.LastCopyCorrupt() {
+	switch {
+	case converged || c.Ended():
+	case c.LastCopyCorrupt():
+		c.Exempt.Skip(livenessWaived)
+	default:
 		c.LivenessFailure = "the nodes do not converge: " + difference
 	}
 }

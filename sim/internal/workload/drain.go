@@ -73,7 +73,7 @@ func (s *Set) Drain(limit time.Duration) bool {
 
 	// The clients have not finished. That is a failure unless faults have destroyed the last copy of some
 	// data. Either way, their operations end with an unknown outcome.
-	if !s.DataLost() && !s.LastCopyCorrupt() && s.LivenessFailure == "" {
+	if !s.LivenessWaived() {
 		s.LivenessFailure = s.DescribePending()
 	}
 	s.Exempt.Skip("final reads incomplete")

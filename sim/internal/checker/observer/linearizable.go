@@ -16,13 +16,20 @@ type linearizabilityChecker struct{ base }
 // Finish runs the linearizability checkers. It tolerates two anomalies: stale reads after clocks
 // exceeded the drift bound that leases need, and duplicates after the brokers
 // legitimately lost a producer's state.
-func (c linearizabilityChecker) Finish(all *history.History) {
-	h := c.withoutCorruptPartitions(all)
+func (c linearizabilityChecker) Finish(h *history.History) {
 	verdict := linearizability.Check(h, linearizability.DefaultOptions())
+	if verdict.Status == linearizability.Violation && c.Exempt.Excuses(exempt.Anywhere(), exempt.Unrepairable) {
+		h = c.withoutCorruptPartitions(h)
+		verdict = linearizability.Check(h, linearizability.DefaultOptions())
+	}
 	c.Recorder.RecordLinearization(h, verdict) // add the result to the run's timeline
+	const searchLimit = "Porcupine search limit"
+	if verdict.Undecided > 0 {
+		c.Exempt.Skip(searchLimit)
+	}
 	for _, part := range verdict.Unjudged {
 		if strings.Contains(part, "limit") {
-			c.Exempt.Skip("Porcupine search limit")
+			c.Exempt.Skip(searchLimit)
 		} else {
 			c.Exempt.Skip("history incomplete")
 		}
@@ -46,9 +53,6 @@ func (c linearizabilityChecker) Finish(all *history.History) {
 // withoutCorruptPartitions drops the partitions that a node has reported as corrupt. They may
 // lose records. They must still serve no wrong ones, but that was checked for each response.
 func (c linearizabilityChecker) withoutCorruptPartitions(all *history.History) *history.History {
-	if !c.Exempt.Holds(exempt.Anywhere(), exempt.Unrepairable) {
-		return all
-	}
 	intact := func(p history.Partition) bool { return !c.Exempt.Holds(exempt.Partition(p), exempt.Unrepairable) }
 	filtered := &history.History{}
 	for _, op := range all.Operations {

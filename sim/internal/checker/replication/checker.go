@@ -51,8 +51,6 @@ type Checker struct {
 	// Deprecated: Use FileChanged.
 	Changed []string
 
-	// The following fields are statistics.
-
 	// Unclean counts unclean leader elections.
 	Unclean int64
 	// Shortened counts power losses that dropped the unsynced tail of a log.

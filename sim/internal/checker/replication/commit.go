@@ -159,7 +159,6 @@ func (c *commitChecker) checkNewLeader(replica *replicaState) {
 	if !model.eras[eraIndex].begun {
 		c.beginEra(model, eraIndex, replica, p)
 	}
-	// From now on, compare the replica with the committed batches of the era in which it leads.
 	const mayTruncateAgain = false
 	replica.enterEra(model, replica.last.epoch, replica.log.end(), mayTruncateAgain)
 	committed := model.eras[eraIndex].committedBefore(replica.last.epoch)

@@ -107,7 +107,6 @@ func (c *commitChecker) beginEra(model *partitionModel, i int, leader *replicaSt
 		if old.id.next <= newEra.highWatermark {
 			continue // addEra has already taken it from the object store
 		}
-		// chain is a hash of a batch and all those before it, so equal chains mean equal logs up to here.
 		if index, ok := findEntry(leader.log.entries, old.base); !ok || leader.log.entries[index].chain != old.chain {
 			break
 		}

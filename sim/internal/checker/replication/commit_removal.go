@@ -33,7 +33,6 @@ func (c *commitChecker) applyTruncation(replica *replicaState, end record.Offset
 	replica.enterEra(c.partitionModel(replica.id), epoch, end, mayTruncateAgain)
 	c.checkDroppedTail(replica, end, epoch)
 	replica.log.truncate(end)
-	// The saved hash of the producer state is for an offset that no longer exists.
 	if replica.last.hashedAt > end {
 		replica.last.hashedAt = -1
 	}

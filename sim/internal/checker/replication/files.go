@@ -85,8 +85,7 @@ func (c *fileChecker) checkGreatestTimestamp(replica *replicaState, view storage
 const checkNameRepair = "a repair restores the original batches"
 
 // checkRepairResult checks the result of a job that repairs a log. A repair restores corrupt bytes and must not change
-// the log's records, so afterwards the files must match the replica's unchanged model, the checker's own list of the
-// batches that were appended to it. A job may report corruption only if an injected fault explains it.
+// the log's records, so afterwards the files must match the replica's unchanged model.
 func (c *fileChecker) checkRepairResult(node *nodeState, result job.Result) {
 	switch j := result.Job.(type) {
 	case job.Inspect, job.ReadCopy:

@@ -32,9 +32,7 @@ func (c *jobChecker) JobSubmitted(nodeIndex int, j job.Job) {
 	if d, ok := j.(job.Delete); ok {
 		delete(node.recoveredLogs, logInDir{dir, d.Log})
 	}
-	// Ignore a job for a log outside the replica's directory, such as the source of a finished move.
-	modelled := c.trackSubmission(node, dir, j)
-	if !modelled {
+	if modelled := c.trackSubmission(node, dir, j); !modelled {
 		return
 	}
 	switch j := j.(type) {
@@ -93,8 +91,6 @@ func (c *jobChecker) checkAppend(replica *replicaState, j job.Append) {
 		model := c.partitionModel(j.Log)
 		model.restoredReach = max(model.restoredReach, j.Source.Reach)
 	}
-	// These two check a replica of a tiered topic that skips the uploaded records: it must not fetch them, and must
-	// have the state of their producers.
 	c.tiers.checkFirstCopy(replica, j)
 	c.tiers.checkEarlierProducers(replica)
 	var rewritten bool
@@ -112,9 +108,7 @@ func (c *jobChecker) checkAppend(replica *replicaState, j job.Append) {
 // the job has found, and applies the job to the replica's model.
 func (c *jobChecker) JobDone(nodeIndex int, result job.Result) {
 	node := c.nodes[nodeIndex]
-	// Ignore a job for a log outside the replica's directory.
-	modelled := c.trackResult(node, &result)
-	if !modelled {
+	if modelled := c.trackResult(node, &result); !modelled {
 		return
 	}
 
@@ -208,7 +202,6 @@ func (c *jobChecker) applyResult(node *nodeState, result job.Result) {
 
 // applyAppend applies the result of an append to the replica's model.
 func (c *jobChecker) applyAppend(replica *replicaState, j job.Append, result job.Result) {
-	// The model holds batches as their leaders wrote them. rewritten is set if a follower has fetched compacted ones.
 	var rewritten bool
 	j.Batches, rewritten = c.cleanup.originalBatches(replica, j)
 	// The batches are readable but not synced. The final result follows later.

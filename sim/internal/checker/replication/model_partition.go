@@ -11,8 +11,7 @@ import (
 )
 
 // partitionModel is the cluster-wide model of a partition. There is one sequence of committed batches, and
-// every state of every replica must agree with it. Only an unclean election can fork that sequence. It
-// starts a new era, which has committed batches and a high watermark of its own.
+// every state of every replica must agree with it. An unclean election forks it into a new era.
 //
 // Sources: the state checker of TigerBeetle's simulator; the invariants of Kafka's replication in
 // Vanlightly's TLA+ specifications.

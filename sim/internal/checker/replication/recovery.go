@@ -236,8 +236,6 @@ func (c *recoveryChecker) rebuildModel(replica *replicaState, view storage.View)
 	start, end := view.Start(), view.End()
 	epochs := view.Epochs()
 
-	// Compare the log with the committed records of its era: the span of leader epochs between
-	// two unclean elections.
 	replica.commit.era = 0
 	if len(epochs) > 0 {
 		replica.commit.era = model.eraOf(epochs[len(epochs)-1].Epoch)
@@ -287,8 +285,6 @@ func (c *recoveryChecker) rebuildModel(replica *replicaState, view storage.View)
 	replica.pending.deleting = false
 	replica.commit.maxHighWatermark, replica.last.logStart = 0, 0
 	replica.last.hashedAt = -1 // the saved hash of its producer state is outdated
-	// The replica may have lost the state of the producers that wrote below start (see
-	// ProducerStateMayBeLost).
 	if start > 0 {
 		c.clients.noteRebuilt(replica.name())
 	}

@@ -109,7 +109,10 @@ func (o *Observer) Applies() bool {
 // Violate reports a violation if the checks still apply. If clock drift excuses it, a deposed leader or coordinator
 // may have served, which the model cannot follow, so the observer stops.
 func (o *Observer) Violate(check, format string, args ...any) {
-	o.stopped = o.stopped || o.cluster.Exempt.ExcusesStale()
+	if o.Applies() && o.cluster.Exempt.ExcusesStale() {
+		o.cluster.Exempt.Skip("share groups after clock drift")
+		o.Stop()
+	}
 	if o.Applies() {
 		o.cluster.Check.Violate(check, format, args...)
 	}
