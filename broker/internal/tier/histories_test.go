@@ -210,6 +210,39 @@ func TestRescueWaitsWhileTheStoreResponds(t *testing.T) {
 	}
 }
 
+func TestRescuesDoNotPileUpDuringAnOutage(t *testing.T) {
+	h := newHarness(t)
+	h.setConfig("local.retention.bytes", "-1")
+	h.append(30)
+	h.settle()
+	local, _ := h.localLog(testLog, 0, h.now)
+	var checks []Task
+	ended := 0
+	flush := func() {
+		out := h.manager.Flush(h.at())
+		ended += len(out.Rescued)
+		for _, task := range out.Tasks {
+			if _, ok := task.(*rescueCheck); ok {
+				checks = append(checks, task)
+			}
+		}
+	}
+	for range 10 {
+		h.now = h.now.Add(storeWait)
+		flush()
+		h.manager.Rescue(h.remote(), 0, local)
+		flush()
+	}
+	if len(checks) != 1 || ended != 9 {
+		t.Fatalf("%d checks are queued and %d rescues have ended, want 1 and 9", len(checks), ended)
+	}
+	output, err := checks[0].Run(h.store)
+	h.manager.TaskDone(checks[0], output, err, h.at())
+	if flush(); len(checks) != 2 {
+		t.Errorf("%d checks follow the outage, want that of the last rescue", len(checks)-1)
+	}
+}
+
 func TestCatalogHasTheRetentionThatTheTrashHolds(t *testing.T) {
 	h := newHarness(t)
 	h.setConfig("retention.bytes", "300")

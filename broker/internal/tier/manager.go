@@ -131,6 +131,8 @@ type Manager struct {
 	claims  claimant
 
 	newRescues       []*rescueCheck // for the next Flush
+	heldRescues      []*rescueCheck // not submitted while there are overdueRescues
+	overdueRescues   int            // checks that are still submitted, although nothing waits for them
 	rescues          clock.Deadlines[*rescueCheck]
 	rescuesWaitUntil clock.Instant // storeWait after a rescueCheck last succeeded
 	reconciledAt     clock.Instant // when a reconcileTask last succeeded

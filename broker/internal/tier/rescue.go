@@ -1,6 +1,8 @@
 package tier
 
 import (
+	"slices"
+
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -24,13 +26,13 @@ func (m *Manager) Rescue(log *metadata.RemoteLog, epoch record.LeaderEpoch, loca
 	return true
 }
 
-// advanceRescues starts the new checks, and stops waiting for those that the store does not respond to.
+// advanceRescues starts the new checks, and stops waiting for those that the store does not respond to. Until
+// those are done it submits no others, so that an outage queues at most one for each partition.
 func (m *Manager) advanceRescues() {
 	for _, check := range m.newRescues {
 		m.rescues.Add(m.at.Now.Add(storeWait), check)
-		m.submit(check)
 	}
-	m.newRescues = nil
+	m.heldRescues, m.newRescues = append(m.heldRescues, m.newRescues...), nil
 	for m.rescues.Next() <= m.at.Now {
 		switch check, _ := m.rescues.PopDue(m.at.Now); {
 		case check.ended:
@@ -38,15 +40,26 @@ func (m *Manager) advanceRescues() {
 			m.rescues.Add(m.rescuesWaitUntil, check)
 		default:
 			check.ended = true
+			if check.submitted {
+				m.overdueRescues++
+			}
 			m.out.Rescued = append(m.out.Rescued, logID(check.log))
 		}
+	}
+	m.heldRescues = slices.DeleteFunc(m.heldRescues, func(check *rescueCheck) bool { return check.ended })
+	if m.overdueRescues == 0 {
+		for _, check := range m.heldRescues {
+			check.submitted = true
+			m.submit(check)
+		}
+		m.heldRescues = nil
 	}
 }
 
 type rescueCheck struct {
 	presenceTask
-	plan  repairPlan
-	ended bool // only for the event loop
+	plan             repairPlan
+	submitted, ended bool // only for the event loop
 }
 
 func (t *rescueCheck) done(m *Manager, output objstore.Output, err error) {
@@ -55,6 +68,7 @@ func (t *rescueCheck) done(m *Manager, output objstore.Output, err error) {
 	}
 	switch {
 	case t.ended:
+		m.overdueRescues--
 	case err == nil && decodeResult[record.Offset](output) < t.plan.upload.limit:
 		m.submit(&rescueUpload{t.plan})
 	default:
