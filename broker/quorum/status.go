@@ -19,6 +19,8 @@ type Status struct {
 	Members []MemberStatus // sorted by node, and a node's incarnations (data directories) from old to new
 	Wait    *Wait          // what this restarted node awaits before it votes, if only that prevents a majority
 	Fork    *Fork          // set if a leader has committed entries that contradict this node's
+	// LogLost says that this node belongs to no quorum, although it has data of a cluster (Config.NoBootstrap).
+	LogLost bool
 }
 
 // MemberStatus is a member's replication progress and liveness.
@@ -47,6 +49,7 @@ func (q *Quorum) Members() []Member {
 func (q *Quorum) Status(now clock.Instant) Status {
 	st := q.self.raft.BasicStatus()
 	s := Status{Term: q.self.leader.Term, Leader: q.self.leader.Node, Commit: Index(st.GetCommit()), Wait: q.Wait(), Fork: q.forks.fork}
+	s.LogLost = q.self.cfg.NoBootstrap && !q.self.bootstrapped()
 	for _, m := range q.Members() {
 		ms := MemberStatus{Member: m, Heard: never, CaughtUp: never}
 		id := raftID(m.Node, m.Incarnation)

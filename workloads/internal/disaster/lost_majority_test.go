@@ -129,6 +129,29 @@ func TestTwoOfThreeVotersReturnEmpty(t *testing.T) {
 	expectValues(t, c, "orders", append(values, produceValues(t, c, "orders", "after", 10)...))
 }
 
+func TestAllMetadataLogsAreLost(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3)
+	c.Start()
+	c.CreateTopic("orders", 1)
+	c.AwaitInSync("orders")
+	values := produceValues(t, c, "orders", "order", 3)
+	for _, n := range c.Nodes {
+		n.Kill()
+		must(t, os.RemoveAll(filepath.Join(n.Dir, "quorum")))
+	}
+	for _, n := range c.Nodes {
+		n.Launch()
+	}
+	c.AwaitOutput("save the records with pawl dump --records", "cluster", "health")
+	for _, n := range c.Nodes {
+		n.Stop()
+		expectOutput(t, c.MustRun("dump", "--records", n.Dir), values...)
+		wipeDir(t, n)
+	}
+	c.Start()
+}
+
 // An observer survives all voters, which bootstrap a quorum of their own before it is recovered.
 func TestObserverSurvivesAllVoters(t *testing.T) {
 	t.Parallel()

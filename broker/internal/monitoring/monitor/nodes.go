@@ -65,6 +65,11 @@ func noControllerProblem(v *view, silent []health.Problem) health.Problem {
 		p.Text = "no active controller: the queried node has not joined a metadata quorum"
 		p.Cause = fmt.Sprintf("node %d has a new data directory, and no controller has admitted it", v.Node)
 		p.NextStep = "start the other voters and ask one of them; a new cluster needs all nodes in --controllers"
+		if v.logLost {
+			p.Cause = fmt.Sprintf("node %d has partition logs but no metadata log, so it forms no new quorum, and no controller has admitted it", v.Node)
+			p.NextStep = "check that metadata.log.dir is mounted, and ask a node that still has its metadata log; if none has, restore a cold backup, " +
+				"or stop the nodes, save the records with pawl dump --records, and start them with empty data directories"
+		}
 	} else if voters-len(silent) <= voters/2 && len(silent) > 0 {
 		// The reachable voters are not a majority.
 		var nodes []metadata.NodeID

@@ -19,6 +19,7 @@ type view struct {
 	quorumID quorum.ID
 	// quorumLoss is set if voters have returned with empty data directories.
 	quorumLoss *quorum.Loss
+	logLost    bool            // see quorum.Status
 	controller metadata.NodeID // or metadata.NoNode
 	// abstention says why this node takes no part in the metadata quorum, or is nil.
 	abstention *abstention
@@ -36,7 +37,7 @@ func (m *Monitor) view(in Input, detail telemetry.Detail) *view {
 	v := &view{Sample: in.Sample(detail), now: in.Now, members: in.Quorum.Members, localReport: &m.localReport, peers: &m.peers}
 	v.abstention = abstentionOf(v.Node, in.Quorum, in.Now)
 	v.quorumID = in.QuorumID
-	v.quorumLoss = in.Loss
+	v.quorumLoss, v.logLost = in.Loss, in.Quorum.LogLost
 	m.peers.update(v.Image, v.Node, in.Now)
 
 	// The controller is the Raft leader. But a node that is not a voter never starts an election, so Raft
