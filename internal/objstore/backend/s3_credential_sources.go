@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -42,6 +43,8 @@ func retrieveCredentials(cc *credentials.CredContext) (credentials.Value, error)
 		keys, err = new(credentials.IAM).RetrieveWithCredContext(cc)
 	case profile["role_arn"] != "":
 		return keys, fmt.Errorf("%w: role_arn in an AWS profile is not supported", errNoCredentials)
+	case profile == nil && cmp.Or(os.Getenv("AWS_PROFILE"), "default") != "default":
+		return keys, fmt.Errorf("%w: no readable AWS file has the profile that AWS_PROFILE names", errNoCredentials)
 	case os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") != "" || os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI") != "":
 		source = "the container's role"
 		keys, err = new(credentials.IAM).RetrieveWithCredContext(cc)
@@ -61,9 +64,11 @@ func retrieveCredentials(cc *credentials.CredContext) (credentials.Value, error)
 	return keys, nil
 }
 
-// loadProfile returns the settings of the selected profile, from those of the shared files that can be read.
+// loadProfile returns the settings of the selected profile, from those of the shared files that can be read, or nil
+// if none has it.
 func loadProfile() map[string]string {
 	name, settings := cmp.Or(os.Getenv("AWS_PROFILE"), "default"), map[string]string{}
+	found := false
 	load := func(variable, base string, sections ...string) {
 		path := os.Getenv(variable)
 		if home, err := os.UserHomeDir(); path == "" && err == nil {
@@ -71,19 +76,32 @@ func loadProfile() map[string]string {
 		}
 		if file, err := ini.Load(path); err == nil {
 			for _, section := range sections {
+				found = found || file.HasSection(section)
 				maps.Copy(settings, file.Section(section).KeysHash())
 			}
 		}
 	}
 	load("AWS_CONFIG_FILE", "config", name, "profile "+name)
 	load("AWS_SHARED_CREDENTIALS_FILE", "credentials", name)
+	if !found {
+		return nil
+	}
 	return settings
 }
 
+// commandWord matches a word of a credential_process, in which double quotes protect spaces.
+var commandWord = regexp.MustCompile(`(?:"[^"]*"|\S)+`)
+
 // runCredentialProcess replaces minio's, which has no timeout and rejects a command without arguments.
 func runCredentialProcess(ctx context.Context, command string) (keys credentials.Value, err error) {
-	program, args, _ := strings.Cut(command, " ")
-	cmd := exec.CommandContext(ctx, program, strings.Fields(args)...)
+	words := commandWord.FindAllString(command, -1)
+	if len(words) == 0 {
+		return keys, errors.New("it is blank")
+	}
+	for i, word := range words {
+		words[i] = strings.ReplaceAll(word, `"`, "")
+	}
+	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
 	cmd.WaitDelay = time.Second // a child may keep the output open
 	output, err := cmd.Output()
 	if err != nil {

@@ -61,9 +61,20 @@ func TestProfileDoesNotFallThroughToAnotherRole(t *testing.T) {
 	}
 }
 
+func TestUnknownProfileDoesNotFallThroughToARole(t *testing.T) {
+	for profile, want := range map[string]error{"backup": nil, "mistyped": objstore.ErrDenied} {
+		isolateCredentials(t)
+		t.Setenv("AWS_PROFILE", profile)
+		os.WriteFile(os.Getenv("AWS_CONFIG_FILE"), []byte("[profile backup]\n"), 0o600)
+		if err := serveRole(t, new(atomic.Bool)).Store(t.Context()).Delete("a"); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", profile, err, want)
+		}
+	}
+}
+
 func TestCredentialProcess(t *testing.T) {
-	file, program := isolateCredentials(t), t.TempDir()+"/keys"
-	os.WriteFile(file, []byte("[default]\ncredential_process="+program), 0o600)
+	file, program := isolateCredentials(t), t.TempDir()+"/print keys"
+	os.WriteFile(file, []byte("[default]\ncredential_process=\""+program+"\" --json"), 0o600)
 	client := serve(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
 	request := func(ctx context.Context, script string) error {
 		os.WriteFile(program, []byte("#!/bin/sh\n"+script), 0o700)
