@@ -110,21 +110,25 @@ func (c *client) describeACLs() (acls []ACL, enforced bool, err error) {
 	return acls, true, wrapf(err, "read the ACLs")
 }
 
-// addACLs creates ACLs. Those on the cluster come last, since they may take away the permission to continue.
+// addACLs creates ACLs. Those on the cluster come last, since they may take away the permission to continue. Otherwise
+// denials come first, so that an interrupted restore grants no more than the backup does.
 func (c *client) addACLs(acls []ACL) error {
-	var others, onCluster []kmsg.CreateACLsRequestCreation
+	var denials, others, onCluster []kmsg.CreateACLsRequestCreation
 	for _, a := range acls {
 		creation := kmsg.CreateACLsRequestCreation{
 			ResourceType: a.ResourceType, ResourceName: string(a.Resource), ResourcePatternType: a.PatternType,
 			Principal: string(a.Principal), Host: string(a.Host), Operation: a.Operation, PermissionType: a.Permission,
 		}
-		if a.ResourceType == kmsg.ACLResourceTypeCluster {
+		switch {
+		case a.ResourceType == kmsg.ACLResourceTypeCluster:
 			onCluster = append(onCluster, creation)
-		} else {
+		case a.Permission == kmsg.ACLPermissionTypeDeny:
+			denials = append(denials, creation)
+		default:
 			others = append(others, creation)
 		}
 	}
-	batches := slices.Collect(slices.Chunk(others, aclsPerRequest))
+	batches := slices.Collect(slices.Chunk(append(denials, others...), aclsPerRequest))
 	batches = slices.AppendSeq(batches, slices.Chunk(onCluster, aclsPerRequest))
 	for _, batch := range batches {
 		resp, err := send[*kmsg.CreateACLsResponse](c, c.node, &kmsg.CreateACLsRequest{Creations: batch})
