@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/internal/remotetopic"
 	"github.com/pawlbroker/pawl/internal/storeclaim"
 )
 
@@ -39,18 +40,18 @@ prefix, and URL is only read. The command needs access to both. It is rejected w
 	cmd.Flags().StringVar(&from, "from", "", "the lost cluster's pawl.remote.url")
 	cmd.Flags().StringArrayVar(&names, "topic", nil, "recover only this topic; may be repeated")
 	return storeCommand(a, cmd, func(ctx context.Context, c *storeCluster) (recoveryPlan, error) {
-		p := &remotePlan{From: source.String(), To: c.url.String(), Topics: []*remoteTopic{}, Present: []string{}, ctx: ctx, cluster: c}
+		p := &remotePlan{From: source.String(), To: c.url.String(), Topics: []*remotetopic.Topic{}, Present: []string{}, ctx: ctx, cluster: c}
 		return p, p.prepare(source, names)
 	})
 }
 
 type remotePlan struct {
-	From     string         `json:"from"`
-	To       string         `json:"to"`
-	InPlace  bool           `json:"in_place"` // the cluster takes over the prefix, and nothing is copied
-	LastUsed time.Time      `json:"last_used"`
-	Topics   []*remoteTopic `json:"topics"`
-	Present  []string       `json:"present"` // the topics that the cluster has already
+	From     string               `json:"from"`
+	To       string               `json:"to"`
+	InPlace  bool                 `json:"in_place"` // the cluster takes over the prefix, and nothing is copied
+	LastUsed time.Time            `json:"last_used"`
+	Topics   []*remotetopic.Topic `json:"topics"`
+	Present  []string             `json:"present"` // the topics that the cluster has already
 
 	ctx          context.Context
 	cluster      *storeCluster
@@ -136,7 +137,7 @@ func (p *remotePlan) addTopic(source objstore.Store, topic storeclaim.Topic) err
 		p.Present = append(p.Present, topic.Name)
 		return nil
 	}
-	t, err := surveyTopic(source, topic)
+	t, err := remotetopic.Survey(source, topic)
 	if err != nil {
 		return err
 	}
@@ -152,7 +153,7 @@ func (p *remotePlan) addTopic(source objstore.Store, topic storeclaim.Topic) err
 func (p *remotePlan) describe(w io.Writer) {
 	fmt.Fprintf(w, "The lost cluster last used %s at %s.\n", p.From, p.LastUsed.Format(time.RFC3339))
 	for _, t := range p.Topics {
-		t.describe(w)
+		t.Describe(w)
 	}
 	for _, name := range p.Present {
 		fmt.Fprintf(w, "%s: already in this cluster\n", name)
@@ -173,7 +174,7 @@ func (p *remotePlan) apply() (string, error) {
 	}
 	for _, t := range p.Topics {
 		const validateOnly = false
-		err := t.prepareObjects(p.cluster.store)
+		err := t.PrepareObjects(p.cluster.store, rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())))
 		if err == nil {
 			err = p.cluster.create(p.ctx, t, p.storeID, validateOnly)
 		}

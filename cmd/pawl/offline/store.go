@@ -20,6 +20,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/objstore/backend"
+	"github.com/pawlbroker/pawl/internal/remotetopic"
 	"github.com/pawlbroker/pawl/internal/storeclaim"
 )
 
@@ -105,9 +106,9 @@ func (c *storeCluster) describe(ctx context.Context, client *kgo.Client) error {
 	return cmp.Or(err, errors.New("the cluster has no object store; set remote.log.storage.system.enable=true and pawl.remote.url on every node"))
 }
 
-func (c *storeCluster) create(ctx context.Context, t *remoteTopic, store objstore.StoreID, validateOnly bool) error {
+func (c *storeCluster) create(ctx context.Context, t *remotetopic.Topic, store objstore.StoreID, validateOnly bool) error {
 	a, req := c.app, kmsg.NewPtrCreateTopicsRequest()
-	req.Topics, req.ValidateOnly, req.TimeoutMillis = []kmsg.CreateTopicsRequestTopic{t.request(store)}, validateOnly, a.BrokerTimeoutMillis()
+	req.Topics, req.ValidateOnly, req.TimeoutMillis = []kmsg.CreateTopicsRequestTopic{t.Request(store)}, validateOnly, a.BrokerTimeoutMillis()
 	return a.WithController(ctx, t.Name, func(ctx context.Context, client *kgo.Client) error {
 		resp, err := req.RequestWith(ctx, client)
 		if err != nil || len(resp.Topics) != 1 {
@@ -207,11 +208,7 @@ func (c *storeCluster) absentTopics(claims []foreignClaim) (absent []storeclaim.
 func (c *storeCluster) checkNotDeleted(ctx context.Context, absent []storeclaim.Topic) error {
 	var deleted []string
 	for _, t := range absent {
-		probe := &remoteTopic{
-			Name: fmt.Sprintf("%x", t.ID[:]), id: t.ID, Replication: min(t.Replication, c.brokers),
-			Configs:    map[string]string{"remote.storage.enable": "true", "cleanup.policy": "delete"},
-			Partitions: []*remotePartition{{log: &metadata.RemoteLog{}}},
-		}
+		probe := remotetopic.Probe(t.ID, min(t.Replication, c.brokers))
 		const anyStore, validateOnly = 1, true
 		if err := c.create(ctx, probe, anyStore, validateOnly); err != nil && strings.Contains(err.Error(), "has deleted") {
 			deleted = append(deleted, t.Name)

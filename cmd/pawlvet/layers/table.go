@@ -18,6 +18,7 @@ var importTable = map[string]string{
 
 	// Object stores, for the broker, the simulator and the commands.
 	"internal/storeclaim":        "broker/metadata internal/objstore internal/remotelog storage/record",
+	"internal/remotetopic":       "broker/metadata broker/wire internal/objstore internal/remotelog internal/storeclaim storage/record",
 	"internal/remotelog":         "storage/record internal/objstore",
 	"internal/objstore":          "",
 	"internal/objstore/backend":  "internal/objstore",
@@ -138,7 +139,7 @@ var importTable = map[string]string{
 	"sim/film":      "broker broker/clock broker/metadata broker/partition broker/quorum broker/wire linearizability linearizability/anomaly linearizability/history sim/kernel sim/simnet storage storage/job storage/record workloads",
 	"sim/report":    "broker/clock sim/film",
 	"sim/client":    "broker/clock broker/metadata linearizability/history sim/kernel sim/plan sim/simnet sim/internal/checker/ownership storage/assert storage/codec storage/record workloads",
-	"sim":           "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/survivor broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/internal/checker/replication sim/client sim/digest sim/film sim/kernel sim/internal/checker/liveness sim/plan sim/simdisk sim/simnet sim/swarm sim/internal/checker/ownership storage storage/assert storage/codec storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets broker/telemetry broker/health broker/predict broker/gate internal/objstore internal/objstore/simstore internal/remotelog internal/backup internal/registry internal/registry/registrywire internal/schema internal/schema/avro internal/storeclaim",
+	"sim":           "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/survivor broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/internal/checker/replication sim/client sim/digest sim/film sim/kernel sim/internal/checker/liveness sim/plan sim/simdisk sim/simnet sim/swarm sim/internal/checker/ownership storage storage/assert storage/codec storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets broker/telemetry broker/health broker/predict broker/gate internal/objstore internal/objstore/simstore internal/remotelog internal/remotetopic internal/backup internal/registry internal/registry/registrywire internal/schema internal/schema/avro internal/storeclaim",
 	"sim/extension": "broker/metadata linearizability/history sim/kernel sim/swarm",
 	"sim/zoo":       "broker/textfile",
 	"sim/shrink":    "sim/plan sim/swarm",

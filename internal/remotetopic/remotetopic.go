@@ -1,4 +1,6 @@
-package offline
+// Package remotetopic rebuilds a lost cluster's tiered topic from its catalog and objects, for pawl recover remote and
+// the simulator.
+package remotetopic
 
 import (
 	"bytes"
@@ -23,17 +25,21 @@ import (
 // epochGap is added to the last known leader epoch of a recovered partition, since clients may know later ones.
 const epochGap = 1000
 
-// A remoteTopic is a topic of `pawl recover remote`.
-type remoteTopic struct {
-	Name        string             `json:"name"`
-	Replication int                `json:"replication"`
-	Configs     map[string]string  `json:"configs"`
-	Partitions  []*remotePartition `json:"partitions"`
+// A Topic is a topic to recover.
+type Topic struct {
+	Name        string            `json:"name"`
+	Replication int               `json:"replication"`
+	Configs     map[string]string `json:"configs"`
+	Partitions  []*Partition      `json:"partitions"`
+
+	// MaxListed is the most objects that Request lists for a partition. It is at least 2.
+	MaxListed int `json:"-"`
 
 	id [16]byte
 }
 
-type remotePartition struct {
+// A Partition is the uploaded log of one of its partitions.
+type Partition struct {
 	Start record.Offset `json:"start"`
 	End   record.Offset `json:"end"`
 	Bytes int64         `json:"bytes"`
@@ -46,11 +52,22 @@ type remotePartition struct {
 	stored *remotelog.Listing
 }
 
-func surveyTopic(source objstore.Store, topic storeclaim.Topic) (*remoteTopic, error) {
-	t := &remoteTopic{Name: topic.Name, Replication: topic.Replication, Configs: topic.Configs, id: topic.ID}
+// Probe returns an empty topic with an id, whose validation shows whether a cluster has deleted that id.
+func Probe(id [16]byte, replication int) *Topic {
+	return &Topic{
+		Name: fmt.Sprintf("%x", id[:]), id: id, Replication: replication,
+		Configs:    map[string]string{"remote.storage.enable": "true", "cleanup.policy": "delete"},
+		Partitions: []*Partition{{log: &metadata.RemoteLog{}}},
+	}
+}
+
+// Survey finds the objects of a catalog's topic, and changes nothing.
+func Survey(source objstore.Store, topic storeclaim.Topic) (*Topic, error) {
+	t := &Topic{Name: topic.Name, Replication: topic.Replication, Configs: topic.Configs, id: topic.ID}
+	t.MaxListed = min(max(maxRequestObjects/max(len(topic.Partitions), 1), 2), metadata.MaxRemoteObjects/2)
 	for i := range topic.Partitions {
 		log, err := topic.RemoteLog(i)
-		p := &remotePartition{epoch: topic.Partitions[i].LeaderEpoch, log: log}
+		p := &Partition{epoch: topic.Partitions[i].LeaderEpoch, log: log}
 		if err == nil {
 			err = p.survey(source)
 		}
@@ -63,7 +80,7 @@ func surveyTopic(source objstore.Store, topic storeclaim.Topic) (*remoteTopic, e
 }
 
 // survey applies to the catalog's log the deletions and uploads that followed it.
-func (p *remotePartition) survey(source objstore.Store) (err error) {
+func (p *Partition) survey(source objstore.Store) (err error) {
 	log, partition := p.log, remotelog.Partition{Topic: p.log.Topic, Partition: p.log.Index}
 	if p.stored, err = partition.List(source, partition.Prefix()); err != nil {
 		return err
@@ -88,7 +105,8 @@ func (p *remotePartition) survey(source objstore.Store) (err error) {
 	return err
 }
 
-func (t *remoteTopic) describe(w io.Writer) {
+// Describe prints the topic's part of the plan.
+func (t *Topic) Describe(w io.Writer) {
 	fmt.Fprintf(w, "%s: replication %d", t.Name, t.Replication)
 	for _, name := range slices.Sorted(maps.Keys(t.Configs)) {
 		fmt.Fprintf(w, ", %s=%s", name, t.Configs[name])
@@ -105,17 +123,21 @@ func (t *remoteTopic) describe(w io.Writer) {
 	}
 }
 
-// maxListed is the most objects of a partition in a request. prepareObjects moves more than that to a manifest.
-const maxListed = metadata.MaxRemoteObjects / 2
+// maxRequestObjects keeps a request, and its metadata records, well below their limits of 4 MiB.
+const maxRequestObjects = 16 << 10
 
-func (t *remoteTopic) request(store objstore.StoreID) kmsg.CreateTopicsRequestTopic {
+// Request returns the request that creates the topic. Before PrepareObjects, it serves only for validation.
+func (t *Topic) Request(store objstore.StoreID) kmsg.CreateTopicsRequestTopic {
 	req := kmsg.CreateTopicsRequestTopic{Topic: t.Name, NumPartitions: int32(len(t.Partitions)), ReplicationFactor: int16(t.Replication)}
-	for name, value := range t.Configs {
-		req.Configs = append(req.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
+	for _, name := range slices.Sorted(maps.Keys(t.Configs)) {
+		req.Configs = append(req.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: new(t.Configs[name])})
 	}
 	topic := storeclaim.Topic{ID: t.id}
 	for _, p := range t.Partitions {
-		objects := p.log.Objects[:min(len(p.log.Objects), maxListed)] // cuts only those of the plan's validation
+		objects := p.log.Objects
+		if len(objects) > t.MaxListed { // only before PrepareObjects
+			objects = nil
+		}
 		topic.Partitions = append(topic.Partitions, storeclaim.Partition{
 			LeaderEpoch: p.epoch + epochGap, Generation: p.log.Generation, Start: p.log.Start, Objects: remotelog.AppendList(nil, objects),
 		})
@@ -125,20 +147,24 @@ func (t *remoteTopic) request(store objstore.StoreID) kmsg.CreateTopicsRequestTo
 	return req
 }
 
-// prepareObjects makes the cluster's store hold the topic's objects.
-func (t *remoteTopic) prepareObjects(to objstore.Store) error {
+// PrepareObjects makes the cluster's store hold the topic's objects.
+func (t *Topic) PrepareObjects(to objstore.Store, rng *rand.Rand) error {
 	for _, p := range t.Partitions {
-		for _, step := range []func(objstore.Store) error{p.copyObjects, p.dropProducers, p.shortenList} {
-			if err := step(to); err != nil {
-				return err
-			}
+		if err := p.copyObjects(to); err != nil {
+			return err
+		}
+		if err := p.dropProducers(to, rng); err != nil {
+			return err
+		}
+		if err := p.shortenList(to, t.MaxListed, rng); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
 // copyObjects copies the objects that the destination lacks.
-func (p *remotePartition) copyObjects(to objstore.Store) error {
+func (p *Partition) copyObjects(to objstore.Store) error {
 	present, err := p.stored.List(to, p.stored.Prefix())
 	if err != nil {
 		return err
@@ -159,13 +185,13 @@ func (p *remotePartition) copyObjects(to objstore.Store) error {
 	return nil
 }
 
-func (p *remotePartition) newID() remotelog.ID {
-	return remotelog.ID{Generation: p.log.Generation, Epoch: p.epoch, Nonce: rand.Uint64() | 1}
+func (p *Partition) newID(rng *rand.Rand) remotelog.ID {
+	return remotelog.ID{Generation: p.log.Generation, Epoch: p.epoch, Nonce: rng.Uint64() | 1}
 }
 
 // dropProducers replaces the last object by one without producer state, which the first leader would load. This
 // cluster gives the same ids to other producers, and knows nothing of the transactions.
-func (p *remotePartition) dropProducers(to objstore.Store) error {
+func (p *Partition) dropProducers(to objstore.Store, rng *rand.Rand) error {
 	if len(p.log.Objects) == 0 {
 		return nil
 	}
@@ -177,18 +203,22 @@ func (p *remotePartition) dropProducers(to objstore.Store) error {
 		return fmt.Errorf("%w; restore the object, or move it out of the store", err)
 	}
 	const chunkBytes = 4 << 20
-	o, parts := remotelog.EncodeData(c.Partition, p.newID(), remotelog.Data{Batches: c.Batches, Aborted: c.Index.Aborted, AppendTime: last.Newest}, chunkBytes)
+	o, parts := remotelog.EncodeData(c.Partition, p.newID(rng), remotelog.Data{Batches: c.Batches, Aborted: c.Index.Aborted, AppendTime: last.Newest}, chunkBytes)
 	*last = o
 	return objstore.PutBytes(to, c.Partition.Key(o.ID), bytes.Join(parts, nil))
 }
 
-func (p *remotePartition) shortenList(to objstore.Store) error {
-	objects := p.log.Objects
-	if len(objects) <= maxListed {
-		return nil
+// shortenList moves objects into manifests, level by level, until the list is within a limit of at least 2. The last
+// object stays, since a log ends with a data object.
+func (p *Partition) shortenList(to objstore.Store, limit int, rng *rand.Rand) error {
+	for len(p.log.Objects) > limit {
+		objects, last := p.log.Objects, len(p.log.Objects)-1
+		first := slices.IndexFunc(objects, func(o remotelog.Object) bool { return o.Level == objects[last-1].Level })
+		manifest, data := remotelog.EncodeManifest(p.stored.Partition, p.newID(rng), objects[first:last])
+		if err := objstore.PutBytes(to, p.stored.Key(manifest.ID), data); err != nil {
+			return err
+		}
+		p.log.Objects = slices.Replace(objects, first, last, manifest)
 	}
-	first, last := slices.IndexFunc(objects, func(o remotelog.Object) bool { return o.Level == 0 }), len(objects)-1
-	manifest, data := remotelog.EncodeManifest(p.stored.Partition, p.newID(), objects[first:last])
-	p.log.Objects = slices.Replace(objects, first, last, manifest)
-	return objstore.PutBytes(to, p.stored.Key(manifest.ID), data)
+	return nil
 }
