@@ -10,6 +10,8 @@ const (
 	RestorePendingConfig = "pawl.restore.pending"
 	// LastBackupConfig is the broker setting with the time of the last backup.
 	LastBackupConfig = "pawl.backup.last.time.ms"
+	// BackupHistoryConfig is the broker setting that lists the latest backups of the cluster.
+	BackupHistoryConfig = "pawl.backup.history"
 )
 
 // Restoring reports whether a restore of the topic is unfinished.

@@ -214,6 +214,8 @@ var effectiveBrokerConfigs = []*ConfigDef{
 		Doc: "Silences of alerts, as written by pawl cluster alerts silence."},
 	{Name: "pawl.alert.webhook.url", Type: SecretConfig, Null: true, ReadOnly: true, Sensitive: true,
 		Doc: "URL that receives a POST when alerts fire or resolve."},
+	{Name: BackupHistoryConfig, Type: ListConfig, Level: LevelSafeguards,
+		Doc: "The latest backups in each prefix, as written by pawl backup create. They tell this cluster's backups from those of its copies."},
 	{Name: LastBackupConfig, Type: LongConfig, Default: "0", Check: atLeast(0), Level: LevelObjectStorage,
 		Doc: "Time of the last backup, in milliseconds since 1970, as written by pawl backup create. 0 means none, and ends the alert backup-old."},
 	{Name: "pawl.bootstrap.scram.users", Type: SecretConfig, Null: true, Sensitive: true, ReadOnly: true,

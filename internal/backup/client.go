@@ -36,7 +36,7 @@ type client struct {
 // topology is the cluster's metadata at one instant.
 type topology struct {
 	clusterID string
-	brokers   int
+	brokers   []string     // the addresses of the active ones
 	topics    []*topicInfo // without the internal ones, sorted by name
 	byName    map[string]*topicInfo
 }
@@ -165,7 +165,10 @@ func (c *client) describe() (*topology, error) {
 	if err != nil {
 		return nil, err
 	}
-	topo := &topology{clusterID: orEmpty(resp.ClusterID), brokers: len(resp.Brokers), byName: map[string]*topicInfo{}}
+	topo := &topology{clusterID: orEmpty(resp.ClusterID), byName: map[string]*topicInfo{}}
+	for _, b := range resp.Brokers {
+		topo.brokers = append(topo.brokers, fmt.Sprintf("%s:%d", b.Host, b.Port))
+	}
 	for _, t := range resp.Topics {
 		info := &topicInfo{name: orEmpty(t.Topic), id: t.TopicID}
 		if err := brokerError(t.ErrorCode, nil); err != nil {

@@ -199,7 +199,8 @@ func (c *copier) checkLastBatch() error {
 		return err
 	}
 	source, _ := backupwire.CompactionOf(&p.UnknownTags)
-	mayBeRewritten := max(source.Reach, source.Clean) >= int64(c.copy.End) // by compaction, which changes the CRC
+	// Compaction changes the CRC. The copy of a compacted topic is of this history (see adopt), so its epochs suffice.
+	mayBeRewritten := max(source.Reach, source.Clean) >= int64(c.copy.End) && c.settings[c.target.topic.name].hasPolicy("compact")
 	if p.ErrorCode != 0 || mayBeRewritten {
 		return nil
 	}

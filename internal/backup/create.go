@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -33,8 +32,10 @@ type CreateOptions struct {
 	Nonce uint32
 	// Full copies everything, instead of continuing the copies of the last backup.
 	Full bool
-	// Keep is the number of backups to keep, including the new one, or 0 for all.
+	// Keep is the number of backups to keep, including the new one, or 0 for all. Foreign backups stay, and do not count.
 	Keep int
+	// Adopt takes the foreign backups for the cluster's own, so that they expire.
+	Adopt bool
 	// MaxPause bounds the time for which a cut pauses commits.
 	MaxPause time.Duration
 	// ChunkBytes is the size at which a chunk is complete.
@@ -64,6 +65,8 @@ type Created struct {
 	CopiedBytes int64 `json:"copiedBytes"`
 	// Deleted lists the backups beyond CreateOptions.Keep.
 	Deleted []string `json:"deleted"`
+	// Foreign lists the backups of other histories of the cluster, which are kept.
+	Foreign []string `json:"foreign,omitempty"`
 }
 
 // creation is the state of one Create.
@@ -75,10 +78,12 @@ type creation struct {
 	meter      meter
 
 	id, clusterID string
-	// earlier lists the backups that were complete when the copies were adopted.
-	earlier []manifestObject
-	// previous is the newest readable one of them, or nil.
+	// earlier lists the backups that were complete when the copies were adopted, and attempts the unfinished ones.
+	earlier, attempts []manifestObject
+	// previous is the newest readable one of earlier, or nil.
 	previous *Manifest
+	history  history // as of the beginning
+	ancestry ancestry
 	// numberedSaves counts the numbered progress objects. Only the worker that is saving uses it.
 	numberedSaves int
 	// settings has the topics' settings as of the last round before the cut.
@@ -114,6 +119,13 @@ func Create(env *Env, options CreateOptions) (*Created, error) {
 	if err == nil {
 		err = c.addSchemas(m)
 	}
+	if err == nil {
+		err = c.recordCut()
+	}
+	if errors.Is(err, errRolledBack) {
+		env.Warn(fmt.Sprintf("%v; beginning again", err))
+		return Create(env, options)
+	}
 	if err != nil {
 		// The next backup continues from the progress, so a failure to save it only costs time.
 		if !objstore.StoreFailed(err) && !errors.Is(err, ErrSuperseded) {
@@ -124,7 +136,7 @@ func Create(env *Env, options CreateOptions) (*Created, error) {
 	if err := c.commit(m); err != nil {
 		return nil, err
 	}
-	created := &Created{Summary: m.summary(), CopiedBytes: c.meter.bytes()}
+	created := &Created{Summary: m.summary(), CopiedBytes: c.meter.bytes(), Foreign: m.Foreign}
 	recordErr := c.recordTime(m.TimeMillis)
 	created.Deleted, err = c.repository.prune(m, options.Keep)
 	return created, wrapf(cmp.Or(recordErr, err), "backup %s is complete, but the cleanup has failed", c.id)
@@ -140,8 +152,11 @@ func beginCreation(env *Env, options CreateOptions) (*creation, error) {
 		return nil, err
 	}
 	complete, err := c.repository.listManifests(manifestPrefix)
-	if err != nil || newestID(complete) <= newestID(c.earlier) {
-		return c, err
+	if err != nil {
+		return nil, err
+	}
+	if newestID(complete) <= newestID(c.earlier) {
+		return c, c.recordAttempt()
 	}
 	// A backup that has finished meanwhile may be deleting the chunks that were adopted.
 	if _, err := c.repository.deleteAll([]string{progressPrefix + c.id}); err != nil {
@@ -252,7 +267,7 @@ func (c *creation) copyCut(cut *cut) (*Manifest, error) {
 	}
 
 	m := c.snapshot()
-	m.TimeMillis = int64(cut.at)
+	m.TimeMillis, m.Brokers, m.Foreign = int64(cut.at), cut.topo.brokers, c.ancestry.foreign
 	m.TopicDefaults = Settings{}
 	for i := range m.Topics {
 		t := &m.Topics[i]
@@ -342,16 +357,4 @@ func (c *creation) checkNotSuperseded() error {
 		return ErrSuperseded
 	}
 	return err
-}
-
-// recordTime tells the cluster of the backup, for its metric and alert.
-func (c *creation) recordTime(millis int64) error {
-	return c.env.retry(retriable, func() error {
-		if _, err := c.client.connect(); err != nil {
-			return err
-		}
-		const validateOnly = false
-		change := setSetting(metadata.LastBackupConfig, strconv.FormatInt(millis, 10))
-		return c.client.alterSettings(kmsg.ConfigResourceTypeBroker, "", []settingChange{change}, validateOnly)
-	})
 }

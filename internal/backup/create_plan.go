@@ -28,6 +28,8 @@ type CreatePlan struct {
 	Topics int    `json:"topics"`
 	// Delete lists the backups beyond CreateOptions.Keep.
 	Delete []string `json:"delete"`
+	// Foreign lists the backups of other histories of the cluster, which are kept.
+	Foreign []string `json:"foreign,omitempty"`
 }
 
 // PlanCreate checks the cluster and the store, and changes neither.
@@ -65,13 +67,11 @@ func (c *creation) prepare() (*CreatePlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	withNew := append(slices.Clip(complete), manifestObject{}) // the new backup counts toward Keep
-	plan := &CreatePlan{Topics: len(topo.topics), Delete: expiredIDs(withNew, c.options.Keep)}
 	// If an attempt and a complete backup have the same id, the stable sort puts the complete one last, as the newer.
 	all := slices.Concat(attempts, complete)
 	slices.SortStableFunc(all, func(a, b manifestObject) int { return cmp.Compare(a.id, b.id) })
 	c.id = nextID(newestID(all), c.options.Nonce)
-	c.earlier = complete
+	c.earlier, c.attempts = complete, attempts
 
 	base, err := c.newestIntact(complete)
 	if err == nil && base != nil {
@@ -80,11 +80,34 @@ func (c *creation) prepare() (*CreatePlan, error) {
 	if err == nil && newestID(attempts) > newestID(complete) {
 		base, err = c.newestIntact(all)
 	}
+	if err != nil {
+		return nil, err
+	}
+	plan, err := c.planExpiry(topo)
 	if err != nil || base == nil || c.options.Full {
 		return plan, err
 	}
 	plan.Base = base.ID
 	return plan, c.adopt(base)
+}
+
+// planExpiry sets c.history and c.ancestry. The history is read after the listing, so that it has each listed backup.
+func (c *creation) planExpiry(topo *topology) (plan *CreatePlan, err error) {
+	if c.history, err = c.client.readHistory(); err != nil {
+		return nil, err
+	}
+	if c.ancestry, err = c.findAncestry(); err != nil {
+		return nil, err
+	}
+	plan = &CreatePlan{Topics: len(topo.topics), Delete: []string{}, Foreign: c.ancestry.foreign}
+	if len(plan.Foreign) > 0 {
+		c.env.Warn(describeForeign(plan.Foreign) + "; they are kept: give a clone its own prefix, or add --adopt once to let --keep expire them")
+	}
+	withNew := append(slices.Clip(c.earlier), manifestObject{}) // the new backup counts toward Keep
+	for _, o := range expiredBackups(withNew, plan.Foreign, c.options.Keep) {
+		plan.Delete = append(plan.Delete, o.id)
+	}
+	return plan, nil
 }
 
 // checkContinues checks that the cluster has not been wiped since the previous backup, and sets c.previous.
@@ -177,26 +200,33 @@ func (c *creation) newestIntact(list []manifestObject) (*Manifest, error) {
 	return nil, nil
 }
 
-// adopt takes over the copies of an earlier backup, except those that are unreadable or hold mostly compacted records.
+// adopt takes over the copies of an earlier backup, except those that are unreadable, hold mostly compacted records, or
+// are of another history and cannot be compared with the log.
 func (c *creation) adopt(base *Manifest) error {
 	stored, err := c.repository.listChunks()
 	if err != nil {
 		return err
 	}
 	var topics []Topic
+	continues := c.continues(base)
 	for _, t := range base.Topics {
 		t.Partitions = slices.Clone(t.Partitions) // base may be c.previous
 		topics = append(topics, t)
+		compacted := c.settings[t.Name].hasPolicy("compact")
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
 			if err := stored.checkReadable(p.Chunks); err != nil {
 				c.env.Warn(fmt.Sprintf("%v; copying partition %s-%d again", err, t.Name, i))
 				*p = Partition{}
 			}
+			// Another history has the same leader epochs, so only copier.checkLastBatch can tell its records from the log's.
+			if !continues && (compacted || p.LastCRC == 0) {
+				*p = Partition{}
+			}
 			// A copy keeps the records that compaction has since removed from the log. So it is discarded once it has
 			// grown to twice FullBytes, its size when it was last made from scratch.
 			hasDoubled := p.FullBytes > 0 && p.Bytes() > 2*p.FullBytes+c.options.ChunkBytes
-			if c.settings[t.Name].hasPolicy("compact") && hasDoubled {
+			if compacted && hasDoubled {
 				assert.Reached("backup: compacted partition copied again")
 				*p = Partition{}
 			}

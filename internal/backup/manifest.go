@@ -58,6 +58,13 @@ type Manifest struct {
 	// Lineage has the ids of this backup and of earlier ones, of which none lists an object that an earlier one had
 	// dropped. It maps each to the number of objects that the backup has both written and listed.
 	Lineage map[string]int `json:"lineage,omitempty"`
+
+	// Recorded says that the key of this object was added to the cluster's metadata.BackupHistoryConfig.
+	Recorded bool `json:"recorded,omitempty"`
+	// Brokers has the addresses of the brokers that were active at the cut.
+	Brokers []string `json:"brokers,omitempty"`
+	// Foreign has the ids of the earlier backups whose history this one does not continue, oldest first.
+	Foreign []string `json:"foreign,omitempty"`
 }
 
 // Schemas is the copy of the schema registry.

@@ -32,16 +32,16 @@ func newestID(list []manifestObject) string {
 	return list[len(list)-1].id
 }
 
-// expiredIDs returns the ids of all but the newest keep backups, or none if keep is 0.
-func expiredIDs(complete []manifestObject, keep int) []string {
-	ids := []string{}
-	for i := 0; keep > 0 && i < len(complete)-keep; i++ {
-		ids = append(ids, complete[i].id)
+// expiredBackups returns all but the newest keep of the backups that are not foreign, or none if keep is 0.
+func expiredBackups(complete []manifestObject, foreign []string, keep int) []manifestObject {
+	own := slices.DeleteFunc(slices.Clone(complete), func(o manifestObject) bool { return slices.Contains(foreign, o.id) })
+	if keep == 0 || len(own) <= keep {
+		return nil
 	}
-	return ids
+	return own[:len(own)-keep]
 }
 
-// prune runs after the backup current is complete. It deletes all but the newest keep backups, all progress
+// prune runs after the backup current is complete. It deletes the expired backups, all progress
 // objects, and then the chunks that no remaining backup needs. It returns the ids of the deleted backups. If there is a
 // newer backup or attempt, which may share any chunk, it deletes nothing and returns ErrSuperseded.
 func (r repository) prune(current *Manifest, keep int) (deleted []string, err error) {
@@ -53,7 +53,7 @@ func (r repository) prune(current *Manifest, keep int) (deleted []string, err er
 		return nil, ErrSuperseded
 	}
 	var keys []string
-	for _, o := range slices.Concat(complete[:len(expiredIDs(complete, keep))], attempts) {
+	for _, o := range slices.Concat(expiredBackups(complete, current.Foreign, keep), attempts) {
 		keys = append(keys, o.Key)
 	}
 	gone, err := r.deleteAll(keys)

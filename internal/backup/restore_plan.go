@@ -136,7 +136,7 @@ func (r *restoration) checkCluster() error {
 	if err := cmp.Or(r.checkRestoredMatch(), r.checkGroupPermissions(), r.checkSchemas(), r.planBrokerSettings()); err != nil {
 		return err
 	}
-	brokers := int16(min(topo.brokers, 1<<14)) // capped to fit the type
+	brokers := int16(min(len(topo.brokers), 1<<14)) // capped to fit the type
 	return r.forTopics(TopicMissing, func(t *TopicPlan) error {
 		t.Replication = cmp.Or(r.options.Replication, min(t.source.Replication, brokers))
 		_, err := r.validateTopic(t)
@@ -267,6 +267,9 @@ func (r *restoration) selectGroups() (groups []Group) {
 
 func (r *restoration) warnings() []string {
 	warnings := append([]string{}, r.defaultsWarnings()...)
+	if r.options.ID == "" && len(r.manifest.Foreign) > 0 {
+		warnings = append(warnings, describeForeign(r.manifest.Foreign)+"; --id selects one of those")
+	}
 	for _, t := range r.topics {
 		if t.State == TopicMissing && r.options.Replication == 0 && t.Replication < t.source.Replication {
 			warnings = append(warnings, fmt.Sprintf("topic %s: the replication factor is lowered from %d to %d, the number of active brokers",

@@ -38,6 +38,7 @@ func TestEveryDynamicSettingIsChanged(t *testing.T) {
 	values[SettingKey{kmsg.ConfigResourceTypeBroker, metadata.TrashRetentionConfig}] = []string{"0"}
 	// The backup workload changes these through pawl backup.
 	values[SettingKey{kmsg.ConfigResourceTypeBroker, metadata.LastBackupConfig}] = nil
+	values[SettingKey{kmsg.ConfigResourceTypeBroker, metadata.BackupHistoryConfig}] = nil
 	values[SettingKey{kmsg.ConfigResourceTypeTopic, metadata.RestoreIDConfig}] = nil
 	values[SettingKey{kmsg.ConfigResourceTypeTopic, metadata.RestorePendingConfig}] = nil
 	for _, s := range sharegroup.BrokerSettings {

@@ -4,6 +4,7 @@ package disaster
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -69,4 +70,52 @@ func TestRestoreIntoAClusterWithOtherDefaults(t *testing.T) {
 	expectWithout(restore+" --yes --set segment.ms=8888888", "changes from")
 	expectWithout("cluster config", "3600001")
 	target.expect(0, "topic config orders", "3600001", "5000000", "7777777", "8888888")
+}
+
+// The cold copy knows the first backup, so only its address tells the clone from the original.
+func TestCopiesOfAClusterKeepItsBackups(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	create := "backup create --keep 1 --yes --to file://" + dir
+	backUp := func(c commands, flags, want string, texts ...string) {
+		t.Helper()
+		c.expect(0, create+flags, texts...)
+		kept := ""
+		for _, file := range awaitFiles(t, dir+"/backups/*", 1) {
+			kept += filepath.Base(file)[7:8] // the last digit of the sequence number
+		}
+		if kept != want {
+			t.Fatalf("the store has the backups %s, want %s", kept, want)
+		}
+		c.expect(0, "backup verify --from file://"+dir)
+	}
+	c, clone := startSingle(t), commands{newCluster(t, 1), t}
+	n := c.Nodes[0]
+	c.CreateTopic("orders", 1)
+	produceValues(t, c.Cluster, "orders", "shared", 10)
+	backUp(c, "", "1")
+	n.Stop()
+	cold := copyDir(t, n)
+	restoreDir(t, clone.Nodes[0], cold)
+	n.Start()
+	clone.Start()
+	produceValues(t, clone.Cluster, "orders", "clone", 10)
+	backUp(clone, "", "12", "another copy of the cluster", "--adopt")
+	backUp(clone, "", "13")
+	c.expect(0, "backup restore --dry-run --prefix copy. --from file://"+dir, "the newest is 00000001-")
+
+	elsewhere := "backup create --to file://" + t.TempDir()
+	c.expect(0, elsewhere)
+	backUp(c, "", "34")
+	n.Stop()
+	restoreDir(t, n, cold)
+	n.Start()
+	c.expect(0, elsewhere) // the cluster's last backup is now later than all in dir
+	backUp(c, "", "345")
+	backUp(c, " --adopt --dry-run", "345", "delete 3 backups")
+	backUp(c, " --adopt", "6")
+	backUp(c, "", "7")
+	if out := c.expect(0, "cluster config"); strings.Count(out, "backups/") > 4 || strings.Contains(out, "progress/") {
+		t.Errorf("the history has obsolete keys:\n%s", out)
+	}
 }

@@ -46,6 +46,7 @@ A backup holds all records and the users' SCRAM keys, unencrypted. Restrict acce
 	flags := cmd.Flags()
 	flags.BoolVar(&c.options.Full, "full", false, "copy everything again, instead of sharing objects with earlier backups")
 	flags.IntVar(&c.options.Keep, "keep", 0, "afterwards, delete all but this many of the newest backups (default keep all)")
+	flags.BoolVar(&c.options.Adopt, "adopt", false, "let --keep also expire the backups that other copies of this cluster have made so far")
 	flags.DurationVar(&c.every, "every", 0, "keep running, and start a backup at this interval")
 	flags.DurationVar(&c.options.MaxPause, "max-pause", c.options.MaxPause, "longest time for which transactions cannot commit while the cut is taken")
 	flags.BoolVar(&c.dryRun, "dry-run", false, "show the plan and change nothing")
@@ -145,7 +146,7 @@ func (c *creator) repeat(ctx context.Context) error {
 			next = time.Now().Add(wait)
 			fmt.Fprintf(c.app.Err, "warning: the backup has failed, and is repeated in %v: %v\n", wait, err)
 		}
-		c.options.Full = false // --full applies only to the first backup
+		c.options.Full, c.options.Adopt = false, false // they apply only to the first backup
 		select {
 		case <-ctx.Done():
 			return nil
