@@ -10,7 +10,7 @@ type Mistakes struct {
 	Kind int64
 }
 
-const mistakeKinds = 12
+const mistakeKinds = 13
 
 func (m *Mistakes) fields() []field {
 	return []field{

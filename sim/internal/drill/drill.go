@@ -36,6 +36,7 @@ var mistakes = []struct {
 	{"a mistyped retention is undone by a cold restore", false, mistypeRetention},
 	{"a wiped cluster runs the backup schedule", false, backUpWipedCluster},
 	{"backups are archived", false, archiveBackups},
+	{"another cluster recovers the tiered topic", false, recoverRemote},
 }
 
 type drill struct {

@@ -39,11 +39,22 @@ func restoreForeignBackup(d *drill) {
 	d.mustSucceed("restore", err)
 }
 
-// restoreCluster restores all nodes, and backs up the result. The adopted objects may end within a transaction.
+// restoreCluster restores all nodes between two backups. The adopted objects may end within a transaction.
 func restoreCluster(d *drill) {
-	restoreOldCopies(d, len(d.Machines))
+	disks, before := d.coldCopy(), d.newestBackup()
+	d.backUpOpen = d.sometimes()
+	d.produce()
+	if d.backUpOpen = false; d.newestBackup() == before {
+		d.backUp()
+	}
+	undone := d.newestBackup()
+	d.rollBack(disks, len(d.Machines))
 	followAdvice(d)
+	for range d.rng.IntN(3) { // compaction may pass the end of that backup
+		d.produce()
+	}
 	d.backUp()
+	d.checkKept(undone)
 }
 
 // mistypeRetention expires a topic by mistake, and brings it back from a cold backup. Backups run all along.
@@ -99,6 +110,19 @@ func (d *drill) backUp() {
 	d.checkBackups()
 }
 
+func (d *drill) newestBackup() (id string) {
+	if m, err := backup.Load(d.backupEnv(d.backups), ""); err == nil {
+		id = m.ID
+	}
+	return id
+}
+
+func (d *drill) checkKept(id string) {
+	if results, err := backup.Verify(d.backupEnv(d.backups), id); !d.Ended() && (err != nil || len(results[0].Problems) > 0) {
+		d.Check.Violate(backups.CheckKept, "the backup of another history is not kept: %v %v", results, err)
+	}
+}
+
 // checkBackups requires the newest backup to have every protected record that the cluster serves, and no aborted one.
 func (d *drill) checkBackups() {
 	env, saved := d.backupEnv(d.backups), lastcopy.Copies{}
@@ -127,7 +151,7 @@ func (d *drill) checkBackups() {
 // createBackup runs pawl backup create --keep 1.
 func (s *site) createBackup(store objstore.Store) error {
 	options := backup.DefaultCreateOptions()
-	options.Keep, options.ChunkBytes = 1, 500
+	options.Keep, options.ChunkBytes, options.Nonce = 1, 500, uint32(s.Kernel.Now())
 	_, err := backup.Create(s.backupEnv(store), options)
 	return err
 }

@@ -16,9 +16,11 @@ import (
 // without the others, and producers may return before the operator has looked at health.
 func restoreOldCopies(d *drill, count int) {
 	disks := d.coldCopy()
-	d.backUpOpen = count == len(d.Machines) && d.sometimes()
 	d.produce()
-	d.backUpOpen = false
+	d.rollBack(disks, count)
+}
+
+func (d *drill) rollBack(disks []simdisk.Contents, count int) {
 	machines := d.shuffledMachines()
 	restored := machines[:count]
 	d.restoreDisks(disks, restored)
@@ -94,13 +96,15 @@ func (d *drill) empty(machines ...*cluster.Machine) {
 	})
 }
 
-// startClone starts a cold backup on other machines, with the original's store.
+// startClone starts a cold backup on other machines, with the original's stores.
 func startClone(d *drill) {
 	disks := d.coldCopy()
 	if d.sometimes() {
 		d.produce()
 	}
 	d.RunFor(tailAge)
+	d.backUp()
+	original := d.newestBackup()
 	d.elsewhere(d.Config.Nodes, d.store, func(clone *site) {
 		for _, m := range clone.Machines {
 			m.ReplaceFiles(0, disks[m.Index])
@@ -115,7 +119,11 @@ func startClone(d *drill) {
 			clone.expire(tiered)
 		}
 		clone.RunFor(noticeTime)
+		if clone.createBackup(d.backups) == nil {
+			d.note("the clone runs the backup schedule")
+		}
 	})
+	d.checkKept(original)
 }
 
 func (d *drill) stopOrKill(machines ...*cluster.Machine) {

@@ -5,6 +5,7 @@ package drill
 import (
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -94,6 +95,10 @@ func (s *site) expire(topic string) {
 
 // consume reads a topic from its start to its high watermark, or to the first error.
 func (s *site) consume(name string) (lastcopy.Copies, error) {
+	return s.consumeBelow(name, math.MaxInt64)
+}
+
+func (s *site) consumeBelow(name string, limit record.Offset) (lastcopy.Copies, error) {
 	const earliest = -2
 	t, served := keyed.Topic{Name: name}, lastcopy.Copies{}
 	if s.partition(name) == nil { // the metadata has lost the topic
@@ -104,7 +109,7 @@ func (s *site) consume(name string) (lastcopy.Copies, error) {
 		return served, err
 	}
 	next := record.Offset(resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset)
-	for end := next + 1; next < end; {
+	for end := next + 1; next < min(end, limit); {
 		req := t.FetchRequest(next, 1<<20).(*kmsg.FetchRequest)
 		req.MinBytes, req.MaxWaitMillis = 1, 50
 		err := s.retry(func() error {
@@ -121,7 +126,9 @@ func (s *site) consume(name string) (lastcopy.Copies, error) {
 				if b, rest, err = record.Cut(rest); err != nil {
 					return err
 				}
-				served.Scan(name, b)
+				if b.BaseOffset() < limit {
+					served.Scan(name, b)
+				}
 				next = b.NextOffset()
 			}
 			return nil

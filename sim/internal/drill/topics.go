@@ -56,9 +56,6 @@ func (s *site) createTopic(name string, replicas int16, configs map[string]strin
 // produce writes a few segments to each topic that accepts them, and leaves time for their upload.
 func (d *drill) produce() {
 	for _, t := range d.topics {
-		if d.backUpOpen && t.name == compacted { // losing backed-up records of it would require a full backup
-			continue
-		}
 		ids := d.write(d.site, t)
 		for _, id := range ids {
 			d.checker.Acknowledged(id)
