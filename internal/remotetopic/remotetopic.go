@@ -175,6 +175,9 @@ func (p *Partition) copyObjects(to objstore.Store) error {
 			continue
 		}
 		data, err := objstore.GetExact(p.stored.Store, p.stored.Key(id), 0, size)
+		if errors.Is(err, objstore.ErrArchived) && p.Missing == 0 { // the log does not need it, as after a repair
+			continue
+		}
 		if err == nil {
 			err = objstore.PutBytes(to, p.stored.Key(id), data)
 		}

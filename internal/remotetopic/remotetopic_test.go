@@ -1,6 +1,7 @@
 package remotetopic
 
 import (
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 	"github.com/pawlbroker/pawl/internal/remotelog"
 	"github.com/pawlbroker/pawl/internal/storeclaim"
@@ -50,6 +52,25 @@ func TestLargeTopicFitsOneRequest(t *testing.T) {
 		log, err := catalog.Topics[0].RemoteLog(i)
 		if leaves, _, _ := p.stored.Expand(log.Objects, 0); err != nil || !slices.Equal(leaves, objects) {
 			t.Fatalf("partition %d has %d of %d objects: %v", i, len(leaves), len(objects), err)
+		}
+	}
+}
+
+func TestOnlyANeededArchivedObjectStopsTheCopy(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 1))
+	now := func() time.Duration { return 0 }
+	listed, parts := remotelog.EncodeData(remotelog.Partition{}, remotelog.ID{Nonce: 1}, remotelog.Data{Batches: []record.Batch{record.Gap(0, 1, 0)}}, 100)
+	for archived, want := range map[remotelog.ID]error{listed.ID: objstore.ErrArchived, {Next: 1, Nonce: 3}: nil} {
+		source, key := simstore.New(rng, now), remotelog.Partition{}.Key
+		source.Set(key(archived), []byte{0})
+		source.Set(key(listed.ID), slices.Concat(parts...))
+		source.Archived[key(archived)] = true
+		topic, err := Survey(source, storeclaim.Topic{Partitions: []storeclaim.Partition{{Objects: listed.AppendTo(nil)}}})
+		if err == nil {
+			err = topic.PrepareObjects(simstore.New(rng, now), rng)
+		}
+		if !errors.Is(err, want) {
+			t.Errorf("%v: got %v, want %v", archived, err, want)
 		}
 	}
 }
