@@ -95,7 +95,14 @@ func TestBackupsSurviveLostMarkers(t *testing.T) {
 			topic.transactional = topic.name == tiered
 		}
 		d.produce()
-		original.commit(d)
+		disks := d.coldCopy()
+		d.backUpOpen = true
+		d.produce()
+		d.backUpOpen = false
+		d.restoreDisks(disks, d.Machines)
+		d.start(d.Machines...)
+		followAdvice(d)
+		d.backUp()
 	}
 	runUntil(t, 3, "backup: uploaded batch is aborted", "backup: open transaction has lost its marker")
 }
