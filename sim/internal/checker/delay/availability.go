@@ -106,6 +106,7 @@ func (c *checker) commitDisturbedUntil(leader *cluster.Machine, l *leadership, f
 	if isJoining || isUnderMinISR || followers&^following != 0 {
 		return clock.Never
 	}
+	until = c.machines[leader.Index].sendFailedAt
 	for _, node := range l.state.ISR {
 		m := c.Machine(node)
 		if m.Corrupted {

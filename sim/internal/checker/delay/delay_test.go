@@ -36,7 +36,7 @@ func (n faultyNode) Step(ev broker.Event) {
 func newFixture(t *testing.T) *fixture {
 	cfg := swarm.Plain()
 	cfg.Nodes, cfg.Voters, cfg.Replication, cfg.MinISR = 3, 3, 3, 2
-	cfg.Idempotent, cfg.ThinkMicros, cfg.PatienceMillis, cfg.LagMillis, cfg.Timing.MinSessionMillis = 1, 10_000, 100, 300, 5000
+	cfg.Idempotent, cfg.ThinkMicros, cfg.PatienceMillis, cfg.LagMillis, cfg.Timing.MinSessionMillis = 1, 10_000, 100, 1000, 5000
 	p, c := plan.Of(1, cfg), cluster.New(1, cfg)
 	load := workload.New(c)
 	Attach(c)

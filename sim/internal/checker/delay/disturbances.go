@@ -37,6 +37,7 @@ type disturbances struct {
 type machineState struct {
 	disturbedUntil clock.Instant // or 0
 	bootingUntil   clock.Instant // when the first process was last seen starting, which counts as a change
+	sendFailedAt   clock.Instant // when a response could not be read from its file, which closes the connection
 	hasServed      bool
 	sampledAt      clock.Instant
 	wasDisturbed   bool  // at the last sample
