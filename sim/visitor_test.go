@@ -15,6 +15,7 @@ func TestARunWithAVisitorRepeatsFromItsDecisions(t *testing.T) {
 	kinds := []swarm.Fault{swarm.Kill, swarm.Power, swarm.Pause, swarm.Isolate, swarm.DiskFull, swarm.BitRot}
 	for seed := range uint64(4) {
 		cfg := drawn(t, seed, swarm.Options{Size: swarm.Small, Nodes: 3, Duration: 3 * time.Second, Workloads: "appendlog,offsets", Set: "min_isr=2"})
+		cfg.Search = swarm.Search{} // no faults but the visitor's
 		for _, kind := range kinds {
 			cfg.Faults[kind] = 1 << 40 // it is possible, and does not strike on its own
 		}

@@ -111,9 +111,6 @@ func (b *builder) constrainDataLoss() {
 
 func (b *builder) constrainWorkloads() {
 	upgrade, expiry := &b.Cleanup.Upgrade, &b.Cleanup.ProducerExpiryMillis
-	if *expiry > 0 && b.Pipelines > 0 {
-		b.unsupported("the append times of the main topic are not modelled", zero(expiry), zero(&b.Pipelines))
-	}
 	if *expiry > 0 && b.Idempotent > 0 {
 		b.unsupported("an idempotent producer that retries after its id has expired stores duplicates",
 			func() { b.Producers, b.Idempotent = b.Producers+b.Idempotent, 0 }, zero(expiry), zero(&b.Idempotent))

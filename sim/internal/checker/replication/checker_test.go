@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/remotelog"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -157,6 +158,24 @@ func TestRestoredLogIsDiscardedOnlyWithUncommittedGaps(t *testing.T) {
 		c.applyReset(replica, job.Reset{Log: id}, 1)
 		if (c.First() != nil) != tc.violation {
 			t.Errorf("%s: got violation %+v", name, c.First())
+		}
+	}
+}
+
+func TestADuplicateIsExcusedOnlyAfterTheProducerCanHaveExpired(t *testing.T) {
+	id, p := storage.LogID{Topic: [16]byte{1}}, history.Partition{Topic: "log"}
+	for elapsed, excused := range map[record.Timestamp]bool{500: false, 1000: true} {
+		f := newFixture(id, p)
+		f.Host.ProducerExpiryMillis = 1000
+		f.Exempt.Grant(exempt.ProducerExpiry, exempt.Anywhere())
+		for i, now := range []record.Timestamp{0, elapsed} {
+			f.Host.Clock = func() (earliest, latest record.Timestamp) { return now, now }
+			b := record.NewBuilder().Append(7, nil, nil).Build(record.Options{Producer: &record.Producer{ID: 1}})
+			b.Assign(record.Offset(1+i), 0)
+			f.write(0, b)
+		}
+		if got := f.producerMayHaveExpired(p, 1, 2); got != excused {
+			t.Errorf("after %d ms: excused is %t", elapsed, got)
 		}
 	}
 }

@@ -49,10 +49,40 @@ func (c *cleanupChecker) ModelOf(id storage.LogID) *cleanup.Log {
 // apart for the leader to have forgotten it in between. Nine tenths of the expiry time are enough,
 // because the leader's clock may run fast.
 func (c *cleanupChecker) producerMayHaveExpired(p history.Partition, earlier, later record.Offset) bool {
-	model := c.Model(p)
 	expiry := c.Host.ProducerExpiryMillis
-	return model != nil && expiry > 0 && model.MillisBetween(earlier, later) >= expiry*9/10 &&
-		c.Exempt.Excuses(exempt.Partition(p), exempt.ProducerExpiry)
+	return expiry > 0 && c.millisBetween(p, earlier, later) >= expiry*9/10 && c.Exempt.Excuses(exempt.Partition(p), exempt.ProducerExpiry)
+}
+
+// appendTime says when a leader appended the offsets [base, next), by the earliest and the latest clock.
+type appendTime struct {
+	base, next       record.Offset
+	earliest, latest record.Timestamp
+}
+
+// recordAppendTime is called with the batches of a leader's append.
+func (c *cleanupChecker) recordAppendTime(id storage.LogID, batches []batchEntry) {
+	if c.Host.ProducerExpiryMillis > 0 && c.ModelOf(id) == nil && len(batches) > 0 {
+		earliest, latest := c.Host.Clock()
+		model := c.partitionModel(id)
+		model.appendTimes = append(model.appendTimes, appendTime{batches[0].base, batches[len(batches)-1].id.next, earliest, latest})
+	}
+}
+
+// millisBetween returns an upper bound of the time between the appends at two offsets.
+func (c *cleanupChecker) millisBetween(p history.Partition, earlier, later record.Offset) (millis int64) {
+	if model := c.Model(p); model != nil {
+		return model.MillisBetween(earlier, later)
+	}
+	var first *appendTime
+	for _, t := range c.partitionModel(c.logIDs[p]).appendTimes {
+		if first == nil && t.base <= earlier && earlier < t.next {
+			first = &t
+		}
+		if first != nil && t.base <= later && later < t.next {
+			millis = max(millis, int64(t.latest-first.earliest))
+		}
+	}
+	return millis
 }
 
 // reportFailure records a failure of the model's checks, if there is one.

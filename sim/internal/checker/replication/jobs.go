@@ -102,6 +102,9 @@ func (c *jobChecker) checkAppend(replica *replicaState, j job.Append) {
 	submitted := replica.log.inFlight[len(replica.log.inFlight)-len(j.Batches):]
 	const durable = false // the append has not completed yet
 	c.partitionModel(j.Log).recordWritten(submitted, durable)
+	if !j.Fetched {
+		c.cleanup.recordAppendTime(j.Log, submitted)
+	}
 }
 
 // JobDone must be called with each job's result, before the node receives it. It records any corruption that

@@ -26,6 +26,7 @@ type partitionModel struct {
 	cleanupLog  *cleanup.Log  // see cleanupChecker.ModelOf
 	compactedAt record.Offset // the greatest log end at which a compaction pass began
 
+	appendTimes   []appendTime  // only if producer ids expire and there is no cleanupLog
 	restoredReach record.Offset // the greatest Compaction.Reach that an append of a restore has set
 }
 
