@@ -53,9 +53,8 @@ const maxEntriesPerStep = 50
 // member exactly once, with its current incarnation.
 func (c *Cluster) quorumDifference() string {
 	members := c.Machines[0].Node.Quorum().Members()
-	// The number of voters must be the configured one, unless the run has clients that change the voters. Operators and
-	// Hasty count the two kinds of such clients.
-	votersMayChange := c.Config.Operators != 0 || c.Config.Hasty != 0
+	// The number of voters must be the configured one, unless the run has clients that change the voters.
+	votersMayChange := c.Config.Operators != 0 || c.Config.VoterChurners() > 0
 	if !votersMayChange && int64(len(c.Machines[0].Voters())) != c.Config.Voters {
 		return fmt.Sprintf("the quorum is %v, want %d voters", members, c.Config.Voters)
 	}

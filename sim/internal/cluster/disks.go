@@ -19,6 +19,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 )
@@ -66,7 +67,7 @@ func (m *Machine) initDrives() {
 // MetadataOnly reports whether the first disk of each machine gets no replicas. That is never so in a cluster that
 // starts at the base feature level (Cleanup.Upgrade is not 0), where only the first disk can hold them.
 func (c *Cluster) MetadataOnly() bool {
-	return c.Config.Disks.More > 0 && c.Config.Disks.MetadataOnly == 1 && c.Config.Cleanup.Upgrade == 0
+	return c.Config.Disks.More > 0 && c.Config.Disks.MetadataOnly == 1 && c.Config.FeatureLevels() == swarm.LatestLevel
 }
 
 // newDirID returns a unique directory id. It includes m.Generation, which increases whenever a process starts or

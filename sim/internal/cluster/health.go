@@ -113,7 +113,7 @@ func (c *Cluster) DataLost() bool {
 	if c.lastCopyWiped || c.Exempt.Holds(exempt.Anywhere(), exempt.LastCopyLost) {
 		return true
 	}
-	if c.Config.Ruin > 0 && c.AnyCorrupted() {
+	if c.Config.CorruptsAnyNode() && c.AnyCorrupted() {
 		return true
 	}
 	return c.Config.Replication == 1 && slices.ContainsFunc(c.Machines, func(m *Machine) bool { return m.Corrupted || m.wiped })
@@ -211,5 +211,5 @@ func (c *Cluster) TraceState() {
 // HealsFiles reports whether the cluster must heal one node's corrupted files without an operator. That
 // needs other nodes, corruption that cannot hit them all (Config.Ruin), and the feature level for repairs.
 func (c *Cluster) HealsFiles() bool {
-	return len(c.Machines) > 1 && c.Config.Ruin == 0 && c.Check.Newest().FeatureLevel() >= metadata.LevelRecovery
+	return len(c.Machines) > 1 && !c.Config.CorruptsAnyNode() && c.Check.Newest().FeatureLevel() >= metadata.LevelRecovery
 }

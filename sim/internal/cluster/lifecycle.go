@@ -201,8 +201,7 @@ func (m *Machine) exit(reason error) {
 	switch {
 	case m.failedStarts < maxFailedStarts || !m.Corrupted:
 		m.scheduleBoot()
-	// Config.Ruin means that corruption may hit the other nodes too.
-	case len(c.Machines) > 1 && c.Config.Ruin == 0:
+	case len(c.Machines) > 1 && !c.Config.CorruptsAnyNode():
 		c.Count(DiskReplaced)
 		c.lastCopyWiped = c.lastCopyWiped || m.HoldsLastCopy()
 		m.ReplaceAllDisks()

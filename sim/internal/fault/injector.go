@@ -256,7 +256,7 @@ func hitsOnlyVictim(fault swarm.Fault, cfg *swarm.Config) bool {
 	switch {
 	case fault == swarm.Wipe, kindOf(fault).oneVictim, fault.AltersFiles():
 		return true
-	case fault.Destroys() && cfg.Ruin == 0: // with Config.Ruin, corruption may hit any node
+	case fault.Destroys() && !cfg.CorruptsAnyNode():
 		return true
 	case fault == swarm.WallStep:
 		return cfg.Cleanup.OneWrongClock > 0

@@ -59,9 +59,10 @@ func newGroup(r *run) *group {
 		// MemberKind is 0 for the classic protocol, 1 for that of KIP-848, and 2 for a mix.
 		mc := member.Config{
 			Group: "measured", Topic: cluster.MainTopic, Partitions: func() int { return len(g.owned) }, Numbering: numbering,
-			ConsumerProtocol: cfg.MemberKind == 1 || cfg.MemberKind == 2 && i%2 == 0, MixedProtocols: cfg.MemberKind == 2,
-			Cooperative:    cfg.Load.Cooperative > 0,
-			SessionTimeout: cluster.Millis(cfg.MemberSessionMillis), RebalanceTimeout: cluster.Millis(cfg.MemberRebalanceMillis),
+			ConsumerProtocol: cfg.GroupProtocol() == swarm.ConsumerProtocol || cfg.GroupProtocol() == swarm.MixedProtocols && i%2 == 0,
+			MixedProtocols:   cfg.GroupProtocol() == swarm.MixedProtocols,
+			Cooperative:      cfg.Load.Cooperative > 0,
+			SessionTimeout:   cluster.Millis(cfg.MemberSessionMillis), RebalanceTimeout: cluster.Millis(cfg.MemberRebalanceMillis),
 		}
 		conns := r.connect(memberConnections+2*i, mc.SessionTimeout)
 		joinConns := r.connect(memberConnections+2*i+1, mc.RebalanceTimeout+2*time.Second)

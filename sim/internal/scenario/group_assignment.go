@@ -10,7 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/client/member"
-	"github.com/pawlbroker/pawl/sim/internal/workload"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 func ownedPartitions(m *member.Member) []int32 {
@@ -47,7 +47,7 @@ func (g groupScenario) assignmentProblem() string {
 			continue
 		case !settled:
 			return "not in the group: " + m.Describe()
-		case g.Config.MemberKind == workload.ClassicProtocol && previous >= 0 && generation != previous:
+		case g.Config.GroupProtocol() == swarm.ClassicProtocol && previous >= 0 && generation != previous:
 			return fmt.Sprintf("members are in generations %d and %d", previous, generation)
 		}
 		previous = generation
@@ -90,7 +90,7 @@ func (g groupScenario) balanceProblem(owners map[int32]int) string {
 	case existing < len(owners):
 		return "a member owns partitions that do not exist"
 	// Balance is required only under KIP-848, because in the other groups a client may assign.
-	case g.Config.MemberKind == workload.ConsumerProtocol && !balancedOverall && !balancedByTopic:
+	case g.Config.GroupProtocol() == swarm.ConsumerProtocol && !balancedOverall && !balancedByTopic:
 		return "a member owns two partitions more than another that could take one"
 	}
 	return ""
@@ -123,7 +123,7 @@ func (g groupScenario) countByMember(t *metadata.Topic, owners map[int32]int) (s
 // preferredAssignor returns the assignor that most members of a KIP-848 group ask for, or the default. It returns ""
 // for other groups.
 func (g groupScenario) preferredAssignor() string {
-	if g.Config.MemberKind != workload.ConsumerProtocol {
+	if g.Config.GroupProtocol() != swarm.ConsumerProtocol {
 		return ""
 	}
 	votes := map[string]int{}

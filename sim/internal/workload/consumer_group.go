@@ -12,17 +12,11 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/member"
 	"github.com/pawlbroker/pawl/sim/internal/client/txn"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 // GroupID is the id of the consumer group.
 const GroupID = "members"
-
-// Values of swarm.Config.MemberKind.
-const (
-	ClassicProtocol  = 0
-	ConsumerProtocol = 1 // KIP-848
-	MixedProtocols   = 2
-)
 
 // Group is a consumer group whose members stall, crash, leave and return.
 type Group struct {
@@ -70,10 +64,10 @@ func (s *Set) groupSettings() []metadata.Config {
 func heartbeatMillis(sessionMillis int64) int64 { return max(sessionMillis/6, 1) }
 
 // usesGroupConfigs reports whether KIP-848 groups get their timing from group configs rather than from the
-// brokers' defaults. Only runs that start at the newest feature level (noUpgrade) use group configs.
+// brokers' defaults. Only runs that start at the newest feature level use group configs.
 func (s *Set) usesGroupConfigs() bool {
 	run := &s.Config
-	return run.Members > 0 && run.MemberKind != ClassicProtocol && run.Cleanup.Upgrade == noUpgrade && run.MemberSessionMillis > 1
+	return run.Members > 0 && run.GroupProtocol() != swarm.ClassicProtocol && run.FeatureLevels() == swarm.LatestLevel && run.MemberSessionMillis > 1
 }
 
 // setGroupConfigs sets the group configs before the members start.
@@ -129,9 +123,9 @@ func (g *Group) start() {
 			Numbering:         g.Numbering,
 			Subscriptions:     choices,
 			Cooperative:       cooperative,
-			ConsumerProtocol:  run.MemberKind == ConsumerProtocol || run.MemberKind == MixedProtocols && rng.IntN(2) == 0,
+			ConsumerProtocol:  run.GroupProtocol() == swarm.ConsumerProtocol || run.GroupProtocol() == swarm.MixedProtocols && rng.IntN(2) == 0,
 			StartsOver:        run.Clients.MembersStartOver == 1,
-			MixedProtocols:    run.MemberKind == MixedProtocols,
+			MixedProtocols:    run.GroupProtocol() == swarm.MixedProtocols,
 			SessionTimeout:    cluster.Millis(run.MemberSessionMillis),
 			RebalanceTimeout:  cluster.Millis(run.MemberRebalanceMillis),
 			HeartbeatInterval: cluster.Millis(heartbeatMillis(run.MemberSessionMillis)),
@@ -144,7 +138,7 @@ func (g *Group) start() {
 		}
 		// Each member has its own host. The lower host numbers belong to the hosts that other clients share, and to
 		// the clients that keep changing the voters of the metadata quorum.
-		sharedHosts, voterChurnHosts := int(run.Sessions), int(run.Hasty)
+		sharedHosts, voterChurnHosts := int(run.Sessions), run.VoterChurners()
 		host := sharedHosts + voterChurnHosts + i
 		// JoinGroup and SyncGroup can block for a whole rebalance, so there is a second set of
 		// connections with a longer timeout.
@@ -160,7 +154,7 @@ func (g *Group) start() {
 func (g *Group) subscriptions() []member.Subscription {
 	const main = cluster.MainTopic
 	run := &g.set.Config
-	if run.MemberKind != ConsumerProtocol || run.MemberTopics == 0 {
+	if run.GroupProtocol() != swarm.ConsumerProtocol || run.MemberTopics == 0 {
 		return nil
 	}
 	for range run.MemberTopics {

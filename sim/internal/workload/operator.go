@@ -21,7 +21,7 @@ func operator(s *Set) hooks {
 		Most:        s.initialPartitions() + int(run.Growth), // the most partitions that the topic may reach
 		Offsets:     int(run.OperateOffsets),                 // operations in ten that target __consumer_offsets
 		OffsetParts: cluster.OffsetsPartitions,
-		Hasty:       run.Hasty > 0, // other clients change the voters too
+		Hasty:       run.VoterChurners() > 0, // other clients change the voters too
 	}
 	// Changing the voters can leave a quorum of two, which does not survive the loss of a disk. So a
 	// small quorum is left alone in runs that destroy data.
@@ -54,8 +54,7 @@ func (s *Set) movableTopics() (topics []kafka.NewTopic) {
 	return topics
 }
 
-// HasOperators reports whether clients change replicas, voters or min ISR while there is load. Config.Hasty is the
-// number of clients of voterChurn.
+// HasOperators reports whether clients change replicas, voters or min ISR while there is load.
 func (s *Set) HasOperators() bool {
-	return s.Config.Operators > 0 || s.Config.Hasty > 0 || s.Config.Search.ReconfigureMillis > 0
+	return s.Config.Operators > 0 || s.Config.VoterChurners() > 0 || s.Config.Search.ReconfigureMillis > 0
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/internal/client/principal"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 // throttledClientID is the client id that has the quota of Config.Clients.
@@ -41,7 +42,7 @@ func (s *Set) enablePrincipals() {
 	}
 	s.AwaitConvergence()
 	// Without the ACLs every request would stay a super user's, and the workload would test nothing.
-	if !s.Failed() && s.Config.Cleanup.Upgrade == noUpgrade && !s.Check.Newest().ACLs().Contains(lastACL) {
+	if !s.Failed() && s.Config.FeatureLevels() == swarm.LatestLevel && !s.Check.Newest().ACLs().Contains(lastACL) {
 		s.Check.Violate("acknowledged ACL changes are durable", "the ACLs of the principals are missing")
 	}
 	s.Identify = func(m *cluster.Machine, req *wire.Request) { s.identify(m, req, lastACL) }

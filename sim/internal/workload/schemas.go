@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/schemaclient"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 const (
@@ -48,7 +49,7 @@ func schemaRegistry(s *Set) hooks {
 		Process:      coroutine.New(s.Kernel, s.Clocks.Now()),
 		History:      schemas.History{Violate: w.violate},
 		Observe:      w.checkBeforeDataLoss,
-		MayLackLevel: s.Config.Cleanup.Upgrade != noUpgrade,
+		MayLackLevel: s.Config.FeatureLevels() != swarm.LatestLevel,
 		Count:        func(event string) { s.Count("schemas: " + event) },
 	}
 	h := hooks{start: w.start, verify: w.verify, verifyRestarted: w.audit, close: w.load.Process.Close}

@@ -16,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/client/sharegroup"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 const deadLetterTopic = "dlq.share"
@@ -97,7 +98,7 @@ func (w *shareWorkload) drawTopics() []kafka.NewTopic {
 		load.DeadLetterTopic.Configs["max.message.bytes"] = fmt.Sprint(share.MaxLetterBytes)
 		load.DeadLetterTopic.Configs["compression.type"] = "producer"
 		// The base feature level lacks the setting. The operator or the final check then adds it.
-		if s.Config.Cleanup.Upgrade == noUpgrade {
+		if s.Config.FeatureLevels() == swarm.LatestLevel {
 			load.DeadLetterTopic.Configs[sharegroup.DeadLetterEnable] = "true"
 		}
 		topics = append(topics, load.DeadLetterTopic)
@@ -172,7 +173,7 @@ func (w *shareWorkload) connect() *kafka.Cluster {
 // later.
 func (w *shareWorkload) prepare() {
 	s := w.set
-	if s.Config.Cleanup.Upgrade != noUpgrade {
+	if s.Config.FeatureLevels() != swarm.LatestLevel {
 		return
 	}
 	for _, g := range w.load.Groups {

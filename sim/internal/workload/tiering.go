@@ -59,7 +59,7 @@ func (w *tieringWorkload) addOwnTopic() kafka.NewTopic {
 	rng := s.Kernel.Stream(t.Name)
 	// Sometimes the topic starts out compacted. It can then be tiered only after its policy has changed, so the
 	// uploaded log has the gaps that compaction has left.
-	if rng.IntN(5) == 0 && s.Config.Cleanup.Upgrade == noUpgrade {
+	if rng.IntN(5) == 0 && s.Config.FeatureLevels() == swarm.LatestLevel {
 		t.Policy = "compact"
 	}
 	w.own.load.Topics = []keyed.Topic{t}
@@ -107,9 +107,9 @@ func (s *Set) mayTier(name string) bool {
 }
 
 // withTiering adds the settings of tiering to a topic's Configs if it is to be tiered from its creation, and returns
-// the topic. That needs a cluster that starts at the newest feature level (noUpgrade).
+// the topic. That needs a cluster that starts at the newest feature level.
 func (s *Set) withTiering(t kafka.NewTopic) kafka.NewTopic {
-	if s.mayTier(t.Name) && s.Config.Cleanup.Upgrade == noUpgrade && !strings.Contains(t.Configs["cleanup.policy"], "compact") {
+	if s.mayTier(t.Name) && s.Config.FeatureLevels() == swarm.LatestLevel && !strings.Contains(t.Configs["cleanup.policy"], "compact") {
 		maps.Copy(t.Configs, keyed.DrawTieringConfigs(s.Kernel.Stream("tiering of "+t.Name), t.Configs))
 	}
 	return t
@@ -140,7 +140,7 @@ func (w *tieringWorkload) start() {
 	}
 	s.background = append(s.background, load.StartTierLister(connect(), s.schedule.ForClient("tier-lister"), 4*pause, topics, s.Check))
 	maxPause := cluster.Millis(s.Config.Tiering.OperateMillis)
-	if maxPause == 0 && s.Config.Cleanup.Upgrade != noUpgrade {
+	if maxPause == 0 && s.Config.FeatureLevels() != swarm.LatestLevel {
 		maxPause = 300 * time.Millisecond // no topic is tiered without the admin
 	}
 	if maxPause > 0 {

@@ -29,6 +29,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -126,7 +127,7 @@ func (w *tieringWorkload) maxManifestObjects() int {
 	objects := int(max(cmp.Or(run.Tiering.ManifestObjects, brokerDefault), minimum))
 	// The tiering admin client may set other values. A run with an upgrade always has that client, because nothing else
 	// would enable tiering there.
-	hasAdmin := run.Tiering.OperateMillis > 0 || run.Cleanup.Upgrade != noUpgrade
+	hasAdmin := run.Tiering.OperateMillis > 0 || run.FeatureLevels() != swarm.LatestLevel
 	if hasAdmin {
 		return max(objects, keyed.MaxManifestObjects)
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/client/txn"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -192,7 +193,7 @@ func (w *txnWorkload) producerConfig(name, id string, i int) txn.ProducerConfig 
 // Under faults their creation can take most of the load phase.
 func (w *txnWorkload) prepare() {
 	s := w.set
-	if s.Config.Cleanup.Upgrade != noUpgrade || s.Kernel.Stream("coordinator topics").IntN(5) == 0 {
+	if s.Config.FeatureLevels() != swarm.LatestLevel || s.Kernel.Stream("coordinator topics").IntN(5) == 0 {
 		return
 	}
 	for _, keyType := range []int8{0, kafka.TransactionCoordinator} { // 0 is the group coordinator
@@ -259,13 +260,13 @@ func (w *txnWorkload) startMembers() (members []*member.Member) {
 		Group: txn.Group, Topic: txnInput, Partitions: func() int { return len(w.load.Inputs) },
 		Numbering:        kafka.NewPartitionNumbering(input.ID, func([16]byte) string { return txnInput }),
 		Cooperative:      s.Kernel.Stream("processors").IntN(2) == 0,
-		MixedProtocols:   run.MemberKind == MixedProtocols,
+		MixedProtocols:   run.GroupProtocol() == swarm.MixedProtocols,
 		SessionTimeout:   session,
 		RebalanceTimeout: session,
 	}
 	owners := ownership.New(w.violate, w.set.Exempt.ExcusesStale)
 	for i, name := range numberedNames("txn-member", run.Transactions.Processors) {
-		cfg.ConsumerProtocol = run.MemberKind == ConsumerProtocol || cfg.MixedProtocols && i%2 == 0
+		cfg.ConsumerProtocol = run.GroupProtocol() == swarm.ConsumerProtocol || cfg.MixedProtocols && i%2 == 0
 		// JoinGroup and SyncGroup use the second set of connections, which has a longer timeout.
 		conns := w.connectFrom(s.probeHost(), session)
 		joinConns := w.connectFrom(s.probeHost(), session+2*time.Second)

@@ -12,13 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/kernel"
-)
-
-// Values of the run's setting Config.Cleanup.Upgrade. With the third value, 2, the cluster starts at the base feature
-// level and stays there.
-const (
-	noUpgrade  = 0 // the cluster starts at the newest level
-	raiseLevel = 1 // it starts at the base level and is upgraded
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 const (
@@ -55,7 +49,7 @@ func upgrade(s *Set) hooks {
 func (u *upgrader) Starting(m *cluster.Machine, c *broker.Config) {
 	s := u.set
 	m.OldRelease = false
-	if s.Config.Cleanup.Upgrade == noUpgrade {
+	if s.Config.FeatureLevels() == swarm.LatestLevel {
 		return
 	}
 	c.BootstrapLevel = metadata.LevelBase
@@ -76,7 +70,7 @@ func (u *upgrader) Starting(m *cluster.Machine, c *broker.Config) {
 
 func (u *upgrader) start() {
 	s := u.set
-	if s.Config.Cleanup.Upgrade != raiseLevel {
+	if s.Config.FeatureLevels() != swarm.UpgradedLevel {
 		return
 	}
 	u.turns = s.schedule.ForClient("upgrade")
@@ -157,7 +151,7 @@ func (u *upgrader) ImageChanged(m *cluster.Machine) {
 		}
 		return
 	}
-	if s.Config.Cleanup.Upgrade != noUpgrade && !u.requested {
+	if s.Config.FeatureLevels() != swarm.LatestLevel && !u.requested {
 		s.Check.Violate(checkLevelMonotonic, "the level rose without UpdateFeatures: %s", m.Name)
 	}
 	if u.raisedAt == 0 {
@@ -176,10 +170,10 @@ func (u *upgrader) ImageChanged(m *cluster.Machine) {
 // verify completes the upgrade once faults have ended, and then asks for a downgrade, which must be rejected.
 func (u *upgrader) verify() {
 	s := u.set
-	if s.Config.Cleanup.Upgrade == noUpgrade && u.raisedAt == 0 && !s.LivenessWaived() {
+	if s.Config.FeatureLevels() == swarm.LatestLevel && u.raisedAt == 0 && !s.LivenessWaived() {
 		s.Check.Violate(checkLevelMonotonic, "a new cluster did not start at the newest level")
 	}
-	if s.Config.Cleanup.Upgrade != raiseLevel {
+	if s.Config.FeatureLevels() != swarm.UpgradedLevel {
 		return
 	}
 	for _, m := range s.Machines {
@@ -201,7 +195,7 @@ func (u *upgrader) verify() {
 // configure sends a request that needs the newest feature level. It blocks, except in a run with an upgrade, where the
 // request is sent under load once the level is raised, if that happens in time.
 func (s *Set) configure(req kmsg.Request) {
-	if s.Config.Cleanup.Upgrade == noUpgrade {
+	if s.Config.FeatureLevels() == swarm.LatestLevel {
 		s.requestWithRetries(nil, req)
 		return
 	}
