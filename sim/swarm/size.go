@@ -25,9 +25,9 @@ func (o Options) SizeOf(seed uint64) Size {
 	switch perMille := kernel.Stream(seed, "swarm size").IntN(1000); {
 	case o.Size != "":
 		return o.Size
-	case perMille < 7:
+	case perMille < 8:
 		return Full
-	case perMille < 32:
+	case perMille < 30:
 		return Long
 	}
 	return Small
@@ -44,7 +44,7 @@ var failoverFaults = []Fault{Kill, Kill, Power, Power, Power, Restart, Restart, 
 // drawFocused draws a small or long run with some of the allowed faults.
 func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
 	rng := kernel.Stream(seed, "swarm focus")
-	nodes := cmp.Or(int64(o.Nodes), pick(rng, 1, 1, 1, 1, 1, 1, 1, 1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5))
+	nodes := cmp.Or(int64(o.Nodes), pick(rng, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5))
 	features := strings.Split(o.Workloads, ",")
 	if o.Workloads == "" || o.Workloads == "all" {
 		features = drawFeatures(seed, nodes)
@@ -100,7 +100,9 @@ func drawFeatures(seed uint64, nodes int64) []string {
 			w := drawnWorkloads[slices.Index(candidates, name)]
 			// A drill of mistakes costs as much as several runs, and does not interact with the other workloads.
 			unsuited := w.needsPeers && nodes == 1 || name == "mistakes" && rng.IntN(4) > 0
-			if !unsuited && len(features) < want && !slices.Contains(features, name) {
+			// These cost several times as much on a cluster, and a single node has most of their states.
+			costly := nodes > 1 && (name == "transactions" || name == "share-groups") && rng.IntN(2) == 0
+			if !unsuited && !costly && len(features) < want && !slices.Contains(features, name) {
 				features = append(features, name)
 			}
 		}
@@ -113,7 +115,7 @@ func drawFaults(seed uint64, nodes int64, allowed []Fault, hasStore bool) (fault
 	rng := kernel.Stream(seed, "swarm faults")
 	destroying := slices.DeleteFunc(slices.Clone(allowed), func(f Fault) bool { return !f.Destroys() })
 	switch {
-	case nodes == 1 && len(destroying) < len(allowed) && rng.IntN(5) > 0: // little can be checked once the only copy is corrupt
+	case nodes == 1 && len(destroying) < len(allowed) && rng.IntN(7) > 0: // little can be checked once the only copy is corrupt
 		allowed = slices.DeleteFunc(slices.Clone(allowed), Fault.Destroys)
 	case nodes > 1 && len(destroying) > 0 && rng.IntN(25) == 0: // only these runs can have a minimum ISR of 1 and lose data
 		allowed = destroying
@@ -157,7 +159,8 @@ func (c *Config) drawVariants(seed uint64) {
 func (c *Config) dropCostlySettings(rng *rand.Rand) {
 	for _, drop := range []func(){
 		zero(&c.SplitPercent), zero(&c.Compression, &c.Compressed), zero(&c.Scrub.BytesPerSecond), zero(&c.Disks.More),
-		zero(&c.Cleanup.OpenFiles), zero(&c.Cleanup.BufferBytes), zero(&c.Disks.SyncStepBytes),
+		zero(&c.Cleanup.OpenFiles), zero(&c.Cleanup.BufferBytes), zero(&c.Disks.SyncStepBytes), zero(&c.Timing.LeaseMillis),
+		zero(&c.Cleanup.OffsetsSegmentBytes), zero(&c.Cleanup.DedupeBytes), set(&c.SnapshotEntries, max(c.SnapshotEntries, 20)),
 		set(&c.NetMicros, min(c.NetMicros, 3000)), set(&c.DiskMicros, min(c.DiskMicros, 5000)), set(&c.MaxRecord, min(c.MaxRecord, 300)),
 		set(&c.CheckpointBytes, max(c.CheckpointBytes, 8<<10)), set(&c.ReadBytes, max(c.ReadBytes, 1000)), set(&c.FreeMillis, 60_000),
 	} {
@@ -168,6 +171,7 @@ func (c *Config) dropCostlySettings(rng *rand.Rand) {
 	c.Partitions = min(c.Partitions, pick(rng, 1, 2, 3))
 	c.Producers, c.Deleters = min(c.Producers, 1), min(c.Deleters, 1)
 	c.Idempotent, c.Readers = min(c.Idempotent, 2), min(c.Readers, 2)
+	c.Transactions.Processors = min(c.Transactions.Processors, 2)
 	c.Members, c.Committers = min(c.Members, 3), min(c.Committers, 3)
 }
 

@@ -39,7 +39,7 @@ func TestSmallRunsCoverPairsOfFeaturesAndFaults(t *testing.T) {
 	// A few of the rarest pairs may be missing by chance.
 	all := len(faults) + len(drawnWorkloads) - 3
 	t.Logf("%d of %d ordered pairs; scenarios: %v", len(pairs), all*all, scenarios)
-	if len(names) != all || len(pairs) < all*all*995/1000 {
+	if len(names) != all || len(pairs) < all*all*98/100 {
 		t.Errorf("%d of %d workloads and faults occur, in %d ordered pairs", len(names), all, len(pairs))
 	}
 	for s := NoScenario; int(s) < len(scenarioSpecs); s++ {
