@@ -31,7 +31,11 @@ func changeReassignments(e *env) {
 	for range 6 {
 		e.settle()
 		e.produce(acksAll, message{})
-		next := someOf(e.rng, e.NodeIDs()...)
+		// The target has a running node, because a departing leader hands over only to a target replica.
+		next, added := someOf[node](e.rng, 1, 2, 3), without(e.partition().Adding, stopped)
+		if !e.oneIn(3) {
+			next = slices.Insert(next, e.rng.IntN(len(next)+1), stopped)
+		}
 		req := reassignment(next...)
 		req.AllowReplicationFactorChange = !e.oneIn(4)
 		switch {
@@ -54,6 +58,10 @@ func changeReassignments(e *env) {
 			e.restart(1)
 		}
 		adding, removing := without(target, original...), without(original, target...)
+		// The replicas that a replaced reassignment has added stay while the minimum ISR needs them.
+		if running := without(slices.Concat(original, adding), stopped); len(running) < min(int(e.config.MinISR), len(target)) {
+			adding, removing = append(adding, added...), append(removing, added...)
+		}
 		e.await(fmt.Sprintf("the partition moves from %v to %v", original, target), func() bool {
 			p := e.partition()
 			return sameNodes(p.Replicas, slices.Concat(original, adding)) && sameNodes(p.Adding, adding) && sameNodes(p.Removing, removing)

@@ -51,6 +51,7 @@ func (s script) run(run *cluster.Cluster) {
 	run.Kernel.Trace.Line("admin", "script: "+s.check)
 	e := &env{run: run, rng: run.Kernel.Stream("script"), check: s.check, config: swarm.Plain()}
 	defer func() {
+		//pawl:allow recover only the end of a script is caught
 		if r := recover(); r != nil && r != (ended{}) {
 			panic(r)
 		}
