@@ -56,7 +56,7 @@ func (w *backupWorkload) start() {
 	// Topics that are deleted and created again, or may lose records, have no single history to compare with.
 	for _, t := range s.Topics() {
 		mayBeDeleted := t.Name == deadLetterTopic && s.Config.Share.DeadLetters == flakyDeadLetters
-		if !s.LossyTopics[t.Name] && !mayBeDeleted {
+		if !s.LossyTopics[t.Name] && t.Name != LossyTopic && !mayBeDeleted {
 			w.checker.Topics = append(w.checker.Topics, t.Name)
 		}
 	}
