@@ -14,9 +14,6 @@ import (
 	"github.com/pawlbroker/pawl/workloads/appendlog"
 )
 
-// This file has three workloads on the main topic. A workload is a function that returns hooks: the topics, clients
-// and checks that it adds to a run.
-
 // appendLog produces to, reads and trims all partitions of the main topic but the last. The clients' operations are
 // recorded in a history, which is checked.
 func appendLog(s *Set) hooks {

@@ -11,10 +11,6 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file compares what the partitions store with the Ledger, the record of what the transactional clients have sent.
-// A Write is one batch or offset commit of a transaction. In the log it is open until the transaction's marker arrives,
-// and is then visible or aborted. A transaction's Grant is the producer id and epoch under which it runs.
-
 type partitionProducer struct {
 	partition history.Partition
 	id        record.ProducerID

@@ -3,12 +3,10 @@
 // Each operation ends with an outcome for the linearizability checker: OK, Failed if it certainly had no
 // effect, or Unknown if it may have taken effect or may still do so. The actor also reports what it
 // observes to a kafka.Watcher, which compares that with the observations of all other clients.
-//
-// When the actor builds a request, kafka.Config.Boundary sometimes replaces an ordinary value, such as a key, a
-// timestamp or a size limit, with an extreme one.
 package actor
 
 import (
+	"errors"
 	"math/rand/v2"
 	"time"
 
@@ -239,5 +237,20 @@ func (a *Actor) sendToLeaderOrRandomNode(p history.Partition, req kmsg.Request, 
 func (a *Actor) invalidateLeaderOn(p history.Partition, code int16) {
 	if _, leaderMoved := kafka.Classify(code); leaderMoved {
 		a.cluster.InvalidateLeader(p)
+	}
+}
+
+// onWriteResponse returns the callback of a write that is not retried. Without a response it ends the operation.
+func (a *Actor) onWriteResponse(handle func(kmsg.Response)) kafka.Callback {
+	return func(resp kmsg.Response, err error) {
+		switch {
+		case a.op == nil: // abandoned
+		case errors.Is(err, kafka.ErrNotSent):
+			a.fail(err.Error())
+		case err != nil:
+			a.finish(workloads.Result{Outcome: history.Unknown, Note: err.Error()})
+		default:
+			handle(resp)
+		}
 	}
 }

@@ -1,7 +1,6 @@
 package actor
 
 import (
-	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,29 +14,15 @@ import (
 // deleteRecords sends one DeleteRecords request, without retries. After a timeout or a leader
 // change its outcome is unknown.
 func (a *Actor) deleteRecords(op workloads.DeleteRecords) {
-	req := kmsg.NewPtrDeleteRecordsRequest()
 	// A random timeout, up to the client's own, lets some requests time out in the broker.
-	req.TimeoutMillis = int32(a.rng.Int64N(int64(a.cluster.Timeout/time.Millisecond) + 1))
-	part := kmsg.NewDeleteRecordsRequestTopicPartition()
-	part.Partition, part.Offset = op.Partition.Index, int64(op.Below)
-	topic := kmsg.NewDeleteRecordsRequestTopic()
-	topic.Topic = op.Partition.Topic
-	topic.Partitions = append(topic.Partitions, part)
-	req.Topics = append(req.Topics, topic)
+	timeout := time.Duration(a.rng.Int64N(a.cluster.Timeout.Milliseconds()+1)) * time.Millisecond
+	req := kafka.DeleteRecordsRequest(op.Partition, record.Offset(op.Below), timeout)
 	// The watcher checks what all clients observe against each other. Tell it first that these records may disappear.
 	a.watcher.Deleting(op.Partition, record.Offset(op.Below))
 	knownEnd := a.watcher.Known(op.Partition)
-	a.sendToLeaderOrRandomNode(op.Partition, req, func(resp kmsg.Response, err error) {
-		switch {
-		case a.op == nil: // abandoned
-		case errors.Is(err, kafka.ErrNotSent):
-			a.fail(err.Error())
-		case err != nil:
-			a.finish(workloads.Result{Outcome: history.Unknown, Note: err.Error()})
-		default:
-			a.handleDeleteRecords(op, knownEnd, resp.(*kmsg.DeleteRecordsResponse))
-		}
-	})
+	a.sendToLeaderOrRandomNode(op.Partition, req, a.onWriteResponse(func(resp kmsg.Response) {
+		a.handleDeleteRecords(op, knownEnd, resp.(*kmsg.DeleteRecordsResponse))
+	}))
 }
 
 // handleDeleteRecords handles the response. knownEnd is the end of the records that clients had seen when the

@@ -16,22 +16,11 @@ import (
 
 // read sends one Fetch with random wait and session settings, without retries.
 func (a *Actor) read(op workloads.Read) {
-	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID = -1
+	req := kafka.FetchRequest(op.Partition, record.Offset(op.From), a.cfg.Boundary.ByteLimit(a.rng, op.MaxBytes, 0))
 	req.MaxWaitMillis = int32(a.rng.Int64N(int64(a.cfg.MaxWait/time.Millisecond) + 1))
 	req.MinBytes = int32(a.rng.IntN(2))
-	req.MaxBytes = 1 << 20
-	// Epoch -1 fetches without a session, and 0 asks for a new one (KIP-227).
-	req.SessionEpoch = int32(a.rng.IntN(2)) - 1
-	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition = op.Partition.Index
-	part.FetchOffset = int64(op.From)
-	part.PartitionMaxBytes = a.cfg.Boundary.ByteLimit(a.rng, op.MaxBytes, 0)
-	part.CurrentLeaderEpoch = a.drawLeaderEpoch(op.Partition)
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic = op.Partition.Topic
-	topic.Partitions = append(topic.Partitions, part)
-	req.Topics = append(req.Topics, topic)
+	req.SessionEpoch = int32(a.rng.IntN(2)) - 1 // 0 asks for a new session (KIP-227)
+	req.Topics[0].Partitions[0].CurrentLeaderEpoch = a.drawLeaderEpoch(op.Partition)
 	a.cluster.SendToLeader(op.Partition, nil, req, func(resp kmsg.Response, err error) {
 		switch {
 		case a.op == nil: // abandoned

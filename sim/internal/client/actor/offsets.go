@@ -1,7 +1,6 @@
 package actor
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 
@@ -12,11 +11,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/workloads"
 )
-
-// This file has the operations with which an Actor, a simulated client, commits, fetches and deletes a group's offsets.
-// Each outcome goes into the history that is checked for linearizability. a.fail records that an operation certainly
-// had no effect, and history.Unknown that it may have had one. If a.op is nil when a response arrives, Abandon has
-// already ended the operation.
 
 // invalidateCachesOn invalidates the cached coordinator or topic id if the error calls for it.
 func (a *Actor) invalidateCachesOn(group, topic string, code int16) {
@@ -41,27 +35,10 @@ func (a *Actor) sendToCoordinatorOrRandomNode(group string, req kmsg.Request, ca
 // commit sends one OffsetCommit, without retries. Its metadata string carries the token that
 // identifies the commit in the history.
 func (a *Actor) commit(op workloads.Commit) {
-	part := kmsg.NewOffsetCommitRequestTopicPartition()
-	part.Partition = op.Partition.Index
-	part.Offset = int64(op.Offset)
-	part.Metadata = new(a.commitMetadata(op.Token))
-	topic := kmsg.NewOffsetCommitRequestTopic()
-	topic.Topic = op.Partition.Topic
-	topic.Partitions = append(topic.Partitions, part)
-	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group, req.Generation = op.Group, -1
-	req.Topics = append(req.Topics, topic)
-	a.sendToCoordinatorOrRandomNode(op.Group, req, func(resp kmsg.Response, err error) {
-		switch {
-		case a.op == nil: // abandoned
-		case errors.Is(err, kafka.ErrNotSent):
-			a.fail(err.Error())
-		case err != nil:
-			a.finish(workloads.Result{Outcome: history.Unknown, Note: err.Error()})
-		default:
-			a.handleOffsetCommit(op, resp.(*kmsg.OffsetCommitResponse))
-		}
-	})
+	req := kafka.OffsetCommitRequest(op.Group, op.Partition, int64(op.Offset), a.commitMetadata(op.Token))
+	a.sendToCoordinatorOrRandomNode(op.Group, req, a.onWriteResponse(func(resp kmsg.Response) {
+		a.handleOffsetCommit(op, resp.(*kmsg.OffsetCommitResponse))
+	}))
 }
 
 // commitMetadata returns the metadata string of the commit with a token. Its first line is the token. Some tokens
@@ -132,17 +109,7 @@ func (a *Actor) handleOffsetFetch(op workloads.FetchCommitted, r *kmsg.OffsetFet
 
 // deleteCommitted makes a single attempt to delete an offset or a group.
 func (a *Actor) deleteCommitted(op workloads.DeleteCommitted) {
-	a.sendToCoordinatorOrRandomNode(op.Group, kafka.DeleteCommittedRequest(op), func(resp kmsg.Response, err error) {
-		switch {
-		case a.op == nil: // abandoned
-			return
-		case errors.Is(err, kafka.ErrNotSent):
-			a.fail(err.Error())
-			return
-		case err != nil:
-			a.finish(workloads.Result{Outcome: history.Unknown, Note: err.Error()})
-			return
-		}
+	a.sendToCoordinatorOrRandomNode(op.Group, kafka.DeleteCommittedRequest(op), a.onWriteResponse(func(resp kmsg.Response) {
 		code := a.cluster.DeletionCode(resp)
 		a.invalidateCachesOn(op.Group, op.Partition.Topic, code)
 		switch code {
@@ -153,5 +120,5 @@ func (a *Actor) deleteCommitted(op workloads.DeleteCommitted) {
 		default: // a former coordinator may have applied it
 			a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(code)})
 		}
-	})
+	}))
 }

@@ -3,7 +3,6 @@ package actor
 import (
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -12,10 +11,6 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/workloads"
 )
-
-// This file runs an actor's Append operation. Actor.attempt calls produce for the first attempt and for each retry,
-// until finish or fail records the outcome. Acknowledged batches, new producer ids and sequence errors are also
-// reported to a.watcher, the checker that compares what all clients have seen.
 
 // buildBatch makes the batch of an append. cfg.Boundary, the generator of edge cases, may change each record's
 // timestamp and key, and add headers.
@@ -44,17 +39,9 @@ func (a *Actor) produce(op workloads.Append) {
 	if a.batch == nil {
 		a.batch = a.buildBatch(op)
 	}
-	req := kmsg.NewPtrProduceRequest()
-	req.Acks = int16(op.Acks)
 	// The broker's timeout is half the client's, so that its response normally arrives first.
-	req.TimeoutMillis = int32(a.cluster.Timeout / time.Millisecond / 2)
-	part := kmsg.NewProduceRequestTopicPartition()
-	part.Partition = op.Partition.Index
-	part.Records = a.batch
-	topic := kmsg.NewProduceRequestTopic()
-	topic.Topic = op.Partition.Topic
-	topic.Partitions = append(topic.Partitions, part)
-	req.Topics = append(req.Topics, topic)
+	req := kafka.ProduceRequest(op.Partition, a.batch, a.cluster.Timeout/2)
+	req.Acks = int16(op.Acks)
 	batch := a.batch
 	a.cluster.SendToLeader(op.Partition, nil, req, func(resp kmsg.Response, err error) {
 		switch {
@@ -145,10 +132,7 @@ func (a *Actor) handleProduce(op workloads.Append, batch record.Batch, resp *kms
 
 // initProducerID gets a producer id and continues the append.
 func (a *Actor) initProducerID() {
-	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionTimeoutMillis = 60_000
-	req.ProducerID, req.ProducerEpoch = -1, -1
-	a.cluster.Send(req, func(resp kmsg.Response, err error) {
+	a.cluster.Send(kafka.InitProducerIDRequest(), func(resp kmsg.Response, err error) {
 		if a.op == nil {
 			return
 		}

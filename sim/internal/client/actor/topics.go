@@ -1,7 +1,6 @@
 package actor
 
 import (
-	"errors"
 	"maps"
 	"strconv"
 
@@ -22,7 +21,7 @@ func (a *Actor) runTopicOp(op workloads.Op) {
 	case workloads.CreateTopic:
 		a.createTopic(op)
 	case workloads.DeleteTopic:
-		a.deleteTopic(op)
+		a.changeTopic(kafka.DeleteTopicRequest(op.Topic), kafka.CodeUnknownTopic)
 	case workloads.SetConfig:
 		a.setConfig(op)
 	case workloads.GetConfig:
@@ -36,16 +35,6 @@ func (a *Actor) createTopic(op workloads.CreateTopic) {
 	topic.Configs = maps.Clone(topic.Configs)
 	topic.Configs[workloads.TokenConfig] = strconv.FormatUint(uint64(op.Token), 10)
 	a.changeTopic(topic.Request(), kafka.CodeTopicExists)
-}
-
-func (a *Actor) deleteTopic(op workloads.DeleteTopic) {
-	topic := kmsg.NewDeleteTopicsRequestTopic()
-	topic.Topic = &op.Topic
-	req := kmsg.NewPtrDeleteTopicsRequest()
-	req.TimeoutMillis = 5000
-	req.Topics = append(req.Topics, topic)
-	req.TopicNames = []string{op.Topic} // before version 6
-	a.changeTopic(req, kafka.CodeUnknownTopic)
 }
 
 func (a *Actor) setConfig(op workloads.SetConfig) {
@@ -86,17 +75,7 @@ func topicErrorCode(resp kmsg.Response) (code int16, ok bool) {
 func (a *Actor) changeTopic(req kmsg.Request, noEffectCode int16) {
 	isCreation := noEffectCode == kafka.CodeTopicExists
 	node := a.rng.IntN(a.cluster.Nodes())
-	a.cluster.SendToNode(node, req, func(resp kmsg.Response, err error) {
-		switch {
-		case a.op == nil: // abandoned
-			return
-		case errors.Is(err, kafka.ErrNotSent):
-			a.fail(err.Error())
-			return
-		case err != nil:
-			a.finish(workloads.Result{Outcome: history.Unknown, Note: err.Error()})
-			return
-		}
+	a.cluster.SendToNode(node, req, a.onWriteResponse(func(resp kmsg.Response) {
 		errorCode, ok := topicErrorCode(resp)
 		if !ok {
 			a.cluster.Violate("response does not match the requested topics")
@@ -111,7 +90,7 @@ func (a *Actor) changeTopic(req kmsg.Request, noEffectCode int16) {
 		default:
 			a.fail(kafka.CodeName(errorCode))
 		}
-	})
+	}))
 }
 
 // responseSource returns the history.Operation.Via of a node's response, which tells the checker whose possibly

@@ -1,9 +1,4 @@
 // Package consumer is a simulated consumer without a group.
-//
-// It reports what it reads to a Watcher (kafka.Watcher), the checker that compares the observations of all
-// clients. Spoiled reports a corrupt or wrong batch, and Missed a wrong result of a timestamp lookup. Begins and
-// Known return the log start and end offsets that clients have seen. Boundary (boundary.Generator) sometimes
-// replaces an ordinary value, such as a key, a timestamp or a size limit, with an extreme one.
 package consumer
 
 import (

@@ -1,6 +1,8 @@
 package kafka
 
 import (
+	"time"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/linearizability/history"
@@ -118,4 +120,57 @@ func DescribeQuorumRequest() kmsg.Request {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	req.Topics = append(req.Topics, topic)
 	return req
+}
+
+// ProduceRequest returns a request that appends a batch with acks=all.
+func ProduceRequest(p history.Partition, batch record.Batch, timeout time.Duration) *kmsg.ProduceRequest {
+	partitions := []kmsg.ProduceRequestTopicPartition{{Partition: p.Index, Records: batch}}
+	return &kmsg.ProduceRequest{
+		Acks: -1, TimeoutMillis: int32(timeout.Milliseconds()),
+		Topics: []kmsg.ProduceRequestTopic{{Topic: p.Topic, Partitions: partitions}},
+	}
+}
+
+// FetchRequest returns a consumer's request for one partition. It opens no session and does not wait.
+func FetchRequest(p history.Partition, from record.Offset, maxBytes int32) *kmsg.FetchRequest {
+	req := kmsg.NewPtrFetchRequest()
+	req.MaxBytes = 1 << 20
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, Partitions: []kmsg.FetchRequestTopicPartition{FetchEntry(p.Index, from, maxBytes)}}}
+	return req
+}
+
+// FetchEntry returns one partition of a Fetch request.
+func FetchEntry(index int32, from record.Offset, maxBytes int32) kmsg.FetchRequestTopicPartition {
+	part := kmsg.NewFetchRequestTopicPartition()
+	part.Partition, part.FetchOffset, part.PartitionMaxBytes = index, int64(from), maxBytes
+	return part
+}
+
+// OffsetCommitRequest returns a request that commits one offset without a member.
+func OffsetCommitRequest(group string, p history.Partition, offset int64, metadata string) *kmsg.OffsetCommitRequest {
+	part := kmsg.NewOffsetCommitRequestTopicPartition()
+	part.Partition, part.Offset, part.Metadata = p.Index, offset, &metadata
+	req := kmsg.NewPtrOffsetCommitRequest()
+	req.Group = group
+	req.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: p.Topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{part}}}
+	return req
+}
+
+// DeleteRecordsRequest returns a request that deletes the records below an offset.
+func DeleteRecordsRequest(p history.Partition, below record.Offset, timeout time.Duration) *kmsg.DeleteRecordsRequest {
+	partitions := []kmsg.DeleteRecordsRequestTopicPartition{{Partition: p.Index, Offset: int64(below)}}
+	return &kmsg.DeleteRecordsRequest{
+		TimeoutMillis: int32(timeout.Milliseconds()),
+		Topics:        []kmsg.DeleteRecordsRequestTopic{{Topic: p.Topic, Partitions: partitions}},
+	}
+}
+
+// DeleteTopicRequest returns a request that deletes a topic by name, in any version.
+func DeleteTopicRequest(name string) *kmsg.DeleteTopicsRequest {
+	return &kmsg.DeleteTopicsRequest{TimeoutMillis: 5000, TopicNames: []string{name}, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &name}}}
+}
+
+// InitProducerIDRequest returns the request of a new idempotent producer.
+func InitProducerIDRequest() *kmsg.InitProducerIDRequest {
+	return &kmsg.InitProducerIDRequest{TransactionTimeoutMillis: 60_000, ProducerID: -1, ProducerEpoch: -1}
 }

@@ -89,16 +89,7 @@ func (positions consumerPositions) fetch(c *Client, t Topic) {
 
 // FetchRequest returns a request that does not wait for records.
 func (t Topic) FetchRequest(from record.Offset, maxBytes int32) kmsg.Request {
-	part := kmsg.NewFetchRequestTopicPartition()
-	part.FetchOffset, part.PartitionMaxBytes = int64(from), maxBytes
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.Partitions = t.Name, append(topic.Partitions, part)
-	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID = -1
-	req.MaxBytes = 1 << 20
-	req.SessionEpoch = -1
-	req.Topics = append(req.Topics, topic)
-	return req
+	return kafka.FetchRequest(t.Partition(), from, maxBytes)
 }
 
 // Consume passes the batches of a fetch response to the checker (Watcher.Served). It stops at the first corrupt or

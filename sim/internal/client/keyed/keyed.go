@@ -1,11 +1,6 @@
 // Package keyed is the retention and compaction workload: producers of keyed
 // records and tombstones, consumers, and an administrator who changes the topics'
 // settings. The clients report what they see to the checkers.
-//
-// A Watcher (kafka.Watcher) is the checker to which clients report what they see: fetched batches (Served),
-// corrupt or wrong ones (Spoiled), acknowledgements (Acked), new producer ids (Issued) and unexpected sequence
-// errors (Refused). Its method Known returns the end offset that clients have seen. Boundary (boundary.Generator)
-// sometimes replaces an ordinary value, such as a key, a timestamp or a size limit, with an extreme one.
 package keyed
 
 import (

@@ -17,10 +17,6 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file is the simulated producer for topics with compaction or retention. It reports its results to c.Watcher,
-// which checks them against what all other clients have seen. c.Boundary randomly replaces some of its usual values by
-// extreme ones.
-
 // producer is the state of one producing client.
 type producer struct {
 	idempotent bool
@@ -44,9 +40,7 @@ func (w *Workload) StartProducer(cluster *kafka.Cluster, turns *schedule.Turns, 
 }
 
 func (p *producer) initProducerID(c *Client) {
-	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionTimeoutMillis = 60_000
-	c.send("get a producer id", req, func(resp kmsg.Response) {
+	c.send("get a producer id", kafka.InitProducerIDRequest(), func(resp kmsg.Response) {
 		if r := resp.(*kmsg.InitProducerIDResponse); r.ErrorCode == 0 {
 			p.id = &record.Producer{ID: record.ProducerID(r.ProducerID), Epoch: record.ProducerEpoch(r.ProducerEpoch)}
 			p.sequences = map[Topic]record.Sequence{}
@@ -109,13 +103,7 @@ func (p *producer) produce(c *Client, t Topic) {
 
 // ProduceRequest returns a request that appends a batch with acks=all.
 func (t Topic) ProduceRequest(batch record.Batch, timeout time.Duration) kmsg.Request {
-	topic := kmsg.NewProduceRequestTopic()
-	topic.Topic, topic.Partitions = t.Name, []kmsg.ProduceRequestTopicPartition{{Records: batch}}
-	req := kmsg.NewPtrProduceRequest()
-	req.Acks = -1
-	req.TimeoutMillis = int32(timeout.Milliseconds())
-	req.Topics = append(req.Topics, topic)
-	return req
+	return kafka.ProduceRequest(t.Partition(), batch, timeout)
 }
 
 // codecs is the list from which a batch's codec is drawn. The cheap ones are repeated to favour them.

@@ -17,9 +17,6 @@ import (
 // The member acts in turns. Each turn sends the request that m.state calls for, and the response schedules the next turn.
 // After an error code, m.handleError does that and returns true. JoinGroup and SyncGroup may block for a whole
 // rebalance, so they use separate connections (m.rebalanceCluster).
-//
-// m.reportAssignment and m.revoke inform m.checker, which verifies that no partition has two owners. m.confirmed
-// describes the last response that confirmed the member's assignment.
 
 func (m *Member) protocolName() string {
 	if m.cfg.Cooperative {

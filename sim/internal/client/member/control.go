@@ -7,10 +7,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
-// This file has the methods with which scenarios control and inspect a member. A member simulates a consumer process.
-// m.crash ends that process without telling the coordinator, and m.scheduleTurn schedules its next action, which after
-// a crash is to start again.
-
 // StopMisbehaving makes the member behave correctly from now on. With exit, its process ends for good.
 func (m *Member) StopMisbehaving(exit bool) {
 	m.wellBehaved = true

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // fetch fetches a random owned partition. If the member uses fetch sessions (m.fetcher is set), it fetches all owned
@@ -18,18 +19,12 @@ func (m *Member) fetch() {
 	}
 	p := owned[m.rng.IntN(len(owned))]
 	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID = -1
-	req.MaxWaitMillis = 0
-	req.MinBytes, req.MaxBytes = 0, 64<<10
-	req.SessionEpoch = -1
+	req.MaxBytes = 64 << 10
 	if m.fetcher != nil {
 		m.fetchInSession(m.cluster.Leader(m.partition(p)), req)
 		return
 	}
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic = m.cfg.Topic
-	topic.Partitions = append(topic.Partitions, m.fetchEntry(p))
-	req.Topics = append(req.Topics, topic)
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: m.cfg.Topic, Partitions: []kmsg.FetchRequestTopicPartition{m.fetchEntry(p)}}}
 	incarnation := m.incarnation
 	m.cluster.SendToLeader(m.partition(p), nil, req, func(resp kmsg.Response, err error) {
 		r, ok := resp.(*kmsg.FetchResponse)
@@ -73,11 +68,7 @@ func (m *Member) partition(p int32) history.Partition {
 // fetchEntry returns the entry of a Fetch request that reads a partition from the member's
 // position.
 func (m *Member) fetchEntry(p int32) kmsg.FetchRequestTopicPartition {
-	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition = p
-	part.FetchOffset = m.positions[p]
-	part.PartitionMaxBytes = 4 << 10
-	part.CurrentLeaderEpoch = -1
+	part := kafka.FetchEntry(p, record.Offset(m.positions[p]), 4<<10)
 	if m.fetcher != nil {
 		part.CurrentLeaderEpoch = m.cluster.LeaderEpoch(m.partition(p))
 	}

@@ -1,7 +1,6 @@
 package ops
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -199,10 +198,7 @@ func (tc *TopicChurn) handleError(code int16, byName bool) {
 }
 
 func (tc *TopicChurn) initProducerID() {
-	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionTimeoutMillis = 60_000
-	req.ProducerID, req.ProducerEpoch = -1, -1
-	tc.cluster.Send(req, func(resp kmsg.Response, err error) {
+	tc.cluster.Send(kafka.InitProducerIDRequest(), func(resp kmsg.Response, err error) {
 		if r, ok := resp.(*kmsg.InitProducerIDResponse); ok && r.ErrorCode == 0 {
 			tc.producer = record.Producer{ID: record.ProducerID(r.ProducerID), Epoch: record.ProducerEpoch(r.ProducerEpoch)}
 			tc.watcher.Issued(tc.producer.ID, tc.producer.Epoch)
@@ -243,23 +239,11 @@ func (tc *TopicChurn) createTopic() {
 // fetch sends one Fetch that continues after the batches fetched so far, and compares the result with what was
 // written. The step repeats until the topic is read to its end.
 func (tc *TopicChurn) fetch() {
-	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID = -1
-	req.MinBytes, req.MaxBytes = 1, 1<<20
-	req.SessionEpoch = -1
-	part := kmsg.NewFetchRequestTopicPartition()
-	offset := tc.expectedEnd
-	if len(tc.fetched) == 0 {
-		offset = 0
-	} else if last, ok := lastBatch(tc.fetched); ok {
+	var offset record.Offset
+	if last, ok := lastBatch(tc.fetched); ok {
 		offset = last.NextOffset()
 	}
-	part.FetchOffset = int64(offset)
-	part.PartitionMaxBytes = 1 << 20
-	part.CurrentLeaderEpoch = -1
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.Partitions = tc.name, append(topic.Partitions, part)
-	req.Topics = append(req.Topics, topic)
+	req := kafka.FetchRequest(tc.partition(), offset, 1<<20)
 	tc.cluster.SendToLeader(tc.partition(), nil, req, func(resp kmsg.Response, err error) {
 		r, ok := resp.(*kmsg.FetchResponse)
 		if !ok || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
@@ -359,14 +343,7 @@ func (tc *TopicChurn) write() {
 	if tc.ProducerExpires {
 		tc.failures = maxFailures + 1
 	}
-	req := kmsg.NewPtrProduceRequest()
-	req.Acks = -1
-	req.TimeoutMillis = int32(tc.cluster.Timeout / time.Millisecond / 2)
-	part := kmsg.NewProduceRequestTopicPartition()
-	part.Records = bytes.Clone(batch)
-	topic := kmsg.NewProduceRequestTopic()
-	topic.Topic, topic.Partitions = tc.name, append(topic.Partitions, part)
-	req.Topics = append(req.Topics, topic)
+	req := kafka.ProduceRequest(tc.partition(), batch, tc.cluster.Timeout/2)
 	if tc.batchesAcked%8 == 0 {
 		tc.sendMarker()
 	}
@@ -401,13 +378,7 @@ func (tc *TopicChurn) write() {
 func (tc *TopicChurn) sendMarker() {
 	const commit = "\x00\x00\x00\x01" // version 0, type 1
 	b := record.NewBuilder().Append(churnTimestamp, []byte(commit), make([]byte, 6))
-	part := kmsg.NewProduceRequestTopicPartition()
-	part.Records = b.Build(record.Options{Control: true})
-	topic := kmsg.NewProduceRequestTopic()
-	topic.Topic, topic.Partitions = tc.name, append(topic.Partitions, part)
-	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.TimeoutMillis = -1, 1000
-	req.Topics = append(req.Topics, topic)
+	req := kafka.ProduceRequest(tc.partition(), b.Build(record.Options{Control: true}), time.Second)
 	tc.cluster.SendToLeader(tc.partition(), nil, req, func(resp kmsg.Response, _ error) {
 		r, ok := resp.(*kmsg.ProduceResponse)
 		if ok && len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 && r.Topics[0].Partitions[0].ErrorCode == 0 {

@@ -19,9 +19,6 @@ import (
 // Lossy is a client that writes and reads a topic that may lose acknowledged records. Its operations are therefore
 // left out of the history that is checked for linearizability. Instead it reports to a kafka.Watcher, a checker that
 // knows when a loss is allowed.
-//
-// The client begins one operation per turn. A turn is a time at which the run's schedule lets it act, and has its own
-// random stream.
 type Lossy struct {
 	k       *kernel.Kernel
 	cluster *kafka.Cluster
@@ -136,15 +133,7 @@ func (l *Lossy) write(partition int) {
 		l.cfg.Boundary.Append(b, l.rng, l.cfg.WallClock(), workloads.RecordKey(v), workloads.AppendPayload(nil, v, 12+l.rng.IntN(200)))
 	}
 	batch := b.Build(record.Options{})
-	req := kmsg.NewPtrProduceRequest()
-	req.Acks = -1
-	req.TimeoutMillis = int32(l.cluster.Timeout / time.Millisecond / 2)
-	part := kmsg.NewProduceRequestTopicPartition()
-	part.Partition, part.Records = int32(partition), batch
-	topic := kmsg.NewProduceRequestTopic()
-	topic.Topic = l.topic.Name
-	topic.Partitions = append(topic.Partitions, part)
-	req.Topics = append(req.Topics, topic)
+	req := kafka.ProduceRequest(l.partition(partition), batch, l.cluster.Timeout/2)
 	l.busy = true
 	l.cluster.SendToLeader(l.partition(partition), nil, req, func(resp kmsg.Response, err error) {
 		r, ok := resp.(*kmsg.ProduceResponse)
@@ -167,20 +156,8 @@ func (l *Lossy) write(partition int) {
 // read fetches the next batches, and starts over if the log was truncated.
 func (l *Lossy) read(partition int) {
 	l.turns.Describe("read " + l.partition(partition).String())
-	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID = -1
-	req.MaxWaitMillis = int32(l.rng.IntN(50))
-	req.MinBytes, req.MaxBytes = 1, 1<<20
-	req.SessionEpoch = -1
-	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition = int32(partition)
-	part.FetchOffset = int64(l.positions[partition])
-	part.PartitionMaxBytes = 1 << 20
-	part.CurrentLeaderEpoch = -1
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic = l.topic.Name
-	topic.Partitions = append(topic.Partitions, part)
-	req.Topics = append(req.Topics, topic)
+	req := kafka.FetchRequest(l.partition(partition), l.positions[partition], 1<<20)
+	req.MinBytes, req.MaxWaitMillis = 1, int32(l.rng.IntN(50))
 	l.busy = true
 	l.cluster.SendToLeader(l.partition(partition), nil, req, func(resp kmsg.Response, err error) {
 		r, ok := resp.(*kmsg.FetchResponse)

@@ -1,10 +1,4 @@
 // Package producer has the simulated producers whose writes are checked batch by batch.
-//
-// A turn is a time at which the run's schedule lets a client act; the simulator then calls its Happen method. A
-// Watcher (kafka.Watcher) is the checker to which clients report what they see: fetched batches (Served), corrupt
-// or wrong ones (Spoiled), acknowledgements (Acked), new producer ids (Issued) and unexpected sequence errors
-// (Refused). Boundary (boundary.Generator) sometimes replaces an ordinary value, such as a key, a timestamp or a
-// size limit, with an extreme one.
 package producer
 
 import (
@@ -153,15 +147,7 @@ func (p *Pipeline) send() {
 		}
 		entry.sentInRound = true
 		entry.leader = leader
-		req := kmsg.NewPtrProduceRequest()
-		req.Acks = -1
-		req.TimeoutMillis = int32(p.cluster.Timeout / time.Millisecond / 2)
-		part := kmsg.NewProduceRequestTopicPartition()
-		part.Partition, part.Records = p.partition.Index, entry.batch
-		topic := kmsg.NewProduceRequestTopic()
-		topic.Topic = p.partition.Topic
-		topic.Partitions = append(topic.Partitions, part)
-		req.Topics = append(req.Topics, topic)
+		req := kafka.ProduceRequest(p.partition, entry.batch, p.cluster.Timeout/2)
 		round := p.round
 		p.k.Trace.Event(p.cluster.Name, "pipeline sends", uint64(entry.batch.ProducerID()), uint64(entry.batch.BaseSequence()), round)
 		// The request is dropped if it is still queued when a new round starts, so that it cannot overtake
@@ -237,10 +223,7 @@ func (p *Pipeline) abandonProducerID(reason string) {
 
 // initProducerID requests a new producer id. If that fails, a later turn tries again.
 func (p *Pipeline) initProducerID() {
-	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionTimeoutMillis = 60_000
-	req.ProducerID, req.ProducerEpoch = -1, -1
-	p.cluster.Send(req, func(resp kmsg.Response, err error) {
+	p.cluster.Send(kafka.InitProducerIDRequest(), func(resp kmsg.Response, err error) {
 		p.sendSuspended = false
 		if err != nil {
 			return

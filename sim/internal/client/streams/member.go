@@ -10,18 +10,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/ownership"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
-
-// This file simulates one member of the streams group. A member's assignment gives it a role for each task, in the
-// order none < standby < active. A move to a lesser role is a revocation.
-//
-// The member reports what it receives and revokes to two checkers. App.Active checks that no task is active on two
-// members. App.Held checks that no two threads of one process hold the same task in any role. A reported task counts as
-// the member's (its claim) until it revokes the task or the coordinator could have expired it.
 
 // Member is a stream thread. In each turn (a call of Happen by the run's schedule) it sends one heartbeat, whose
 // response schedules the next turn. Until Retire it also commits, stalls, is slow to revoke, crashes, leaves and rejoins.
@@ -304,10 +298,7 @@ func (m *Member) commit() {
 
 // CommitRequest commits offset 0 of a partition of Input.
 func CommitRequest(memberID string, epoch, partition int32) *kmsg.OffsetCommitRequest {
-	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group, req.MemberID, req.Generation = Group, memberID, epoch
-	p := kmsg.NewOffsetCommitRequestTopicPartition()
-	p.Partition = partition
-	req.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: Input, Partitions: []kmsg.OffsetCommitRequestTopicPartition{p}}}
+	req := kafka.OffsetCommitRequest(Group, history.Partition{Topic: Input, Index: partition}, 0, "")
+	req.MemberID, req.Generation = memberID, epoch
 	return req
 }

@@ -1,7 +1,5 @@
 // Package tenant has clients that try operations whatever their ACLs and quotas, and the
 // administrator who keeps changing those. Package access checks the outcomes.
-//
-// A turn is a time at which the run's schedule lets a client act; the simulator then calls its Happen method.
 package tenant
 
 import (

@@ -3,10 +3,7 @@
 // They report to a transactions.Ledger, the checker of transactions, which knows what each partition has
 // committed.
 //
-// A turn is a time at which the run's schedule lets a client act; the simulator then calls its Happen method.
-// Producers misbehave on purpose: they crash, stall and send late requests. In some runs they are eager
-// (Workload.Eager), which means tuned to complete more transactions between faults. Boundary (boundary.Generator)
-// sometimes replaces an ordinary value, such as a key, a timestamp or a size limit, with an extreme one.
+// Producers misbehave on purpose: they crash, stall and send late requests.
 package txn
 
 import (

@@ -98,15 +98,9 @@ func (c *Client) listOffset(p history.Partition, target record.Timestamp, next f
 // succeeds, done gets the offsets of the records that an application would see, and the next position.
 func (c *Client) fetch(p history.Partition, node int, from record.Offset, maxBytes int32,
 	done func(delivered []record.Offset, next record.Offset)) {
-	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition, part.FetchOffset, part.PartitionMaxBytes = p.Index, int64(from), maxBytes
-	req := kmsg.NewFetchRequest()
-	req.ReplicaID = -1
-	req.SessionEpoch = -1
+	req := *kafka.FetchRequest(p, from, maxBytes)
 	req.IsolationLevel = kafka.ReadCommitted
-	req.MinBytes, req.MaxBytes = 1, 1<<20
-	req.MaxWaitMillis = int32(min(c.Timeout.Milliseconds(), 50))
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
+	req.MinBytes, req.MaxWaitMillis = 1, int32(min(c.Timeout.Milliseconds(), 50))
 	send := toLeader(p, req)
 	if node != currentLeader {
 		req.Rack = kafka.Rack(node)

@@ -38,11 +38,7 @@ func (w *Workload) StartOperator(maxPause time.Duration) *Client {
 		if scratchExists {
 			send("create "+name, w.ScratchTopic.Request())
 		} else {
-			send("delete "+name, &kmsg.DeleteTopicsRequest{
-				TopicNames:    []string{name},
-				Topics:        []kmsg.DeleteTopicsRequestTopic{{Topic: &name}},
-				TimeoutMillis: 1000,
-			})
+			send("delete "+name, kafka.DeleteTopicRequest(name))
 		}
 	}
 	return c

@@ -28,8 +28,6 @@ type ProducerConfig struct {
 // Unless it is well behaved, the producer also sends late requests: copies that travel on other connections
 // after a delay. They imitate a request that the network has held back, which may reach the broker during a
 // later transaction.
-//
-// The producer records what it does in the ledger (p.Ledger), against which the run's transactions are checked.
 type producer struct {
 	*Client
 	ProducerConfig

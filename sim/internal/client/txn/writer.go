@@ -9,10 +9,6 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// This file has the writer, a simulated producer that runs one transaction after another. Each time that it is
-// scheduled, it calls its act function. It also misbehaves on purpose: misbehaves(n) is true n percent of the time, and
-// never for a producer that is wellBehaved.
-
 // StartWriter starts a producer of multi-partition transactions. Writers that share a
 // transactional id keep fencing each other.
 func (w *Workload) StartWriter(cfg ProducerConfig, maxPause time.Duration) *Client {
