@@ -87,8 +87,9 @@ func (p *finalPartition) applyResult(op Op, r Result) {
 			p.log.Records = nil
 			return
 		}
-		// Records at or above the listed end offset are ignored, so that the result is the log as it
-		// was at one instant.
+		// A coordinator may still write transaction markers, so the end can move. Records at or above it are ignored, so
+		// that the result is the log as it was at one instant.
+		p.log.End = max(p.log.End, r.End)
 		for _, rec := range r.Records {
 			if rec.Offset < p.log.End {
 				p.log.Records = append(p.log.Records, rec)

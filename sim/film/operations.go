@@ -187,15 +187,19 @@ func (c *Recorder) RecordLinearization(h *history.History, checked *linearizabil
 	}
 	c.operationByID = nil
 	for i := range h.Operations {
-		c.operationByID = append(c.operationByID, c.operationIndex[keyOf(&h.Operations[i])])
+		index, ok := c.operationIndex[keyOf(&h.Operations[i])]
+		if !ok {
+			index = -1 // transactional batches and markers are not in the timeline
+		}
+		c.operationByID = append(c.operationByID, index)
 	}
 	windows := checked.Judged
 	for i, window := range windows {
 		windowNumber := i + 1
-		for _, id := range window.IDs {
+		for _, id := range c.inTimeline(window.IDs) {
 			c.film.Operations[c.operationByID[id]].Order = windowNumber
 		}
-		linearizedIDs := window.Order()
+		linearizedIDs := c.inTimeline(window.Order())
 		// Choose the earliest possible linearization points: each is at or after the operation's call,
 		// and at or after the previous point.
 		at := clock.Instant(0)
@@ -216,11 +220,16 @@ func (c *Recorder) applyFinding(verdict *Verdict, f anomaly.Finding) {
 	if f.Group != "" {
 		verdict.Partition = c.groupPartition(f.Group)
 	}
-	for _, id := range f.Operations {
+	for _, id := range c.inTimeline(f.Operations) {
 		index := c.operationByID[id]
 		o := &c.film.Operations[index]
 		verdict.Operations = append(verdict.Operations, index)
 		verdict.At = max(verdict.At, o.At, o.Until)
 		o.Place = -1
 	}
+}
+
+// inTimeline returns those IDs of the history whose operations the timeline has.
+func (c *Recorder) inTimeline(ids []int) []int {
+	return slices.DeleteFunc(slices.Clone(ids), func(id int) bool { return c.operationByID[id] < 0 })
 }

@@ -140,13 +140,17 @@ func must[T any](v T, err error) T {
 // startRecorded starts the named clients of a workload whose history is checked. An actor is a client that
 // executes the workload's operations.
 func (s *Set) startRecorded(load workloads.Workload, names []string) {
+	s.startRecordedWith(s.clientConfig(), load, names)
+}
+
+func (s *Set) startRecordedWith(cfg kafka.Config, load workloads.Workload, names []string) {
 	s.recorded = append(s.recorded, load)
 	// Wrap the workload, so that its operations appear in the timeline if the run has one.
 	hostOf := func(id int) int { return s.TimelineRow(cluster.ClientHost(id % len(s.Shared))) }
 	load = s.Recorder.WrapWorkload(s.withReadBack(load), s.nextClientID, hostOf)
 	for i, name := range names {
 		_, conns := s.newClient()
-		s.actors = append(s.actors, actor.New(s.Kernel, conns, s.schedule.ForClient(name), history.Client(i), load, s.Check, s.clientConfig()))
+		s.actors = append(s.actors, actor.New(s.Kernel, conns, s.schedule.ForClient(name), history.Client(i), load, s.Check, cfg))
 	}
 }
 

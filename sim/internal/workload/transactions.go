@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/sim/internal/checker/liveness"
 	"github.com/pawlbroker/pawl/sim/internal/checker/ownership"
 	"github.com/pawlbroker/pawl/sim/internal/checker/transactions"
@@ -25,6 +26,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/workloads/appendlog"
 )
 
 // txnInput is the processors' input topic. It keeps every record, so that the final check can require an
@@ -83,7 +85,10 @@ func transactional(s *Set) hooks {
 	}
 
 	// The ledger is shown every batch that a high watermark passes.
-	s.Check.Host.Replicated = w.load.Ledger.Replicated
+	s.Check.Host.Replicated = func(p history.Partition, b *cleanup.Batch) {
+		w.load.Ledger.Replicated(p, b)
+		w.load.Recorded.Replicated(p, b.Bytes)
+	}
 	s.ledger = w.load.Ledger
 	s.Observers = append(s.Observers, w)
 	reader := func() backgroundClient { return w.load.StartConsumer(10 * time.Millisecond) }
@@ -208,7 +213,7 @@ func (w *txnWorkload) prepare() {
 func (w *txnWorkload) start() {
 	s := w.set
 	s.background = append(s.background, w.startClients()...)
-	s.background = append(s.background, w.load.StartOperator(2*time.Second))
+	s.background = append(s.background, w.load.StartOperator(min(2*time.Second, cluster.Millis(s.Config.DurationMillis+1)/3)))
 	if maxPause := cluster.Millis(s.Config.Cleanup.AlterMillis); maxPause > 0 {
 		s.background = append(s.background, w.load.StartAdmin(w.connect(), s.schedule.ForClient("txn-admin"), 3*maxPause))
 	}
@@ -220,7 +225,23 @@ func (w *txnWorkload) start() {
 			w.load.Workload.StartProducer(w.connect(), s.schedule.ForClient("txn-plain-producer"), pause, plain),
 			w.load.Workload.StartProducer(w.connect(), s.schedule.ForClient("txn-idempotent-producer"), pause, idempotent),
 			w.load.Workload.StartConsumer(w.connect(), s.schedule.ForClient("txn-uncommitted-consumer"), pause))
+		w.recordInputs()
 	}
+}
+
+// recordInputs has the history of the input topic checked, and adds a plain producer and a reader to it.
+func (w *txnWorkload) recordInputs() {
+	s := w.set
+	if s.Config.Cleanup.ProducerExpiryMillis > 0 {
+		return // a late copy of an expired producer's batch is stored again, but a history needs unique records
+	}
+	cfg := appendlog.DefaultConfig(w.load.Inputs...)
+	cfg.Producers, cfg.IdempotentProducers, cfg.Readers = 1, 0, 1
+	load := must(appendlog.New(cfg))
+	w.load.Recorded = &txn.History{History: load.History(), Topic: txnInput, Client: history.Client(load.Clients()), Now: s.Kernel.Now}
+	clients := s.clientConfig()
+	clients.MaxPause, clients.MaxWait, clients.Boundary = 100*time.Millisecond, 50*time.Millisecond, w.load.Boundary
+	s.startRecordedWith(clients, load, []string{"txn-input-producer", "txn-input-reader"})
 }
 
 func (w *txnWorkload) startClients() (clients []backgroundClient) {

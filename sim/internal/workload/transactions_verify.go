@@ -19,6 +19,7 @@ import (
 func (w *txnWorkload) verify() {
 	s := w.set
 	cfg := s.Config.Transactions
+	w.load.Recorded = nil // the final logs have been read
 	if s.LivenessWaived() || s.Check.Newest().FeatureLevel() < metadata.LevelTransactions {
 		return
 	}

@@ -108,6 +108,10 @@ func (a *Actor) decodeBatches(op workloads.Read, data []byte) (workloads.Result,
 
 // appendRecords adds a batch's records from the fetch offset on to result.
 func (a *Actor) appendRecords(op workloads.Read, b record.Batch, result *workloads.Result) error {
+	if b.Control() {
+		result.Records = append(result.Records, history.Record{Offset: history.Offset(b.BaseOffset()), Value: MarkerValue(b)})
+		return nil
+	}
 	payload := b.Payload()
 	if b.Codec() != 0 {
 		const maxPayloadBytes = 16 << 20
@@ -127,4 +131,13 @@ func (a *Actor) appendRecords(op workloads.Read, b record.Batch, result *workloa
 		}
 		return nil
 	})
+}
+
+// MarkerValue returns the value that stands for a transaction marker in a history. It encodes the offset and the outcome.
+func MarkerValue(b record.Batch) history.Value {
+	v := 1<<63 | history.Value(b.BaseOffset())<<1
+	if marker, _ := b.Marker(); marker.Commit {
+		v++
+	}
+	return v
 }

@@ -55,9 +55,24 @@ func (g Generator) timestamp(rng *rand.Rand, now record.Timestamp) record.Timest
 	return pick(rng, record.NoTimestamp, 0, 1, now-math.MaxInt32-2, wholeSecond, wholeSecond, now-1, future)
 }
 
-// key returns an empty or null key, or one that differs from other keys only at its end.
+// The keys of transaction markers.
+const (
+	abortKey  = "\x00\x00\x00\x00"
+	commitKey = "\x00\x00\x00\x01"
+)
+
+// meaningfulKeys are keys that a broker could take for those of its own records, or for each other.
+var meaningfulKeys = []string{
+	abortKey, abortKey, commitKey, commitKey, commitKey,
+	"\x00\x01\x00\x01g\x00\x03log\x00\x00\x00\x00", // the offset of group g in log-0
+	"plumless", "buckeroo", // equal CRC-32
+}
+
+// key returns an empty or null key, one of meaningfulKeys, or one that differs from other keys only at its end.
 func (g Generator) key(rng *rand.Rand, usual []byte) []byte {
-	switch roll := rng.IntN(5); {
+	switch roll := rng.IntN(10); {
+	case roll >= 5:
+		return []byte(pick(rng, meaningfulKeys...))
 	case roll == 0 && !g.Cleaned:
 		return nil
 	case roll <= 1:
@@ -70,9 +85,10 @@ func (g Generator) key(rng *rand.Rand, usual []byte) []byte {
 
 // drawHeaders returns headers with null, empty and long values, and with empty, repeated and non-ASCII keys.
 func drawHeaders(rng *rand.Rand) []record.Header {
+	const markerHeader = "d" // holds the decision of a transaction marker
 	headers := make([]record.Header, pick(rng, 1, 1, 2, 3))
 	for i := range headers {
-		headers[i] = record.Header{Key: pick(rng, "", "h", "h", "ключ"), Value: pick(rng, nil, []byte{}, []byte{0}, make([]byte, 64))}
+		headers[i] = record.Header{Key: pick(rng, "", "h", markerHeader, "ключ"), Value: pick(rng, nil, []byte{}, []byte{0}, make([]byte, 64))}
 	}
 	if rng.IntN(16) == 0 {
 		headers = append(headers, make([]record.Header, 64)...) // their count needs a second byte
@@ -80,12 +96,15 @@ func drawHeaders(rng *rand.Rand) []record.Header {
 	return headers
 }
 
-// Value returns the value of the next record of b: the usual one, null, a very short one, or one whose length is at
-// or just below 64 or 8192, where the varint of a length needs another byte. Only the first record of a batch can be
-// long, which keeps batches below MaxBatchBytes.
+// Value returns the value of the next record of b: the usual one, null, a very short one, a marker's value or batch
+// header, or one whose length is at or just below 64 or 8192, where the varint of a length needs another byte. Only the
+// first record of a batch can be long, which keeps batches below MaxBatchBytes.
 func (g Generator) Value(b *record.Builder, rng *rand.Rand, usual []byte) []byte {
 	if !g.Replaces(rng) {
 		return usual
+	}
+	if rng.IntN(5) == 0 {
+		return pick(rng, make([]byte, 6), []byte(record.NewMarker(0, 0, record.Marker{Commit: true}, 0)[:record.HeaderSize]))
 	}
 	length := pick(rng, -1, 0, 0, 1, 63, 64)
 	if b.Count() == 0 && rng.IntN(16) == 0 {

@@ -19,6 +19,10 @@ func (g Generator) IDs(rng *rand.Rand, usual [2]string) [2]string {
 		[2]string{long + "a", long + "b"},
 		[2]string{"a.b", "a_b"},
 		[2]string{"id", "ID"},
+		[2]string{"id", "id "},
+		[2]string{"log", "log-0"},      // a topic and its partition
+		[2]string{"g", "g\x00\x03log"}, // the second continues like the key of an offset of the first
+		[2]string{"*", "__consumer_offsets"},
 		[2]string{" ", "a/b:c\x00*"},
 	)
 }
@@ -45,6 +49,9 @@ func (g Generator) TopicNames(rng *rand.Rand, usual [2]string) [2]string {
 		[2]string{"t", "t-0"}, // the second looks like a partition of the first
 		[2]string{"name", "NAME"},
 		[2]string{"...", "-"},
+		[2]string{"lo", "log-0"},                  // a prefix of the main topic, and its partition
+		[2]string{"t-0.0-delete", "t-0.0-future"}, // Kafka's directories of deleted and moving replicas
+		[2]string{"__consumer_offset", "__consumer_offsets-0"},
 		[2]string{"__a.b", "_a_b.tmp"},
 	)
 }

@@ -50,6 +50,9 @@ func (a *Admin) Happen(kernel.EventType, uint64) {
 	rng := a.Turns.Begin()
 	node := rng.IntN(a.Conns.Nodes())
 	pause := kernel.Between(rng, 0, 150*time.Millisecond)
+	if len(a.changedACLs) < 8 { // so that ACLs overlap in short runs too
+		pause /= 10
+	}
 	roll := rng.IntN(10)
 	switch {
 	case roll == 0:
@@ -137,6 +140,9 @@ func deleteACLRequest(acl metadata.ACL) kmsg.Request {
 	}}}
 }
 
+// nearbyNames are prefixes and extensions of ResourceNames, and names that sort between those or look like patterns.
+var nearbyNames = []string{"ten", "tenant-", "tenant-A", "tenant-a*", "tenant-a.", "tenant-aa", "tenant-abc"}
+
 // drawACL returns a random ACL for one tenant on the tenants' topics or groups. Repeated arguments of pick
 // are weights. The host "client" matches every simulated client, and "elsewhere" none. The six operations
 // from Read on are Read, Write, Create, Delete, Alter and Describe. With SharedResources the ACL may also be
@@ -151,7 +157,7 @@ func (a *Admin) drawACL(rng *rand.Rand) metadata.ACL {
 		ResourcePattern: metadata.ResourcePattern{
 			Resource: pick(rng, kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeGroup),
 			Pattern:  pick(rng, literal, prefixed, prefixed),
-			Name:     pick(rng, ResourceNames...),
+			Name:     pick(rng, pick(rng, ResourceNames...), pick(rng, nearbyNames...)),
 		},
 		Principal:  "User:" + User(rng.IntN(a.Tenants)),
 		Host:       pick(rng, "*", "*", "*", "client", "elsewhere"),
@@ -161,6 +167,9 @@ func (a *Admin) drawACL(rng *rand.Rand) metadata.ACL {
 	if rng.IntN(4) == 0 {
 		acl.Permission = kmsg.ACLPermissionTypeDeny
 	}
+	if rng.IntN(8) == 0 { // a principal that only resembles a tenant's
+		acl.Principal = pick(rng, "User:tenant", "User:Tenant0", "User:tenant00", "Group:tenant0")
+	}
 	if !a.SharedResources {
 		return acl
 	}
@@ -169,7 +178,7 @@ func (a *Admin) drawACL(rng *rand.Rand) metadata.ACL {
 	}
 	switch rng.IntN(8) {
 	case 0:
-		acl.Pattern, acl.Name = literal, "*"
+		acl.Pattern, acl.Name = pick(rng, literal, literal, prefixed), "*" // only the literal is a wildcard
 	case 1:
 		acl.ResourcePattern = metadata.ResourcePattern{Resource: kmsg.ACLResourceTypeCluster, Pattern: literal, Name: "kafka-cluster"}
 	}

@@ -34,6 +34,8 @@ type Workload struct {
 	Ledger *transactions.Ledger
 	// Processors read Inputs and write Outputs. Writers write to both.
 	Inputs, Outputs []history.Partition
+	// Recorded, unless it is nil, is the history of Inputs, to which the writers add their batches.
+	Recorded *History
 	// ScratchTopic is a topic that is deleted and created again while transactions include it.
 	ScratchTopic kafka.NewTopic
 	// Connect returns new connections, and Turns the turns of a client.
@@ -67,6 +69,7 @@ type Client struct {
 	maxPause time.Duration
 
 	outstanding   int  // requests and timers of the turn
+	timers        int  // the timers among those
 	lateRequests  int  // delayed copies of requests (see LatePercent), which may outlive their turn
 	mayArriveLate bool // a request without a response may still arrive
 	retired       bool
@@ -84,8 +87,8 @@ func (c *Client) Retire() { c.retired = true }
 // Retired reports whether the client has stopped.
 func (c *Client) Retired() bool { return c.retired }
 
-// Idle reports whether nothing is in flight.
-func (c *Client) Idle() bool { return c.outstanding+c.lateRequests == 0 }
+// Idle reports whether no request is in flight.
+func (c *Client) Idle() bool { return c.outstanding-c.timers+c.lateRequests == 0 }
 
 // Happen starts a turn. The call of act counts as outstanding itself, so that resume ends the turn even if
 // act sends nothing. It implements kernel.Handler.
@@ -118,8 +121,11 @@ func (t timer) Happen(kernel.EventType, uint64) { t() }
 // sleep calls next after a random time.
 func (c *Client) sleep(atMost time.Duration, next func()) {
 	c.outstanding++
-	delay := kernel.Between(c.rng, 0, atMost)
-	c.Kernel.After(delay, timer(func() { c.resume(next) }), 0, 0)
+	c.timers++
+	c.Kernel.After(kernel.Between(c.rng, 0, atMost), timer(func() {
+		c.timers--
+		c.resume(next)
+	}), 0, 0)
 }
 
 func pick[T any](rng *rand.Rand, list []T) T { return list[rng.IntN(len(list))] }

@@ -103,28 +103,33 @@ func (t *transaction) addOffsets() {
 func (t *transaction) produce(p history.Partition, records int) *transactions.Write {
 	b := record.NewBuilder()
 	sequence := t.sequences[p]
-	for range records {
+	payloads, acknowledged := t.Recorded.Appending(p, records)
+	for i := range records {
 		var value []byte
 		if t.rng.IntN(5) > 0 {
 			value = strconv.AppendUint(nil, t.rng.Uint64(), 36)
 		}
 		key := strconv.AppendInt(nil, int64(t.rng.IntN(t.Keys)), 36)
-		t.Boundary.Append(b, t.rng, t.WallClock(), key, t.Boundary.Value(b, t.rng, value))
+		value = t.Boundary.Value(b, t.rng, value)
+		if payloads != nil {
+			value = payloads[i]
+		}
+		t.Boundary.Append(b, t.rng, t.WallClock(), key, value)
 	}
 	identity := &record.Producer{ID: t.model.ID, Epoch: t.model.Epoch, BaseSequence: sequence}
 	batch := t.BuildBatch(b, record.Options{Producer: identity, Transactional: true}, t.rng)
 	t.sequences[p] = sequence.Add(batch.Count())
 
-	req := kmsg.ProduceRequest{
-		TransactionID: new(t.TransactionalID), Acks: -1, TimeoutMillis: int32(t.Timeout.Milliseconds()),
-		Topics: []kmsg.ProduceRequestTopic{{Topic: p.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: p.Index, Records: batch}}}},
-	}
+	req := *kafka.ProduceRequest(p, batch, t.Timeout)
+	req.TransactionID = new(t.TransactionalID)
 	t.sendInStep(toLeader(p, req), func(resp kmsg.Response, code int16) {
 		// After any error the next sequence is uncertain, so the producer needs a new epoch.
 		t.mustBump = t.mustBump || code != 0
 		switch {
 		case code == 0:
-			t.Watcher.Acked(p, record.Offset(resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].BaseOffset), batch)
+			base := record.Offset(resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].BaseOffset)
+			t.Watcher.Acked(p, base, batch)
+			acknowledged(base)
 		case code == kafka.CodeOutOfOrderSequence && p.Topic == t.Inputs[0].Topic:
 			// The sequences are correct, so the broker has lost the producer's state. That is reported only
 			// for the input topic, since retention may legitimately remove the state elsewhere.
