@@ -39,6 +39,7 @@ type env struct {
 	// A script may change these before boot.
 	config     swarm.Config
 	unmodelled bool
+	observers  []cluster.Observer
 }
 
 // boot starts the cluster. The voters are its first nodes.
@@ -50,17 +51,11 @@ func (e *env) boot(nodes, voters int64, settings ...metadata.Config) {
 	e.Kernel.Trace.PrintWith(&e.run.Kernel.Trace)
 	e.Settings, e.Unmodelled = settings, e.unmodelled
 	e.Observers = append(e.Observers, fetcherSettings{})
+	e.Observers = append(e.Observers, e.observers...)
 	if !e.unmodelled {
 		decision.Attach(e.Cluster)
 	}
-	var hosts []simnet.Host
-	for _, m := range e.Machines {
-		hosts = append(hosts, m.Host())
-	}
-	violate := func(what string) { e.Check.Violate("protocol conformance", "%s", what) }
-	e.conns = kafka.NewCluster(e.Kernel, e.Net, 0, cluster.ClientHost(0), hosts, waitLimit, violate)
-	e.conns.UseNewestVersions()
-	e.conns.DisableChecks()
+	e.conns = e.connect()
 	e.Boot()
 	e.await("the cluster forms", func() bool {
 		return e.image().FeatureLevel() == metadata.NewestLevel && len(e.Controller().Voters()) == int(e.config.Voters)
@@ -74,6 +69,19 @@ type fetcherSettings struct{ cluster.NopObserver }
 func (fetcherSettings) Starting(_ *cluster.Machine, cfg *broker.Config) {
 	cfg.Fetcher.MaxWait = cluster.Millis(cfg.Broker.Int("replica.fetch.wait.max.ms"))
 	cfg.Fetcher.PartitionMaxBytes = int32(cfg.Broker.Int("replica.fetch.max.bytes"))
+}
+
+// connect returns new connections to all nodes.
+func (e *env) connect() *kafka.Cluster {
+	var hosts []simnet.Host
+	for _, m := range e.Machines {
+		hosts = append(hosts, m.Host())
+	}
+	violate := func(what string) { e.Check.Violate("protocol conformance", "%s", what) }
+	conns := kafka.NewCluster(e.Kernel, e.Net, 0, cluster.ClientHost(0), hosts, waitLimit, violate)
+	conns.UseNewestVersions()
+	conns.DisableChecks()
+	return conns
 }
 
 // require ends the script unless ok holds and no checker has failed.

@@ -16,12 +16,25 @@ const (
 )
 
 // request sends a request once. The response must have exactly the given errors, in order; nil ones are ignored.
-func (e *env) request(to node, req kmsg.Request, want ...error) (resp kmsg.Response) {
+func (e *env) request(to node, req kmsg.Request, want ...error) kmsg.Response {
+	return e.requireErrors(e.send(e.conns, to, req)(), want...)
+}
+
+// send sends a request, and returns a function that awaits its response.
+func (e *env) send(conns *kafka.Cluster, to node, req kmsg.Request) func() kmsg.Response {
 	api := kmsg.NameForKey(req.Key())
+	var resp kmsg.Response
 	var err error
-	e.conns.SendWithTopicIDs(int(to)-1, req, func(r kmsg.Response, sendErr error) { resp, err = r, sendErr })
-	e.await(api+" returns", func() bool { return resp != nil || err != nil })
-	e.require(err == nil, "%s: %v", api, err)
+	conns.SendWithTopicIDs(int(to)-1, req, func(r kmsg.Response, sendErr error) { resp, err = r, sendErr })
+	return func() kmsg.Response {
+		e.await(api+" returns", func() bool { return resp != nil || err != nil })
+		e.require(err == nil, "%s: %v", api, err)
+		return resp
+	}
+}
+
+func (e *env) requireErrors(resp kmsg.Response, want ...error) kmsg.Response {
+	api := kmsg.NameForKey(resp.Key())
 	var got []error
 	for _, code := range kafka.ErrorCodes(resp) {
 		got = append(got, kerr.ErrorForCode(code))

@@ -34,6 +34,14 @@ var scripts = []script{
 	{"no node adopts a forked history", forkHistory},
 	{"a stale replica leads exactly when allowed", electStaleReplica},
 	{"internal topics grow", growInternalTopic},
+	{"producers follow their sequences", sendSequences},
+	{"transactions follow their requests", interleaveTransactions},
+	{"classic groups follow their members", rebalanceClassic},
+	{"reconciling groups follow their members", reconcileMembers},
+	{"offsets expire on time", expireOffsets},
+	{"fetches and lookups follow the log", fetchAtEdges},
+	{"permissions follow the ACLs", overlapACLs},
+	{"the most specific quota applies", overlapQuotas},
 }
 
 // ended is the panic that leaves a script after a violation.

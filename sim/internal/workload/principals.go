@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/principal"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/swarm"
@@ -34,7 +35,7 @@ func principals(s *Set) hooks {
 func (s *Set) enablePrincipals() {
 	acls := principal.ACLs()
 	lastACL := acls[len(acls)-1]
-	s.configure(createACLsRequest(acls))
+	s.configure(kafka.CreateACLsRequest(acls...))
 	if rate := s.Config.Clients.QuotaBytesPerSecond; rate > 0 {
 		s.configure(quotaRequest(float64(rate)))
 		s.throttles.kernel = s.Kernel
@@ -76,17 +77,6 @@ func (s *Set) probeDenial(node int, req kmsg.Request) {
 	if s.prober != nil && s.Check.Newest().FeatureLevel() > metadata.LevelBase {
 		s.prober.Observe(node, req)
 	}
-}
-
-func createACLsRequest(acls []metadata.ACL) kmsg.Request {
-	req := kmsg.NewPtrCreateACLsRequest()
-	for _, acl := range acls {
-		req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{
-			ResourceType: acl.Resource, ResourceName: acl.Name, ResourcePatternType: acl.Pattern,
-			Principal: acl.Principal, Host: acl.Host, Operation: acl.Operation, PermissionType: acl.Permission,
-		})
-	}
-	return req
 }
 
 func quotaRequest(bytesPerSecond float64) kmsg.Request {

@@ -10,11 +10,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// This file has blocking requests, which run the simulation until their response arrives. Workloads use them in their
-// final checks (hooks.verify), once the faults and the load have ended. The requests go over Set.Probe, the connections
-// that are reserved for checks and scenarios. They wait for at most cluster.HealLimit, the time in which anything must
-// complete without faults.
-
 // requestOnce sends a request to the leader of p, or to any node if p is nil, and runs the simulation until
 // it completes. If it never does, the error is kafka.ErrNoResponse.
 func (s *Set) requestOnce(p *history.Partition, req kmsg.Request) (resp kmsg.Response, err error) {

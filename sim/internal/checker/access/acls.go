@@ -8,6 +8,7 @@
 package access
 
 import (
+	"iter"
 	"slices"
 	"strings"
 
@@ -37,33 +38,42 @@ func (p policy) allowsCluster(op kmsg.ACLOperation) bool {
 	return p.allows(op, kmsg.ACLResourceTypeCluster, "kafka-cluster")
 }
 
-// allows reports whether the client may perform op on a resource, by Kafka's rules: a matching
-// deny wins, an allow of Read, Write, Delete or Alter implies Describe, and a resource without
-// any ACL is open only if allowIfNoACL is set.
 func (p policy) allows(op kmsg.ACLOperation, resource kmsg.ACLResourceType, name string) bool {
+	return Allows(p.acls.All(), p.allowIfNoACL, p.client, op, resource, name)
+}
+
+// Covers reports whether a pattern applies to a name.
+func Covers(p metadata.ResourcePattern, name string) bool {
+	if p.Pattern == kmsg.ACLResourcePatternTypePrefixed {
+		return strings.HasPrefix(name, p.Name)
+	}
+	return p.Name == name || p.Name == "*"
+}
+
+// Allows reports whether a client may perform op on a resource, by Kafka's rules: a matching deny wins, an allow may imply
+// Describe or DescribeConfigs, and a resource without any ACL is open only if allowIfNoACL is set.
+func Allows(acls iter.Seq[*metadata.ACL], allowIfNoACL bool, client wire.RequestContext,
+	op kmsg.ACLOperation, resource kmsg.ACLResourceType, name string) bool {
 	impliesDescribe := []kmsg.ACLOperation{opRead, kmsg.ACLOperationWrite, kmsg.ACLOperationDelete, kmsg.ACLOperationAlter}
 	allowed, hasACL := false, false
-	for acl := range p.acls.All() {
-		nameMatches := acl.Name == name || acl.Name == "*"
-		if acl.Pattern == kmsg.ACLResourcePatternTypePrefixed {
-			nameMatches = strings.HasPrefix(name, acl.Name)
-		}
-		if acl.Resource != resource || !nameMatches {
+	for acl := range acls {
+		if acl.Resource != resource || !Covers(acl.ResourcePattern, name) {
 			continue
 		}
 		hasACL = true
-		principalMatches := acl.Principal == "User:*" || acl.Principal == string(p.client.Principal)
-		hostMatches := acl.Host == "*" || acl.Host == p.client.ClientHost
+		principalMatches := acl.Principal == "User:*" || acl.Principal == string(client.Principal)
+		hostMatches := acl.Host == "*" || acl.Host == client.ClientHost
 		if !principalMatches || !hostMatches {
 			continue
 		}
 		operationMatches := acl.Operation == op || acl.Operation == kmsg.ACLOperationAll
 		if acl.Permission == kmsg.ACLPermissionTypeAllow {
-			implied := op == opDescribe && slices.Contains(impliesDescribe, acl.Operation)
+			implied := op == opDescribe && slices.Contains(impliesDescribe, acl.Operation) ||
+				op == kmsg.ACLOperationDescribeConfigs && acl.Operation == kmsg.ACLOperationAlterConfigs
 			allowed = allowed || operationMatches || implied
 		} else if operationMatches {
 			return false
 		}
 	}
-	return allowed || !hasACL && p.allowIfNoACL
+	return allowed || !hasACL && allowIfNoACL
 }

@@ -26,8 +26,6 @@ import (
 //
 // The checker notes independently when each login must expire, and whether it may be used for client
 // requests at all. checkSession compares every request with those notes.
-//
-// The clients that log in are the tenants: simulated users who try operations whatever their ACLs and quotas.
 
 const (
 	checkSessions    = "requests need a live session"

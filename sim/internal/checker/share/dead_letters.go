@@ -14,9 +14,6 @@ import (
 // This file checks dead letters. A share group discards a record that a member rejects or that reaches the delivery
 // count limit. The broker first stores the record's state as archiving, and then writes a copy, the dead letter, to the
 // dead-letter topic.
-//
-// A partition here is the checker's model of one group's state in one partition. It has a stateEpoch for each period
-// between two resets of the group's offsets.
 
 // letterHeaderPrefix begins the names of the headers that describe a dead letter (KIP-1191).
 const letterHeaderPrefix = "__dlq.errors."

@@ -14,8 +14,6 @@ import (
 // snapshot, which stateStored compares with the previous one. Nothing may go back unless an operator has requested a
 // reset, and each record that becomes finished (acknowledged, archived or below the start offset) needs a cause.
 // Archiving is the state of a discarded record whose dead letter has yet to be written.
-//
-// Values of type sequence are logical times: c.tick advances c.now for each event that the checker is told about.
 
 // stateEpoch is the model of a share partition from one reset of its offsets to the next.
 type stateEpoch struct {

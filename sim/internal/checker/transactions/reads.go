@@ -6,11 +6,6 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file checks what clients read against the Ledger, the record of all transactions of a run, and against logOf,
-// the checker's model of a partition's log. The model's CommittedFrom returns the records below the high watermark,
-// whatever the outcome of their transactions. That outcome is a record's State: Open, Aborted, or Visible if the
-// transaction has committed or there is none.
-
 // CheckFetchedBatch checks a data batch in a read_committed response. dropped says that the response's
 // list of aborted transactions made the consumer discard it.
 func (l *Ledger) CheckFetchedBatch(p history.Partition, base record.Offset, dropped bool) {

@@ -10,9 +10,6 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file checks ListOffsets by timestamp. Tail, a simulated consumer of a whole topic, remembers the timestamps that
-// it has read from the last partition, and reports a lookup that contradicts them as a violation (watcher.Missed).
-
 // timestampIndex holds the timestamps of the records read from a partition, indexed by offset. That works because no
 // records are ever deleted from this partition.
 type timestampIndex []record.Timestamp

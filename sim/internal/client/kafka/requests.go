@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/workloads"
@@ -173,4 +174,16 @@ func DeleteTopicRequest(name string) *kmsg.DeleteTopicsRequest {
 // InitProducerIDRequest returns the request of a new idempotent producer.
 func InitProducerIDRequest() *kmsg.InitProducerIDRequest {
 	return &kmsg.InitProducerIDRequest{TransactionTimeoutMillis: 60_000, ProducerID: -1, ProducerEpoch: -1}
+}
+
+// CreateACLsRequest returns a request that creates ACLs.
+func CreateACLsRequest(acls ...metadata.ACL) kmsg.Request {
+	req := kmsg.NewPtrCreateACLsRequest()
+	for _, acl := range acls {
+		req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{
+			ResourceType: acl.Resource, ResourceName: acl.Name, ResourcePatternType: acl.Pattern,
+			Principal: acl.Principal, Host: acl.Host, Operation: acl.Operation, PermissionType: acl.Permission,
+		})
+	}
+	return req
 }

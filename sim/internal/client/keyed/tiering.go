@@ -1,9 +1,5 @@
 package keyed
 
-// This file has the random settings and two clients with which the simulator exercises tiered storage. The admin
-// (StartTieringAdmin) keeps changing the settings of topics and brokers. The lister (StartTierLister) asks where each
-// tier begins and ends, and passes the responses to a checker.
-
 import (
 	"fmt"
 	"maps"

@@ -13,10 +13,6 @@ import (
 
 // This file is a simulated consumer's side of the classic group protocol: JoinGroup, SyncGroup, Heartbeat and
 // LeaveGroup.
-//
-// The member acts in turns. Each turn sends the request that m.state calls for, and the response schedules the next turn.
-// After an error code, m.handleError does that and returns true. JoinGroup and SyncGroup may block for a whole
-// rebalance, so they use separate connections (m.rebalanceCluster).
 
 func (m *Member) protocolName() string {
 	if m.cfg.Cooperative {

@@ -1,7 +1,4 @@
 // Package ops has the simulated administrators, which change topics, replicas and voters.
-//
-// A turn is a time at which the run's schedule lets a client act; the simulator then calls its Happen method.
-// Retire stops a client at the end of the load.
 package ops
 
 import (

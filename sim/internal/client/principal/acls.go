@@ -12,12 +12,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// This file defines the principals and ACLs that test the broker's authorization from both sides:
-//   - A role is the set of permissions that Kafka requires for one kind of request. An ordinary client's request runs
-//     under a principal with exactly those (AssignExact), so the broker must allow it.
-//   - A Prober sends copies of such requests under principals that lack one permission (AssignDenied), so the broker
-//     must deny them.
-
 const (
 	// deniedPrefix starts the name of each principal that a Prober uses. The Prober does not log in: it sends that
 	// name as its client id, and AssignDenied makes it the request's principal.

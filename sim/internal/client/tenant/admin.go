@@ -118,19 +118,15 @@ func (a *Admin) changeACL(rng *rand.Rand) (req kmsg.Request, onAcknowledged func
 }
 
 func (a *Admin) createACLRequest(acl metadata.ACL) kmsg.Request {
-	creation := kmsg.CreateACLsRequestCreation{
-		ResourceType: acl.Resource, ResourceName: acl.Name, ResourcePatternType: acl.Pattern,
-		Principal: acl.Principal, Host: acl.Host, Operation: acl.Operation, PermissionType: acl.Permission,
+	if a.SharedResources {
+		return kafka.CreateACLsRequest(acl)
 	}
-	creations := []kmsg.CreateACLsRequestCreation{creation}
 	// With allow.everyone.if.no.acl.found, a resource is open to all only while it has no ACL. Add one that lets the
 	// other clients, which are anonymous, keep using it.
-	if !a.SharedResources {
-		creation.Principal, creation.Host = "User:ANONYMOUS", "*"
-		creation.Operation, creation.PermissionType = kmsg.ACLOperationAll, kmsg.ACLPermissionTypeAllow
-		creations = append(creations, creation)
-	}
-	return &kmsg.CreateACLsRequest{Creations: creations}
+	return kafka.CreateACLsRequest(acl, metadata.ACL{
+		ResourcePattern: acl.ResourcePattern, Principal: "User:ANONYMOUS", Host: "*",
+		Operation: kmsg.ACLOperationAll, Permission: kmsg.ACLPermissionTypeAllow,
+	})
 }
 
 func deleteACLRequest(acl metadata.ACL) kmsg.Request {

@@ -12,9 +12,6 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// The consumers in this file report what they read to the ledger, the checker that tracks all transactions of a run.
-// They make one attempt at each Fetch and ListOffsets, and after a failure wait for their next turn.
-
 // currentLeader is passed to fetch in place of a node index, to read from the partition's current leader.
 const currentLeader = -1
 
@@ -124,34 +121,23 @@ func (c *Client) fetch(p history.Partition, node int, from record.Offset, maxByt
 }
 
 // deliver returns the offsets of the records in a response that an application would see, and the next
-// position. It reports each data batch to the ledger. It discards aborted batches as consumers do (KIP-98):
-// a listed transaction covers its producer's transactional batches from its first offset to the next abort
-// marker.
+// position. It reports each data batch to the ledger.
 func (c *Client) deliver(p history.Partition, from record.Offset,
 	got *kmsg.FetchResponseTopicPartition) (delivered []record.Offset, next record.Offset) {
-	upcoming := got.AbortedTransactions
-	aborting := map[record.ProducerID]bool{}
+	filter := kafka.NewAbortFilter(got.AbortedTransactions)
 	byFirstOffset := func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return cmp.Compare(a.FirstOffset, b.FirstOffset)
 	}
-	if !slices.IsSortedFunc(upcoming, byFirstOffset) {
+	if !slices.IsSortedFunc(got.AbortedTransactions, byFirstOffset) {
 		c.conns.Violate("Fetch lists aborted transactions out of order")
 	}
 	next = from
 	for _, b := range c.Consume(p, from, got.RecordBatches) {
-		// Advance the position past the batch, and activate the aborted transactions that start before it.
 		next = b.NextOffset()
-		for len(upcoming) > 0 && upcoming[0].FirstOffset < int64(next) {
-			aborting[record.ProducerID(upcoming[0].ProducerID)] = true
-			upcoming = upcoming[1:]
-		}
-		if marker, ok := b.Marker(); ok && !marker.Commit {
-			delete(aborting, b.ProducerID())
-		}
+		dropped := filter.Drops(b)
 		if b.Control() || b.Count() == 0 {
 			continue
 		}
-		dropped := b.Transactional() && aborting[b.ProducerID()]
 		c.Ledger.CheckFetchedBatch(p, b.BaseOffset(), dropped)
 		if dropped {
 			continue
