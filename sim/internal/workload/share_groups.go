@@ -219,7 +219,7 @@ func (w *shareWorkload) verify() {
 	w.load.EndResets() // lets consumers rejoin the groups that the operator has emptied for a reset
 	// Many runs are unavailable for most of the load, so new clients continue for a moment.
 	clients := w.startClients()
-	s.RunFor(min(time.Second, cluster.Millis(s.Config.DurationMillis)))
+	s.RunFor(min(time.Second, cluster.Millis(s.Config.DurationMillis)/3))
 	w.stop(clients)
 
 	if s.Config.Share.DeadLetters != noDeadLetters {

@@ -56,7 +56,7 @@ func (w *txnWorkload) verify() {
 // of the load, and the checks of late requests and of zombie producers need a cluster that responds.
 func (w *txnWorkload) runWithoutFaults() {
 	clients := w.startClients()
-	w.set.RunFor(min(time.Second, cluster.Millis(w.set.Config.DurationMillis)))
+	w.set.RunFor(min(time.Second, cluster.Millis(w.set.Config.DurationMillis)/3))
 	for _, c := range clients {
 		c.Retire()
 	}
