@@ -42,6 +42,7 @@ var scripts = []script{
 	{"fetches and lookups follow the log", fetchAtEdges},
 	{"permissions follow the ACLs", overlapACLs},
 	{"the most specific quota applies", overlapQuotas},
+	{"share partitions stop at the lock limit", fillShareWindow},
 }
 
 // ended is the panic that leaves a script after a violation.

@@ -1,0 +1,61 @@
+package script
+
+import (
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/sim/internal/client/sharegroup"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+)
+
+// fillShareWindow has a share consumer accept every record but one. It must get exactly the records up to the lock limit
+// after that one, and the next ones once it has accepted that too.
+func fillShareWindow(e *env) {
+	const accept = 1
+	locks, held := 2+e.rng.Int64N(6), e.rng.Int64N(4)
+	e.bootForClients(1, cluster.Setting("share.coordinator.state.topic.num.partitions", 1),
+		cluster.Setting("group.share.min.partition.max.record.locks", 1), cluster.Setting("group.share.partition.max.record.locks", locks))
+	e.request(1, (&sharegroup.Group{ID: group, Configs: map[string]string{"share.auto.offset.reset": "earliest"}}).ConfigureRequest())
+	end := held + 2*locks
+	for range end {
+		e.produce(acksAll, message{})
+	}
+	member := new("share-member-0000001AA")
+	e.request(1, &kmsg.ShareGroupHeartbeatRequest{GroupID: group, MemberID: *member, SubscribedTopicNames: []string{topic}})
+	e.RunFor(2 * time.Second) // for the creation of the share state
+
+	var epoch int32
+	var next int64
+	// consume accepts some records, and then all that it gets except held, until a fetch is empty.
+	consume := func(accepted ...int64) {
+		for before := int64(-1); next > before; epoch++ {
+			var p kmsg.ShareFetchRequestTopicPartition
+			for _, offset := range accepted {
+				p.AcknowledgementBatches = append(p.AcknowledgementBatches, kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{
+					FirstOffset: offset, LastOffset: offset, AcknowledgeTypes: []int8{accept},
+				})
+			}
+			before, accepted = next, nil
+			resp := e.request(1, &kmsg.ShareFetchRequest{
+				GroupID: new(group), MemberID: member, ShareSessionEpoch: epoch,
+				MaxWaitMillis: 200, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: pick[int32](e.rng, 1, 3, 100), BatchSize: 100,
+				Topics: []kmsg.ShareFetchRequestTopic{{TopicID: e.topicID(topic), Partitions: []kmsg.ShareFetchRequestTopicPartition{p}}},
+			}).(*kmsg.ShareFetchResponse)
+			for _, t := range resp.Topics {
+				for _, acquired := range t.Partitions[0].AcquiredRecords {
+					e.requireEqual("the first acquired offset", acquired.FirstOffset, next)
+					for ; next <= acquired.LastOffset; next++ {
+						accepted = append(accepted, next)
+					}
+				}
+			}
+			accepted = slices.DeleteFunc(accepted, func(offset int64) bool { return offset == held })
+		}
+	}
+	consume()
+	e.requireEqual("the end of the records behind an unfinished one", next, held+locks)
+	consume(held)
+	e.requireEqual("the end of the delivered records", next, end)
+}
