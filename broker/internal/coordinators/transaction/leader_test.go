@@ -82,6 +82,21 @@ func TestMarkerWriterReportsSlowPartitionsSeparately(t *testing.T) {
 	}
 }
 
+func TestMarkerBackoffEndsWithAChangeOfItsPartition(t *testing.T) {
+	h := newHarness(t)
+	h.commitOne("x")
+	for range 10 {
+		h.respond(0, wire.ErrPeerGone)
+		h.advance(maxMarkerBackoff)
+	}
+	h.respond(0, wire.ErrPeerGone)
+	h.apply(h.leader(dataTopic, 0, 3), h.leader(dataTopic, 1, 3))
+	h.respond(0, metadata.ErrUnknownTopic) // the new leader's metadata lags
+	if h.advance(minMarkerBackoff); len(h.calls) != 1 {
+		t.Errorf("%d calls after the shortest backoff, want 1", len(h.calls))
+	}
+}
+
 func TestBrokersMustAgreeOnTheTopicID(t *testing.T) {
 	h := newHarness(t)
 	h.commitOne("x")

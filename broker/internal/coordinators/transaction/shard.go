@@ -110,9 +110,12 @@ func (s *shard) Start(image metadata.Image, at moment, fx *effects) {
 
 // SetImage implements coordination.Shard. It sends outstanding markers again if their partition has a new
 // leader. It skips a completion whose Prepare record has not committed, which has nil pendingMarkers.
-func (s *shard) SetImage(image metadata.Image, _ metadata.Delta, at moment, fx *effects) {
+func (s *shard) SetImage(image metadata.Image, delta metadata.Delta, at moment, fx *effects) {
 	s.image = image
 	for _, id := range keysWhere(s.completions, func(c *completion) bool { return c.pendingMarkers != nil }) {
+		if len(delta.Partitions) > 0 { // the leader may learn of the change a moment later, and reject this attempt too
+			s.completions[id].backoff = minMarkerBackoff
+		}
 		s.completions[id].sendMarkers(at, fx)
 	}
 }
