@@ -25,9 +25,9 @@ func (o Options) SizeOf(seed uint64) Size {
 	switch perMille := kernel.Stream(seed, "swarm size").IntN(1000); {
 	case o.Size != "":
 		return o.Size
-	case perMille < 8:
+	case perMille < 7:
 		return Full
-	case perMille < 30:
+	case perMille < 27:
 		return Long
 	}
 	return Small
