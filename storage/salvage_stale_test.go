@@ -71,23 +71,30 @@ func TestSalvageIgnoresABatchInsideATornOne(t *testing.T) {
 	}
 }
 
-// The first batch loses only its last byte, a zero. The second is lost, and the journal has the third.
+// The first batch loses only its last byte, a zero. The journal has the last batch, and any between them are lost.
 func TestSalvageRestoresTheTrailingZerosOfATruncatedBatch(t *testing.T) {
-	l := newEmptyLog(t)
-	first := batchAt(0, []byte("first"), record.Options{})
-	l.appendBatches(first, batchAt(1, []byte("second"), record.Options{}))
-	l.must(l.checkpoint())
-	l.appendBatches(batchAt(2, []byte("third"), record.Options{}))
-	name := l.view().Files()[0]
-	l.disk = l.disk.Kill()
-	f, err := l.disk.Open(name)
-	l.must(err)
-	l.must(f.Truncate(int64(len(first) - 1)))
-	plan, err := storage.PlanSalvage(l.disk, l.cfg, nil)
-	l.must(err)
-	l.must(plan.Apply(storage.SalvageOptions{Accept: func(*storage.SalvagedLog) bool { return true }}))
-	if got := l.disk.Contents()[name]; !bytes.Equal(got, first) {
-		t.Errorf("the segment has %d bytes, want the %d of the first batch", len(got), len(first))
+	for lost := range record.Offset(2) {
+		l := newEmptyLog(t)
+		first, last := batchAt(0, []byte("first"), record.Options{}), batchAt(1+lost, []byte("last"), record.Options{})
+		l.appendBatches(first)
+		want := slices.Concat(first, last)
+		if lost > 0 {
+			l.appendBatches(batchAt(1, []byte("lost"), record.Options{}))
+			want = first
+		}
+		l.must(l.checkpoint())
+		l.appendBatches(last)
+		name := l.view().Files()[0]
+		l.disk = l.disk.Kill()
+		f, err := l.disk.Open(name)
+		l.must(err)
+		l.must(f.Truncate(int64(len(first) - 1)))
+		plan, err := storage.PlanSalvage(l.disk, l.cfg, nil)
+		l.must(err)
+		l.must(plan.Apply(storage.SalvageOptions{Accept: func(*storage.SalvagedLog) bool { return true }}))
+		if got := l.disk.Contents()[name]; !bytes.Equal(got, want) {
+			t.Errorf("%d batches lost: the segment has %d bytes, want %d", lost, len(got), len(want))
+		}
 	}
 }
 

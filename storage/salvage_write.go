@@ -322,22 +322,28 @@ func (w *salvageWriter) keepInPlace(r intactRange, old *sourceFile) error {
 		return err
 	}
 	w.unsynced = append(w.unsynced, f)
+	// The scan reads zeros between the end of a truncated file and a later batch from the journal. So a
+	// batch that has lost only trailing zeros is intact, and the file needs them back.
 	size := old.fileSize
+	padTo := func(pos int64) error {
+		if size >= pos {
+			return nil
+		}
+		return writeSegment(f, s.seg, make([]byte, pos-size), size)
+	}
 	for _, p := range s.patches {
 		if p.pos >= r.to {
 			break
+		}
+		if err := padTo(p.pos); err != nil {
+			return err
 		}
 		if err := writeSegment(f, s.seg, p.bytes[:min(p.end(), r.to)-p.pos], p.pos); err != nil {
 			return err
 		}
 		size = max(size, p.end())
 	}
-	if size >= r.to {
-		return nil
-	}
-	// The scan reads zeros between the end of a truncated file and a later batch from the journal. So a
-	// batch that has lost only trailing zeros is intact, and the file needs them back.
-	return writeSegment(f, s.seg, make([]byte, r.to-size), size)
+	return padTo(r.to)
 }
 
 // writeIndex stages a segment's index, unless the existing one is right.
