@@ -125,12 +125,16 @@ func (c *fileChecker) compareFiles(replica *replicaState, view storage.View, che
 			}
 			data = rest
 			entries := replica.log.entries
-			_, inModel := findEntry(entries, b.BaseOffset())
+			i, inModel := findEntry(entries, b.BaseOffset())
 			// A batch is wrong if the model has a batch at its offset, it is not below the log start, and
 			// it equals none of the model's batches. Any of them may match, because no CRC covers the
 			// base offset: a batch with a corrupt one equals the entry at its true offset.
-			matches := func(e batchEntry) bool { return e.id == batchIDOf(b, e.base) }
-			if inModel && b.BaseOffset() >= view.Start() && !slices.ContainsFunc(entries, matches) {
+			atZero := batchIDOf(b, 0)
+			matches := func(e batchEntry) bool {
+				e.id.next -= e.base
+				return e.id == atZero
+			}
+			if inModel && b.BaseOffset() >= view.Start() && !matches(entries[i]) && !slices.ContainsFunc(entries, matches) {
 				c.Violate(check, "%s on node %d: offset %d in %s", replica.name(), replica.node.id, b.BaseOffset(), name)
 			}
 		}
