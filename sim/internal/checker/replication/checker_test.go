@@ -52,6 +52,18 @@ func (f fixture) write(nodeIndex int, b record.Batch) {
 	f.JobDone(nodeIndex, job.Result{Job: j})
 }
 
+func TestRollExplainsAWaitingFetchOnlyUntilTheNextAppend(t *testing.T) {
+	f := newFixture(storage.LogID{}, history.Partition{Topic: "log"})
+	process := &f.leader.process
+	if process.mayHaveLeftMemory(1, 1) {
+		t.Error("a wait is accepted without a roll")
+	}
+	f.JobDone(0, job.Result{Job: job.Roll{}})
+	if !process.mayHaveLeftMemory(1, 1) || process.mayHaveLeftMemory(2, 2) {
+		t.Error("want a wait accepted only at the offset of the roll")
+	}
+}
+
 func TestEachCheckerFails(t *testing.T) {
 	id, p := storage.LogID{Topic: [16]byte{1}}, history.Partition{Topic: "log"}
 	corruptOn := func(nodeIndex int, wiped bool) func(fixture) {

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // checkDelayedFetches checks a node's delayed client fetches. A fetch may wait only if it has less than
@@ -40,9 +41,7 @@ func (c *statusChecker) checkDelayedFetches(node *nodeState, table *partition.Ta
 			// limited is the range of batches that the size limit allows, and Len its size in bytes. inMemory
 			// means that the records can be located without reading the disk.
 			limited, inMemory := status.View.Find(part.Offset, end, limit)
-			// The records may have left memory while the fetch waited, if a later append has rolled the
-			// segment or the log was truncated.
-			if !inMemory && (end < status.LogEnd || node.replica(status.Log).process.wasTruncated) {
+			if !inMemory && node.replica(status.Log).process.mayHaveLeftMemory(end, status.LogEnd) {
 				canGrow = true
 				continue
 			}
@@ -66,4 +65,10 @@ func (c *statusChecker) checkDelayedFetches(node *nodeState, table *partition.Ta
 				available, fetch.MinBytes, fetch.MaxBytes, len(fetch.For))
 		}
 	})
+}
+
+// mayHaveLeftMemory reports whether the records below end may have left memory while a fetch waited: a later append or
+// a Roll job has sealed their segment, or the log was truncated.
+func (p *processState) mayHaveLeftMemory(end, logEnd record.Offset) bool {
+	return end < logEnd || end == p.rolledAt || p.wasTruncated
 }

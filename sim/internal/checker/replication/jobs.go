@@ -155,6 +155,10 @@ func (c *jobChecker) applyResult(node *nodeState, result job.Result) {
 		if result.Err == nil {
 			c.faults.noteSpace(node, result)
 		}
+	case job.Roll:
+		if replica := node.replica(j.Log); result.Err == nil {
+			replica.process.rolledAt = replica.log.end()
+		}
 	case job.Flush:
 		if result.Err == nil {
 			node.markFlushed(result.Dir)

@@ -46,6 +46,7 @@ type processState struct {
 	foundCorruption string        // corruption that a job has reported, until a repair begins
 	outstandingJobs int           // jobs that have no final result yet
 	imported        *importedLog  // the finished copy in another directory during a move, or nil
+	rolledAt        record.Offset // the log end after the last Roll job
 	groupsCheckedAt record.Offset // for __consumer_offsets, the log end when CheckGroups last checked it
 }
 
