@@ -78,7 +78,8 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 	if err := s.reclaimAbandoned(); err != nil {
 		return s.failUnlessFull(err)
 	}
-	if err := s.limitHeldJournal(); err != nil && !errors.Is(err, ErrNoSpace) {
+	// If an unreadable segment cannot be written either, the journal has the only copy and stays.
+	if err := s.limitHeldJournal(); err != nil && !errors.Is(err, ErrNoSpace) && !errors.Is(err, errNotPreserved) {
 		return s.failUnlessFull(err)
 	}
 	// Start a new journal file, so that the checkpoint supersedes whole files. If the disk is too full for

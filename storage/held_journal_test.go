@@ -3,9 +3,11 @@ package storage_test
 import (
 	"math/rand/v2"
 	"slices"
+	"syscall"
 	"testing"
 
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
 func TestUnreadableLogHoldsABoundedJournal(t *testing.T) {
@@ -49,5 +51,50 @@ func TestUnreadableLogHoldsABoundedJournal(t *testing.T) {
 	}
 	if tested == 0 {
 		t.Error("no log was unreadable")
+	}
+}
+
+// unwritable fails every Open of one file once it is broken.
+type unwritable struct {
+	unread
+	broken   bool
+	failures int
+}
+
+func (d *unwritable) Open(name string) (vfs.File, error) {
+	if d.broken && name == d.name {
+		d.failures++
+		return nil, syscall.EIO
+	}
+	return d.unread.Open(name)
+}
+
+func TestJournalStaysIfItsBatchesCannotBeSaved(t *testing.T) {
+	failures := 0
+	for _, file := range newScenario(t).disk.Files() {
+		s := newScenario(t)
+		s.disk = s.disk.Crash(rand.New(rand.NewPCG(1, 1)))
+		s.cfg.MaxHeldJournalBytes = 1
+		disk := &unwritable{unread: unread{s.disk, file.Name}}
+		store, recovered, _ := storage.Open(disk, s.cfg)
+		i := slices.IndexFunc(recovered.Logs, func(l storage.RecoveredLog) bool { return l.Unread })
+		if i < 0 {
+			continue
+		}
+		s.store, disk.broken = store, true
+		must(t, store.BeginCheckpoint(nil))
+		if disk.failures == 0 {
+			continue
+		}
+		failures++
+		must(t, store.FinishCheckpoint())
+		s.append(t, recovered.Logs[(i+1)%len(recovered.Logs)].ID, 40, 3)
+		s.disk = s.disk.Crash(rand.New(rand.NewPCG(2, 2)))
+		if l := s.reopen(t).Logs[i]; l.Damage != nil || l.View.End() != s.ends[l.ID] {
+			t.Errorf("%s: the log ends at %d of %d, %v", file.Name, l.View.End(), s.ends[l.ID], l.Damage)
+		}
+	}
+	if failures == 0 {
+		t.Error("no unreadable segment had journaled batches")
 	}
 }

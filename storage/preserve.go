@@ -26,6 +26,9 @@ type preservedFile struct {
 // errReplayEnd ends a scan of the journal after the groups that were replayed.
 var errReplayEnd = errors.New("end of the replayed groups")
 
+// errNotPreserved marks a failure that concerns only a file of an offline log.
+var errNotPreserved = errors.New("save journaled batches")
+
 func (v *logState) isCorrupt() bool    { return v.damage != nil && !v.unreadable }
 func (v *logState) isUnreadable() bool { return v.unreadable }
 
@@ -62,13 +65,13 @@ func (r *replay) preserveBatches(from journal.From, selected func(*logState) boo
 			// current one.
 			if f == nil || rec.pos > f.to {
 				if f, err = r.openPreserved(rec); err != nil {
-					return err
+					return fmt.Errorf("%w: %w", errNotPreserved, err)
 				}
 				targets[key] = f
 				files = append(files, f.File)
 			}
 			if _, err := f.WriteAt(rec.batches, rec.pos-f.from); err != nil {
-				return fmt.Errorf("write %s: %w", f.Name(), err)
+				return fmt.Errorf("%w: write %s: %w", errNotPreserved, f.Name(), err)
 			}
 			f.to = max(f.to, rec.pos+int64(len(rec.batches)))
 		}
