@@ -152,7 +152,7 @@ func (c *compareFlags) command() string {
 	}
 	rest := c.runOptions
 	// These flags are already in s or implied by compare. Give them their defaults, which args omits.
-	rest.nodes, rest.faults, rest.baseline = 1, "all", false
+	rest.nodes, rest.faults, rest.baseline = 0, "all", false
 	return s + rest.args()
 }
 

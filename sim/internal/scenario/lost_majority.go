@@ -221,7 +221,7 @@ func releaseInAnyOrder(e *env, rng *rand.Rand) {
 	for _, i := range rng.Perm(len(e.Machines)) {
 		if m := e.Machines[i]; m.HeldDown {
 			m.ReleaseHold()
-			e.RunUntil(time.Duration(rng.IntN(1500))*time.Millisecond, m.Serving)
+			e.RunFor(time.Duration(rng.IntN(1500)) * time.Millisecond)
 		}
 	}
 }

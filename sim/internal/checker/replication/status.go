@@ -27,7 +27,9 @@ func (c *statusChecker) Step(nodeIndex int, table *partition.Table) {
 		if i == len(node.lastStatuses) {
 			node.lastStatuses = append(node.lastStatuses, partition.Glance{})
 		}
-		if !sameStatus(&node.lastStatuses[i], &status) {
+		// What clients know can change while the status does not.
+		clientsAhead := c.isSingleNode() && status.HighWatermark < c.clients.Known(history.Partition{Topic: status.Topic, Index: status.Log.Partition})
+		if clientsAhead || !sameStatus(&node.lastStatuses[i], &status) {
 			node.lastStatuses[i] = status
 			c.checkReplica(node, &node.lastStatuses[i])
 		}
