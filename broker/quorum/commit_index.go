@@ -60,6 +60,24 @@ func (n *localNode) handleCommitIndex(m Message) {
 	assertNoError(n.startRaft(&n.members))
 }
 
+// skipCommitted returns an append without the entries that this node knows to be committed. Raft ignores an append that
+// begins below its commit index, while the leader takes the newer commit index in it as delivered.
+func (n *localNode) skipCommitted(m *raftpb.Message) *raftpb.Message {
+	commit := n.raft.BasicStatus().GetCommit()
+	if commit <= m.GetIndex() || commit-m.GetIndex() > uint64(len(m.Entries)) {
+		return m
+	}
+	skipped := commit - m.GetIndex()
+	last := m.Entries[skipped-1]
+	if term, err := n.store.Term(commit); err != nil || term != last.GetTerm() {
+		return m
+	}
+	return &raftpb.Message{
+		Type: m.Type, From: m.From, To: m.To, Term: m.Term, Commit: m.Commit,
+		Index: last.Index, LogTerm: last.Term, Entries: m.Entries[skipped:],
+	}
+}
+
 // resumedStorage makes raft start with the membership at the applied index instead of the
 // snapshot's.
 type resumedStorage struct {

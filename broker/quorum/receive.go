@@ -108,6 +108,9 @@ func (q *Quorum) handleMessage(m Message, out *Out) {
 	if m.raftMessage.GetType() == raftpb.MsgHeartbeat {
 		m.raftMessage = q.self.checkHeartbeat(m.raftMessage, out) // removes a commit index that this log may not match
 	}
+	if m.raftMessage.GetType() == raftpb.MsgApp {
+		m.raftMessage = q.self.skipCommitted(m.raftMessage)
+	}
 	if err := q.self.raft.Step(m.raftMessage); err != nil {
 		return // raft rejects responses of non-members; treat them as lost
 	}
