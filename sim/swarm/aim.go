@@ -18,6 +18,8 @@ func (c *Config) drawAim(seed uint64, size Size) {
 	switch {
 	case size == Long:
 		s.Burst = 0 // its faults are far apart already
+	case rng.IntN(4) == 0: // a sequence leaves little of the quiet time that the checks of delay need
+		s.AimPercent, s.Burst = 0, 0
 	case c.Nodes > 1 && s.Condition == 0:
 		s.StageMillis = pick(rng, 0, 300, 600)
 	}

@@ -81,8 +81,8 @@ func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
 		c.favourDivergence(seed)
 	}
 	c.drawScenario(seed)
-	if rng := kernel.Stream(seed, "swarm script"); rng.IntN(2) == 0 && cmp.Or(o.Workloads, "all") == "all" {
-		c.Script = 1 + rng.Int64N(maxScript)
+	if cmp.Or(o.Workloads, "all") == "all" {
+		c.Script = 1 + kernel.Stream(seed, "swarm script").Int64N(maxScript)
 	}
 	return c
 }
