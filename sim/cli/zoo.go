@@ -3,8 +3,10 @@ package cli
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -39,7 +41,7 @@ type killResult struct {
 	FirstFailure      *detection     `json:"first,omitempty"` // the first failure of any check
 	ExpectedFailure   *detection     `json:"by,omitempty"`    // the first failure of an expected checker
 	WithoutAssertions bool           `json:"deaf,omitempty"`  // ExpectedFailure was found with assertions disabled
-	SeedsPerKill      int            `json:"pace,omitempty"`  // mean seeds per kill, over one kill or, with --save, three
+	SeedsPerKill      int            `json:"pace,omitempty"`  // seeds until ExpectedFailure
 	Shrunk            *shrinkSummary `json:"shrunk,omitempty"`
 	Seeds             int            `json:"seeds"` // total number of seeds run
 	WallMS            int64          `json:"wall_ms"`
@@ -72,9 +74,9 @@ func zooCommand() *cobra.Command {
 		Long: "Apply each mutant in sim/zoo and run seeds until a checker kills it. Requires the\n" +
 			"source tree and the Go toolchain. The exit status is 1 if a mutant no longer applies\n" +
 			"or is not killed by a checker that its file names; assertions do not count.\n\n" +
-			"A mutant with a baseline of N seeds in sim/zoo/pace.txt gets 3N+20 seeds, or 20N+20 if\n" +
-			"N is above 5. Ten or more mutants also fail together if they need three times\n" +
-			"their baseline on average.\n\n" +
+			"A mutant with a baseline of N seeds in sim/zoo/pace.txt gets 30N+300 seeds. Ten or\n" +
+			"more mutants also fail together if they need three times their baselines, as a\n" +
+			"geometric mean.\n\n" +
 			"With --swarm, each mutant's own faults, settings and checkers are ignored. Any failure\n" +
 			"of the default swarm counts as a kill, and survivors do not affect the exit status.",
 		Example: "  pawlsim zoo --id S01,S02 --seeds 500\n  pawlsim zoo --swarm 60s --sample 20",
@@ -83,11 +85,11 @@ func zooCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&z.ids, "id", "", "comma-separated mutant ids to run")
-	f.IntVar(&z.seeds, "seeds", 500, "maximum number of seeds per mutant")
+	f.IntVar(&z.seeds, "seeds", 5000, "maximum number of seeds per mutant")
 	f.StringVar(&z.root, "root", ".", "module root directory")
 	f.StringVar(&z.from, "from", filepath.Join("sim", "zoo"), "directory of the mutants, relative to --root")
 	f.StringVar(&z.overlay, "overlay", "", "write a go build -overlay file per mutant (S01.json) to this directory, without running")
-	f.BoolVar(&z.save, "save", false, "kill each mutant three times within --seeds and save the mean as its baseline")
+	f.BoolVar(&z.save, "save", false, "give each mutant all of --seeds, and save the number that it needs as its baseline")
 	f.IntVar(&z.shrinkRuns, "shrink", 0, "shrink each failing run with up to this many attempts")
 	f.DurationVar(&z.swarmBudget, "swarm", 0, "run the default swarm for this much CPU time per mutant")
 	f.Var((*settingsFlag)(&z.set), "set", "with --swarm, name=value pairs that override every seed's settings")
@@ -232,29 +234,26 @@ func (z *zooFlags) runDirected(stdout io.Writer, mutants []zoo.Mutant, builder *
 }
 
 // seedBudget returns the number of seeds allowed for a mutant with the given baseline.
-// Larger baselines get a wider margin, because chance alone often triples them.
-func seedBudget(baseline int) int {
-	if baseline <= 5 {
-		return 3*baseline + 20
-	}
-	return 20*baseline + 20
-}
+// A baseline is one sample of a geometric distribution, so it may be far below the mean.
+func seedBudget(baseline int) int { return 30*baseline + 300 }
 
-// slowdown averages, over many mutants, the ratio of the seeds that a kill took to the baseline. One mutant's
-// ratio says little, because it reaches 3 by chance about once in 20 attempts.
+// slowdown is the geometric mean, over many mutants, of the ratio of the seeds that a kill took to the baseline.
+// One lucky baseline would dominate an arithmetic mean.
 type slowdown struct {
-	mutants  int
-	ratioSum float64 // sum of the ratios
+	mutants int
+	logSum  float64 // of the ratios
 }
 
 func (d *slowdown) add(seeds, baseline int) {
 	d.mutants++
-	d.ratioSum += float64(seeds) / float64(baseline)
+	d.logSum += math.Log(float64(seeds) / float64(baseline))
 }
 
-func (d *slowdown) mean() float64 { return d.ratioSum / float64(max(d.mutants, 1)) }
+func (d *slowdown) mean() float64 { return math.Exp(d.logSum / float64(max(d.mutants, 1))) }
 
 func (d *slowdown) exceedsLimit() bool { return d.mutants >= 10 && d.mean() > 3 }
+
+var errInternalCheck = errors.New("an assertion or panic came before an expected checker")
 
 // tryToKill tries to kill a mutant within maxSeeds seeds. If an assertion fails first, it tries
 // again without assertions.
@@ -262,7 +261,7 @@ func (z *zooFlags) tryToKill(m zoo.Mutant, builder *mutantBuilder, maxSeeds int)
 	k := killResult{ID: m.ID, Title: m.Title, ExpectedCheckers: m.Checkers}
 	err := z.buildAndSweep(m, builder, maxSeeds, &k)
 	// The broker's own assertions and panics do not count as kills.
-	if err == nil && k.ExpectedFailure == nil && k.FirstFailure != nil && zoo.IsInternalCheck(k.FirstFailure.Check) {
+	if errors.Is(err, errInternalCheck) {
 		k.WithoutAssertions = true
 		err = z.buildAndSweep(m.WithoutAssertions(), builder, maxSeeds, &k)
 	}
@@ -305,8 +304,7 @@ func (k *killResult) retractIfUnrelated(m zoo.Mutant, unmutated string) {
 }
 
 // buildAndSweep builds the simulator with a mutant and runs up to maxSeeds seeds, recording the results in
-// k. It stops when an expected checker fails, or with --save when that has happened three times. It
-// also stops if an assertion fails before any kill, so that tryToKill can retry without assertions.
+// k. It stops when an expected checker fails or, with errInternalCheck, when an enabled assertion does.
 func (z *zooFlags) buildAndSweep(m zoo.Mutant, builder *mutantBuilder, maxSeeds int, k *killResult) error {
 	binary, err := builder.build(m)
 	if err != nil {
@@ -315,7 +313,7 @@ func (z *zooFlags) buildAndSweep(m zoo.Mutant, builder *mutantBuilder, maxSeeds 
 	defer os.Remove(binary)
 
 	start := time.Now()
-	var seeds, kills int // the reports that were read, and the kills among them
+	var seeds int // the reports that were read
 	var simulatedMS int64
 	var stderr strings.Builder
 	cmd := mutantSweepCommand(binary, m, fmt.Sprintf("1-%d", maxSeeds))
@@ -341,9 +339,6 @@ func (z *zooFlags) buildAndSweep(m zoo.Mutant, builder *mutantBuilder, maxSeeds 
 			if err := cmd.Wait(); err != nil && seeds < maxSeeds {
 				return fmt.Errorf("%w: %s", err, stderr.String())
 			}
-			if kills > 0 {
-				k.SeedsPerKill = seeds / kills
-			}
 			return nil
 		}
 		seeds++
@@ -353,23 +348,17 @@ func (z *zooFlags) buildAndSweep(m zoo.Mutant, builder *mutantBuilder, maxSeeds 
 		}
 		failure := &detection{rep.Violation.Check, rep.Seed, seeds, simulatedMS, time.Since(start).Milliseconds()}
 		k.FirstFailure = cmp.Or(k.FirstFailure, failure)
-		switch {
-		case m.Expected(failure.Check):
-			k.ExpectedFailure = cmp.Or(k.ExpectedFailure, failure)
-			kills++
-			k.SeedsPerKill = seeds / kills
-			const killsPerBaseline = 3
-			if z.save && kills < killsPerBaseline {
-				continue
-			}
-		// An unexpected check failed, so go on to the next seed. The exception is an assertion or panic
-		// before any kill, while assertions are enabled: then stop, so that tryToKill retries without them.
-		case k.ExpectedFailure != nil || k.WithoutAssertions || !zoo.IsInternalCheck(failure.Check):
+		expected := m.Expected(failure.Check)
+		if !expected && (k.WithoutAssertions || !zoo.IsInternalCheck(failure.Check)) {
 			continue
 		}
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
-		if k.ExpectedFailure != nil && z.shrinkRuns > 0 {
+		if !expected {
+			return errInternalCheck
+		}
+		k.ExpectedFailure, k.SeedsPerKill = failure, seeds
+		if z.shrinkRuns > 0 {
 			k.Shrunk, err = z.shrinkFailure(binary, m, k.ExpectedFailure.Seed)
 		}
 		return err

@@ -2,11 +2,21 @@ package cli
 
 import "testing"
 
-func TestWhoIsSeenSoonIsNotGivenLong(t *testing.T) {
-	for usual, want := range map[int]int{1: 23, 5: 35, 6: 140} {
+func TestSeedBudgetHasAFloorAndGrowsWithTheBaseline(t *testing.T) {
+	for usual, want := range map[int]int{1: 330, 100: 3300} {
 		if got := seedBudget(usual); got != want {
 			t.Errorf("%d seeds for one that takes %d, want %d", got, usual, want)
 		}
+	}
+}
+
+func TestOneUnluckyMutantIsNoSlowdown(t *testing.T) {
+	var d slowdown
+	for range 9 {
+		d.add(2, 2)
+	}
+	if d.add(seedBudget(1), 1); d.exceedsLimit() {
+		t.Errorf("the mean is %.1f", d.mean())
 	}
 }
 
@@ -14,7 +24,7 @@ func TestASimulatorThatHasBecomeWeakerShowsInManyMutants(t *testing.T) {
 	for _, c := range []struct {
 		mutants, seeds int
 		want           bool
-	}{{9, 40, false}, {10, 30, false}, {10, 31, true}} {
+	}{{9, 40, false}, {10, 29, false}, {10, 31, true}} {
 		var d slowdown
 		for range c.mutants {
 			d.add(c.seeds, 10)

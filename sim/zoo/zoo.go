@@ -244,8 +244,7 @@ func (m Mutant) Expected(check string) bool { return slices.Contains(m.Checkers,
 const baselineFile = "pace.txt"
 
 // LoadBaselines returns the baselines that are saved in dir, by mutant id, or none if there is no such file. A
-// baseline is the mean number of seeds needed to kill the mutant, over three kills. A seed kills a mutant
-// if a checker fails in its run.
+// baseline is the number of seeds, counted from 1, that it took to kill the mutant.
 func LoadBaselines(dir string) (map[string]int, error) {
 	text, err := os.ReadFile(filepath.Join(dir, baselineFile))
 	out := map[string]int{}
@@ -269,7 +268,7 @@ func LoadBaselines(dir string) (map[string]int, error) {
 // SaveBaselines saves the baselines in dir.
 func SaveBaselines(dir string, seeds map[string]int) error {
 	var b strings.Builder
-	b.WriteString("# Mean number of seeds to kill each mutant. Written by `pawlsim zoo --save`.\n")
+	b.WriteString("# Seeds until the first kill of each mutant. Update with `pawlsim zoo --save`.\n")
 	for _, id := range slices.Sorted(maps.Keys(seeds)) {
 		fmt.Fprintln(&b, id, seeds[id])
 	}
