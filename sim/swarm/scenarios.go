@@ -44,7 +44,7 @@ var scenarioSpecs = [...]scenarioSpec{
 	ProbeAPIs:      {name: "apis"},
 	OneNodeDown:    {name: "one-node-down", minNodes: 3, exclusive: true},
 	MajorityDown:   {name: "majority-down", minNodes: 3},
-	Leaks:          {name: "leaks"},
+	Leaks:          {name: "leaks", minNodes: 2, prepare: func(c *Config) { c.FreeMillis = min(c.FreeMillis, 1000) }},
 	GroupChanges:   {name: "group-changes", prepare: func(c *Config) { c.Members = cmp.Or(c.Members, 3) }},
 	NotifierOutage: {name: "notifier-outage", minNodes: 3, exclusive: true, prepare: (*Config).leaveBaseLevel},
 	FailedDisk: {name: "failed-disk", exclusive: true, prepare: func(c *Config) {

@@ -53,7 +53,7 @@ func reclaimSpace(e *env) {
 }
 
 // findLeaks repeatedly creates, uses and deletes a topic and a group, and measures the maps and slices
-// of each node. One that grows in every round after the warm-up is a leak; pools and caches are full before
+// of all nodes. One that grows in every round after the warm-up is a leak; pools and caches are full before
 // the last. It ends as soon as none has kept growing.
 func findLeaks(e *env) {
 	const warmUpRounds, measuredRounds = 2, 6
@@ -63,8 +63,7 @@ func findLeaks(e *env) {
 		return
 	}
 	e.Count("the same again and again")
-	sizes := make([]map[string]int, len(e.Machines))
-	growth := make([]map[string]int, len(e.Machines)) // by node and field: in how many rounds in a row it has grown
+	var sizes, growth map[string]int // by field: its elements, and in how many rounds in a row it has grown
 	for round := range warmUpRounds + measuredRounds {
 		probe := e.newProbe() // a client with a new topic and group
 		probe.CreateTopic()
@@ -75,23 +74,22 @@ func findLeaks(e *env) {
 		if e.LivenessWaived() {
 			return
 		}
-		for i, m := range e.Machines {
-			footprint := observer.Footprint(m.Node)
-			grown := map[string]int{}
-			for field, n := range footprint { //pawl:unordered the fields are independent
-				if growth[i][field] == round-warmUpRounds && n > sizes[i][field] {
-					grown[field] = growth[i][field] + 1
+		// The nodes are summed, because each round has other leaders and another coordinator.
+		footprint, grown := map[string]int{}, map[string]int{}
+		for _, m := range e.Machines {
+			for field, n := range observer.Footprint(m.Node) { //pawl:unordered the fields are independent
+				footprint[field] += n
+				if growth[field] == round-warmUpRounds && footprint[field] > sizes[field] {
+					grown[field] = growth[field] + 1
 				}
 			}
-			sizes[i], growth[i] = footprint, grown
 		}
-		if round >= warmUpRounds && !slices.ContainsFunc(growth, func(fields map[string]int) bool { return len(fields) > 0 }) {
+		sizes, growth = footprint, grown
+		if round >= warmUpRounds && len(growth) == 0 {
 			return
 		}
 	}
-	for i, m := range e.Machines {
-		for _, field := range slices.Sorted(maps.Keys(growth[i])) {
-			e.Check.Violate("no memory leak", "%s: %s has grown to %d elements", m.Name, field, sizes[i][field])
-		}
+	for _, field := range slices.Sorted(maps.Keys(growth)) {
+		e.Check.Violate("no memory leak", "%s has grown to %d elements on all nodes together", field, sizes[field])
 	}
 }
