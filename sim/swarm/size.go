@@ -82,7 +82,7 @@ func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
 	}
 	c.drawScenario(seed)
 	if cmp.Or(o.Workloads, "all") == "all" {
-		c.Script = 1 + kernel.Stream(seed, "swarm script").Int64N(maxScript)
+		c.Script = 1 + int64(seed%maxScript) // in turn, so that a short sweep misses none
 	}
 	return c
 }

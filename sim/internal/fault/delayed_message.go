@@ -18,7 +18,7 @@ const messageDelayed = "net: message late"
 // that rare types are delayed as often as common ones.
 type messageDelayer struct {
 	cluster    *cluster.Cluster
-	types      []int         // the values of messageType seen so far
+	types      []int         // the values of MessageType seen so far
 	targetType int           // the type whose next message is delayed
 	delay      time.Duration // 0 if no message is to be delayed
 	side       simnet.Side   // selects the request or its response
@@ -39,7 +39,7 @@ func delayMessage(f *occurrence) {
 // beforeSend is called for every request between nodes. It learns the request's type, and if that is the
 // selected one, delays everything that one end of the connection sends from now on.
 func (d *messageDelayer) beforeSend(conn simnet.ConnID, req kmsg.Request) {
-	t := messageType(req)
+	t := MessageType(req)
 	if !slices.Contains(d.types, t) {
 		d.types = append(d.types, t)
 	}
@@ -56,9 +56,9 @@ func (d *messageDelayer) beforeSend(conn simnet.ConnID, req kmsg.Request) {
 	d.delay = 0
 }
 
-// messageType returns a number that identifies the type of a request. It combines the API key with the type
+// MessageType returns a number that identifies the type of a request. It combines the API key with the type
 // of the first Raft message, or with the API key of a forwarded request.
-func messageType(req kmsg.Request) int {
+func MessageType(req kmsg.Request) int {
 	t := int(req.Key()) << 16
 	switch r := req.(type) {
 	case *wire.QuorumMessages:

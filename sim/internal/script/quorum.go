@@ -5,21 +5,33 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 )
 
 // changeVoters adds or removes a voter. The change must outlast snapshots and a restart of all nodes.
 func changeVoters(e *env) {
-	e.boot(3, pick[int64](e.rng, 2, 3))
+	e.config.Timing.ElectionMillis = 500
+	e.boot(3, pick[int64](e.rng, 2, 3, 3))
 	voters := e.Controller().Voters()
 	state := e.request(e.anyNode(), kafka.DescribeQuorumRequest()).(*kmsg.DescribeQuorumResponse).Topics[0].Partitions[0]
 	member := pick(e.rng, slices.Concat(state.CurrentVoters, state.Observers)...)
 	if n := node(member.ReplicaID); slices.Contains(voters, n) {
-		e.request(e.anyNode(), &kmsg.RemoveRaftVoterRequest{VoterID: member.ReplicaID, VoterDirectoryID: member.ReplicaDirectoryID})
+		removal := &kmsg.RemoveRaftVoterRequest{VoterID: member.ReplicaID, VoterDirectoryID: member.ReplicaDirectoryID}
+		if controller := e.Controller().NodeID(); len(voters) == 3 { // first without a majority of the remaining voters
+			absent := without(voters, n, controller)[0]
+			e.kill(absent)
+			e.RunFor(cluster.Millis(2 * e.config.Timing.ElectionMillis))
+			e.request(controller, removal, kerr.RequestTimedOut)
+			e.start(absent)
+			e.settle()
+		}
+		e.request(e.anyNode(), removal)
 		voters = without(voters, n)
 	} else {
 		e.request(e.anyNode(), &kmsg.AddRaftVoterRequest{

@@ -43,6 +43,9 @@ var scripts = []script{
 	{"permissions follow the ACLs", overlapACLs},
 	{"the most specific quota applies", overlapQuotas},
 	{"share partitions stop at the lock limit", fillShareWindow},
+	{"lost messages between nodes are sent again", loseMessages},
+	{"responses stay true across elections", alternateLeaders},
+	{"a former controller decides nothing", replaceController},
 }
 
 // ended is the panic that leaves a script after a violation.

@@ -139,6 +139,9 @@ func (m *txnModel) replace(p *txnProducer) {
 	m.adopt(p, r.ProducerID, r.ProducerEpoch)
 	p.zombies, p.version2 = len(p.earlier), m.oneIn(2)
 	p.finish("Empty")
+	if p.zombies > 0 { // this resembles a retry of the new instance's request
+		m.rejects(p.earlier[p.zombies-1].init(longTxnMillis), fencingErrors...)
+	}
 }
 
 // bump gets a new epoch for the same instance (KIP-360), and repeats the request.
