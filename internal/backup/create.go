@@ -67,6 +67,8 @@ type Created struct {
 	Deleted []string `json:"deleted"`
 	// Foreign lists the backups of other histories of the cluster, which are kept.
 	Foreign []string `json:"foreign,omitempty"`
+	// Adopted lists the backups of other histories that CreateOptions.Adopt lets expire.
+	Adopted []string `json:"adopted,omitempty"`
 }
 
 // creation is the state of one Create.
@@ -136,7 +138,7 @@ func Create(env *Env, options CreateOptions) (*Created, error) {
 	if err := c.commit(m); err != nil {
 		return nil, err
 	}
-	created := &Created{Summary: m.summary(), CopiedBytes: c.meter.bytes(), Foreign: m.Foreign}
+	created := &Created{Summary: m.summary(), CopiedBytes: c.meter.bytes(), Foreign: m.Foreign, Adopted: c.ancestry.adopted}
 	recordErr := c.recordTime(m.TimeMillis)
 	created.Deleted, err = c.repository.prune(m, options.Keep)
 	return created, wrapf(cmp.Or(recordErr, err), "backup %s is complete, but the cleanup has failed", c.id)

@@ -30,6 +30,8 @@ type CreatePlan struct {
 	Delete []string `json:"delete"`
 	// Foreign lists the backups of other histories of the cluster, which are kept.
 	Foreign []string `json:"foreign,omitempty"`
+	// Adopted lists the backups of other histories that CreateOptions.Adopt lets expire.
+	Adopted []string `json:"adopted,omitempty"`
 }
 
 // PlanCreate checks the cluster and the store, and changes neither.
@@ -99,7 +101,7 @@ func (c *creation) planExpiry(topo *topology) (plan *CreatePlan, err error) {
 	if c.ancestry, err = c.findAncestry(); err != nil {
 		return nil, err
 	}
-	plan = &CreatePlan{Topics: len(topo.topics), Delete: []string{}, Foreign: c.ancestry.foreign}
+	plan = &CreatePlan{Topics: len(topo.topics), Delete: []string{}, Foreign: c.ancestry.foreign, Adopted: c.ancestry.adopted}
 	if len(plan.Foreign) > 0 {
 		c.env.Warn(describeForeign(plan.Foreign) + "; they are kept: give a clone its own prefix, or add --adopt once to let --keep expire them")
 	}

@@ -70,6 +70,7 @@ func (h history) change(op kmsg.IncrementalAlterConfigOp, keys ...string) []sett
 type ancestry struct {
 	parent  string   // the id of the newest that the cluster's history includes, or empty
 	foreign []string // the ids of those that the new backup does not continue, oldest first
+	adopted []string // the ids of those that would be foreign without CreateOptions.Adopt
 }
 
 func (c *creation) findAncestry() (ancestry, error) {
@@ -90,9 +91,12 @@ func (c *creation) findAncestry() (ancestry, error) {
 	a := ancestry{parent: parent.ID}
 	for _, o := range c.earlier {
 		ownButUnreadable := (c.previous == nil || o.id > c.previous.ID) && c.history.has(o.Key)
-		if !c.options.Adopt && (o.id > parent.ID && !ownButUnreadable || slices.Contains(parent.Foreign, o.id)) {
+		if o.id > parent.ID && !ownButUnreadable || slices.Contains(parent.Foreign, o.id) {
 			a.foreign = append(a.foreign, o.id)
 		}
+	}
+	if c.options.Adopt {
+		a.adopted, a.foreign = a.foreign, nil
 	}
 	return a, nil
 }

@@ -112,9 +112,10 @@ func TestCopiesOfAClusterKeepItsBackups(t *testing.T) {
 	n.Start()
 	c.expect(0, elsewhere) // the cluster's last backup is now later than all in dir
 	backUp(c, "", "345")
-	backUp(c, " --adopt --dry-run", "345", "delete 3 backups")
-	backUp(c, " --adopt", "6")
+	backUp(c, " --adopt --dry-run", "345", "Adopt 2 backups", "delete 3 backups")
+	c.expect(0, "backup create --adopt --to file://"+dir, "adopted backup 00000003-", "adopted backup 00000004-")
 	backUp(c, "", "7")
+	backUp(c, " --adopt", "8", "adopted nothing")
 	if out := c.expect(0, "cluster config"); strings.Count(out, "backups/") > 4 || strings.Contains(out, "progress/") {
 		t.Errorf("the history has obsolete keys:\n%s", out)
 	}

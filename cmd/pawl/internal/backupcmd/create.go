@@ -101,6 +101,9 @@ func (c *creator) describe(w io.Writer, plan *backup.CreatePlan) {
 		extent = "continuing from " + plan.Base
 	}
 	fmt.Fprintf(w, "Back up %s to %s, %s.\n", plural.Count(plan.Topics, "topic"), c.url, extent)
+	if len(plan.Adopted) > 0 {
+		fmt.Fprintf(w, "Adopt %s: %s.\n", plural.Count(len(plan.Adopted), "backup"), strings.Join(plan.Adopted, ", "))
+	}
 	if len(plan.Delete) > 0 {
 		fmt.Fprintf(w, "Then delete %s: %s.\n", plural.Count(len(plan.Delete), "backup"), strings.Join(plan.Delete, ", "))
 	}
@@ -124,6 +127,12 @@ func (c *creator) create(ctx context.Context) error {
 		fmt.Fprintf(w, "backup %s as of %s: %s, %s, %s, %s, of which %s are new\n", created.ID, formatTime(created.TimeMillis),
 			plural.Count(created.Topics, "topic"), plural.Count(created.Groups, "group"), plural.Count(created.Schemas, "schema"),
 			formatBytes(created.Bytes), formatBytes(min(created.CopiedBytes, created.Bytes)))
+		for _, id := range created.Adopted {
+			fmt.Fprintf(w, "adopted backup %s, which --keep now counts and expires\n", id)
+		}
+		if c.options.Adopt && len(created.Adopted) == 0 {
+			fmt.Fprintln(w, "adopted nothing: the prefix has no backups of another copy of the cluster")
+		}
 		for _, id := range created.Deleted {
 			fmt.Fprintf(w, "deleted backup %s\n", id)
 		}
