@@ -35,7 +35,7 @@ type Topic struct {
 	// MaxListed is the most objects that Request lists for a partition. It is at least 2.
 	MaxListed int `json:"-"`
 
-	id [16]byte
+	ID [16]byte `json:"-"`
 }
 
 // A Partition is the uploaded log of one of its partitions.
@@ -50,26 +50,27 @@ type Partition struct {
 	epoch  record.LeaderEpoch
 	log    *metadata.RemoteLog
 	stored *remotelog.Listing
+	leaves []remotelog.Object // of the surveyed log
 }
 
 // Probe returns an empty topic with an id, whose validation shows whether a cluster has deleted that id.
 func Probe(id [16]byte, replication int) *Topic {
 	return &Topic{
-		Name: fmt.Sprintf("%x", id[:]), id: id, Replication: replication,
+		Name: fmt.Sprintf("%x", id[:]), ID: id, Replication: replication,
 		Configs:    map[string]string{"remote.storage.enable": "true", "cleanup.policy": "delete"},
 		Partitions: []*Partition{{log: &metadata.RemoteLog{}}},
 	}
 }
 
-// Survey finds the objects of a catalog's topic, and changes nothing.
-func Survey(source objstore.Store, topic storeclaim.Topic) (*Topic, error) {
-	t := &Topic{Name: topic.Name, Replication: topic.Replication, Configs: topic.Configs, id: topic.ID}
+// Survey finds the objects of a catalog's topic, and changes nothing. others are the topics of all catalogs.
+func Survey(source objstore.Store, topic storeclaim.Topic, others ...storeclaim.Topic) (*Topic, error) {
+	t := &Topic{Name: topic.Name, Replication: topic.Replication, Configs: topic.Configs, ID: topic.ID}
 	t.MaxListed = min(max(maxRequestObjects/max(len(topic.Partitions), 1), 2), metadata.MaxRemoteObjects/2)
 	for i := range topic.Partitions {
 		log, err := topic.RemoteLog(i)
 		p := &Partition{epoch: topic.Partitions[i].LeaderEpoch, log: log}
 		if err == nil {
-			err = p.survey(source)
+			err = p.survey(source, others)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("partition %d: %w", i, err)
@@ -80,7 +81,7 @@ func Survey(source objstore.Store, topic storeclaim.Topic) (*Topic, error) {
 }
 
 // survey applies to the catalog's log the deletions and uploads that followed it.
-func (p *Partition) survey(source objstore.Store) (err error) {
+func (p *Partition) survey(source objstore.Store, others []storeclaim.Topic) (err error) {
 	log, partition := p.log, remotelog.Partition{Topic: p.log.Topic, Partition: p.log.Index}
 	if p.stored, err = partition.List(source, partition.Prefix()); err != nil {
 		return err
@@ -91,15 +92,19 @@ func (p *Partition) survey(source objstore.Store) (err error) {
 	}
 	log.Start = max(log.Start, first)
 	log.Objects = log.Objects[remotelog.Find(log.Objects, log.Start):]
-	more, err := p.stored.Continuation(log.Generation, log.Start, log.Objects, math.MaxInt)
+	candidates, err := p.candidates(others)
+	if err != nil {
+		return err
+	}
+	more, err := candidates.Continuation(log.Generation, log.Start, log.Objects, math.MaxInt)
 	if err != nil {
 		return err
 	}
 	if log.Objects = append(log.Objects, more...); len(log.Objects) > 0 {
 		log.Start = max(log.Start, log.Objects[0].Base)
 	}
-	leaves, _, err := p.stored.Expand(log.Objects, log.Start)
-	p.Missing = len(slices.DeleteFunc(leaves, p.stored.Has))
+	p.leaves, _, err = p.stored.Expand(log.Objects, log.Start)
+	p.Missing = len(slices.DeleteFunc(slices.Clone(p.leaves), p.stored.Has))
 	p.Beyond = len(p.stored.Within(log.Generation, 0, log.End(), math.MaxInt64))
 	p.Start, p.End, p.Bytes = log.Start, log.End(), log.SizeBytes()
 	return err
@@ -132,7 +137,7 @@ func (t *Topic) Request(store objstore.StoreID) kmsg.CreateTopicsRequestTopic {
 	for _, name := range slices.Sorted(maps.Keys(t.Configs)) {
 		req.Configs = append(req.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: new(t.Configs[name])})
 	}
-	topic := storeclaim.Topic{ID: t.id}
+	topic := storeclaim.Topic{ID: t.ID}
 	for _, p := range t.Partitions {
 		objects := p.log.Objects
 		if len(objects) > t.MaxListed { // only before PrepareObjects

@@ -19,7 +19,7 @@ import (
 )
 
 func recoverRemote(a *cli.App) *cobra.Command {
-	var from string
+	var from, history string
 	var source objstore.URL
 	var names []string
 	cmd := &cobra.Command{
@@ -38,9 +38,13 @@ prefix, and URL is only read. The command needs access to both. It is rejected w
 		},
 	}
 	cmd.Flags().StringVar(&from, "from", "", "the lost cluster's pawl.remote.url")
+	cmd.Flags().StringVar(&history, "history", "", "recover this copy of the lost cluster, as the plan names it (default the last to use URL)")
 	cmd.Flags().StringArrayVar(&names, "topic", nil, "recover only this topic; may be repeated")
 	return storeCommand(a, cmd, func(ctx context.Context, c *storeCluster) (recoveryPlan, error) {
-		p := &remotePlan{From: source.String(), To: c.url.String(), Topics: []*remotetopic.Topic{}, Present: []string{}, ctx: ctx, cluster: c}
+		p := &remotePlan{
+			From: source.String(), To: c.url.String(), Topics: []*remotetopic.Topic{}, Present: []string{}, Omitted: []omission{},
+			ctx: ctx, cluster: c, chosen: history,
+		}
 		return p, p.prepare(source, names)
 	})
 }
@@ -49,13 +53,18 @@ type remotePlan struct {
 	From     string               `json:"from"`
 	To       string               `json:"to"`
 	InPlace  bool                 `json:"in_place"` // the cluster takes over the prefix, and nothing is copied
+	History  string               `json:"history"`  // the name of its claim
 	LastUsed time.Time            `json:"last_used"`
 	Topics   []*remotetopic.Topic `json:"topics"`
 	Present  []string             `json:"present"` // the topics that the cluster has already
+	Omitted  []omission           `json:"omitted"`
 
 	ctx          context.Context
 	cluster      *storeCluster
 	claims       []foreignClaim
+	catalogs     []foreignClaim // also the retired ones; that of History is the first
+	chosen       string         // --history
+	diverged     bool           // a planned topic has records in another history
 	storeID      objstore.StoreID
 	otherMarkers []string
 }
@@ -78,7 +87,16 @@ func (p *remotePlan) prepare(url objstore.URL, names []string) error {
 		return fmt.Errorf("%s has no catalog of another cluster's tiered topics, which clusters write from %s %d on; pawl dump --records reads any object",
 			url, metadata.FeatureName, metadata.LevelSafeguards)
 	}
-	p.LastUsed = catalogs[0].written()
+	eligible := catalogs
+	if p.chosen != "" {
+		i := slices.IndexFunc(catalogs, func(f foreignClaim) bool { return f.Claim.String() == p.chosen })
+		if i < 0 {
+			return fmt.Errorf("%s has no history %s; --dry-run without --history names them", url, p.chosen)
+		}
+		eligible = catalogs[i : i+1]
+		catalogs = slices.Concat(eligible, catalogs[:i], catalogs[i+1:])
+	}
+	p.catalogs, p.History, p.LastUsed = catalogs, catalogs[0].Claim.String(), catalogs[0].written()
 	if err := p.inspectDestination(catalogs[0].Claim); err != nil {
 		return err
 	}
@@ -88,13 +106,16 @@ func (p *remotePlan) prepare(url objstore.URL, names []string) error {
 			return err
 		}
 	}
-	topics, err := selectTopics(catalogs, names)
+	topics, err := selectTopics(eligible, names)
+	if err != nil {
+		return err
+	}
 	for _, topic := range topics {
 		if err := p.addTopic(source, topic); err != nil {
 			return fmt.Errorf("topic %s: %w", topic.Name, err)
 		}
 	}
-	return err
+	return p.findOmissions(source)
 }
 
 // inspectDestination finds out whether the cluster's store is the one with a claim, whatever their URLs.
@@ -113,19 +134,23 @@ func (p *remotePlan) inspectDestination(claim storeclaim.Claim) (err error) {
 	return err
 }
 
+func topicsOf(catalogs []foreignClaim) (all []storeclaim.Topic) {
+	for _, catalog := range catalogs {
+		all = append(all, catalog.Topics...)
+	}
+	return all
+}
+
 // selectTopics returns the topics of the first catalog, or each named one from the first catalog that has it.
 func selectTopics(catalogs []foreignClaim, names []string) (selected []storeclaim.Topic, err error) {
 	if len(names) == 0 {
 		return catalogs[0].Topics, nil
 	}
-	var all []storeclaim.Topic
-	for _, catalog := range catalogs {
-		all = append(all, catalog.Topics...)
-	}
+	all := topicsOf(catalogs)
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		i := slices.IndexFunc(all, func(t storeclaim.Topic) bool { return t.Name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("the prefix has no tiered topic %s", name)
+			return nil, fmt.Errorf("found no tiered topic %s; --dry-run without --topic names them", name)
 		}
 		selected = append(selected, all[i])
 	}
@@ -137,26 +162,34 @@ func (p *remotePlan) addTopic(source objstore.Store, topic storeclaim.Topic) err
 		p.Present = append(p.Present, topic.Name)
 		return nil
 	}
-	t, err := remotetopic.Survey(source, topic)
+	t, err := remotetopic.Survey(source, topic, topicsOf(p.catalogs)...)
 	if err != nil {
 		return err
 	}
-	t.Replication = min(t.Replication, p.cluster.brokers)
 	p.Topics = append(p.Topics, t)
-	const validateOnly = true
-	if err := p.cluster.create(p.ctx, t, p.storeID, validateOnly); err != nil {
+	if err := p.validate(t); err != nil {
 		return fmt.Errorf("%w; --topic selects the others", err)
 	}
 	return nil
 }
 
+// validate fits a topic's replication factor to the cluster, and checks that the cluster would create it.
+func (p *remotePlan) validate(t *remotetopic.Topic) error {
+	t.Replication = min(t.Replication, p.cluster.brokers)
+	const validateOnly = true
+	return p.cluster.create(p.ctx, t, p.storeID, validateOnly)
+}
+
 func (p *remotePlan) describe(w io.Writer) {
-	fmt.Fprintf(w, "The lost cluster last used %s at %s.\n", p.From, p.LastUsed.Format(time.RFC3339))
+	fmt.Fprintf(w, "The lost cluster (history %s) last used %s at %s.\n", p.History, p.From, p.LastUsed.Format(time.RFC3339))
 	for _, t := range p.Topics {
 		t.Describe(w)
 	}
 	for _, name := range p.Present {
 		fmt.Fprintf(w, "%s: already in this cluster\n", name)
+	}
+	for _, o := range p.Omitted {
+		o.describe(w)
 	}
 	if p.InPlace {
 		fmt.Fprintln(w, "This cluster takes over the prefix, and deletes the objects that are beyond these retention settings.")
@@ -168,6 +201,10 @@ func (p *remotePlan) describe(w io.Writer) {
 
 func (p *remotePlan) apply() (string, error) {
 	if p.InPlace {
+		if p.diverged && p.chosen == "" {
+			return "", fmt.Errorf("histories diverge, and after a takeover the omitted records expire with the recovered ones: "+
+				"copy the prefix if you need both, and choose one, such as --history %s", p.History)
+		}
 		if err := p.takeOver(); err != nil {
 			return "", err
 		}
@@ -181,6 +218,9 @@ func (p *remotePlan) apply() (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("topic %s: %w", t.Name, err)
 		}
+	}
+	if len(p.Omitted) > 0 {
+		return fmt.Sprintf("The planned topics are recovered. Restart their producers and consumers. Keep %s: it may have the only copy of the omitted records.", p.From), nil
 	}
 	return "The topics are recovered. Restart their producers and consumers.", nil
 }

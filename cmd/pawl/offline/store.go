@@ -109,7 +109,7 @@ func (c *storeCluster) describe(ctx context.Context, client *kgo.Client) error {
 func (c *storeCluster) create(ctx context.Context, t *remotetopic.Topic, store objstore.StoreID, validateOnly bool) error {
 	a, req := c.app, kmsg.NewPtrCreateTopicsRequest()
 	req.Topics, req.ValidateOnly, req.TimeoutMillis = []kmsg.CreateTopicsRequestTopic{t.Request(store)}, validateOnly, a.BrokerTimeoutMillis()
-	return a.WithController(ctx, t.Name, func(ctx context.Context, client *kgo.Client) error {
+	return a.WithController(ctx, "", func(ctx context.Context, client *kgo.Client) error {
 		resp, err := req.RequestWith(ctx, client)
 		if err != nil || len(resp.Topics) != 1 {
 			return cmp.Or(err, errors.New("the response lacks the topic"))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/internal/storeclaim"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 )
@@ -29,6 +30,7 @@ var scenarios = map[string]func(*testing.T, func(*testing.T) store){
 	"lost object":  lostObjectsAreReplacedOrSkipped,
 	"follower":     followerSuppliesALostObject,
 	"lost cluster": lostClusterIsServedAgain,
+	"lost copies":  everyHistoryIsReachable,
 }
 
 func runScenarios(t *testing.T, newStore func(*testing.T) store) {
@@ -290,6 +292,7 @@ func lostClusterIsServedAgain(t *testing.T, newStore func(*testing.T) store) {
 	elsewhere.expectFailure("no tiered topic other", command+" --topic other")
 	elsewhere.CreateTopic("events", 1)
 	elsewhere.expectFailure("nothing was changed", command+" --yes")
+	elsewhere.expectFailure("remote: topic events: topic already exists", command+" --yes")
 	elsewhere.DeleteTopic("events")
 	for _, c := range []cluster{elsewhere, inPlace} {
 		expectMatches(t, c.run(command+" --dry-run"), "log start 2, log end 11")
@@ -303,4 +306,81 @@ func lostClusterIsServedAgain(t *testing.T, newStore func(*testing.T) store) {
 		expectMatches(t, c.run("topic config events"), "77777")
 		expectMatches(t, c.run(command+" --yes"), "events: already in this cluster")
 	}
+}
+
+// awaitClaim waits until a catalog lists the topic events up to an offset.
+func (s store) awaitClaim(t *testing.T, end record.Offset) {
+	objects := s.open(t)
+	testcluster.Await(t, func() error {
+		claims, err := storeclaim.List(objects, storeclaim.Prefix)
+		must(t, err)
+		for _, claim := range claims {
+			data, _ := objects.Get(claim.Key(), 0, mib) // it may have been replaced
+			catalog, err := storeclaim.DecodeCatalog(data)
+			if err == nil && slices.ContainsFunc(catalog.Topics, func(topic storeclaim.Topic) bool {
+				log, _ := topic.RemoteLog(0)
+				return topic.Name == "events" && log.End() == end
+			}) {
+				return nil
+			}
+		}
+		return fmt.Errorf("no catalog ends at %d", end)
+	})
+}
+
+func everyHistoryIsReachable(t *testing.T, newStore func(*testing.T) store) {
+	s := newStore(t)
+	c, clone := startEvents(t, 1, s), newCluster(t, 1, s.url)
+	common := c.write("common", 2)
+	c.evict(2)
+	c.Nodes[0].Stop()
+	clone.Nodes[0].Dir = copyDir(t, c.Nodes[0].Dir)
+	c.Start()
+	clone.Start()
+	c.run("topic config events --set local.retention.ms=-2") // so that neither adopts the other's first upload
+	original, cloned := c.write("original", 1), clone.write("clone", 2)
+	c.evict(3)
+	c.CreateTopic("late", 1, "remote.storage.enable=true", "local.retention.ms=1")
+	must(t, c.Client().ProduceSync(t.Context(), &kgo.Record{Topic: "late", Value: []byte("only copy")}).FirstErr())
+	c.awaitOffsets("late", func(o offsets) bool { return o.UploadedEnd == 1 })
+	original = append(original, c.write("last", 5)...)
+	s.awaitClaim(t, 8)
+	c.Nodes[0].Kill()
+	cloned = append(cloned, clone.write("last", 1)...)
+	s.awaitClaim(t, 5)
+	clone.Nodes[0].Kill()
+
+	first, second, inPlace := newCluster(t, 1, newStore(t).url), newCluster(t, 1, newStore(t).url), newCluster(t, 1, s.url)
+	first.Start()
+	second.Start()
+	inPlace.Start()
+	advice := func(out, pattern string) string {
+		t.Helper()
+		match := regexp.MustCompile(pattern).FindStringSubmatch(out)
+		if match == nil {
+			t.Fatalf("no match of %s in\n%s", pattern, out)
+		}
+		return strings.ReplaceAll(match[1], "'", "")
+	}
+	command := "recover remote --yes --from " + s.url.String()
+	first.expectFailure("no history typo", command+" --history typo")
+	out := first.run(command)
+	expectMatches(t, out, "omitted: late, partition 0 offsets 0 to 0", "omitted: events, partition 0 offsets 2 to 7\n.*diverge", "Keep .* the only copy")
+	first.expectKeys(common, cloned)
+	expectMatches(t, first.run(advice(out, "to recover it: pawl (.*)")+" --yes"), "2 to 7\n.*serves only one", "2 to 4\n.*serves only one")
+	expectMatches(t, first.run("consume late --until-end"), "only copy")
+	expectMatches(t, second.run(advice(out, "in another cluster: pawl (.*)")+" --yes"), "offsets 2 to 4", "--topic does not name it")
+	second.expectKeys(common, original)
+
+	inPlace.expectFailure("choose one, such as --history", command)
+	history := advice(out, `--history (\S+)`)
+	must(t, s.open(t).Delete(storeclaim.Prefix+advice(out, `\(history (\S+)\)`))) // no catalog leads to the clone's objects
+	out = inPlace.run(command + " --history " + history)
+	inPlace.expectKeys(common, original)
+	key := advice(out, `pawl dump --records .*\n +(\S+)`)
+	data, err := s.open(t).Get(key, 0, mib)
+	must(t, err)
+	file := filepath.Join(t.TempDir(), filepath.Base(key))
+	must(t, os.WriteFile(file, data, 0o600))
+	expectMatches(t, inPlace.run("dump --records "+file), "clone0")
 }
