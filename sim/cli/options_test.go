@@ -154,3 +154,13 @@ func TestBaselineHasTheDefaultsOfCompare(t *testing.T) {
 		t.Errorf("%s is another run", single.Repro)
 	}
 }
+
+func TestScenarioThatCannotRunIsReported(t *testing.T) {
+	// Without producers there is nothing to corrupt.
+	const run = "pawlsim run --size small --nodes 3 --duration 1ms --workload offsets --faults none --set scenario="
+	for scenario, skipped := range map[string]bool{"scattered-corruption": true, "change-addresses": false} {
+		if _, out, errs := pawlsim(splitCommand(run + scenario)...); strings.Contains(out, "did not suit the chosen scenario") != skipped {
+			t.Errorf("%s: %s%s", scenario, out, errs)
+		}
+	}
+}

@@ -74,6 +74,10 @@ func newRunReport(r *sim.Result, o *runOptions, wall time.Duration) runReport {
 	}
 	_, out.Adjusted, _ = o.options().Config(r.Plan.Seed) // the options were valid for the run
 	out.LeftOut, out.WithoutEffect = missingFaults(r, o.options())
+	s := r.Plan.Config.Scenario
+	if strings.Contains(o.set, "scenario=") && s > swarm.RestartAll && r.Verdict == sim.OK && r.Faults["scenario "+s.String()] == 0 {
+		out.Unchecked = append(out.Unchecked, "the cluster's state did not suit the chosen scenario")
+	}
 	if v := r.Violation; v != nil {
 		out.Violation = &violation{v.Check, v.Text, time.Duration(r.At).String()}
 	}

@@ -11,7 +11,7 @@ import (
 func changeAddresses(e *env) {
 	rng := e.Kernel.Stream("change addresses")
 	// Run in an eighth of the runs that have a healthy cluster and no operator clients.
-	if len(e.Machines) == 1 || !e.runs(swarm.ChangeAddresses, rng.IntN(8) == 0) || e.LivenessWaived() || e.AnyCorrupted() || e.HasOperators() || !e.AllServing() {
+	if len(e.Machines) == 1 || e.LivenessWaived() || e.AnyCorrupted() || e.HasOperators() || !e.AllServing() || !e.runs(swarm.ChangeAddresses, rng.IntN(8) == 0) {
 		return
 	}
 	e.Count("all addresses changed")

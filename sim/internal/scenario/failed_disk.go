@@ -28,7 +28,7 @@ func failedDisk(e *env) {
 	// returns its statistics without the details.
 	dirs := m.Node.Sample(0).Dirs
 	tooFewDirs := len(dirs) < 2 || len(dirs) == 2 && e.MetadataOnly()
-	if tooFewDirs || e.Config.Cleanup.LowSpace == 1 || !e.runs(swarm.FailedDisk, true) {
+	if tooFewDirs || e.Config.Cleanup.LowSpace == 1 {
 		return
 	}
 
@@ -41,7 +41,7 @@ func failedDisk(e *env) {
 			elsewhere = append(elsewhere, replica)
 		}
 	})
-	if len(elsewhere) < 2 {
+	if len(elsewhere) < 2 || !e.runs(swarm.FailedDisk, true) {
 		return
 	}
 	rng.Shuffle(len(elsewhere), func(i, j int) { elsewhere[i], elsewhere[j] = elsewhere[j], elsewhere[i] })

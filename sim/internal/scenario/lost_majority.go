@@ -35,7 +35,7 @@ func lostMajority(e *env) {
 	rng := e.Kernel.Stream("lost majority")
 	// Run in a quarter of the runs that have an intact cluster and no operators, the clients that change replicas or
 	// voters. Liveness is waived if the run has failed, or faults have destroyed more than the cluster can repair.
-	if len(e.Machines) == 1 || !e.runs(swarm.LostMajority, rng.IntN(4) == 0) || e.LivenessWaived() || e.AnyCorrupted() || e.HasOperators() {
+	if len(e.Machines) == 1 || e.LivenessWaived() || e.AnyCorrupted() || e.HasOperators() || !e.runs(swarm.LostMajority, rng.IntN(4) == 0) {
 		return
 	}
 	if e.Group != nil { // the group's partition of __consumer_offsets may be lost

@@ -24,7 +24,7 @@ func scatteredCorruption(e *env) {
 	image := e.Check.Newest()
 	rng := e.Kernel.Stream("scattered corruption")
 	topic, ok := image.Topic(cluster.MainTopic)
-	if !ok || image.FeatureLevel() < metadata.LevelRecovery || !e.runs(swarm.ScatteredCorruption, !e.shouldSkip("scattered corruption")) {
+	if !ok || image.FeatureLevel() < metadata.LevelRecovery || !e.selects(swarm.ScatteredCorruption, !e.shouldSkip("scattered corruption")) {
 		return
 	}
 	id := storage.LogID{Topic: topic.ID, Partition: rng.Int32N(topic.Partitions)}
@@ -36,7 +36,7 @@ func scatteredCorruption(e *env) {
 		start = max(start, e.Machine(n).View(id).Start())
 	}
 	originals := storedBatches(e.Machine(state.Replicas[0]).View(id), start)
-	if len(state.Replicas) < 2 || len(originals) < len(state.Replicas) {
+	if len(state.Replicas) < 2 || len(originals) < len(state.Replicas) || !e.runs(swarm.ScatteredCorruption, true) {
 		return
 	}
 	e.Count("scattered corruption")

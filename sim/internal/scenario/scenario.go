@@ -149,11 +149,16 @@ func runLoad(e *env, p *plan.Plan, faults *fault.Injector, visit func(clock.Inst
 
 // runs reports whether the run has a scenario. If its configuration selects none by name, byChance decides.
 func (e *env) runs(s swarm.Scenario, byChance bool) bool {
-	runs := e.Config.Scenario == s || e.Config.Scenario == swarm.AnyScenarios && byChance
+	runs := e.selects(s, byChance)
 	if runs {
 		e.Count("scenario " + s.String())
 	}
 	return runs
+}
+
+// selects is runs without the count.
+func (e *env) selects(s swarm.Scenario, byChance bool) bool {
+	return e.Config.Scenario == s || e.Config.Scenario == swarm.AnyScenarios && byChance
 }
 
 // readBack checks the outcome before healing can hide a loss. The writers stop, a node usually crashes, and the

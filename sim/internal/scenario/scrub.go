@@ -22,7 +22,7 @@ const scrubLimit = 10 * time.Minute
 // scrub must find it. A replicated log must get its bytes back, and a sole replica must
 // stay in service.
 func silentCorruption(e *env) {
-	if e.Config.Scrub.BytesPerSecond == 0 || !e.runs(swarm.SilentCorruption, !e.shouldSkip("scrub")) || e.LivenessWaived() || e.AnyCorrupted() || !e.AllServing() {
+	if e.Config.Scrub.BytesPerSecond == 0 || e.LivenessWaived() || e.AnyCorrupted() || !e.AllServing() || !e.runs(swarm.SilentCorruption, !e.shouldSkip("scrub")) {
 		return
 	}
 	rng := e.Kernel.Stream("silent corruption")
