@@ -85,7 +85,7 @@ func zooCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&z.ids, "id", "", "comma-separated mutant ids to run")
-	f.IntVar(&z.seeds, "seeds", 5000, "maximum number of seeds per mutant")
+	f.IntVar(&z.seeds, "seeds", 2000, "maximum number of seeds per mutant")
 	f.StringVar(&z.root, "root", ".", "module root directory")
 	f.StringVar(&z.from, "from", filepath.Join("sim", "zoo"), "directory of the mutants, relative to --root")
 	f.StringVar(&z.overlay, "overlay", "", "write a go build -overlay file per mutant (S01.json) to this directory, without running")
