@@ -49,6 +49,8 @@ type cluster struct {
 
 func (c *cluster) init(cfg Config, env Env) {
 	c.membership = membership.New(cfg.membershipConfig(env.Rand))
+	// The first reading is trusted. Take it before recovery, which may be long, so that a jump meanwhile is detected.
+	c.membership.ObserveWall(env.Clock.Wall(), env.Clock.Now(), &c.membershipOut)
 	c.forwarder = forward.New(forward.DefaultConfig())
 	c.fetcher = fetcher.New(cfg.fetcherConfig())
 	c.knownPeers.Self = wire.Peer{ID: cfg.ID, Host: cfg.PeerHost, Port: cfg.PeerPort}

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/swarm"
@@ -37,5 +38,25 @@ func TestViolationEndsTheScriptAndFailsTheRun(t *testing.T) {
 	}}, 1).Check.First()
 	if v == nil || v.Check != "a check" || !strings.Contains(v.Text, "INVALID_REPLICA_ASSIGNMENT") {
 		t.Errorf("got %+v", v)
+	}
+}
+
+func TestClockJumpDuringRecoveryExpiresNothing(t *testing.T) {
+	v := play(script{"a check", func(e *env) {
+		e.boot(1, 1, cluster.Setting("log.retention.check.interval.ms", 100))
+		e.CleanupTopics[topic] = true
+		e.create(topic, 1, 1)
+		e.configure(topic, "retention.ms", "600000")
+		e.produce(acksAll, message{timestamp: e.Clocks.Now(), valueBytes: 100})
+		m := e.Machine(1)
+		m.Kill()
+		e.Boot()
+		e.require(m.Node != nil && !m.Serving(), "the node is not recovering")
+		e.Clocks.Step(m, time.Hour.Milliseconds())
+		e.await("the node serves", m.Serving)
+		e.never(2*time.Second, "the record expires", func() bool { return e.replica(1).LogStart > 0 })
+	}}, 1).Check.First()
+	if v != nil {
+		t.Errorf("%s: %s", v.Check, v.Text)
 	}
 }
