@@ -74,11 +74,18 @@ func overlapACLs(e *env) {
 			e.requireEqual("an operation is authorized", got&(1<<op) != 0, denial == nil && allows(op, topic))
 		}
 		// An idempotent producer needs to write to some topic (KIP-679).
-		writesAny := slices.ContainsFunc(acls, func(a *metadata.ACL) bool {
-			return allows(kmsg.ACLOperationWrite, a.Name) || allows(kmsg.ACLOperationWrite, a.Name+"z")
-		})
+		writesAny := slices.ContainsFunc(sampleNames(acls), func(name string) bool { return allows(kmsg.ACLOperationWrite, name) })
 		e.requireErrors(e.requestAsUser(kafka.InitProducerIDRequest()), errorIf(!writesAny && !allowIfNoACL, kerr.ClusterAuthorizationFailed))
 	}
+}
+
+// sampleNames returns a name for each combination of the ACLs' patterns that a resource can match. No pattern has a "z".
+func sampleNames(acls []*metadata.ACL) []string {
+	names := []string{"z"} // matches only the wildcard
+	for _, a := range acls {
+		names = append(names, a.Name, a.Name+"z")
+	}
+	return names
 }
 
 // deleteACLs deletes with a filter that has some fields of like, and returns the ACLs that remain.
