@@ -56,18 +56,30 @@ func (s *Set) enablePrincipals() {
 // super user, unless the node serves and has the ACLs up to lastACL.
 func (s *Set) identify(m *cluster.Machine, req *wire.Request, lastACL metadata.ACL) {
 	isProbe := principal.AssignDenied(req) // gives a request of the prober the principal that it has chosen
-	if isProbe || slices.Contains(s.superUsers, req.ClientID) || !m.Node.Image().ACLs().Contains(lastACL) {
+	if isProbe || slices.Contains(s.superUsers, req.ClientID) {
+		return
+	}
+	fetch, isFetch := req.Body.(*kmsg.FetchRequest)
+	usesSession := isFetch && fetch.SessionEpoch >= 0
+	keepsAnonymous := usesSession && slices.Contains(s.anonymousFetchers, req.ClientID)
+	if !m.Node.Image().ACLs().Contains(lastACL) {
+		// In an upgrade, fetch sessions precede the ACLs. A change of principal would end them, which clients accept
+		// only from a cluster.
+		if usesSession && !keepsAnonymous && len(s.Machines) == 1 {
+			s.anonymousFetchers = append(s.anonymousFetchers, req.ClientID)
+		}
 		return
 	}
 	// A Fetch gets its principal even if the node is not serving or data has been lost, because a fetch session can be
 	// used only by the principal that created it.
-	api := kmsg.Key(req.Body.Key())
-	if (!m.Serving() || s.DataLost()) && api != kmsg.Fetch {
+	if (!m.Serving() || s.DataLost()) && !isFetch {
 		return
 	}
-	principal.AssignExact(req)
+	if !keepsAnonymous {
+		principal.AssignExact(req)
+	}
 	// While faults are injected, all Produce and Fetch requests share the client id that has the quota.
-	if s.FaultsActive && s.Config.Clients.QuotaBytesPerSecond > 0 && (api == kmsg.Produce || api == kmsg.Fetch) {
+	if s.FaultsActive && s.Config.Clients.QuotaBytesPerSecond > 0 && (isFetch || kmsg.Key(req.Body.Key()) == kmsg.Produce) {
 		req.ClientID = throttledClientID
 	}
 }

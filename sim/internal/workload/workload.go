@@ -126,6 +126,8 @@ type Set struct {
 	actors       []*actor.Actor       // the clients of the recorded workloads
 	background   []backgroundClient   // the clients outside the history, which Drain also stops
 	external     externals            // the workloads and checkers of other modules
+
+	anonymousFetchers []string // the ids of the clients whose fetch sessions get no principal
 }
 
 // New configures a cluster that has not booted for the workloads of its run.
