@@ -53,18 +53,24 @@ func backupAndRestore(s *Set) hooks {
 func (w *backupWorkload) start() {
 	s := w.set
 	w.checker = backups.Checker{History: s.Check, Ledger: s.ledger, Group: txn.Group, Consumers: []string{GroupID, txn.Group}, Violate: w.violate}
-	// Topics that are deleted and created again, or may lose records, have no single history to compare with.
-	for _, t := range s.Topics() {
-		mayBeDeleted := t.Name == deadLetterTopic && s.Config.Share.DeadLetters == flakyDeadLetters
-		if !s.LossyTopics[t.Name] && t.Name != LossyTopic && !mayBeDeleted {
-			w.checker.Topics = append(w.checker.Topics, t.Name)
-		}
-	}
+	w.checker.Topics = s.durableTopics()
 	w.setStoreFaults(int(s.Config.Backup.StoreFaultPercent))
 	w.conns = w.connect(0, backupConnections, 2*s.requestTimeout())
 	w.turns = s.schedule.ForClient("backup")
 	w.scheduleTurn(w.turns.Random())
 	s.background = append(s.background, w)
+}
+
+// durableTopics lists the topics that are compared with their backups. Those that are deleted and created again, or may
+// lose records, have no single history to compare with.
+func (s *Set) durableTopics() (names []string) {
+	for _, t := range s.Topics() {
+		mayBeDeleted := t.Name == deadLetterTopic && s.Config.Share.DeadLetters == flakyDeadLetters
+		if !s.LossyTopics[t.Name] && t.Name != LossyTopic && !mayBeDeleted {
+			names = append(names, t.Name)
+		}
+	}
+	return names
 }
 
 func (w *backupWorkload) setStoreFaults(percent int) {

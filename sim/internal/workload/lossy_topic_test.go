@@ -1,0 +1,44 @@
+package workload
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/swarm"
+)
+
+func newUnsyncedSet() *Set {
+	cfg := swarm.Plain()
+	cfg.Lax = int64(swarm.Unsynced)
+	return &Set{Cluster: cluster.New(1, cfg)}
+}
+
+func TestUnsyncedElectionIsForcedOnlyAsALastResort(t *testing.T) {
+	s := newUnsyncedSet()
+	s.Boot()
+	if !s.RunUntil(cluster.HealLimit, s.AllServing) {
+		t.Fatal("the cluster did not start")
+	}
+	expect := func(situation string, want bool, eligible ...metadata.NodeID) {
+		t.Helper()
+		if got := needsOperator(s, &metadata.Partition{Leader: metadata.NoNode, ELR: eligible}); got != want {
+			t.Errorf("%s: got %t", situation, got)
+		}
+	}
+	expect("no wipes", false)
+	s.Config.SetIntervalMillis(swarm.Wipe, 1000)
+	expect("no eligible replica", true)
+	expect("an eligible replica is online", false, 1)
+	s.Machine(1).Kill()
+	expect("a node is down", false)
+}
+
+func TestBackupCheckOmitsOnlyTheUnsyncedTopic(t *testing.T) {
+	s := newUnsyncedSet()
+	s.hooks = append(s.hooks, appendLog(s), lossyTopic(s))
+	if got := s.durableTopics(); len(s.Topics()) != 2 || !slices.Equal(got, []string{cluster.MainTopic}) {
+		t.Errorf("got %v of %v", got, s.Topics())
+	}
+}
