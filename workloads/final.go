@@ -8,7 +8,8 @@ import (
 
 // FinalRead is the last phase of every workload that appends: it reads each partition from its log
 // start offset to its end. One client at a time works on a partition, and any client may retry a
-// failed operation. If the log start offset overtakes the read, the partition is read again.
+// failed operation. If the log start offset overtakes the read, the partition is read again. If the end
+// moves, as when a coordinator writes transaction markers, the read follows it a limited number of times.
 type FinalRead struct {
 	maxBytes   int32
 	partitions []finalPartition
@@ -16,11 +17,15 @@ type FinalRead struct {
 
 const noOwner history.Client = -1
 
+// maxEndMoves limits how often a read follows a partition's end, so that it finishes beside an active producer.
+const maxEndMoves = 16
+
 // finalPartition is the progress of reading one partition.
 type finalPartition struct {
 	log   history.Log    // Start and End are NoOffset until they have been listed, in that order
 	next  history.Offset // the next offset to read
 	owner history.Client // the client with an operation in flight, or noOwner
+	moves int            // how often the read has followed the end
 	done  bool
 }
 
@@ -87,9 +92,11 @@ func (p *finalPartition) applyResult(op Op, r Result) {
 			p.log.Records = nil
 			return
 		}
-		// A coordinator may still write transaction markers, so the end can move. Records at or above it are ignored, so
-		// that the result is the log as it was at one instant.
-		p.log.End = max(p.log.End, r.End)
+		if r.End > p.log.End && p.moves < maxEndMoves {
+			p.log.End = r.End
+			p.moves++
+		}
+		// Records at or above the end are ignored, so that the result is the log as it was at one instant.
 		for _, rec := range r.Records {
 			if rec.Offset < p.log.End {
 				p.log.Records = append(p.log.Records, rec)
