@@ -113,7 +113,7 @@ func TestCompareRejectsBadInput(t *testing.T) {
 		"--vary acks=1":                       "two or more",
 		"--vary acks=1,2":                     "all | -1 | 1 | 0",
 		"--vary acks=all,-1":                  "same configuration",
-		"--vary ack=1,all":                    "min.insync.replicas",
+		"--vary ack=1,all":                    "the nearest are acks",
 		"--vary faults=kill,plague":           "blackout",
 		"--vary acks=1,all --set acks=0":      "another flag",
 		"--vary acks=1,all --seeds 1":         "two seeds",
