@@ -2,14 +2,18 @@ package broker_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/coordinator"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
@@ -85,6 +89,20 @@ func TestCoordinatorRestartsLoadThatMissedTombstones(t *testing.T) {
 	if h.loads[1].From != 0 {
 		t.Errorf("the load continued at offset %d, want it restarted", h.loads[1].From)
 	}
+}
+
+func TestNoShardBecomesActiveWhileTheStoreCloses(t *testing.T) {
+	h := newCoordinatorHost(t, simdisk.New(), metadata.LevelCleanup)
+	h.commit(7, "g")
+	h.pauseLoads = true
+	h.restart()
+	h.node.Step(broker.Shutdown{})
+	isClose := func(j job.Job) bool { _, ok := j.(job.Close); return ok }
+	if !slices.ContainsFunc(slices.Concat(h.jobs[:]...), isClose) {
+		t.Fatal("the store is not closing")
+	}
+	h.node.Step(broker.JobDone{Result: h.paused[0]})
+	h.node.Coordinator().ActiveShards(func(s coordinator.ShardStatus) { t.Errorf("%v is active", s.Log) })
 }
 
 func TestOffsetRetentionSurvivesLoadsOnceUpgraded(t *testing.T) {

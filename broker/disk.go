@@ -70,7 +70,9 @@ func (n *Node) jobDone(res job.Result) {
 			n.finishRecovery()
 		}
 	case job.Load:
-		n.cluster.coordinators.loadDone(res)
+		if n.phase < closing { // a shard that became active now could not write its records
+			n.cluster.coordinators.loadDone(res)
+		}
 	case job.ListBatches, job.CopyRecords:
 		n.cluster.shares.manager.JobDone(res, n.moment())
 	case job.SaveQuorum:
