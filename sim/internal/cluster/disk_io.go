@@ -143,7 +143,11 @@ func (d *diskIO) drawLatency() time.Duration {
 	if m.DiskSlowUntil > now {
 		delay *= slowDiskFactor
 	}
-	return delay + max(0, m.DiskHungUntil.Sub(now))
+	delay += max(0, m.DiskHungUntil.Sub(now))
+	if max(m.DiskSlowUntil, m.DiskHungUntil) > now {
+		m.DiskDelayedUntil = max(m.DiskDelayedUntil, now.Add(delay))
+	}
+	return delay
 }
 
 // withPause returns the time that a job took, plus the pause with which job.Pacer throttles background work.

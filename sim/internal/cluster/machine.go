@@ -61,6 +61,7 @@ type Machine struct {
 	DiskSlowUntil, DiskHungUntil clock.Instant
 	DisturbedUntil               clock.Instant // the node may be unreachable or slow until then
 	DiskBusyUntil                clock.Instant // jobs that began on a hung disk last until then, although it was healed
+	DiskDelayedUntil             clock.Instant // the end of the last operation that began on a slow or hung disk
 	CommitDelay                  time.Duration // added to the sync of each commit group
 	MinDowntime                  time.Duration // after the next exit
 	CrashVariant                 uint64        // selects what a power cut leaves on the disk

@@ -19,6 +19,7 @@ type fixture struct {
 	*checker
 	follower      *cluster.Machine
 	dropsProgress bool
+	hangs         *cluster.Machine // its disk hangs for the operations that a step submits
 }
 
 type faultyNode struct {
@@ -27,6 +28,10 @@ type faultyNode struct {
 }
 
 func (n faultyNode) Step(ev broker.Event) {
+	if m := n.fixture.hangs; m != nil {
+		m.DiskHungUntil = n.fixture.now().Add(400 * time.Millisecond)
+		defer func() { m.DiskHungUntil = 0 }()
+	}
 	req, _ := ev.(broker.Request)
 	if _, isProgress := req.Body.(*wire.Progress); !isProgress || !n.fixture.dropsProgress {
 		n.Node.Step(ev)
@@ -68,6 +73,26 @@ func (f *fixture) partition() *metadata.Partition {
 
 func TestAFaultOutsideTheISRExcusesNoCommit(t *testing.T) {
 	f := newFixture(t)
+	if f.RunFor(time.Second); f.Ended() {
+		t.Fatal(f.Check.First())
+	}
+	f.dropsProgress = true
+	f.RunFor(time.Second)
+	if v := f.Check.First(); v == nil || v.Check != checkAvailable {
+		t.Errorf("got %v, want a violation of %q", v, checkAvailable)
+	}
+}
+
+func TestDiskFaultBetweenSamplesExcusesOnlyItsOperations(t *testing.T) {
+	f := newFixture(t)
+	f.RunFor(time.Second)
+	leader := f.Machine(f.partition().Leader)
+	// The fault exists only during steps of the node, so no sample sees it.
+	f.hangs = leader
+	if !f.RunUntil(time.Second, func() bool { return leader.DiskDelayedUntil > 0 }) {
+		t.Fatal("no operation was delayed")
+	}
+	f.hangs = nil
 	if f.RunFor(time.Second); f.Ended() {
 		t.Fatal(f.Check.First())
 	}

@@ -99,8 +99,8 @@ func (d *disturbances) sampleMachine(m *cluster.Machine) {
 		d.disturb(m)
 	}
 	s.wasDisturbed, s.diskErrors = isDisturbed, diskErrors
-	// A disk job keeps the latency that it had when it began, even after the fault has been healed.
-	s.disturbedUntil = max(s.disturbedUntil, min(m.PausedUntil, d.now()), m.DiskHungUntil)
+	// A disk job keeps the latency that it had when it began, even if the fault was healed before any sample saw it.
+	s.disturbedUntil = max(s.disturbedUntil, min(m.PausedUntil, d.now()), m.DiskHungUntil, m.DiskDelayedUntil)
 	if m.DiskSlowUntil > 0 {
 		const slowDiskFactor = 50
 		slowJob := slowDiskFactor * time.Duration(d.cluster.Config.DiskMicros) * time.Microsecond
