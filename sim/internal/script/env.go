@@ -37,9 +37,10 @@ type env struct {
 	check string
 
 	// A script may change these before boot.
-	config     swarm.Config
-	unmodelled bool
-	observers  []cluster.Observer
+	config         swarm.Config
+	unmodelled     bool
+	hasObjectStore bool
+	observers      []cluster.Observer
 }
 
 // boot starts the cluster. The voters are its first nodes.
@@ -50,6 +51,10 @@ func (e *env) boot(nodes, voters int64, settings ...metadata.Config) {
 	e.Cluster = cluster.New(e.rng.Uint64(), e.config)
 	e.Kernel.Trace.PrintWith(&e.run.Kernel.Trace)
 	e.Settings, e.Unmodelled = settings, e.unmodelled
+	if e.hasObjectStore {
+		store := e.AddObjectStore()
+		store.OnPut, store.OnDelete, e.Check.Host.ReadObject = e.Check.ObjectWritten, e.Check.ObjectDeleted, store.Peek
+	}
 	e.Observers = append(e.Observers, fetcherSettings{})
 	e.Observers = append(e.Observers, e.observers...)
 	if !e.unmodelled {

@@ -2,6 +2,7 @@ package script
 
 import (
 	"flag"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +20,7 @@ func play(s script, seed uint64) *cluster.Cluster {
 }
 
 func TestScriptsPass(t *testing.T) {
-	for _, s := range scripts {
+	for _, s := range slices.Concat(scripts, undrawnScripts) {
 		t.Run(s.check, func(t *testing.T) {
 			for seed := range *seeds {
 				if v := play(s, seed).Check.First(); v != nil {

@@ -1,0 +1,165 @@
+package script
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/simnet"
+)
+
+// holdTime is a delay that outlasts a few metadata changes, but no timeout.
+const holdTime = 300 * time.Millisecond
+
+// cutPowerAtCommit cuts all power as the controller commits a topic. The other voters, whose disks are slow, return alone.
+func cutPowerAtCommit(e *env) {
+	e.config.SessionMillis, e.config.Timing.RecoveryWaitMillis = 1000, 200
+	e.boot(3, 3)
+	old := e.Controller()
+	for _, n := range without(e.NodeIDs(), old.NodeID()) {
+		e.Machine(n).DiskHungUntil = e.Kernel.Now().Add(commitTime)
+	}
+	hasTopic := func() bool {
+		_, ok := e.image().Topic(topic)
+		return ok
+	}
+	e.send(e.conns, old.NodeID(), &kmsg.CreateTopicsRequest{
+		TimeoutMillis: timeoutMillis, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: topic, NumPartitions: 1, ReplicationFactor: 1}},
+	})
+	e.await("the topic is committed", hasTopic)
+	old.HeldDown = true
+	for _, m := range e.Machines {
+		m.PowerOff()
+	}
+	e.await("the next controller has the topic", hasTopic)
+}
+
+// removeVotersInIsolation asks a controller that has just been cut off to remove both other voters.
+func removeVotersInIsolation(e *env) {
+	e.boot(3, 3)
+	old := e.Controller().NodeID()
+	state := e.request(old, kafka.DescribeQuorumRequest()).(*kmsg.DescribeQuorumResponse).Topics[0].Partitions[0]
+	q := e.Machine(old).Node.Quorum()
+	applied := q.Applied()
+	unblock := e.block(old, without(e.NodeIDs(), old)...)
+	for _, voter := range state.CurrentVoters {
+		if node(voter.ReplicaID) != old {
+			e.send(e.connect(), old, &kmsg.RemoveRaftVoterRequest{VoterID: voter.ReplicaID, VoterDirectoryID: voter.ReplicaDirectoryID})
+		}
+	}
+	e.never(holdTime, "it has committed an entry alone", func() bool { return q.Applied() > applied })
+	e.requireEqual("its voters", e.Machine(old).Voters(), e.NodeIDs())
+	unblock()
+	e.settle()
+}
+
+// deleteDuringISRChange deletes the first of several topics in an AlterPartition request, and then loses the request.
+func deleteDuringISRChange(e *env) {
+	bootWithShortLag(e)
+	for i := range 4 {
+		e.create(fmt.Sprint(topic, i), 1, 2, 3)
+	}
+	e.stop(3)
+	e.settle()
+	var held *kmsg.AlterPartitionRequest
+	var heldConn simnet.ConnID
+	e.BeforePeerSend = func(conn simnet.ConnID, req kmsg.Request) {
+		if r, ok := req.(*kmsg.AlterPartitionRequest); ok && held == nil && len(r.Topics) > 1 {
+			held, heldConn = r, conn
+			e.hold(conn)
+		}
+	}
+	e.start(3)
+	e.await("the follower catches up", func() bool { return held != nil || !slices.ContainsFunc(e.Machines, e.isUnsettled) })
+	if held != nil {
+		t, _ := e.image().TopicByID(held.Topics[0].TopicID)
+		e.request(1, kafka.DeleteTopicRequest(t.Name))
+		e.RunFor(commitTime)
+		e.Net.Reset(heldConn)
+	}
+	e.settle()
+}
+
+// moveEmptiedLog asks a replica that has never had a record for the end of an earlier leader epoch (KIP-320).
+func moveEmptiedLog(e *env) {
+	e.boot(2, 1)
+	e.create(topic, 1, 1)
+	e.produce(acksAll, message{})
+	query := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
+	query.LeaderEpoch = int32(e.partition().LeaderEpoch)
+	e.Check.Deleting(firstPartition, 1)
+	e.request(1, kafka.DeleteRecordsRequest(firstPartition, 1, waitLimit))
+	e.request(1, reassignment(2))
+	e.await("the new replica leads", func() bool { return e.replica(2).Leads })
+	resp := e.request(2, &kmsg.OffsetForLeaderEpochRequest{ReplicaID: -1, Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{
+		Topic: topic, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{query},
+	}}}).(*kmsg.OffsetForLeaderEpochResponse)
+	e.requireEqual("the end of the epoch", resp.Topics[0].Partitions[0].EndOffset, 1)
+}
+
+// delayProgress delays node 3's report of a batch until its leader has replaced that batch and leads again.
+func delayProgress(e *env) {
+	e.boot(4, 1)
+	e.create(topic, 1, 2, 3, 4)
+	e.produce(acksAll, message{})
+	e.RunFor(commitTime)
+	e.block(3, 4)
+	unblock := e.block(2, 4)
+	e.Net.Block(e.Machine(3).Host(), e.Machine(2).Host()) // its pending fetch still gets the batch
+	e.produce(1, message{})
+	e.RunFor(commitTime)
+	e.Net.Block(e.Machine(2).Host(), e.Machine(3).Host())
+	e.elect(4, 2, 3)
+	e.produce(1, message{})
+	unblock()
+	e.RunFor(holdTime)
+	e.elect(2, 3, 4)
+	e.Net.Unblock(e.Machine(3).Host(), e.Machine(2).Host())
+	e.never(holdTime, "a batch that node 3 lacks is committed", func() bool { return e.replica(2).HighWatermark > 1 })
+}
+
+// delayUpload delays each leader's first request to commit an object, so that the former leader's arrives after an election.
+func delayUpload(e *env) {
+	e.hasObjectStore = true
+	e.boot(3, 1, cluster.Setting("remote.log.manager.task.interval.ms", 20))
+	e.create(topic, 1, 2, 3)
+	e.configure(topic, "remote.storage.enable", "true")
+	e.configure(topic, "segment.bytes", "1024")
+	e.settle()
+	wasHeld := map[node]bool{}
+	e.BeforePeerSend = func(conn simnet.ConnID, req kmsg.Request) {
+		if r, ok := req.(*wire.AlterRemoteLog); ok && len(r.Changes) > 0 && len(r.Changes[0].Log.Objects) > 0 && !wasHeld[r.Node] {
+			wasHeld[r.Node] = true
+			e.hold(conn)
+		}
+	}
+	for range 3 {
+		e.produce(acksAll, message{valueBytes: 600})
+	}
+	e.await("the leader uploads", func() bool { return wasHeld[2] })
+	e.elect(3, 2)
+	p := e.partition()
+	e.await("an object is committed", func() bool {
+		log := e.image().RemoteLog(p.Topic, 0)
+		return log != nil && len(log.Objects) > 0
+	})
+	e.requireEqual("the leader epoch of the upload", e.image().RemoteLog(p.Topic, 0).Last().Epoch, p.LeaderEpoch)
+}
+
+// hold delays the requests of a connection between nodes.
+func (e *env) hold(conn simnet.ConnID) {
+	e.MarkDisturbed(holdTime)
+	e.Net.Hold(conn, simnet.Dialer, holdTime)
+}
+
+// elect reorders the replicas, and waits until the first leads.
+func (e *env) elect(replicas ...node) {
+	e.request(1, reassignment(replicas...))
+	e.request(1, election(preferred))
+	e.await("the preferred replica leads", func() bool { return e.replica(replicas[0]).Leads })
+}
