@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
@@ -114,5 +115,28 @@ func TestFencingDoesNotMakeThePastQuiet(t *testing.T) {
 			t.Errorf("fenced %t, quiet for %v: %v", fenced, f.now().Sub(quiet), f.Check.First())
 		}
 		f.RunFor(changeRecovery / 2)
+	}
+}
+
+func TestStoreFaultsExcuseAFollowerForALimitedTime(t *testing.T) {
+	for name, c := range map[string]struct {
+		waited, rescueEnded time.Duration // both before now
+		violates            bool
+	}{
+		"fetches still pause":     {waited: 2 * time.Second, rescueEnded: time.Second},
+		"the store has recovered": {waited: 2 * time.Second, rescueEnded: 2 * time.Second, violates: true},
+		"early in an outage":      {waited: 5 * time.Second},
+		"late in an outage":       {waited: 8 * time.Second, violates: true},
+	} {
+		run := cluster.New(1, swarm.Plain())
+		run.RunFor(time.Minute)
+		Attach(run)
+		now := run.Kernel.Now()
+		since := now.Add(-c.waited)
+		quiet := func() clock.Instant { return afterRescue(since, now.Add(-c.rescueEnded)) }
+		run.Taps[len(run.Taps)-1].(*checker).bound(waitKey{check: "a check", node: 1}, since, fetchWait, quiet)
+		if v := run.Check.First(); (v != nil) != c.violates {
+			t.Errorf("%s: got %v", name, v)
+		}
 	}
 }

@@ -27,6 +27,7 @@ type disturbances struct {
 	cluster    *cluster.Cluster
 	machines   []machineState
 	partitions map[storage.LogID]clock.Instant // when each is quiet, apart from its nodes
+	rescues    map[replicaID]clock.Instant     // see sampleRescue
 	controller *cluster.Machine                // or nil
 	term       quorum.Term
 	electedAt  clock.Instant
@@ -48,7 +49,10 @@ type machineState struct {
 }
 
 func newDisturbances(c *cluster.Cluster) disturbances {
-	return disturbances{cluster: c, machines: make([]machineState, len(c.Machines)), partitions: map[storage.LogID]clock.Instant{}}
+	return disturbances{
+		cluster: c, machines: make([]machineState, len(c.Machines)),
+		partitions: map[storage.LogID]clock.Instant{}, rescues: map[replicaID]clock.Instant{},
+	}
 }
 
 func (d *disturbances) now() clock.Instant { return d.cluster.Kernel.Now() }

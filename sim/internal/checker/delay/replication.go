@@ -88,8 +88,9 @@ func (c *checker) checkPartition(topic *metadata.Topic, p *metadata.Partition) (
 
 // checkCatchUp checks that a replica outside the ISR keeps copying, and then joins the ISR.
 func (c *checker) checkCatchUp(key waitKey, p *metadata.Partition, follower, leader *partition.Glance) {
+	waitedUntil := c.sampleRescue(p, key.node)
 	quiet := func() clock.Instant {
-		return max(c.replicasQuiet(p), c.quorumQuiet(p.Leader, key.node), c.nodesQuiet(p.Leader, key.node))
+		return afterRescue(max(c.replicasQuiet(p), c.quorumQuiet(p.Leader, key.node), c.nodesQuiet(p.Leader, key.node)), waitedUntil)
 	}
 	if follower.LogEnd < leader.HighWatermark {
 		// Any progress is enough, so the goal is one more offset.

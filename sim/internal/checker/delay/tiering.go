@@ -9,6 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/storage"
 )
 
 const (
@@ -17,6 +18,9 @@ const (
 	// storeRequests bounds the requests that one read waits for: its manifests, indexes and chunks, and those of the
 	// reads before it.
 	storeRequests = 40
+	// rescueWait is how long a follower waits for a store that does not respond, and rescueBackoff how much longer its
+	// fetches may pause.
+	rescueWait, rescueBackoff = 5 * time.Second, time.Second
 )
 
 // addTieringWaits adds what a request may wait for because topics are tiered. A Produce never waits for the store.
@@ -73,4 +77,34 @@ func (d *disturbances) logStartQuiet(p *metadata.Partition, follower metadata.No
 		return max(d.partitionQuiet(p), d.quorumQuiet(follower))
 	}
 	return d.partitionQuiet(p)
+}
+
+// replicaID identifies a node's replica of a partition.
+type replicaID struct {
+	node metadata.NodeID
+	log  storage.LogID
+}
+
+// sampleRescue returns the last time at which a follower may have waited for a faulty store, or 0. One that has uploaded
+// records which its leader has deleted checks the store first (tier.Manager.Rescue), and cannot join the ISR until then.
+func (d *disturbances) sampleRescue(p *metadata.Partition, follower metadata.NodeID) clock.Instant {
+	c, id := d.cluster, replicaID{follower, logOf(p)}
+	if remote := c.Check.Newest().RemoteLog(p.Topic, p.Index); remote != nil && c.Objects.DisturbedUntil() > 0 {
+		start, end, _ := c.Check.LogRange(c.Machine(follower).Index, id.log)
+		leaderStart, _, _ := c.Check.LogRange(c.Machine(p.Leader).Index, id.log)
+		storeRecovered := clock.Instant(c.Objects.DisturbedUntil()).Add(withDrift(storeBackoff))
+		if start < min(end, leaderStart, remote.End()) && d.now() < storeRecovered {
+			d.rescues[id] = d.now()
+		}
+	}
+	return d.rescues[id]
+}
+
+// afterRescue postpones quiet by a follower's wait for the store, up to the limit of that wait.
+func afterRescue(quiet, waitedUntil clock.Instant) clock.Instant {
+	if waitedUntil == 0 {
+		return quiet
+	}
+	ended := min(waitedUntil, quiet.Add(withDrift(rescueWait)))
+	return max(quiet, ended.Add(withDrift(rescueBackoff)))
 }
