@@ -82,14 +82,13 @@ func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
 	}
 	c.drawScenario(seed)
 	if cmp.Or(o.Workloads, "all") == "all" {
-		c.Script = 1 + int64(seed%MaxDrawnScript) // in turn, so that a short sweep misses none
+		c.Script = 1 + int64(seed%maxScript) // in turn, so that a short sweep misses none
 	}
 	return c
 }
 
-// MaxDrawnScript is the highest Config.Script that a seed draws. It is far above the number of scripts, so that all are
-// about equally likely.
-const MaxDrawnScript = 1000
+// maxScript is far above the number of scripts, so that all are about equally likely.
+const maxScript = 1000
 
 // drawFeatures returns appendlog and one to three other workloads.
 func drawFeatures(seed uint64, nodes int64) []string {

@@ -176,7 +176,7 @@ type Config struct {
 	Schemas Schemas
 	// Mistakes configures the drill of an operator's mistakes.
 	Mistakes Mistakes
-	// Script selects a script by its number in CHECKS.md, modulo the count of its table. With 0 the run has none.
+	// Script selects a script by its number in CHECKS.md, modulo their count. With 0 the run has none.
 	Script int64
 	// Trash configures the trash, and the client that undeletes topics.
 	Trash Trash
@@ -291,7 +291,7 @@ func (c *Config) fields() []field {
 	out = append(out, c.Backup.fields()...)
 	out = append(out, c.Schemas.fields()...)
 	out = append(out, c.Mistakes.fields()...)
-	out = append(out, field{"script", &c.Script, 0, 2 * MaxDrawnScript})
+	out = append(out, field{"script", &c.Script, 0, maxScript})
 	out = append(out, c.Trash.fields()...)
 	out = append(out, c.extensions.fields()...)
 	out = append(out, c.Clients.fields()...)

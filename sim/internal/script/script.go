@@ -46,10 +46,6 @@ var scripts = []script{
 	{"lost messages between nodes are sent again", loseMessages},
 	{"responses stay true across elections", alternateLeaders},
 	{"a former controller decides nothing", replaceController},
-}
-
-// undrawnScripts are numbered from swarm.MaxDrawnScript+1, so they run only when selected.
-var undrawnScripts = []script{
 	{"committed metadata survives a power cut", cutPowerAtCommit},
 	{"an isolated controller removes no voter", removeVotersInIsolation},
 	{"a deleted topic blocks no ISR change", deleteDuringISRChange},
@@ -63,10 +59,7 @@ type ended struct{}
 
 // Run plays the run's script, if any, and reports a violation to its checker. The run's cluster stands still meanwhile.
 func Run(run *cluster.Cluster) {
-	switch number := int(run.Config.Script); {
-	case number > swarm.MaxDrawnScript:
-		undrawnScripts[(number-swarm.MaxDrawnScript-1)%len(undrawnScripts)].run(run)
-	case number > 0:
+	if number := int(run.Config.Script); number > 0 {
 		scripts[(number-1)%len(scripts)].run(run)
 	}
 }

@@ -2,7 +2,6 @@ package script
 
 import (
 	"flag"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,7 +19,7 @@ func play(s script, seed uint64) *cluster.Cluster {
 }
 
 func TestScriptsPass(t *testing.T) {
-	for _, s := range slices.Concat(scripts, undrawnScripts) {
+	for _, s := range scripts {
 		t.Run(s.check, func(t *testing.T) {
 			for seed := range *seeds {
 				if v := play(s, seed).Check.First(); v != nil {
