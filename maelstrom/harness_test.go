@@ -132,17 +132,21 @@ func TestNodeUnderFaults(t *testing.T) {
 func TestHarnessDetectsWipedNode(t *testing.T) {
 	t.Parallel()
 	cfg := shortRun(1, harness.Kill)
-	cfg.TimeLimit, cfg.FaultEvery = 3*time.Second, 300*time.Millisecond
-	result, err := harness.Run(cfg, harness.Command(func(name string) *exec.Cmd {
-		return node(t, t.TempDir(), name, "sync=false")
-	}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if found := result.Verdict.Found; len(found[anomaly.Unseen])+len(found[anomaly.LostWrite]) == 0 {
-		t.Errorf("no write was lost: %s", result)
-	}
-	if found := result.Verdict.Found; len(found[checker.CommitLost]) == 0 {
-		t.Errorf("no commit was lost: %s", result)
+	// On a slow machine a short run may commit nothing between two kills, so the runs get longer.
+	for cfg.TimeLimit = 3 * time.Second; ; cfg.TimeLimit *= 2 {
+		cfg.FaultEvery = cfg.TimeLimit / 10
+		result, err := harness.Run(cfg, harness.Command(func(name string) *exec.Cmd {
+			return node(t, t.TempDir(), name, "sync=false")
+		}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		found := result.Verdict.Found
+		if len(found[anomaly.Unseen])+len(found[anomaly.LostWrite]) > 0 && len(found[checker.CommitLost]) > 0 {
+			return
+		}
+		if cfg.TimeLimit > 20*time.Second {
+			t.Fatalf("want both a lost write and a lost commit: %s", result)
+		}
 	}
 }
