@@ -191,3 +191,15 @@ func TestADuplicateIsExcusedOnlyAfterTheProducerCanHaveExpired(t *testing.T) {
 		}
 	}
 }
+
+func TestPendingResetToTheLogEndAppliesOnlyIfTheLogIsEmpty(t *testing.T) {
+	// The reset is not justified, so it is a violation exactly if it took effect.
+	for recoveredStart, want := range []string{"", "no unrequested deletion"} {
+		f := newFixture(storage.LogID{}, history.Partition{Topic: "log"})
+		f.JobSubmitted(0, job.Reset{Start: 1})
+		f.applyPendingJobs(f.leader, record.Offset(recoveredStart), 1)
+		if got := cmp.Or(f.First(), &Violation{}); got.Check != want {
+			t.Errorf("recovered [%d, 1): got %+v, want %q", recoveredStart, got, want)
+		}
+	}
+}

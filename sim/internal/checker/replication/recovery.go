@@ -139,7 +139,7 @@ func (c *recoveryChecker) applyPendingJobs(replica *replicaState, start, end rec
 				c.commits.applyTruncation(replica, end, pending.epoch)
 			}
 		case job.Reset:
-			if end < replica.log.end() || end == j.Start {
+			if end < replica.log.end() || start == j.Start && end == j.Start {
 				c.commits.applyReset(replica, j, pending.epoch)
 			}
 		}
