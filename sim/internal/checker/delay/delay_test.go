@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -138,5 +140,21 @@ func TestStoreFaultsExcuseAFollowerForALimitedTime(t *testing.T) {
 		if v := run.Check.First(); (v != nil) != c.violates {
 			t.Errorf("%s: got %v", name, v)
 		}
+	}
+}
+
+func TestRequestFollowsATopicThatLosesItsName(t *testing.T) {
+	f := newFixture(t)
+	leader := f.Machine(f.partition().Leader)
+	var req broker.Request
+	req.Body = &kmsg.ProduceRequest{Topics: []kmsg.ProduceRequestTopic{
+		{Topic: cluster.MainTopic, Partitions: []kmsg.ProduceRequestTopicPartition{{}}},
+	}}
+	f.beginRequest(leader, &req)
+	pending := f.requests.pending[leader.Index]
+	r := pending[len(pending)-1]
+	r.partitions[0].topic = "gone"
+	if got, want := f.requestQuiet(leader.NodeID(), &r), f.partitionQuiet(f.partition()); got != want {
+		t.Errorf("the request is quiet from %v, but its partition from %v", got, want)
 	}
 }

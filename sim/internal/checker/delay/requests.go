@@ -71,6 +71,12 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 	c.addAPIWaits(&r, req)
 	c.addShareWaits(&r, req.Body)
 	c.addTieringWaits(&r, req.Body)
+	// A topic that moves to the trash loses its name, but the request goes on waiting for its replicas.
+	for _, name := range r.partitions {
+		if topic, ok := m.Node.Image().Topic(name.topic); ok {
+			r.add("", topic.ID, name.index)
+		}
+	}
 	c.requests.pending[m.Index] = append(c.requests.pending[m.Index], r)
 }
 
