@@ -203,3 +203,14 @@ func TestPendingResetToTheLogEndAppliesOnlyIfTheLogIsEmpty(t *testing.T) {
 		}
 	}
 }
+
+func TestTopicInTheTrashKeepsItsModelWhenANodeLoadsIt(t *testing.T) {
+	c, id := New(1), metadata.TopicID{1}
+	c.Host.Modelled = func(topic string) bool { return topic == "log" }
+	for _, name := range []string{"log", "log@" + id.String()} {
+		c.Applied(metadata.Delta{Created: []*metadata.Topic{{ID: id, Name: name}}})
+		if c.ModelOf(storage.LogID{Topic: id}) == nil {
+			t.Errorf("%s has no model", name)
+		}
+	}
+}

@@ -33,7 +33,7 @@ func (c *Checker) BeforeRecovery(offset metadata.Offset) bool { return c.meta.Be
 // Applied must be called for each metadata change that a node applies.
 func (c *Checker) Applied(delta metadata.Delta) {
 	for _, created := range delta.Created {
-		c.cleanupTopics[created.ID] = c.Host.Modelled != nil && c.Host.Modelled(created.Name)
+		c.cleanupTopics[created.ID] = c.Host.Modelled != nil && c.Host.Modelled(created.OriginalName())
 		if created.Name == metadata.ConsumerOffsets {
 			c.offsetsTopics[created.ID] = true
 		}

@@ -77,7 +77,7 @@ func Attach(c *cluster.Cluster, groups []string, deadLetterTopic string, count f
 	created := map[storage.LogID]bool{}
 	c.OnApplied = append(c.OnApplied, func(_ *cluster.Machine, delta metadata.Delta) {
 		for _, t := range delta.Created {
-			o.topicNames[t.ID] = t.Name
+			o.topicNames[t.ID] = t.OriginalName()
 		}
 		for _, p := range delta.Partitions {
 			if id := (storage.LogID{Topic: p.Topic, Partition: p.Index}); !created[id] {
