@@ -1,6 +1,11 @@
 package replication
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
 
 // A follower that starts inside a restored log's gap batch fetches only the rest of it.
 func TestRestOfAGapContinuesTheCommittedChain(t *testing.T) {
@@ -18,6 +23,29 @@ func TestRestOfAGapContinuesTheCommittedChain(t *testing.T) {
 		replica := replicaState{log: logModel{start: 236, origin: 236, gapAtOrigin: &gap}}
 		if !replica.log.add(c.fetched) || replica.hasCommitted(committed, 237) != c.agrees {
 			t.Errorf("%s: want it added, and agreement with the committed records to be %t", name, c.agrees)
+		}
+	}
+}
+
+func TestOnlyTheRestOfACommittedGapMayBeUploaded(t *testing.T) {
+	gap := record.Gap(0, 3, 0)
+	records := record.NewBuilder().Append(7, nil, nil).Append(7, nil, nil).Append(7, nil, nil).Build(record.Options{})
+	records.Assign(0, 0)
+	for name, c := range map[string]struct {
+		committed, uploaded record.Batch
+		agrees              bool
+	}{
+		"the rest":            {gap, record.Gap(1, 3, 0), true},
+		"ends early":          {gap, record.Gap(1, 2, 0), false},
+		"ends late":           {gap, record.Gap(1, 4, 0), false},
+		"of another epoch":    {gap, record.Gap(1, 3, 1), false},
+		"a record":            {gap, batchAt(2, "a"), false},
+		"in place of records": {records, record.Gap(1, 3, 0), false},
+	} {
+		checker := New(1)
+		checker.partitionModel(storage.LogID{}).newestEra().committed = []batchEntry{newBatchEntry(c.committed)}
+		if problem := checker.differsFromCommitted(storage.LogID{}, c.uploaded); (problem == "") != c.agrees {
+			t.Errorf("%s: got %q, want agreement to be %t", name, problem, c.agrees)
 		}
 	}
 }

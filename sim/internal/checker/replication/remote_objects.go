@@ -134,6 +134,11 @@ func (c *remoteChecker) differsFromCommitted(id storage.LogID, b record.Batch) s
 	for _, original := range originals {
 		e := newBatchEntry(original)
 		i, ok := findEntry(era.committed, e.base)
+		// A restored log may start inside a gap batch, of which only the rest is uploaded. Compare the whole gap.
+		if !ok && i > 0 && original.IsGap() && era.committed[i-1].id.next == e.id.next {
+			i, ok = i-1, true
+			e.id = newBatchEntry(record.Gap(era.committed[i].base, e.id.next, e.epoch)).id
+		}
 		if !ok || era.committed[i].id != e.id || era.committed[i].epoch != e.epoch {
 			return fmt.Sprintf("this batch is not committed: [%d, %d) of epoch %d, with high watermark %d",
 				e.base, e.id.next, e.epoch, era.highWatermark)
