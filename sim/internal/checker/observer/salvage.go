@@ -256,8 +256,8 @@ func makeCorruptCopy(original simdisk.Contents, rng *rand.Rand) *corruptCopy {
 		name := names[rng.IntN(len(names))]
 		data := slices.Clone(d.files[name])
 		pos := rng.IntN(max(1, len(bytes.TrimRight(data, "\x00"))))
-		sector := data[pos-pos%simdisk.SectorSize:]
-		sector = sector[:min(len(sector), simdisk.SectorSize)]
+		sectorStart := pos - pos%simdisk.SectorSize
+		sector := data[sectorStart:min(len(data), sectorStart+simdisk.SectorSize)]
 		how := []string{"removed", "cut", "changed", "changed", "zeroed", "unreadable"}[rng.IntN(6)]
 		d.files[name] = data
 		switch how {
@@ -270,9 +270,9 @@ func makeCorruptCopy(original simdisk.Contents, rng *rand.Rand) *corruptCopy {
 		case "zeroed":
 			clear(sector)
 		case "unreadable":
-			// Invert the bytes as well, so that hasIntact does not find a batch in this sector.
+			// Invert the original bytes, so that hasIntact finds no batch in this sector, even if it is picked twice.
 			for i := range sector {
-				sector[i] = ^sector[i]
+				sector[i] = ^original[name][sectorStart+i]
 			}
 			sectorBreakers = append(sectorBreakers, func() { d.disk.BreakSector(name, int64(pos)) })
 		}
