@@ -157,4 +157,12 @@ func TestRequestFollowsATopicThatLosesItsName(t *testing.T) {
 	if got, want := f.requestQuiet(leader.NodeID(), &r), f.partitionQuiet(f.partition()); got != want {
 		t.Errorf("the request is quiet from %v, but its partition from %v", got, want)
 	}
+	// No node has the request, so it stays pending. The isolated follower excuses that only for a while.
+	if f.RunFor(2 * r.limit); f.Ended() {
+		t.Fatal(f.Check.First())
+	}
+	f.RunFor(cluster.HealLimit)
+	if v := f.Check.First(); v == nil || v.Check != "requests are not delayed" {
+		t.Errorf("got %v, want a delayed request", v)
+	}
 }
