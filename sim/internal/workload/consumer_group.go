@@ -2,6 +2,7 @@ package workload
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -105,7 +106,7 @@ func (g *Group) start() {
 	mainTopic, _ := s.Check.Newest().Topic(cluster.MainTopic)
 	g.Numbering = kafka.NewPartitionNumbering(mainTopic.ID, func(id [16]byte) string {
 		if t, ok := s.Check.Newest().TopicByID(id); ok {
-			return t.Name
+			return nameAtCreation(t.Name)
 		}
 		return ""
 	})
@@ -146,6 +147,11 @@ func (g *Group) start() {
 		joinConns := s.connect(host, memberConnections+2*i+1, cfg.RebalanceTimeout+2*time.Second)
 		g.Members = append(g.Members, member.New(s.Kernel, conns, joinConns, s.schedule.ForClient(name), i, cfg, g.ownership))
 	}
+}
+
+// nameAtCreation undoes the renaming of a topic by the trash, which may happen while an assignment is in flight.
+func nameAtCreation(name string) string {
+	return strings.TrimSuffix(metadata.OriginalName(name), undeletedSuffix)
 }
 
 // subscriptions creates extra topics and returns the subscriptions that KIP-848 members choose from, or nil

@@ -32,6 +32,9 @@ const (
 
 	trashGroup    = "undeleter"
 	trashAttempts = 40
+
+	// undeletedSuffix is appended to the name of an undeleted topic if another topic has taken that name.
+	undeletedSuffix = "-old"
 )
 
 type trashWorkload struct {
@@ -108,7 +111,7 @@ func (w *trashWorkload) round(rng *rand.Rand) {
 	if rng.IntN(3) > 0 {
 		other, ok := w.create(name)
 		if !ok || !w.commit(name, 1000) || rng.IntN(2) == 0 || !w.delete(other) {
-			as += "-old"
+			as += undeletedSuffix
 		}
 	}
 	_ = w.process.Sleep(kernel.Between(rng, 0, keep/4)) // it fails only when the run has ended
