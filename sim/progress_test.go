@@ -72,6 +72,9 @@ func TestEveryScenarioCanBeSelected(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		if s == swarm.FailedDisk {
+			cfg.Partitions = 4 * cfg.Nodes // a node needs two replicas outside the failing disk
+		}
 		reaches(t, cfg.String(), fmt.Sprint("scenario ", s))
 	}
 }
