@@ -111,7 +111,7 @@ spec:
             failureThreshold: 6
           resources:
             requests: {cpu: 500m, memory: 1Gi}
-            # The total of docs/sizing.md. Raise it for tiered storage.
+            # The total of docs/operations/sizing.md. Raise it for tiered storage.
             limits: {memory: 2Gi}
           securityContext:
             allowPrivilegeEscalation: false

@@ -219,7 +219,7 @@ func TestRegistryEvolvesSchemasWithLaxNames(t *testing.T) {
 
 func TestRegistryNamesUnsupportedFeatures(t *testing.T) {
 	f := newRegistryFixture(t)
-	manual, err := os.ReadFile("../../docs/schema-registry.md")
+	manual, err := os.ReadFile("../../docs/applications/schema-registry.md")
 	f.check(err)
 	f.registerSchema("s", submitting(`"int"`, `"propagateSchemaTags":false,"ts":1`), 200, "")
 	f.callRegistry(`PUT /config {"validateRules":false,"defaultRuleSet":{},"aliasForDeks":null}`, 200, "")

@@ -48,7 +48,7 @@ func produce(n *node) {
 	await(n.t, "a write", func() bool { return client.ProduceSync(n.t.Context(), &kgo.Record{Topic: "t"}).FirstErr() == nil })
 }
 
-// The steps are those of docs/security.md.
+// The steps are those of docs/operations/security.md.
 func TestNodePasswordIsRotated(t *testing.T) {
 	for mechanism, module := range map[string]string{"PLAIN": plainModule, "SCRAM-SHA-512": scramModule} {
 		t.Run(mechanism, func(t *testing.T) {

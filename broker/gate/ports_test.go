@@ -95,7 +95,7 @@ func (a attempt) String() string {
 	return fmt.Sprintf("port=%s role=%v acls=%t starting=%t saslFirst=%t: %s %s %s", a.port, a.role, a.acls, a.starting, a.saslFirst, a.state, a.mechanism, a.user)
 }
 
-// want states the rules of docs/security.md.
+// want states the rules of docs/operations/security.md.
 func (a attempt) want() []outcome {
 	peerRules := a.port == peerPort || a.role == metadata.ControllerRole
 	admitted := a.state == valid && (!peerRules || a.acls || a.user == "node")
@@ -281,7 +281,7 @@ func saslCredentials() []credential {
 	}
 }
 
-// tlsSettings are those of docs/security.md, with ssl.client.auth for the HTTP port.
+// tlsSettings are those of docs/operations/security.md, with ssl.client.auth for the HTTP port.
 func tlsSettings(*testing.T) props {
 	return props{
 		"listener.security.protocol.map": "CLIENT:SASL_SSL,CONTROLLER:SSL", "sasl.enabled.mechanisms": "SCRAM-SHA-256", "pawl.http.tls": "true",

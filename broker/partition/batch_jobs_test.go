@@ -65,8 +65,8 @@ func TestLargeChecksLeaveRoomForSmallOnes(t *testing.T) {
 func TestManualHasTheMemoryOfBatchJobs(t *testing.T) {
 	const decompressionLimit = 100 << 20
 	const total = decompressionLimit + (maxBatchJobs-1)*minHugeBatchBytes + maxBatchJobs*formats.MaxParsedBytes + maxBatchJobBytes
-	page, err := os.ReadFile("../../docs/sizing.md")
+	page, err := os.ReadFile("../../docs/operations/sizing.md")
 	if row := fmt.Sprintf("| converting and validating batches | %d |", total>>20); !strings.Contains(string(page), row) {
-		t.Errorf("docs/sizing.md lacks %q: %v", row, err)
+		t.Errorf("docs/operations/sizing.md lacks %q: %v", row, err)
 	}
 }

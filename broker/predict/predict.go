@@ -15,7 +15,7 @@
 //     forecasts during its warmup, which is its first few windows.
 //   - The time constants of moving averages are in windows.
 //
-// docs/prediction.md has the models.
+// docs/monitoring/prediction.md has the models.
 package predict
 
 import (

@@ -262,7 +262,7 @@ func checkKey(props Properties, key string, inUse map[string]Protocol) error {
 	case key != strings.ToLower(key):
 		return errors.New("write the key in lower case")
 	case !known:
-		return errors.New("pawl has no such security setting; see docs/configuration.md")
+		return errors.New("pawl has no such security setting; see docs/reference/configuration.md")
 	case listener != "" && k.globalOnly, mechanism != "" && !allowsMechanismPrefix:
 		return errors.New("this setting cannot have that prefix")
 	case strings.HasPrefix(base, "ssl.allow.") && !slices.ContainsFunc(slices.Collect(maps.Values(inUse)), Protocol.TLS):

@@ -23,7 +23,7 @@ import (
 // previousPasswordOption is the JAAS option that holds the nodes' old password during a rotation.
 const previousPasswordOption = "previous_password"
 
-const rotationAdvice = "to change the nodes' password, keep the old one as " + previousPasswordOption + " until all have the new one (docs/security.md)"
+const rotationAdvice = "to change the nodes' password, keep the old one as " + previousPasswordOption + " until all have the new one (docs/operations/security.md)"
 
 // nodeLogin is the SASL mechanism, user name and passwords in a node's own JAAS entry. With OAUTHBEARER it
 // has no user and no passwords.

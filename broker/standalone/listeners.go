@@ -185,7 +185,7 @@ func warnIfUnauthenticated(all []boundListener, log *slog.Logger) {
 	}
 	if len(unauthenticated) > 0 {
 		attrs = append(attrs, slog.String("open", strings.Join(unauthenticated, ",")))
-		log.Warn("listeners beyond loopback accept unauthenticated connections; see docs/security.md", attrs...)
+		log.Warn("listeners beyond loopback accept unauthenticated connections; see docs/operations/security.md", attrs...)
 	}
 }
 

@@ -70,7 +70,7 @@ func (b *Broker) watchNodePassword(ctx context.Context, log *slog.Logger) {
 			warnedAt = time.Now()
 			log.Warn("the password in this node's JAAS entry is not the stored one of its SCRAM user, and both admit peers. " +
 				"If the stored one is the old one, run pawl user update. Otherwise restart each node with the new password and previous_password, " +
-				"then again without the latter (docs/security.md)")
+				"then again without the latter (docs/operations/security.md)")
 		}
 	}
 }

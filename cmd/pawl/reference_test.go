@@ -14,11 +14,11 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 )
 
-var rewrite = flag.Bool("rewrite", false, "rewrite docs/commands.md")
+var rewrite = flag.Bool("rewrite", false, "rewrite docs/reference/commands.md")
 
-const referencePath = "../../docs/commands.md"
+const referencePath = "../../docs/reference/commands.md"
 
-// TestCommandReference checks that docs/commands.md matches the help of every command.
+// TestCommandReference checks that docs/reference/commands.md matches the help of every command.
 func TestCommandReference(t *testing.T) {
 	t.Setenv("TMPDIR", "/tmp") // the default of a flag
 	root := rootCommand(cli.New(strings.NewReader(""), io.Discard, io.Discard, func(string) string { return "" }))
@@ -29,7 +29,7 @@ func TestCommandReference(t *testing.T) {
 		}
 	}
 	if got, err := os.ReadFile(referencePath); err != nil || string(got) != want {
-		t.Errorf("docs/commands.md is out of date (%v): run go test ./cmd/pawl -run TestCommandReference -rewrite", err)
+		t.Errorf("docs/reference/commands.md is out of date (%v): run go test ./cmd/pawl -run TestCommandReference -rewrite", err)
 	}
 }
 

@@ -11,11 +11,11 @@ import (
 	"github.com/pawlbroker/pawl/sim/cli/internal/comparison"
 )
 
-// experiment runs the command under a heading of docs/experiments.md with a few seeds. It returns a function that
+// experiment runs the command under a heading of docs/simulation/experiments.md with a few seeds. It returns a function that
 // gives a metric's mean in the variant with the given values.
 func experiment(t *testing.T, heading, seeds string) func(metric, values string) float64 {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/experiments.md")
+	page, err := os.ReadFile("../../docs/simulation/experiments.md")
 	if err != nil {
 		t.Fatal(err)
 	}

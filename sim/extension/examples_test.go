@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// TestTheExamplesDoWhatThePageSays runs the commands of docs/extending.md outside the checkout. Those that
+// TestTheExamplesDoWhatThePageSays runs the commands of docs/simulation/extending.md outside the checkout. Those that
 // are marked "# fails" must report a violation, and all others must succeed.
 func TestTheExamplesDoWhatThePageSays(t *testing.T) {
 	checkout, err := filepath.Abs("../..")
@@ -23,7 +23,7 @@ func TestTheExamplesDoWhatThePageSays(t *testing.T) {
 	sh := &shell{t: t, dir: t.TempDir(), env: append(os.Environ(), "PAWL="+checkout)}
 	sh.run(`go work init "$PAWL"`, 0)
 	workspace := sh.dir
-	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(readFile(t, checkout, "docs/extending.md"), -1) {
+	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(readFile(t, checkout, "docs/simulation/extending.md"), -1) {
 		for line := range strings.Lines(block[1]) {
 			line = strings.TrimSpace(line)
 			switch {

@@ -17,7 +17,7 @@
 // one operation. The run's plan lists those faults and turns, one per line, so that the run can be replayed. The
 // shrinker minimizes a failing run by removing lines from its plan.
 //
-// Nodes are identified by their ids, from 1. See docs/extending.md for examples.
+// Nodes are identified by their ids, from 1. See docs/simulation/extending.md for examples.
 package extension
 
 import (

@@ -53,7 +53,7 @@ func (c *Config) Brokers() int64 {
 // baselineFaultMillis is the mean interval between two faults of any kind in the baseline.
 const baselineFaultMillis = 2000
 
-// Baseline returns the configuration that pawlsim compare starts from; docs/experiments.md describes it. If
+// Baseline returns the configuration that pawlsim compare starts from; docs/simulation/experiments.md describes it. If
 // nodes is 0 it has four nodes, and if duration is 0 it lasts 20 seconds. Every given fault that the cluster
 // allows is enabled.
 func Baseline(nodes int, duration time.Duration, faults []Fault) Config {

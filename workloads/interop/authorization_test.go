@@ -22,7 +22,7 @@ import (
 )
 
 // knownDifferences are the parts of Kafka's responses that pawl's lack, by the prefix of the
-// case's name. All concern authorized callers; docs/compatibility.md lists them.
+// case's name. All concern authorized callers; docs/reference/compatibility.md lists them.
 var knownDifferences = []struct{ cases, onlyKafka string }{
 	{"Fetch with a replica", "NOT_LEADER_FOR_PARTITION"}, // followers use the peer port, so this is a consumer
 	{"DescribeQuorum", " Nodes=[{Listeners=[{}]}]"},      // a single node has no peer port

@@ -20,9 +20,9 @@ import (
 	"github.com/pawlbroker/pawl/workloads/internal/traffic"
 )
 
-// documentedSettings returns the properties blocks of a section of docs/security.md.
+// documentedSettings returns the properties blocks of a section of docs/operations/security.md.
 func documentedSettings(t *testing.T, heading string, count int) (blocks []string) {
-	page, err := os.ReadFile("../../docs/security.md")
+	page, err := os.ReadFile("../../docs/operations/security.md")
 	check(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
@@ -47,7 +47,7 @@ func localize(auth *authority, n *testcluster.Node, secureAddr string) func(bloc
 	}
 }
 
-// TestSecureNewCluster uses the server and client properties of docs/security.md.
+// TestSecureNewCluster uses the server and client properties of docs/operations/security.md.
 func TestSecureNewCluster(t *testing.T) {
 	auth, c := newAuthority(t), testcluster.New(t, binary, 3)
 	for _, n := range c.Nodes {
@@ -62,7 +62,7 @@ func TestSecureNewCluster(t *testing.T) {
 	c.StopAndCheck()
 }
 
-// TestSecureRunningCluster follows the rolling restarts of docs/security.md under load.
+// TestSecureRunningCluster follows the rolling restarts of docs/operations/security.md under load.
 func TestSecureRunningCluster(t *testing.T) {
 	auth, c := newAuthority(t), testcluster.New(t, binary, 3)
 	steps, plaintextAddrs := documentedSettings(t, "Securing a running cluster", 3), c.Addrs()

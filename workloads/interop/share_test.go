@@ -70,10 +70,10 @@ func shareTools(sh toolShell, c *testcluster.Cluster) {
 	sh.run("share-consumer-perf-test --topic jobs --group perf --num-records 2003 --threads 2 --timeout 60000", ", 2003, ")
 }
 
-// TestExampleQueue follows docs/queues.md, and then kills each broker and the worker.
+// TestExampleQueue follows docs/applications/queues.md, and then kills each broker and the worker.
 func TestExampleQueue(t *testing.T) {
 	e := newExampleRun(t, "queue")
-	page, err := os.ReadFile("../../docs/queues.md")
+	page, err := os.ReadFile("../../docs/applications/queues.md")
 	check(t, err)
 	setup := regexp.MustCompile("(?s)```sh\n(.*?)```").FindSubmatch(page)[1]
 	for line := range strings.Lines(strings.ReplaceAll(string(setup), "\\\n", "")) {

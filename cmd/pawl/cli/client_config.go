@@ -69,7 +69,7 @@ func loadClientConfig(file string, overrides []string) (clientConfig, error) {
 		}
 		key = canonical(key)
 		if !isClientProperty(key) {
-			return nil, Usage("-X %s: want a key such as security.protocol, sasl.mechanism, sasl.username, sasl.password or ssl.ca.location (docs/security.md)", key)
+			return nil, Usage("-X %s: want a key such as security.protocol, sasl.mechanism, sasl.username, sasl.password or ssl.ca.location (docs/operations/security.md)", key)
 		}
 		config[key] = value
 	}

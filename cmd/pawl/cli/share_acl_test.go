@@ -52,7 +52,7 @@ func loginFlags(user string) string {
 
 // documentedACLs returns the flags of pawl acl create in a row of the manual's table, with the names of queue.
 func documentedACLs(t *testing.T, purpose string) (acls []string) {
-	page, err := os.ReadFile("../../../docs/security.md")
+	page, err := os.ReadFile("../../../docs/operations/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func documentedACLs(t *testing.T, purpose string) (acls []string) {
 		acls = append(acls, names.Replace(match[1]))
 	}
 	if len(acls) == 0 {
-		t.Fatalf("docs/security.md has no ACLs for %s", purpose)
+		t.Fatalf("docs/operations/security.md has no ACLs for %s", purpose)
 	}
 	return acls
 }

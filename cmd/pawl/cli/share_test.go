@@ -186,7 +186,7 @@ func TestRedriveOfAnOversizedRecord(t *testing.T) {
 
 // The manual's commands also work before any worker has created the group.
 func TestDocumentedResetOfAQueue(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/queues.md")
+	page, err := os.ReadFile("../../../docs/applications/queues.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -234,7 +234,7 @@ func (l *loader) apply(settings []setting) error {
 		def, known := lookupKey(s.key)
 		switch {
 		case !known:
-			return fmt.Errorf("%s: %w %q: %s", s.source, ErrUnknown, s.key, cmp.Or(didYouMean(s.key), "see docs/configuration.md"))
+			return fmt.Errorf("%s: %w %q: %s", s.source, ErrUnknown, s.key, cmp.Or(didYouMean(s.key), "see docs/reference/configuration.md"))
 		case security.Owns(s.key): // not ignored: readSecurity validates and applies it
 		case def == nil && isMisspelled(s.key):
 			l.warnings = append(l.warnings, fmt.Sprintf("ignoring %s: %s", s.key, didYouMean(s.key)))

@@ -16,9 +16,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-var rewrite = flag.Bool("rewrite", false, "rewrite docs/configuration.md")
+var rewrite = flag.Bool("rewrite", false, "rewrite docs/reference/configuration.md")
 
-const document = "../../../docs/configuration.md"
+const document = "../../../docs/reference/configuration.md"
 
 func TestDocumentIsUpToDate(t *testing.T) {
 	if *rewrite {
@@ -28,7 +28,7 @@ func TestDocumentIsUpToDate(t *testing.T) {
 	}
 	got, err := os.ReadFile(document)
 	if err != nil || string(got) != Markdown() {
-		t.Errorf("docs/configuration.md is out of date (%v): run go test ./cmd/pawl/config -rewrite", err)
+		t.Errorf("docs/reference/configuration.md is out of date (%v): run go test ./cmd/pawl/config -rewrite", err)
 	}
 }
 
@@ -127,7 +127,7 @@ func TestWrongSettingsAreNamedWithTheirPlace(t *testing.T) {
 		text                string
 	}{
 		{file: "\nnum.partitons=3\n", want: ErrUnknown, text: "server.properties:2: unknown configuration \"num.partitons\": did you mean num.partitions?"},
-		{file: "frobnicate=1", want: ErrUnknown, text: "see docs/configuration.md"},
+		{file: "frobnicate=1", want: ErrUnknown, text: "see docs/reference/configuration.md"},
 		{variable: "PAWL_FROBNICATE=1", want: ErrUnknown, text: "environment PAWL_FROBNICATE"},
 		{arg: "--set=num.partitions=many", want: metadata.ErrInvalidConfig, text: "--set: "},
 		{arg: "--set=num.partitions", want: ErrValue, text: "want key=value"},

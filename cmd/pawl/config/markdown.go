@@ -14,7 +14,7 @@ import (
 //go:embed page.md.tmpl
 var pageTemplate string
 
-// Markdown generates docs/configuration.md from the tables of keys, by filling the {placeholders} of
+// Markdown generates docs/reference/configuration.md from the tables of keys, by filling the {placeholders} of
 // pageTemplate. Three kinds of key get their own sections: Inert keys, which are accepted but ignored;
 // Unsupported keys, for which only the default is accepted; and the TLS and SASL keys of package security.
 func Markdown() string {

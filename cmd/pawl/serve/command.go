@@ -26,7 +26,7 @@ func Command(a *cli.App) *cobra.Command {
 		Long: `Run a broker in the foreground. It formats its data directories on first start, prints "ready" once it accepts requests, and
 shuts down cleanly on SIGTERM.
 
-Configuration keys have Kafka's names (docs/configuration.md). In order of precedence: flags, --set, the environment
+Configuration keys have Kafka's names (docs/reference/configuration.md). In order of precedence: flags, --set, the environment
 (PAWL_FOO_BAR or KAFKA_FOO_BAR for foo.bar), the --config file, defaults.`,
 		Example: `  pawl serve
   pawl serve --data-dir /var/lib/pawl --listen 0.0.0.0:9092 --advertise broker1.example.com:9092

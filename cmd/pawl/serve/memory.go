@@ -29,7 +29,7 @@ const (
 	busyBytes = 4 << 20
 	// headroomBytes is how far the soft memory limit lies above the request memory.
 	headroomBytes = 512 << 20
-	// While the live heap is within budgetedBytes, which covers the budgets in docs/sizing.md, garbage may fill the heap
+	// While the live heap is within budgetedBytes, which covers the budgets in docs/operations/sizing.md, garbage may fill the heap
 	// only up to budgetedLimitBytes.
 	budgetedBytes, budgetedLimitBytes = 1664 << 20, 1792 << 20
 	// tuneInterval is how often tuneMemory samples the broker's activity.

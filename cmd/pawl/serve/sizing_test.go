@@ -21,12 +21,12 @@ func TestDefaultsFitTheManualAndTheManifest(t *testing.T) {
 		}
 		return string(text)
 	}
-	reference := read("docs/configuration.md") // generated from the code
+	reference := read("docs/reference/configuration.md") // generated from the code
 	defaultOf := func(key string) int64 {
 		n, _ := strconv.ParseInt(regexp.MustCompile("(?m)^\\| `" + key + "` .*?`(\\d+)`").FindStringSubmatch(reference)[1], 10, 64)
 		return n
 	}
-	_, section, _ := strings.Cut(read("docs/sizing.md"), "## Memory")
+	_, section, _ := strings.Cut(read("docs/operations/sizing.md"), "## Memory")
 	rows, totalMiB := map[string]int64{}, int64(0)
 	for _, row := range regexp.MustCompile(`(?m)^\| (.*?) \| (\d+) \|`).FindAllStringSubmatch(section, -1) {
 		rows[row[1]], _ = strconv.ParseInt(row[2], 10, 64)

@@ -1,4 +1,4 @@
-// Command mysim is pawlsim with two workloads, a fault and a checker of its own. docs/extending.md
+// Command mysim is pawlsim with two workloads, a fault and a checker of its own. docs/simulation/extending.md
 // walks through them.
 package main
 

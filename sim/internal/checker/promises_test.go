@@ -83,7 +83,7 @@ func TestEveryGuaranteeHasAChecker(t *testing.T) {
 			checked = append(checked, strings.TrimSpace(cells[1]))
 		}
 	}
-	page, _, _ := strings.Cut(readPage(t, "docs/guarantees.md"), "## What is not promised")
+	page, _, _ := strings.Cut(readPage(t, "docs/applications/guarantees.md"), "## What is not promised")
 	guarantees := regexp.MustCompile(`(?m)^[-|] ([A-Z][^|\n]*)`).FindAllStringSubmatch(page, -1)
 	if len(guarantees) == 0 {
 		t.Error("the page lists no guarantee")

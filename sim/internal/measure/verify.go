@@ -123,7 +123,7 @@ func (r *run) checkRecords(copies []int) {
 	}
 }
 
-// mayLose reports whether docs/guarantees.md allows the loss of an acknowledged record.
+// mayLose reports whether docs/applications/guarantees.md allows the loss of an acknowledged record.
 func (r *run) mayLose(rec *offeredRecord) bool {
 	failedOver := r.Config.Acks == 1 && r.leaders.otherLedSince(rec.partition, rec.ackedBy, rec.sentAt)
 	leaderLostDisk := r.Config.Acks == 1 && r.Config.Destroys()

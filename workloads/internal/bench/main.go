@@ -9,7 +9,7 @@
 //
 // A burst is a measurement that lasts --duration. A sustained row runs longer, while retention deletes
 // segments. A raw load sends pre-encoded requests instead of using a client library, so that the broker
-// is the bottleneck. docs/performance.md describes the method.
+// is the bottleneck. docs/reference/performance.md describes the method.
 //
 //	bench --pawl bin/pawl --kafka 'bin/kafka/*' --out results.jsonl
 //	bench list

@@ -59,12 +59,12 @@ func TestBackupOfSecureCluster(t *testing.T) {
 
 	schemas := populateRegistry(t, c.Cluster)
 
-	// The permissions of docs/backup.md are each needed, and suffice.
+	// The permissions of docs/operations/backup.md are each needed, and suffice.
 	for _, acl := range []string{
 		"--cluster --operation Alter --operation AlterConfigs", "--topic * --operation Read --operation DescribeConfigs",
 		"--group * --operation Describe --operation DescribeConfigs",
 	} {
-		c.expect(1, "backup create --to "+url+operator, "AUTHORIZATION_FAILED", "docs/backup.md")
+		c.expect(1, "backup create --to "+url+operator, "AUTHORIZATION_FAILED", "docs/operations/backup.md")
 		c.expect(0, "acl create --principal operator "+acl+admin)
 	}
 	c.expect(0, "backup create --to "+url+operator, "1 topic, 2 groups, 3 schemas")

@@ -1,3 +1,3 @@
 // Package disaster tests, with real processes, that a cluster survives damaged, restored and
-// lost data directories, and that the procedures of docs/disaster-recovery.md and docs/backup.md work.
+// lost data directories, and that the procedures of docs/operations/disaster-recovery.md and docs/operations/backup.md work.
 package disaster

@@ -8,7 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 )
 
-// TestUndoFromTheTrash follows the section on the trash in docs/retention.md.
+// TestUndoFromTheTrash follows the section on the trash in docs/operations/retention.md.
 func TestUndoFromTheTrash(t *testing.T) {
 	c := commands{newCluster(t, 3, "offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1",
 		"offsets.topic.replication.factor=2", "share.coordinator.state.topic.replication.factor=2", "log.retention.check.interval.ms=100",

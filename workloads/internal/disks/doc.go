@@ -1,3 +1,3 @@
 // Package disks tests, with real processes, nodes that have several data directories, and the
-// procedures of docs/disks.md.
+// procedures of docs/operations/disks.md.
 package disks

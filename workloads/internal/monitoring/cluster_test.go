@@ -144,7 +144,7 @@ func checkNames(t *testing.T, n *testcluster.Node) {
 	// The manual abbreviates a_b and a_c as a_{b,c}.
 	documented := map[string]bool{}
 	pattern := regexp.MustCompile("`((?:pawl|kafka)_\\w*?)(?:\\{([\\w,]+)\\}(\\w*))?`")
-	for _, match := range pattern.FindAllStringSubmatch(readFile(t, docsPath(t, "monitoring.md")), -1) {
+	for _, match := range pattern.FindAllStringSubmatch(readFile(t, docsPath(t, "monitoring/metrics.md")), -1) {
 		for choice := range strings.SplitSeq(match[2], ",") {
 			name := match[1] + choice + match[3]
 			if documented[name] = true; !exported[name] {

@@ -46,7 +46,7 @@ func TestGitURL(t *testing.T) {
 	run(t, clone, "make", "install", "PREFIX="+prefix)
 
 	// The manual's example must work in another module.
-	_, example, _ := strings.Cut(read(t, clone+"/docs/testing.md"), "```go\n")
+	_, example, _ := strings.Cut(read(t, clone+"/docs/applications/testing.md"), "```go\n")
 	example, _, _ = strings.Cut(example, "```")
 	check(t, os.WriteFile(application+"/orders_test.go", []byte(example), 0o600))
 	run(t, application, "go", "mod", "init", "example.com/orders")

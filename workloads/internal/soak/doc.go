@@ -13,5 +13,5 @@
 //
 // `make soak-clients` runs three nodes with the default limits beside the clients of
 // package rudehttp, and others that send and read large records and schemas. No node
-// may exit, lose a record or exceed the memory in docs/sizing.md.
+// may exit, lose a record or exceed the memory in docs/operations/sizing.md.
 package soak

@@ -71,7 +71,7 @@ func TestRudeClients(t *testing.T) {
 		if err != nil {
 			t.Fatalf("node %d has exited: %v", n.ID, err)
 		}
-		t.Logf("node %d: peak resident memory %d MiB, of %d MiB in docs/sizing.md", n.ID, peak/mib, limitMiB)
+		t.Logf("node %d: peak resident memory %d MiB, of %d MiB in docs/operations/sizing.md", n.ID, peak/mib, limitMiB)
 		if peak > limitMiB*mib {
 			t.Errorf("node %d has exceeded the documented memory", n.ID)
 		}
@@ -90,10 +90,10 @@ func TestRudeClients(t *testing.T) {
 }
 
 func documentedMemoryMiB(t *testing.T) int64 {
-	page, err := os.ReadFile("../../../docs/sizing.md")
+	page, err := os.ReadFile("../../../docs/operations/sizing.md")
 	match := regexp.MustCompile(`Give a node \*\*([\d,]+) MiB`).FindSubmatch(page)
 	if match == nil {
-		t.Fatalf("docs/sizing.md does not give a node's memory (read error: %v)", err)
+		t.Fatalf("docs/operations/sizing.md does not give a node's memory (read error: %v)", err)
 	}
 	n, _ := strconv.ParseInt(strings.ReplaceAll(string(match[1]), ",", ""), 10, 64)
 	return n

@@ -1,6 +1,6 @@
 package tiering
 
-// The commands of docs/tiered-storage.md, and the errors that it lists.
+// The commands of docs/operations/tiered-storage.md, and the errors that it lists.
 
 import (
 	"bytes"

@@ -1,4 +1,4 @@
-// The responses of /api/v1; docs/console.md lists the endpoints. Times are milliseconds
+// The responses of /api/v1; docs/monitoring/console.md lists the endpoints. Times are milliseconds
 // since 1970. A null number is unknown, or hidden from the caller.
 declare namespace API {
   interface Response<T> {

@@ -1,5 +1,5 @@
 // Package console serves the web console and its JSON API, which
-// docs/console.md specifies.
+// docs/monitoring/console.md specifies.
 //
 // Topology comes from the node's metadata image and health from its monitor, so both
 // are available without a quorum. Offsets, groups, transactions and records come from
@@ -105,7 +105,7 @@ func Register(mux Mux, cfg Config) {
 	mux.Handle("POST /api/v1/session", sameOrigin.Handler(http.HandlerFunc(guard.Login)))
 	mux.Handle("DELETE /api/v1/session", sameOrigin.Handler(http.HandlerFunc(guard.Logout)))
 	mux.HandleFunc("GET /api/", func(w http.ResponseWriter, _ *http.Request) {
-		access.WriteError(w, access.Errorf(http.StatusNotFound, "no such endpoint: see docs/console.md"))
+		access.WriteError(w, access.Errorf(http.StatusNotFound, "no such endpoint: see docs/monitoring/console.md"))
 	})
 	register := func(table map[string]endpoint, name string, concurrency int) {
 		slots := access.NewSlots(name, concurrency, concurrency/2)

@@ -10,7 +10,7 @@ import (
 
 // TestManual runs the manual's commands and compares their output.
 func TestManual(t *testing.T) {
-	manual, err := os.ReadFile("../../../../docs/http-proxy.md")
+	manual, err := os.ReadFile("../../../../docs/applications/http-proxy.md")
 	check(t, err)
 	c := newCluster(t, 1, nil)
 	text := strings.ReplaceAll(string(manual), "http://127.0.0.1:8082", c.url)

@@ -1,4 +1,4 @@
-// Package httpproxy serves the part of Confluent's v2 REST API that docs/http-proxy.md describes.
+// Package httpproxy serves the part of Confluent's v2 REST API that docs/applications/http-proxy.md describes.
 //
 // Topology comes from the node's metadata image. Everything else is a Kafka request that is made as the
 // caller, so that the brokers apply its ACLs and quotas. The handlers also check ACLs first, for errors

@@ -1,6 +1,6 @@
 package registryhttp
 
-// This file rejects, by name, the parts of Confluent's API that pawl lacks. docs/schema-registry.md lists them.
+// This file rejects, by name, the parts of Confluent's API that pawl lacks. docs/applications/schema-registry.md lists them.
 
 import (
 	"cmp"

@@ -235,14 +235,14 @@ func TestOlderReleasesGetNoReports(t *testing.T) {
 }
 
 func TestRulesAreCompleteAndDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../../docs/alerts.md")
+	page, err := os.ReadFile("../../../../docs/monitoring/alerts.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	v := view{rules: health.DefaultRules()}
 	for _, r := range v.rules {
 		if !strings.Contains(string(page), "`"+string(r.Kind)+"`") {
-			t.Errorf("docs/alerts.md lacks %s", r.Kind)
+			t.Errorf("docs/monitoring/alerts.md lacks %s", r.Kind)
 		}
 	}
 	for kind := range predict.Kinds {

@@ -25,18 +25,18 @@ func TestCompatibilityPageListsEveryClientAPI(t *testing.T) {
 			want = fmt.Sprint(a.Client.Min)
 		}
 		if got := documented[a.Key]; got != want && got != sameAsKafka {
-			t.Errorf("%s (%d) has versions %q in docs/compatibility.md, want %s", a.Key.Name(), a.Key, got, want)
+			t.Errorf("%s (%d) has versions %q in docs/reference/compatibility.md, want %s", a.Key.Name(), a.Key, got, want)
 		}
 		delete(documented, a.Key)
 	}
 	for key := range documented {
-		t.Errorf("docs/compatibility.md lists %s (%d), which is not served", key.Name(), key)
+		t.Errorf("docs/reference/compatibility.md lists %s (%d), which is not served", key.Name(), key)
 	}
 }
 
 // documentedVersions reads the table of APIs, whose first column has keys and ranges of keys.
 func documentedVersions(t *testing.T) map[kmsg.Key]string {
-	page, err := os.ReadFile("../../../../docs/compatibility.md")
+	page, err := os.ReadFile("../../../../docs/reference/compatibility.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -73,7 +73,7 @@ func (o *operation) withCluster(ctx context.Context, f func(*backup.Env) error) 
 			return nil
 		})
 		if code, ok := errors.AsType[*kerr.Error](result); ok && strings.HasSuffix(code.Message, "_AUTHORIZATION_FAILED") {
-			return fmt.Errorf("%w; the command needs %s (see docs/backup.md)", result, o.permissions(code))
+			return fmt.Errorf("%w; the command needs %s (see docs/operations/backup.md)", result, o.permissions(code))
 		}
 		return errors.Join(err, result)
 	})

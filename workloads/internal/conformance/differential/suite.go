@@ -49,7 +49,7 @@ type Field struct {
 	Ordered bool
 }
 
-// Rule explains a known difference. docs/compatibility.md gives the reason under its name.
+// Rule explains a known difference. docs/reference/compatibility.md gives the reason under its name.
 // Several rules may share a name.
 type Rule struct {
 	Name string

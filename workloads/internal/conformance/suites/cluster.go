@@ -28,7 +28,7 @@ func init() {
 			quorum + "CurrentVoters.LastCaughtUpTimestamp": sign,
 			quorum + "CurrentVoters.ReplicaDirectoryID":    {Symbol: "DirectoryID"},
 		},
-		// Each rule accepts a known difference. docs/compatibility.md gives the reason under the rule's name.
+		// Each rule accepts a known difference. docs/reference/compatibility.md gives the reason under the rule's name.
 		Rules: []d.Rule{
 			{Name: "pawl-version", Field: "ApiVersions.SupportedFeatures", Kafka: d.Absent, When: hasAnyKey("pawl.version")},
 			{Name: "pawl-version", Field: "ApiVersions.FinalizedFeatures", Kafka: d.Absent, When: hasAnyKey("pawl.version")},

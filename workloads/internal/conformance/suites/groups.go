@@ -33,7 +33,7 @@ const (
 	situationRebalancing = "the classic group is rebalancing"
 )
 
-// groupRules are the known differences between Kafka and pawl. docs/compatibility.md explains each under its name.
+// groupRules are the known differences between Kafka and pawl. docs/reference/compatibility.md explains each under its name.
 var groupRules = []d.Rule{
 	// pawl adds tagged fields of its own: 20848 has a group's recent rebalances, and 10003 an expiry time.
 	{Name: "private-tags", Field: "DescribeGroups.Groups.UnknownTags", Kafka: "tags[]", Pawl: "tags[20848]"},

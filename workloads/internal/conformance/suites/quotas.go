@@ -10,7 +10,7 @@ import (
 )
 
 // This file has the suite for client quotas. A d.Sequence sends the same random requests to Kafka and pawl, and
-// compares the responses. A d.Rule permits a known difference, which docs/compatibility.md explains under the rule's
+// compares the responses. A d.Rule permits a known difference, which docs/reference/compatibility.md explains under the rule's
 // name. With Diverges it also ends the sequence, since the brokers' states then differ.
 //
 // d.Mostly(s, usual, others...) returns usual nine times in ten, and otherwise one of the others.

@@ -17,7 +17,7 @@ import (
 // omitted one matches anything, and if When holds. Diverges ends the sequence of requests, because the brokers' states
 // now differ. Every rule must match in a full run, unless it is Rare.
 //
-// Each table of rules is followed by its predicates. The reason for a difference is in docs/compatibility.md, under the
+// Each table of rules is followed by its predicates. The reason for a difference is in docs/reference/compatibility.md, under the
 // rule's name. A difference that shows in several fields has several rules with one name.
 
 // Paths of response fields, and an error name, that several rules use.

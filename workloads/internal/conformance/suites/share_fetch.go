@@ -27,7 +27,7 @@ func init() {
 // situationLimitedRedelivery labels the fetches for which limitsRedelivery holds, so that rules can match them.
 const situationLimitedRedelivery = "a fetch may get only some of the released records"
 
-// shareFetchRules are the known differences between the brokers. docs/compatibility.md explains each under its name.
+// shareFetchRules are the known differences between the brokers. docs/reference/compatibility.md explains each under its name.
 // Diverges ends the sequence, because the brokers' states now differ. A Rare difference need not occur in a full run.
 var shareFetchRules = []d.Rule{
 	{Name: "share-current-leader", Field: "ShareFetch.Topics.Partitions.CurrentLeader.*", Kafka: "0", Pawl: "-1"},

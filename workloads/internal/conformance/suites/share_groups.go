@@ -26,7 +26,7 @@ func init() {
 // situationMissingTopic is the label that sendHeartbeat gives to such heartbeats, so that a rule can match them.
 const situationMissingTopic = "a share consumer adds a missing topic to its subscription, or drops it"
 
-// shareGroupRules are the known differences from Kafka. docs/compatibility.md explains each under its name.
+// shareGroupRules are the known differences from Kafka. docs/reference/compatibility.md explains each under its name.
 var shareGroupRules = []d.Rule{
 	{Name: "share-missing-topic", Field: "ShareGroupHeartbeat.MemberEpoch",
 		When: inSituation(situationMissingTopic), Diverges: true, Rare: true},

@@ -25,7 +25,7 @@ func init() {
 			// A member only echoes this value. The requests never match it, so every response has the endpoints.
 			"StreamsGroupHeartbeat.EndpointInformationEpoch": {Convert: func(value any) any { return value.(int32) >= 0 }},
 		},
-		// Each rule permits a known difference between Kafka's response and pawl's, which docs/compatibility.md
+		// Each rule permits a known difference between Kafka's response and pawl's, which docs/reference/compatibility.md
 		// explains under the rule's name. Some apply only in a situation that send has named. Diverges ends the
 		// sequence.
 		Rules: []d.Rule{

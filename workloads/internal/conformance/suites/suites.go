@@ -21,7 +21,7 @@
 // that each broker chooses for itself, so that the two need only correspond. d.ForPawl translates such a
 // value from Kafka's to pawl's.
 //
-// A d.Rule accepts a known difference; docs/compatibility.md has a table row with the reason for each. It
+// A d.Rule accepts a known difference; docs/reference/compatibility.md has a table row with the reason for each. It
 // matches if the response field Field has the values Kafka and Pawl, where "" matches any value, and When
 // returns true. Diverges ends the sequence after a match, because the brokers' states now differ. Rare
 // means that a full run need not trigger the rule. A situation is a label that a sequence sets so that a

@@ -7,7 +7,7 @@ import (
 )
 
 func TestEveryRuleIsDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../../docs/compatibility.md")
+	page, err := os.ReadFile("../../../../docs/reference/compatibility.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,7 +19,7 @@ func TestEveryRuleIsDocumented(t *testing.T) {
 		for _, rule := range suite.Rules {
 			defined[rule.Name] = true
 			if !documented[rule.Name] {
-				t.Errorf("docs/compatibility.md has no row for the rule %s", rule.Name)
+				t.Errorf("docs/reference/compatibility.md has no row for the rule %s", rule.Name)
 			}
 			if rule.Kafka == "" && rule.Pawl == "" && rule.When == nil {
 				t.Errorf("the rule %s hides every difference in %s", rule.Name, rule.Field)
@@ -28,7 +28,7 @@ func TestEveryRuleIsDocumented(t *testing.T) {
 	}
 	for name := range documented {
 		if !defined[name] {
-			t.Errorf("docs/compatibility.md lists %s, which is not a rule", name)
+			t.Errorf("docs/reference/compatibility.md lists %s, which is not a rule", name)
 		}
 	}
 }

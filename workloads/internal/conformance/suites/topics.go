@@ -21,7 +21,7 @@ func init() {
 	register(d.Suite{Name: "topics", Weight: 10, Run: administerTopics, Rules: topicRules})
 }
 
-// topicRules excuse the known differences, whose reasons docs/compatibility.md gives by name. Diverges ends the
+// topicRules excuse the known differences, whose reasons docs/reference/compatibility.md gives by name. Diverges ends the
 // sequence, because the brokers' states then differ. diff.Keys[0] is the topic whose entry differs.
 var topicRules = []d.Rule{
 	{Name: "auto-creation", Field: "Metadata.Topics.ErrorCode", Kafka: "UNKNOWN_TOPIC_OR_PARTITION", Pawl: "NONE",
