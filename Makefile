@@ -40,8 +40,8 @@ RELEASES ?= 11fe048 f139664 a4a9106
 TAGS = availability,interop,monitoring,s3,scale,soak,upgrade
 
 # The packages that make test leaves to make test-long. Those that start processes are listed longest first.
-PROCESS_TESTS = ./cmd/pawl ./workloads/internal/disaster ./workloads/kill9 ./workloads/internal/alerting ./maelstrom \
-	$(addprefix ./workloads/internal/,upgrade limits disks tiering bench scale prediction)
+PROCESS_TESTS = ./cmd/pawl ./workloads/internal/systemtest/disaster ./workloads/internal/systemtest/kill9 ./workloads/internal/systemtest/alerting ./maelstrom \
+	./workloads/internal/bench $(addprefix ./workloads/internal/systemtest/,upgrade limits disks tiering scale prediction)
 SIM_TESTS = ./sim
 
 # The tests that make maelstrom runs when it has no Maelstrom.
@@ -218,11 +218,11 @@ avro-oracle: ## compare Avro's compatibility verdicts for 10,000 generated pairs
 
 test-s3: $(WEED) bin/kafka ## tiered topics and backups on SeaweedFS, which this installs with micromamba unless WEED names it (needs a JDK and Maven; S3="-budget-mib 32 -budgets 20")
 	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 ./internal/objstore)
-	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 -v -timeout 1h -tags s3 -run S3 ./workloads/internal/tiering $(S3))
-	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 -tags s3 -run S3 ./workloads/internal/disaster)
+	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 -v -timeout 1h -tags s3 -run S3 ./workloads/internal/systemtest/tiering $(S3))
+	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 -tags s3 -run S3 ./workloads/internal/systemtest/disaster)
 
 test-s3-short: $(WEED) bin/kafka ## the tiered topics of make test-s3, with one round of faults
-	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 -timeout 30m -tags s3 -run S3 ./workloads/internal/tiering -budgets 1)
+	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 -timeout 30m -tags s3 -run S3 ./workloads/internal/systemtest/tiering -budgets 1)
 
 bin/seaweedfs/bin/weed:
 	@command -v micromamba >/dev/null || { echo "install micromamba, or name SeaweedFS's program with WEED=/path/to/weed" >&2; exit 1; }
@@ -232,15 +232,15 @@ conformance: ## compare responses with Apache Kafka's, with and without an autho
 	@$(call again,$(GO) -C workloads/interop test -vet=off -count=1 -v -timeout 2h -tags interop -run ^TestConformance$$ -conformance.requests $(REQUESTS) -conformance.seed $(SEED) $(CONFORMANCE))
 
 kill9: ## kill -9 real brokers under load, and damage each kind of file of one; nothing acknowledged may be lost (KILLS=50 DAMAGES=-1, which is all)
-	@$(call again,$(GO) test -count=1 -timeout 1h -v ./workloads/kill9 -args -kills $(KILLS) -txn-kills $(KILLS) -damages $(DAMAGES) -seed $(SEED))
+	@$(call again,$(GO) test -count=1 -timeout 1h -v ./workloads/internal/systemtest/kill9 -args -kills $(KILLS) -txn-kills $(KILLS) -damages $(DAMAGES) -seed $(SEED))
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -run ^TestNodeUnderFaults$$/kill ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
 
 upgrade: ## upgrade a three-node cluster of each of RELEASES, or of RELEASE, node by node under load (needs the git history)
-	@$(call each-release,$(GOTEST) -count=1 -v -timeout 30m -tags upgrade -run ^TestRollingUpgrade ./workloads/internal/upgrade)
+	@$(call each-release,$(GOTEST) -count=1 -v -timeout 30m -tags upgrade -run ^TestRollingUpgrade ./workloads/internal/systemtest/upgrade)
 
 fixtures: ## write the data directories of RELEASE that the tests open (once per release)
 	$(if $(RELEASE),,$(error name the release: make fixtures RELEASE=commit))
-	.ci/with-release $(RELEASE) '$(GO) test -count=1 -tags upgrade -run ^TestWriteFixtures ./workloads/internal/upgrade -fixtures $(RELEASE)'
+	.ci/with-release $(RELEASE) '$(GO) test -count=1 -tags upgrade -run ^TestWriteFixtures ./workloads/internal/systemtest/upgrade -fixtures $(RELEASE)'
 
 monitoring: console-check ## metrics, alerts and the console against Prometheus, Alertmanager and Chromium (.ci/run names the packages)
 	@files=$$(grep -rlE --include='*_test.go' '^//go:build monitoring' $(SOURCES)); \
@@ -249,19 +249,19 @@ monitoring: console-check ## metrics, alerts and the console against Prometheus,
 	set -x; $(GOTEST) -count=1 -timeout 30m -tags monitoring -run "^($$tests)\$$" $$dirs
 
 availability: build ## real processes with slow links, SIGSTOP, no quorum and busy cores (AVAIL="-rtt 600ms -rounds 5 -busy 10m -burners 4")
-	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags availability ./workloads/internal/availability -pawl $(CURDIR)/bin/pawl $(AVAIL))
+	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags availability ./workloads/internal/systemtest/availability -pawl $(CURDIR)/bin/pawl $(AVAIL))
 
 soak: ## three nodes on small disks under load, topic churn and kill -9; Linux only (SOAK="-partitions 1000 -budget-mib 128 -rounds 20 -round 15s")
-	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags soak -run TestSoak ./workloads/internal/soak $(SOAK))
+	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags soak -run TestSoak ./workloads/internal/systemtest/soak $(SOAK))
 
 soak-clients: ## three nodes beside rude and memory-hungry clients, with their peak memory; Linux only (SOAK="-duration 10m")
-	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags soak -run TestRudeClients ./workloads/internal/soak $(SOAK))
+	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags soak -run TestRudeClients ./workloads/internal/systemtest/soak $(SOAK))
 
 test-packaging: ## test the archive, make install, and the container files as plain processes (Linux)
-	@$(call again,$(GO) -C workloads/internal/packaging test -count=1 -v -timeout 30m)
+	@$(call again,$(GO) -C workloads/internal/systemtest/packaging test -count=1 -v -timeout 30m)
 
 test-deb: ## install the Debian package on this machine, test it and remove it (needs root and systemd-analyze)
-	@$(call again,$(GO) -C workloads/internal/packaging test -count=1 -v -timeout 30m -tags deb -run TestDebianPackage)
+	@$(call again,$(GO) -C workloads/internal/systemtest/packaging test -count=1 -v -timeout 30m -tags deb -run TestDebianPackage)
 
 ##@ Benchmarks
 .PHONY: bench bench-plot bench-txn bench-tls bench-s3 microbench scale-sim scale-connections scale
@@ -294,7 +294,7 @@ bench-tls: ## the TLS rows of make bench, with their plaintext counterparts, bes
 	@$(MAKE) --no-print-directory bench KAFKA=1 BENCH="--rows 'raw-1m,fetch-1m,tls-*' --modes synced $(BENCH)"
 
 bench-s3: $(WEED) ## uploads, remote reads, produce p99 and replica moves of a tiered topic on SeaweedFS; needs 2.2 times the partition's size on disk (S3="-partition-mib 1024")
-	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 -v -timeout 2h -tags s3 -run ^TestSpeed$$ ./workloads/internal/tiering $(S3))
+	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 -v -timeout 2h -tags s3 -run ^TestSpeed$$ ./workloads/internal/systemtest/tiering $(S3))
 
 microbench: ## Go benchmarks, written to bin/bench.txt for benchstat (COUNT=6)
 	@mkdir -p bin
@@ -304,7 +304,7 @@ scale-sim: build ## cost of each phase of a large simulated cluster beside a ten
 	@$(call again,bin/pawlsim scale --sizes $(SIZES) --memory-mib $(MEMORY_MIB))
 
 scale-connections: build ## CPU and memory of a real broker with 1,000 and 10,000 connections; Linux, ulimit -n 20000
-	@$(call again,$(GO) test -count=1 -v -timeout 30m -tags scale ./workloads/internal/connections -pawl $(CURDIR)/bin/pawl)
+	@$(call again,$(GO) test -count=1 -v -timeout 30m -tags scale ./workloads/internal/systemtest/connections -pawl $(CURDIR)/bin/pawl)
 
 scale: ## three nodes grown to six and back under load: moves against the minimum, and produce p99
-	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags scale ./workloads/internal/scale $(SCALE))
+	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags scale ./workloads/internal/systemtest/scale $(SCALE))

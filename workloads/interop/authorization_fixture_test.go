@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"github.com/pawlbroker/pawl/workloads/internal/conformance"
-	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/conformance"
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
 const (

@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/workloads/internal/conformance"
-	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/conformance"
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
 // knownDifferences are the parts of Kafka's responses that pawl's lack, by the prefix of the

@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
-	"github.com/pawlbroker/pawl/workloads/internal/conformance/suites"
-	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/conformance/differential"
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/conformance/suites"
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
 // fullConformanceRun is the number of requests from which every rule and version must occur.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
 // notKafkaGo are kafka-go's own tests that cannot pass, and why.

@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/broker/security/securitytest"
-	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
-	"github.com/pawlbroker/pawl/workloads/internal/traffic"
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/traffic"
 )
 
 const loadBytesPerSecond = 100 << 10

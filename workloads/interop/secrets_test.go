@@ -25,7 +25,7 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 
 	"github.com/pawlbroker/pawl/broker/security/securitytest"
-	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
 // secrets maps descriptions to values.

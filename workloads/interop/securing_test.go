@@ -15,9 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/workloads/internal/conformance"
-	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
-	"github.com/pawlbroker/pawl/workloads/internal/traffic"
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/conformance"
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/traffic"
 )
 
 // documentedSettings returns the properties blocks of a section of docs/operations/security.md.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
 // toolClasses maps Kafka's scripts, without "kafka-", to their classes in org.apache.kafka.tools.

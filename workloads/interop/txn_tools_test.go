@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/pawlbroker/pawl/storage/record"
-	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
 // TestTransactionTools inspects and ends transactions with Apache Kafka's

@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
-	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 	"github.com/pawlbroker/pawl/workloads/load"
 )
 

@@ -1,4 +1,4 @@
-// Shared by the scripts that workloads/internal/browser runs against its clusters.
+// Shared by the scripts that workloads/internal/systemtest/browser runs against its clusters.
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";

@@ -1,0 +1,88 @@
+package disaster
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
+)
+
+// withDeadNode returns a cluster of three whose node 3 is dead, the records of its topic, and the
+// first next step of pawl cluster health.
+func withDeadNode(t *testing.T) (c *testcluster.Cluster, values []string, advice string) {
+	c = newCluster(t, 3, "pawl.monitor.interval.ms=200")
+	c.Start()
+	c.CreateTopic("orders", 2)
+	values = produceValues(t, c, "orders", "before", 100)
+	destroy(t, c.Nodes[2])
+	c.AwaitOutput("under-replicated", "cluster", "health")
+	out, _ := c.Run("cluster", "health")
+	lines := strings.Split(out, "\n")
+	if !strings.Contains(lines[1], "cause: node 3") {
+		t.Fatalf("the output does not begin with the cause:\n%s", out)
+	}
+	return c, values, lines[2]
+}
+
+// followAdvice runs the cluster commands in a text, with node 4 as the new node.
+func followAdvice(t *testing.T, c *testcluster.Cluster, advice string, want int) {
+	t.Helper()
+	commands := regexp.MustCompile(`pawl (cluster [a-z ]+ \d+)`).FindAllStringSubmatch(strings.ReplaceAll(advice, "NEW", "4"), -1)
+	if len(commands) != want {
+		t.Fatalf("%d commands, want %d: %s", len(commands), want, advice)
+	}
+	for _, command := range commands {
+		if out := c.MustRun(append(strings.Fields(command[1]), "--timeout", "1m")...); strings.Contains(out, "warning") {
+			t.Errorf("pawl %s: %s", command[1], out)
+		}
+	}
+}
+
+func TestDeadNodeReturnsEmpty(t *testing.T) {
+	t.Parallel()
+	c, values, advice := withDeadNode(t)
+	expectOutput(t, advice, "same --node-id and an empty data directory")
+	c.Nodes[2].Start()
+	awaitVoters(t, c, 1, 2, 3)
+	awaitHealthy(t, c)
+	c.Nodes[0].Kill()
+	expectValues(t, c, "orders", values)
+}
+
+func TestDeadNodeIsReplacedByANewID(t *testing.T) {
+	t.Parallel()
+	c, values, advice := withDeadNode(t)
+	c.Join(c.Nodes[:2], "pawl.monitor.interval.ms=200")
+	awaitUnfenced(t, c)
+	followAdvice(t, c, advice, 4)
+	awaitVoters(t, c, 1, 2, 4)
+	awaitHealthy(t, c)
+	c.Nodes[0].Kill()
+	expectValues(t, c, "orders", values)
+}
+
+func TestDeadNodeIsUnregisteredFirst(t *testing.T) {
+	t.Parallel()
+	for _, move := range []string{"rebalance --wait", "drain 3"} {
+		t.Run(move, func(t *testing.T) {
+			c, values, _ := withDeadNode(t)
+			expectOutput(t, c.MustRun("cluster", "unregister", "3"),
+				"replica of 2 partitions", "pawl cluster drain 3", "still a voter", "pawl cluster voters remove 3")
+			c.AwaitOutput("add a node", "cluster", "rebalance")
+			c.AwaitOutput("pawl cluster drain 3", "cluster", "health")
+			c.Join(c.Nodes[:2], "pawl.monitor.interval.ms=200")
+			awaitUnfenced(t, c)
+			c.MustRun(strings.Fields("cluster " + move)...)
+			c.MustRun("cluster", "voters", "remove", "3")
+			awaitHealthy(t, c)
+			expectValues(t, c, "orders", values)
+		})
+	}
+}
+
+// awaitUnfenced waits until node 4 can take replicas.
+func awaitUnfenced(t *testing.T, c *testcluster.Cluster) {
+	t.Helper()
+	c.AwaitOutput("dry run", "cluster", "drain", "3", "--dry-run")
+}

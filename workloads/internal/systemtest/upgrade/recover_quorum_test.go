@@ -1,0 +1,29 @@
+package upgrade
+
+import (
+	"os"
+	"testing"
+
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
+)
+
+// A quorum is recovered from one directory of a released version, at that version's feature level.
+func TestRecoverQuorumOfReleasedDirectory(t *testing.T) {
+	binary := testcluster.Build(t, ".")
+	for _, name := range []string{"11fe048-3node-killed", "f139664-3node-killed"} {
+		t.Run(name, func(t *testing.T) {
+			c, m := unpack(t, binary, name)
+			for _, n := range c.Nodes[1:] {
+				must(t, os.RemoveAll(n.Dir))
+			}
+			c.MustRun("recover", "quorum", "--data-dir", c.Nodes[0].Dir, "--yes")
+			c.Start()
+			c.AwaitInSync("idempotent", "__consumer_offsets")
+			c.checkProducer(m.ProducerID, fixtureBatches)
+			if got := len(c.Read("idempotent")[0].Records); got != fixtureBatches {
+				t.Errorf("%d records, want %d", got, fixtureBatches)
+			}
+			c.AwaitOutput("upgrade pending", "cluster", "health")
+		})
+	}
+}
