@@ -211,7 +211,7 @@ rapid: ## all property tests with a random seed, and more cases than the default
 .PHONY: interop avro-oracle test-s3 test-s3-short conformance kill9 upgrade fixtures monitoring availability soak soak-clients test-packaging test-deb
 
 interop: ## test third-party Kafka clients against a real broker
-	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop ./workloads/interop)
+	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop ./workloads/internal/systemtest/interop)
 
 avro-oracle: ## compare Avro's compatibility verdicts for 10,000 generated pairs with Apache Avro's (needs a JDK and Maven; SEED=1)
 	@$(call again,$(GOTEST) -count=1 -v -tags interop ./internal/schema/avro/internal/oracle -args -pairs 10000 -seed $(SEED))
@@ -229,7 +229,7 @@ bin/seaweedfs/bin/weed:
 	micromamba create --yes --quiet --prefix $(CURDIR)/bin/seaweedfs --override-channels --channel conda-forge seaweedfs=4.18
 
 conformance: ## compare responses with Apache Kafka's, with and without an authorizer (needs a JDK and Maven; REQUESTS=100000 in each, SEED=1; CONFORMANCE holds test flags)
-	@$(call again,$(GO) -C workloads/interop test -vet=off -count=1 -v -timeout 2h -tags interop -run ^TestConformance$$ -conformance.requests $(REQUESTS) -conformance.seed $(SEED) $(CONFORMANCE))
+	@$(call again,$(GO) -C workloads/internal/systemtest/interop test -vet=off -count=1 -v -timeout 2h -tags interop -run ^TestConformance$$ -conformance.requests $(REQUESTS) -conformance.seed $(SEED) $(CONFORMANCE))
 
 kill9: ## kill -9 real brokers under load, and damage each kind of file of one; nothing acknowledged may be lost (KILLS=50 DAMAGES=-1, which is all)
 	@$(call again,$(GO) test -count=1 -timeout 1h -v ./workloads/internal/systemtest/kill9 -args -kills $(KILLS) -txn-kills $(KILLS) -damages $(DAMAGES) -seed $(SEED))
@@ -276,7 +276,7 @@ bench-plot: ## draw the last make bench KAFKA=1 into bin/latency.svg and bin/thr
 bin/bench: build
 	$(GO) build -o $@ ./workloads/internal/bench
 
-bin/kafka: workloads/interop/testdata/kafka/pom.xml
+bin/kafka: workloads/internal/systemtest/interop/testdata/kafka/pom.xml
 	rm -rf $@ $@.partial
 	mvn --batch-mode --quiet --file $< org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory=$(CURDIR)/$@.partial
 	mv $@.partial $@
@@ -288,7 +288,7 @@ bin/pawl-$(BASELINE):
 endif
 
 bench-txn: ## transactions of pawl beside Apache Kafka (needs a JDK and Maven; BENCH_TXN holds flags for pawl bench txn)
-	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop -run TestTransactionSpeed ./workloads/interop -bench-txn "$(BENCH_TXN)")
+	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop -run TestTransactionSpeed ./workloads/internal/systemtest/interop -bench-txn "$(BENCH_TXN)")
 
 bench-tls: ## the TLS rows of make bench, with their plaintext counterparts, beside Apache Kafka
 	@$(MAKE) --no-print-directory bench KAFKA=1 BENCH="--rows 'raw-1m,fetch-1m,tls-*' --modes synced $(BENCH)"

@@ -47,7 +47,8 @@ func incompatibleChanges(releasedDir, currentDir string, counts []string) (chang
 	updateGrownConstants(released, current, counts)
 	moves := findMoves(released, current)
 	for path, before := range released {
-		if before.Name == "main" || strings.Contains(before.PkgPath+"/", "/internal/") {
+		// No program can import a command, an internal package, or a folder that has only tests.
+		if before.Name == "main" || strings.Contains(before.PkgPath+"/", "/internal/") || len(before.GoFiles) == 0 {
 			continue
 		}
 		after := current[path]

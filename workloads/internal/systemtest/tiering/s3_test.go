@@ -100,7 +100,7 @@ func readWithJava(t *testing.T, addr, topic string, log testcluster.Log) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*testcluster.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", *kafkaJars,
-		"../../../interop/testdata/java/Read.java", addr, topic, "0", fmt.Sprint(log.End-1), fmt.Sprint(mib))
+		"../interop/testdata/java/Read.java", addr, topic, "0", fmt.Sprint(log.End-1), fmt.Sprint(mib))
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	stdout, err := cmd.StdoutPipe()

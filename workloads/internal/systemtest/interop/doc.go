@@ -14,7 +14,7 @@
 //   - serializers: likewise, for its schema serializers
 //   - testdata/*.py, testdata/*.mjs: Python and Node.js
 //   - testdata/java: Apache Kafka's own client, which needs a JDK and Maven
-//   - testdata/kafka, ../examples: Kafka's command-line tools and the example stream
+//   - testdata/kafka, workloads/examples: Kafka's command-line tools and the example stream
 //     processors, which also need a JDK and Maven
 //   - kcat, which the machine must have
 //

@@ -1,4 +1,4 @@
-module github.com/pawlbroker/pawl/workloads/interop/serializers
+module github.com/pawlbroker/pawl/workloads/internal/systemtest/interop/serializers
 
 go 1.26.0
 

@@ -22,7 +22,7 @@ import (
 
 // documentedSettings returns the properties blocks of a section of docs/operations/security.md.
 func documentedSettings(t *testing.T, heading string, count int) (blocks []string) {
-	page, err := os.ReadFile("../../docs/operations/security.md")
+	page, err := os.ReadFile("../../../../docs/operations/security.md")
 	check(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")

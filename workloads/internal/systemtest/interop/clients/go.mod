@@ -1,4 +1,4 @@
-module github.com/pawlbroker/pawl/workloads/interop/clients
+module github.com/pawlbroker/pawl/workloads/internal/systemtest/interop/clients
 
 go 1.26.0
 

@@ -73,7 +73,7 @@ func shareTools(sh toolShell, c *testcluster.Cluster) {
 // TestExampleQueue follows docs/applications/queues.md, and then kills each broker and the worker.
 func TestExampleQueue(t *testing.T) {
 	e := newExampleRun(t, "queue")
-	page, err := os.ReadFile("../../docs/applications/queues.md")
+	page, err := os.ReadFile("../../../../docs/applications/queues.md")
 	check(t, err)
 	setup := regexp.MustCompile("(?s)```sh\n(.*?)```").FindSubmatch(page)[1]
 	for line := range strings.Lines(strings.ReplaceAll(string(setup), "\\\n", "")) {

@@ -38,7 +38,7 @@ type exampleRun struct {
 
 func newExampleRun(t *testing.T, name string, brokerSettings ...string) *exampleRun {
 	root := t.TempDir()
-	if err := os.CopyFS(root, os.DirFS("../examples")); err != nil {
+	if err := os.CopyFS(root, os.DirFS("../../../examples")); err != nil {
 		t.Fatal(err)
 	}
 	e := &exampleRun{t: t, dir: filepath.Join(root, name), state: t.TempDir()}

@@ -33,7 +33,7 @@ func TestMigration(t *testing.T) {
 
 	target := testcluster.New(t, binary, 3)
 	target.Start()
-	shipped, err := os.ReadFile("../../deploy/mirrormaker.properties")
+	shipped, err := os.ReadFile("../../../../deploy/mirrormaker.properties")
 	source.must(nil, err)
 	config := writeProperties(t, string(shipped), "kafka.bootstrap.servers="+source.addr, "pawl.bootstrap.servers="+strings.Join(target.Addrs(), ","))
 	args := java(jars, "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "org.apache.kafka.connect.mirror.MirrorMaker", config)

@@ -59,7 +59,7 @@ type compressedSample struct {
 }
 
 func compressedSamples(t *testing.T) (samples []compressedSample) {
-	text, err := os.ReadFile("../../storage/codec/testdata/portability.txt")
+	text, err := os.ReadFile("../../../../storage/codec/testdata/portability.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
