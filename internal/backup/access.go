@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // aclsPerRequest keeps a request below the controller's limit on one change.
@@ -36,7 +37,7 @@ func (c *client) describeUsers() (users []User, err error) {
 			users = append(users, User{Text(r.User), info.Mechanism, info.Iterations, keys.Salt, keys.StoredKey, keys.ServerKey})
 		}
 	}
-	return users, wrapf(brokerError(resp.ErrorCode, resp.ErrorMessage), "read the users")
+	return users, wrapf(kclient.BrokerError(resp.ErrorCode, resp.ErrorMessage), "read the users")
 }
 
 // addUsers creates the missing credentials. It skips a user who has a credential that the backup lacks, because the
@@ -58,7 +59,7 @@ func (c *client) addUsers(users []User) error {
 			changed[u.Name] = true
 		}
 	}
-	return c.env.forEach(len(users), requestWorkers, func(i int) error {
+	return kclient.ForEach(c.env, len(users), kclient.MaxInFlight, func(i int) error {
 		if u := users[i]; !present[u.fingerprint()] && !changed[u.Name] {
 			return wrapf(c.addUser(u), "restore user %q", u.Name)
 		}
@@ -81,9 +82,9 @@ func (c *client) addUser(u User) error {
 		return err
 	}
 	if len(resp.Results) != 1 {
-		return errIncomplete
+		return kclient.ErrIncomplete
 	}
-	return brokerError(resp.Results[0].ErrorCode, resp.Results[0].ErrorMessage)
+	return kclient.BrokerError(resp.Results[0].ErrorCode, resp.Results[0].ErrorMessage)
 }
 
 // describeACLs returns the ACLs, and whether the cluster has an authorizer.
@@ -95,7 +96,7 @@ func (c *client) describeACLs() (acls []ACL, enforced bool, err error) {
 	if err != nil {
 		return nil, false, err
 	}
-	err = brokerError(resp.ErrorCode, resp.ErrorMessage)
+	err = kclient.BrokerError(resp.ErrorCode, resp.ErrorMessage)
 	if errors.Is(err, kerr.SecurityDisabled) {
 		return nil, false, nil
 	}
@@ -136,7 +137,7 @@ func (c *client) addACLs(acls []ACL) error {
 			return err
 		}
 		for _, r := range resp.Results {
-			if err := brokerError(r.ErrorCode, r.ErrorMessage); err != nil {
+			if err := kclient.BrokerError(r.ErrorCode, r.ErrorMessage); err != nil {
 				return wrapf(err, "restore the ACLs")
 			}
 		}
@@ -158,7 +159,7 @@ func (c *client) describeQuotas() (quotas []Quota, err error) {
 			quotas = append(quotas, Quota{entity, v.Key, v.Value})
 		}
 	}
-	return quotas, wrapf(brokerError(resp.ErrorCode, resp.ErrorMessage), "read the quotas")
+	return quotas, wrapf(kclient.BrokerError(resp.ErrorCode, resp.ErrorMessage), "read the quotas")
 }
 
 // name identifies a quota, whatever its value.
@@ -176,7 +177,7 @@ func (c *client) addQuotas(quotas []Quota) error {
 	for _, q := range existing {
 		present[q.name()] = true
 	}
-	return c.env.forEach(len(quotas), requestWorkers, func(i int) error {
+	return kclient.ForEach(c.env, len(quotas), kclient.MaxInFlight, func(i int) error {
 		if q := quotas[i]; !present[q.name()] {
 			return wrapf(c.addQuota(q), "restore quota %s", q.name())
 		}
@@ -194,7 +195,7 @@ func (c *client) addQuota(q Quota) error {
 		return err
 	}
 	if len(resp.Entries) != 1 {
-		return errIncomplete
+		return kclient.ErrIncomplete
 	}
-	return brokerError(resp.Entries[0].ErrorCode, resp.Entries[0].ErrorMessage)
+	return kclient.BrokerError(resp.Entries[0].ErrorCode, resp.Entries[0].ErrorMessage)
 }

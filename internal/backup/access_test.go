@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // aclRecorder is a Cluster that notes the permissions of the ACLs that are created.
@@ -19,7 +21,7 @@ func (r *aclRecorder) Request(_ int32, req kmsg.Request) (kmsg.Response, error) 
 
 func TestDenialsAreRestoredFirst(t *testing.T) {
 	var created aclRecorder
-	c := client{env: &Env{Runtime: sequential{}, Cluster: &created}}
+	c := newClient(&Env{Runtime: kclient.Immediate{}, Cluster: &created})
 	acls := append(slices.Repeat([]ACL{{Permission: kmsg.ACLPermissionTypeAllow}}, aclsPerRequest), ACL{Permission: kmsg.ACLPermissionTypeDeny})
 	err := c.addACLs(acls)
 	if at := slices.Index(created, kmsg.ACLPermissionTypeDeny); err != nil || at != 0 || len(created) != len(acls) {

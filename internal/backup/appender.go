@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -15,7 +16,7 @@ import (
 // record with gap batches, which span a range of offsets and hold no records.
 type appender struct {
 	*restoration
-	partition partitionRef
+	partition kclient.Route
 	// sent is the end offset of the partition's log, and buffer holds the batches of [sent, next). A restore that
 	// resumes starts both at the offset that the log has already reached.
 	sent, next record.Offset
@@ -85,21 +86,21 @@ func (a *appender) flush() error {
 		return nil
 	}
 	req := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: brokerTimeoutMillis, Topics: []kmsg.ProduceRequestTopic{{
-		Topic: a.partition.topic.name, TopicID: a.partition.topic.id,
-		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: a.partition.index, Records: a.buffer}},
+		Topic: a.partition.Topic, TopicID: a.partition.TopicID,
+		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: a.partition.Partition, Records: a.buffer}},
 	}}}
 	backupwire.Restore.Set(&req.UnknownTags)
-	resp, err := send[*kmsg.ProduceResponse](a.client, a.partition.leader(), req)
+	resp, err := send[*kmsg.ProduceResponse](a.client, a.partition.Leader, req)
 	if err != nil {
 		return err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return errIncomplete
+		return kclient.ErrIncomplete
 	}
 	result := resp.Topics[0].Partitions[0]
-	err = brokerError(result.ErrorCode, result.ErrorMessage)
+	err = kclient.BrokerError(result.ErrorCode, result.ErrorMessage)
 	if errors.Is(err, kerr.OffsetOutOfRange) { // an earlier request was appended, although it seemed to fail
-		return transientError{err}
+		return kclient.Transient(err)
 	}
 	if err != nil {
 		return err
@@ -114,16 +115,16 @@ func (a *appender) deleteBelow(start record.Offset) error {
 		return nil
 	}
 	req := &kmsg.DeleteRecordsRequest{TimeoutMillis: brokerTimeoutMillis, Topics: []kmsg.DeleteRecordsRequestTopic{{
-		Topic: a.partition.topic.name, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: a.partition.index, Offset: int64(start)}},
+		Topic: a.partition.Topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: a.partition.Partition, Offset: int64(start)}},
 	}}}
-	resp, err := send[*kmsg.DeleteRecordsResponse](a.client, a.partition.leader(), req)
+	resp, err := send[*kmsg.DeleteRecordsResponse](a.client, a.partition.Leader, req)
 	if err != nil {
 		return err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return errIncomplete
+		return kclient.ErrIncomplete
 	}
-	if err := brokerError(resp.Topics[0].Partitions[0].ErrorCode, nil); err != nil {
+	if err := kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode); err != nil {
 		return fmt.Errorf("set the log start offset to %d: %w", start, err)
 	}
 	return nil

@@ -3,7 +3,6 @@ package backup
 import (
 	"cmp"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,119 +11,57 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // brokerTimeoutMillis is how long a broker may wait for replicas or for the controller.
 const brokerTimeoutMillis = 5000
 
-// client sends the Kafka requests of a backup or restore through env, which is a real cluster or the simulator's. It
-// does not retry them: after a transient error, one that another attempt may not have, the caller connects again and
-// repeats the whole step.
+// client sends the Kafka requests of a backup or restore. After a retriable error, the caller connects again and repeats
+// the whole step.
 type client struct {
+	*kclient.Client
 	env *Env
 	// node serves the requests that any broker can.
 	node     int32
 	connects int // calls of connect, which rotates through the brokers
+}
 
-	// Env.Lock guards the remaining fields.
-
-	// unreachable has the brokers that have failed to respond since connect. Further requests to them fail at once.
-	unreachable map[int32]error
+func newClient(env *Env) *client {
+	return &client{Client: &kclient.Client{Runtime: env, Transport: env.Cluster, Unreachable: map[int32]error{}}, env: env}
 }
 
 // topology is the cluster's metadata at one instant.
 type topology struct {
 	clusterID string
-	brokers   []string     // the addresses of the active ones
-	topics    []*topicInfo // without the internal ones, sorted by name
-	byName    map[string]*topicInfo
+	brokers   []string         // the addresses of the active ones
+	topics    []*kclient.Topic // without the internal ones, sorted by name
+	byName    map[string]*kclient.Topic
 }
 
-type topicInfo struct {
-	name        string
-	id          [16]byte
-	replication int16
-	leaders     []int32 // by partition; -1 for none
-}
-
-func (t *topicInfo) hexID() string { return hex.EncodeToString(t.id[:]) }
+func hexID(topicID [16]byte) string { return hex.EncodeToString(topicID[:]) }
 
 // leadersOf returns the leaders of a topic, or none if it does not exist.
 func (t *topology) leadersOf(topic string) []int32 {
 	if info := t.byName[topic]; info != nil {
-		return info.leaders
+		return info.Leaders
 	}
 	return nil
 }
 
-type partitionRef struct {
-	topic *topicInfo
-	index int32
-}
-
-func (p partitionRef) leader() int32  { return p.topic.leaders[p.index] }
-func (p partitionRef) String() string { return fmt.Sprintf("partition %s-%d", p.topic.name, p.index) }
-
-func partitionsOf(topics []*topicInfo) (list []partitionRef) {
+func partitionsOf(topics []*kclient.Topic) (list []kclient.Route) {
 	for _, t := range topics {
-		for i := range t.leaders {
-			list = append(list, partitionRef{t, int32(i)})
+		for i := range t.Leaders {
+			list = append(list, t.Route(int32(i)))
 		}
 	}
 	return list
 }
 
-// send makes a request to a broker. A node of -1 stands for a partition without a leader.
-func send[Resp kmsg.Response](c *client, node int32, req kmsg.Request) (resp Resp, err error) {
-	if node < 0 {
-		return resp, kerr.LeaderNotAvailable
-	}
-	c.env.Lock()
-	err = c.unreachable[node]
-	c.env.Unlock()
-	if err != nil {
-		return resp, err
-	}
-	r, err := c.env.Cluster.Request(node, req)
-	if err != nil {
-		err = requestError(fmt.Errorf("%s request to node %d: %w", kmsg.NameForKey(req.Key()), node, err))
-		c.env.Lock()
-		defer c.env.Unlock()
-		c.unreachable[node] = err
-		return resp, err
-	}
-	return r.(Resp), nil
+func send[Resp kmsg.Response](c *client, node int32, req kmsg.Request) (Resp, error) {
+	return kclient.Send[Resp](c.Client, node, req)
 }
-
-// requestError makes the error of a request transient, unless a broker has returned it, as it does for a failed login.
-func requestError(err error) error {
-	if _, fromBroker := errors.AsType[*kerr.Error](err); fromBroker {
-		return err
-	}
-	return transientError{err}
-}
-
-// brokerError returns the error of a response, or nil for code 0.
-func brokerError(code int16, message *string) error {
-	err := kerr.TypedErrorForCode(code)
-	switch {
-	case err == nil:
-		return nil
-	case message == nil || *message == "":
-		return err
-	}
-	return &describedError{err, *message}
-}
-
-// describedError has the broker's message in place of the general description of its code.
-type describedError struct {
-	code    *kerr.Error
-	message string
-}
-
-func (e *describedError) Error() string { return e.code.Message + ": " + e.message }
-func (e *describedError) Unwrap() error { return e.code }
 
 // wrapf prefixes an error with its formatted subject. It returns nil for nil.
 func wrapf(err error, format string, args ...any) error {
@@ -134,16 +71,14 @@ func wrapf(err error, format string, args ...any) error {
 	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), err)
 }
 
-var errIncomplete = transient("the response lacks a requested entry")
-
 // connect selects the next broker as c.node, and describes the cluster.
 func (c *client) connect() (*topology, error) {
-	c.unreachable = map[int32]error{}
-	r, err := c.env.Cluster.Request(AnyNode, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
+	clear(c.Unreachable)
+	resp, err := send[*kmsg.MetadataResponse](c, kclient.AnyNode, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
 	if err != nil {
-		return nil, requestError(fmt.Errorf("list the brokers: %w", err))
+		return nil, wrapf(err, "list the brokers")
 	}
-	brokers := r.(*kmsg.MetadataResponse).Brokers
+	brokers := resp.Brokers
 	if len(brokers) == 0 {
 		return nil, transient("the cluster has no active broker")
 	}
@@ -165,25 +100,17 @@ func (c *client) describe() (*topology, error) {
 	if err != nil {
 		return nil, err
 	}
-	topo := &topology{clusterID: orEmpty(resp.ClusterID), byName: map[string]*topicInfo{}}
+	topo := &topology{clusterID: orEmpty(resp.ClusterID), byName: map[string]*kclient.Topic{}}
 	for _, b := range resp.Brokers {
 		topo.brokers = append(topo.brokers, fmt.Sprintf("%s:%d", b.Host, b.Port))
 	}
 	for _, t := range resp.Topics {
-		info := &topicInfo{name: orEmpty(t.Topic), id: t.TopicID}
-		if err := brokerError(t.ErrorCode, nil); err != nil {
-			return nil, wrapf(err, "topic %s", info.name)
+		info := kclient.NewTopic(t)
+		if info.Err != nil {
+			return nil, wrapf(info.Err, "topic %s", info.Name)
 		}
-		slices.SortStableFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) })
-		for i, p := range t.Partitions {
-			info.leaders = append(info.leaders, p.Leader)
-			// A partition that is being reassigned has additional replicas.
-			if n := int16(len(p.Replicas)); i == 0 || n < info.replication {
-				info.replication = n
-			}
-		}
-		topo.byName[info.name] = info
-		internal, err := c.isInternal(info.name)
+		topo.byName[info.Name] = info
+		internal, err := c.isInternal(info.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -191,7 +118,7 @@ func (c *client) describe() (*topology, error) {
 			topo.topics = append(topo.topics, info)
 		}
 	}
-	slices.SortStableFunc(topo.topics, func(a, b *topicInfo) int { return strings.Compare(a.name, b.name) })
+	slices.SortStableFunc(topo.topics, func(a, b *kclient.Topic) int { return strings.Compare(a.Name, b.Name) })
 	return topo, nil
 }
 
@@ -220,7 +147,7 @@ func (c *client) featureLevel() (metadata.FeatureLevel, error) {
 			return metadata.FeatureLevel(f.MaxVersionLevel), nil
 		}
 	}
-	return 0, brokerError(resp.ErrorCode, nil)
+	return 0, kerr.ErrorForCode(resp.ErrorCode)
 }
 
 // checkFeatureLevel returns an error unless the cluster supports backups.
@@ -235,16 +162,10 @@ func (c *client) checkFeatureLevel() error {
 // ErrFeatureLevel means that the cluster does not support backups.
 var ErrFeatureLevel = fmt.Errorf("backups need a pawl cluster at %s %d; run pawl cluster upgrade", metadata.FeatureName, metadata.LevelObjectStorage)
 
-// offsetQuery selects the offset that listOffsets returns.
-type offsetQuery struct {
-	timestamp int64
-	isolation int8
-}
-
 var (
-	logStart      = offsetQuery{timestamp: -2}
-	highWatermark = offsetQuery{timestamp: -1}
-	lastStable    = offsetQuery{timestamp: -1, isolation: 1}
+	logStart      = kclient.OffsetQuery{Timestamp: kclient.Earliest}
+	highWatermark = kclient.OffsetQuery{Timestamp: kclient.Latest}
+	lastStable    = kclient.OffsetQuery{Timestamp: kclient.Latest, Isolation: kclient.ReadCommitted}
 )
 
 // listedOffset is an offset of a partition. Except for the log start, it comes with the current leader epoch.
@@ -253,66 +174,20 @@ type listedOffset struct {
 	epoch  record.LeaderEpoch
 }
 
-// listOffsetsRequests returns the leaders of the partitions, in order of appearance, and the request for each.
-func listOffsetsRequests(partitions []partitionRef, query offsetQuery) ([]int32, map[int32]*kmsg.ListOffsetsRequest, error) {
-	var leaders []int32
-	requests := map[int32]*kmsg.ListOffsetsRequest{}
+// listOffsets returns an offset of every partition, in the same order, or an error.
+func (c *client) listOffsets(partitions []kclient.Route, query kclient.OffsetQuery) (offsets []listedOffset, err error) {
 	for _, p := range partitions {
-		if p.leader() < 0 {
-			return nil, nil, wrapf(kerr.LeaderNotAvailable, "%s", p)
+		if p.Leader == kclient.NoLeader { // fail before any request, since commits may be paused
+			return nil, wrapf(kerr.LeaderNotAvailable, "partition %s", p)
 		}
-		req := requests[p.leader()]
-		if req == nil {
-			req = kmsg.NewPtrListOffsetsRequest()
-			req.IsolationLevel, req.TimeoutMillis = query.isolation, brokerTimeoutMillis
-			requests[p.leader()] = req
-			leaders = append(leaders, p.leader())
+	}
+	query.TimeoutMillis = brokerTimeoutMillis
+	listed, err := c.ListOffsets(partitions, query)
+	for _, o := range listed {
+		if o.Offset < 0 {
+			return nil, cmp.Or(err, kclient.ErrIncomplete)
 		}
-		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.topic.name {
-			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.topic.name})
-		}
-		t := &req.Topics[len(req.Topics)-1]
-		t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{
-			Partition: p.index, CurrentLeaderEpoch: -1, Timestamp: query.timestamp,
-		})
+		offsets = append(offsets, listedOffset{record.Offset(o.Offset), record.LeaderEpoch(o.LeaderEpoch)})
 	}
-	return leaders, requests, nil
-}
-
-// listOffsets returns an offset of each partition, in the same order. The partitions of one topic must be adjacent.
-func (c *client) listOffsets(partitions []partitionRef, query offsetQuery) ([]listedOffset, error) {
-	leaders, requests, err := listOffsetsRequests(partitions, query)
-	if err != nil {
-		return nil, err
-	}
-	type key struct {
-		topic string
-		index int32
-	}
-	positions := map[key]int{}
-	for i, p := range partitions {
-		positions[key{p.topic.name, p.index}] = i
-	}
-	offsets := slices.Repeat([]listedOffset{{offset: -1}}, len(partitions))
-	err = c.env.forEach(len(leaders), requestWorkers, func(i int) error {
-		resp, err := send[*kmsg.ListOffsetsResponse](c, leaders[i], requests[leaders[i]])
-		if err != nil {
-			return err
-		}
-		for _, t := range resp.Topics {
-			for _, p := range t.Partitions {
-				if err := brokerError(p.ErrorCode, nil); err != nil {
-					return wrapf(err, "partition %s-%d", t.Topic, p.Partition)
-				}
-				if position, ok := positions[key{t.Topic, p.Partition}]; ok {
-					offsets[position] = listedOffset{record.Offset(p.Offset), record.LeaderEpoch(p.LeaderEpoch)}
-				}
-			}
-		}
-		return nil
-	})
-	if err == nil && slices.ContainsFunc(offsets, func(o listedOffset) bool { return o.offset < 0 }) {
-		err = errIncomplete
-	}
-	return offsets, err
+	return offsets, nil
 }

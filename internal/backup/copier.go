@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -36,7 +37,7 @@ const (
 
 // copyTarget is how far a partition is to be copied.
 type copyTarget struct {
-	partitionRef
+	kclient.Route
 	end listedOffset // a high watermark
 	// atCut says that end belongs to the cut, so that the copy must end exactly there.
 	atCut  bool
@@ -62,9 +63,9 @@ func (c *copier) run() error {
 		err = cmp.Or(c.flush(), err)
 	}
 	if errors.Is(err, kerr.KafkaStorageError) {
-		err = fmt.Errorf("node %d cannot read offset %d; see pawl cluster health: %w", c.target.leader(), c.copy.End, err)
+		err = fmt.Errorf("node %d cannot read offset %d; see pawl cluster health: %w", c.target.Leader, c.copy.End, err)
 	}
-	return wrapf(err, "%s", c.target.partitionRef)
+	return wrapf(err, "partition %s", c.target.Route)
 }
 
 func (c *copier) copyToTarget() error {
@@ -138,15 +139,13 @@ func (c *copier) advanceStart(start record.Offset) {
 // newFetchRequest names the target's leader epoch, so that all responses come from the log that the target describes.
 // The request waits for records only if offset is below the target.
 func (c *copier) newFetchRequest(offset record.Offset, maxBytes int64, lastEpoch record.LeaderEpoch) *kmsg.FetchRequest {
-	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes = c.target.index, int64(offset), int32(maxBytes)
+	options := kclient.FetchOptions{MaxBytes: int32(maxBytes), MaxWait: fetchWaitMillis * time.Millisecond}
+	req := options.Request(kclient.Cursor{Route: c.target.Route, Offset: int64(offset)})
+	p := &req.Topics[0].Partitions[0]
 	p.CurrentLeaderEpoch, p.LastFetchedEpoch = int32(c.target.end.epoch), int32(lastEpoch)
-	req := kmsg.NewPtrFetchRequest()
-	req.MaxBytes, req.MaxWaitMillis = p.PartitionMaxBytes, fetchWaitMillis
-	if offset < c.target.end.offset {
-		req.MinBytes = 1
+	if offset >= c.target.end.offset {
+		req.MinBytes = 0
 	}
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: c.target.topic.name, TopicID: c.target.topic.id, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	backupwire.WantCompaction.Set(&req.UnknownTags)
 	return req
 }
@@ -157,18 +156,18 @@ func (c *copier) request(offset record.Offset, maxBytes int64, lastEpoch record.
 	req := c.newFetchRequest(offset, maxBytes, lastEpoch)
 	began := c.env.Now()
 	for {
-		resp, err := send[*kmsg.FetchResponse](c.client, c.target.leader(), req)
-		wait := minBackoff
+		resp, err := send[*kmsg.FetchResponse](c.client, c.target.Leader, req)
+		wait := kclient.MinBackoff
 		switch {
 		case err != nil:
 			return nil, err
 		case resp.ErrorCode != 0:
-			return nil, brokerError(resp.ErrorCode, nil)
+			return nil, kerr.ErrorForCode(resp.ErrorCode)
 		case len(resp.Topics) == 0 && resp.ThrottleMillis > 0:
 			wait = time.Duration(resp.ThrottleMillis) * time.Millisecond
 			began = c.env.Now().Add(wait) // throttling restarts the timeout below
 		case len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1:
-			return nil, errIncomplete
+			return nil, kclient.ErrIncomplete
 		default:
 			result := &resp.Topics[0].Partitions[0]
 			lacksRecords := len(result.RecordBatches) == 0 && req.MinBytes != 0
@@ -195,12 +194,12 @@ func (c *copier) checkLastBatch() error {
 		return err
 	}
 	// The next fetch handles a log that no longer has the offset.
-	if err := brokerError(p.ErrorCode, nil); err != nil && !errors.Is(err, kerr.OffsetOutOfRange) {
+	if err := kerr.ErrorForCode(p.ErrorCode); err != nil && !errors.Is(err, kerr.OffsetOutOfRange) {
 		return err
 	}
 	source, _ := backupwire.CompactionOf(&p.UnknownTags)
 	// Compaction changes the CRC. The copy of a compacted topic is of this history (see adopt), so its epochs suffice.
-	mayBeRewritten := max(source.Reach, source.Clean) >= int64(c.copy.End) && c.settings[c.target.topic.name].hasPolicy("compact")
+	mayBeRewritten := max(source.Reach, source.Clean) >= int64(c.copy.End) && c.settings[c.target.Topic].hasPolicy("compact")
 	if p.ErrorCode != 0 || mayBeRewritten {
 		return nil
 	}
@@ -224,7 +223,7 @@ func (c *copier) fetch() error {
 	if err != nil {
 		return err
 	}
-	err = brokerError(p.ErrorCode, nil)
+	err = kerr.ErrorForCode(p.ErrorCode)
 	outOfRange := errors.Is(err, kerr.OffsetOutOfRange)
 	switch {
 	case outOfRange && record.Offset(p.LogStartOffset) > c.copy.End:
@@ -251,7 +250,7 @@ func (c *copier) fetch() error {
 func (c *copier) trackCompaction(p *kmsg.FetchResponseTopicPartition) error {
 	tag, ok := backupwire.CompactionOf(&p.UnknownTags)
 	if !ok {
-		return errIncomplete
+		return kclient.ErrIncomplete
 	}
 	source := storage.Compaction{Clean: record.Offset(tag.Clean), Purged: record.Offset(tag.Purged), Reach: record.Offset(tag.Reach)}
 	own := storage.Compaction{Clean: c.copy.Clean}
@@ -374,8 +373,8 @@ func (c *copier) beginChunk(base record.Offset) error {
 	last := c.copy.Chunks[n-1]
 	data, err := c.repository.getChunk(last)
 	if isUnreadable(err) {
-		c.env.Warn(fmt.Sprintf("%v; copying %s again", err, c.target.partitionRef))
-		return c.discard(transientError{err})
+		c.env.Warn(fmt.Sprintf("%v; copying partition %s again", err, c.target.Route))
+		return c.discard(kclient.Transient(err))
 	}
 	if err != nil {
 		return err
@@ -389,7 +388,7 @@ func (c *copier) beginChunk(base record.Offset) error {
 // flush stores the buffer as a chunk, and publishes the copy.
 func (c *copier) flush() error {
 	if len(c.buffer) > 0 {
-		c.chunk.Key = c.newChunkKey(c.target.partitionRef)
+		c.chunk.Key = c.newChunkKey(c.target.Route)
 		c.chunk.Bytes = int64(len(c.buffer))
 		c.chunk.SHA256 = checksum(c.buffer)
 		if err := c.repository.put(c.chunk.Key, c.buffer); err != nil {
@@ -398,5 +397,5 @@ func (c *copier) flush() error {
 		c.copy.Chunks = append(c.copy.Chunks, c.chunk)
 		c.buffer = nil // a request that has timed out may still read it
 	}
-	return c.publish(c.target.partitionRef, c.copy)
+	return c.publish(c.target.Route, c.copy)
 }

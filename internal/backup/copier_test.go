@@ -8,13 +8,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // The simulator seldom lets compaction pass a cut.
 func TestCompactionBeyondTheCutIsRejected(t *testing.T) {
 	for reach, want := range map[int64]error{0: nil, 12: nil, 13: errCompactedAfterCut} {
 		chunk, data := chunkOf("...")
-		env := &Env{Runtime: sequential{}, Progress: func(Progress) {}}
+		env := &Env{Runtime: kclient.Immediate{}, Progress: func(Progress) {}}
 		c := copier{
 			creation: newCreation(env, DefaultCreateOptions()),
 			target:   copyTarget{end: listedOffset{offset: chunk.Next}, atCut: true, stable: 12},

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/objstore"
 )
 
@@ -103,7 +104,7 @@ type creation struct {
 }
 
 func newCreation(env *Env, options CreateOptions) *creation {
-	return &creation{env: env, options: options, client: &client{env: env}, repository: repository{env}, meter: meter{env: env}}
+	return &creation{env: env, options: options, client: newClient(env), repository: repository{env}, meter: meter{env: env}}
 }
 
 // Create makes a backup. It continues the copies of the last backup in the store, even an unfinished one, and
@@ -114,7 +115,7 @@ func Create(env *Env, options CreateOptions) (*Created, error) {
 		return nil, err
 	}
 	var m *Manifest
-	err = env.retry(retriable, func() (err error) {
+	err = env.retry(kclient.Retriable, func() (err error) {
 		m, err = c.attempt()
 		return err
 	})
@@ -219,7 +220,7 @@ func (c *creation) catchUp() error {
 	if c.settings, err = c.client.describeTopicSettings(topo.topics); err != nil {
 		return err
 	}
-	topics := slices.DeleteFunc(slices.Clone(topo.topics), func(t *topicInfo) bool { return c.settings[t.name].restorePending() })
+	topics := slices.DeleteFunc(slices.Clone(topo.topics), func(t *kclient.Topic) bool { return c.settings[t.Name].restorePending() })
 	partitions := partitionsOf(topics)
 	starts, err := c.client.listOffsets(partitions, logStart)
 	if err != nil {
@@ -231,7 +232,7 @@ func (c *creation) catchUp() error {
 	}
 	var targets []copyTarget
 	for i, p := range partitions {
-		targets = append(targets, copyTarget{partitionRef: p, start: starts[i].offset, end: ends[i]})
+		targets = append(targets, copyTarget{Route: p, start: starts[i].offset, end: ends[i]})
 	}
 	c.selectTopics(topics)
 	return c.copyAll("copying", targets)
@@ -244,9 +245,9 @@ func (c *creation) copyCut(cut *cut) (*Manifest, error) {
 		return nil, err
 	}
 	// A topic that comes from a restore is left out, unless that restore had finished before the cut.
-	isPartial := func(t *topicInfo) bool {
-		now := settings[t.name]
-		before, known := c.settings[t.name]
+	isPartial := func(t *kclient.Topic) bool {
+		now := settings[t.Name]
+		before, known := c.settings[t.Name]
 		fromRestore := now.value(metadata.RestoreIDConfig) != ""
 		wasComplete := known && !before.restorePending()
 		return (fromRestore && !wasComplete) || now.restorePending()
@@ -254,10 +255,10 @@ func (c *creation) copyCut(cut *cut) (*Manifest, error) {
 	// Compacted topics go first, since compaction may invalidate the cut.
 	var compacted, others []copyTarget
 	for i, p := range partitionsOf(cut.topo.topics) {
-		target := copyTarget{partitionRef: p, end: cut.ends[i], atCut: true, stable: cut.stable[i].offset}
+		target := copyTarget{Route: p, end: cut.ends[i], atCut: true, stable: cut.stable[i].offset}
 		switch {
-		case isPartial(p.topic):
-		case settings[p.topic.name].hasPolicy("compact"):
+		case isPartial(cut.topo.byName[p.Topic]):
+		case settings[p.Topic].hasPolicy("compact"):
 			compacted = append(compacted, target)
 		default:
 			others = append(others, target)
@@ -285,7 +286,7 @@ func (c *creation) copyCut(cut *cut) (*Manifest, error) {
 	}
 	for _, t := range cut.topo.topics {
 		if isPartial(t) {
-			c.env.Warn(fmt.Sprintf("topic %s is left out, because it is being restored", t.name))
+			c.env.Warn(fmt.Sprintf("topic %s is left out, because it is being restored", t.Name))
 		}
 	}
 	return m, nil
@@ -321,11 +322,11 @@ func (c *creation) addClusterState(m *Manifest, offsets []groupOffset) error {
 func (c *creation) copyAll(step string, targets []copyTarget) error {
 	total := int64(0)
 	for _, t := range targets {
-		total += int64(max(t.end.offset-max(c.copyOf(t.partitionRef).End, t.start), 0))
+		total += int64(max(t.end.offset-max(c.copyOf(t.Route).End, t.start), 0))
 	}
 	c.meter.beginStep(step, total)
-	return c.env.forEach(len(targets), copyWorkers, func(i int) error {
-		return (&copier{creation: c, target: targets[i], copy: c.copyOf(targets[i].partitionRef)}).run()
+	return kclient.ForEach(c.env, len(targets), copyWorkers, func(i int) error {
+		return (&copier{creation: c, target: targets[i], copy: c.copyOf(targets[i].Route)}).run()
 	})
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/storage/assert"
 )
@@ -41,7 +42,7 @@ func PlanCreate(env *Env, options CreateOptions) (*CreatePlan, error) {
 
 // checkCluster checks that the cluster supports backups and hides no topics or schemas, and sets c.settings.
 func (c *creation) checkCluster() (topo *topology, err error) {
-	err = c.env.retry(retriable, func() (err error) {
+	err = c.env.retry(kclient.Retriable, func() (err error) {
 		if topo, err = c.client.connect(); err != nil {
 			return err
 		}
@@ -118,7 +119,7 @@ func (c *creation) checkContinues(previous *Manifest, topo *topology) error {
 	if topo.hasTopicOf(previous) {
 		return nil
 	}
-	return c.env.retry(retriable, func() error {
+	return c.env.retry(kclient.Retriable, func() error {
 		topo, err := c.client.connect()
 		if err != nil {
 			return err
@@ -128,7 +129,7 @@ func (c *creation) checkContinues(previous *Manifest, topo *topology) error {
 }
 
 func (topo *topology) hasTopicOf(m *Manifest) bool {
-	return slices.ContainsFunc(m.Topics, func(t Topic) bool { return topo.byName[t.Name] != nil && topo.byName[t.Name].hexID() == t.ID })
+	return slices.ContainsFunc(m.Topics, func(t Topic) bool { return topo.byName[t.Name] != nil && hexID(topo.byName[t.Name].ID) == t.ID })
 }
 
 // checkNotWiped returns an error if earlier backups have topics, and nothing shows that they are this cluster's: it has

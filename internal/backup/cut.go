@@ -5,11 +5,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -45,9 +47,9 @@ func (c *client) takeCut(topo *topology, maxPause time.Duration) (*cut, error) {
 	if err == nil {
 		err = c.readCut(topo, result)
 	}
-	// End the pause even after a failure. Requests to the brokers in c.unreachable fail at once, so clear it to give
+	// End the pause even after a failure. Requests to the brokers in c.Unreachable fail at once, so clear it to give
 	// every coordinator another attempt.
-	clear(c.unreachable)
+	clear(c.Unreachable)
 	after, resumeErr := c.pauseCommits(topo, 0)
 	if err := cmp.Or(err, resumeErr); err != nil {
 		return nil, err
@@ -82,13 +84,13 @@ func (c *client) awaitMarkers(topo *topology, deadline clock.Instant) ([]backupw
 func (c *client) pauseCommits(topo *topology, pause time.Duration) ([]backupwire.Commits, error) {
 	coordinators := topo.leadersOf(metadata.TransactionState)
 	commits := make([]backupwire.Commits, len(coordinators))
-	return commits, c.env.forEach(len(coordinators), requestWorkers, func(shard int) error {
+	return commits, kclient.ForEach(c.env, len(coordinators), kclient.MaxInFlight, func(shard int) error {
 		req := kmsg.NewPtrListTransactionsRequest()
 		backupwire.SetShard(&req.UnknownTags, int32(shard))
 		backupwire.SetPause(&req.UnknownTags, int32(pause.Milliseconds()))
 		resp, err := send[*kmsg.ListTransactionsResponse](c, coordinators[shard], req)
 		if err == nil {
-			err = brokerError(resp.ErrorCode, nil)
+			err = kerr.ErrorForCode(resp.ErrorCode)
 		}
 		if err != nil {
 			return wrapf(err, "pause the commits of %s-%d", metadata.TransactionState, shard)
@@ -136,8 +138,8 @@ func (c *client) checkSameCluster(before, during *topology) error {
 		}
 	}
 	for _, t := range during.topics {
-		if now := after.byName[t.name]; now == nil || now.id != t.id {
-			return transient("topic %s was deleted during the cut", t.name)
+		if now := after.byName[t.Name]; now == nil || now.ID != t.ID {
+			return transient("topic %s was deleted during the cut", t.Name)
 		}
 	}
 	return nil

@@ -1,7 +1,5 @@
 package backup
 
-// This file reads and restores the offsets of groups.
-
 import (
 	"cmp"
 	"errors"
@@ -14,6 +12,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -32,21 +31,29 @@ type groupOffset struct {
 func (c *client) readOffsets(topo *topology, share bool) ([]groupOffset, error) {
 	coordinators := topo.leadersOf(metadata.ConsumerOffsets)
 	byShard := make([][]groupOffset, len(coordinators))
-	read := c.readCommittedOffsets
+	read := c.CommittedOffsets
 	if share {
-		read = c.readStartOffsets
+		read = c.ShareOffsets
 	}
-	err := c.env.forEach(len(coordinators), requestWorkers, func(shard int) error {
+	err := kclient.ForEach(c.env, len(coordinators), kclient.MaxInFlight, func(shard int) error {
 		groups, err := c.listGroups(coordinators[shard], int32(shard), share)
 		if err != nil {
 			return wrapf(err, "list the groups of %s-%d", metadata.ConsumerOffsets, shard)
 		}
 		for batch := range slices.Chunk(groups, groupsPerRequest) {
-			offsets, err := read(coordinators[shard], batch)
+			results, err := read(coordinators[shard], batch...)
 			if err != nil {
 				return err
 			}
-			byShard[shard] = append(byShard[shard], offsets...)
+			for _, g := range results {
+				if err := g.FirstErr(); err != nil {
+					return wrapf(err, "read the offsets of group %q", g.Group)
+				}
+				for _, o := range g.Offsets {
+					offset := Offset{o.Topic, o.Partition, record.Offset(o.Offset), Text(o.Metadata)}
+					byShard[shard] = append(byShard[shard], groupOffset{g.Group, share, o.TopicID, offset})
+				}
+			}
 		}
 		return nil
 	})
@@ -65,63 +72,7 @@ func (c *client) listGroups(node, shard int32, share bool) (groups []string, err
 			groups = append(groups, g.Group)
 		}
 	}
-	return groups, brokerError(resp.ErrorCode, nil)
-}
-
-func (c *client) readCommittedOffsets(node int32, groups []string) (offsets []groupOffset, err error) {
-	req := kmsg.NewPtrOffsetFetchRequest()
-	for _, id := range groups {
-		req.Groups = append(req.Groups, kmsg.OffsetFetchRequestGroup{Group: id, MemberEpoch: -1})
-	}
-	resp, err := send[*kmsg.OffsetFetchResponse](c, node, req)
-	if err != nil {
-		return nil, err
-	}
-	if len(resp.Groups) != len(groups) {
-		return nil, errIncomplete
-	}
-	for _, g := range resp.Groups {
-		err := brokerError(g.ErrorCode, nil)
-		for _, t := range g.Topics {
-			for _, p := range t.Partitions {
-				err = cmp.Or(err, brokerError(p.ErrorCode, nil))
-				o := Offset{t.Topic, p.Partition, record.Offset(p.Offset), Text(orEmpty(p.Metadata))}
-				offsets = append(offsets, groupOffset{group: g.Group, topicID: t.TopicID, Offset: o})
-			}
-		}
-		if err != nil {
-			return nil, wrapf(err, "read the offsets of group %q", g.Group)
-		}
-	}
-	return offsets, nil
-}
-
-func (c *client) readStartOffsets(node int32, groups []string) (offsets []groupOffset, err error) {
-	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
-	for _, id := range groups {
-		req.Groups = append(req.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: id})
-	}
-	resp, err := send[*kmsg.DescribeShareGroupOffsetsResponse](c, node, req)
-	if err != nil {
-		return nil, err
-	}
-	if len(resp.Groups) != len(groups) {
-		return nil, errIncomplete
-	}
-	for _, g := range resp.Groups {
-		err := brokerError(g.ErrorCode, g.ErrorMessage)
-		for _, t := range g.Topics {
-			for _, p := range t.Partitions {
-				err = cmp.Or(err, brokerError(p.ErrorCode, p.ErrorMessage))
-				o := Offset{Topic: t.Topic, Partition: p.Partition, Offset: record.Offset(p.StartOffset)}
-				offsets = append(offsets, groupOffset{group: g.GroupID, share: true, topicID: t.TopicID, Offset: o})
-			}
-		}
-		if err != nil {
-			return nil, wrapf(err, "read the offsets of share group %q", g.GroupID)
-		}
-	}
-	return offsets, nil
+	return groups, kerr.ErrorForCode(resp.ErrorCode)
 }
 
 // collectGroups builds the list of groups for the backup's manifest m, in which the topics must already be filled in.
@@ -134,7 +85,7 @@ func collectGroups(m *Manifest, offsets []groupOffset, settings map[string]resou
 	}
 	byGroup := map[string]Group{}
 	for _, o := range offsets {
-		t := byID[fmt.Sprintf("%x", o.topicID)]
+		t := byID[hexID(o.topicID)]
 		if o.topicID == [16]byte{} {
 			t = byName[o.Topic]
 		}
@@ -165,19 +116,6 @@ func collectGroups(m *Manifest, offsets []groupOffset, settings map[string]resou
 	return groups
 }
 
-// findCoordinator returns a group's coordinator. The request also creates __consumer_offsets if that is missing.
-func (c *client) findCoordinator(group string) (node int32, err error) {
-	resp, err := send[*kmsg.FindCoordinatorResponse](c, c.node, &kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{group}})
-	if err != nil {
-		return 0, err
-	}
-	if len(resp.Coordinators) != 1 {
-		return 0, errIncomplete
-	}
-	found := resp.Coordinators[0]
-	return found.NodeID, brokerError(found.ErrorCode, found.ErrorMessage)
-}
-
 // checkMayRestore returns an error if ACLs forbid restoring a group. It changes nothing.
 func (c *client) checkMayRestore(g Group) error {
 	if len(g.Offsets) > 0 {
@@ -197,60 +135,23 @@ func (c *client) checkMayRestore(g Group) error {
 	return c.alterSettings(kmsg.ConfigResourceTypeGroupConfig, string(g.ID), nil, validateOnly)
 }
 
-// writeOffsets sets a group's offsets in one topic.
-func (c *client) writeOffsets(group string, share bool, topic *topicInfo, offsets []Offset) error {
-	node, err := c.findCoordinator(group)
+// writeOffsets sets a group's offsets in one topic, without leader epochs: those of restored partitions start again.
+func (c *client) writeOffsets(group string, share bool, topic *kclient.Topic, offsets []Offset) error {
+	var entries []kclient.GroupOffset
+	for _, o := range offsets {
+		tp := kclient.TopicPartition{Topic: topic.Name, Partition: o.Partition}
+		entries = append(entries, kclient.GroupOffset{TopicPartition: tp, TopicID: topic.ID, Offset: int64(o.Offset), Metadata: string(o.Metadata)})
+	}
+	node, err := c.FindCoordinator(c.node, group)
 	switch {
 	case err != nil:
 	case share:
-		err = c.writeStartOffsets(node, group, topic, offsets)
+		err = c.AlterShareOffsets(node, group, entries)
 	default:
-		err = c.commitOffsets(node, group, topic, offsets)
+		err = c.Commit(node, kclient.Committer{Group: group, Generation: -1}, entries)
 	}
 	if errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.NonEmptyGroup) || errors.Is(err, kerr.RebalanceInProgress) {
 		return fmt.Errorf("group %q has members or pending dead letters; stop its members and repeat the command, or add --skip-offsets", group)
 	}
 	return wrapf(err, "restore the offsets of group %q", group)
-}
-
-// commitOffsets commits without leader epochs, since those of the restored partitions start again.
-func (c *client) commitOffsets(node int32, group string, topic *topicInfo, offsets []Offset) error {
-	t := kmsg.OffsetCommitRequestTopic{Topic: topic.name, TopicID: topic.id}
-	for _, o := range offsets {
-		p := kmsg.NewOffsetCommitRequestTopicPartition()
-		p.Partition, p.Offset, p.Metadata = o.Partition, int64(o.Offset), new(string(o.Metadata))
-		t.Partitions = append(t.Partitions, p)
-	}
-	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group, req.Topics = group, []kmsg.OffsetCommitRequestTopic{t}
-	resp, err := send[*kmsg.OffsetCommitResponse](c, node, req)
-	if err != nil {
-		return err
-	}
-	if len(resp.Topics) != 1 {
-		return errIncomplete
-	}
-	for _, p := range resp.Topics[0].Partitions {
-		err = cmp.Or(err, brokerError(p.ErrorCode, nil))
-	}
-	return err
-}
-
-func (c *client) writeStartOffsets(node int32, group string, topic *topicInfo, offsets []Offset) error {
-	t := kmsg.AlterShareGroupOffsetsRequestTopic{Topic: topic.name}
-	for _, o := range offsets {
-		t.Partitions = append(t.Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: o.Partition, StartOffset: int64(o.Offset)})
-	}
-	req := &kmsg.AlterShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{t}}
-	resp, err := send[*kmsg.AlterShareGroupOffsetsResponse](c, node, req)
-	if err != nil {
-		return err
-	}
-	err = brokerError(resp.ErrorCode, resp.ErrorMessage)
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			err = cmp.Or(err, brokerError(p.ErrorCode, p.ErrorMessage))
-		}
-	}
-	return err
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // maxHistoryKeys bounds the keys that a backup leaves in the cluster. Each prefix needs up to three.
@@ -29,7 +30,7 @@ type history struct {
 }
 
 func (c *client) readHistory() (h history, err error) {
-	err = c.env.retry(retriable, func() error {
+	err = c.env.retry(kclient.Retriable, func() error {
 		topo, err := c.connect()
 		if err != nil {
 			return err
@@ -157,7 +158,7 @@ func (c *creation) record(changes []settingChange) error {
 		return nil
 	}
 	connected := true
-	return c.env.retry(retriable, func() error {
+	return c.env.retry(kclient.Retriable, func() error {
 		if !connected {
 			if _, err := c.client.connect(); err != nil {
 				return err

@@ -3,6 +3,8 @@ package backup
 import (
 	"slices"
 	"testing"
+
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 func TestForeignBackups(t *testing.T) {
@@ -22,7 +24,7 @@ func TestForeignBackups(t *testing.T) {
 		"no history":                     {want: []string{first, second}},
 	} {
 		s := newSeries()
-		c := newCreation(&Env{Runtime: sequential{}, Store: s, Warn: func(string) {}}, CreateOptions{})
+		c := newCreation(&Env{Runtime: kclient.Immediate{}, Store: s, Warn: func(string) {}}, CreateOptions{})
 		for i, id := range []string{first, second} {
 			if err := c.repository.putManifest(keys[i], &Manifest{ID: id, TimeMillis: int64(1 + i), Recorded: test.recorded}); err != nil {
 				t.Fatal(err)

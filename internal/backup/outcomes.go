@@ -94,7 +94,7 @@ func (c *copier) readOutcomes() error {
 		offset := max(t.First, c.copy.Start)
 		p, err := c.request(offset, 1, record.NoEpoch)
 		if err == nil {
-			err = brokerError(p.ErrorCode, nil)
+			err = kerr.ErrorForCode(p.ErrorCode)
 		}
 		if err == nil {
 			outcomes[t] = c.outcomeAt(abortListOf(p), t.Producer, offset)

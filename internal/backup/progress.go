@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/objstore"
 )
 
@@ -22,10 +23,10 @@ func (c *creation) setTopics(topics []Topic) {
 }
 
 // selectTopics keeps the copies of the given topics, adds empty ones for new partitions, and drops the rest.
-func (c *creation) selectTopics(selected []*topicInfo) {
+func (c *creation) selectTopics(selected []*kclient.Topic) {
 	var topics []Topic
 	for _, info := range selected {
-		t := Topic{Name: info.name, ID: info.hexID(), Replication: info.replication, Partitions: make([]Partition, len(info.leaders))}
+		t := Topic{Name: info.Name, ID: hexID(info.ID), Replication: info.Replication, Partitions: make([]Partition, len(info.Leaders))}
 		if i, ok := c.byID[t.ID]; ok {
 			copy(t.Partitions, c.topics[i].Partitions)
 		}
@@ -40,16 +41,16 @@ func (p Partition) clone() Partition {
 	return p
 }
 
-func (c *creation) copyOf(p partitionRef) Partition {
+func (c *creation) copyOf(p kclient.Route) Partition {
 	c.env.Lock()
 	defer c.env.Unlock()
-	return c.topics[c.byID[p.topic.hexID()]].Partitions[p.index].clone()
+	return c.topics[c.byID[hexID(p.TopicID)]].Partitions[p.Partition].clone()
 }
 
 // publish replaces the copy of a partition, and saves the progress if that is due.
-func (c *creation) publish(p partitionRef, copied Partition) error {
+func (c *creation) publish(p kclient.Route, copied Partition) error {
 	c.env.Lock()
-	c.topics[c.byID[p.topic.hexID()]].Partitions[p.index] = copied.clone()
+	c.topics[c.byID[hexID(p.TopicID)]].Partitions[p.Partition] = copied.clone()
 	due := !c.saving && c.env.Now() >= c.saveAt
 	if due {
 		c.saving = true
@@ -100,9 +101,9 @@ func (c *creation) putProgress(m *Manifest) error {
 }
 
 // newChunkKey returns a key that no backup has used.
-func (c *creation) newChunkKey(p partitionRef) string {
+func (c *creation) newChunkKey(p kclient.Route) string {
 	c.env.Lock()
 	defer c.env.Unlock()
 	c.chunks++
-	return fmt.Sprintf("%s%s/%s-%d-%d", chunkPrefix, c.id, p.topic.hexID(), p.index, c.chunks)
+	return fmt.Sprintf("%s%s/%s-%d-%d", chunkPrefix, c.id, hexID(p.TopicID), p.Partition, c.chunks)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/objstore"
 )
 
@@ -162,7 +163,7 @@ func (r repository) unusedChunks(current *Manifest, kept []manifestObject) (unus
 // write-once bucket does for a time.
 func (r repository) deleteAll(keys []string) (gone map[string]bool, err error) {
 	denials := make([]error, len(keys))
-	err = r.env.forEach(len(keys), copyWorkers, func(i int) error {
+	err = kclient.ForEach(r.env, len(keys), copyWorkers, func(i int) error {
 		err := r.delete(keys[i])
 		if errors.Is(err, objstore.ErrDenied) {
 			denials[i], err = err, nil

@@ -11,21 +11,11 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 	"github.com/pawlbroker/pawl/storage/record"
 )
-
-// sequential is a Runtime with one worker, in which no time passes.
-type sequential struct{}
-
-func (sequential) Now() clock.Instant            { return 1 }
-func (sequential) Wall() record.Timestamp        { return 0 }
-func (sequential) Sleep(time.Duration) error     { return nil }
-func (sequential) Parallel(_ int, worker func()) { worker() }
-func (sequential) Lock()                         {}
-func (sequential) Unlock()                       {}
 
 func TestPrune(t *testing.T) {
 	id := func(sequence string) string { return "0000000" + sequence + "-00000000" }
@@ -44,7 +34,7 @@ func TestPrune(t *testing.T) {
 		"newer backup":     {manifestPrefix + id("4"), ErrSuperseded, nil},
 	} {
 		store := simstore.New(rand.New(rand.NewPCG(1, 1)), func() time.Duration { return 0 })
-		r := repository{&Env{Runtime: sequential{}, Store: store}}
+		r := repository{&Env{Runtime: kclient.Immediate{}, Store: store}}
 		for sequence, keys := range map[string][]string{"1": {expired, shared}, "2": {shared}, "3": {current}} {
 			p := Partition{End: 10}
 			for i, key := range keys {
@@ -83,7 +73,9 @@ func (s *series) Get(key string, offset, maxBytes int64) ([]byte, error) {
 	return s.Store.Get(key, offset, maxBytes)
 }
 
-func (s *series) repository() repository { return repository{&Env{Runtime: sequential{}, Store: s}} }
+func (s *series) repository() repository {
+	return repository{&Env{Runtime: kclient.Immediate{}, Store: s}}
+}
 
 // begin stores two chunks of a new backup.
 func (s *series) begin() (id string, keys []string) {

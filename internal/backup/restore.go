@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/registry"
 	"github.com/pawlbroker/pawl/storage/assert"
 )
@@ -73,7 +74,7 @@ var errRepeat = errors.New("the step is unfinished")
 // (the topology) and updates the State of each topic.
 func (r *restoration) runStep(step func(*topology) error) error {
 	for {
-		err := r.env.retry(retriable, func() error {
+		err := r.env.retry(kclient.Retriable, func() error {
 			topo, err := r.refresh()
 			if err != nil {
 				return err
@@ -97,7 +98,7 @@ func (r *restoration) topicsIn(state TopicState) (topics []*TopicPlan) {
 
 func (r *restoration) forTopics(state TopicState, task func(*TopicPlan) error) error {
 	topics := r.topicsIn(state)
-	return r.env.forEach(len(topics), copyWorkers, func(i int) error { return wrapf(task(topics[i]), "topic %s", topics[i].Name) })
+	return kclient.ForEach(r.env, len(topics), copyWorkers, func(i int) error { return wrapf(task(topics[i]), "topic %s", topics[i].Name) })
 }
 
 // checkNoneMissing returns an error if a topic was deleted after the restore had created it.
@@ -166,26 +167,26 @@ func (r *restoration) createTopic(t *TopicPlan, settings Settings, validateOnly 
 		return nil, err
 	}
 	if len(resp.Topics) != 1 {
-		return nil, errIncomplete
+		return nil, kclient.ErrIncomplete
 	}
 	effective := Settings{}
 	for _, c := range resp.Topics[0].Configs {
 		effective[c.Name] = Text(orEmpty(c.Value))
 	}
-	err = brokerError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+	err = kclient.BrokerError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 	if errors.Is(err, kerr.TopicAlreadyExists) { // the next refresh shows whether this restore has created it
-		err = transientError{err}
+		err = kclient.Transient(err)
 	}
 	return effective, err
 }
 
 // appendRecords continues every partition from its high watermark. It succeeds when it finds all of them complete.
 func (r *restoration) appendRecords(topo *topology) error {
-	var partitions []partitionRef
+	var partitions []kclient.Route
 	var copies []*Partition // copies[i] is the backup of partitions[i]
 	for _, t := range r.topicsIn(TopicPartial) {
 		for i := range t.source.Partitions {
-			partitions = append(partitions, partitionRef{topo.byName[t.Name], int32(i)})
+			partitions = append(partitions, topo.byName[t.Name].Route(int32(i)))
 			copies = append(copies, &t.source.Partitions[i])
 		}
 	}
@@ -210,16 +211,16 @@ func (r *restoration) appendRecords(topo *topology) error {
 	}
 	r.meter.beginStep("restoring", total)
 	bytesBefore := r.meter.bytes()
-	err = r.env.forEach(len(unfinished), copyWorkers, func(n int) error {
+	err = kclient.ForEach(r.env, len(unfinished), copyWorkers, func(n int) error {
 		i := unfinished[n]
 		if ends[i].offset > 0 {
 			assert.Reached("backup: restore resumes within a partition")
 		}
 		a := appender{restoration: r, partition: partitions[i], sent: ends[i].offset, next: ends[i].offset}
-		return wrapf(a.run(copies[i]), "%s", partitions[i])
+		return wrapf(a.run(copies[i]), "partition %s", partitions[i])
 	})
 	// Failures count against Env.RetryFor only while nothing is appended.
-	if err == nil || retriable(err) && r.meter.bytes() > bytesBefore {
+	if err == nil || kclient.Retriable(err) && r.meter.bytes() > bytesBefore {
 		return errRepeat
 	}
 	return err
@@ -229,11 +230,11 @@ func (r *restoration) appendRecords(topo *topology) error {
 func (r *restoration) restoreOffsets(topo *topology) error {
 	r.meter.beginStep("restoring offsets", 0)
 	groups := r.selectGroups()
-	partial := map[string]*topicInfo{} // by the topic's name in the backup
+	partial := map[string]*kclient.Topic{} // by the topic's name in the backup
 	for _, t := range r.topicsIn(TopicPartial) {
 		partial[t.source.Name] = topo.byName[t.Name]
 	}
-	return r.env.forEach(len(groups), copyWorkers, func(i int) error {
+	return kclient.ForEach(r.env, len(groups), copyWorkers, func(i int) error {
 		g := groups[i]
 		// The offsets are sorted by topic. Each iteration writes those of one topic, rest[:n].
 		for rest := g.Offsets; len(rest) > 0; {
@@ -281,7 +282,7 @@ func (r *restoration) openingChanges(t *TopicPlan) []settingChange {
 
 func (r *restoration) restoreGroupSettings(*topology) error {
 	groups := r.selectGroups()
-	return r.env.forEach(len(groups), copyWorkers, func(i int) error {
+	return kclient.ForEach(r.env, len(groups), copyWorkers, func(i int) error {
 		return r.addSettings(kmsg.ConfigResourceTypeGroupConfig, string(groups[i].ID), groups[i].Settings, fmt.Sprintf("group %q", groups[i].ID))
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -94,14 +95,14 @@ func PlanRestore(env *Env, options RestoreOptions) (*RestorePlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &restoration{env: env, options: options, client: &client{env: env}, meter: meter{env: env}, manifest: m}
+	r := &restoration{env: env, options: options, client: newClient(env), meter: meter{env: env}, manifest: m}
 	if err := r.selectTopics(); err != nil {
 		return nil, err
 	}
 	if err := r.selectSchemas(); err != nil {
 		return nil, err
 	}
-	if err := env.retry(retriable, r.checkCluster); err != nil {
+	if err := env.retry(kclient.Retriable, r.checkCluster); err != nil {
 		return nil, err
 	}
 	plan := &RestorePlan{
@@ -188,7 +189,7 @@ func (r *restoration) refresh() (*topology, error) {
 	if err != nil {
 		return nil, err
 	}
-	var existing []*topicInfo
+	var existing []*kclient.Topic
 	for _, t := range r.topics {
 		if info := topo.byName[t.Name]; info != nil {
 			existing = append(existing, info)
@@ -207,14 +208,14 @@ func (r *restoration) refresh() (*topology, error) {
 			continue
 		case restoreID != t.restoreID && s.restorePending():
 			return nil, fmt.Errorf("topic %s is partly restored from %s; finish that restore with --id, or delete the topic", t.Name, restoreID)
-		case restoreID != t.restoreID || len(topo.byName[t.Name].leaders) < t.Partitions:
+		case restoreID != t.restoreID || len(topo.byName[t.Name].Leaders) < t.Partitions:
 			return nil, fmt.Errorf("topic %s already exists, and a restore never overwrites one; delete it, or use --topic or --prefix", t.Name)
 		case s.restorePending():
 			t.State = TopicPartial
 		default:
 			t.State = TopicRestored
 		}
-		t.Replication, t.existing = topo.byName[t.Name].replication, s
+		t.Replication, t.existing = topo.byName[t.Name].Replication, s
 	}
 	return topo, nil
 }
@@ -241,7 +242,7 @@ func (r *restoration) checkGroupPermissions() error {
 		return nil
 	}
 	groups := r.selectGroups()
-	return r.env.forEach(len(groups), copyWorkers, func(i int) error {
+	return kclient.ForEach(r.env, len(groups), copyWorkers, func(i int) error {
 		return wrapf(r.client.checkMayRestore(groups[i]), "group %q", groups[i].ID)
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/registry"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
@@ -23,10 +24,10 @@ func (c *client) useRegistry(f func(context.Context, *registry.Client) error) er
 		Send: func(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
 			return send[kmsg.Response](c, c.node, req)
 		},
-		Backoff: func(context.Context, int) error { return ErrGaveUp },
+		Backoff: func(context.Context, int) error { return kclient.ErrGaveUp },
 	})
 	if errors.Is(err, registry.ErrUnavailable) || errors.Is(err, registry.ErrOutcomeUnknown) {
-		return transientError{err}
+		return kclient.Transient(err)
 	}
 	return err
 }
@@ -64,7 +65,7 @@ func (c *client) checkMayReadSchemas() error {
 func (c *creation) addSchemas(m *Manifest) error {
 	c.meter.beginStep("copying schemas", 0)
 	var snapshot registry.Snapshot
-	err := c.env.retry(retriable, func() error {
+	err := c.env.retry(kclient.Retriable, func() error {
 		topo, err := c.client.connect()
 		if err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 	"github.com/pawlbroker/pawl/internal/registry"
@@ -21,7 +22,7 @@ import (
 
 func newTestEnv() (*Env, *simstore.Store) {
 	store := simstore.New(rand.New(rand.NewPCG(1, 1)), func() time.Duration { return 0 })
-	return &Env{Runtime: sequential{}, Store: store, Progress: func(Progress) {}}, store
+	return &Env{Runtime: kclient.Immediate{}, Store: store, Progress: func(Progress) {}}, store
 }
 
 // sampleSnapshot has three pages. Id 2 is retired.
@@ -120,7 +121,7 @@ func TestClusterBelowLevelSchemas(t *testing.T) {
 	}
 
 	// From that level on, the topic is not copied, and a registry that does not respond fails the backup.
-	env.Cluster = clusterAt(metadata.LevelSchemas)
+	c.client.Transport = clusterAt(metadata.LevelSchemas)
 	if topo, err := c.client.connect(); err != nil || len(topo.topics) != 0 {
 		t.Errorf("the registry's topic is selected: %v", err)
 	}

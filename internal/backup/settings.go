@@ -5,10 +5,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // cleanupSettings are the settings in Topic.Inherited.
@@ -31,7 +33,7 @@ var validationSettings = []string{"confluent.key.schema.validation", "confluent.
 // isPortable reports whether a setting makes sense in another cluster.
 func isPortable(name string) bool {
 	local := []string{metadata.RestoreIDConfig, metadata.RestorePendingConfig, metadata.LastBackupConfig, metadata.BackupHistoryConfig, health.SilencesSetting}
-	return !slices.Contains(local, name) && !strings.Contains(name, ".replication.throttled.")
+	return !slices.Contains(local, name) && !strings.Contains(name, ".Replication.throttled.")
 }
 
 func (s Settings) portable() Settings {
@@ -91,10 +93,10 @@ func (c *client) describeSettings(kind kmsg.ConfigResourceType, names []string) 
 			return nil, err
 		}
 		if len(resp.Resources) != len(batch) {
-			return nil, errIncomplete
+			return nil, kclient.ErrIncomplete
 		}
 		for _, r := range resp.Resources {
-			if err := brokerError(r.ErrorCode, r.ErrorMessage); err != nil {
+			if err := kclient.BrokerError(r.ErrorCode, r.ErrorMessage); err != nil {
 				return nil, wrapf(err, "read the settings of %s %q", strings.ToLower(kind.String()), r.ResourceName)
 			}
 			s := resourceSettings{Settings{}, Settings{}}
@@ -113,10 +115,10 @@ func (c *client) describeSettings(kind kmsg.ConfigResourceType, names []string) 
 	return all, nil
 }
 
-func (c *client) describeTopicSettings(topics []*topicInfo) (map[string]resourceSettings, error) {
+func (c *client) describeTopicSettings(topics []*kclient.Topic) (map[string]resourceSettings, error) {
 	var names []string
 	for _, t := range topics {
-		names = append(names, t.name)
+		names = append(names, t.Name)
 	}
 	return c.describeSettings(kmsg.ConfigResourceTypeTopic, names)
 }
@@ -130,7 +132,7 @@ func (c *client) listResources(kind kmsg.ConfigResourceType) (names []string, er
 	for _, r := range resp.ConfigResources {
 		names = append(names, r.Name)
 	}
-	return names, wrapf(brokerError(resp.ErrorCode, nil), "list the cluster's resources")
+	return names, wrapf(kerr.ErrorForCode(resp.ErrorCode), "list the cluster's resources")
 }
 
 // settingChange sets a setting, or deletes it if Value is nil.
@@ -149,7 +151,7 @@ func (c *client) alterSettings(kind kmsg.ConfigResourceType, name string, change
 		return err
 	}
 	if len(resp.Resources) != 1 {
-		return errIncomplete
+		return kclient.ErrIncomplete
 	}
-	return brokerError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
+	return kclient.BrokerError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
 }

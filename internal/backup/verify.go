@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/storage/codec"
 )
@@ -148,7 +149,7 @@ func (v *verifier) verifyNewChunks(m *Manifest) error {
 	})
 	v.meter.beginStep("verifying "+m.ID, int64(len(unchecked)))
 	problems := make([]string, len(unchecked))
-	err := v.env.forEach(len(unchecked), copyWorkers, func(i int) error {
+	err := kclient.ForEach(v.env, len(unchecked), copyWorkers, func(i int) error {
 		err := v.verifyChunk(unchecked[i])
 		if isUnreadable(err) {
 			problems[i] = err.Error()

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/objstore"
 )
 
@@ -26,7 +27,7 @@ func (s writeOnceStore) Delete(key string) error {
 }
 
 func TestProgressInAWriteOnceStore(t *testing.T) {
-	c := newCreation(&Env{Runtime: sequential{}, Store: writeOnceStore{newSeries()}}, DefaultCreateOptions())
+	c := newCreation(&Env{Runtime: kclient.Immediate{}, Store: writeOnceStore{newSeries()}}, DefaultCreateOptions())
 	c.id = nextID("", 1)
 	for _, name := range []string{"a", "b", "c"} {
 		c.setTopics([]Topic{{Name: name, Partitions: []Partition{{}}}})
@@ -47,7 +48,7 @@ func TestBackupThatCannotBeDeletedStaysWhole(t *testing.T) {
 		s.finish(t, id, keys, 0)
 	}
 	before, warnings := len(s.Keys()), 0
-	r := repository{&Env{Runtime: sequential{}, Store: writeOnceStore{s}, Warn: func(string) { warnings++ }}}
+	r := repository{&Env{Runtime: kclient.Immediate{}, Store: writeOnceStore{s}, Warn: func(string) { warnings++ }}}
 	if deleted, err := r.prune(s.newest, 1); err != nil || len(deleted) > 0 || warnings != 1 || len(s.Keys()) != before {
 		t.Errorf("deleted %v with %d warnings and the error %v; the store has %v", deleted, warnings, err, s.Keys())
 	}

@@ -46,7 +46,7 @@ var Analyzer = &analysis.Analyzer{
 var exemptPackages = []string{
 	"broker/host", "broker/tcp", "broker/peer", "broker/standalone", "broker/admin",
 	"broker/internal/monitoring/history", "broker/internal/scripttest", "broker/security",
-	"internal/descriptors", "internal/memory", "internal/objstore/backend", "internal/ports", "internal/rudehttp", "internal/schema",
+	"internal/descriptors", "internal/kclient/franz", "internal/memory", "internal/objstore/backend", "internal/ports", "internal/rudehttp", "internal/schema",
 	"sim/cli", "sim/mutate", "sim/playground", "sim/zoo",
 }
 

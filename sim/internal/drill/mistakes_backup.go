@@ -166,7 +166,7 @@ func (s *site) backupEnv(store objstore.Store) *backup.Env {
 	return &backup.Env{Runtime: sequential{s}, Cluster: s, Store: store, RetryFor: startLimit, Progress: func(backup.Progress) {}, Warn: func(string) {}}
 }
 
-// sequential is a backup.Runtime with one worker, which advances the simulation while it sleeps.
+// sequential is a kclient.Runtime with one worker, which advances the simulation while it sleeps.
 type sequential struct{ site *site }
 
 func (r sequential) Now() clock.Instant          { return r.site.Kernel.Now() }

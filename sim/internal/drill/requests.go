@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/internal/backup"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/sim/internal/checker/lastcopy"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
@@ -25,10 +25,10 @@ const (
 	anyNode = ""
 )
 
-// Request implements backup.Cluster.
+// Request implements kclient.Transport.
 func (s *site) Request(node int32, req kmsg.Request) (resp kmsg.Response, err error) {
 	for _, m := range s.Machines {
-		if node == backup.AnyNode && m.Serving() {
+		if node == kclient.AnyNode && m.Serving() {
 			node = int32(m.NodeID())
 		}
 	}
@@ -40,7 +40,7 @@ func (s *site) Request(node int32, req kmsg.Request) (resp kmsg.Response, err er
 }
 
 func (s *site) sendOnce(topic string, req kmsg.Request) (kmsg.Response, error) {
-	node := int32(backup.AnyNode)
+	node := int32(kclient.AnyNode)
 	if p := s.partition(topic); p != nil && p.Leader > 0 {
 		node = int32(p.Leader)
 	} else if topic != anyNode {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/backup"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/backups"
@@ -121,7 +122,7 @@ func (w *backupWorkload) Happen(kernel.EventType, uint64) {
 // faultsExplain reports whether a backup under load may fail with err. That is so for the errors that stop once the
 // faults have ended or the feature level has been raised. Any other would keep a real backup from being made.
 func (w *backupWorkload) faultsExplain(err error) bool {
-	if errors.Is(err, coroutine.ErrKilled) || errors.Is(err, backup.ErrFeatureLevel) || errors.Is(err, backup.ErrGaveUp) {
+	if errors.Is(err, coroutine.ErrKilled) || errors.Is(err, backup.ErrFeatureLevel) || errors.Is(err, kclient.ErrGaveUp) {
 		return true
 	}
 	// The first write of a killed command may take effect after the next command has chosen its backup id.
@@ -151,7 +152,7 @@ func (w *backupWorkload) startBackup(conns *kafka.Cluster, rng *rand.Rand, done 
 	options := w.drawCreateOptions(rng)
 	began := w.checker.Begin()
 	p := newBackupProcess(s.Cluster, conns, w.store)
-	p.onResponse = func(req kmsg.Request, resp kmsg.Response) error {
+	p.OnResponse = func(req kmsg.Request, resp kmsg.Response) error {
 		began.ObserveOffsets(resp)
 		return w.checkFetched(req, resp)
 	}

@@ -1,39 +1,30 @@
 package workload
 
-// This file gives package backup its environment in a simulated cluster.
-
 import (
 	"cmp"
 	"io"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/internal/backup"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 	"github.com/pawlbroker/pawl/sim/internal/client/coroutine"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
-	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// backupProcess is one run of a pawl backup command. It implements backup.Cluster and objstore.Store.
+// backupProcess is one run of a pawl backup command. It implements kclient.Transport and objstore.Store.
 //
 // The command is blocking code, so it runs as coroutines in simulated time. Await and Sleep suspend it while the
 // simulation continues. Err is set once the process has been killed, and every later request then fails.
 type backupProcess struct {
-	*coroutine.Process
-	conns *kafka.Cluster
+	coroutine.Transport
 	store *simstore.Store
-	// onRequest and onResponse, if set, see the traffic. An error of onResponse replaces the response.
-	onRequest  func(kmsg.Request)
-	onResponse func(kmsg.Request, kmsg.Response) error
 }
 
 func newBackupProcess(c *cluster.Cluster, conns *kafka.Cluster, store *simstore.Store) *backupProcess {
-	return &backupProcess{Process: coroutine.New(c.Kernel, c.Clocks.Now()), conns: conns, store: store}
+	return &backupProcess{Transport: coroutine.Transport{Process: coroutine.New(c.Kernel, c.Clocks.Now()), Conns: conns}, store: store}
 }
 
 func (p *backupProcess) env() *backup.Env {
@@ -45,31 +36,6 @@ func (p *backupProcess) env() *backup.Env {
 		Progress: func(backup.Progress) {},
 		Warn:     func(string) {},
 	}
-}
-
-// Request implements backup.Cluster.
-func (p *backupProcess) Request(node int32, req kmsg.Request) (resp kmsg.Response, err error) {
-	if p.Err() != nil {
-		return nil, p.Err()
-	}
-	if p.onRequest != nil {
-		p.onRequest(req)
-	}
-	p.Await(func(wake func()) {
-		done := func(r kmsg.Response, e error) {
-			resp, err = r, e
-			if e == nil && p.onResponse != nil {
-				err = p.onResponse(req, r)
-			}
-			wake()
-		}
-		if node == backup.AnyNode {
-			p.conns.Send(req, done)
-		} else {
-			p.conns.SendWithTopicIDs(int(node)-1, req, done)
-		}
-	})
-	return resp, cmp.Or(p.Err(), err)
 }
 
 // useStore makes a request to the store, and waits for its duration.
@@ -116,15 +82,5 @@ func (w *backupWorkload) inspection(store *simstore.Store) *backup.Env {
 		data, _ := store.Peek(key)
 		snapshot.Set(key, data)
 	}
-	return &backup.Env{Runtime: immediate{}, Store: snapshot, Progress: func(backup.Progress) {}, Warn: func(string) {}}
+	return &backup.Env{Runtime: kclient.Immediate{}, Store: snapshot, Progress: func(backup.Progress) {}, Warn: func(string) {}}
 }
-
-// immediate is a backup.Runtime in which no time passes.
-type immediate struct{}
-
-func (immediate) Now() clock.Instant            { return 1 }
-func (immediate) Wall() record.Timestamp        { return 0 }
-func (immediate) Sleep(time.Duration) error     { return nil }
-func (immediate) Parallel(_ int, worker func()) { worker() }
-func (immediate) Lock()                         {}
-func (immediate) Unlock()                       {}

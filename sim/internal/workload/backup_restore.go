@@ -105,7 +105,7 @@ func (t *restoreTarget) restore(id string, rng *rand.Rand) error {
 	options := t.drawRestoreOptions(id, rng)
 	for {
 		err := t.run(t.workload.store, func(p *backupProcess) error {
-			p.onRequest = func(req kmsg.Request) {
+			p.OnRequest = func(req kmsg.Request) {
 				t.announceDeletion(req)
 				t.maybeKill(p, rng)
 			}

@@ -11,17 +11,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/internal/backup"
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/objstore/backend"
-	"github.com/pawlbroker/pawl/storage/record"
 )
-
-// This file implements backup.Env with real time, goroutines, a franz-go client and an object store.
 
 const (
 	// storeTimeout bounds a request to the store, which may transfer a whole chunk.
@@ -43,11 +39,10 @@ func (o *operation) withStore(ctx context.Context, f func(*backup.Env) error) er
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(interruptGrace, cancel) })
 	defer stop()
-	r := &runtime{ctx: ctx, requestCtx: requestCtx, began: time.Now()}
 	display := &display{app: o.app}
 	defer o.app.Progress("")
 	err = f(&backup.Env{
-		Runtime: r, Store: store{requestCtx, client}, RetryFor: o.retryFor, BytesPerSecond: o.bytesPerSecond,
+		Runtime: franz.NewRuntime(ctx), Store: store{requestCtx, client}, RetryFor: o.retryFor, BytesPerSecond: o.bytesPerSecond,
 		Progress: display.progress, Warn: display.warn,
 	})
 	switch {
@@ -68,7 +63,7 @@ func (o *operation) withCluster(ctx context.Context, f func(*backup.Env) error) 
 		// f does not use the context of WithClient, which ends after --timeout. Its error bypasses WithClient too,
 		// whose advice is meant for short commands.
 		err := o.app.WithClient(ctx, "", func(_ context.Context, client *kgo.Client) error {
-			env.Cluster = cluster{env.Runtime.(*runtime).requestCtx, client, o.timeout}
+			env.Cluster = franz.Transport{Context: env.Store.(store).ctx, Client: client, Timeout: o.timeout}
 			result = f(env)
 			return nil
 		})
@@ -90,54 +85,9 @@ func (o *operation) permissions(denied *kerr.Error) string {
 	return "Alter and AlterConfigs on the cluster"
 }
 
-// runtime implements backup.Runtime. requestCtx ends interruptGrace after ctx.
-type runtime struct {
-	sync.Mutex
-	ctx, requestCtx context.Context
-	began           time.Time
-}
-
-func (r *runtime) Now() clock.Instant { return clock.Instant(1).Add(time.Since(r.began)) }
-
-func (*runtime) Wall() record.Timestamp { return record.Timestamp(time.Now().UnixMilli()) }
-
-func (r *runtime) Sleep(d time.Duration) error {
-	if d > 0 {
-		select {
-		case <-r.ctx.Done():
-		case <-time.After(d):
-		}
-	}
-	return r.ctx.Err()
-}
-
-func (*runtime) Parallel(n int, worker func()) {
-	var wg sync.WaitGroup
-	for range n {
-		wg.Go(worker)
-	}
-	wg.Wait()
-}
-
-// cluster implements backup.Cluster.
-type cluster struct {
-	ctx     context.Context
-	client  *kgo.Client
-	timeout time.Duration
-}
-
-func (c cluster) Request(node int32, req kmsg.Request) (kmsg.Response, error) {
-	ctx, cancel := context.WithTimeout(c.ctx, c.timeout)
-	defer cancel()
-	if node == backup.AnyNode {
-		return c.client.Request(ctx, req)
-	}
-	return c.client.Broker(int(node)).Request(ctx, req)
-}
-
 // store gives each request a timeout.
 type store struct {
-	ctx    context.Context
+	ctx    context.Context // ends interruptGrace after the command's
 	client *backend.Client
 }
 

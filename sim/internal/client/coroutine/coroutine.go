@@ -136,7 +136,7 @@ func (p *Process) Parallel(n int, worker func()) {
 	})
 }
 
-// Lock is required by backup.Runtime. It does nothing, since a thread runs until it blocks.
+// Lock is required by kclient.Runtime. It does nothing, since a thread runs until it blocks.
 func (*Process) Lock() {}
 
 // Unlock does nothing.
