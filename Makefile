@@ -214,7 +214,7 @@ interop: ## test third-party Kafka clients against a real broker
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop ./workloads/internal/systemtest/interop)
 
 avro-oracle: ## compare Avro's compatibility verdicts for 10,000 generated pairs with Apache Avro's (needs a JDK and Maven; SEED=1)
-	@$(call again,$(GOTEST) -count=1 -v -tags interop ./internal/schema/avro/internal/oracle -args -pairs 10000 -seed $(SEED))
+	@$(call again,$(GOTEST) -count=1 -v -tags interop ./internal/registry/schema/avro/internal/oracle -args -pairs 10000 -seed $(SEED))
 
 test-s3: $(WEED) bin/kafka ## tiered topics and backups on SeaweedFS, which this installs with micromamba unless WEED names it (needs a JDK and Maven; S3="-budget-mib 32 -budgets 20")
 	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 ./internal/objstore)

@@ -11,8 +11,8 @@ import (
 
 	"github.com/pawlbroker/pawl/internal/registry"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
-	"github.com/pawlbroker/pawl/internal/schema"
-	"github.com/pawlbroker/pawl/internal/schema/formats"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
+	"github.com/pawlbroker/pawl/internal/registry/schema/formats"
 )
 
 func TestSchemasInTheConsole(t *testing.T) {

@@ -4,12 +4,12 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/pawlbroker/pawl/broker/admin/internal/access"
-	"github.com/pawlbroker/pawl/broker/admin/internal/httpproxy"
-	"github.com/pawlbroker/pawl/broker/admin/internal/schemas"
+	"github.com/pawlbroker/pawl/broker/internal/httpproxy"
+	"github.com/pawlbroker/pawl/broker/internal/registry/schemas"
+	"github.com/pawlbroker/pawl/broker/internal/web/access"
 	"github.com/pawlbroker/pawl/internal/registry"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
-	"github.com/pawlbroker/pawl/internal/schema"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
 )
 
 // proxyHandler returns the routes of pawl.proxy.listen.

@@ -3,8 +3,8 @@ package admin
 import (
 	"net/http"
 
-	"github.com/pawlbroker/pawl/broker/admin/internal/registryhttp"
-	"github.com/pawlbroker/pawl/broker/admin/internal/schemas"
+	"github.com/pawlbroker/pawl/broker/internal/registry/registryhttp"
+	"github.com/pawlbroker/pawl/broker/internal/registry/schemas"
 )
 
 // registryHandler returns the routes of pawl.registry.listen.

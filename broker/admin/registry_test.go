@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/pawlbroker/pawl/broker/admin/internal/registryhttp"
+	"github.com/pawlbroker/pawl/broker/internal/registry/registryhttp"
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 

@@ -9,10 +9,10 @@ import (
 	"net/http"
 	"sync"
 
-	"github.com/pawlbroker/pawl/broker/admin/internal/access"
 	"github.com/pawlbroker/pawl/broker/admin/internal/metrics"
-	"github.com/pawlbroker/pawl/broker/admin/internal/schemas"
 	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/internal/registry/schemas"
+	"github.com/pawlbroker/pawl/broker/internal/web/access"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/standalone"
 )

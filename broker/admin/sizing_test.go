@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pawlbroker/pawl/broker/admin/internal/buffers"
+	"github.com/pawlbroker/pawl/broker/internal/web/buffers"
 )
 
 func TestManualHasTheMemoryOfHTTPRequests(t *testing.T) {

@@ -2,7 +2,7 @@ package partition
 
 import (
 	"github.com/pawlbroker/pawl/broker/internal/component"
-	"github.com/pawlbroker/pawl/broker/internal/schemacheck"
+	"github.com/pawlbroker/pawl/broker/internal/registry/schemacheck"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/job"

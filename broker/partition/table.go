@@ -5,7 +5,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
-	"github.com/pawlbroker/pawl/broker/internal/schemacheck"
+	"github.com/pawlbroker/pawl/broker/internal/registry/schemacheck"
 	"github.com/pawlbroker/pawl/broker/internal/tier"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
-	"github.com/pawlbroker/pawl/internal/schema"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
 )
 
 // Submission is a schema as a user has written it, for one subject. An empty format means Avro, and a reference may

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
-	"github.com/pawlbroker/pawl/internal/schema"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
 )
 
 var (

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
-	"github.com/pawlbroker/pawl/internal/schema"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
 )
 
 // This file checks a new schema, the candidate, against the registered versions of its subject. Besides the

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
-	"github.com/pawlbroker/pawl/internal/schema"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
 )
 
 // This file handles a schema's "metadata" in Confluent's API: the tags and properties that users attach to a schema.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
-	"github.com/pawlbroker/pawl/internal/schema"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
 )
 
 // Registration is optimistic. The client reads the subject, checks the schema against it, and sends the schema together

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
-	"github.com/pawlbroker/pawl/internal/schema"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
 )
 
 // This file turns a stored schema into a parser's input. The registry stores an rw.Content, which has the text and

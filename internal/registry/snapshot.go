@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
-	"github.com/pawlbroker/pawl/internal/schema"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
 )
 
 // Snapshot is the whole registry at one instant. Its lists are in order, and Schemas includes the retired ids,

@@ -18,7 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
-	"github.com/pawlbroker/pawl/internal/schema/serde"
+	"github.com/pawlbroker/pawl/internal/registry/schema/serde"
 )
 
 // This file is the producer behind `pawl produce`. Two things make it more than one franz-go client:

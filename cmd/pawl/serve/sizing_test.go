@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/internal/memory"
-	"github.com/pawlbroker/pawl/internal/schema/formats"
+	"github.com/pawlbroker/pawl/internal/registry/schema/formats"
 )
 
 // Packages admin and partition check their own rows of the table.

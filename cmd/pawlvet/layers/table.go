@@ -42,7 +42,7 @@ var importTable = map[string]string{
 	"broker/wire":           "storage storage/assert storage/codec storage/record broker/metadata broker/producer broker/replica broker/health broker/internal/protocol/api internal/objstore internal/backup/backupwire",
 	"broker/session":        "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/list",
 	"broker/fetcher":        "storage storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/component broker/internal/list",
-	"broker/partition":      "broker/internal/control/epochgap storage storage/assert storage/codec storage/job storage/record broker/clock broker/metadata broker/producer broker/replica broker/session broker/wire broker/telemetry broker/internal/access/quota broker/internal/component broker/internal/control/candidate broker/internal/control/trash broker/internal/disk/cleanup broker/internal/disk/diskspace broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/disk/logdir broker/internal/tier internal/backup/backupwire broker/internal/schemacheck internal/remotelog",
+	"broker/partition":      "broker/internal/control/epochgap storage storage/assert storage/codec storage/job storage/record broker/clock broker/metadata broker/producer broker/replica broker/session broker/wire broker/telemetry broker/internal/access/quota broker/internal/component broker/internal/control/candidate broker/internal/control/trash broker/internal/disk/cleanup broker/internal/disk/diskspace broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/disk/logdir broker/internal/tier internal/backup/backupwire broker/internal/registry/schemacheck internal/remotelog",
 	"broker/controller":     "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/scram broker/internal/coordinators/sharestate broker/internal/control/accrual broker/internal/control/balance broker/internal/control/candidate broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/control/dirreport internal/backup/backupwire internal/storeclaim internal/objstore internal/registry/registrywire",
 	"broker/quorum":         "storage/assert broker/clock broker/internal/access/secret",
 	"broker/metalog":        "storage/assert broker/clock broker/metadata broker/quorum",
@@ -64,14 +64,14 @@ var importTable = map[string]string{
 	"broker/survivor": "broker/internal/control/epochgap storage storage/record storage/vfs broker/controller broker/metadata broker/quorum internal/storeclaim",
 
 	// The dispatcher and the production host.
-	"broker":            "storage storage/assert storage/job storage/record broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/group broker/membership broker/metadata broker/office broker/partition broker/producer broker/quorum broker/replica broker/wire broker/telemetry broker/health broker/predict broker/internal/access/apiauth broker/internal/access/audit broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/secret broker/internal/control/accrual broker/internal/coordinators/sharestate broker/internal/coordinators/coordination broker/internal/coordinators/transaction broker/internal/monitoring/meter broker/internal/monitoring/monitor broker/internal/protocol/api broker/internal/disk/logdir broker/internal/share internal/objstore broker/internal/objectqueue broker/internal/tier internal/registry/registrywire broker/internal/coordinators/schemastore",
+	"broker":            "storage storage/assert storage/job storage/record broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/group broker/membership broker/metadata broker/office broker/partition broker/producer broker/quorum broker/replica broker/wire broker/telemetry broker/health broker/predict broker/internal/access/apiauth broker/internal/access/audit broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/secret broker/internal/control/accrual broker/internal/coordinators/sharestate broker/internal/coordinators/coordination broker/internal/coordinators/transaction broker/internal/monitoring/meter broker/internal/monitoring/monitor broker/internal/protocol/api broker/internal/disk/logdir broker/internal/share internal/objstore broker/internal/objectqueue broker/internal/tier internal/registry/registrywire broker/internal/registry/schemastore",
 	"broker/recording":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/codec storage/job storage/record broker/internal/access/secret internal/objstore internal/backup/backupwire",
 	"broker/host":       "broker broker/clock broker/metadata broker/recording broker/wire storage storage/assert storage/checkpoint storage/job storage/record storage/vfs broker/textfile internal/objstore",
 	"broker/transport":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/vfs broker/gate broker/internal/protocol/api",
 	"broker/tcp":        "broker broker/clock broker/metadata broker/transport broker/wire storage storage/assert storage/record storage/vfs broker/telemetry broker/security broker/internal/access/audit",
 	"broker/peer":       "broker broker/clock broker/metadata broker/transport broker/wire storage/assert broker/security",
 	"broker/standalone": "internal/descriptors broker broker/host broker/metadata broker/partition broker/peer broker/recording broker/tcp broker/wire storage storage/job storage/vfs broker/telemetry broker/health broker/predict broker/transport broker/security broker/internal/monitoring/history broker/internal/access/audit broker/internal/access/scram broker/internal/protocol/listeners internal/objstore internal/objstore/backend",
-	"broker/admin":      "internal/memory internal/descriptors broker/metadata broker/partition broker/standalone broker/tcp broker/wire storage broker/telemetry broker/health broker/predict broker/security storage/record storage/codec broker/internal/monitoring/history broker/gate broker/clock broker/internal/access/authorizer broker/internal/access/audit broker/internal/control/balance broker/internal/protocol/api broker/transport broker/internal/access/quota internal/registry internal/registry/registrywire internal/schema internal/schema/formats internal/schema/jsontext internal/schema/serde broker/textfile",
+	"broker/admin":      "broker/gate broker/health broker/internal/access/authorizer broker/internal/control/balance broker/internal/httpproxy broker/internal/monitoring/history broker/internal/protocol/api broker/internal/registry/registryhttp broker/internal/registry/schemas broker/internal/web/aborted broker/internal/web/access broker/internal/web/buffers broker/metadata broker/predict broker/security broker/standalone broker/tcp broker/telemetry broker/wire internal/descriptors internal/memory internal/registry internal/registry/registrywire internal/registry/schema internal/registry/schema/jsontext internal/registry/schema/serde storage/codec storage/record",
 
 	// The internal packages of the core, by subject.
 	"broker/internal/access/apiauth":                "broker/internal/access/authorizer broker/internal/protocol/api broker/metadata broker/wire internal/backup/backupwire internal/registry/registrywire",
@@ -90,7 +90,6 @@ var importTable = map[string]string{
 	"broker/internal/control/dirreport":             "broker/metadata broker/wire storage/record",
 	"broker/internal/coordinators/coordination":     "broker/clock broker/internal/component broker/metadata broker/replica broker/wire storage storage/assert storage/job storage/record",
 	"broker/internal/coordinators/coordinationtest": "broker/clock broker/internal/coordinators/coordination broker/metadata broker/wire storage storage/assert storage/codec storage/job storage/record",
-	"broker/internal/coordinators/schemastore":      "broker/clock broker/internal/coordinators/coordination broker/metadata broker/wire internal/registry/registrywire internal/schema storage/record broker/health",
 	"broker/internal/coordinators/sharestate":       "broker/clock broker/internal/coordinators/coordination broker/internal/protocol/api broker/metadata broker/wire storage/assert storage/record",
 	"broker/internal/coordinators/transaction":      "broker/clock broker/internal/control/epochgap broker/internal/coordinators/coordination broker/internal/protocol/api broker/metadata broker/producer broker/replica broker/wire storage/assert storage/record internal/backup/backupwire",
 	"broker/internal/disk/cleanup":                  "broker/metadata storage storage/record",
@@ -105,10 +104,21 @@ var importTable = map[string]string{
 	"broker/internal/objectqueue":                   "broker/clock broker/internal/component internal/objstore storage/assert",
 	"broker/internal/protocol/api":                  "broker/metadata storage/assert internal/registry/registrywire",
 	"broker/internal/protocol/listeners":            "broker/metadata broker/wire",
-	"broker/internal/schemacheck":                   "broker/clock internal/registry/registrywire internal/schema internal/schema/formats internal/schema/serde storage/job storage/record",
 	"broker/internal/scripttest":                    "",
 	"broker/internal/share":                         "broker/clock broker/internal/component broker/internal/coordinators/sharestate broker/internal/isoduration broker/internal/list broker/internal/protocol/listeners broker/metadata broker/partition broker/replica broker/wire storage storage/assert storage/job storage/record broker/internal/tier broker/health",
 	"broker/internal/tier":                          "broker/clock broker/internal/component broker/internal/disk/cleanup broker/internal/list broker/metadata broker/producer broker/wire internal/objstore internal/remotelog storage storage/assert storage/record internal/storeclaim",
+
+	// The broker's side of the schema registry.
+	"broker/internal/registry/registryhttp": "broker/internal/registry/schemas broker/internal/web/access broker/internal/web/buffers internal/registry internal/registry/registrywire internal/registry/schema",
+	"broker/internal/registry/schemacheck":  "broker/clock internal/registry/registrywire internal/registry/schema internal/registry/schema/formats internal/registry/schema/serde storage/job storage/record",
+	"broker/internal/registry/schemas":      "broker/internal/web/access broker/metadata broker/standalone internal/registry internal/registry/registrywire internal/registry/schema internal/registry/schema/formats internal/registry/schema/serde",
+	"broker/internal/registry/schemastore":  "broker/clock broker/health broker/internal/coordinators/coordination broker/metadata broker/wire internal/registry/registrywire internal/registry/schema storage/record",
+
+	// The HTTP proxy, and what all HTTP servers share.
+	"broker/internal/httpproxy":   "broker/health broker/internal/web/aborted broker/internal/web/access broker/internal/web/buffers broker/metadata broker/standalone broker/transport internal/memory internal/registry internal/registry/registrywire internal/registry/schema internal/registry/schema/jsontext internal/registry/schema/serde storage/codec storage/record",
+	"broker/internal/web/aborted": "storage/record",
+	"broker/internal/web/access":  "broker/clock broker/gate broker/health broker/internal/access/audit broker/internal/access/quota broker/metadata broker/textfile broker/wire",
+	"broker/internal/web/buffers": "broker/internal/web/access internal/registry/schema/jsontext storage/codec storage/record",
 
 	// Checkers and workloads, which do not import the broker.
 	"linearizability/history":   "",
@@ -138,7 +148,7 @@ var importTable = map[string]string{
 	"sim/film":      "broker broker/clock broker/metadata broker/partition broker/quorum broker/wire linearizability linearizability/anomaly linearizability/history sim/kernel sim/simnet storage storage/job storage/record workloads",
 	"sim/report":    "broker/clock sim/film",
 	"sim/client":    "broker/clock broker/metadata linearizability/history sim/kernel sim/plan sim/simnet sim/internal/checker/ownership storage/assert storage/codec storage/record workloads",
-	"sim":           "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/survivor broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/internal/checker/replication sim/client sim/digest sim/film sim/kernel sim/internal/checker/liveness sim/plan sim/simdisk sim/simnet sim/swarm sim/internal/checker/ownership storage storage/assert storage/codec storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets broker/telemetry broker/health broker/predict broker/gate internal/objstore internal/objstore/simstore internal/remotelog internal/remotetopic internal/backup internal/registry internal/registry/registrywire internal/schema internal/schema/avro internal/storeclaim internal/kclient",
+	"sim":           "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/survivor broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/internal/checker/replication sim/client sim/digest sim/film sim/kernel sim/internal/checker/liveness sim/plan sim/simdisk sim/simnet sim/swarm sim/internal/checker/ownership storage storage/assert storage/codec storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets broker/telemetry broker/health broker/predict broker/gate internal/objstore internal/objstore/simstore internal/remotelog internal/remotetopic internal/backup internal/registry internal/registry/registrywire internal/registry/schema internal/registry/schema/avro internal/storeclaim internal/kclient",
 	"sim/extension": "broker/metadata linearizability/history sim/kernel sim/swarm",
 	"sim/zoo":       "broker/textfile",
 	"sim/shrink":    "sim/plan sim/swarm",
@@ -174,20 +184,20 @@ var importTable = map[string]string{
 	"internal/kclient/franz": "broker/clock internal/kclient storage/record",
 
 	// Backup and restore, which the commands and the simulator run.
-	"internal/backup":            "broker/clock broker/health broker/metadata internal/backup/backupwire internal/objstore storage storage/assert storage/codec storage/record internal/registry internal/registry/registrywire internal/schema internal/kclient",
+	"internal/backup":            "broker/clock broker/health broker/metadata internal/backup/backupwire internal/objstore storage storage/assert storage/codec storage/record internal/registry internal/registry/registrywire internal/registry/schema internal/kclient",
 	"internal/backup/backupwire": "",
 
 	// Schema formats and the schema registry, which the broker, the commands and the simulator share.
-	"internal/memory":                "",
-	"internal/registry":              "internal/registry/registrywire internal/schema",
-	"internal/registry/registrywire": "internal/schema",
-	"internal/schema":                "internal/memory",
-	"internal/schema/avro":           "internal/memory internal/schema internal/schema/jsontext",
-	"internal/schema/formats":        "internal/memory internal/schema internal/schema/avro internal/schema/jsonschema internal/schema/protobuf",
-	"internal/schema/jsonschema":     "internal/memory internal/schema internal/schema/jsontext",
-	"internal/schema/jsontext":       "internal/schema",
-	"internal/schema/protobuf":       "internal/memory internal/schema internal/schema/jsontext",
-	"internal/schema/serde":          "internal/schema internal/schema/formats",
+	"internal/memory":                     "",
+	"internal/registry":                   "internal/registry/registrywire internal/registry/schema",
+	"internal/registry/registrywire":      "internal/registry/schema",
+	"internal/registry/schema":            "internal/memory",
+	"internal/registry/schema/avro":       "internal/memory internal/registry/schema internal/registry/schema/jsontext",
+	"internal/registry/schema/formats":    "internal/memory internal/registry/schema internal/registry/schema/avro internal/registry/schema/jsonschema internal/registry/schema/protobuf",
+	"internal/registry/schema/jsonschema": "internal/memory internal/registry/schema internal/registry/schema/jsontext",
+	"internal/registry/schema/jsontext":   "internal/registry/schema",
+	"internal/registry/schema/protobuf":   "internal/memory internal/registry/schema internal/registry/schema/jsontext",
+	"internal/registry/schema/serde":      "internal/registry/schema internal/registry/schema/formats",
 
 	// Decoding of the files that users write.
 	"broker/textfile": "",
@@ -247,7 +257,10 @@ var forbiddenImports = []rule{
 // module. The hosts, which do the real I/O, are exempt.
 var (
 	coreTrees    = []string{"storage", "broker"}
-	hostPackages = []string{"broker/host", "broker/tcp", "broker/peer", "broker/standalone", "broker/admin", "broker/security"}
+	hostPackages = []string{
+		"broker/host", "broker/tcp", "broker/peer", "broker/standalone", "broker/admin", "broker/security",
+		"broker/internal/httpproxy", "broker/internal/registry/registryhttp", "broker/internal/registry/schemas", "broker/internal/web",
+	}
 
 	coreDependencies = []string{
 		"github.com/twmb/franz-go/pkg/kbin", // for the requests of pawl's own

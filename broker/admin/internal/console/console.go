@@ -16,9 +16,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/broker/admin/internal/access"
-	"github.com/pawlbroker/pawl/broker/admin/internal/buffers"
-	"github.com/pawlbroker/pawl/broker/admin/internal/schemas"
+	"github.com/pawlbroker/pawl/broker/internal/registry/schemas"
+	"github.com/pawlbroker/pawl/broker/internal/web/access"
+	"github.com/pawlbroker/pawl/broker/internal/web/buffers"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/standalone"
 )

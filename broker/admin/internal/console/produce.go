@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/admin/internal/buffers"
+	"github.com/pawlbroker/pawl/broker/internal/web/buffers"
 )
 
 // newRecord is the body of a request to produce one record.

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/schema/serde"
+	"github.com/pawlbroker/pawl/internal/registry/schema/serde"
 )
 
 // newDecodeFunc returns the decoder for the records of one call, or nil if no schema was ever registered. A caller that

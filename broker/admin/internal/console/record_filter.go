@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pawlbroker/pawl/internal/schema"
-	"github.com/pawlbroker/pawl/internal/schema/jsontext"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
+	"github.com/pawlbroker/pawl/internal/registry/schema/jsontext"
 )
 
 // This file parses and evaluates the conditions that filter records by field, such as customer.country=DE.

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"pgregory.net/rapid"
 
-	"github.com/pawlbroker/pawl/broker/admin/internal/buffers"
+	"github.com/pawlbroker/pawl/broker/internal/web/buffers"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 

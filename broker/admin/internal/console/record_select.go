@@ -6,9 +6,9 @@ import (
 	"context"
 
 	"github.com/pawlbroker/pawl/internal/memory"
-	"github.com/pawlbroker/pawl/internal/schema"
-	"github.com/pawlbroker/pawl/internal/schema/jsontext"
-	"github.com/pawlbroker/pawl/internal/schema/serde"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
+	"github.com/pawlbroker/pawl/internal/registry/schema/jsontext"
+	"github.com/pawlbroker/pawl/internal/registry/schema/serde"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
 )

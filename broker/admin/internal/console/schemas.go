@@ -7,13 +7,13 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/pawlbroker/pawl/broker/admin/internal/access"
-	"github.com/pawlbroker/pawl/broker/admin/internal/buffers"
-	"github.com/pawlbroker/pawl/broker/admin/internal/schemas"
+	"github.com/pawlbroker/pawl/broker/internal/registry/schemas"
+	"github.com/pawlbroker/pawl/broker/internal/web/access"
+	"github.com/pawlbroker/pawl/broker/internal/web/buffers"
 	"github.com/pawlbroker/pawl/internal/registry"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
-	"github.com/pawlbroker/pawl/internal/schema"
-	"github.com/pawlbroker/pawl/internal/schema/serde"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
+	"github.com/pawlbroker/pawl/internal/registry/schema/serde"
 )
 
 // This file has the endpoints that show the schema registry. A subject's name is a query parameter, since a

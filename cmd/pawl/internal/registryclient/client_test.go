@@ -15,7 +15,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/security/securitytest"
-	"github.com/pawlbroker/pawl/internal/schema"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
 )
 
 func serve(t *testing.T, handler http.HandlerFunc) *httptest.Server {

@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
-	"github.com/pawlbroker/pawl/internal/schema"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
 )
 
 // maxProbedIDs bounds the requests of findHidden.

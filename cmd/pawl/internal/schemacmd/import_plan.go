@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
-	"github.com/pawlbroker/pawl/internal/schema"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
 )
 
 // plan is the difference between the source and the target of an import. After a complete import it has no

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
-	"github.com/pawlbroker/pawl/internal/schema"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
 )
 
 // version1 returns version 1 of a subject, which references version 1 of other subjects.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/pawlbroker/pawl/internal/registry"
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
-	"github.com/pawlbroker/pawl/internal/schema"
-	"github.com/pawlbroker/pawl/internal/schema/avro"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
+	"github.com/pawlbroker/pawl/internal/registry/schema/avro"
 	"github.com/pawlbroker/pawl/sim/internal/checker/schemas"
 	"github.com/pawlbroker/pawl/sim/internal/client/coroutine"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"

@@ -11,8 +11,8 @@ import (
 
 	"github.com/pawlbroker/pawl/internal/registry"
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
-	"github.com/pawlbroker/pawl/internal/schema"
-	"github.com/pawlbroker/pawl/internal/schema/formats"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
+	"github.com/pawlbroker/pawl/internal/registry/schema/formats"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 

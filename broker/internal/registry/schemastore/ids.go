@@ -1,0 +1,76 @@
+package schemastore
+
+// This file keeps a schema id from getting a second meaning.
+//
+// A new id is one above the highest. But an unclean election may have lost the highest ids, which records and clients
+// still use, so the first new id after it leaves a gap. The gap ends with a retired id whose GUID stands for that
+// election, which tells later coordinators that it has been left.
+
+import (
+	"crypto/md5"
+	"encoding/binary"
+	"math"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
+)
+
+// The size of a gap depends on the election's epoch, in case a later election loses the gap itself.
+const minGapIDs, gapIDsPerEpoch, gapEpochs = 1_000_000, 10_000, 1000
+
+// idGap is the gap of the latest unclean election.
+type idGap struct {
+	guid    schema.GUID
+	pending int64 // the ids to skip; 0 once they have been
+}
+
+// noteElection looks for a new unclean election. The log must have been replayed.
+func (s *store) noteElection(image metadata.Image) {
+	t, ok := image.Topic(metadata.Schemas)
+	if !ok {
+		return
+	}
+	p, ok := image.Partition(t.ID, 0)
+	if !ok || p.UncleanEpoch == 0 {
+		return
+	}
+	guid := schema.GUID(md5.Sum(binary.BigEndian.AppendUint32(t.ID[:], uint32(p.UncleanEpoch))))
+	if guid == s.gap.guid {
+		return
+	}
+	s.gap = idGap{guid: guid}
+	if _, done := first(s.schemas.from(&rw.Schema{}, always), func(row *rw.Schema) bool { return row.GUID == guid }); !done {
+		s.gap.pending = minGapIDs + gapIDsPerEpoch*int64(p.UncleanEpoch%gapEpochs)
+	}
+}
+
+// newID returns the id of a new schema, and writes the end of a pending gap.
+func (s *store) newID(res *result) (schema.ID, error) {
+	var highest schema.ID
+	if last := s.schemas.last(); last != nil {
+		highest = last.ID
+	}
+	if highest == math.MaxInt32 {
+		return 0, rw.Errorf(rw.NotPermitted, "The registry has used the highest schema id")
+	}
+	if skipped := min(s.gap.pending, int64(math.MaxInt32-highest)/2); skipped > 0 {
+		highest += schema.ID(skipped)
+		res.write(schemaRecord(rw.Schema{ID: highest, GUID: s.gap.guid}))
+	}
+	return highest + 1, nil
+}
+
+// checkID returns an error if a schema's id means, or has ever meant, another schema.
+func (s *store) checkID(added rw.Schema) error {
+	old, exists := s.schemas.get(&added)
+	switch {
+	case added.ID <= 0:
+		return rw.Errorf(rw.InvalidSchema, "The schema id %d is not positive", added.ID)
+	case !exists || old.SameAs(added):
+		return nil
+	case old.Retired():
+		return rw.Errorf(rw.NotPermitted, "Schema id %d belonged to another schema, which was permanently deleted; ids are never reused", added.ID)
+	}
+	return rw.Errorf(rw.NotPermitted, "Overwrite new schema with id %d is not permitted: it belongs to another schema", added.ID)
+}
