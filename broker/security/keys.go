@@ -46,7 +46,7 @@ var keys = []Key{
 	{Name: "pawl.authentication.timeout.ms", Default: "10000", check: between(1, 30_000),
 		Doc: "Time for the TLS handshake and SASL authentication of a new connection."},
 	{Name: "pawl.peer.plaintext.controllers", Default: "false", globalOnly: true, check: oneOf("true", "false"),
-		Doc: "On a node with `process.roles=broker`, connect to dedicated controllers in plaintext and trust plaintext peers at their addresses; see [Security](security.md)."},
+		Doc: "On a node with `process.roles=broker`, connect to dedicated controllers in plaintext and trust plaintext peers at their addresses; see [Security](../operations/security.md)."},
 	{Name: plaintextSourcesKey, globalOnly: true,
 		Doc: "IP addresses and CIDR ranges from which plaintext controllers connect, if not from their listed addresses."},
 	{Name: "pawl.peer.principals", globalOnly: true,

@@ -36,7 +36,7 @@ func TestCommandReference(t *testing.T) {
 // commandReference renders the help of all commands below root as Markdown.
 func commandReference(root *cobra.Command) string {
 	var page strings.Builder
-	page.WriteString("# Commands\n\nThis page is generated from `pawl --help`. [Command line](command-line.md) explains input files, offsets and timeouts.\n\n")
+	page.WriteString("# Commands\n\nThis page is generated from `pawl --help`. [Command line](../start/command-line.md) explains input files, offsets and timeouts.\n\n")
 	page.WriteString("| command | purpose |\n|---|---|\n")
 	for _, cmd := range visibleSubcommands(root) {
 		fmt.Fprintf(&page, "| [`%[1]s`](#pawl-%[1]s) | %s |\n", cmd.Name(), cmd.Short)

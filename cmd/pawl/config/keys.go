@@ -42,15 +42,15 @@ var hostKeys = []*metadata.ConfigDef{
 	{Name: "pawl.peer.advertise", Type: metadata.StringConfig, Check: checkDialable,
 		Doc: "Address published to other nodes, as host:port. Defaults to this node's entry in controller.quorum.voters, else to the advertised controller listener or pawl.peer.listen."},
 	{Name: "pawl.peer.listen", Type: metadata.StringConfig, Check: checkHostPort,
-		Doc: "Listener for other nodes, as host:port. It has [a default](#running-kafkas-configurations) in a cluster. Unless it is [secured](security.md), only the cluster's nodes should be able to reach it."},
+		Doc: "Listener for other nodes, as host:port. It has [a default](#running-kafkas-configurations) in a cluster. Unless it is [secured](../operations/security.md), only the cluster's nodes should be able to reach it."},
 	{Name: "pawl.proxy.listen", Type: metadata.StringConfig, Check: checkHostPort,
-		Doc: "Address of the [HTTP proxy](http-proxy.md), as host:port, conventionally with port 8082. Empty disables it. The pawl.http settings for TLS, login and host names apply to it."},
+		Doc: "Address of the [HTTP proxy](../applications/http-proxy.md), as host:port, conventionally with port 8082. Empty disables it. The pawl.http settings for TLS, login and host names apply to it."},
 	{Name: "pawl.record.dir", Type: metadata.StringConfig,
 		Doc: "Directory where the flight recorder writes the node's input events, for `pawlsim replay --bundle`. Recordings hold topic, group and client names and committed offsets, but no record data. Empty disables recording."},
 	{Name: "pawl.record.max.bytes", Type: metadata.LongConfig, Default: "1073741824", Check: checkPositive,
 		Doc: "Maximum total size of the recordings, in bytes. Those of earlier runs are deleted first, oldest first; then recording stops."},
 	{Name: "pawl.registry.listen", Type: metadata.StringConfig, Check: checkHostPort,
-		Doc: "Address of the [schema registry](schema-registry.md), as host:port, conventionally with port 8081. Empty disables it. The pawl.http settings for TLS, login and host names apply to it."},
+		Doc: "Address of the [schema registry](../applications/schema-registry.md), as host:port, conventionally with port 8081. Empty disables it. The pawl.http settings for TLS, login and host names apply to it."},
 }
 
 // ignoredPrefixes are prefixes of Kafka keys that pawl accepts and ignores, except for keys that it
