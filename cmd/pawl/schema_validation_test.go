@@ -2,7 +2,7 @@ package main
 
 import "testing"
 
-// This follows the example of docs/applications/schema-validation.md.
+// This follows the example of docs/applications/schema-registry.md.
 func TestTopicRejectsRecordsWithoutTheirSchema(t *testing.T) {
 	s := newRegistryShell(t)
 	s.register("orders-value", "avro", `{"type":"record","name":"Order","fields":[{"name":"id","type":"int"}]}`)

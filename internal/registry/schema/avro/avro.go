@@ -1,5 +1,5 @@
 // Package avro implements Avro schemas for the schema registry. It prints schemas and judges their compatibility as
-// Apache Avro's Java library does. docs/reference/schema-avro.md has the rules.
+// Apache Avro's Java library does. docs/reference/schemas.md has the rules.
 //
 // The package has its own schema tree and codec, because github.com/twmb/avro rejects schemas that
 // registries hold, and cannot limit the size of a decoded value. The tests compare the two codecs.

@@ -1,4 +1,4 @@
-// Package jsonschema implements JSON Schema, drafts 4 to 2020-12. docs/reference/schema-json.md states its
+// Package jsonschema implements JSON Schema, drafts 4 to 2020-12. docs/reference/schemas.md states its
 // rules and limits.
 //
 // A library compiles schemas and validates values, but neither compares schemas nor limits its own

@@ -1,4 +1,4 @@
-// Package protobuf implements schema.Schema for Protocol Buffers. docs/reference/schema-protobuf.md states
+// Package protobuf implements schema.Schema for Protocol Buffers. docs/reference/schemas.md states
 // its rules and limits.
 package protobuf
 
