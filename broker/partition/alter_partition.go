@@ -77,8 +77,7 @@ func (a *ISRChanges) HandleResponse(t *Table, seq uint64, resp *kmsg.AlterPartit
 	var rejected []ISRProposal
 	var reason error
 	for _, p := range a.inFlight[seq] {
-		// An error of the whole request takes precedence over that of the partition. A partition that the
-		// response omits has an unknown outcome.
+		// A partition that the response omits has an unknown outcome.
 		outcome := err
 		if outcome == nil {
 			outcome = wire.ErrUnknown
@@ -93,8 +92,8 @@ func (a *ISRChanges) HandleResponse(t *Table, seq uint64, resp *kmsg.AlterPartit
 	}
 	delete(a.inFlight, seq)
 	if len(rejected) > 0 { // one message for what may be thousands of partitions
-		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "controller rejected ISR changes",
-			Attrs: append(t.partition(rejected[0].Log).attrs(), slog.Int("partitions", len(rejected)), slog.String("err", reason.Error()))})
+		t.catalog.Partition(rejected[0].Log).Log(out, slog.LevelWarn, "controller rejected ISR changes",
+			slog.Int("partitions", len(rejected)), slog.String("err", reason.Error()))
 	}
 }
 

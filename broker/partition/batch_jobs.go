@@ -3,6 +3,7 @@ package partition
 import (
 	"slices"
 
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
 )
@@ -45,11 +46,10 @@ type batchJobs struct {
 // or with the error of its cancellation.
 type batchJob struct {
 	job          job.Job
-	ticket       job.Ticket
 	request      *pendingProduce
 	payloadBytes int          // of the batch, decompressed
 	memory       *reservation // for the result, or nil
-	done         func(job.Result, Moment, *Out)
+	done         local.ResultFunc
 }
 
 // A reservation is the part of maxBatchJobBytes for one recompressed batch. It is taken when its job starts, and
@@ -125,12 +125,13 @@ func (q *batchJobs) startWaiting(out *Out) {
 			q.reservedBytes += j.memory.bytes
 		}
 		q.count(j, 1)
-		q.running[j.ticket] = j
+		q.running[local.TicketOf(j.job)] = j
 		out.Jobs = append(out.Jobs, j.job)
 	}
 }
 
-func (q *batchJobs) jobDone(ticket job.Ticket, res job.Result, at Moment, out *Out) {
+func (q *batchJobs) jobDone(res job.Result, at Moment, out *Out) {
+	ticket := local.TicketOf(res.Job)
 	j, ok := q.running[ticket]
 	assert.That(ok, "partition: batch job completed twice")
 	delete(q.running, ticket)
@@ -173,4 +174,9 @@ func (q *batchJobs) cancel(selected func(*pendingProduce) bool, err error, at Mo
 		j.done(job.Result{Job: j.job, Err: err}, at, out)
 	}
 	q.startWaiting(out)
+}
+
+// drain rejects the batches that wait for a job, since the store is about to close.
+func (q *batchJobs) drain(at Moment, out *Out) {
+	q.cancel(func(*pendingProduce) bool { return true }, errStopping, at, out)
 }

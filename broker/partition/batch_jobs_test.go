@@ -48,10 +48,10 @@ func TestLargeChecksLeaveRoomForSmallOnes(t *testing.T) {
 	const huge, large, small = minHugeBatchBytes, maxSmallBatchBytes + 1, maxSmallBatchBytes
 	for i, size := range []int{huge, huge, large, large, large, small, small} {
 		ticket := job.Ticket(i)
-		q.add(batchJob{job: job.CheckSchemas{Ticket: ticket}, ticket: ticket, payloadBytes: size, done: func(job.Result, Moment, *Out) {}}, &out)
+		q.add(batchJob{job: job.CheckSchemas{Ticket: ticket}, payloadBytes: size, done: func(job.Result, Moment, *Out) {}}, &out)
 	}
 	for _, ticket := range []job.Ticket{5, 2, 0, 6, 3} {
-		q.jobDone(ticket, job.Result{}, Moment{}, &out)
+		q.jobDone(job.Result{Job: job.CheckSchemas{Ticket: ticket}}, Moment{}, &out)
 	}
 	var started []job.Ticket
 	for _, j := range out.Jobs {

@@ -8,6 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/control/candidate"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -26,7 +27,7 @@ const (
 // have no leader and for which this broker is an eligible leader replica (ELR) that has restarted. The
 // controller compares the reported logs to choose the leader; see package candidate.
 type candidacies struct {
-	table    *Table
+	*local.Catalog
 	pending  []candidacy // oldest first
 	reportAt clock.Instant
 	warned   bool // the wait for a leader has been logged
@@ -34,16 +35,16 @@ type candidacies struct {
 
 // A candidacy is one such partition, with the leaderless state and the time at which it began.
 type candidacy struct {
-	partition *Partition
+	partition *local.Partition
 	state     *metadata.Partition
 	since     clock.Instant
 }
 
 // onAssign begins a candidacy if a partition's next state calls for one. It must be called before the
 // replica applies that state.
-func (c *candidacies) onAssign(p *Partition, next *metadata.Partition, now clock.Instant) {
-	becomesLeaderless := next.Leader == metadata.NoNode && next.LeaderEpoch > p.replica.Epoch()
-	if becomesLeaderless && slices.Contains(next.Restarted, c.table.node.Self) {
+func (c *candidacies) onAssign(p *local.Partition, next *metadata.Partition, now clock.Instant) {
+	becomesLeaderless := next.Leader == metadata.NoNode && next.LeaderEpoch > p.Replica.Epoch()
+	if becomesLeaderless && slices.Contains(next.Restarted, c.Node.Self) {
 		c.pending = append(c.pending, candidacy{p, next, now})
 		c.reportAt = now
 	}
@@ -51,15 +52,14 @@ func (c *candidacies) onAssign(p *Partition, next *metadata.Partition, now clock
 
 // report drops the candidacies that have ended and reports the logs of the others, except those that are
 // offline or have writes in flight.
-func (c *candidacies) report(now clock.Instant, out *Out) {
-	// A candidacy ends when this broker drops its replica, or when the leader epoch changes, as in an election.
+func (c *candidacies) report(at Moment, out *Out) {
 	c.pending = slices.DeleteFunc(c.pending, func(cand candidacy) bool {
-		return !c.table.stillOpen(cand.partition) || cand.partition.replica.Epoch() != cand.state.LeaderEpoch
+		return !cand.partition.IsOpen() || cand.partition.Replica.Epoch() != cand.state.LeaderEpoch
 	})
 	logs := make([]candidate.Log, 0, len(c.pending))
 	for _, cand := range c.pending {
-		if p := cand.partition; p.offlineErr == nil && p.replica.InFlight() == 0 {
-			logs = append(logs, cand.describeLog(now))
+		if p := cand.partition; p.OfflineErr == nil && p.Replica.InFlight() == 0 {
+			logs = append(logs, cand.describeLog(at.Now))
 		}
 	}
 	out.Candidacies = candidate.Encode(logs) // an empty report lets the controller forget the last
@@ -69,24 +69,23 @@ func (c *candidacies) report(now clock.Instant, out *Out) {
 		c.warned = false
 		return
 	}
-	c.reportAt = now.Add(reportInterval + time.Duration(len(logs))*reportIntervalPerLog)
-	if first := c.pending[0]; !c.warned && now.Sub(first.since) >= candidacyWarnAfter {
+	c.reportAt = at.Now.Add(reportInterval + time.Duration(len(logs))*reportIntervalPerLog)
+	if first := c.pending[0]; !c.warned && at.Now.Sub(first.since) >= candidacyWarnAfter {
 		c.warned = true
-		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn,
-			Text:  "partitions have no leader until another eligible replica returns to compare logs, or pawl.recovery.wait.ms passes; see pawl cluster health",
-			Attrs: append(first.partition.attrs(), slog.Any("eligible", first.state.ELR), slog.Int("partitions", len(c.pending)))})
+		first.partition.Log(out, slog.LevelWarn,
+			"partitions have no leader until another eligible replica returns to compare logs, or pawl.recovery.wait.ms passes; see pawl cluster health",
+			slog.Any("eligible", first.state.ELR), slog.Int("partitions", len(c.pending)))
 	}
 }
 
-// describeLog returns the candidacy's entry in a report.
 func (c candidacy) describeLog(now clock.Instant) candidate.Log {
-	p, r := c.partition, &c.partition.replica
+	p, r := c.partition, &c.partition.Replica
 	last := replica.EpochStart{Epoch: record.NoEpoch}
 	if epochs := r.Epochs(); len(epochs) > 0 {
 		last = epochs[len(epochs)-1]
 	}
 	return candidate.Log{
-		ID: p.logID(), LeaderEpoch: r.Epoch(), LastEpoch: last.Epoch, LastEpochStart: last.Start,
+		ID: p.LogID(), LeaderEpoch: r.Epoch(), LastEpoch: last.Epoch, LastEpochStart: last.Start,
 		Start: r.LogStart(), HighWatermark: r.HighWatermark(), End: r.LogEnd(), LeaderlessFor: now.Sub(c.since),
 	}
 }
@@ -103,8 +102,8 @@ func (c candidacy) describeLog(now clock.Instant) candidate.Log {
 //
 // If the controller compares the two logs after a restart, B's ends in the newer epoch and would win, which loses x.
 // Only A's saved high watermark of 11 proves that x was committed, and that y was not.
-func (p *Partition) committedOldTail(now clock.Instant) bool {
-	r := &p.replica
+func committedOldTail(p *local.Partition, now clock.Instant) bool {
+	r := &p.Replica
 	if r.HighWatermark() < r.LogEnd() || r.EpochOf(r.LogEnd()-1) >= r.Epoch()-1 {
 		return false
 	}

@@ -414,7 +414,7 @@ func (c *cluster) life(n *member, d *datadriven.TestData, out *Out) {
 			c.t.Fatal(err)
 		}
 	case "spoil": // as a read that met damage would
-		n.table.takeOfflineForRecopy(n.table.partition(clusterLog), &storage.DamageError{File: "f", What: "rot"}, c.at, out)
+		n.table.repairer.TakeOfflineForRecopy(n.table.catalog.Partition(clusterLog), &storage.DamageError{File: "f", What: "rot"}, c.at, out)
 	case "checkpoint":
 		snapshots := n.table.Snapshots()
 		fmt.Fprintf(&c.sb, "%d: checkpoint of %d logs\n", n.id, len(snapshots))

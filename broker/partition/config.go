@@ -25,13 +25,12 @@ type Config struct {
 	// Sessions configures the fetch session cache.
 	Sessions session.Config
 	// ConfirmTimeout is how long a read waits for proof that this broker still leads the partition; 0 means the
-	// default. Reads need that only while the broker has no lease from the controller; see confirm.go.
+	// default.
 	ConfirmTimeout time.Duration
 	// AbortedIndexEntries bounds the aborted transactions that a partition keeps in
 	// memory; 0 means the default. Reads find the others in the log.
 	AbortedIndexEntries int
-	// SplitStepBytes bounds the bytes copied in one step of a split; 0 means the default. When the disk is low on
-	// space, a split frees a segment's deleted records by moving the retained ones to new segments.
+	// SplitStepBytes bounds the bytes copied in one step of a split; 0 means the default.
 	SplitStepBytes int64
 }
 

@@ -1,21 +1,18 @@
 package partition
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/replica"
-	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// A broker that has been replaced as a leader must not serve stale reads. Normally its lease rules that out:
-// the lease is the period in which the controller promises not to give this broker's partitions another
-// leader. This file handles the reads that arrive without a lease, as when the controller is unreachable.
+// A broker that has been replaced as a leader must not serve stale reads. Normally its lease rules that out.
 //
-// Such a read may be served once its partition is confirmed, which means that the broker is known to have
+// A read without a lease may be served once its partition is confirmed, which means that the broker is known to have
 // been the leader at some time after the read arrived. Either of two things proves that:
 //
 //   - A lease that ends after the arrival, even if it has already expired when it is granted.
@@ -35,7 +32,8 @@ const (
 
 // confirmer holds the requests that wait for their partitions to be confirmed, and sends the checks for them.
 type confirmer struct {
-	table   *Table
+	*local.Catalog
+	fetches *fetchHandler
 	waiting []*unconfirmedRequest // oldest first
 	checkAt clock.Instant         // when checks are next sent
 }
@@ -43,61 +41,41 @@ type confirmer struct {
 // An unconfirmedRequest is a request that waits for its partitions to be confirmed.
 type unconfirmedRequest struct {
 	arrived    clock.Instant
-	checkedAt  clock.Instant // when checks were last sent for it; 0 if never
-	partitions []*Partition  // not confirmed yet
+	checkedAt  clock.Instant      // when checks were last sent for it; 0 if never
+	partitions []*local.Partition // not confirmed yet
 	// resume continues the request. It is nil once it has been called.
 	resume func(Moment, *Out)
 }
 
-// leaderConfirmations is what a partition's replicas have confirmed in one leader epoch.
-type leaderConfirmations struct {
-	epoch       record.LeaderEpoch
-	confirmedAt map[metadata.NodeID]clock.Instant // send time of each replica's last confirmed check
-	timedOutAt  clock.Instant                     // arrival of the last request that timed out, or -1
-}
-
-// confirmations returns the confirmations of the current leader epoch. It discards those of an earlier one.
-func (p *Partition) confirmations() *leaderConfirmations {
-	rare := p.ensureRare() // the fields that most partitions never need, allocated on first use
-	if rare.confirmations == nil || rare.confirmations.epoch != p.replica.Epoch() {
-		rare.confirmations = &leaderConfirmations{epoch: p.replica.Epoch(), confirmedAt: map[metadata.NodeID]clock.Instant{}, timedOutAt: -1}
-	}
-	return rare.confirmations
-}
-
 // eachElectable calls f for each other replica that could become the next leader: those that are or may be in the
 // ISR or ELR (MayLead), or all if the topic allows unclean elections.
-func (p *Partition) eachElectable(f func(metadata.NodeID)) {
-	p.replica.EachFollower(func(l replica.FollowerStatus) {
-		if l.MayLead || p.topic.Config.UncleanLeaderAllowed {
+func eachElectable(p *local.Partition, f func(metadata.NodeID)) {
+	p.Replica.EachFollower(func(l replica.FollowerStatus) {
+		if l.MayLead || p.Topic.Config.UncleanLeaderAllowed {
 			f(l.Node)
 		}
 	})
 }
 
-func (c *confirmer) timeout() time.Duration {
-	return cmp.Or(c.table.cfg.ConfirmTimeout, defaultConfirmTimeout)
-}
-
 // canCheck reports whether checks can confirm p: this broker leads it, and all brokers know LeaderCheck.
-func (c *confirmer) canCheck(p *Partition) bool {
-	return p.replica.Leading() && c.table.image.FeatureLevel() >= metadata.LevelAvailability
+func (c *confirmer) canCheck(p *local.Partition) bool {
+	return p.Replica.Leading() && c.Image.FeatureLevel() >= metadata.LevelAvailability
 }
 
 // confirmedSince reports whether p is confirmed for a request that arrived at the given time.
-func (c *confirmer) confirmedSince(p *Partition, arrived clock.Instant) bool {
-	if arrived < c.table.leaseEnd {
+func (c *confirmer) confirmedSince(p *local.Partition, arrived clock.Instant) bool {
+	if arrived < c.LeaseEnd {
 		return true
 	}
 	confirmed := c.canCheck(p)
-	p.eachElectable(func(node metadata.NodeID) { confirmed = confirmed && arrived < p.confirmations().confirmedAt[node] })
+	eachElectable(p, func(node metadata.NodeID) { confirmed = confirmed && arrived < p.Confirmations().ConfirmedAt[node] })
 	return confirmed
 }
 
 // await calls resume once the partitions are confirmed, or it has given up on them. resume must call
 // confirmedSince to tell the two apart. It may run before await returns. Nil partitions are ignored, and
 // await takes ownership of the slice.
-func (c *confirmer) await(partitions []*Partition, at Moment, out *Out, resume func(Moment, *Out)) {
+func (c *confirmer) await(partitions []*local.Partition, at Moment, out *Out, resume func(Moment, *Out)) {
 	req := &unconfirmedRequest{arrived: at.Now, partitions: partitions, resume: resume}
 	if allConfirmed := c.dropConfirmed(req); allConfirmed {
 		resume(at, out)
@@ -110,8 +88,8 @@ func (c *confirmer) await(partitions []*Partition, at Moment, out *Out, resume f
 
 // dropConfirmed removes the partitions that a request no longer waits for, and reports whether none is left.
 func (c *confirmer) dropConfirmed(req *unconfirmedRequest) bool {
-	req.partitions = slices.DeleteFunc(req.partitions, func(p *Partition) bool {
-		return p == nil || p.offlineErr != nil || c.confirmedSince(p, req.arrived)
+	req.partitions = slices.DeleteFunc(req.partitions, func(p *local.Partition) bool {
+		return p == nil || p.OfflineErr != nil || c.confirmedSince(p, req.arrived)
 	})
 	return len(req.partitions) == 0
 }
@@ -126,8 +104,8 @@ func (c *confirmer) maybeResume(at Moment, out *Out, req *unconfirmedRequest) {
 	if req.resume == nil {
 		return
 	}
-	worthWaitingFor := func(p *Partition) bool {
-		timedOutAt := p.confirmations().timedOutAt
+	worthWaitingFor := func(p *local.Partition) bool {
+		timedOutAt := p.Confirmations().TimedOutAt
 		return timedOutAt < 0 || c.confirmedSince(p, timedOutAt)
 	}
 	if slices.ContainsFunc(req.partitions, worthWaitingFor) {
@@ -147,13 +125,11 @@ func (c *confirmer) resumeOrExpire(cutoff clock.Instant, at Moment, out *Out) {
 		allConfirmed := c.dropConfirmed(req)
 		if !allConfirmed && req.arrived <= cutoff {
 			for _, p := range req.partitions {
-				p.confirmations().timedOutAt = req.arrived
+				p.Confirmations().TimedOutAt = req.arrived
 			}
 			req.partitions = nil
 		}
 		c.maybeResume(at, out, req)
-		// Remove a request that has nothing left to wait for, or that was resumed early and has had its
-		// checks sent.
 		return len(req.partitions) == 0 || (req.resume == nil && req.checkedAt != 0)
 	})
 	c.waiting = append(waiting, c.waiting...)
@@ -163,7 +139,7 @@ func (c *confirmer) nextWake() clock.Instant {
 	if len(c.waiting) == 0 {
 		return clock.Never
 	}
-	return min(c.checkAt, c.waiting[0].arrived.Add(c.timeout()))
+	return min(c.checkAt, c.waiting[0].arrived.Add(c.ConfirmTimeout))
 }
 
 func (c *confirmer) wake(at Moment, out *Out) {
@@ -174,28 +150,23 @@ func (c *confirmer) wake(at Moment, out *Out) {
 }
 
 // update resumes the requests that are confirmed or have timed out.
-func (c *confirmer) update(at Moment, out *Out) { c.resumeOrExpire(at.Now.Add(-c.timeout()), at, out) }
-
-// Confirmation says that the broker led a partition at some time after AsOf.
-type Confirmation struct {
-	Topic     string
-	Partition int32
-	AsOf      clock.Instant
+func (c *confirmer) update(at Moment, out *Out) {
+	c.resumeOrExpire(at.Now.Add(-c.ConfirmTimeout), at, out)
 }
+
+func (c *confirmer) drain(at Moment, out *Out) { c.resumeOrExpire(clock.Never, at, out) }
 
 // Confirm serves components that respond from a partition's state, such as the coordinators. Once the partition is
 // confirmed for the time of this call, it adds a Confirmation to Out.Confirmed. It gives up silently after the timeout.
 func (t *Table) Confirm(topic string, index int32, at Moment, out *Out) {
-	p, _ := t.find(topic, index)
-	t.confirmer.await([]*Partition{p}, at, out, func(_ Moment, out *Out) {
+	p, _ := t.catalog.Find(topic, index)
+	t.confirmer.await([]*local.Partition{p}, at, out, func(_ Moment, out *Out) {
 		if p != nil && t.confirmer.confirmedSince(p, at.Now) {
-			out.Confirmed = append(out.Confirmed, Confirmation{topic, index, at.Now})
+			out.Confirmed = append(out.Confirmed, Confirmation{Topic: topic, Partition: index, AsOf: at.Now})
 		}
 	})
 }
 
 // MetadataRecent reports whether the broker's lease is valid, or expired less than Config.ConfirmTimeout ago.
 // The controller has then confirmed the metadata recently enough for background work.
-func (t *Table) MetadataRecent(now clock.Instant) bool {
-	return t.leaseEnd > 0 && now.Add(-t.confirmer.timeout()) < t.leaseEnd
-}
+func (t *Table) MetadataRecent(now clock.Instant) bool { return t.catalog.MetadataRecent(now) }

@@ -7,6 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/fetcher"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -48,7 +49,7 @@ func (rc reassignmentCase) copyTime(t *testing.T) time.Duration {
 	assign(metadata.Partition{Epoch: 1, Replicas: []metadata.NodeID{1, 2, 3}, Adding: []metadata.NodeID{3}, ISR: rc.isr}, leader, added)
 
 	start := c.at.Now
-	for added.table.partition(clusterLog).replica.OnDisk() < responses {
+	for added.table.catalog.Partition(clusterLog).Replica.OnDisk() < responses {
 		if c.at.Now.Sub(start) > 10*time.Second {
 			t.Fatal("the copy does not end")
 		}
@@ -104,14 +105,14 @@ func TestReassignmentYieldsToLiveTraffic(t *testing.T) {
 func TestYieldingCopyCatchesUp(t *testing.T) {
 	const backlog = 1_000_000
 	for _, writtenPerStep := range []record.Offset{0, 1, 10, 50, 99} {
-		var c replicaCopy
+		var c local.ReplicaCopy
 		offset, highWatermark, yielded := record.Offset(0), record.Offset(backlog), 0
 		for step := 0; offset < highWatermark; step++ {
 			if step > 2*backlog {
 				t.Fatalf("with %d records written per step, the copy is still %d behind", writtenPerStep, highWatermark-offset)
 			}
 			copied := record.Offset(100)
-			if c.yields(offset, highWatermark) {
+			if c.Yields(offset, highWatermark) {
 				copied = 1
 				yielded++
 			}
@@ -122,8 +123,8 @@ func TestYieldingCopyCatchesUp(t *testing.T) {
 			t.Errorf("with %d records written per step, the copy has yielded only %d times", writtenPerStep, yielded)
 		}
 		// A replica that has caught up must stay free to follow the high watermark.
-		c.yields(offset, highWatermark)
-		if c.yields(offset, highWatermark+10) {
+		c.Yields(offset, highWatermark)
+		if c.Yields(offset, highWatermark+10) {
 			t.Errorf("with %d records written per step, the copy yields after it has caught up", writtenPerStep)
 		}
 	}

@@ -45,7 +45,7 @@ func TestAReadThatFailsIsDamageWhereOthersAreInSync(t *testing.T) {
 			table.SetImage(m)
 			var out Out
 			table.ReadFailed(clusterLog, &storage.RegionError{Region: storage.Region{Log: clusterLog}, Err: c.err}, cl.at, &out)
-			if damage := table.partition(clusterLog).offlineErr; c.damaged != errors.Is(damage, c.err) {
+			if damage := table.catalog.Partition(clusterLog).OfflineErr; c.damaged != errors.Is(damage, c.err) {
 				t.Errorf("damage %v", damage)
 			}
 			if c.damaged != slices.Contains(out.Damaged, wire.DamagedLog{Topic: clusterTopic.ID}) || len(out.Lines) != 1 {
@@ -110,9 +110,9 @@ fetch
 		n.table.SetImage(m)
 		var out Out
 		cut.Replay = c.replay
-		n.table.Done(job.Result{Job: cut, View: n.table.partition(clusterLog).view, Err: fmt.Errorf("%w: %w", storage.ErrUnread, syscall.EIO)}, cl.at, &out)
-		if p := n.table.partition(clusterLog); p.offlineErr == nil || len(out.Damaged) != 1 {
-			t.Errorf("%+v: damage %v, of which %d are told", c, p.offlineErr, len(out.Damaged))
+		n.table.Done(job.Result{Job: cut, View: n.table.catalog.Partition(clusterLog).View, Err: fmt.Errorf("%w: %w", storage.ErrUnread, syscall.EIO)}, cl.at, &out)
+		if p := n.table.catalog.Partition(clusterLog); p.OfflineErr == nil || len(out.Damaged) != 1 {
+			t.Errorf("%+v: damage %v, of which %d are told", c, p.OfflineErr, len(out.Damaged))
 		}
 	}
 }

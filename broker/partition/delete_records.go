@@ -29,6 +29,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/tier"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/session"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -49,7 +50,7 @@ const (
 	toHighWatermark = -1
 )
 
-// pendingDeletion is a pending DeleteRecords request. The deletionManager (log_start.go) holds them.
+// pendingDeletion is a pending DeleteRecords request.
 type pendingDeletion struct {
 	caller   wire.Caller
 	resp     *kmsg.DeleteRecordsResponse
@@ -60,7 +61,7 @@ type pendingDeletion struct {
 
 // deletionPartition is a partition of a request that has no result yet.
 type deletionPartition struct {
-	partition                  *Partition
+	partition                  *local.Partition
 	offset                     record.Offset // the requested log start offset
 	topicIndex, partitionIndex int           // of its entry in the response
 	err                        error         // why the deletion failed
@@ -69,16 +70,15 @@ type deletionPartition struct {
 // DeleteRecords handles a DeleteRecords request.
 func (t *Table) DeleteRecords(c wire.Caller, req *wire.Request, at Moment, out *Out) {
 	body := req.Body.(*kmsg.DeleteRecordsRequest)
-	var partitions []*Partition // whose result depends on the high watermark being current
+	var partitions []*local.Partition // whose result depends on the high watermark being current
 	for _, reqTopic := range body.Topics {
 		for _, r := range reqTopic.Partitions {
-			p := t.findLeader(reqTopic.Topic, r.Partition)
-			if p != nil && (r.Offset == toHighWatermark || r.Offset > int64(p.replica.HighWatermark())) {
+			p := t.catalog.FindLeader(reqTopic.Topic, r.Partition)
+			if p != nil && (r.Offset == toHighWatermark || r.Offset > int64(p.Replica.HighWatermark())) {
 				partitions = append(partitions, p)
 			}
 		}
 	}
-	// Wait until this broker is confirmed as their leader.
 	arrived := at.Now
 	t.confirmer.await(partitions, at, out, func(at Moment, out *Out) {
 		t.deletions.handle(c, body, arrived, at, out)
@@ -91,7 +91,7 @@ func (dm *deletionManager) handle(c wire.Caller, body *kmsg.DeleteRecordsRequest
 	req.resp.SetVersion(body.Version)
 	timeout := time.Duration(max(body.TimeoutMillis, 0)) * time.Millisecond
 	req.deadline = arrived.Add(min(timeout, maxDeletionWait))
-	seen := map[*Partition]bool{}
+	seen := map[*local.Partition]bool{}
 	for i := range body.Topics {
 		respTopic := kmsg.NewDeleteRecordsResponseTopic()
 		respTopic.Topic = body.Topics[i].Topic
@@ -135,27 +135,22 @@ func (dm *deletionManager) handle(c wire.Caller, body *kmsg.DeleteRecordsRequest
 // validate returns the partition and its new log start offset. arrived is when the request arrived.
 func (dm *deletionManager) validate(
 	name string, requested *kmsg.DeleteRecordsRequestTopicPartition, arrived clock.Instant,
-) (*Partition, record.Offset, error) {
-	p, err := dm.table.find(name, requested.Partition)
-	if err == nil {
-		err = p.replica.CheckLeader(record.NoEpoch)
-	}
+) (*local.Partition, record.Offset, error) {
+	p, err := dm.FindActiveLeader(name, requested.Partition, record.NoEpoch)
 	switch {
 	case err != nil:
 		return nil, 0, err
 	case metadata.IsInternal(name):
 		return nil, 0, fmt.Errorf("%w: %s is an internal topic", metadata.ErrInvalidTopic, name)
-	case !p.topic.Config.Delete:
+	case !p.Topic.Config.Delete:
 		return nil, 0, fmt.Errorf("%w: cleanup.policy of %s does not include delete", metadata.ErrPolicyViolation, name)
 	}
-	offset, highWatermark := record.Offset(requested.Offset), p.replica.HighWatermark()
-	// If the result depends on the high watermark, that must be up to date: this broker has been confirmed as
-	// the leader since the request arrived, and its high watermark covers the earlier leader epochs.
+	offset, highWatermark := record.Offset(requested.Offset), p.Replica.HighWatermark()
 	needsHighWatermark := offset == toHighWatermark || offset > highWatermark
 	switch {
 	case needsHighWatermark && !dm.table.confirmer.confirmedSince(p, arrived):
 		return nil, 0, errNoLease
-	case needsHighWatermark && !p.replica.HighWatermarkCurrent():
+	case needsHighWatermark && !p.Replica.HighWatermarkCurrent():
 		return nil, 0, wire.ErrOffsetNotAvailable
 	case offset == toHighWatermark:
 		return p, highWatermark, nil
@@ -167,20 +162,17 @@ func (dm *deletionManager) validate(
 
 // lowWatermark returns the lowest log start offset among live and electable replicas,
 // or 0 if one has not reported it.
-func (dm *deletionManager) lowWatermark(p *Partition) record.Offset {
-	// p.replica.LogStart() is the start of the log on the leader's disk. p.logStart() is the partition's oldest offset,
-	// counting the object store too. A deletion must have advanced both.
-	low := min(p.replica.LogStart(), p.logStart())
-	p.replica.EachFollower(func(f replica.FollowerStatus) {
-		// Ignore a follower that is down and is in neither the ISR nor the ELR.
-		if b := dm.table.brokerOf(p, f.Node); !f.MayLead && (b == nil || !b.Active) {
+func (dm *deletionManager) lowWatermark(p *local.Partition) record.Offset {
+	// A deletion must have advanced the start of both tiers.
+	low := min(p.Replica.LogStart(), p.LogStart())
+	p.Replica.EachFollower(func(f replica.FollowerStatus) {
+		if b := dm.BrokerOf(p, f.Node); !f.MayLead && (b == nil || !b.Active) {
 			return
 		}
-		// A follower states its log start offset both in its progress reports (f.LogStart) and in its fetches. Use the
-		// higher one. p.watch lists the fetch sessions that include p, with their latest parameters.
+		// A follower states its log start offset both in its progress reports and in its fetches.
 		start := f.LogStart
-		p.watch.Followers(func(node metadata.NodeID, params *session.Ask) {
-			if node == f.Node && params.LeaderEpoch == p.replica.Epoch() {
+		p.Watch.Followers(func(node metadata.NodeID, params *session.Ask) {
+			if node == f.Node && params.LeaderEpoch == p.Replica.Epoch() {
 				start = max(start, params.LogStart)
 			}
 		})
@@ -196,13 +188,13 @@ func (dm *deletionManager) wake(at Moment, out *Out) {
 		full := dm.diskFull
 		dm.diskFull = nil
 		for _, p := range full {
-			if dm.table.stillOpen(p) {
+			if p.IsOpen() {
 				dm.followLeaderStart(p, out)
 			}
 		}
 	}
 	dm.waiting = slices.DeleteFunc(dm.waiting, func(req *pendingDeletion) bool { return dm.tryComplete(req, at, out) })
-	dm.checkAt = 0 // no check is scheduled
+	dm.checkAt = clock.Never
 	if len(dm.waiting) > 0 {
 		dm.schedule(at.Now)
 	}
@@ -217,16 +209,15 @@ func (dm *deletionManager) tryComplete(req *pendingDeletion, at Moment, out *Out
 	if len(req.pending) > 0 {
 		return false
 	}
-	out.reply(req.caller, wire.Response{Body: req.resp})
+	sendReply(req.caller, wire.Response{Body: req.resp}, out)
 	return true
 }
 
-// tryCompletePartition fills in a partition's result if it is known, and reports whether it is. That is so when the
-// deletion has failed or timed out, or when the low watermark has reached the requested offset.
+// tryCompletePartition fills in a partition's result if it is known, and reports whether it is.
 func (dm *deletionManager) tryCompletePartition(req *pendingDeletion, pending deletionPartition, at Moment, out *Out) bool {
 	entry := &req.resp.Topics[pending.topicIndex].Partitions[pending.partitionIndex]
 	err := pending.err
-	if !dm.table.stillOpen(pending.partition) || !pending.partition.replica.IsActiveLeader() {
+	if !pending.partition.IsOpen() || !pending.partition.Replica.IsActiveLeader() {
 		err = fmt.Errorf("%w: leadership changed", replica.ErrNotLeader)
 	}
 	low := dm.lowWatermark(pending.partition)
@@ -240,9 +231,8 @@ func (dm *deletionManager) tryCompletePartition(req *pendingDeletion, pending de
 		err = wire.ErrTimedOut
 	default:
 		// With tiering, the new start must be committed to the metadata. A new leader epoch, or disabling tiering,
-		// drops a start that is not committed yet, so request the deletion again. isTiered says that tiering is enabled
-		// now. remoteLog, the partition's state in the object store, also exists after it was disabled.
-		if pending.partition.isTiered() || pending.partition.remoteLog() != nil {
+		// drops a start that is not committed yet, so request the deletion again. The remote log outlives tiering.
+		if pending.partition.IsTiered() || pending.partition.RemoteLog() != nil {
 			dm.deleteBelow(pending.partition, pending.offset, out)
 		}
 		return false
@@ -255,15 +245,13 @@ func (dm *deletionManager) tryCompletePartition(req *pendingDeletion, pending de
 // is writing the new log start offset to its disk.
 func (dm *deletionManager) deadline(req *pendingDeletion, pending deletionPartition) clock.Instant {
 	p := pending.partition
-	// startJobs[p].to is the log start offset that p's outstanding disk jobs will set, or 0 if there are none.
-	leaderIsWriting := p.replica.LogStart() < pending.offset && dm.startJobs[p].to >= pending.offset
+	leaderIsWriting := p.Replica.LogStart() < pending.offset && dm.startJobs[p].to >= pending.offset
 	if leaderIsWriting {
 		return req.arrived.Add(maxDeletionWait)
 	}
 	return req.deadline
 }
 
-// schedule sets the time of the next check.
 func (dm *deletionManager) schedule(now clock.Instant) {
 	at := now.Add(deletionCheckInterval)
 	for _, req := range dm.waiting {
@@ -271,19 +259,12 @@ func (dm *deletionManager) schedule(now clock.Instant) {
 			at = min(at, req.deadline)
 		}
 	}
-	if dm.checkAt == 0 || at < dm.checkAt {
-		dm.checkAt = at
-	}
+	dm.checkAt = min(dm.checkAt, at)
 }
 
-// nextWake returns when wake must be called.
 func (dm *deletionManager) nextWake() clock.Instant {
-	at := clock.Never
-	if dm.checkAt != 0 {
-		at = dm.checkAt
-	}
 	if len(dm.diskFull) > 0 {
-		at = min(at, dm.retryAt)
+		return min(dm.checkAt, dm.retryAt)
 	}
-	return at
+	return dm.checkAt
 }

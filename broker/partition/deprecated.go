@@ -3,12 +3,11 @@ package partition
 import (
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-// This file keeps the released names of declarations that have been renamed.
 
 // Deprecated: Use ISRChanges.
 type Alterations = ISRChanges
@@ -62,3 +61,6 @@ func (t *Table) RememberProducers(expiration time.Duration) { t.SetProducerExpir
 
 // Deprecated: Use DelayedFetches.
 func (t *Table) Waits(visit func(DelayedFetch)) { t.DelayedFetches(visit) }
+
+// Deprecated: No function takes or returns a Partition. Use Glance.
+type Partition struct{}

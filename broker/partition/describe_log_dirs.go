@@ -3,6 +3,8 @@ package partition
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
+	"github.com/pawlbroker/pawl/broker/partition/internal/move"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -32,9 +34,9 @@ type LogDir struct {
 // its Cordoned applies to all.
 func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, first LogDir, out *Out) {
 	body := req.Body.(*kmsg.DescribeLogDirsRequest)
-	dirs := make([]kmsg.DescribeLogDirsResponseDir, len(t.dirs))
-	for i, d := range t.dirs {
-		dirs[i] = d.describe(first)
+	dirs := make([]kmsg.DescribeLogDirsResponseDir, len(t.catalog.Dirs))
+	for i, d := range t.catalog.Dirs {
+		dirs[i] = describeDir(d, first)
 	}
 	requested := map[string]map[int32]bool{}
 	for i := range body.Topics {
@@ -47,34 +49,34 @@ func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, first LogDir, 
 		}
 	}
 	// A partition may have both a running and a queued move. The running one comes first, and is reported.
-	moves := map[*Partition]*move{}
-	for m := range t.mover.pendingMoves {
-		if moves[m.partition] == nil {
-			moves[m.partition] = m
+	moves := map[*local.Partition]move.Future{}
+	for p, m := range t.mover.Futures {
+		if _, ok := moves[p]; !ok {
+			moves[p] = m
 		}
 	}
-	for _, p := range t.sortedPartitions() {
-		if body.Topics != nil && !requested[p.topic.Name][p.index] || p.topic.inTrash && req.Peer == wire.NoPeer {
+	for _, p := range t.catalog.SortedPartitions() {
+		if body.Topics != nil && !requested[p.Topic.Name][p.Index] || p.Topic.InTrash && req.Peer == wire.NoPeer {
 			continue
 		}
-		r := &p.replica
+		r := &p.Replica
 		lag := r.HighWatermark() - r.LogEnd()
-		addReplica(&dirs[p.dir], p, p.view.Size(), lag, false)
-		if m := moves[p]; m != nil && m.target.Online() {
-			futureLag := r.LogEnd() - max(m.next, r.LogStart())
-			addReplica(&dirs[m.target.Index], p, m.copiedBytes, futureLag, true)
+		addReplica(&dirs[p.Dir], p, p.View.Size(), lag, false)
+		if m, ok := moves[p]; ok && m.Target.Online() {
+			futureLag := r.LogEnd() - max(m.End, r.LogStart())
+			addReplica(&dirs[m.Target.Index], p, m.SizeBytes, futureLag, true)
 		}
 	}
-	if d := t.dirs[0]; d.MetadataOnly && d.Replicas == 0 {
+	if d := t.catalog.Dirs[0]; d.MetadataOnly && d.Replicas == 0 {
 		dirs = dirs[1:]
 	}
 	resp := kmsg.NewPtrDescribeLogDirsResponse()
 	resp.Version, resp.Dirs = body.Version, dirs
-	out.reply(c, wire.Response{Body: resp})
+	sendReply(c, wire.Response{Body: resp}, out)
 }
 
-// describe returns the response entry of a directory, without its replicas. The sizes of a new entry are -1.
-func (d *directory) describe(first LogDir) kmsg.DescribeLogDirsResponseDir {
+// describeDir returns the response entry of a directory, without its replicas. The sizes of a new entry are -1.
+func describeDir(d *local.Directory, first LogDir) kmsg.DescribeLogDirsResponseDir {
 	respDir := kmsg.NewDescribeLogDirsResponseDir()
 	respDir.Dir, respDir.IsCordoned = d.Path, first.Cordoned
 	if d.Index == 0 {
@@ -92,12 +94,12 @@ func (d *directory) describe(first LogDir) kmsg.DescribeLogDirsResponseDir {
 }
 
 // addReplica adds a replica to a directory. Those of a topic must be added consecutively.
-func addReplica(respDir *kmsg.DescribeLogDirsResponseDir, p *Partition, size int64, lag record.Offset, future bool) {
-	if n := len(respDir.Topics); n == 0 || respDir.Topics[n-1].Topic != p.topic.Name {
-		respDir.Topics = append(respDir.Topics, kmsg.DescribeLogDirsResponseDirTopic{Topic: p.topic.Name})
+func addReplica(respDir *kmsg.DescribeLogDirsResponseDir, p *local.Partition, size int64, lag record.Offset, future bool) {
+	if n := len(respDir.Topics); n == 0 || respDir.Topics[n-1].Topic != p.Topic.Name {
+		respDir.Topics = append(respDir.Topics, kmsg.DescribeLogDirsResponseDirTopic{Topic: p.Topic.Name})
 	}
 	respTopic := &respDir.Topics[len(respDir.Topics)-1]
 	respTopic.Partitions = append(respTopic.Partitions, kmsg.DescribeLogDirsResponseDirTopicPartition{
-		Partition: p.index, Size: size, OffsetLag: max(0, int64(lag)), IsFuture: future,
+		Partition: p.Index, Size: size, OffsetLag: max(0, int64(lag)), IsFuture: future,
 	})
 }

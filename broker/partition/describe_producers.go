@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -26,7 +27,7 @@ func (t *Table) DescribeProducers(c wire.Caller, req *wire.Request, at Moment, o
 	body := req.Body.(*kmsg.DescribeProducersRequest)
 	resp := kmsg.NewPtrDescribeProducersResponse()
 	resp.SetVersion(body.Version)
-	seen := map[*Partition]bool{}
+	seen := map[*local.Partition]bool{}
 	for i := range body.Topics {
 		requested := &body.Topics[i]
 		respTopic := kmsg.NewDescribeProducersResponseTopic()
@@ -34,40 +35,37 @@ func (t *Table) DescribeProducers(c wire.Caller, req *wire.Request, at Moment, o
 		for _, index := range requested.Partitions {
 			respPartition := kmsg.NewDescribeProducersResponseTopicPartition()
 			respPartition.Partition = index
-			p, err := t.find(requested.Topic, index)
+			p, err := t.catalog.FindActiveLeader(requested.Topic, index, record.NoEpoch)
 			err = cmp.Or(metadata.ValidateTopicName(requested.Topic), err)
-			if err == nil {
-				err = p.replica.CheckLeader(record.NoEpoch)
-			}
 			if err == nil && seen[p] {
 				err = errDuplicatePartition
 			}
 			if err == nil {
 				seen[p] = true
-				respPartition.ActiveProducers = p.activeProducers(at)
+				respPartition.ActiveProducers = activeProducers(p, at)
 			}
 			respPartition.ErrorCode, respPartition.ErrorMessage = wire.Code(err), wire.Message(err)
 			respTopic.Partitions = append(respTopic.Partitions, respPartition)
 		}
 		resp.Topics = append(resp.Topics, respTopic)
 	}
-	out.reply(c, wire.Response{Body: resp})
+	sendReply(c, wire.Response{Body: resp}, out)
 }
 
 // activeProducers lists the partition's producers. The time of a producer's last write comes from the monotonic clock,
 // or from the snapshot (LastWrite) if it has not written since the restart.
-func (p *Partition) activeProducers(at Moment) []kmsg.DescribeProducersResponseTopicPartitionActiveProducer {
+func activeProducers(p *local.Partition, at Moment) []kmsg.DescribeProducersResponseTopicPartitionActiveProducer {
 	list := []kmsg.DescribeProducersResponseTopicPartitionActiveProducer{}
-	for _, a := range p.producers.Active() {
+	for _, a := range p.Producers.Active() {
 		r := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()
 		r.ProducerID = int64(a.ID)
 		r.ProducerEpoch = int32(a.Epoch)
 		r.LastSequence = int32(a.LastSequence)
 		r.LastTimestamp = int64(at.Wall) - at.Now.Sub(a.Seen).Milliseconds()
-		if wall, ok := p.producers.LastWrite(a.ID); ok {
+		if wall, ok := p.Producers.LastWrite(a.ID); ok {
 			r.LastTimestamp = int64(wall)
 		}
-		status := p.producers.Status(a.ID)
+		status := p.Producers.Status(a.ID)
 		r.CoordinatorEpoch, r.CurrentTxnStartOffset = status.CoordinatorEpoch, int64(status.First)
 		list = append(list, r)
 	}

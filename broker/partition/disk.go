@@ -8,26 +8,20 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
+	"github.com/pawlbroker/pawl/broker/partition/internal/move"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
-	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Arguments of diskspace.Monitor.AllowsWrite.
-const (
-	essentialWrite = true  // may use half of the disk reserve
-	ordinaryWrite  = false // may use none of it
-)
-
-// diskGuard measures the data directories and keeps writes out of the disk reserve, the free space that is left for
-// metadata, offset commits and cleanup. A disk counts as full when only the reserve is free, and as low below twice
-// that. Package diskspace has the exact thresholds.
+// diskGuard measures the data directories and keeps writes out of the disk reserve.
 type diskGuard struct {
-	table       *Table
-	fullBrokers int // brokers with a full disk
+	*local.Catalog
+	maintenance *maintenance
+	mover       *move.Mover
 }
 
 // DiskStatus is the state of the node's disk as last measured.
@@ -41,8 +35,8 @@ type DiskStatus struct {
 
 // Disk returns the state of the node's disk that has the least usable space.
 func (t *Table) Disk() DiskStatus {
-	fullest := &t.dirs[0].Space
-	for _, other := range t.dirs[1:] {
+	fullest := &t.catalog.Dirs[0].Space
+	for _, other := range t.catalog.Dirs[1:] {
 		if s := &other.Space; s.Total() > 0 && (fullest.Total() == 0 || s.Usable() < fullest.Usable()) {
 			fullest = s
 		}
@@ -58,20 +52,19 @@ func (t *Table) Disk() DiskStatus {
 
 // anyLow reports whether space should be reclaimed in some directory.
 func (g *diskGuard) anyLow() bool {
-	return slices.ContainsFunc(g.table.dirs, func(d *directory) bool { return d.Space.Low() })
+	return slices.ContainsFunc(g.Dirs, func(d *local.Directory) bool { return d.Space.Low() })
 }
 
 func (g *diskGuard) nextMeasurement() clock.Instant {
 	next := clock.Never
-	for _, d := range g.table.dirs {
+	for _, d := range g.Dirs {
 		next = min(next, d.Space.NextMeasurement())
 	}
 	return next
 }
 
-// measure submits the measurements that are due.
 func (g *diskGuard) measure(now clock.Instant, out *Out) {
-	for _, d := range g.table.dirs {
+	for _, d := range g.Dirs {
 		if now >= d.Space.NextMeasurement() {
 			d.Space.BeginMeasurement(now)
 			out.Jobs = append(out.Jobs, job.In(d.Index, job.Space{}))
@@ -81,24 +74,15 @@ func (g *diskGuard) measure(now clock.Instant, out *Out) {
 
 // FileDeleteDelay returns file.delete.delay.ms of a log's topic, if the log is open.
 func (t *Table) FileDeleteDelay(id storage.LogID) (time.Duration, bool) {
-	if p := t.partition(id); p != nil {
-		return millis(p.topic.Config.FileDeleteDelayMillis), true
+	if p := t.catalog.Partition(id); p != nil {
+		return local.Millis(p.Topic.Config.FileDeleteDelayMillis), true
 	}
 	return 0, false
 }
 
-// diskCost estimates the space that an append takes. Each batch is written twice: to its segment and to the
-// journal.
-func diskCost(batches []record.Batch) (bytes int64) {
-	for _, b := range batches {
-		bytes += 2 * int64(len(b))
-	}
-	return bytes
-}
-
 // measurementDone takes the result of a job.Space. After an error the last figures stand.
 func (g *diskGuard) measurementDone(res job.Result, at Moment, out *Out) {
-	dir := g.table.dirs[res.Dir]
+	dir := g.Dirs[res.Dir]
 	if !dir.Online() {
 		return
 	}
@@ -110,8 +94,8 @@ func (g *diskGuard) measurementDone(res job.Result, at Moment, out *Out) {
 	space.EndMeasurement(res.Space.Total, res.Space.Free)
 	// While this disk is low on space, or any broker's is full, retention runs within a second. Another broker's disk
 	// matters because that broker may follow logs that this node leads, and gains space when they are trimmed.
-	if space.Low() || g.fullBrokers > 0 {
-		g.table.maintenance.retentionAt = min(g.table.maintenance.retentionAt, at.Now.Add(time.Second))
+	if space.Low() || g.FullBrokers > 0 {
+		g.maintenance.retentionAt = min(g.maintenance.retentionAt, at.Now.Add(time.Second))
 	}
 	if space.Full() == wasFull {
 		return
@@ -128,17 +112,16 @@ func (g *diskGuard) measurementDone(res job.Result, at Moment, out *Out) {
 // checkProduce returns an error unless every in-sync replica has room for a produce. internal marks the
 // node's own writes, such as offset commits. They may use part of the reserve, and disregard the followers'
 // disks.
-func (g *diskGuard) checkProduce(p *Partition, internal bool) error {
-	// A move between directories is holding back the partition's appends, and has reached its memory limit.
-	if g.table.mover.holdLimitReached(p) {
+func (g *diskGuard) checkProduce(p *local.Partition, internal bool) error {
+	if g.mover.HoldLimitReached(p) {
 		return fmt.Errorf("%w: the replica is switching to another directory", wire.ErrStorage)
 	}
 	fullBroker := metadata.NoNode
-	if !g.table.spaceOf(p).AllowsWrite(internal) {
-		fullBroker = g.table.node.Self
-	} else if !internal && g.fullBrokers > 0 {
-		p.replica.EachFollower(func(f replica.FollowerStatus) {
-			if b := g.table.brokerOf(p, f.Node); f.InSync && b != nil && b.DiskFull {
+	if !g.SpaceOf(p).AllowsWrite(internal) {
+		fullBroker = g.Node.Self
+	} else if !internal && g.FullBrokers > 0 {
+		p.Replica.EachFollower(func(f replica.FollowerStatus) {
+			if b := g.BrokerOf(p, f.Node); f.InSync && b != nil && b.DiskFull {
 				fullBroker = f.Node
 			}
 		})
@@ -152,7 +135,7 @@ func (g *diskGuard) checkProduce(p *Partition, internal bool) error {
 
 // hasRoomToFollow reports whether fetched batches may be appended. An in-sync follower, or one of an internal
 // topic, uses part of the reserve, so that what its leader accepted can commit.
-func (g *diskGuard) hasRoomToFollow(p *Partition) bool {
-	mayUseReserve := p.replica.InSync() || metadata.IsInternal(p.topic.Name)
-	return !g.table.mover.holdLimitReached(p) && g.table.spaceOf(p).AllowsWrite(mayUseReserve)
+func (g *diskGuard) hasRoomToFollow(p *local.Partition) bool {
+	mayUseReserve := p.Replica.InSync() || metadata.IsInternal(p.Topic.Name)
+	return !g.mover.HoldLimitReached(p) && g.SpaceOf(p).AllowsWrite(mayUseReserve)
 }

@@ -2,38 +2,12 @@
 // ReplicaManager does. It is a state machine: each call on a Table takes an event
 // and adds the resulting disk jobs, responses and messages to an Out.
 //
-// A Table dispatches to components that each own the state of one job:
+// The fields of a Table are its components, which each own the state of one task. A component registers once for its
+// timer, job results, settings and draining (components.go). Under internal, package local has the state that they
+// share, and packages cleaning, move and repair are components that see the others only through a Host (host.go).
 //
-//	catalog             the open partitions, the cluster metadata and the lease
-//	produceHandler      Produce requests and their acknowledgements
-//	recompressor        produced batches that need the topic's compression.type
-//	schemaValidator     produced batches that must match registered schemas
-//	verifier            batches that wait for the transaction coordinator
-//	fetchHandler        Fetch requests, their sessions and their delays
-//	listOffsetsHandler  ListOffsets requests
-//	confirmer           reads that arrive without a lease
-//	localIO             appends and reads of the broker's coordinators
-//	partitionReader     what a fetcher may read from one partition
-//	partitionWriter     append jobs and their results
-//	deletionManager     DeleteRecords and the log start offset
-//	isrManager          the leader's side of replication
-//	follower            the follower's side of replication
-//	candidacies         reports of local logs, for an election among restarted replicas
-//	throttles           replication rate limits
-//	copyPacer           reassignments that yield to live traffic
-//	maintenance         retention, flushing and producer expiry
-//	logCleaner          compaction
-//	reclaimer           freeing the deleted part of a segment
-//	scrubber            background verification of the logs
-//	repairer            repair of corrupt local logs
-//	repairSource        reads and verifications for other replicas' repairs
-//	mover               moves between data directories
-//	tier.Manager        uploads, retention and reads of tiered partitions
-//	remoteLookups       ListOffsets requests that may need the object store
-//	leaderResets        new leaders that lack uploaded records
-//	diskGuard           the disk reserve
-//
-// Packages replica and producer hold the rules for a single partition.
+// Packages replica and producer hold the rules for a single partition. Every change to a replica has three steps:
+// observeState notes its state, the replica fills a replica.Out, and Table.applyReplicaOutput acts on both.
 //
 // The cost of an event is proportional to the partitions that it touches. Only
 // periodic maintenance, a new registration and a full disk visit all of them.
@@ -43,7 +17,7 @@
 //   - A job (package job) is an asynchronous task, usually disk I/O. The host, which runs the broker's event
 //     loop, has it executed, and its result arrives in Table.Done. A job.Ticket matches a result with its job.
 //   - A store is the storage engine of one data directory. Its periodic checkpoint saves each changed
-//     partition's high watermark and producer state.
+//     partition's high watermark and producer state, in a snapshot.
 //   - A view (storage.View) is an immutable picture of a log's files, from which reads are served.
 //   - The image is the committed cluster metadata. Its feature level, like Kafka's metadata.version, says which
 //     features all nodes support.
@@ -51,9 +25,16 @@
 //     Without it, a leader must be confirmed by the other replicas before it serves a read.
 //   - The ELR are the eligible leader replicas (KIP-966): outside the ISR, but with all committed records.
 //   - An offline partition rejects all requests, usually because its log is corrupt.
+//   - A salvaged log is one that `pawl recover logs` has rebuilt. It may lack committed records.
+//   - A truncation removes a log's tail. A reset discards the whole log and restarts it at a given offset.
+//   - The remote log of a tiered partition is the list of its uploaded objects, in the image. Replica.LogStart is
+//     the start of the local log, and Partition.LogStart the one that clients see.
+//   - Every fetch has a session (KIP-227), perhaps a temporary one, with an entry per partition. An entry is ready
+//     while its partition may have something to report, and otherwise idle. A full fetch lists every partition in
+//     its response; an incremental one examines only the ready entries.
 //   - The disk reserve is free space that is kept for metadata, offset commits and cleanup. A disk is full once
 //     only the reserve is left, and low on space below twice the reserve.
 //   - A Moment is the time of an event: monotonic (Now), by the local wall clock (Wall), and by the wall time
 //     that the cluster agrees on (Cluster, the cluster time, which is 0 while unknown).
-//   - Partition.rare holds the state that few partitions need. It is nil until ensureRare is called.
+//   - Partition.Rare holds the state that few partitions need. It is nil until EnsureRare is called.
 package partition

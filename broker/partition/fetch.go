@@ -23,10 +23,6 @@ package partition
 //   - A leader serves the uploaded records of a tiered topic from its cache (KIP-405). While it loads them, the
 //     partition has no records.
 //
-// A leader is confirmed for a request if it is known to have led at some time after the request arrived. Normally
-// its lease proves that: the period in which the controller gives its partitions no other leader. Without a lease,
-// the request waits for the confirmer (confirm.go).
-//
 // Versions: 5 adds the log start offset, 7 sessions (KIP-227), 9 the current leader
 // epoch (KIP-320), 11 the rack, 12 the last fetched epoch, 13 topic ids, 15 the
 // broker epoch (KIP-903), 16 the current leader (KIP-951). 17 and 18 add fields that
@@ -39,26 +35,24 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/session"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 	"github.com/pawlbroker/pawl/storage"
-	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
 // fetchHandler holds the fetch sessions and the pending Fetch requests.
-//
-// Every fetch has a session, which is temporary if the fetcher uses none. A session has one entry per
-// partition. An entry is ready if its partition may have something to report, and idle once the fetcher is
-// up to date with it. A fetch examines only the ready entries.
 type fetchHandler struct {
+	*local.Catalog
 	table     *Table
 	sessions  *session.Cache
 	bySession map[*session.Session]*pendingFetch // the pending fetch of each session
 	byPeer    map[metadata.NodeID]*pendingFetch  // the latest of each follower
 	byConn    map[uint64][]*pendingFetch         // delayed fetches only
 	reads     map[job.Ticket]fetchRead           // outstanding read jobs
+	onRead    local.ResultFunc                   // readDone, bound once so that a read allocates no closure
 	deadlines clock.Deadlines[*deadlineEntry]    // of the delayed fetches
 	woken     []*session.Entry                   // scratch space for notify
 
@@ -129,7 +123,7 @@ type responsePartition struct {
 // fetchRead is a job that a fetch waits for.
 type fetchRead struct {
 	fetch     *pendingFetch
-	partition *Partition
+	partition *local.Partition
 	index     int // in pendingFetch.partitions
 }
 
@@ -138,15 +132,14 @@ func (t *Table) Fetch(c wire.Caller, req *wire.Request, at Moment, out *Out) {
 	t.fetches.handle(c, req, at, out)
 }
 
-// handle resolves the request's session and tries to complete it.
 func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *Out) {
 	body := req.Body.(*kmsg.FetchRequest)
-	// A client must not use the session of another principal. The request is copied before it is changed.
+	// A client must not use the session of another principal.
 	if req.Peer == wire.NoPeer && h.sessions.OwnedByOther(body.SessionID, req.Principal) {
 		body = new(*body)
 		body.SessionID = 0 // as if there were no such session
 	}
-	h.table.Stats.FetchRequests++
+	h.Stats.FetchRequests++
 	f := h.newFetch(c, req, body, at)
 	// A new fetch ends the delay of the same follower's previous one, and of one whose session it closes.
 	if f.peer != wire.NoPeer {
@@ -175,8 +168,7 @@ func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *
 		h.respondEmpty(f, at, out)
 		return
 	}
-	// Without a lease this broker may have been replaced as the leader, so a client waits for confirmation.
-	if f.peer == wire.NoPeer && !h.table.hasLease(at) {
+	if f.peer == wire.NoPeer && !h.HasLease(at) {
 		h.awaitConfirmation(f, at, out)
 		return
 	}
@@ -265,11 +257,11 @@ func (h *fetchHandler) submitReads(f *pendingFetch, out *Out) {
 		if !part.needsReadJob {
 			continue
 		}
-		h.table.lastTicket++
-		h.reads[h.table.lastTicket] = fetchRead{f, part.partition, i}
+		ticket := h.Events.Await(h.onRead)
+		h.reads[ticket] = fetchRead{f, part.partition, i}
 		f.pendingJobs++
-		view, from := part.partition.view, part.entry.Offset
-		abortIndex := part.partition.producers.Aborted()
+		view, from := part.partition.View, part.entry.Offset
+		abortIndex := part.partition.Producers.Aborted()
 		if chunk := part.remote; chunk != nil { // the records come from the object store
 			view, from = chunk.View, max(from, chunk.View.Start())
 			abortIndex = chunk.Aborted
@@ -279,7 +271,7 @@ func (h *fetchHandler) submitReads(f *pendingFetch, out *Out) {
 			aborted = new(abortIndex)
 		}
 		out.Jobs = append(out.Jobs, job.Read{
-			Ticket: h.table.lastTicket, View: view, From: from, Limit: part.limit,
+			Ticket: ticket, View: view, From: from, Limit: part.limit,
 			MaxBytes: min(int64(max(part.entry.MaxBytes, 0)), max(budget, 0)), Consumer: f.isConsumer(), Aborted: aborted,
 		})
 	}
@@ -294,7 +286,6 @@ func (h *fetchHandler) submitReads(f *pendingFetch, out *Out) {
 func (h *fetchHandler) collect(
 	f *pendingFetch, timedOut bool, at Moment, out *Out,
 ) (availableBytes int64, readJobs int, respondNow, blocked bool) {
-	// A full fetch, as opposed to an incremental one, must list every partition in its response.
 	full := f.session.Full()
 	bytesLeft := f.maxBytes
 	hasRecords := false
@@ -309,8 +300,6 @@ func (h *fetchHandler) collect(
 			blocked = true
 		case result.blockedErr != nil:
 			result.fail(result.blockedErr, f.version)
-		// Only the first records of a response may exceed the limits. Later ones that do not fit are left for
-		// the next fetch.
 		case hasRecords && result.region.Len > min(bytesLeft, int64(e.MaxBytes)):
 			result.deferredBytes = result.region.Len
 			result.region = storage.Region{}
@@ -329,8 +318,7 @@ func (h *fetchHandler) collect(
 		if result.needsReadJob {
 			readJobs++
 		}
-		// An entry that is left out of the response becomes idle if it has nothing pending. It must be
-		// subscribed to its partition (Watched), so that the next change makes it ready again.
+		// An idle entry must watch its partition, whose next change makes it ready again.
 		if full || result.reportable(e) {
 			f.partitions = append(f.partitions, responsePartition{result, e})
 		} else if result.blockedErr == nil && result.deferredBytes == 0 && !result.awaitsRemote && e.Watched() {
@@ -344,15 +332,11 @@ func (h *fetchHandler) collect(
 	return availableBytes, readJobs, respondNow, blocked
 }
 
-// readDone takes the result of a read.
-func (h *fetchHandler) readDone(j job.Read, res job.Result, at Moment, out *Out) {
-	r, ok := h.reads[j.Ticket]
-	assert.That(ok, "partition: read completed twice")
-	delete(h.reads, j.Ticket)
-	// If the partition is still open, readFailed starts a repair after corruption.
-	if res.Err != nil && h.table.stillOpen(r.partition) {
-		h.table.readFailed(r.partition, res.Err, at, out)
-	}
+func (h *fetchHandler) readDone(res job.Result, at Moment, out *Out) {
+	ticket := res.Job.(job.Read).Ticket
+	r := h.reads[ticket]
+	delete(h.reads, ticket)
+	h.table.repairer.ReadFailed(r.partition, res.Err, at, out)
 	f := r.fetch
 	if f.state == fetchCompleted {
 		return

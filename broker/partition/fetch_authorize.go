@@ -3,21 +3,22 @@ package partition
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/session"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
 // mayRead reports whether the current ACLs let a fetcher read an entry. p is the entry's
 // partition, or nil if this broker has no replica.
-func (pr *partitionReader) mayRead(p *Partition, e *session.Entry, params *fetchParams) bool {
+func (pr *reader) mayRead(p *local.Partition, e *session.Entry, params *fetchParams) bool {
 	if pr.table.AuthorizeFetch == nil || !params.isConsumer() {
 		return true
 	}
 	name := e.Topic().Name
 	if p != nil {
-		name = p.topic.clientName()
+		name = p.Topic.ClientName()
 	} else if params.version >= topicIDVersion {
-		name = pr.table.topicName(e.Topic().ID)
+		name = pr.TopicName(e.Topic().ID)
 		if name == "" {
 			return true // it fails with UNKNOWN_TOPIC_ID
 		}
@@ -27,7 +28,7 @@ func (pr *partitionReader) mayRead(p *Partition, e *session.Entry, params *fetch
 
 // Reauthorize re-examines every delayed fetch and session entry after the ACLs have changed.
 func (t *Table) Reauthorize(at Moment, out *Out) {
-	for _, p := range t.sortedPartitions() {
+	for _, p := range t.catalog.SortedPartitions() {
 		t.fetches.notifyAll(p, at, out)
 	}
 }

@@ -132,9 +132,9 @@ func TestFetchesCostWhatChanged(t *testing.T) {
 		t.Errorf("%d records cost %+v, want at most %d of each", rounds*changed, w, most)
 	}
 	for i := range int32(changed) {
-		p := c.nodes[2].table.topicsByID[clusterTopic.ID].partitions[i*3000]
-		if p.replica.OnDisk() != rounds || p.replica.HighWatermark() != rounds {
-			t.Errorf("partition %d: %d on the follower's disk, high watermark %d, want %d", i*3000, p.replica.OnDisk(), p.replica.HighWatermark(), rounds)
+		p := c.nodes[2].table.catalog.TopicsByID[clusterTopic.ID].Partitions[i*3000]
+		if p.Replica.OnDisk() != rounds || p.Replica.HighWatermark() != rounds {
+			t.Errorf("partition %d: %d on the follower's disk, high watermark %d, want %d", i*3000, p.Replica.OnDisk(), p.Replica.HighWatermark(), rounds)
 		}
 	}
 }

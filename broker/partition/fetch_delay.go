@@ -1,11 +1,6 @@
 package partition
 
-// Delayed fetches and the events that complete them. A fetch's session has one entry per partition, and each
-// partition's watch lists the entries that fetch it. An entry is ready while it may have something to
-// report, and is idle once it has not.
-//
-// A consumer is served only if this broker is confirmed as the leader, either by its lease from the controller or by
-// the other replicas (confirm.go). A fetch that arrives without a lease waits for that in up to two stages:
+// A consumer's fetch that arrives without a lease waits for confirmation in up to two stages:
 //
 //   - awaitConfirmation holds the whole fetch before anything is read, and has the confirmer ask the other replicas.
 //     This lasts until the confirmer succeeds or gives up, whatever the fetch's max wait.
@@ -16,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
@@ -46,7 +42,6 @@ func (h *fetchHandler) track(f *pendingFetch) {
 	}
 }
 
-// untrack removes a fetch from the indexes.
 func (h *fetchHandler) untrack(f *pendingFetch) {
 	if !f.tracked {
 		return
@@ -72,23 +67,23 @@ func (h *fetchHandler) untrack(f *pendingFetch) {
 }
 
 // notifyAll re-examines the fetches of both followers and consumers that wait for a partition.
-func (h *fetchHandler) notifyAll(p *Partition, at Moment, out *Out) {
+func (h *fetchHandler) notifyAll(p *local.Partition, at Moment, out *Out) {
 	const followersOnly = false
 	h.notify(p, followersOnly, at, out)
 }
 
 // notify re-examines the fetches that wait for a partition. followersOnly is for a change of only the log
 // end, which does not concern consumers.
-func (h *fetchHandler) notify(p *Partition, followersOnly bool, at Moment, out *Out) {
+func (h *fetchHandler) notify(p *local.Partition, followersOnly bool, at Moment, out *Out) {
 	// Share partitions read the log without these fetches, and learn of changes through LogChanged.
 	if logChanged := h.table.LogChanged; logChanged != nil && !followersOnly {
-		logChanged(p.logID())
+		logChanged(p.LogID())
 	}
-	if p.watch.Empty() {
+	if p.Watch.Empty() {
 		return
 	}
 	// Make the partition's entries ready. woken has those whose fetch is delayed.
-	woken := p.watch.Notify(followersOnly, h.woken[:0])
+	woken := p.Watch.Notify(followersOnly, h.woken[:0])
 	for _, e := range woken {
 		s := e.Session()
 		if s == nil { // completing an earlier entry's fetch has ended this session
@@ -102,10 +97,7 @@ func (h *fetchHandler) notify(p *Partition, followersOnly bool, at Moment, out *
 		if result.needsLease {
 			h.awaitLease(f)
 		}
-		// Try to respond if the result cannot wait, needs a read job, or brings the fetch to its min bytes. Otherwise
-		// mark the entry idle if it has nothing to report. But it stays ready if the partition cannot be read yet
-		// (blockedErr), if its records are being loaded from the object store, and in a full fetch, whose response must
-		// list every partition.
+		// The entry stays ready while it is blocked or loading, and in a full fetch.
 		if result.respondNow || result.needsReadJob || f.availableBytes >= f.minBytes {
 			h.tryComplete(f, at, out)
 		} else if result.blockedErr == nil && !result.awaitsRemote && !s.Full() && !result.reportable(e) {
@@ -142,15 +134,8 @@ func (h *fetchHandler) awaitLease(f *pendingFetch) {
 		return
 	}
 	if len(h.awaitingLease) >= h.pruneAt {
-		kept := h.awaitingLease[:0]
-		for _, queued := range h.awaitingLease {
-			if queued.state == fetchWaiting {
-				kept = append(kept, queued)
-			}
-		}
-		clear(h.awaitingLease[len(kept):])
-		h.awaitingLease = kept
-		h.pruneAt = 2*len(kept) + 8
+		h.awaitingLease = slices.DeleteFunc(h.awaitingLease, func(queued *pendingFetch) bool { return queued.state != fetchWaiting })
+		h.pruneAt = 2*len(h.awaitingLease) + 8
 	}
 	f.needsLease = true
 	h.awaitingLease = append(h.awaitingLease, f)
@@ -181,18 +166,18 @@ func (h *fetchHandler) connClosed(conn uint64, out *Out) {
 		if s.Full() { // the fetcher never received the session id
 			h.dropSession(s)
 		}
-		out.reply(f.caller, wire.Response{})
+		sendReply(f.caller, wire.Response{}, out)
 	}
 }
 
 // awaitConfirmation holds a consumer's newly arrived fetch, beyond its max wait if necessary, until the confirmer has
 // established that this broker still leads its partitions, or has given up.
 func (h *fetchHandler) awaitConfirmation(f *pendingFetch, at Moment, out *Out) {
-	var partitions []*Partition
+	var partitions []*local.Partition
 	for e := range f.session.Entries() {
 		// A partition that this broker follows counts too, if the consumer may read from followers. Only a
 		// lease can confirm such a partition.
-		if p, _ := h.table.findByEntry(e, f.version); p != nil && (p.replica.Leading() || f.mayReadFollower) {
+		if p, _ := h.table.reader.findByEntry(e, f.version); p != nil && (p.Replica.Leading() || f.mayReadFollower) {
 			partitions = append(partitions, p)
 		}
 	}

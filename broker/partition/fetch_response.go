@@ -2,17 +2,11 @@ package partition
 
 import (
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/session"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
-
-// This file builds and sends Fetch responses from the per-partition results in pendingFetch.partitions.
-//
-// Every fetch has a session (KIP-227) with one entry per partition. A full fetch creates the session, and its
-// response lists all partitions. Later, incremental fetches list only those that have changed. So each entry
-// remembers what the last response said. An entry is ready while its partition may have something to report,
-// and is then idle until the partition changes.
 
 // respond sends the response. Only its first batch may exceed the size limits.
 func (h *fetchHandler) respond(f *pendingFetch, at Moment, out *Out) {
@@ -20,12 +14,9 @@ func (h *fetchHandler) respond(f *pendingFetch, at Moment, out *Out) {
 	for i := range f.partitions {
 		result := &f.partitions[i]
 		b.add(result) // sends the records in result.region, or sets deferredBytes if they do not fit
-		// Count the records that a consumer is sent. If it keeps fetching the same offset, its checksums are
-		// probably failing, and the log is inspected for corruption (refetch.go).
 		if f.isConsumer() && result.region.Len > 0 && result.deferredBytes == 0 && result.remote == nil {
-			h.table.repairSource.recordServed(result.partition, result.entry.Offset, f.arrived, out)
+			h.table.repairer.RecordServed(result.partition, result.entry.Offset, f.arrived, out)
 		}
-		// If the follower's copy of the partition is paced (copy_pacer.go), these records use up its turn.
 		if f.peer != wire.NoPeer && result.region.Len > 0 && result.deferredBytes == 0 {
 			h.table.copies.transferred(result.partition, f.peer, result.entry.Offset, result.region.Len, at.Now)
 		}
@@ -36,13 +27,12 @@ func (h *fetchHandler) respond(f *pendingFetch, at Moment, out *Out) {
 		Version:   f.version,
 		SessionID: s.ID(),
 		Topics:    b.topics,
-		Nodes:     h.table.endpointsOf(b.leaders, h.table.node.Self, f.listener),
+		Nodes:     h.EndpointsOf(b.leaders, f.listener),
 	}
-	// A session without an id is a temporary one, for a fetcher that uses no session.
 	if s.ID() == 0 {
 		h.dropSession(s)
 	}
-	out.reply(f.caller, wire.Response{Body: resp})
+	sendReply(f.caller, wire.Response{Body: resp}, out)
 }
 
 // respondEmpty responds without partitions. An existing session continues, and a new one is
@@ -60,10 +50,9 @@ func (h *fetchHandler) reject(f *pendingFetch, err error, out *Out) {
 		return
 	}
 	h.finish(f)
-	out.reply(f.caller, wire.Response{Body: &wire.FetchResponse{Version: f.version, ErrorCode: wire.Code(err)}})
+	sendReply(f.caller, wire.Response{Body: &wire.FetchResponse{Version: f.version, ErrorCode: wire.Code(err)}}, out)
 }
 
-// finish marks a fetch as completed and releases it.
 func (h *fetchHandler) finish(f *pendingFetch) {
 	f.state = fetchCompleted
 	h.untrack(f)
@@ -72,10 +61,9 @@ func (h *fetchHandler) finish(f *pendingFetch) {
 
 // responseBuilder groups the partitions of a response by topic.
 type responseBuilder struct {
-	table     *Table
-	fetch     *pendingFetch
-	bytesLeft int64 // bytes of records that still fit
-	// hasRecords is set once the response has records.
+	table      *Table
+	fetch      *pendingFetch
+	bytesLeft  int64 // bytes of records that still fit
 	hasRecords bool
 	topics     []wire.FetchTopic
 	topicIndex map[*session.Topic]int // in topics
@@ -95,7 +83,6 @@ func (b *responseBuilder) add(result *responsePartition) {
 		hasRecords = false
 		result.deferredBytes = result.region.Len
 	}
-	// result.more is nil unless the response names a diverging epoch, the current leader or a read replica.
 	part := wire.FetchPartition{
 		Partition: e.Index(), ErrorCode: result.errorCode, HighWatermark: result.highWatermark, LastStableOffset: result.lastStable,
 		LogStartOffset: result.logStart, More: result.more,
@@ -125,26 +112,24 @@ func (b *responseBuilder) add(result *responsePartition) {
 	topic := b.topic(e.Topic())
 	topic.Partitions = append(topic.Partitions, part)
 
-	// Record what was sent. After an error, the next response includes the partition again. Otherwise it does
-	// so only if there are records or these offsets have changed.
+	// After an error, the next response includes the partition again. Otherwise it does so only if there are records or
+	// these offsets have changed.
 	switch {
 	case result.errorCode != wire.CodeNone || result.more != nil:
 		e.MarkFailed()
 	default:
 		e.MarkSent(result.highWatermark, result.logStart, hasRecords)
-		// An entry with nothing left to send becomes idle, provided that it watches its partition, whose next
-		// change makes it ready again. If the fetch waited for read jobs, the entry stays ready,
-		// because new records may have arrived during that wait.
+		// After read jobs the entry stays ready, because records may have arrived meanwhile.
 		if !hasRecords && result.deferredBytes == 0 && !result.awaitsRemote && e.Watched() && !b.fetch.usedReadJobs {
 			b.fetch.session.MarkIdle(e)
 		}
 	}
 }
 
-func (b *responseBuilder) countBytes(p *Partition, bytes int64) {
+func (b *responseBuilder) countBytes(p *local.Partition, bytes int64) {
 	if b.fetch.peer == wire.NoPeer {
 		b.table.Stats.BytesOut += bytes
-		p.topic.traffic.BytesOut += bytes
+		p.Topic.Traffic.BytesOut += bytes
 	} else {
 		b.table.Stats.ReplicatedBytesOut += bytes
 		b.table.throttles.recordSent(p, b.fetch.peer, bytes)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/producer"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -56,7 +57,7 @@ type earlyBatch struct {
 func (t *Table) TopicDeleted(name string) {
 	f := &t.produces.firstSequences
 	if f.deletedTopics == nil || len(f.deletedTopics) == maxDeletedTopics {
-		f.reset(t.image)
+		f.reset(t.catalog.Image)
 	}
 	f.deletedTopics[name] = true
 }
@@ -68,15 +69,14 @@ func (f *firstSequences) reset(image metadata.Image) {
 }
 
 // mustStartAtZero reports whether a producer cannot have written to the partition before.
-func (f *firstSequences) mustStartAtZero(p *Partition, id record.ProducerID) bool {
-	return p.replica.LogEnd() == 0 && id >= f.minProducer && !f.deletedTopics[p.topic.Name]
+func (f *firstSequences) mustStartAtZero(p *local.Partition, id record.ProducerID) bool {
+	return p.Replica.LogEnd() == 0 && id >= f.minProducer && !f.deletedTopics[p.Topic.Name]
 }
 
 // recordEarlyBatch records a batch for a partition that the broker does not have yet.
 func (f *firstSequences) recordEarlyBatch(topic string, partition int32, b producer.Batch, now clock.Instant) {
 	key := earlyKey{topic, partition, b.ID}
-	// Keep only the first rejected batch of a producer's newest epoch. A producer without an id has no
-	// sequences.
+	// Keep only the first rejected batch of a producer's newest epoch.
 	old, ok := f.early[key]
 	alreadyRecorded := ok && old.epoch >= b.Epoch
 	if b.ID == record.NoProducer || alreadyRecorded || len(f.early) == maxEarlyBatches {
@@ -92,15 +92,15 @@ func (f *firstSequences) recordEarlyBatch(topic string, partition int32, b produ
 // It does nothing if the log start offset is above 0. The retry may then have succeeded on another broker and
 // been deleted before this replica was added, and the producer would be blocked by a batch that it never
 // sends again.
-func (f *firstSequences) transferEarlyBatch(p *Partition, id record.ProducerID, now clock.Instant) {
-	if len(f.early) == 0 || p.replica.LogStart() > 0 {
+func (f *firstSequences) transferEarlyBatch(p *local.Partition, id record.ProducerID, now clock.Instant) {
+	if len(f.early) == 0 || p.Replica.LogStart() > 0 {
 		return
 	}
 	// The rejected request may have identified the topic by its name or by its id.
-	for _, topic := range [...]string{p.topic.Name, string(p.topic.ID[:])} {
-		if b, ok := f.early[earlyKey{topic, p.index, id}]; ok {
-			delete(f.early, earlyKey{topic, p.index, id})
-			p.producers.RecordRejection(producer.Batch{ID: id, Epoch: b.epoch, First: b.first}, now)
+	for _, topic := range [...]string{p.Topic.Name, string(p.Topic.ID[:])} {
+		if b, ok := f.early[earlyKey{topic, p.Index, id}]; ok {
+			delete(f.early, earlyKey{topic, p.Index, id})
+			p.Producers.RecordRejection(producer.Batch{ID: id, Epoch: b.epoch, First: b.first}, now)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package partition
 import (
 	"log/slog"
 
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -11,22 +12,21 @@ import (
 // missedTombstones reports whether the leader's compaction may have removed tombstones that this follower has
 // not fetched. The follower would then keep the old values of deleted keys for ever. That needs a log that
 // lacks committed records, so it never happens to an in-sync replica.
-func (p *Partition) missedTombstones(resp *wire.FetchedPartition) bool {
-	return !p.replica.Empty() && p.expectedCompaction().MissesTombstones(resp.Compaction, p.replica.LogEnd())
+func missedTombstones(p *local.Partition, resp *wire.FetchedPartition) bool {
+	return !p.Replica.Empty() && expectedCompaction(p).MissesTombstones(resp.Compaction, p.Replica.LogEnd())
 }
 
 // recopy discards the log so that it is fetched again from the leader's log start.
-func (f *follower) recopy(p *Partition, resp *wire.FetchedPartition, out *Out) {
+func (f *follower) recopy(p *local.Partition, resp *wire.FetchedPartition, out *Out) {
 	assert.Reached("partition: compacted log copied again")
-	out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "refetching the whole log because the leader has purged tombstones that this replica missed",
-		Attrs: append(p.attrs(), slog.Int64("log_end", int64(p.replica.LogEnd())))})
-	f.table.Stats.Truncations++
+	p.Log(out, slog.LevelInfo, "refetching the whole log because the leader has purged tombstones that this replica missed",
+		slog.Int64("log_end", int64(p.Replica.LogEnd())))
+	f.Stats.Truncations++
 	f.reset(p, resp.LogStart, out)
 }
 
-// trimGap shortens a leading gap batch that begins before the follower's log end. A gap batch is an empty
-// placeholder for offsets that compaction has removed, and the leader's may span both offsets that the
-// follower has and offsets that it lacks.
+// trimGap shortens a leading gap batch that begins before the follower's log end. A gap batch is an empty placeholder
+// for offsets that compaction has removed.
 func trimGap(batches []record.Batch, end record.Offset) []record.Batch {
 	b := batches[0]
 	if !b.IsGap() || end <= b.BaseOffset() || end >= b.NextOffset() {

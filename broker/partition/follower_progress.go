@@ -2,30 +2,19 @@ package partition
 
 import (
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/storage"
-	"github.com/pawlbroker/pawl/storage/record"
 )
-
-// ProgressTo is a follower's progress in one partition, to be sent to its leader, To. Durable is the offset
-// below which the follower has synced its log.
-type ProgressTo struct {
-	To          metadata.NodeID
-	Log         storage.LogID
-	LeaderEpoch record.LeaderEpoch
-	Durable     record.Offset
-	LogStart    record.Offset
-}
 
 // reportProgress sends the follower's synced offset to the leader, unless the leader has already
 // acknowledged it. A fetch offset cannot serve for this, because followers fetch ahead of their syncs.
-func (f *follower) reportProgress(p *Partition, at Moment, out *Out) {
-	if p.offlineErr != nil {
+func (f *follower) reportProgress(p *local.Partition, at Moment, out *Out) {
+	if p.OfflineErr != nil {
 		return
 	}
-	if durable, ok := p.replica.Progress(f.table.nodeFor(p), at.Now); ok {
+	if durable, ok := p.Replica.Progress(f.NodeFor(p), at.Now); ok {
 		out.Progress = append(out.Progress, ProgressTo{
-			To: p.replica.Leader(), Log: p.logID(), LeaderEpoch: p.replica.Epoch(), Durable: durable, LogStart: p.replica.LogStart(),
+			To: p.Replica.Leader(), Log: p.LogID(), LeaderEpoch: p.Replica.Epoch(), Durable: durable, LogStart: p.Replica.LogStart(),
 		})
 		f.table.isr.schedule(p) // the report may have to be resent
 	}

@@ -19,6 +19,9 @@ func init() {
 	handlers.Register(kmsg.OffsetForLeaderEpoch, func(t *Table, c wire.Caller, r *wire.Request, _ Moment, out *Out) {
 		t.OffsetForLeaderEpoch(c, r, out)
 	})
+	handlers.Register(api.Repair, func(t *Table, _ wire.Caller, r *wire.Request, at Moment, out *Out) {
+		t.repairer.Handle(r.Body.(*wire.Repair), at, out)
+	})
 	handlers.Register(api.Progress, func(t *Table, _ wire.Caller, r *wire.Request, at Moment, out *Out) {
 		t.Progress(r.Peer, r.Body.(*wire.Progress), at, out)
 	})
@@ -31,4 +34,8 @@ func (t *Table) Handle(c wire.Caller, r *wire.Request, at Moment, out *Out) bool
 		h(t, c, r, at, out)
 	}
 	return ok
+}
+
+func sendReply(c wire.Caller, r wire.Response, out *Out) {
+	out.Replies = append(out.Replies, Reply{Caller: c, Response: r})
 }

@@ -1,12 +1,11 @@
 package partition
 
-// This file has read-only views of the table, for metrics and for checkers, which verify invariants in tests.
-
 import (
 	"maps"
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/session"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -50,10 +49,10 @@ type Status struct {
 
 // Glances calls visit for each open partition, ordered by topic name and index.
 func (t *Table) Glances(visit func(Glance)) {
-	for _, tp := range t.sortedTopics() {
-		for _, p := range tp.partitions {
+	for _, tp := range t.catalog.SortedTopics() {
+		for _, p := range tp.Partitions {
 			if p != nil {
-				visit(p.glance())
+				visit(glanceOf(p))
 			}
 		}
 	}
@@ -61,47 +60,47 @@ func (t *Table) Glances(visit func(Glance)) {
 
 // Glance returns the state of one partition, if it is open.
 func (t *Table) Glance(id storage.LogID) (Glance, bool) {
-	if p := t.partition(id); p != nil {
-		return p.glance(), true
+	if p := t.catalog.Partition(id); p != nil {
+		return glanceOf(p), true
 	}
 	return Glance{}, false
 }
 
-func (p *Partition) glance() Glance {
+func glanceOf(p *local.Partition) Glance {
 	return Glance{
-		Topic:          p.topic.clientName(),
-		Log:            p.logID(),
-		LeaderEpoch:    p.replica.Epoch(),
-		LogStart:       p.logStart(),
-		HighWatermark:  p.replica.HighWatermark(),
-		OnDisk:         p.replica.OnDisk(),
-		LogEnd:         p.replica.LogEnd(),
-		Epochs:         p.replica.Epochs(),
-		LastStable:     p.lastStable(),
-		View:           p.view,
-		Dir:            p.dir,
-		Damage:         p.offlineErr,
-		Repairing:      p.corruption() != nil,
-		Leader:         p.replica.Leader(),
-		PartitionEpoch: p.replica.PartitionEpoch(),
-		Leads:          p.replica.IsActiveLeader(),
-		Settled:        p.replica.HighWatermarkCurrent(),
-		InSync:         p.replica.InSync(),
+		Topic:          p.Topic.ClientName(),
+		Log:            p.LogID(),
+		LeaderEpoch:    p.Replica.Epoch(),
+		LogStart:       p.LogStart(),
+		HighWatermark:  p.Replica.HighWatermark(),
+		OnDisk:         p.Replica.OnDisk(),
+		LogEnd:         p.Replica.LogEnd(),
+		Epochs:         p.Replica.Epochs(),
+		LastStable:     p.LastStable(),
+		View:           p.View,
+		Dir:            p.Dir,
+		Damage:         p.OfflineErr,
+		Repairing:      p.Repairing,
+		Leader:         p.Replica.Leader(),
+		PartitionEpoch: p.Replica.PartitionEpoch(),
+		Leads:          p.Replica.IsActiveLeader(),
+		Settled:        p.Replica.HighWatermarkCurrent(),
+		InSync:         p.Replica.InSync(),
 	}
 }
 
 // LogEnd returns the log end offset of a local replica, or 0.
 func (t *Table) LogEnd(id storage.LogID) record.Offset {
-	if p := t.partition(id); p != nil {
-		return p.replica.LogEnd()
+	if p := t.catalog.Partition(id); p != nil {
+		return p.Replica.LogEnd()
 	}
 	return 0
 }
 
 // OnDisk returns the synced end offset of a local replica, or 0.
 func (t *Table) OnDisk(id storage.LogID) record.Offset {
-	if p := t.partition(id); p != nil {
-		return p.replica.OnDisk()
+	if p := t.catalog.Partition(id); p != nil {
+		return p.Replica.OnDisk()
 	}
 	return 0
 }
@@ -126,7 +125,6 @@ type DelayedFetchPartition struct {
 func (t *Table) DelayedFetches(visit func(DelayedFetch)) {
 	for _, conn := range slices.Sorted(maps.Keys(t.fetches.byConn)) {
 		for _, pending := range t.fetches.byConn[conn] {
-			// Skip followers' fetches, and those that wait for anything but data, such as the broker's lease.
 			if pending.peer != wire.NoPeer || pending.state != fetchWaiting || pending.needsLease {
 				continue
 			}
@@ -138,9 +136,9 @@ func (t *Table) DelayedFetches(visit func(DelayedFetch)) {
 			}
 			for e := range pending.session.Entries() {
 				part := DelayedFetchPartition{Ask: e.Ask}
-				if p, err := t.findByEntry(e, pending.version); err == nil {
+				if p, err := t.reader.findByEntry(e, pending.version); err == nil {
 					part.Here = true
-					part.Glance = p.glance()
+					part.Glance = glanceOf(p)
 				}
 				delayed.For = append(delayed.For, part)
 			}
@@ -151,16 +149,16 @@ func (t *Table) DelayedFetches(visit func(DelayedFetch)) {
 
 // Status lists the open partitions by topic name and index.
 func (t *Table) Status() []Status {
-	partitions := t.sortedPartitions()
+	partitions := t.catalog.SortedPartitions()
 	out := slices.Grow([]Status(nil), len(partitions))
 	for _, p := range partitions {
 		st := Status{
-			Glance:       p.glance(),
-			Producers:    p.producers.Len(),
-			ProducerHash: p.producers.Hash(p.replica.OnDisk()),
+			Glance:       glanceOf(p),
+			Producers:    p.Producers.Len(),
+			ProducerHash: p.Producers.Hash(p.Replica.OnDisk()),
 			Parked:       len(t.fetches.bySession),
 		}
-		p.replica.EachFollower(func(l replica.FollowerStatus) { st.Lags = append(st.Lags, l) })
+		p.Replica.EachFollower(func(l replica.FollowerStatus) { st.Lags = append(st.Lags, l) })
 		out = append(out, st)
 	}
 	return out
@@ -179,27 +177,15 @@ type StateCounts struct {
 
 // CountStates visits every partition.
 func (t *Table) CountStates() (c StateCounts) {
-	for _, p := range t.sortedPartitions() {
-		r := &p.replica
+	for _, p := range t.catalog.SortedPartitions() {
+		r := &p.Replica
 		c.Partitions++
-		if r.Leading() {
-			c.Leading++
-		}
-		if r.UnderReplicated() {
-			c.UnderReplicated++
-		}
-		if r.UnderMinISR() {
-			c.UnderMinISR++
-		}
-		if r.Leading() && !r.HighWatermarkCurrent() {
-			c.Unsettled++
-		}
-		if r.Leader() == metadata.NoNode {
-			c.Leaderless++
-		}
-		if p.offlineErr != nil {
-			c.Damaged++
-		}
+		countIf(&c.Leading, r.Leading())
+		countIf(&c.UnderReplicated, r.UnderReplicated())
+		countIf(&c.UnderMinISR, r.UnderMinISR())
+		countIf(&c.Unsettled, r.Leading() && !r.HighWatermarkCurrent())
+		countIf(&c.Leaderless, r.Leader() == metadata.NoNode)
+		countIf(&c.Damaged, p.OfflineErr != nil)
 	}
 	return c
 }

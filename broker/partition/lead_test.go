@@ -56,5 +56,5 @@ func TestAnISRCountsWhenTheMetadataHaveIt(t *testing.T) {
 }
 
 func (c *cluster) highWatermark(node metadata.NodeID) record.Offset {
-	return c.nodes[node].table.partition(clusterLog).replica.HighWatermark()
+	return c.nodes[node].table.catalog.Partition(clusterLog).Replica.HighWatermark()
 }

@@ -1,23 +1,13 @@
 package partition
 
-// This file sends and handles LeaderCheck messages. A leader normally serves reads under its broker's lease, the period
-// in which the controller promises to elect no other leader. Without a lease, reads wait in the confirmer (confirm.go)
-// while the leader asks every replica that could be elected whether it has seen a newer leader epoch. If none has, the
-// reads that arrived before that check may be served.
-
 import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
 )
-
-// Check is a LeaderCheck with its recipient.
-type Check struct {
-	To  metadata.NodeID
-	Req *wire.LeaderCheck
-}
 
 func init() {
 	handlers.Register(api.LeaderCheck, func(t *Table, _ wire.Caller, r *wire.Request, at Moment, out *Out) {
@@ -32,9 +22,9 @@ func init() {
 // sendChecks sends the checks that are due for the partitions of the waiting requests, and sets c.checkAt to when it
 // must run again. Each replica gets one message, in which a partition appears once.
 func (c *confirmer) sendChecks(now clock.Instant, out *Out) {
-	self := &c.table.node
+	self := &c.Node
 	checks := map[metadata.NodeID]*wire.LeaderCheck{}
-	seen := map[*Partition]bool{}
+	seen := map[*local.Partition]bool{}
 	c.checkAt = now.Add(checkRetryInterval)
 	for _, req := range c.waiting {
 		// A check confirms only the requests that arrived strictly before it was sent. So a request's first
@@ -44,7 +34,6 @@ func (c *confirmer) sendChecks(now clock.Instant, out *Out) {
 			due = req.checkedAt.Add(checkRetryInterval)
 		}
 		if now < due {
-			// Wait at least checkDelay, so that the requests that arrive meanwhile share the check.
 			c.checkAt = min(c.checkAt, max(due, now.Add(checkDelay)))
 			continue
 		}
@@ -54,12 +43,12 @@ func (c *confirmer) sendChecks(now clock.Instant, out *Out) {
 				continue
 			}
 			seen[p] = true
-			p.eachElectable(func(node metadata.NodeID) {
+			eachElectable(p, func(node metadata.NodeID) {
 				if checks[node] == nil {
 					checks[node] = &wire.LeaderCheck{Node: self.Self, BrokerEpoch: self.Epoch, SentAt: int64(now)}
-					out.Checks = append(out.Checks, Check{node, checks[node]})
+					out.Checks = append(out.Checks, Check{To: node, Req: checks[node]})
 				}
-				checks[node].Partitions = append(checks[node].Partitions, wire.LeaderCheckPartition{Log: p.logID(), LeaderEpoch: p.replica.Epoch()})
+				checks[node].Partitions = append(checks[node].Partitions, wire.LeaderCheckPartition{Log: p.LogID(), LeaderEpoch: p.Replica.Epoch()})
 			})
 		}
 	}
@@ -68,30 +57,29 @@ func (c *confirmer) sendChecks(now clock.Instant, out *Out) {
 // handleCheck confirms the partitions that have no newer leader epoch here. A restart cannot make this broker
 // forget an epoch: it opens its partitions only once its metadata is as recent as before.
 func (c *confirmer) handleCheck(check *wire.LeaderCheck, out *Out) {
-	reply := &wire.LeaderCheck{Node: c.table.node.Self, Reply: true, BrokerEpoch: check.BrokerEpoch, SentAt: check.SentAt}
+	reply := &wire.LeaderCheck{Node: c.Node.Self, Reply: true, BrokerEpoch: check.BrokerEpoch, SentAt: check.SentAt}
 	for _, part := range check.Partitions {
-		if p := c.table.partition(part.Log); p != nil && p.replica.Epoch() <= part.LeaderEpoch {
+		if p := c.Partition(part.Log); p != nil && p.Replica.Epoch() <= part.LeaderEpoch {
 			reply.Partitions = append(reply.Partitions, part)
 		}
 	}
 	if len(reply.Partitions) > 0 {
-		out.Checks = append(out.Checks, Check{check.Node, reply})
+		out.Checks = append(out.Checks, Check{To: check.Node, Req: reply})
 	}
 }
 
-// handleReply records a replica's confirmations and resumes the requests that waited for them. It ignores a
-// reply to a check that was sent under another broker epoch.
+// handleReply records a replica's confirmations and resumes the requests that waited for them.
 func (c *confirmer) handleReply(reply *wire.LeaderCheck, at Moment, out *Out) {
-	if reply.BrokerEpoch != c.table.node.Epoch {
+	if reply.BrokerEpoch != c.Node.Epoch {
 		return
 	}
 	for _, part := range reply.Partitions {
-		if p := c.table.partition(part.Log); p != nil && p.replica.Epoch() == part.LeaderEpoch {
+		if p := c.Partition(part.Log); p != nil && p.Replica.Epoch() == part.LeaderEpoch {
 			assert.Reached("partition: leadership confirmed by a replica")
-			confirmed := p.confirmations().confirmedAt
+			confirmed := p.Confirmations().ConfirmedAt
 			confirmed[reply.Node] = max(confirmed[reply.Node], clock.Instant(reply.SentAt))
 		}
 	}
 	c.update(at, out)
-	c.table.fetches.leaseRenewed(at, out) // a confirmation also unblocks the fetches that wait for a lease
+	c.fetches.leaseRenewed(at, out) // a confirmation also unblocks the fetches that wait for a lease
 }

@@ -16,19 +16,19 @@ type LeaderLog struct {
 // LeaderLog returns the log of a partition that this broker leads in the given leader epoch. Like ReadLocal, it does
 // not check that the broker is still the leader. Table.LogChanged reports when the result may have changed.
 func (t *Table) LeaderLog(id storage.LogID, epoch record.LeaderEpoch) (LeaderLog, error) {
-	p, err := t.findByID(id.Topic, id.Partition)
+	p, err := t.catalog.FindByID(id.Topic, id.Partition)
 	if err != nil {
 		return LeaderLog{}, err
 	}
-	r := &p.replica
+	r := &p.Replica
 	if !r.IsActiveLeader() || r.Epoch() != epoch {
 		return LeaderLog{}, replica.ErrNotLeader
 	}
 	return LeaderLog{
-		Start:         p.logStart(),
+		Start:         p.LogStart(),
 		HighWatermark: r.HighWatermark(),
-		LastStable:    p.lastStable(),
-		View:          p.view,
-		Aborted:       p.producers.Aborted(),
+		LastStable:    p.LastStable(),
+		View:          p.View,
+		Aborted:       p.Producers.Aborted(),
 	}, nil
 }

@@ -10,9 +10,9 @@ package partition
 //   - Any other timestamp returns the first record at or after it, also inside a
 //     compressed batch, or offset -1.
 //   - A repeated partition is INVALID_REQUEST.
-//   - Responses reflect every acknowledged produce. So each partition is first confirmed: the broker proves that it
-//     still leads it, normally by its lease (see confirm.go). Until a new leader's high watermark covers earlier
-//     epochs, results that depend on it are OFFSET_NOT_AVAILABLE (KIP-207), or LEADER_NOT_AVAILABLE before version 5.
+//   - Responses reflect every acknowledged produce. So each partition is first confirmed. Until a new leader's high
+//     watermark covers earlier epochs, results that depend on it are OFFSET_NOT_AVAILABLE (KIP-207), or
+//     LEADER_NOT_AVAILABLE before version 5.
 //
 // Versions: v2 adds the isolation level, v4 leader epochs (KIP-320), v7 timestamp -3 (KIP-734), v8 timestamp -4
 // (KIP-405), v9 timestamp -5 (KIP-1005), v10 a timeout, and v11 timestamp -6 (KIP-1023).
@@ -25,9 +25,10 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
+	"github.com/pawlbroker/pawl/broker/partition/internal/repair"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
-	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -62,10 +63,12 @@ type namedPartition struct {
 	index int32
 }
 
-// listOffsetsHandler holds the pending ListOffsets requests.
+// listOffsetsHandler serves ListOffsets requests.
 type listOffsetsHandler struct {
-	table   *Table
-	lookups map[job.Ticket]offsetLookup
+	*local.Catalog
+	confirmer     *confirmer
+	remoteLookups *remoteLookups
+	repairer      *repair.Repairer
 }
 
 // pendingListOffsets is a pending ListOffsets request.
@@ -80,7 +83,7 @@ type pendingListOffsets struct {
 // offsetLookup is a job that a pendingListOffsets waits for.
 type offsetLookup struct {
 	request   *pendingListOffsets
-	partition *Partition
+	partition *local.Partition
 	entry     *kmsg.ListOffsetsResponseTopicPartition
 	// staleHighWatermark says that the high watermark was uncertain, so a miss is inconclusive.
 	staleHighWatermark bool
@@ -94,13 +97,13 @@ func (t *Table) ListOffsets(c wire.Caller, req *wire.Request, at Moment, out *Ou
 // handle resolves the request once its partitions are confirmed.
 func (h *listOffsetsHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *Out) {
 	list := &pendingListOffsets{caller: c, body: req.Body.(*kmsg.ListOffsetsRequest), arrived: at.Now, pendingJobs: 1}
-	var partitions []*Partition
+	var partitions []*local.Partition
 	for _, reqTopic := range list.body.Topics {
 		for i := range reqTopic.Partitions {
-			partitions = append(partitions, h.table.findLeader(reqTopic.Topic, reqTopic.Partitions[i].Partition))
+			partitions = append(partitions, h.FindLeader(reqTopic.Topic, reqTopic.Partitions[i].Partition))
 		}
 	}
-	h.table.confirmer.await(partitions, at, out, func(at Moment, out *Out) { h.resolve(list, at, out) })
+	h.confirmer.await(partitions, at, out, func(at Moment, out *Out) { h.resolve(list, at, out) })
 }
 
 // resolve fills in the response, and submits jobs for lookups by timestamp.
@@ -159,16 +162,12 @@ func (h *listOffsetsHandler) resolvePartition(
 	if !supportsTimestamp(list.body.Version, requested.Timestamp) {
 		return fmt.Errorf("%w: timestamp %d in version %d", wire.ErrUnsupportedVersion, requested.Timestamp, list.body.Version)
 	}
-	p, err := h.table.find(name, requested.Partition)
+	p, err := h.FindActiveLeader(name, requested.Partition, record.LeaderEpoch(requested.CurrentLeaderEpoch))
 	if err != nil {
 		return err
 	}
-	r := &p.replica
-	if err := r.CheckLeader(record.LeaderEpoch(requested.CurrentLeaderEpoch)); err != nil {
-		return err
-	}
-	// The broker must have been confirmed as the leader since the request arrived.
-	if !h.table.confirmer.confirmedSince(p, list.arrived) {
+	r := &p.Replica
+	if !h.confirmer.confirmedSince(p, list.arrived) {
 		return errNoLease
 	}
 
@@ -176,10 +175,10 @@ func (h *listOffsetsHandler) resolvePartition(
 	// earlier leader epochs.
 	end := r.HighWatermark()
 	if list.body.IsolationLevel == readCommitted {
-		end = p.lastStable()
+		end = p.LastStable()
 	}
 	lookup := offsetLookup{request: list, partition: p, entry: entry, staleHighWatermark: !r.HighWatermarkCurrent()}
-	lookupJob := job.Lookup{View: p.localView(), Timestamp: record.Timestamp(requested.Timestamp), Limit: end}
+	lookupJob := job.Lookup{View: localView(p), Timestamp: record.Timestamp(requested.Timestamp), Limit: end}
 	switch requested.Timestamp {
 	case latestTimestamp:
 		if !r.HighWatermarkCurrent() {
@@ -189,21 +188,21 @@ func (h *listOffsetsHandler) resolvePartition(
 		return nil
 	case earliestTimestamp:
 		// The log start offset is known, but its leader epoch may have to be loaded from the object store.
-		h.table.remoteLookups.start(lookup, startEpoch, record.NoTimestamp, end, at, out)
+		h.remoteLookups.start(lookup, startEpoch, record.NoTimestamp, end, at, out)
 		return nil
 	case earliestLocalTimestamp:
-		start := max(r.LogStart(), p.logStart())
-		entry.Offset, entry.LeaderEpoch = int64(start), int32(p.epochAt(start))
+		start := max(r.LogStart(), p.LogStart())
+		entry.Offset, entry.LeaderEpoch = int64(start), int32(epochAt(p, start))
 		return nil
 	case latestTieredTimestamp:
-		if p.hasObjects() {
-			last := p.remoteLog().Last()
+		if p.HasObjects() {
+			last := p.RemoteLog().Last()
 			entry.Offset, entry.LeaderEpoch = int64(last.Next-1), int32(last.LastEpoch)
 		}
 		return nil
 	case earliestPendingUploadTimestamp:
-		if p.hasObjects() {
-			entry.Offset, entry.LeaderEpoch = int64(p.remoteLog().End()), int32(p.epochAt(p.remoteLog().End()))
+		if p.HasObjects() {
+			entry.Offset, entry.LeaderEpoch = int64(p.RemoteLog().End()), int32(epochAt(p, p.RemoteLog().End()))
 		}
 		return nil
 	case maxTimestamp:
@@ -213,7 +212,7 @@ func (h *listOffsetsHandler) resolvePartition(
 		lookupJob.Latest = true
 	}
 
-	if end <= p.logStart() {
+	if end <= p.LogStart() {
 		if !r.HighWatermarkCurrent() {
 			return wire.ErrOffsetNotAvailable
 		}
@@ -226,33 +225,22 @@ func (h *listOffsetsHandler) resolvePartition(
 // startSearch starts a search by timestamp, for which the request then waits. A tiered partition is searched in both
 // tiers, and any other by lookupJob alone.
 func (h *listOffsetsHandler) startSearch(lookup offsetLookup, lookupJob job.Lookup, at Moment, out *Out) {
-	if lookup.partition.isTiered() {
+	if lookup.partition.IsTiered() {
 		goal := firstAtTimestamp
 		if lookupJob.Latest {
 			goal = greatestTimestamp
 		}
-		h.table.remoteLookups.start(lookup, goal, lookupJob.Timestamp, lookupJob.Limit, at, out)
+		h.remoteLookups.start(lookup, goal, lookupJob.Timestamp, lookupJob.Limit, at, out)
 		return
 	}
-	h.table.lastTicket++
-	lookupJob.Ticket = h.table.lastTicket
-	h.lookups[lookupJob.Ticket] = lookup
+	lookupJob.Ticket = h.Events.Await(func(res job.Result, at Moment, out *Out) {
+		h.repairer.ReadFailed(lookup.partition, res.Err, at, out)
+		lookup.complete(res.Found, res.Err, out)
+	})
 	lookup.request.pendingJobs++
 	out.Jobs = append(out.Jobs, lookupJob)
 }
 
-// lookupDone takes the result of a lookup.
-func (h *listOffsetsHandler) lookupDone(j job.Lookup, res job.Result, at Moment, out *Out) {
-	pending, ok := h.lookups[j.Ticket]
-	assert.That(ok, "partition: offset lookup completed twice")
-	delete(h.lookups, j.Ticket)
-	if res.Err != nil && h.table.stillOpen(pending.partition) {
-		h.table.readFailed(pending.partition, res.Err, at, out)
-	}
-	pending.complete(res.Found, res.Err, out)
-}
-
-// complete fills in the lookup's entry.
 func (l offsetLookup) complete(found storage.TimestampOffset, err error, out *Out) {
 	switch {
 	case err != nil:
@@ -269,17 +257,17 @@ func (l offsetLookup) complete(found storage.TimestampOffset, err error, out *Ou
 
 // epochAt returns the leader epoch of the record at offset, or NoEpoch if the local log does not tell. At the log end
 // it is the current epoch.
-func (p *Partition) epochAt(offset record.Offset) record.LeaderEpoch {
-	if offset == p.replica.LogEnd() {
-		return p.replica.Epoch()
+func epochAt(p *local.Partition, offset record.Offset) record.LeaderEpoch {
+	if offset == p.Replica.LogEnd() {
+		return p.Replica.Epoch()
 	}
-	return p.replica.EpochOf(offset)
+	return p.Replica.EpochOf(offset)
 }
 
 // finishJob counts a finished lookup and responds after the last.
 func (l *pendingListOffsets) finishJob(out *Out) {
 	l.pendingJobs--
 	if l.pendingJobs == 0 {
-		out.reply(l.caller, wire.Response{Body: &l.resp})
+		sendReply(l.caller, wire.Response{Body: &l.resp}, out)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
+	"github.com/pawlbroker/pawl/broker/partition/internal/repair"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -17,12 +19,13 @@ import (
 // deletionManager tracks the outstanding RaiseStart jobs, and the DeleteRecords requests that wait for their
 // results.
 type deletionManager struct {
+	*local.Catalog
 	table     *Table
 	waiting   []*pendingDeletion // pending DeleteRecords requests
-	checkAt   clock.Instant      // when those are next examined; 0 if there are none
-	startJobs map[*Partition]logStartJobs
-	diskFull  []*Partition  // followers that had no space to advance their log start offset
-	retryAt   clock.Instant // for those in diskFull
+	checkAt   clock.Instant      // when those are next examined, or clock.Never
+	startJobs map[*local.Partition]logStartJobs
+	diskFull  []*local.Partition // followers that had no space to advance their log start offset
+	retryAt   clock.Instant      // for those in diskFull
 }
 
 // logStartJobs describes the outstanding RaiseStart jobs of a log, which advance its log start offset.
@@ -34,23 +37,20 @@ type logStartJobs struct {
 // advanceStart submits a job that advances the log start offset to start, unless the log or an outstanding
 // job has reached that offset. It skips a log that is offline or being truncated. The leader's next fetch
 // response tells a follower the offset again.
-func (dm *deletionManager) advanceStart(p *Partition, start record.Offset, out *Out) {
+func (dm *deletionManager) advanceStart(p *local.Partition, start record.Offset, out *Out) {
 	inFlight := dm.startJobs[p]
-	if start <= max(p.replica.LogStart(), inFlight.to) || p.offlineErr != nil || p.truncating {
+	if start <= max(p.Replica.LogStart(), inFlight.to) || p.OfflineErr != nil || p.Truncating {
 		return
-	}
-	if dm.startJobs == nil {
-		dm.startJobs = make(map[*Partition]logStartJobs)
 	}
 	dm.startJobs[p] = logStartJobs{to: start, jobs: inFlight.jobs + 1}
 	// Deleted is the producer state of the deleted batches, which can no longer be rebuilt from the log.
-	dm.table.submit(p, job.RaiseStart{Log: p.logID(), Start: start, Deleted: p.snapshotBelow(start)}, out)
+	dm.table.submit(p, job.RaiseStart{Log: p.LogID(), Start: start, Deleted: snapshotBelow(p, start)}, out)
 }
 
 // deleteBelow makes a leader delete the records below start, in both tiers.
-func (dm *deletionManager) deleteBelow(p *Partition, start record.Offset, out *Out) {
-	if p.isTiered() {
-		dm.table.tier.DeleteBelow(p.logID(), start)
+func (dm *deletionManager) deleteBelow(p *local.Partition, start record.Offset, out *Out) {
+	if p.IsTiered() {
+		dm.table.tier.DeleteBelow(p.LogID(), start)
 		return
 	}
 	dm.advanceStart(p, start, out)
@@ -58,19 +58,18 @@ func (dm *deletionManager) deleteBelow(p *Partition, start record.Offset, out *O
 
 // followLeaderStart makes a follower adopt its leader's log start offset. It goes no further than the follower's
 // own high watermark, so that the log start offset never exceeds that.
-func (dm *deletionManager) followLeaderStart(p *Partition, out *Out) {
-	if r := &p.replica; r.Following() && dm.table.rescues(p, p.leaderLogStart) {
-		dm.advanceStart(p, min(p.leaderLogStart, r.HighWatermark(), p.remoteLog().Start), out)
+func (dm *deletionManager) followLeaderStart(p *local.Partition, out *Out) {
+	if r := &p.Replica; r.Following() && dm.table.rescues(p, p.LeaderLogStart) {
+		dm.advanceStart(p, min(p.LeaderLogStart, r.HighWatermark(), p.RemoteLog().Start), out)
 	} else if r.Following() {
-		dm.advanceStart(p, min(p.leaderLogStart, r.HighWatermark()), out)
+		dm.advanceStart(p, min(p.LeaderLogStart, r.HighWatermark()), out)
 	}
 }
 
-// jobDone takes the result of a RaiseStart job.
-func (dm *deletionManager) jobDone(j job.RaiseStart, res job.Result, at Moment, out *Out) {
-	p := dm.table.partition(j.Log)
-	stale := dm.table.dirs[res.Dir].consumeStaleResult(j.Log)
-	if stale || p == nil { // the partition was dropped meanwhile
+func (dm *deletionManager) jobDone(res job.Result, at Moment, out *Out) {
+	j := res.Job.(job.RaiseStart)
+	p := dm.PartitionForResult(res.Dir, j.Log)
+	if p == nil {
 		return
 	}
 	if inFlight := dm.startJobs[p]; inFlight.jobs > 1 {
@@ -79,20 +78,19 @@ func (dm *deletionManager) jobDone(j job.RaiseStart, res job.Result, at Moment, 
 		delete(dm.startJobs, p)
 	}
 	if res.Err == nil {
-		p.view = res.View
-		advanced := p.replica.LogStartAdvanced(res.View.Start(), epochsOf(res.View))
+		p.View = res.View
+		advanced := p.Replica.LogStartAdvanced(res.View.Start(), epochsOf(res.View))
 		if advanced { // tell the delayed fetches and, on a follower, the fetcher
 			assert.Reached("partition: records deleted")
 			dm.table.fetches.notifyAll(p, at, out)
 			dm.table.follower.updatePosition(p, at, out)
 		}
 	}
-	if errors.Is(res.Err, storage.ErrNoSpace) && p.replica.Following() {
+	if errors.Is(res.Err, storage.ErrNoSpace) && p.Replica.Following() {
 		// Retry on a timer, because an idle leader sends no response that would repeat the offset.
 		dm.diskFull = append(dm.diskFull, p)
 		dm.retryAt = at.Now.Add(diskFullBackoff)
 	}
-	// A failed job fails the DeleteRecords requests that it would have satisfied.
 	for _, req := range dm.waiting {
 		for i := range req.pending {
 			if pending := &req.pending[i]; res.Err != nil && pending.partition == p && pending.offset <= j.Start {
@@ -100,16 +98,14 @@ func (dm *deletionManager) jobDone(j job.RaiseStart, res job.Result, at Moment, 
 			}
 		}
 	}
-	// Respond to the DeleteRecords requests that now have all their results.
 	dm.wake(at, out)
-	if isCorruption(res.Err) {
-		dm.table.takeOfflineForRecopy(p, res.Err, at, out)
+	if repair.IsCorruption(res.Err) {
+		dm.table.repairer.TakeOfflineForRecopy(p, res.Err, at, out)
 	}
 }
 
-// removePartition forgets a dropped partition and returns the number of its outstanding jobs. The caller counts their
-// results as stale, so that jobDone does not apply them to a later replica of the same partition.
-func (dm *deletionManager) removePartition(p *Partition) int {
+// removePartition forgets a dropped partition and returns the number of its outstanding jobs.
+func (dm *deletionManager) removePartition(p *local.Partition) int {
 	n := dm.startJobs[p].jobs
 	delete(dm.startJobs, p)
 	return n

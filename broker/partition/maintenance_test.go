@@ -11,12 +11,12 @@ import (
 func TestIdlePartitionExpiresAndKeepsItsOffsets(t *testing.T) {
 	s := newSingle(t, "retention.ms=1000")
 	s.produce("k", record.Options{})
-	if s.wait(1000); s.partition().view.Start() != 0 {
+	if s.wait(1000); s.partition().View.Start() != 0 {
 		t.Fatal("record expired early")
 	}
 	s.wait(100)
 	s.assign(s.start())
-	if v := s.partition().view; v.Start() != 1 || v.End() != 1 || v.Size() != 0 {
+	if v := s.partition().View; v.Start() != 1 || v.End() != 1 || v.Size() != 0 {
 		t.Errorf("log is [%d,%d) with %d bytes, want it empty at 1", v.Start(), v.End(), v.Size())
 	}
 }
@@ -35,11 +35,11 @@ func TestFlushSettingsBoundUnsyncedRecords(t *testing.T) {
 
 func TestCompactionThatDoesNotFitWaitsForSpace(t *testing.T) {
 	s := newSingle(t, "cleanup.policy=compact", "segment.ms=1000")
-	s.partition().topic.Config.SegmentBytes = 1 << 20
+	s.partition().Topic.Config.SegmentBytes = 1 << 20
 	for i := range 1000 {
 		s.produce(fmt.Sprint(i), record.Options{})
 	}
-	s.table.dirs[0].Space.Configure(10_000, s.at.Now)
+	s.table.catalog.Dirs[0].Space.Configure(10_000, s.at.Now)
 	s.disk.SetCapacity(s.disk.Used() + 40_000)
 	for range 5 {
 		s.wait(2000)
@@ -59,7 +59,7 @@ func TestClockJumpDoesNotHoldUpRetention(t *testing.T) {
 	s.at.Wall += 1e10
 	s.must(s.mark(1, 0, record.Marker{Decision: 1}))
 	s.at.Wall -= 1e10
-	if s.wait(2000); s.partition().view.Start() != 1 {
+	if s.wait(2000); s.partition().View.Start() != 1 {
 		t.Error("the marker has not expired")
 	}
 }
@@ -71,10 +71,10 @@ func TestReadErrorAtStartupSuspendsCompaction(t *testing.T) {
 		rec := s.start()
 		rec.Damage, rec.Unread = &storage.DamageError{}, readError
 		s.assign(rec)
-		if got := s.table.cleaner.canCompactIn(s.table.dirs[0]); got == readError {
+		if got := !s.table.catalog.Dirs[0].FileRemovalBlocked(); got == readError {
 			t.Errorf("read error: %t, compaction allowed: %t", readError, got)
 		}
-		if s.partition().offlineErr = nil; !s.table.cleaner.canCompactIn(s.table.dirs[0]) {
+		if s.partition().OfflineErr = nil; s.table.catalog.Dirs[0].FileRemovalBlocked() {
 			t.Error("compaction does not resume after the repair")
 		}
 	}

@@ -27,19 +27,16 @@ func (t *Table) OffsetForLeaderEpoch(c wire.Caller, req *wire.Request, out *Out)
 		for _, requested := range reqTopic.Partitions {
 			respPartition := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			respPartition.Partition = requested.Partition
-			p, err := t.find(reqTopic.Topic, requested.Partition)
-			if err == nil {
-				err = p.replica.CheckLeader(record.LeaderEpoch(requested.CurrentLeaderEpoch))
-			}
+			p, err := t.catalog.FindActiveLeader(reqTopic.Topic, requested.Partition, record.LeaderEpoch(requested.CurrentLeaderEpoch))
 			if err != nil {
 				respPartition.ErrorCode = wire.Code(err)
 			} else if record.LeaderEpoch(requested.LeaderEpoch) != record.NoEpoch {
-				epoch, end := p.replica.EndOffsetFor(record.LeaderEpoch(requested.LeaderEpoch))
+				epoch, end := p.Replica.EndOffsetFor(record.LeaderEpoch(requested.LeaderEpoch))
 				respPartition.LeaderEpoch, respPartition.EndOffset = int32(epoch), int64(end)
 			}
 			respTopic.Partitions = append(respTopic.Partitions, respPartition)
 		}
 		resp.Topics = append(resp.Topics, respTopic)
 	}
-	out.reply(c, wire.Response{Body: resp})
+	sendReply(c, wire.Response{Body: resp}, out)
 }

@@ -37,6 +37,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/producer"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -53,6 +54,7 @@ const (
 
 // produceHandler holds the pending Produce requests.
 type produceHandler struct {
+	*local.Catalog
 	table          *Table
 	pending        []*pendingProduce // oldest first; completed ones may stay until the next sweep
 	sweepAt        clock.Instant     // when pending is next checked for timeouts
@@ -105,7 +107,7 @@ func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out
 	body := req.Body.(*kmsg.ProduceRequest)
 	r := &pendingProduce{
 		caller: c, listener: req.Listener, acks: acks(body.Acks), internal: req.Own, pins: 1, arrived: at.Now,
-		deadline:  at.Now.Add(millis(int64(max(body.TimeoutMillis, 0)))),
+		deadline:  at.Now.Add(local.Millis(int64(max(body.TimeoutMillis, 0)))),
 		remaining: 1, // holds back the response until every partition was seen
 	}
 	defer r.unpin(out)
@@ -120,7 +122,7 @@ func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out
 	for _, reqTopic := range body.Topics {
 		respTopic := kmsg.NewProduceResponseTopic()
 		respTopic.TopicID = reqTopic.TopicID
-		respTopic.Topic = h.topicName(&reqTopic, body.Version)
+		respTopic.Topic = h.nameOf(&reqTopic, body.Version)
 		if len(body.Topics) == 1 && len(reqTopic.Partitions) == 1 {
 			respTopic.Partitions = r.inlinePartition[:1]
 		} else {
@@ -157,13 +159,13 @@ func (h *produceHandler) addPending(r *pendingProduce, at Moment) {
 	h.sweepAt = min(h.sweepAt, at.Now.Add(sweepInterval))
 }
 
-// topicName returns the name of a request's topic, or "" for an unknown id. The result does not share the request's
+// nameOf returns the name of a request's topic, or "" for an unknown id. The result does not share the request's
 // bytes, which may be released before the response is sent.
-func (h *produceHandler) topicName(reqTopic *kmsg.ProduceRequestTopic, version int16) string {
+func (h *produceHandler) nameOf(reqTopic *kmsg.ProduceRequestTopic, version int16) string {
 	if version >= topicIDVersion {
-		return h.table.topicName(reqTopic.TopicID)
+		return h.TopicName(reqTopic.TopicID)
 	}
-	if known := h.table.topics[reqTopic.Topic]; known != nil {
+	if known := h.Topics[reqTopic.Topic]; known != nil {
 		return known.Name // saves the copy
 	}
 	return strings.Clone(reqTopic.Topic)
@@ -180,17 +182,16 @@ func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, data
 	if errors.Is(data.Err, wire.ErrClusterAuthorization) { // the client may not restore a backup
 		return data.Err
 	}
-	var p *Partition
+	var p *local.Partition
 	if r.resp.Version >= topicIDVersion {
-		p, err = t.findByID(topicID, slot.entry.Partition)
+		p, err = h.FindByID(topicID, slot.entry.Partition)
 	} else {
-		p, err = t.find(slot.topic, slot.entry.Partition)
+		p, err = h.Find(slot.topic, slot.entry.Partition)
 	}
 	t.counters.countProduce(p)
 	switch {
 	case p == nil:
-		// The partition may be about to be created here. Remember the rejected batch, so that the producer's
-		// later ones cannot overtake it then. The key is the topic's name or, failing that, its id.
+		// The partition may be about to be created here; see firstSequences.
 		validTopic := r.resp.Version >= topicIDVersion || metadata.ValidateTopicName(slot.topic) == nil
 		if data.Err == nil && validTopic {
 			topicKey := cmp.Or(slot.topic, string(topicID[:]))
@@ -206,16 +207,14 @@ func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, data
 		return errInternalTopic
 	}
 
-	slot.entry.LogStartOffset = int64(p.logStart())
+	slot.entry.LogStartOffset = int64(p.LogStart())
 	// An invalid batch fails with its own error only if the partition would otherwise accept it.
 	if data.Err != nil {
-		return cmp.Or(p.checkWritable(r.acks), data.Err)
+		return cmp.Or(checkWritable(p, r.acks), data.Err)
 	}
-	// The request restores a backup, and so may have several batches for the partition.
 	if data.Restored != nil {
 		return h.appendRestored(p, slot, data.Restored, at, out)
 	}
-	// If a batch of this producer was rejected before the partition existed, it must be retried first.
 	h.firstSequences.transferEarlyBatch(p, data.Batch.ProducerID(), at.Now)
 	if queued := t.recompressor.enqueue(p, slot, data, at, out); queued {
 		return nil
@@ -225,7 +224,7 @@ func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, data
 }
 
 // resumeQueued appends a batch that was held back for recompression or verification, or fails it.
-func (h *produceHandler) resumeQueued(p *Partition, b queuedBatch, verified bool, at Moment, out *Out) {
+func (h *produceHandler) resumeQueued(p *local.Partition, b queuedBatch, verified bool, at Moment, out *Out) {
 	if err := h.appendTo(p, b.slot, b.ProduceEntry, verified, at, out); err != nil {
 		h.fail(b, err, out)
 	}
@@ -233,29 +232,26 @@ func (h *produceHandler) resumeQueued(p *Partition, b queuedBatch, verified bool
 
 // rejectQueued rejects a batch that was held back. It records the rejection in the producer state, so that the
 // producer's pipelined batches cannot overtake it.
-func (h *produceHandler) rejectQueued(p *Partition, b queuedBatch, err error, at Moment, out *Out) {
-	p.producers.RecordRejection(producer.BatchOf(b.Batch), at.Now)
+func (h *produceHandler) rejectQueued(p *local.Partition, b queuedBatch, err error, at Moment, out *Out) {
+	p.Producers.RecordRejection(producer.BatchOf(b.Batch), at.Now)
 	h.fail(b, err, out)
 }
 
 // appendTo checks a well-formed batch against the topic's limits and the producer state, and appends it.
 // verified means that the transaction coordinator has confirmed that it may open a transaction.
-func (h *produceHandler) appendTo(p *Partition, slot produceSlot, data wire.ProduceEntry, verified bool, at Moment, out *Out) error {
+func (h *produceHandler) appendTo(p *local.Partition, slot produceSlot, data wire.ProduceEntry, verified bool, at Moment, out *Out) error {
 	t, r := h.table, slot.request
 	info := producer.BatchOf(data.Batch)
-	// If an earlier batch of this producer waits for verification, this one queues behind it.
 	if queued := t.verifier.enqueue(p, queuedBatch{slot, data}); queued {
 		return nil
 	}
 	if err := h.validate(p, r, data, at); err != nil {
-		// Record the rejection, so that the producer's pipelined batches cannot overtake this one.
-		p.producers.RecordRejection(info, at.Now)
+		p.Producers.RecordRejection(info, at.Now)
 		return err
 	}
 
-	// base is -1 unless the batch is a duplicate. err is handled below, depending on needsVerification.
 	base, next, err := h.checkSequence(p, r, info)
-	needsVerification := !verified && p.opensTransaction(info)
+	needsVerification := !verified && opensTransaction(p, info)
 	if needsVerification && errors.Is(err, producer.ErrOutOfOrder) {
 		// A fenced producer must learn that, rather than that its sequence is wrong.
 		t.verifier.start(p, queuedBatch{slot, data}, out)
@@ -265,8 +261,7 @@ func (h *produceHandler) appendTo(p *Partition, slot produceSlot, data wire.Prod
 	if needsVerification && err != nil {
 		slot.entry.LogStartOffset = -1
 	}
-	// Without a lease, another leader may have newer producer state, and the error would be wrong.
-	if err != nil && !t.hasLease(at) {
+	if err != nil && !h.HasLease(at) {
 		assert.Reached("partition: sequence rejected without a lease")
 		h.rejectOnceConfirmed(p, slot, err, at, out)
 		return nil
@@ -275,15 +270,15 @@ func (h *produceHandler) appendTo(p *Partition, slot produceSlot, data wire.Prod
 		return err
 	}
 
-	slot.entry.LogStartOffset = int64(p.logStart())
+	slot.entry.LogStartOffset = int64(p.LogStart())
 	// The batch is a duplicate of the one at [base, next).
 	if base >= 0 {
-		slot.entry.LogAppendTime = int64(p.producers.AppendTime(info.ID, base))
+		slot.entry.LogAppendTime = int64(p.Producers.AppendTime(info.ID, base))
 		t.writer.awaitOriginal(p, base, next, appendWaiter{slot: slot}, out)
 		return nil
 	}
 	if err := t.disk.checkProduce(p, r.internal); err != nil {
-		p.producers.RecordRejection(info, at.Now)
+		p.Producers.RecordRejection(info, at.Now)
 		return err
 	}
 	if needsVerification {
@@ -297,10 +292,10 @@ func (h *produceHandler) appendTo(p *Partition, slot produceSlot, data wire.Prod
 
 // opensTransaction reports whether b is transactional, and its producer has no open transaction here in the same
 // producer epoch.
-func (p *Partition) opensTransaction(b producer.Batch) bool {
+func opensTransaction(p *local.Partition, b producer.Batch) bool {
 	if !b.Transactional {
 		return false
 	}
-	status := p.producers.Status(b.ID)
+	status := p.Producers.Status(b.ID)
 	return !status.Open || status.Epoch != b.Epoch
 }

@@ -1,12 +1,5 @@
 package partition
 
-// This file completes Produce requests. A pendingProduce has a slot for each partition's result, and responds once all
-// slots are filled or it has timed out.
-//
-// The request's batches point into the buffer that it was read into. Each job or queue that uses them holds a pin, and
-// the end of the last pin releases the buffer, even before the response. If the response may go out while a job still
-// reads the buffer, inUse tells the host not to reuse it.
-
 import (
 	"errors"
 	"fmt"
@@ -17,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -29,7 +23,6 @@ const sweepInterval = 200 * time.Millisecond
 // timeout bounds only the wait for followers, so a timeout of zero is valid.
 const minLocalWait = time.Second
 
-// appendDone takes the outcome of an append.
 func (h *produceHandler) appendDone(slot produceSlot, base record.Offset, err error, out *Out) {
 	r := slot.request
 	switch {
@@ -50,10 +43,10 @@ func (h *produceHandler) appendDone(slot produceSlot, base record.Offset, err er
 // rejectOnceConfirmed fails a batch with the sequence error err, but first waits for proof that this broker is still
 // the leader. Without that proof, another leader may have the batches that are missing here, and the producer gets the
 // retriable NOT_LEADER_OR_FOLLOWER instead.
-func (h *produceHandler) rejectOnceConfirmed(p *Partition, slot produceSlot, err error, at Moment, out *Out) {
-	epoch := p.replica.Epoch()
-	h.table.confirmer.await([]*Partition{p}, at, out, func(_ Moment, out *Out) {
-		if p.replica.CheckLeader(epoch) != nil || !h.table.confirmer.confirmedSince(p, at.Now) {
+func (h *produceHandler) rejectOnceConfirmed(p *local.Partition, slot produceSlot, err error, at Moment, out *Out) {
+	epoch := p.Replica.Epoch()
+	h.table.confirmer.await([]*local.Partition{p}, at, out, func(_ Moment, out *Out) {
+		if p.Replica.CheckLeader(epoch) != nil || !h.table.confirmer.confirmedSince(p, at.Now) {
 			err = fmt.Errorf("%w, and %v", errNoLease, err)
 		}
 		h.appendDone(slot, -1, err, out)
@@ -61,15 +54,14 @@ func (h *produceHandler) rejectOnceConfirmed(p *Partition, slot produceSlot, err
 }
 
 // fail rejects a batch, unless its request has timed out. If the batch has invalid records, a job first finds
-// them, so that the response can name them. That is skipped for acks=0, which has no response, and while the
-// broker is stopping.
+// them, so that the response can name them.
 func (h *produceHandler) fail(b queuedBatch, err error, out *Out) {
 	r := b.slot.request
 	if r.completed {
 		return
 	}
 	invalid, hasInvalidRecords := errors.AsType[*invalidRecordsError](err)
-	if hasInvalidRecords && r.acks != acksNone && !h.table.recompressor.stopped {
+	if hasInvalidRecords && r.acks != acksNone && !h.Events.Draining {
 		h.rejectRecords(b, invalid, out)
 		return
 	}
@@ -86,12 +78,11 @@ func (h *produceHandler) reject(slot produceSlot, err error) {
 	slot.request.remaining--
 	entry := slot.entry
 	entry.ErrorCode, entry.ErrorMessage = wire.Code(err), kmsg.StringPtr(err.Error())
-	// An error has no base offset or append time, and most have no log start offset either.
 	entry.BaseOffset, entry.LogAppendTime = -1, -1
 	if !reportsLogStart(entry.ErrorCode) {
 		entry.LogStartOffset = -1
 	}
-	h.table.counters.countProduceError(h.table.topics[slot.topic], entry.ErrorCode)
+	h.table.counters.countProduceError(h.Topics[slot.topic], entry.ErrorCode)
 	h.addLeader(slot, err) // names the current leader, if the error is about leadership
 }
 
@@ -113,10 +104,10 @@ func (r *pendingProduce) tryComplete(out *Out) {
 	}
 	r.completed = true
 	if r.acks == acksNone {
-		out.reply(r.caller, wire.Response{Close: r.failed, InUse: r.inUse})
+		sendReply(r.caller, wire.Response{Close: r.failed, InUse: r.inUse}, out)
 		return
 	}
-	out.reply(r.caller, wire.Response{Body: &r.resp, InUse: r.inUse})
+	sendReply(r.caller, wire.Response{Body: &r.resp, InUse: r.inUse}, out)
 }
 
 // A batchPin keeps the memory of a produced batch from being freed. That is the request's bytes and, for a
@@ -128,7 +119,6 @@ type batchPin struct {
 
 func (s produceSlot) batchPin() batchPin { return batchPin{s.request, s.memory} }
 
-// pin pins the slot's batch.
 func (s produceSlot) pin() {
 	s.request.pins++
 	if s.memory != nil {
@@ -136,7 +126,6 @@ func (s produceSlot) pin() {
 	}
 }
 
-// unpin ends a pin of a batch.
 func (h *produceHandler) unpin(pin batchPin, out *Out) {
 	pin.request.unpin(out)
 	if pin.memory != nil {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/producer"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -17,13 +18,13 @@ var (
 )
 
 // checkWritable returns an error unless the partition accepts appends now.
-func (p *Partition) checkWritable(level acks) error {
+func checkWritable(p *local.Partition, level acks) error {
 	switch {
-	case p.offlineErr != nil:
-		return p.offlineErr
-	case !p.replica.IsActiveLeader():
+	case p.OfflineErr != nil:
+		return p.OfflineErr
+	case !p.Replica.IsActiveLeader():
 		return replica.ErrNotLeader
-	case level == acksAll && p.replica.UnderMinISR():
+	case level == acksAll && p.Replica.UnderMinISR():
 		return wire.ErrNotEnoughReplicas
 	}
 	return nil
@@ -31,20 +32,19 @@ func (p *Partition) checkWritable(level acks) error {
 
 // validate makes the checks that do not depend on producer state. The broker's own
 // writes are exempt from the topic's limits.
-func (h *produceHandler) validate(p *Partition, r *pendingProduce, data wire.ProduceEntry, at Moment) error {
-	if err := p.checkWritable(r.acks); err != nil {
+func (h *produceHandler) validate(p *local.Partition, r *pendingProduce, data wire.ProduceEntry, at Moment) error {
+	if err := checkWritable(p, r.acks); err != nil {
 		return err
 	}
-	// pawl backup restore has not finished with the topic.
-	if p.topic.Config.Restoring {
+	if p.Topic.Config.Restoring {
 		return errRestoring
 	}
-	if err := checkTopicLimits(&p.topic.Config, data, at.Wall); err != nil && !r.internal {
+	if err := checkTopicLimits(&p.Topic.Config, data, at.Wall); err != nil && !r.internal {
 		return err
 	}
 	switch {
 	case !data.Batch.Transactional():
-	case h.table.image.FeatureLevel() < metadata.LevelTransactions:
+	case h.Image.FeatureLevel() < metadata.LevelTransactions:
 		return errTransactionsDisabled
 	case r.transactionalID == nil:
 		return wire.ErrNoTransactionalID
@@ -55,13 +55,12 @@ func (h *produceHandler) validate(p *Partition, r *pendingProduce, data wire.Pro
 // checkSequence validates a batch's producer epoch and sequence. For a duplicate it returns the offsets
 // [base, next) of the original, and for a new batch -1. It also rejects a non-transactional batch from a
 // producer with an open transaction.
-func (h *produceHandler) checkSequence(p *Partition, r *pendingProduce, b producer.Batch) (base, next record.Offset, err error) {
-	// A producer that the partition does not know must start at sequence 0 in two cases: if it cannot have written here
-	// before, and under transaction version 2 (KIP-890), where every transaction starts at 0.
+func (h *produceHandler) checkSequence(p *local.Partition, r *pendingProduce, b producer.Batch) (base, next record.Offset, err error) {
+	// Under transaction version 2 (KIP-890), every transaction starts at sequence 0.
 	isTransactionV2 := b.Transactional && r.resp.Version >= implicitAddVersion
 	mustStartAtZero := h.firstSequences.mustStartAtZero(p, b.ID) || isTransactionV2
-	base, next, err = p.producers.Check(b, mustStartAtZero)
-	if err == nil && !b.Transactional && p.producers.Status(b.ID).Open {
+	base, next, err = p.Producers.Check(b, mustStartAtZero)
+	if err == nil && !b.Transactional && p.Producers.Status(b.ID).Open {
 		err = fmt.Errorf("%w: non-transactional batch of producer %d during its transaction", wire.ErrInvalidTxnState, b.ID)
 	}
 	return base, next, err

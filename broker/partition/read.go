@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/internal/tier"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/session"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -15,18 +16,18 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// partitionReader decides what a consumer or a follower may read from a partition.
-//
-// A tiered partition has two log start offsets: p.replica.LogStart() is that of the local log, and p.logStart()
-// includes the records in the object store.
-type partitionReader struct{ table *Table }
+// reader decides what a consumer or a follower may read from a partition.
+type reader struct {
+	*local.Catalog
+	table *Table
+}
 
 // readResult is the outcome of reading one partition for a fetch. more holds the uncommon parts of a response: a
 // diverging epoch, the current leader, a preferred read replica, or the offset at which an empty follower must start.
 // A result with more has no records.
 type readResult struct {
-	partition    *Partition // nil if the broker has no replica
-	errorCode    int16      // Kafka error code
+	partition    *local.Partition // nil if the broker has no replica
+	errorCode    int16            // Kafka error code
 	more         *wire.FetchMore
 	blockedErr   error        // the fetch must wait, and fails with this error if it cannot
 	needsLease   bool         // it is blocked until the broker's leadership is confirmed
@@ -52,8 +53,7 @@ func (res *readResult) availableBytes() int64 {
 	return res.region.Len + res.deferredBytes + res.unusedBytes
 }
 
-// reportable reports whether an incremental response includes the partition. It does if there is an error, a
-// divergence or redirect, records, or offsets that differ from those last sent.
+// reportable reports whether an incremental response includes the partition.
 func (res *readResult) reportable(e *session.Entry) bool {
 	if res.errorCode != wire.CodeNone || res.more != nil || res.needsReadJob || res.region.Len > 0 {
 		return true
@@ -81,6 +81,15 @@ func (res *readResult) fail(err error, version int16) {
 	res.highWatermark, res.lastStable, res.logStart = -1, -1, -1
 }
 
+// addMore sets and returns res.more, with none of its parts present. Such a response is not delayed.
+func (res *readResult) addMore() *wire.FetchMore {
+	res.respondNow = true
+	res.more = &wire.FetchMore{
+		Diverging: wire.Divergence{Epoch: record.NoEpoch}, Leader: metadata.NoNode, LeaderEpoch: record.NoEpoch, ReadReplica: metadata.NoNode,
+	}
+	return res.more
+}
+
 var errNoLease = fmt.Errorf("%w: lease expired", replica.ErrNotLeader)
 
 const (
@@ -93,12 +102,12 @@ const (
 
 // read finds up to maxBytes, but at least one batch, for e, which is one partition of a fetch session. It
 // also subscribes e to the partition's changes.
-func (pr *partitionReader) read(e *session.Entry, params *fetchParams, maxBytes int64, at Moment, out *Out) (res readResult) {
-	pr.table.Stats.FetchLooks++
-	p, err := pr.table.findByEntry(e, params.version)
+func (pr *reader) read(e *session.Entry, params *fetchParams, maxBytes int64, at Moment, out *Out) (res readResult) {
+	pr.Stats.FetchLooks++
+	p, err := pr.findByEntry(e, params.version)
 	if p == nil && params.peer != wire.NoPeer { // followers replicate the trash too
-		if p = pr.table.partition(storage.LogID{Topic: e.Topic().ID, Partition: e.Index()}); p != nil {
-			err = p.offlineErr
+		if p = pr.Partition(storage.LogID{Topic: e.Topic().ID, Partition: e.Index()}); p != nil {
+			err = p.OfflineErr
 		}
 	}
 	// A lack of permission takes precedence, so that the error does not reveal whether the topic exists.
@@ -111,16 +120,15 @@ func (pr *partitionReader) read(e *session.Entry, params *fetchParams, maxBytes 
 		return res
 	}
 	if e.Session() != nil {
-		p.watch.Adopt(e)
+		p.Watch.Adopt(e)
 	}
 
-	// Validate the fetcher's position, and find the offset below which it may read.
 	res.partition = p
-	res.highWatermark = p.replica.HighWatermark()
-	res.lastStable = p.lastStable()
-	res.logStart = p.replica.LogStart() // followers copy the local log
+	res.highWatermark = p.Replica.HighWatermark()
+	res.lastStable = p.LastStable()
+	res.logStart = p.Replica.LogStart() // followers copy the local log
 	if params.peer == wire.NoPeer {
-		res.logStart = min(p.logStart(), res.highWatermark)
+		res.logStart = min(p.LogStart(), res.highWatermark)
 	}
 	if err == nil { // otherwise the partition is offline
 		if params.peer != wire.NoPeer {
@@ -141,7 +149,6 @@ func (pr *partitionReader) read(e *session.Entry, params *fetchParams, maxBytes 
 		return res
 	}
 	if params.peer != wire.NoPeer {
-		// A follower gets no records while a throttle or the pacing of a reassignment holds it back.
 		if pr.table.throttles.delaysSend(p, params.peer, at.Now) ||
 			pr.table.copies.delays(p, params.peer, e.Offset, res.highWatermark, at.Now) {
 			return res
@@ -150,10 +157,10 @@ func (pr *partitionReader) read(e *session.Entry, params *fetchParams, maxBytes 
 
 	// A follower or a backup needs to know how far the log that it copies has been compacted.
 	if !params.isConsumer() || params.forBackup {
-		res.compaction = p.view.Compaction()
+		res.compaction = p.View.Compaction()
 	}
 	limitBytes := min(int64(e.MaxBytes), maxBytes)
-	if e.Offset < p.replica.LogStart() {
+	if e.Offset < p.Replica.LogStart() {
 		pr.readRemote(p, e, params, limitBytes, &res, at)
 	} else {
 		pr.readLocal(p, e, params, limitBytes, &res)
@@ -163,38 +170,37 @@ func (pr *partitionReader) read(e *session.Entry, params *fetchParams, maxBytes 
 
 // readLocal locates the records from e.Offset to res.limit in the local log. If that cannot be done from memory, it
 // sets res.needsReadJob instead.
-func (pr *partitionReader) readLocal(p *Partition, e *session.Entry, params *fetchParams, limitBytes int64, res *readResult) {
-	region, inMemory := p.view.Find(e.Offset, res.limit, limitBytes)
+func (pr *reader) readLocal(p *local.Partition, e *session.Entry, params *fetchParams, limitBytes int64, res *readResult) {
+	region, inMemory := p.View.Find(e.Offset, res.limit, limitBytes)
 	if inMemory && params.readCommitted {
-		res.aborted, inMemory = p.view.FindAborted(p.producers.Aborted(), e.Offset, res.limit)
+		res.aborted, inMemory = p.View.FindAborted(p.Producers.Aborted(), e.Offset, res.limit)
 	}
 	// A consumer also needs a job where compaction may have left empty batches, which it must not be sent as
 	// they are; see storage.View.ReadForConsumer.
-	res.needsReadJob = !inMemory || (params.isConsumer() && p.view.MayHaveGaps(e.Offset))
+	res.needsReadJob = !inMemory || (params.isConsumer() && p.View.MayHaveGaps(e.Offset))
 	if res.needsReadJob {
 		return
 	}
 	res.region = region
-	// If the records fall short of min bytes only because the next batch does not fit, count the unused room.
 	if region.Len > 0 && region.Len < min(limitBytes, params.minBytes) {
-		if all, _ := p.view.Find(e.Offset, res.limit, math.MaxInt64); all.Len > region.Len {
+		if all, _ := p.View.Find(e.Offset, res.limit, math.MaxInt64); all.Len > region.Len {
 			res.unusedBytes = limitBytes - region.Len
 		}
 	}
 }
 
 // checkFollower validates a follower's position and sets its limit.
-func (pr *partitionReader) checkFollower(
-	p *Partition, e *session.Entry, params *fetchParams, maxBytes int64, res *readResult, at Moment, out *Out,
+func (pr *reader) checkFollower(
+	p *local.Partition, e *session.Entry, params *fetchParams, maxBytes int64, res *readResult, at Moment, out *Out,
 ) error {
-	r := &p.replica
+	r := &p.Replica
 	if e.LeaderEpoch == record.NoEpoch {
 		return fmt.Errorf("%w: fetch from node %d has no leader epoch", replica.ErrFencedEpoch, params.peer)
 	}
 	if err := r.CheckLeader(e.LeaderEpoch); err != nil {
 		return err
 	}
-	if !r.IsCurrentFollower(params.peer, params.brokerEpoch, pr.table.nodeFor(p)) {
+	if !r.IsCurrentFollower(params.peer, params.brokerEpoch, pr.NodeFor(p)) {
 		return fmt.Errorf("%w: node %d with broker epoch %d is not a replica", replica.ErrNotLeader, params.peer, params.brokerEpoch)
 	}
 	if e.Offset == corruptLogOffset {
@@ -207,11 +213,10 @@ func (pr *partitionReader) checkFollower(
 	// The leader has deleted all records of the follower's last epoch and before, so it cannot tell whether
 	// the logs match. An end offset of 0 makes the follower discard its log.
 	// A log that ends with the last uploaded record is exempt, because that proves a match.
-	if r.EpochDeleted(e.LastFetchedEpoch) && !p.endsWithRemoteLog(e) {
+	if r.EpochDeleted(e.LastFetchedEpoch) && !endsWithRemoteLog(p, e) {
 		res.setDivergence(replica.Divergence{Epoch: e.LastFetchedEpoch})
 		return nil
 	}
-	// An empty follower of a tiered partition may first have to be told where its log starts.
 	if needsStart := pr.startFollower(p, e, maxBytes, res); needsStart {
 		return nil
 	}
@@ -228,9 +233,9 @@ func (pr *partitionReader) checkFollower(
 
 // handleCorruptFollower takes a fetch by which a follower reports that its log is corrupt. OFFSET_OUT_OF_RANGE allows
 // it to discard the log, so the fetch waits until the follower has left the ISR and ELR.
-func (pr *partitionReader) handleCorruptFollower(p *Partition, params *fetchParams, res *readResult, at Moment, out *Out) error {
+func (pr *reader) handleCorruptFollower(p *local.Partition, params *fetchParams, res *readResult, at Moment, out *Out) error {
 	var replicaOut replica.Out
-	mayDiscardLog := p.replica.HandleCorruptFollower(params.peer, params.brokerEpoch, pr.table.nodeFor(p), at.Now, &replicaOut)
+	mayDiscardLog := p.Replica.HandleCorruptFollower(params.peer, params.brokerEpoch, pr.NodeFor(p), at.Now, &replicaOut)
 	if replicaOut.Propose != nil {
 		pr.table.isr.propose(p, replicaOut.Propose, out)
 	}
@@ -254,17 +259,13 @@ func (res *readResult) checkDivergence(r *replica.Replica, e *session.Entry) {
 	}
 }
 
-// setDivergence tells the fetcher where its log diverges.
 func (res *readResult) setDivergence(d replica.Divergence) {
-	res.respondNow = true
-	res.more = &wire.FetchMore{
-		Diverging: wire.Divergence{Epoch: d.Epoch, End: d.End}, Leader: metadata.NoNode, LeaderEpoch: record.NoEpoch, ReadReplica: metadata.NoNode,
-	}
+	res.addMore().Diverging = wire.Divergence{Epoch: d.Epoch, End: d.End}
 }
 
 // checkConsumer validates a consumer's position and sets its limit.
-func (pr *partitionReader) checkConsumer(p *Partition, e *session.Entry, params *fetchParams, res *readResult, at Moment) error {
-	r := &p.replica
+func (pr *reader) checkConsumer(p *local.Partition, e *session.Entry, params *fetchParams, res *readResult, at Moment) error {
+	r := &p.Replica
 	if err := r.CheckEpoch(e.LeaderEpoch); err != nil {
 		return err
 	}
@@ -274,7 +275,6 @@ func (pr *partitionReader) checkConsumer(p *Partition, e *session.Entry, params 
 	case !r.Leading() && !servesAsFollower:
 		// A consumer without a rack expects the leader, so its metadata is stale.
 		return replica.ErrNotLeader
-	// The broker has held no lease, and has not been confirmed as the leader, since the fetch arrived.
 	case !pr.table.confirmer.confirmedSince(p, params.arrived):
 		assert.Reached("partition: a consumer waits for the lease")
 		res.blockedErr = errNoLease
@@ -282,13 +282,12 @@ func (pr *partitionReader) checkConsumer(p *Partition, e *session.Entry, params 
 		return nil
 	case r.Following():
 		return pr.checkFollowerRead(p, e, res)
-	// The new leader is still truncating, or its high watermark does not cover the earlier epochs yet.
 	case !r.IsActiveLeader() || !r.HighWatermarkCurrent():
 		assert.Reached("partition: consumer waits for a new leader's high watermark")
 		res.blockedErr = wire.ErrOffsetNotAvailable
 		return nil
 	}
-	if e.LastFetchedEpoch > r.Epoch() || e.Offset < p.logStart() {
+	if e.LastFetchedEpoch > r.Epoch() || e.Offset < p.LogStart() {
 		return storage.ErrOutOfRange
 	}
 	if e.LastFetchedEpoch != record.NoEpoch {
@@ -302,24 +301,21 @@ func (pr *partitionReader) checkConsumer(p *Partition, e *session.Entry, params 
 	}
 	// Redirect only while the controller is reachable. Otherwise the follower has no lease, and would send
 	// the consumer back.
-	if preferred := pr.preferredReplica(p, e.Offset, params); preferred != metadata.NoNode && pr.table.MetadataRecent(at.Now) {
-		res.respondNow = true
-		res.more = &wire.FetchMore{
-			Diverging: wire.Divergence{Epoch: record.NoEpoch}, Leader: metadata.NoNode, LeaderEpoch: record.NoEpoch, ReadReplica: preferred,
-		}
+	if preferred := pr.preferredReplica(p, e.Offset, params); preferred != metadata.NoNode && pr.MetadataRecent(at.Now) {
+		res.addMore().ReadReplica = preferred
 	}
 	return nil
 }
 
 // checkFollowerRead validates a consumer's position on a follower. Only the leader can
 // tell that an offset is beyond the log end.
-func (pr *partitionReader) checkFollowerRead(p *Partition, e *session.Entry, res *readResult) error {
-	r := &p.replica
+func (pr *reader) checkFollowerRead(p *local.Partition, e *session.Entry, res *readResult) error {
+	r := &p.Replica
 	// The records may be in the object store, even if this broker's metadata does not say so yet.
 	if e.Offset < r.LogStart() && pr.table.tier.HasStore() {
 		return fmt.Errorf("%w: only the leader serves offsets below the local log", replica.ErrNotLeader)
 	}
-	if e.Offset < p.logStart() {
+	if e.Offset < p.LogStart() {
 		return storage.ErrOutOfRange
 	}
 	if e.Offset > r.VisibleEnd() {
@@ -330,23 +326,31 @@ func (pr *partitionReader) checkFollowerRead(p *Partition, e *session.Entry, res
 
 // preferredReplica returns the most advanced in-sync follower in the consumer's rack,
 // or NoNode if there is none or the leader is in that rack (KIP-392).
-func (pr *partitionReader) preferredReplica(p *Partition, offset record.Offset, params *fetchParams) metadata.NodeID {
+func (pr *reader) preferredReplica(p *local.Partition, offset record.Offset, params *fetchParams) metadata.NodeID {
 	if params.rack == "" || params.version < readReplicaVersion || !pr.table.cfg.RackAware {
 		return metadata.NoNode
 	}
-	if b := pr.table.broker(pr.table.node.Self); b == nil || b.Rack == params.rack {
+	if b := pr.Broker(pr.Node.Self); b == nil || b.Rack == params.rack {
 		return metadata.NoNode
 	}
 	// A candidate must have synced its log up to the consumer's offset. Among equals the first is chosen.
 	best, bestEnd := metadata.NoNode, offset
-	p.replica.EachFollower(func(f replica.FollowerStatus) {
-		b := pr.table.brokerOf(p, f.Node)
+	p.Replica.EachFollower(func(f replica.FollowerStatus) {
+		b := pr.BrokerOf(p, f.Node)
 		activeInRack := b != nil && b.Active && b.Rack == params.rack
 		isBetter := f.Durable > bestEnd || (f.Durable == bestEnd && best == metadata.NoNode)
-		hasOffset := !p.hasObjects() || offset >= p.remoteLog().End() // a follower may lack any uploaded record
+		hasOffset := !p.HasObjects() || offset >= p.RemoteLog().End() // a follower may lack any uploaded record
 		if f.InSync && activeInRack && isBetter && hasOffset {
 			best, bestEnd = f.Node, f.Durable
 		}
 	})
 	return best
+}
+
+// findByEntry returns the partition of an entry of a fetch session.
+func (pr *reader) findByEntry(e *session.Entry, version int16) (*local.Partition, error) {
+	if version >= topicIDVersion {
+		return pr.FindByID(e.Topic().ID, e.Index())
+	}
+	return pr.Find(e.Topic().Name, e.Index())
 }

@@ -12,20 +12,20 @@ func TestRemediesFreeAFullDiskWithOneSegment(t *testing.T) {
 	const records, reserve = 1000, 24_000
 	for name, remedy := range map[string]func(*single){
 		"trim":            func(s *single) { s.table.deletions.advanceStart(s.partition(), records/2, &s.out) },
-		"retention.bytes": func(s *single) { s.partition().topic.Config.RetentionBytes = s.partition().view.Size() / 2 },
-		"retention.ms":    func(s *single) { s.partition().topic.Config.RetentionMillis = 2000 + records/2*100 },
+		"retention.bytes": func(s *single) { s.partition().Topic.Config.RetentionBytes = s.partition().View.Size() / 2 },
+		"retention.ms":    func(s *single) { s.partition().Topic.Config.RetentionMillis = 2000 + records/2*100 },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSingle(t)
-			s.partition().topic.Config.SegmentBytes = 1 << 30
+			s.partition().Topic.Config.SegmentBytes = 1 << 30
 			for range records {
 				s.produce("key", record.Options{})
 				s.wait(100)
 			}
 			s.out.Jobs = append(s.out.Jobs, job.BeginCheckpoint{}, job.FinishCheckpoint{}, job.BeginCheckpoint{}, job.FinishCheckpoint{})
 			s.run()
-			size := s.partition().view.Size()
-			s.table.dirs[0].Space.Configure(reserve, s.at.Now)
+			size := s.partition().View.Size()
+			s.table.catalog.Dirs[0].Space.Configure(reserve, s.at.Now)
 			s.disk.SetCapacity(s.disk.Used() + reserve)
 			s.wait(100)
 			s.out.Replies = nil
@@ -38,7 +38,7 @@ func TestRemediesFreeAFullDiskWithOneSegment(t *testing.T) {
 			s.produce("key", record.Options{})
 			s.expect(nil)
 			s.assign(s.start())
-			if v := s.partition().view; v.Start() < records*45/100 || v.Start() > records/2 || v.End() != records+1 || v.Size() > size*55/100 {
+			if v := s.partition().View; v.Start() < records*45/100 || v.Start() > records/2 || v.End() != records+1 || v.Size() > size*55/100 {
 				t.Errorf("the log is [%d,%d) with %d of %d bytes, want its second half", v.Start(), v.End(), v.Size(), size)
 			}
 		})
@@ -48,16 +48,16 @@ func TestRemediesFreeAFullDiskWithOneSegment(t *testing.T) {
 // As in Kafka, only whole segments expire while there is space.
 func TestSegmentsStayWholeWhileThereIsSpace(t *testing.T) {
 	s := newSingle(t, "retention.bytes=500")
-	s.partition().topic.Config.SegmentBytes = 1 << 30
-	s.table.dirs[0].Space.Configure(10_000, s.at.Now)
+	s.partition().Topic.Config.SegmentBytes = 1 << 30
+	s.table.catalog.Dirs[0].Space.Configure(10_000, s.at.Now)
 	s.disk.SetCapacity(1 << 20)
 	for range 100 {
 		s.produce("key", record.Options{})
 	}
-	size := s.partition().view.Size()
+	size := s.partition().View.Size()
 	s.table.deletions.advanceStart(s.partition(), 50, &s.out)
 	s.wait(2000)
-	if s.wait(2000); s.partition().view.Start() != 50 || s.partition().view.Size() != size {
-		t.Errorf("the log starts at %d and has %d of %d bytes", s.partition().view.Start(), s.partition().view.Size(), size)
+	if s.wait(2000); s.partition().View.Start() != 50 || s.partition().View.Size() != size {
+		t.Errorf("the log starts at %d and has %d of %d bytes", s.partition().View.Start(), s.partition().View.Size(), size)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -22,9 +23,11 @@ var errStopping = fmt.Errorf("%w: the broker is stopping", replica.ErrNotLeader)
 // wait is like a delay in the network. Conversions run as jobs, which finish in any order. A partition's batches
 // still leave its queue in the order of their arrival, including those that needed no job.
 type recompressor struct {
-	table   *Table
-	queues  map[*Partition][]*recompression // by arrival; an empty queue is deleted
-	stopped bool
+	*local.Catalog
+	produces  *produceHandler
+	schemas   *schemaValidator
+	batchJobs *batchJobs
+	queues    map[*local.Partition][]*recompression // by arrival; an empty queue is deleted
 }
 
 // A recompression is a batch in a partition's queue.
@@ -49,13 +52,10 @@ func storedCodec(c *metadata.TopicConfig, b record.Batch) int8 {
 }
 
 // enqueue queues a produced batch if it needs another codec or schema validation, or if earlier batches of its
-// partition are queued. Otherwise it returns false, and the caller goes on with the batch. slot is the place for the
-// batch's result in its Produce request.
-func (rc *recompressor) enqueue(p *Partition, slot produceSlot, data wire.ProduceEntry, at Moment, out *Out) bool {
-	t, cfg, r := rc.table, &p.topic.Config, slot.request
+// partition are queued. Otherwise it returns false, and the caller goes on with the batch.
+func (rc *recompressor) enqueue(p *local.Partition, slot produceSlot, data wire.ProduceEntry, at Moment, out *Out) bool {
+	cfg, r := &p.Topic.Config, slot.request
 	target := storedCodec(cfg, data.Batch)
-	// The broker's own batches are never converted or validated. A batch that needs neither waits only if the
-	// partition has a queue.
 	convert := target != data.Batch.Codec()
 	checkSchemas := cfg.ValidateKeySchema || cfg.ValidateValueSchema
 	needsJob := convert || checkSchemas
@@ -69,15 +69,15 @@ func (rc *recompressor) enqueue(p *Partition, slot produceSlot, data wire.Produc
 	switch {
 	case !needsJob:
 		assert.Reached("partition: batch queued behind a recompression")
-	case rc.stopped:
+	case rc.Events.Draining:
 		b.err = errStopping
 	default:
 		// Validate first, so that no job is spent on a batch that would be rejected anyway.
-		b.err = t.produces.validate(p, r, data, at)
+		b.err = rc.produces.validate(p, r, data, at)
 		b.running = convert && b.err == nil
 	}
 	if checkSchemas && b.err == nil {
-		t.schemas.start(p, b, at, out)
+		rc.schemas.start(p, b, at, out)
 	}
 	if b.running {
 		rc.startJob(p, b, data, target, out)
@@ -88,11 +88,10 @@ func (rc *recompressor) enqueue(p *Partition, slot produceSlot, data wire.Produc
 }
 
 // startJob queues the job that converts data, the batch of b, to the target codec.
-func (rc *recompressor) startJob(p *Partition, b *recompression, data wire.ProduceEntry, target int8, out *Out) {
-	t, cfg := rc.table, &p.topic.Config
-	t.lastTicket++
+func (rc *recompressor) startJob(p *local.Partition, b *recompression, data wire.ProduceEntry, target int8, out *Out) {
+	cfg := &p.Topic.Config
 	j := job.Recompress{
-		Ticket: t.lastTicket, Batch: data.Batch, PayloadBytes: data.Sizes.PayloadBytes,
+		Ticket: rc.Events.NewTicket(), Batch: data.Batch, PayloadBytes: data.Sizes.PayloadBytes,
 		Codec: target, Level: int(cfg.CompressionLevel), MaxBytes: int(cfg.MaxMessageBytes),
 	}
 	// Reserve memory for the output, estimated as the uncompressed size. Incompressible records grow
@@ -102,12 +101,11 @@ func (rc *recompressor) startJob(p *Partition, b *recompression, data wire.Produ
 		rc.finish(b, j, res)
 		rc.advance(p, at, out)
 	}
-	t.batchJobs.add(batchJob{job: j, ticket: j.Ticket, payloadBytes: j.PayloadBytes, request: b.slot.request, memory: b.slot.memory, done: done}, out)
+	rc.batchJobs.add(batchJob{job: j, payloadBytes: j.PayloadBytes, request: b.slot.request, memory: b.slot.memory, done: done}, out)
 }
 
-// finish takes the result of a batch's job.
 func (rc *recompressor) finish(b *recompression, j job.Recompress, res job.Result) {
-	rc.table.batchJobs.shrink(b.slot.memory, int64(len(res.Batch)))
+	rc.batchJobs.shrink(b.slot.memory, int64(len(res.Batch)))
 	b.running = false
 	switch {
 	case res.Err != nil:
@@ -127,8 +125,8 @@ func (rc *recompressor) finish(b *recompression, j job.Recompress, res job.Resul
 
 // advance appends or rejects the batches at the head of a partition's queue, up to the first that is still
 // being converted or validated.
-func (rc *recompressor) advance(p *Partition, at Moment, out *Out) {
-	h := &rc.table.produces
+func (rc *recompressor) advance(p *local.Partition, at Moment, out *Out) {
+	h := rc.produces
 	for {
 		queue := rc.queues[p]
 		if len(queue) == 0 || queue[0].running || queue[0].validating {
@@ -141,7 +139,7 @@ func (rc *recompressor) advance(p *Partition, at Moment, out *Out) {
 		} else {
 			delete(rc.queues, p)
 		}
-		if rc.stopped {
+		if rc.Events.Draining {
 			b.err = cmp.Or(b.err, errStopping)
 		}
 		if b.err != nil || b.slot.request.completed { // completed means that the request has timed out
@@ -152,10 +150,4 @@ func (rc *recompressor) advance(p *Partition, at Moment, out *Out) {
 		}
 		h.unpin(b.slot.batchPin(), out)
 	}
-}
-
-// stop rejects the batches that have not been appended, since the store is about to close.
-func (rc *recompressor) stop(at Moment, out *Out) {
-	rc.stopped = true
-	rc.table.batchJobs.cancel(func(*pendingProduce) bool { return true }, errStopping, at, out)
 }

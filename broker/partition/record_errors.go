@@ -13,9 +13,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file rejects produced batches whose records lack a required key or have a timestamp out of range. checkRecords
-// detects that from a summary of the batch. Only then does rejectRecords have the records decoded, outside the event
-// loop, so that the response can name the invalid ones.
+// checkRecords finds a missing key or a timestamp out of range from a summary of the batch. Only then does
+// rejectRecords have the records decoded, outside the event loop, so that the response can name the invalid ones.
 
 // maxRecordErrors bounds the records named in one response (KIP-467), whose size would
 // otherwise depend on how well the request compresses.
@@ -69,9 +68,8 @@ func timestampError(rules job.RecordRules, t record.Timestamp) error {
 // the Produce response. As in Kafka, a bad timestamp takes precedence in the partition's error code.
 func (h *produceHandler) rejectRecords(b queuedBatch, cause *invalidRecordsError, out *Out) {
 	t, r := h.table, b.slot.request
-	t.lastTicket++
 	j := job.FindInvalid{
-		Ticket:       t.lastTicket,
+		Ticket:       h.Events.NewTicket(),
 		Batch:        b.Batch,
 		PayloadBytes: b.Sizes.PayloadBytes,
 		Rules:        cause.rules,
@@ -102,5 +100,5 @@ func (h *produceHandler) rejectRecords(b queuedBatch, cause *invalidRecordsError
 		h.reject(b.slot, err)
 		r.tryComplete(out)
 	}
-	t.batchJobs.add(batchJob{job: j, ticket: j.Ticket, payloadBytes: j.PayloadBytes, request: r, done: done}, out)
+	t.batchJobs.add(batchJob{job: j, payloadBytes: j.PayloadBytes, request: r, done: done}, out)
 }

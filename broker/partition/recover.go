@@ -4,63 +4,38 @@ import (
 	"log/slog"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/producer"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file initialises a partition from the log that the store has recovered at startup.
-//
-// The high watermark and the producer state (package producer) are not stored with every append. Each
-// checkpoint saves them in a snapshot (snapshot.go). The store returns the last snapshot and the headers of
-// the batches that were appended after it (rec.After), and replaying those brings the producer state up to
-// date.
-
-// initFromLog initialises p from its recovered log. If the log is corrupt or its snapshot cannot be decoded, the
-// partition starts offline, and so rejects all requests.
-func (t *Table) initFromLog(p *Partition, rec *storage.RecoveredLog, at Moment, out *Out) {
-	p.view = rec.View
+// initFromLog initialises p from its last snapshot and the batches that were appended after it.
+func (t *Table) initFromLog(p *local.Partition, rec *storage.RecoveredLog, at Moment, out *Out) {
+	p.View = rec.View
 	// If the snapshot cannot be decoded, err skips the steps that need it, and is handled at the end.
 	state, highWatermark, err := decodeSnapshot(rec.Snapshot, at.Now)
-	p.replica = *replica.New(rec.View.Start(), rec.View.End(), highWatermark, epochsOf(rec.View))
+	p.Replica = *replica.New(rec.View.Start(), rec.View.End(), highWatermark, epochsOf(rec.View))
 	if err == nil {
-		p.producers = state
-		replayProducers(&p.producers, rec.View, rec.After, p.replica.HighWatermark(), at.Now)
+		p.Producers = state
+		replayProducers(&p.Producers, rec.View, rec.After, p.Replica.HighWatermark(), at.Now)
 		t.propagateHighWatermark(p)
 		t.raiseProducerIDFloor(p)
 	}
 	if err == nil && len(rec.After) > 0 {
 		// The replay has dated these batches at.Now. Have the next checkpoint save a new snapshot, or every restart
 		// would date them anew and so postpone their producers' expiry.
-		t.markChanged(p)
+		t.catalog.MarkChanged(p)
 	}
 	if rec.TailLost {
-		attrs := append(p.attrs(), slog.Int64("offset", int64(rec.View.End())))
-		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "truncated records that were not synced before a crash", Attrs: attrs})
+		p.Log(out, slog.LevelWarn, "truncated records that were not synced before a crash",
+			slog.Int64("offset", int64(rec.View.End())))
 	}
-	// Unread means that reading the log failed with an I/O error, so it may be intact. Until that is
-	// resolved, the store removes no file in this directory; see directory.fileRemovalBlocked.
 	if rec.Unread {
-		t.dirOf(p).unreadable = append(t.dirOf(p).unreadable, p)
+		t.catalog.DirOf(p).Unreadable = append(t.catalog.DirOf(p).Unreadable, p)
 	}
-	// A log that `pawl recover logs` has rebuilt may lack committed records, and starts offline; see
-	// salvaged.go.
-	if err == nil && p.keepOfflineIfSalvaged(rec, out) {
-		t.repairer.requireRecopy(p, p.offlineErr, at) // copying ranges cannot repair it
-		return
-	}
-	// A log that only lacks some bytes can be repaired with ranges from other replicas, and is offline until
-	// then. After any other corruption it must be copied again whole, which takeOfflineForRecopy arranges.
-	if rec.Incomplete && err == nil {
-		t.repairer.addSuspect(p, p.wholeLog(), rec.Damage, at) // queues the log for inspection and repair
-		t.takeOffline(p, rec.Damage, at, out)
-	} else if rec.Damage != nil {
-		err = rec.Damage
-	}
-	if err != nil {
-		t.takeOfflineForRecopy(p, err, at, out)
-	}
+	t.repairer.CheckRecovered(p, rec, err, at, out)
 }
 
 // maxProducerIDSkip bounds how far ProducerIDFloor exceeds the allocated ids, since a client can
@@ -72,9 +47,9 @@ const maxProducerIDSkip = 1 << 20
 func (t *Table) ProducerIDFloor() record.ProducerID { return t.producerIDFloor }
 
 // raiseProducerIDFloor raises producerIDFloor above the ids in p that the metadata has not allocated.
-func (t *Table) raiseProducerIDFloor(p *Partition) {
-	next := t.image.NextProducerID()
-	for _, a := range p.producers.Active() {
+func (t *Table) raiseProducerIDFloor(p *local.Partition) {
+	next := t.catalog.Image.NextProducerID()
+	for _, a := range p.Producers.Active() {
 		if a.ID >= next && a.ID-next < maxProducerIDSkip {
 			t.producerIDFloor = max(t.producerIDFloor, a.ID+1)
 		}

@@ -1,12 +1,7 @@
 package partition
 
-// This file connects the Table of local replicas to its tier.Manager, which runs tiered storage. The replica of a
-// tiered partition knows only the local log, so replica.LogStart is the local start offset, and Partition.logStart the
-// one that clients see.
-//
-// A partition's remote log (metadata.RemoteLog) is the list of its uploaded objects, which the cluster metadata holds.
-// Objects are read in chunks. A read that must wait for the object store returns tier.ErrPending, and FlushTier
-// retries it once the data has been loaded.
+// Objects are read in chunks. A read that must wait for the object store returns tier.ErrPending, and FlushTier retries
+// it once the data has been loaded.
 
 import (
 	"errors"
@@ -14,7 +9,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/tier"
-	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/session"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -33,26 +28,24 @@ func (t *Table) FlushTier(at Moment, out *Out) tier.Out {
 	out.Lines = append(out.Lines, tierOut.Lines...)
 	for _, d := range tierOut.DeleteLocal {
 		assert.Reached("partition: local records of a tiered partition deleted")
-		t.deletions.advanceStart(t.partition(d.Log), d.Offset, out)
+		t.deletions.advanceStart(t.catalog.Partition(d.Log), d.Offset, out)
 	}
 	for _, f := range tierOut.ReadFailures {
 		t.ReadFailed(f.Log, f.Err, at, out)
 	}
-	// Retry what was waiting for the loaded data: delayed fetches, ListOffsets lookups, and a new leader that needs the
-	// uploaded producer state to restart its log at the end of the remote one (leaderResets).
 	for _, id := range tierOut.Loaded {
-		if p := t.partition(id); p != nil {
+		if p := t.catalog.Partition(id); p != nil {
 			t.fetches.notifyAll(p, at, out)
 			t.remoteLookups.resume(p, at, out)
 			t.leaderResets.resume(p, at, out)
 		}
 	}
 	for _, id := range tierOut.Released {
-		t.leaderResets.release(t.partition(id), at, out)
+		t.leaderResets.release(t.catalog.Partition(id), at, out)
 	}
 	for _, id := range tierOut.Rescued {
-		if p := t.partition(id); p != nil {
-			p.ensureRare().rescuing = false
+		if p := t.catalog.Partition(id); p != nil {
+			p.EnsureRare().Rescuing = false
 			t.deletions.followLeaderStart(p, out)
 			t.leaderResets.resume(p, at, out)
 		}
@@ -62,7 +55,7 @@ func (t *Table) FlushTier(at Moment, out *Out) tier.Out {
 
 // RemoteLogChanged applies the image's remote log of a partition. SetImage must come first.
 func (t *Table) RemoteLogChanged(id storage.LogID, at Moment, out *Out) {
-	p := t.partition(id)
+	p := t.catalog.Partition(id)
 	if p == nil {
 		return
 	}
@@ -72,88 +65,64 @@ func (t *Table) RemoteLogChanged(id storage.LogID, at Moment, out *Out) {
 	t.remoteLookups.resume(p, at, out)
 }
 
-// loadRemoteLog caches the image's remote log in p.rare, the rarely needed fields that ensureRare allocates.
-func (t *Table) loadRemoteLog(p *Partition) {
-	if remote := t.image.RemoteLog(p.topic.ID, p.index); remote != nil {
-		p.ensureRare().remote = remote
-	}
-}
-
-// remoteLog returns the partition's state in the object store, or nil if it has never had any.
-func (p *Partition) remoteLog() *metadata.RemoteLog {
-	if p.rare == nil {
-		return nil
-	}
-	return p.rare.remote
-}
-
-func (p *Partition) isTiered() bool { return p.topic.Config.Tiering.Enabled }
-
-func (p *Partition) hasObjects() bool { return p.remoteLog() != nil && len(p.remoteLog().Objects) > 0 }
-
-// logStart returns the offset of the partition's oldest record in either tier.
-func (p *Partition) logStart() record.Offset {
-	switch remote := p.remoteLog(); {
-	case remote == nil:
-		return p.replica.LogStart()
-	case len(remote.Objects) == 0:
-		return max(remote.Start, p.replica.LogStart())
-	default:
-		return remote.Start
+// loadRemoteLog caches the image's remote log.
+func (t *Table) loadRemoteLog(p *local.Partition) {
+	if remote := t.catalog.Image.RemoteLog(p.Topic.ID, p.Index); remote != nil {
+		p.EnsureRare().Remote = remote
 	}
 }
 
 // localView returns the view without the records whose deletion is committed but not yet carried out on disk.
-func (p *Partition) localView() storage.View { return p.view.From(min(p.logStart(), p.view.End())) }
+func localView(p *local.Partition) storage.View { return p.View.From(min(p.LogStart(), p.View.End())) }
 
 // localLog is the table's tier.LocalLogFunc. It describes a log to the manager, and reports false unless this broker
 // is its leader in the given epoch, and is serving or held.
 func (t *Table) localLog(id storage.LogID, epoch record.LeaderEpoch, now clock.Instant) (tier.LocalLog, bool) {
-	p := t.partition(id)
-	if p == nil || p.offlineErr != nil || p.replica.Epoch() != epoch || t.maintenance.stopped {
+	p := t.catalog.Partition(id)
+	if p == nil || p.OfflineErr != nil || p.Replica.Epoch() != epoch || t.catalog.Events.Draining {
 		return tier.LocalLog{}, false
 	}
-	local := t.replicaLog(p)
-	if !p.replica.IsActiveLeader() {
-		local.Held = slices.Contains(t.leaderResets.waiting, p) && p.rare.hold.held
-		local.Chosen = local.Held && p.rare.hold.chosen
-		return local, local.Held
+	log := t.replicaLog(p)
+	if !p.Replica.IsActiveLeader() {
+		log.Held = slices.Contains(t.leaderResets.waiting, p) && p.Rare.Hold.Held
+		log.Chosen = log.Held && p.Rare.Hold.Chosen
+		return log, log.Held
 	}
-	local.FollowerStart = p.maxFollowerStart()
-	local.Settled = p.replica.HighWatermarkCurrent()
-	local.SpaceLow = t.spaceOf(p).Low() || t.partialRetention.hasFullFollower(p)
-	local.MetadataRecent = t.MetadataRecent(now)
-	return local, true
+	log.FollowerStart = maxFollowerStart(p)
+	log.Settled = p.Replica.HighWatermarkCurrent()
+	log.SpaceLow = t.catalog.SpaceOf(p).Low() || t.partialRetention.hasFullFollower(p)
+	log.MetadataRecent = t.catalog.MetadataRecent(now)
+	return log, true
 }
 
 // rescues reports whether a replica must keep its records below start, because they may be missing in the store. Only
 // the first call in a leader epoch has the store checked.
-func (t *Table) rescues(p *Partition, start record.Offset) bool {
-	if !p.hasObjects() {
+func (t *Table) rescues(p *local.Partition, start record.Offset) bool {
+	if !p.HasObjects() {
 		return false
 	}
-	if rare, epoch := p.rare, p.replica.Epoch(); !rare.rescuing && (rare.rescuedIn == nil || *rare.rescuedIn != epoch) {
-		rare.rescuedIn = new(epoch)
-		local := t.replicaLog(p)
-		rare.rescuing = start > max(local.Start, rare.remote.Start) && t.tier.Rescue(rare.remote, epoch, local)
+	if rare, epoch := p.Rare, p.Replica.Epoch(); !rare.Rescuing && (rare.RescuedIn == nil || *rare.RescuedIn != epoch) {
+		rare.RescuedIn = new(epoch)
+		log := t.replicaLog(p)
+		rare.Rescuing = start > max(log.Start, rare.Remote.Start) && t.tier.Rescue(rare.Remote, epoch, log)
 	}
-	return p.rare.rescuing
+	return p.Rare.Rescuing
 }
 
 // replicaLog describes the records of any replica.
-func (t *Table) replicaLog(p *Partition) tier.LocalLog {
+func (t *Table) replicaLog(p *local.Partition) tier.LocalLog {
 	return tier.LocalLog{
-		Log:       p.cleanupLog(),
-		View:      p.view,
-		Start:     max(p.replica.LogStart(), t.deletions.startJobs[p].to), // counts the deletions in flight
-		Aborted:   p.producers.Aborted(),
-		Producers: p.producers.SnapshotBelow,
+		Log:       p.CleanupLog(),
+		View:      p.View,
+		Start:     max(p.Replica.LogStart(), t.deletions.startJobs[p].to), // counts the deletions in flight
+		Aborted:   p.Producers.Aborted(),
+		Producers: p.Producers.SnapshotBelow,
 	}
 }
 
 // maxFollowerStart returns the greatest local start offset that a follower has reported, in sync or not.
-func (p *Partition) maxFollowerStart() (start record.Offset) {
-	p.replica.EachFollower(func(f replica.FollowerStatus) { start = max(start, f.LogStart) })
+func maxFollowerStart(p *local.Partition) (start record.Offset) {
+	p.Replica.EachFollower(func(f replica.FollowerStatus) { start = max(start, f.LogStart) })
 	return start
 }
 
@@ -162,32 +131,29 @@ const checksPerSegment = 8
 
 // checkTier is called when a high watermark has moved. On a tiered leader it asks the manager to look for records to
 // upload or delete, if the log has grown enough since the last such check.
-func (t *Table) checkTier(p *Partition) {
-	if !p.isTiered() || !p.replica.Leading() {
+func (t *Table) checkTier(p *local.Partition) {
+	if !p.IsTiered() || !p.Replica.Leading() {
 		return
 	}
-	if rare := p.ensureRare(); p.appendedBytes >= rare.tierCheckBytes {
-		rare.tierCheckBytes = p.appendedBytes + p.topic.Config.SegmentBytes/checksPerSegment
-		t.tier.Check(p.logID())
+	if rare := p.EnsureRare(); p.AppendedBytes >= rare.TierCheckBytes {
+		rare.TierCheckBytes = p.AppendedBytes + p.Topic.Config.SegmentBytes/checksPerSegment
+		t.tier.Check(p.LogID())
 	}
 }
 
 // checkFollowerStart asks the manager for the same check as checkTier if a follower's log starts after the end of the
 // remote log. That follower lacks records that are not uploaded yet.
-func (t *Table) checkFollowerStart(p *Partition, start record.Offset) {
-	if p.isTiered() && start > 0 && (p.remoteLog() == nil || start > p.remoteLog().End()) {
-		t.tier.Check(p.logID())
+func (t *Table) checkFollowerStart(p *local.Partition, start record.Offset) {
+	if p.IsTiered() && start > 0 && (p.RemoteLog() == nil || start > p.RemoteLog().End()) {
+		t.tier.Check(p.LogID())
 	}
 }
 
 // skipLost handles a partition of a wire.SkipLostRequest.
 func (t *Table) skipLost(topic string, index int32, skip tier.Range) error {
-	p, err := t.find(topic, index)
+	p, err := t.catalog.FindActiveLeader(topic, index, record.NoEpoch)
 	if err == nil {
-		err = p.replica.CheckLeader(record.NoEpoch)
-	}
-	if err == nil {
-		err = t.tier.SkipLost(p.logID(), skip)
+		err = t.tier.SkipLost(p.LogID(), skip)
 	}
 	if errors.Is(err, tier.ErrPending) {
 		return wire.ErrOffsetNotAvailable
@@ -196,10 +162,9 @@ func (t *Table) skipLost(topic string, index int32, skip tier.Range) error {
 }
 
 // readRemote reads for a consumer whose offset is below the local log, from the chunk that holds it.
-func (pr *partitionReader) readRemote(p *Partition, e *session.Entry, params *fetchParams, maxBytes int64, res *readResult, at Moment) {
-	// Pass over the chunks that have no records from the fetch offset on.
+func (pr *reader) readRemote(p *local.Partition, e *session.Entry, params *fetchParams, maxBytes int64, res *readResult, at Moment) {
 	const skipEmpty = true
-	source, err := pr.table.tier.Reader.Read(p.remoteLog(), e.Offset, min(res.limit, p.replica.LogStart()), skipEmpty, at.Now)
+	source, err := pr.table.tier.Reader.Read(p.RemoteLog(), e.Offset, min(res.limit, p.Replica.LogStart()), skipEmpty, at.Now)
 	if errors.Is(err, tier.ErrPending) {
 		res.awaitsRemote = true
 		return
@@ -227,7 +192,7 @@ func (pr *partitionReader) readRemote(p *Partition, e *session.Entry, params *fe
 // to try again.
 func (t *Table) ReadRemote(id storage.LogID, log *LeaderLog, offset record.Offset, now clock.Instant) error {
 	const skipEmpty = false
-	source, err := t.tier.Reader.Read(t.partition(id).remoteLog(), offset, log.View.Start(), skipEmpty, now)
+	source, err := t.tier.Reader.Read(t.catalog.Partition(id).RemoteLog(), offset, log.View.Start(), skipEmpty, now)
 	if err == nil {
 		log.View, log.Aborted = source.View, source.Aborted
 	}

@@ -7,7 +7,7 @@ package partition
 import (
 	"log/slog"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/session"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/remotelog"
@@ -19,80 +19,74 @@ import (
 // startFollower runs on the leader, for a follower's fetch e. If the follower's log is empty and is to begin after the
 // partition's oldest record, it puts the starting point in res and returns true. maxBytes is the room left in the
 // response.
-func (pr *partitionReader) startFollower(p *Partition, e *session.Entry, maxBytes int64, res *readResult) bool {
+func (pr *reader) startFollower(p *local.Partition, e *session.Entry, maxBytes int64, res *readResult) bool {
 	// A follower sends NoEpoch if its log is empty and it has no starting point yet; see emptyLogEpoch.
-	if e.LastFetchedEpoch != record.NoEpoch || !p.hasObjects() {
+	if e.LastFetchedEpoch != record.NoEpoch || !p.HasObjects() {
 		return false
 	}
-	// p.replica.LogStart is the start of the local log, while p.logStart includes the object store.
-	start := max(e.Offset, p.replica.LogStart())
+	start := max(e.Offset, p.Replica.LogStart())
 	if pr.table.tier.FollowersSkipUploaded() {
-		start = max(start, p.remoteLog().End())
+		start = max(start, p.RemoteLog().End())
 	}
-	if start <= p.logStart() {
+	if start <= p.LogStart() {
 		return false
 	}
 	if maxBytes <= 0 { // a response without an error would say that the logs match
 		res.blockedErr = wire.ErrOffsetNotAvailable
 		return true
 	}
-	res.respondNow = true
-	res.more = &wire.FetchMore{
-		Diverging: wire.Divergence{Epoch: record.NoEpoch}, Leader: metadata.NoNode, LeaderEpoch: record.NoEpoch, ReadReplica: metadata.NoNode,
-		Start: &wire.FollowerStart{Offset: start, Producers: p.producers.SnapshotBelow(start)},
-	}
+	res.addMore().Start = &wire.FollowerStart{Offset: start, Producers: p.Producers.SnapshotBelow(start)}
 	return true
 }
 
 // endsWithRemoteLog reports whether a follower's log ends with the last uploaded record. That proves a match to a
 // leader whose own log started after that record.
-func (p *Partition) endsWithRemoteLog(e *session.Entry) bool {
-	if !p.hasObjects() {
+func endsWithRemoteLog(p *local.Partition, e *session.Entry) bool {
+	if !p.HasObjects() {
 		return false
 	}
-	last := p.remoteLog().Last()
+	last := p.RemoteLog().Last()
 	return e.Offset == last.Next && e.LastFetchedEpoch == last.LastEpoch
 }
 
 // contradictsRemoteLog reports whether the metadata shows that the store has another record at the offset of the
 // replica's last committed one.
-func (p *Partition) contradictsRemoteLog() bool {
-	remote, last := p.remoteLog(), p.replica.HighWatermark()-1
-	if remote == nil || last < max(remote.Start, p.replica.LogStart()) || last >= remote.End() {
+func contradictsRemoteLog(p *local.Partition) bool {
+	remote, last := p.RemoteLog(), p.Replica.HighWatermark()-1
+	if remote == nil || last < max(remote.Start, p.Replica.LogStart()) || last >= remote.End() {
 		return false
 	}
-	return remote.Objects[remotelog.Find(remote.Objects, last)].ExcludesEpoch(p.replica.EpochOf(last))
+	return remote.Objects[remotelog.Find(remote.Objects, last)].ExcludesEpoch(p.Replica.EpochOf(last))
 }
 
 // startAt runs on the follower. It restarts an empty log at the starting point that the leader has sent.
-func (f *follower) startAt(p *Partition, start *wire.FollowerStart, at Moment, out *Out) {
-	if !p.replica.Empty() || start.Offset < p.replica.LogEnd() {
+func (f *follower) startAt(p *local.Partition, start *wire.FollowerStart, at Moment, out *Out) {
+	if !p.Replica.Empty() || start.Offset < p.Replica.LogEnd() {
 		f.backOff(p, at)
 		return
 	}
 	assert.Reached("partition: follower starts after the uploaded records")
-	if start.Offset > p.replica.LogEnd() {
-		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "replica skips the records that are in the object store",
-			Attrs: append(p.attrs(), slog.Int64("offset", int64(start.Offset)))})
+	if start.Offset > p.Replica.LogEnd() {
+		p.Log(out, slog.LevelInfo, "replica skips the records that are in the object store",
+			slog.Int64("offset", int64(start.Offset)))
 	}
-	p.replica.Reset()
-	// Remember the epoch for emptyLogEpoch. p.rare holds the state that few partitions need.
-	p.ensureRare().startedIn = new(p.replica.Epoch())
+	p.Replica.Reset()
+	p.EnsureRare().StartedIn = new(p.Replica.Epoch())
 	f.submitReset(p, start.Offset, start.Producers, out)
 }
 
 // submitReset submits the job that restarts a log at start, with the producer state of the records below it.
-func (f *follower) submitReset(p *Partition, start record.Offset, producers []byte, out *Out) {
-	p.truncating = true
-	f.table.submit(p, job.Reset{Log: p.logID(), Start: start, Snapshot: string(encodeSnapshot(start, producers))}, out)
+func (f *follower) submitReset(p *local.Partition, start record.Offset, producers []byte, out *Out) {
+	p.Truncating = true
+	f.table.submit(p, job.Reset{Log: p.LogID(), Start: start, Snapshot: string(encodeSnapshot(start, producers))}, out)
 }
 
 // emptyLogEpoch returns the LastFetchedEpoch that a follower with an empty log sends. NoEpoch lets the leader choose a
 // starting point. Once the current leader has done so, the follower sends that leader's epoch, and gets records
 // instead.
-func (p *Partition) emptyLogEpoch() record.LeaderEpoch {
-	if p.rare != nil && p.rare.startedIn != nil && *p.rare.startedIn == p.replica.Epoch() {
-		return p.replica.Epoch()
+func emptyLogEpoch(p *local.Partition) record.LeaderEpoch {
+	if p.Rare != nil && p.Rare.StartedIn != nil && *p.Rare.StartedIn == p.Replica.Epoch() {
+		return p.Replica.Epoch()
 	}
 	return record.NoEpoch
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/tier"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -24,25 +25,19 @@ import (
 // check begins a reset, and resume submits its job.Reset once that state is loaded. The job's result goes to
 // follower.truncationDone, like that of any other reset.
 type leaderResets struct {
+	*local.Catalog
 	table *Table
 	// waiting has the partitions that count as truncating, but whose job.Reset is not submitted yet.
-	waiting []*Partition
+	waiting []*local.Partition
 	retryAt clock.Instant // after a failure, no reset is submitted before this time
-}
-
-// leaderHold is the decision whether to hold the leader of an epoch. The last two fields are those of tier.LocalLog.
-type leaderHold struct {
-	epoch        record.LeaderEpoch
-	decided      bool
-	held, chosen bool
 }
 
 // maxProducerReadFailures is how often the last object may be found corrupt before a reset does without it.
 const maxProducerReadFailures = 5
 
 // continuesRemoteLog reports whether the local log reaches the end of the remote log, and has the same records there.
-func (p *Partition) continuesRemoteLog() bool {
-	remote, r := p.remoteLog(), &p.replica
+func continuesRemoteLog(p *local.Partition) bool {
+	remote, r := p.RemoteLog(), &p.Replica
 	switch {
 	case remote == nil:
 		return true
@@ -57,98 +52,98 @@ func (p *Partition) continuesRemoteLog() bool {
 
 // check begins or cancels the reset of a partition. It must follow everything that lets a replica serve as the leader,
 // and precede Table.applyReplicaOutput.
-func (lr *leaderResets) check(p *Partition, replicaOut *replica.Out, at Moment, out *Out) {
-	leads := p.replica.Leading() && p.offlineErr == nil && (p.isTiered() || p.remoteLog() != nil) && lr.leadsInImage(p)
-	needed := leads && (lr.holds(p) || !p.continuesRemoteLog())
+func (lr *leaderResets) check(p *local.Partition, replicaOut *replica.Out, at Moment, out *Out) {
+	leads := p.Replica.Leading() && p.OfflineErr == nil && (p.IsTiered() || p.RemoteLog() != nil) && lr.leadsInImage(p)
+	needed := leads && (lr.holds(p) || !continuesRemoteLog(p))
 	switch waiting := slices.Contains(lr.waiting, p); {
 	case waiting && !needed:
 		// Cancel the reset. To the replica, that is a truncation that has failed and left the log unchanged.
 		lr.remove(p)
-		p.truncating = false
-		p.replica.TruncateFailed(at.Now, replicaOut)
+		p.Truncating = false
+		p.Replica.TruncateFailed(at.Now, replicaOut)
 		// The replica has ignored any advance of the log start offset while it was truncating.
-		p.replica.LogStartAdvanced(p.view.Start(), epochsOf(p.view))
-	case needed && !p.truncating:
-		p.ensureRare().producerReadFailures = 0 // ensureRare allocates the partition's rarely used state
-		p.replica.ResetLeader()
-		p.truncating = true
+		p.Replica.LogStartAdvanced(p.View.Start(), epochsOf(p.View))
+	case needed && !p.Truncating:
+		p.EnsureRare().ProducerReadFailures = 0
+		p.Replica.ResetLeader()
+		p.Truncating = true
 		lr.waiting = append(lr.waiting, p)
-		lr.table.tier.Check(p.logID())
+		lr.table.tier.Check(p.LogID())
 		lr.resume(p, at, out)
 	}
 }
 
 // holds reports whether the leader of p is held. The first call in a leader epoch decides that.
-func (lr *leaderResets) holds(p *Partition) bool {
-	t, hold := lr.table, &p.ensureRare().hold
-	if !hold.decided || hold.epoch != p.replica.Epoch() {
-		state, _ := t.image.Partition(p.topic.ID, p.index)
+func (lr *leaderResets) holds(p *local.Partition) bool {
+	t, hold := lr.table, &p.EnsureRare().Hold
+	if !hold.Decided || hold.Epoch != p.Replica.Epoch() {
+		state, _ := lr.Image.Partition(p.Topic.ID, p.Index)
 		// Unless the topic allows unclean elections, only an operator holds one.
-		chosen := !p.continuesRemoteLog() && !p.topic.Config.UncleanLeaderAllowed && p.remoteLog().PrecedesUncleanElection(state)
+		chosen := !continuesRemoteLog(p) && !p.Topic.Config.UncleanLeaderAllowed && p.RemoteLog().PrecedesUncleanElection(state)
 		// After a rollback all nodes have restarted, so the first leader is alone in the ISR.
-		mayAdopt := len(state.ISR) == 1 && t.image.FeatureLevel() >= metadata.LevelSafeguards && t.tier.MayBeRolledBack()
-		*hold = leaderHold{epoch: p.replica.Epoch(), decided: true, held: p.isTiered() && (chosen || mayAdopt), chosen: chosen}
+		mayAdopt := len(state.ISR) == 1 && lr.Image.FeatureLevel() >= metadata.LevelSafeguards && t.tier.MayBeRolledBack()
+		*hold = local.LeaderHold{Epoch: p.Replica.Epoch(), Decided: true, Held: p.IsTiered() && (chosen || mayAdopt), Chosen: chosen}
 	}
-	return hold.held
+	return hold.Held
 }
 
 // release ends the hold of a leader.
-func (lr *leaderResets) release(p *Partition, at Moment, out *Out) {
-	p.ensureRare().hold.held = false
+func (lr *leaderResets) release(p *local.Partition, at Moment, out *Out) {
+	p.EnsureRare().Hold.Held = false
 	lr.recheck(p, at, out)
 	lr.resume(p, at, out)
-	lr.table.tier.Check(p.logID())
+	lr.table.tier.Check(p.LogID())
 }
 
 // recheck is check for a caller that has no replica output of its own.
-func (lr *leaderResets) recheck(p *Partition, at Moment, out *Out) {
-	if p.remoteLog() == nil && !p.isTiered() {
+func (lr *leaderResets) recheck(p *local.Partition, at Moment, out *Out) {
+	if p.RemoteLog() == nil && !p.IsTiered() {
 		return
 	}
-	before := p.observeState()
+	before := observeState(p)
 	var replicaOut replica.Out
 	lr.check(p, &replicaOut, at, out)
 	lr.table.applyReplicaOutput(p, before, &replicaOut, at, out)
 }
 
 // leadsInImage reports whether p's leader epoch is the image's. Otherwise its next assignment is about to be applied.
-func (lr *leaderResets) leadsInImage(p *Partition) bool {
-	state, ok := lr.table.image.Partition(p.topic.ID, p.index)
-	return ok && state.LeaderEpoch == p.replica.Epoch()
+func (lr *leaderResets) leadsInImage(p *local.Partition) bool {
+	state, ok := lr.Image.Partition(p.Topic.ID, p.Index)
+	return ok && state.LeaderEpoch == p.Replica.Epoch()
 }
 
 // resume submits the reset of a partition that waits, if the producer state is at hand.
-func (lr *leaderResets) resume(p *Partition, at Moment, out *Out) {
-	if !slices.Contains(lr.waiting, p) || at.Now < lr.retryAt || p.rare.hold.held || lr.table.rescues(p, p.replica.LogEnd()) {
+func (lr *leaderResets) resume(p *local.Partition, at Moment, out *Out) {
+	if !slices.Contains(lr.waiting, p) || at.Now < lr.retryAt || p.Rare.Hold.Held || lr.table.rescues(p, p.Replica.LogEnd()) {
 		return
 	}
 	var producers []byte
 	var err error
 	// After a rollback, new producers may get the ids in that state, and would have their batches taken for duplicates.
-	if p.hasObjects() && !lr.table.tier.RolledBack() {
-		producers, err = lr.table.tier.Reader.Producers(p.remoteLog(), at.Now)
+	if p.HasObjects() && !lr.table.tier.RolledBack() {
+		producers, err = lr.table.tier.Reader.Producers(p.RemoteLog(), at.Now)
 	}
 	if errors.Is(err, tier.ErrPending) {
 		return
 	}
-	if rare := p.ensureRare(); err != nil && rare.producerReadFailures < maxProducerReadFailures {
-		rare.producerReadFailures++
+	if rare := p.EnsureRare(); err != nil && rare.ProducerReadFailures < maxProducerReadFailures {
+		rare.ProducerReadFailures++
 		lr.retryAt = at.Now.Add(followerBackoff)
 		return
 	}
 	if err != nil {
-		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "continuing without the producer state of the uploaded records; retried batches may be duplicated",
-			Attrs: append(p.attrs(), slog.String("err", err.Error()))})
+		p.Log(out, slog.LevelError, "continuing without the producer state of the uploaded records; retried batches may be duplicated",
+			slog.String("err", err.Error()))
 	}
 	assert.Reached("partition: leader does not continue the remote log")
-	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "the new leader lacks uploaded records; discarding its log to continue after them",
-		Attrs: append(p.attrs(), slog.Int64("offset", int64(p.remoteLog().End())), slog.Int64("log_end", int64(p.replica.LogEnd())))})
+	p.Log(out, slog.LevelWarn, "the new leader lacks uploaded records; discarding its log to continue after them",
+		slog.Int64("offset", int64(p.RemoteLog().End())), slog.Int64("log_end", int64(p.Replica.LogEnd())))
 	lr.remove(p)
-	lr.table.follower.submitReset(p, p.remoteLog().End(), producers, out)
+	lr.table.follower.submitReset(p, p.RemoteLog().End(), producers, out)
 }
 
 // remove takes p off the waiting list, and reports whether it was on it.
-func (lr *leaderResets) remove(p *Partition) bool {
+func (lr *leaderResets) remove(p *local.Partition) bool {
 	i := slices.Index(lr.waiting, p)
 	if i >= 0 {
 		lr.waiting = slices.Delete(lr.waiting, i, i+1)

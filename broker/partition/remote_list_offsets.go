@@ -6,6 +6,8 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/tier"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
+	"github.com/pawlbroker/pawl/broker/partition/internal/repair"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
@@ -25,9 +27,10 @@ const (
 
 // remoteLookups serves the ListOffsets entries of tiered partitions that may need the object store.
 type remoteLookups struct {
-	table     *Table
-	waiting   map[*Partition][]*remoteLookup // for data from the object store
-	running   map[job.Ticket]*remoteLookup   // with an outstanding job.Lookup
+	*local.Catalog
+	tier      *tier.Manager
+	repairer  *repair.Repairer
+	waiting   map[*local.Partition][]*remoteLookup // for data from the object store
 	deadlines clock.Deadlines[*remoteLookup]
 }
 
@@ -66,16 +69,16 @@ type remoteLookup struct {
 // start begins a lookup. The request waits for it as for a job.
 func (rl *remoteLookups) start(base offsetLookup, goal lookupGoal, timestamp record.Timestamp, limit record.Offset, at Moment, out *Out) {
 	list := base.request
-	wait := rl.table.tier.ListOffsetsTimeout()
+	wait := rl.tier.ListOffsetsTimeout()
 	if list.body.Version >= listOffsetsTimeoutVersion && list.body.TimeoutMillis > 0 {
-		wait = millis(int64(list.body.TimeoutMillis))
+		wait = local.Millis(int64(list.body.TimeoutMillis))
 	}
 	if goal == startEpoch {
 		wait = min(wait, startEpochWait)
 	}
 	list.pendingJobs++
 	rl.advance(&remoteLookup{
-		offsetLookup: base, epoch: base.partition.replica.Epoch(), deadline: at.Now.Add(min(wait, maxRemoteLookupWait)),
+		offsetLookup: base, epoch: base.partition.Replica.Epoch(), deadline: at.Now.Add(min(wait, maxRemoteLookupWait)),
 		goal: goal, timestamp: timestamp, limit: limit, greatestFrom: -1,
 	}, at, out)
 }
@@ -85,9 +88,9 @@ func (rl *remoteLookups) advance(l *remoteLookup, at Moment, out *Out) {
 	p := l.partition
 	var err error
 	switch {
-	case p.offlineErr != nil:
-		err = p.offlineErr
-	case p.replica.CheckLeader(l.epoch) != nil:
+	case p.OfflineErr != nil:
+		err = p.OfflineErr
+	case p.Replica.CheckLeader(l.epoch) != nil:
 		err = replica.ErrNotLeader
 	case l.goal == startEpoch:
 		err = rl.findStartEpoch(l, at, out)
@@ -106,12 +109,12 @@ func (rl *remoteLookups) advance(l *remoteLookup, at Moment, out *Out) {
 // the epoch is being loaded. After the deadline or any other error, the lookup completes without the epoch.
 func (rl *remoteLookups) findStartEpoch(l *remoteLookup, at Moment, out *Out) error {
 	p := l.partition
-	start := p.logStart()
-	epoch := p.epochAt(start)
-	if epoch == record.NoEpoch && p.hasObjects() {
+	start := p.LogStart()
+	epoch := epochAt(p, start)
+	if epoch == record.NoEpoch && p.HasObjects() {
 		var err error
-		epoch, err = rl.table.tier.Reader.EpochOf(p.remoteLog(), start, at.Now)
-		if errors.Is(err, tier.ErrPending) && at.Now < l.deadline && !rl.table.maintenance.stopped {
+		epoch, err = rl.tier.Reader.EpochOf(p.RemoteLog(), start, at.Now)
+		if errors.Is(err, tier.ErrPending) && at.Now < l.deadline && !rl.Events.Draining {
 			return err
 		}
 	}
@@ -122,9 +125,9 @@ func (rl *remoteLookups) findStartEpoch(l *remoteLookup, at Moment, out *Out) er
 // search passes over the spans that cannot change the result, and submits a job for the first one that can.
 func (rl *remoteLookups) search(l *remoteLookup, at Moment, out *Out) error {
 	p := l.partition
-	l.next = max(l.next, p.logStart())
-	for l.next < min(p.replica.LogStart(), l.limit) {
-		span, chunk, err := rl.table.tier.Reader.Search(p.remoteLog(), l.next, l.needsRecords, at.Now)
+	l.next = max(l.next, p.LogStart())
+	for l.next < min(p.Replica.LogStart(), l.limit) {
+		span, chunk, err := rl.tier.Reader.Search(p.RemoteLog(), l.next, l.needsRecords, at.Now)
 		if err != nil {
 			return err
 		}
@@ -140,13 +143,13 @@ func (rl *remoteLookups) search(l *remoteLookup, at Moment, out *Out) error {
 	}
 	switch {
 	case l.next < l.limit: // the rest is in the local log
-		rl.submit(l, p.localView(), l.limit, out)
+		rl.submit(l, localView(p), l.limit, out)
 	case l.goal == greatestTimestamp && l.greatestFrom >= 0:
 		// The first pass is complete, so begin the second.
 		l.goal = firstAtTimestamp
 		l.next = l.greatestFrom
 		return rl.search(l, at, out)
-	case l.goal == firstAtTimestamp && l.greatestFrom >= 0 && l.greatestFrom < p.logStart():
+	case l.goal == firstAtTimestamp && l.greatestFrom >= 0 && l.greatestFrom < p.LogStart():
 		// The record with the greatest timestamp has been deleted meanwhile, so start over.
 		l.goal = greatestTimestamp
 		l.next = 0
@@ -181,11 +184,9 @@ func (l *remoteLookup) observe(offset record.Offset, t record.Timestamp) {
 
 // submit starts a job that searches view. Unless that completes the lookup, it continues at end.
 func (rl *remoteLookups) submit(l *remoteLookup, view storage.View, end record.Offset, out *Out) {
-	rl.table.lastTicket++
-	rl.running[rl.table.lastTicket] = l
 	l.jobEnd = end
 	out.Jobs = append(out.Jobs, job.Lookup{
-		Ticket:    rl.table.lastTicket,
+		Ticket:    rl.Events.Await(func(res job.Result, at Moment, out *Out) { rl.jobDone(l, res, at, out) }),
 		View:      view,
 		Timestamp: l.timestamp,
 		Latest:    l.goal == greatestTimestamp,
@@ -193,20 +194,13 @@ func (rl *remoteLookups) submit(l *remoteLookup, view storage.View, end record.O
 	})
 }
 
-// jobDone takes the result of a job.Lookup, and reports whether it was one of these.
-func (rl *remoteLookups) jobDone(j job.Lookup, res job.Result, at Moment, out *Out) bool {
-	l, ok := rl.running[j.Ticket]
-	if !ok {
-		return false
-	}
-	delete(rl.running, j.Ticket)
+func (rl *remoteLookups) jobDone(l *remoteLookup, res job.Result, at Moment, out *Out) {
+	j := res.Job.(job.Lookup)
 	switch found := res.Found.Offset != job.NotFound; {
-	case errors.Is(res.Err, storage.ErrGone) && j.View.Start() < l.partition.view.Start(): // the records may now be remote
+	case errors.Is(res.Err, storage.ErrGone) && j.View.Start() < l.partition.View.Start(): // the records may now be remote
 		rl.advance(l, at, out)
 	case res.Err != nil:
-		if rl.table.stillOpen(l.partition) {
-			rl.table.readFailed(l.partition, res.Err, at, out)
-		}
+		rl.repairer.ReadFailed(l.partition, res.Err, at, out)
 		l.complete(res.Found, res.Err, out)
 	case found && l.goal == firstAtTimestamp:
 		l.complete(res.Found, nil, out)
@@ -217,12 +211,11 @@ func (rl *remoteLookups) jobDone(j job.Lookup, res job.Result, at Moment, out *O
 		l.next = l.jobEnd
 		rl.advance(l, at, out)
 	}
-	return true
 }
 
 // wait holds a lookup until resume is called. It fails the lookup if its deadline has passed or the broker is stopping.
 func (rl *remoteLookups) wait(l *remoteLookup, at Moment, out *Out) {
-	if at.Now >= l.deadline || rl.table.maintenance.stopped {
+	if at.Now >= l.deadline || rl.Events.Draining {
 		assert.Reached("partition: ListOffsets timed out waiting for the object store")
 		l.complete(storage.TimestampOffset{}, wire.ErrTimedOut, out)
 		return
@@ -236,7 +229,7 @@ func (rl *remoteLookups) wait(l *remoteLookup, at Moment, out *Out) {
 }
 
 // resume continues the lookups that wait in a partition.
-func (rl *remoteLookups) resume(p *Partition, at Moment, out *Out) {
+func (rl *remoteLookups) resume(p *local.Partition, at Moment, out *Out) {
 	waiting := rl.waiting[p]
 	delete(rl.waiting, p)
 	for _, l := range waiting {

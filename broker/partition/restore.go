@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -25,15 +26,15 @@ var (
 )
 
 // appendRestored appends the batches of a restore, or returns the error with which the caller must fail the slot.
-func (h *produceHandler) appendRestored(p *Partition, slot produceSlot, batches []record.Batch, at Moment, out *Out) error {
+func (h *produceHandler) appendRestored(p *local.Partition, slot produceSlot, batches []record.Batch, at Moment, out *Out) error {
 	const internal = false
-	if err := cmp.Or(p.checkWritable(slot.request.acks), h.table.disk.checkProduce(p, internal)); err != nil {
+	if err := cmp.Or(checkWritable(p, slot.request.acks), h.table.disk.checkProduce(p, internal)); err != nil {
 		return err
 	}
-	if !p.topic.Config.Restoring {
+	if !p.Topic.Config.Restoring {
 		return errNotRestoring
 	}
-	if base, end := batches[0].BaseOffset(), p.replica.LogEnd(); base != end {
+	if base, end := batches[0].BaseOffset(), p.Replica.LogEnd(); base != end {
 		assert.Reached("partition: restored batches do not continue the log")
 		return fmt.Errorf("%w: restored batches begin at %d, and the log ends at %d", storage.ErrOutOfRange, base, end)
 	}
@@ -52,6 +53,6 @@ func (h *produceHandler) appendRestored(p *Partition, slot produceSlot, batches 
 
 // skipsMarker reports whether a transaction marker is acknowledged without being appended. A producer that was
 // started too early aborts its transaction, and that marker must not take the offset of a restored record.
-func (p *Partition) skipsMarker(marker record.Batch) bool {
-	return p.topic.Config.Restoring && !p.producers.Status(marker.ProducerID()).Open
+func skipsMarker(p *local.Partition, marker record.Batch) bool {
+	return p.Topic.Config.Restoring && !p.Producers.Status(marker.ProducerID()).Open
 }

@@ -4,12 +4,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
-
-// This file fills in the partitions' part of a telemetry.Sample, the snapshot of a node's metrics.
 
 // counters holds what a telemetry.Sample needs beyond Stats.
 type counters struct {
@@ -18,36 +17,36 @@ type counters struct {
 }
 
 // countProduce counts one partition of a produce request. p is nil if it is not local.
-func (c *counters) countProduce(p *Partition) {
+func (c *counters) countProduce(p *local.Partition) {
 	c.traffic.Produces++
 	if p != nil {
-		p.topic.traffic.Produces++
+		p.Topic.Traffic.Produces++
 	}
 }
 
 // countProduceError counts a produce error. tp is nil if the topic has no local replica.
-func (c *counters) countProduceError(tp *topic, code int16) {
+func (c *counters) countProduceError(tp *local.Topic, code int16) {
 	if !isFailure(code) {
 		return
 	}
 	c.traffic.FailedProduces++
 	if tp != nil {
-		tp.traffic.FailedProduces++
+		tp.Traffic.FailedProduces++
 	}
 }
 
 // countFetch counts one partition of a fetch response. p is nil if it is not local.
-func (c *counters) countFetch(p *Partition, code int16) {
+func (c *counters) countFetch(p *local.Partition, code int16) {
 	c.traffic.Fetches++
 	if p != nil {
-		p.topic.traffic.Fetches++
+		p.Topic.Traffic.Fetches++
 	}
 	if code == wire.CodeNone || !isFailure(code) {
 		return
 	}
 	c.traffic.FailedFetches++
 	if p != nil {
-		p.topic.traffic.FailedFetches++
+		p.Topic.Traffic.FailedFetches++
 	}
 }
 
@@ -63,14 +62,14 @@ func isFailure(code int16) bool {
 }
 
 // countAssignment counts the election or the ISR changes in a partition's next state, if this broker is its leader.
-// It also updates p.leaderISRSize, which is 0 while another broker leads.
-func (c *counters) countAssignment(p *Partition, next *metadata.Partition, self metadata.NodeID) {
-	before := int64(p.leaderISRSize)
-	p.leaderISRSize = 0
+// It also updates p.LeaderISRSize, which is 0 while another broker leads.
+func (c *counters) countAssignment(p *local.Partition, next *metadata.Partition, self metadata.NodeID) {
+	before := int64(p.LeaderISRSize)
+	p.LeaderISRSize = 0
 	if next.Leader != self {
 		return
 	}
-	p.leaderISRSize = int16(len(next.ISR))
+	p.LeaderISRSize = int16(len(next.ISR))
 	after := int64(len(next.ISR))
 	switch {
 	case before > 0: // this broker was already the leader
@@ -92,33 +91,32 @@ func (t *Table) Sample(s *telemetry.Sample, detail telemetry.Detail) {
 	s.Traffic.BytesOut = t.Stats.BytesOut
 	s.Replicas.ReplicatedBytesIn = t.Stats.ReplicatedBytes
 	s.Replicas.ReplicatedBytesOut = t.Stats.ReplicatedBytesOut
-	s.Cleaner = telemetry.Cleaner{Running: t.cleaner.jobInFlight, Compactions: t.Stats.Compactions, Failures: t.Stats.CompactionFailures}
+	s.Cleaner = telemetry.Cleaner{Running: t.cleaner.IsCompacting(), Compactions: t.Stats.Compactions, Failures: t.Stats.CompactionFailures}
 	d := t.Disk()
 	s.Disk.TotalBytes = d.TotalBytes
 	s.Disk.FreeBytes = d.FreeBytes
 	s.Disk.ReserveBytes = d.ReserveBytes
 	s.Disk.Low, s.Disk.Full = d.Low, d.Full
-	s.Dirs = make([]telemetry.Dir, len(t.dirs))
-	for i, dir := range t.dirs {
-		s.Dirs[i] = dir.sample()
+	s.Dirs = make([]telemetry.Dir, len(t.catalog.Dirs))
+	for i, dir := range t.catalog.Dirs {
+		s.Dirs[i] = sampleDir(dir)
 	}
-	// As in Kafka, a replica that is moving to a directory is a future replica there.
-	for m := range t.mover.pendingMoves {
-		s.Dirs[m.target.Index].FutureReplicas++
+	for _, m := range t.mover.Futures {
+		s.Dirs[m.Target.Index].FutureReplicas++
 	}
 
-	for _, tp := range t.topics { //pawl:unordered sums and a maximum
-		for _, p := range tp.partitions {
+	for _, tp := range t.catalog.Topics { //pawl:unordered sums and a maximum
+		for _, p := range tp.Partitions {
 			if p != nil {
-				p.summarize(&s.Replicas)
+				summarize(p, &s.Replicas)
 				t.summarizeRemote(p, &s.Tiering)
-				s.Dirs[p.dir].SizeBytes += p.view.Size()
+				s.Dirs[p.Dir].SizeBytes += p.View.Size()
 			}
 		}
 	}
 	for _, p := range t.isr.underReplicated {
 		// As in Kafka, replicas that a reassignment is adding do not count.
-		if state, ok := t.image.Partition(p.topic.ID, p.index); ok && len(state.ISR) < len(state.Replicas)-len(state.Adding) {
+		if state, ok := t.catalog.Image.Partition(p.Topic.ID, p.Index); ok && len(state.ISR) < len(state.Replicas)-len(state.Adding) {
 			s.Replicas.UnderReplicated++
 		}
 	}
@@ -129,14 +127,18 @@ func (t *Table) Sample(s *telemetry.Sample, detail telemetry.Detail) {
 
 // samplePartitions adds an entry for each topic and each local replica to s.
 func (t *Table) samplePartitions(s *telemetry.Sample) {
-	s.Topics = make([]telemetry.Topic, 0, len(t.topics))
+	s.Topics = make([]telemetry.Topic, 0, len(t.catalog.Topics))
 	s.Partitions = make([]telemetry.Partition, 0, s.Replicas.Count)
-	for _, tp := range t.sortedTopics() {
-		topicSample := telemetry.Topic{Name: tp.Name, Traffic: tp.traffic}
-		for _, p := range tp.partitions {
+	for _, tp := range t.catalog.SortedTopics() {
+		topicSample := telemetry.Topic{Name: tp.Name, Traffic: tp.Traffic}
+		for _, p := range tp.Partitions {
 			if p != nil {
-				part := p.sample()
+				part := samplePartition(p)
 				part.Remote = t.sampleRemote(p)
+				if p.Repairing {
+					part.Offline = p.OfflineErr != nil
+					part.Corruption, part.Repair = t.repairer.Describe(p)
+				}
 				topicSample.SizeBytes += part.SizeBytes
 				s.Partitions = append(s.Partitions, part)
 			}
@@ -145,7 +147,7 @@ func (t *Table) samplePartitions(s *telemetry.Sample) {
 	}
 }
 
-func (d *directory) sample() telemetry.Dir {
+func sampleDir(d *local.Directory) telemetry.Dir {
 	s := telemetry.Dir{
 		Path: d.Path, ID: d.ID, MetadataOnly: d.MetadataOnly, Replicas: d.Replicas, ReusableBytes: d.ReusableBytes(),
 		TotalBytes: d.Space.Total(), FreeBytes: d.Space.Free(), ReserveBytes: d.Space.Reserve(), Low: d.Space.Low(), Full: d.Space.Full(),
@@ -157,55 +159,50 @@ func (d *directory) sample() telemetry.Dir {
 }
 
 // summarize adds the partition to the totals of the broker's replicas.
-func (p *Partition) summarize(sum *telemetry.Replicas) {
-	count := func(n *int, condition bool) {
-		if condition {
-			*n++
-		}
-	}
-	r := &p.replica
+func summarize(p *local.Partition, sum *telemetry.Replicas) {
+	r := &p.Replica
 	sum.Count++
-	sum.SizeBytes += p.view.Size()
-	count(&sum.Offline, p.offlineErr != nil)
-	count(&sum.Corrupt, p.corruption() != nil)
-	// A follower has diverged if it has committed records that its leader lacks. It retains them instead of
-	// truncating them, and retainedRange returns their offsets.
-	count(&sum.Diverged, p.retainedRange() != nil)
-	count(&sum.Leaders, r.Leading())
-	count(&sum.AtMinISR, r.AtMinISR())
-	count(&sum.UnderMinISR, r.UnderMinISR())
-	r.EachFollower(func(f replica.FollowerStatus) { sum.MaxFollowerLag = max(sum.MaxFollowerLag, p.followerLag(f)) })
+	sum.SizeBytes += p.View.Size()
+	countIf(&sum.Offline, p.OfflineErr != nil)
+	countIf(&sum.Corrupt, p.Repairing)
+	countIf(&sum.Diverged, p.RetainedRange() != nil)
+	countIf(&sum.Leaders, r.Leading())
+	countIf(&sum.AtMinISR, r.AtMinISR())
+	countIf(&sum.UnderMinISR, r.UnderMinISR())
+	r.EachFollower(func(f replica.FollowerStatus) { sum.MaxFollowerLag = max(sum.MaxFollowerLag, followerLag(p, f)) })
+}
+
+func countIf(n *int, condition bool) {
+	if condition {
+		*n++
+	}
 }
 
 // followerLag returns by how many offsets a follower's synced log (f.Durable) trails the log end. A follower
 // that has not reported yet is assumed to have the committed records if it is in sync, and otherwise none.
-func (p *Partition) followerLag(f replica.FollowerStatus) int64 {
-	synced := max(f.Durable, p.replica.LogStart())
+func followerLag(p *local.Partition, f replica.FollowerStatus) int64 {
+	synced := max(f.Durable, p.Replica.LogStart())
 	if f.InSync {
-		synced = max(synced, p.replica.HighWatermark())
+		synced = max(synced, p.Replica.HighWatermark())
 	}
-	return int64(max(0, p.replica.LogEnd()-synced))
+	return int64(max(0, p.Replica.LogEnd()-synced))
 }
 
-// sample returns the metrics of one partition. A retention of -1 means that there is no limit.
-func (p *Partition) sample() telemetry.Partition {
-	r, cfg := &p.replica, &p.topic.Config
+// samplePartition returns the metrics of one partition. A retention of -1 means that there is no limit.
+func samplePartition(p *local.Partition) telemetry.Partition {
+	r, cfg := &p.Replica, &p.Topic.Config
 	s := telemetry.Partition{
-		Topic: p.topic.Name, TopicID: p.topic.ID, Index: p.index, Dir: int(p.dir), Leader: r.Leading(),
-		LogStart: int64(p.logStart()), LastStable: int64(p.lastStable()), HighWatermark: int64(r.HighWatermark()), LogEnd: int64(r.LogEnd()),
-		AppendedBytes: p.appendedBytes, RetentionMillis: -1, RetentionBytes: -1, SegmentBytes: cfg.SegmentBytes, Compacted: cfg.Compact,
+		Topic: p.Topic.Name, TopicID: p.Topic.ID, Index: p.Index, Dir: int(p.Dir), Leader: r.Leading(),
+		LogStart: int64(p.LogStart()), LastStable: int64(p.LastStable()), HighWatermark: int64(r.HighWatermark()), LogEnd: int64(r.LogEnd()),
+		AppendedBytes: p.AppendedBytes, RetentionMillis: -1, RetentionBytes: -1, SegmentBytes: cfg.SegmentBytes, Compacted: cfg.Compact,
 	}
-	if corrupted := p.corruption(); corrupted != nil {
-		s.Offline = p.offlineErr != nil
-		s.Corruption, s.Repair = corrupted.describe(p)
-	}
-	if leaderLacks := p.retainedRange(); leaderLacks != nil {
+	if leaderLacks := p.RetainedRange(); leaderLacks != nil {
 		s.Diverged = leaderLacks.String()
 	}
 	if cfg.Delete {
 		s.RetentionMillis, s.RetentionBytes = cfg.RetentionMillis, cfg.RetentionBytes
 	}
-	for segment := range p.view.Segments() {
+	for segment := range p.View.Segments() {
 		firstTimestamp, maxTimestamp := segment.First, segment.Newest
 		s.Segments++
 		if s.Segments == 1 {
@@ -215,7 +212,7 @@ func (p *Partition) sample() telemetry.Partition {
 		s.NewestMillis = max(s.NewestMillis, int64(maxTimestamp))
 	}
 	r.EachFollower(func(f replica.FollowerStatus) {
-		s.Followers = append(s.Followers, telemetry.Follower{Node: f.Node, InSync: f.InSync, Lag: p.followerLag(f)})
+		s.Followers = append(s.Followers, telemetry.Follower{Node: f.Node, InSync: f.InSync, Lag: followerLag(p, f)})
 	})
 	return s
 }

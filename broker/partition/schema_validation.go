@@ -7,26 +7,28 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/registry/schemacheck"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// schemaValidator checks produced batches against their registered schemas. It shares the queues of the recompressor,
-// which converts batches to their topic's codec. A batch waits in its partition's queue until both are done with it and
-// with all earlier batches, so the batches are appended in order.
+// schemaValidator checks produced batches against their registered schemas. The batches wait in the recompressor's
+// queues, which keep their order.
 //
 // A job checks the batch with the schemas that are at hand. If it reports that some are missing, the resolver
 // fetches them from the registry, and another job repeats the check.
 type schemaValidator struct {
-	table    *Table
-	resolver *schemacheck.Resolver
-	fetching map[*schemacheck.Check]*schemaValidation // the batches that wait for the registry
+	*local.Catalog
+	recompressor *recompressor
+	batchJobs    *batchJobs
+	resolver     *schemacheck.Resolver
+	fetching     map[*schemacheck.Check]*schemaValidation // the batches that wait for the registry
 }
 
 // A schemaValidation is the check of one queued batch.
 type schemaValidation struct {
-	partition *Partition
+	partition *local.Partition
 	batch     *recompression    // the batch's entry in the queue
 	produced  wire.ProduceEntry // the batch as it arrived; a conversion replaces batch.ProduceEntry
 	check     *schemacheck.Check
@@ -51,30 +53,29 @@ func (e *schemaMismatchError) addRecordErrors(slot produceSlot) {
 }
 
 // start begins the validation of a queued batch. Every validation ends with a call of finish.
-func (v *schemaValidator) start(p *Partition, b *recompression, at Moment, out *Out) {
-	cfg := &p.topic.Config
-	check := v.resolver.NewCheck(p.topic.clientName(), cfg.ValidateKeySchema, cfg.ValidateValueSchema, at.Now)
+func (v *schemaValidator) start(p *local.Partition, b *recompression, at Moment, out *Out) {
+	cfg := &p.Topic.Config
+	check := v.resolver.NewCheck(p.Topic.ClientName(), cfg.ValidateKeySchema, cfg.ValidateValueSchema, at.Now)
 	b.validating = true
-	v.table.batchJobs.add(v.newJob(&schemaValidation{p, b, b.ProduceEntry, check}), out)
+	v.batchJobs.add(v.newJob(&schemaValidation{p, b, b.ProduceEntry, check}), out)
 }
 
 func (v *schemaValidator) newJob(s *schemaValidation) batchJob {
-	v.table.lastTicket++
 	j := job.CheckSchemas{
-		Ticket:       v.table.lastTicket,
+		Ticket:       v.Events.NewTicket(),
 		Batch:        s.produced.Batch,
 		PayloadBytes: s.produced.Sizes.PayloadBytes,
 		Check:        s.check.Func(),
 	}
 	done := func(res job.Result, at Moment, out *Out) { v.jobDone(s, res, at, out) }
-	return batchJob{job: j, ticket: j.Ticket, payloadBytes: j.PayloadBytes, request: s.batch.slot.request, done: done}
+	return batchJob{job: j, payloadBytes: j.PayloadBytes, request: s.batch.slot.request, done: done}
 }
 
 func (v *schemaValidator) jobDone(s *schemaValidation, res job.Result, at Moment, out *Out) {
 	switch {
 	case res.Err != nil:
 		v.finish(s, res.Err, at, out)
-	case v.table.recompressor.stopped:
+	case v.Events.Draining:
 		v.finish(s, errStopping, at, out)
 	case s.batch.slot.request.completed:
 		v.finish(s, wire.ErrTimedOut, at, out)
@@ -97,15 +98,13 @@ func (t *Table) SchemaResponse(seq uint64, resp kmsg.Response, err error, at Mom
 	t.schemas.apply(&resolved, at, out)
 }
 
-// expire fails the batches whose registry lookups time out at or before limit. That is the current time, except that
-// Table.Drain passes the latest possible deadline.
+// expire fails the batches whose registry lookups time out at or before limit.
 func (v *schemaValidator) expire(limit clock.Instant, at Moment, out *Out) {
 	var resolved schemacheck.Out
 	v.resolver.Expire(limit, &resolved)
 	v.apply(&resolved, at, out)
 }
 
-// apply carries out the resolver's output.
 func (v *schemaValidator) apply(resolved *schemacheck.Out, at Moment, out *Out) {
 	out.SchemaRequests = append(out.SchemaRequests, resolved.Requests...)
 	for _, check := range resolved.Ready {
@@ -113,7 +112,7 @@ func (v *schemaValidator) apply(resolved *schemacheck.Out, at Moment, out *Out) 
 		assert.That(s != nil, "partition: schemas fetched twice")
 		delete(v.fetching, check)
 		switch {
-		case v.table.recompressor.stopped:
+		case v.Events.Draining:
 			v.finish(s, errStopping, at, out)
 		case check.Err != nil:
 			// NOT_ENOUGH_REPLICAS is used because every producer retries it.
@@ -122,7 +121,7 @@ func (v *schemaValidator) apply(resolved *schemacheck.Out, at Moment, out *Out) 
 			v.finish(s, err, at, out)
 		default:
 			// This job goes first, since it has had its wait, and later batches of its partition wait for it.
-			v.table.batchJobs.addFirst(v.newJob(s), out)
+			v.batchJobs.addFirst(v.newJob(s), out)
 		}
 	}
 }
@@ -133,5 +132,5 @@ func (v *schemaValidator) finish(s *schemaValidation, err error, at Moment, out 
 	if s.batch.err == nil {
 		s.batch.err = err
 	}
-	v.table.recompressor.advance(s.partition, at, out)
+	v.recompressor.advance(s.partition, at, out)
 }

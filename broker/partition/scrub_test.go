@@ -6,26 +6,29 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-const scrubRate = 50_000
+const (
+	scrubRate  = 50_000
+	scrubStart = 10 * time.Minute
+)
 
 // scrubTest is a leader whose log has several segments.
 type scrubTest struct {
 	*cluster
 	*member
-	p *Partition
+	p *local.Partition
 }
 
 func newScrubTest(t *testing.T) scrubTest {
 	c := newCluster(t)
 	c.do("assign leader=1 isr=1")
-	s := scrubTest{c, c.nodes[1], c.nodes[1].table.partition(clusterLog)}
-	s.p.topic.Config.SegmentBytes, s.p.topic.Config.MinInSyncReplicas = 30_000, 2
+	s := scrubTest{c, c.nodes[1], c.nodes[1].table.catalog.Partition(clusterLog)}
+	s.p.Topic.Config.SegmentBytes, s.p.Topic.Config.MinInSyncReplicas = 30_000, 2
 	for range 20 {
 		var out Out
 		c.produce(s.member, 1, record.NewBuilder().Append(1, nil, make([]byte, 5000)).Build(record.Options{}), &out)
@@ -41,7 +44,7 @@ func (s scrubTest) setRate(rate int) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.table.scrubber.configure(b, s.at.Now)
+	s.table.catalog.Events.Configure(b, s.at.Now)
 }
 
 func (s scrubTest) setISR(isr ...metadata.NodeID) {
@@ -57,14 +60,10 @@ func (s scrubTest) setISR(isr ...metadata.NodeID) {
 
 func (s scrubTest) scrubFor(d time.Duration) Stats {
 	end := s.at.Now.Add(d)
-	scrubber, repairs := &s.table.scrubber, &s.table.repairer
-	for min(scrubber.nextWake(), repairs.nextWake()) <= end {
+	for s.table.NextWake() <= end {
 		var out Out
-		if s.at.Now = min(scrubber.nextWake(), repairs.nextWake()); s.at.Now == scrubber.nextWake() {
-			scrubber.wake(s.at, &out)
-		} else {
-			repairs.wake(s.at, &out)
-		}
+		s.at.Now = max(s.at.Now, s.table.NextWake())
+		s.table.Wake(s.at, &out)
 		for _, res := range job.Run(s.jobs, out.Jobs) {
 			s.table.Done(res, s.at, &out)
 		}
@@ -75,15 +74,16 @@ func (s scrubTest) scrubFor(d time.Duration) Stats {
 
 func TestScrubReadsEachByteOnceAtItsRate(t *testing.T) {
 	s := newScrubTest(t)
-	if n := s.scrubFor(firstScrubDelay + time.Second).ScrubbedBytes; n < scrubRate || n > scrubRate*5/4 {
+	if n := s.scrubFor(scrubStart + time.Second).ScrubbedBytes; n < scrubRate || n > scrubRate*5/4 {
 		t.Errorf("%d bytes in the first second", n)
 	}
-	if s.setRate(0); s.table.scrubber.nextWake() != clock.Never {
+	s.setRate(0)
+	if before := s.table.Stats; s.scrubFor(time.Hour) != before {
 		t.Error("a rate of 0 does not stop the scrub")
 	}
 	s.setRate(scrubRate)
-	if got := s.scrubFor(time.Hour); got.ScrubbedBytes != s.p.view.Size() || got.ScrubPasses != 1 || got.ScrubCorruptions != 0 {
-		t.Errorf("log of %d bytes: %+v", s.p.view.Size(), got)
+	if got := s.scrubFor(time.Hour); got.ScrubbedBytes != s.p.View.Size() || got.ScrubPasses != 1 || got.ScrubCorruptions != 0 {
+		t.Errorf("log of %d bytes: %+v", s.p.View.Size(), got)
 	}
 }
 
@@ -98,17 +98,17 @@ func TestCorruptLeaderHandsOverIfAnotherReplicaIsInSync(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newScrubTest(t)
-			if !corrupt(s, s.p.view.Files()[0]) {
+			if !corrupt(s, s.p.View.Files()[0]) {
 				t.Fatal("nothing was corrupted")
 			}
 			s.setISR(1)
-			got := s.scrubFor(firstScrubDelay + time.Minute)
-			if _, err := s.p.view.Read(1, 20, 1<<20); err != nil || s.p.offlineErr != nil || got.ScrubCorruptions != 1 || got.ScrubPasses != 1 {
-				t.Fatalf("alone in the ISR: read %v, offline %v, %+v", err, s.p.offlineErr, got)
+			got := s.scrubFor(scrubStart + time.Minute)
+			if _, err := s.p.View.Read(1, 20, 1<<20); err != nil || s.p.OfflineErr != nil || got.ScrubCorruptions != 1 || got.ScrubPasses != 1 {
+				t.Fatalf("alone in the ISR: read %v, offline %v, %+v", err, s.p.OfflineErr, got)
 			}
 			s.setISR(1, 2) // below min.insync.replicas without the leader
-			if got := s.scrubFor(time.Second); s.p.offlineErr == nil || got.ScrubRepairs != 1 {
-				t.Errorf("offline %v, %+v", s.p.offlineErr, got)
+			if got := s.scrubFor(time.Second); s.p.OfflineErr == nil || got.ScrubRepairs != 1 {
+				t.Errorf("offline %v, %+v", s.p.OfflineErr, got)
 			}
 		})
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage"
@@ -87,7 +88,7 @@ func (s *single) assign(rec *storage.RecoveredLog) {
 	s.table.Assign(Assignment{Topic: s.topic, Partition: &metadata.Partition{Topic: s.topic.ID, Replicas: self, ISR: self, Leader: 1}}, rec, s.at, &s.out)
 }
 
-func (s *single) partition() *Partition { return s.table.partition(clusterLog) }
+func (s *single) partition() *local.Partition { return s.table.catalog.Partition(clusterLog) }
 
 // run runs jobs and timers until none is due.
 func (s *single) run() {
@@ -107,7 +108,7 @@ func (s *single) run() {
 
 func (s *single) wait(ms int64) {
 	wall := s.at.Wall + record.Timestamp(ms)
-	s.at = Moment{Now: s.at.Now.Add(millis(ms)), Wall: wall, Cluster: wall}
+	s.at = Moment{Now: s.at.Now.Add(local.Millis(ms)), Wall: wall, Cluster: wall}
 	s.run()
 }
 

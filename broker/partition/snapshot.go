@@ -7,13 +7,11 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/producer"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
-
-// A snapshot is the state of a partition that the store saves with its log, so that a restart need not read the whole
-// log. Each checkpoint of a data directory takes new snapshots of the partitions that have changed.
 
 // A partition's snapshot is a version (1 byte), the high watermark (8) and the
 // producer state. Version 1 is the producer state alone.
@@ -23,45 +21,34 @@ const (
 	snapshotHeaderBytes          = 1 + 8
 )
 
-// markChanged includes a partition in the next checkpoint of its directory.
-func (t *Table) markChanged(p *Partition) {
-	if !p.dirty {
-		d := t.dirOf(p)
-		p.dirty = true
-		d.changed = append(d.changed, p)
-	}
-}
-
 // Snapshots returns a snapshot of every partition in the first data directory that changed since the last call. Each
-// describes its log after all appends submitted so far. A running node calls directory.Snapshots instead, for each of
+// describes its log after all appends submitted so far. A running node calls dirLogs.Snapshots instead, for each of
 // its directories.
-func (t *Table) Snapshots() []storage.Snapshot { return t.dirs[0].takeSnapshots() }
+func (t *Table) Snapshots() []storage.Snapshot { return dirLogs{t.catalog.Dirs[0], t}.takeSnapshots() }
 
-// Snapshots implements logdir.Logs. It first stores the wall time of each producer's last write in the producer state,
-// so that the snapshots include it.
-func (d *directory) Snapshots(at Moment) []storage.Snapshot {
+// Snapshots implements logdir.Logs.
+func (d dirLogs) Snapshots(at Moment) []storage.Snapshot {
 	d.stampProducers(at)
 	return d.takeSnapshots()
 }
 
-// takeSnapshots encodes the changed partitions, sorted by log, and empties d.changed. A partition stays in it for the
-// next checkpoint while a truncation is outstanding, or a move to another directory holds back its disk jobs.
-func (d *directory) takeSnapshots() []storage.Snapshot {
+// takeSnapshots encodes the changed partitions, sorted by log, and empties d.Changed.
+func (d dirLogs) takeSnapshots() []storage.Snapshot {
 	var snapshots []storage.Snapshot
-	dirty := d.changed
-	d.changed = d.changed[:0]
+	dirty := d.Changed
+	d.Changed = d.Changed[:0]
 	for _, p := range dirty {
-		p.dirty = false
+		p.Dirty = false
 		switch {
-		case !d.table.stillOpen(p): // it was dropped
-		case p.truncating || d.table.mover.holdsJobs(p): // its producer state does not match its log
-			p.dirty = true
-			d.changed = append(d.changed, p)
+		case !p.IsOpen(): // it was dropped
+		case p.Truncating || d.table.mover.HoldsJobs(p): // its producer state does not match its log
+			p.Dirty = true
+			d.Changed = append(d.Changed, p)
 		default:
-			snapshots = append(snapshots, storage.Snapshot{Log: p.logID(), Data: p.snapshot()})
+			snapshots = append(snapshots, storage.Snapshot{Log: p.LogID(), Data: snapshotOf(p)})
 		}
 	}
-	clear(dirty[len(d.changed):])
+	clear(dirty[len(d.Changed):])
 	slices.SortFunc(snapshots, func(a, b storage.Snapshot) int { //pawl:total-order by log, which is unique
 		if a.Log.Topic != b.Log.Topic {
 			return cmp.Compare(string(a.Log.Topic[:]), string(b.Log.Topic[:]))
@@ -72,32 +59,32 @@ func (d *directory) takeSnapshots() []storage.Snapshot {
 }
 
 // ChangedLogs returns about how many snapshots the next call of Snapshots takes.
-func (t *Table) ChangedLogs() int { return t.dirs[0].ChangedCount() }
+func (t *Table) ChangedLogs() int { return len(t.catalog.Dirs[0].Changed) }
 
 // ChangedCount implements logdir.Logs.
-func (d *directory) ChangedCount() int { return len(d.changed) }
+func (d dirLogs) ChangedCount() int { return len(d.Changed) }
 
 // MarkChanged implements logdir.Logs.
-func (d *directory) MarkChanged(logs []storage.LogID) { d.table.Touch(logs) }
+func (d dirLogs) MarkChanged(logs []storage.LogID) { d.table.Touch(logs) }
 
 // Touch includes logs in the next Snapshots, after their checkpoint has failed.
 func (t *Table) Touch(logs []storage.LogID) {
 	for _, id := range logs {
-		if p := t.partition(id); p != nil {
-			t.markChanged(p)
+		if p := t.catalog.Partition(id); p != nil {
+			t.catalog.MarkChanged(p)
 		}
 	}
 }
 
-// snapshot encodes the partition's state at the log end.
-func (p *Partition) snapshot() []byte {
-	return encodeSnapshot(p.replica.HighWatermark(), p.producers.Snapshot())
+// snapshotOf encodes the partition's state at the log end.
+func snapshotOf(p *local.Partition) []byte {
+	return encodeSnapshot(p.Replica.HighWatermark(), p.Producers.Snapshot())
 }
 
 // snapshotBelow encodes the snapshot to store when the log start offset advances to start: the producer state of
 // the batches that are about to be deleted.
-func (p *Partition) snapshotBelow(start record.Offset) []byte {
-	return encodeSnapshot(start, p.producers.SnapshotBelow(start))
+func snapshotBelow(p *local.Partition, start record.Offset) []byte {
+	return encodeSnapshot(start, p.Producers.SnapshotBelow(start))
 }
 
 func encodeSnapshot(highWatermark record.Offset, producers []byte) []byte {

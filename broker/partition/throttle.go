@@ -2,13 +2,12 @@ package partition
 
 import (
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/access/quota"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -21,7 +20,9 @@ import (
 // A third limit applies to planned moves, the reassignments that the controller's rebalancing starts. It
 // covers only the new replica's backlog: the records that were committed when it began to fetch.
 type throttles struct {
-	table     *Table
+	*local.Catalog
+	fetches   *fetchHandler
+	fetcher   *follower
 	leader    throttle // for records sent to followers
 	follower  throttle // for records fetched from leaders
 	rebalance throttle // for the backlog of planned moves, on the follower
@@ -30,8 +31,8 @@ type throttles struct {
 // throttle is a rate limit and the partitions that wait for it, oldest first.
 type throttle struct {
 	quota.Bucket
-	waiting   []*Partition        // some may have been dropped
-	isWaiting map[*Partition]bool // the set of those in waiting
+	waiting   []*local.Partition        // some may have been dropped
+	isWaiting map[*local.Partition]bool // the set of those in waiting
 
 	// On a follower, the throttled partitions take turns to fetch. They share each Fetch request with partitions that
 	// are in sync, which would be delayed by a response with a backlog from every throttled partition at once. A turn
@@ -46,7 +47,7 @@ const turnSlack = 5 * time.Millisecond
 
 // enqueueUnlessTurn reports whether p must wait before it fetches, and if so adds it to the waiting partitions. Otherwise it
 // starts p's turn, which postpones nextTurn.
-func (t *throttle) enqueueUnlessTurn(p *Partition, now clock.Instant) bool {
+func (t *throttle) enqueueUnlessTurn(p *local.Partition, now clock.Instant) bool {
 	if t.Exceeded() || len(t.waiting) > 0 || t.nextTurn > now.Add(turnSlack) {
 		t.enqueue(p)
 		return true
@@ -55,19 +56,19 @@ func (t *throttle) enqueueUnlessTurn(p *Partition, now clock.Instant) bool {
 	return false
 }
 
-func (t *throttle) enqueue(p *Partition) {
+func (t *throttle) enqueue(p *local.Partition) {
 	if t.isWaiting[p] {
 		return
 	}
 	if t.isWaiting == nil {
-		t.isWaiting = map[*Partition]bool{}
+		t.isWaiting = map[*local.Partition]bool{}
 	}
 	t.isWaiting[p] = true
 	t.waiting = append(t.waiting, p)
 }
 
 // enqueueIfExceeded reports whether the limit is exceeded, and if so adds p to the waiting partitions.
-func (t *throttle) enqueueIfExceeded(p *Partition) bool {
+func (t *throttle) enqueueIfExceeded(p *local.Partition) bool {
 	if t.Exceeded() {
 		t.enqueue(p)
 	}
@@ -94,7 +95,7 @@ func (t *throttle) nextWake() clock.Instant {
 
 // release credits the time that has passed. If the limit then allows it, or force is set, it removes and
 // returns all waiting partitions.
-func (t *throttle) release(now clock.Instant, force bool) (released []*Partition) {
+func (t *throttle) release(now clock.Instant, force bool) (released []*local.Partition) {
 	t.Refill(now)
 	if force || (!t.Exceeded() && now >= t.nextTurn) {
 		released = t.waiting
@@ -115,22 +116,24 @@ func (t *throttles) nextWake() clock.Instant {
 	return min(t.leader.nextWake(), t.follower.nextWake(), t.rebalance.nextWake())
 }
 
-// wake re-examines the partitions whose wait is over, or with force all that wait.
-func (t *throttles) wake(force bool, at Moment, out *Out) {
+func (t *throttles) wake(at Moment, out *Out) { t.release(false, at, out) }
+
+// release re-examines the partitions whose wait is over, or with force all that wait.
+func (t *throttles) release(force bool, at Moment, out *Out) {
 	for _, p := range t.leader.release(at.Now, force) {
 		const followersOnly = true
-		t.table.fetches.notify(p, followersOnly, at, out)
+		t.fetches.notify(p, followersOnly, at, out)
 	}
 	for _, p := range slices.Concat(t.follower.release(at.Now, force), t.rebalance.release(at.Now, force)) {
-		if t.table.stillOpen(p) { // it has not been dropped meanwhile
-			t.table.follower.resume(p, at, out)
+		if p.IsOpen() { // it has not been dropped meanwhile
+			t.fetcher.resume(p, at, out)
 		}
 	}
 }
 
 // delaysSend reports whether the leader must withhold records from a follower. If so, p waits for wake.
-func (t *throttles) delaysSend(p *Partition, to metadata.NodeID, now clock.Instant) bool {
-	if !p.topic.leaderThrottled.has(p.index) {
+func (t *throttles) delaysSend(p *local.Partition, to metadata.NodeID, now clock.Instant) bool {
+	if !p.Topic.LeaderThrottled.Has(p.Index) {
 		return false
 	}
 	t.leader.Refill(now)
@@ -145,15 +148,15 @@ func (t *throttles) delaysSend(p *Partition, to metadata.NodeID, now clock.Insta
 }
 
 // recordSent counts records that went to a follower.
-func (t *throttles) recordSent(p *Partition, to metadata.NodeID, bytes int64) {
-	if p.topic.leaderThrottled.has(p.index) {
+func (t *throttles) recordSent(p *local.Partition, to metadata.NodeID, bytes int64) {
+	if p.Topic.LeaderThrottled.Has(p.Index) {
 		t.leader.charge(bytes, mayLead(p, to))
 	}
 }
 
 // mayLead reports whether a follower is in the ISR or ELR, so that commits may wait for it.
-func mayLead(p *Partition, node metadata.NodeID) (may bool) {
-	p.replica.EachFollower(func(f replica.FollowerStatus) {
+func mayLead(p *local.Partition, node metadata.NodeID) (may bool) {
+	p.Replica.EachFollower(func(f replica.FollowerStatus) {
 		if f.Node == node && f.MayLead {
 			may = true
 		}
@@ -162,16 +165,15 @@ func mayLead(p *Partition, node metadata.NodeID) (may bool) {
 }
 
 // recordReceived counts records that came from the leader, before they are appended.
-func (t *throttles) recordReceived(p *Partition, resp *wire.FetchedPartition, now clock.Instant) {
-	bytes := batchBytes(resp.Batches)
-	if p.topic.followerThrottled.has(p.index) {
+func (t *throttles) recordReceived(p *local.Partition, resp *wire.FetchedPartition, now clock.Instant) {
+	bytes := local.BatchBytes(resp.Batches)
+	if p.Topic.FollowerThrottled.Has(p.Index) {
 		t.follower.Refill(now)
-		t.follower.charge(bytes, !p.outsideISRAndELR)
+		t.follower.charge(bytes, !p.OutsideISRAndELR)
 	}
-	// The first response of a planned move fixes the end of its backlog. Few partitions need that field, so it is in
-	// p.rare, which ensureRare allocates.
-	if t.isPlannedCopy(p) && p.ensureRare().backlogEnd == 0 {
-		p.rare.backlogEnd = resp.HighWatermark
+	// The first response of a planned move fixes the end of its backlog.
+	if t.isPlannedCopy(p) && p.EnsureRare().BacklogEnd == 0 {
+		p.Rare.BacklogEnd = resp.HighWatermark
 	}
 	if t.copiesBacklog(p) {
 		t.rebalance.Refill(now)
@@ -182,8 +184,8 @@ func (t *throttles) recordReceived(p *Partition, resp *wire.FetchedPartition, no
 
 // delaysFetch reports whether a follower must wait before its next fetch, because the follower limit or the
 // rebalance limit applies to it, and is exceeded or gives another partition its turn. If so, p waits for wake.
-func (t *throttles) delaysFetch(p *Partition, now clock.Instant) bool {
-	isThrottled := p.outsideISRAndELR && p.topic.followerThrottled.has(p.index)
+func (t *throttles) delaysFetch(p *local.Partition, now clock.Instant) bool {
+	isThrottled := p.OutsideISRAndELR && p.Topic.FollowerThrottled.Has(p.Index)
 	// Only one limit gives turns, since a partition might never have its turn in both queues at once.
 	if t.copiesBacklog(p) {
 		if isThrottled && t.follower.enqueueIfExceeded(p) {
@@ -196,46 +198,16 @@ func (t *throttles) delaysFetch(p *Partition, now clock.Instant) bool {
 
 // copiesBacklog reports whether a replica is copying records that predate its planned
 // move. Later records are not limited, so the move ends however fast producers write.
-func (t *throttles) copiesBacklog(p *Partition) bool {
-	return p.rare != nil && p.replica.LogEnd() < p.rare.backlogEnd && t.isPlannedCopy(p)
+func (t *throttles) copiesBacklog(p *local.Partition) bool {
+	return p.Rare != nil && p.Replica.LogEnd() < p.Rare.BacklogEnd && t.isPlannedCopy(p)
 }
 
 // isPlannedCopy reports whether a planned move is adding this replica, and it is not in sync yet.
-func (t *throttles) isPlannedCopy(p *Partition) bool {
-	if !p.outsideISRAndELR {
+func (t *throttles) isPlannedCopy(p *local.Partition) bool {
+	if !p.OutsideISRAndELR {
 		return false
 	}
-	_, planned := t.table.image.PlannedMove(p.topic.ID, p.index)
-	current, _ := t.table.image.Partition(p.topic.ID, p.index)
-	return planned && slices.Contains(current.Adding, t.table.node.Self)
-}
-
-// throttledSet is the partitions of a topic that are throttled on this broker.
-type throttledSet struct {
-	all     bool
-	indexes map[int32]bool
-}
-
-func (s throttledSet) has(index int32) bool { return s.all || s.indexes[index] }
-
-// parseThrottled reads a validated list of partition:broker pairs, or "*" for all. It keeps the partitions
-// whose broker is self.
-func parseThrottled(list string, self metadata.NodeID) throttledSet {
-	if list == "" || list == "*" {
-		return throttledSet{all: list == "*"}
-	}
-	s := throttledSet{indexes: map[int32]bool{}}
-	for pair := range strings.SplitSeq(list, ",") {
-		partition, broker, _ := strings.Cut(strings.TrimSpace(pair), ":")
-		index, _ := strconv.Atoi(partition)
-		if node, _ := strconv.Atoi(broker); node == int(self) {
-			s.indexes[int32(index)] = true
-		}
-	}
-	return s
-}
-
-func (tp *topic) parseThrottles(self metadata.NodeID) {
-	tp.leaderThrottled = parseThrottled(tp.Config.LeaderThrottledReplicas, self)
-	tp.followerThrottled = parseThrottled(tp.Config.FollowerThrottledReplicas, self)
+	_, planned := t.Image.PlannedMove(p.Topic.ID, p.Index)
+	current, _ := t.Image.Partition(p.Topic.ID, p.Index)
+	return planned && slices.Contains(current.Adding, t.Node.Self)
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 )
 
 func TestThrottledPartitionsFetchInTurns(t *testing.T) {
@@ -15,12 +16,12 @@ func TestThrottledPartitionsFetchInTurns(t *testing.T) {
 	limit.Refill(now)
 	limit.charge(responseBytes, false)
 
-	ready := []*Partition{{index: 0}, {index: 1}, {index: 2}}
+	ready := []*local.Partition{{Index: 0}, {Index: 1}, {Index: 2}}
 	for want := range int32(3) {
 		var fetching []int32
 		for _, p := range ready {
 			if !limit.enqueueUnlessTurn(p, now) {
-				fetching = append(fetching, p.index)
+				fetching = append(fetching, p.Index)
 			}
 		}
 		if len(fetching) != 1 || fetching[0] != want {

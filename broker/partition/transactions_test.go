@@ -66,13 +66,13 @@ func TestOnlyItsOwnMarkerEndsATransaction(t *testing.T) {
 	}
 	s.produce("k", idempotent(1, 1))
 	s.expect(nil, wire.ErrInvalidTxnState)
-	if stable, age := s.partition().lastStable(), s.table.OldestTransaction(); stable != 1 || age != 2*time.Hour {
+	if stable, age := s.partition().LastStable(), s.table.OldestTransaction(); stable != 1 || age != 2*time.Hour {
 		t.Fatalf("last stable offset %d, oldest transaction %v", stable, age)
 	}
 	s.must(s.mark(1, 1, record.Marker{CoordinatorEpoch: 2, Decision: 11}))
 	s.produce("k", transactional(1, 1))
 	s.expect(producer.ErrFenced)
-	if s.wait(1000); s.partition().lastStable() != 3 || s.table.OldestTransaction() != 0 {
+	if s.wait(1000); s.partition().LastStable() != 3 || s.table.OldestTransaction() != 0 {
 		t.Error("the transaction is still open")
 	}
 }
@@ -143,12 +143,12 @@ func (m *transactionModel) act(rng *rand.Rand) {
 
 func (m *transactionModel) check(rng *rand.Rand) {
 	p, stable := m.partition(), record.Offset(len(m.keys))
-	start := p.view.Start()
+	start := p.View.Start()
 	for _, offset := range slices.Concat(m.open[:]...) {
 		stable = min(stable, max(offset, start))
 	}
-	if p.lastStable() != stable || len(p.producers.Aborted().Entries) > 4 {
-		m.t.Fatalf("last stable offset %d, want %d; index %v", p.lastStable(), stable, p.producers.Aborted())
+	if p.LastStable() != stable || len(p.Producers.Aborted().Entries) > 4 {
+		m.t.Fatalf("last stable offset %d, want %d; index %v", p.LastStable(), stable, p.Producers.Aborted())
 	}
 	from := start + record.Offset(rng.IntN(2)*rng.IntN(int(stable-start)+1))
 	got := m.readCommitted(from, 1+rng.Int32N(600))
@@ -180,15 +180,15 @@ func TestReadCommittedMatchesModel(t *testing.T) {
 			},
 			"delete": func(*rapid.T) {
 				p := m.partition()
-				m.table.deletions.advanceStart(p, min(p.view.Start()+record.Offset(rng.IntN(8)), p.view.End()), &m.out)
+				m.table.deletions.advanceStart(p, min(p.View.Start()+record.Offset(rng.IntN(8)), p.View.End()), &m.out)
 				m.run()
 			},
 			"rebuild": func(t *rapid.T) {
 				p := m.partition()
-				j := job.Truncate{Log: p.logID(), End: p.view.End(), Replay: producer.MaxCachedBatches, Committed: record.Offset(rng.IntN(len(m.keys) + 1))}
-				before := p.producers.Hash(j.End)
+				j := job.Truncate{Log: p.LogID(), End: p.View.End(), Replay: producer.MaxCachedBatches, Committed: record.Offset(rng.IntN(len(m.keys) + 1))}
+				before := p.Producers.Hash(j.End)
 				m.must(m.table.follower.rollBackProducers(p, j, job.Run(m.jobs, []job.Job{j})[0], m.at))
-				if m.table.propagateHighWatermark(p); p.producers.Hash(j.End) != before {
+				if m.table.propagateHighWatermark(p); p.Producers.Hash(j.End) != before {
 					t.Fatal("the rebuilt producer state differs")
 				}
 			},

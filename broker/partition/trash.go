@@ -6,20 +6,21 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/control/trash"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
 // Rename gives a topic its current name, which changes when it enters or leaves the trash.
 func (t *Table) Rename(id metadata.TopicID, name string, at Moment, out *Out) {
-	tp := t.topicsByID[id]
+	tp := t.catalog.TopicsByID[id]
 	if tp == nil || tp.Name == name {
 		return
 	}
-	delete(t.topics, tp.Name)
-	t.topicOrder = nil
+	delete(t.catalog.Topics, tp.Name)
+	t.catalog.TopicOrder = nil
 	t.setName(tp, name, at, out)
 	// The fetches look their partitions up again, and those of consumers fail.
-	for _, p := range tp.partitions {
+	for _, p := range tp.Partitions {
 		if p != nil {
 			t.fetches.notifyAll(p, at, out)
 		}
@@ -28,21 +29,13 @@ func (t *Table) Rename(id metadata.TopicID, name string, at Moment, out *Out) {
 
 // setName lists tp under a name. Another topic may still have it if several changes of the metadata are applied
 // together. That one is hidden until its own change follows.
-func (t *Table) setName(tp *topic, name string, at Moment, out *Out) {
-	if other := t.topics[name]; other != nil {
+func (t *Table) setName(tp *local.Topic, name string, at Moment, out *Out) {
+	if other := t.catalog.Topics[name]; other != nil {
 		t.Rename(other.ID, metadata.TrashName(name, other.ID), at, out)
 	}
-	tp.Name, tp.inTrash = name, metadata.IsTrashName(name)
-	t.topics[name] = tp
-	t.topicOrder = nil
-}
-
-// clientName returns the name under which a request in progress has found the topic.
-func (tp *topic) clientName() string {
-	if tp.inTrash {
-		return metadata.OriginalName(tp.Name)
-	}
-	return tp.Name
+	tp.Name, tp.InTrash = name, metadata.IsTrashName(name)
+	t.catalog.Topics[name] = tp
+	t.catalog.TopicOrder = nil
 }
 
 // dirTrash is the state of the trash in one directory.
@@ -57,26 +50,26 @@ type dirTrash struct {
 // TrashToEvict follows each measurement of a directory. It returns the value of wire.TagTrashEvict, or nil.
 func (t *Table) TrashToEvict(measured job.Dir, now clock.Instant) (ids []byte) {
 	size := func(id metadata.TopicID) (bytes int64) {
-		if tp := t.topicsByID[id]; tp != nil {
-			for _, p := range tp.partitions {
-				if p != nil && p.dir == measured {
-					bytes += p.view.Size()
+		if tp := t.catalog.TopicsByID[id]; tp != nil {
+			for _, p := range tp.Partitions {
+				if p != nil && p.Dir == measured {
+					bytes += p.View.Size()
 				}
 			}
 		}
 		return bytes
 	}
-	dir := t.dirs[measured]
-	if dir.trash.purged {
-		dir.trash.purged, dir.trash.removedBy = false, dir.RequestCheckpoint()
+	dir, state := t.catalog.Dirs[measured], &t.trash[measured]
+	if state.purged {
+		state.purged, state.removedBy = false, dir.RequestCheckpoint()
 	}
-	if dir.LastDurableCheckpoint() < dir.trash.removedBy && dir.Space.AllowsWrite(essentialWrite) { // else it may never finish
-		dir.trash.evictor.Postpone(now)
+	if dir.LastDurableCheckpoint() < state.removedBy && dir.Space.AllowsWrite(local.EssentialWrite) { // else it may never finish
+		state.evictor.Postpone(now)
 	}
-	dir.trash.evictor.Update(t.image, &dir.Space, size, now)
-	for _, d := range t.dirs {
+	state.evictor.Update(t.catalog.Image, &dir.Space, size, now)
+	for _, d := range t.catalog.Dirs {
 		if d.Online() {
-			ids = append(ids, d.trash.evictor.Request...)
+			ids = append(ids, t.trash[d.Index].evictor.Request...)
 		}
 	}
 	return ids

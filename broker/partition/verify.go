@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/producer"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -16,30 +17,18 @@ const (
 	implicitAddVersion = 12 // first that adds the partition to the transaction
 )
 
-// A Verification asks the transaction coordinator whether a partition belongs to a
-// producer's ongoing transaction. Table.Verified must be called once for each.
-type Verification struct {
-	ID              uint64
-	TransactionalID string
-	Producer        record.ProducerID
-	Epoch           record.ProducerEpoch
-	Topic           string
-	Partition       int32
-	Add             bool // add the partition if it is missing (transaction version 2)
-}
-
 // verifier holds back the batch that would open a transaction until the coordinator
 // confirms that it will send a marker (KIP-890). A late batch would otherwise open a
 // transaction that never ends.
 type verifier struct {
-	table      *Table
+	produces   *produceHandler
 	lastID     uint64
 	byID       map[uint64]*verification
 	byProducer map[partitionProducer]*verification
 }
 
 type partitionProducer struct {
-	partition *Partition
+	partition *local.Partition
 	producer  record.ProducerID
 }
 
@@ -58,20 +47,20 @@ type queuedBatch struct {
 }
 
 // start requests the verification of a batch.
-func (v *verifier) start(p *Partition, b queuedBatch, out *Out) {
+func (v *verifier) start(p *local.Partition, b queuedBatch, out *Out) {
 	b.slot.pin() // keeps the batch's memory until finish
 	v.lastID++
-	pending := &verification{key: partitionProducer{p, b.Batch.ProducerID()}, leaderEpoch: p.replica.Epoch(), queue: []queuedBatch{b}}
+	pending := &verification{key: partitionProducer{p, b.Batch.ProducerID()}, leaderEpoch: p.Replica.Epoch(), queue: []queuedBatch{b}}
 	v.byID[v.lastID] = pending
 	v.byProducer[pending.key] = pending
 	out.Verify = append(out.Verify, Verification{
 		ID: v.lastID, TransactionalID: *b.slot.request.transactionalID, Producer: b.Batch.ProducerID(), Epoch: b.Batch.ProducerEpoch(),
-		Topic: p.topic.Name, Partition: p.index, Add: b.slot.request.resp.Version >= implicitAddVersion,
+		Topic: p.Topic.Name, Partition: p.Index, Add: b.slot.request.resp.Version >= implicitAddVersion,
 	})
 }
 
 // enqueue puts a batch behind its producer's pending verification, if there is one.
-func (v *verifier) enqueue(p *Partition, b queuedBatch) bool {
+func (v *verifier) enqueue(p *local.Partition, b queuedBatch) bool {
 	pending := v.byProducer[partitionProducer{p, b.Batch.ProducerID()}]
 	if pending != nil {
 		assert.Reached("partition: batch queued behind a verification")
@@ -83,7 +72,7 @@ func (v *verifier) enqueue(p *Partition, b queuedBatch) bool {
 
 // markerAppended invalidates the pending verification of a transaction that the
 // marker may have ended.
-func (v *verifier) markerAppended(p *Partition, id record.ProducerID) {
+func (v *verifier) markerAppended(p *local.Partition, id record.ProducerID) {
 	if pending := v.byProducer[partitionProducer{p, id}]; pending != nil {
 		pending.stale = true
 	}
@@ -98,31 +87,29 @@ func (t *Table) Verified(id uint64, err error, at Moment, out *Out) {
 // finish ends a verification, and appends or rejects the batches in its queue. result is nil if the
 // coordinator has confirmed the partition.
 func (v *verifier) finish(id uint64, result error, at Moment, out *Out) {
-	t, pending := v.table, v.byID[id]
+	pending := v.byID[id]
 	assert.That(pending != nil, "partition: verification finished twice")
 	delete(v.byID, id)
 	delete(v.byProducer, pending.key)
 	p, epoch := pending.key.partition, pending.queue[0].Batch.ProducerEpoch()
 	// A confirmation no longer holds if a marker was appended or the leader epoch has changed meanwhile.
-	valid := result == nil && !pending.stale && p.replica.Epoch() == pending.leaderEpoch
+	valid := result == nil && !pending.stale && p.Replica.Epoch() == pending.leaderEpoch
 	if result == nil && !valid {
 		assert.Reached("partition: verification overtaken by a marker or an election")
 	}
 	for _, b := range pending.queue {
 		// The response covers only the batches with the producer epoch that was verified.
 		r, covered := b.slot.request, b.Batch.ProducerEpoch() == epoch
-		// Reject the batch if its request has already ended, as by a timeout, or if its verification has
-		// failed.
 		if r.completed || (covered && result != nil) {
 			if !r.completed {
 				b.slot.entry.LogStartOffset = -1
 			}
-			t.produces.rejectQueued(p, b, verificationError(result, r.resp.Version), at, out)
+			v.produces.rejectQueued(p, b, verificationError(result, r.resp.Version), at, out)
 		} else {
 			// Without a valid confirmation, resumeQueued starts another verification if the batch still needs one.
-			t.produces.resumeQueued(p, b, covered && valid, at, out)
+			v.produces.resumeQueued(p, b, covered && valid, at, out)
 		}
-		t.produces.unpin(b.slot.batchPin(), out)
+		v.produces.unpin(b.slot.batchPin(), out)
 	}
 }
 

@@ -35,6 +35,8 @@ func Packages() []string {
 		broker/group/assignor broker/group/internal/reconcile broker/membership broker/metadata broker/metalog
 		broker/office broker/partition broker/producer broker/quorum broker/replica broker/session broker/survivor
 		broker/transport broker/wire
+		broker/partition/internal/cleaning broker/partition/internal/local broker/partition/internal/move
+		broker/partition/internal/repair
 		broker/internal/access/apiauth broker/internal/access/audit broker/internal/access/authorizer
 		broker/internal/access/quota broker/internal/control/accrual broker/internal/control/balance
 		broker/internal/control/candidate broker/internal/control/demotion broker/internal/control/dirreport

@@ -1,9 +1,10 @@
-package partition
+package repair
 
 import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -27,11 +28,11 @@ type refetchTable [64]struct {
 	count  int
 }
 
-// recordServed notes that a consumer was sent records from an offset. If that keeps happening, the log is
+// RecordServed notes that a consumer was sent records from an offset. If that keeps happening, the log is
 // inspected for corruption at that offset, as it is after a follower's report.
-func (s *repairSource) recordServed(p *Partition, offset record.Offset, now clock.Instant, out *Out) {
-	id := p.logID()
-	slot := &s.refetches[(int(id.Topic[0])+int(id.Partition))%len(s.refetches)]
+func (r *Repairer) RecordServed(p *local.Partition, offset record.Offset, now clock.Instant, out *local.Out) {
+	id := p.LogID()
+	slot := &r.refetches[(int(id.Topic[0])+int(id.Partition))%len(r.refetches)]
 	sameOffset := slot.log == id && slot.offset == offset
 	age := now.Sub(slot.since)
 	if sameOffset {
@@ -44,9 +45,8 @@ func (s *repairSource) recordServed(p *Partition, offset record.Offset, now cloc
 		slot.log, slot.offset = id, offset
 		slot.since, slot.count = now, 0
 	}
-	if suspected && s.table.canCopyRanges(p) {
+	if suspected && r.canCopyRanges(p) {
 		assert.Reached("partition: consumer fetches an offset again and again")
-		// Start the inspection with the message that a follower would send.
-		s.handle(&wire.Repair{Kind: wire.RepairReport, Log: id, From: offset}, Moment{Now: now}, out)
+		r.source.handle(&wire.Repair{Kind: wire.RepairReport, Log: id, From: offset}, local.Moment{Now: now}, out)
 	}
 }

@@ -1,13 +1,4 @@
-package partition
-
-// This file holds what the broker knows about a corrupt log. The repairer (repair.go) acts on it.
-// A suspect is a range of the log that may be corrupt. The repairer inspects each suspect. If it is corrupt,
-// the repairer requests the same batches from another replica and writes them over the corrupt ones (a
-// patch). A pass makes one attempt at each suspect, and those that fail are tried again in the next.
-//
-// If patches cannot repair the log, the last resort is a recopy: the replica discards its log and fetches all
-// of it from the leader. Meanwhile the partition may go offline, which means that it rejects all requests
-// (offline.go).
+package repair
 
 import (
 	"errors"
@@ -18,6 +9,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/storage"
@@ -79,30 +71,22 @@ func (v *leaderVerification) complete(epoch record.LeaderEpoch) bool {
 	return v.hasEnd && v.epoch == epoch && v.next >= v.end
 }
 
-// corruption returns the partition's corruption, or nil.
-func (p *Partition) corruption() *corruption {
-	if p.rare == nil {
-		return nil
-	}
-	return p.rare.corruption
-}
-
-// isCorruption reports whether err says that a log's files are corrupt.
-func isCorruption(err error) bool {
+// IsCorruption reports whether err says that a log's files are corrupt.
+func IsCorruption(err error) bool {
 	var corrupt *storage.DamageError
 	return errors.As(err, &corrupt)
 }
 
 // suspectRangeOf returns where to look for the cause of a read error.
-func (p *Partition) suspectRangeOf(err error) suspectRange {
+func suspectRangeOf(p *local.Partition, err error) suspectRange {
 	if readErr, ok := errors.AsType[*storage.DamageError](err); ok {
 		return suspectRange{readErr: readErr}
 	}
-	return p.wholeLog()
+	return wholeLog(p)
 }
 
-func (p *Partition) wholeLog() suspectRange {
-	return suspectRange{from: p.view.Start(), to: p.view.End()}
+func wholeLog(p *local.Partition) suspectRange {
+	return suspectRange{from: p.View.Start(), to: p.View.End()}
 }
 
 // addSuspect appends s, or merges it with an offset range that it overlaps or touches. If the list is full,
@@ -128,26 +112,26 @@ func addSuspect(list []suspectRange, s suspectRange) []suspectRange {
 func (c *corruption) repaired() bool { return !c.unrepairable && len(c.suspects)+len(c.failed) == 0 }
 
 // attrs describes the corruption in a log message.
-func (c *corruption) attrs(p *Partition) []slog.Attr {
-	attrs := append(p.attrs(), slog.String("err", c.cause.Error()))
+func (c *corruption) attrs(more ...slog.Attr) []slog.Attr {
+	attrs := []slog.Attr{slog.String("err", c.cause.Error())}
 	if e, ok := errors.AsType[*storage.DamageError](c.cause); ok {
 		attrs = append(attrs, slog.String("file", e.File), slog.Int64("position", e.Pos))
 	}
 	if c.from < c.to {
 		attrs = append(attrs, slog.Int64("from_offset", int64(c.from)), slog.Int64("to_offset", int64(c.to)))
 	}
-	return attrs
+	return append(attrs, more...)
 }
 
-// describe returns the corruption and the state of its repair for a health report.
-func (c *corruption) describe(p *Partition) (string, telemetry.RepairState) {
+// Describe returns the corruption of a partition that has Repairing set, and the state of its repair.
+func (r *Repairer) Describe(p *local.Partition) (string, telemetry.RepairState) {
+	c := r.logs[p]
 	text := c.cause.Error()
 	if c.from < c.to {
 		text = fmt.Sprintf("offsets [%d, %d): %s", c.from, c.to, text)
 	}
 	switch {
-	// A recopy is wanted, and the leader is not known to be corrupt.
-	case c.wantsRecopy && p.replica.Following() && !slices.Contains(c.corruptPeers, p.replica.Leader()):
+	case c.wantsRecopy && p.Replica.Following() && !slices.Contains(c.corruptPeers, p.Replica.Leader()):
 		return text, telemetry.RepairRecopying
 	case c.stalled || c.unrepairable:
 		return text, telemetry.RepairStalled

@@ -1,4 +1,4 @@
-package partition
+package repair
 
 import (
 	"errors"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -20,9 +21,7 @@ const (
 	maxReplyTimeout = 16 * time.Second
 )
 
-// A repairAttempt is one step in the repair of a corrupt log. The log's corruption state lists its suspects, the
-// ranges that may be corrupt. The node's repairer (repair.go) runs one attempt at a time, and the attempt has one job
-// or request outstanding at a time:
+// An attempt is one step in the repair of a corrupt log. It has one job or request outstanding at a time:
 //
 //   - It inspects the first suspect range of the log (job.Inspect).
 //   - If it finds corruption, it asks the other replicas one by one for a copy, that is, for their batches at
@@ -31,14 +30,10 @@ const (
 //   - If the store cannot patch in place, the attempt builds a new segment in steps (job.Rewrite), requests a
 //     copy for each corrupt range on the way, and installs the result (job.SwapRewrite).
 //
-// A pass makes an attempt at each suspect range. A range that no replica can supply waits for the next pass.
-//
-// The last resort is a recopy: the replica discards its log and fetches all of it again. That is safe only if the
-// leader's log is intact. So before a recopy, each attempt instead asks the leader to verify the next part of the
-// leader's log (verifyLeader).
-type repairAttempt struct {
-	repairer   *repairer
-	partition  *Partition
+// Before a recopy, an attempt instead asks the leader to verify the next part of the leader's log.
+type attempt struct {
+	*Repairer
+	partition  *local.Partition
 	corruption *corruption
 
 	inspection  storage.RepairProgress // the inspection found corruption in [From, To), and resumes at Next
@@ -56,28 +51,27 @@ type repairAttempt struct {
 }
 
 // obsolete reports whether the log was dropped or discarded, or the node is stopping.
-func (ra *repairAttempt) obsolete() bool {
-	t, p := ra.repairer.table, ra.partition
-	return t.maintenance.stopped || !t.stillOpen(p) || p.corruption() != ra.corruption
+func (ra *attempt) obsolete() bool {
+	return ra.Events.Draining || !ra.partition.IsOpen() || ra.logs[ra.partition] != ra.corruption
 }
 
-func (ra *repairAttempt) inspect(out *Out) {
-	t, p := ra.repairer.table, ra.partition
+func (ra *attempt) inspect(out *local.Out) {
+	p := ra.partition
 	s := ra.corruption.suspects[0]
-	t.lastTicket++
-	out.Jobs = append(out.Jobs, job.Inspect{Ticket: t.lastTicket, Log: p.logID(), View: p.view, From: s.from, Near: s.readErr})
+	ticket := ra.Events.Await(ra.jobDone)
+	out.Jobs = append(out.Jobs, job.Inspect{Ticket: ticket, Log: p.LogID(), View: p.View, From: s.from, Near: s.readErr})
 }
 
 // submitWrite submits a job that changes files.
-func (ra *repairAttempt) submitWrite(j job.Job, out *Out) {
+func (ra *attempt) submitWrite(j job.Job, out *local.Out) {
 	ra.writing = true
-	ra.repairer.table.submit(ra.partition, j, out)
+	ra.host.Submit(ra.partition, j, out)
 }
 
 // jobDone takes the result of the attempt's job. It first records what the job has changed, which applies even
 // if the attempt is obsolete, and then chooses the next step.
-func (ra *repairAttempt) jobDone(res job.Result, at Moment, out *Out) {
-	t, p := ra.repairer.table, ra.partition
+func (ra *attempt) jobDone(res job.Result, at local.Moment, out *local.Out) {
+	p := ra.partition
 	ra.writing = false
 	switch res.Job.(type) {
 	case job.StopRewrite:
@@ -86,16 +80,16 @@ func (ra *repairAttempt) jobDone(res job.Result, at Moment, out *Out) {
 		return
 	case job.Patch, job.SwapRewrite:
 		ra.rewriting = false
-		if res.Err == nil && t.stillOpen(p) {
-			p.advanceView(res.View)
+		if res.Err == nil && p.IsOpen() {
+			p.AdvanceView(res.View)
 		}
 	case job.Rewrite:
 		ra.rewriting = res.Err == nil
 		// The size of the output is known only now, so it is counted as submitted and completed at once.
-		t.spaceOf(p).WriteSubmitted(res.Repair.WrittenBytes)
-		t.spaceOf(p).WriteCompleted(res.Repair.WrittenBytes, at.Now)
+		ra.SpaceOf(p).WriteSubmitted(res.Repair.WrittenBytes)
+		ra.SpaceOf(p).WriteCompleted(res.Repair.WrittenBytes, at.Now)
 	}
-	t.Stats.RepairedBytes += res.Repair.CopiedBytes
+	ra.Stats.RepairedBytes += res.Repair.CopiedBytes
 	if res.Repair.CopiedBytes > 0 {
 		ra.corruption.copiedBytes += res.Repair.CopiedBytes
 		ra.corruption.lastSource = ra.requestedFrom
@@ -106,16 +100,15 @@ func (ra *repairAttempt) jobDone(res job.Result, at Moment, out *Out) {
 	case ra.obsolete():
 		ra.end(at, out)
 	// For an inspection, a DamageError is a finding and not a failure.
-	case isInspection && (res.Err == nil || isCorruption(res.Err)):
+	case isInspection && (res.Err == nil || IsCorruption(res.Err)):
 		ra.inspectionDone(res.Repair, res.Err, at, out)
 	case errors.Is(res.Err, storage.ErrNoSpace):
 		ra.outOfSpace(at, out)
 	case res.Err != nil:
 		if !errors.Is(res.Err, storage.ErrGone) {
-			out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "repair step failed; retrying",
-				Attrs: append(p.attrs(), slog.String("err", res.Err.Error()))})
+			p.Log(out, slog.LevelWarn, "repair step failed; retrying", slog.String("err", res.Err.Error()))
 		}
-		ra.corruption.retryAt = at.Now.Add(repairCheckInterval)
+		ra.corruption.retryAt = at.Now.Add(checkInterval)
 		ra.end(at, out)
 	default:
 		ra.writeDone(res, at, out)
@@ -123,11 +116,11 @@ func (ra *repairAttempt) jobDone(res job.Result, at Moment, out *Out) {
 }
 
 // inspectionDone acts on an inspection, which has found corruption unless cause is nil.
-func (ra *repairAttempt) inspectionDone(found storage.RepairProgress, cause error, at Moment, out *Out) {
-	t, p, corrupted := ra.repairer.table, ra.partition, ra.corruption
+func (ra *attempt) inspectionDone(found storage.RepairProgress, cause error, at local.Moment, out *local.Out) {
+	p, corrupted := ra.partition, ra.corruption
 	// It is unknown what the log should hold, so only a copy of the whole log helps.
 	if found.Unrepairable {
-		t.takeOfflineForRecopy(p, cause, at, out)
+		ra.TakeOfflineForRecopy(p, cause, at, out)
 		ra.end(at, out)
 		return
 	}
@@ -148,9 +141,8 @@ func (ra *repairAttempt) inspectionDone(found storage.RepairProgress, cause erro
 		corrupted.from = found.From
 		corrupted.to = found.To
 	}
-	if !corrupted.confirmed && t.canCopyRanges(p) {
-		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "log is corrupt; repairing it from other replicas",
-			Attrs: corrupted.attrs(p)})
+	if !corrupted.confirmed && ra.canCopyRanges(p) {
+		p.Log(out, slog.LevelError, "log is corrupt; repairing it from other replicas", corrupted.attrs()...)
 	}
 	// If corruption recurs where the last patch was written, the disk does not keep data there, so the
 	// segment is rewritten to a new file.
@@ -158,8 +150,8 @@ func (ra *repairAttempt) inspectionDone(found storage.RepairProgress, cause erro
 	corrupted.confirmed = true
 	ra.inspection = found
 	// An empty range means that only the index is corrupt, which needs no copy.
-	if found.From == found.To && t.recoveryEnabled() {
-		ra.submitWrite(job.Patch{Log: p.logID(), Damage: found}, out)
+	if found.From == found.To && ra.RecoveryEnabled() {
+		ra.submitWrite(job.Patch{Log: p.LogID(), Damage: found}, out)
 		return
 	}
 	ra.requestRange(found, at, out)
@@ -167,8 +159,8 @@ func (ra *repairAttempt) inspectionDone(found storage.RepairProgress, cause erro
 
 // writeDone continues after a Patch, Rewrite or SwapRewrite that has returned no error. The store may still
 // have rejected the copy, in which case it has taken no bytes from it (CopiedBytes is 0).
-func (ra *repairAttempt) writeDone(res job.Result, at Moment, out *Out) {
-	t, p, step := ra.repairer.table, ra.partition, res.Repair
+func (ra *attempt) writeDone(res job.Result, at local.Moment, out *local.Out) {
+	p, step := ra.partition, res.Repair
 	switch j := res.Job.(type) {
 	case job.SwapRewrite:
 		ra.advanceSuspect(at, out)
@@ -180,39 +172,38 @@ func (ra *repairAttempt) writeDone(res job.Result, at Moment, out *Out) {
 		// The store has rejected the copy.
 		case !step.Rewrite:
 			ra.skipSource(at, out)
-		// The store asks for a rewrite, which may use part of the disk reserve.
-		case !t.spaceOf(p).AllowsWrite(essentialWrite):
+		case !ra.SpaceOf(p).AllowsWrite(local.EssentialWrite):
 			ra.outOfSpace(at, out)
 		default:
-			t.cleaner.abandonPass(p) // the rewrite replaces an input of a running compaction
+			ra.host.AbandonCompaction(p)
 			ra.rewriting = true
-			ra.submitWrite(job.Rewrite{Log: p.logID(), View: res.View, From: ra.inspection.From}, out)
+			ra.submitWrite(job.Rewrite{Log: p.LogID(), View: res.View, From: ra.inspection.From}, out)
 		}
 	case job.Rewrite:
 		switch {
 		case step.Swap: // the new segment is complete
-			ra.submitWrite(job.SwapRewrite{Log: p.logID()}, out)
-		case !t.spaceOf(p).AllowsWrite(essentialWrite):
+			ra.submitWrite(job.SwapRewrite{Log: p.LogID()}, out)
+		case !ra.SpaceOf(p).AllowsWrite(local.EssentialWrite):
 			ra.outOfSpace(at, out)
 		case len(j.Copy.Batches) > 0 && step.CopiedBytes == 0: // the store has rejected the copy
 			ra.skipSource(at, out)
 		case step.From < step.To: // the next step needs a copy of these offsets
 			ra.requestRange(step, at, out)
 		default:
-			ra.submitWrite(job.Rewrite{Log: p.logID()}, out)
+			ra.submitWrite(job.Rewrite{Log: p.LogID()}, out)
 		}
 	}
 }
 
 // requestRange asks the running replicas for a range, one at a time: first the one that helped last, then the ISR,
 // then the others.
-func (ra *repairAttempt) requestRange(need storage.RepairProgress, at Moment, out *Out) {
-	t, p := ra.repairer.table, ra.partition
+func (ra *attempt) requestRange(need storage.RepairProgress, at local.Moment, out *local.Out) {
+	p := ra.partition
 	ra.neededRange = need
 	ra.sources = nil
-	if state, ok := t.image.Partition(p.topic.ID, p.index); ok && t.recoveryEnabled() {
+	if state, ok := ra.Image.Partition(p.Topic.ID, p.Index); ok && ra.RecoveryEnabled() {
 		for _, n := range slices.Concat([]metadata.NodeID{ra.corruption.lastSource}, state.ISR, state.Replicas) {
-			if b := t.brokerOf(p, n); b != nil && b.Active && n != t.node.Self && !slices.Contains(ra.sources, n) {
+			if b := ra.BrokerOf(p, n); b != nil && b.Active && n != ra.Node.Self && !slices.Contains(ra.sources, n) {
 				ra.sources = append(ra.sources, n)
 			}
 		}
@@ -221,7 +212,7 @@ func (ra *repairAttempt) requestRange(need storage.RepairProgress, at Moment, ou
 }
 
 // requestFromNext requests the needed range from the next replica, or fails the attempt if none is left.
-func (ra *repairAttempt) requestFromNext(at Moment, out *Out) {
+func (ra *attempt) requestFromNext(at local.Moment, out *local.Out) {
 	if len(ra.sources) == 0 {
 		ra.fail(at, out)
 		return
@@ -232,32 +223,30 @@ func (ra *repairAttempt) requestFromNext(at Moment, out *Out) {
 }
 
 // verifyLeader has the leader verify the next part of its log.
-func (ra *repairAttempt) verifyLeader(at Moment, out *Out) {
-	r, check := &ra.partition.replica, &ra.corruption.leaderCheck
+func (ra *attempt) verifyLeader(at local.Moment, out *local.Out) {
+	r, check := &ra.partition.Replica, &ra.corruption.leaderCheck
 	if check.epoch != r.Epoch() {
 		*check = leaderVerification{epoch: r.Epoch()}
 	}
 	ra.sendRequest(r.Leader(), &wire.Repair{Kind: wire.RepairVerify, From: check.next}, at, out)
 }
 
-func (ra *repairAttempt) sendRequest(to metadata.NodeID, req *wire.Repair, at Moment, out *Out) {
-	t := ra.repairer.table
-	t.lastTicket++
+func (ra *attempt) sendRequest(to metadata.NodeID, req *wire.Repair, at local.Moment, out *local.Out) {
 	// The id has the broker epoch above a counter, so that a reply to an earlier process of this broker
 	// matches no request.
 	const counterBits = 40
-	req.ID = (uint64(t.node.Epoch) << counterBits) ^ uint64(t.lastTicket)
-	req.Node = t.node.Self
-	req.Log = ra.partition.logID()
+	req.ID = (uint64(ra.Node.Epoch) << counterBits) ^ uint64(ra.Events.NewTicket())
+	req.Node = ra.Node.Self
+	req.Log = ra.partition.LogID()
 	ra.requestedFrom, ra.request = to, req
 	ra.replyDeadline = at.Now.Add(ra.corruption.replyTimeout)
-	ra.repairer.wakeAt = min(ra.repairer.wakeAt, ra.replyDeadline)
-	out.Repairs = append(out.Repairs, RepairTo{to, req})
+	ra.wakeAt = min(ra.wakeAt, ra.replyDeadline)
+	out.Repairs = append(out.Repairs, local.RepairTo{To: to, Req: req})
 }
 
 // timedOut handles a request without a reply. A range is requested from the next replica, but only the leader
 // can verify its log.
-func (ra *repairAttempt) timedOut(at Moment, out *Out) {
+func (ra *attempt) timedOut(at local.Moment, out *local.Out) {
 	assert.Reached("partition: repair request times out")
 	corrupted, req := ra.corruption, ra.request
 	ra.request, ra.replyDeadline = nil, clock.Never
@@ -270,13 +259,12 @@ func (ra *repairAttempt) timedOut(at Moment, out *Out) {
 }
 
 // handleReply takes a peer's message, if it is the reply to the outstanding request.
-func (ra *repairAttempt) handleReply(reply *wire.Repair, at Moment, out *Out) {
+func (ra *attempt) handleReply(reply *wire.Repair, at local.Moment, out *local.Out) {
 	p, corrupted, req := ra.partition, ra.corruption, ra.request
 	if req == nil || reply.Node != ra.requestedFrom || reply.ID != req.ID || reply.Log != req.Log {
 		return
 	}
 	ra.request, ra.replyDeadline = nil, clock.Never
-	// corruptPeers lists the replicas whose latest reply was that they are corrupt.
 	corrupted.corruptPeers = slices.DeleteFunc(corrupted.corruptPeers, func(n metadata.NodeID) bool { return n == reply.Node })
 	if reply.Kind == wire.RepairCorrupt {
 		assert.Reached("partition: source of a repair is corrupt too")
@@ -292,48 +280,48 @@ func (ra *repairAttempt) handleReply(reply *wire.Repair, at Moment, out *Out) {
 	case len(reply.Copy.Batches) == 0:
 		ra.skipSource(at, out)
 	case ra.rewriting:
-		ra.submitWrite(job.Rewrite{Log: p.logID(), Copy: reply.Copy}, out)
+		ra.submitWrite(job.Rewrite{Log: p.LogID(), Copy: reply.Copy}, out)
 	default:
-		ra.submitWrite(job.Patch{Log: p.logID(), Damage: ra.inspection, Copy: reply.Copy}, out)
+		ra.submitWrite(job.Patch{Log: p.LogID(), Damage: ra.inspection, Copy: reply.Copy}, out)
 	}
 }
 
 // handleVerifyReply records how far the leader has verified its log. A RepairVerified says that the log is intact
 // below reply.From and ends at reply.To. The first reply fixes the end, so that new records do not prolong
 // the check.
-func (ra *repairAttempt) handleVerifyReply(reply *wire.Repair, at Moment, out *Out) {
-	t, p, check := ra.repairer.table, ra.partition, &ra.corruption.leaderCheck
+func (ra *attempt) handleVerifyReply(reply *wire.Repair, at local.Moment, out *local.Out) {
+	p, check := ra.partition, &ra.corruption.leaderCheck
 	if reply.Kind != wire.RepairVerified {
-		check.retryAt = at.Now.Add(repairCheckInterval)
+		check.retryAt = at.Now.Add(checkInterval)
 	} else {
 		check.next = reply.From
 		if !check.hasEnd {
 			check.hasEnd, check.end = true, reply.To
 		}
 	}
-	if t.mayDiscard(p) {
+	if ra.MayDiscard(p) {
 		assert.Reached("partition: leader verified before a log is discarded")
 		// Fetch again. The leader's response makes the follower discard its log.
-		t.follower.updatePosition(p, at, out)
+		ra.host.Refetch(p, at, out)
 	}
 	ra.end(at, out)
 }
 
 // skipSource moves on from a source that lacks the range, or has compacted it incompatibly. If that is the
 // leader, its log is no use for this range but could still replace the whole log.
-func (ra *repairAttempt) skipSource(at Moment, out *Out) {
-	ra.recopyHelps = ra.recopyHelps || ra.requestedFrom == ra.partition.replica.Leader()
+func (ra *attempt) skipSource(at local.Moment, out *local.Out) {
+	ra.recopyHelps = ra.recopyHelps || ra.requestedFrom == ra.partition.Replica.Leader()
 	ra.requestFromNext(at, out)
 }
 
 // outOfSpace gives up a rewrite. Discarding the log would make room for its copy.
-func (ra *repairAttempt) outOfSpace(at Moment, out *Out) {
+func (ra *attempt) outOfSpace(at local.Moment, out *local.Out) {
 	ra.recopyHelps = true
 	ra.fail(at, out)
 }
 
 // fail leaves the corruption that the attempt has found for the next pass.
-func (ra *repairAttempt) fail(at Moment, out *Out) {
+func (ra *attempt) fail(at local.Moment, out *local.Out) {
 	corrupted := ra.corruption
 	corrupted.failed = addSuspect(corrupted.failed, suspectRange{from: ra.inspection.From, to: max(ra.inspection.To, ra.inspection.From+1)})
 	corrupted.wantsRecopy = corrupted.wantsRecopy || ra.recopyHelps
@@ -341,25 +329,24 @@ func (ra *repairAttempt) fail(at Moment, out *Out) {
 }
 
 // advanceSuspect ends the attempt, and continues the pass after the part that it has dealt with.
-func (ra *repairAttempt) advanceSuspect(at Moment, out *Out) {
+func (ra *attempt) advanceSuspect(at local.Moment, out *local.Out) {
 	p, corrupted := ra.partition, ra.corruption
 	s := &corrupted.suspects[0]
 	s.from = ra.inspection.Next
-	if s.from >= min(s.to, p.view.End()) {
+	if s.from >= min(s.to, p.View.End()) {
 		corrupted.suspects = corrupted.suspects[1:]
 	}
-	ra.repairer.endPass(p, at, out) // does nothing while suspects remain
+	ra.endPass(p, at, out) // does nothing while suspects remain
 	ra.end(at, out)
 }
 
 // end releases the attempt. If a rewrite is unfinished, it first submits a job that removes the output, and
 // jobDone calls end again.
-func (ra *repairAttempt) end(at Moment, out *Out) {
-	r := ra.repairer
-	if ra.rewriting && !r.table.maintenance.stopped { // closing the store removes it too
+func (ra *attempt) end(at local.Moment, out *local.Out) {
+	if ra.rewriting && !ra.Events.Draining { // closing the store removes it too
 		ra.submitWrite(job.StopRewrite{}, out)
 		return
 	}
-	r.attempt = nil
-	r.wakeAt = at.Now
+	ra.attempt = nil
+	ra.wakeAt = at.Now
 }

@@ -1,0 +1,46 @@
+package partition
+
+import (
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+// host connects packages cleaning, move and repair to the table and to each other. Their Host interfaces document it.
+type host struct{ *Table }
+
+func (h host) Submit(p *local.Partition, j job.Job, out *Out) { h.submit(p, j, out) }
+func (h host) IsMoving(p *local.Partition) bool               { return h.mover.IsMoving(p) }
+func (h host) HoldsJobs(p *local.Partition) bool              { return h.mover.HoldsJobs(p) }
+func (h host) IsRewriting(p *local.Partition) bool            { return h.repairer.IsRewriting(p) }
+func (h host) AbandonCompaction(p *local.Partition)           { h.cleaner.AbandonPass(p) }
+func (h host) SegmentsReplaced(p *local.Partition)            { h.partialRetention.cancel(p) }
+
+func (h host) IsCleaning(p *local.Partition) bool {
+	return h.cleaner.PassLimit(p) > 0 || h.cleaner.Splitting() == p
+}
+
+func (h host) HandleReadError(p *local.Partition, err error, at Moment, out *Out) {
+	h.repairer.ReadFailed(p, err, at, out)
+}
+
+func (h host) Refetch(p *local.Partition, at Moment, out *Out) { h.follower.updatePosition(p, at, out) }
+
+func (h host) WentOffline(p *local.Partition, at Moment, out *Out) {
+	h.fetches.notifyAll(p, at, out)
+	h.follower.updatePosition(p, at, out)
+}
+
+func (h host) CameOnline(p *local.Partition, withheld *replica.Proposal, at Moment, out *Out) {
+	p.Replica.ResendProgress()
+	if withheld != nil {
+		before := observeState(p)
+		var replicaOut replica.Out
+		p.Replica.HandleProposalOutcome(withheld, replica.ProposalRejected, h.catalog.NodeFor(p), at.Now, &replicaOut)
+		h.applyReplicaOutput(p, before, &replicaOut, at, out)
+	}
+	h.leaderResets.recheck(p, at, out) // a tiered partition's leader must agree with the uploaded records
+	h.isr.wakeReplica(p, at, out)
+	h.fetches.notifyAll(p, at, out)
+	h.follower.updatePosition(p, at, out)
+}

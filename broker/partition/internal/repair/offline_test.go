@@ -1,0 +1,71 @@
+package repair
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/storage"
+)
+
+type offlineHost struct{ Host }
+
+func (offlineHost) WentOffline(*local.Partition, local.Moment, *local.Out) {}
+
+// corruptReplica returns node 1's replica, with one suspect, of a partition on nodes 1 and 2. Its ISR is the leader.
+func corruptReplica(t *testing.T, leader metadata.NodeID, elr []metadata.NodeID) (*Repairer, *local.Partition) {
+	id, replicas, isr := metadata.TopicID{7}, []metadata.NodeID{1, 2}, []metadata.NodeID{leader}
+	image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
+		&metadata.AddTopic{ID: id, Name: "t"},
+		&metadata.Partition{Topic: id, Replicas: replicas, ISR: isr, ELR: elr, Leader: leader},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := local.NewCatalog(replica.Node{}, time.Second, &local.Stats{})
+	c.Image, c.LeaseEnd = image, clock.Never
+	c.SetBrokers(1, 1, []local.BrokerInfo{{Node: 1, Epoch: 1, Active: true}, {Node: 2, Epoch: 2, Active: true}})
+	p := &local.Partition{Replica: *replica.New(0, 0, 0, nil)}
+	p.Topic = &local.Topic{ID: id, Name: "t", Partitions: []*local.Partition{p}}
+	p.Replica.Assigned(&replica.PartitionState{Leader: leader, Replicas: replicas, ISR: isr, ELR: elr, MinISR: 2}, &c.Node, 0, &replica.Out{})
+	r := New(c, offlineHost{})
+	r.addSuspect(p, suspectRange{to: 1}, &storage.DamageError{File: "f", What: "checksum"}, local.Moment{})
+	return r, p
+}
+
+// The leader is the only in-sync replica, and no follower has the damaged records.
+func TestStalledCorruptLeaderHandsOverToAnEligibleReplica(t *testing.T) {
+	for _, x := range []struct {
+		elr           []metadata.NodeID
+		stalled, want bool
+	}{{[]metadata.NodeID{2}, true, true}, {[]metadata.NodeID{2}, false, false}, {nil, true, false}} {
+		r, p := corruptReplica(t, 1, x.elr)
+		r.logs[p].stalled = x.stalled
+		if got := r.mustGoOffline(p, r.logs[p].offlineAt); got != x.want {
+			t.Errorf("ELR %v, stalled %t: goes offline: %t", x.elr, x.stalled, got)
+		}
+	}
+}
+
+// The unreadable run includes the records to truncate, so the leader has no copy of it.
+func TestFollowerThatCanNeitherTruncateNorRepairCopiesItsLog(t *testing.T) {
+	r, p := corruptReplica(t, 2, []metadata.NodeID{1})
+	r.logs[p].stalled = true
+	var out local.Out
+	r.TruncationFailed(p, storage.ErrUnread, local.Moment{}, &out)
+	if p.OfflineErr == nil || !r.logs[p].wantsRecopy || len(out.Damaged) != 1 {
+		t.Errorf("offline: %v, %d reports to the controller", p.OfflineErr, len(out.Damaged))
+	}
+}
+
+func TestDroppedPartitionIsForgotten(t *testing.T) {
+	r, p := corruptReplica(t, 1, nil)
+	p.Topic.Partitions[0] = nil
+	r.Events.Wake(local.Moment{}, &local.Out{})
+	if len(r.logs) != 0 || len(r.corrupt) != 0 {
+		t.Errorf("%d corruption records and %d queued logs remain", len(r.logs), len(r.corrupt))
+	}
+}
