@@ -1,5 +1,5 @@
 // Package kclient is a blocking, request-level client of pawl or Apache Kafka. It routes requests to leaders and
-// coordinators, and defines which failures are retriable.
+// coordinators, describes groups, and defines lag and which failures are retriable.
 //
 // The package is deterministic. A Transport carries its requests, and a Runtime provides time and concurrency: package
 // franz has both for a real cluster, and sim/internal/client/coroutine for a simulated one.

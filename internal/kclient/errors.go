@@ -30,6 +30,9 @@ func (e *RequestError) Error() string {
 
 func (e *RequestError) Unwrap() error { return e.Err }
 
+// NoResponse reports whether err wraps a RequestError.
+func NoResponse(err error) bool { return errors.As(err, new(*RequestError)) }
+
 // Transient makes an error retriable.
 func Transient(err error) error { return transientError{err} }
 
@@ -49,8 +52,7 @@ func Retriable(err error) bool {
 	if code, ok := errors.AsType[*kerr.Error](err); ok {
 		return code.Retriable
 	}
-	_, noResponse := errors.AsType[*RequestError](err)
-	return noResponse
+	return NoResponse(err)
 }
 
 // worse returns the first error that is not retriable, or else the first error.

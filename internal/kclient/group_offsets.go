@@ -35,6 +35,16 @@ func (g GroupOffsets) FirstErr() error {
 	return err
 }
 
+// Lookup returns the offset in a partition, or -1.
+func (g GroupOffsets) Lookup(topic string, partition int32) (offset int64, ok bool) {
+	for _, o := range g.Offsets {
+		if o.Partition == partition && o.Topic == topic {
+			return o.Offset, true
+		}
+	}
+	return -1, false
+}
+
 // CommittedOffsets returns all committed offsets of some groups of one coordinator.
 func (c *Client) CommittedOffsets(coordinator int32, groups ...string) ([]GroupOffsets, error) {
 	req := kmsg.NewPtrOffsetFetchRequest()

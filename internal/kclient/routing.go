@@ -113,6 +113,30 @@ func (c *Client) Routes(partitions ...TopicPartition) (routes []Route) {
 	return routes
 }
 
+// topicNames omits unknown ids.
+func (c *Client) topicNames(ids [][16]byte) (map[[16]byte]string, error) {
+	names := map[[16]byte]string{}
+	req := kmsg.NewPtrMetadataRequest()
+	for _, id := range ids {
+		if c.Router != nil {
+			names[id] = c.Router.TopicName(id)
+		} else {
+			req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{TopicID: id})
+		}
+	}
+	if len(req.Topics) == 0 {
+		return names, nil
+	}
+	resp, err := Send[*kmsg.MetadataResponse](c, AnyNode, req)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range resp.Topics {
+		names[t.TopicID] = orEmpty(t.Topic)
+	}
+	return names, nil
+}
+
 // FindCoordinator asks a broker for a group's coordinator. That also creates __consumer_offsets if it is missing.
 func (c *Client) FindCoordinator(via int32, group string) (node int32, err error) {
 	const firstBatchedVersion = 4

@@ -1,0 +1,140 @@
+package kclient
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// Position is a group's progress in one partition. A number is -1 if it is unknown.
+type Position struct {
+	Route     Route
+	Members   []string // only a share group assigns a partition to several
+	Committed int64    // the start offset of a share group; also -1 if there is none
+	End       int64    // the high watermark
+	// Lag counts the offsets that the group has yet to finish and that the log still has. Lost counts those that were
+	// deleted first, and is 0 if that is unknown.
+	Lag, Lost int64
+	// OffsetErr is why Committed is unknown, and LogErr why an end of the log is.
+	OffsetErr, LogErr error
+}
+
+// LoadOffsets sets the Offsets of groups, with the names of their topics.
+func (c *Client) LoadOffsets(groups ...*Group) {
+	c.eachBatch(groups, func(batch []*Group, ids []string) {
+		read := c.CommittedOffsets
+		if batch[0].Type == Share {
+			read = c.ShareOffsets
+		}
+		results, err := read(batch[0].Coordinator, ids...)
+		byID := map[string]GroupOffsets{}
+		for _, result := range results {
+			result.Err = cmp.Or(result.Err, c.nameTopics(result.Offsets))
+			byID[result.Group] = result
+		}
+		for _, g := range batch {
+			var ok bool
+			if g.Offsets, ok = byID[g.ID]; !ok {
+				g.Offsets.Err = cmp.Or(err, ErrIncomplete)
+			}
+		}
+	})
+}
+
+// nameTopics adds the names that OffsetFetch omits from version 10 on.
+func (c *Client) nameTopics(offsets []GroupOffset) error {
+	var ids [][16]byte
+	for _, o := range offsets {
+		if o.Topic == "" {
+			ids = append(ids, o.TopicID)
+		}
+	}
+	names, err := c.topicNames(slices.Compact(ids))
+	for i := range offsets {
+		o := &offsets[i]
+		if o.Topic = cmp.Or(o.Topic, names[o.TopicID]); o.Topic == "" {
+			o.Err = kerr.UnknownTopicID
+		}
+	}
+	return err
+}
+
+// MeasureLag sets the Positions of groups, after Describe and LoadOffsets. A group has one in each partition that
+// include selects, and in which it has an offset or an assigned member.
+func (c *Client) MeasureLag(include func(TopicPartition) bool, groups ...*Group) {
+	var partitions []TopicPartition
+	for _, g := range groups {
+		g.Positions = slices.DeleteFunc(g.newPositions(), func(p *Position) bool { return !include(p.Route.TopicPartition) })
+		for _, p := range g.Positions {
+			partitions = append(partitions, p.Route.TopicPartition)
+		}
+	}
+	routes := c.Routes(partitions...)
+	starts, _ := c.ListOffsets(routes, OffsetQuery{Timestamp: Earliest}) // each result has its error
+	ends, _ := c.ListOffsets(routes, OffsetQuery{Timestamp: Latest})
+	i := 0
+	for _, g := range groups {
+		for _, p := range g.Positions {
+			p.Route, p.End, p.LogErr = routes[i], ends[i].Offset, cmp.Or(starts[i].Err, ends[i].Err)
+			if g.Offsets.Err == nil && p.OffsetErr == nil && p.LogErr == nil {
+				p.measure(g.Type, starts[i].Offset)
+			}
+			i++
+		}
+	}
+}
+
+// newPositions returns what the coordinator knows of the group's positions.
+func (g *Group) newPositions() (positions []*Position) {
+	byPartition := map[TopicPartition]*Position{}
+	at := func(tp TopicPartition) *Position {
+		if byPartition[tp] == nil {
+			byPartition[tp] = &Position{Route: Route{TopicPartition: tp}, Committed: -1, Lag: -1}
+			positions = append(positions, byPartition[tp])
+		}
+		return byPartition[tp]
+	}
+	for _, m := range g.Members {
+		for _, tp := range m.Assignment {
+			p := at(tp)
+			p.Members = append(p.Members, m.ID)
+		}
+	}
+	for _, o := range g.Offsets.Offsets {
+		p := at(o.TopicPartition)
+		if p.OffsetErr = o.Err; o.Err != nil || o.Offset < 0 {
+			continue
+		}
+		p.Committed = o.Offset
+		if g.Type == Share {
+			p.Lag = o.ShareLag
+		}
+	}
+	slices.SortStableFunc(positions, func(a, b *Position) int { return a.Route.Compare(b.Route.TopicPartition) })
+	return positions
+}
+
+func (p *Position) measure(groupType string, logStart int64) {
+	retained := max(p.End-logStart, 0)
+	switch {
+	case groupType == Share:
+		// The distance between the two start offsets would overstate the loss, because the group may have finished
+		// some of the records in between.
+		p.Lag, p.Lost = min(p.Lag, retained), max(p.Lag-retained, 0)
+	case p.Committed < 0:
+		p.Lag = retained
+	default:
+		p.Lag, p.Lost = min(max(p.End-p.Committed, 0), retained), max(logStart-p.Committed, 0)
+	}
+}
+
+// Lag returns the sum of the known lags of the group's positions, and whether all are known.
+func (g *Group) Lag() (sum int64, complete bool) {
+	complete = g.Offsets.Err == nil
+	for _, p := range g.Positions {
+		sum += max(p.Lag, 0)
+		complete = complete && p.Lag >= 0
+	}
+	return sum, complete
+}
