@@ -103,7 +103,7 @@ func (c *consumer) addPartitions(partitions map[string][]int32) {
 	defer c.mu.Unlock()
 	for topic, indexes := range partitions {
 		for _, index := range indexes {
-			if tp := (topicPartition{topic, index}); c.positions[tp] == nil {
+			if tp := (topicPartition{Topic: topic, Partition: index}); c.positions[tp] == nil {
 				c.positions[tp] = &position{offset: noOffset}
 			}
 		}
@@ -115,7 +115,7 @@ func (c *consumer) removePartitions(partitions map[string][]int32) {
 	defer c.mu.Unlock()
 	for topic, indexes := range partitions {
 		for _, index := range indexes {
-			delete(c.positions, topicPartition{topic, index})
+			delete(c.positions, topicPartition{Topic: topic, Partition: index})
 		}
 	}
 }

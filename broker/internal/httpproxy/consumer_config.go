@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/internal/web/access"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // maxNameBytes bounds the names of groups and instances.
@@ -20,16 +21,16 @@ const maxNameBytes = 255
 type consumerConfig struct {
 	name       string
 	format     format
-	reset      logEnd // where a partition starts without a valid offset
+	reset      int64 // where a partition starts without a valid offset
 	autoCommit bool
-	isolation  isolationLevel
+	isolation  kclient.Isolation
 	minBytes   int // a poll stops waiting once its response has this size
 	timeout    time.Duration
 }
 
 // parseConsumerConfig accepts each value as a JSON string, number or boolean.
 func parseConsumerConfig(fields map[string]json.RawMessage) (consumerConfig, error) {
-	cfg := consumerConfig{format: binaryFormat, reset: latest, autoCommit: true, minBytes: 1, timeout: defaultPollTimeout}
+	cfg := consumerConfig{format: binaryFormat, reset: kclient.Latest, autoCommit: true, minBytes: 1, timeout: defaultPollTimeout}
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
 		value := string(fields[key])
 		if value == "null" {
@@ -65,7 +66,7 @@ func (c *consumerConfig) set(key, value string) (want string, known bool) {
 		valid = c.format.isValid()
 		want = formatNames
 	case "auto.offset.reset":
-		c.reset, valid = map[string]logEnd{"earliest": earliest, "latest": latest}[lower]
+		c.reset, valid = map[string]int64{"earliest": kclient.Earliest, "latest": kclient.Latest}[lower]
 		want = "earliest or latest"
 	case "auto.commit.enable":
 		c.autoCommit = lower == "true"

@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/internal/web/access"
+	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 // This file has the endpoints that commit an instance's offsets, read them and move its positions. An instance (type
@@ -63,7 +65,7 @@ func commitOffsets(r *request, c *consumer) (any, error) {
 		if offsets == nil {
 			return c.commitPositions(ctx, c.client)
 		}
-		return c.commit(ctx, c.client, c.newCommit(c.client), offsets)
+		return c.commit(ctx, c.client, c.committer(c.client), offsets)
 	})
 	return struct{}{}, err
 }
@@ -85,7 +87,7 @@ func (c *consumer) autoCommitWithRetries(ctx context.Context) error {
 // commitPositions commits the positions that have moved.
 func (c *consumer) commitPositions(ctx context.Context, client *kgo.Client) error {
 	// The generation is read first, so that the coordinator rejects positions that a rebalance has outdated.
-	req := c.newCommit(client)
+	as := c.committer(client)
 	assigned, image := c.assigned(), c.proxy.image()
 	var offsets []partitionOffset
 	for tp, p := range assigned {
@@ -94,7 +96,7 @@ func (c *consumer) commitPositions(ctx context.Context, client *kgo.Client) erro
 			offsets = append(offsets, partitionOffset{topicPartition: tp, Offset: &current.offset})
 		}
 	}
-	if err := c.commit(ctx, client, req, offsets); err != nil {
+	if err := c.commit(ctx, client, as, offsets); err != nil {
 		return err
 	}
 	for _, o := range offsets {
@@ -103,52 +105,33 @@ func (c *consumer) commitPositions(ctx context.Context, client *kgo.Client) erro
 	return nil
 }
 
-// newCommit returns a commit request without offsets. It has the client's current member id and generation, if the
-// client is a member of the group.
-func (c *consumer) newCommit(client *kgo.Client) *kmsg.OffsetCommitRequest {
-	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group = c.key.group
-	req.MemberID, req.Generation = client.GroupMetadata()
-	return req
+// committer has the client's current member id and generation, if the client is a member of the group.
+func (c *consumer) committer(client *kgo.Client) kclient.Committer {
+	member, generation := client.GroupMetadata()
+	return kclient.Committer{Group: c.key.group, MemberID: member, Generation: generation}
 }
 
-func (c *consumer) commit(ctx context.Context, client *kgo.Client, req *kmsg.OffsetCommitRequest, offsets []partitionOffset) error {
+func (c *consumer) commit(ctx context.Context, client *kgo.Client, as kclient.Committer, offsets []partitionOffset) error {
 	if len(offsets) == 0 {
 		return nil
 	}
-	topics := map[string][]kmsg.OffsetCommitRequestTopicPartition{}
-	for _, o := range offsets {
-		topics[o.Topic] = append(topics[o.Topic], kmsg.OffsetCommitRequestTopicPartition{
-			Partition:   o.Partition,
-			Offset:      *o.Offset,
-			LeaderEpoch: -1,
-			Metadata:    &o.Metadata,
-		})
-	}
+	var entries []kclient.GroupOffset
 	image := c.proxy.image()
-	for name, partitions := range topics {
-		topic, ok := image.Topic(name)
+	for _, o := range offsets {
+		topic, ok := image.Topic(o.Topic)
 		if !ok {
-			return topicNotFound(name)
+			return topicNotFound(o.Topic)
 		}
-		req.Topics = append(req.Topics, kmsg.OffsetCommitRequestTopic{Topic: name, TopicID: topic.ID, Partitions: partitions})
+		entries = append(entries, kclient.GroupOffset{TopicPartition: o.topicPartition, TopicID: topic.ID, Offset: *o.Offset, Metadata: o.Metadata})
 	}
-	resp, err := req.RequestWith(ctx, client)
-	if err != nil {
+	err := franz.New(ctx, client).Commit(kclient.AnyNode, as, entries)
+	switch {
+	case errors.Is(err, kerr.UnknownMemberID) && client.OptValue(kgo.ConsumerGroup) == "":
+		return access.CodedErrorf(codeIllegalState, "group %q has members, so an instance without a subscription cannot commit", c.key.group)
+	case errors.Is(err, kerr.UnknownMemberID): // the client joins again
+		return fmt.Errorf("commit offsets: %w", kerr.RebalanceInProgress)
+	case err != nil:
 		return fmt.Errorf("commit offsets: %w", err)
-	}
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			err := kerr.ErrorForCode(p.ErrorCode)
-			switch {
-			case errors.Is(err, kerr.UnknownMemberID) && client.OptValue(kgo.ConsumerGroup) == "":
-				return access.CodedErrorf(codeIllegalState, "group %q has members, so an instance without a subscription cannot commit", c.key.group)
-			case errors.Is(err, kerr.UnknownMemberID): // the client joins again
-				return fmt.Errorf("commit offsets: %w", kerr.RebalanceInProgress)
-			case err != nil:
-				return fmt.Errorf("commit offsets: %w", err)
-			}
-		}
 	}
 	return nil
 }
@@ -201,26 +184,17 @@ func (c *consumer) fetchCommitted(ctx context.Context, partitions []topicPartiti
 		group.Topics = append(group.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: name, TopicID: topic.ID, Partitions: indexes})
 	}
 	req.Groups, req.RequireStable = []kmsg.OffsetFetchRequestGroup{group}, true
-	resp, err := req.RequestWith(ctx, c.client)
+	groups, err := franz.New(ctx, c.client).OffsetFetch(kclient.AnyNode, req)
 	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
+		err = groups[0].FirstErr()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("fetch committed offsets: %w", err)
 	}
 	committed := map[topicPartition]partitionOffset{}
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			o := partitionOffset{topicPartition: topicPartition{t.Topic, p.Partition}, Offset: &p.Offset}
-			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-				return nil, fmt.Errorf("fetch the committed offset of %v: %w", o.topicPartition, err)
-			}
-			if p.Metadata != nil {
-				o.Metadata = *p.Metadata
-			}
-			if p.Offset >= 0 {
-				committed[o.topicPartition] = o
-			}
+	for _, o := range groups[0].Offsets {
+		if o.Offset >= 0 {
+			committed[o.TopicPartition] = partitionOffset{o.TopicPartition, &o.Offset, o.Metadata}
 		}
 	}
 	return committed, nil
@@ -242,7 +216,7 @@ func seek(r *request, c *consumer) (any, error) {
 }
 
 // seekTo returns the endpoint that moves the partitions in the body, or else all, to one end of their logs.
-func seekTo(end logEnd) func(*request, *consumer) (any, error) {
+func seekTo(end int64) func(*request, *consumer) (any, error) {
 	return func(r *request, c *consumer) (any, error) {
 		var body partitionList
 		if err := r.decodeBody(&body); err != nil {
@@ -259,7 +233,7 @@ func seekTo(end logEnd) func(*request, *consumer) (any, error) {
 		if err := checkAssigned(assigned, partitions); err != nil {
 			return nil, err
 		}
-		targets, err := listAllOffsets(r.ctx, c.client, partitions, end, c.isolation)
+		targets, err := listOffsets(r.ctx, c.client, partitions, kclient.OffsetQuery{Timestamp: end, Isolation: c.isolation})
 		if err != nil {
 			return nil, err
 		}

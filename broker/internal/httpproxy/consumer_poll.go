@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/internal/web/access"
+	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 // poll returns a consumer instance's next records. With auto.commit.enable it first commits the earlier ones, since
@@ -202,5 +204,5 @@ func (c *consumer) resetOffsets(ctx context.Context, partitions []topicPartition
 	}
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	return listOffsets(ctx, c.client, partitions, c.reset, c.isolation)
+	return franz.New(ctx, c.client).Offsets(partitions, kclient.OffsetQuery{Timestamp: c.reset, Isolation: c.isolation})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/internal/web/access"
 	"github.com/pawlbroker/pawl/broker/transport"
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 // Confluent's error codes. The first three digits are the HTTP status.
@@ -82,24 +83,7 @@ const (
 func retry(ctx context.Context, attempt func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
-	for {
-		err := attempt(ctx)
-		if err == nil || !isTransient(err) {
-			return err
-		}
-		sleep(ctx, retryBackoff)
-		if ctx.Err() != nil {
-			return err
-		}
-	}
-}
-
-// sleep returns after d, or when ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
+	return franz.Retry(ctx, isTransient, func() error { return attempt(ctx) })
 }
 
 func tooLarge(format string, args ...any) error {

@@ -1,6 +1,7 @@
 package httpproxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +13,10 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/internal/web/aborted"
 	"github.com/pawlbroker/pawl/broker/internal/web/buffers"
+	"github.com/pawlbroker/pawl/broker/internal/web/routing"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -31,14 +35,16 @@ type cursor struct {
 	topicPartition
 	topicID metadata.TopicID
 	offset  int64
-	err     error // of the latest round
+	// route and err are those of the latest round.
+	route kclient.Route
+	err   error
 }
 
 // fetcher fills a page, the records of one HTTP response.
 type fetcher struct {
 	client    *kgo.Client
 	page      *page
-	isolation isolationLevel
+	isolation kclient.Isolation
 	rounds    int
 }
 
@@ -53,81 +59,54 @@ func (f *fetcher) fetchRound(ctx context.Context, cursors []*cursor) {
 	// A round without records lasts at least until earliestRetry, so that immediate errors cause no busy loop.
 	earliestRetry := time.Now().Add(min(wait, retryBackoff))
 
-	leaders, byLeader := groupByLeader(f.page.proxy.image(), cursors)
-	for _, leader := range leaders {
+	byLeader := groupByLeader(f.page.proxy.image(), cursors)
+	for _, led := range byLeader {
 		if f.page.full {
 			return
 		}
 		sizeBefore := len(f.page.body)
-		f.fetchFrom(ctx, leader, byLeader[leader], wait/time.Duration(len(leaders)))
+		f.fetchFrom(ctx, led, wait/time.Duration(len(byLeader)))
 		if len(f.page.body) > sizeBefore {
 			// There are records to return, so stop waiting for more.
 			wait = 0
 			earliestRetry = time.Time{}
 		}
 	}
-	sleep(ctx, time.Until(earliestRetry))
+	_ = franz.Sleep(ctx, time.Until(earliestRetry))
 }
 
-// groupByLeader returns the leaders in the order of their first cursors, and the cursors of each. It sets the error
-// of a cursor without a leader, and clears that of the others.
-func groupByLeader(image metadata.Image, cursors []*cursor) ([]metadata.NodeID, map[metadata.NodeID][]*cursor) {
-	var leaders []metadata.NodeID
-	byLeader := map[metadata.NodeID][]*cursor{}
+// groupByLeader routes the cursors, and returns those of each leader. It sets the error of a cursor without a leader,
+// and clears that of the others.
+func groupByLeader(image metadata.Image, cursors []*cursor) [][]*cursor {
+	var led []*cursor
 	for _, c := range cursors {
-		partition, exists := image.Partition(c.topicID, c.Partition)
-		_, live := image.LiveTopicByID(c.topicID)
-		switch {
-		case !exists || !live:
-			c.err = kerr.UnknownTopicOrPartition
-		case partition.Leader == metadata.NoNode:
-			c.err = kerr.LeaderNotAvailable
-		default:
-			c.err = nil
-			if byLeader[partition.Leader] == nil {
-				leaders = append(leaders, partition.Leader)
-			}
-			byLeader[partition.Leader] = append(byLeader[partition.Leader], c)
+		c.route, c.err = routing.ByID(image, c.topicID, c.Partition), nil
+		if c.route.Leader == kclient.NoLeader {
+			c.err = cmp.Or[error](c.route.Err, kerr.LeaderNotAvailable)
+		} else {
+			led = append(led, c)
 		}
 	}
-	return leaders, byLeader
+	return kclient.GroupBy(led, func(c *cursor) int32 { return c.route.Leader })
 }
 
-// newRequest returns a Fetch request without a session.
-func (f *fetcher) newRequest(cursors []*cursor, wait time.Duration) *kmsg.FetchRequest {
-	req := kmsg.NewPtrFetchRequest()
-	req.IsolationLevel = int8(f.isolation)
-	req.MinBytes = 1
-	req.MaxBytes = int32(f.page.fetchBytes())
-	req.MaxWaitMillis = int32(wait.Milliseconds())
-	topicIndexes := map[metadata.TopicID]int{}
+// fetchFrom sends one Fetch request to the cursors' leader, adds the records to the page, and leaves any error in the
+// cursors.
+func (f *fetcher) fetchFrom(ctx context.Context, cursors []*cursor, wait time.Duration) {
+	var from []kclient.Cursor
 	for _, c := range cursors {
-		if _, ok := topicIndexes[c.topicID]; !ok {
-			topicIndexes[c.topicID] = len(req.Topics)
-			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: c.Topic, TopicID: c.topicID})
-		}
-		entry := kmsg.NewFetchRequestTopicPartition()
-		entry.Partition = c.Partition
-		entry.FetchOffset = c.offset
-		entry.PartitionMaxBytes = req.MaxBytes
-		topic := &req.Topics[topicIndexes[c.topicID]]
-		topic.Partitions = append(topic.Partitions, entry)
+		from = append(from, kclient.Cursor{Route: c.route, Offset: c.offset})
 	}
-	return req
-}
-
-// fetchFrom sends one Fetch request, adds the records to the page, and leaves any error in the cursors.
-func (f *fetcher) fetchFrom(ctx context.Context, leader metadata.NodeID, cursors []*cursor, wait time.Duration) {
-	req := f.newRequest(cursors, wait)
+	options := kclient.FetchOptions{MaxBytes: int32(f.page.fetchBytes()), MaxWait: wait, Isolation: f.isolation}
 	fetchCtx, cancel := context.WithTimeout(ctx, wait+fetchTimeout)
 	defer cancel()
-	resp, err := req.RequestWith(fetchCtx, f.client.Broker(int(leader)))
+	resp, err := kclient.Send[*kmsg.FetchResponse](franz.New(fetchCtx, f.client), from[0].Leader, options.Request(from...))
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	if err != nil {
 		for _, c := range cursors {
-			c.err = fmt.Errorf("fetch from node %d: %w", leader, err)
+			c.err = err
 		}
 		f.client.ForceMetadataRefresh() // the leader may have a new address
 		return

@@ -54,7 +54,7 @@ func failedResult(err error) produceResult {
 
 // produce writes records to a topic, or to the partition in the path if there is one.
 func produce(r *request) (any, error) {
-	target := topicPartition{r.http.PathValue("topic"), anyPartition}
+	target := topicPartition{Topic: r.http.PathValue("topic"), Partition: anyPartition}
 	if err := r.caller.Require(kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic, target.Topic); err != nil {
 		return nil, err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/web/access"
 	"github.com/pawlbroker/pawl/broker/internal/web/buffers"
 	"github.com/pawlbroker/pawl/broker/standalone"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/registry/schema"
 	"github.com/pawlbroker/pawl/internal/registry/schema/serde"
 )
@@ -77,8 +78,8 @@ var routes = []route{
 	{"GET", instancePath + "/offsets", onConsumer(getCommitted)},
 	{"POST", instancePath + "/offsets", onConsumer(commitOffsets)},
 	{"POST", instancePath + "/positions", onConsumer(seek)},
-	{"POST", instancePath + "/positions/beginning", onConsumer(seekTo(earliest))},
-	{"POST", instancePath + "/positions/end", onConsumer(seekTo(latest))},
+	{"POST", instancePath + "/positions/beginning", onConsumer(seekTo(kclient.Earliest))},
+	{"POST", instancePath + "/positions/end", onConsumer(seekTo(kclient.Latest))},
 }
 
 // New returns a proxy without consumer instances.

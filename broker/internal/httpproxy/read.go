@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/internal/web/access"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // readRecords is the endpoint that reads one partition without a consumer group. It responds with the records from the
@@ -65,9 +66,9 @@ func readRecords(r *request) (any, error) {
 }
 
 // parseIsolation parses a value of isolation.level, or "" for the default.
-func parseIsolation(text string) (isolationLevel, bool) {
+func parseIsolation(text string) (kclient.Isolation, bool) {
 	if text == "read_committed" {
-		return readCommitted, true
+		return kclient.ReadCommitted, true
 	}
-	return readUncommitted, text == "" || text == "read_uncommitted"
+	return kclient.ReadUncommitted, text == "" || text == "read_uncommitted"
 }

@@ -141,7 +141,7 @@ func (r *request) pathPartition() (topicPartition, error) {
 	if err != nil {
 		return topicPartition{}, access.CodedErrorf(codePartitionNotFound, "%.100q is not a partition number", text)
 	}
-	return topicPartition{r.http.PathValue("topic"), int32(index)}, nil
+	return topicPartition{Topic: r.http.PathValue("topic"), Partition: int32(index)}, nil
 }
 
 // authorizedPathPartition returns the partition in the URL's path, if it exists and the caller may perform op.

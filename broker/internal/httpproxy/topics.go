@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // This file has the endpoints that describe brokers, topics and partitions.
@@ -139,10 +140,10 @@ func getOffsets(r *request) (any, error) {
 		return nil, err
 	}
 	defer release()
-	start, err := listAllOffsets(r.ctx, client, []topicPartition{tp}, earliest, readUncommitted)
+	start, err := listOffsets(r.ctx, client, []topicPartition{tp}, kclient.OffsetQuery{Timestamp: kclient.Earliest})
 	if err != nil {
 		return nil, err
 	}
-	end, err := listAllOffsets(r.ctx, client, []topicPartition{tp}, latest, readUncommitted)
+	end, err := listOffsets(r.ctx, client, []topicPartition{tp}, kclient.OffsetQuery{Timestamp: kclient.Latest})
 	return map[string]int64{"beginning_offset": start[tp], "end_offset": end[tp]}, err
 }

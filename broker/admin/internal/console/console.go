@@ -155,7 +155,7 @@ func (h handler) serve(w http.ResponseWriter, req *http.Request) (err error) {
 		cfg:         h.cfg,
 		node:        h.cfg.Node,
 		pathValue:   req.PathValue,
-		failedNodes: map[metadata.NodeID]bool{},
+		unreachable: map[int32]error{},
 	}
 	if r.caller, err = h.cfg.Guard.Identify(req); err != nil {
 		return err

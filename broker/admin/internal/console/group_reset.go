@@ -14,6 +14,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/internal/web/access"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // This file has the endpoints that preview and apply a reset of a group's offsets. A reset takes the offsets of
@@ -68,7 +69,7 @@ func planReset(r *request, g *group, partitions []*metadata.Partition, to string
 	case "end":
 		targets = ends
 	case "time":
-		targets = listOffsets(r, partitions, at, readUncommitted)
+		targets = listOffsets(r, partitions, at, kclient.ReadUncommitted)
 	}
 	if len(r.warnings) > 0 {
 		return nil, errors.New(r.warnings[0])
@@ -82,11 +83,7 @@ func planReset(r *request, g *group, partitions []*metadata.Partition, to string
 			offset = ends[p]
 		}
 		offset = min(max(offset, starts[p]), ends[p])
-		planned := plannedOffset{Partition: p.Index, Offset: offset, Lag: ends[p] - offset}
-		if position := g.positions[p]; position != nil {
-			planned.Committed = position.Committed
-		}
-		plan = append(plan, planned)
+		plan = append(plan, plannedOffset{Partition: p.Index, Committed: g.committed(r.topicName(p.Topic), p.Index), Offset: offset, Lag: ends[p] - offset})
 	}
 	return plan, nil
 }
@@ -134,7 +131,7 @@ func resetOffsets(r *request, admin *kadm.Client, body offsetReset) (any, error)
 	} else {
 		err = admin.CommitAllOffsets(r.ctx, g.ID, offsets)
 	}
-	r.caller.AuditChange("GROUP", g.ID, describeReset(g, t, r.image, offsets), err)
+	r.caller.AuditChange("GROUP", g.ID, describeReset(g, t, offsets), err)
 	if errors.Is(err, kerr.NonEmptyGroup) {
 		return nil, kafkaError(err, "the group has members, or dead letters that are not written yet")
 	}
@@ -154,7 +151,7 @@ func checkOffsets(r *request, t *metadata.Topic, byPartition map[int32]int64) (k
 		}
 		partitions = append(partitions, p)
 	}
-	ends := listOffsets(r, partitions, latestTimestamp, readUncommitted)
+	ends := listOffsets(r, partitions, kclient.Latest, kclient.ReadUncommitted)
 	if len(r.warnings) > 0 {
 		return nil, errors.New(r.warnings[0])
 	}
@@ -170,13 +167,12 @@ func checkOffsets(r *request, t *metadata.Topic, byPartition map[int32]int64) (k
 }
 
 // describeReset lists the old and new offsets for the audit log.
-func describeReset(g *group, t *metadata.Topic, image metadata.Image, offsets kadm.Offsets) string {
+func describeReset(g *group, t *metadata.Topic, offsets kadm.Offsets) string {
 	var moves []string
 	for _, o := range offsets.Sorted() {
 		from := "none"
-		p, _ := image.Partition(t.ID, o.Partition)
-		if position := g.positions[p]; position != nil && position.Committed != nil {
-			from = fmt.Sprint(*position.Committed)
+		if committed := g.committed(t.Name, o.Partition); committed != nil {
+			from = fmt.Sprint(*committed)
 		}
 		moves = append(moves, fmt.Sprintf("%d from %s to %d", o.Partition, from, o.At))
 	}

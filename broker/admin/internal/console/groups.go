@@ -14,9 +14,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/web/access"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
-
-// This file has the endpoints that list groups and show one group.
 
 // group is a row of the group list. The unexported fields hold its details, without
 // the topics that the caller may not describe.
@@ -32,7 +31,7 @@ type group struct {
 
 	members    []member
 	rebalances []wire.Rebalance
-	positions  map[*metadata.Partition]*position
+	positions  []position // sorted
 }
 
 func (g *group) hasType(name string) bool { return strings.EqualFold(g.Type, name) }
@@ -50,8 +49,7 @@ type member struct {
 
 // position is a group's progress in one partition.
 type position struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
+	kclient.TopicPartition
 	Committed *int64 `json:"committed"` // the start offset of a share group
 	EndOffset *int64 `json:"endOffset"`
 	Lag       *int64 `json:"lag"`
@@ -63,7 +61,7 @@ type position struct {
 type groupDetail struct {
 	*group
 	Members    []member         `json:"members"`
-	Offsets    page[*position]  `json:"offsets"`
+	Offsets    page[position]   `json:"offsets"`
 	Rebalances []wire.Rebalance `json:"rebalances"`
 	Queue      *queueDetail     `json:"queue,omitempty"`
 }
@@ -83,17 +81,10 @@ func getGroup(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	var positions []*position
-	for _, p := range g.positions {
-		positions = append(positions, p)
-	}
-	slices.SortFunc(positions, func(a, b *position) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
 	return groupDetail{
 		group:      g,
 		Members:    emptyIfNil(g.members),
-		Offsets:    paginate(&r.query, positions),
+		Offsets:    paginate(&r.query, g.positions),
 		Rebalances: emptyIfNil(g.rebalances),
 		Queue:      describeQueue(r, g),
 	}, nil

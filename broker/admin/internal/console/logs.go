@@ -1,25 +1,11 @@
 package console
 
 import (
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/web/routing"
 	"github.com/pawlbroker/pawl/broker/metadata"
-)
-
-// This file asks the brokers for the offsets and sizes of partition logs.
-
-// Timestamps with a special meaning in ListOffsets.
-const (
-	latestTimestamp        = -1
-	earliestTimestamp      = -2
-	earliestLocalTimestamp = -4
-)
-
-// Kafka's isolation levels.
-const (
-	readUncommitted int8 = 0
-	readCommitted   int8 = 1
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // partitionOffsets maps partitions of the request's image to an offset. A partition whose leader did not return
@@ -39,55 +25,35 @@ func (r *request) partition(topic string, index int32) (*metadata.Partition, boo
 	return r.image.Partition(t.ID, index)
 }
 
-// listOffsets asks the leaders for the offsets at a timestamp. Failures become warnings of the request. The
-// partitions of a topic should be adjacent, so that they share one topic entry; duplicates are skipped.
-func listOffsets(r *request, partitions []*metadata.Partition, timestamp int64, isolation int8) partitionOffsets {
-	requests := map[metadata.NodeID]*kmsg.ListOffsetsRequest{}
-	seen := map[*metadata.Partition]bool{}
+// listOffsets asks the leaders for the offsets at a timestamp. Failures become warnings of the request.
+func listOffsets(r *request, partitions []*metadata.Partition, timestamp int64, isolation kclient.Isolation) partitionOffsets {
+	var routes []kclient.Route
 	for _, p := range partitions {
-		name := r.topicName(p.Topic)
-		if p.Leader == metadata.NoNode {
-			r.warn("topic %s has partitions without a leader", name)
-			continue
-		}
-		if seen[p] {
-			continue
-		}
-		seen[p] = true
-		req := requests[p.Leader]
-		if req == nil {
-			req = kmsg.NewPtrListOffsetsRequest()
-			req.IsolationLevel = isolation
-			requests[p.Leader] = req
-		}
-		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != name {
-			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name})
-		}
-		entry := kmsg.NewListOffsetsRequestTopicPartition()
-		t := &req.Topics[len(req.Topics)-1]
-		entry.Partition = p.Index
-		entry.Timestamp = timestamp
-		t.Partitions = append(t.Partitions, entry)
+		routes = append(routes, routing.ByID(r.image, p.Topic, p.Index))
 	}
-
+	listed, _ := r.kafka().ListOffsets(routes, kclient.OffsetQuery{Timestamp: timestamp, Isolation: isolation})
 	result := partitionOffsets{}
-	for node, resp := range sendAll[*kmsg.ListOffsetsResponse](r, requests) {
-		for _, t := range resp.Topics {
-			for _, entry := range t.Partitions {
-				if err := kerr.ErrorForCode(entry.ErrorCode); err != nil {
-					r.warn("node %d did not list offsets of topic %s: %v", node, t.Topic, err)
-				} else if p, ok := r.partition(t.Topic, entry.Partition); ok {
-					result[p] = entry.Offset
-				}
-			}
+	for i, o := range listed {
+		r.warnOfOffsets(routes[i], o.Err)
+		if o.Err == nil {
+			result[partitions[i]] = o.Offset
 		}
 	}
 	return result
 }
 
+// warnOfOffsets records the error, if any, of a partition's ListOffsets.
+func (r *request) warnOfOffsets(route kclient.Route, err error) {
+	if route.Leader == kclient.NoLeader {
+		r.warn("topic %s has partitions without a leader", route.Topic)
+	} else {
+		r.warnOf(err, "node %d did not list offsets of topic %s", route.Leader, route.Topic)
+	}
+}
+
 // logBounds returns the log start offsets and high watermarks.
 func logBounds(r *request, partitions []*metadata.Partition) (starts, ends partitionOffsets) {
-	return listOffsets(r, partitions, earliestTimestamp, readUncommitted), listOffsets(r, partitions, latestTimestamp, readUncommitted)
+	return listOffsets(r, partitions, kclient.Earliest, kclient.ReadUncommitted), listOffsets(r, partitions, kclient.Latest, kclient.ReadUncommitted)
 }
 
 type replica struct {

@@ -107,12 +107,12 @@ func listNodes(r *request) (any, error) {
 }
 
 // nodeState returns the most serious condition of a node. It must run after the broadcast in listNodes,
-// which marks the nodes that did not respond in r.failedNodes.
+// which marks the nodes that did not respond in r.unreachable.
 func nodeState(r *request, b *metadata.Broker) string {
 	switch {
 	case b.Fenced:
 		return "fenced"
-	case r.failedNodes[b.Node]:
+	case r.unreachable[int32(b.Node)] != nil:
 		return "unreachable"
 	case b.InShutdown:
 		return "stopping"

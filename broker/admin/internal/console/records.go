@@ -15,7 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/internal/web/access"
+	"github.com/pawlbroker/pawl/broker/internal/web/routing"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // This file has the endpoints that browse a topic's records. A page takes one scan (record_scan.go) for each selected
@@ -87,7 +89,7 @@ type recordQuery struct {
 	minOffset, minTimestamp int64 // lower bounds; the timestamp is -1 if not given
 	// after and before bound each partition's range: after includes its offsets, and before does not.
 	after, before cursor
-	isolation     int8
+	isolation     kclient.Isolation
 	selector      *selector
 }
 
@@ -118,7 +120,7 @@ func parseRecordQuery(r *request, t *metadata.Topic) (recordQuery, error) {
 		},
 	}
 	if r.query.boolParam("committed") {
-		q.isolation = readCommitted
+		q.isolation = kclient.ReadCommitted
 	}
 	if i := r.query.intParam("partition", -1, 0, int64(t.Partitions)-1); i >= 0 {
 		q.partitions = q.partitions[i : i+1]
@@ -132,8 +134,8 @@ func parseRecordQuery(r *request, t *metadata.Topic) (recordQuery, error) {
 // newScans returns a scan of the selected range of each partition. It skips a partition whose leader did not
 // return its offsets.
 func (q recordQuery) newScans(r *request) (scans []*scan, err error) {
-	starts := listOffsets(r, q.partitions, earliestTimestamp, q.isolation)
-	ends := listOffsets(r, q.partitions, latestTimestamp, q.isolation)
+	starts := listOffsets(r, q.partitions, kclient.Earliest, q.isolation)
+	ends := listOffsets(r, q.partitions, kclient.Latest, q.isolation)
 	if q.minTimestamp >= 0 {
 		starts = listOffsets(r, q.partitions, q.minTimestamp, q.isolation)
 	}
@@ -227,7 +229,7 @@ func getRecord(r *request) (any, error) {
 	}
 	s := scan{
 		partition: p.Index,
-		fetch:     newFetchFunc(r, p, readUncommitted),
+		fetch:     newFetchFunc(r, p, kclient.ReadUncommitted),
 		hold:      r.hold,
 		from:      int64(offset),
 		to:        int64(offset) + 1,
@@ -243,37 +245,24 @@ func getRecord(r *request) (any, error) {
 	return s.records[0], nil
 }
 
-// remoteWaitMillis is how long a fetch waits for records that the leader must read from the object store.
-const remoteWaitMillis = 2000
-
 // newFetchFunc returns a function that fetches from the partition's leader, without a session. A fetch waits only if
 // tiered storage has uploaded its offset, since the leader may have to read that from the object store.
-func newFetchFunc(r *request, p *metadata.Partition, isolation int8) fetchFunc {
+func newFetchFunc(r *request, p *metadata.Partition, isolation kclient.Isolation) fetchFunc {
 	return func(offset int64) (*kmsg.FetchResponseTopicPartition, error) {
-		entry := kmsg.NewFetchRequestTopicPartition()
-		entry.Partition = p.Index
-		entry.FetchOffset = offset
-		entry.PartitionMaxBytes = fetchBytes
-		req := kmsg.NewPtrFetchRequest()
-		req.IsolationLevel = isolation
+		options := kclient.FetchOptions{MaxBytes: fetchBytes, Isolation: isolation}
 		remote := r.image.RemoteLog(p.Topic, p.Index)
 		uploaded := remote != nil && offset < int64(remote.End())
 		if uploaded {
-			req.MinBytes, req.MaxWaitMillis = 1, remoteWaitMillis
+			options.MaxWait = kclient.RemoteWait
 		}
-		req.Topics = []kmsg.FetchRequestTopic{{
-			Topic:      r.topicName(p.Topic),
-			TopicID:    p.Topic,
-			Partitions: []kmsg.FetchRequestTopicPartition{entry},
-		}}
-		resp, ok := sendTo[*kmsg.FetchResponse](r, p.Leader, req)
-		if !ok || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		data, err := r.kafka().Fetch(routing.ByID(r.image, p.Topic, p.Index), offset, options)
+		switch {
+		case data == nil:
+			r.warnOf(err, "node %d", p.Leader)
 			return nil, errors.New("the leader is not available")
-		}
-		data := &resp.Topics[0].Partitions[0]
-		if uploaded && data.ErrorCode == 0 && len(data.RecordBatches) == 0 {
+		case err == nil && uploaded && len(data.RecordBatches) == 0:
 			return nil, errors.New("the object store is slow or unavailable")
 		}
-		return data, kerr.ErrorForCode(data.ErrorCode)
+		return data, err
 	}
 }

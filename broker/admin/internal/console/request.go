@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -18,8 +17,11 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/internal/web/access"
 	"github.com/pawlbroker/pawl/broker/internal/web/buffers"
+	"github.com/pawlbroker/pawl/broker/internal/web/routing"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/standalone"
+	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 const (
@@ -47,7 +49,7 @@ type request struct {
 	// client has the node's own permissions, so handlers must authorize the caller themselves. Each call
 	// has its own client, since a blocked Kafka request delays its whole connection.
 	client      *kgo.Client
-	failedNodes map[metadata.NodeID]bool // true for the nodes to which a request of this call failed
+	unreachable map[int32]error // the nodes to which a request of this call failed
 	warnings    []string
 }
 
@@ -59,47 +61,49 @@ func (r *request) warn(format string, args ...any) {
 	}
 }
 
-// sendAll sends each node its request in parallel. A node that fails is left out of
-// the result with a warning, and is not tried again during the call.
-func sendAll[Response kmsg.Response, Request kmsg.Request](r *request, requests map[metadata.NodeID]Request) map[metadata.NodeID]Response {
-	ctx, cancel := context.WithTimeout(r.ctx, nodeTimeout)
-	defer cancel()
-	nodes := slices.DeleteFunc(slices.Sorted(maps.Keys(requests)), func(id metadata.NodeID) bool { return r.failedNodes[id] })
-	responses := make([]kmsg.Response, len(nodes))
-	errs := make([]error, len(nodes))
-	var wg sync.WaitGroup
-	for i, id := range nodes {
-		wg.Go(func() { responses[i], errs[i] = r.client.Broker(int(id)).Request(ctx, requests[id]) })
+// warnOf records an error, if there is one, under a formatted subject. A node that does not respond gets one warning
+// for all subjects.
+func (r *request) warnOf(err error, format string, args ...any) {
+	failed, noResponse := errors.AsType[*kclient.RequestError](err)
+	switch {
+	case noResponse && errors.Is(err, context.DeadlineExceeded):
+		r.warn("node %d did not respond to %s in time", failed.Node, failed.API)
+	case noResponse:
+		r.warn("node %d did not respond to %s: %v", failed.Node, failed.API, failed.Err)
+	case err != nil:
+		r.warn("%s: %v", fmt.Sprintf(format, args...), err)
 	}
-	wg.Wait()
-
-	result := map[metadata.NodeID]Response{}
-	for i, id := range nodes {
-		r.failedNodes[id] = errs[i] != nil
-		api := kmsg.NameForKey(requests[id].Key())
-		switch {
-		case errors.Is(errs[i], context.DeadlineExceeded):
-			r.warn("node %d did not respond to %s in time", id, api)
-		case errs[i] != nil:
-			r.warn("node %d did not respond to %s: %v", id, api, errs[i])
-		default:
-			result[id] = responses[i].(Response)
-		}
-	}
-	return result
 }
 
-func sendTo[Response kmsg.Response](r *request, id metadata.NodeID, req kmsg.Request) (Response, bool) {
-	resp, ok := sendAll[Response](r, map[metadata.NodeID]kmsg.Request{id: req})[id]
-	return resp, ok
+// kafka returns r.client as a request-level client. A node that fails is not tried again during the call.
+func (r *request) kafka() *kclient.Client {
+	return &kclient.Client{
+		Runtime:     franz.NewRuntime(r.ctx),
+		Transport:   franz.Transport{Context: r.ctx, Client: r.client, Timeout: nodeTimeout},
+		Router:      routing.Router{Image: r.image},
+		Unreachable: r.unreachable,
+	}
+}
+
+// sendAll sends each node its request in parallel. A node that fails is left out of the result with a warning.
+func sendAll[Response kmsg.Response, Request kmsg.Request](r *request, requests map[int32]Request) map[metadata.NodeID]Response {
+	responses := map[metadata.NodeID]Response{}
+	requestFor := func(node int32) kmsg.Request { return requests[node] }
+	for _, result := range kclient.SendEach[Response](r.kafka(), slices.Sorted(maps.Keys(requests)), requestFor) {
+		r.warnOf(result.Err, "node %d", result.Node)
+		if result.Err == nil {
+			responses[metadata.NodeID(result.Node)] = result.Response
+		}
+	}
+	return responses
 }
 
 // broadcast sends a request to every unfenced broker.
 func broadcast[Response kmsg.Response, Request kmsg.Request](r *request, newRequest func() Request) map[metadata.NodeID]Response {
-	requests := map[metadata.NodeID]Request{}
+	requests := map[int32]Request{}
 	for b := range r.image.Brokers() {
 		if !b.Fenced && !r.image.DedicatedController(b.Node) {
-			requests[b.Node] = newRequest()
+			requests[int32(b.Node)] = newRequest()
 		}
 	}
 	return sendAll[Response](r, requests)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // This file has the endpoints that list topics and their partitions. A nil number in a response is
@@ -128,7 +129,7 @@ func listPartitions(r *request) (any, error) {
 	starts, ends := logBounds(r, selected.Items)
 	var localStarts partitionOffsets
 	if t.Tiered() {
-		localStarts = listOffsets(r, selected.Items, earliestLocalTimestamp, readUncommitted)
+		localStarts = listOffsets(r, selected.Items, kclient.EarliestLocal, kclient.ReadUncommitted)
 	}
 	return mapPage(selected, func(p *metadata.Partition) partitionSummary {
 		s := partitionSummary{

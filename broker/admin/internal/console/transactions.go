@@ -63,12 +63,12 @@ func listTransactions(r *request) (any, error) {
 // describeTransactions fills in the epoch, timeout, start time and partitions from the coordinators.
 func describeTransactions(r *request, transactions []*transaction) {
 	byID := map[string]*transaction{}
-	requests := map[metadata.NodeID]*kmsg.DescribeTransactionsRequest{}
+	requests := map[int32]*kmsg.DescribeTransactionsRequest{}
 	for _, t := range transactions {
-		req := cmp.Or(requests[t.Coordinator], kmsg.NewPtrDescribeTransactionsRequest())
+		req := cmp.Or(requests[int32(t.Coordinator)], kmsg.NewPtrDescribeTransactionsRequest())
 		req.TransactionalIDs = append(req.TransactionalIDs, t.ID)
 		byID[t.ID] = t
-		requests[t.Coordinator] = req
+		requests[int32(t.Coordinator)] = req
 	}
 	for _, resp := range sendAll[*kmsg.DescribeTransactionsResponse](r, requests) {
 		for _, described := range resp.TransactionStates {
