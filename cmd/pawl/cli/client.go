@@ -13,6 +13,7 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 const (
@@ -125,10 +126,8 @@ func (a *App) Watch(ctx context.Context, topic string, f func(context.Context, *
 		if err != nil || done {
 			return a.explain(err, topic)
 		}
-		select {
-		case <-ctx.Done():
+		if franz.Sleep(ctx, pause) != nil {
 			return a.explain(ctx.Err(), topic)
-		case <-time.After(pause):
 		}
 	}
 }

@@ -16,6 +16,8 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
+	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 // This file connects the commands to a cluster, and keeps them working through a failover. The hard case is a
@@ -191,31 +193,19 @@ func (a *App) connect(ctx context.Context, extra ...kgo.Opt) (*kgo.Client, error
 	return a.newClient([]string{seed}, append(dialOpts, kgo.AlwaysRetryEOF()), extra...)
 }
 
-// isFailover reports whether err comes from a hung broker or from a change of leader or coordinator.
+// isFailover reports whether err comes from a hung broker, a lost connection, or a change of leader or coordinator.
+// Other retriable errors, such as a partition without a leader, may last, so a command reports them at once.
 func isFailover(err error) bool {
+	if kclient.NoResponse(err) && kgo.IsRetryableBrokerErr(err) {
+		return true
+	}
 	return slices.ContainsFunc([]error{
 		dialer.ErrHung, kerr.NotLeaderForPartition, kerr.OffsetNotAvailable,
 		kerr.CoordinatorNotAvailable, kerr.CoordinatorLoadInProgress, kerr.NotCoordinator,
 	}, func(target error) bool { return errors.Is(err, target) })
 }
 
-// retryFailover repeats f while its error is that of a failover. franz-go does not retry the lookup
-// of a coordinator, nor a request to a former leader once the topic has left its cache.
-func retryFailover(ctx context.Context, f func() error) error {
-	err := f()
-	for isFailover(err) {
-		select {
-		case <-ctx.Done():
-			return err
-		case <-time.After(retryStep):
-		}
-		// Keep the failover error if the retry only timed out, since it is more informative.
-		if retryErr := f(); !errors.Is(retryErr, context.DeadlineExceeded) {
-			err = retryErr
-		}
-	}
-	return err
-}
+func retryFailover(ctx context.Context, f func() error) error { return franz.Retry(ctx, isFailover, f) }
 
 // awaitBrokers precedes requests that go to every broker. If one hangs, it waits until the cluster
 // has fenced that broker and the client no longer knows it.

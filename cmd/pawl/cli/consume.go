@@ -19,6 +19,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordjson"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // This file implements `pawl consume`. consumeTopic validates the flags and creates the client, resolveRange
@@ -121,7 +122,12 @@ func atTime(t time.Time) position {
 	return position{Offset: kgo.NewOffset().AfterMilli(t.UnixMilli()), timestampMillis: t.UnixMilli()}
 }
 
-func (f consumeFlags) readCommitted() bool { return f.isolation == "read_committed" }
+func (f consumeFlags) isolationLevel() kclient.Isolation {
+	if f.isolation == "read_committed" {
+		return kclient.ReadCommitted
+	}
+	return kclient.ReadUncommitted
+}
 
 func (f consumeFlags) validate() error {
 	switch {
@@ -154,7 +160,7 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 	defer decoder.close()
 
 	opts := []kgo.Opt{kgo.FetchMaxWait(500 * time.Millisecond), kgo.BrokerMaxReadBytes(maxFrameBytes)}
-	if f.readCommitted() {
+	if f.isolationLevel() == kclient.ReadCommitted {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
 	ends, starts, err := a.resolveRange(ctx, topic, f, from)
@@ -219,16 +225,16 @@ func (a *App) checkConsumerGroup(ctx context.Context, group string) error {
 	var groupType string
 	// If this fails, the type stays unknown and the caller reports its own error.
 	_ = a.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
-		d, _, err := describeMembers(ctx, client, group)
+		d, err := findGroup(ctx, client, group)
 		if err == nil {
 			groupType = d.Type
 		}
 		return err
 	})
 	switch groupType {
-	case shareGroupType:
+	case kclient.Share:
 		return fmt.Errorf("group %s: its type is share: add --share, or choose another name", group)
-	case streamsGroupType:
+	case kclient.Streams:
 		return fmt.Errorf("group %s: its type is streams, which only Kafka Streams can join: choose another name", group)
 	}
 	return nil
@@ -265,7 +271,7 @@ func (a *App) resolveRange(ctx context.Context, topic string, f consumeFlags, fr
 		if !f.untilEnd || from.atEnd { // from the end, no partition has anything to read
 			return nil
 		}
-		ends, err = set.listOffsets(ctx, latestTimestamp, f.readCommitted())
+		ends, err = set.listOffsets(ctx, kclient.Latest, f.isolationLevel())
 		maps.DeleteFunc(ends, func(p int32, end int64) bool { return resolved[p] >= end })
 		return err
 	})

@@ -8,9 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // This file detects the end of a partition for `pawl consume --until-end` when its last offsets have no record to
@@ -59,20 +60,20 @@ func (p *printer) finishPartition(partition int32) {
 func (p *printer) finishEmptyTails(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, p.app.timeout.Duration)
 	defer cancel()
-	topic, err := lookupTopic(ctx, p.app.Admin(p.client), p.topic)
+	topic, err := findLeaders(ctx, p.client, p.topic)
 	if err != nil {
 		return
 	}
-	unfinished := partitionSet{client: p.client, topic: p.topic, partitions: slices.Sorted(maps.Keys(p.endOffsets))}
+	unfinished := partitionSet{client: p.client, topic: topic, partitions: slices.Sorted(maps.Keys(p.endOffsets))}
 	// Retention may have moved the log start offsets past the consumer's positions.
-	starts, err := unfinished.listOffsets(ctx, earliestTimestamp, readUncommitted)
+	starts, err := unfinished.listOffsets(ctx, kclient.Earliest, kclient.ReadUncommitted)
 	if err != nil {
 		return
 	}
 	for partition, end := range p.endOffsets {
 		offset := max(p.nextOffsets[partition], starts[partition])
 		for offset < end {
-			next, err := p.skipEmpty(ctx, topic, partition, offset)
+			next, err := p.skipEmpty(ctx, topic.Route(partition), offset)
 			p.reportStorageError(partition, offset, err)
 			// No progress means that a record may still be waiting for the consumer, so the command is not
 			// done.
@@ -95,8 +96,8 @@ func (p *printer) reportStorageError(partition int32, offset int64, err error) {
 
 // skipEmpty fetches once and returns the first offset, at or after the given one,
 // that may hold a record.
-func (p *printer) skipEmpty(ctx context.Context, topic kadm.TopicDetail, partition int32, offset int64) (int64, error) {
-	records, next, err := fetchOnce(ctx, p.client, topic, partition, offset, endCheckBytes, p.flags.readCommitted())
+func (p *printer) skipEmpty(ctx context.Context, route kclient.Route, offset int64) (int64, error) {
+	records, next, err := fetchOnce(ctx, p.client, route, offset, endCheckBytes, p.flags.isolationLevel())
 	if len(records) > 0 {
 		next = records[0].Offset
 	}

@@ -58,11 +58,11 @@ func (f consumeFlags) shareOptions(topic string, acks *acknowledgements) []kgo.O
 func (a *App) checkShareGroup(ctx context.Context, group string) error {
 	return a.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
 		return retryFailover(ctx, func() error {
-			d, _, err := describeMembers(ctx, client, group)
+			d, err := findGroup(ctx, client, group)
 			if err != nil {
 				return err
 			}
-			return d.requireShareOrUnused(ctx, client)
+			return requireShareOrUnused(ctx, client, d)
 		})
 	})
 }

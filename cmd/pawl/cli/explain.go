@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 // This file turns client errors into messages that say where the failure happened and what to do.
@@ -148,15 +149,7 @@ func isTimeout(err error) bool {
 }
 
 // IsUnsupported reports whether err says that a broker lacks an API, or the version of it that is needed.
-// franz-go does not export its errors for these cases, so their text is matched.
-func IsUnsupported(err error) bool {
-	if err == nil {
-		return false
-	}
-	return errors.Is(err, kerr.UnsupportedVersion) ||
-		strings.Contains(err.Error(), "request key is unknown") ||
-		strings.Contains(err.Error(), "broker is too old")
-}
+func IsUnsupported(err error) bool { return franz.IsUnsupported(err) }
 
 func topicPrefix(topic string) string {
 	if topic == "" {

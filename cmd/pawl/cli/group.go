@@ -14,9 +14,8 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
-
-// This file implements `pawl group list`, `seek` and `delete`.
 
 func (a *App) groupCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -103,42 +102,26 @@ A group that does not exist is created as a consumer group, or with --share as a
 }
 
 // requireEmptyGroup describes a group, and returns an error if it has members.
-func requireEmptyGroup(ctx context.Context, client *kgo.Client, group string) (*describedGroup, error) {
-	description, _, err := describeMembers(ctx, client, group)
-	if err == nil && len(description.Members) > 0 {
-		err = fmt.Errorf("group %s: has %s: stop its consumers first, and see them with: pawl group describe %s", group, plural.Count(len(description.Members), "member"), group)
+func requireEmptyGroup(ctx context.Context, client *kgo.Client, group string) (*kclient.Group, error) {
+	g, err := findGroup(ctx, client, group)
+	if err == nil && len(g.Members) > 0 {
+		err = fmt.Errorf("group %s: has %s: stop its consumers first, and see them with: pawl group describe %s", group, plural.Count(len(g.Members), "member"), group)
 	}
-	return description, err
-}
-
-// fetchGroupOffsets returns the committed offsets of a group, or the start offsets of a share group.
-func fetchGroupOffsets(ctx context.Context, admin *kadm.Client, d *describedGroup) (kadm.Offsets, error) {
-	if d.Type == shareGroupType {
-		starts, err := fetchShareOffsets(ctx, admin, d.Group)
-		var offsets kadm.Offsets
-		starts.Each(func(o kadm.ShareOffset) { offsets.AddOffset(o.Topic, o.Partition, o.StartOffset, -1) })
-		return offsets, err
-	}
-	committed, err := admin.FetchOffsets(ctx, d.Group)
-	if err = errors.Join(err, committed.Error()); err != nil {
-		return nil, fmt.Errorf("group %s: %w", d.Group, err)
-	}
-	return committed.Offsets(), nil
+	return g, err
 }
 
 // seek stores the offsets that target stands for in the partitions of set, except in a dry run, and prints the
 // old and new offsets. The group must have no members.
 func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set partitionSet, target position, flags seekFlags) error {
 	admin := a.Admin(client)
-	description, err := requireEmptyGroup(ctx, client, group)
+	g, err := requireEmptyGroup(ctx, client, group)
 	if err == nil && flags.share {
-		err = description.requireShareOrUnused(ctx, client)
+		err = requireShareOrUnused(ctx, client, g)
 	}
 	if err != nil {
 		return err
 	}
-	committed, err := fetchGroupOffsets(ctx, admin, description)
-	if err != nil {
+	if err := loadOffsets(ctx, client, g); err != nil {
 		return err
 	}
 	resolved, err := set.resolve(ctx, target)
@@ -147,17 +130,17 @@ func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set pa
 	}
 	offsets := kadm.Offsets{}
 	for partition, offset := range resolved {
-		offsets.AddOffset(set.topic, partition, offset, -1) // -1: no leader epoch
+		offsets.AddOffset(set.topic.Name, partition, offset, -1) // -1: no leader epoch
 	}
 	switch {
 	case flags.dryRun:
-	case flags.share || description.Type == shareGroupType:
+	case flags.share || g.Type == kclient.Share:
 		err = alterShareOffsets(ctx, admin, group, offsets)
 	default:
 		err = admin.CommitAllOffsets(ctx, group, offsets)
 	}
 	if err != nil {
-		return fmt.Errorf("group %s: %w", group, err)
+		return groupError(group, err)
 	}
 	type line struct {
 		Partition int32 `json:"partition"`
@@ -167,11 +150,8 @@ func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set pa
 	}
 	lines := []line{}
 	for _, o := range offsets.Sorted() {
-		l := line{Partition: o.Partition, Before: -1, Offset: o.At, Done: !flags.dryRun}
-		if old, ok := committed.Lookup(set.topic, o.Partition); ok {
-			l.Before = old.At
-		}
-		lines = append(lines, l)
+		before, _ := g.Offsets.Lookup(o.Topic, o.Partition)
+		lines = append(lines, line{Partition: o.Partition, Before: before, Offset: o.At, Done: !flags.dryRun})
 	}
 	return a.Print(lines, func(w io.Writer) {
 		Row(w, "PARTITION", "OLD OFFSET", "NEW OFFSET")
@@ -204,12 +184,11 @@ func errUnknownGroup(group string) error {
 }
 
 func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group string, dryRun bool) error {
-	description, err := requireEmptyGroup(ctx, client, group)
+	g, err := requireEmptyGroup(ctx, client, group)
 	if err != nil {
 		return err
 	}
-	admin := a.Admin(client)
-	commits, err := fetchGroupOffsets(ctx, admin, description)
+	err = loadOffsets(ctx, client, g)
 	if errors.Is(err, kerr.GroupIDNotFound) {
 		return errUnknownGroup(group)
 	}
@@ -217,25 +196,25 @@ func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group string,
 		return err
 	}
 	// A group that does not exist may also be described as Dead, without an error.
-	if description.State == deadState && len(commits.Sorted()) == 0 {
+	if g.State == kclient.Dead && len(g.Offsets.Offsets) == 0 {
 		return errUnknownGroup(group)
 	}
 	outcome := "deleted"
 	if dryRun {
 		outcome = "would delete"
-	} else if _, err := admin.DeleteGroup(ctx, group); err != nil {
-		if description.Type == shareGroupType {
+	} else if _, err := a.Admin(client).DeleteGroup(ctx, group); err != nil {
+		if g.Type == kclient.Share {
 			err = explainBusyShareGroup(err, group)
 		}
-		return fmt.Errorf("group %s: %w", group, err)
+		return groupError(group, err)
 	}
 	result := struct {
 		Group   string `json:"group"`
 		Offsets int    `json:"offsets"` // that were committed
 		Done    string `json:"done"`
-	}{group, len(commits.Sorted()), outcome}
+	}{group, len(g.Offsets.Offsets), outcome}
 	kind := "committed offset"
-	if description.Type == shareGroupType {
+	if g.Type == kclient.Share {
 		kind = "start offset"
 	}
 	return a.Print(result, func(w io.Writer) {

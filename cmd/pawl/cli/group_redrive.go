@@ -18,6 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // This file implements `pawl group redrive`. A dead letter is a record that the broker writes to a share group's
@@ -103,7 +104,7 @@ type redriver struct {
 
 	// consumed has the group's partitions. Any client that may write to the dead-letter topic can make up a dead
 	// letter, which must not lead the command to other topics.
-	consumed kadm.ShareOffsets
+	consumed kclient.GroupOffsets
 	sent     map[recordAddress]bool
 	// lastRead is the last fetch from a source partition, which often has the record of the next dead letter too.
 	lastRead fetchedRange
@@ -175,19 +176,19 @@ func (r *redriver) run(ctx context.Context) error {
 // loadGroup looks up the group's partitions and its dead-letter topic.
 func (r *redriver) loadGroup(ctx context.Context) (err error) {
 	group := r.result.Group
-	d, _, err := describeMembers(ctx, r.client, group)
+	d, err := findGroup(ctx, r.client, group)
 	switch {
 	case err != nil:
 		return err
-	case d.State == deadState:
+	case d.State == kclient.Dead:
 		return errUnknownGroup(group)
-	case d.Type != shareGroupType:
+	case d.Type != kclient.Share:
 		return fmt.Errorf("group %s: its type is %s, and only share groups have dead letters", group, d.Type)
 	}
-	r.consumed, err = fetchShareOffsets(ctx, r.app.Admin(r.client), group)
-	if err != nil {
+	if err := loadOffsets(ctx, r.client, d); err != nil {
 		return err
 	}
+	r.consumed = d.Offsets
 	if r.result.Topic != "" { // from --topic
 		return nil
 	}
@@ -211,11 +212,10 @@ func (r *redriver) unsentRanges(ctx context.Context) (starts, ends map[int32]int
 	if err != nil {
 		return nil, nil, err
 	}
-	var positions kadm.ShareOffsets
-	if progress.Type == shareGroupType {
-		positions, err = fetchShareOffsets(ctx, r.app.Admin(r.client), progress.Group)
-	} else if progress.State != deadState {
-		err = fmt.Errorf("group %s: its type is %s, but the command needs a share group of that name for its position", progress.Group, progress.Type)
+	if progress.Type == kclient.Share {
+		err = loadOffsets(ctx, r.client, progress)
+	} else if progress.State != kclient.Dead {
+		err = fmt.Errorf("group %s: its type is %s, but the command needs a share group of that name for its position", progress.ID, progress.Type)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -229,17 +229,19 @@ func (r *redriver) unsentRanges(ctx context.Context) (starts, ends map[int32]int
 	if err != nil {
 		return nil, nil, err
 	}
-	if starts, err = set.listOffsets(ctx, earliestTimestamp, readUncommitted); err != nil {
+	if starts, err = set.listOffsets(ctx, kclient.Earliest, kclient.ReadUncommitted); err != nil {
 		return nil, nil, err
 	}
-	for partition, position := range positions[set.topic] {
-		if position.Err != nil {
-			return nil, nil, fmt.Errorf("group %s: %w", progress.Group, position.Err)
+	for _, position := range progress.Offsets.Offsets {
+		if position.Topic != r.result.Topic {
+			continue
 		}
-		starts[partition] = max(starts[partition], position.StartOffset)
+		if position.Err != nil {
+			return nil, nil, fmt.Errorf("group %s: %w", progress.ID, position.Err)
+		}
+		starts[position.Partition] = max(starts[position.Partition], position.Offset)
 	}
-	const readCommitted = true
-	ends, err = set.listOffsets(ctx, latestTimestamp, readCommitted)
+	ends, err = set.listOffsets(ctx, kclient.Latest, kclient.ReadCommitted)
 	return starts, ends, err
 }
 
@@ -399,12 +401,12 @@ func (r *redriver) findRecord(ctx context.Context, letter *kgo.Record, source re
 var errTopicDeleted = errors.New("the topic was deleted")
 
 // topicOf returns the topic of an address, or errTopicDeleted if no topic or another one has its name.
-func (r *redriver) topicOf(ctx context.Context, a recordAddress) (kadm.TopicDetail, error) {
-	topic, err := lookupTopic(ctx, r.app.Admin(r.client), a.topic)
+func (r *redriver) topicOf(ctx context.Context, a recordAddress) (*kclient.Topic, error) {
+	topic, err := findLeaders(ctx, r.client, a.topic)
 	isUnknown := errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.InvalidTopicException)
 	isRecreated := err == nil && a.topicID != "" && a.topicID != formatTopicID(topic.ID)
 	if isUnknown || isRecreated {
-		return kadm.TopicDetail{}, errTopicDeleted
+		return nil, errTopicDeleted
 	}
 	return topic, err
 }
@@ -449,8 +451,7 @@ func (r *redriver) fetch(ctx context.Context, start recordAddress, maxBytes int3
 		if err != nil {
 			return err
 		}
-		const readCommitted = true
-		fetched.records, fetched.end, err = fetchOnce(ctx, r.client, topic, start.partition, start.offset, maxBytes, readCommitted)
+		fetched.records, fetched.end, err = fetchOnce(ctx, r.client, topic.Route(start.partition), start.offset, maxBytes, kclient.ReadCommitted)
 		return err
 	})
 	if err == nil && fetched.end <= start.offset {

@@ -6,94 +6,75 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
-
-// The timestamps that ask ListOffsets for the ends of a log.
-const (
-	earliestTimestamp      = -2
-	latestTimestamp        = -1
-	earliestLocalTimestamp = -4
-	latestTieredTimestamp  = -5
-)
-
-// readCommittedLevel is read_committed as the isolation level of a Fetch or ListOffsets request.
-const readCommittedLevel = 1
-
-// readUncommitted is the argument with which listOffsets takes the high watermark as the end of a log, rather
-// than the last stable offset.
-const readUncommitted = false
 
 // partitionSet selects partitions of one topic for offset lookups. Unlike kadm, it queries only their
 // leaders, so lookups work while other partitions are offline.
 type partitionSet struct {
 	client     *kgo.Client
-	topic      string
+	topic      *kclient.Topic
 	partitions []int32 // in order
 	explicit   bool    // the user listed the partitions with --partition
 }
 
+// findLeaders returns a topic's leaders, or an error if it does not exist.
+func findLeaders(ctx context.Context, client *kgo.Client, name string) (topic *kclient.Topic, err error) {
+	err = retryFailover(ctx, func() error {
+		topics, _ := franz.New(ctx, client).Topics(name) // the topic has the error too
+		topic = topics[name]
+		return topic.Err
+	})
+	return topic, err
+}
+
 // selectPartitions returns the partitions that --partition names, or all if it names none.
 func selectPartitions(ctx context.Context, client *kgo.Client, topic string, requested []int32) (partitionSet, error) {
-	detail, err := lookupTopic(ctx, kadm.NewClient(client), topic)
+	detail, err := findLeaders(ctx, client, topic)
 	if err != nil {
 		return partitionSet{}, err
 	}
 	for _, p := range requested {
-		if _, ok := detail.Partitions[p]; !ok {
-			return partitionSet{}, Usage("--partition %d: topic %s has %s", p, topic, plural.Count(len(detail.Partitions), "partition"))
+		if detail.Route(p).Err != nil {
+			return partitionSet{}, Usage("--partition %d: topic %s has %s", p, topic, plural.Count(len(detail.Leaders), "partition"))
 		}
 	}
-	partitions := requested
+	partitions := slices.Compact(slices.Sorted(slices.Values(requested)))
 	if len(requested) == 0 {
-		partitions = detail.Partitions.Numbers()
+		for p := range detail.Leaders {
+			partitions = append(partitions, int32(p))
+		}
 	}
-	partitions = slices.Compact(slices.Sorted(slices.Values(partitions)))
-	return partitionSet{client: client, topic: topic, partitions: partitions, explicit: len(requested) > 0}, nil
+	return partitionSet{client: client, topic: detail, partitions: partitions, explicit: len(requested) > 0}, nil
 }
 
 // listOffsets returns the offset of a timestamp in each partition, or -1 if no record is that late.
 // With an error, it still returns the offsets that it got.
-func (s partitionSet) listOffsets(ctx context.Context, timestamp int64, readCommitted bool) (offsets map[int32]int64, err error) {
-	offsets = map[int32]int64{}
-	err = retryFailover(ctx, func() error { return s.listOffsetsOnce(ctx, timestamp, readCommitted, offsets) })
-	return offsets, err
-}
-
-// listOffsetsOnce sends one round of ListOffsets, adds the results to offsets and returns the first error.
-func (s partitionSet) listOffsetsOnce(ctx context.Context, timestamp int64, readCommitted bool, offsets map[int32]int64) (err error) {
-	req, topic := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopic()
-	if readCommitted {
-		req.IsolationLevel = readCommittedLevel
-	}
-	for _, partition := range s.partitions {
-		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.Timestamp = partition, timestamp
-		topic.Partitions = append(topic.Partitions, p)
-	}
-	topic.Topic = s.topic
-	req.Topics = append(req.Topics, topic)
-	for _, shard := range s.client.RequestSharded(ctx, req) {
-		if shard.Err != nil {
-			err = cmp.Or(err, shard.Err)
-			continue
-		}
-		for _, t := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
-			for _, p := range t.Partitions {
-				if p.ErrorCode == 0 {
-					offsets[p.Partition] = p.Offset
-				} else if err == nil {
-					err = fmt.Errorf("partition %d: %w", p.Partition, kerr.ErrorForCode(p.ErrorCode))
-				}
+func (s partitionSet) listOffsets(ctx context.Context, timestamp int64, isolation kclient.Isolation) (map[int32]int64, error) {
+	offsets, topic := map[int32]int64{}, s.topic
+	return offsets, retryFailover(ctx, func() (err error) {
+		if topic == nil {
+			if topic, err = findLeaders(ctx, s.client, s.topic.Name); err != nil {
+				return err
 			}
 		}
-	}
-	return err
+		var routes []kclient.Route
+		for _, p := range s.partitions {
+			routes = append(routes, topic.Route(p))
+		}
+		topic = nil // a retry needs the new leaders
+		listed, err := franz.New(ctx, s.client).ListOffsets(routes, kclient.OffsetQuery{Timestamp: timestamp, Isolation: isolation})
+		for i, o := range listed {
+			if o.Err == nil {
+				offsets[s.partitions[i]] = o.Offset
+			}
+		}
+		return err
+	})
 }
 
 // resolve returns the offset that a position means in each partition. A position is the start, the end, a
@@ -102,24 +83,24 @@ func (s partitionSet) listOffsetsOnce(ctx context.Context, timestamp int64, read
 // a partition that the user listed, or past the ends of all partitions.
 func (s partitionSet) resolve(ctx context.Context, pos position) (map[int32]int64, error) {
 	if pos.atEnd {
-		return s.listOffsets(ctx, latestTimestamp, readUncommitted)
+		return s.listOffsets(ctx, kclient.Latest, kclient.ReadUncommitted)
 	}
-	timestamp := int64(earliestTimestamp)
+	timestamp := int64(kclient.Earliest)
 	if pos.timestampMillis >= 0 {
 		timestamp = pos.timestampMillis
 	}
 	wanted, absolute := pos.absolute()
 	if !absolute && pos.timestampMillis < 0 { // the start
-		return s.listOffsets(ctx, timestamp, readUncommitted)
+		return s.listOffsets(ctx, timestamp, kclient.ReadUncommitted)
 	}
 	// A partition with no record at or after the timestamp starts at its end. Read the ends first, so that
 	// a record that arrives between the two lookups is not skipped.
-	ends, err := s.listOffsets(ctx, latestTimestamp, readUncommitted)
+	ends, err := s.listOffsets(ctx, kclient.Latest, kclient.ReadUncommitted)
 	if err != nil {
 		return nil, err
 	}
 	// For an absolute position, these are the log start offsets.
-	offsets, err := s.listOffsets(ctx, timestamp, readUncommitted)
+	offsets, err := s.listOffsets(ctx, timestamp, kclient.ReadUncommitted)
 	if err != nil {
 		return nil, err
 	}

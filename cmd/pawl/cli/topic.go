@@ -22,6 +22,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 )
 
@@ -279,8 +280,9 @@ func describeTopic(ctx context.Context, admin *kadm.Client, topic kadm.TopicDeta
 
 // addOffsets adds the offsets of the partitions whose leaders report them.
 func (d *describedTopic) addOffsets(ctx context.Context, client *kgo.Client) {
-	withLeader := partitionSet{client: client, topic: d.Topic}
+	withLeader := partitionSet{client: client, topic: &kclient.Topic{Name: d.Topic}}
 	for _, p := range d.Partitions {
+		withLeader.topic.Leaders = append(withLeader.topic.Leaders, p.Leader)
 		if p.Leader >= 0 {
 			withLeader.partitions = append(withLeader.partitions, p.Partition)
 		}
@@ -288,15 +290,13 @@ func (d *describedTopic) addOffsets(ctx context.Context, client *kgo.Client) {
 	var starts, ends, localStarts, lastUploaded map[int32]int64
 	var listing sync.WaitGroup
 	list := func(offsets *map[int32]int64, timestamp int64) {
-		if len(withLeader.partitions) > 0 {
-			listing.Go(func() { *offsets, _ = withLeader.listOffsets(ctx, timestamp, readUncommitted) })
-		}
+		listing.Go(func() { *offsets, _ = withLeader.listOffsets(ctx, timestamp, kclient.ReadUncommitted) })
 	}
-	list(&starts, earliestTimestamp)
-	list(&ends, latestTimestamp)
+	list(&starts, kclient.Earliest)
+	list(&ends, kclient.Latest)
 	if d.tiered() {
-		list(&localStarts, earliestLocalTimestamp)
-		list(&lastUploaded, latestTieredTimestamp)
+		list(&localStarts, kclient.EarliestLocal)
+		list(&lastUploaded, kclient.LatestTiered)
 	}
 	listing.Wait()
 	for i := range d.Partitions {
@@ -399,7 +399,7 @@ func (a *App) deleteTopic(ctx context.Context, client *kgo.Client, topic string)
 		return errors.New("the response lacks the topic")
 	}
 	a.printTrashNotice(&resp.Topics[0].UnknownTags)
-	return resultError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+	return responseError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 }
 
 func (a *App) topicAddPartitions() *cobra.Command {

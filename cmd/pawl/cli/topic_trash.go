@@ -124,7 +124,7 @@ func (a *App) requestTrash(ctx context.Context, client *kgo.Client, r wire.Trash
 	req.TimeoutMillis = a.BrokerTimeoutMillis()
 	resp, err := req.RequestWith(ctx, client)
 	if err == nil {
-		err = resultError(resp.ErrorCode, resp.ErrorMessage)
+		err = responseError(resp.ErrorCode, resp.ErrorMessage)
 	}
 	if err != nil {
 		return wire.TrashListing{}, err
@@ -134,14 +134,6 @@ func (a *App) requestTrash(ctx context.Context, client *kgo.Client, r wire.Trash
 		return listing, errNoTrash
 	}
 	return listing, nil
-}
-
-func resultError(code int16, message *string) error {
-	err := kerr.ErrorForCode(code)
-	if err == nil || message == nil {
-		return err
-	}
-	return WithMessage(err, *message)
 }
 
 // AlterConfig changes the configs of one resource, and prints what the trash keeps. With now, a lowered retention
@@ -160,7 +152,7 @@ func (a *App) AlterConfig(ctx context.Context, client *kgo.Client, resource kmsg
 		return err
 	}
 	for _, r := range resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
-		if err := resultError(r.ErrorCode, r.ErrorMessage); err != nil {
+		if err := responseError(r.ErrorCode, r.ErrorMessage); err != nil {
 			return err
 		}
 		a.printTrashNotice(&r.UnknownTags)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -17,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/hanging"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 // This file implements `pawl txn find-hanging` and `pawl txn abort`. A hanging transaction is open on a
@@ -162,10 +162,8 @@ func fenceProducer(ctx context.Context, client *kgo.Client, txn describedTxn) er
 		if resp.ErrorCode != kerr.ConcurrentTransactions.Code {
 			return kerr.ErrorForCode(resp.ErrorCode)
 		}
-		select {
-		case <-ctx.Done():
+		if franz.Sleep(ctx, minPollInterval) != nil {
 			return ctx.Err()
-		case <-time.After(minPollInterval):
 		}
 	}
 }

@@ -2,8 +2,10 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +18,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
+	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 // This file estimates, for `pawl cluster upgrade --dry-run`, which records would be deleted once the
@@ -46,14 +50,6 @@ type cleanupEstimate struct {
 	Unknown bool `json:"unknown,omitempty"`
 }
 
-type topicPartition struct {
-	topic     string
-	partition int32
-}
-
-// Timestamps with a special meaning in ListOffsets.
-const latestTimestamp, earliestTimestamp = -1, -2
-
 // estimateCleanup lists the partitions that may lose records once cleanup starts.
 func (s *clusterState) estimateCleanup(ctx context.Context, client *kgo.Client, now time.Time) ([]cleanupEstimate, error) {
 	policies, err := s.cleanupPolicies(ctx, client)
@@ -64,19 +60,19 @@ func (s *clusterState) estimateCleanup(ctx context.Context, client *kgo.Client, 
 	if err != nil {
 		return nil, err
 	}
-	starts := s.listOffsets(ctx, client, func(string) int64 { return earliestTimestamp })
-	ends := s.listOffsets(ctx, client, func(string) int64 { return latestTimestamp })
+	starts := s.listOffsets(ctx, client, func(string) int64 { return kclient.Earliest })
+	ends := s.listOffsets(ctx, client, func(string) int64 { return kclient.Latest })
 	// retained has the offset of each partition's first record within retention.ms. If retention is
 	// unlimited or reaches back before 1970, that is the log start offset.
 	retained := s.listOffsets(ctx, client, func(topic string) int64 {
 		if retention := policies[topic].RetentionMillis; retention != unlimited && retention <= now.UnixMilli() {
 			return now.UnixMilli() - retention
 		}
-		return earliestTimestamp
+		return kclient.Earliest
 	})
 	estimates := []cleanupEstimate{}
 	for _, p := range s.partitions {
-		key := topicPartition{p.Topic, p.Partition}
+		key := kclient.TopicPartition{Topic: p.Topic, Partition: p.Partition}
 		e := cleanupEstimate{Topic: p.Topic, Partition: p.Partition, cleanupPolicy: policies[p.Topic], Bytes: sizes[key]}
 		if e.cleanupPolicy == keepEverything {
 			continue
@@ -166,8 +162,8 @@ func (p *cleanupPolicy) tighten(topic kmsg.DescribeConfigsResponseResource) erro
 }
 
 // logSizes returns the size of each partition's largest replica, in bytes.
-func (s *clusterState) logSizes(ctx context.Context, client *kgo.Client) (map[topicPartition]int64, error) {
-	sizes := map[topicPartition]int64{}
+func (s *clusterState) logSizes(ctx context.Context, client *kgo.Client) (map[kclient.TopicPartition]int64, error) {
+	sizes := map[kclient.TopicPartition]int64{}
 	request := func() kmsg.Request { return kmsg.NewPtrDescribeLogDirsRequest() }
 	for _, r := range probe.RequestEach[*kmsg.DescribeLogDirsResponse](ctx, client, s.unfencedBrokers(), request) {
 		if r.Err == nil {
@@ -181,7 +177,7 @@ func (s *clusterState) logSizes(ctx context.Context, client *kgo.Client) (map[to
 				for _, p := range t.Partitions {
 					// A future replica is the incomplete copy of a move between data directories.
 					if !p.IsFuture {
-						key := topicPartition{t.Topic, p.Partition}
+						key := kclient.TopicPartition{Topic: t.Topic, Partition: p.Partition}
 						sizes[key] = max(sizes[key], p.Size)
 					}
 				}
@@ -193,33 +189,21 @@ func (s *clusterState) logSizes(ctx context.Context, client *kgo.Client) (map[to
 
 // listOffsets looks up a timestamp in every partition. The result lacks the
 // partitions that have no leader or return an error.
-func (s *clusterState) listOffsets(ctx context.Context, client *kgo.Client, timestamp func(topic string) int64) map[topicPartition]int64 {
-	req := kmsg.NewPtrListOffsetsRequest()
+func (s *clusterState) listOffsets(ctx context.Context, client *kgo.Client, timestamp func(topic string) int64) map[kclient.TopicPartition]int64 {
+	var led []kclient.TopicPartition
 	for _, p := range s.partitions {
-		if p.Leader < 0 {
-			continue
+		if p.Leader >= 0 {
+			led = append(led, kclient.TopicPartition{Topic: p.Topic, Partition: p.Partition})
 		}
-		// s.partitions is sorted by topic, so the partitions of a topic are adjacent.
-		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.Topic {
-			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.Topic})
-		}
-		part := kmsg.NewListOffsetsRequestTopicPartition()
-		part.Partition, part.Timestamp = p.Partition, timestamp(p.Topic)
-		t := &req.Topics[len(req.Topics)-1]
-		t.Partitions = append(t.Partitions, part)
 	}
-	offsets := map[topicPartition]int64{}
-	for _, shard := range client.RequestSharded(ctx, req) {
-		if shard.Err != nil {
-			continue
-		}
-		for _, t := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
-			for _, p := range t.Partitions {
-				if p.ErrorCode == 0 {
-					offsets[topicPartition{t.Topic, p.Partition}] = p.Offset
-				}
-			}
-		}
+	offsets := map[kclient.TopicPartition]int64{}
+	leaderMoved := func(err error) bool { return errors.Is(err, kerr.NotLeaderForPartition) }
+	for _, batch := range kclient.GroupBy(led, func(tp kclient.TopicPartition) int64 { return timestamp(tp.Topic) }) {
+		_ = franz.Retry(ctx, leaderMoved, func() error {
+			listed, err := franz.New(ctx, client).Offsets(batch, kclient.OffsetQuery{Timestamp: timestamp(batch[0].Topic)})
+			maps.Copy(offsets, listed)
+			return err
+		})
 	}
 	return offsets
 }

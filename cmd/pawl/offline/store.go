@@ -18,6 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/objstore/backend"
 	"github.com/pawlbroker/pawl/internal/remotetopic"
@@ -169,10 +170,8 @@ func (c *storeCluster) deadClaims(ctx context.Context, s objstore.Store) ([]fore
 		fmt.Fprintf(c.app.Err, "Another cluster has used the prefix recently. Waiting %v to see whether it is running.\n", wait.Round(time.Second))
 	}
 	for end := time.Now().Add(wait); err == nil && time.Now().Before(end); err = c.checkNotRenewed(s, claims) {
-		select {
-		case <-ctx.Done():
+		if franz.Sleep(ctx, max(wait/20, 100*time.Millisecond)) != nil {
 			return nil, ctx.Err()
-		case <-time.After(max(wait/20, 100*time.Millisecond)):
 		}
 	}
 	return claims, err

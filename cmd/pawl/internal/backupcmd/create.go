@@ -16,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 	"github.com/pawlbroker/pawl/internal/backup"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 // maxScheduleRetry is the longest wait after a scheduled backup has failed.
@@ -156,10 +157,8 @@ func (c *creator) repeat(ctx context.Context) error {
 			fmt.Fprintf(c.app.Err, "warning: the backup has failed, and is repeated in %v: %v\n", wait, err)
 		}
 		c.options.Full, c.options.Adopt = false, false // they apply only to the first backup
-		select {
-		case <-ctx.Done():
+		if franz.Sleep(ctx, time.Until(next)) != nil {
 			return nil
-		case <-time.After(time.Until(next)):
 		}
 	}
 }

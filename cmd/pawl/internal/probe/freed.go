@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 // This file measures how much disk space `pawl topic trim` has freed.
@@ -76,10 +78,7 @@ func (before ReplicaSizes) Freed(ctx context.Context, admin *kadm.Client) (freed
 		if !f.stillFull || time.Now().After(deadline) {
 			break
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(freePollInterval):
-		}
+		_ = franz.Sleep(ctx, freePollInterval)
 	}
 	return freed
 }

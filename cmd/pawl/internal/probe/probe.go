@@ -2,44 +2,33 @@
 package probe
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 // Timeout limits a probe that only adds detail to a command's result, so that an
 // unresponsive broker does not hold the command up.
 const Timeout = 2 * time.Second
 
-// Result is one broker's response, or why there is none.
-type Result[R kmsg.Response] struct {
-	Node     int32
-	Response R
-	Err      error
-}
-
 // RequestEach sends a request to each node concurrently and returns the results in the
 // order of nodes. R must be the request's response type.
-func RequestEach[R kmsg.Response](ctx context.Context, client *kgo.Client, nodes []int32, newRequest func() kmsg.Request) []Result[R] {
-	results := make([]Result[R], len(nodes))
-	var wg sync.WaitGroup
-	for i, node := range nodes {
-		wg.Go(func() {
-			resp, err := client.Broker(int(node)).Request(ctx, newRequest())
-			results[i] = Result[R]{Node: node, Err: err}
-			if err == nil {
-				results[i].Response = resp.(R)
-			}
-		})
+func RequestEach[R kmsg.Response](ctx context.Context, client *kgo.Client, nodes []int32, newRequest func() kmsg.Request) []kclient.Result[R] {
+	results := kclient.SendEach[R](franz.New(ctx, client), nodes, func(int32) kmsg.Request { return newRequest() })
+	for i, r := range results {
+		results[i].Err = cmp.Or(errors.Unwrap(r.Err), r.Err) // the callers name the node
 	}
-	wg.Wait()
 	return results
 }
 
@@ -82,7 +71,7 @@ func FaultyDirs(ctx context.Context, client *kgo.Client, nodes []int32) (full []
 }
 
 // Disks are the data directories of several nodes.
-type Disks []Result[*kmsg.DescribeLogDirsResponse]
+type Disks []kclient.Result[*kmsg.DescribeLogDirsResponse]
 
 // DescribeDisks returns the directories of those nodes that respond within Timeout, with their
 // replicas of the given partitions.
@@ -94,7 +83,7 @@ func DescribeDisks(ctx context.Context, client *kgo.Client, nodes []int32, parti
 		topics = append(topics, kmsg.DescribeLogDirsRequestTopic{Topic: t.Topic, Partitions: t.Partitions})
 	}
 	results := RequestEach[*kmsg.DescribeLogDirsResponse](ctx, client, nodes, func() kmsg.Request { return &kmsg.DescribeLogDirsRequest{Topics: topics} })
-	return slices.DeleteFunc(results, func(r Result[*kmsg.DescribeLogDirsResponse]) bool { return r.Err != nil })
+	return slices.DeleteFunc(results, func(r kclient.Result[*kmsg.DescribeLogDirsResponse]) bool { return r.Err != nil })
 }
 
 // FullFor returns the full disks that affect a partition: those that hold a replica of it, and

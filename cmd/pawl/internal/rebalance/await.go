@@ -10,6 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 const (
@@ -27,10 +28,7 @@ func awaitMoves(ctx context.Context, a *cli.App, moves []wire.BalanceMove, poll 
 	lastResponse := time.Now()
 	notices := BlockedNotices{App: a, CancelCommand: func(string, int32) string { return "pawl cluster rebalance --cancel" }}
 	for pause := minPollInterval; ; pause = min(pause*5/4, maxPollInterval) {
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		_ = franz.Sleep(ctx, pause)
 		status, err := poll()
 		switch {
 		case err == nil && len(status.Moves) == 0:
