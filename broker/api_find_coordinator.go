@@ -26,8 +26,9 @@ func handleFindCoordinator(n *Node, r *Request, req *kmsg.FindCoordinatorRequest
 	}
 	// The first topic is the coordinator's own. A transaction coordinator needs __consumer_offsets too.
 	if topics := view.CoordinatorTopics(req.CoordinatorType); topics[0] == metadata.ConsumerOffsets {
-		n.topicCreator.createOffsetsTopic(view, respond)
+		// The settings are explicit, since a controller of an older release has no defaults for internal topics.
+		n.autoCreate(view, controller.GroupTopic(view.Config, view.Image.PlacementNodes(len(n.cfg.Controllers))), respond)
 	} else {
-		n.topicCreator.create(view, topics, respond)
+		n.autoCreate(view, controller.AutoCreate(topics), respond)
 	}
 }

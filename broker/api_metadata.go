@@ -16,7 +16,7 @@ func handleMetadata(n *Node, r *Request, req *kmsg.MetadataRequest) {
 		n.reply(r.Caller, resp)
 		return
 	}
-	n.topicCreator.create(view, missing, func(rejected []controller.Refusal) {
+	n.autoCreate(view, controller.AutoCreate(missing), func(rejected []controller.Refusal) {
 		resp, _ := n.metadataView(r).Metadata(req, rejected)
 		n.reply(r.Caller, resp)
 	})

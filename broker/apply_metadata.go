@@ -10,15 +10,6 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// This file applies committed metadata to the node's components. The image is the current metadata, and a
-// delta is one change to it. handleJoined applies the whole image once at startup, and applyDelta applies
-// each later change.
-//
-// Two components hold the local replicas. The data directories (n.dirs) have the logs that were found on disk
-// and are not open yet, and choose each replica's directory. The partition table (n.partitionTable) has the
-// open replicas. assignPartition moves a replica from the first to the second. A replica whose directory
-// cannot be determined yet waits in n.dirs, until assignWaiting tries again.
-
 // handleJoined starts serving once the image contains this process's registration. It runs again
 // after each new registration, but only the first call opens the local replicas.
 func (n *Node) handleJoined() {
@@ -69,22 +60,13 @@ func (n *Node) openPartitions() {
 			slog.Int("needed", int(metadata.LevelSafeguards)))
 	}
 
-	c.coordinators.setImage(c.image(), metadata.Delta{})
-	n.objects.setImage(c.image())
-	n.partitionTable.Tier().Start(n.cfg.ID, c.image())
-	c.shares.manager.Start(c.image(), c.brokerConfig)
-	n.monitorApplied(nil) // gives the health monitor the image, without deltas
-	n.authorization.imageChanged(metadata.Delta{})
-}
-
-// retryDeferredRequests handles the client requests that arrived during startup. Any that cannot be served
-// yet are deferred again.
-func (n *Node) retryDeferredRequests() {
-	deferred := n.deferredRequests
-	n.deferredRequests = nil
-	for _, r := range deferred {
-		n.handleRequest(r)
+	for _, hooks := range &n.components {
+		if hooks.Start != nil {
+			hooks.Start()
+		}
 	}
+	n.monitorApplied(nil) // gives the health monitor the image, without deltas
+	n.admission.ACLs.Apply(metadata.Delta{})
 }
 
 // applyDelta applies a committed metadata change to the components. Until the partitions are
@@ -117,14 +99,12 @@ func (n *Node) applyDelta(delta metadata.Delta) {
 	for _, r := range delta.RemoteLogs {
 		n.partitionTable.RemoteLogChanged(storage.LogID{Topic: r.Topic, Partition: r.Index}, at, &n.out)
 	}
-	if len(delta.RemoteLogs)+len(delta.Deleted) > 0 {
-		n.objects.setImage(c.image())
+	for _, hooks := range &n.components {
+		if hooks.Apply != nil {
+			hooks.Apply(delta)
+		}
 	}
-	n.partitionTable.Tier().SetImage(c.image(), delta)
-	c.coordinators.setImage(c.image(), delta)
-	c.transactions.verifier.SetImage(c.image())
-	c.shares.manager.SetImage(c.image(), delta, c.brokerConfig)
-	n.authorization.imageChanged(delta)
+	n.admission.ACLs.Apply(delta)
 }
 
 func (n *Node) dropDeletedTopics(delta metadata.Delta, at partition.Moment) {
@@ -192,7 +172,6 @@ func (n *Node) applyBrokerConfig() {
 	c.brokerConfig = n.cfg.Broker.WithDynamic(c.image(), n.cfg.ID) // overlays the dynamic settings on the static ones
 	c.cachedTopicSource = nil                                      // the cached topic was resolved against the old defaults
 	n.partitionTable.SetBrokerConfig(c.brokerConfig, n.moment())
-	n.objects.configure(c.brokerConfig)
 }
 
 // partitionTopic converts a topic for the table, resolving its configuration against the
@@ -206,7 +185,7 @@ func (n *Node) partitionTopic(t *metadata.Topic) partition.Topic {
 }
 
 // assignPartition passes a partition's state to the table, or drops the local replica if the partition
-// is not assigned to this node.
+// is not assigned to this node. Until a replica is open, n.dirs holds its recovered log and chooses its directory.
 func (n *Node) assignPartition(p *metadata.Partition) {
 	image := n.cluster.image()
 	id := storage.LogID{Topic: p.Topic, Partition: p.Index}

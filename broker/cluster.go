@@ -13,18 +13,11 @@ import (
 
 // cluster holds the components that deal with other nodes, and their pending output.
 type cluster struct {
-	// controller is the controller runtime. It runs the metadata log and, while this node is the Raft leader, the
-	// controller. It is nil until the node has recovered its data directories.
-	controller   *office.Office
-	membership   *membership.Member // registers this broker and sends its heartbeats
-	forwarder    *forward.Table     // sends requests to the active controller
-	fetcher      *fetcher.Fetcher   // fetches the partitions that this node follows
-	coordinators coordinators       // hosts the group, transaction, share and schema coordinators
-	transactions transactions
-	shares       sharePartitions
-	schemas      schemaRouter
+	controller *office.Office     // nil until the node has recovered its data directories
+	membership *membership.Member // registers this broker and sends its heartbeats
+	forwarder  *forward.Table     // sends requests to the active controller
+	fetcher    *fetcher.Fetcher   // fetches the partitions that this node follows
 
-	// The first four components above queue their output here, and Node.flushComponents acts on it.
 	controllerOut office.Out
 	membershipOut membership.Out
 	forwarderOut  forward.Out
@@ -55,7 +48,6 @@ func (c *cluster) init(cfg Config, env Env) {
 	c.fetcher = fetcher.New(cfg.fetcherConfig())
 	c.knownPeers.Self = wire.Peer{ID: cfg.ID, Host: cfg.PeerHost, Port: cfg.PeerPort}
 	c.knownPeers.Configured = cfg.Controllers
-	c.brokerConfig = cfg.Broker
 }
 
 // image returns the committed metadata that the node has applied. It is empty during recovery.

@@ -1,58 +1,104 @@
 package broker
 
 import (
-	"slices"
+	"log/slog"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/access/admission"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/groupnode"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/hosting"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/transaction/txnnode"
+	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
+	"github.com/pawlbroker/pawl/broker/internal/registry/schemanode"
+	"github.com/pawlbroker/pawl/broker/internal/share/sharenode"
+	"github.com/pawlbroker/pawl/broker/internal/tier/tiernode"
+	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// A component connects one state machine to the rest of the node. Components run from the end
-// of recovery until the closing phase.
-type component interface {
-	// nextWake returns when wake is due, or clock.Never.
-	nextWake() clock.Instant
-	wake(now clock.Instant)
-	// flush drains the state machine's output, and reports whether there was any.
-	flush() bool
-	// handleResponse takes the result of a request sent with Node.call. r.Call is the seq that was passed
-	// there.
-	handleResponse(r PeerReply)
-}
+// A componentID names a component. Components get each event in this order.
+type componentID uint64
 
-// newComponents lists the node's components, in the order in which they wake and flush.
-func (n *Node) newComponents() []component {
-	return []component{
-		replicationComponent{n},
-		controllerComponent{n},
-		membershipComponent{n},
-		forwardingComponent{n},
-		fetcherComponent{n},
-		&n.cluster.coordinators,
-		&n.cluster.transactions,
-		&n.cluster.shares,
-		tierComponent{n},
-		&n.cluster.schemas,
-		schemaLookupComponent{n},
+const (
+	replicationID componentID = iota
+	controllerID
+	membershipID
+	forwarderID
+	fetcherID
+	coordinatorsID
+	transactionsID
+	sharesID
+	tieringID
+	schemaRouterID
+	schemaLookupsID
+	numComponents
+)
+
+// initComponents creates the components. Their order here fixes the random numbers that they draw, and the ids of the
+// coordinators' jobs and calls, so changing it changes every trace.
+func (n *Node) initComponents() {
+	c, hooks := &n.cluster, &n.components
+	c.brokerConfig = n.cfg.Broker
+	n.shared = wiring.Node{
+		ID: n.cfg.ID, Config: &c.brokerConfig, Table: n.partitionTable, Out: &n.out,
+		Now: n.env.Clock.Now, Moment: n.moment, Image: c.image, Submit: n.env.Disk.Submit, CallController: n.callController,
+		Handlers:    new(api.Registry[func(wiring.Request)]),
+		BrokerEpoch: func() metadata.BrokerEpoch { return c.membership.Epoch() },
+		Retry:       func(r wiring.Request) { n.handleRequest(Request{Caller: r.Caller, Request: *r.Request}) },
 	}
+	n.admission = admission.New(&n.shared, admission.Config{
+		Started: func() bool { return n.phase >= serving },
+		Leading: func() bool { return c.controller.Log().Leading() },
+		Log:     func(level slog.Level, text string, attrs ...slog.Attr) { n.env.Log.Log(level, text, attrs...) },
+	})
+	n.tiering, hooks[tieringID] = tiernode.New(n.viewFor(tieringID), tiernode.Config{
+		ClusterID: n.cfg.ClusterID, Rand: n.env.Rand, Objects: n.env.Objects,
+		Active:       func() bool { return n.phase >= serving && n.phase < closing },
+		IsController: func() bool { return c.partitionsOpen && n.Leader() == n.cfg.ID },
+		SetNoStore:   func(noStore bool) { c.membership.SetNoStore(noStore) },
+	})
+
+	c.init(n.cfg, n.env)
+	hooks[replicationID] = n.replicationHooks()
+	hooks[controllerID] = n.controllerHooks()
+	hooks[membershipID] = n.membershipHooks()
+	hooks[forwarderID] = n.forwarderHooks()
+	hooks[fetcherID] = n.fetcherHooks()
+
+	n.coordinators, hooks[coordinatorsID] = hosting.New(n.viewFor(coordinatorsID))
+	n.groups = groupnode.New(&n.shared, n.coordinators, &n.admission.ACLs, n.env.Rand)
+	n.transactions, hooks[transactionsID] = txnnode.New(n.viewFor(transactionsID), txnnode.Config{
+		Coordinators: n.coordinators, Groups: n.groups.Hosted, MaxEpoch: n.cfg.MaxProducerEpoch,
+		Stopping: func() bool { return n.phase >= stopping },
+	})
+	n.shares, hooks[sharesID] = sharenode.New(n.viewFor(sharesID), n.coordinators, &n.admission.ACLs, n.cfg.Partition.FetchMaxBytes)
+	n.schemas, hooks[schemaRouterID] = schemanode.NewRouter(n.viewFor(schemaRouterID), n.coordinators, &n.admission.Auditor)
+	hooks[schemaLookupsID] = schemanode.Lookups(n.viewFor(schemaLookupsID))
 }
 
-// runningComponents returns the components, or none during recovery, when the controller runtime does
+// viewFor returns a view of the node whose calls return their responses to the given component.
+func (n *Node) viewFor(id componentID) *wiring.Node {
+	view := n.shared
+	view.Call = func(to metadata.NodeID, seq uint64, r wire.Request) { n.call(id, to, seq, r) }
+	return &view
+}
+
+// runningComponents yields the components, or none during recovery, when the controller runtime does
 // not exist yet.
-func (n *Node) runningComponents() []component {
-	if n.cluster.controller == nil {
-		return nil
+func (n *Node) runningComponents(yield func(*wiring.Hooks) bool) {
+	for i := range n.components {
+		if n.cluster.controller == nil || !yield(&n.components[i]) {
+			return
+		}
 	}
-	return n.components
 }
 
 // flushComponents flushes each component once, and reports whether any had output.
 func (n *Node) flushComponents() (busy bool) {
-	for _, c := range n.runningComponents() {
-		if c.flush() {
+	for c := range n.runningComponents {
+		if c.Flush != nil && c.Flush() {
 			busy = true
 		}
 		// A flush may end the node's life cycle, after which no component may run.
@@ -66,41 +112,32 @@ func (n *Node) flushComponents() (busy bool) {
 // localConn is the connection id of the requests that a node sends to itself.
 const localConn = ^uint64(0)
 
-// call sends a request on behalf of a component to a node, which may be this one.
-func (n *Node) call(from component, to metadata.NodeID, seq uint64, req kmsg.Request) {
+// call implements wiring.Node.Call. The call's id includes the component's, so that the response is routed without a
+// lookup table.
+func (n *Node) call(from componentID, to metadata.NodeID, seq uint64, r wire.Request) {
+	id := seq*uint64(numComponents) + uint64(from)
 	switch {
 	case to == n.cfg.ID:
-		n.callLocal(from, seq, wire.Request{Body: req})
-	case n.env.Peers == nil: // the host has no peer network
-		from.handleResponse(PeerReply{From: to, Call: CallID(seq), Err: wire.ErrPeerGone})
+		r.Peer = n.cfg.ID
+		// An automatic topic creation carries the identity of the client that caused it in tagged fields.
+		r.SetContext(wire.AttachedContext(r.Body)) // no effect on a forwarded request
+		n.handleRequest(Request{Caller: Caller{Conn: localConn, Seq: id}, Request: r})
+	case n.env.Peers == nil:
+		n.handlePeerReply(PeerReply{From: to, Call: CallID(id), Err: wire.ErrPeerGone})
 	default:
-		n.env.Peers.Call(to, n.callID(from, seq), req)
+		n.env.Peers.Call(to, CallID(id), r.Body)
 	}
-}
-
-// callID combines a component's sequence number with its position, so that a response is
-// routed without a lookup table.
-func (n *Node) callID(from component, seq uint64) CallID {
-	return CallID(seq)*CallID(len(n.components)) + CallID(slices.Index(n.components, from))
 }
 
 // handlePeerReply passes a response to the component that made the call.
 func (n *Node) handlePeerReply(r PeerReply) {
-	count := CallID(len(n.components))
-	from := n.components[r.Call%count]
-	r.Call /= count
-	from.handleResponse(r)
+	const count = CallID(numComponents)
+	if respond := n.components[r.Call%count].Response; respond != nil {
+		respond(wiring.Response{From: r.From, Seq: uint64(r.Call / count), Body: r.Response, Err: r.Err})
+	}
 }
 
-// callLocal dispatches a request from this node to itself, without the network.
-func (n *Node) callLocal(from component, seq uint64, r wire.Request) {
-	r.Peer = n.cfg.ID
-	// An automatic topic creation carries the identity of the client that caused it in tagged fields.
-	r.SetContext(wire.AttachedContext(r.Body)) // no effect on a forwarded request
-	n.handleRequest(Request{Caller: Caller{Conn: localConn, Seq: uint64(n.callID(from, seq))}, Request: r})
-}
-
-// handleLocalReply handles the response to a request from callLocal.
+// handleLocalReply handles the response to a request that the node has sent to itself.
 func (n *Node) handleLocalReply(r wire.Reply) {
 	reply := PeerReply{From: n.cfg.ID, Call: CallID(r.Caller.Seq), Response: r.Response.Body, Err: r.Response.Err}
 	if r.Response.Close {

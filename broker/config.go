@@ -6,18 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/controller"
-	"github.com/pawlbroker/pawl/broker/coordinator"
 	"github.com/pawlbroker/pawl/broker/fetcher"
-	"github.com/pawlbroker/pawl/broker/group"
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/internal/access/secret"
-	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/transaction"
 	"github.com/pawlbroker/pawl/broker/membership"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -212,54 +207,6 @@ func (c Config) fetcherConfig() fetcher.Config {
 	f := c.Fetcher
 	f.Self = c.ID
 	return f
-}
-
-// groupCoordinatorConfig returns the configuration of the group coordinator.
-func (c Config) groupCoordinatorConfig() coordinator.Config {
-	b := c.Broker
-	millis := func(name string) time.Duration { return time.Duration(b.Int(name)) * time.Millisecond }
-	list := func(name string) []string {
-		return strings.FieldsFunc(b.Text(name), func(r rune) bool { return r == ',' || r == ' ' })
-	}
-	cfg := coordinator.DefaultConfig()
-	cfg.Timeout = millis("offsets.commit.timeout.ms")
-	cfg.LoadBytes = int32(b.Int("offsets.load.buffer.size"))
-	cfg.Group = group.Config{
-		MinSession:        millis("group.min.session.timeout.ms"),
-		MaxSession:        millis("group.max.session.timeout.ms"),
-		InitialDelay:      millis("group.initial.rebalance.delay.ms"),
-		MaxSize:           int(b.Int("group.max.size")),
-		ConsumerSession:   millis("group.consumer.session.timeout.ms"),
-		ConsumerHeartbeat: millis("group.consumer.heartbeat.interval.ms"),
-		ConsumerMaxSize:   int(b.Int("group.consumer.max.size")),
-		ConsumerAssignors: b.ConsumerAssignors(),
-		ConsumerMigration: strings.ToLower(b.Text("group.consumer.migration.policy")),
-		ConsumerAllowed:   slices.Contains(list("group.coordinator.rebalance.protocols"), "consumer"),
-		MaxMetadata:       int(b.Int("offset.metadata.max.bytes")),
-		Retention:         time.Duration(b.Int("offsets.retention.minutes")) * time.Minute,
-		RetentionCheck:    millis("offsets.retention.check.interval.ms"),
-		MaxRecordBytes:    max(16<<20, int(b.Int("message.max.bytes"))),
-		Broker:            b,
-	}
-	return cfg
-}
-
-func (c Config) transactionConfig() transaction.Config {
-	millis := func(name string) time.Duration { return time.Duration(c.Broker.Int(name)) * time.Millisecond }
-	return transaction.Config{
-		MaxTimeout:           millis("transaction.max.timeout.ms"),
-		TimeoutCheckInterval: millis("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
-		IDExpiration:         millis("transactional.id.expiration.ms"),
-		ExpiryCheckInterval:  millis("transaction.remove.expired.transaction.cleanup.interval.ms"),
-		MaxEpoch:             cmp.Or(c.MaxProducerEpoch, transaction.MaxEpoch),
-	}
-}
-
-func (c Config) transactionRuntimeConfig() coordination.Config {
-	return coordination.Config{
-		Timeout: 5 * time.Second, LoadBytes: int32(c.Broker.Int("transaction.state.log.load.buffer.size")),
-		RetryDelay: 100 * time.Millisecond, MaxReloadDelay: 2 * time.Second,
-	}
 }
 
 // peerAddress returns the address advertised to other nodes, or "" if there is none.

@@ -12,12 +12,6 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// This file submits disk jobs to the data directories and dispatches their results.
-//
-// Each directory (n.dirs.All) runs its own jobs. Directory 0 has the metadata log, so its failure stops the
-// node. The failure of any other takes only that directory and its replicas offline, unless it was the last
-// one for replicas.
-
 // submitJobs hands the partition table's jobs to their directories. Each job comes wrapped with the index of its
 // directory.
 //
@@ -71,10 +65,10 @@ func (n *Node) jobDone(res job.Result) {
 		}
 	case job.Load:
 		if n.phase < closing { // a shard that became active now could not write its records
-			n.cluster.coordinators.loadDone(res)
+			n.coordinators.LoadDone(res)
 		}
 	case job.ListBatches, job.CopyRecords:
-		n.cluster.shares.manager.JobDone(res, n.moment())
+		n.shares.Manager.JobDone(res, n.moment())
 	case job.SaveQuorum:
 		// A write to the metadata log, whose result normally goes to the quorum. The exception is the write
 		// with which the node gives up its quorum to join a recovered one. After that write the node stops

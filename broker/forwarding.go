@@ -9,31 +9,25 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/forward"
+	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// forwardingComponent connects the node to its forward.Table (cluster.forwarder), the state machine that
-// sends requests to the active controller and retries them. The table queues its output in
-// cluster.forwarderOut.
-type forwardingComponent struct{ node *Node }
-
-func (fc forwardingComponent) nextWake() clock.Instant { return fc.node.cluster.forwarder.NextWake() }
-
-func (fc forwardingComponent) wake(now clock.Instant) {
-	c := &fc.node.cluster
-	c.forwarder.Wake(now, &c.forwarderOut)
+func (n *Node) forwarderHooks() wiring.Hooks {
+	c := &n.cluster
+	return wiring.Hooks{
+		NextWake: c.forwarder.NextWake,
+		Wake:     func(now clock.Instant) { c.forwarder.Wake(now, &c.forwarderOut) },
+		Flush:    n.flushForwarder,
+		Response: func(r wiring.Response) {
+			c.forwarder.HandleResponse(r.Seq, r.Body, r.Err, n.env.Clock.Now(), &c.forwarderOut)
+		},
+	}
 }
 
-func (fc forwardingComponent) handleResponse(r PeerReply) {
-	c := &fc.node.cluster
-	c.forwarder.HandleResponse(uint64(r.Call), r.Response, r.Err, fc.node.env.Clock.Now(), &c.forwarderOut)
-}
-
-// flush sends the table's calls and passes each finished request's result to its callback. It reports
-// whether there was any output.
-func (fc forwardingComponent) flush() bool {
-	n := fc.node
+// flushForwarder sends the forwarder's calls and passes each finished request's result to its callback.
+func (n *Node) flushForwarder() bool {
 	c := &n.cluster
 	out := c.forwarderOut
 	c.forwarderOut = forward.Out{}
@@ -42,10 +36,10 @@ func (fc forwardingComponent) flush() bool {
 		if call.To == n.cfg.ID && call.Inner != nil {
 			inner := *call.Inner
 			inner.Forwarded = true
-			n.callLocal(fc, call.Seq, inner)
+			n.call(forwarderID, call.To, call.Seq, inner)
 			continue
 		}
-		n.call(fc, call.To, call.Seq, call.Req)
+		n.call(forwarderID, call.To, call.Seq, wire.Request{Body: call.Req})
 	}
 	for _, result := range out.Answers {
 		callback := result.Asker.(responseCallback) // Asker is the token that was passed with the request
@@ -58,11 +52,7 @@ func (fc forwardingComponent) flush() bool {
 // one as the forward.Token of every such request.
 type responseCallback func(forward.Result)
 
-// controllerCall sends one of this broker's own requests to the active controller, perhaps more than once.
-// It returns at once. done is called later with the response, or with nil if there was none.
-type controllerCall func(req kmsg.Request, done func(kmsg.Response))
-
-// callController is the node's controllerCall.
+// callController implements wiring.Node.CallController.
 func (n *Node) callController(req kmsg.Request, done func(kmsg.Response)) {
 	c := &n.cluster
 	callback := responseCallback(func(result forward.Result) { done(result.Response) })

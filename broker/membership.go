@@ -1,29 +1,28 @@
 package broker
 
-// This file connects the node to membership.Member (cluster.membership), the state machine that registers the
-// broker, sends its heartbeats and tracks its lease. The lease is the time until which the controller will
-// not fence the broker. Every call of the member adds its effects to cluster.membershipOut, and flush carries
-// them out.
-//
-// Two other components take part. cluster.controller is the controller runtime, which runs this node's part of
-// the metadata quorum, and Node.partitionTable holds the local replicas.
-
 import (
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/membership"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// membershipComponent passes the node's timers and responses to the member, and carries out its effects.
-type membershipComponent struct{ node *Node }
+func (n *Node) membershipHooks() wiring.Hooks {
+	c := &n.cluster
+	return wiring.Hooks{
+		NextWake: c.membership.NextWake,
+		Wake:     n.wakeMembership,
+		Flush:    n.flushMembership,
+		Response: func(r wiring.Response) {
+			c.membership.HandleResponse(r.Seq, r.Body, r.Err, n.env.Clock.Now(), &c.membershipOut)
+		},
+	}
+}
 
-func (mc membershipComponent) nextWake() clock.Instant { return mc.node.cluster.membership.NextWake() }
-
-func (mc membershipComponent) wake(now clock.Instant) {
-	c := &mc.node.cluster
-	// DiskStalled records the state of the disk, and reports whether the member has suspended its
-	// heartbeats because of it.
-	if c.membership.DiskStalled(mc.node.diskStalled(), &c.membershipOut) {
+func (n *Node) wakeMembership(now clock.Instant) {
+	c := &n.cluster
+	if c.membership.DiskStalled(n.diskStalled(), &c.membershipOut) {
 		// The broker should be fenced because its disk has stalled, so give up the Raft leadership:
 		// a controller never fences its own broker.
 		c.controller.Resign(now, &c.controllerOut)
@@ -31,15 +30,9 @@ func (mc membershipComponent) wake(now clock.Instant) {
 	c.membership.Wake(now, &c.membershipOut)
 }
 
-func (mc membershipComponent) handleResponse(r PeerReply) {
-	c := &mc.node.cluster
-	c.membership.HandleResponse(uint64(r.Call), r.Response, r.Err, mc.node.env.Clock.Now(), &c.membershipOut)
-}
-
-// flush sends the membership's requests and acts on its events: a new lease, a completed registration, the
+// flushMembership sends the membership's requests and acts on its events: a new lease, a completed registration, the
 // end of a controlled shutdown, or a fatal error. It reports whether there was anything to do.
-func (mc membershipComponent) flush() bool {
-	n := mc.node
+func (n *Node) flushMembership() bool {
 	c := &n.cluster
 	if n.dirs.Changed() {
 		n.reportDirs()
@@ -47,31 +40,27 @@ func (mc membershipComponent) flush() bool {
 	out := c.membershipOut
 	c.membershipOut = membership.Out{}
 	for _, call := range out.Calls {
-		n.call(mc, call.To, call.Seq, call.Req)
+		n.call(membershipID, call.To, call.Seq, wire.Request{Body: call.Req})
 	}
-	for _, l := range out.Lines {
-		n.log(l.Level, l.Text, l.Attrs...)
-	}
-	// Tell the replicas and the coordinators until when they may serve reads without confirming their
-	// leadership.
+	n.out.Lines = append(n.out.Lines, out.Lines...)
 	if out.Lease != nil {
 		n.meters.lease.Set(*out.Lease, n.env.Clock.Now())
 		n.partitionTable.Lease(*out.Lease, n.moment(), &n.out)
-		c.coordinators.setLease(*out.Lease)
-		c.shares.manager.SetLeaseEnd(*out.Lease)
+		for _, hooks := range &n.components {
+			if hooks.SetLease != nil {
+				hooks.SetLease(*out.Lease)
+			}
+		}
 	}
 	if out.Joined {
 		n.handleJoined()
 	}
-	// Released ends the first part of a controlled shutdown: the controller has moved this broker's
-	// leaderships away, or the broker has stopped waiting for that. Until now the node has kept serving (the
-	// phase controlledShutdown). Now it gives up the Raft leadership, if it has that, and completes the
-	// requests in flight (the phase stopping).
+	// Released means that the controller has moved this broker's leaderships, or that the broker has stopped waiting.
 	if out.Released && n.phase == controlledShutdown {
 		n.phase = stopping
 		c.controller.Resign(n.env.Clock.Now(), &c.controllerOut)
 		n.partitionTable.Drain(n.moment(), &n.out)
-		c.shares.manager.Drain()
+		n.shares.Manager.Drain()
 	}
 	if out.Err != nil {
 		n.stop(out.Err)

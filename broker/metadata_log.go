@@ -1,19 +1,11 @@
 package broker
 
-// This file connects the node to the controller runtime, cluster.controller. That state machine runs the node's
-// part of the metadata quorum and, while the node is the Raft leader, the controller. Every call of it adds
-// its effects to cluster.controllerOut, and flush carries them out.
-//
-// flush also passes new metadata and a new leader to the components that depend on them:
-//   - cluster.membership, which keeps the broker's registration and lease.
-//   - cluster.forwarder, which forwards clients' requests to the controller.
-//   - cluster.pendingISRChanges, which tracks the AlterPartition requests of the local replicas (Node.partitionTable).
-
 import (
 	"errors"
 	"fmt"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/office"
 	"github.com/pawlbroker/pawl/broker/quorum"
@@ -23,26 +15,20 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// controllerComponent passes the node's timers and responses to the controller runtime, and carries out its
-// effects.
-type controllerComponent struct{ node *Node }
-
-func (cc controllerComponent) nextWake() clock.Instant { return cc.node.cluster.controller.NextWake() }
-
-func (cc controllerComponent) wake(now clock.Instant) {
-	c := &cc.node.cluster
-	c.controller.Wake(now, &c.controllerOut)
+func (n *Node) controllerHooks() wiring.Hooks {
+	c := &n.cluster
+	return wiring.Hooks{
+		NextWake: func() clock.Instant { return c.controller.NextWake() },
+		Wake:     func(now clock.Instant) { c.controller.Wake(now, &c.controllerOut) },
+		Flush:    n.flushController,
+		Response: func(r wiring.Response) { c.controller.HandleResponse(r.Seq, r.Body) },
+	}
 }
 
-func (cc controllerComponent) handleResponse(r PeerReply) {
-	cc.node.cluster.controller.HandleResponse(uint64(r.Call), r.Response)
-}
-
-// flush saves and sends what the metadata log has produced, applies the committed deltas, and passes the
+// flushController saves and sends what the metadata log has produced, applies the committed deltas, and passes the
 // resulting image and Raft leader to the other components. It reports whether there was any output, or the
 // node is stopping because of it.
-func (cc controllerComponent) flush() bool {
-	n := cc.node
+func (n *Node) flushController() bool {
 	c, now := &n.cluster, n.env.Clock.Now()
 	out := c.controllerOut
 	c.controllerOut = office.Out{}
@@ -64,9 +50,7 @@ func (cc controllerComponent) flush() bool {
 	if len(out.Deltas) > 0 || out.Leader != nil {
 		n.monitorApplied(out.Deltas)
 	}
-	for _, l := range out.Lines {
-		n.log(l.Level, l.Text, l.Attrs...)
-	}
+	n.out.Lines = append(n.out.Lines, out.Lines...)
 
 	if out.Err != nil {
 		n.stop(out.Err)
@@ -82,7 +66,7 @@ func (cc controllerComponent) flush() bool {
 	}
 	n.out.Replies = append(n.out.Replies, out.Replies...)
 	for _, call := range out.Calls {
-		n.call(cc, call.To, call.Seq, call.Req)
+		n.call(controllerID, call.To, call.Seq, wire.Request{Body: call.Req})
 	}
 	return out.Save != nil || out.Leader != nil || len(out.Messages)+len(out.Calls)+len(out.Deltas)+len(out.Replies)+len(out.Lines) > 0
 }

@@ -4,7 +4,8 @@
 //
 // The node dispatches events to its components (partitions, controller, membership,
 // coordinators) and passes their output to the Env or to each other. Requests are
-// dispatched in route.go and disk results in disk.go; component.go lists the components.
+// dispatched in route.go and disk results in disk.go; component.go lists the components, and
+// package wiring has their contract with the node.
 //
 // Some terms recur. The image is the committed cluster metadata that the node has applied. The partition table
 // (package partition) holds the local replicas. The controller runtime (package office) runs the metadata log
@@ -19,12 +20,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/coordinator"
+	"github.com/pawlbroker/pawl/broker/internal/access/admission"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/groupnode"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/hosting"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/transaction/txnnode"
 	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
 	"github.com/pawlbroker/pawl/broker/internal/monitoring/monitor"
-	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/internal/registry/schemanode"
+	"github.com/pawlbroker/pawl/broker/internal/share/sharenode"
+	"github.com/pawlbroker/pawl/broker/internal/tier/tiernode"
+	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/partition"
-	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -69,19 +75,21 @@ type Node struct {
 	// deferredRequests holds the client requests that wait for the serving phase, in arrival order.
 	deferredRequests []Request
 
-	components   []component // the state machines other than the partition table; see component.go
-	cluster      cluster     // the state of those components
-	producerIDs  producerIDAllocator
-	topicCreator topicCreator
-	dirs         *logdir.Set      // the data directories
-	objects      objectTasks      // the tasks on the object store
-	meters       *meters          // the node's metrics
-	monitor      *monitor.Monitor // nil while the node recovers, or if it is off
+	components [numComponents]wiring.Hooks
+	shared     wiring.Node // what the components see of the node, without Call
+	cluster    cluster
+	dirs       *logdir.Set
+	meters     *meters
+	monitor    *monitor.Monitor // nil while the node recovers, or if it is off
+	timePeak   timePeak
 
-	authorization authorization
-	auditor       auditor
-	quotas        clientQuotas
-	timePeak      timePeak // the highest recent cluster time, in case the clocks step back
+	admission    *admission.Pipeline
+	coordinators *hosting.Set
+	groups       groupnode.Component
+	transactions *txnnode.Component
+	shares       *sharenode.Component
+	tiering      *tiernode.Component
+	schemas      *schemanode.Router
 
 	logLevel string // the current log level, which IncrementalAlterConfigs can change
 }
@@ -94,24 +102,7 @@ func New(cfg Config, env Env) *Node {
 		cfg: cfg, env: env, meters: meters, logLevel: cfg.Broker.Text("pawl.log.level"),
 		partitionTable: partition.New(cfg.Partition, env.Rand),
 	}
-	n.components = n.newComponents()
-	n.auditor = auditor{node: n, pending: map[Caller]auditedRequest{}}
-	n.authorization.init(n)
-	n.quotas.init(n)
-	n.objects.init(n)
-	n.cluster.init(cfg, env)
-	n.cluster.transactions.init(n)
-	n.cluster.coordinators.init(n)
-	n.cluster.shares.init(n)
-	n.cluster.schemas.init(n)
-	n.producerIDs = producerIDAllocator{
-		node:  cfg.ID,
-		epoch: n.cluster.membership.Epoch,
-		call:  n.callController,
-		floor: n.partitionTable.ProducerIDFloor,
-		log:   n.log,
-	}
-	n.topicCreator = topicCreator{call: n.callController, voters: len(cfg.Controllers)}
+	n.initComponents()
 	n.openDirs()
 	return n
 }
@@ -126,12 +117,13 @@ func (n *Node) Step(ev Event) {
 	case JobDone:
 		n.jobDone(ev.Result)
 	case ObjectDone:
-		n.objects.handleResult(ev.Result)
+		n.tiering.TaskDone(ev.Result)
 	case Wake:
 		n.wake()
 	case ConnClosed:
 		n.partitionTable.ConnClosed(ev.Conn, &n.out)
-		n.cluster.shares.connClosed(ev.Conn)
+		n.shares.Manager.ConnClosed(ev.Conn)
+		n.rejectDeferredShareFetches(ev.Conn)
 	case PeerReply:
 		n.handlePeerReply(ev)
 	case PeerDown:
@@ -157,7 +149,7 @@ func (n *Node) flushAfterProduce() {
 	if !busy {
 		busy = n.flushPartitions()
 	}
-	if busy || n.dirs.Changed() || n.cluster.shares.manager.HasWork() || n.partitionTable.Tier().HasWork() {
+	if busy || n.dirs.Changed() || n.shares.Manager.HasWork() || n.partitionTable.Tier().HasWork() {
 		n.flush()
 	} else {
 		n.beginCheckpoints()
@@ -184,12 +176,14 @@ func (n *Node) NextWake() clock.Instant {
 	if n.phase == closing {
 		return clock.Never
 	}
-	next := min(n.partitionTable.NextWake(), n.nextMonitorTick(), n.objects.nextWake())
+	next := min(n.partitionTable.NextWake(), n.nextMonitorTick())
 	for _, d := range n.dirs.All {
 		next = min(next, d.NextWake())
 	}
-	for _, c := range n.runningComponents() {
-		next = min(next, c.nextWake())
+	for c := range n.runningComponents {
+		if c.NextWake != nil {
+			next = min(next, c.NextWake())
+		}
 	}
 	return next
 }
@@ -200,13 +194,15 @@ func (n *Node) wake() {
 	}
 	n.partitionTable.Wake(n.moment(), &n.out)
 	now := n.env.Clock.Now()
-	for _, c := range n.runningComponents() {
-		c.wake(now)
+	for c := range n.runningComponents {
+		if c.Wake != nil {
+			c.Wake(now)
+		}
 	}
 	for _, d := range n.dirs.All {
 		d.Wake(now)
 	}
-	n.objects.poll()
+	n.tiering.Poll()
 	n.wakeMonitor()
 }
 
@@ -270,9 +266,7 @@ func (n *Node) flushPartitions() bool {
 	out.Jobs, out.Lines = out.Jobs[:0], out.Lines[:0]
 	out.Replies = n.spareReplies
 	for _, r := range replies {
-		n.authorization.finish(&r)
-		n.auditor.finish(&r)
-		n.quotas.finish(&r)
+		n.admission.Finish(&r)
 		if r.Caller.Conn == localConn {
 			n.handleLocalReply(r)
 			busy = true
@@ -285,7 +279,7 @@ func (n *Node) flushPartitions() bool {
 	n.spareReplies = replies[:0]
 
 	// The rest of out is for the coordinators (results of their reads and appends) and for replication.
-	if n.cluster.coordinators.deliverResults(out) {
+	if n.coordinators.DeliverResults(out) {
 		busy = true
 	}
 	if n.phase != closing && n.flushReplication() {
@@ -330,48 +324,6 @@ func (n *Node) stop(reason error) {
 	n.env.Stop(reason)
 }
 
-// log queues a log message behind those that the components have already produced.
 func (n *Node) log(level slog.Level, text string, attrs ...slog.Attr) {
-	n.out.Lines = append(n.out.Lines, partition.Line{Level: level, Text: text, Attrs: attrs})
+	n.shared.Log(level, text, attrs...)
 }
-
-// Ready reports whether the node is in the serving phase. phaseName is the name of its current
-// phase.
-func (n *Node) Ready() (phaseName string, ok bool) { return n.phase.String(), n.phase == serving }
-
-// Leased reports whether the node holds a valid lease. If so, the controller cannot have
-// fenced it and elected other leaders, so it may serve consumers.
-func (n *Node) Leased() bool { return n.cluster.membership.HasLease(n.env.Clock.Now()) }
-
-// Connected reports whether the active controller has recently confirmed the node's metadata. This is weaker
-// than Leased: over a slow link, a lease can expire before the response that grants it arrives.
-func (n *Node) Connected() bool { return n.partitionTable.MetadataRecent(n.env.Clock.Now()) }
-
-// Leader returns the active controller that the node knows of, or metadata.NoNode.
-func (n *Node) Leader() metadata.NodeID {
-	if n.cluster.controller == nil {
-		return metadata.NoNode
-	}
-	return n.cluster.controller.Log().Leader()
-}
-
-// Stats returns the counters of the node's partitions.
-func (n *Node) Stats() partition.Stats { return n.partitionTable.Stats }
-
-// Image returns the committed metadata that the node has applied.
-func (n *Node) Image() metadata.Image { return n.cluster.image() }
-
-// Quorum returns the node's member of the metadata quorum, or nil during recovery. It is for
-// checkers, which must not modify it.
-func (n *Node) Quorum() *quorum.Quorum {
-	if n.cluster.controller == nil {
-		return nil
-	}
-	return n.cluster.controller.Log().Quorum()
-}
-
-// Coordinator returns the group coordinator. It is for checkers, which must not modify it.
-func (n *Node) Coordinator() *coordinator.Coordinator { return n.cluster.coordinators.groups }
-
-// Table returns the node's partitions. It is for checkers, which must not modify it.
-func (n *Node) Table() *partition.Table { return n.partitionTable }

@@ -3,22 +3,18 @@ package broker
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/controller"
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
+	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// This file takes each request through three steps. Node.handleRequest checks that the node can serve it now, which
-// depends on the node's phase: recovering, joining, serving, controlledShutdown, stopping, closing or
-// stopped, in that order. Node.admit applies quotas and ACLs. Node.dispatch passes it to the component that
-// serves its API, which package api calls its route.
-
-// handlers has the handlers of the route api.Node: those in this package, which may use several components.
+// handlers has this package's handlers of the route api.Node. Components register theirs in Node.shared.Handlers.
 var handlers api.Registry[func(*Node, *Request)]
 
 // registerHandler registers the handler of an API with the route api.Node.
@@ -55,8 +51,8 @@ func (n *Node) handleRequest(r Request) {
 		n.reply(r.Caller, wire.ErrorResponse(r.Body, belowLevelError(a)))
 		return
 	}
-	if !n.admit(a, &r) {
-		return // admit has sent the response
+	if !n.admission.Admit(a, r.ref()) {
+		return
 	}
 	if handled := n.dispatch(a.RouteOf(r.Body), &r); !handled {
 		n.log(slog.LevelError, "request without a handler", slog.Int("api_key", int(r.Body.Key())))
@@ -69,14 +65,6 @@ func belowLevelError(a *api.API) error {
 	return fmt.Errorf("%w: %s needs %s %d; run pawl cluster upgrade", wire.ErrUnsupportedVersion, a.Key.Name(), metadata.FeatureName, a.Level)
 }
 
-// admit records the request for the audit log, charges it to the client's quotas and applies ACLs. It reports
-// false if it has responded to the request.
-func (n *Node) admit(a *api.API, r *Request) bool {
-	n.auditor.begin(r)
-	n.quotas.charge(r)
-	return !n.authorization.enabled || n.authorization.admit(a, r)
-}
-
 // dispatch passes a request to a component. It reports false if there is no handler.
 func (n *Node) dispatch(route api.Route, r *Request) bool {
 	c := &n.cluster
@@ -86,52 +74,66 @@ func (n *Node) dispatch(route api.Route, r *Request) bool {
 	case api.Partition:
 		return n.partitionTable.Handle(r.Caller, &r.Request, n.moment(), &n.out)
 	case api.Node:
+		if h, ok := n.shared.Handlers.Lookup(r.Body); ok {
+			h(r.ref())
+			return true
+		}
 		h, ok := handlers.Lookup(r.Body)
 		if ok {
 			h(n, r)
 		}
 		return ok
-	// Read-only requests are answered from this node's own image of the metadata.
 	case api.Image:
 		resp, ok := n.metadataView(r).Answer(r.Body)
 		if ok {
 			n.reply(r.Caller, resp)
 		}
 		return ok
-	// A client's request is forwarded to the active controller. A request from another node, including one
-	// that it has forwarded, goes to the controller runtime, which runs the controller while this node leads
-	// the metadata log.
 	case api.Controller:
 		if r.Peer == wire.NoPeer {
 			n.forward(r)
 		} else {
 			view := n.metadataView(r)
-			view.AdmitMutation = n.quotas.mutationLimit(r) // the controller mutation quota (KIP-599)
+			view.AdmitMutation = n.admission.Quotas.MutationLimit(r.ref())
 			if now, ok := n.ClusterTime(); ok {
 				view.ClusterTime = now
 			}
 			c.controller.Request(r.Caller, &r.Request, *view, n.env.Clock.Now(), n.env.Clock.Wall(), &c.controllerOut)
 		}
 	case api.SchemaCoordinator:
-		c.schemas.handle(r)
+		n.schemas.Handle(r.ref())
 	default: // the route of a coordinator
-		return c.coordinators.request(route, r)
+		return n.coordinators.Handle(route, r.ref())
 	}
 	return true
 }
 
-func (n *Node) reply(c Caller, body wire.Body) {
-	n.out.Replies = append(n.out.Replies, partition.Reply{Caller: c, Response: wire.Response{Body: body}})
+// ref returns the request as components see it.
+func (e *Request) ref() wiring.Request { return wiring.Request{Caller: e.Caller, Request: &e.Request} }
+
+func (n *Node) reply(c Caller, body wire.Body) { n.shared.Reply(c, body) }
+
+func (n *Node) reject(r *Request) { n.shared.Reject(r.ref()) }
+
+// retryDeferredRequests handles the client requests that arrived during startup. Any that cannot be served
+// yet are deferred again.
+func (n *Node) retryDeferredRequests() {
+	deferred := n.deferredRequests
+	n.deferredRequests = nil
+	for _, r := range deferred {
+		n.handleRequest(r)
+	}
 }
 
-// reject closes the connection of a request, so that the client reconnects here or
-// elsewhere. A forwarded request is retried at the next controller instead.
-func (n *Node) reject(r *Request) {
-	resp := wire.Response{Close: true}
-	if r.Forwarded {
-		resp = wire.Response{Err: metadata.ErrNotController}
+// rejectDeferredShareFetches rejects those of a closed connection, which would open sessions that nothing ends.
+func (n *Node) rejectDeferredShareFetches(conn uint64) {
+	orphaned := func(r Request) bool { return r.Caller.Conn == conn && r.Body.Key() == kmsg.ShareFetch.Int16() }
+	for i := range n.deferredRequests {
+		if r := &n.deferredRequests[i]; orphaned(*r) {
+			n.reject(r)
+		}
 	}
-	n.out.Replies = append(n.out.Replies, partition.Reply{Caller: r.Caller, Response: resp})
+	n.deferredRequests = slices.DeleteFunc(n.deferredRequests, orphaned)
 }
 
 // metadataView returns the node's current metadata for a handler of r.

@@ -1,13 +1,9 @@
 package broker
 
 import (
-	"cmp"
-	"slices"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/group"
 	"github.com/pawlbroker/pawl/broker/internal/monitoring/meter"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/telemetry"
@@ -90,32 +86,24 @@ func (p meteredPeers) Call(to metadata.NodeID, id CallID, req kmsg.Request) {
 // Sample returns the node's measurements. detail selects the optional parts, such as the groups. It visits
 // every local replica and changes nothing.
 func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
-	m, now, txn := n.meters, n.env.Clock.Now(), n.TransactionStats()
+	m, now := n.meters, n.env.Clock.Now()
 	s := telemetry.Sample{
 		Node: n.cfg.ID, Uptime: now.Sub(m.startedAt), WallMillis: int64(n.env.Clock.Wall()), Phase: n.phase.String(), Image: n.Image(),
-		Lease: telemetry.Lease{Held: n.Leased(), Connected: n.Connected(), Expirations: m.lease.Expirations(now)},
-		Transactions: telemetry.Transactions{
-			Committed: txn.Committed, Aborted: txn.Aborted, TimedOut: txn.TimedOut, Fenced: txn.Fenced,
-			ExpiredIDs: txn.ExpiredIDs, MarkerRetries: txn.MarkerRetries, OldestOpen: n.partitionTable.OldestTransaction(),
-		},
+		Lease:  telemetry.Lease{Held: n.Leased(), Connected: n.Connected(), Expirations: m.lease.Expirations(now)},
+		Config: n.cluster.brokerConfig,
 	}
-	access := n.AccessStats()
-	s.Config = n.cluster.brokerConfig
-	s.Access.Denied = access.Denied
-	for _, t := range access.Throttled {
-		s.Access.Throttled = append(s.Access.Throttled, telemetry.Throttle(t))
-	}
-	// Each Sample method fills in its own fields of s.
+	s.Access.Denied, s.Access.Throttled = n.admission.Stats()
 	m.requests.Sample(&s)
 	m.peers.Sample(&s)
 	m.quorum.Sample(&s, n.Quorum(), now)
 	m.disk.Sample(&s)
 	s.Disk.Stalled = n.diskStalled()
-	s.Shares = n.sampleShares()
-	s.Limits = append(s.Limits, n.cluster.shares.manager.Limits()...)
 	n.partitionTable.Sample(&s, detail)
-	n.sampleTiering(&s)
-	n.sampleSchemas(&s)
+	for _, hooks := range &n.components {
+		if hooks.Sample != nil {
+			hooks.Sample(&s, detail)
+		}
+	}
 	// The table has created s.Dirs, in the order of n.dirs.All.
 	m.disk.SampleDirs(s.Dirs)
 	for i, d := range n.dirs.All {
@@ -125,12 +113,7 @@ func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
 		s.StrayLogs = append(s.StrayLogs, telemetry.StrayLog{Topic: id.Topic, Index: id.Partition})
 	}
 	if detail&telemetry.WithGroups != 0 {
-		for active := range n.Coordinator().Runtime().ActiveShards() {
-			group.ShardOf(active.Shard).Sample(&s)
-		}
-		//pawl:total-order a group belongs to one shard
-		slices.SortFunc(s.Groups, func(a, b telemetry.Group) int { return cmp.Compare(a.ID, b.ID) })
-		s.ShareGroups = n.sampleShareGroups()
+		n.groups.Sample(&s)
 	}
 	return s
 }

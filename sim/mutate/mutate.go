@@ -41,6 +41,9 @@ func Packages() []string {
 		broker/internal/access/quota broker/internal/control/accrual broker/internal/control/balance
 		broker/internal/control/candidate broker/internal/control/demotion broker/internal/control/dirreport
 		broker/internal/coordinators/coordination broker/internal/coordinators/transaction
+		broker/internal/wiring broker/internal/access/admission broker/internal/coordinators/groupnode
+		broker/internal/coordinators/hosting broker/internal/coordinators/transaction/txnnode
+		broker/internal/registry/schemanode broker/internal/share/sharenode broker/internal/tier/tiernode
 		broker/internal/disk/cleanup broker/internal/disk/diskspace broker/internal/disk/logdir
 		broker/internal/protocol/api broker/internal/protocol/listeners
 		storage storage/checkpoint storage/internal/cleaner storage/job storage/journal storage/record storage/vfs`)

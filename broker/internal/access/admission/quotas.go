@@ -1,4 +1,4 @@
-package broker
+package admission
 
 import (
 	"strings"
@@ -7,6 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/internal/access/quota"
+	"github.com/pawlbroker/pawl/broker/internal/wiring"
+	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
@@ -20,7 +22,7 @@ const (
 // fetchPartitionBytes is about what a partition adds to a Fetch response besides its records.
 const fetchPartitionBytes = 40
 
-// clientQuotas enforces the client quotas: on produced bytes, fetched bytes, request time, and controller
+// Quotas enforces the client quotas: on produced bytes, fetched bytes, request time, and controller
 // mutations (created and deleted partitions).
 //
 // A client has an account for each of its quotas, to which its usage is charged. Usage beyond the quota puts
@@ -30,16 +32,16 @@ const fetchPartitionBytes = 40
 // charge meters a request when it arrives, and finish meters its response. A client in debt still gets the
 // response at once, but with the debt as its throttle time, for which its connection is muted (KIP-219).
 //
-// The mutation quota is applied by the controller, through mutationLimit. The broker that forwarded the
+// The mutation quota is applied by the controller, through MutationLimit. The broker that forwarded the
 // request finds the resulting throttle time in the controller's response.
-type clientQuotas struct {
-	node    *Node
+type Quotas struct {
+	node    *wiring.Node
 	clients quota.Clients
 	// maxFetchDebt is the debt beyond which fetches return no records. Without it, a client could evade its
 	// quota by reconnecting whenever its connection is muted.
 	maxFetchDebt time.Duration
-	pending      map[Caller]meteredRequest
-	throttled    [quota.NumKinds]ThrottleStats
+	pending      map[wire.Caller]meteredRequest
+	throttled    [quota.NumKinds]telemetry.Throttle
 }
 
 // meteredRequest is a request without a response yet whose client has a quota.
@@ -53,18 +55,18 @@ type meteredRequest struct {
 }
 
 // init derives the bursts and maxFetchDebt from Kafka's quota window settings.
-func (q *clientQuotas) init(n *Node) {
+func (q *Quotas) init(n *wiring.Node) {
 	// seconds returns the product of the named settings as a number of seconds, capped at a day.
 	seconds := func(names ...string) time.Duration {
 		const secondsPerDay = 24 * 60 * 60
 		product := int64(1)
 		for _, name := range names {
-			product = min(product*n.cfg.Broker.Int(name), secondsPerDay)
+			product = min(product*n.Config.Int(name), secondsPerDay)
 		}
 		return time.Duration(product) * time.Second
 	}
 	q.node = n
-	q.pending = map[Caller]meteredRequest{}
+	q.pending = map[wire.Caller]meteredRequest{}
 	q.maxFetchDebt = seconds("quota.window.num", "quota.window.size.seconds")
 	for kind := range quota.NumKinds {
 		q.clients.Burst[kind] = seconds("quota.window.size.seconds")
@@ -75,17 +77,17 @@ func (q *clientQuotas) init(n *Node) {
 
 // accounts returns the client's account for each kind of quota, or nil where it has no such quota. Charge
 // does nothing on a nil account, and its Debt is 0.
-func (q *clientQuotas) accounts(client quota.Client) [quota.NumKinds]*quota.Account {
-	return q.clients.Accounts(q.node.Image().Quotas(), client, q.node.env.Clock.Now())
+func (q *Quotas) accounts(client quota.Client) [quota.NumKinds]*quota.Account {
+	return q.clients.Accounts(q.node.Image().Quotas(), client, q.node.Now())
 }
 
 // charge meters a request when it arrives, whether or not it is authorized. If the client has a quota, it
 // adds the request to pending, so that finish throttles the response.
-func (q *clientQuotas) charge(r *Request) {
+func (q *Quotas) charge(r wiring.Request) {
 	if q.node.Image().Quotas().Len() == 0 {
 		return
 	}
-	ctx, fromClient := clientOf(r)
+	ctx, fromClient := ClientOf(r)
 	_, alreadyCharged := q.pending[r.Caller] // a handler may dispatch a request a second time
 	if !fromClient || alreadyCharged || ctx.Principal == wire.NodePrincipal {
 		return
@@ -105,13 +107,13 @@ func (q *clientQuotas) charge(r *Request) {
 		id, _ := wire.GetTagBytes(&create.UnknownTags, wire.TagClientID)
 		metered.client.ID = string(id)
 	}
-	accounts, now := q.accounts(metered.client), q.node.env.Clock.Now()
+	accounts, now := q.accounts(metered.client), q.node.Now()
 	if accounts == [quota.NumKinds]*quota.Account{} {
 		return
 	}
 	q.pending[r.Caller] = metered
 	if metered.atController {
-		return // the controller applies only the mutation quota; see mutationLimit
+		return // the controller applies only the mutation quota; see MutationLimit
 	}
 	accounts[quota.Request].Charge(int64(requestCost)+processingCost(r.Size, len(r.Produce)), now)
 	switch body := r.Body.(type) {
@@ -141,10 +143,10 @@ func processingCost(bytes int64, partitions int) (nanos int64) {
 	return bytes*int64(byteCost) + int64(partitions)*int64(partitionCost)
 }
 
-// mutationLimit returns the function with which the controller charges a request for the partitions that
+// MutationLimit returns the function with which the controller charges a request for the partitions that
 // it creates or deletes, or nil if no quota applies. While the client is in debt, versions that know
 // THROTTLING_QUOTA_EXCEEDED are rejected; older ones succeed and are throttled (KIP-599).
-func (q *clientQuotas) mutationLimit(r *Request) func(partitions int) error {
+func (q *Quotas) MutationLimit(r wiring.Request) func(partitions int) error {
 	metered, ok := q.pending[r.Caller]
 	if !ok {
 		return nil
@@ -163,7 +165,7 @@ func (q *clientQuotas) mutationLimit(r *Request) func(partitions int) error {
 		return nil
 	}
 	return func(partitions int) (err error) {
-		account, now := q.accounts(metered.client)[quota.Mutation], q.node.env.Clock.Now()
+		account, now := q.accounts(metered.client)[quota.Mutation], q.node.Now()
 		if strict && account.Debt(now) > 0 {
 			err = wire.ErrQuotaExceeded
 		} else {
@@ -179,7 +181,7 @@ func (q *clientQuotas) mutationLimit(r *Request) func(partitions int) error {
 }
 
 // finish charges a response and gives it the longest throttle time of its quotas.
-func (q *clientQuotas) finish(r *wire.Reply) {
+func (q *Quotas) finish(r *wire.Reply) {
 	if len(q.pending) == 0 {
 		return
 	}
@@ -209,8 +211,8 @@ func (q *clientQuotas) finish(r *wire.Reply) {
 
 // chargeResponse charges the cost of a response to the client, and returns the client's debt for each
 // quota that applies to the request's API.
-func (q *clientQuotas) chargeResponse(metered meteredRequest, body wire.Body) (debts [quota.NumKinds]time.Duration) {
-	accounts, now := q.accounts(metered.client), q.node.env.Clock.Now()
+func (q *Quotas) chargeResponse(metered meteredRequest, body wire.Body) (debts [quota.NumKinds]time.Duration) {
+	accounts, now := q.accounts(metered.client), q.node.Now()
 	bytes, partitions := int64(0), 0
 	switch resp := body.(type) {
 	case *wire.FetchResponse:
@@ -253,24 +255,4 @@ func setThrottle(body wire.Body, d time.Duration) {
 	case kmsg.SetThrottleResponse:
 		resp.SetThrottle(int32(d.Milliseconds()))
 	}
-}
-
-// ThrottleStats counts the responses that one kind of quota has throttled.
-type ThrottleStats struct {
-	Quota     string // its key, such as producer_byte_rate
-	Responses int64
-	Millis    int64 // the sum of their throttle times
-}
-
-// AccessStats counts what ACLs and quotas have done since the node started.
-type AccessStats struct {
-	// Denied counts requests that lacked a permission, and denied reads of a partition.
-	Denied    int64
-	Throttled []ThrottleStats
-}
-
-// AccessStats returns the counters.
-func (n *Node) AccessStats() AccessStats {
-	throttled := n.quotas.throttled
-	return AccessStats{Denied: n.authorization.denied, Throttled: throttled[:]}
 }

@@ -1,4 +1,4 @@
-package broker
+package txnnode
 
 import (
 	"errors"
@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/transaction"
-	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
+	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/producer"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -14,18 +14,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-func init() { registerHandler(handleTxnOffsetCommit) }
-
-// handleTxnOffsetCommit passes a TxnOffsetCommit to the group coordinator, after a verification.
+// commitOffsets passes a TxnOffsetCommit to the group coordinator, after a verification.
 //
 // The offsets are written to the group's partition of __consumer_offsets, and stay pending until a
 // transaction marker is written there. No marker would ever come if the producer's transaction did not
 // include that partition, so the transaction coordinator is first asked whether it does (KIP-890). From
 // version 5 on, the same call adds the partition to the transaction.
-func handleTxnOffsetCommit(n *Node, r *Request, req *kmsg.TxnOffsetCommitRequest) {
-	cs := &n.cluster.coordinators
-	groups := cs.byRoute(api.GroupCoordinator)
-	fail := func(err error) { n.reply(r.Caller, failedTxnOffsetCommit(req, err, n.Image())) }
+func (c *Component) commitOffsets(r wiring.Request) {
+	n, groups, req := c.node, c.cfg.Groups, r.Body.(*kmsg.TxnOffsetCommitRequest)
+	fail := func(err error) { n.Reply(r.Caller, failedTxnOffsetCommit(req, err, n.Image())) }
 	// A request with an empty group id, or without any existing partition, fails before the verification,
 	// which could begin a transaction. fail reports an unknown partition as such, so the client sees
 	// INVALID_GROUP_ID only in the first case.
@@ -33,7 +30,6 @@ func handleTxnOffsetCommit(n *Node, r *Request, req *kmsg.TxnOffsetCommitRequest
 		fail(wire.ErrInvalidGroupID)
 		return
 	}
-	// A shard is the coordinator's loaded state of one partition of __consumer_offsets.
 	shard, err := groups.Locate(req.Group)
 	if err != nil {
 		fail(err)
@@ -42,22 +38,20 @@ func handleTxnOffsetCommit(n *Node, r *Request, req *kmsg.TxnOffsetCommitRequest
 	p := transaction.Partition{Topic: groups.Topic(), Index: shard.Log.Partition}
 	owner := transaction.Producer{ID: record.ProducerID(req.ProducerID), Epoch: record.ProducerEpoch(req.ProducerEpoch)}
 
-	// The verification is asynchronous, and ends with a call of verified. before and after are the producer's
-	// state in the partition at its start and its end.
-	before := n.partitionTable.ProducerStatus(p.Topic, p.Index, owner.ID)
+	before := n.Table.ProducerStatus(p.Topic, p.Index, owner.ID)
 	verified := func(err error) {
-		after := n.partitionTable.ProducerStatus(p.Topic, p.Index, owner.ID)
+		after := n.Table.ProducerStatus(p.Topic, p.Index, owner.ID)
 		currentShard, _ := groups.Locate(req.Group)
 		switch {
 		case err != nil:
 			fail(groupVerificationError(err))
 		// If the transaction ended or the group's shard was reloaded during the verification, its result
 		// is out of date, and the request starts over.
-		case currentShard != shard || after.LastMarker != before.LastMarker || n.phase >= stopping:
+		case currentShard != shard || after.LastMarker != before.LastMarker || c.cfg.Stopping():
 			assert.Reached("broker: offset verification overtaken by a marker or a reload")
-			n.handleRequest(*r)
+			n.Retry(r)
 		default:
-			cs.request(api.GroupCoordinator, r)
+			groups.Handle(r)
 		}
 	}
 	switch {
@@ -71,7 +65,7 @@ func handleTxnOffsetCommit(n *Node, r *Request, req *kmsg.TxnOffsetCommitRequest
 		verified(nil)
 	default:
 		txn := transaction.TxnRef{TransactionalID: req.TransactionalID, Producer: owner, Add: req.Version >= 5}
-		n.cluster.transactions.verify(transaction.Verification{TxnRef: txn, Partition: p, Done: verified})
+		c.verify(transaction.Verification{TxnRef: txn, Partition: p, Done: verified})
 	}
 }
 

@@ -1,19 +1,19 @@
-package broker
+package admission
 
 import (
 	"log/slog"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/internal/access/apiauth"
 	"github.com/pawlbroker/pawl/broker/internal/access/authorizer"
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
+	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// authorization enforces the ACLs of the node's committed metadata.
+// ACLs enforces the ACLs of the node's committed metadata.
 //
 // A request may list several entries, such as topics, of which the client may access only some. admit runs
 // before the handler, and narrows the request to the allowed entries. finish runs after the handler, and adds
@@ -22,70 +22,56 @@ import (
 //
 // A request for the controller is checked twice: by the broker, in case the controller has no authorizer, and
 // by the controller, whose ACLs are current.
-type authorization struct {
-	node    *Node
+type ACLs struct {
+	node    *wiring.Node
+	cfg     Config
+	auditor *Auditor
 	enabled bool
 	cache   authorizer.Cache // the permissions of each client under the current ACLs
 	checker *apiauth.Checker // knows which permissions each API needs
 	// responseEdits holds, for each request without a response yet, the functions that finish applies to the
 	// response. They add the errors of denied entries and remove what the client may not see.
-	responseEdits map[Caller][]func(kmsg.Response)
-	acls          metadata.ACLSet // as of the last call of imageChanged
+	responseEdits map[wire.Caller][]func(kmsg.Response)
+	acls          metadata.ACLSet // as of the last call of Apply
 
 	denied int64 // number of denials, for metrics
 }
 
-func (az *authorization) init(n *Node) {
-	az.node = n
-	az.cache.Authorizer = authorizer.New(n.cfg.Broker)
+func (az *ACLs) init(n *wiring.Node, cfg Config, auditor *Auditor) {
+	az.node, az.cfg, az.auditor = n, cfg, auditor
+	az.cache.Authorizer = authorizer.New(*n.Config)
 	az.enabled = az.cache.Enabled()
 	if az.enabled {
-		az.checker = apiauth.NewChecker(n.cfg.Broker)
-		az.responseEdits = map[Caller][]func(kmsg.Response){}
-		n.partitionTable.AuthorizeFetch = az.mayFetch
+		az.checker = apiauth.NewChecker(*n.Config)
+		az.responseEdits = map[wire.Caller][]func(kmsg.Response){}
+		n.Table.AuthorizeFetch = az.mayFetch
 	}
-}
-
-// clientOf returns the client on whose behalf a request is handled. It reports false for a node's own
-// requests, which include the creation of an internal topic. A node that auto-creates any other topic
-// attaches the identity of the client that asked for it.
-func clientOf(r *Request) (wire.RequestContext, bool) {
-	// The request comes from a client, directly or forwarded by a broker.
-	if r.Peer == wire.NoPeer || r.Forwarded {
-		return r.Context(), true
-	}
-	create, ok := r.Body.(*kmsg.CreateTopicsRequest)
-	isUserTopic := func(t kmsg.CreateTopicsRequestTopic) bool { return !metadata.IsInternal(t.Topic) }
-	if ok && slices.ContainsFunc(create.Topics, isUserTopic) {
-		return wire.AttachedContext(create), true
-	}
-	return wire.RequestContext{}, false
 }
 
 // admit checks a request against the ACLs, and removes the entries (such as topics) that its client may
 // not access. If nothing is left to handle, it responds and reports false.
-func (az *authorization) admit(a *api.API, r *Request) bool {
+func (az *ACLs) admit(a *api.API, r wiring.Request) bool {
 	n := az.node
-	if a.Key == kmsg.Fetch && n.phase >= serving {
+	if a.Key == kmsg.Fetch && az.cfg.Started() {
 		return true // mayFetch authorizes each read
 	}
-	client, fromClient := clientOf(r)
+	client, fromClient := ClientOf(r)
 	// atController is set if a node, possibly this one, has sent the request here for the controller to
 	// handle.
 	atController := r.Peer != wire.NoPeer && a.RouteOf(r.Body) == api.Controller
 	switch {
 	// A node's own request needs no authorization. Nor does a request for the controller when this node is
 	// not the active one, since it only gets NOT_CONTROLLER.
-	case !fromClient, atController && !n.cluster.controller.Log().Leading():
+	case !fromClient, atController && !az.cfg.Leading():
 		return true
 	// A starting node's ACLs may be incomplete, so it closes the connection, unless the API needs no
 	// permission or the client is a super user.
-	case !atController && n.phase < serving && !a.ACL.Public && !az.cache.IsSuperUser(client.Principal):
-		n.reject(r)
+	case !atController && !az.cfg.Started() && !a.ACL.Public && !az.cache.IsSuperUser(client.Principal):
+		n.Reject(r)
 		return false
 	}
 	image := n.Image()
-	decision := az.checker.Check(a, &r.Request, az.cache.AccessFor(image.ACLs(), client), image)
+	decision := az.checker.Check(a, r.Request, az.cache.AccessFor(image.ACLs(), client), image)
 	if decision.Denial != (apiauth.Permission{}) {
 		az.recordDenial(client, a.Key, decision.Denial)
 	}
@@ -98,15 +84,15 @@ func (az *authorization) admit(a *api.API, r *Request) bool {
 	case decision.Request != nil: // the original, or a copy without the denied entries
 		r.Body = decision.Request
 	case decision.Response != nil: // the whole request is denied
-		n.reply(r.Caller, decision.Response)
+		n.Reply(r.Caller, decision.Response)
 	default: // denied, but the API has no error codes, so close the connection
-		n.reject(r)
+		n.Reject(r)
 	}
 	return decision.Request != nil
 }
 
 // finish adds the errors of denied entries to a response, and filters it.
-func (az *authorization) finish(r *wire.Reply) {
+func (az *ACLs) finish(r *wire.Reply) {
 	if len(az.responseEdits) == 0 {
 		return
 	}
@@ -118,10 +104,10 @@ func (az *authorization) finish(r *wire.Reply) {
 	delete(az.responseEdits, r.Caller)
 }
 
-// imageChanged is called after each metadata change. If the ACLs have changed, it authorizes delayed
+// Apply is called after each metadata change. If the ACLs have changed, it authorizes delayed
 // fetches and idle fetch sessions again, so that a revoked permission takes effect. It also clears the
 // cached decisions when a topic is deleted.
-func (az *authorization) imageChanged(d metadata.Delta) {
+func (az *ACLs) Apply(d metadata.Delta) {
 	if len(d.Deleted)+len(d.Renamed) > 0 {
 		az.cache.Clear()
 	}
@@ -129,45 +115,44 @@ func (az *authorization) imageChanged(d metadata.Delta) {
 	az.acls = n.Image().ACLs()
 	switch {
 	case az.enabled && az.acls != before:
-		n.partitionTable.Reauthorize(n.moment(), &n.out)
+		n.Table.Reauthorize(n.Moment(), n.Out)
 	case before.Len() == 0 && az.acls.Len() > 0:
-		n.log(slog.LevelWarn, "the cluster has ACLs that this node does not enforce; set authorizer.class.name")
+		n.Log(slog.LevelWarn, "the cluster has ACLs that this node does not enforce; set authorizer.class.name")
 	}
 }
 
-func (az *authorization) access(client wire.RequestContext) *authorizer.Access {
+func (az *ACLs) access(client wire.RequestContext) *authorizer.Access {
 	return az.cache.AccessFor(az.node.Image().ACLs(), client)
 }
 
-// mayFetch authorizes a read of one topic by a consumer or a replica. The partition table calls it.
-func (az *authorization) mayFetch(client wire.RequestContext, topic string, asReplica bool) bool {
-	p := apiauth.FetchPermission(topic, asReplica)
+// Enabled reports whether the node has an authorizer. The methods below need one.
+func (az *ACLs) Enabled() bool { return az.enabled }
+
+// Require reports whether a client has a permission, and records a denial if not.
+func (az *ACLs) Require(client wire.RequestContext, key kmsg.Key, p apiauth.Permission) bool {
 	allowed := az.access(client).Allows(p.Operation, p.Resource, p.Name)
 	if !allowed {
-		az.recordDenial(client, kmsg.Fetch, p)
+		az.recordDenial(client, key, p)
 	}
 	return allowed
 }
 
-func (az *authorization) mayDescribe(client wire.RequestContext, topic string) bool {
+func (az *ACLs) mayFetch(client wire.RequestContext, topic string, asReplica bool) bool {
+	return az.Require(client, kmsg.Fetch, apiauth.FetchPermission(topic, asReplica))
+}
+
+// MayDescribe reports whether a client may see a topic.
+func (az *ACLs) MayDescribe(client wire.RequestContext, topic string) bool {
 	return az.access(client).Allows(kmsg.ACLOperationDescribe, authorizer.Topic, topic)
 }
 
-// mayCreate authorizes the creation of an internal topic of a streams group.
-func (az *authorization) mayCreate(client wire.RequestContext, topic string) bool {
-	access := az.access(client)
-	allowed := access.AllowsCluster(kmsg.ACLOperationCreate) || access.Allows(kmsg.ACLOperationCreate, authorizer.Topic, topic)
-	if !allowed {
-		az.recordDenial(client, kmsg.StreamsGroupHeartbeat, apiauth.Permission{
-			Operation: kmsg.ACLOperationCreate,
-			Resource:  authorizer.Topic,
-			Name:      topic,
-		})
-	}
-	return allowed
+// MayCreate authorizes the creation of an internal topic of a streams group.
+func (az *ACLs) MayCreate(client wire.RequestContext, topic string) bool {
+	p := apiauth.Permission{Operation: kmsg.ACLOperationCreate, Resource: authorizer.Topic, Name: topic}
+	return az.access(client).AllowsCluster(p.Operation) || az.Require(client, kmsg.StreamsGroupHeartbeat, p)
 }
 
-func (az *authorization) recordDenial(client wire.RequestContext, key kmsg.Key, p apiauth.Permission) {
+func (az *ACLs) recordDenial(client wire.RequestContext, key kmsg.Key, p apiauth.Permission) {
 	az.denied++
-	az.node.auditor.logDenial(client, key, p)
+	az.auditor.logDenial(client, key, p)
 }

@@ -1,4 +1,4 @@
-package broker
+package admission
 
 import (
 	"log/slog"
@@ -8,17 +8,19 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/internal/access/apiauth"
 	"github.com/pawlbroker/pawl/broker/internal/access/audit"
+	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// auditor writes the node's part of the audit log: denials and administrative changes.
+// Auditor writes the node's part of the audit log: denials and administrative changes.
 //
 // A change is logged with its result by the node that holds the client's connection, before
 // the response is sent. An automatic topic creation is logged by the controller.
-type auditor struct {
-	node    *Node
-	log     audit.Log
-	pending map[Caller]auditedRequest
+type Auditor struct {
+	node      *wiring.Node
+	writeLine func(slog.Level, string, ...slog.Attr)
+	log       audit.Log
+	pending   map[wire.Caller]auditedRequest
 }
 
 // auditedRequest is an administrative request without a response yet.
@@ -29,18 +31,18 @@ type auditedRequest struct {
 
 // begin remembers a client's administrative request until finish sees its response. If a handler
 // dispatches the request again, the first entry is kept.
-func (a *auditor) begin(r *Request) {
+func (a *Auditor) begin(r wiring.Request) {
 	// A forwarded request is audited by the broker that forwarded it.
 	if r.Forwarded || !audit.IsAdministrative(r.Body) {
 		return
 	}
-	if client, ok := clientOf(r); ok && a.pending[r.Caller].body == nil {
+	if client, ok := ClientOf(r); ok && a.pending[r.Caller].body == nil {
 		a.pending[r.Caller] = auditedRequest{client, r.Body}
 	}
 }
 
 // finish logs the changes of the request that a reply completes.
-func (a *auditor) finish(r *wire.Reply) {
+func (a *Auditor) finish(r *wire.Reply) {
 	if len(a.pending) == 0 {
 		return
 	}
@@ -48,12 +50,12 @@ func (a *auditor) finish(r *wire.Reply) {
 	delete(a.pending, r.Caller)
 	// A reply that only closes the connection has no body, and so no results to log.
 	if resp, responded := r.Response.Body.(kmsg.Response); ok && responded {
-		audit.Changes(req.body, resp, func(c audit.Change) { a.logChange(req, c) })
+		audit.Changes(req.body, resp, func(c audit.Change) { a.logResult(req, c) })
 	}
 }
 
-// logChange logs one change that a request asked for, with its result.
-func (a *auditor) logChange(req auditedRequest, c audit.Change) {
+// logResult logs one change that a request asked for, with its result.
+func (a *Auditor) logResult(req auditedRequest, c audit.Change) {
 	kind, result := audit.Changed, "OK"
 	if err := kerr.TypedErrorForCode(c.Code); err != nil {
 		// A change that has timed out may still take effect.
@@ -62,18 +64,23 @@ func (a *auditor) logChange(req auditedRequest, c audit.Change) {
 			kind = audit.ChangeFailed
 		}
 	}
-	a.write(kind, req.client, slog.String("api", kmsg.NameForKey(req.body.Key())), slog.String("resource_type", c.ResourceType),
+	a.LogChange(kind, req.client, kmsg.NameForKey(req.body.Key()), c, result)
+}
+
+// LogChange logs a change that a client has asked for through the named API.
+func (a *Auditor) LogChange(kind audit.Kind, client wire.RequestContext, apiName string, c audit.Change, result string) {
+	a.write(kind, client, slog.String("api", apiName), slog.String("resource_type", c.ResourceType),
 		slog.String("resource", c.Resource), slog.String("detail", c.Detail), slog.String("result", result))
 }
 
-func (a *auditor) logDenial(client wire.RequestContext, key kmsg.Key, p apiauth.Permission) {
+func (a *Auditor) logDenial(client wire.RequestContext, key kmsg.Key, p apiauth.Permission) {
 	a.write(audit.Denied, client, slog.String("host", client.ClientHost), slog.String("api", key.Name()),
 		slog.String("operation", p.Operation.String()), slog.String("resource_type", p.Resource.String()), slog.String("resource", p.Name))
 }
 
 // write logs an event, unless the audit log's rate limit suppresses it.
-func (a *auditor) write(kind audit.Kind, client wire.RequestContext, attrs ...slog.Attr) {
-	if line, ok := a.log.Line(a.node.env.Clock.Now(), kind, client, attrs...); ok {
-		a.node.env.Log.Log(line.Level, line.Message, line.Attrs...)
+func (a *Auditor) write(kind audit.Kind, client wire.RequestContext, attrs ...slog.Attr) {
+	if line, ok := a.log.Line(a.node.Now(), kind, client, attrs...); ok {
+		a.writeLine(line.Level, line.Message, line.Attrs...)
 	}
 }

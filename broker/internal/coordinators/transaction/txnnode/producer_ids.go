@@ -1,4 +1,4 @@
-package broker
+package txnnode
 
 import (
 	"log/slog"
@@ -6,19 +6,44 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/controller"
+	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// initProducerID gives an idempotent producer an id from this broker's block.
+// A transactional request goes to the coordinator, which draws from the same block.
+func (c *Component) initProducerID(r wiring.Request) {
+	n, req := c.node, r.Body.(*kmsg.InitProducerIDRequest)
+	// The previous producer id and epoch must be given together or not at all (KIP-360).
+	hasID, hasEpoch := req.ProducerID != -1, req.ProducerEpoch != -1
+	if req.Version >= 3 && hasID != hasEpoch {
+		n.Fail(r, metadata.ErrInvalidRequest)
+		return
+	}
+	c.producerIDs.dropUsedBlock()
+	if req.TransactionalID == nil {
+		if resp, ok := c.producerIDs.block.InitProducerID(req); ok {
+			n.Reply(r.Caller, resp)
+			return
+		}
+	} else if c.producerIDs.block.Remaining() > 0 {
+		c.hosted.Handle(r)
+		return
+	}
+	c.producerIDs.refill(func(ok bool) {
+		if ok {
+			n.Retry(r)
+		} else {
+			n.Reply(r.Caller, controller.NoProducerIDs(req))
+		}
+	})
+}
+
 // producerIDAllocator holds this broker's block of producer ids and refills it from
 // the active controller, with at most one request in flight.
 type producerIDAllocator struct {
-	node  metadata.NodeID
-	epoch func() metadata.BrokerEpoch
-	call  controllerCall
-	floor func() record.ProducerID // ids below it may already be in use in the local logs
-	log   func(slog.Level, string, ...slog.Attr)
-
+	node    *wiring.Node
 	block   controller.ProducerIDs
 	waiters []func(ok bool) // not empty exactly while a request is in flight
 }
@@ -38,7 +63,7 @@ func (a *producerIDAllocator) take() (record.ProducerID, bool) {
 func (a *producerIDAllocator) dropUsedBlock() bool {
 	// Take from a copy, to see the next id without using it up.
 	block := a.block
-	if next, ok := block.Take(); !ok || next >= a.floor() {
+	if next, ok := block.Take(); !ok || next >= a.node.Table.ProducerIDFloor() {
 		return false
 	}
 	a.block = controller.ProducerIDs{}
@@ -55,7 +80,7 @@ func (a *producerIDAllocator) refill(done func(ok bool)) {
 }
 
 func (a *producerIDAllocator) requestBlock() {
-	a.call(&kmsg.AllocateProducerIDsRequest{BrokerID: int32(a.node), BrokerEpoch: int64(a.epoch())}, a.handleResponse)
+	a.node.CallController(&kmsg.AllocateProducerIDsRequest{BrokerID: int32(a.node.ID), BrokerEpoch: int64(a.node.BrokerEpoch())}, a.handleResponse)
 }
 
 // handleResponse takes the controller's response, which is nil if there was none, and calls the waiters.
@@ -64,7 +89,7 @@ func (a *producerIDAllocator) handleResponse(resp kmsg.Response) {
 		a.block = controller.ProducerIDsOf(allocated)
 	}
 	// A controller whose metadata was restored from a backup allocates ids again. Keep asking until it is
-	// past the floor.
+	// past those in the logs.
 	if a.dropUsedBlock() {
 		a.requestBlock()
 		return
@@ -72,7 +97,7 @@ func (a *producerIDAllocator) handleResponse(resp kmsg.Response) {
 	waiters, ok := a.waiters, a.block.Remaining() > 0
 	a.waiters = nil
 	if !ok {
-		a.log(slog.LevelWarn, "failed to allocate producer ids from the active controller")
+		a.node.Log(slog.LevelWarn, "failed to allocate producer ids from the active controller")
 	}
 	for _, done := range waiters {
 		done(ok)

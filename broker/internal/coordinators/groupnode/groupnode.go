@@ -1,0 +1,92 @@
+// Package groupnode connects the group coordinator to a node.
+package groupnode
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/coordinator"
+	"github.com/pawlbroker/pawl/broker/group"
+	"github.com/pawlbroker/pawl/broker/internal/access/admission"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/hosting"
+	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
+	"github.com/pawlbroker/pawl/broker/internal/wiring"
+	"github.com/pawlbroker/pawl/broker/telemetry"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+const protocolsSetting = "group.coordinator.rebalance.protocols"
+
+// Component is the group coordinator of a node.
+type Component struct {
+	Coordinator *coordinator.Coordinator
+	Hosted      *hosting.Coordinator
+}
+
+// New adds the coordinator to coordinators, and registers the handlers of streams groups.
+func New(n *wiring.Node, coordinators *hosting.Set, acls *admission.ACLs, rng *rand.Rand) Component {
+	cfg := config(n)
+	if acls.Enabled() {
+		cfg.Group.MayDescribe, cfg.Group.MayCreate = acls.MayDescribe, acls.MayCreate
+	}
+	groups := coordinator.New(cfg, n.ID, rng)
+	hosted := coordinators.AddRuntime(api.GroupCoordinator, groups.Runtime())
+
+	handleStreams := hosted.Handle
+	if !protocolEnabled(n, "streams") {
+		handleStreams = unsupported(n, protocolsSetting+" does not include streams")
+	}
+	n.Handlers.Register(kmsg.StreamsGroupHeartbeat, handleStreams)
+	n.Handlers.Register(kmsg.StreamsGroupDescribe, handleStreams)
+	// Kafka responds likewise without a plugin that stores descriptions (KIP-1331). Heartbeat responses never ask for one.
+	n.Handlers.Register(kmsg.StreamsGroupTopologyDescriptionUpdate, unsupported(n, "pawl does not store topology descriptions"))
+	return Component{Coordinator: groups, Hosted: hosted}
+}
+
+func unsupported(n *wiring.Node, reason string) func(wiring.Request) {
+	return func(r wiring.Request) { n.Fail(r, fmt.Errorf("%w: %s", wire.ErrUnsupportedVersion, reason)) }
+}
+
+func protocolEnabled(n *wiring.Node, protocol string) bool {
+	return slices.Contains(strings.Fields(strings.ReplaceAll(n.Config.Text(protocolsSetting), ",", " ")), protocol)
+}
+
+func config(n *wiring.Node) coordinator.Config {
+	b := *n.Config
+	cfg := coordinator.DefaultConfig()
+	cfg.Timeout = n.Duration("offsets.commit.timeout.ms")
+	cfg.LoadBytes = int32(b.Int("offsets.load.buffer.size"))
+	cfg.Group = group.Config{
+		MinSession:        n.Duration("group.min.session.timeout.ms"),
+		MaxSession:        n.Duration("group.max.session.timeout.ms"),
+		InitialDelay:      n.Duration("group.initial.rebalance.delay.ms"),
+		MaxSize:           int(b.Int("group.max.size")),
+		ConsumerSession:   n.Duration("group.consumer.session.timeout.ms"),
+		ConsumerHeartbeat: n.Duration("group.consumer.heartbeat.interval.ms"),
+		ConsumerMaxSize:   int(b.Int("group.consumer.max.size")),
+		ConsumerAssignors: b.ConsumerAssignors(),
+		ConsumerMigration: strings.ToLower(b.Text("group.consumer.migration.policy")),
+		ConsumerAllowed:   protocolEnabled(n, "consumer"),
+		MaxMetadata:       int(b.Int("offset.metadata.max.bytes")),
+		Retention:         time.Duration(b.Int("offsets.retention.minutes")) * time.Minute,
+		RetentionCheck:    n.Duration("offsets.retention.check.interval.ms"),
+		MaxRecordBytes:    max(16<<20, int(b.Int("message.max.bytes"))),
+		Broker:            b,
+	}
+	return cfg
+}
+
+// Sample adds the groups that this node coordinates.
+func (c Component) Sample(s *telemetry.Sample) {
+	for active := range c.Hosted.ActiveShards() {
+		group.ShardOf(active.Shard).Sample(s)
+	}
+	//pawl:total-order a group belongs to one shard
+	slices.SortFunc(s.Groups, func(a, b telemetry.Group) int { return cmp.Compare(a.ID, b.ID) })
+}

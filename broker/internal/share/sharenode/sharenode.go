@@ -1,0 +1,162 @@
+// Package sharenode connects share groups to a node: the share partitions that it leads, and its share coordinator.
+package sharenode
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/access/admission"
+	"github.com/pawlbroker/pawl/broker/internal/access/apiauth"
+	"github.com/pawlbroker/pawl/broker/internal/access/authorizer"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/hosting"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/sharestate"
+	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
+	"github.com/pawlbroker/pawl/broker/internal/share"
+	"github.com/pawlbroker/pawl/broker/internal/wiring"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/telemetry"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Component holds the share partitions and the share coordinator of one node.
+type Component struct {
+	Manager *share.Manager
+
+	node        *wiring.Node
+	acls        *admission.ACLs
+	coordinator *hosting.Coordinator
+}
+
+// New adds the coordinator to coordinators, and registers the handlers.
+func New(n *wiring.Node, coordinators *hosting.Set, acls *admission.ACLs, fetchMaxBytes int64) (*Component, wiring.Hooks) {
+	c := &Component{node: n, acls: acls}
+	definition := sharestate.Definition(sharestate.Config{Linger: n.Duration("share.coordinator.append.linger.ms")})
+	c.coordinator = coordinators.Add(api.ShareCoordinator, definition,
+		n.Duration("share.coordinator.write.timeout.ms"), n.Config.Int("share.coordinator.load.buffer.size"))
+
+	cfg := share.Config{Self: n.ID, FetchMaxBytes: fetchMaxBytes, LeaderLog: n.Table.LeaderLog, ReadRemote: n.Table.ReadRemote}
+	if acls.Enabled() {
+		cfg.Authorize = c.authorize
+	}
+	m := share.New(cfg)
+	c.Manager = m
+	n.Table.LogChanged = m.LogChanged
+	coordinators.OnConfirmed = m.LeadershipConfirmed
+
+	handle := func(r wiring.Request) { m.HandleRequest(r.Caller, r.Request, n.Moment()) }
+	n.Handlers.Register(kmsg.ShareFetch, handle)
+	n.Handlers.Register(kmsg.ShareAcknowledge, handle)
+	return c, wiring.Hooks{
+		NextWake: m.NextWake, Wake: m.Wake, Flush: c.flush, SetLease: m.SetLeaseEnd, Sample: c.sample,
+		Response: func(r wiring.Response) { m.HandleResponse(r.Seq, r.Message(), r.Err, n.Moment()) },
+		Start:    func() { m.Start(n.Image(), *n.Config) },
+		Apply:    func(d metadata.Delta) { m.SetImage(n.Image(), d, *n.Config) },
+	}
+}
+
+func (c *Component) authorize(client wire.RequestContext, key kmsg.Key, group, topic string) error {
+	const read = kmsg.ACLOperationRead
+	switch {
+	case !c.acls.Require(client, key, apiauth.Permission{Operation: read, Resource: authorizer.Group, Name: group}):
+		return wire.ErrGroupAuthorization
+	case !c.acls.Require(client, key, apiauth.Permission{Operation: read, Resource: authorizer.Topic, Name: topic}):
+		return wire.ErrTopicAuthorization
+	}
+	return nil
+}
+
+func (c *Component) flush() bool {
+	if !c.Manager.HasWork() {
+		return false
+	}
+	n := c.node
+	out := c.Manager.Flush(n.Moment())
+	n.Out.Replies = append(n.Out.Replies, out.Replies...)
+	n.Out.Lines = append(n.Out.Lines, out.Lines...)
+	for _, j := range out.Jobs {
+		n.Submit(j)
+	}
+	for _, f := range out.ReadFailures {
+		n.Table.ReadFailed(f.Log, f.Err, n.Moment(), n.Out)
+	}
+	for _, p := range out.Confirm {
+		n.Table.Confirm(p.Topic, p.Partition, n.Moment(), n.Out)
+	}
+	for _, call := range out.Calls {
+		if call.To == share.Controller {
+			n.CallController(call.Request.Body, func(resp kmsg.Response) { c.Manager.HandleResponse(call.Seq, resp, nil, n.Moment()) })
+		} else {
+			n.Call(call.To, call.Seq, call.Request)
+		}
+	}
+	return true
+}
+
+// Stores yields the coordinator's active shards, in partition order.
+func (c *Component) Stores(yield func(storage.LogID, record.LeaderEpoch, *sharestate.Store)) {
+	for s := range c.coordinator.ActiveShards() {
+		yield(s.Log, s.Epoch, sharestate.StoreOf(s.Shard))
+	}
+}
+
+func (c *Component) sample(s *telemetry.Sample, detail telemetry.Detail) {
+	s.Shares = c.samplePartitions()
+	s.Limits = append(s.Limits, c.Manager.Limits()...)
+	if detail&telemetry.WithGroups != 0 {
+		s.ShareGroups = c.sampleGroups()
+	}
+}
+
+// samplePartitions summarizes the share partitions that this node leads.
+func (c *Component) samplePartitions() telemetry.Shares {
+	sample := c.Manager.Sample(c.node.Now())
+	stats := &sample.Stats
+	s := telemetry.Shares{
+		Sessions: sample.Sessions, Acquired: stats.Acquired, Redelivered: stats.Redelivered,
+		Accepted: stats.Accepted, Released: stats.Released, Rejected: stats.Rejected,
+		Expired: stats.LocksExpired, Exhausted: stats.Exhausted, DeadLetters: stats.DeadLetters, OversizedDeadLetters: stats.DeadLettersOversized,
+		DeadLetterFailures: stats.DeadLetterFailures, StateWriteFailures: stats.StateWriteFailures, SessionsRejected: stats.SessionsRejected,
+	}
+	for _, p := range sample.Partitions {
+		s.Locked += p.Acquired
+		s.PendingDeadLetters += p.PendingDeadLetters
+		if p.DeadLetterError != "" {
+			s.Blocked = append(s.Blocked, telemetry.BlockedDeadLetters{
+				Group: p.Group, Topic: p.Topic, Partition: p.Partition, Records: p.PendingDeadLetters,
+				DeadLetterTopic: p.DeadLetterTopic, Cause: p.DeadLetterError, NextStep: p.DeadLetterRemedy,
+			})
+		}
+	}
+	return s
+}
+
+// sampleGroups returns the progress of the share groups, in the form of committed offsets: a partition's start
+// offset plus the number of finished records after it. It asks the share coordinator, because a leader forgets a
+// share partition when its consumers stop, which is when its lag matters most.
+func (c *Component) sampleGroups() (groups []telemetry.Group) {
+	image := c.node.Image()
+	offsets := map[string][]telemetry.GroupOffset{} // by group
+	c.Stores(func(_ storage.LogID, _ record.LeaderEpoch, store *sharestate.Store) {
+		for key, state := range store.All() {
+			if topic, exists := image.LiveTopicByID(key.TopicID); exists && state.StartOffset >= 0 {
+				offsets[key.Group] = append(offsets[key.Group], telemetry.GroupOffset{
+					Topic: topic.Name, Partition: key.Partition, CommitMillis: int64(state.WrittenAt),
+					Offset: int64(state.StartOffset) + int64(max(state.DeliveryCompleteCount, 0)),
+				})
+			}
+		}
+	})
+	for _, id := range slices.Sorted(maps.Keys(offsets)) {
+		//pawl:total-order a share partition belongs to one shard
+		slices.SortFunc(offsets[id], func(a, b telemetry.GroupOffset) int {
+			return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+		})
+		groups = append(groups, telemetry.Group{ID: id, Share: true, Offsets: offsets[id]})
+	}
+	return groups
+}
