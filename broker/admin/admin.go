@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/standalone"
+	"github.com/pawlbroker/pawl/internal/httpconfig"
 )
 
 const (
@@ -25,25 +26,11 @@ const (
 )
 
 // Config holds the pawl.http settings. The zero value is their defaults.
-type Config struct {
-	// TLS serves HTTPS with the broker's ssl settings and their listener.name.http overrides.
-	TLS bool
-	// RequireLogin requires authentication even if no client listener does.
-	RequireLogin bool
-	// PublicMetrics exempts /metrics and /safe-to-restart from login and ACLs.
-	PublicMetrics  bool
-	DisableConsole bool
-	DisablePprof   bool
-	// ConsoleWrite lets the console make changes, under the caller's ACLs.
-	ConsoleWrite bool
-	// AllowedHosts are the DNS names under which the console works without login,
-	// besides localhost and the advertised host. "*" allows any.
-	AllowedHosts []string
-}
+type Config = httpconfig.Config
 
 // loginRequired reports whether HTTP clients must authenticate: if the setting says so, if a client
 // listener authenticates, or, on a node without client listeners, if the peer listener is secured.
-func (c Config) loginRequired(b *standalone.Broker) bool {
+func loginRequired(c Config, b *standalone.Broker) bool {
 	sec := b.Security()
 	if c.RequireLogin || sec.Authenticates() {
 		return true
@@ -102,7 +89,7 @@ func (s *site) register(mux console.Mux) {
 
 	// A dedicated controller serves the console only with login. Its console can read the brokers' data,
 	// but it cannot tell whether their listeners would require authentication for that.
-	if !cfg.DisableConsole && (cfg.loginRequired(b) || !isControllerOnly(b)) {
+	if !cfg.DisableConsole && (loginRequired(cfg, b) || !isControllerOnly(b)) {
 		console.Register(mux, console.Config{Node: b, Guard: guard, Schemas: s.schemas(), Write: cfg.ConsoleWrite})
 	}
 }

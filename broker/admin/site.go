@@ -38,7 +38,7 @@ type site struct {
 func newSite(b *standalone.Broker, cfg Config, users access.Authority, log *slog.Logger) *site {
 	self := b.Identity()
 	guard := access.NewGuard(access.Config{
-		LoginRequired: cfg.loginRequired(b),
+		LoginRequired: loginRequired(cfg, b),
 		AllowedHosts:  append([]string{self.Host}, cfg.AllowedHosts...),
 		CookieName:    fmt.Sprintf("pawl_session_%d", self.Node),
 		ClientOptions: b.ClientOptionsFor,
@@ -83,7 +83,7 @@ func openSite(b *standalone.Broker, cfg Config, log *slog.Logger) (*site, error)
 
 	// Login is required, but neither way is available. That is an error if the configuration asks for login
 	// explicitly, and a warning if the requirement only follows from the Kafka listeners.
-	if cfg.loginRequired(b) && !saslLogin && users.tls == nil {
+	if loginRequired(cfg, b) && !saslLogin && users.tls == nil {
 		if cfg.RequireLogin {
 			return nil, errors.New("pawl.http.auth=required needs a SASL listener, or pawl.http.tls with ssl.client.auth")
 		}
@@ -110,7 +110,7 @@ func (s *site) listen(kind listenerKind, addr string, handler http.Handler) (*ht
 	if s.cfg.TLS {
 		scheme = "https"
 	}
-	login := s.cfg.loginRequired(s.broker)
+	login := loginRequired(s.cfg, s.broker)
 	s.log.Info(kind.name+" listening", slog.String("listener", server.Addr), slog.String("url", scheme+"://"+server.Addr+"/"), slog.Bool("login", login))
 	kind.warnIfOpen(s.log, connections.Addr().(*net.TCPAddr), login, s.cfg.TLS)
 	return server, nil

@@ -25,9 +25,9 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/pawlbroker/pawl/broker/admin"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/security"
+	"github.com/pawlbroker/pawl/internal/httpconfig"
 )
 
 var (
@@ -86,7 +86,7 @@ type Serve struct {
 	// Broker has the explicitly set keys that the broker core defines. DescribeConfigs reports them too.
 	Broker metadata.BrokerConfig
 	// HTTPServer is the pawl.http settings besides the address.
-	HTTPServer admin.Config
+	HTTPServer httpconfig.Config
 	// HTTPFallback moves the HTTP server to a free port if the default one is taken. Kafka configurations
 	// that run several nodes on one machine have no pawl.http.listen, so their ports would collide.
 	HTTPFallback bool

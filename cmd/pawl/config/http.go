@@ -7,14 +7,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pawlbroker/pawl/broker/admin"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/httpconfig"
 )
 
 // httpServer returns the pawl.http settings, except for the address.
-func (l *loader) httpServer() admin.Config {
+func (l *loader) httpServer() httpconfig.Config {
 	enabled := func(key string) bool { return strings.EqualFold(l.value(key), "true") }
-	return admin.Config{
+	return httpconfig.Config{
 		TLS:            enabled("pawl.http.tls"),
 		RequireLogin:   l.value("pawl.http.auth") == "required",
 		PublicMetrics:  enabled("pawl.http.metrics.public"),

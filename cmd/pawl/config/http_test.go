@@ -5,17 +5,17 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pawlbroker/pawl/broker/admin"
+	"github.com/pawlbroker/pawl/internal/httpconfig"
 )
 
 func TestHTTPSettings(t *testing.T) {
-	read := func(pair string) (admin.Config, error) {
+	read := func(pair string) (httpconfig.Config, error) {
 		key, value, _ := strings.Cut(pair, "=")
 		l := &loader{values: map[string]setting{}}
 		err := l.apply([]setting{{"pawl.http." + key, value, "--set"}})
 		return l.httpServer(), err
 	}
-	for pair, want := range map[string]admin.Config{
+	for pair, want := range map[string]httpconfig.Config{
 		"auth=auto":           {},
 		"auth=required":       {RequireLogin: true},
 		"tls=TRUE":            {TLS: true},

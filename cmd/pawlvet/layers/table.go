@@ -30,6 +30,9 @@ var importTable = map[string]string{
 	// The limit on open files.
 	"internal/descriptors": "",
 
+	// The settings of the HTTP servers.
+	"internal/httpconfig": "",
+
 	// Misbehaving HTTP clients, for tests.
 	"internal/rudehttp": "",
 
@@ -71,7 +74,7 @@ var importTable = map[string]string{
 	"broker/tcp":        "broker broker/clock broker/metadata broker/transport broker/wire storage storage/assert storage/record storage/vfs broker/telemetry broker/security broker/internal/access/audit",
 	"broker/peer":       "broker broker/clock broker/metadata broker/transport broker/wire storage/assert broker/security",
 	"broker/standalone": "internal/descriptors broker broker/host broker/metadata broker/partition broker/peer broker/recording broker/tcp broker/wire storage storage/job storage/vfs broker/telemetry broker/health broker/predict broker/transport broker/security broker/internal/monitoring/history broker/internal/access/audit broker/internal/access/scram broker/internal/protocol/listeners internal/objstore internal/objstore/backend",
-	"broker/admin":      "broker/gate broker/health broker/internal/access/authorizer broker/internal/control/balance broker/internal/httpproxy broker/internal/monitoring/history broker/internal/protocol/api broker/internal/registry/registryhttp broker/internal/registry/schemas broker/internal/web/aborted broker/internal/web/access broker/internal/web/buffers broker/metadata broker/predict broker/security broker/standalone broker/tcp broker/telemetry broker/wire internal/descriptors internal/memory internal/registry internal/registry/registrywire internal/registry/schema internal/registry/schema/jsontext internal/registry/schema/serde storage/codec storage/record broker/internal/web/routing internal/kclient internal/kclient/franz",
+	"broker/admin":      "broker/gate broker/health broker/internal/access/authorizer broker/internal/control/balance broker/internal/httpproxy broker/internal/monitoring/history broker/internal/protocol/api broker/internal/registry/registryhttp broker/internal/registry/schemas broker/internal/web/aborted broker/internal/web/access broker/internal/web/buffers broker/internal/web/routing broker/metadata broker/predict broker/security broker/standalone broker/tcp broker/telemetry broker/wire internal/descriptors internal/httpconfig internal/kclient internal/kclient/franz internal/memory internal/registry internal/registry/registrywire internal/registry/schema internal/registry/schema/jsontext internal/registry/schema/serde storage/codec storage/record",
 
 	// The internal packages of the core, by subject.
 	"broker/internal/access/apiauth":                "broker/internal/access/authorizer broker/internal/protocol/api broker/metadata broker/wire internal/backup/backupwire internal/registry/registrywire",
@@ -217,7 +220,7 @@ var importTable = map[string]string{
 	"cmd/pawl":                anyImport,
 	"cmd/pawl/cli":            anyImport,
 	"cmd/pawl/cluster":        "broker/metadata broker/wire cmd/pawl/cli broker/health internal/kclient internal/kclient/franz",
-	"cmd/pawl/config":         "broker/admin broker/host broker/metadata broker/security broker/textfile",
+	"cmd/pawl/config":         "internal/httpconfig broker/host broker/metadata broker/security broker/textfile",
 	"cmd/pawl/dev":            "broker/security cmd/pawl/cli internal/ports broker/textfile",
 	"cmd/pawl/offline":        anyImport,
 	"cmd/pawl/pawltest":       "broker/standalone cmd/pawl/config internal/ports sim/simdisk storage/vfs",

@@ -1,0 +1,68 @@
+package layers
+
+import (
+	"maps"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// heavyTrees are large dependencies, each with the packages of this module that wrap it.
+var heavyTrees = map[string][]string{
+	"S3 client": {"github.com/minio", "internal/objstore/backend"},
+	"schema compilers": {
+		"github.com/bufbuild", "github.com/santhosh-tekuri", "internal/registry/schema/avro", "internal/registry/schema/formats",
+		"internal/registry/schema/jsonschema", "internal/registry/schema/protobuf", "internal/registry/schema/serde",
+	},
+	"HTTP servers": {"github.com/prometheus", "broker/admin", "broker/internal/httpproxy", "broker/internal/web"},
+}
+
+func heavyTreeOf(pkg string) string {
+	for name, trees := range heavyTrees {
+		if slices.ContainsFunc(trees, func(tree string) bool { return within(Name(pkg), tree) }) {
+			return name
+		}
+	}
+	return ""
+}
+
+func TestHeavyDependenciesAreLinkedOnlyForReleasedFeatures(t *testing.T) {
+	const (
+		// Any node from broker.New validates records once a topic's settings ask for it.
+		validation = "broker/internal/registry/schemacheck imports the schema compilers"
+		// A standalone broker, and so pawltest, accepts pawl.remote.url=s3://.
+		tiering = "broker/standalone imports the S3 client"
+	)
+	for root, want := range map[string][]string{
+		"storage/job":                          nil,
+		"broker/controller":                    nil,
+		"broker/coordinator":                   nil,
+		"broker/internal/registry/schemastore": nil,
+		"broker/internal/tier":                 nil,
+		"broker":                               {validation},
+		"cmd/pawlmaelstrom":                    {validation},
+		"broker/standalone":                    {validation, tiering},
+		"cmd/pawl/pawltest":                    {validation, tiering},
+	} {
+		list := exec.Command("go", "list", "-deps", "-f", `{{.ImportPath}} {{join .Imports " "}}`, Module+"/"+root)
+		list.Stderr = os.Stderr
+		out, err := list.Output()
+		if err != nil {
+			t.Fatalf("go list %s: %v", root, err)
+		}
+		links := map[string]bool{}
+		for line := range strings.Lines(string(out)) {
+			pkg, imports, _ := strings.Cut(line, " ")
+			for imp := range strings.FieldsSeq(imports) {
+				if tree := heavyTreeOf(imp); tree != "" && tree != heavyTreeOf(pkg) {
+					links[Name(pkg)+" imports the "+tree] = true
+				}
+			}
+		}
+		if got := slices.Sorted(maps.Keys(links)); !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", root, got, want)
+		}
+	}
+}
