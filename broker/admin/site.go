@@ -11,6 +11,8 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/metrics"
 	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/internal/httpproxy"
+	"github.com/pawlbroker/pawl/broker/internal/registry/registryhttp"
 	"github.com/pawlbroker/pawl/broker/internal/registry/schemas"
 	"github.com/pawlbroker/pawl/broker/internal/web/access"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -129,4 +131,26 @@ func (s *site) close() {
 		}
 		s.guard.Close()
 	})
+}
+
+// schemas returns the node's client of the schema registry. Call it while the handlers are built.
+func (s *site) schemas() *schemas.Service {
+	if s.schemaService == nil {
+		s.schemaService = schemas.For(s.broker)
+		s.closers = append(s.closers, s.schemaService.Close)
+	}
+	return s.schemaService
+}
+
+// registryHandler returns the routes of pawl.registry.listen.
+func (s *site) registryHandler() http.Handler {
+	return registryhttp.Handler(s.schemas(), s.broker.Identity().ClusterID)
+}
+
+// proxyHandler returns the routes of pawl.proxy.listen.
+func (s *site) proxyHandler() http.Handler {
+	proxy := httpproxy.New(s.broker, s.schemas())
+	s.closers = append(s.closers, proxy.Close)
+	s.broker.WatchLimits(proxy.ConsumerLimits)
+	return proxy
 }

@@ -148,6 +148,7 @@ func (p *Proxy) decodeWithSchema(ctx context.Context, data []byte, r *record.Rec
 			guid = value
 		}
 	}
+	// The codec checks no ACLs: a caller that may read a record may see it decoded.
 	decoded, err := p.registry.Codec().Decode(ctx, data, guid, maxDecodedBytes)
 	return decoded.JSON, err
 }

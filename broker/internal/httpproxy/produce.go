@@ -213,10 +213,12 @@ func (r *request) newEncoder(f format, subject string, text *string, id *schema.
 	case f == jsonFormat:
 		return encodeJSON, nil, nil
 	case id != nil:
-		err = r.registry.CheckRead(r.ctx, r.caller, *id)
+		_, err = r.registry.As(r.caller).Schema(r.ctx, *id) // the codec checks no ACLs
 	case text != nil:
 		id = new(schema.ID)
-		*id, err = r.registry.Register(r.ctx, r.caller, subject, schemaFormats[f], *text)
+		content := registrywire.Content{Format: schemaFormats[f], Text: *text}
+		added, registerErr := r.registry.As(r.caller).Register(r.ctx, registry.Submission{Subject: subject, Content: content})
+		*id, err = added.Schema.ID, registerErr
 	default:
 		return nil, nil, nil // readProduceBody has checked that no record needs it
 	}

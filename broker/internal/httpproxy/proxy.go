@@ -14,31 +14,20 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pawlbroker/pawl/broker/internal/registry/schemas"
 	"github.com/pawlbroker/pawl/broker/internal/web/access"
 	"github.com/pawlbroker/pawl/broker/internal/web/buffers"
 	"github.com/pawlbroker/pawl/broker/standalone"
 	"github.com/pawlbroker/pawl/internal/kclient"
-	"github.com/pawlbroker/pawl/internal/registry/schema"
-	"github.com/pawlbroker/pawl/internal/registry/schema/serde"
 )
 
 // requestTimeout exceeds maxPollTimeout, and is below the HTTP server's write timeout.
 const requestTimeout = 45 * time.Second
 
-// Registry is the cluster's schema registry.
-type Registry interface {
-	// Codec returns the current codec, which does not check ACLs. A caller who may read a record may see it decoded.
-	Codec() *serde.Codec
-	// Register returns the id of a schema in a subject, and adds it if necessary, under the caller's ACLs.
-	Register(ctx context.Context, caller access.Caller, subject string, format schema.Format, text string) (schema.ID, error)
-	// CheckRead fails unless a schema exists and the caller may read it.
-	CheckRead(ctx context.Context, caller access.Caller, id schema.ID) error
-}
-
 // Proxy is the HTTP proxy of one node. It must run inside access.Guard.Service.
 type Proxy struct {
 	node      *standalone.Broker
-	registry  Registry
+	registry  *schemas.Service
 	consumers consumerTable
 	mux       *http.ServeMux
 }
@@ -83,7 +72,7 @@ var routes = []route{
 }
 
 // New returns a proxy without consumer instances.
-func New(node *standalone.Broker, registry Registry) *Proxy {
+func New(node *standalone.Broker, registry *schemas.Service) *Proxy {
 	p := &Proxy{
 		node: node, registry: registry,
 		consumers: consumerTable{byKey: map[consumerKey]*consumer{}},

@@ -128,7 +128,7 @@ var importTable = map[string]string{
 	"broker/internal/registry/schemastore":  "broker/clock broker/health broker/internal/coordinators/coordination broker/metadata broker/wire internal/registry/registrywire internal/registry/schema storage/record",
 
 	// The HTTP proxy, and what all HTTP servers share.
-	"broker/internal/httpproxy":   "broker/health broker/internal/web/aborted broker/internal/web/access broker/internal/web/buffers broker/metadata broker/standalone broker/transport internal/memory internal/registry internal/registry/registrywire internal/registry/schema internal/registry/schema/jsontext internal/registry/schema/serde storage/codec storage/record broker/internal/web/routing internal/kclient internal/kclient/franz",
+	"broker/internal/httpproxy":   "broker/health broker/internal/registry/schemas broker/internal/web/aborted broker/internal/web/access broker/internal/web/buffers broker/internal/web/routing broker/metadata broker/standalone broker/transport internal/kclient internal/kclient/franz internal/memory internal/registry internal/registry/registrywire internal/registry/schema internal/registry/schema/jsontext internal/registry/schema/serde storage/codec storage/record",
 	"broker/internal/web/aborted": "storage/record",
 	"broker/internal/web/access":  "broker/clock broker/gate broker/health broker/internal/access/audit broker/internal/access/quota broker/metadata broker/textfile broker/wire",
 	"broker/internal/web/buffers": "broker/internal/web/access internal/registry/schema/jsontext storage/codec storage/record",
