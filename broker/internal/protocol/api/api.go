@@ -87,7 +87,7 @@ const (
 	NoRoute Route = iota
 	// Connection requests are handled before they reach the node.
 	Connection
-	// Node handlers are in package broker and may use several components.
+	// Node handlers are in package broker, or in the component of a feature (see package wiring).
 	Node
 	// Image handlers are methods of controller.View. They read this node's metadata image.
 	Image

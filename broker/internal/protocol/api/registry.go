@@ -10,7 +10,7 @@ import (
 // because of an import cycle: they import the decoder, which imports the table. The zero value is empty.
 type Registry[H any] struct{ byKey map[int16]H }
 
-// Register adds the handler of an API. Only init functions may call it.
+// Register adds the handler of an API. Only init functions may call it on a global Registry.
 func (r *Registry[H]) Register(key kmsg.Key, handler H) {
 	_, listed := byKey[key.Int16()]
 	assert.That(listed, "api: handler for an API that is not in the table")
