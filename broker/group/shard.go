@@ -1,194 +1,148 @@
-// Package group is the state machine of the group coordinator. A Shard holds the classic
-// groups, consumer groups (KIP-848) and committed offsets of one partition of
-// __consumer_offsets. It does no I/O: it fills an Out with records and responses, and the
-// coordinator runtime defers the responses until the records commit.
-//
-// Only replay changes durable state, so a live shard equals a replay of its log, which the
-// simulator checks. Transient state, such as pending joins and session deadlines, is lost
-// when the coordinator moves, and the members rejoin.
-//
-// The package uses these terms:
-//   - A classic group uses JoinGroup and SyncGroup, and one of its members computes the assignment. A consumer
-//     group uses ConsumerGroupHeartbeat (KIP-848), and the coordinator computes it. A simple group is an id
-//     without a classic, consumer, streams or share group, and exists only if it has offsets.
-//   - A static member has a group.instance.id. A pending member has been given a member id, but has not
-//     joined with it yet (KIP-394).
-//   - A pending offset is a commit in a transaction that is still open.
-//   - The image is the cluster's metadata, and a delta lists the changes from one image to the next.
-//   - A Moment, usually named at, is the time of an event. at.Now is monotonic, for deadlines. at.Time() is
-//     the wall time, for records and retention. While it is unverified, that is, not confirmed by the other
-//     nodes' clocks, no data expires.
-//   - A timer is a value in the shard's timer heap, whose fire method runs when it is due. Timers are never
-//     cancelled, so fire checks that its timer still applies.
 package group
 
 import (
 	"math/rand/v2"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/internal/component"
+	"github.com/pawlbroker/pawl/broker/group/internal/classic"
+	"github.com/pawlbroker/pawl/broker/group/internal/consumer"
+	"github.com/pawlbroker/pawl/broker/group/internal/offsets"
+	"github.com/pawlbroker/pawl/broker/group/internal/shard"
+	"github.com/pawlbroker/pawl/broker/group/internal/share"
+	"github.com/pawlbroker/pawl/broker/group/internal/streams"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Record is one record of __consumer_offsets. A nil Value is a tombstone.
-type Record struct{ Key, Value []byte }
+type (
+	// Config configures the group coordinator.
+	Config = shard.Config
+	// Record is one record of __consumer_offsets. A nil Value is a tombstone.
+	Record = shard.Record
+	// TxnRecords are offset commits that form one transactional batch.
+	TxnRecords = shard.TxnRecords
+	// Line is a log message.
+	Line = shard.Line
+	// Moment is the time of an event.
+	Moment = shard.Moment
+	// OffsetStats counts a shard's committed offsets.
+	OffsetStats = offsets.OffsetStats
+)
 
-// Out collects the effects of a call. The caller must not send a reply until every record
-// produced before it, in this Out or an earlier one, has committed.
-type Out struct {
-	Records []Record
-	Replies []wire.Reply
-	Lines   []Line
-	// Transactional batches follow Records, and are replayed by ReplayTransactional.
-	Transactional []TxnRecords
+// Out collects the effects of a call: Records, Transactional batches, Replies and Lines. The caller must not send a
+// reply until every record produced before it, in this Out or an earlier one, has committed.
+type Out shard.Out
 
-	calls     []brokerCall
-	followUps []operation // run in order, each after the records before it have been replayed
-	onCommit  []operation // run once Records have committed
-}
+// DefaultConfig returns Kafka's defaults.
+func DefaultConfig() Config { return shard.DefaultConfig() }
 
-// Line is a log message.
-type Line = component.Line
-
-func (o *Out) reply(c wire.Caller, body wire.Body) {
-	o.Replies = append(o.Replies, wire.Reply{Caller: c, Response: wire.Response{Body: body}})
-}
-
-// Moment is the time of an event.
-type Moment = component.Moment
+// Batches splits records, in order, into batches of at most maxBytes. A larger record gets a batch of its own.
+func Batches(records []Record, maxBytes int) [][]Record { return shard.Batches(records, maxBytes) }
 
 // Shard holds the groups and committed offsets of one partition of __consumer_offsets.
 type Shard struct {
-	cfg    Config
-	rng    *rand.Rand // the source of member ids
-	image  metadata.Image
-	timers timerHeap
-
-	loaded bool // Loaded has been called
-
-	topicBatchBytes int // max.message.bytes of __consumer_offsets; 0 before SetImage
-
-	// types has the groups of every type, in the order in which Loaded starts them. An id
-	// belongs to two types only until the records that convert its group are replayed.
-	types []groupType
-	// These are the entries of types, for the code of each protocol.
-	classic  classicGroups
-	consumer consumerGroups
-	streams  streamsGroups
-	share    shareGroups
-
-	// offsets has an entry for each group id with a committed or pending offset. The id
-	// need not belong to a group of any type.
-	offsets map[string]*groupOffsets
-	cleanup offsetCleanup
-
-	// pendingTxns lists the keys that each open transaction has written.
-	pendingTxns map[record.ProducerID][]offsetKey
+	core    *shard.Shard
+	offsets *offsets.Store
 }
 
 // New returns a shard without groups.
 func New(cfg Config, rng *rand.Rand, image metadata.Image) *Shard {
-	s := &Shard{
-		cfg: cfg, rng: rng, image: image,
-		classic: classicGroups{}, consumer: consumerGroups{}, streams: streamsGroups{},
-		share:   newShareGroups(),
-		offsets: map[string]*groupOffsets{}, pendingTxns: map[record.ProducerID][]offsetKey{},
-	}
-	s.types = []groupType{&s.classic, &s.consumer, &s.streams, &s.share}
-	return s
+	s := &shard.Shard{Config: cfg, Rand: rng, Image: image}
+	classics, store := classic.New(s), offsets.New(s)
+	s.Protocols = []shard.Protocol{classics, consumer.New(s, classics), streams.New(s), share.New(s)}
+	s.Offsets = store
+	return &Shard{core: s, offsets: store}
 }
+
+type runtimeShard struct {
+	shard.Runtime
+	groups *Shard
+}
+
+// Definition describes the group coordinator to the broker's coordinator runtime.
+func Definition(cfg Config, rng *rand.Rand) coordination.Definition {
+	return shard.Definition(func(image metadata.Image) coordination.Shard {
+		s := New(cfg, rng, image)
+		return &runtimeShard{shard.Runtime{Shard: s.core}, s}
+	})
+}
+
+// ShardOf returns the groups of a shard that Definition created.
+func ShardOf(s coordination.Shard) *Shard { return s.(*runtimeShard).groups }
 
 // Replay applies a record of the log. It returns an error for a malformed record or an unknown
 // type or version. The caller skips such a record, as Kafka does with those of a newer release.
 //
 // The log may be compacted to any degree: only the last record of each key matters.
-func (s *Shard) Replay(r Record) error {
-	if isOffsetKey(r.Key) { // most records: avoid allocating a key
-		k, err := decodeOffsetKey(r.Key)
-		if err != nil {
-			return err
-		}
-		return k.replay(s, r.Value)
-	}
-	key, err := decodeKey(r.Key)
-	if err != nil {
-		return err
-	}
-	return key.replay(s, r.Value)
-}
+func (s *Shard) Replay(r Record) error { return s.core.Replay(r) }
 
 // ReplayAt is Replay with the record's timestamp, for use while loading. The records of a
 // KIP-848 group do not say when it became empty, so with Replay the retention of its offsets
 // starts again at every load.
 func (s *Shard) ReplayAt(r Record, timestamp record.Timestamp) error {
-	if err := s.Replay(r); err != nil {
-		return err
-	}
-	if r.Value == nil || isOffsetKey(r.Key) {
-		return nil
-	}
-	key, err := decodeKey(r.Key)
-	// The groupEpochKey record holds the group epoch, and the last member's departure rewrites it. So if the
-	// group turns out to be empty, the last such timestamp is when it became empty.
-	if k, ok := key.(consumerKey); ok && k.kind == groupEpochKey {
-		s.consumer[k.group].epochTimestamp = timestamp
-	}
-	if k, ok := key.(streamsKey); ok && k.kind == streamsEpochKey {
-		s.streams[k.group].epochTimestamp = timestamp
-	}
-	return err
+	return s.core.ReplayAt(r, timestamp)
+}
+
+// ReplayTransactional applies a record of a transactional batch: an offset commit, or
+// with control set, the marker that ends the producer's transaction.
+func (s *Shard) ReplayTransactional(producerID record.ProducerID, control bool, r Record) error {
+	return s.offsets.ReplayTransactional(producerID, control, r)
 }
 
 // Loaded must be called once the log has been replayed, before Handle and Wake. It starts the
 // members' sessions and the periodic checks.
-func (s *Shard) Loaded(at Moment, out *Out) {
-	s.loaded = true
-	for _, t := range s.types {
-		t.onLoaded(s, at, out)
-	}
-	s.startOffsetCleanup(at, out)
+func (s *Shard) Loaded(at Moment, out *Out) { s.core.Start(at, (*shard.Out)(out)) }
+
+// Handle serves a request for groups of this shard.
+func (s *Shard) Handle(c wire.Caller, r *wire.Request, at Moment, out *Out) {
+	s.core.Handle(c, r, at, (*shard.Out)(out))
 }
 
 // SetImage reports a change of the cluster's metadata, such as created or deleted topics and
 // added partitions.
 func (s *Shard) SetImage(image metadata.Image, delta metadata.Delta, at Moment, out *Out) {
-	oldImage := s.image
-	s.image = image
-	s.readTopicLimit(oldImage)
-	for _, t := range s.types {
-		t.imageChanged(s, oldImage, delta, at, out)
-	}
-	s.topicsDeleted(delta, at, out)
-	if len(delta.Renamed) > 0 {
-		out.afterReplay(s.moveOffsets, at)
-	}
+	s.core.SetImage(image, delta, at, (*shard.Out)(out))
 }
 
 // NextWake returns when Wake is due, or clock.Never.
-func (s *Shard) NextWake() clock.Instant { return s.timers.Next() }
+func (s *Shard) NextWake() clock.Instant { return s.core.NextWake() }
 
 // Wake runs the timers that are due. It stops once their records fill half a batch, and leaves
 // the remaining timers to the next call.
-func (s *Shard) Wake(at Moment, out *Out) {
-	size := 0 // the bytes of out.Records[:counted]
-	counted := 0
-	for size <= s.cfg.MaxRecordBytes/2 {
-		t, ok := s.timers.PopDue(at.Now)
-		if !ok {
-			return
+func (s *Shard) Wake(at Moment, out *Out) { s.core.Wake(at, (*shard.Out)(out)) }
+
+// List appends the shard's groups to resp, sorted by id. It includes only groups of the given
+// states and types; an empty filter matches all. An id that has only committed offsets (a simple group) is listed as
+// an empty classic group.
+//
+// Source: KIP-518 (states), KIP-848 (types).
+func (s *Shard) List(states, types []string, resp *kmsg.ListGroupsResponse) {
+	s.core.List(states, types, resp)
+}
+
+// Sum returns a hash of the durable state. Shards that have replayed the same records have the
+// same sum.
+func (s *Shard) Sum() uint64 { return s.core.Sum() }
+
+// OffsetStats returns the shard's counts.
+func (s *Shard) OffsetStats() OffsetStats { return s.offsets.OffsetStats() }
+
+// Sample appends the shard's groups to out.Groups, for monitoring. It includes changes whose records
+// have not committed yet.
+func (s *Shard) Sample(out *telemetry.Sample) {
+	for _, id := range s.core.GroupIDs() {
+		summary := s.core.LookupOrSimple(id).Summary()
+		g := telemetry.Group{
+			ID: id, Share: summary.TypeName == shard.TypeShare, State: summary.State, Members: summary.Members, Epoch: summary.Epoch,
+			Rebalances: slices.Clone(summary.Rebalances),
 		}
-		t.fire(s, at, out)
-		size += batchBytes(out.Records[counted:])
-		counted = len(out.Records)
+		s.offsets.Sample(&g)
+		out.Groups = append(out.Groups, g)
 	}
 }
-
-// timer is an entry of the shard's timer heap. Timers are never cancelled, so fire must check
-// that its timer still applies.
-type timer interface {
-	fire(s *Shard, at Moment, out *Out)
-}
-
-type timerHeap = clock.Deadlines[timer]

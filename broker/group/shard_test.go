@@ -3,34 +3,36 @@ package group
 import (
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/group/internal/shard"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
-// recordTimer is a timer that produces one record.
-type recordTimer struct{}
+// fakeGroups is a further protocol, with the group g.
+type fakeGroups struct{ shard.Protocol }
 
-func (recordTimer) fire(_ *Shard, _ Moment, out *Out) {
-	out.Records = append(out.Records, Record{Key: make([]byte, 300)})
+func (fakeGroups) AppendIDs(ids []string) []string { return append(ids, "g") }
+func (fakeGroups) Lookup(string) shard.Group       { return fakeGroup{} }
+
+type fakeGroup struct{ shard.Group }
+
+func (fakeGroup) Summary() shard.Summary {
+	return shard.Summary{TypeName: "fake", Members: 1, Epoch: 3}
 }
 
-func TestWakeFitsOneBatch(t *testing.T) {
-	cfg := DefaultConfig()
-	cfg.MaxRecordBytes = 1000
-	s := New(cfg, nil, metadata.Image{})
-	const timers = 20
-	for range timers {
-		s.timers.Add(5, recordTimer{})
+func TestGroupOfAnotherTypeIsListedAndSampled(t *testing.T) {
+	s := New(DefaultConfig(), nil, metadata.Image{})
+	s.core.Protocols = append(s.core.Protocols, fakeGroups{})
+	var list kmsg.ListGroupsResponse
+	s.List(nil, []string{"fake"}, &list)
+	if len(list.Groups) != 1 || list.Groups[0].Group != "g" {
+		t.Errorf("listed %+v, want g", list.Groups)
 	}
-	records := 0
-	for s.NextWake() <= 5 {
-		var out Out
-		s.Wake(Moment{Now: 5}, &out)
-		if size := batchBytes(out.Records); size > cfg.MaxRecordBytes || size == 0 {
-			t.Fatalf("%d bytes are decided at once, want 1 to %d", size, cfg.MaxRecordBytes)
-		}
-		records += len(out.Records)
-	}
-	if records != timers {
-		t.Errorf("%d records of %d", records, timers)
+	var sample telemetry.Sample
+	s.Sample(&sample)
+	if g := sample.Groups; len(g) != 1 || g[0].Members != 1 || g[0].Epoch != 3 {
+		t.Errorf("sampled %+v, want one member at epoch 3", g)
 	}
 }

@@ -1,0 +1,227 @@
+package consumer
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/group/internal/classic"
+	"github.com/pawlbroker/pawl/broker/group/internal/format"
+	"github.com/pawlbroker/pawl/broker/group/internal/partset"
+	"github.com/pawlbroker/pawl/broker/group/internal/shard"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// migrationAllows reports whether group.consumer.migration.policy allows "upgrade" or
+// "downgrade".
+func (gs *Groups) migrationAllows(direction string) bool {
+	policy := strings.ToLower(gs.shard.Config.ConsumerMigration)
+	return policy == direction || policy == "bidirectional"
+}
+
+// upgrade converts a classic group when a member of the consumer protocol joins it. It appends
+// the records and returns the new group, but does not change the shard.
+func (gs *Groups) upgrade(old *classic.Group, out *shard.Out) (*group, error) {
+	reject := func(reason string) error {
+		return fmt.Errorf("%w: %q is a classic group: %s", wire.ErrGroupNotFound, old.ID, reason)
+	}
+	summary := old.Summary()
+	switch {
+	case !gs.migrationAllows("upgrade"):
+		return nil, reject("online upgrades are disabled")
+	case summary.ProtocolType != classic.ConsumerProtocolType:
+		return nil, reject("its protocol type is not consumer")
+	case summary.Members > gs.shard.Config.ConsumerMaxSize:
+		return nil, reject("it has more members than group.consumer.max.size")
+	}
+
+	// The records are the classic group's tombstone, the group and target epochs, which both start at the
+	// generation, and three for each member. write also applies each value to g, so that upgradeMember sees
+	// which partitions the earlier members own. After an error it does nothing.
+	g := newGroup(gs, old.ID)
+	g.Rebalances = slices.Clone(old.Rebalances)
+	records := []shard.Record{shard.NewRecord(format.ClassicGroup, old.ID, "", nil)}
+	var writeErr error
+	write := func(kind uint16, memberID string, value []byte) {
+		if writeErr != nil {
+			return
+		}
+		key := format.Key{Kind: kind, Group: g.ID, Name: memberID}
+		records = append(records, shard.Record{Key: key.Encode(), Value: value})
+		writeErr = g.applyValue(key, value)
+	}
+	// The hash of the subscribed topics is 0 here. The heartbeat that caused the upgrade computes it.
+	write(format.ConsumerEpoch, "", groupEpochValue{epoch: summary.Epoch}.encode())
+	write(format.ConsumerTargetEpoch, "", format.EncodeEpochValue(summary.Epoch))
+
+	for _, c := range upgradeOrder(old) {
+		m, err := g.upgradeMember(c)
+		if err != nil {
+			return nil, reject(err.Error())
+		}
+		write(format.ConsumerMember, m.id, m.encodeMetadata())
+		write(format.ConsumerTarget, m.id, partset.EncodeTarget(m.Assigned.ToTarget())) // the target is what it has now
+		write(format.ConsumerProgress, m.id, m.encodeCurrentAssignment())
+	}
+	if writeErr != nil {
+		return nil, reject(writeErr.Error())
+	}
+	out.Records = append(out.Records, records...)
+	return g, nil
+}
+
+// upgradeOrder returns the members in the order in which to convert them. During a rebalance, two members may
+// claim one partition, and upgradeMember gives it to the first. So the members that have an assignment from the
+// leader come before those that only report what they own.
+func upgradeOrder(old *classic.Group) []classic.MemberInfo {
+	var assigned, unassigned []classic.MemberInfo
+	for _, c := range old.Members() {
+		if len(c.Assignment) > 0 {
+			assigned = append(assigned, c)
+		} else {
+			unassigned = append(unassigned, c)
+		}
+	}
+	return slices.Concat(assigned, unassigned)
+}
+
+// upgradeMember converts a classic member. It keeps the partitions that the leader assigned to
+// it, if they exist and have no other owner. If the leader has assigned it nothing yet, it
+// keeps those that it owned when it joined, which a cooperative consumer is still consuming.
+func (g *group) upgradeMember(c classic.MemberInfo) (*member, error) {
+	sub, err := readSubscription(c.Protocols)
+	if err != nil {
+		return nil, err
+	}
+	m := &member{
+		id:                     c.ID,
+		instance:               c.InstanceID,
+		rack:                   sub.Rack,
+		clientID:               c.ClientID,
+		clientHost:             c.ClientHost,
+		topicNames:             format.SortedUnique(sub.Topics),
+		rebalanceTimeoutMillis: int32(c.RebalanceTimeout.Milliseconds()),
+		progress:               progress{Epoch: g.epoch, PreviousEpoch: g.epoch},
+		classic:                &classicMetadata{sessionTimeoutMillis: int32(c.SessionTimeout.Milliseconds()), protocols: c.Protocols},
+	}
+
+	assignment := kmsg.NewConsumerMemberAssignment()
+	if len(c.Assignment) > 0 {
+		if err := assignment.ReadFrom(c.Assignment); err != nil {
+			return nil, err
+		}
+	} else {
+		for _, t := range sub.OwnedPartitions {
+			assignment.Topics = append(assignment.Topics, kmsg.ConsumerMemberAssignmentTopic(t))
+		}
+	}
+	var owned partset.Set
+	for _, t := range assignment.Topics {
+		topic, ok := g.Shard.Image.Topic(t.Topic)
+		if !ok {
+			continue
+		}
+		for _, index := range slices.Compact(slices.Sorted(slices.Values(t.Partitions))) {
+			if index >= 0 && index < topic.Partitions && g.owner(partset.Partition{Topic: topic.ID, Index: index}) == "" {
+				owned = owned.Add(topic.ID, index, g.epoch)
+			}
+		}
+	}
+	m.Assigned = owned.Normalized()
+	return m, nil
+}
+
+// completeUpgrade makes the members with a deferred request to the classic group rejoin, and
+// starts the sessions of all members in the consumer group.
+func (g *group) completeUpgrade(old *classic.Group, at shard.Moment, out *shard.Out) {
+	old.RejectDeferred(out)
+	for _, m := range g.members {
+		g.renewDeadlines(m, at)
+	}
+	g.Log(out, slog.LevelInfo, "upgrading classic group to the consumer protocol",
+		slog.Int("members", len(g.members)), slog.Int("generation", int(old.Summary().Epoch)))
+}
+
+// scheduleDowngrade schedules a downgradeCheck for the next instant, by when the current
+// operation's records have been replayed.
+func (g *group) scheduleDowngrade(at shard.Moment) {
+	g.Shard.Timers.Add(at.Now+1, downgradeCheck{g.groups, g.ID})
+}
+
+// downgradeCheck is the timer that converts a consumer group to a classic group if all its
+// members use the classic protocol.
+type downgradeCheck struct {
+	groups *Groups
+	group  string
+}
+
+func (check downgradeCheck) Fire(at shard.Moment, out *shard.Out) {
+	gs := check.groups
+	g := gs.ByID[check.group]
+	if g == nil || !g.HasMembers() || !gs.migrationAllows("downgrade") {
+		return
+	}
+	// All members must be classic, and no more than a classic group may have.
+	if g.numClassicMembers < len(g.members) || len(g.members) > gs.shard.Config.MaxSize {
+		return
+	}
+	if len(out.Records) > 0 {
+		g.scheduleDowngrade(at) // the records not yet replayed may change the group
+		return
+	}
+	g.Tombstone(out)
+	if !gs.classics.Downgrade(&g.Base, g.classicRecordValue(), at, out) {
+		out.Records = out.Records[:0]
+		g.Log(out, slog.LevelError, "cannot downgrade consumer group to the classic protocol")
+		return
+	}
+	clear(g.sessions) // an expiry later in this Wake would write records after the tombstones
+}
+
+// classicRecordValue returns the record of the classic group that g becomes. Its generation is
+// the highest member epoch, so that it stays valid for the members at that epoch. A member's
+// assignment includes the partitions that it has yet to revoke, because the group may be
+// upgraded again before it has revoked them.
+func (g *group) classicRecordValue() *kmsg.GroupMetadataValue {
+	v := kmsg.NewGroupMetadataValue()
+	protocol := g.commonProtocol()
+	// The empty leader id marks the generation as downgraded, so a coordinator that loads it rebalances.
+	v.Leader = new(string)
+	v.ProtocolType = classic.ConsumerProtocolType
+	v.Protocol = &protocol
+	for _, m := range g.members {
+		v.Generation = max(v.Generation, m.Epoch)
+		var metadata []byte
+		for _, p := range m.classic.protocols {
+			if p.Name == protocol {
+				metadata = p.Metadata
+			}
+		}
+		v.Members = append(v.Members, kmsg.GroupMetadataValueMember{
+			MemberID: m.id, InstanceID: m.instance, ClientID: m.clientID, ClientHost: m.clientHost,
+			RebalanceTimeoutMillis: m.rebalanceTimeoutMillis, SessionTimeoutMillis: m.classic.sessionTimeoutMillis,
+			Subscription: metadata, Assignment: g.groups.classicAssignment(m, m.Assigned.Union(m.Revoking)),
+		})
+	}
+	return &v
+}
+
+// commonProtocol returns the first classic member's most preferred protocol among those that
+// all classic members support. One exists, because a join is rejected otherwise.
+func (g *group) commonProtocol() string {
+	for _, m := range g.members {
+		if m.classic == nil {
+			continue
+		}
+		for _, p := range m.classic.protocols {
+			if g.supportsClassic([]kmsg.JoinGroupRequestProtocol{p}, "") {
+				return p.Name
+			}
+		}
+		break
+	}
+	return ""
+}

@@ -1,0 +1,263 @@
+package consumer
+
+import (
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/group/internal/classic"
+	"github.com/pawlbroker/pawl/broker/group/internal/format"
+	"github.com/pawlbroker/pawl/broker/group/internal/offsets"
+	"github.com/pawlbroker/pawl/broker/group/internal/partset"
+	"github.com/pawlbroker/pawl/broker/group/internal/shard"
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// Groups holds a shard's consumer groups (KIP-848) by id.
+type Groups struct {
+	shard.Table[*group]
+	shard    *shard.Shard
+	classics *classic.Groups // for conversions
+}
+
+// New returns the protocol's part of s.
+func New(s *shard.Shard, classicPart *classic.Groups) *Groups {
+	return &Groups{Table: shard.NewTable[*group](), shard: s, classics: classicPart}
+}
+
+func (gs *Groups) AddToHash(h shard.Hash) shard.Hash {
+	groups := shard.InitialHash
+	for id, g := range gs.Sorted {
+		if g.exists {
+			groups = g.addToHash(groups.AddString(id))
+		}
+	}
+	return h.AddInt(int64(groups))
+}
+
+func (gs *Groups) ImageChanged(oldImage metadata.Image, delta metadata.Delta, _ shard.Moment, _ *shard.Out) {
+	if gs.shard.Image.ACLs() != oldImage.ACLs() {
+		gs.aclsChanged()
+	}
+	gs.topicsChanged(gs.shard.Image, delta)
+}
+
+// topicsChanged marks the consumer groups that a metadata change may affect, so that each recomputes what is
+// necessary at its next heartbeat. topicsStale means that the subscribed topics or their partition counts may
+// have changed, and regexesStale that a regular expression may match different topics.
+func (gs *Groups) topicsChanged(image metadata.Image, delta metadata.Delta) {
+	createdOrDeleted := len(delta.Created)+len(delta.Deleted)+len(delta.Renamed) > 0
+	// changed has the topics with a new or changed partition. It may list a topic more than once.
+	var changed []metadata.TopicID
+	for _, p := range delta.Partitions {
+		if n := len(changed); n == 0 || changed[n-1] != p.Topic {
+			changed = append(changed, p.Topic)
+		}
+	}
+	for _, topic := range delta.Renamed {
+		changed = append(changed, topic.ID)
+	}
+	if !createdOrDeleted && len(changed) == 0 {
+		return
+	}
+	for _, g := range gs.ByID { //pawl:unordered each entry is updated independently
+		if createdOrDeleted {
+			g.regexesStale = true
+		}
+		// A created or deleted topic marks a group without a closer look, because a needless check is cheap.
+		// It is not cheap for members of the classic protocol, which must rejoin for it. A group with such
+		// members is therefore marked only if it has a regular expression, or one of its subscribed topics is
+		// affected.
+		if createdOrDeleted && (g.numClassicMembers == 0 || len(g.regexCounts) > 0 || g.subscribedTopicsChanged(changed)) {
+			g.topicsStale = true
+			continue
+		}
+		// Otherwise only a change in the partition count of a subscribed topic matters. partitionCounts has
+		// the counts as of the group's last check.
+		for _, id := range changed {
+			if n, counted := g.partitionCounts[id]; counted && !g.topicsStale {
+				topic, ok := image.LiveTopicByID(id)
+				g.topicsStale = !ok || topic.Partitions != n
+			}
+		}
+	}
+}
+
+// subscribedTopicsChanged reports whether a topic that the group knew at its last check (partitionCounts)
+// was deleted, or one of the changed topics is subscribed to and was not known then.
+func (g *group) subscribedTopicsChanged(changed []metadata.TopicID) bool {
+	for id := range g.partitionCounts { //pawl:unordered any deleted topic suffices
+		if _, ok := g.Shard.Image.LiveTopicByID(id); !ok {
+			return true
+		}
+	}
+	return slices.ContainsFunc(changed, func(id metadata.TopicID) bool {
+		_, counted := g.partitionCounts[id]
+		t, exists := g.Shard.Image.LiveTopicByID(id)
+		return !counted && exists && g.Subscribes(t.Name)
+	})
+}
+
+// emptyGroupCheck is the periodic timer that deletes consumer and streams groups without members
+// and offsets.
+type emptyGroupCheck struct{ groups *Groups }
+
+func (check emptyGroupCheck) Fire(at shard.Moment, out *shard.Out) {
+	gs := check.groups
+	// Nothing may expire while the cluster has not confirmed this node's wall time.
+	if gs.shard.PostponeIfClockUnverified(emptyGroupCheck{gs}, at) {
+		return
+	}
+	wait := gs.shard.EmptyCheckInterval()
+	for _, id := range gs.shard.GroupIDs() {
+		g := gs.shard.LookupOrSimple(id)
+		if name := g.Summary().TypeName; name != shard.TypeConsumer && name != shard.TypeStreams {
+			continue
+		}
+		if g.HasMembers() || gs.shard.Offsets.Has(id) {
+			continue
+		}
+		// Leave room in the batch for the records of other timers, and continue in a second.
+		if len(out.Records) > shard.MaxExpiryRecords || shard.BatchBytes(out.Records) > gs.shard.Config.MaxRecordBytes/2 {
+			wait = time.Second
+			break
+		}
+		g.Tombstone(out)
+	}
+	gs.shard.Timers.Add(at.Now.Add(wait), emptyGroupCheck{gs})
+}
+
+func (g *group) Summary() shard.Summary {
+	return shard.Summary{
+		TypeName: shard.TypeConsumer, State: g.state(), ProtocolType: classic.ConsumerProtocolType,
+		Members: len(g.members), Epoch: g.epoch, Rebalances: g.Rebalances,
+	}
+}
+
+func (g *group) HasMembers() bool { return len(g.members) > 0 }
+
+func (g *group) UsesConsumerProtocol() bool { return true }
+
+func (g *group) Subscribes(topic string) bool {
+	for _, sub := range g.subscriptions { //pawl:unordered any match suffices
+		resolved := g.resolvedRegexes[sub.regex]
+		if containsSorted(sub.names, topic) || resolved != nil && containsSorted(resolved.topics, topic) {
+			return true
+		}
+	}
+	return false
+}
+
+func (g *group) MemberEpoch(id string) (epoch int32, isClassic, ok bool) {
+	if m := g.membersByID[id]; m != nil {
+		return m.Epoch, m.classic != nil, true
+	}
+	return 0, false, false
+}
+
+var _ offsets.OwnerTracker = (*group)(nil)
+
+func (g *group) StaleOwner(id string, claimed int32) offsets.PartitionOwner {
+	if m := g.membersByID[id]; m != nil && claimed < m.Epoch {
+		return m
+	}
+	return nil
+}
+
+// OwnedSince reports whether m has owned a partition continuously since an epoch. It may
+// then commit the partition's offset with that epoch.
+//
+// Source: KIP-1251.
+func (m *member) OwnedSince(epoch int32, topic metadata.TopicID, index int32) bool {
+	since, ok := m.Assigned.EpochOf(topic, index)
+	if !ok {
+		since, ok = m.Revoking.EpochOf(topic, index)
+	}
+	return ok && since <= epoch
+}
+
+// Start runs when a new coordinator has replayed its partition of __consumer_offsets. It repairs the consumer groups
+// (KIP-848) that the log has left inconsistent, and starts their members' sessions.
+func (gs *Groups) Start(at shard.Moment, out *shard.Out) {
+	for id, g := range gs.Sorted {
+		conflicting := g.reindex()
+		// A conversion between a classic group and a consumer group may have left records of both. Keep the consumer
+		// group if it has members, and otherwise the classic group.
+		if old := gs.classics.ByID[id]; old != nil {
+			g.Log(out, slog.LevelWarn, "removing duplicate of a group recorded as both classic and consumer")
+			if !g.HasMembers() {
+				g.Tombstone(out)
+				continue
+			}
+			old.Tombstone(out)
+		}
+		g.tombstoneUnused(out)
+		if len(conflicting) > 0 {
+			g.Log(out, slog.LevelError, "fencing members that share a partition or instance id", slog.Int("members", len(conflicting)))
+			g.fenceMembers(conflicting, at, out)
+		}
+		for _, m := range g.members {
+			g.renewDeadlines(m, at)
+		}
+		// The retention of an empty group's offsets counts from its last epoch record, which the last
+		// member's departure wrote. If that time is unknown, it counts from now.
+		if !g.HasMembers() && g.epochTimestamp > 0 {
+			gs.shard.Offsets.MarkEmpty(id, shard.Moment{Wall: g.epochTimestamp})
+		}
+		// Topics may have changed since the records were written, so the next heartbeat checks them.
+		g.topicsStale, g.regexesStale = true, true
+		if g.numClassicMembers > 0 {
+			g.scheduleDowngrade(at)
+		}
+	}
+	gs.shard.Timers.Add(at.Now.Add(gs.shard.EmptyCheckInterval()), emptyGroupCheck{gs})
+}
+
+// reindex ends loading by rebuilding owners and staticMemberIDs from the members. It returns the
+// members that still share a partition or an instance id: none, unless the log lost records.
+func (g *group) reindex() (conflicting []*member) {
+	g.loading = false
+	if len(g.members) == 0 {
+		g.members = nil // release the array of former members
+	}
+	g.owners = map[partset.Partition]string{}
+	g.staticMemberIDs = map[string]string{}
+	conflicts := map[string]bool{}
+	for _, m := range g.members {
+		m.Assigned.Union(m.Revoking).Each(func(p partset.Partition) bool {
+			if other, ok := g.owners[p]; ok {
+				conflicts[other], conflicts[m.id] = true, true
+			}
+			g.owners[p] = m.id
+			return true
+		})
+		if m.instance != nil {
+			if other, ok := g.staticMemberIDs[*m.instance]; ok {
+				conflicts[other], conflicts[m.id] = true, true
+			}
+			g.staticMemberIDs[*m.instance] = m.id
+		}
+	}
+	for _, m := range g.members {
+		if conflicts[m.id] {
+			conflicting = append(conflicting, m)
+		}
+	}
+	return conflicting
+}
+
+// tombstoneUnused deletes the target assignments and regular expressions that belong to no
+// member. Older releases and partly committed decisions can leave them in the log.
+func (g *group) tombstoneUnused(out *shard.Out) {
+	for _, id := range slices.Sorted(maps.Keys(g.targetAssignments)) {
+		if g.membersByID[id] == nil {
+			g.Write(format.ConsumerTarget, id, nil, out)
+		}
+	}
+	for _, regex := range slices.Sorted(maps.Keys(g.resolvedRegexes)) {
+		if g.regexCounts[regex] == 0 {
+			g.Write(format.ConsumerRegex, regex, nil, out)
+		}
+	}
+}

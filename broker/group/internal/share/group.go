@@ -1,0 +1,121 @@
+package share
+
+import (
+	"log/slog"
+	"maps"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/group/assignor"
+	"github.com/pawlbroker/pawl/broker/group/internal/format"
+	"github.com/pawlbroker/pawl/broker/group/internal/partset"
+	"github.com/pawlbroker/pawl/broker/group/internal/shard"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// group is a share group.
+type group struct {
+	shard.Base
+	groups *Groups
+
+	// Durable state, which only replay changes. Each field is the value of one kind of key; see record.go.
+	epoch       *epochValue                    // nil without a record
+	members     map[string]*member             // by member id, like the next two
+	targets     map[string]assignor.Assignment // the assignments of the group epoch
+	assignments map[string]assignment          // what each member was last told
+	topics      topicStates                    // nil without a record
+
+	// Transient state, which is lost when the coordinator moves.
+	sessions map[string]*shareSession // by member id
+	stale    bool                     // the members or their topics may have changed since the last refresh
+	paused   bool                     // syncState waits to retry after a failure; see state.go
+	unused   bool                     // the last expiry check found no members or topics, and no record has followed
+}
+
+// initialEpoch is the epoch of a group that has never had a member, as in Kafka.
+const initialEpoch = 1
+
+// epochValue is the group epoch, with the hash of the input from which its target assignment was computed.
+type epochValue struct {
+	number    int32
+	inputHash int64
+}
+
+// member is the metadata of a member. It is immutable once it is in the group.
+type member struct {
+	rack                 *string
+	clientID, clientHost string
+	topicNames           []string // the subscribed topics, sorted
+}
+
+// assignment is a member's epoch and partitions.
+type assignment struct {
+	epoch, previousEpoch int32
+	partitions           assignor.Assignment
+}
+
+func newGroup(gs *Groups, id string) *group {
+	return &group{
+		Base:   shard.Base{Shard: gs.shard, ID: id},
+		groups: gs, stale: true,
+		members: map[string]*member{}, targets: map[string]assignor.Assignment{},
+		assignments: map[string]assignment{}, sessions: map[string]*shareSession{},
+	}
+}
+
+func (g *group) groupEpoch() int32 {
+	if g.epoch == nil {
+		return initialEpoch
+	}
+	return g.epoch.number
+}
+
+// subscribedTopics returns the names that any member subscribes to, sorted.
+func (g *group) subscribedTopics() []string {
+	names := map[string]bool{}
+	for _, m := range g.members { //pawl:unordered sorted below
+		for _, name := range m.topicNames {
+			names[name] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(names))
+}
+
+// refresh brings a stale group up to date. It starts a new epoch if the input of the assignor has changed,
+// and then has the share coordinators initialize or delete the partitions' state as needed. cause is for the
+// rebalance history.
+func (g *group) refresh(cause wire.Rebalance, at shard.Moment, out *shard.Out) {
+	if !g.stale || g.groups.ByID[g.ID] != g {
+		return
+	}
+	g.stale = false
+	input := g.assignorInput()
+	if hash := input.hash(); g.epoch == nil || g.epoch.inputHash != hash {
+		g.AddRebalance(cause, g.groupEpoch(), at)
+		for i, target := range input.assign(g.targets) {
+			if id := input.members[i]; !target.Equal(g.targets[id]) {
+				g.Write(format.ShareTarget, id, partset.EncodeTarget(target), out)
+			}
+		}
+		// The epoch comes last. If only some of the batches commit, the next refresh starts over.
+		next := epochValue{g.groupEpoch() + 1, hash}
+		g.Write(format.ShareEpoch, "", next.encode(), out)
+	}
+	out.AfterReplay(g.syncState, at)
+}
+
+// refreshTopics calls refresh when no particular member is the cause of a new epoch.
+func (g *group) refreshTopics(at shard.Moment, out *shard.Out) {
+	g.refresh(wire.Rebalance{Reason: "assignable partitions changed"}, at, out)
+}
+
+// removeMember removes a member, and assigns its partitions to the others.
+func (g *group) removeMember(id, reason string, at shard.Moment, out *shard.Out) {
+	m := g.members[id]
+	g.Log(out, slog.LevelInfo, reason, m.identity(id).Attrs()...)
+	g.tombstoneMember(id, out)
+	out.AfterReplay(func(at shard.Moment, out *shard.Out) { g.refresh(m.identity(id).Cause(reason), at, out) }, at)
+}
+
+func (m *member) identity(id string) shard.Identity {
+	return shard.Identity{Member: id, Client: m.clientID, Host: m.clientHost}
+}

@@ -1,0 +1,147 @@
+package streams
+
+import (
+	"log/slog"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/group/internal/offsets"
+	"github.com/pawlbroker/pawl/broker/group/internal/shard"
+	"github.com/pawlbroker/pawl/broker/group/internal/task"
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// Groups holds a shard's streams groups by id.
+type Groups struct {
+	shard.Table[*group]
+	shard *shard.Shard
+}
+
+// New returns the protocol's part of s.
+func New(s *shard.Shard) *Groups {
+	return &Groups{Table: shard.NewTable[*group](), shard: s}
+}
+
+func (gs *Groups) AddToHash(h shard.Hash) shard.Hash {
+	for id, g := range gs.Sorted {
+		h = g.addToHash(h.AddString(id))
+	}
+	return h
+}
+
+// ImageChanged makes each group check its topics at its next heartbeat.
+func (gs *Groups) ImageChanged(_ metadata.Image, delta metadata.Delta, _ shard.Moment, _ *shard.Out) {
+	if len(delta.Created)+len(delta.Deleted)+len(delta.Renamed)+len(delta.Partitions) == 0 {
+		return
+	}
+	for _, g := range gs.ByID { //pawl:unordered each entry is updated independently
+		g.layout.current = false
+	}
+}
+
+// Start starts the members' sessions.
+func (gs *Groups) Start(at shard.Moment, out *shard.Out) {
+	// If an earlier protocol also has a group's id, that group stays.
+	earlier := gs.shard.Protocols[:slices.Index(gs.shard.Protocols, shard.Protocol(gs))]
+	for id, g := range gs.Sorted {
+		hasID := func(p shard.Protocol) bool { return p.Lookup(id) != nil }
+		if !g.consistent() || slices.ContainsFunc(earlier, hasID) {
+			g.Log(out, slog.LevelError, "removing a streams group whose records are incomplete; its offsets remain")
+			g.Tombstone(out)
+			continue
+		}
+		for _, m := range g.members {
+			g.renewDeadlines(m, at)
+		}
+		switch {
+		case g.HasMembers():
+			// A member is sent the group's endpoints only if its endpoint epoch differs from the group's. A random
+			// start keeps the epochs that members have from the previous coordinator from matching by chance.
+			g.endpointEpoch = gs.shard.Rand.Int32()
+		case g.epochTimestamp > 0:
+			// The retention of the offsets counts from when the group became empty, the time of its last epoch record.
+			gs.shard.Offsets.MarkEmpty(id, shard.Moment{Wall: g.epochTimestamp})
+		}
+	}
+}
+
+// consistent reports whether the group has all its records, no task has two active members and no instance id
+// two holders. It is false only if the log has lost records, or ends inside the deletion of a group or member.
+func (g *group) consistent() bool {
+	active := map[task.ID]bool{}
+	instances := map[string]bool{}
+	for _, m := range g.members {
+		if !m.hasMetadataRecord || !m.hasAssignmentRecord || m.Epoch > g.targetEpoch {
+			return false
+		}
+		if m.instance != nil {
+			if instances[*m.instance] {
+				return false
+			}
+			instances[*m.instance] = true
+		}
+		for _, t := range slices.Concat(m.Assigned, m.Revoking) {
+			if t.Role != task.Active {
+				continue
+			}
+			if active[t.ID] {
+				return false
+			}
+			active[t.ID] = true
+		}
+	}
+	return g.topology != nil && g.hasEpochRecord && g.targetEpoch <= g.epoch
+}
+
+func (g *group) Summary() shard.Summary {
+	return shard.Summary{
+		TypeName: shard.TypeStreams, State: g.state(), ProtocolType: shard.TypeStreams,
+		Members: len(g.members), Epoch: g.epoch, Rebalances: g.Rebalances,
+	}
+}
+
+func (g *group) HasMembers() bool { return len(g.members) > 0 }
+
+func (g *group) UsesConsumerProtocol() bool { return true }
+
+// Subscribes is false for an empty group, although that keeps its topology (KAFKA-19372).
+func (g *group) Subscribes(topic string) bool {
+	if !g.HasMembers() {
+		return false
+	}
+	_, ok := g.topology.Reader(topic)
+	return ok
+}
+
+func (g *group) MemberEpoch(id string) (epoch int32, isClassic, ok bool) {
+	if m := g.member(id); m != nil {
+		return m.Epoch, false, true
+	}
+	return 0, false, false
+}
+
+var _ offsets.OwnerTracker = (*group)(nil)
+
+func (g *group) StaleOwner(id string, claimed int32) offsets.PartitionOwner {
+	if m := g.member(id); m != nil && claimed < m.Epoch {
+		return taskOwner{g, m}
+	}
+	return nil
+}
+
+// taskOwner is the PartitionOwner of a streams group. A member owns the input partitions of its active tasks.
+type taskOwner struct {
+	group  *group
+	member *member
+}
+
+// OwnedSince reports whether the member has had the partition's active task continuously since an epoch.
+func (o taskOwner) OwnedSince(epoch int32, topicID metadata.TopicID, index int32) bool {
+	topic, _ := o.group.Shard.Image.TopicByID(topicID)
+	subtopology, isInput := o.group.topology.Reader(topic.Name)
+	for _, set := range [...]task.Set{o.member.Assigned, o.member.Revoking} {
+		if t, ok := set.Find(task.ID{Subtopology: subtopology, Partition: index}); ok && t.Role == task.Active {
+			return isInput && t.Epoch <= epoch
+		}
+	}
+	return false
+}
