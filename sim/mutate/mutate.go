@@ -38,7 +38,7 @@ func Packages() []string {
 		broker/partition/internal/cleaning broker/partition/internal/local broker/partition/internal/move
 		broker/partition/internal/repair
 		broker/group/internal/classic broker/group/internal/consumer broker/group/internal/format
-		broker/group/internal/offsets broker/group/internal/partset broker/group/internal/shard
+		broker/group/internal/offsets broker/group/internal/partset broker/group/internal/session broker/group/internal/shard
 		broker/group/internal/share broker/group/internal/streams broker/group/internal/validate
 		broker/internal/access/apiauth broker/internal/access/audit broker/internal/access/authorizer
 		broker/internal/access/quota broker/internal/control/accrual broker/internal/control/balance

@@ -78,11 +78,11 @@ type Group struct {
 	subscribedTopics map[string]struct{} // the members' subscribed topics; nil if unknown
 
 	// deadline is when the current phase times out, or Never. In statePreparing the join phase then ends;
-	// in later states, members with syncPending are removed. timerAt is when the group's entry in the
-	// shard's timer heap fires. Invariant: unless deadline is Never, timerAt <= deadline.
-	deadline, timerAt clock.Instant
-	newMemberAdded    bool          // a member joined during the current initial delay
-	delayRemaining    time.Duration // how much further the initial delay may be extended
+	// in later states, members with syncPending are removed. Unless it is Never, alarm covers it.
+	deadline       clock.Instant
+	alarm          shard.Alarm
+	newMemberAdded bool          // a member joined during the current initial delay
+	delayRemaining time.Duration // how much further the initial delay may be extended
 }
 
 // MemberInfo is the part of a member that survives a conversion of its group.
@@ -112,10 +112,10 @@ type member struct {
 	deferredJoin ResponseHandle // the deferred JoinGroup; only in statePreparing
 	deferredSync ResponseHandle // the deferred SyncGroup; only in stateCompleting
 
-	// deadline is when the member's session expires unless it is renewed, and timerAt is when its entry in
-	// the shard's timer heap fires. Invariant: a member that is new or has no deferred request has such an
-	// entry, and timerAt <= deadline.
-	deadline, timerAt clock.Instant
+	// deadline is when the member's session expires unless it is renewed. alarm covers it if the member is new or has
+	// no deferred request.
+	deadline clock.Instant
+	alarm    shard.Alarm
 }
 
 // ResponseHandle identifies a request whose response may be deferred. The zero value is no request.
@@ -135,7 +135,6 @@ func newGroup(gs *Groups, id string) *Group {
 		groups:         gs,
 		stateTimestamp: record.NoTimestamp,
 		deadline:       clock.Never,
-		timerAt:        clock.Never,
 		membersByID:    map[string]*member{},
 		staticMembers:  map[string]*member{},
 		protocolCounts: map[string]int{},
@@ -143,7 +142,7 @@ func newGroup(gs *Groups, id string) *Group {
 }
 
 func newMember(g *Group, id string) *member {
-	return &member{group: g, MemberInfo: MemberInfo{ID: id}, deadline: clock.Never, timerAt: clock.Never}
+	return &member{group: g, MemberInfo: MemberInfo{ID: id}, deadline: clock.Never}
 }
 
 // validateMember returns the member with the given ids, or an error if it is unknown, pending
@@ -254,7 +253,7 @@ func (g *Group) clearPendingSync(m *member) {
 	}
 }
 
-// RebalanceTimeout returns the longest of the members' rebalance timeouts. It is at least a
+// rebalanceTimeout returns the longest of the members' rebalance timeouts. It is at least a
 // millisecond, so that the current operation's records are replayed before it expires.
 func (g *Group) rebalanceTimeout() time.Duration {
 	longest := time.Millisecond
@@ -283,7 +282,7 @@ func (g *Group) CheckInvariants() {
 		// A member needs a session timer unless it waits for a SyncGroup response, or for a JoinGroup
 		// response other than its first.
 		awaitsResponse := (m.deferredJoin.waiting && !m.isNew) || m.deferredSync.waiting
-		hasTimer := m.timerAt <= m.deadline && m.timerAt != clock.Never
+		hasTimer := m.alarm.Covers(m.deadline)
 		assert.That(awaitsResponse || hasTimer, "group: idle member has no session deadline")
 		for _, p := range m.Protocols {
 			supported[p.Name]++
@@ -310,7 +309,7 @@ func (g *Group) CheckInvariants() {
 	assert.That(!joinPhaseOver || len(g.members) > 0, "group: generation has no members")
 	needsDeadline := g.state == statePreparing || g.pendingSyncs != 0
 	assert.That(!needsDeadline || g.deadline != clock.Never, "group: rebalance has no deadline")
-	assert.That(g.deadline == clock.Never || g.timerAt <= g.deadline, "group: rebalance outlived its deadline")
+	assert.That(g.deadline == clock.Never || g.alarm.Covers(g.deadline), "group: rebalance outlived its deadline")
 }
 
 // removeIfUnused must end every operation that changes a group. It removes the group from the

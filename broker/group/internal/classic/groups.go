@@ -39,7 +39,7 @@ func (gs *Groups) Start(at shard.Moment, out *shard.Out) {
 		g.leaderActsAsFollower = g.leader != nil && g.leader.InstanceID != nil
 		g.checkForNewPartitions(at, out)
 	}
-	gs.shard.Timers.Add(at.Now.Add(gs.shard.EmptyCheckInterval()), emptyClassicCheck{gs})
+	gs.shard.ExpireEmptyGroups(gs, at)
 }
 
 func (gs *Groups) AddToHash(h shard.Hash) shard.Hash {

@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/group/internal/format"
 	"github.com/pawlbroker/pawl/broker/group/internal/partset"
 	"github.com/pawlbroker/pawl/broker/group/internal/reconcile"
+	"github.com/pawlbroker/pawl/broker/group/internal/session"
 	"github.com/pawlbroker/pawl/broker/group/internal/shard"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
@@ -85,12 +86,12 @@ func (g *group) Join(req classic.JoinRequest, out *shard.Out) {
 	}
 	u.addToRebalanceHistory()
 	// The member has rejoined, and must now send SyncGroup within its rebalance timeout.
-	sess := g.session(u.member.id)
-	sess.joinDeadline = clock.Never
-	sess.syncDeadline = req.At.Now.Add(u.member.rebalanceTimeout())
+	sess := g.sessions.Open(u.member.id)
+	sess.JoinDeadline = clock.Never
+	sess.SyncDeadline = req.At.Now.Add(u.member.rebalanceTimeout())
 	g.renewDeadlines(&u.member, req.At)
 	if u.replaced != nil && u.replaced.id != u.member.id {
-		delete(g.sessions, u.replaced.id)
+		delete(g.sessions.ByMember, u.replaced.id)
 	}
 	// The static member that was replaced may have been the last one of the consumer protocol.
 	if u.replaced != nil {
@@ -223,10 +224,10 @@ func (g *group) validateClassicMember(id string, instance *string) (*member, err
 
 // expectRejoin gives a member its rebalance timeout to rejoin, unless that deadline is already
 // set.
-func (g *group) expectRejoin(sess *session, m *member, at shard.Moment) {
-	if sess.joinDeadline == clock.Never {
-		sess.joinDeadline = at.Now.Add(m.rebalanceTimeout())
-		g.scheduleSessionTimer(sess, at)
+func (g *group) expectRejoin(sess *session.Session[revocation], m *member, at shard.Moment) {
+	if sess.JoinDeadline == clock.Never {
+		sess.JoinDeadline = at.Now.Add(m.rebalanceTimeout())
+		sess.Schedule(at)
 	}
 }
 
@@ -246,15 +247,15 @@ func (g *group) Sync(handle classic.ResponseHandle, body *kmsg.SyncGroupRequest,
 		// A member that must revoke partitions is exempt: it needs its assignment to do so, and
 		// then rejoins.
 		err = wire.ErrRebalanceInProgress
-		g.expectRejoin(g.session(m.id), m, at)
+		g.expectRejoin(g.sessions.Open(m.id), m, at)
 	}
 	if err != nil {
 		handle.RejectSync(err, out)
 		return
 	}
-	sess := g.session(m.id)
-	sess.syncDeadline = clock.Never
-	g.extendSession(sess, m, at)
+	sess := g.sessions.Open(m.id)
+	sess.SyncDeadline = clock.Never
+	sess.Renew(g.sessionTimeout(m), at)
 	resp := &kmsg.SyncGroupResponse{Version: handle.Version}
 	resp.ProtocolType = new(classic.ConsumerProtocolType)
 	resp.Protocol = new(m.classic.protocols[0].Name)
@@ -277,8 +278,8 @@ func (g *group) Heartbeat(body *kmsg.HeartbeatRequest, at shard.Moment) error {
 	case body.Generation != m.Epoch:
 		return wire.ErrIllegalGeneration
 	}
-	sess := g.session(m.id)
-	g.extendSession(sess, m, at)
+	sess := g.sessions.Open(m.id)
+	sess.Renew(g.sessionTimeout(m), at)
 	mustRejoin := m.Epoch < g.epoch ||
 		m.State == reconcile.Unrevoked ||
 		(m.State == reconcile.Unreleased && g.targetReleased(m)) ||
@@ -287,7 +288,7 @@ func (g *group) Heartbeat(body *kmsg.HeartbeatRequest, at shard.Moment) error {
 		g.expectRejoin(sess, m, at)
 		return wire.ErrRebalanceInProgress
 	}
-	sess.joinDeadline = clock.Never // any earlier reason to rejoin is gone
+	sess.JoinDeadline = clock.Never // any earlier reason to rejoin is gone
 	return nil
 }
 

@@ -178,7 +178,7 @@ func (check downgradeCheck) Fire(at shard.Moment, out *shard.Out) {
 		g.Log(out, slog.LevelError, "cannot downgrade consumer group to the classic protocol")
 		return
 	}
-	clear(g.sessions) // an expiry later in this Wake would write records after the tombstones
+	clear(g.sessions.ByMember) // an expiry later in this Wake would write records after the tombstones
 }
 
 // classicRecordValue returns the record of the classic group that g becomes. Its generation is

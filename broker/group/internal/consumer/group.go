@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/group/assignor"
 	"github.com/pawlbroker/pawl/broker/group/internal/partset"
 	"github.com/pawlbroker/pawl/broker/group/internal/reconcile"
+	"github.com/pawlbroker/pawl/broker/group/internal/session"
 	"github.com/pawlbroker/pawl/broker/group/internal/shard"
 	"github.com/pawlbroker/pawl/broker/group/internal/validate"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -58,7 +59,7 @@ type group struct {
 	numClassicMembers int                      // the number of members that use the classic protocol
 
 	// Transient state, which is lost when the coordinator moves.
-	sessions         map[string]*session        // by member id
+	sessions         *session.Table[revocation]
 	topicsStale      bool                       // topicsHash may be out of date
 	regexesStale     bool                       // resolvedRegexes may be out of date
 	nextRegexRefresh clock.Instant              // the earliest time to resolve them again
@@ -111,10 +112,10 @@ func newGroup(gs *Groups, id string) *group {
 		subscriptions:     map[string]*subscription{},
 		assignorVotes:     map[string]int{},
 		regexCounts:       map[string]int{},
-		sessions:          map[string]*session{},
 		topicsStale:       true,
 	}
 	g.Epochs = validate.Epochs{Group: g}
+	g.sessions = session.NewTable[revocation](g, &g.Base, "partitions")
 	return g
 }
 
@@ -180,7 +181,7 @@ func (g *group) replaceMember(old, m *member) {
 	case m == nil:
 		g.members = slices.Delete(g.members, i, i+1)
 		delete(g.membersByID, id)
-		delete(g.sessions, id)
+		delete(g.sessions.ByMember, id)
 	case found:
 		g.members[i] = m
 		g.membersByID[id] = m

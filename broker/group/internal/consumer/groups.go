@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/pawlbroker/pawl/broker/group/internal/classic"
 	"github.com/pawlbroker/pawl/broker/group/internal/format"
@@ -22,8 +21,8 @@ type Groups struct {
 }
 
 // New returns the protocol's part of s.
-func New(s *shard.Shard, classicPart *classic.Groups) *Groups {
-	return &Groups{Table: shard.NewTable[*group](), shard: s, classics: classicPart}
+func New(s *shard.Shard, classics *classic.Groups) *Groups {
+	return &Groups{Table: shard.NewTable[*group](), shard: s, classics: classics}
 }
 
 func (gs *Groups) AddToHash(h shard.Hash) shard.Hash {
@@ -97,35 +96,6 @@ func (g *group) subscribedTopicsChanged(changed []metadata.TopicID) bool {
 		t, exists := g.Shard.Image.LiveTopicByID(id)
 		return !counted && exists && g.Subscribes(t.Name)
 	})
-}
-
-// emptyGroupCheck is the periodic timer that deletes consumer and streams groups without members
-// and offsets.
-type emptyGroupCheck struct{ groups *Groups }
-
-func (check emptyGroupCheck) Fire(at shard.Moment, out *shard.Out) {
-	gs := check.groups
-	// Nothing may expire while the cluster has not confirmed this node's wall time.
-	if gs.shard.PostponeIfClockUnverified(emptyGroupCheck{gs}, at) {
-		return
-	}
-	wait := gs.shard.EmptyCheckInterval()
-	for _, id := range gs.shard.GroupIDs() {
-		g := gs.shard.LookupOrSimple(id)
-		if name := g.Summary().TypeName; name != shard.TypeConsumer && name != shard.TypeStreams {
-			continue
-		}
-		if g.HasMembers() || gs.shard.Offsets.Has(id) {
-			continue
-		}
-		// Leave room in the batch for the records of other timers, and continue in a second.
-		if len(out.Records) > shard.MaxExpiryRecords || shard.BatchBytes(out.Records) > gs.shard.Config.MaxRecordBytes/2 {
-			wait = time.Second
-			break
-		}
-		g.Tombstone(out)
-	}
-	gs.shard.Timers.Add(at.Now.Add(wait), emptyGroupCheck{gs})
 }
 
 func (g *group) Summary() shard.Summary {
@@ -211,7 +181,7 @@ func (gs *Groups) Start(at shard.Moment, out *shard.Out) {
 			g.scheduleDowngrade(at)
 		}
 	}
-	gs.shard.Timers.Add(at.Now.Add(gs.shard.EmptyCheckInterval()), emptyGroupCheck{gs})
+	gs.shard.ExpireEmptyGroups(gs, at)
 }
 
 // reindex ends loading by rebuilding owners and staticMemberIDs from the members. It returns the

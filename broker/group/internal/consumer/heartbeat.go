@@ -131,12 +131,8 @@ func (gs *Groups) update(
 	}
 	u.applyHeartbeat(r, body)
 	assignedBefore := u.member.Assigned
-	// A join reports that the member owns nothing, which would let other members have its partitions. But a
-	// join from an older connection may have been overtaken by its own retry, after which the member has
-	// received partitions. Treat the owned partitions of such a join as unknown. Connection ids (c.Conn)
-	// increase, so a lower one is older.
-	sess := g.sessions[u.member.id]
-	delayedJoin := body.MemberEpoch == 0 && sess != nil && c.Conn < sess.newestConn
+	sess := g.sessions.ByMember[u.member.id]
+	delayedJoin := body.MemberEpoch == 0 && sess.IsOldConn(c)
 	ownedKnown := body.Topics != nil && !delayedJoin
 	if err := u.generateRecords(body.Topics, ownedKnown); err != nil {
 		return err
@@ -146,7 +142,7 @@ func (gs *Groups) update(
 		// so the next request must check them again.
 		g.topicsStale, g.regexesStale = true, true
 		if m := g.membersByID[u.member.id]; m != nil {
-			g.extendSession(g.session(m.id), m, at) // the member is alive, and expiring it would not help
+			g.sessions.Open(m.id).Renew(g.sessionTimeout(m), at) // the member is alive, and expiring it would not help
 		}
 		return err
 	}
@@ -173,11 +169,11 @@ func (u *memberUpdate) applyTransient(c wire.Caller) {
 		g.completeUpgrade(old, u.at, u.out)
 	}
 	if u.replaced != nil && u.replaced.id != u.member.id {
-		delete(g.sessions, u.replaced.id)
+		delete(g.sessions.ByMember, u.replaced.id)
 	}
 	g.renewDeadlines(&u.member, u.at)
-	sess := g.session(u.member.id)
-	sess.newestConn = max(sess.newestConn, c.Conn)
+	sess := g.sessions.Open(u.member.id)
+	sess.UseConn(c)
 }
 
 func toResponse(set partset.Set) *kmsg.ConsumerGroupHeartbeatResponseAssignment {

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/group/assignor"
 	"github.com/pawlbroker/pawl/broker/group/internal/classic"
 	"github.com/pawlbroker/pawl/broker/group/internal/format"
@@ -39,12 +38,12 @@ func (w *consumerWorld) checkGroups() {
 			w.T.Fatalf("group %s is there and no record is", g.ID)
 		}
 		for _, m := range g.members {
-			if x := g.sessions[m.id]; x == nil || x.timerAt > max(x.deadline(), clock.Instant(w.Now))+1 || x.expiresAt == clock.Never {
+			if x := g.sessions.ByMember[m.id]; x == nil || !x.WillExpire(w.At()) {
 				w.T.Fatalf("member %s never expires: %+v", m.id, x)
 			}
 		}
-		if len(g.sessions) != len(g.members) {
-			w.T.Fatalf("%d sessions of %d members", len(g.sessions), len(g.members))
+		if len(g.sessions.ByMember) != len(g.members) {
+			w.T.Fatalf("%d sessions of %d members", len(g.sessions.ByMember), len(g.members))
 		}
 	}
 }

@@ -11,8 +11,8 @@ import (
 
 func newShard(cfg shard.Config, rng *rand.Rand, image metadata.Image) *shard.Shard {
 	s := &shard.Shard{Config: cfg, Rand: rng, Image: image}
-	classicPart := classic.New(s)
-	s.Protocols = []shard.Protocol{classicPart, New(s, classicPart)}
+	classics := classic.New(s)
+	s.Protocols = []shard.Protocol{classics, New(s, classics)}
 	s.Offsets = offsets.New(s)
 	return s
 }

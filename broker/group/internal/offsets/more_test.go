@@ -179,7 +179,7 @@ func TestOffsetsOfAForgottenTopicExpire(t *testing.T) {
 	}
 }
 
-// A group type that knows when a loaded group became empty reports that before startOffsetCleanup
+// A group type that knows when a loaded group became empty reports that before Start
 // runs.
 func TestRetentionStartsAtRecordedEmptyTime(t *testing.T) {
 	w := newOffsetWorld(t, shard.DefaultConfig())

@@ -2,6 +2,8 @@ package shard
 
 import (
 	"log/slog"
+	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -71,4 +73,34 @@ func (s *Shard) deleteGroup(id string, out *Out) error {
 // DeferredDeleter is a group with state outside the shard, which responds to DeleteGroups itself.
 type DeferredDeleter interface {
 	Delete(c wire.Caller, body *kmsg.DeleteGroupsRequest, at Moment, out *Out)
+}
+
+// ExpireEmptyGroups starts the periodic deletion of p's groups that have neither members nor offsets.
+func (s *Shard) ExpireEmptyGroups(p Protocol, at Moment) {
+	s.Timers.Add(at.Now.Add(max(s.Config.RetentionCheck, time.Second)), emptyGroupCheck{s, p})
+}
+
+type emptyGroupCheck struct {
+	shard    *Shard
+	protocol Protocol
+}
+
+func (check emptyGroupCheck) Fire(at Moment, out *Out) {
+	s, p := check.shard, check.protocol
+	if s.PostponeIfClockUnverified(check, at) {
+		return
+	}
+	ids := slices.DeleteFunc(p.AppendIDs(nil), func(id string) bool {
+		return p.Lookup(id).HasMembers() || s.Offsets.Has(id)
+	})
+	slices.Sort(ids)
+	for _, id := range ids {
+		// Leave room in the batch for the records of other timers.
+		if len(out.Records) > MaxExpiryRecords || BatchBytes(out.Records) > s.Config.MaxRecordBytes/2 {
+			s.Timers.Add(at.Now.Add(time.Second), check)
+			return
+		}
+		p.Lookup(id).Tombstone(out)
+	}
+	s.ExpireEmptyGroups(p, at)
 }

@@ -38,7 +38,7 @@ func (op Operation) Fire(_ Moment, out *Out) { out.FollowUp(op) }
 
 // Call is a request to a broker, which may be this one. It is sent at once, and not retried.
 type Call struct {
-	to      metadata.NodeID
+	To      metadata.NodeID
 	Request kmsg.Request
 	// Done receives either the response or an error.
 	Done func(resp kmsg.Response, err error, at Moment, out *Out)

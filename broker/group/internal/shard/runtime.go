@@ -85,7 +85,7 @@ func (r *Runtime) flush(effects *coordination.Effects) {
 			c.Done(resp, err, at, &r.out)
 			r.flush(effects)
 		}
-		effects.Calls = append(effects.Calls, coordination.Call{To: c.to, Request: c.Request, Done: done})
+		effects.Calls = append(effects.Calls, coordination.Call{To: c.To, Request: c.Request, Done: done})
 	}
 	for _, b := range r.out.Transactional {
 		txn := &coordination.Txn{ProducerID: b.ProducerID, ProducerEpoch: b.ProducerEpoch}

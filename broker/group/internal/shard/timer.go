@@ -43,12 +43,36 @@ func (s *Shard) PostponeIfClockUnverified(check Timer, at Moment) bool {
 	return at.WallUnverified
 }
 
-// EmptyCheckInterval returns the interval between the checks for empty groups.
-func (s *Shard) EmptyCheckInterval() time.Duration { return max(s.Config.RetentionCheck, time.Second) }
-
 // MaxExpiryRecords bounds the number of records that expiry produces in one call of Shard.Wake, which runs the timers
 // that are due. The remaining work is rescheduled.
 const MaxExpiryRecords = 1000
 
-// MaxTimerDelay bounds how far ahead a timer is scheduled, so that those of removed members do not accumulate.
-const MaxTimerDelay = time.Minute
+// maxTimerDelay bounds how far ahead a timer is scheduled, so that those of removed members do not accumulate.
+const maxTimerDelay = time.Minute
+
+// Alarm keeps one current Timer for a deadline that moves. A deadline that moves later, as with each heartbeat,
+// leaves the heap alone: the timer fires early, and its owner sets the alarm again. The zero value is not set.
+type Alarm struct {
+	at  clock.Instant // when the current timer fires; any other is superseded
+	set bool
+}
+
+// Covers reports whether the alarm fires by deadline.
+func (a *Alarm) Covers(deadline clock.Instant) bool { return a.set && a.at <= deadline }
+
+// Set makes t fire by deadline, unless that is Never.
+func (a *Alarm) Set(s *Shard, t Timer, deadline clock.Instant, at Moment) {
+	if deadline != clock.Never && !a.Covers(deadline) {
+		*a = Alarm{at: min(deadline, at.Now.Add(maxTimerDelay)), set: true}
+		s.Timers.Add(a.at, t)
+	}
+}
+
+// Take reports whether the current timer is due, and if so unsets the alarm. A superseded timer gets false.
+func (a *Alarm) Take(at Moment) bool {
+	due := a.Covers(at.Now)
+	if due {
+		a.set = false
+	}
+	return due
+}

@@ -1,13 +1,13 @@
 package share
 
 import (
-	"log/slog"
 	"maps"
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/group/assignor"
 	"github.com/pawlbroker/pawl/broker/group/internal/format"
 	"github.com/pawlbroker/pawl/broker/group/internal/partset"
+	"github.com/pawlbroker/pawl/broker/group/internal/session"
 	"github.com/pawlbroker/pawl/broker/group/internal/shard"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
@@ -25,10 +25,10 @@ type group struct {
 	topics      topicStates                    // nil without a record
 
 	// Transient state, which is lost when the coordinator moves.
-	sessions map[string]*shareSession // by member id
-	stale    bool                     // the members or their topics may have changed since the last refresh
-	paused   bool                     // syncState waits to retry after a failure; see state.go
-	unused   bool                     // the last expiry check found no members or topics, and no record has followed
+	sessions *session.Table[struct{}]
+	stale    bool // the members or their topics may have changed since the last refresh
+	paused   bool // syncState waits to retry after a failure; see state.go
+	unused   bool // the last expiry check found no members or topics, and no record has followed
 }
 
 // initialEpoch is the epoch of a group that has never had a member, as in Kafka.
@@ -54,12 +54,14 @@ type assignment struct {
 }
 
 func newGroup(gs *Groups, id string) *group {
-	return &group{
+	g := &group{
 		Base:   shard.Base{Shard: gs.shard, ID: id},
 		groups: gs, stale: true,
 		members: map[string]*member{}, targets: map[string]assignor.Assignment{},
-		assignments: map[string]assignment{}, sessions: map[string]*shareSession{},
+		assignments: map[string]assignment{},
 	}
+	g.sessions = session.NewTable[struct{}](g, &g.Base, "partitions")
+	return g
 }
 
 func (g *group) groupEpoch() int32 {
@@ -108,12 +110,23 @@ func (g *group) refreshTopics(at shard.Moment, out *shard.Out) {
 	g.refresh(wire.Rebalance{Reason: "assignable partitions changed"}, at, out)
 }
 
-// removeMember removes a member, and assigns its partitions to the others.
-func (g *group) removeMember(id, reason string, at shard.Moment, out *shard.Out) {
-	m := g.members[id]
-	g.Log(out, slog.LevelInfo, reason, m.identity(id).Attrs()...)
-	g.tombstoneMember(id, out)
-	out.AfterReplay(func(at shard.Moment, out *shard.Out) { g.refresh(m.identity(id).Cause(reason), at, out) }, at)
+func (g *group) extendSession(id string, at shard.Moment) {
+	g.sessions.Open(id).Renew(g.DurationSetting("share.session.timeout.ms"), at)
+}
+
+func (g *group) Identify(id string) (shard.Identity, int32, bool) {
+	if m := g.members[id]; m != nil && g.groups.ByID[g.ID] == g {
+		return m.identity(id), g.assignments[id].epoch, true
+	}
+	return shard.Identity{}, 0, false
+}
+
+// Expire removes members, and assigns their partitions to the others.
+func (g *group) Expire(ids []string, cause wire.Rebalance, at shard.Moment, out *shard.Out) {
+	for _, id := range ids {
+		g.tombstoneMember(id, out)
+	}
+	out.AfterReplay(func(at shard.Moment, out *shard.Out) { g.refresh(cause, at, out) }, at)
 }
 
 func (m *member) identity(id string) shard.Identity {

@@ -2,6 +2,7 @@ package share
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 
@@ -46,7 +47,9 @@ func (gs *Groups) shareGroupHeartbeat(c wire.Caller, r *wire.Request, body *kmsg
 	id := strings.Clone(body.MemberID)
 	resp := &kmsg.ShareGroupHeartbeatResponse{Version: body.Version, MemberID: &id, MemberEpoch: validate.LeaveEpoch}
 	if body.MemberEpoch == validate.LeaveEpoch {
-		gs.ByID[body.GroupID].removeMember(id, "member left", at, out)
+		g, who := gs.ByID[body.GroupID], old.identity(id)
+		g.Log(out, slog.LevelInfo, "member left", who.Attrs()...)
+		g.Expire([]string{id}, who.Cause("member left"), at, out)
 		out.Reply(c, resp)
 		return
 	}

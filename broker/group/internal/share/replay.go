@@ -51,7 +51,7 @@ func (g *group) apply(k format.Key, value []byte) error {
 	case format.ShareMember:
 		g.stale = true
 		if value == nil {
-			delete(g.sessions, k.Name)
+			delete(g.sessions.ByMember, k.Name)
 		}
 		return format.ReplayEntry(g.members, k.Name, value, decodeMember)
 	case format.ShareTarget:

@@ -13,8 +13,8 @@ import (
 
 func newShard(cfg shard.Config, rng *rand.Rand, image metadata.Image) *shard.Shard {
 	s := &shard.Shard{Config: cfg, Rand: rng, Image: image}
-	classicPart := classic.New(s)
-	s.Protocols = []shard.Protocol{classicPart, consumer.New(s, classicPart), New(s)}
+	classics := classic.New(s)
+	s.Protocols = []shard.Protocol{classics, consumer.New(s, classics), New(s)}
 	s.Offsets = offsets.New(s)
 	return s
 }

@@ -93,10 +93,10 @@ func (g *group) describeMember(m *member) kmsg.StreamsGroupDescribeResponseGroup
 	describeTasks := func(set task.Set) kmsg.StreamsAssignment {
 		return kmsg.StreamsAssignment{ActiveTasks: set.List(task.Active), StandbyTasks: set.List(task.Standby)}
 	}
-	sess := g.sessions[m.id]
+	sess := g.sessions.ByMember[m.id]
 	desc := kmsg.StreamsGroupDescribeResponseGroupMember{
 		MemberID: m.id, MemberEpoch: m.Epoch, InstanceID: m.instance, RackID: m.rack, ClientID: m.clientID, ClientHost: m.clientHost,
-		TopologyEpoch: m.topologyEpoch, ProcessID: m.process, TaskOffsets: sess.offsets, TaskEndOffsets: sess.endOffsets,
+		TopologyEpoch: m.topologyEpoch, ProcessID: m.process, TaskOffsets: sess.Data.offsets, TaskEndOffsets: sess.Data.endOffsets,
 		Assignment: describeTasks(m.Assigned), TargetAssignment: describeTasks(g.targets[m.id]),
 	}
 	if e := m.endpoint; e != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/group/internal/format"
+	"github.com/pawlbroker/pawl/broker/group/internal/session"
 	"github.com/pawlbroker/pawl/broker/group/internal/shard"
 	"github.com/pawlbroker/pawl/broker/group/internal/task"
 	"github.com/pawlbroker/pawl/broker/group/internal/topology"
@@ -34,12 +35,11 @@ type group struct {
 	epochTimestamp                       record.Timestamp // of the loaded epoch record: when an empty group became empty
 
 	// Transient state, which is lost when the coordinator moves.
-	sessions   map[string]*streamsSession // by member id
-	timerAt    clock.Instant              // when the group's timer fires; any other timer is superseded
-	layout     layout                     // the topology's tasks and partition counts, as of the last heartbeat
-	creation   topicCreation              // of the topology's internal topics
-	delayUntil clock.Instant              // the end of the initial rebalance delay
-	shutdownBy string                     // the id of the member that asked the application to shut down, or ""
+	sessions   *session.Table[sessionData]
+	layout     layout        // the topology's tasks and partition counts, as of the last heartbeat
+	creation   topicCreation // of the topology's internal topics
+	delayUntil clock.Instant // the end of the initial rebalance delay
+	shutdownBy string        // the id of the member that asked the application to shut down, or ""
 	// endpointEpoch changes with the members' endpoints and the tasks behind them.
 	endpointEpoch int32
 }
@@ -84,9 +84,10 @@ func newGroup(gs *Groups, id string) *group {
 	g := &group{
 		Base:   shard.Base{Shard: gs.shard, ID: id},
 		groups: gs, groupEpoch: initialEpoch, targetEpoch: initialEpoch.epoch,
-		targets: map[string]task.Set{}, sessions: map[string]*streamsSession{}, timerAt: clock.Never,
+		targets: map[string]task.Set{},
 	}
 	g.Epochs = validate.Epochs{Group: g}
+	g.sessions = session.NewTable[sessionData](g, &g.Base, "tasks")
 	return g
 }
 

@@ -40,6 +40,7 @@ func (gs *Groups) ImageChanged(_ metadata.Image, delta metadata.Delta, _ shard.M
 
 // Start starts the members' sessions.
 func (gs *Groups) Start(at shard.Moment, out *shard.Out) {
+	gs.shard.ExpireEmptyGroups(gs, at)
 	// If an earlier protocol also has a group's id, that group stays.
 	earlier := gs.shard.Protocols[:slices.Index(gs.shard.Protocols, shard.Protocol(gs))]
 	for id, g := range gs.Sorted {

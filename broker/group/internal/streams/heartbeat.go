@@ -111,10 +111,8 @@ func (gs *Groups) update(
 		return err
 	}
 	u.group = g
-	// A join from an older connection may have been overtaken by its retry, so the member may own tasks although
-	// the join reports none. Connection ids increase, so a lower one is older.
-	sess := g.sessions[req.MemberID]
-	delayedJoin := u.isJoin() && sess != nil && c.Conn < sess.newestConn
+	sess := g.sessions.ByMember[req.MemberID]
+	delayedJoin := u.isJoin() && sess.IsOldConn(c)
 	if req.ActiveTasks != nil && !delayedJoin {
 		u.owned = &task.Owned{Active: req.ActiveTasks, Standby: req.StandbyTasks, Warmup: req.WarmupTasks}
 	}
@@ -143,15 +141,15 @@ func (u *memberUpdate) applyTransient(c wire.Caller, at shard.Moment) {
 	}
 	// A static member has returned under a new member id.
 	if u.old != nil && u.old.id != m.id {
-		delete(g.sessions, u.old.id)
+		delete(g.sessions.ByMember, u.old.id)
 	}
 	sess := g.renewDeadlines(m, at)
-	sess.newestConn = max(sess.newestConn, c.Conn)
+	sess.UseConn(c)
 	if req.TaskOffsets != nil {
-		sess.offsets = u.layout.knownOffsets(req.TaskOffsets)
+		sess.Data.offsets = u.layout.knownOffsets(req.TaskOffsets)
 	}
 	if req.TaskEndOffsets != nil {
-		sess.endOffsets = u.layout.knownOffsets(req.TaskEndOffsets)
+		sess.Data.endOffsets = u.layout.knownOffsets(req.TaskEndOffsets)
 	}
 	// A new endpoint epoch makes fillResponse send each member the partitions of all members' endpoints again.
 	before := u.before()

@@ -4,7 +4,6 @@ import (
 	"math/rand/v2"
 
 	"github.com/pawlbroker/pawl/broker/group/internal/classic"
-	"github.com/pawlbroker/pawl/broker/group/internal/consumer"
 	"github.com/pawlbroker/pawl/broker/group/internal/offsets"
 	"github.com/pawlbroker/pawl/broker/group/internal/shard"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -12,8 +11,7 @@ import (
 
 func newShard(cfg shard.Config, rng *rand.Rand, image metadata.Image) *shard.Shard {
 	s := &shard.Shard{Config: cfg, Rand: rng, Image: image}
-	classicPart := classic.New(s)
-	s.Protocols = []shard.Protocol{classicPart, consumer.New(s, classicPart), New(s)}
+	s.Protocols = []shard.Protocol{classic.New(s), New(s)}
 	s.Offsets = offsets.New(s)
 	return s
 }

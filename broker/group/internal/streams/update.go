@@ -292,8 +292,8 @@ func (u *memberUpdate) assignorMembers(members []*member, self int) []task.Membe
 			input[i].Tags = append(input[i].Tags, value)
 		}
 		var offsets []kmsg.TaskOffset
-		if sess := g.sessions[m.id]; sess != nil {
-			offsets = sess.offsets
+		if sess := g.sessions.ByMember[m.id]; sess != nil {
+			offsets = sess.Data.offsets
 		}
 		if i == self && u.req.TaskOffsets != nil {
 			offsets = u.layout.knownOffsets(u.req.TaskOffsets)
