@@ -11,9 +11,6 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file has the basic encodings of a flight recording, which holds a node's events so that they can be replayed. To
-// code a value means to encode it while recording, and to decode it during a replay.
-
 // A coder either encodes the values that are passed to it or decodes into them. One
 // function per type thus defines both directions, which cannot disagree.
 type coder struct {
@@ -273,15 +270,19 @@ func (c *coder) damageError(d *storage.DamageError) {
 
 // optionalDamage codes a DamageError that may be nil.
 func (c *coder) optionalDamage(d **storage.DamageError) {
-	present := *d != nil
+	if optional(c, d) {
+		c.damageError(*d)
+	}
+}
+
+// optional codes and reports whether *p is not nil. When decoding it allocates the value, for the caller to code.
+func optional[T any](c *coder, p **T) bool {
+	present := *p != nil
 	c.boolean(&present)
-	if !present {
-		return
+	if present && c.decoding {
+		*p = new(T)
 	}
-	if c.decoding {
-		*d = new(storage.DamageError)
-	}
-	c.damageError(*d)
+	return present
 }
 
 func (c *coder) regionError(e *storage.RegionError) {

@@ -31,40 +31,13 @@ func keyOf(j job.Job, early bool) jobKey {
 	// A job may be wrapped with the index of its data directory.
 	dir, j := job.Unwrap(j)
 	key := jobKey{dir: dir, lane: j.Lane(), early: early}
-	switch j := j.(type) {
-	case job.Append:
-		if early {
-			key.log = j.Log
-			key.from = j.Batches[0].BaseOffset()
-			key.next = j.Batches[len(j.Batches)-1].NextOffset()
-		}
-	case job.Read:
-		key.ticket = j.Ticket
-	case job.Lookup:
-		key.ticket = j.Ticket
-	case job.FindExpired:
-		key.ticket = j.Ticket
-	case job.Scrub:
-		key.ticket = j.Ticket
-	case job.Inspect:
-		key.ticket = j.Ticket
-	case job.ReadCopy:
-		key.ticket = j.Ticket
-	case job.Recompress:
-		key.ticket = j.Ticket
-	case job.FindInvalid:
-		key.ticket = j.Ticket
-	case job.CheckSchemas:
-		key.ticket = j.Ticket
-	case job.ReadBatches:
-		key.ticket = j.Ticket
-	case job.ListBatches:
-		key.ticket = j.Ticket
-	case job.CopyRecords:
-		key.ticket = j.Ticket
-	case job.Load:
-		key.ticket = j.Ticket
-		key.isLoad = true
+	if key.lane == job.Reads {
+		_, key.ticket, _ = job.Describe(j)
+		_, key.isLoad = j.(job.Load)
+	} else if j, ok := j.(job.Append); ok && early {
+		key.log = j.Log
+		key.from = j.Batches[0].BaseOffset()
+		key.next = j.Batches[len(j.Batches)-1].NextOffset()
 	}
 	return key
 }

@@ -5,13 +5,30 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/pawlbroker/pawl/internal/jobfield"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file runs the Load job, with which a coordinator reads back its log. The job decodes the records of one region,
-// a byte range of a segment file, whose first batch must hold the offset Load.From.
+// Load decodes the records of a region whose first batch holds From. MaxBytes bounds the
+// decompressed size of each batch.
+type Load struct {
+	Ticket   Ticket
+	Region   storage.Region
+	From     record.Offset
+	MaxBytes int
+	Markers  bool // include the records of control batches
+}
+
+func (Load) Lane() Lane { return Reads }
+func (j Load) String() string {
+	return fmt.Sprintf("load log=%s from=%d bytes=%d", j.Region.Log, j.From, j.Region.Len)
+}
+func (j Load) spec() spec {
+	return spec{ticket: j.Ticket, sets: jobfield.Records | jobfield.Next | jobfield.TxnBatches}
+}
+func (j Load) run(_ *Holder, r *Result) { *r = j.load() }
 
 // TxnBatch attributes the loaded records with offsets in [Base, Next) to a transaction.
 type TxnBatch struct {
@@ -21,9 +38,9 @@ type TxnBatch struct {
 	Control       bool // the batch is a marker
 }
 
-// run reads the records. The error is storage.ErrGone if the region has disappeared, and
+// load reads the records. The error is storage.ErrGone if the region has disappeared, and
 // otherwise a *storage.RegionError, which wraps a *storage.DamageError for corruption.
-func (j Load) run() Result {
+func (j Load) load() Result {
 	buf := make([]byte, j.Region.Len)
 	if n, err := j.Region.File.ReadAt(buf, j.Region.Pos); n < len(buf) {
 		if errors.Is(err, io.EOF) {

@@ -6,27 +6,26 @@ import (
 	"sync/atomic"
 
 	"github.com/pawlbroker/pawl/storage"
-	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
 // Holder is the state that jobs share: a data directory, and its store once Recover has opened it.
 type Holder struct {
-	fs    vfs.FS
-	cfg   storage.Config
-	store atomic.Pointer[storage.Store]
+	fs     vfs.FS
+	cfg    storage.Config
+	opened atomic.Pointer[storage.Store]
 }
 
 // NewHolder returns the holder of the data directory fs.
 func NewHolder(fs vfs.FS, cfg storage.Config) *Holder { return &Holder{fs: fs, cfg: cfg} }
 
+// store returns nil before Recover.
+func (h *Holder) store() *storage.Store { return h.opened.Load() }
+
 var errNoStore = errors.New("store is not open")
 
 // maxGroupBytes is the approximate maximum size of a commit group's batches.
 const maxGroupBytes = 8 << 20
-
-// minPrefetchBytes is the size of a region from which reading it ahead is worth two system calls.
-const minPrefetchBytes = 128 << 10
 
 // Run runs jobs of one lane in order, and returns a result for each. Consecutive appends form one commit
 // group, with one sync. Consecutive small changes to different logs, such as deletions and rolls, share a
@@ -40,12 +39,13 @@ func Run(h *Holder, jobs []Job) []Result {
 			jobs = jobs[n:]
 			continue
 		}
-		if results := commitEdits(h.store.Load(), jobs); len(results) > 0 {
+		if results := commitEdits(h.store(), jobs); len(results) > 0 {
 			out = append(out, results...)
 			jobs = jobs[len(results):]
 			continue
 		}
-		out = append(out, runOne(h, jobs[0]))
+		out = append(out, Result{Job: jobs[0]})
+		runOne(h, &out[len(out)-1])
 		jobs = jobs[1:]
 	}
 	return out
@@ -104,7 +104,7 @@ func Begin(h *Holder, jobs []Job) (*InFlightCommit, []Job) {
 
 func beginCommit(h *Holder, jobs []Job) *InFlightCommit {
 	f := &InFlightCommit{jobs: jobs}
-	if st := h.store.Load(); st != nil {
+	if st := h.store(); st != nil {
 		writes := make([]storage.Write, len(jobs))
 		for i, j := range jobs {
 			writes[i] = j.(Append).Write
@@ -154,142 +154,49 @@ func (f *InFlightCommit) Finish() []Result {
 	return out
 }
 
-// runOne runs a job that shares no sync with others. Those that do go to commitAppends or commitEdits instead.
-func runOne(h *Holder, j Job) Result {
-	r := Result{Job: j}
-	store := h.store.Load()
-	if _, isRecover := j.(Recover); store == nil && !isRecover {
+// commitEdits commits the longest prefix of jobs that are editJobs of distinct logs with one sync, and returns
+// their results. It returns nil if the first job is not an editJob, or if the store is not open.
+func commitEdits(store *storage.Store, jobs []Job) []Result {
+	if _, ok := jobs[0].(editJob); !ok || store == nil {
+		return nil
+	}
+	edits := store.Edit()
+	seen := map[storage.LogID]bool{}
+	bytes := 0
+	for _, j := range jobs {
+		e, ok := j.(editJob)
+		if !ok || seen[e.spec().log] || bytes >= maxGroupBytes {
+			break
+		}
+		// Only a RaiseStart has a journal record of significant size.
+		if raise, ok := j.(RaiseStart); ok {
+			bytes += len(raise.Deleted)
+		}
+		seen[e.spec().log] = true
+		e.addTo(edits)
+	}
+	committed := edits.Commit()
+	results := make([]Result, len(committed))
+	for i, c := range committed {
+		results[i] = Result{Job: jobs[i], View: c.View, Err: c.Err}
+		if errors.Is(c.Err, storage.ErrNoSpace) && len(committed) > 1 {
+			// Retry the edit by itself. It may still fit, and deleting is what frees a full disk.
+			results[i] = commitEdits(store, jobs[i:i+1])[0]
+		}
+	}
+	return results
+}
+
+// runOne runs r.Job, which shares no sync with others.
+func runOne(h *Holder, r *Result) {
+	_, isRecover := r.Job.(Recover)
+	j, ok := r.Job.(singleJob)
+	switch {
+	case h.store() == nil && !isRecover:
 		r.Err = errNoStore
-		return r
-	}
-	switch j := j.(type) {
-	case Recover:
-		r.Recovered, r.Err = h.open(j)
-	case Truncate:
-		r.View, r.Err = store.Truncate(j.Log, j.End)
-		if r.Err == nil && j.Replay > 0 {
-			r.Snapshot, r.After, r.Err = store.ProducerHistory(j.Log, j.Replay, j.Committed)
-		}
-	case Reset:
-		r.View, r.Err = store.ResetWithSnapshot(j.Log, j.Start, append([]byte(nil), j.Snapshot...))
-	case Compact:
-		r.Progress, r.Err = store.Compact(j.Plan)
-	case Swap:
-		r.View, r.Err = store.Swap()
-	case StopCompaction:
-		r.Err = store.StopCompaction()
-	case Flush:
-		r.Err = store.Flush()
-	case Upgrade:
-		store.Upgrade()
-	case Space:
-		r.Space, r.Err = measureSpace(h.fs)
-	case BeginCheckpoint:
-		store.SetCheckpointOptions(j.Options)
-		r.Err = store.BeginCheckpoint(j.Snapshots)
-		r.Bytes, r.Reuse = store.CheckpointBytes(), store.ReuseStatus()
-	case FinishCheckpoint:
-		r.Err = store.FinishCheckpoint()
-		r.Reuse = store.ReuseStatus()
-	case Read:
-		r.Region, r.Aborted, r.Err = j.run()
-		// Wait for the disk here rather than while the region is sent. The Pacer, which slows consumers' reads in favor
-		// of appends, derives its pauses from the time that the job takes.
-		if j.Consumer && r.Region.Len >= minPrefetchBytes {
-			vfs.Prefetch(r.Region.File, r.Region.Pos, r.Region.Len)
-		}
-	case Scrub:
-		r.Next, r.Bytes, r.Err = j.View.Scrub(j.From, j.MaxBytes)
-	case Inspect:
-		r.Repair, r.Err = j.View.Inspect(j.From, j.Near)
-	case ReadCopy:
-		r.Copy, r.Err = j.View.ReadCopy(j.From, j.To)
-	case Patch:
-		r.View, r.Repair, r.Err = store.Patch(j.Log, j.Damage, j.Copy)
-	case Rewrite:
-		r.Repair, r.Err = store.Rewrite(j.View, j.From, j.Copy)
-	case SwapRewrite:
-		r.View, r.Err = store.SwapRewrite()
-	case StopRewrite:
-		r.Err = store.StopRewrite()
-	case FindExpired:
-		r.Next, r.Err = j.View.ExpiredBelow(j.Before, j.RetainBytes)
-	case CopyTail:
-		r.Progress, r.Err = store.CopyTail(j.View, j.MaxBytes, j.Urgent)
-	case Split:
-		r.View, r.Err = store.Split()
-	case Lookup:
-		r.Found, r.Err = j.run()
-	case Recompress:
-		r.Batch, r.Bytes, r.Err = j.run()
-	case FindInvalid:
-		r.Invalid, r.Err = j.run()
-	case CheckSchemas:
-		r.Schemas, r.Err = j.run()
-	case ListBatches:
-		r.Listed, r.Err = j.run()
-	case CopyRecords:
-		r.Batch, r.Copied, r.Err = j.run()
-	case Load:
-		r = j.run()
-	case ReadBatches:
-		r.Batches, r.Err = j.View.ReadBatches(j.From, j.MaxBytes)
-	case CopyIn:
-		r.Err = j.run(store)
-	case Export:
-		r.Export, r.Err = store.Export(j.Log)
-	case Import:
-		r.View, r.Err = store.Import(j.Log, j.From)
-	case SaveQuorum:
-		r.Err = store.SaveQuorum(j.Records, j.Replace)
-	case Close:
-		r.Err = store.Close(j.Snapshots)
+	case !ok:
+		r.Err = fmt.Errorf("job %s: unknown kind", r.Job)
 	default:
-		r.Err = fmt.Errorf("job %s: unknown kind", j)
+		j.run(h, r)
 	}
-	return r
 }
-
-func (j Read) run() (storage.Region, []storage.AbortedTxn, error) {
-	if j.Consumer {
-		var aborted storage.AbortIndex
-		if j.Aborted != nil {
-			aborted = *j.Aborted
-		}
-		return j.View.ReadForConsumer(j.From, j.Limit, j.MaxBytes, aborted)
-	}
-	region, err := j.View.Read(j.From, j.Limit, j.MaxBytes)
-	return region, nil, err
-}
-
-func (j Lookup) run() (storage.TimestampOffset, error) {
-	if j.Latest {
-		return j.View.MaxTimestamp(j.Limit)
-	}
-	return j.View.OffsetForTimestamp(j.Timestamp, j.Limit)
-}
-
-// open recovers the store. It rejects a second Recover, because two stores in one directory would
-// overwrite each other's files.
-func (h *Holder) open(j Recover) (*storage.Recovered, error) {
-	if h.store.Load() != nil {
-		return nil, errors.New("store is already open")
-	}
-	open := storage.Open
-	if j.Salvage {
-		open = storage.OpenOrSalvage
-	}
-	cfg := h.cfg
-	cfg.ReplaceCorruptQuorum = j.ReplaceCorruptQuorum
-	st, recovered, err := open(h.fs, cfg)
-	if err != nil {
-		return nil, err
-	}
-	// Give the current time to the segments whose append times were not recovered.
-	st.Stamp(j.Now)
-	h.store.Store(st)
-	return &recovered, nil
-}
-
-// NotFound is the Offset of a Lookup that found nothing.
-const NotFound record.Offset = -1

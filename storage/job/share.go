@@ -6,34 +6,49 @@ import (
 	"math"
 	"slices"
 
+	"github.com/pawlbroker/pawl/internal/jobfield"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
-	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// Jobs for share groups.
-type (
-	// ListBatches finds the boundaries of the batches from which a share fetch acquires records.
-	ListBatches struct {
-		Ticket Ticket
-		View   storage.View
-		storage.BatchQuery
-	}
+// ListBatches finds the boundaries of the batches from which a share fetch acquires records.
+type ListBatches struct {
+	Ticket Ticket
+	View   storage.View
+	storage.BatchQuery
+}
 
-	// CopyRecords builds a batch of copies of a log's records, for a dead-letter topic. It handles
-	// Records in order, at least one, and stops before the batch would exceed MaxBytes. Transaction markers are left
-	// out, so the batch is nil if the job has handled nothing else.
-	CopyRecords struct {
-		Ticket      Ticket
-		View        storage.View
-		Records     []RecordCopy // ascending by offset
-		KeyAndValue bool         // otherwise a copy has only the headers
-		Timestamp   record.Timestamp
-		MaxBytes    int
-		Limit       CopyLimit
-	}
-)
+func (ListBatches) Lane() Lane { return Reads }
+func (j ListBatches) String() string {
+	return fmt.Sprintf("list batches ticket=%d offsets=[%d,%d) limit=%d max=%d", j.Ticket, j.From, j.Until, j.Limit, j.MaxBytes)
+}
+func (j ListBatches) spec() spec { return spec{ticket: j.Ticket, sets: jobfield.Listed} }
+func (j ListBatches) run(_ *Holder, r *Result) {
+	list, err := j.View.ListBatches(j.BatchQuery)
+	prefetch(list.Region)
+	r.Listed, r.Err = &list, err
+}
+
+// CopyRecords builds a batch of copies of a log's records, for a dead-letter topic. It handles
+// Records in order, at least one, and stops before the batch would exceed MaxBytes. Transaction markers are left
+// out, so the batch is nil if the job has handled nothing else.
+type CopyRecords struct {
+	Ticket      Ticket
+	View        storage.View
+	Records     []RecordCopy // ascending by offset
+	KeyAndValue bool         // otherwise a copy has only the headers
+	Timestamp   record.Timestamp
+	MaxBytes    int
+	Limit       CopyLimit
+}
+
+func (CopyRecords) Lane() Lane { return Reads }
+func (j CopyRecords) String() string {
+	return fmt.Sprintf("copy records ticket=%d from=%d count=%d", j.Ticket, j.Records[0].Offset, len(j.Records))
+}
+func (j CopyRecords) spec() spec               { return spec{ticket: j.Ticket, sets: jobfield.Copied} }
+func (j CopyRecords) run(_ *Holder, r *Result) { r.Batch, r.Copied, r.Err = j.build() }
 
 // CopyLimit handles a copy that is too large even for a batch of its own. The copy is compressed, or if that does not
 // suffice, reduced to RecordCopy.Headers. The zero value imposes no limit.
@@ -59,22 +74,6 @@ type CopiedRecords struct {
 	PayloadBytes int   // the size of the batch's records without compression
 }
 
-func (j ListBatches) String() string {
-	return fmt.Sprintf("list batches ticket=%d offsets=[%d,%d) limit=%d max=%d", j.Ticket, j.From, j.Until, j.Limit, j.MaxBytes)
-}
-
-func (j CopyRecords) String() string {
-	return fmt.Sprintf("copy records ticket=%d from=%d count=%d", j.Ticket, j.Records[0].Offset, len(j.Records))
-}
-
-func (j ListBatches) run() (*storage.BatchList, error) {
-	list, err := j.View.ListBatches(j.BatchQuery)
-	if list.Region.Len >= minPrefetchBytes {
-		vfs.Prefetch(list.Region.File, list.Region.Pos, list.Region.Len)
-	}
-	return &list, err
-}
-
 const (
 	// maxCopyReadBytes ends a CopyRecords job whose records are spread over large batches.
 	maxCopyReadBytes = 8 << 20
@@ -84,7 +83,7 @@ const (
 	maxHeaderOverhead = 10
 )
 
-func (j CopyRecords) run() (record.Batch, *CopiedRecords, error) {
+func (j CopyRecords) build() (record.Batch, *CopiedRecords, error) {
 	source := recordReader{view: j.View}
 	builder := record.NewBuilder()
 	copied := &CopiedRecords{NullKey: -1}

@@ -14,7 +14,8 @@ var importTable = map[string]string{
 	"storage/journal":    "storage/assert storage/vfs",
 	"storage/checkpoint": "storage/assert storage/vfs",
 	"storage":            "storage/assert storage/checkpoint storage/codec storage/journal storage/record storage/vfs",
-	"storage/job":        "storage storage/assert storage/codec storage/record storage/vfs",
+	"storage/job":        "storage storage/assert storage/codec storage/record storage/vfs internal/jobfield",
+	"internal/jobfield":  "",
 
 	// Object stores, for the broker, the simulator and the commands.
 	"internal/storeclaim":        "broker/metadata internal/objstore internal/remotelog storage/record",
@@ -68,7 +69,7 @@ var importTable = map[string]string{
 
 	// The dispatcher and the production host.
 	"broker":            "broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/health broker/internal/access/admission broker/internal/access/secret broker/internal/coordinators/groupnode broker/internal/coordinators/hosting broker/internal/coordinators/sharestate broker/internal/coordinators/transaction broker/internal/coordinators/transaction/txnnode broker/internal/disk/logdir broker/internal/monitoring/meter broker/internal/monitoring/monitor broker/internal/protocol/api broker/internal/registry/schemanode broker/internal/share broker/internal/share/sharenode broker/internal/tier/tiernode broker/internal/wiring broker/membership broker/metadata broker/office broker/partition broker/predict broker/quorum broker/telemetry broker/wire internal/objstore storage storage/assert storage/job storage/record",
-	"broker/recording":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/codec storage/job storage/record broker/internal/access/secret internal/objstore internal/backup/backupwire",
+	"broker/recording":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/codec storage/job storage/record broker/internal/access/secret internal/jobfield internal/objstore internal/backup/backupwire",
 	"broker/host":       "broker broker/clock broker/metadata broker/recording broker/wire storage storage/assert storage/checkpoint storage/job storage/record storage/vfs broker/textfile internal/objstore",
 	"broker/transport":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/vfs broker/gate broker/internal/protocol/api",
 	"broker/tcp":        "broker broker/clock broker/metadata broker/transport broker/wire storage storage/assert storage/record storage/vfs broker/telemetry broker/security broker/internal/access/audit",
