@@ -1,12 +1,5 @@
 package storage
 
-// This file verifies a data directory offline. It replays the journal in memory, as recovery does, which
-// gives what each log must contain. It then compares the segments and their indexes with that.
-//
-// The journal holds copies of a log's newest batches, which recovery would write to the segment again. A
-// segment file is therefore checked only below the byte position segment.verifyBelow, from which the
-// journal has those copies.
-
 import (
 	"errors"
 	"fmt"
@@ -15,6 +8,7 @@ import (
 
 	"github.com/pawlbroker/pawl/storage/checkpoint"
 	"github.com/pawlbroker/pawl/storage/journal"
+	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
@@ -25,14 +19,14 @@ type Finding = DamageError
 // changing it. It does not report what recovery would repair without loss, such as a torn journal
 // tail. The error is an I/O error.
 func Check(fsys vfs.FS) ([]Finding, error) {
-	c := checker{store: &Store{fs: fsys}}
+	c := checker{fs: fsys}
 	err := c.run()
 	return c.findings, err
 }
 
 // checker collects the findings of Check.
 type checker struct {
-	store    *Store
+	fs       vfs.FS
 	findings []Finding
 }
 
@@ -53,7 +47,7 @@ func (c *checker) report(err error) error {
 func (c *checker) run() error {
 	var marker cleanMarker
 	clean := false
-	b, err := checkpoint.Read(c.store.fs, cleanMarkerName)
+	b, err := checkpoint.Read(c.fs, cleanMarkerName)
 	if err == nil {
 		marker, clean = decodeCleanMarker(b)
 	} else if !errors.Is(err, fs.ErrNotExist) {
@@ -64,23 +58,23 @@ func (c *checker) run() error {
 	// After a clean shutdown the marker names the journal's last group, so a journal that ends earlier is
 	// corrupt.
 	from := journal.From{Durable: marker.quorum, Exact: clean}
-	_, err = journal.Scan(c.store.fs, quorumDir, from, func(journal.Group) error { return nil })
+	_, err = journal.Scan(c.fs, quorumDir, from, func(journal.Group) error { return nil })
 	if err := c.report(err); err != nil {
 		return err
 	}
-	pending, err := readManifest(c.store.fs)
+	pending, err := readManifest(c.fs)
 	if err != nil {
 		return err
 	}
 	if pending != nil {
 		return c.report(&DamageError{File: manifestName, What: "a salvage was interrupted; the next start completes it"})
 	}
-	r, err := replayReadOnly(c.store.fs)
+	r, err := replayReadOnly(c.fs)
 	// r is nil without an error if the directory has no store yet.
 	if r == nil || err != nil {
 		return c.report(err)
 	}
-	for _, id := range r.store.sortedLogIDs() {
+	for _, id := range r.set.sortedLogIDs() {
 		if err := c.checkLog(r.logs[id]); err != nil {
 			return err
 		}
@@ -90,16 +84,9 @@ func (c *checker) run() error {
 
 // checkLog checks one replayed log. A log that recovery would take offline gives a single finding.
 func (c *checker) checkLog(l *replayedLog) error {
-	// A salvage is the rebuilding of a store whose checkpoint or journal is corrupt. It leaves a mark on
-	// each log that may have lost records. The mark is a finding until an operator accepts the loss, which
-	// sets the flag markAccepted in its Pos field.
-	if d := l.salvageMark(); d != nil && d.Pos&markAccepted == 0 {
-		return c.report(&DamageError{File: checkpointName, What: fmt.Sprintf("log %s is out of service: %s", l.state.log, d.What)})
+	if mark := l.salvageMark(); mark != nil && !mark.Accepted {
+		return c.report(&DamageError{File: checkpointName, What: fmt.Sprintf("log %s is out of service: %s", l.state.log, mark.reason)})
 	}
-	// A hole means that the journal refers to batches that the segment lacks. That is corruption, unless the
-	// batches were never synced (l.tailLost), so that a power failure explains their loss. In that case do
-	// as recovery does: let the log end before them, and apply the change of the log start offset that
-	// replay has deferred.
 	if l.tailLost {
 		l.applyStart(l.deferredStart)
 	} else if l.hole != nil {
@@ -110,8 +97,6 @@ func (c *checker) checkLog(l *replayedLog) error {
 	}
 	for i := range l.state.numSegments() {
 		p := l.state.segmentAt(i)
-		// l.indexes has the expected index of the segments that replay has sealed or truncated. For the
-		// others it follows from the segment's own state.
 		index, ok := l.indexes[p.seg]
 		if !ok {
 			index = indexState{onFile: p.entriesOnFile, entries: p.pendingEntries}
@@ -126,22 +111,11 @@ func (c *checker) checkLog(l *replayedLog) error {
 	return nil
 }
 
-// checkSegment checks one segment: its size, its index, and its batches below verifyBelow.
+// checkSegment checks a segment's size and index, and its batches below verifyBelow. The journal has the later ones.
 func (c *checker) checkSegment(p segmentView, index indexState) error {
 	seg := p.seg
-	f, err := seg.open()
-	if errors.Is(err, fs.ErrNotExist) {
-		return &DamageError{File: seg.name(), What: "segment is missing"}
-	}
-	if err != nil {
+	if _, _, err := seg.openAtLeast(seg.verifyBelow); err != nil {
 		return err
-	}
-	size, err := f.Size()
-	if err != nil {
-		return fmt.Errorf("size of %s: %w", seg.name(), err)
-	}
-	if size < seg.verifyBelow {
-		return &DamageError{File: seg.name(), Pos: size, What: fmt.Sprintf("segment is truncated; %d bytes were synced", seg.verifyBelow)}
 	}
 	entries, indexErr := c.readIndex(seg, index.onFile)
 	if err := c.report(indexErr); err != nil {
@@ -167,7 +141,7 @@ func (c *checker) checkSegment(p segmentView, index indexState) error {
 			return err
 		}
 	}
-	return c.checkBatches(p)
+	return p.eachVerifiedBatch(seg.verifyBelow, func(record.Batch) {})
 }
 
 // readIndex reads the first n entries of an index file. On an error it also returns those before it.
@@ -187,26 +161,4 @@ func (c *checker) readIndex(seg *segment, n int64) (entries []indexEntry, err er
 		entries = append(entries, e)
 	}
 	return entries, nil
-}
-
-// checkBatches checks the CRC of every batch, and that offsets are contiguous.
-func (c *checker) checkBatches(p segmentView) error {
-	f, err := p.seg.open()
-	if err != nil {
-		return err
-	}
-	next := p.seg.base
-	w := batchCursor{file: f, name: p.seg.name(), end: p.seg.verifyBelow}
-	for w.pos < w.end {
-		b, err := w.verifiedBatch()
-		if err == nil && b.BaseOffset() != next {
-			err = fmt.Errorf("base offset %d, want %d", b.BaseOffset(), next)
-		}
-		if err != nil {
-			return p.recordDamage(w.pos, w.end, err)
-		}
-		next = b.NextOffset()
-		w.pos += int64(len(b))
-	}
-	return nil
 }

@@ -1,11 +1,5 @@
 package storage
 
-// This file encodes and decodes the checkpoint and the clean-shutdown marker. FORMAT.md has the layouts.
-//
-// A checkpoint holds the state of every log as of one journal group, which is a numbered set of records that were
-// journaled together. Recovery replays the later groups over it. This file handles full checkpoints, versions 1 to 4.
-// Version 5 (incrementalVersion) is in checkpoint_incremental.go.
-
 import (
 	"encoding/binary"
 	"errors"
@@ -39,23 +33,11 @@ const (
 	checkpointVersion     = 4 // adds segment times and the compaction state
 )
 
-// encodeCheckpoint encodes a checkpoint that includes everything journaled so far. The caller has just rotated the
-// journal, so replay starts at its current file.
-func (s *Store) encodeCheckpoint() []byte {
-	return s.encodeCheckpointAt(s.volume.indexInterval, s.journal.Seq(), s.journal.Last())
-}
-
-// encodeCheckpointAt encodes a checkpoint of all logs. interval is the index interval in bytes, seq is the journal
-// file at which replay starts, and last is the last journal group that the checkpoint includes.
-func (s *Store) encodeCheckpointAt(interval int64, seq journal.Seq, last uint64) []byte {
-	return s.encodeLogs(s.sortedLogIDs(), interval, seq, last)
-}
-
-// encodeLogs is encodeCheckpointAt for the given logs.
-func (s *Store) encodeLogs(ids []LogID, interval int64, seq journal.Seq, last uint64) []byte {
-	b := encodeCheckpointHeader(interval, seq, last, len(ids))
+// encodeLogs encodes a full checkpoint of the given logs. seq is the journal file at which replay starts, and last is
+// the last journal group that the checkpoint includes.
+func (s *logSet) encodeLogs(ids []LogID, seq journal.Seq, last uint64) []byte {
+	b := encodeCheckpointHeader(s.indexInterval, seq, last, len(ids))
 	if s.upgraded {
-		// Overwrite the version, which is the first field.
 		binary.BigEndian.PutUint32(b, checkpointVersion)
 	}
 	for _, id := range ids {
@@ -97,23 +79,18 @@ func (l *Log) appendTo(b []byte) []byte {
 		b = append(b, p...)
 	}
 
-	b = append(b, v.log.Topic[:]...)
-	u32(uint32(v.log.Partition))
+	b = v.log.appendTo(b)
 	u64(int64(v.start))
 	u64(int64(v.end))
 	u32(v.generation)
 
-	// One field holds either the log's corruption, or the mark by which a salvage says that the log may
-	// have lost records. A log whose files only lack bytes (incomplete) is stored as intact, because every
-	// Open detects that again.
-	damage := l.salvageMark()
+	// One field holds the mark or the corruption. An incomplete log is stored as intact: every Open detects it again.
+	damage := l.salvageMark().encode()
 	if damage == nil && !v.incomplete {
 		damage = v.damage
 	}
-	if damage == nil {
-		b = append(b, 0)
-	} else {
-		b = append(b, 1)
+	b = appendBool(b, damage != nil)
+	if damage != nil {
 		bytes([]byte(damage.File))
 		u64(damage.Pos)
 		bytes([]byte(damage.What))
@@ -129,8 +106,6 @@ func (l *Log) appendTo(b []byte) []byte {
 		u64(int64(seg.maxTime))
 	}
 
-	// The active segment, followed by its index entries that are not in the index file. An entry covers a run of
-	// batches. pendingEntries are the finished entries, and openRun is the one whose run is still growing.
 	u64(int64(v.active.base))
 	u32(v.active.generation)
 	u64(v.size)
@@ -151,12 +126,9 @@ func (l *Log) appendTo(b []byte) []byte {
 		u64(int64(e.Start))
 	}
 
-	// The latest partition snapshot (producer state and high watermark), and then the one at the log start offset.
 	u64(int64(l.snapshotEnd))
-	if l.snapshot == nil {
-		b = append(b, 0)
-	} else {
-		b = append(b, 1)
+	b = appendBool(b, l.snapshot != nil)
+	if l.snapshot != nil {
 		bytes(l.snapshot)
 	}
 	bytes(l.startSnapshot())
@@ -193,6 +165,20 @@ func (r *payloadReader) u32() uint32   { return binary.BigEndian.Uint32(r.take(4
 func (r *payloadReader) i64() int64    { return int64(binary.BigEndian.Uint64(r.take(8))) }
 func (r *payloadReader) bytes() []byte { return slices.Clone(r.take(int(r.u32()))) }
 
+func (r *payloadReader) offset() record.Offset { return record.Offset(r.i64()) }
+
+// takeRest consumes all remaining bytes. It returns nil if there are none.
+func (r *payloadReader) takeRest() []byte {
+	if len(r.rest) == 0 {
+		return nil
+	}
+	return r.take(len(r.rest))
+}
+
+func (id LogID) appendTo(b []byte) []byte {
+	return binary.BigEndian.AppendUint32(append(b, id.Topic[:]...), uint32(id.Partition))
+}
+
 func (r *payloadReader) logID() (id LogID) {
 	copy(id.Topic[:], r.take(len(id.Topic)))
 	id.Partition = int32(r.u32())
@@ -201,8 +187,8 @@ func (r *payloadReader) logID() (id LogID) {
 
 var errMalformedCheckpoint = errors.New("malformed checkpoint")
 
-// decodeCheckpoint parses a full checkpoint of any supported version. It also sets s.volume and s.upgraded.
-func (s *Store) decodeCheckpoint(b []byte) (decodedCheckpoint, error) {
+// decodeCheckpoint parses a full checkpoint of any supported version. It also sets s.indexInterval and s.upgraded.
+func (s *logSet) decodeCheckpoint(b []byte) (decodedCheckpoint, error) {
 	r := &payloadReader{rest: b}
 	version := r.u32()
 	if version < 1 || version > checkpointVersion {
@@ -210,7 +196,7 @@ func (s *Store) decodeCheckpoint(b []byte) (decodedCheckpoint, error) {
 			errMalformedCheckpoint, version, incrementalVersion)
 	}
 	c := decodedCheckpoint{indexInterval: r.i64(), firstJournalFile: journal.Seq(r.i64()), lastGroup: uint64(r.i64())}
-	s.volume = &volume{fs: s.fs, indexInterval: c.indexInterval}
+	s.indexInterval = c.indexInterval
 	s.upgraded = version > baseCheckpointVersion
 	for n := r.u32(); n > 0 && !r.failed; n-- {
 		c.logs = append(c.logs, s.decodeLog(r, version))
@@ -223,23 +209,23 @@ func (s *Store) decodeCheckpoint(b []byte) (decodedCheckpoint, error) {
 
 // decodeLog is the inverse of Log.appendTo and appendCleanupState. It sets each segment's verifyBelow to
 // its size, so that the stored bytes are verified before they are first served.
-func (s *Store) decodeLog(r *payloadReader, version uint32) *Log {
+func (s *logSet) decodeLog(r *payloadReader, version uint32) *Log {
 	id := r.logID()
-	v := &logState{log: id, start: record.Offset(r.i64()), end: record.Offset(r.i64()), generation: r.u32()}
+	v := &logState{log: id, start: r.offset(), end: r.offset(), generation: r.u32()}
 	if r.u8() != 0 {
 		v.damage = &DamageError{File: string(r.bytes()), Pos: r.i64(), What: string(r.bytes())}
 	}
 	for n := r.u32(); n > 0 && !r.failed; n-- {
-		seg := s.newSegment(id, record.Offset(r.i64()), r.u32())
+		seg := s.newSegment(id, r.offset(), r.u32())
 		seg.size = r.i64()
-		seg.next = record.Offset(r.i64())
+		seg.next = r.offset()
 		seg.numEntries = r.i64()
 		seg.maxTime = record.Timestamp(r.i64())
 		seg.verifyBelow = seg.size
 		v.sealed = append(v.sealed, seg)
 	}
 
-	v.active = s.newSegment(id, record.Offset(r.i64()), r.u32())
+	v.active = s.newSegment(id, r.offset(), r.u32())
 	v.size = r.i64()
 	v.entriesOnFile = r.i64()
 	v.maxTime = record.Timestamp(r.i64())
@@ -252,18 +238,17 @@ func (s *Store) decodeLog(r *payloadReader, version uint32) *Log {
 		}
 	}
 	v.openRun.numBatches = r.u32()
-	v.openRun.firstOffset = record.Offset(r.i64())
+	v.openRun.firstOffset = r.offset()
 	v.openRun.pos = r.i64()
 	v.openRun.framesCRC = r.u32()
 
 	for n := r.u32(); n > 0 && !r.failed; n-- {
-		v.epochs = append(v.epochs, EpochStart{record.LeaderEpoch(r.u32()), record.Offset(r.i64())})
+		v.epochs = append(v.epochs, EpochStart{record.LeaderEpoch(r.u32()), r.offset()})
 	}
 
-	l := &Log{state: v, snapshotEnd: record.Offset(r.i64())}
-	// This reserved file name means that the field holds the mark of a salvage, not corruption.
-	if v.damage != nil && v.damage.File == salvageMarkFile {
-		l.setSalvageMark(v.damage)
+	l := &Log{state: v, snapshotEnd: r.offset()}
+	if mark := decodeMark(v.damage); mark != nil {
+		l.setSalvageMark(mark)
 		v.damage = nil
 	}
 	if r.u8() != 0 {
@@ -290,6 +275,13 @@ func (t segmentTimes) appendTo(b []byte) []byte {
 
 func (c Compaction) appendTo(b []byte) []byte { return appendInts(b, c.Clean, c.Purged, c.Reach) }
 
+func appendBool(b []byte, v bool) []byte {
+	if v {
+		return append(b, 1)
+	}
+	return append(b, 0)
+}
+
 func appendInts[T ~int64](b []byte, values ...T) []byte {
 	for _, v := range values {
 		b = binary.BigEndian.AppendUint64(b, uint64(v))
@@ -302,5 +294,5 @@ func (r *payloadReader) times() segmentTimes {
 }
 
 func (r *payloadReader) compaction() Compaction {
-	return Compaction{record.Offset(r.i64()), record.Offset(r.i64()), record.Offset(r.i64())}
+	return Compaction{r.offset(), r.offset(), r.offset()}
 }

@@ -1,11 +1,7 @@
 package storage
 
-// This file keeps the cost of a checkpoint from growing with the number of idle logs. A full checkpoint describes every
-// log. If it is large, it is copied to a second file, the base. The following checkpoints are incremental: they name
-// the base, and hold only the logs that have changed since it.
-//
-// Both kinds are committed by replacing the file "checkpoint" alone. The base is replaced only while that file holds a
-// full checkpoint, which needs no base, so a crash cannot leave the two inconsistent.
+// Full and incremental checkpoints are both committed by replacing the file "checkpoint" alone. The base is replaced
+// only while that file holds a full checkpoint, which needs no base, so a crash cannot leave the two inconsistent.
 
 import (
 	"encoding/binary"
@@ -39,27 +35,27 @@ type checkpointBase struct {
 }
 
 // markChanged includes a log in the incremental checkpoints.
-func (s *Store) markChanged(id LogID) {
-	if s.base != nil {
-		s.base.changed[id] = struct{}{}
+func (lw *logWriter) markChanged(id LogID) {
+	if lw.base != nil {
+		lw.base.changed[id] = struct{}{}
 	}
 }
 
 // encodePending encodes the payload of a new checkpoint. It decides whether the checkpoint is incremental or full, and
-// whether a full one becomes the base. Only a store that uses the newest format (s.upgraded) may have a base.
-func (s *Store) encodePending(c *pendingCheckpoint) {
-	if s.mayBeIncremental() {
+// whether a full one becomes the base. Only a store that uses the newest format (cs.upgraded) may have a base.
+func (cs *checkpointStarter) encodePending(c *pendingCheckpoint) {
+	if cs.mayBeIncremental() {
 		assert.Reached("storage: incremental checkpoint")
-		c.payload = s.encodeIncremental()
+		c.payload = cs.encodeIncremental()
 		c.incremental = true
-		s.base.incrementalBytes += int64(len(c.payload))
+		cs.writer.base.incrementalBytes += int64(len(c.payload))
 		return
 	}
-	s.base = nil
-	c.payload = s.encodeCheckpoint()
-	if minBytes := s.options.MinBaseBytes; minBytes > 0 && s.upgraded && int64(len(c.payload)) >= minBytes {
+	cs.writer.base = nil
+	c.payload = cs.encodeLogs(cs.sortedLogIDs(), cs.writer.journal.Seq(), cs.writer.journal.Last())
+	if minBytes := cs.options.MinBaseBytes; minBytes > 0 && cs.upgraded && int64(len(c.payload)) >= minBytes {
 		c.becomesBase = true
-		s.base = &checkpointBase{
+		cs.writer.base = &checkpointBase{
 			number:  c.number,
 			crc:     crc32.Checksum(c.payload, castagnoli),
 			bytes:   int64(len(c.payload)),
@@ -69,46 +65,46 @@ func (s *Store) encodePending(c *pendingCheckpoint) {
 }
 
 // mayBeIncremental reports whether a base is durable, and an incremental checkpoint is worth while.
-func (s *Store) mayBeIncremental() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	base := s.base
-	if base == nil || base.number != s.durableBase || s.options.MinBaseBytes <= 0 {
+func (cs *checkpointStarter) mayBeIncremental() bool {
+	cs.queue.mu.Lock()
+	defer cs.queue.mu.Unlock()
+	base := cs.writer.base
+	if base == nil || base.number != cs.queue.durableBase || cs.options.MinBaseBytes <= 0 {
 		return false
 	}
-	fewLogsChanged := len(base.changed) <= len(s.logs)/2
+	fewLogsChanged := len(base.changed) <= len(cs.logs)/2
 	return fewLogsChanged && base.incrementalBytes < maxIncrementalRatio*base.bytes
 }
 
 // encodeIncremental encodes the CRC of the base, the ids of the logs that have changed since the base, and then
 // a checkpoint of those of them that still exist.
-func (s *Store) encodeIncremental() []byte {
-	changed := sortedIDs(s.base.changed)
+func (cs *checkpointStarter) encodeIncremental() []byte {
+	changed := sortedIDs(cs.writer.base.changed)
 	b := binary.BigEndian.AppendUint32(nil, incrementalVersion)
-	b = binary.BigEndian.AppendUint32(b, s.base.crc)
+	b = binary.BigEndian.AppendUint32(b, cs.writer.base.crc)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(changed)))
 	for _, id := range changed {
-		b = binary.BigEndian.AppendUint32(append(b, id.Topic[:]...), uint32(id.Partition))
+		b = id.appendTo(b)
 	}
-	existing := slices.DeleteFunc(changed, func(id LogID) bool { return s.logs[id] == nil })
-	return append(b, s.encodeLogs(existing, s.volume.indexInterval, s.journal.Seq(), s.journal.Last())...)
+	existing := slices.DeleteFunc(changed, func(id LogID) bool { return cs.logs[id] == nil })
+	return append(b, cs.encodeLogs(existing, cs.writer.journal.Seq(), cs.writer.journal.Last())...)
 }
 
 // updateBase replaces or removes the base after the full checkpoint c has become durable. Without space for a new
 // base, the next checkpoint is a full one too.
-func (s *Store) updateBase(c *pendingCheckpoint) error {
-	if err := s.removeFiles([]string{baseName, baseName + checkpoint.Suffix}); err != nil || !c.becomesBase {
+func (cw *checkpointWriter) updateBase(c *pendingCheckpoint) error {
+	if err := cw.removeFiles([]string{baseName, baseName + checkpoint.Suffix}); err != nil || !c.becomesBase {
 		return err
 	}
-	switch err := checkpoint.Write(s.fs, baseName, c.payload); {
+	switch err := checkpoint.Write(cw.fs, baseName, c.payload); {
 	case errors.Is(err, ErrNoSpace):
 		return nil
 	case err != nil:
 		return err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.durableBase = c.number
+	cw.queue.mu.Lock()
+	defer cw.queue.mu.Unlock()
+	cw.queue.durableBase = c.number
 	return nil
 }
 
@@ -136,7 +132,7 @@ func decodeIncremental(b []byte) (c incrementalCheckpoint, ok bool) {
 // loadCheckpoint is decodeCheckpoint that completes an incremental checkpoint from its base in fsys. The error
 // matches errMalformedCheckpoint if a payload cannot be decoded. It is a *DamageError if the base is missing, corrupt
 // or not the one that the checkpoint names.
-func (s *Store) loadCheckpoint(fsys vfs.FS, payload []byte) (decodedCheckpoint, error) {
+func (s *logSet) loadCheckpoint(fsys vfs.FS, payload []byte) (decodedCheckpoint, error) {
 	incremental, ok := decodeIncremental(payload)
 	if !ok {
 		return s.decodeCheckpoint(payload)

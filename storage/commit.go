@@ -1,10 +1,5 @@
 package storage
 
-// This file stages a commit group, which is the first step of Store.Begin. Staging does no I/O. It sorts
-// the group's writes into one stage for each log, and works out which segments the batches go to and what
-// the log's next state is. The file also has undoWrites, which removes the bytes of a group that hits a
-// full disk.
-
 import (
 	"errors"
 	"fmt"
@@ -64,31 +59,30 @@ type sealedSegment struct {
 //
 // On ErrNoSpace nothing was appended to any log. ErrNotNext affects only its own write. Any other
 // error, except a *DamageError, fails the store permanently.
-func (s *Store) Commit(writes []Write) []Committed {
-	g := s.Begin(writes)
+func (lw *logWriter) Commit(writes []Write) []Committed {
+	g := lw.Begin(writes)
 	g.SyncSegments()
 	return g.Finish()
 }
 
-// stageWrite adds a write to its log's stage and returns the stage's position in stages, the group's list.
-// index is the group's lookup table for that list; see stageOf. stageWrite rejects a write that does not
-// start at the log end offset.
-func (s *Store) stageWrite(stages *[]logStage, index *map[LogID]int, w *Write) (int, error) {
-	i, err := s.stageOf(stages, index, w)
+// stageWrite adds a write to its log's stage, without I/O, and returns the stage's position in g.stages. It rejects a
+// write that does not start at the log end offset.
+func (g *Group) stageWrite(index *map[LogID]int, w *Write) (int, error) {
+	i, err := g.stageOf(index, w)
 	if err != nil {
 		return 0, err
 	}
-	st := &(*stages)[i]
+	st := &g.stages[i]
 	end := st.next.end
 	if st.isNew && len(st.batches) == 0 { // the first append sets the log start offset
 		end = w.Batches[0].BaseOffset()
 		// An earlier append that should have created this log may have hit a full disk, with this one
 		// already queued behind it. Accepting this one would create the log without the earlier offsets.
-		if start, ok := s.failedFirstAppends[w.Log]; ok && start != end {
+		if start, ok := g.writer.failedFirstAppends[w.Log]; ok && start != end {
 			assert.Reached("storage: append to a new log behind one that hit a full disk")
 			return 0, fmt.Errorf("append offset %d to log %s with start offset %d: %w", end, w.Log, start, ErrNotNext)
 		}
-		st.next = newLogState(s.newSegment(w.Log, end, s.deletedGenerations[w.Log]))
+		st.next = newLogState(g.writer.newSegment(w.Log, end, g.writer.deletedGenerations[w.Log]))
 		st.log.snapshotEnd = end
 	}
 	for _, b := range w.Batches {
@@ -114,17 +108,16 @@ func (s *Store) stageWrite(stages *[]logStage, index *map[LogID]int, w *Write) (
 			_, rest, err := record.Cut(b)
 			assert.That(err == nil && len(rest) == 0, "storage: append of a malformed batch")
 		}
-		s.stageBatch(st, b, w)
+		st.addBatch(b, w)
 	}
 	return i, nil
 }
 
-// stageOf returns the position in stages of the stage for a write's log, adding one if necessary. It fails
-// if the log is corrupt. *index maps log ids to positions; it is nil until there are enough stages to need
-// it.
-func (s *Store) stageOf(stages *[]logStage, index *map[LogID]int, w *Write) (int, error) {
+// stageOf returns the position of the stage for a write's log, adding one if necessary. It fails if the log is
+// corrupt. *index maps log ids to positions; it is nil until there are enough stages to need it.
+func (g *Group) stageOf(index *map[LogID]int, w *Write) (int, error) {
 	const maxLinearSearch = 8 // up to this many stages, a linear search is cheaper than a map
-	all := *stages
+	all := g.stages
 	if *index == nil {
 		for i := range all {
 			if all[i].next.log == w.Log {
@@ -140,7 +133,7 @@ func (s *Store) stageOf(stages *[]logStage, index *map[LogID]int, w *Write) (int
 	} else if i, ok := (*index)[w.Log]; ok {
 		return i, nil
 	}
-	l := s.logs[w.Log]
+	l := g.writer.logs[w.Log]
 	if l != nil && l.state.damage != nil {
 		return 0, l.state.damage
 	}
@@ -154,7 +147,7 @@ func (s *Store) stageOf(stages *[]logStage, index *map[LogID]int, w *Write) (int
 	*st = logStage{log: l, batches: st.batches[:0], segmentWrites: st.segmentWrites[:0], sealed: st.sealed[:0]}
 	if l == nil {
 		// This state is a placeholder until stageWrite knows the log's first offset.
-		st.next = newLogState(s.newSegment(w.Log, 0, 0))
+		st.next = newLogState(g.writer.newSegment(w.Log, 0, 0))
 		st.isNew = true
 		st.log = &Log{state: st.next}
 	} else {
@@ -162,18 +155,15 @@ func (s *Store) stageOf(stages *[]logStage, index *map[LogID]int, w *Write) (int
 		st.next = &copied
 	}
 	st.prev = st.log.state
-	*stages = all
+	g.stages = all
 	if *index != nil {
 		(*index)[w.Log] = len(all) - 1
 	}
 	return len(all) - 1, nil
 }
 
-// stageBatch adds a batch to a stage. It first rolls the active segment if that is too large or too old.
-//
-// It also rolls if the batch would look stale. A segment may overwrite the file of a deleted one (reused_file.go),
-// whose leftover batches are recognized by their older timestamps. Such a segment takes only newer batches.
-func (s *Store) stageBatch(st *logStage, b record.Batch, w *Write) {
+// addBatch first rolls the active segment if that is too large or too old, or if b would look like its stale tail.
+func (st *logStage) addBatch(b record.Batch, w *Write) {
 	state := st.next
 	looksStale := state.active.reused.rejects(b)
 	if looksStale {
@@ -181,7 +171,7 @@ func (s *Store) stageBatch(st *logStage, b record.Batch, w *Write) {
 	}
 	if looksStale || state.rollsBySize(b, w.SegmentBytes) || state.rollsByTime(b, w) {
 		sealed := sealedSegment{seg: state.active, firstEntry: state.entriesOnFile}
-		sealed.entries = state.roll(s.newSegment(state.log, state.end, state.generation))
+		sealed.entries = state.rollAtEnd()
 		st.sealed = append(st.sealed, sealed)
 	}
 	if n := len(st.segmentWrites); n == 0 || st.segmentWrites[n-1].seg != state.active {
@@ -193,7 +183,6 @@ func (s *Store) stageBatch(st *logStage, b record.Batch, w *Write) {
 		})
 	}
 	state.addBatch(b, state.active.indexInterval)
-	// Record the time of the append in the segment, for retention and time-based rolling.
 	state.times.fillUnknown(w.Now)
 	st.batches = append(st.batches, b)
 	last := &st.segmentWrites[len(st.segmentWrites)-1]
@@ -220,7 +209,7 @@ func writeSegment(f vfs.File, seg *segment, b []byte, pos int64) error {
 
 // undoWrites removes the bytes that a group's stages have written. No journal record refers to them, so
 // the removal need not be durable.
-func (s *Store) undoWrites(stages []logStage) error {
+func (sf *segmentFiles) undoWrites(stages []logStage) error {
 	for i := range stages {
 		st := &stages[i]
 		prev := st.prev
@@ -231,7 +220,7 @@ func (s *Store) undoWrites(stages []logStage) error {
 			if w.seg == prev.active {
 				size, entries = prev.size, prev.entriesOnFile
 			}
-			if err := s.restoreSize(w.seg, size, entries); err != nil {
+			if err := sf.restoreSize(w.seg, size, entries); err != nil {
 				return err
 			}
 		}
@@ -239,7 +228,7 @@ func (s *Store) undoWrites(stages []logStage) error {
 		// grown.
 		for _, sealed := range st.sealed {
 			if sealed.seg == prev.active {
-				if err := s.restoreSize(sealed.seg, prev.size, prev.entriesOnFile); err != nil {
+				if err := sf.restoreSize(sealed.seg, prev.size, prev.entriesOnFile); err != nil {
 					return err
 				}
 			}
@@ -250,10 +239,10 @@ func (s *Store) undoWrites(stages []logStage) error {
 
 // restoreSize truncates a segment to size bytes and its index to that many entries. It removes a file that
 // would become empty.
-func (s *Store) restoreSize(seg *segment, size, entries int64) error {
+func (sf *segmentFiles) restoreSize(seg *segment, size, entries int64) error {
 	if f := seg.file.Load(); f != nil {
 		if size == 0 {
-			if err := s.fs.Remove(seg.name()); err != nil {
+			if err := sf.fs.Remove(seg.name()); err != nil {
 				return fmt.Errorf("remove %s: %w", seg.name(), err)
 			}
 			seg.file.Store(nil)
@@ -263,7 +252,7 @@ func (s *Store) restoreSize(seg *segment, size, entries int64) error {
 	}
 	if r := seg.reused; r != nil && size == 0 {
 		seg.reused = nil
-		if err := s.finishReuse([]*reusedFile{r}); err != nil {
+		if err := sf.reuse.finishReuse([]*reusedFile{r}); err != nil {
 			return err
 		}
 	}
@@ -272,7 +261,7 @@ func (s *Store) restoreSize(seg *segment, size, entries int64) error {
 		return nil
 	}
 	if entries == 0 {
-		if err := s.fs.Remove(seg.indexName()); err != nil {
+		if err := sf.fs.Remove(seg.indexName()); err != nil {
 			return fmt.Errorf("remove %s: %w", seg.indexName(), err)
 		}
 		seg.index.Store(nil)

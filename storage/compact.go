@@ -1,12 +1,7 @@
 package storage
 
-// This file runs log compaction. A pass compacts one log once, in many short steps. It first reads the
-// segments that were not compacted before, to build the offset map: the latest offset of each key. It then
-// copies the records that are still needed from the sealed segments (the inputs) to new segments (the
-// outputs). Each finished output replaces its inputs in a swap; see Store.Swap. Package cleaner decides
-// which records to keep.
-
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -48,11 +43,24 @@ type CompactionProgress struct {
 	Done bool
 }
 
-// A compactionPass is a compaction in progress. It reads an immutable view, so appends and deletions can
-// continue; Swap checks whether its output still applies. The first phase builds the offset map,
-// and the second rewrites the segments.
+// A compactor writes compacted segments in the background: for a compaction pass, a repair or a split. It reads Views
+// and has no access to the logs or the journal. Store.Swap, SwapRewrite and Split hand its outputs to the log writer.
+type compactor struct {
+	*volume
+	generations compactedGenerations
+	cleaner     cleaner.Cleaner
+
+	// The work in progress, or nil.
+	pass    *compactionPass
+	rewrite *segmentRewrite
+	split   *pendingSplit
+}
+
+// A compactionPass compacts one log once, in short steps. The first phase builds the offset map, the latest offset of
+// each key, from the segments that were not compacted before. The second copies the records that package cleaner keeps
+// from sealed segments (the inputs) to new ones (the outputs).
 type compactionPass struct {
-	store         *Store
+	compactor     *compactor
 	plan          CompactionPlan
 	cleaner       *cleaner.Cleaner
 	inputs        []*segment // sealed segments below the limit
@@ -80,17 +88,17 @@ var errNoPass = errors.New("no compaction is in progress")
 //
 // An error ends the pass and leaves the log as the last Swap did. The store stays usable after
 // ErrNoSpace, ErrUnread and a *DamageError.
-func (s *Store) Compact(plan *CompactionPlan) (CompactionProgress, error) {
-	if err := s.checkUsable(); err != nil {
+func (cp *compactor) Compact(plan *CompactionPlan) (CompactionProgress, error) {
+	if err := cp.checkUsable(); err != nil {
 		return CompactionProgress{}, err
 	}
 	if plan != nil {
-		if err := s.abortPass(); err != nil {
+		if err := cp.abortPass(); err != nil {
 			return CompactionProgress{}, err
 		}
-		s.pass = s.newPass(*plan)
+		cp.pass = cp.newPass(*plan)
 	}
-	p := s.pass
+	p := cp.pass
 	if p == nil {
 		return CompactionProgress{}, errNoPass
 	}
@@ -100,43 +108,37 @@ func (s *Store) Compact(plan *CompactionPlan) (CompactionProgress, error) {
 		return p.progress, nil
 	}
 	if !errors.Is(err, ErrNoSpace) && !errors.Is(err, ErrUnread) && !isDamageError(err) {
-		return p.progress, s.fail(err)
+		return p.progress, cp.fail(err)
 	}
-	if abortErr := s.abortPass(); abortErr != nil {
-		err = abortErr
-	}
-	return p.progress, err
+	return p.progress, cmp.Or(cp.abortPass(), err)
 }
 
 // StopCompaction abandons the current pass, if any, and releases its memory.
-func (s *Store) StopCompaction() error {
-	if err := s.checkUsable(); err != nil {
+func (cp *compactor) StopCompaction() error {
+	if err := cp.checkUsable(); err != nil {
 		return err
 	}
-	s.cleaner = cleaner.Cleaner{}
-	return s.abortPass()
+	cp.cleaner = cleaner.Cleaner{}
+	return cp.abortPass()
 }
 
-// abortPass ends the current pass, if any, and removes its output. It fails the store only if that removal
-// fails.
-func (s *Store) abortPass() error {
-	p := s.pass
-	s.pass = nil
+// abortPass ends the current pass, if any, and discards its output.
+func (cp *compactor) abortPass() error {
+	p := cp.pass
+	cp.pass = nil
 	if p == nil {
 		return nil
 	}
-	return s.fail(p.discardOutput())
+	return p.takeOutput().discard()
 }
 
-func (s *Store) newPass(plan CompactionPlan) *compactionPass {
+func (cp *compactor) newPass(plan CompactionPlan) *compactionPass {
 	plan.BufferBytes = min(max(plan.BufferBytes, 1), maxBufferBytes)
-	p := &compactionPass{store: s, plan: plan, cleaner: &s.cleaner, indexing: true}
+	p := &compactionPass{compactor: cp, plan: plan, cleaner: &cp.cleaner, indexing: true}
 	v := plan.View.state
 	if v == nil {
 		return p
 	}
-	// Collect the inputs. The first phase starts at the first one that is not wholly compacted, so p.inputIndex
-	// skips those that end at or below compaction.Clean, the offset below which compaction is complete.
 	for _, seg := range v.sealed {
 		if seg.next > plan.Limit {
 			break
@@ -187,7 +189,7 @@ func (p *compactionPass) step() error {
 			// the pass.
 			assert.Reached("storage: segment deleted during compaction")
 			p.nextInput()
-			err = p.discardOutput()
+			err = p.takeOutput().remove()
 		}
 		if err != nil {
 			return err
@@ -275,14 +277,13 @@ func (p *compactionPass) indexBuffer() error {
 func (p *compactionPass) rewriteBuffer() error {
 	in := p.inputs[p.inputIndex]
 	if p.output == nil {
-		// expired is set if the segment has a tombstone or marker whose delete horizon has passed.
 		expired := in.times.deleteHorizon != 0 && in.times.deleteHorizon <= p.plan.Now
 		// Skip a segment that has nothing to remove and is too large to be worth merging.
 		if !p.hasDirtyInput && !expired && in.size >= p.plan.SegmentBytes/2 {
 			p.nextInput()
 			return nil
 		}
-		p.output = p.store.newSegmentWriter(in, p.buffer, p.plan.BufferBytes, &p.progress.WrittenBytes)
+		p.output = p.compactor.newSegmentWriter(in, p.buffer, p.plan.BufferBytes, &p.progress.WrittenBytes)
 	}
 	err := p.readBuffer(func(b record.Batch, aborted bool) error {
 		kept, err := p.cleaner.Filter(b, aborted)
@@ -294,8 +295,6 @@ func (p *compactionPass) rewriteBuffer() error {
 	if err != nil || !p.scanner.done() {
 		return err
 	}
-	// The input is finished. The output inherits its newest timestamp, for retention, and then either
-	// continues with the next input or is finished too.
 	p.output.finishInput(in)
 	p.nextInput()
 	if p.hasInput() && p.shouldMerge(p.inputs[p.inputIndex]) {
@@ -320,30 +319,20 @@ func (p *compactionPass) shouldMerge(in *segment) bool {
 // needed. An output that only repeats its input is discarded. The last swap of a pass is needed even then,
 // because it records that the log is compacted up to cleaner.End.
 func (p *compactionPass) finishOutput(last *segment) (err error) {
-	sw := &pendingSwap{lastInput: last, generation: p.plan.View.state.generation}
-	// Expired tombstones may now be missing below Purged, and records below Reach may have superseded older
-	// ones. Clean, below which compaction is complete, advances only with the last output.
+	sw := &pendingSwap{lastInput: last, source: p.plan.View.state}
 	sw.compaction = Compaction{Purged: p.cleaner.Purged(), Reach: p.cleaner.End()}
 	if !p.hasInput() {
 		sw.compaction.Clean = p.cleaner.End()
 	}
 	if p.output.differsFrom(last) {
-		sw.output, err = p.output.finish()
+		sw.output, err = p.output, p.output.finish()
 	} else {
-		err = p.discardOutput()
+		err = p.takeOutput().remove()
 	}
 	if err == nil && (sw.output != nil || !p.hasInput()) {
 		p.readySwap = sw
 	}
 	return err
-}
-
-// discardOutput removes the files of an output that no log refers to.
-func (p *compactionPass) discardOutput() error {
-	if w := p.takeOutput(); w != nil {
-		return w.remove()
-	}
-	return nil
 }
 
 // takeOutput detaches the current output from the pass and returns it, or nil. It keeps the write buffer

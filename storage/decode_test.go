@@ -33,7 +33,7 @@ func FuzzCheckpoint(f *testing.F) {
 	binary.BigEndian.PutUint32(newest, checkpointVersion)
 	f.Add(newest)
 	f.Fuzz(func(t *testing.T, b []byte) {
-		s := &Store{}
+		s := newLogSet(nil)
 		c, err := s.decodeCheckpoint(b)
 		if err != nil || binary.BigEndian.Uint32(b) < baseCheckpointVersion { // older versions are only read
 			return
@@ -45,7 +45,7 @@ func FuzzCheckpoint(f *testing.F) {
 				again = l.appendCleanupState(again)
 			}
 		}
-		s2 := &Store{}
+		s2 := newLogSet(nil)
 		if c2, err := s2.decodeCheckpoint(again); err != nil || len(c2.logs) != len(c.logs) || len(again) != len(b) {
 			t.Fatalf("%x became %x, %v", b, again, err)
 		}
@@ -117,7 +117,7 @@ func TestSegmentNamesParse(t *testing.T) {
 // TestOlderCheckpoints decodes a checkpoint without what was deleted, which version 3
 // added, and one without index entries, which version 2 did.
 func TestOlderCheckpoints(t *testing.T) {
-	s := &Store{volume: &volume{indexInterval: 100}, logs: map[LogID]*Log{}}
+	s := &logSet{volume: &volume{indexInterval: 100}, logs: map[LogID]*Log{}}
 	id := LogID{Topic: [16]byte{7}, Partition: 3}
 	v := newLogState(s.newSegment(id, 5, 2))
 	v.end, v.size, v.entriesOnFile = 9, 400, 2
@@ -151,9 +151,9 @@ func TestOlderCheckpoints(t *testing.T) {
 
 func FuzzIncrementalCheckpoint(f *testing.F) {
 	l := someLog()
-	s := &Store{upgraded: true, logs: map[LogID]*Log{l.state.log: l}}
+	s := &logSet{volume: &volume{indexInterval: 4096}, upgraded: true, logs: map[LogID]*Log{l.state.log: l}}
 	ids := append([]byte{0, 0, 0, incrementalVersion, 1, 2, 3, 4, 0, 0, 0, 1}, make([]byte, 20)...)
-	f.Add(append(ids, s.encodeCheckpointAt(4096, 7, 9)...))
+	f.Add(append(ids, s.encodeLogs(s.sortedLogIDs(), 7, 9)...))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if c, ok := decodeIncremental(b); ok && 20*len(c.changed)+len(c.payload) > len(b)+20 {
 			t.Errorf("%d bytes decode as %d logs and a payload of %d", len(b), len(c.changed), len(c.payload))

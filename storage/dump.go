@@ -11,15 +11,6 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// This file prints the files of a data directory for `pawl dump`; FORMAT.md describes them. The less obvious ones are:
-//   - The base (baseName) is the full checkpoint on which incremental checkpoints build.
-//   - The clean marker (cleanMarkerName) records a clean shutdown.
-//   - A spare is the file of a deleted segment, kept for a new segment to overwrite. That segment then gets a marker
-//     file (markerSuffix), because its own batches may be followed by stale ones of the deleted segment.
-//
-// In the output, a group is a set of journal records that were committed together, and segment=B.G gives a segment's
-// base offset and generation. A truncation or reset of a log raises the generation of its new segments.
-
 // Dump writes a file of a data directory as text. describeQuorum formats a record of the
 // quorum journal. A partly corrupt file is dumped up to the corruption, whose position is in the
 // error.
@@ -220,8 +211,7 @@ func dumpCheckpoint(fsys vfs.FS, name string, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	s := &Store{cfg: DefaultConfig()}
-	c, err := s.loadCheckpoint(fsys, b)
+	c, err := newLogSet(fsys).loadCheckpoint(fsys, b)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}

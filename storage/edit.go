@@ -12,7 +12,7 @@ import (
 // many logs costs no more syncs than applying it to one. Each call of an editing method adds one result to
 // those that Commit returns. No log may occur twice, and nothing else may change the store before Commit.
 type Edits struct {
-	store   *Store
+	writer  *logWriter
 	records []journalRecord // for the journal
 	results []Committed
 	apply   []func() View // one per result; nil if there is nothing to change
@@ -20,7 +20,7 @@ type Edits struct {
 }
 
 // Edit starts a set of changes.
-func (s *Store) Edit() *Edits { return &Edits{store: s} }
+func (lw *logWriter) Edit() *Edits { return &Edits{writer: lw} }
 
 // addResult adds the result of an edit that has failed or has nothing to do.
 func (e *Edits) addResult(v View, err error) {
@@ -38,10 +38,10 @@ func (e *Edits) addChange(apply func() View, records ...journalRecord) {
 // Commit makes the changes durable and returns a result for each, in order. On ErrNoSpace nothing has changed. After
 // any other failure to write or sync, the store rejects all further operations.
 func (e *Edits) Commit() []Committed {
-	storeErr := e.store.checkUsable()
+	storeErr := e.writer.checkUsable()
 	err := storeErr
 	if err == nil && len(e.records) > 0 {
-		err = e.store.failUnlessFull(e.store.syncAndCommitRecords(&e.syncs, e.records...))
+		err = e.writer.failUnlessFull(e.writer.syncAndCommitRecords(&e.syncs, e.records...))
 	}
 	// If the store had already failed, every edit gets that error. If only this commit has failed, the
 	// edits that needed no change keep their results.
@@ -59,7 +59,7 @@ func (e *Edits) Commit() []Committed {
 // editableLog returns the log to edit. If the log is unknown or corrupt, it adds that error as the edit's result
 // and returns nil.
 func (e *Edits) editableLog(id LogID) *Log {
-	l := e.store.logs[id]
+	l := e.writer.logs[id]
 	switch {
 	case l == nil:
 		e.addResult(View{}, fmt.Errorf("log %s: %w", id, ErrUnknownLog))
@@ -73,21 +73,16 @@ func (e *Edits) editableLog(id LogID) *Log {
 
 // Delete deletes a log; an unknown log is not an error. The next checkpoint removes its files.
 func (e *Edits) Delete(id LogID) {
-	s := e.store
-	// A log whose first append hit a full disk is recorded here, and not in s.logs.
-	delete(s.failedFirstAppends, id)
-	l := s.logs[id]
+	// A log whose first append hit a full disk is recorded here, and not in e.writer.logs.
+	delete(e.writer.failedFirstAppends, id)
+	l := e.writer.logs[id]
 	if l == nil {
 		e.addResult(View{}, nil)
 		return
 	}
 	e.addChange(func() View {
-		s.dropLogFiles(l.state)
-		// A new log may take the id before the files are removed. It starts at a higher generation, which is a part of
-		// each segment's file name, so that the names do not collide.
-		s.deletedGenerations[id] = l.state.generation + 1
-		delete(s.logs, id)
-		s.sortedIDsCache = nil
+		e.writer.files.dropLogFiles(l.state)
+		e.writer.deleteLog(id)
 		return View{}
 	}, journalRecord{kind: kindDelete, segmentPos: segmentPos{log: id}})
 }
@@ -109,7 +104,7 @@ func (e *Edits) RaiseStart(id LogID, start record.Offset, startSnapshot []byte) 
 	}
 	// Sync the batches below start that are only in the page cache. Otherwise a crash could leave the log
 	// with its end below its start.
-	e.syncs.add(e.store, l.state, start)
+	e.syncs.add(e.writer, l.state, start)
 	records := []journalRecord{{kind: kindStart, segmentPos: segmentPos{log: id}, offset: start, startSnapshot: startSnapshot}}
 	after, dropped := l.state.withStartOffset(start)
 	// Every record is deleted. Truncating at the log end replaces the active segment with an empty one,
@@ -122,7 +117,7 @@ func (e *Edits) RaiseStart(id LogID, start record.Offset, startSnapshot []byte) 
 		dropped = slices.Concat(dropped, active)
 	}
 	e.addChange(func() View {
-		e.store.dropExpired(l.state, dropped)
+		e.writer.files.dropExpired(l.state, dropped)
 		l.advanceStart(after, startSnapshot)
 		return View{after}
 	}, records...)
@@ -130,43 +125,41 @@ func (e *Edits) RaiseStart(id LogID, start record.Offset, startSnapshot []byte) 
 
 // Roll seals the active segment unless it is empty, so that it can be compacted.
 func (e *Edits) Roll(id LogID) {
-	s := e.store
 	l := e.editableLog(id)
 	if l == nil {
 		return
 	}
-	if l.state.size == 0 || s.checkUsable() != nil {
+	if l.state.size == 0 || e.writer.checkUsable() != nil {
 		e.addResult(View{l.state}, nil)
 		return
 	}
 	// Complete the segment's index now, so that a full disk cannot interrupt the roll once it is committed.
-	// An index entry covers a run of batches. finishRun adds the last run's entry to pendingEntries.
 	after := *l.state
 	after.finishRun()
 	// If the roll fails, the index file has more entries than entriesOnFile says, which is harmless.
-	if err := s.writeIndex(after.active, after.entriesOnFile, after.pendingEntries); err != nil {
-		e.addResult(View{}, s.failUnlessFull(err))
+	if err := e.writer.files.writeIndex(after.active, after.entriesOnFile, after.pendingEntries); err != nil {
+		e.addResult(View{}, e.writer.failUnlessFull(err))
 		return
 	}
 	e.addChange(func() View {
 		assert.Reached("storage: idle segment rolled")
-		after.roll(s.newSegment(id, after.end, after.generation))
+		after.rollAtEnd()
 		l.state = &after
-		s.upgraded = true // kindRoll belongs to the newest format, which checkpoints use from now on
+		e.writer.upgraded = true // kindRoll belongs to the newest format, which checkpoints use from now on
 		return View{l.state}
 	}, journalRecord{kind: kindRoll, segmentPos: segmentPos{log: id, base: after.end, generation: after.generation}})
 }
 
 // Delete is Edits.Delete for a single log.
-func (s *Store) Delete(id LogID) error {
-	e := s.Edit()
+func (lw *logWriter) Delete(id LogID) error {
+	e := lw.Edit()
 	e.Delete(id)
 	return e.Commit()[0].Err
 }
 
 // RaiseStart is Edits.RaiseStart for a single log.
-func (s *Store) RaiseStart(id LogID, start record.Offset, startSnapshot []byte) (View, error) {
-	e := s.Edit()
+func (lw *logWriter) RaiseStart(id LogID, start record.Offset, startSnapshot []byte) (View, error) {
+	e := lw.Edit()
 	e.RaiseStart(id, start, startSnapshot)
 	result := e.Commit()[0]
 	return result.View, result.Err

@@ -9,9 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// An Export is the state of a log that its batches do not carry: its start offset and its partition snapshots, which
-// hold the producer state and the high watermark. To move a log to another store, the caller calls Reset there, appends
-// the batches, and passes the original's Export to Import.
+// An Export is the state of a log that its batches do not carry. To move a log to another store, the caller calls
+// Reset there, appends the batches, and passes the original's Export to Import.
 type Export struct {
 	View View // zero for an unknown log
 
@@ -19,28 +18,27 @@ type Export struct {
 	snapshotEnd             record.Offset
 }
 
-// Export returns the current state of a log. Only the log writer may call it.
-func (s *Store) Export(id LogID) (Export, error) {
-	l := s.logs[id]
-	if err := s.checkUsable(); err != nil || l == nil {
+// Export returns the current state of a log.
+func (lw *logWriter) Export(id LogID) (Export, error) {
+	l := lw.logs[id]
+	if err := lw.checkUsable(); err != nil || l == nil {
 		return Export{}, err
 	}
 	return Export{View{l.state}, l.snapshot, l.startSnapshot(), l.snapshotEnd}, nil
 }
 
 // Import completes the copy of a log, which must already have all the batches. It sets the start offset and the
-// partition snapshots to those of the original. The snapshots are durable after the next checkpoint. Only the log
-// writer may call it.
-func (s *Store) Import(id LogID, from Export) (View, error) {
-	v, err := s.RaiseStart(id, from.View.Start(), from.startSnapshot)
+// partition snapshots to those of the original. The snapshots are durable after the next checkpoint.
+func (lw *logWriter) Import(id LogID, from Export) (View, error) {
+	v, err := lw.RaiseStart(id, from.View.Start(), from.startSnapshot)
 	if err != nil {
 		return View{}, err
 	}
 	assert.That(v.Start() == from.View.Start() && v.End() == from.View.End(), "storage: imported log differs from the original")
-	l := s.logs[id]
+	l := lw.logs[id]
 	l.snapshot, l.snapshotEnd = from.snapshot, from.snapshotEnd
 	l.setStartSnapshot(from.startSnapshot)
-	s.markChanged(id)
+	lw.markChanged(id)
 	return v, nil
 }
 

@@ -9,29 +9,14 @@ import (
 
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/journal"
-	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// A Group is a commit group in flight: appends to any number of logs that one sync of the journal commits.
-// Small appends are copied into the journal. A large append (see Config.LargeAppend) is synced in its
-// segment instead, and the journal records only its position.
-//
-// A group is committed in three steps, so that one group can be written while the previous one is synced:
-//   - Store.Begin runs on the log writer. It checks the offsets, writes the batches to the segments, builds
-//     the journal records in memory, and updates the logs in memory.
-//   - SyncSegments runs on any goroutine. It syncs the segments that those records rely on.
-//   - Finish is called in the order of the Begin calls. It appends the records to the journal and syncs
-//     that, which commits the group.
-//
-// Each group builds on the previous one before that is durable. So if the disk is too full for a group's
-// journal records, the group is rolled back together with all later ones.
-//
-// A group is early if the journal has preallocated space for it and for all groups before it. Its batches
-// may be sent to followers between Begin and Finish, so it is never rolled back: it becomes durable, or the
-// store fails.
+// A Group is a commit group in flight. It is committed in three steps, so that one group can be written while the
+// previous one is synced: Store.Begin on the log writer, SyncSegments on any goroutine, and Finish in the order of the
+// Begin calls. DESIGN.md has the invariants.
 type Group struct {
-	store        *Store
+	writer       *logWriter
 	stages       []logStage    // the changes to each log
 	stageOfWrite []int         // index of each write's stage
 	results      []Committed   // the result of each write
@@ -44,7 +29,7 @@ type Group struct {
 	maxJournalBytes int64      // upper bound of its size in the journal, in bytes
 	early           bool       // followers may read its batches before Finish
 	empty           bool       // it has nothing to journal: no write was accepted, or the group has failed
-	rolledBack      bool       // rollBack has undone its writes; guarded by Store.beginMu
+	rolledBack      bool       // rollBack has undone its writes; guarded by logWriter.beginMu
 
 	synced    atomic.Bool // filesToSync are durable
 	journaled bool        // an earlier group's Finish has journaled and synced it; used only by Finish
@@ -110,28 +95,27 @@ func (f *inFlightGroups) removeOldest(g *Group) {
 // Begin writes a commit group to the segments. A write that does not start at its log's end offset
 // is rejected with ErrNotNext, without affecting the others. Finish returns the results, and must
 // always be called.
-func (s *Store) Begin(writes []Write) *Group {
-	g := s.inFlight.newGroup()
+func (lw *logWriter) Begin(writes []Write) *Group {
+	g := lw.inFlight.newGroup()
 	*g = Group{ // the buffers of a recycled group are reused
-		store:        s,
+		writer:       lw,
 		stages:       g.stages[:0],
 		stageOfWrite: slices.Grow(g.stageOfWrite[:0], len(writes)),
 		results:      make([]Committed, len(writes)),
 		draft:        g.draft,
 		filesToSync:  g.filesToSync[:0],
 	}
-	s.beginMu.Lock()
-	defer s.beginMu.Unlock()
-	defer s.inFlight.add(g)
-	if err := s.checkUsable(); err != nil {
+	lw.beginMu.Lock()
+	defer lw.beginMu.Unlock()
+	defer lw.inFlight.add(g)
+	if err := lw.checkUsable(); err != nil {
 		g.failWrites(err)
 		return g
 	}
 
-	// stageWrite works out each log's next state in memory. index is its lookup table for g.stages.
 	var index map[LogID]int
 	for i := range writes {
-		stageIndex, err := s.stageWrite(&g.stages, &index, &writes[i])
+		stageIndex, err := g.stageWrite(&index, &writes[i])
 		g.stageOfWrite = append(g.stageOfWrite, stageIndex)
 		g.results[i].Err = err
 		if err == nil && !writes[i].PageCache {
@@ -139,8 +123,6 @@ func (s *Store) Begin(writes []Write) *Group {
 		}
 	}
 
-	// Write the segments and build g.draft. If the disk is full, g.write removes what it has written before
-	// it returns.
 	if err := g.write(); err != nil {
 		g.recordFailedFirstAppends()
 		g.failWrites(err)
@@ -160,8 +142,8 @@ func (s *Store) Begin(writes []Write) *Group {
 		// preallocated space. Another goroutine may finish a group meanwhile, which moves its bytes from
 		// the queue to the journal. Reading the queue first counts such a group twice at worst, and never
 		// misses it.
-		inFlightBytes := s.inFlight.maxJournalBytes()
-		g.early = inFlightBytes+g.maxJournalBytes <= s.journal.Room()
+		inFlightBytes := lw.inFlight.maxJournalBytes()
+		g.early = inFlightBytes+g.maxJournalBytes <= lw.journal.Room()
 	}
 	return g
 }
@@ -169,7 +151,6 @@ func (s *Store) Begin(writes []Write) *Group {
 // installStates gives each log its state after the group. That happens before the group is durable, so that the
 // next group can build on it.
 func (g *Group) installStates() {
-	s := g.store
 	for i := range g.stages {
 		st := &g.stages[i]
 		if len(st.segmentWrites) == 0 {
@@ -177,16 +158,14 @@ func (g *Group) installStates() {
 		}
 		id := st.next.log
 		st.log.state = st.next
-		s.trackUnsynced(st)
-		s.markChanged(id)
-		// Note each segment roll for the reuse of deleted segments' files (spares.go).
+		g.writer.trackUnsynced(st)
+		g.writer.markChanged(id)
 		for range st.sealed {
-			s.reuse.newRolls = append(s.reuse.newRolls, id)
+			g.writer.files.newRolls = append(g.writer.files.newRolls, id)
 		}
 		if st.isNew {
-			s.logs[id] = st.log
-			s.sortedIDsCache = nil
-			delete(s.failedFirstAppends, id)
+			g.writer.addLog(id, st.log)
+			delete(g.writer.failedFirstAppends, id)
 		}
 	}
 }
@@ -211,8 +190,7 @@ func (g *Group) failWrites(err error) {
 	}
 }
 
-// Large reports whether SyncSegments has any files to sync. A large append is synced in its segment instead
-// of being copied to the journal; see Config.LargeAppend.
+// Large reports whether SyncSegments has any files to sync; see Config.LargeAppend.
 func (g *Group) Large() bool { return len(g.filesToSync) > 0 && !g.empty }
 
 // SyncSegments syncs the segments of the group's large appends together. For each write with WriteBack, it waits until
@@ -221,19 +199,19 @@ func (g *Group) Large() bool { return len(g.filesToSync) > 0 && !g.empty }
 func (g *Group) SyncSegments() {
 	for _, r := range g.writeBacks {
 		if err := vfs.WriteBackRange(r.File, r.Pos, r.Len); err != nil {
-			g.store.fail(fmt.Errorf("write back log %s: %w", r.Log, err))
+			g.writer.fail(fmt.Errorf("write back log %s: %w", r.Log, err))
 			return
 		}
 	}
 	if !g.Large() {
 		return
 	}
-	err := g.store.fs.SyncFiles(g.filesToSync)
+	err := g.writer.fs.SyncFiles(g.filesToSync)
 	if err == nil && g.syncDir {
-		err = g.store.fs.SyncDir(logsDir)
+		err = g.writer.fs.SyncDir(logsDir)
 	}
 	if err != nil {
-		g.store.fail(fmt.Errorf("sync %d segments: %w", len(g.filesToSync), err))
+		g.writer.fail(fmt.Errorf("sync %d segments: %w", len(g.filesToSync), err))
 		return
 	}
 	g.synced.Store(true)
@@ -242,7 +220,6 @@ func (g *Group) SyncSegments() {
 // Finish commits the group, unless it has failed or was rolled back, and returns the result of each
 // write. The group must not be used afterwards.
 func (g *Group) Finish() []Committed {
-	s := g.store
 	results := g.results
 	if err := g.finish(); err != nil {
 		g.failWrites(err)
@@ -257,18 +234,17 @@ func (g *Group) Finish() []Committed {
 	}
 	clear(g.filesToSync)
 	g.writeBacks = nil
-	s.inFlight.removeOldest(g)
+	g.writer.inFlight.removeOldest(g)
 	return results
 }
 
 // finish appends the group to the journal and, if any write must be durable, syncs it. On a full disk it
 // rolls back the groups in flight, unless followers may have seen one of them.
 func (g *Group) finish() error {
-	s := g.store
 	if g.empty {
 		return nil
 	}
-	if err := s.checkUsable(); err != nil {
+	if err := g.writer.checkUsable(); err != nil {
 		return err
 	}
 	if g.journaled {
@@ -279,16 +255,16 @@ func (g *Group) finish() error {
 		assert.That(!g.early, "storage: rollback of an append already visible to followers")
 		return fmt.Errorf("an earlier commit group failed: %w", ErrNoSpace)
 	}
-	err := s.journal.Append(&g.draft)
+	err := g.writer.journal.Append(&g.draft)
 	// If a rollback would include an early group, a full disk is fatal. hideNoSpace keeps the caller from
 	// treating it as harmless.
-	if errors.Is(err, ErrNoSpace) && s.inFlight.anyEarly() {
-		return s.fail(fmt.Errorf("commit group already visible to followers failed: %w", hideNoSpace(err)))
+	if errors.Is(err, ErrNoSpace) && g.writer.inFlight.anyEarly() {
+		return g.writer.fail(fmt.Errorf("commit group already visible to followers failed: %w", hideNoSpace(err)))
 	}
 	if errors.Is(err, ErrNoSpace) {
 		assert.Reached("storage: commit group found no space")
-		if rollBackErr := s.rollBack(g); rollBackErr != nil {
-			return s.fail(rollBackErr)
+		if rollBackErr := g.writer.rollBack(g); rollBackErr != nil {
+			return g.writer.fail(rollBackErr)
 		}
 		return err
 	}
@@ -296,23 +272,22 @@ func (g *Group) finish() error {
 		err = g.appendReadyGroups()
 	}
 	if err == nil && g.durable {
-		err = s.journal.Sync()
+		err = g.writer.journal.Sync()
 	}
-	return s.fail(err)
+	return g.writer.fail(err)
 }
 
 // appendReadyGroups journals the groups after g whose segments are synced, so that they share g's
 // journal sync. A group that hits a full disk tries again in its own Finish.
 func (g *Group) appendReadyGroups() error {
-	s := g.store
-	for next := s.inFlight.after(g); next != nil; next = s.inFlight.after(next) {
+	for next := g.writer.inFlight.after(g); next != nil; next = g.writer.inFlight.after(next) {
 		if next.empty {
 			continue
 		}
 		if len(next.filesToSync) > 0 && !next.synced.Load() {
 			return nil
 		}
-		if err := s.journal.Append(&next.draft); err != nil {
+		if err := g.writer.journal.Append(&next.draft); err != nil {
 			if errors.Is(err, ErrNoSpace) {
 				return nil
 			}
@@ -325,12 +300,12 @@ func (g *Group) appendReadyGroups() error {
 
 // rollBack undoes every group in flight, newest first, in memory and in the segments. oldest is the one
 // whose journal append has failed. The others stay queued, and their Finish returns ErrNoSpace.
-func (s *Store) rollBack(oldest *Group) error {
-	s.beginMu.Lock()
-	defer s.beginMu.Unlock()
-	s.inFlight.mu.Lock()
-	groups := slices.Clone(s.inFlight.groups)
-	s.inFlight.mu.Unlock()
+func (lw *logWriter) rollBack(oldest *Group) error {
+	lw.beginMu.Lock()
+	defer lw.beginMu.Unlock()
+	lw.inFlight.mu.Lock()
+	groups := slices.Clone(lw.inFlight.groups)
+	lw.inFlight.mu.Unlock()
 	for _, g := range slices.Backward(groups) {
 		if g.empty {
 			continue
@@ -341,18 +316,15 @@ func (s *Store) rollBack(oldest *Group) error {
 		for i := range g.stages {
 			st := &g.stages[i]
 			st.log.state = st.prev
-			// Earlier appends (pawl.flush=os) had left these segments unsynced, and Begin has cleared that
-			// flag because this group was to sync them. The journal will now have no record that proves the
-			// sync, so set the flag again.
+			// The journal will now have no record that proves the sync of these segments.
 			for _, seg := range st.earlierUnsynced {
-				s.markUnsynced(seg)
+				lw.markUnsynced(seg)
 			}
 			if st.isNew && len(st.segmentWrites) > 0 {
-				delete(s.logs, st.next.log)
-				s.sortedIDsCache = nil
+				lw.removeLog(st.next.log)
 			}
 		}
-		if err := s.undoWrites(g.stages); err != nil {
+		if err := lw.files.undoWrites(g.stages); err != nil {
 			return err
 		}
 		g.recordFailedFirstAppends()
@@ -367,10 +339,7 @@ func (g *Group) recordFailedFirstAppends() {
 	for i := range g.stages {
 		st := &g.stages[i]
 		if st.isNew && len(st.batches) > 0 {
-			if g.store.failedFirstAppends == nil {
-				g.store.failedFirstAppends = map[LogID]record.Offset{}
-			}
-			g.store.failedFirstAppends[st.next.log] = st.batches[0].BaseOffset()
+			g.writer.failedFirstAppends[st.next.log] = st.batches[0].BaseOffset()
 		}
 	}
 }

@@ -1,19 +1,5 @@
 package storage
 
-// This file is the writing step of Store.Begin. The commit group arrives as stages, one for each log, and
-// each stage has one segmentWrite for each segment that it appends to. Group.write puts the batches
-// in their segments, and builds the group's journal records in memory (Group.draft). It syncs nothing, but
-// lists in Group.filesToSync the segment files that must be synced before those records are journaled.
-//
-// The journal record of a segmentWrite has one of three kinds:
-//   - kindBatches holds a copy of the batches, so the journal's sync makes them durable. This is the usual
-//     kind.
-//   - kindExtent holds only their position in the segment, which is called an extent. The segment must be
-//     synced first, but a large append is not written twice.
-//   - kindUnsynced is an extent whose segment is not synced, so a power failure may lose the batches.
-//
-// A stage's prev and next are the state of its log before and after the group.
-
 import (
 	"errors"
 	"sync"
@@ -35,9 +21,7 @@ const (
 
 var joinBuffers = sync.Pool{New: func() any { return new([maxJoinBytes]byte) }}
 
-// recordKind returns the kind of the stage's journal records. It is kindUnsynced only if every write may be
-// acknowledged without a sync (Write.PageCache) and needs no copy in the journal (Write.SkipJournal). largeBytes is
-// Config.LargeAppend.
+// recordKind returns the kind of the stage's journal records. largeBytes is Config.LargeAppend.
 func (st *logStage) recordKind(largeBytes int64) byte {
 	switch {
 	case !st.durable && !st.needsJournalCopy:
@@ -62,69 +46,66 @@ func (st *logStage) journalBytes(largeBytes int64) (n int) {
 	return n
 }
 
-// write writes the stages to their segments and builds the group's journal records in g.draft. It sets
-// g.empty if there is nothing to write. On ErrNoSpace it removes what it has written; any other error fails
-// the store.
+// write writes the stages to their segments and drafts the journal records, and syncs nothing. It sets g.empty if
+// there is nothing to write. On ErrNoSpace it removes what it has written; any other error fails the store.
 func (g *Group) write() error {
 	size := 0
 	g.empty = true
 	for i := range g.stages {
 		g.empty = g.empty && len(g.stages[i].segmentWrites) == 0
-		size += g.stages[i].journalBytes(g.store.cfg.LargeAppend)
+		size += g.stages[i].journalBytes(g.writer.cfg.LargeAppend)
 	}
 	if g.empty {
 		return nil
 	}
 	g.draft.Begin(size) // exact, so the slices that Add returns stay valid
-	err := g.store.writeStages(g)
+	err := g.writeStages()
 	if err == nil {
 		return nil
 	}
 	if errors.Is(err, ErrNoSpace) {
 		assert.Reached("storage: commit group found no space")
-		if undoErr := g.store.undoWrites(g.stages); undoErr != nil {
-			return g.store.fail(undoErr)
+		if undoErr := g.writer.files.undoWrites(g.stages); undoErr != nil {
+			return g.writer.fail(undoErr)
 		}
 	}
-	return g.store.failUnlessFull(err)
+	return g.writer.failUnlessFull(err)
 }
 
 // writeStages drafts the journal records of each stage, writes the batches, and then writes the indexes.
 // Only the second step runs in parallel for different logs, because the others change the store.
-func (s *Store) writeStages(g *Group) error {
+func (g *Group) writeStages() error {
 	workBytes := int64(0)
 	for i := range g.stages {
-		if err := s.draftStage(g, &g.stages[i]); err != nil {
+		if err := g.draftStage(&g.stages[i]); err != nil {
 			return err
 		}
 		workBytes += g.stages[i].bytes + writeCallBytes
 	}
-	if err := vfs.ForEach(s.fs, len(g.stages), int(workBytes/minWorkerBytes), g.writeStage); err != nil {
+	if err := vfs.ForEach(g.writer.fs, len(g.stages), int(workBytes/minWorkerBytes), g.writeStage); err != nil {
 		return err
 	}
 	for i := range g.stages {
-		if err := s.writeStageIndexes(&g.stages[i]); err != nil {
+		if err := g.writer.files.writeStageIndexes(&g.stages[i]); err != nil {
 			return err
 		}
 	}
 	// A newly created segment survives a crash only if its directory entry is synced too. So a group that
 	// syncs any segment also syncs the logs directory, if files were created since its last sync.
-	if len(g.filesToSync) > 0 && s.logsDirDirty {
+	if len(g.filesToSync) > 0 && g.writer.files.logsDirDirty {
 		g.syncDir = true
-		s.logsDirDirty = false
+		g.writer.files.logsDirDirty = false
 	}
 	return nil
 }
 
 // draftStage opens the segment files of a stage, adds the stage's records to g.draft, and adds to g.filesToSync
 // the files to sync before those records are journaled.
-func (s *Store) draftStage(g *Group, st *logStage) error {
-	kind := st.recordKind(s.cfg.LargeAppend)
-	// Previous groups may have left kindUnsynced batches in this log. If a crash lost those but kept this
-	// append, the log would have a hole. So this group syncs their segments too, and st.earlierUnsynced remembers
-	// which they are.
+func (g *Group) draftStage(st *logStage) error {
+	kind := st.recordKind(g.writer.cfg.LargeAppend)
+	// If a crash lost the log's earlier unsynced extents but kept this append, the log would have a hole.
 	if kind != kindUnsynced && len(st.segmentWrites) > 0 {
-		st.earlierUnsynced = s.unsyncedSegments(st.prev, st.prev.end)
+		st.earlierUnsynced = g.writer.unsyncedSegments(st.prev, st.prev.end)
 		files, err := filesOf(st.earlierUnsynced)
 		if err != nil {
 			return err
@@ -133,13 +114,14 @@ func (s *Store) draftStage(g *Group, st *logStage) error {
 	}
 	for i := range st.segmentWrites {
 		w := &st.segmentWrites[i]
-		if err := s.openSegmentWrite(w, st.batches[w.from:w.to]); err != nil {
+		if err := g.writer.files.openSegmentWrite(w, st.batches[w.from:w.to]); err != nil {
 			return err
 		}
 		start := segmentPos{log: st.next.log, base: w.seg.base, generation: w.seg.generation, pos: w.pos}
 		if kind == kindBatches {
 			rec := g.draft.Add(posHeaderSize + int(w.bytes))
-			putPosHeader(rec, kindBatches, start)
+			header := journalRecord{kind: kindBatches, segmentPos: start}
+			header.appendTo(rec[:0])
 			// Only reserve the space. segmentWrite.write copies the batches into it.
 			w.journalCopy = rec[posHeaderSize:]
 			continue
@@ -147,36 +129,34 @@ func (s *Store) draftStage(g *Group, st *logStage) error {
 		if kind == kindExtent {
 			g.filesToSync = append(g.filesToSync, w.file)
 		} else if st.waitsForWriteBack {
-			// The append is not synced, but waits until the device has accepted its bytes. That slows the writer to
-			// the speed of the disk.
 			g.writeBacks = append(g.writeBacks, Region{Log: start.log, File: w.file, Pos: w.pos, Len: w.bytes})
 		}
 		// Recovery reads an extent's batches from the segment. Even if the log drops the segment, its file
 		// must therefore stay until the next checkpoint to begin has superseded this record.
-		w.seg.neededUntil = s.lastBegun + 1
+		w.seg.neededUntil = g.writer.lastBegun + 1
 		batches := st.batches[w.from:w.to]
 		r := journalRecord{kind: kind, segmentPos: start, extentBytes: w.bytes, firstOffset: batches[0].BaseOffset(),
 			offset: batches[len(batches)-1].NextOffset(), headersCRC: headersChecksum(batches)}
-		copy(g.draft.Add(extentSize), r.encode())
+		r.appendTo(g.draft.Add(extentSize)[:0])
 	}
 	if c := st.next.compaction; c != st.prev.compaction {
 		// Only the newest checkpoint format can store a compaction state, so switch the store to it.
-		s.upgraded = true
+		g.writer.upgraded = true
 		r := journalRecord{kind: kindCompaction, segmentPos: segmentPos{log: st.next.log}, compaction: c}
-		copy(g.draft.Add(compactionSize), r.encode())
+		r.appendTo(g.draft.Add(compactionSize)[:0])
 	}
 	return nil
 }
 
 // openSegmentWrite opens or creates the file of a segmentWrite, which the next checkpoint will sync.
-func (s *Store) openSegmentWrite(w *segmentWrite, batches []record.Batch) (err error) {
+func (sf *segmentFiles) openSegmentWrite(w *segmentWrite, batches []record.Batch) (err error) {
 	if w.pos == 0 && w.seg.file.Load() == nil {
-		if err := s.createSegmentFile(w.seg, batches); err != nil {
+		if err := sf.createSegmentFile(w.seg, batches); err != nil {
 			return err
 		}
 	}
 	if w.file, err = w.seg.open(); err == nil {
-		s.markDirty(w.seg)
+		sf.markDirty(w.seg)
 	}
 	return err
 }
@@ -221,8 +201,7 @@ func (w *segmentWrite) write(batches []record.Batch) error {
 	return nil
 }
 
-// append writes b at pos, the segment's end. A segment that overwrites the file of a deleted one is written through
-// its reusedFile.
+// append writes b at pos, the segment's end.
 func (w *segmentWrite) append(b []byte, pos int64) error {
 	if r := w.seg.reused; r != nil {
 		return r.append(w.file, b, pos)
@@ -240,14 +219,14 @@ func joinBatches(buf []byte, batches []record.Batch) (joined []byte, n int) {
 
 // writeStageIndexes writes the remaining index entries of the segments that the stage has sealed. The active
 // segment's new entries stay in memory until there are maxPendingEntries of them, to save write calls.
-func (s *Store) writeStageIndexes(st *logStage) error {
+func (sf *segmentFiles) writeStageIndexes(st *logStage) error {
 	for _, sealed := range st.sealed {
-		if err := s.writeIndex(sealed.seg, sealed.firstEntry, sealed.entries); err != nil {
+		if err := sf.writeIndex(sealed.seg, sealed.firstEntry, sealed.entries); err != nil {
 			return err
 		}
 	}
 	if state := st.next; len(state.pendingEntries) >= maxPendingEntries {
-		if err := s.writeIndex(state.active, state.entriesOnFile, state.pendingEntries); err != nil {
+		if err := sf.writeIndex(state.active, state.entriesOnFile, state.pendingEntries); err != nil {
 			return err
 		}
 		state.entriesOnFile += int64(len(state.pendingEntries))

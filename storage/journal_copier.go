@@ -12,7 +12,7 @@ import (
 // segment, and writes different segments in parallel. Joining also saves reads when the page cache is cold, because
 // the kernel must read every page that a write covers only in part.
 type journalCopier struct {
-	store *Store
+	files *segmentFiles
 	sizes map[*segment]int64 // of the files so far, including the pending writes
 
 	pending      []pendingCopy
@@ -20,8 +20,7 @@ type journalCopier struct {
 	pendingBytes int
 }
 
-// A pendingCopy holds the unwritten patches of one segment, in the order of the journal. A patch is the batches of one
-// journal record, with their position in the file.
+// A pendingCopy holds the unwritten patches of one segment, in the order of the journal.
 type pendingCopy struct {
 	seg     *segment
 	patches []patch
@@ -35,7 +34,7 @@ func (c *journalCopier) add(p segmentView, rec journalRecord) error {
 		f, err := p.seg.open()
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && rec.pos == 0:
-			created, err := c.store.createFile(p.seg.name())
+			created, err := c.files.createFile(p.seg.name())
 			if err != nil {
 				return err
 			}
@@ -57,7 +56,7 @@ func (c *journalCopier) add(p segmentView, rec journalRecord) error {
 	// truncation has removed them.
 	body := patch{rec.pos, rec.batches[:min(int64(len(rec.batches)), p.size-rec.pos)]}
 	c.sizes[p.seg] = max(size, body.end())
-	c.store.markDirty(p.seg) // the next checkpoint must sync it
+	c.files.markDirty(p.seg) // the next checkpoint must sync it
 
 	i, ok := c.pendingOf[p.seg]
 	if !ok {
@@ -72,7 +71,7 @@ func (c *journalCopier) add(p segmentView, rec journalRecord) error {
 
 // flush writes the batches that were added.
 func (c *journalCopier) flush() error {
-	err := vfs.ForEach(c.store.fs, len(c.pending), c.pendingBytes/minWorkerBytes, func(i int) error { return c.pending[i].write() })
+	err := vfs.ForEach(c.files.fs, len(c.pending), c.pendingBytes/minWorkerBytes, func(i int) error { return c.pending[i].write() })
 	c.pending, c.pendingBytes = nil, 0
 	clear(c.pendingOf)
 	return err

@@ -46,8 +46,6 @@ func (r *replay) checkGenerations(names []string, seq journal.Seq, pos int64) er
 		if !ok || l == nil {
 			continue
 		}
-		// Generations from compactedGeneration on number the outputs of compaction and repair, and say
-		// nothing about truncations.
 		if l.state.generation < generation && generation < compactedGeneration {
 			return &DamageError{File: journalName(seq), Pos: pos, What: fmt.Sprintf("synced groups are missing, as %s/%s proves", logsDir, name)}
 		}

@@ -1,10 +1,5 @@
 package storage
 
-// This file encodes and decodes the records of the logs' journal. An extent is a range of batches in a
-// segment that a record refers to instead of holding a copy. A generation is the number in a segment's file
-// name that keeps the name unique when a log is truncated, reset or compacted. A partition snapshot is the state of a
-// partition's producers and its high watermark as of an offset, which storage keeps as opaque bytes.
-
 import (
 	"encoding/binary"
 	"errors"
@@ -40,8 +35,7 @@ type segmentPos struct {
 	pos        int64
 }
 
-// A journalRecord is a decoded journal record. Its kind determines which fields are valid. Of segmentPos, only log
-// is valid in a kindDelete, kindStart, kindReset, kindCompaction or kindSynced.
+// A journalRecord is a decoded journal record. Its kind determines which fields are valid.
 type journalRecord struct {
 	kind byte
 	segmentPos
@@ -79,79 +73,52 @@ func (r journalRecord) isExtent() bool { return r.kind == kindExtent || r.kind =
 
 // Sizes of records in bytes. All integers are big endian.
 const (
-	logHeaderSize = 1 + 16 + 4                                     // kind, topic, partition
-	posHeaderSize = logHeaderSize + 8 + 4 + 8                      // segment base, generation, position
-	extentSize    = posHeaderSize + 8 + 16 + 4                     // length, first and next offset, header checksum
-	truncateSize  = posHeaderSize + 8 + 4 + 1 + 8 + indexEntrySize // offset, generation, flag, entries, last entry
-	startSize     = logHeaderSize + 8                              // offset; a kindStart's snapshot follows
-	resetSize     = startSize + 4                                  // offset, generation; a snapshot may follow
-
-	replaceSize    = posHeaderSize + 6*8 // next offset, index entries, four timestamps
-	compactionSize = logHeaderSize + 3*8 // the three offsets of a Compaction
+	logHeaderSize  = 1 + 16 + 4                                     // kind, topic, partition
+	posHeaderSize  = logHeaderSize + 8 + 4 + 8                      // segment base, generation, position
+	extentSize     = posHeaderSize + 8 + 16 + 4                     // length, first and next offset, header checksum
+	truncateSize   = posHeaderSize + 8 + 4 + 1 + 8 + indexEntrySize // offset, generation, flag, entries, last entry
+	compactionSize = logHeaderSize + 3*8                            // the three offsets of a Compaction
 )
 
-func putLogHeader(b []byte, kind byte, id LogID) {
-	b[0] = kind
-	copy(b[1:], id.Topic[:])
-	binary.BigEndian.PutUint32(b[17:], uint32(id.Partition))
-}
-
-func putPosHeader(b []byte, kind byte, p segmentPos) {
-	putLogHeader(b, kind, p.log)
-	binary.BigEndian.PutUint64(b[logHeaderSize:], uint64(p.base))
-	binary.BigEndian.PutUint32(b[logHeaderSize+8:], p.generation)
-	binary.BigEndian.PutUint64(b[logHeaderSize+12:], uint64(p.pos))
-}
-
-// encode serializes the record. Commit groups bypass it for batches, which they copy directly into
-// the journal draft.
-func (r journalRecord) encode() []byte {
+// hasPos reports whether the record's encoding has all of segmentPos, rather than only the log.
+func (r *journalRecord) hasPos() bool {
 	switch r.kind {
-	case kindDelete:
-		b := make([]byte, logHeaderSize)
-		putLogHeader(b, r.kind, r.log)
-		return b
-	case kindCompaction:
-		b := make([]byte, logHeaderSize, compactionSize)
-		putLogHeader(b, r.kind, r.log)
-		return r.compaction.appendTo(b)
-	case kindStart, kindSynced:
-		b := make([]byte, logHeaderSize, startSize+len(r.startSnapshot))
-		putLogHeader(b, r.kind, r.log)
-		b = binary.BigEndian.AppendUint64(b, uint64(r.offset))
-		return append(b, r.startSnapshot...)
-	case kindReset:
-		b := make([]byte, logHeaderSize, resetSize)
-		putLogHeader(b, r.kind, r.log)
-		b = binary.BigEndian.AppendUint64(b, uint64(r.offset))
-		return append(binary.BigEndian.AppendUint32(b, r.nextGeneration), r.startSnapshot...)
+	case kindDelete, kindStart, kindReset, kindCompaction, kindSynced:
+		return false
 	}
-	// The remaining kinds have a segmentPos.
-	b := make([]byte, posHeaderSize, truncateSize)
-	putPosHeader(b, r.kind, r.segmentPos)
+	return true
+}
+
+func (r *journalRecord) encode() []byte { return r.appendTo(make([]byte, 0, truncateSize)) }
+
+func (r *journalRecord) appendTo(b []byte) []byte {
+	b = r.log.appendTo(append(b, r.kind))
+	if r.hasPos() {
+		b = appendInts(b, r.base)
+		b = binary.BigEndian.AppendUint32(b, r.generation)
+		b = appendInts(b, r.pos)
+	}
 	switch r.kind {
 	case kindBatches:
-		return append(b, r.batches...)
-	case kindRoll:
-		return b
-	case kindReplace:
-		return r.times.appendTo(appendInts(b, int64(r.offset), r.entries, int64(r.maxTime)))
+		b = append(b, r.batches...)
 	case kindExtent, kindUnsynced:
-		b = binary.BigEndian.AppendUint64(b, uint64(r.extentBytes))
-		b = binary.BigEndian.AppendUint64(b, uint64(r.firstOffset))
-		b = binary.BigEndian.AppendUint64(b, uint64(r.offset))
-		return binary.BigEndian.AppendUint32(b, r.headersCRC)
+		b = appendInts(b, r.extentBytes, int64(r.firstOffset), int64(r.offset))
+		b = binary.BigEndian.AppendUint32(b, r.headersCRC)
+	case kindStart, kindSynced:
+		b = append(appendInts(b, r.offset), r.startSnapshot...)
+	case kindReset:
+		b = binary.BigEndian.AppendUint32(appendInts(b, r.offset), r.nextGeneration)
+		b = append(b, r.startSnapshot...)
+	case kindTruncate:
+		b = binary.BigEndian.AppendUint32(appendInts(b, r.offset), r.nextGeneration)
+		b = appendBool(b, r.shortensSegment)
+		b = r.lastEntry.appendTo(appendInts(b, r.entries))
+	case kindReplace:
+		b = r.times.appendTo(appendInts(b, int64(r.offset), r.entries, int64(r.maxTime)))
+	case kindCompaction:
+		b = r.compaction.appendTo(b)
 	}
-	// Only kindTruncate is left.
-	b = binary.BigEndian.AppendUint64(b, uint64(r.offset))
-	b = binary.BigEndian.AppendUint32(b, r.nextGeneration)
-	flag := byte(0)
-	if r.shortensSegment {
-		flag = 1
-	}
-	b = append(b, flag)
-	b = binary.BigEndian.AppendUint64(b, uint64(r.entries))
-	return r.lastEntry.appendTo(b)
+	return b
 }
 
 var errMalformedRecord = errors.New("malformed journal record")
@@ -159,89 +126,50 @@ var errMalformedRecord = errors.New("malformed journal record")
 // decodeJournalRecord is the inverse of encode. It returns errMalformedRecord for an unknown kind, a wrong size or an
 // impossible value. The batches of the result alias b.
 func decodeJournalRecord(b []byte) (journalRecord, error) {
-	if len(b) < logHeaderSize {
+	in := payloadReader{rest: b}
+	r := journalRecord{kind: in.u8()}
+	r.log = in.logID()
+	if r.hasPos() {
+		r.base, r.generation, r.pos = in.offset(), in.u32(), in.i64()
+	}
+	if valid := r.decodeFields(&in); !valid || r.pos < 0 || in.failed || len(in.rest) > 0 {
 		return journalRecord{}, errMalformedRecord
 	}
-	r := journalRecord{kind: b[0]}
-	copy(r.log.Topic[:], b[1:])
-	r.log.Partition = int32(binary.BigEndian.Uint32(b[17:]))
-	rest := b[logHeaderSize:]
-	switch {
-	case r.kind == kindDelete && len(rest) == 0:
-		return r, nil
-	case r.kind == kindStart && len(b) >= startSize, r.kind == kindSynced && len(b) == startSize:
-		r.offset = record.Offset(binary.BigEndian.Uint64(rest))
-		if len(b) > startSize {
-			r.startSnapshot = slices.Clone(b[startSize:])
-		}
-		return r, nil
-	case r.kind == kindReset && len(b) >= resetSize:
-		r.offset = record.Offset(binary.BigEndian.Uint64(rest))
-		r.nextGeneration = binary.BigEndian.Uint32(rest[8:])
-		if len(b) > resetSize {
-			r.startSnapshot = slices.Clone(b[resetSize:])
-		}
-		return r, nil
-	case r.kind == kindCompaction && len(b) == compactionSize:
-		r.compaction = (&payloadReader{rest: rest}).compaction()
-		return r, nil
-	case len(b) < posHeaderSize:
-		return journalRecord{}, errMalformedRecord
-	}
-
-	// The remaining kinds have a segmentPos.
-	r.base = record.Offset(binary.BigEndian.Uint64(rest))
-	r.generation = binary.BigEndian.Uint32(rest[8:])
-	r.pos = int64(binary.BigEndian.Uint64(rest[12:]))
-	rest = b[posHeaderSize:]
-	if r.pos < 0 {
-		return journalRecord{}, errMalformedRecord
-	}
-	switch {
-	case r.kind == kindBatches && len(rest) > 0:
-		r.batches = rest
-		return r, nil
-	case r.isExtent() && len(b) == extentSize:
-		r.extentBytes = int64(binary.BigEndian.Uint64(rest))
-		r.firstOffset = record.Offset(binary.BigEndian.Uint64(rest[8:]))
-		r.offset = record.Offset(binary.BigEndian.Uint64(rest[16:]))
-		r.headersCRC = binary.BigEndian.Uint32(rest[24:])
-		if r.extentBytes > 0 && r.firstOffset < r.offset {
-			return r, nil
-		}
-	case r.kind == kindRoll && len(rest) == 0:
-		return r, nil
-	case r.kind == kindReplace && len(b) == replaceSize:
-		in := &payloadReader{rest: rest}
-		r.offset = record.Offset(in.i64())
-		r.entries = in.i64()
-		r.maxTime = record.Timestamp(in.i64())
-		r.times = in.times()
-		if r.base < r.offset && r.entries > 0 {
-			return r, nil
-		}
-	case r.kind == kindTruncate && len(b) == truncateSize:
-		return r, r.decodeTruncate(rest)
-	}
-	return journalRecord{}, errMalformedRecord
+	return r, nil
 }
 
-// decodeTruncate decodes the fields of a kindTruncate that follow its segmentPos. The index entry is always
-// present, but is meaningful, and so must be valid, only if shortensSegment is set.
-func (r *journalRecord) decodeTruncate(rest []byte) error {
-	r.offset = record.Offset(binary.BigEndian.Uint64(rest))
-	r.nextGeneration = binary.BigEndian.Uint32(rest[8:])
-	r.shortensSegment = rest[12] == 1
-	r.entries = int64(binary.BigEndian.Uint64(rest[13:]))
-	if rest[12] > 1 || r.entries < 0 {
-		return errMalformedRecord
+// decodeFields decodes what follows the segmentPos.
+func (r *journalRecord) decodeFields(in *payloadReader) (valid bool) {
+	switch r.kind {
+	case kindDelete, kindRoll:
+	case kindBatches:
+		r.batches = in.takeRest()
+		return len(r.batches) > 0
+	case kindExtent, kindUnsynced:
+		r.extentBytes, r.firstOffset, r.offset, r.headersCRC = in.i64(), in.offset(), in.offset(), in.u32()
+		return r.extentBytes > 0 && r.firstOffset < r.offset
+	case kindSynced:
+		r.offset = in.offset()
+	case kindStart:
+		r.offset, r.startSnapshot = in.offset(), slices.Clone(in.takeRest())
+	case kindReset:
+		r.offset, r.nextGeneration, r.startSnapshot = in.offset(), in.u32(), slices.Clone(in.takeRest())
+	case kindTruncate:
+		r.offset, r.nextGeneration = in.offset(), in.u32()
+		flag := in.u8()
+		r.shortensSegment, r.entries = flag == 1, in.i64()
+		var err error
+		if entry := in.take(indexEntrySize); r.shortensSegment { // otherwise it is only padding
+			r.lastEntry, err = decodeEntry(entry)
+		}
+		return flag <= 1 && r.entries >= 0 && err == nil
+	case kindReplace:
+		r.offset, r.entries, r.maxTime, r.times = in.offset(), in.i64(), record.Timestamp(in.i64()), in.times()
+		return r.base < r.offset && r.entries > 0
+	case kindCompaction:
+		r.compaction = in.compaction()
+	default:
+		return false
 	}
-	if !r.shortensSegment {
-		return nil
-	}
-	var err error
-	if r.lastEntry, err = decodeEntry(rest[21:]); err != nil {
-		return errMalformedRecord
-	}
-	return nil
+	return true
 }

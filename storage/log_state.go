@@ -10,9 +10,6 @@ import (
 // A logState is a log at one moment, and is what a View points to. It is immutable once published.
 // Its slices may share arrays with the next state, which only appends beyond their lengths.
 //
-// The active segment takes the appends, and the earlier ones are sealed. Each segment has an index with one entry per
-// run, which is a sequence of consecutive batches.
-//
 // Invariants:
 //   - start <= end.
 //   - The sealed segments are ascending and contiguous, and active.base is the last one's next.
@@ -41,8 +38,7 @@ type logState struct {
 	tail           []tailEntry  // positions of the last batches, for Find; may be empty
 
 	damage *DamageError // not nil if the log must not be used
-	// unreadable is set if damage is an I/O error during recovery. It is not persisted; see
-	// Store.hasUnreadableLog.
+	// unreadable is set if damage is an I/O error during recovery. It is not persisted; see heldJournal.
 	unreadable bool
 	// incomplete is set if the files only lack bytes that this state describes, so that Patch can
 	// repair the log. It is not persisted either: every Open detects it again.
@@ -115,6 +111,11 @@ func (s *logState) finishRun() {
 func (s *logState) rollsBySize(b record.Batch, segmentBytes int64) bool {
 	overflows := b.NextOffset()-s.active.base > maxOffsetDelta || s.size+int64(len(b)) > math.MaxUint32
 	return s.size > 0 && (s.size >= segmentBytes || overflows)
+}
+
+// rollAtEnd is roll to a new segment at the log end.
+func (s *logState) rollAtEnd() []indexEntry {
+	return s.roll(s.active.newSegment(s.log, s.end, s.generation))
 }
 
 // roll seals the active segment and makes next the active one. It returns the

@@ -1,8 +1,5 @@
 package storage
 
-// This file reads one segment and its index. The index is sparse: each entry describes a run, which is the
-// consecutive batches that fill one index interval.
-
 import (
 	"encoding/binary"
 	"errors"
@@ -157,24 +154,10 @@ func (p segmentView) indexedEnd() int64 {
 // rebuildEntries verifies the batches before the byte position end, which must be p.indexedEnd, and returns the
 // entries that the index file should have.
 func (p segmentView) rebuildEntries(end int64) ([]indexEntry, error) {
-	f, err := p.seg.open()
-	if err != nil {
-		return nil, err
-	}
-	// Appending the batches to a scratch log produces the same entries as the original appends, in
-	// s.pendingEntries.
+	// Appending the batches to a scratch log produces the same entries as the original appends.
 	s := newLogState(&segment{base: p.seg.base})
-	w := batchCursor{file: f, name: p.seg.name(), end: end}
-	for w.pos < end {
-		b, err := w.verifiedBatch()
-		if err == nil && b.BaseOffset() != s.end {
-			err = fmt.Errorf("base offset %d, want %d", b.BaseOffset(), s.end)
-		}
-		if err != nil {
-			return nil, p.recordDamage(w.pos, end, err)
-		}
-		s.addBatch(b, p.seg.indexInterval)
-		w.pos += int64(len(b))
+	if err := p.eachVerifiedBatch(end, func(b record.Batch) { s.addBatch(b, p.seg.indexInterval) }); err != nil {
+		return nil, err
 	}
 	s.finishRun()
 	if int64(len(s.pendingEntries)) != p.entriesOnFile {
@@ -182,6 +165,29 @@ func (p segmentView) rebuildEntries(end int64) ([]indexEntry, error) {
 	}
 	p.seg.setIntact(0, end)
 	return s.pendingEntries, nil
+}
+
+// eachVerifiedBatch visits the batches before the position end. It checks their CRCs and offsets without the index.
+func (p segmentView) eachVerifiedBatch(end int64, visit func(record.Batch)) error {
+	f, err := p.seg.open()
+	if err != nil {
+		return err
+	}
+	next := p.seg.base
+	w := batchCursor{file: f, name: p.seg.name(), end: end}
+	for w.pos < w.end {
+		b, err := w.verifiedBatch()
+		if err == nil && b.BaseOffset() != next {
+			err = fmt.Errorf("base offset %d, want %d", b.BaseOffset(), next)
+		}
+		if err != nil {
+			return p.recordDamage(w.pos, w.end, err)
+		}
+		visit(b)
+		next = b.NextOffset()
+		w.pos += int64(len(b))
+	}
+	return nil
 }
 
 // recordDamage returns a DamageError for cause at pos, and remembers it for [pos, end). It returns
@@ -346,11 +352,9 @@ type batchCursor struct {
 	buf    []byte
 	bufPos int64 // position of buf
 
-	readAheadBytes int64 // bytes read at once, if more than minReadBytes
-	readAheadEnd   int64 // position at which reading ahead stops, if beyond end
-	// marker is set only when a salvage scans a segment that has overwritten a deleted one's file. It identifies the
-	// batches that are left from the deleted segment, which must be skipped; see reused_file.go.
-	marker *reusedFile
+	readAheadBytes int64       // bytes read at once, if more than minReadBytes
+	readAheadEnd   int64       // position at which reading ahead stops, if beyond end
+	marker         *reusedFile // set by a salvage, to skip a stale tail
 }
 
 const (

@@ -1,10 +1,5 @@
 package storage
 
-// This file repairs a corrupt segment in place, with batches from another replica, the source. The unit of
-// repair is a run: the consecutive batches that one index entry covers and checksums. The checksum proves
-// whether the source's bytes are the original ones. They may not be if the two replicas were compacted
-// differently, and the whole segment must then be replaced instead.
-
 import (
 	"errors"
 	"fmt"
@@ -25,11 +20,11 @@ import (
 //
 // The error is ErrGone if the damaged offset is no longer in the log, or if the log is offline for another
 // reason than missing bytes.
-func (s *Store) Patch(id LogID, damage RepairProgress, c Copy) (View, RepairProgress, error) {
-	if err := s.checkUsable(); err != nil {
+func (lw *logWriter) Patch(id LogID, damage RepairProgress, c Copy) (View, RepairProgress, error) {
+	if err := lw.checkUsable(); err != nil {
 		return View{}, RepairProgress{}, err
 	}
-	l := s.logs[id]
+	l := lw.logs[id]
 	from := damage.From
 	inLog := l != nil && l.state.start <= from && from < l.state.end
 	if !inLog || l.state.damage != nil && !l.state.incomplete {
@@ -40,7 +35,7 @@ func (s *Store) Patch(id LogID, damage RepairProgress, c Copy) (View, RepairProg
 	// Try to overwrite in place. If nothing was written, the copy did not match the index. Go on to a
 	// rewrite only if compaction can explain that; otherwise the copy is wrong.
 	if !damage.Rewrite {
-		progress, err := s.overwriteRuns(state, p, from, c.Batches)
+		progress, err := lw.overwriteRuns(state, p, from, c.Batches)
 		if err != nil || progress.CopiedBytes > 0 || !state.copyMayDiffer(c, from) {
 			return View{state}, progress, err
 		}
@@ -50,30 +45,27 @@ func (s *Store) Patch(id LogID, damage RepairProgress, c Copy) (View, RepairProg
 	if from < damage.To && (len(c.Batches) == 0 || !state.copyIsSafe(c, from, damage.To)) {
 		return View{state}, RepairProgress{}, nil
 	}
-	// If recovery has taken the log offline because its files lack bytes (incomplete), put it back in
-	// service. Reads of the missing range still fail until the rewrite is done.
+	// An incomplete log returns to service. Reads of the missing range still fail until the rewrite is done.
 	after := *state
 	after.damage = nil
 	after.incomplete = false
 	if p.seg == state.active {
-		if err := s.sealDamaged(&after); err != nil {
-			return View{}, RepairProgress{}, s.failUnlessFull(err)
+		if err := lw.sealDamaged(&after); err != nil {
+			return View{}, RepairProgress{}, lw.failUnlessFull(err)
 		}
 	}
 	l.state = &after
-	s.markChanged(id)
+	lw.markChanged(id)
 	return View{l.state}, RepairProgress{Rewrite: true}, nil
 }
 
 // overwriteRuns writes copied over the segment p, starting at the batch with the offset from. It works run by
 // run, and stops at the first that is unreadable or would not match its index entry. It syncs what it has
 // written.
-func (s *Store) overwriteRuns(v *logState, p segmentView, from record.Offset, copied []byte) (progress RepairProgress, err error) {
+func (lw *logWriter) overwriteRuns(v *logState, p segmentView, from record.Offset, copied []byte) (progress RepairProgress, err error) {
 	r := v.newRunReader(p, viaPageCache)
 	// Only a stored index entry proves that the copied bytes are right, not one rebuilt from the segment.
 	r.noRebuild = true
-	// The reader divides the segment into spans. A span with an intact index entry is exactly one run. Any other span
-	// cannot be verified, and ends the loop.
 	span, more := r.seek(from, noPosition), true
 	for ; more && span.hasEntry && len(copied) > 0; span, more = r.nextSpan(span) {
 		stored, err := r.readRun(span.indexEntry)
@@ -88,7 +80,7 @@ func (s *Store) overwriteRuns(v *logState, p segmentView, from record.Offset, co
 			break
 		}
 		if err := writeSegment(r.file, p.seg, repaired, span.pos); err != nil {
-			return progress, s.failUnlessFull(err)
+			return progress, lw.failUnlessFull(err)
 		}
 		copied = copied[n:]
 		progress.CopiedBytes += int64(n)
@@ -104,7 +96,7 @@ func (s *Store) overwriteRuns(v *logState, p segmentView, from record.Offset, co
 	}
 	assert.Reached("storage: damaged run overwritten with a copy")
 	if err := r.file.Sync(); err != nil {
-		return progress, s.fail(fmt.Errorf("sync %s: %w", p.seg.name(), err))
+		return progress, lw.fail(fmt.Errorf("sync %s: %w", p.seg.name(), err))
 	}
 	return progress, nil
 }
@@ -125,19 +117,18 @@ func bytesBefore(run []byte, first, limit record.Offset) (n int) {
 
 // sealDamaged durably rolls the active segment, whose index may be missing or short, and updates v. Only a
 // sealed segment can be rewritten.
-func (s *Store) sealDamaged(v *logState) error {
+func (lw *logWriter) sealDamaged(v *logState) error {
 	v.finishRun()
 	// Only a full disk is an error. Other write failures do no harm, since the segment will be replaced.
-	if err := s.writeIndex(v.active, v.entriesOnFile, v.pendingEntries); errors.Is(err, ErrNoSpace) {
+	if err := lw.files.writeIndex(v.active, v.entriesOnFile, v.pendingEntries); errors.Is(err, ErrNoSpace) {
 		return err
 	}
 	roll := journalRecord{kind: kindRoll, segmentPos: segmentPos{log: v.log, base: v.end, generation: v.generation}}
-	if err := s.commitRecords(roll); err != nil {
+	if err := lw.commitRecords(roll); err != nil {
 		return err
 	}
-	v.roll(s.newSegment(v.log, v.end, v.generation))
-	// A kindRoll record belongs to the newest format, so checkpoints use that from now on.
-	s.upgraded = true
+	v.rollAtEnd()
+	lw.upgraded = true // kindRoll belongs to the newest format
 	return nil
 }
 
@@ -148,9 +139,7 @@ func (s *logState) copyMayDiffer(c Copy, from record.Offset) bool {
 }
 
 // copyIsSafe reports whether this log can take the offsets [from, to) from c's source, given how each was
-// compacted, without losing a key or resurrecting a deleted one. It compares three offsets of each log.
-// Compaction is complete below Clean, expired tombstones may be missing below Purged, and records below
-// Reach may have caused the removal of older ones.
+// compacted, without losing a key or resurrecting a deleted one.
 func (s *logState) copyIsSafe(c Copy, from, to record.Offset) bool {
 	own, source := s.compaction, c.Compaction
 	switch {

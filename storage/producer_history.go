@@ -1,14 +1,5 @@
 package storage
 
-// This file selects the batches from which a partition rebuilds its producer state, so that the headers of
-// the whole log need not be held in memory. The partition starts from its last snapshot of that state, and
-// applies the batches after it. Most of those make no difference. The ones that do are:
-//   - The last few data batches of each producer, by which duplicates are detected.
-//   - The first batch and the commit or abort marker of each transaction, which give the open and the
-//     aborted transactions.
-//
-// A historyFilter keeps those batches.
-
 import (
 	"errors"
 	"slices"
@@ -19,32 +10,33 @@ import (
 // Since returns the input for rebuilding a log's producer state: its last partition snapshot, and those
 // later batches that affect the state, in order. perProducer is how many data batches to keep of each
 // producer. Without a snapshot it reads the whole log.
-func (s *Store) Since(id LogID, perProducer int) (snapshot []byte, after []BatchInfo, err error) {
-	return s.readHistory(id, historyFilter{batchesPerProducer: perProducer})
+func (lw *logWriter) Since(id LogID, perProducer int) (snapshot []byte, after []BatchInfo, err error) {
+	return lw.readHistory(id, historyFilter{batchesPerProducer: perProducer})
 }
 
 // ProducerHistory is like Since, but leaves out the transactions that were committed below the offset
 // stable, for which the caller passes the high watermark. The first batch after the snapshot is always
 // included, because it tells where the snapshot ends.
-func (s *Store) ProducerHistory(id LogID, perProducer int, stable record.Offset) (snapshot []byte, after []BatchInfo, err error) {
-	return s.readHistory(id, historyFilter{batchesPerProducer: perProducer, stable: stable, keepNext: true})
+func (lw *logWriter) ProducerHistory(id LogID, perProducer int, stable record.Offset) (snapshot []byte, after []BatchInfo, err error) {
+	return lw.readHistory(id, historyFilter{batchesPerProducer: perProducer, stable: stable, keepNext: true})
 }
 
-func (s *Store) readHistory(id LogID, h historyFilter) ([]byte, []BatchInfo, error) {
-	l := s.logs[id]
-	if err := s.checkUsable(); err != nil || l == nil {
+func (lw *logWriter) readHistory(id LogID, h historyFilter) ([]byte, []BatchInfo, error) {
+	l := lw.logs[id]
+	if err := lw.checkUsable(); err != nil || l == nil {
 		return nil, nil, err
 	}
 	h.producers = map[record.ProducerID]*producerHistory{}
 	// Corruption and failed reads affect only this log. Any other error fails the store.
 	err := wrapDiskError(View{l.state}.Batches(max(l.snapshotEnd, l.state.start), h.add))
 	if err != nil && !isDamageError(err) && !errors.Is(err, ErrUnread) {
-		return nil, nil, s.fail(err)
+		return nil, nil, lw.fail(err)
 	}
 	return l.snapshot, h.batches(), err
 }
 
-// A historyFilter condenses a log to the batches that give the same producer state.
+// A historyFilter condenses a log to the batches that give the same producer state: the last few data batches of each
+// producer, by which duplicates are detected, and the first batch and the marker of transactions.
 type historyFilter struct {
 	batchesPerProducer int           // data batches to keep per producer
 	stable             record.Offset // transactions that were committed below it are left out
@@ -132,10 +124,8 @@ const (
 	producerWindow = 5
 )
 
-// condensedBatches collects the batches from which recovery rebuilds producer state. A store that was
-// rebuilt after corruption may have no snapshots, so the input may be a whole log. To bound its memory, it
-// keeps the recent batches as they are, and passes older ones through a historyFilter, recentBatches at
-// a time.
+// condensedBatches collects the batches from which recovery rebuilds producer state. After a salvage that may be a
+// whole log, so all but the recent ones pass through a historyFilter.
 type condensedBatches struct {
 	older  *historyFilter // nil until recent first overflows
 	recent []BatchInfo    // not yet passed to older

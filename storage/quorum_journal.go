@@ -28,12 +28,12 @@ var ErrCorruptQuorum = errors.New("corrupt metadata log")
 // quorumBackupPrefix starts the name of a directory that has a corrupt quorum journal.
 const quorumBackupPrefix = "quorum.corrupt-"
 
-// quorumJournal holds the records of the metadata quorum. It shares only its directory and the
-// clean-shutdown marker with the partition logs.
+// A quorumJournal holds the records of the metadata quorum, and has a goroutine of its own. It shares only the volume
+// and the clean-shutdown marker with the partition logs.
 type quorumJournal struct {
-	fs  vfs.FS
-	cfg Config
-	*journal.Journal
+	*volume
+	cfg     Config
+	journal *journal.Journal
 }
 
 // open opens the journal and puts its records in out. marker is the clean-shutdown marker, which proves how
@@ -77,19 +77,23 @@ func quorumReadError(err error) *DamageError {
 	return nil
 }
 
-// replay opens q.Journal and appends its records to out.Quorum. A group with Reset replaces all earlier
-// records.
+// replay opens q.journal and appends its records to out.Quorum.
 func (q *quorumJournal) replay(from journal.From, out *Recovered) (err error) {
-	q.Journal, err = journal.Open(q.fs, quorumDir, q.cfg.quorumJournalConfig(), from, func(g journal.Group) error {
+	q.journal, err = journal.Open(q.fs, quorumDir, q.cfg.quorumJournalConfig(), from, collectRecords(&out.Quorum))
+	return err
+}
+
+// collectRecords returns a function that applies a group of the quorum journal to records.
+func collectRecords(records *[][]byte) func(journal.Group) error {
+	return func(g journal.Group) error {
 		if g.Reset {
-			out.Quorum = nil
+			*records = nil
 		}
 		for _, rec := range g.Records {
-			out.Quorum = append(out.Quorum, slices.Clone(rec))
+			*records = append(*records, slices.Clone(rec))
 		}
 		return nil
-	})
-	return err
+	}
 }
 
 // setQuorumAside moves the files of the quorum's journal to a new directory, and returns its name. It moves
@@ -121,37 +125,30 @@ func setQuorumAside(fsys vfs.FS) (backup string, err error) {
 	return backup, nil
 }
 
-// save durably appends records, or replaces all records with them. unchanged is set if the error is a full
-// disk that has left the journal as it was, and still usable.
-func (q *quorumJournal) save(records [][]byte, replace bool) (unchanged bool, err error) {
+func draftOf(records [][]byte) (d journal.Draft) {
 	size := 0
 	for _, r := range records {
 		size += len(r) + journal.RecordOverhead
 	}
-	var d journal.Draft
 	d.Begin(size)
 	for _, r := range records {
 		copy(d.Add(len(r)), r)
 	}
-	if replace {
-		err = q.Replace(&d)
-		return errors.Is(err, ErrNoSpace), err
-	}
-	if err := q.Append(&d); err != nil {
-		return errors.Is(err, ErrNoSpace), err
-	}
-	return false, q.Sync()
+	return d
 }
 
 // SaveQuorum durably appends records to the quorum journal. If replace is set, they replace all
 // earlier records.
-func (s *Store) SaveQuorum(records [][]byte, replace bool) error {
-	if err := s.checkUsable(); err != nil {
+func (q *quorumJournal) SaveQuorum(records [][]byte, replace bool) error {
+	if err := q.checkUsable(); err != nil {
 		return err
 	}
-	unchanged, err := s.quorum.save(records, replace)
-	if unchanged {
-		return err
+	d := draftOf(records)
+	if replace {
+		return q.failUnlessFull(q.journal.Replace(&d))
 	}
-	return s.fail(err) // any other error leaves the journal's contents unknown, so it fails the whole store
+	if err := q.journal.Append(&d); err != nil {
+		return q.failUnlessFull(err)
+	}
+	return q.fail(q.journal.Sync())
 }

@@ -6,7 +6,6 @@ import (
 	"io"
 	"io/fs"
 	"path"
-	"slices"
 
 	"github.com/pawlbroker/pawl/storage/checkpoint"
 	"github.com/pawlbroker/pawl/storage/journal"
@@ -17,16 +16,7 @@ import (
 // directory that no process has open, and changes nothing.
 func ReadQuorum(fsys vfs.FS) (records [][]byte, err error) {
 	marker, clean := peekCleanMarker(fsys)
-	// After a clean shutdown, the journal must end exactly at the group of records that the marker names.
-	_, err = journal.Scan(fsys, quorumDir, journal.From{Durable: marker.quorum, Exact: clean}, func(g journal.Group) error {
-		if g.Reset { // the group replaces all earlier ones
-			records = nil
-		}
-		for _, r := range g.Records {
-			records = append(records, slices.Clone(r))
-		}
-		return nil
-	})
+	_, err = journal.Scan(fsys, quorumDir, journal.From{Durable: marker.quorum, Exact: clean}, collectRecords(&records))
 	return records, err
 }
 
@@ -46,11 +36,7 @@ func ReplaceQuorum(fsys vfs.FS, records [][]byte, backup string) error {
 	if err != nil {
 		return err
 	}
-	var draft journal.Draft
-	draft.Begin(0)
-	for _, r := range records {
-		copy(draft.Add(len(r)), r)
-	}
+	draft := draftOf(records)
 	if err := errors.Join(j.Replace(&draft), j.Close()); err != nil || !clean {
 		return err
 	}

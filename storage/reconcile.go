@@ -1,21 +1,15 @@
 package storage
 
-// This file is the second half of recovery. Replay has computed what each log must contain, and
-// reconcileFiles now makes the logs directory match, in five steps:
-//   - writeJournaledBatches copies the batches that the journal holds into their segments.
-//   - reconcileLog truncates files that are too long, and completes the indexes. If a segment is too short,
-//     it takes the log offline, which sets the log's damage field.
-//   - preserveBatches saves the journal's batches of the offline logs.
-//   - removeOrphans removes the files that belong to no log.
-//   - recoverReuse removes the spare files, which were kept for new segments to overwrite (reused_file.go).
-
 import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
+	"slices"
 
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/journal"
+	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
@@ -23,18 +17,60 @@ import (
 type segmentKey struct {
 	log        LogID
 	base       int64
-	generation uint32 // tells apart files with the same base offset, as after a truncation or compaction
+	generation uint32
+}
+
+func (p segmentPos) key() segmentKey { return segmentKey{p.log, int64(p.base), p.generation} }
+func (s *segment) key() segmentKey   { return segmentKey{s.log, int64(s.base), s.generation} }
+
+// A recovery is the second half of Open. It changes the files to match a finished replay.
+type recovery struct {
+	*replay
+	writer      *logWriter
+	files       *segmentFiles
+	generations *compactedGenerations
+	spares      int // spare files found
+}
+
+// intactSegments yields the segments of the logs that are not offline, in order.
+func (r *recovery) intactSegments(yield func(*replayedLog, segmentView) bool) {
+	for _, id := range r.set.sortedLogIDs() {
+		l := r.logs[id]
+		for i := range l.state.numSegments() {
+			if l.state.damage == nil && !yield(l, l.state.segmentAt(i)) {
+				return
+			}
+		}
+	}
+}
+
+// eachJournaledAppend reads the journal again, and calls f with each kindBatches record up to the group last.
+func (r *recovery) eachJournaledAppend(from journal.From, last uint64, f func(journalRecord) error) error {
+	errDone := errors.New("end of the replayed groups")
+	_, err := journal.Scan(r.set.fs, journalDir, from, func(g journal.Group) error {
+		for _, b := range g.Records {
+			if rec, err := decodeJournalRecord(b); err == nil && rec.kind == kindBatches {
+				if err := f(rec); err != nil {
+					return err
+				}
+			}
+		}
+		if g.Number == last {
+			return errDone
+		}
+		return nil
+	})
+	if errors.Is(err, errDone) {
+		return nil
+	}
+	return err
 }
 
 // reconcileFiles makes the files in the logs directory match the replayed state. names lists that directory.
 // from is where the replay began in the journal, which is read again for its batches.
-func (r *replay) reconcileFiles(names []string, from journal.From) error {
+func (r *recovery) reconcileFiles(names []string, from journal.From) error {
 	present := stringSet(names)
-	// A hole means that the journal refers to batches that the segment lacks. Replay has then skipped the
-	// rest of that log's records. If the batches were never synced (l.tailLost), a power failure explains
-	// their loss. The log simply ends before them, and the deferred change of its start offset is applied
-	// now. Any other hole is corruption, and takes the log offline.
-	for _, id := range r.store.sortedLogIDs() {
+	for _, id := range r.set.sortedLogIDs() {
 		if l := r.logs[id]; l.tailLost {
 			l.applyStart(l.deferredStart)
 		} else if l.hole != nil {
@@ -50,14 +86,14 @@ func (r *replay) reconcileFiles(names []string, from journal.From) error {
 	// present.
 	wanted := make(map[string]bool, 2*len(r.logs))
 	unchanged := r.findUnchanged(present)
-	for _, id := range r.store.sortedLogIDs() {
+	for _, id := range r.set.sortedLogIDs() {
 		l := r.logs[id]
 		if l.state.damage == nil {
 			if err := r.reconcileLog(l, unchanged, present, wanted); err != nil {
 				return err
 			}
 		}
-		r.store.logs[id].state = l.state
+		r.set.logs[id].state = l.state
 	}
 	if err := r.preserveBatches(from, (*logState).isCorrupt); err != nil {
 		return err
@@ -71,39 +107,20 @@ func (r *replay) reconcileFiles(names []string, from journal.From) error {
 // writeJournaledBatches writes the journal's batches to their segments, even if they are already there. After a
 // failed sync the kernel may mark unwritten pages clean, and only another write makes them dirty
 // again.
-func (r *replay) writeJournaledBatches(from journal.From) error {
+func (r *recovery) writeJournaledBatches(from journal.From) error {
 	parts := map[segmentKey]segmentView{}
-	for _, id := range r.store.sortedLogIDs() {
-		l := r.logs[id]
-		if l.state.damage != nil {
-			continue
-		}
-		for i := range l.state.numSegments() {
-			p := l.state.segmentAt(i)
-			k := segmentKey{id, int64(p.seg.base), p.seg.generation}
-			parts[k] = p
-		}
+	for _, p := range r.intactSegments {
+		parts[p.seg.key()] = p
 	}
-	w := journalCopier{store: r.store, sizes: map[*segment]int64{}, pendingOf: map[*segment]int{}}
+	w := journalCopier{files: r.files, sizes: map[*segment]int64{}, pendingOf: map[*segment]int{}}
 	from.Buffer.BeforeReuse = w.flush // the pending batches are in the buffer
 	defer func() { from.Buffer.BeforeReuse = nil }()
-	_, err := journal.Scan(r.store.fs, journalDir, from, func(g journal.Group) error {
-		for _, b := range g.Records {
-			rec, err := decodeJournalRecord(b)
-			if err != nil || rec.kind != kindBatches {
-				continue
-			}
-			k := segmentKey{rec.log, int64(rec.base), rec.generation}
-			p := parts[k]
-			// Skip batches whose log is corrupt, or that a later record has removed.
-			if p.seg == nil || rec.pos >= p.size {
-				continue
-			}
-			if err := w.add(p, rec); err != nil {
-				return err
-			}
+	err := r.eachJournaledAppend(from, math.MaxUint64, func(rec journalRecord) error {
+		p := parts[rec.key()]
+		if p.seg == nil || rec.pos >= p.size {
+			return nil // the log is corrupt, or a later record has removed the batches
 		}
-		return nil
+		return w.add(p, rec)
 	})
 	if err != nil {
 		return err
@@ -116,31 +133,24 @@ const minWorkerSegments = 64
 
 // findUnchanged returns the segments that replay has not touched and whose files have the right sizes. They are
 // nearly all segments, so it checks them in parallel. It ignores errors, which reconcileSegment will meet and report.
-func (r *replay) findUnchanged(present map[string]bool) map[*segment]bool {
+func (r *recovery) findUnchanged(present map[string]bool) map[*segment]bool {
 	var untouched []segmentView
-	for _, id := range r.store.sortedLogIDs() {
-		l := r.logs[id]
-		if l.state.damage != nil {
-			continue
-		}
-		for i := range l.state.numSegments() {
-			p := l.state.segmentAt(i)
-			_, indexChanged := l.indexes[p.seg]
-			wasOpened := p.seg.file.Load() != nil
-			if p.size > 0 && !indexChanged && !wasOpened {
-				untouched = append(untouched, p)
-			}
+	for l, p := range r.intactSegments {
+		_, indexChanged := l.indexes[p.seg]
+		wasOpened := p.seg.file.Load() != nil
+		if p.size > 0 && !indexChanged && !wasOpened {
+			untouched = append(untouched, p)
 		}
 	}
 	hasSize := func(name string, want int64) bool {
 		if want == 0 {
 			return !present[trimLogsDir(name)]
 		}
-		size, err := vfs.FileSize(r.store.fs, name)
+		size, err := vfs.FileSize(r.set.fs, name)
 		return err == nil && size == want
 	}
 	matches := make([]bool, len(untouched))
-	_ = vfs.ForEach(r.store.fs, len(untouched), len(untouched)/minWorkerSegments, func(i int) error {
+	_ = vfs.ForEach(r.set.fs, len(untouched), len(untouched)/minWorkerSegments, func(i int) error {
 		p := untouched[i]
 		matches[i] = hasSize(p.seg.name(), p.size) && hasSize(p.seg.indexName(), p.entriesOnFile*indexEntrySize)
 		return nil
@@ -155,7 +165,7 @@ func (r *replay) findUnchanged(present map[string]bool) map[*segment]bool {
 // reconcileLog checks the sizes of a log's files, except those of the unchanged segments. It truncates those that are
 // too long, completes the indexes, and adds the names of all to wanted. A short, missing or unreadable file takes
 // the log offline, and is not an error.
-func (r *replay) reconcileLog(l *replayedLog, unchanged map[*segment]bool, present, wanted map[string]bool) error {
+func (r *recovery) reconcileLog(l *replayedLog, unchanged map[*segment]bool, present, wanted map[string]bool) error {
 	for i := range l.state.numSegments() {
 		p := l.state.segmentAt(i)
 		if p.size == 0 {
@@ -175,10 +185,8 @@ func (r *replay) reconcileLog(l *replayedLog, unchanged map[*segment]bool, prese
 			return err
 		}
 	}
-	// If a segment lacks bytes, markIncomplete now takes the log offline. It also flags the log as incomplete if
-	// copying those bytes from another replica would repair it. Such a log will accept appends again, and will then
-	// create the files of its empty segments, which the loop above has skipped. Any other offline log keeps those
-	// files too.
+	// An incomplete log will accept appends again, and will then create the files of its empty segments. Any other
+	// offline log keeps those files too.
 	l.markIncomplete()
 	if l.state.damage != nil && !l.state.incomplete {
 		for i := range l.state.numSegments() {
@@ -191,34 +199,22 @@ func (r *replay) reconcileLog(l *replayedLog, unchanged map[*segment]bool, prese
 
 // reconcileSegment makes the log's i-th segment and its index match the replayed state. It returns a
 // *DamageError if the segment is missing or too short.
-func (r *replay) reconcileSegment(l *replayedLog, i int, present map[string]bool) error {
+func (r *recovery) reconcileSegment(l *replayedLog, i int, present map[string]bool) error {
 	p := l.state.segmentAt(i)
 	seg := p.seg
 	// A file that is opened only for this check is closed again, unless the next checkpoint must sync it.
 	wasClosed := seg.file.Load() == nil
-	f, err := seg.open()
-	if errors.Is(err, fs.ErrNotExist) {
-		return &DamageError{File: seg.name(), What: "segment is missing"}
-	}
+	f, size, err := seg.openAtLeast(p.size)
 	if err != nil {
 		return err
-	}
-	size, err := f.Size()
-	if err != nil {
-		return fmt.Errorf("size of %s: %w", seg.name(), err)
-	}
-	if size < p.size {
-		return &DamageError{File: seg.name(), Pos: size, What: fmt.Sprintf("segment is truncated; %d bytes were synced", p.size)}
 	}
 	if size > p.size {
 		assert.Reached("storage: segment truncated to its durable size")
 		if err := f.Truncate(p.size); err != nil {
 			return fmt.Errorf("truncate %s: %w", seg.name(), err)
 		}
-		r.store.markDirty(seg)
+		r.files.markDirty(seg)
 	}
-	// l.indexes has the expected index of the segments that replay has sealed or truncated. The index file of
-	// any other segment needs no entries added.
 	index := indexState{onFile: p.entriesOnFile}
 	if found, ok := l.indexes[seg]; ok {
 		index = found
@@ -230,6 +226,24 @@ func (r *replay) reconcileSegment(l *replayedLog, i int, present map[string]bool
 		return closeIdle(seg)
 	}
 	return nil
+}
+
+// openAtLeast opens the segment's file and returns its size. A missing or shorter file is a *DamageError.
+func (s *segment) openAtLeast(syncedBytes int64) (f vfs.File, size int64, err error) {
+	f, err = s.open()
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, 0, &DamageError{File: s.name(), What: "segment is missing"}
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	if size, err = f.Size(); err != nil {
+		return nil, 0, fmt.Errorf("size of %s: %w", s.name(), err)
+	}
+	if size < syncedBytes {
+		return nil, 0, &DamageError{File: s.name(), Pos: size, What: fmt.Sprintf("segment is truncated; %d bytes were synced", syncedBytes)}
+	}
+	return f, size, nil
 }
 
 // closeIdle closes the files of a segment that no reader can be using.
@@ -248,12 +262,12 @@ func trimLogsDir(name string) string { return name[len(logsDir)+1:] }
 // reconcileIndex makes an index file hold exactly the entries that want describes: it keeps the first want.onFile
 // entries and appends want.entries. If the file has too few, it rebuilds the index from the segment. exists
 // says whether the file is present.
-func (r *replay) reconcileIndex(l *replayedLog, p segmentView, want indexState, exists bool) error {
+func (r *recovery) reconcileIndex(l *replayedLog, p segmentView, want indexState, exists bool) error {
 	seg := p.seg
 	// Remove the file only if the index is to be empty. Any other file is reused, because a full disk may
 	// have no space for a new one.
 	if exists && want.onFile+int64(len(want.entries)) == 0 {
-		if err := r.store.fs.Remove(seg.indexName()); err != nil {
+		if err := r.set.fs.Remove(seg.indexName()); err != nil {
 			return fmt.Errorf("remove %s: %w", seg.indexName(), err)
 		}
 		exists = false
@@ -273,11 +287,11 @@ func (r *replay) reconcileIndex(l *replayedLog, p segmentView, want indexState, 
 			if err := f.Truncate(want.onFile * indexEntrySize); err != nil {
 				return fmt.Errorf("truncate %s: %w", seg.indexName(), err)
 			}
-			r.store.markDirty(seg)
+			r.files.markDirty(seg)
 		}
 	}
 	if !short {
-		return r.store.writeIndex(seg, want.onFile, want.entries)
+		return r.files.writeIndex(seg, want.onFile, want.entries)
 	}
 	assert.Reached("storage: index rebuilt at recovery")
 	entries, err := p.rebuildEntries(p.indexedEnd())
@@ -285,57 +299,110 @@ func (r *replay) reconcileIndex(l *replayedLog, p segmentView, want indexState, 
 		return err
 	}
 	if exists {
-		if err := r.store.fs.Remove(seg.indexName()); err != nil {
+		if err := r.set.fs.Remove(seg.indexName()); err != nil {
 			return fmt.Errorf("remove %s: %w", seg.indexName(), err)
 		}
 		seg.index.Store(nil)
 	}
-	return r.store.writeIndex(seg, 0, entries)
+	return r.files.writeIndex(seg, 0, entries)
 }
 
 // removeOrphans removes the files that belong to no log. Those that the journal still refers to are
 // left to the next checkpoint, and those of a corrupt log are kept with it.
-func (r *replay) removeOrphans(names []string, wanted map[string]bool) error {
-	// A segment that compaction or repair writes gets the generation after lastCompactedGeneration in its file name.
-	// That name must be new, so raise lastCompactedGeneration to the highest generation in use. This loop covers the
-	// segments of the logs, whose files may be missing. The next one covers the files on disk.
+func (r *recovery) removeOrphans(names []string, wanted map[string]bool) error {
+	// A generation is in use if a file has it, or a log's segment, whose file may be missing.
 	for _, l := range r.logs { //pawl:unordered a maximum
 		for _, seg := range l.state.sealed {
-			r.store.lastCompactedGeneration = max(r.store.lastCompactedGeneration, seg.generation)
+			r.generations.observe(seg.generation)
 		}
 	}
 	removedFileOfDeletedLog := false
 	for _, name := range names {
 		id, baseOffset, generation, _, ok := parseSegmentName(name)
-		r.store.lastCompactedGeneration = max(r.store.lastCompactedGeneration, generation)
+		r.generations.observe(generation)
 		path := logsDir + "/" + name
 		if !ok || wanted[path] {
 			continue
 		}
 		l := r.logs[id]
 		if l != nil && l.state.damage != nil && l.keepsStrayFile(baseOffset) {
-			r.store.strayFiles[id] = append(r.store.strayFiles[id], path)
+			r.files.strayFiles[id] = append(r.files.strayFiles[id], path)
 			continue
 		}
 		if r.extentFiles[path] {
-			// A journal record refers to batches in this file. After another crash, replay would read them
-			// again. So the file stays until a checkpoint has superseded the journal.
-			r.store.obsolete = append(r.store.obsolete, obsoleteFile{name: path, neededUntil: firstCheckpoint})
+			// After another crash, replay would read the file again.
+			r.files.obsolete = append(r.files.obsolete, obsoleteFile{name: path, neededUntil: firstCheckpoint})
 			continue
 		}
 		assert.Reached("storage: leftover file removed")
-		r.store.logsDirDirty = true
+		r.files.logsDirDirty = true
 		if l == nil {
 			removedFileOfDeletedLog = true
 		}
-		if err := r.store.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := r.set.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove %s: %w", name, err)
 		}
 	}
 	// A deleted log's id may be used again with generation 0. Its old segments would look newer than the
 	// new ones if a crash brought them back, so the removals must be durable.
 	if removedFileOfDeletedLog {
-		return syncDirs(r.store.fs, logsDir)
+		return syncDirs(r.set.fs, logsDir)
+	}
+	return nil
+}
+
+// recoverReuse removes the spare files and the markers that the previous process has left. names lists the logs
+// directory, and wanted has the files that belong to a log. Recovery has truncated those to their sizes.
+func (r *recovery) recoverReuse(names []string, wanted map[string]bool) error {
+	var markers []string
+	for _, name := range names {
+		path := logsDir + "/" + name
+		if isSpareName(name) {
+			// Freeing the space takes time, so it is left to the first checkpoint.
+			r.files.obsolete = append(r.files.obsolete, obsoleteFile{name: path})
+			r.spares++
+		}
+		key, _, ok := parseMarkerName(name)
+		if !ok {
+			continue
+		}
+		assert.Reached("storage: reused file found at recovery")
+		file := r.set.newSegment(key.log, record.Offset(key.base), key.generation).name()
+		l := r.logs[key.log]
+		logIsCorrupt := l != nil && l.state.damage != nil && !l.state.incomplete
+		switch {
+		case logIsCorrupt || slices.Contains(r.files.strayFiles[key.log], file):
+			// The file keeps its stale tail, so the marker joins strayFiles, the files that are kept for a salvage.
+			r.files.strayFiles[key.log] = append(r.files.strayFiles[key.log], path)
+			continue
+		case !wanted[file] && !r.extentFiles[file]:
+			// removeOrphans has removed the file.
+		case !wanted[file]:
+			// The journal refers to batches in the file (extentFiles), so a replay after another crash would need it.
+			// The file stays, with its stale tail and its marker, until the first checkpoint.
+			r.files.obsolete = append(r.files.obsolete, obsoleteFile{name: path, neededUntil: firstCheckpoint})
+			continue
+		default:
+			// Recovery has cut off the stale tail. That must be durable before the marker is removed.
+			if err := syncIfPresent(r.set.fs, file); err != nil {
+				return err
+			}
+		}
+		markers = append(markers, path)
+	}
+	return r.set.removeMarkers(markers)
+}
+
+func syncIfPresent(fsys vfs.FS, name string) error {
+	f, err := fsys.Open(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		err = errors.Join(f.Sync(), f.Close())
+	}
+	if err != nil {
+		return fmt.Errorf("sync %s: %w", name, err)
 	}
 	return nil
 }

@@ -23,20 +23,7 @@ func (c Config) journalConfig() journal.Config {
 // in its RecoveredLog, as is an I/O error in reading it; the next Open tries that log again.
 // Recovery is idempotent, so a crash during Open is safe.
 func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
-	s := &Store{
-		fs:                 fsys,
-		cfg:                cfg,
-		logs:               map[LogID]*Log{},
-		logsDirDirty:       true, // a killed process may have left unsynced entries
-		deletedGenerations: map[LogID]uint32{},
-		strayFiles:         map[LogID][]string{},
-		unsynced:           map[LogID]checkpointNumber{},
-		quorum:             quorumJournal{fs: fsys, cfg: cfg},
-	}
 	var recovered Recovered
-
-	// Step 1: load the checkpoint, or write the first one. Before that, complete any salvage (the rebuild of a corrupt
-	// store) that a crash has interrupted.
 	if err := completeSalvage(fsys); err != nil {
 		return nil, recovered, err
 	}
@@ -51,56 +38,43 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	if err != nil {
 		return nil, recovered, err
 	}
-	lastCheckpoint, err := s.loadCheckpoint(fsys, checkpointPayload)
+	replayed, err := newReplay(fsys, checkpointPayload)
 	if err != nil {
-		return nil, recovered, asCheckpointDamage(err)
+		return nil, recovered, err
 	}
+	from := replayed.from
+	from.Buffer = new(journal.Buffer) // for both readings of the journal
+	logJournal, err := journal.Open(fsys, journalDir, cfg.journalConfig(), from, replayed.applyGroup)
+	if err != nil {
+		return nil, recovered, err
+	}
+	logFiles, err := replayed.finish(logJournal.Seq(), logJournal.Pos())
+	if err != nil {
+		return nil, recovered, err
+	}
+	recovered.Clean = replayed.hasMarker && replayed.marker.journal == logJournal.Last() // otherwise the marker is stale
 
-	// Step 2: replay the journal. The marker, a file that a clean shutdown leaves, says where the journal must end.
-	marker, hasMarker := readCleanMarker(fsys)
-	replayFrom, err := journalStart(fsys, lastCheckpoint, marker, hasMarker)
-	if err != nil {
+	s := newStore(cfg, replayed.set, logJournal)
+	if err := s.quorumJournal.open(replayed.marker, &recovered); err != nil {
 		return nil, recovered, err
 	}
-	// Opening the journal replays it, which applies each commit group to the logs in memory.
-	replayer := newReplay(s, lastCheckpoint)
-	replayFrom.Buffer = new(journal.Buffer) // all journal files are read into this memory, here and in step 4
-	if s.journal, err = journal.Open(fsys, journalDir, s.cfg.journalConfig(), replayFrom, replayer.applyGroup); err != nil {
-		return nil, recovered, err
-	}
-	logFiles, err := replayer.finish(s.journal.Seq(), s.journal.Pos())
-	if err != nil {
-		return nil, recovered, err
-	}
-	recovered.Clean = hasMarker && marker.journal == s.journal.Last() // otherwise the marker is stale
-
-	// Step 3: read the metadata quorum's records, which have a journal of their own.
-	if err := s.quorum.open(marker, &recovered); err != nil {
-		return nil, recovered, err
-	}
-	// The clean-shutdown marker proves where the logs' journal and the metadata quorum's journal end. It is removed
-	// only now, so that a start that has failed earlier leaves that proof for the next one.
+	// The marker proves where both journals end. A start that has failed before this point leaves it for the next.
 	if err := removeCleanMarker(fsys); err != nil {
 		return nil, recovered, err
 	}
 
-	// Step 4: make the logs' files match the replayed state. This writes the journal's batches to their segments, and
-	// removes the files that belong to no log.
-	if err := replayer.reconcileFiles(logFiles, replayFrom); err != nil {
+	r := &recovery{replay: replayed, writer: &s.logWriter, files: s.logWriter.files, generations: &s.compactor.generations}
+	if err := r.reconcileFiles(logFiles, from); err != nil {
 		return nil, recovered, err
 	}
-	// Appends with pawl.flush=os may not be durable. Sync those that survived, and truncate the others.
-	if err := replayer.recoverUnsynced(); err != nil {
+	if err := r.recoverUnsynced(); err != nil {
 		return nil, recovered, err
 	}
-
-	// Step 5: describe the result.
-	recovered.Groups, recovered.Bytes = replayer.groups, replayer.bytes
-	recovered.Spares = replayer.spares // counts the files of deleted segments that were kept for reuse
-	if recovered.Logs, err = replayer.recoveredLogs(); err != nil {
+	recovered.Groups, recovered.Bytes, recovered.Spares = r.groups, r.bytes, r.spares
+	if recovered.Logs, err = r.recoveredLogs(); err != nil {
 		return nil, recovered, err
 	}
-	replayer.holdJournal(replayFrom)
+	s.holdJournal(r, from)
 	return s, recovered, nil
 }
 
@@ -214,18 +188,10 @@ func removeCleanMarker(fsys vfs.FS) error {
 	return nil
 }
 
-// recoveredLogs describes the recovered logs. Each comes with its partition snapshot, which is the partition's state
-// as the last checkpoint stored it, and with the batches appended since. Those mostly come from the journal; the rest
-// are read from the segments.
-//
-// A log with state.damage must not be served. That means corruption, unless a flag narrows it down:
-//   - unreadable: a read failed with an I/O error, so the next Open may find the log intact.
-//   - incomplete: the files only lack bytes, which another replica can restore.
-//
-// tailLost is not damage: the log has only lost unsynced appends at its end, and is served without them.
+// recoveredLogs describes the logs for the result of Open.
 func (r *replay) recoveredLogs() ([]RecoveredLog, error) {
 	var out []RecoveredLog
-	for _, id := range r.store.sortedLogIDs() {
+	for _, id := range r.set.sortedLogIDs() {
 		l := r.logs[id]
 		v := View{l.state}
 		rec := RecoveredLog{ID: id, View: v, Snapshot: l.snapshot}
@@ -236,7 +202,7 @@ func (r *replay) recoveredLogs() ([]RecoveredLog, error) {
 				return nil, err
 			}
 		}
-		rec.Damage = l.reportedDamage() // state.damage, or the mark that a salvage has left on the log
+		rec.Damage = l.reportedDamage()
 		rec.Unread = l.state.unreadable
 		rec.Incomplete = l.state.incomplete
 		rec.TailLost = l.tailLost && l.state.damage == nil
@@ -294,16 +260,6 @@ func (l *replayedLog) setDamage(err error) {
 	v.damage = d
 	v.unreadable = readFailed
 	l.state = &v
-}
-
-// removeFiles removes files, ignoring those that do not exist.
-func (s *Store) removeFiles(names []string) error {
-	for _, name := range names {
-		if err := s.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("remove %s: %w", name, err)
-		}
-	}
-	return nil
 }
 
 func stringSet(names []string) map[string]bool {

@@ -1,20 +1,7 @@
 package storage
 
-// This file is the first half of recovery: it applies the journal to the checkpoint, in memory.
-//
-// A journal record describes an append in one of three ways. A kindBatches record holds a copy of the
-// batches. A kindExtent record holds only their position, which is called an extent, so replay must read
-// them from the segment; that was synced before the record was written. A kindUnsynced record is an extent
-// whose segment was not synced.
-//
-// If an extent's batches are not in the segment, the log has a hole, and replay skips the log's further
-// appends. A hole has one of three outcomes:
-//   - A later record truncates the log at or below the hole, which explains why the batches are gone. The
-//     log's replay resumes there.
-//   - The extent was never synced, so a power failure may have lost it. The log ends before it.
-//   - Otherwise recovery takes the log offline.
-
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -22,19 +9,23 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/checkpoint"
 	"github.com/pawlbroker/pawl/storage/journal"
 	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// A replay computes the state of every log from a checkpoint and the journal after it, and then
-// makes the files match. It reads the journal twice, so that at most one journal file is in memory
-// and no batch is written that a later record truncates.
+// A replay applies the journal to a checkpoint in memory, and changes no file. A recovery then reads the journal a
+// second time, so that at most one journal file is in memory and no batch is written that a later record truncates.
 type replay struct {
-	store      *Store
+	set       *logSet
+	from      journal.From
+	marker    cleanMarker // zero unless hasMarker is set
+	hasMarker bool
+
 	logs       map[LogID]*replayedLog
 	groups     int64 // journal groups applied
 	bytes      int64 // their total size
-	spares     int   // files found that were kept for new segments to overwrite
 	hasBatches bool  // the journal has a kindBatches record
 	// extentFiles holds the names of the segments that extent records refer to. Another replay needs
 	// them, even if they no longer belong to a log.
@@ -54,8 +45,9 @@ type replayedLog struct {
 	// log end offset at the checkpoint, or lower if the log was truncated since.
 	batches     []BatchInfo
 	batchesFrom record.Offset
-	// hole is set if an extent's batches are missing or unreadable; the log end is then the offset at which
-	// they begin. The next two fields remember records that were skipped because of the hole.
+	// hole is set if an extent's batches are missing or unreadable. The log ends where they begin, and its further
+	// appends are skipped until a truncation removes the hole. If none does, the log goes offline, unless tailLost is
+	// set. The next two fields remember skipped records.
 	hole            error
 	deferredStart   journalRecord   // the last change of the log start offset (kindStart), to apply later
 	skippedReplaces []record.Offset // base offsets of the segments that compaction or repair wrote (kindReplace)
@@ -85,21 +77,33 @@ type indexState struct {
 	entries []indexEntry
 }
 
-func newReplay(s *Store, c decodedCheckpoint) *replay {
-	r := &replay{
-		store:        s,
-		logs:         map[LogID]*replayedLog{},
-		extentFiles:  map[string]bool{},
-		currentGroup: journal.Group{Number: c.lastGroup},
+// newReplay loads a checkpoint, and works out where its journal must begin and end.
+func newReplay(fsys vfs.FS, checkpointPayload []byte) (*replay, error) {
+	r := &replay{set: newLogSet(fsys), logs: map[LogID]*replayedLog{}, extentFiles: map[string]bool{}}
+	c, err := r.set.loadCheckpoint(fsys, checkpointPayload)
+	if err != nil {
+		return nil, asCheckpointDamage(err)
 	}
+	r.currentGroup.Number = c.lastGroup
 	for _, l := range c.logs {
-		s.logs[l.state.log] = l
-		r.logs[l.state.log] = &replayedLog{Log: l, batchesFrom: l.state.end, indexes: map[*segment]indexState{}}
+		r.addLog(l)
 	}
-	return r
+	r.marker, r.hasMarker = readCleanMarker(fsys)
+	r.from, err = journalStart(fsys, c, r.marker, r.hasMarker)
+	return r, err
 }
 
-// applyGroup applies one journal group: the records that were committed together. Groups are numbered consecutively.
+// addLog begins the replay of a log at its end. It forgets what was noted about earlier contents under the same id.
+func (r *replay) addLog(l *Log) *replayedLog {
+	id := l.state.log
+	r.set.addLog(id, l)
+	replayed := cmp.Or(r.logs[id], new(replayedLog))
+	*replayed = replayedLog{Log: l, batchesFrom: l.state.end, indexes: map[*segment]indexState{}, isDeferring: replayed.isDeferring}
+	r.logs[id] = replayed
+	return replayed
+}
+
+// applyGroup applies one journal group. Groups are numbered consecutively.
 func (r *replay) applyGroup(g journal.Group) error {
 	previous := r.currentGroup.Number
 	r.currentGroup = g
@@ -125,7 +129,7 @@ func (r *replay) finish(seq journal.Seq, pos int64) (names []string, err error) 
 	if err := r.applyAllDeferred(); err != nil {
 		return nil, err
 	}
-	if names, err = r.store.fs.List(logsDir); err != nil {
+	if names, err = r.set.fs.List(logsDir); err != nil {
 		return nil, fmt.Errorf("list %s: %w", logsDir, err)
 	}
 	// The names of the segment files may prove that the journal has lost its last groups.
@@ -143,7 +147,7 @@ func (r *replay) inconsistent(what string) error {
 func (r *replay) applyRecord(rec journalRecord) error {
 	l := r.logs[rec.log]
 	// The kinds from kindRoll on are written only by a store that uses the newest checkpoint format.
-	r.store.upgraded = r.store.upgraded || rec.kind >= kindRoll
+	r.set.upgraded = r.set.upgraded || rec.kind >= kindRoll
 	// Consecutive unsynced extents are deferred, to be read together. Any other record of the log applies them first.
 	if l != nil {
 		if l.continuesDeferred(rec) {
@@ -155,20 +159,16 @@ func (r *replay) applyRecord(rec journalRecord) error {
 	}
 	switch {
 	case rec.kind == kindDelete && l != nil:
-		// If the id is used again, the new log must not reuse the names of this one's files.
-		r.store.deletedGenerations[rec.log] = l.state.generation + 1
+		r.set.deleteLog(rec.log)
 		delete(r.logs, rec.log)
-		delete(r.store.logs, rec.log)
 		return nil
 	case rec.kind == kindReset:
-		r.applyReset(l, rec)
+		r.addLog(r.set.resetLog(rec))
 		return nil
 	case l == nil && (rec.kind == kindBatches || rec.isExtent()) && rec.pos == 0:
 		// An append at the start of a segment creates an unknown log.
-		v := newLogState(r.store.newSegment(rec.log, rec.base, rec.generation))
-		l = &replayedLog{Log: &Log{state: v, snapshotEnd: rec.base}, batchesFrom: rec.base, indexes: map[*segment]indexState{}}
-		r.logs[rec.log] = l
-		r.store.logs[rec.log] = l.Log
+		v := newLogState(r.set.newSegment(rec.log, rec.base, rec.generation))
+		l = r.addLog(&Log{state: v, snapshotEnd: rec.base})
 	case l == nil:
 		return r.inconsistent("log " + rec.log.String() + " is unknown")
 	}
@@ -177,17 +177,12 @@ func (r *replay) applyRecord(rec journalRecord) error {
 
 // applyToLog applies a record that neither deletes nor resets its log.
 func (r *replay) applyToLog(l *replayedLog, rec journalRecord) error {
-	// A salvage, which rebuilds a corrupt store, marks the logs that may have lost records and so keeps
-	// them offline. A later record of such a log means that it was put back in service.
-	l.clearSalvageMark()
-	// A record may also prove that earlier unsynced extents were synced, which is all that a kindSynced is
-	// for.
+	l.clearSalvageMark() // any record means that the log was put back in service
 	l.applySyncProof(rec)
 	switch {
 	case rec.kind == kindSynced:
 		return nil
 	case l.state.damage != nil:
-		// The log was already corrupt at the checkpoint. skipRecord only keeps its file generation up to date.
 		l.skipRecord(rec)
 		return nil
 	case rec.kind == kindTruncate:
@@ -222,7 +217,7 @@ func (r *replay) applyAppend(l *replayedLog, rec journalRecord) error {
 			return r.inconsistent(fmt.Sprintf("log %s: no segment %d.%d", rec.log, rec.base, rec.generation))
 		}
 		old, onFile := v.active, v.entriesOnFile
-		entries := v.roll(r.store.newSegment(rec.log, rec.base, rec.generation))
+		entries := v.roll(r.set.newSegment(rec.log, rec.base, rec.generation))
 		l.indexes[old] = indexState{onFile, entries}
 	}
 	if v.size != rec.pos {
@@ -271,9 +266,7 @@ func (l *replayedLog) applyExtent(rec journalRecord, w *batchCursor) error {
 	if err == nil {
 		err = l.readExtent(rec, w)
 	}
-	// An earlier process wrote these bytes, so reads must verify them before they are served, which raising
-	// verifyBelow arranges. v.tail caches the positions of the last batches. It is cleared because
-	// View.Find serves those without verifying them.
+	// An earlier process wrote these bytes, so reads must verify them. View.Find would serve the tail without that.
 	v.active.verifyBelow = w.pos
 	v.tail = nil
 	switch {
@@ -368,8 +361,6 @@ func (r *replay) applyTruncate(l *replayedLog, rec journalRecord) error {
 	}
 	l.state = after
 	l.trimBatches()
-	// Drop a partition snapshot that covers truncated batches, and apply the log start offset that was
-	// saved during a hole, if any.
 	l.revertTruncatedSnapshot()
 	l.applyStart(l.deferredStart)
 	l.deferredStart = journalRecord{}
@@ -417,4 +408,59 @@ func (l *replayedLog) applyStart(rec journalRecord) {
 		after, _ := l.state.withStartOffset(min(rec.offset, l.state.end))
 		l.advanceStart(after, rec.startSnapshot)
 	}
+}
+
+// applyReplace replays a kindReplace. After a hole the segments to replace may be unknown, and it skips the record.
+func (r *replay) applyReplace(l *replayedLog, rec journalRecord) error {
+	seg := r.set.newSegment(rec.log, rec.base, rec.generation)
+	seg.size, seg.verifyBelow = rec.pos, rec.pos
+	seg.next = rec.offset
+	seg.numEntries = rec.entries
+	seg.maxTime = rec.maxTime
+	seg.times = rec.times
+	dropped := l.state.replaceSegments(seg)
+	switch {
+	case len(dropped) > 0: // the new segment is installed
+	case l.hole != nil:
+		l.skippedReplaces = append(l.skippedReplaces, rec.base)
+	default:
+		return r.inconsistent(fmt.Sprintf("log %s: no segments for offsets [%d,%d) to replace", rec.log, seg.base, seg.next))
+	}
+	return nil
+}
+
+// skipRecord handles a record of a log that is corrupt or has a hole. It only raises the log's generation to the
+// record's, because a later reset must not reuse the names of files that may exist.
+func (l *replayedLog) skipRecord(rec journalRecord) {
+	generation := rec.nextGeneration
+	if rec.generation < compactedGeneration {
+		generation = max(generation, rec.generation)
+	}
+	if generation > l.state.generation {
+		v := *l.state
+		v.generation = generation
+		l.state = &v
+	}
+}
+
+// replayReadOnly replays the journal over the checkpoint in memory. It returns nil for a
+// directory in which no store was opened yet.
+func replayReadOnly(fsys vfs.FS) (*replay, error) {
+	payload, err := checkpoint.Read(fsys, checkpointName)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, requireUnused(fsys)
+	}
+	if err != nil {
+		return nil, err
+	}
+	r, err := newReplay(fsys, payload)
+	if err != nil {
+		return nil, err
+	}
+	end, err := journal.Scan(fsys, journalDir, r.from, r.applyGroup)
+	if err != nil {
+		return nil, err
+	}
+	_, err = r.finish(end.Seq, end.Pos)
+	return r, err
 }

@@ -1,8 +1,6 @@
 package storage
 
-// This file handles a segment that overwrites a spare file (see spares.go). Beyond the segment's end, that file
-// has a stale tail: batches that retention has deleted. Reads and recovery never see them, because they know
-// the segment's size. A salvage, which rebuilds a log by scanning its files, may not know it, and relies on a marker:
+// Reads and recovery never see a stale tail, because they know the segment's size. A salvage may not know it:
 //   - An empty file, the marker, is durable before the spare gets the segment's name. It is removed only
 //     after the stale tail is durably gone.
 //   - The marker's name has the greatest timestamp of the stale batches. Every batch of the segment has a
@@ -10,10 +8,7 @@ package storage
 //     not its offset, so a torn write cannot make a stale batch look new.
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -132,73 +127,15 @@ func (r *reusedFile) trimStep() error {
 }
 
 // removeMarkers durably removes markers. The stale tails must be gone: each file is either synced, or removed.
-func (s *Store) removeMarkers(names []string) error {
+func (v *volume) removeMarkers(names []string) error {
 	if len(names) == 0 {
 		return nil
 	}
-	if err := syncDirs(s.fs, logsDir); err != nil {
+	if err := syncDirs(v.fs, logsDir); err != nil {
 		return err
 	}
-	if err := s.removeFiles(names); err != nil {
+	if err := v.removeFiles(names); err != nil {
 		return err
 	}
-	return syncDirs(s.fs, logsDir)
-}
-
-// recoverReuse removes the spare files and the markers that the previous process has left. names lists the logs
-// directory, and wanted has the files that belong to a log. Recovery has truncated those to their sizes.
-func (r *replay) recoverReuse(names []string, wanted map[string]bool) error {
-	s := r.store
-	var markers []string
-	for _, name := range names {
-		path := logsDir + "/" + name
-		if isSpareName(name) {
-			// Freeing the space takes time, so it is left to the first checkpoint.
-			s.obsolete = append(s.obsolete, obsoleteFile{name: path})
-			r.spares++
-		}
-		key, _, ok := parseMarkerName(name)
-		if !ok {
-			continue
-		}
-		assert.Reached("storage: reused file found at recovery")
-		file := s.newSegment(key.log, record.Offset(key.base), key.generation).name()
-		l := r.logs[key.log]
-		// An incomplete log does not count as corrupt: its sizes are known, and its files only lack some bytes.
-		logIsCorrupt := l != nil && l.state.damage != nil && !l.state.incomplete
-		switch {
-		case logIsCorrupt || slices.Contains(s.strayFiles[key.log], file):
-			// The file keeps its stale tail, so the marker joins strayFiles, the files that are kept for a salvage.
-			s.strayFiles[key.log] = append(s.strayFiles[key.log], path)
-			continue
-		case !wanted[file] && !r.extentFiles[file]:
-			// removeOrphans has removed the file.
-		case !wanted[file]:
-			// The journal refers to batches in the file (extentFiles), so a replay after another crash would need it.
-			// The file stays, with its stale tail and its marker, until the first checkpoint.
-			s.obsolete = append(s.obsolete, obsoleteFile{name: path, neededUntil: firstCheckpoint})
-			continue
-		default:
-			// Recovery has cut off the stale tail. That must be durable before the marker is removed.
-			if err := syncIfPresent(s.fs, file); err != nil {
-				return err
-			}
-		}
-		markers = append(markers, path)
-	}
-	return s.removeMarkers(markers)
-}
-
-func syncIfPresent(fsys vfs.FS, name string) error {
-	f, err := fsys.Open(name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err == nil {
-		err = errors.Join(f.Sync(), f.Close())
-	}
-	if err != nil {
-		return fmt.Errorf("sync %s: %w", name, err)
-	}
-	return nil
+	return syncDirs(v.fs, logsDir)
 }

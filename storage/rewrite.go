@@ -1,16 +1,7 @@
 package storage
 
-// This file repairs a sealed segment whose damage cannot be overwritten in place, by writing a replacement
-// (the output) and swapping it into the log.
-//
-// A run is the consecutive batches that share one index entry, which has a checksum of them. A span is one run, or
-// several consecutive runs if their index entries are lost. A gap batch has no records, and stands for removed offsets.
-//
-// The rewrite goes through the damaged segment one span at a time. An intact span is taken from the damaged segment
-// itself. For any other span, Rewrite asks its caller for a Copy, which holds those batches as another replica has
-// them. That replica may be wrong too, so a batch of a copy is used only if local evidence proves it correct.
-
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -21,7 +12,9 @@ import (
 // rewriteStepBytes is about how much one step of a rewrite writes and syncs.
 const rewriteStepBytes = 4 << 20
 
-// A segmentRewrite is the state of one replacement in progress. No log refers to its output before SwapRewrite.
+// A segmentRewrite replaces a sealed segment whose damage cannot be overwritten in place. It takes each intact span
+// from that segment, and the others from a Copy. The other replica may be wrong too, so a copied batch is used only if
+// local evidence proves it correct.
 type segmentRewrite struct {
 	log        *logState  // the log when the rewrite began
 	reader     *runReader // reads the damaged segment, which is reader.part
@@ -45,12 +38,12 @@ var errNoRewrite = errors.New("no rewrite is in progress")
 // It may run concurrently with any method except SwapRewrite, StopRewrite, Compact and Close. An error ends
 // the rewrite. The store stays usable after ErrGone (the segment was truncated or deleted), ErrNoSpace and
 // ErrUnread (a read failed).
-func (s *Store) Rewrite(v View, from record.Offset, c Copy) (RepairProgress, error) {
-	if err := s.checkUsable(); err != nil {
+func (cp *compactor) Rewrite(v View, from record.Offset, c Copy) (RepairProgress, error) {
+	if err := cp.checkUsable(); err != nil {
 		return RepairProgress{}, err
 	}
 	if v.state != nil {
-		if err := s.StopRewrite(); err != nil {
+		if err := cp.StopRewrite(); err != nil {
 			return RepairProgress{}, err
 		}
 		p := v.state.segmentFor(from)
@@ -59,10 +52,10 @@ func (s *Store) Rewrite(v View, from record.Offset, c Copy) (RepairProgress, err
 		}
 		w := &segmentRewrite{log: v.state, reader: v.state.newRunReader(p, viaPageCache)}
 		w.span = w.reader.spanAt(0)
-		w.output = s.newSegmentWriter(p.seg, nil, targetCopyBytes, &w.progress.WrittenBytes)
-		s.rewrite = w
+		w.output = cp.newSegmentWriter(p.seg, nil, targetCopyBytes, &w.progress.WrittenBytes)
+		cp.rewrite = w
 	}
-	w := s.rewrite
+	w := cp.rewrite
 	if w == nil {
 		return RepairProgress{}, errNoRewrite
 	}
@@ -71,12 +64,9 @@ func (s *Store) Rewrite(v View, from record.Offset, c Copy) (RepairProgress, err
 		return w.progress, nil
 	}
 	if !errors.Is(err, ErrGone) && !errors.Is(err, ErrNoSpace) && !errors.Is(err, ErrUnread) {
-		return w.progress, s.fail(err)
+		return w.progress, cp.fail(err)
 	}
-	if stopErr := s.StopRewrite(); stopErr != nil {
-		err = stopErr
-	}
-	return w.progress, err
+	return w.progress, cmp.Or(cp.StopRewrite(), err)
 }
 
 // end returns the next offset that the output needs.
@@ -111,7 +101,7 @@ func (w *segmentRewrite) step(c Copy) (err error) {
 		return w.output.syncWritten()
 	}
 	w.output.finishInput(w.reader.part.seg) // unknown append times are taken from the old segment
-	_, err = w.output.finish()
+	err = w.output.finish()
 	w.progress.Swap = err == nil
 	return err
 }
@@ -230,31 +220,21 @@ func (s *Store) SwapRewrite() (View, error) {
 	if w == nil || !w.progress.Swap {
 		return View{}, errNoRewrite
 	}
-	// Store.commitSwap installs the output of a compaction pass, so wrap this output in an otherwise empty pass.
-	p := &compactionPass{output: w.output}
-	view, err := s.commitSwap(p, &pendingSwap{
-		output:     w.output.state.active,
-		lastInput:  w.reader.part.seg,
-		generation: w.log.generation,
-		compaction: w.compaction,
-	})
+	damaged := w.reader.part.seg
+	view, err := s.commitSwap(&pendingSwap{output: w.output, lastInput: damaged, source: w.log, compaction: w.compaction})
 	if err == nil {
 		assert.Reached("storage: damaged segment replaced")
-		s.dropStrayFiles(w.reader.part.seg)
-	} else if s.checkUsable() == nil {
-		if discardErr := p.discardOutput(); discardErr != nil {
-			err = s.fail(discardErr)
-		}
+		s.logWriter.files.dropStrayFiles(damaged)
 	}
 	return view, err
 }
 
 // StopRewrite abandons the current rewrite, if any, and removes its output.
-func (s *Store) StopRewrite() error {
-	w := s.rewrite
-	s.rewrite = nil
+func (cp *compactor) StopRewrite() error {
+	w := cp.rewrite
+	cp.rewrite = nil
 	if w == nil {
 		return nil
 	}
-	return s.fail(w.output.remove()) // fails the store only if the removal fails
+	return w.output.discard()
 }

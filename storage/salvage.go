@@ -1,14 +1,5 @@
 package storage
 
-// A salvage rebuilds a store from whatever is left of its files. FORMAT.md has the rules.
-//
-//	salvage_metadata.go  what the checkpoint and the journal still say about each log
-//	salvage_scan.go      the intact batches of one segment
-//	salvage_merge.go     one log from all its segments, and the offsets that are lost
-//	salvage_write.go     the new files
-//	salvage_commit.go    their atomic installation
-//	salvage_mark.go      the mark that keeps a salvaged log out of service
-
 import (
 	"errors"
 	"fmt"
@@ -18,7 +9,6 @@ import (
 
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/checkpoint"
-	"github.com/pawlbroker/pawl/storage/journal"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
@@ -63,9 +53,7 @@ type SalvagedLog struct {
 
 	metadata *logMetadata
 	ranges   []intactRange // the batches that make up the log, ascending by offset
-	// isPrefix says that the log is what this replica once held, or the beginning of that: it lacks no offset
-	// before its end, and has no record that a truncation had removed. A follower may then continue it.
-	isPrefix bool
+	isPrefix bool          // see SalvageMark.Prefix
 }
 
 // OffsetRange is the offsets [From, To).
@@ -195,33 +183,4 @@ func findMetadataDamage(fsys vfs.FS) (*DamageError, error) {
 		return &DamageError{File: file, What: "unreadable: " + pathErr.Err.Error()}, nil
 	}
 	return nil, err
-}
-
-// replayReadOnly replays the journal over the checkpoint in memory. It returns nil for a
-// directory in which no store was opened yet.
-func replayReadOnly(fsys vfs.FS) (*replay, error) {
-	payload, err := checkpoint.Read(fsys, checkpointName)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, requireUnused(fsys)
-	}
-	if err != nil {
-		return nil, err
-	}
-	s := &Store{fs: fsys, logs: map[LogID]*Log{}, deletedGenerations: map[LogID]uint32{}}
-	c, err := s.loadCheckpoint(fsys, payload)
-	if err != nil {
-		return nil, asCheckpointDamage(err)
-	}
-	marker, clean := readCleanMarker(fsys)
-	from, err := journalStart(fsys, c, marker, clean)
-	if err != nil {
-		return nil, err
-	}
-	r := newReplay(s, c)
-	end, err := journal.Scan(fsys, journalDir, from, r.applyGroup)
-	if err != nil {
-		return nil, err
-	}
-	_, err = r.finish(end.Seq, end.Pos)
-	return r, err
 }

@@ -1,7 +1,6 @@
 package storage
 
-// A salvage rebuilds a corrupt store from what can still be read of its files. This file makes the salvage atomic, so
-// that a crash leaves either the old store or the new one:
+// A crash during a salvage leaves either the old store or the new one:
 //   - The salvage first writes its new files to stagingDir.
 //   - It commits by writing the manifest, which lists the old files to replace.
 //   - completeSalvage moves those old files to a numbered directory in salvagedDir, where they are kept
@@ -98,9 +97,7 @@ func resetStagingDir(fsys vfs.FS) error {
 	return nil
 }
 
-// storePath returns the path at which a store keeps a file with this base name. It returns "" unless the name is that
-// of a segment, an index, a journal file, the checkpoint, or the full checkpoint on which an incremental one builds
-// (baseName).
+// storePath returns the path at which a store keeps a file with this base name, or "" if it keeps none.
 func storePath(name string) string {
 	_, _, _, _, isSegment := parseSegmentName(name)
 	switch {

@@ -2,19 +2,15 @@ package storage
 
 import "github.com/pawlbroker/pawl/storage/record"
 
-// A salvage rebuilds a damaged store from what is left of its files, and may lose records in doing so. It
-// puts a mark on each log that may be incomplete. The broker keeps a marked log offline until it decides
-// that the log is safe to use, and then removes the mark with Edits.Resume.
-//
-// The checkpoint has no field for the mark. The mark is instead encoded as a DamageError, and stored where
-// the checkpoint records a log's corruption, so that releases without salvages also keep the log offline.
-// In such a DamageError, File is salvageMarkFile and Pos is a set of the following flags.
+// The checkpoint has no field for the salvage mark. It is stored as the log's corruption, so that releases without
+// salvages also keep the log offline: a DamageError whose File is salvageMarkFile and whose Pos has these flags.
+// Only decodeMark and logMark.encode know that encoding.
 const (
 	salvageMarkFile = "salvaged"
 
-	markEndUnknown = 1 // records after the log end may be lost
-	markPrefix     = 2 // see SalvageMark.Prefix
-	markAccepted   = 4 // see SalvageMark.Accepted
+	markEndUnknown = 1
+	markPrefix     = 2
+	markAccepted   = 4
 )
 
 // MissingLogs returns the id of an empty placeholder log, whose mark warns that whole logs may have been
@@ -34,50 +30,75 @@ type SalvageMark struct {
 // SalvageMark decodes l.Damage, and reports whether that is a mark rather than real corruption. If the
 // result has Prefix or Accepted, l.View, l.Snapshot and l.After are valid although l.Damage is set.
 func (l *RecoveredLog) SalvageMark() (SalvageMark, bool) {
-	if l.Damage == nil || l.Damage.File != salvageMarkFile {
-		return SalvageMark{}, false
+	if m := decodeMark(l.Damage); m != nil {
+		return m.SalvageMark, true
 	}
-	return SalvageMark{Prefix: l.Damage.Pos&markPrefix != 0, Accepted: l.Damage.Pos&markAccepted != 0}, true
+	return SalvageMark{}, false
 }
 
-// A logMark is a mark as a Log holds it in memory, with the log's end offset and generation at the time of
-// marking. An append, truncation or reset changes one of those two, and so cancels the mark.
+// A logMark is a salvage mark in memory.
 type logMark struct {
-	encoded    *DamageError // the encoded mark
+	SalvageMark
+	endUnknown bool   // records after the log end may be lost
+	reason     string // for the operator
+
+	// The log when it was marked. An append, truncation or reset changes one of these, and so cancels the mark.
 	end        record.Offset
 	generation uint32
 }
 
-// setSalvageMark marks the log with d. The mark is kept in the log's rareState, a separate allocation for rarely used
-// fields. That also holds the producer snapshot at the log start, which stays unchanged.
-func (l *Log) setSalvageMark(d *DamageError) {
-	l.setRareState(l.startSnapshot(), &logMark{d, l.state.end, l.state.generation})
+// decodeMark returns nil if d is nil or real corruption.
+func decodeMark(d *DamageError) *logMark {
+	if d == nil || d.File != salvageMarkFile {
+		return nil
+	}
+	roles := SalvageMark{Prefix: d.Pos&markPrefix != 0, Accepted: d.Pos&markAccepted != 0}
+	return &logMark{SalvageMark: roles, endUnknown: d.Pos&markEndUnknown != 0, reason: d.What}
 }
 
-// salvageMark returns the log's encoded mark, or nil if it has none or has changed since it was marked.
-func (l *Log) salvageMark() *DamageError {
+// encode is the inverse of decodeMark.
+func (m *logMark) encode() *DamageError {
+	if m == nil {
+		return nil
+	}
+	d := &DamageError{File: salvageMarkFile, What: m.reason}
+	if m.endUnknown {
+		d.Pos |= markEndUnknown
+	}
+	if m.Prefix {
+		d.Pos |= markPrefix
+	}
+	if m.Accepted {
+		d.Pos |= markAccepted
+	}
+	return d
+}
+
+func (l *Log) setSalvageMark(m *logMark) {
+	m.end, m.generation = l.state.end, l.state.generation
+	l.setRareState(l.startSnapshot(), m)
+}
+
+func (l *Log) clearSalvageMark() { l.setRareState(l.startSnapshot(), nil) }
+
+// salvageMark returns the log's mark, or nil if it has none or has changed since it was marked.
+func (l *Log) salvageMark() *logMark {
 	if m := l.rareState().mark; m != nil && m.end == l.state.end && m.generation == l.state.generation {
-		return m.encoded
+		return m
 	}
 	return nil
 }
 
-// reportedDamage returns why the log must not be served: its mark, its real corruption, or
-// nil. If the log has both, the mark's flags decide:
-//   - With markPrefix or markAccepted, the salvage left a readable log. The corruption is therefore new,
-//     and is reported.
-//   - With neither, the salvage may have left segments without files on purpose, for lost offsets. Those
-//     look like corruption, so the mark is reported.
+// reportedDamage returns why the log must not be served: its mark, its corruption, or nil. If the salvage left a
+// readable log, corruption is new and takes precedence. Otherwise it may be a segment that was left without files on
+// purpose, for lost offsets.
 func (l *Log) reportedDamage() *DamageError {
 	mark := l.salvageMark()
-	if mark == nil {
-		return l.state.damage
-	}
-	leftReadable := mark.Pos&(markPrefix|markAccepted) != 0
+	leftReadable := mark == nil || mark.Prefix || mark.Accepted
 	if leftReadable && l.state.damage != nil {
 		return l.state.damage
 	}
-	return mark
+	return mark.encode()
 }
 
 // Resume adds an edit that durably removes a log's mark.

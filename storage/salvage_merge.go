@@ -1,19 +1,5 @@
 package storage
 
-// A salvage rebuilds a corrupt store from what is left of its files. This file is the step that assembles one log
-// from its segments. It starts from a logMetadata, which is what the checkpoint, the journal and the file names still
-// say about the log.
-//
-// A source is a segment that may hold batches of the log. It is live if the checkpoint or the journal names
-// it as part of the log. Other sources are either left over from a truncation or compaction, or were named
-// only by metadata that is lost. A batch is stale if a truncation has removed it from the log, although a
-// file still has it. Each truncation raises the log's generation, a counter in the names of new segments. A segment's
-// generation therefore shows which truncations came after it, unless the segment is compacted.
-//
-// mergeLog scans the sources from the most trusted to the least, and takes the intact batches that are not
-// stale and whose offsets it still lacks. It takes them in ranges, each of which is consecutive batches of
-// one source. The offsets that no range covers are holes, and are reported as lost.
-
 import (
 	"maps"
 	"math"
@@ -24,17 +10,12 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// mergeLog assembles a log from the intact batches of its sources, and updates l to match the result. The
-// result's isPrefix flag says that the log is a prefix of what this replica held, so that a follower may
-// continue it. The flag starts out set, and any sign of a hole or of a stale batch clears it.
+// mergeLog assembles a log from the intact batches of its sources, the most trusted first, and updates l to match.
+// The result starts out as a prefix, until there is a sign of a lost offset or of a stale batch.
 func mergeLog(fsys vfs.FS, l *logMetadata) (SalvagedLog, error) {
-	// l.exact means that no journal record of the log is missing.
-	out := SalvagedLog{ID: l.id, metadata: l, StartUnknown: !l.exact, Damaged: l.damage != nil, isPrefix: true}
-	// An earlier salvage leaves a mark, which is stored as a DamageError with flags in Pos. Start from its findings:
-	// the log counts as damaged unless an operator has accepted the loss, and is a prefix only if it was one then.
-	if l.damage != nil && l.damage.File == salvageMarkFile {
-		out.Damaged = l.damage.Pos&markAccepted == 0
-		out.isPrefix = l.damage.Pos&markPrefix != 0
+	out := SalvagedLog{ID: l.id, metadata: l, StartUnknown: !l.exact, Damaged: l.corrupt, isPrefix: true}
+	if l.mark != nil {
+		out.Damaged, out.isPrefix = !l.mark.Accepted, l.mark.Prefix
 	}
 	sources := l.usableSources()
 	out.Start, out.End = l.start, l.end
@@ -48,7 +29,7 @@ func mergeLog(fsys vfs.FS, l *logMetadata) (SalvagedLog, error) {
 	}
 	out.finish()
 	// An earlier acceptance still holds if no offsets are newly lost and no journal record is missing.
-	out.Accepted = l.damage != nil && !out.Damaged && l.exact
+	out.Accepted = l.mark != nil && !out.Damaged && l.exact
 	return out, nil
 }
 

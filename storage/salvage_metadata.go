@@ -1,19 +1,5 @@
 package storage
 
-// This file is the first step of a salvage, which rebuilds a corrupt store from what is left of its files. It collects
-// what is still known about each log. It starts from the checkpoint, applies every journal group that is intact, and
-// then lists the segment files. The checkpoint and any number of groups may be missing, so it also tracks which of its
-// facts are certain.
-//
-// The result for a log is a set of sources, which are the segments that may hold its batches, and a list of
-// truncations. A source is live if the checkpoint or the journal names it as part of the log. A batch is stale if a
-// truncation has removed it from the log, although a file still has it. The next step (salvage_merge.go) uses the
-// truncations to leave out the stale batches.
-//
-// A journal group is one numbered, atomic write of journal records. An append's record either has a copy of its batches
-// or is an extent, which only locates them in a segment. A log's generation is a counter in the names of its segment
-// files. Each truncation raises it, so a name shows which truncations the file predates.
-
 import (
 	"errors"
 	"fmt"
@@ -39,14 +25,12 @@ type salvageMetadata struct {
 	upgraded      bool           // the store uses the newest checkpoint format
 
 	// complete says that the checkpoint and every group since were read.
-	complete bool
-	// hasMissingLogsMark says that the store has the placeholder log MissingLogs, by which an earlier
-	// salvage recorded that whole logs may be lost.
-	hasMissingLogsMark bool
+	complete           bool
+	hasMissingLogsMark bool // the store has the log MissingLogs
 
-	firstFile               journal.Seq // the journal file at which the checkpoint says replay starts
-	lastGroup               uint64      // the highest group number seen so far
-	lastCompactedGeneration uint32      // the highest generation of any segment, which new compacted ones must exceed
+	firstFile   journal.Seq // the journal file at which the checkpoint says replay starts
+	lastGroup   uint64      // the highest group number seen so far
+	generations compactedGenerations
 }
 
 // logMetadata is what is known about one log.
@@ -77,7 +61,8 @@ type logMetadata struct {
 	snapshotEnd             record.Offset
 	compaction              Compaction
 
-	damage *DamageError // the corruption or salvage mark that the checkpoint records, or nil
+	corrupt bool     // the checkpoint records corruption
+	mark    *logMark // of an earlier salvage, or nil
 }
 
 // A truncation says that the batches from offset on are stale in all segments of a lower generation.
@@ -90,7 +75,7 @@ type truncation struct {
 // have the batches.
 type salvageSource struct {
 	seg       *segment
-	live      bool
+	live      bool          // the checkpoint or the journal names it as part of the log
 	onDisk    bool          // its segment file exists
 	staleFrom record.Offset // its batches from here on are stale
 	// marker is not nil if the file was reused and may still have batches of its earlier segment.
@@ -141,9 +126,8 @@ func readSalvageMetadata(fsys vfs.FS, cfg Config, cause *DamageError) (*salvageM
 
 // readCheckpoint returns the first journal file to read, or 0 if the checkpoint is unusable.
 func (m *salvageMetadata) readCheckpoint(fsys vfs.FS, cause *DamageError) (journal.Seq, error) {
-	s := &Store{fs: fsys}
+	s := newLogSet(fsys)
 	var c decodedCheckpoint
-	// tolerantFS reads a failing sector as filler bytes, so that it appears as corruption and not as an I/O error.
 	payload, err := checkpoint.Read(tolerantFS{fsys}, checkpointName)
 	if err == nil {
 		c, err = s.loadCheckpoint(tolerantFS{fsys}, payload)
@@ -182,7 +166,7 @@ func metadataOf(log *Log) *logMetadata {
 	l.compaction = v.compaction
 	l.snapshot, l.snapshotEnd = log.snapshot, log.snapshotEnd
 	l.startSnapshot = log.startSnapshot()
-	l.damage = log.reportedDamage()
+	l.corrupt, l.mark = v.damage != nil, log.salvageMark()
 	for i := range v.numSegments() {
 		p := v.segmentAt(i)
 		s := l.addLive(p.seg.base, p.seg.generation)
@@ -196,11 +180,9 @@ func metadataOf(log *Log) *logMetadata {
 			s.runChecksums = append(s.runChecksums, checksumOf(p.openRun.entry(p.size, p.maxTime)))
 		}
 	}
-	d := v.damage
-	mark := log.rareState().mark
-	switch {
-	case mark != nil: // an earlier salvage left its flags in Pos
-		l.endKnown = mark.encoded.Pos&markEndUnknown == 0
+	switch d := v.damage; {
+	case l.mark != nil:
+		l.endKnown = !l.mark.endUnknown
 	case d != nil && d.File == v.active.name() && d.Pos >= v.size:
 		// An earlier recovery stopped at batches missing from the active segment, so the checkpoint lacks
 		// the log's later changes.
@@ -291,8 +273,8 @@ func (m *salvageMetadata) applyRecord(rec journalRecord) {
 		l = m.addUnknownLog(rec.log)
 	}
 	// Any record of a log removes the mark of an earlier salvage.
-	if l.damage != nil && l.damage.File == salvageMarkFile {
-		l.damage = nil
+	if l.mark != nil {
+		l.mark = nil
 		l.endKnown = l.exact
 	}
 	switch rec.kind {
@@ -450,7 +432,7 @@ func (m *salvageMetadata) listSegments(fsys vfs.FS) error {
 		if !ok || baseOffset < 0 || id.Partition < 0 || !canonical {
 			continue
 		}
-		m.lastCompactedGeneration = max(m.lastCompactedGeneration, generation)
+		m.generations.observe(generation)
 		l := m.logs[id]
 		// A missing group may have created this log if it is unknown, or if it was deleted and this uncompacted
 		// file has a later generation than the deleted log.
@@ -468,7 +450,6 @@ func (m *salvageMetadata) listSegments(fsys vfs.FS) error {
 		s.onDisk = s.onDisk || !isIndex
 	}
 	for _, name := range names {
-		// A marker file says that its segment overwrites a deleted one; see reused_file.go.
 		key, newestStale, ok := parseMarkerName(name)
 		if !ok || m.logs[key.log] == nil {
 			continue
@@ -479,7 +460,7 @@ func (m *salvageMetadata) listSegments(fsys vfs.FS) error {
 	}
 	for _, l := range m.logs { //pawl:unordered a maximum
 		for _, s := range l.live {
-			m.lastCompactedGeneration = max(m.lastCompactedGeneration, s.seg.generation)
+			m.generations.observe(s.seg.generation)
 		}
 	}
 	return nil

@@ -1,13 +1,5 @@
 package storage
 
-// A salvage rebuilds a store from whatever is left of its files (salvage.go). This file finds the intact batches in one
-// possibly corrupt segment, called a source. The source is read together with its patches, which are the journal's
-// copies of its batches. After a corrupt batch, the scan searches for the next intact one. It uses a batchCursor, which
-// reads at its position without advancing it.
-//
-// A segment may have overwritten the file of a deleted one, whose batches can remain beyond its end. The source then
-// has a marker (reused_file.go), which rejects those batches by their timestamps.
-
 import (
 	"bytes"
 	"errors"

@@ -1,14 +1,5 @@
 package storage
 
-// A salvage rebuilds a corrupt store from what is left of its files. This file writes the new store that the salvage
-// has planned. The plan's metadata is what could be read from the old checkpoint and journal. The plan describes each
-// log as a sequence of intact ranges and holes. An intact range is consecutive batches in an old segment file, and a
-// hole is a range of lost offsets.
-//
-// Each intact range becomes one sealed segment. Each hole becomes segments of gap batches if an operator has
-// accepted the loss, and otherwise a segment without files, which keeps the log unreadable. New files go to
-// a staging directory, from which salvage_commit.go installs them.
-
 import (
 	"bytes"
 	"errors"
@@ -37,21 +28,18 @@ const (
 // the new store uses that file in place.
 type salvageWriter struct {
 	*Salvage
-	opts     SalvageOptions
-	store    *Store          // holds the new logs, only to encode their checkpoint
-	inPlace  map[string]bool // the old segment and index files that the new store uses
-	unsynced []vfs.File      // open files, which syncFiles syncs and closes
+	opts        SalvageOptions
+	set         *logSet // the new logs
+	generations compactedGenerations
+	inPlace     map[string]bool // the old segment and index files that the new store uses
+	unsynced    []vfs.File      // open files, which syncFiles syncs and closes
 }
 
 // stageFiles writes and syncs the new files, and returns the names of those that they replace.
 func (p *Salvage) stageFiles(opts SalvageOptions) (replaced []string, err error) {
 	m := p.metadata
-	w := &salvageWriter{Salvage: p, opts: opts, inPlace: map[string]bool{}, store: &Store{
-		volume:                  &volume{p.fs, m.indexInterval},
-		logs:                    map[LogID]*Log{},
-		upgraded:                m.upgraded,
-		lastCompactedGeneration: m.lastCompactedGeneration,
-	}}
+	w := &salvageWriter{Salvage: p, opts: opts, set: newLogSet(p.fs), generations: m.generations, inPlace: map[string]bool{}}
+	w.set.indexInterval, w.set.upgraded = m.indexInterval, m.upgraded
 	defer func() { err = errors.Join(err, w.closeFiles()) }()
 	if err := resetStagingDir(p.fs); err != nil {
 		return nil, err
@@ -63,9 +51,9 @@ func (p *Salvage) stageFiles(opts SalvageOptions) (replaced []string, err error)
 	}
 	// No operator has seen the plan, so leave a marked placeholder log that reports the possible loss.
 	if p.LogsMayBeMissing && opts.Accept == nil {
-		l := &Log{state: newLogState(w.store.newSegment(MissingLogs(), 0, 0))}
-		l.setSalvageMark(&DamageError{File: salvageMarkFile, What: "whole logs may be lost" + w.causeSuffix()})
-		w.store.logs[MissingLogs()] = l
+		l := &Log{state: newLogState(w.set.newSegment(MissingLogs(), 0, 0))}
+		l.setSalvageMark(&logMark{reason: "whole logs may be lost" + w.causeSuffix()})
+		w.set.addLog(MissingLogs(), l)
 	}
 	if err := w.create(reportName, strings.NewReader(opts.Report)); err != nil {
 		return nil, err
@@ -96,13 +84,11 @@ func (w *salvageWriter) writeCheckpoint() error {
 	if err := journal.CreateEmpty(w.fs, stagingDir, seq, lastGroup+1); err != nil {
 		return err
 	}
-	payload := w.store.encodeCheckpointAt(w.metadata.indexInterval, seq, lastGroup)
+	payload := w.set.encodeLogs(w.set.sortedLogIDs(), seq, lastGroup)
 	return checkpoint.Write(w.fs, path.Join(stagingDir, checkpointName), payload)
 }
 
-// replacedFiles lists the files of the old store that the new one does not use in place: its checkpoint,
-// journal files, segments and indexes, which storePath recognizes by name, and the clean-shutdown
-// marker.
+// replacedFiles lists the files of the old store that the new one does not use in place.
 func (w *salvageWriter) replacedFiles() (replaced []string, err error) {
 	for _, dir := range []string{"", journalDir, logsDir} {
 		names, err := w.fs.List(dir)
@@ -120,16 +106,14 @@ func (w *salvageWriter) replacedFiles() (replaced []string, err error) {
 	return replaced, nil
 }
 
-// writeLog writes the files of one log and adds it to w.store. Every range becomes a sealed segment, and
+// writeLog writes the files of one log and adds it to w.set. Every range becomes a sealed segment, and
 // appends continue in a new generation, so that no old file name gets new bytes.
 func (w *salvageWriter) writeLog(l *SalvagedLog) error {
 	meta := l.metadata
 	accepted := w.opts.Accept != nil && w.opts.Accept(l)
-	active := w.store.newSegment(l.ID, l.End, meta.generation+1)
-	// state is the new log, which writeHole and writeRange extend. Its initial segment only sets the log start
-	// offset, and is discarded. For each segment, setActive starts it, addBatch accounts for a batch, and
-	// state.roll(nil) seals it and returns its index entries.
-	state := newLogState(w.store.newSegment(l.ID, l.Start, 0))
+	active := w.set.newSegment(l.ID, l.End, meta.generation+1)
+	// The initial segment only sets the log start offset, and is discarded.
+	state := newLogState(w.set.newSegment(l.ID, l.Start, 0))
 	for _, r := range l.ranges {
 		if err := w.writeHole(state, r.first, r.epoch, accepted); err != nil {
 			return err
@@ -155,46 +139,30 @@ func (w *salvageWriter) writeLog(l *SalvagedLog) error {
 	if mark := w.markFor(l, accepted); mark != nil {
 		log.setSalvageMark(mark)
 	}
-	w.store.logs[l.ID] = log
+	w.set.addLog(l.ID, log)
 	return nil
 }
 
-// markFor returns the salvage mark that keeps a log offline, or nil if the log is known to have lost nothing.
-// A mark is encoded as a DamageError with flags in Pos and a message for the operator in What.
-func (w *salvageWriter) markFor(l *SalvagedLog, accepted bool) *DamageError {
-	// old is the mark of an earlier salvage, if any. A log that has one stays marked.
-	old := l.metadata.damage
-	if old != nil && old.File != salvageMarkFile {
-		old = nil
-	}
-	// exact means that none of the log's journal records is missing. isPrefix means that the log has neither a hole nor
-	// a record that a truncation had removed.
+// markFor returns a log's mark, or nil if the log had none and is known to have lost nothing.
+func (w *salvageWriter) markFor(l *SalvagedLog, accepted bool) *logMark {
+	old := l.metadata.mark
 	if old == nil && l.metadata.exact && len(l.Lost) == 0 && l.isPrefix {
 		return nil
 	}
-	// Choose the message: each of the following reasons overrides those before it. The old mark's message
-	// is kept if the checkpoint and the journal have no new corruption.
-	mark := &DamageError{File: salvageMarkFile, What: "the log start offset may have changed"}
-	if l.metadata.exact {
-		mark.What = "an index contradicts its segment"
+	mark := &logMark{SalvageMark: SalvageMark{Prefix: l.isPrefix, Accepted: accepted || l.Accepted}, endUnknown: l.EndUnknown}
+	switch {
+	case old != nil && w.Cause == nil:
+		mark.reason = old.reason
+	case len(l.Lost) > 0:
+		mark.reason = fmt.Sprintf("offsets %s are lost", l.Lost[0])
+	case l.EndUnknown:
+		mark.reason = fmt.Sprintf("records from offset %d on may be lost", l.End)
+	case l.metadata.exact:
+		mark.reason = "an index contradicts its segment"
+	default:
+		mark.reason = "the log start offset may have changed"
 	}
-	if l.EndUnknown {
-		mark.Pos = markEndUnknown
-		mark.What = fmt.Sprintf("records from offset %d on may be lost", l.End)
-	}
-	if len(l.Lost) > 0 {
-		mark.What = fmt.Sprintf("offsets %s are lost", l.Lost[0])
-	}
-	mark.What += w.causeSuffix()
-	if old != nil && w.Cause == nil {
-		mark.What = old.What
-	}
-	if l.isPrefix {
-		mark.Pos |= markPrefix
-	}
-	if accepted || l.Accepted { // in this salvage, or in an earlier one
-		mark.Pos |= markAccepted
-	}
+	mark.reason += w.causeSuffix()
 	return mark
 }
 
@@ -209,8 +177,7 @@ func (w *salvageWriter) causeSuffix() string {
 // newSegment returns a segment with an unused file name. It takes a compacted generation, because a
 // higher ordinary generation would be read as evidence of a truncation.
 func (w *salvageWriter) newSegment(id LogID, base record.Offset) *segment {
-	w.store.lastCompactedGeneration = (w.store.lastCompactedGeneration + 1) | compactedGeneration
-	return w.store.newSegment(id, base, w.store.lastCompactedGeneration)
+	return w.set.newSegment(id, base, w.generations.next())
 }
 
 // writeHole covers the lost offsets from the end of v up to next, if there are any.
@@ -264,7 +231,7 @@ func setGapTimes(segments []*segment) {
 // that file, and any other is copied to a new one.
 func (w *salvageWriter) writeRange(state *logState, r intactRange) error {
 	source := r.source
-	seg := w.store.newSegment(state.log, source.seg.base, source.seg.generation)
+	seg := w.set.newSegment(state.log, source.seg.base, source.seg.generation)
 	if r.from > 0 {
 		seg = w.newSegment(state.log, r.first)
 	}
@@ -298,16 +265,14 @@ func (w *salvageWriter) writeRange(state *logState, r intactRange) error {
 	return w.writeIndex(seg, entries)
 }
 
-// keepInPlace keeps a segment file whose intact range r starts at position 0. It writes the patches, which are the
-// journal's copies of the segment's batches, into the file. It also saves a copy of the bytes after r, which the next
-// Open truncates.
+// keepInPlace keeps a segment file whose intact range r starts at position 0, and writes the patches into it. It saves
+// a copy of the bytes after r, which the next Open truncates.
 func (w *salvageWriter) keepInPlace(r intactRange, old *sourceFile) error {
 	s := r.source
 	name := s.seg.name()
 	w.inPlace[name] = true
 	end := old.fileSize
-	// A marker says that the file was reused from a deleted segment. The bytes after writtenBytes are then deleted
-	// data, which may be most of the file, so they are not saved.
+	// A stale tail is deleted data, and may be most of the file, so it is not saved.
 	if s.marker != nil {
 		end = min(end, s.writtenBytes)
 	}

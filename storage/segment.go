@@ -12,12 +12,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// A segment is one file of a log, and its index. Views, the immutable snapshots of a log that readers use, share
-// segments, so written bytes never change: a segment grows only while it is active, and is then sealed. A truncation
-// creates a new sealed segment over the same file and marks the old one as gone.
-//
-// The file's name includes a generation, so that a name is never used again for different data. A log's generation
-// counts its truncations and deletions. Compacted segments have generations of their own, from 2^31 on.
+// A segment is one file of a log, and its index. Views share segments, so written bytes never change: a segment grows
+// only while it is active. A truncation creates a new sealed segment over the same file and marks the old one as gone.
 //
 // Files are opened on first use. Their descriptors belong to the vfs.Cache under the store, which
 // closes them on eviction or removal; a Region holds only a handle.
@@ -35,9 +31,8 @@ type segment struct {
 	maxTime    record.Timestamp // the greatest timestamp of any batch
 	times      segmentTimes
 
-	// The journal may have extents for this segment: records that point to batches in its file instead of holding a
-	// copy. neededUntil is the number of the checkpoint that supersedes them. While the log exists, the file must not
-	// be removed before that checkpoint is durable, because recovery would read it.
+	// neededUntil is the checkpoint that supersedes the segment's extents. While the log exists, the file must not be
+	// removed before that is durable, because recovery would read it.
 	neededUntil checkpointNumber
 
 	file  atomic.Pointer[vfs.File]
@@ -60,12 +55,6 @@ type segment struct {
 	// checkpoint neededUntil syncs them but does not clear the flag, so it counts only until that is
 	// durable.
 	unsynced bool
-}
-
-// A volume holds what all segments of a store share.
-type volume struct {
-	fs            vfs.FS
-	indexInterval int64 // minimum bytes per index entry
 }
 
 // verifyCache caches the results of verifying a segment.

@@ -40,8 +40,8 @@ func (t *segmentTimes) fillUnknown(now record.Timestamp) {
 
 // Stamp uses now for the append times that recovery could not restore. The journal does not store append times, and
 // checkpoints do so only from version 4 on. Stamp must be called right after Open, before any view is shared.
-func (s *Store) Stamp(now record.Timestamp) {
-	for _, l := range s.logs { //pawl:unordered each log by itself
+func (lw *logWriter) Stamp(now record.Timestamp) {
+	for _, l := range lw.logs { //pawl:unordered each log by itself
 		for _, seg := range l.state.sealed {
 			seg.times.fillUnknown(now)
 		}

@@ -9,24 +9,31 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// compactedGeneration is a bit of a segment's generation, which is a number in its file name. For a segment that
-// appends have written, the generation counts the log's truncations. The bit is set in the segments that compaction, a
-// repair, a split or a salvage writes. These are numbered per store instead, so an output has its final name from the
-// start.
+// compactedGeneration is the bit that is set in the generation of a compacted segment.
 const compactedGeneration = 1 << 31
 
-// A segmentWriter writes a new segment and its index, for compaction, a repair or a split, which frees the deleted
-// part of a segment. No log refers to the files until they are committed, so recovery removes them after a crash.
+// compactedGenerations numbers the compacted segments of a store, so that an output has its final name from the start.
+type compactedGenerations struct{ last uint32 }
+
+// observe notes a generation that is in use.
+func (g *compactedGenerations) observe(generation uint32) { g.last = max(g.last, generation) }
+
+func (g *compactedGenerations) next() uint32 {
+	g.last = (g.last + 1) | compactedGeneration
+	return g.last
+}
+
+// A segmentWriter writes a compacted segment and its index. No log refers to the files until they are committed, so
+// recovery removes them after a crash.
 type segmentWriter struct {
-	store        *Store
+	*volume
 	state        *logState // a scratch log that tracks the output's size and index, as its active segment
 	buffer       []byte    // the end of the output, not written yet
 	bufferBytes  int64     // the size at which add flushes buffer
 	writtenBytes *int64    // the caller's counter of bytes written
 	unsynced     bool      // flush has run since the last syncWritten
 
-	// The offsets [state.end, gapEnd) were removed and belong to gapEpoch. closeGap will write a gap
-	// batch for them, which is a batch without records.
+	// The offsets [state.end, gapEnd) were removed and belong to gapEpoch. closeGap writes their gap batch.
 	gapEnd   record.Offset
 	gapEpoch record.LeaderEpoch
 
@@ -36,10 +43,9 @@ type segmentWriter struct {
 
 // newSegmentWriter returns a writer of a segment with the log and base offset of first, and a new
 // generation. buffer is an empty slice to reuse, or nil. The files are created by the first flush.
-func (s *Store) newSegmentWriter(first *segment, buffer []byte, bufferBytes int64, written *int64) *segmentWriter {
-	s.lastCompactedGeneration = (s.lastCompactedGeneration + 1) | compactedGeneration
-	state := newLogState(s.newSegment(first.log, first.base, s.lastCompactedGeneration))
-	return &segmentWriter{store: s, state: state, buffer: buffer, bufferBytes: bufferBytes, writtenBytes: written}
+func (cp *compactor) newSegmentWriter(first *segment, buffer []byte, bufferBytes int64, written *int64) *segmentWriter {
+	state := newLogState(cp.newSegment(first.log, first.base, cp.generations.next()))
+	return &segmentWriter{volume: cp.volume, state: state, buffer: buffer, bufferBytes: bufferBytes, writtenBytes: written}
 }
 
 // add takes the next input batch, in, together with kept, which is what compaction has left of it. It
@@ -123,7 +129,7 @@ func (w *segmentWriter) write(file *atomic.Pointer[vfs.File], name string, b []b
 		return nil
 	}
 	if file.Load() == nil {
-		f, err := w.store.fs.Create(name)
+		f, err := w.fs.Create(name)
 		if err != nil {
 			return fmt.Errorf("create %s: %w", name, err)
 		}
@@ -149,20 +155,20 @@ func (w *segmentWriter) syncWritten() error {
 	return nil
 }
 
-// finish makes the output durable and returns it as a sealed segment.
-func (w *segmentWriter) finish() (*segment, error) {
+// finish makes the output, w.state.active, durable and seals it.
+func (w *segmentWriter) finish() error {
 	s, seg := w.state, w.state.active
 	w.closeGap()
 	s.finishRun()
 	if err := w.flush(); err != nil {
-		return nil, err
+		return err
 	}
-	err := w.store.fs.SyncFiles([]vfs.File{*seg.file.Load(), *seg.index.Load()})
+	err := w.fs.SyncFiles([]vfs.File{*seg.file.Load(), *seg.index.Load()})
 	if err == nil {
-		err = w.store.fs.SyncDir(logsDir)
+		err = w.fs.SyncDir(logsDir)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("sync %s: %w", seg.name(), err)
+		return fmt.Errorf("sync %s: %w", seg.name(), err)
 	}
 	s.times.fillUnknown(w.newestInput)
 	seg.size = s.size
@@ -170,16 +176,24 @@ func (w *segmentWriter) finish() (*segment, error) {
 	seg.numEntries = s.entriesOnFile
 	seg.maxTime = s.maxTime
 	seg.times = s.times
-	return seg, nil
+	return nil
 }
 
-// remove closes and deletes the output's files.
+// discard is remove, but a failure fails the store.
+func (w *segmentWriter) discard() error {
+	if err := w.remove(); err != nil {
+		return w.fail(err)
+	}
+	return nil
+}
+
+// remove closes and deletes the output's files. w may be nil.
 func (w *segmentWriter) remove() error {
-	seg := w.state.active
-	if seg.file.Load() == nil {
+	if w == nil || w.state.active.file.Load() == nil {
 		return nil
 	}
-	if err := w.store.removeFiles([]string{seg.name(), seg.indexName()}); err != nil {
+	seg := w.state.active
+	if err := w.removeFiles([]string{seg.name(), seg.indexName()}); err != nil {
 		return err
 	}
 	return closeIdle(seg)

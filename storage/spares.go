@@ -1,14 +1,7 @@
 package storage
 
-// This file keeps the files of segments that retention has deleted, so that new segments can overwrite them.
-// That saves the file system from freeing and allocating their blocks, and a sync from writing metadata.
-//
-// A checkpoint turns such a file into a spare instead of removing it. A spare is used only by the log that it
-// came from, so a file never holds the records of two partitions. A log keeps at most as many spares as it has
-// recently begun segments.
-//
-// Once a segment has taken a spare, the part that it has not overwritten yet is the stale tail, and an empty marker
-// file records that the tail exists. reused_file.go handles both.
+// A spare is used only by the log that it came from, so a file never holds the records of two partitions. A log keeps
+// at most as many spares as it has recently begun segments.
 
 import (
 	"errors"
@@ -62,44 +55,40 @@ type segmentRoll struct {
 	at  time.Duration
 }
 
-// reusePool is the state of file reuse in a store.
+// A reusePool passes spares from the checkpointWriter to the log writer. Any goroutine may use it.
 type reusePool struct {
-	// These fields belong to the log writer, the one goroutine that changes logs.
-	rolls    []segmentRoll // within ReusePolicy.MaxAge, oldest first
-	newRolls []LogID       // the logs that have rolled since the last checkpoint began; the next one adds the time
-
+	*volume
 	mu     sync.Mutex
 	spares []*spare      // oldest first
 	reused []*reusedFile // the segments whose markers exist
 }
 
 // ReuseStatus describes the deleted data that the store keeps. It may be called on any goroutine.
-func (s *Store) ReuseStatus() (status ReuseStatus) {
+func (p *reusePool) ReuseStatus() (status ReuseStatus) {
 	add := func(bytes int64, since time.Duration) {
 		if bytes > 0 && (status.Bytes == 0 || since < status.Since) {
 			status.Since = since
 		}
 		status.Bytes += bytes
 	}
-	s.reuse.mu.Lock()
-	defer s.reuse.mu.Unlock()
-	for _, sp := range s.reuse.spares {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, sp := range p.spares {
 		add(sp.seg.size, sp.since)
 	}
-	for _, r := range s.reuse.reused {
+	for _, r := range p.reused {
 		add(r.staleBytes(), r.spareSince)
 	}
 	return status
 }
 
-// dropExpired drops the oldest segments of the log v. Like dropSegments, it adds their files to s.obsolete, the files
-// that the next checkpoint removes, but it lets that checkpoint keep them as spares.
-func (s *Store) dropExpired(v *logState, segments []*segment) {
+// dropExpired is dropSegments for the oldest segments of the log v, whose files may become spares.
+func (sf *segmentFiles) dropExpired(v *logState, segments []*segment) {
 	for _, seg := range segments {
-		next := len(s.obsolete)
-		s.dropSegments([]*segment{seg})
-		if len(s.obsolete) > next { // the entry of the segment file precedes that of its index
-			s.obsolete[next].spare = &spare{seg: seg, logGeneration: v.generation}
+		next := len(sf.obsolete)
+		sf.dropSegments([]*segment{seg})
+		if len(sf.obsolete) > next { // the entry of the segment file precedes that of its index
+			sf.obsolete[next].spare = &spare{seg: seg, logGeneration: v.generation}
 		}
 	}
 }
@@ -149,14 +138,14 @@ func (b *reuseBudget) chooseSpares(files []obsoleteFile) {
 
 // countRecentRolls dates the new rolls, forgets those older than the policy's MaxAge, and returns the number that
 // each log has left.
-func (p *reusePool) countRecentRolls(policy ReusePolicy) map[LogID]int {
-	for _, id := range p.newRolls {
-		p.rolls = append(p.rolls, segmentRoll{id, policy.Now})
+func (sf *segmentFiles) countRecentRolls(policy ReusePolicy) map[LogID]int {
+	for _, id := range sf.newRolls {
+		sf.rolls = append(sf.rolls, segmentRoll{id, policy.Now})
 	}
-	p.newRolls = nil
-	p.rolls = slices.DeleteFunc(p.rolls, func(r segmentRoll) bool { return policy.Now-r.at >= policy.MaxAge })
+	sf.newRolls = nil
+	sf.rolls = slices.DeleteFunc(sf.rolls, func(r segmentRoll) bool { return policy.Now-r.at >= policy.MaxAge })
 	counts := map[LogID]int{}
-	for _, r := range p.rolls {
+	for _, r := range sf.rolls {
 		counts[r.log]++
 	}
 	return counts
@@ -165,20 +154,20 @@ func (p *reusePool) countRecentRolls(policy ReusePolicy) map[LogID]int {
 // applyReusePolicy charges the existing stale tails and spares to a new budget, and schedules the removal of the spares
 // that it does not admit. It returns the reused files whose stale tails and markers must go, and the budget that is
 // left for new spares.
-func (s *Store) applyReusePolicy() (finished []*reusedFile, budget *reuseBudget) {
-	pool := &s.reuse
-	budget = &reuseBudget{ReusePolicy: s.options.Reuse, logs: s.logs, demand: pool.countRecentRolls(s.options.Reuse)}
+func (cs *checkpointStarter) applyReusePolicy() (finished []*reusedFile, budget *reuseBudget) {
+	pool := cs.files.reuse
+	budget = &reuseBudget{ReusePolicy: cs.options.Reuse, logs: cs.logs, demand: cs.files.countRecentRolls(cs.options.Reuse)}
 
 	pool.mu.Lock()
 	defer pool.mu.Unlock()
 	for _, r := range pool.reused {
-		l := s.logs[r.seg.log]
+		l := cs.logs[r.seg.log]
 		isActive := l != nil && l.state.active == r.seg
 		stale := r.staleBytes()
 		keepsTail := isActive && stale > 0 && budget.admit(stale, r.spareSince)
 		if !keepsTail {
 			finished = append(finished, r)
-			s.markDirty(r.seg) // its marker may go only after a sync
+			cs.files.markDirty(r.seg) // its marker may go only after a sync
 		}
 	}
 	pool.spares = slices.DeleteFunc(pool.spares, func(sp *spare) bool {
@@ -186,7 +175,7 @@ func (s *Store) applyReusePolicy() (finished []*reusedFile, budget *reuseBudget)
 			return false
 		}
 		assert.Reached("storage: unused spare file released")
-		s.obsolete = append(s.obsolete, obsoleteFile{name: sp.name()})
+		cs.files.obsolete = append(cs.files.obsolete, obsoleteFile{name: sp.name()})
 		return true
 	})
 	return finished, budget
@@ -194,8 +183,8 @@ func (s *Store) applyReusePolicy() (finished []*reusedFile, budget *reuseBudget)
 
 // keepSpare turns the file of a deleted segment into a spare, and reports whether it could. A checkpoint calls it
 // in place of removing the file, so the cause of a failure does not matter.
-func (s *Store) keepSpare(sp *spare) bool {
-	cache, ok := s.fs.(*vfs.Cache)
+func (p *reusePool) keepSpare(sp *spare) bool {
+	cache, ok := p.fs.(*vfs.Cache)
 	if !ok {
 		return false
 	}
@@ -213,9 +202,9 @@ func (s *Store) keepSpare(sp *spare) bool {
 		}
 		return false
 	}
-	s.reuse.mu.Lock()
-	defer s.reuse.mu.Unlock()
-	s.reuse.spares = append(s.reuse.spares, sp)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.spares = append(p.spares, sp)
 	return true
 }
 
@@ -229,8 +218,7 @@ func (p *reusePool) takeSpare(seg *segment, batches []record.Batch) *spare {
 		return nil
 	}
 	sp := p.spares[i]
-	// A salvage, which rebuilds a log by scanning its files, tells new batches from stale ones by their timestamps. So
-	// all must be newer than the spare's.
+	// A salvage tells new batches from stale ones by their timestamps.
 	if slices.ContainsFunc(batches, func(b record.Batch) bool { return b.MaxTimestamp() <= sp.seg.maxTime }) {
 		return nil
 	}
@@ -239,22 +227,22 @@ func (p *reusePool) takeSpare(seg *segment, batches []record.Batch) *spare {
 }
 
 // createSegmentFile gives a segment its file, which is a spare if possible. batches are the first to be written.
-func (s *Store) createSegmentFile(seg *segment, batches []record.Batch) error {
-	if sp := s.reuse.takeSpare(seg, batches); sp != nil {
+func (sf *segmentFiles) createSegmentFile(seg *segment, batches []record.Batch) error {
+	if sp := sf.reuse.takeSpare(seg, batches); sp != nil {
 		// A spare exists only on a Cache. If it is no longer usable, a new file will do.
-		err := s.fs.(*vfs.Cache).CheckOverwrite(sp.name())
+		err := sf.fs.(*vfs.Cache).CheckOverwrite(sp.name())
 		usable := err == nil
 		if usable {
-			if err = s.reuseSpare(seg, sp); err == nil {
+			if err = sf.reuseSpare(seg, sp); err == nil {
 				return nil
 			}
 		}
-		s.obsolete = append(s.obsolete, obsoleteFile{name: sp.name()})
+		sf.obsolete = append(sf.obsolete, obsoleteFile{name: sp.name()})
 		if usable && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("reuse %s: %w", sp.name(), err)
 		}
 	}
-	f, err := s.createFile(seg.name())
+	f, err := sf.createFile(seg.name())
 	if err == nil {
 		seg.file.Store(f)
 	}
@@ -263,25 +251,25 @@ func (s *Store) createSegmentFile(seg *segment, batches []record.Batch) error {
 
 // reuseSpare creates the segment's marker, and then gives the spare the segment's name. Even after an error the
 // marker may exist, and seg.reused is then set.
-func (s *Store) reuseSpare(seg *segment, sp *spare) error {
+func (sf *segmentFiles) reuseSpare(seg *segment, sp *spare) error {
 	r := &reusedFile{seg: seg, newestStale: sp.seg.maxTime, spareSince: sp.since}
-	marker, err := s.fs.Create(r.markerName())
+	marker, err := sf.fs.Create(r.markerName())
 	if err != nil {
 		return err
 	}
 	seg.reused = r
-	s.reuse.mu.Lock()
-	s.reuse.reused = append(s.reuse.reused, r)
-	s.reuse.mu.Unlock()
+	sf.reuse.mu.Lock()
+	sf.reuse.reused = append(sf.reuse.reused, r)
+	sf.reuse.mu.Unlock()
 	// This sync also makes the spare's name durable, so that a crash cannot bring back the deleted segment with
 	// new bytes in it.
-	if err := errors.Join(marker.Close(), s.fs.SyncDir(logsDir)); err != nil {
+	if err := errors.Join(marker.Close(), sf.fs.SyncDir(logsDir)); err != nil {
 		return err
 	}
-	if err := s.fs.Rename(sp.name(), seg.name()); err != nil {
+	if err := sf.fs.Rename(sp.name(), seg.name()); err != nil {
 		return err
 	}
-	s.logsDirDirty = true
+	sf.logsDirDirty = true
 	seg.file.Store(new(sp.file))
 	assert.Reached("storage: segment file reused")
 	r.mu.Lock()
@@ -291,17 +279,17 @@ func (s *Store) reuseSpare(seg *segment, sp *spare) error {
 }
 
 // finishReuse removes the markers of files whose stale tails are durably gone, and forgets those files.
-func (s *Store) finishReuse(files []*reusedFile) error {
+func (p *reusePool) finishReuse(files []*reusedFile) error {
 	var markers []string
 	for _, r := range files {
 		markers = append(markers, r.markerName())
 	}
-	if err := s.removeMarkers(markers); err != nil {
+	if err := p.removeMarkers(markers); err != nil {
 		return err
 	}
-	s.reuse.mu.Lock()
-	defer s.reuse.mu.Unlock()
-	s.reuse.reused = slices.DeleteFunc(s.reuse.reused, func(r *reusedFile) bool { return slices.Contains(files, r) })
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.reused = slices.DeleteFunc(p.reused, func(r *reusedFile) bool { return slices.Contains(files, r) })
 	return nil
 }
 

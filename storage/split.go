@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,12 +13,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// A split frees the disk space of deleted records, those below the log start offset, that share the log's
-// first segment with retained ones. A file can only be shortened at its end, so the retained batches have
-// to move.
-//
-// They move in steps, so that a split needs little free space however large the segment is. In each step,
-// CopyTail copies the last batches of the segment to a new segment, and Split adds that to the log and
+// A file can only be shortened at its end, so a split moves the retained batches. It does so in steps, to need little
+// free space. In each, CopyTail copies the segment's last batches to a new segment, and Split adds that to the log and
 // truncates the old file. The last step leaves only deleted records in the old file, and removes it.
 
 const (
@@ -50,35 +47,29 @@ var errNoSplit = errors.New("no split is in progress")
 // copying (see splitCostRatio). If progress.Swap is set, it has made a copy, and Split must be called next.
 //
 // It may run concurrently with any method except Compact, Rewrite, Split and Close. The store stays usable after
-// ErrGone (the segment was truncated or deleted meanwhile), ErrNoSpace, ErrUnread (an I/O error prevented a read) and a
-// *DamageError.
-func (s *Store) CopyTail(v View, maxBytes int64, urgent bool) (progress CompactionProgress, err error) {
-	if err := s.checkUsable(); err != nil || v.state == nil || len(v.state.sealed) == 0 {
+// ErrGone, ErrNoSpace, ErrUnread and a *DamageError.
+func (cp *compactor) CopyTail(v View, maxBytes int64, urgent bool) (progress CompactionProgress, err error) {
+	if err := cp.checkUsable(); err != nil || v.state == nil || len(v.state.sealed) == 0 {
 		return progress, err
 	}
-	assert.That(s.split == nil, "storage: a split begins before the last has ended")
+	assert.That(cp.split == nil, "storage: a split begins before the last has ended")
 	input := v.state.segmentAt(0)
 	step, err := planSplit(input, v.state.start, maxBytes, urgent)
 	// Either planning has failed, or no split is needed and err is nil.
 	if step == nil {
 		return progress, err
 	}
-	err = step.copyTail(s, input, &progress)
+	err = step.copyTail(cp, input, &progress)
 	if err == nil {
-		s.split = step
+		cp.split = step
 		progress.Swap = true
 		return progress, nil
 	}
 	survivable := errors.Is(err, ErrGone) || errors.Is(err, ErrNoSpace) || errors.Is(err, ErrUnread) || isDamageError(err)
 	if !survivable {
-		return progress, s.fail(err)
+		return progress, cp.fail(err)
 	}
-	if step.output != nil {
-		if removeErr := step.output.remove(); removeErr != nil {
-			err = s.fail(removeErr)
-		}
-	}
-	return progress, err
+	return progress, cmp.Or(step.output.discard(), err)
 }
 
 // planSplit plans one step, which copies about maxBytes from the end of input, the log's first segment. It returns nil
@@ -122,7 +113,7 @@ func planSplit(input segmentView, logStart record.Offset, maxBytes int64, urgent
 }
 
 // copyTail verifies the batches after the entry step.lastKept, and makes a durable segment of them.
-func (step *pendingSplit) copyTail(store *Store, input segmentView, progress *CompactionProgress) error {
+func (step *pendingSplit) copyTail(cp *compactor, input segmentView, progress *CompactionProgress) error {
 	scanner := segmentScanner{index: input.newIndexReader(), nextEntry: step.keptEntries}
 	for synced := int64(0); !scanner.done(); {
 		buf, err := scanner.read(readAheadBytes)
@@ -133,7 +124,7 @@ func (step *pendingSplit) copyTail(store *Store, input segmentView, progress *Co
 		// The output is created after the first read, which yields its base offset.
 		if step.output == nil {
 			outputIdentity := &segment{log: input.seg.log, base: scanner.runs[0].firstOffset}
-			step.output = store.newSegmentWriter(outputIdentity, nil, readAheadBytes, &progress.WrittenBytes)
+			step.output = cp.newSegmentWriter(outputIdentity, nil, readAheadBytes, &progress.WrittenBytes)
 		}
 		for len(buf) > 0 {
 			var b record.Batch
@@ -151,8 +142,7 @@ func (step *pendingSplit) copyTail(store *Store, input segmentView, progress *Co
 		}
 	}
 	step.output.finishInput(input.seg) // unknown append times are taken from the input
-	_, err := step.output.finish()
-	return err
+	return step.output.finish()
 }
 
 // Split durably makes the output of CopyTail a segment of its log, and frees the bytes that it
@@ -174,9 +164,7 @@ func (s *Store) Split() (View, error) {
 	head, err := s.commitSplit(step)
 	if err != nil {
 		if s.checkUsable() == nil {
-			if removeErr := step.output.remove(); removeErr != nil {
-				err = s.fail(removeErr)
-			}
+			err = cmp.Or(step.output.discard(), err)
 		}
 		return View{}, err
 	}
@@ -191,14 +179,14 @@ func (s *Store) Split() (View, error) {
 	if err != nil {
 		return View{}, s.fail(err)
 	}
-	return View{s.logs[step.input.log].state}, nil
+	return View{s.logWriter.logs[step.input.log].state}, nil
 }
 
 // commitSplit installs the split and writes a checkpoint. It returns the remainder of the input, or
 // nil if that holds only deleted records.
 func (s *Store) commitSplit(step *pendingSplit) (head *segment, err error) {
 	in, tail := step.input, step.output.state.active
-	l := s.logs[in.log]
+	l := s.logWriter.logs[in.log]
 	// Since CopyTail, the log may have been deleted or found corrupt, or its first segment replaced.
 	if l == nil || l.state.damage != nil || len(l.state.sealed) == 0 || l.state.sealed[0] != in {
 		return nil, fmt.Errorf("split %s: %w", in.name(), ErrGone)
@@ -214,11 +202,11 @@ func (s *Store) commitSplit(step *pendingSplit) (head *segment, err error) {
 		after.sealed = slices.Insert(after.sealed, 0, head)
 	}
 	// The lock keeps a concurrent FinishCheckpoint from taking this checkpoint and its outcome.
-	s.checkpointMu.Lock()
-	defer s.checkpointMu.Unlock()
+	s.checkpointWriter.writing.Lock()
+	defer s.checkpointWriter.writing.Unlock()
 	l.state = &after
 	s.markChanged(in.log)
-	s.upgraded = true // as after a compaction, checkpoints use the newest format
+	s.logWriter.upgraded = true // as after a compaction, checkpoints use the newest format
 	if err = s.BeginCheckpoint(nil); err == nil {
 		err = s.finishCheckpointLocked()
 	}

@@ -5,7 +5,6 @@ import (
 	"hash/crc32"
 
 	"github.com/pawlbroker/pawl/storage/assert"
-	"github.com/pawlbroker/pawl/storage/journal"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -14,28 +13,6 @@ import (
 //   - prepareTruncate extends the index file in advance, while a full disk can still be reported.
 //   - commitRecords makes the journal record durable.
 //   - applyTruncate shortens the files and updates the log in memory.
-//
-// Segments above the new log end are dropped whole. At most one segment contains the new end and must be
-// shortened, together with its index. An index entry covers a run of consecutive batches, so the last entry
-// that is kept may have to be recomputed.
-//
-// Each truncation increments the log's generation. A segment is identified by its base offset and generation, so a
-// new segment is never mistaken for a dropped one with the same base offset.
-
-// commitRecords appends records to the journal as one group, and syncs it.
-func (s *Store) commitRecords(records ...journalRecord) error {
-	var d journal.Draft
-	d.Begin(0)
-	for _, r := range records {
-		s.markChanged(r.log)
-		b := r.encode()
-		copy(d.Add(len(b)), b)
-	}
-	if err := s.journal.Append(&d); err != nil {
-		return err
-	}
-	return s.journal.Sync()
-}
 
 // Truncate durably removes every batch that extends beyond end. It does nothing to a log that is
 // unknown or ends at or before end. After ErrNoSpace, ErrUnread or a *DamageError nothing has
@@ -43,11 +20,11 @@ func (s *Store) commitRecords(records ...journalRecord) error {
 //
 // The truncated segment is sealed and the log continues in a new file, so bytes that a reader is
 // sending may disappear but never change.
-func (s *Store) Truncate(id LogID, end record.Offset) (View, error) {
-	if err := s.checkUsable(); err != nil {
+func (lw *logWriter) Truncate(id LogID, end record.Offset) (View, error) {
+	if err := lw.checkUsable(); err != nil {
 		return View{}, err
 	}
-	l := s.logs[id]
+	l := lw.logs[id]
 	switch {
 	case l == nil:
 		return View{}, nil
@@ -60,27 +37,27 @@ func (s *Store) Truncate(id LogID, end record.Offset) (View, error) {
 	if err != nil {
 		return View{}, wrapDiskError(err)
 	}
-	if err := s.prepareTruncate(l.state, r); err != nil {
-		return View{}, s.failUnlessFull(err)
+	if err := lw.files.prepareTruncate(l.state, r); err != nil {
+		return View{}, lw.failUnlessFull(err)
 	}
-	if err := s.commitRecords(r); err != nil {
-		return View{}, s.failUnlessFull(err)
+	if err := lw.commitRecords(r); err != nil {
+		return View{}, lw.failUnlessFull(err)
 	}
 	assert.Reached("storage: log truncated")
-	if err := s.applyTruncate(l, r); err != nil {
-		return View{}, s.fail(err)
+	if err := lw.files.applyTruncate(l, r); err != nil {
+		return View{}, lw.fail(err)
 	}
 	return View{l.state}, nil
 }
 
 // applyTruncate carries out a truncation that is in the journal.
-func (s *Store) applyTruncate(l *Log, r journalRecord) error {
+func (sf *segmentFiles) applyTruncate(l *Log, r journalRecord) error {
 	after, dropped, shortened := l.state.truncated(r)
-	s.dropSegments(dropped)
+	sf.dropSegments(dropped)
 	if shortened != nil {
 		shortened.gone.Store(true) // reads through older Views may now fail with ErrGone
 		kept := after.sealed[len(after.sealed)-1]
-		if err := s.truncateFiles(kept, shortened.reused, r); err != nil {
+		if err := sf.truncateFiles(kept, shortened.reused, r); err != nil {
 			return err
 		}
 	}
@@ -89,8 +66,7 @@ func (s *Store) applyTruncate(l *Log, r journalRecord) error {
 	return nil
 }
 
-// revertTruncatedSnapshot falls back to the snapshot at the log start if the partition snapshot covers truncated
-// batches. A partition snapshot holds the producer state and high watermark of the log below snapshotEnd.
+// revertTruncatedSnapshot falls back to the snapshot at the log start if the newer one covers truncated batches.
 func (l *Log) revertTruncatedSnapshot() {
 	if l.snapshotEnd > l.state.end {
 		l.snapshot, l.snapshotEnd = l.startSnapshot(), l.state.start
@@ -108,13 +84,7 @@ func (l *Log) advanceStart(after *logState, startSnapshot []byte) {
 }
 
 // planTruncate returns the journal record for a truncation to end, and changes nothing. The record's offset
-// is the new log end, which is below end if end lies inside a batch. Its nextGeneration is the log's new generation.
-//
-// If a segment must be shortened, the record has shortensSegment set. Then base and generation identify the
-// segment, pos is its new size, entries is the number of index entries that it keeps, and lastEntry is the
-// last of those.
-//
-// If end is the log end offset, the record only seals the active segment.
+// is below end if end lies inside a batch. If end is the log end offset, the record only seals the active segment.
 func (s *logState) planTruncate(end record.Offset) (journalRecord, error) {
 	r := journalRecord{kind: kindTruncate, segmentPos: segmentPos{log: s.log}, offset: end, nextGeneration: s.generation + 1}
 	if end <= s.start {
@@ -190,7 +160,7 @@ func (s *logState) planTruncate(end record.Offset) (journalRecord, error) {
 // prepareTruncate writes the index entries that the shortened segment keeps but that are not yet in its
 // index file. applyTruncate then only overwrites and shortens files, so a full disk cannot interrupt a
 // committed truncation. If the truncation is not committed, later index writes overwrite these entries.
-func (s *Store) prepareTruncate(v *logState, r journalRecord) error {
+func (sf *segmentFiles) prepareTruncate(v *logState, r journalRecord) error {
 	// The file can be too short only if the active segment is shortened and keeps entries that are still
 	// in memory.
 	if !r.shortensSegment || r.base != v.active.base || r.entries <= v.entriesOnFile {
@@ -198,13 +168,12 @@ func (s *Store) prepareTruncate(v *logState, r journalRecord) error {
 	}
 	n := r.entries - v.entriesOnFile - 1
 	entries := append(v.pendingEntries[:n:n], r.lastEntry)
-	return s.writeIndex(v.active, v.entriesOnFile, entries)
+	return sf.writeIndex(v.active, v.entriesOnFile, entries)
 }
 
 // truncateFiles truncates a segment and its index to the sizes in kept, and rewrites the last index
-// entry, which may now cover fewer batches. reused is nil unless the file was recycled from an older segment
-// (reused_file.go). It tracks the old bytes at the file's end, which the truncation removes too.
-func (s *Store) truncateFiles(kept *segment, reused *reusedFile, r journalRecord) error {
+// entry, which may now cover fewer batches. reused is nil unless the segment has a marker.
+func (sf *segmentFiles) truncateFiles(kept *segment, reused *reusedFile, r journalRecord) error {
 	f, err := kept.open()
 	if err != nil {
 		return err
@@ -212,7 +181,7 @@ func (s *Store) truncateFiles(kept *segment, reused *reusedFile, r journalRecord
 	if err := reused.truncate(f, kept.size); err != nil {
 		return fmt.Errorf("truncate %s: %w", kept.name(), err)
 	}
-	if err := s.writeIndex(kept, kept.numEntries-1, []indexEntry{r.lastEntry}); err != nil {
+	if err := sf.writeIndex(kept, kept.numEntries-1, []indexEntry{r.lastEntry}); err != nil {
 		return err
 	}
 	ix, err := kept.openIndex()
@@ -222,7 +191,7 @@ func (s *Store) truncateFiles(kept *segment, reused *reusedFile, r journalRecord
 	if err := ix.Truncate(kept.numEntries * indexEntrySize); err != nil {
 		return fmt.Errorf("truncate %s: %w", kept.indexName(), err)
 	}
-	s.markDirty(kept)
+	sf.markDirty(kept)
 	return nil
 }
 
