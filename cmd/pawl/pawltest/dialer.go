@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
 	"github.com/pawlbroker/pawl/cmd/pawl/pawltest/internal/memnet"
 )
 
@@ -17,14 +18,14 @@ import (
 //	&kafka.Transport{Dial: dialer.DialContext}                      // kafka-go's Writer
 type Dialer struct {
 	cluster *Cluster
-	host    *memnet.Host
+	client  *relay.Client
 }
 
 // Dialer returns the dialer for clients outside an Instance. The cluster must be in memory.
 func (c *Cluster) Dialer() *Dialer {
 	c.t.Helper()
 	c.requireMemory("Dialer")
-	return &Dialer{c, c.memory.clients}
+	return &Dialer{c, c.memory.testClient}
 }
 
 // Addrs returns the cluster's bootstrap servers.
@@ -42,25 +43,15 @@ func (d *Dialer) DialContext(ctx context.Context, network, addr string) (net.Con
 		return nil, fmt.Errorf("pawltest: dial %s: not an address of the cluster, which has %v", addr, d.Addrs())
 	}
 	// A starting node would delay its first response. sarama awaits that under a mutex, which stops fake time.
-	if !d.cluster.nodes[i].hasStarted() {
+	if !d.cluster.local.Nodes[i].HasStarted() || d.client.IsClosed() {
 		return nil, memnet.Refused(addr)
 	}
-	broker, err := d.host.Dial(ctx, network, addr)
+	broker, err := d.cluster.memory.clients.Dial(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}
 	// The client gets one end of a pipe. The relay copies frames between the other end and the broker, so that
 	// faults can drop chosen requests and responses.
-	clientEnd, relayEnd := d.host.Pipe(broker.LocalAddr(), broker.RemoteAddr())
-	return d.cluster.memory.relay.Forward(clientEnd, relayEnd, broker), nil
-}
-
-// hasStarted reports whether the node's latest broker has begun to serve clients. Any goroutine may call it.
-func (n *Node) hasStarted() bool {
-	select {
-	case <-n.latest.Load().Ready():
-		return true
-	default:
-		return false
-	}
+	clientEnd, relayEnd := d.cluster.memory.clients.Pipe(broker.LocalAddr(), broker.RemoteAddr())
+	return d.client.ForwardPipe(clientEnd, relayEnd, broker), nil
 }

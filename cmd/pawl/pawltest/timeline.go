@@ -18,9 +18,8 @@ const seedVariable = "PAWLTEST_SEED"
 // timeline holds what a test needs to explain and repeat a run of an in-memory cluster: the seed of its fault
 // schedules, and a log of the injected faults and of the exits of the application's instances.
 type timeline struct {
-	seed      uint64
-	start     time.Time
-	schedules uint64 // calls of InjectFaults so far, so that each draws a different schedule from the seed
+	seed  uint64
+	start time.Time
 
 	mu    sync.Mutex
 	lines []string

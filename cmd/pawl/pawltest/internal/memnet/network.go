@@ -27,8 +27,7 @@ func New() *Network {
 // Host owns listeners and connections, and is the unit that faults apply to.
 type Host struct {
 	network *Network
-	side    int  // 1 or -1 for the two sides of a partition; 0 reaches both
-	stalled bool // see SetStalled
+	side    int // 1 or -1 for the two sides of a partition; 0 reaches both
 	closed  bool
 }
 
@@ -48,9 +47,6 @@ func (n *Network) Partition(a, b []*Host) {
 		}
 	})
 }
-
-// SetStalled holds back all traffic between h and other hosts, or releases it.
-func (h *Host) SetStalled(stalled bool) { h.network.change(func() { h.stalled = stalled }) }
 
 // Close closes the host's connections and makes its later dials fail.
 func (h *Host) Close() {
@@ -75,8 +71,7 @@ func (n *Network) change(apply func()) {
 }
 
 func (h *Host) reaches(other *Host) bool {
-	oppositeSides := h.side*other.side < 0
-	return h == other || !h.stalled && !other.stalled && !oppositeSides
+	return h.side*other.side >= 0
 }
 
 // Refused returns the error of a dial to an address at which nothing listens.

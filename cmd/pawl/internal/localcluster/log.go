@@ -1,4 +1,4 @@
-package pawltest
+package localcluster
 
 import (
 	"strings"
@@ -7,13 +7,13 @@ import (
 
 const maxLogLines = 100
 
-// logTail keeps the last lines that the nodes have logged.
-type logTail struct {
+// LogTail keeps the last lines of a log. Each write is one line. It is safe for concurrent use.
+type LogTail struct {
 	mu    sync.Mutex
 	lines []string
 }
 
-func (l *logTail) Write(line []byte) (int, error) {
+func (l *LogTail) Write(line []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lines = append(l.lines, string(line))
@@ -23,7 +23,7 @@ func (l *logTail) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func (l *logTail) String() string {
+func (l *LogTail) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return strings.Join(l.lines, "")

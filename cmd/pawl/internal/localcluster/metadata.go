@@ -1,4 +1,4 @@
-package pawltest
+package localcluster
 
 import (
 	"context"
@@ -16,22 +16,23 @@ import (
 
 // CreateTopic creates a topic with the default replication factor and waits until its
 // partitions have leaders. Each config is key=value.
-func (c *Cluster) CreateTopic(name string, partitions int32, configs ...string) {
-	c.t.Helper()
+func (c *Cluster) CreateTopic(name string, partitions int32, configs ...string) error {
 	topic := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: partitions, ReplicationFactor: -1}
 	for _, config := range configs {
 		key, value, ok := strings.Cut(config, "=")
 		if !ok {
-			c.t.Fatalf("pawltest: topic config %q: want key=value", config)
+			return fmt.Errorf("topic config %q: want key=value", config)
 		}
 		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Topics = append(req.Topics, topic)
 	retried := false
-	c.await(func() error {
+	err := c.Await(timeout, func() error {
 		resp, err := c.availableNodes()[0].request(req)
-		c.must(err)
+		if err != nil {
+			return permanentError{err}
+		}
 		result := resp.(*kmsg.CreateTopicsResponse).Topics[0]
 		err = kerr.ErrorForCode(result.ErrorCode)
 		switch {
@@ -44,17 +45,18 @@ func (c *Cluster) CreateTopic(name string, partitions int32, configs ...string) 
 		case result.ErrorMessage != nil:
 			err = errors.New(*result.ErrorMessage)
 		}
-		c.t.Fatalf("pawltest: create topic %s: %v", name, err)
-		return err
+		return permanentError{fmt.Errorf("create topic %s: %w", name, err)}
 	})
-	c.Leader(name, 0) // all partitions are created in one metadata change
+	if err == nil {
+		_, err = c.Leader(name, 0) // all partitions are created in one metadata change
+	}
+	return err
 }
 
 // Leader returns the leader of a partition. After a fault it waits for the failover:
 // the result is never down, paused or on the minority side of a partition.
-func (c *Cluster) Leader(topic string, partition int32) (leader *Node) {
-	c.t.Helper()
-	c.await(func() error {
+func (c *Cluster) Leader(topic string, partition int32) (leader *Node, err error) {
+	err = c.Await(timeout, func() error {
 		leader = nil
 		for _, n := range c.availableNodes() {
 			reported, err := n.leaderOf(topic, partition)
@@ -63,40 +65,32 @@ func (c *Cluster) Leader(topic string, partition int32) (leader *Node) {
 			}
 			// All available nodes must name the same leader, and it must be available itself.
 			if !reported.available() || leader != nil && reported != leader {
-				return fmt.Errorf("%s/%d has not failed over: node %d reports leader %d", topic, partition, n.id, reported.id)
+				return fmt.Errorf("%s/%d has not failed over: node %d reports leader %d", topic, partition, n.ID, reported.ID)
 			}
 			leader = reported
 		}
 		return nil
 	})
-	return leader
+	return leader, err
 }
 
-// AwaitHealthy waits until every node serves clients and every replica is in sync. Call
-// it after undoing one fault and before injecting the next.
-func (c *Cluster) AwaitHealthy() {
-	c.t.Helper()
-	for _, n := range c.nodes {
+// AwaitHealthy waits until every node serves clients and every replica is in sync.
+func (c *Cluster) AwaitHealthy() error {
+	for _, n := range c.Nodes {
 		if !n.available() {
-			c.t.Fatalf("pawltest: node %d is down, paused or partitioned, so the cluster cannot become healthy", n.id)
+			return fmt.Errorf("node %d is down, paused or partitioned, so the cluster cannot become healthy", n.ID)
 		}
 	}
-	c.await(func() (err error) {
-		for _, n := range c.nodes {
+	return c.Await(timeout, func() (err error) {
+		for _, n := range c.Nodes {
 			err = errors.Join(err, n.checkHealthy())
 		}
 		return err
 	})
 }
 
-// availableNodes returns the nodes without faults, and fails the test if there are none.
 func (c *Cluster) availableNodes() []*Node {
-	c.t.Helper()
-	nodes := slices.DeleteFunc(c.Nodes(), func(n *Node) bool { return !n.available() })
-	if len(nodes) == 0 {
-		c.t.Fatalf("pawltest: every node is down, paused or partitioned")
-	}
-	return nodes
+	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return !n.available() })
 }
 
 func (n *Node) checkHealthy() error {
@@ -107,8 +101,8 @@ func (n *Node) checkHealthy() error {
 	if err != nil {
 		return err
 	}
-	if len(metadata.Brokers) < len(n.cluster.nodes) {
-		return fmt.Errorf("node %d reports only %d brokers", n.id, len(metadata.Brokers))
+	if len(metadata.Brokers) < len(n.cluster.Nodes) {
+		return fmt.Errorf("node %d reports only %d brokers", n.ID, len(metadata.Brokers))
 	}
 	for _, t := range metadata.Topics {
 		for _, p := range t.Partitions {
@@ -130,21 +124,26 @@ func (n *Node) leaderOf(topic string, partition int32) (*Node, error) {
 		for _, p := range t.Partitions {
 			// Node ids start at 1, and -1 means no leader.
 			if *t.Topic == topic && p.Partition == partition && p.Leader > 0 {
-				return n.cluster.nodes[p.Leader-1], nil
+				return n.cluster.Nodes[p.Leader-1], nil
 			}
 		}
 	}
 	return nil, fmt.Errorf("%s/%d does not exist or has no leader", topic, partition)
 }
 
-// metadata returns the metadata of an available node.
-func (c *Cluster) metadata() (metadata *kmsg.MetadataResponse) {
-	c.t.Helper()
-	c.await(func() (err error) {
-		metadata, err = c.availableNodes()[0].metadata()
-		return err
+// Topics returns the number of partitions of each topic, including the internal ones.
+func (c *Cluster) Topics() (map[string]int32, error) {
+	topics := map[string]int32{}
+	return topics, c.Await(timeout, func() error {
+		metadata, err := c.availableNodes()[0].metadata()
+		if err != nil {
+			return err
+		}
+		for _, t := range metadata.Topics {
+			topics[*t.Topic] = int32(len(t.Partitions))
+		}
+		return nil
 	})
-	return metadata
 }
 
 func (n *Node) metadata() (*kmsg.MetadataResponse, error) {
@@ -165,16 +164,13 @@ var requestVersions = sync.OnceValue(func() *kversion.Versions {
 
 // request uses a new connection, which no earlier fault can have broken.
 func (n *Node) request(req kmsg.Request) (kmsg.Response, error) {
-	opts := []kgo.Opt{kgo.SeedBrokers(n.addr), kgo.ClientID("pawltest"), kgo.DisableClientMetrics(), kgo.MaxVersions(requestVersions())}
-	if memory := n.cluster.memory; memory != nil {
-		opts = append(opts, kgo.Dialer(memory.control.Dial))
-	}
-	client, err := kgo.NewClient(opts...)
+	client, err := kgo.NewClient(kgo.SeedBrokers(n.Addr), kgo.Dialer(n.cluster.platform.Dial), kgo.ClientID("pawltest"),
+		kgo.DisableClientMetrics(), kgo.MaxVersions(requestVersions()))
 	if err != nil {
 		return nil, err
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(n.cluster.ctx, timeout)
 	defer cancel()
 	return client.SeedBrokers()[0].Request(ctx, req)
 }

@@ -1,47 +1,49 @@
-package pawltest
+package localcluster
 
 import (
 	"errors"
 	"fmt"
-	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Record is a record's key and value.
-type Record struct{ Key, Value string }
-
-// Records returns the committed records of a topic, one partition after another. It first waits for the
-// transactions that are open in it to end.
-func (c *Cluster) Records(topic string) (records []Record) {
-	c.t.Helper()
-	for _, r := range c.read(topic) {
-		records = append(records, Record{string(r.Key), string(r.Value)})
+// Read returns the committed records of a topic, one partition after another. It waits up to patience for
+// the open transactions of each partition. If one outlasts that, Read leaves out the records that follow its start.
+func (c *Cluster) Read(topic string, patience time.Duration) (records []*kgo.Record, complete bool, err error) {
+	topics, err := c.Topics()
+	if err != nil {
+		return nil, false, err
 	}
-	return records
-}
-
-func (c *Cluster) read(topic string) (records []*kgo.Record) {
-	c.t.Helper()
-	metadata := c.metadata()
-	i := slices.IndexFunc(metadata.Topics, func(t kmsg.MetadataResponseTopic) bool { return *t.Topic == topic })
-	if i < 0 {
-		c.t.Fatalf("pawltest: topic %s does not exist", topic)
+	if topics[topic] == 0 {
+		return nil, false, fmt.Errorf("topic %s does not exist", topic)
 	}
-	for partition := range int32(len(metadata.Topics[i].Partitions)) {
-		r := partitionReader{topic: topic, partition: partition, end: -1}
-		c.awaitFor(applicationTimeout, func() error {
-			if err := r.readFrom(c.Leader(topic, partition)); err != nil {
-				return fmt.Errorf("read %s/%d: %w", topic, partition, err)
+	complete = true
+	for partition := range topics[topic] {
+		r, start := partitionReader{topic: topic, partition: partition, end: -1}, time.Now()
+		err := c.Await(patience+timeout, func() error {
+			leader, err := c.Leader(topic, partition)
+			if err != nil {
+				return permanentError{err}
 			}
-			return nil
+			err = r.readFrom(leader)
+			if errors.Is(err, errOpenTransaction) && time.Since(start) >= patience {
+				complete = false
+				return nil
+			}
+			return err
 		})
+		if err != nil {
+			return nil, false, fmt.Errorf("read %s/%d: %w", topic, partition, err)
+		}
 		records = append(records, r.records...)
 	}
-	return records
+	return records, complete, nil
 }
+
+var errOpenTransaction = errors.New("a transaction is still open")
 
 // partitionReader reads a partition up to the high watermark of its first fetch.
 type partitionReader struct {
@@ -71,7 +73,7 @@ func (r *partitionReader) readFrom(leader *Node) error {
 			r.end = fetched.HighWatermark
 		}
 		if next == r.next && next < r.end {
-			return errors.New("a transaction is still open")
+			return errOpenTransaction
 		}
 		r.records = append(r.records, decoded.Records...)
 		r.next = next

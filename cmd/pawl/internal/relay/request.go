@@ -1,0 +1,116 @@
+package relay
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
+)
+
+// State is how far a request has come.
+type State int
+
+// The states, in their order.
+const (
+	Received  State = iota // the relay has the request
+	Forwarded              // the broker has the request
+	Applied                // the relay has the response
+	Completed              // the client has the response
+)
+
+// Kind is what a request does.
+type Kind int
+
+// The kinds from Produce on are writes.
+const (
+	Other Kind = iota
+	Fetch      // a Fetch or ShareFetch whose response had records; only in the history
+	Produce
+	Commit // OffsetCommit, or the acknowledgements of a share consumer
+	TxnOffsets
+	TxnCommit
+	TxnAbort
+)
+
+// Request is a summary of a request and its response.
+type Request struct {
+	Client    *Client
+	Key       kmsg.Key
+	Kind      Kind
+	State     State
+	Connected time.Duration // when its connection was opened
+	Time      time.Duration // when it was received, or for a Fetch its response
+	End       time.Duration // when the relay last passed or dropped one of its frames
+	Held      time.Duration
+	// Ranges are the offsets that were fetched, written or committed. Copies of the request share the elements.
+	Ranges    []Range
+	InGroup   bool  // its client had joined a group
+	Advances  bool  // it commits a transaction, or an offset that its group had not committed
+	ErrorCode int16 // the first one in the response to a write
+
+	version int16
+	group   string
+}
+
+// Partition names a partition.
+type Partition struct {
+	Topic string
+	Index int32
+}
+
+// Range is offsets of a partition. An offset commit starts at 0. Produced records that have no offsets end at 0.
+type Range struct {
+	Partition
+	Start, End int64
+}
+
+// IsWrite reports whether the request writes records or offsets, or ends a transaction.
+func (r *Request) IsWrite() bool { return r.Kind >= Produce }
+
+// Succeeded reports whether the broker has responded without an error.
+func (r *Request) Succeeded() bool { return r.State >= Applied && r.ErrorCode == 0 }
+
+// Covers reports whether a record is in one of the request's ranges.
+func (r *Request) Covers(record *kgo.Record) bool {
+	return slices.ContainsFunc(r.Ranges, func(g Range) bool {
+		return g.Partition == Partition{record.Topic, record.Partition} && g.Start <= record.Offset && record.Offset < g.End
+	})
+}
+
+// String describes the request and its outcome.
+func (r *Request) String() string {
+	var parts []string
+	for _, g := range r.Ranges {
+		offsets := fmt.Sprintf("@%d-%d", g.Start, g.End-1)
+		switch {
+		case r.Key == kmsg.OffsetCommit, r.Key == kmsg.TxnOffsetCommit:
+			offsets = fmt.Sprint("@", g.End)
+		case g.Start < 0:
+			offsets = " (" + plural.Count(-g.Start, "record") + ")"
+		}
+		parts = append(parts, fmt.Sprintf("%s/%d%s", g.Topic, g.Index, offsets))
+	}
+	text := r.Key.Name() + " "
+	switch {
+	case r.Kind == TxnCommit:
+		text += "commit"
+	case r.Kind == TxnAbort:
+		text += "abort"
+	case r.Kind == Commit && r.Key == kmsg.ShareFetch:
+		text += "acknowledging "
+	}
+	text += strings.Join(parts, ", ") + ": "
+	if r.Held > 0 {
+		text += fmt.Sprintf("held %v, ", r.Held.Round(time.Millisecond))
+	}
+	if r.ErrorCode != 0 {
+		return text + kerr.TypedErrorForCode(r.ErrorCode).Message
+	}
+	return text + [...]string{Received: "never reached the broker", Forwarded: "no response", Applied: "applied, but the response was lost", Completed: "ok"}[r.State]
+}
