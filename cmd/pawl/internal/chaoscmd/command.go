@@ -1,0 +1,78 @@
+// Package chaoscmd implements `pawl chaos`, which tests a program under the faults of package faults.
+//
+// A run is one seed on a new cluster. It ends with the verdict ok, with a violation by the program, or with an
+// error, which means that the program could not be tested.
+package chaoscmd
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+)
+
+const help = `Test a Kafka application in any language. pawl chaos starts a cluster and a schema registry, runs instances of
+PROGRAM, and feeds the input topic while it injects faults. It then heals the cluster, waits for PROGRAM to catch up,
+stops it, and compares the output topic with the input. An instance that exits is restarted.
+
+PROGRAM, --setup and --check get these environment variables:
+
+  KAFKA_BOOTSTRAP_SERVERS, PAWL_BROKERS   the cluster, which is PLAINTEXT on 127.0.0.1
+  SCHEMA_REGISTRY_URL, PAWL_REGISTRY      the schema registry
+  CHAOS_INPUT, CHAOS_OUTPUT               the topics
+  CHAOS_DIR                               a new directory for each run; --check finds the input there, in input.jsonl
+  CHAOS_INSTANCE                          1, 2, ... for PROGRAM; a restart keeps it, so it suits a transactional.id
+
+The exit code is 0 if every run passes, 1 after a violation, and 2 if PROGRAM does not start, connect or fetch its input.`
+
+// Command is `pawl chaos`.
+func Command(a *cli.App) *cobra.Command {
+	var o options
+	cmd := &cobra.Command{
+		Use:   "chaos [flags] -- PROGRAM [ARGS...]",
+		Short: "Test an application under faults",
+		Long:  help + "\n\nFaults: " + strings.Join(faults.Names(), ", ") + ".",
+		Example: `  pawl chaos -- python3 relay.py
+  pawl chaos --input orders --output invoices --match json:id --expect exactly-once -- java -jar billing.jar
+  pawl chaos --seeds 1-5 --check 'node check.js' --junit chaos.xml --out chaos.html -- node sink.js`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 || cmd.ArgsLenAtDash() != 0 {
+				return cli.Usage("give the program after --, as in: pawl chaos -- python3 relay.py")
+			}
+			o.program = args
+			if err := o.complete(); err != nil {
+				return cli.Usage("%v", err)
+			}
+			return runSeeds(cmd.Context(), a, &o)
+		},
+	}
+	o.register(cmd.Flags())
+	return cmd
+}
+
+// runSeeds stops at the first run that does not pass.
+func runSeeds(ctx context.Context, a *cli.App, o *options) error {
+	progress := io.Discard
+	if o.verbose || terminal.IsTerminal(a.Err) {
+		progress = a.Err
+	}
+	var results []result
+	// Empty reports reveal a bad path early, and replace those of an earlier command.
+	if err := writeReports(o, results); err != nil {
+		return cli.Usage("%v", err)
+	}
+	for seed := o.seed; ; seed++ {
+		res, err := runSeed(ctx, o, seed, progress)
+		results = append(results, res)
+		err = errors.Join(err, res.print(a.Out, o.json), writeReports(o, results))
+		if err != nil || seed == o.lastSeed {
+			return err
+		}
+	}
+}

@@ -1,0 +1,226 @@
+package chaoscmd
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+)
+
+// short is a run with one fault.
+const short = "pawl chaos --nodes 1 --instances 1 --duration 4s --settle 0 "
+
+// shellCommand prepares a command line in dir, where pawl is the test binary.
+func shellCommand(t *testing.T, dir, line string) *exec.Cmd {
+	self, err := os.Executable()
+	bin := t.TempDir()
+	if err := errors.Join(err, os.Symlink(self, bin+"/pawl")); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	t.Cleanup(cancel)
+	cmd := exec.CommandContext(ctx, "sh", "-c", "exec "+line)
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "TMPDIR="+dir)
+	return cmd
+}
+
+func wantExit(t *testing.T, dir, line string, code int, patterns ...string) string {
+	t.Helper()
+	cmd := shellCommand(t, dir, line)
+	output, err := cmd.CombinedOutput()
+	if cmd.ProcessState.ExitCode() != code {
+		t.Fatalf("%s: %v, want exit code %d:\n%s", line, err, code, output)
+	}
+	wantText(t, output, patterns...)
+	return string(output)
+}
+
+func wantText(t *testing.T, text []byte, patterns ...string) {
+	t.Helper()
+	for _, pattern := range patterns {
+		if !regexp.MustCompile(pattern).Match(text) {
+			t.Errorf("no %s in:\n%s", pattern, text)
+		}
+	}
+}
+
+func wantFile(t *testing.T, path string, patterns ...string) {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantText(t, text, patterns...)
+}
+
+// concurrently runs subtests regardless of -parallel, since they mostly wait. Each directory has the file "records".
+func concurrently(t *testing.T, tests map[string]func(t *testing.T, dir string)) {
+	t.Parallel()
+	var running sync.WaitGroup
+	for name, test := range tests {
+		running.Go(func() {
+			t.Run(name, func(t *testing.T) {
+				dir := t.TempDir()
+				const records = `{"a":{"b":1}}` + "\n\n" + `{"pawl_record":1,"key":"k","value":"{\"a\":{\"b\":2}}"}`
+				if err := os.WriteFile(dir+"/records", []byte(records), 0o600); err != nil {
+					t.Fatal(err)
+				}
+				test(t, dir)
+			})
+		})
+	}
+	running.Wait()
+}
+
+func TestVerdicts(t *testing.T) {
+	concurrently(t, map[string]func(*testing.T, string){
+		"correct program": func(t *testing.T, dir string) {
+			wantExit(t, dir, "pawl chaos --duration 10s --settle 0 --faults failover,crash --ordered --json -- pawl program correct", 0,
+				`"verdict":"ok"`, `"lost":0`, `"failover":\d`)
+		},
+		"early commit": func(t *testing.T, dir string) {
+			output := wantExit(t, dir, short+`--faults crash-after-commit --junit j.xml --out t.html --setup "echo '<a b>'" -- pawl program early`, 1,
+				`violation: \d+ lost`, `key-\d+ {"id":\d+}`, `fault crash-after-commit`, `app1#\d Fetch input/`, `OffsetCommit input/.*the response was lost`)
+			wantFile(t, dir+"/j.xml", `tests="1" failures="1" errors="0"`, `<failure message="\d+ lost`)
+			wantFile(t, dir+"/t.html", `class="red".*OffsetCommit`, `&lt;a b&gt;`)
+			advice := regexp.MustCompile(`schedule: (pawl chaos --seed=(\d+).*)`).FindStringSubmatch(output)
+			wantExit(t, dir, advice[1], 1, "seed "+advice[2]+": violation", `setup \| <a b>`, regexp.QuoteMeta(advice[1]))
+		},
+		"commit passes a produce": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--seeds 1-9 --faults held-produce -- pawl program async", 1, `violation: \d+ lost`, `held-produce: held`)
+		},
+		"rebalance repeats a batch": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--seeds 1-9 --faults rebalance --expect exactly-once -- pawl program correct", 1,
+				`violation: \d+ duplicated`, `at input/\S+, output/\S+, output/`, `Produce output/\d@`)
+		},
+		"zombie repeats a batch": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--seeds 1-9 --faults fencing --expect exactly-once -- pawl program correct", 1, `violation: \d+ duplicated`, `fault fencing`)
+		},
+		"share group": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults crash-after-commit --setup 'pawl group config g --set share.auto.offset.reset=earliest' -- pawl program share", 1,
+				`violation: .*\n\d+ records? lost`, `ShareFetch input/`, `Share.*the response was lost`)
+		},
+		"file and no group": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+`--seeds 1-2 --faults crash --file records --match json:a.b --output out --check 'grep key.:.k $CHAOS_DIR/input.jsonl' -- pawl program manual`, 0,
+				"seed 1: ok: 2 records in", "seed 2: ok: 2 records in")
+		},
+		"failed check": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults crash --output out --partitions 1 --check 'echo input/0@1; exit 3' -- pawl program correct", 1,
+				"--check failed with exit status 3", `1 record named by --check:\s+key-1 `, "Fetch input/0@")
+		},
+		"missing check": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults crash --output out --check ./absent -- pawl program correct", 2, "error: --check: exit status 127")
+		},
+		"fault without a target": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults rebalance -- pawl program manual", 2, "error: rebalance had no effect")
+		},
+		"program exits": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--junit j.xml -- sh -c 'echo oops; exit 7'", 2, `error: sh exited \d+ times without connecting`, `\| oops`, "exit status 7")
+			wantFile(t, dir+"/j.xml", `failures="0" errors="1"`)
+		},
+		"program never connects": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--timeout 1s -- sleep 300", 2, "error: sleep ran for 1s without connecting")
+		},
+	})
+}
+
+func TestNoProcessIsLeft(t *testing.T) {
+	stopWith := func(sig syscall.Signal) func(*testing.T, string) {
+		return func(t *testing.T, dir string) {
+			// Every descendant holds the pipe open, so it ends only with the last of them.
+			if err := syscall.Mkfifo(dir+"/pipe", 0o600); err != nil {
+				t.Fatal(err)
+			}
+			detach := ""
+			if runtime.GOOS == "linux" {
+				detach = "setsid"
+			}
+			cmd := shellCommand(t, dir, short+`-- sh -c 'trap "" TERM; exec >pipe; sleep 200 & (`+detach+` sh -c "echo; sleep 200; echo survived" &); wait; echo survived'`)
+			if err := cmd.Start(); err != nil {
+				t.Fatal(err)
+			}
+			pipe, err := os.Open(dir + "/pipe")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer pipe.Close()
+			pipe.Read(make([]byte, 1))
+			cmd.Process.Signal(sig)
+			if cmd.Wait() == nil {
+				t.Error("an interrupted run has passed")
+			}
+			if rest, err := io.ReadAll(pipe); len(rest) > 0 || err != nil {
+				t.Errorf("read %q, %v", rest, err)
+			}
+			if left, _ := filepath.Glob(dir + "/pawl-chaos*"); sig == syscall.SIGINT && len(left) > 0 {
+				t.Errorf("%s is left", left)
+			}
+		}
+	}
+	concurrently(t, map[string]func(*testing.T, string){"SIGINT": stopWith(syscall.SIGINT), "SIGKILL": stopWith(syscall.SIGKILL)})
+}
+
+func TestBadCommandLines(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := errors.Join(os.WriteFile("plain", []byte("\na"), 0o600), os.WriteFile("long", bytes.Repeat([]byte("a"), maxLineBytes+1), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for line, want := range map[string]string{
+		"sh":                                  "after --",
+		"-- ./absent":                         "no such file",
+		"--faults kill -- sh":                 "want one of crash, ",
+		"--faults partition --nodes 1 -- sh":  "several nodes",
+		"--duration 1s -- sh":                 "at least 4s",
+		"--seeds 3-1 -- sh":                   "want a range",
+		"--seed 1 --seeds 1-2 -- sh":          "not both",
+		"--instances 0 -- sh":                 "want 1 to 32",
+		"--expect once -- sh":                 "want at-least-once or",
+		"--check true --ordered -- sh":        "need --output",
+		"--input output -- sh":                "must differ",
+		"--input= -- sh":                      "needs --check",
+		"--match id -- sh":                    "want key, value",
+		"--match json:other -- sh":            "give --file",
+		"--file plain --match header:h -- sh": "plain:2: the record has no header:h",
+		"--file plain --ordered -- sh":        "plain:2: --ordered needs",
+		"--file long -- sh":                   "long:1: the line is longer",
+		"--file /dev/null -- sh":              "has no records",
+		"--set num.partition=1 -- sh":         "did you mean",
+		"--junit absent/j.xml -- sh":          "no such file",
+	} {
+		var stderr strings.Builder
+		app := cli.New(nil, io.Discard, &stderr, os.Getenv)
+		root := app.Root()
+		root.AddCommand(Command(app))
+		if code := app.Execute(t.Context(), root, strings.Fields("chaos "+line)); code != cli.ExitUsage || !strings.Contains(stderr.String(), want) {
+			t.Errorf("%s: exit code %d and %q, want %q", line, code, &stderr, want)
+		}
+	}
+}
+
+func FuzzMatcherIgnoresSchemaPrefix(f *testing.F) {
+	f.Add("a.b", []byte(`"a":{"b":12345678901234567890}}`))
+	f.Fuzz(func(t *testing.T, path string, fields []byte) {
+		match, err := parseMatcher("json:" + path)
+		if err != nil {
+			return
+		}
+		plain, _ := match(kgo.StringRecord("{" + string(fields)))
+		if framed, _ := match(kgo.StringRecord("\x00\x00\x00\x00\x01{" + string(fields))); framed != plain {
+			t.Errorf("got %q and %q", plain, framed)
+		}
+	})
+}

@@ -1,0 +1,179 @@
+package chaoscmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
+)
+
+const atLeastOnce, exactlyOnce = "at-least-once", "exactly-once"
+
+// options is the command line.
+type options struct {
+	flags   *pflag.FlagSet
+	program []string
+
+	seed, lastSeed uint64
+	seeds          string
+	duration       time.Duration
+	faults         []string
+	brokers        localcluster.Config
+	instances      int
+
+	input, output string // topics, or "" for none
+	partitions    int
+	rate          int
+	file          string
+	records       []*kgo.Record // of file
+
+	expect, match   string
+	matcher         matcher
+	ordered         bool
+	setup, check    string
+	settle, timeout time.Duration
+
+	junit, html   string
+	json, verbose bool
+}
+
+func (o *options) register(f *pflag.FlagSet) {
+	o.flags = f
+	f.Uint64Var(&o.seed, "seed", 0, "seed of the fault schedule (default random)")
+	f.StringVar(&o.seeds, "seeds", "", "run the seeds `A-B` in turn, until one fails")
+	f.DurationVar(&o.duration, "duration", time.Minute, "length of the fault schedule, without waits for a slow program")
+	f.StringSliceVar(&o.faults, "faults", nil, "faults to inject (default all)")
+	f.IntVar(&o.brokers.Nodes, "nodes", 3, "number of brokers")
+	f.StringArrayVar(&o.brokers.Settings, "set", nil, "set a server.properties key on every broker, key=value; may be repeated")
+	f.IntVar(&o.instances, "instances", 2, "number of instances of the program")
+	f.StringVar(&o.input, "input", "input", "`topic` to feed; empty for a program that only produces")
+	f.StringVar(&o.output, "output", "", "`topic` to compare with the input (default \"output\", or none with --check)")
+	f.IntVar(&o.partitions, "partitions", 3, "partitions of both topics")
+	f.IntVar(&o.rate, "rate", 20, "generated records per second, with the value {\"id\":N} and the header id")
+	f.StringVar(&o.file, "file", "", "feed this file instead, spread over the duration: a value per line, or the output of pawl consume --json")
+	f.StringVar(&o.expect, "expect", atLeastOnce, "at-least-once or exactly-once")
+	f.StringVar(&o.match, "match", "", "match records by key, value, header:NAME or json:FIELD.FIELD (default key and value)")
+	f.BoolVar(&o.ordered, "ordered", false, "also require that records keep their keys, and their order within a key")
+	f.StringVar(&o.setup, "setup", "", "shell `command` to run before the program starts")
+	f.StringVar(&o.check, "check", "", "shell `command` that exits with 0 if the program's results are right; it may run several times")
+	f.DurationVar(&o.settle, "settle", 3*time.Second, "how long a program that has caught up must be idle before it is stopped")
+	f.DurationVar(&o.timeout, "timeout", 90*time.Second, "longest wait for the program to start or to make progress, and for a command")
+	f.StringVar(&o.junit, "junit", "", "write a JUnit report to this `file`")
+	f.StringVar(&o.html, "out", "", "write an HTML timeline to this `file`")
+	f.BoolVar(&o.json, "json", false, "print each run's result as a line of JSON")
+	f.BoolVar(&o.verbose, "verbose", false, "log the faults and the program's output")
+}
+
+// complete checks the flags and derives the other fields.
+func (o *options) complete() (err error) {
+	if !o.flags.Changed("output") && o.check == "" {
+		o.output = "output"
+	}
+	_, faultsErr := faults.Select(o.duration, o.faults, o.brokers.Nodes, o.instances)
+	_, programErr := exec.LookPath(o.program[0])
+	if err := cmp.Or(o.checkCombinations(), checkRange("instances", o.instances, 32), checkRange("partitions", o.partitions, 100),
+		checkRange("rate", o.rate, 10_000), o.brokers.Validate(), faultsErr, programErr, o.parseSeeds()); err != nil {
+		return err
+	}
+	if o.matcher, err = parseMatcher(o.match); err != nil {
+		return err
+	}
+	if o.file != "" {
+		o.records, err = readRecords(o.file, o.recordChecker())
+		return err
+	}
+	if _, ok := o.matcher(generate(0)); !ok || o.match == "key" {
+		return fmt.Errorf("--match %s does not identify the generated records; use value, header:id or json:id, or give --file", o.match)
+	}
+	return nil
+}
+
+func (o *options) checkCombinations() error {
+	switch given := o.flags.Changed; {
+	case o.expect != atLeastOnce && o.expect != exactlyOnce:
+		return fmt.Errorf("--expect %s: want %s or %s", o.expect, atLeastOnce, exactlyOnce)
+	case o.output == "" && o.check == "":
+		return errors.New("nothing to check: give --output or --check")
+	case o.output == "" && (given("expect") || given("match") || o.ordered):
+		return errors.New("--expect, --match and --ordered need --output")
+	case o.input == "" && (o.output != "" || o.file != "" || given("rate") || given("partitions") || given("settle")):
+		return errors.New("an empty --input needs --check, and excludes --output, --file, --rate, --partitions and --settle")
+	case o.input != "" && o.input == o.output:
+		return errors.New("--input and --output must differ")
+	case o.file != "" && given("rate"):
+		return errors.New("give --file or --rate, not both")
+	case given("seed") && given("seeds"):
+		return errors.New("give --seed or --seeds, not both")
+	case o.settle < 0 || o.timeout <= o.settle:
+		return fmt.Errorf("--settle %v must be at least 0 and less than --timeout %v", o.settle, o.timeout)
+	}
+	return nil
+}
+
+func checkRange(flag string, value, limit int) error {
+	if value < 1 || value > limit {
+		return fmt.Errorf("--%s %d: want 1 to %d", flag, value, limit)
+	}
+	return nil
+}
+
+func (o *options) parseSeeds() error {
+	if !o.flags.Changed("seeds") {
+		if !o.flags.Changed("seed") {
+			o.seed = uint64(rand.Uint32())
+		}
+		o.lastSeed = o.seed
+		return nil
+	}
+	from, to, _ := strings.Cut(o.seeds, "-")
+	first, firstErr := strconv.ParseUint(from, 10, 64)
+	last, lastErr := strconv.ParseUint(to, 10, 64)
+	if firstErr != nil || lastErr != nil || first > last {
+		return fmt.Errorf("--seeds %s: want a range such as 1-20", o.seeds)
+	}
+	o.seed, o.lastSeed = first, last
+	return nil
+}
+
+// repeatCommand returns the shell command that runs one seed again, without writing reports.
+func (o *options) repeatCommand(seed uint64) string {
+	words := []string{"pawl", "chaos", fmt.Sprint("--seed=", seed)}
+	o.flags.Visit(func(f *pflag.Flag) {
+		if slices.Contains([]string{"seed", "seeds", "junit", "out", "json"}, f.Name) {
+			return
+		}
+		values := []string{f.Value.String()}
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			values = list.GetSlice()
+		}
+		for _, value := range values {
+			words = append(words, "--"+f.Name+"="+shellQuote(value))
+		}
+	})
+	return strings.Join(append(words, "--", shellQuote(o.program...)), " ")
+}
+
+var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+
+func shellQuote(words ...string) string {
+	var quoted []string
+	for _, word := range words {
+		if !plainWord.MatchString(word) {
+			word = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		}
+		quoted = append(quoted, word)
+	}
+	return strings.Join(quoted, " ")
+}

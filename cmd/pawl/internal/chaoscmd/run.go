@@ -1,0 +1,272 @@
+package chaoscmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/admin"
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
+)
+
+const (
+	// maxEarlyExits is how often, per instance, the program may exit before the faults begin.
+	maxEarlyExits = 3
+	// stopTimeout is the time from SIGTERM to SIGKILL at the end of a run.
+	stopTimeout = 10 * time.Second
+)
+
+// run is one run.
+type run struct {
+	*options
+	progressMu  sync.Mutex
+	progress    io.Writer
+	dir         string // CHAOS_DIR
+	registryURL string
+	cluster     *localcluster.Cluster
+	injector    *faults.Injector
+	running     []*faults.Instance
+
+	inputEnded atomic.Bool
+	exits      atomic.Int32         // of the program, by itself
+	printed    localcluster.LogTail // by the program and --setup
+}
+
+// runSeed returns an error unless the verdict is ok.
+func runSeed(ctx context.Context, o *options, seed uint64, progress io.Writer) (result, error) {
+	r := &run{options: o, progress: progress}
+	r.injector = &faults.Injector{Relay: relay.New(), Seed: seed, Logf: r.logf, HasInput: func() bool { return !r.inputEnded.Load() }}
+	r.logf("seed %d", seed)
+	found, err := r.execute(ctx)
+	if ctx.Err() != nil {
+		found, err = findings{}, errors.New("interrupted")
+	}
+	return r.newResult(found, err)
+}
+
+func (r *run) logf(format string, args ...any) {
+	r.progressMu.Lock()
+	defer r.progressMu.Unlock()
+	fmt.Fprintf(r.progress, "%8.3fs  %s\n", r.injector.Relay.Now().Seconds(), fmt.Sprintf(format, args...))
+}
+
+// execute sets up the servers, tests the program, and removes everything.
+func (r *run) execute(ctx context.Context) (found findings, err error) {
+	root, err := os.MkdirTemp("", "pawl-chaos")
+	if err != nil {
+		return found, err
+	}
+	defer os.RemoveAll(root)
+	r.dir = filepath.Join(root, "program")
+	if err := os.Mkdir(r.dir, 0o700); err != nil {
+		return found, err
+	}
+
+	// The registry has a node of its own, because clients seldom retry its requests.
+	registryNode, err := startCluster(ctx, localcluster.Config{Nodes: 1}, filepath.Join(root, "registry"))
+	if err != nil {
+		return found, err
+	}
+	defer registryNode.Close()
+	registry, err := admin.Start(registryNode.Nodes[0].Broker(), admin.Addresses{Registry: "127.0.0.1:0"}, admin.Config{}, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return found, err
+	}
+	defer registry.Close()
+	r.registryURL = "http://" + registry.Registry
+
+	if r.cluster, err = startCluster(ctx, r.brokers, filepath.Join(root, "cluster")); err != nil {
+		return found, err
+	}
+	r.injector.Cluster = r.cluster
+	defer func() {
+		for _, i := range r.running {
+			i.Crash()
+			i.Wait()
+		}
+		r.injector.Relay.Close()
+		err = errors.Join(err, r.cluster.Close())
+	}()
+	if err := r.prepare(ctx); err != nil {
+		return found, err
+	}
+	if err := r.startProgram(ctx); err != nil {
+		return found, err
+	}
+	injectErr := r.feedAndInject(ctx)
+	if injectErr != nil && !errors.Is(injectErr, faults.ErrNoEffect) {
+		return found, injectErr
+	}
+	if found, err = r.finish(ctx); err == nil && found.passed() && injectErr != nil {
+		err = cli.Usage("%v", injectErr)
+	}
+	return found, err
+}
+
+func startCluster(ctx context.Context, cfg localcluster.Config, dir string) (*localcluster.Cluster, error) {
+	cfg.Settings = append([]string{"pawl.monitor.interval.ms=0", "share.coordinator.state.topic.num.partitions=3"}, cfg.Settings...)
+	c, err := localcluster.New(ctx, cfg, localcluster.Loopback(dir))
+	if err != nil {
+		return nil, err
+	}
+	if err := c.Restart(); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
+}
+
+// prepare creates the topics and runs --setup.
+func (r *run) prepare(ctx context.Context) error {
+	for _, topic := range []string{r.input, r.output} {
+		if topic == "" {
+			continue
+		}
+		// The records of a file may have old timestamps.
+		if err := r.cluster.CreateTopic(topic, int32(r.partitions), "retention.ms=-1"); err != nil {
+			return cli.Usage("%v", err)
+		}
+	}
+	if r.setup != "" {
+		if err := r.shell(ctx, r.setup, r.printer("setup")); err != nil {
+			return cli.Usage("--setup: %v", err)
+		}
+	}
+	return nil
+}
+
+// startProgram returns once as many processes have connected as there are instances, and all of the input's
+// partitions are being fetched.
+func (r *run) startProgram(ctx context.Context) error {
+	for n := 1; n <= r.instances; n++ {
+		r.running = append(r.running, r.injector.Run(fmt.Sprint("app", n), func(ctx context.Context, client *relay.Client) error {
+			return r.runProcess(ctx, client, n)
+		}))
+	}
+	r.logf("waiting for %s to connect", r.program[0])
+	var lastMissing string
+	for start := time.Now(); ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
+		r.injector.ExpireSessions()
+		connected := len(slices.DeleteFunc(r.injector.Relay.Clients(), func(c *relay.Client) bool { return !c.HasConnected() }))
+		fetched, _ := r.injector.Relay.Progress(r.input)
+		var missing string
+		switch {
+		case connected == 0:
+			missing = "connecting to the brokers in KAFKA_BOOTSTRAP_SERVERS"
+		case connected < r.instances:
+			missing = fmt.Sprintf("connecting from each of its %d instances (--instances)", r.instances)
+		case r.input != "" && int(fetched) < r.partitions:
+			missing = fmt.Sprintf("fetching every partition of the topic %q (--input)", r.input)
+		default:
+			return nil
+		}
+		if missing != lastMissing { // each stage has the whole timeout
+			lastMissing, start = missing, time.Now()
+		}
+		if exits := int(r.exits.Load()); exits >= maxEarlyExits*r.instances {
+			return cli.Usage("%s exited %d times without %s", r.program[0], exits, missing)
+		}
+		if time.Since(start) > r.timeout {
+			return cli.Usage("%s ran for %v without %s", r.program[0], r.timeout, missing)
+		}
+	}
+	return ctx.Err()
+}
+
+// runProcess is a faults.Main that never lets its instance finish.
+func (r *run) runProcess(ctx context.Context, client *relay.Client, instance int) error {
+	sockets, closeSockets := context.WithCancel(context.Background())
+	defer closeSockets()
+	brokers, err := client.Listen(sockets, r.cluster.Addrs())
+	if err == nil {
+		env := append(r.environment(brokers), fmt.Sprint("CHAOS_INSTANCE=", instance))
+		err = cmp.Or(runGuarded(client.Context(), ctx, r.program, env, r.printer(client.Name)), errors.New("exit status 0"))
+	}
+	if ctx.Err() == nil && !client.IsClosed() {
+		fmt.Fprintf(&r.printed, "%s exited: %v\n", client.Name, err)
+		r.exits.Add(1)
+	}
+	return err
+}
+
+// stopProgram sends SIGTERM to all instances, and kills those that outlast stopTimeout or ctx.
+func (r *run) stopProgram(ctx context.Context) {
+	defer context.AfterFunc(ctx, func() {
+		for _, client := range r.injector.Relay.Clients() {
+			client.Close()
+		}
+	})()
+	var stopping sync.WaitGroup
+	for _, i := range r.running {
+		stopping.Go(func() {
+			i.Stop(stopTimeout) // an error only means that it had to be killed
+			i.Wait()
+		})
+	}
+	stopping.Wait()
+}
+
+func (r *run) feedAndInject(ctx context.Context) error {
+	if r.input == "" {
+		return r.inject(ctx)
+	}
+	feedCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stop, fed := make(chan struct{}), make(chan error)
+	go func() { fed <- r.feed(feedCtx, stop) }()
+	err := r.inject(ctx)
+	close(stop)
+	defer time.AfterFunc(max(r.timeout, time.Minute), cancel).Stop()
+	if feedErr := <-fed; feedErr != nil && (err == nil || errors.Is(err, faults.ErrNoEffect)) {
+		return fmt.Errorf("feed the topic %s: %w", r.input, feedErr)
+	}
+	return err
+}
+
+func (r *run) inject(ctx context.Context) error {
+	err := r.injector.Inject(ctx, r.duration, r.faults)
+	if err == nil && len(r.injector.Injected) == 0 {
+		return fmt.Errorf("the faults %w in %v; raise --duration", faults.ErrNoEffect, r.duration)
+	}
+	return err
+}
+
+// shell runs a command of the user, whose connections bypass the relay.
+func (r *run) shell(ctx context.Context, command string, output func(line string)) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, r.timeout, fmt.Errorf("still running after --timeout %v", r.timeout))
+	defer cancel()
+	err := runGuarded(ctx, ctx, []string{"sh", "-c", command}, r.environment(r.cluster.Addrs()), output)
+	return cmp.Or(context.Cause(ctx), err)
+}
+
+func (r *run) environment(brokers []string) []string {
+	list := strings.Join(brokers, ",")
+	return []string{
+		"KAFKA_BOOTSTRAP_SERVERS=" + list, "PAWL_BROKERS=" + list,
+		"SCHEMA_REGISTRY_URL=" + r.registryURL, "PAWL_REGISTRY=" + r.registryURL,
+		"CHAOS_INPUT=" + r.input, "CHAOS_OUTPUT=" + r.output, "CHAOS_DIR=" + r.dir,
+		"PAWL_COMMAND_CONFIG=", // the user's is for another cluster
+	}
+}
+
+// printer returns the destination of a process's output.
+func (r *run) printer(name string) func(line string) {
+	return func(line string) {
+		fmt.Fprintf(&r.printed, "%s | %s\n", name, line)
+		if r.verbose {
+			r.logf("%s | %s", name, line)
+		}
+	}
+}
