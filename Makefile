@@ -208,10 +208,14 @@ rapid: ## all property tests with a random seed, and more cases than the default
 	done
 
 ##@ Tests with real processes
-.PHONY: interop avro-oracle test-s3 test-s3-short conformance kill9 upgrade fixtures monitoring availability soak soak-clients test-packaging test-deb
+.PHONY: interop test-chaos avro-oracle test-s3 test-s3-short conformance kill9 upgrade fixtures monitoring availability soak soak-clients test-packaging test-deb
 
 interop: ## test third-party Kafka clients against a real broker
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop ./workloads/internal/systemtest/interop)
+
+test-chaos: build ## lint and run the examples of pawl chaos from a copy outside the checkout (needs Python 3.10, a JDK, Maven and npm; EXAMPLES="lint python java javascript")
+	@copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && cp -R workloads/examples/{pom.xml,chaos} "$$copy" && \
+		PATH="$(CURDIR)/bin:$$PATH" $(MAKE) -C "$$copy/chaos" $(EXAMPLES)
 
 avro-oracle: ## compare Avro's compatibility verdicts for 10,000 generated pairs with Apache Avro's (needs a JDK and Maven; SEED=1)
 	@$(call again,$(GOTEST) -count=1 -v -tags interop ./internal/registry/schema/avro/internal/oracle -args -pairs 10000 -seed $(SEED))

@@ -6,6 +6,7 @@
   <version>0</version>
   <packaging>pom</packaging>
   <modules>
+    <module>chaos/java</module>
     <module>connect</module>
     <module>flink</module>
     <module>queue</module>

@@ -1,0 +1,32 @@
+# Each target installs an example's dependencies. The corrected program must then pass, and the buggy one must fail.
+# pawl must be on the PATH.
+
+CHAOS = pawl chaos --duration 30s
+JAVA  = $(CHAOS) --input orders --output invoices --match header:id --expect exactly-once -- \
+	java -XX:TieredStopAtLevel=1 -cp 'target/classes:target/dependency/*' Processor
+NODE  = $(CHAOS) --check 'node check.js' -- node sink.js
+
+.PHONY: all lint python java javascript
+all: lint python java javascript
+
+lint: python/.venv/bin/pytest javascript/node_modules
+	cd python && .venv/bin/mypy --strict *.py
+	cd javascript && npm run --silent lint
+
+python: python/.venv/bin/pytest
+	cd python && .venv/bin/pytest
+
+java:
+	cd java && mvn --batch-mode --quiet compile
+	cd java && $(JAVA)
+	cd java && $(JAVA) --buggy | grep -A 100 'violation: [0-9]* duplicated'
+
+javascript: javascript/node_modules
+	cd javascript && $(NODE)
+	cd javascript && $(NODE) --buggy | grep -A 100 'violation: --check failed'
+
+python/.venv/bin/pytest:
+	cd python && python3 -m venv .venv && .venv/bin/pip install --quiet --no-compile --requirement requirements.txt
+
+javascript/node_modules:
+	cd javascript && npm install --ignore-scripts --no-audit --no-fund --no-package-lock
