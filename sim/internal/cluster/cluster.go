@@ -151,9 +151,6 @@ func New(seed uint64, cfg swarm.Config) *Cluster {
 	c.Clocks = WallClocks{cluster: c, maxAheadMillis: make([]int64, cfg.Nodes)}
 	c.Check.Host = checkerHost(c)
 	c.Exempt = c.Check.Exempt
-	if cfg.Cleanup.ProducerExpiryMillis > 0 {
-		c.Exempt.Grant(exempt.ProducerExpiry, exempt.Anywhere())
-	}
 	for i := range int(cfg.Nodes) {
 		c.Machines = append(c.Machines, &Machine{cluster: c, Index: i, Name: nodeName(metadata.NodeID(i + 1)), Disk: simdisk.New()})
 		c.Machines[i].initDrives()

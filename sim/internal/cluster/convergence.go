@@ -6,18 +6,20 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
 // AwaitConvergence runs the simulation until all nodes agree on the metadata, the quorum and every log. If
-// that takes longer than HealLimit, it sets LivenessFailure, unless the run has ended or the last copy of a
-// partition is corrupt.
+// that takes longer than HealLimit, it sets LivenessFailure, unless the run has ended. Once faults may have destroyed the
+// last copy of some data, only the other partitions must converge.
 func (c *Cluster) AwaitConvergence() {
 	if c.Failed() {
 		return
 	}
 	if c.DataLost() {
-		c.Exempt.Skip(livenessWaived)
+		c.awaitIntactPartitions()
 		return
 	}
 	difference := ""
@@ -28,9 +30,29 @@ func (c *Cluster) AwaitConvergence() {
 	switch {
 	case converged || c.Ended():
 	case c.LastCopyCorrupt():
-		c.Exempt.Skip(livenessWaived)
+		c.awaitIntactPartitions()
 	default:
 		c.LivenessFailure = "the nodes do not converge: " + difference
+	}
+}
+
+// awaitIntactPartitions requires the convergence of each partition that no fault has taken data from, provided that the
+// nodes and their quorum have survived.
+func (c *Cluster) awaitIntactPartitions() {
+	c.Exempt.Skip(livenessWaived)
+	if c.onlyCopyWiped() { // it is not known of which partitions
+		return
+	}
+	isExcused := func(p history.Partition) bool {
+		return c.Exempt.Excuses(exempt.Partition(p), exempt.LastCopyLost, exempt.CorruptFile, exempt.AlteredFiles, exempt.ReadError)
+	}
+	difference := ""
+	done := c.RunUntil(HealLimit, func() bool {
+		difference = c.Check.DivergentPartition(isExcused)
+		return difference == "" || c.AnyDead()
+	})
+	if !done && !c.Ended() && c.AllServing() && c.Controller() != nil && !c.onlyCopyWiped() {
+		c.LivenessFailure = "an intact partition does not converge: " + difference
 	}
 }
 

@@ -1,8 +1,5 @@
 package cluster
 
-// This file answers questions about the state of the cluster, for faults and scenarios: which nodes
-// serve, and whether faults have destroyed so much that progress cannot be required.
-
 import (
 	"fmt"
 	"slices"
@@ -10,7 +7,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/quorum"
-	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 )
@@ -106,17 +102,14 @@ func (c *Cluster) LivenessEverWaived() bool {
 
 const livenessWaived = "liveness waived"
 
-// DataLost reports whether faults may have destroyed every copy of some data. That is so if the last
-// copy was wiped or destroyed, if corruption may hit every node (Config.Ruin) and has occurred, or if a
-// disk of an unreplicated cluster was corrupted or wiped.
+// DataLost reports whether faults may have destroyed every copy of some data.
 func (c *Cluster) DataLost() bool {
-	if c.lastCopyWiped || c.Exempt.Holds(exempt.Anywhere(), exempt.LastCopyLost) {
-		return true
-	}
-	if c.Config.CorruptsAnyNode() && c.AnyCorrupted() {
-		return true
-	}
-	return c.Config.Replication == 1 && slices.ContainsFunc(c.Machines, func(m *Machine) bool { return m.Corrupted || m.wiped })
+	mayCorruptAllCopies := c.Config.CorruptsAnyNode() || c.Config.Replication == 1
+	return c.onlyCopyWiped() || c.Exempt.Holds(exempt.Anywhere(), exempt.LastCopyLost) || mayCorruptAllCopies && c.AnyCorrupted()
+}
+
+func (c *Cluster) onlyCopyWiped() bool {
+	return c.lastCopyWiped || c.Config.Replication == 1 && slices.ContainsFunc(c.Machines, func(m *Machine) bool { return m.wiped })
 }
 
 // AnyDead reports whether some node can no longer be started.
@@ -132,17 +125,6 @@ func (c *Cluster) AnyCorrupted() bool {
 // LastCopyCorrupt reports whether a corrupted disk holds the last copy of a partition.
 func (c *Cluster) LastCopyCorrupt() bool {
 	return slices.ContainsFunc(c.Machines, func(m *Machine) bool { return m.Corrupted && m.HoldsLastCopy() })
-}
-
-// OffsetsCorrupt reports whether a partition of __consumer_offsets is beyond repair.
-func (c *Cluster) OffsetsCorrupt() bool {
-	topic, ok := c.Check.Newest().Topic(metadata.ConsumerOffsets)
-	for i := int32(0); ok && i < topic.Partitions; i++ {
-		if c.Exempt.Holds(exempt.Partition(history.Partition{Topic: topic.Name, Index: i}), exempt.Unrepairable) {
-			return true
-		}
-	}
-	return false
 }
 
 // HoldsLastCopy reports whether one of this node's partitions has no other replica with all committed

@@ -323,7 +323,6 @@ func (s *server) send(c *serverConn, resp *transport.Response) bool {
 	// pages during this process, those parts may have wrong content.
 	if len(frame.Holes) > 0 && m.sumDisks((*simdisk.Disk).Evictions) > m.dropsAtBoot {
 		m.cluster.Exempt.Grant(exempt.CorruptResponse, exempt.Node(m.NodeID()))
-		m.cluster.Exempt.Grant(exempt.DroppedPages, exempt.Node(m.NodeID())) // the node is about to learn of the failed sync and stop
 		m.cluster.Count("region sent after a failed sync")
 	}
 	switch {

@@ -25,29 +25,25 @@ const (
 	CorruptHeader Name = "corrupt-header"
 	// CorruptResponse says that a node may have served bytes that changed after it had verified them.
 	CorruptResponse Name = "corrupt-response"
-	// DroppedPages says that a process has read bytes that a failed sync may have dropped. It ends with the process.
-	DroppedPages Name = "dropped-pages"
-	// LastCopyLost says that simultaneous faults have destroyed every electable copy of a partition.
+	// LastCopyLost says that simultaneous faults have destroyed every electable copy of a partition. The partition may
+	// stay unavailable, but must not serve anything wrong.
 	LastCopyLost Name = "last-copy-lost"
-	// LowSpace says that a node has measured less free space than twice the disk reserve. Leaders, also on other
-	// nodes, may then delete parts of segments, and uploaded segments early.
+	// LowSpace says that a node has measured less free space than twice the disk reserve. The leaders of its partitions
+	// may then delete parts of segments, and uploaded segments early.
 	LowSpace Name = "low-space"
-	// ProducerExpiry says that producer ids expire within the run, on each replica by its own clock.
+	// ProducerExpiry says that a partition is old enough for producer ids to expire, on each replica by its own clock.
 	ProducerExpiry Name = "producer-expiry"
 	// ReadError says that a read has failed, so the node may treat a log as corrupt, until its disks are replaced.
 	ReadError Name = "read-error"
-	// TrashEviction says that a disk was so full that deleted topics may leave the trash early.
+	// TrashEviction says that a replica's disk was so full that its topic may leave the trash early.
 	TrashEviction Name = "trash-eviction"
-	// Unrepairable says that a single node has reported a partition as corrupt. The partition may lose records, but
-	// must not serve others in their place.
-	Unrepairable Name = "unrepairable"
 )
 
 // Names lists all exemptions in alphabetical order.
 func Names() []Name {
 	return []Name{
-		AlteredFiles, ClockDrift, CorruptFile, CorruptHeader, CorruptResponse, DroppedPages, LastCopyLost, LowSpace,
-		ProducerExpiry, ReadError, TrashEviction, Unrepairable,
+		AlteredFiles, ClockDrift, CorruptFile, CorruptHeader, CorruptResponse, LastCopyLost, LowSpace,
+		ProducerExpiry, ReadError, TrashEviction,
 	}
 }
 

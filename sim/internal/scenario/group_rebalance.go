@@ -35,7 +35,7 @@ func newGroup(e *env) groupScenario {
 // groupLifecycle checks that the group stabilizes after each kind of change, rebalances
 // only when it must, and is removed in the end.
 func groupLifecycle(e *env) {
-	if e.Group == nil || e.Failed() || e.DataLost() || e.OffsetsCorrupt() {
+	if e.Group == nil || e.Failed() || e.DataLost() {
 		return
 	}
 	g := newGroup(e)

@@ -121,7 +121,7 @@ func awaitWorkloads(e *env, m *cluster.Machine, outageStart clock.Instant) {
 	var groupProblem string
 	completed := e.RunUntil(limit, e.RateLimited(func() bool {
 		groupProblem = ""
-		if e.Group != nil && e.FaultsEnded && !e.OffsetsCorrupt() {
+		if e.Group != nil && e.FaultsEnded {
 			e.Group.ResumeStalled()
 			groupProblem = newGroup(e).assignmentProblem()
 		}

@@ -92,7 +92,7 @@ func (w *backupWorkload) connect(host, number int, timeout time.Duration) *kafka
 // violate reports a violation, unless faults have destroyed committed records, or clocks have drifted further than the
 // brokers' leases tolerate.
 func (w *backupWorkload) violate(check, format string, args ...any) {
-	if s := w.set; !s.DataLost() && !s.OffsetsCorrupt() && !s.Exempt.ExcusesStale() {
+	if s := w.set; !s.DataLost() && !s.Exempt.ExcusesStale() {
 		s.Check.Violate(check, format, args...)
 	}
 }

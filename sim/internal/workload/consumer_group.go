@@ -94,14 +94,8 @@ func (s *Set) setGroupConfigs() {
 func (g *Group) start() {
 	s := g.set
 	run := &s.Config
-	// Nothing can be required of a group once __consumer_offsets is corrupt beyond repair.
-	violate := func(check, format string, args ...any) {
-		if !s.OffsetsCorrupt() {
-			s.Check.Violate(check, format, args...)
-		}
-	}
 	// Clocks that have drifted beyond their bound make timeouts unpredictable, which relaxes the checker.
-	g.ownership = ownership.New(violate, s.Exempt.ExcusesStale)
+	g.ownership = ownership.New(s.Check.Violate, s.Exempt.ExcusesStale)
 
 	mainTopic, _ := s.Check.Newest().Topic(cluster.MainTopic)
 	g.Numbering = kafka.NewPartitionNumbering(mainTopic.ID, func(id [16]byte) string {

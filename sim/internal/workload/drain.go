@@ -52,7 +52,7 @@ func (s *Set) Drain(limit time.Duration) bool {
 			return false
 		}
 		s.AwaitConvergence()
-		// AwaitConvergence does not wait after data loss, but a returning replica would still commit records.
+		// AwaitConvergence does not wait for partitions that lost data, but a returning replica would still commit records.
 		// So wait here, without requiring success.
 		if s.DataLost() {
 			s.RunUntil(limit, func() bool { return s.AllServing() && s.Check.DescribeDivergence() == "" })
@@ -79,6 +79,9 @@ func (s *Set) Drain(limit time.Duration) bool {
 	s.Exempt.Skip("final reads incomplete")
 	for _, a := range s.actors {
 		a.Abandon()
+	}
+	if s.DataLost() {
+		s.AwaitConvergence()
 	}
 	return false
 }

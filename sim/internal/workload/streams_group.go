@@ -30,12 +30,12 @@ func streamsGroup(s *Set) hooks {
 	}
 	w := &streamsWorkload{set: s}
 	clocksDrifted := s.Exempt.ExcusesStale
-	violateHeld := func(_, format string, args ...any) { w.violate("a process holds a task once", format, args...) }
+	violateHeld := func(_, format string, args ...any) { s.Check.Violate("a process holds a task once", format, args...) }
 	// Active checks that no task is active on two members. Held checks that no two threads of one process hold the same
 	// task, whether active or standby. Internal is only a template for the settings of the internal topics.
 	w.app = streams.App{
 		Timeout: cluster.Millis(run.MemberSessionMillis), Standbys: int(run.Streams.Standbys), Internal: s.NewTopic("", 0),
-		Active: ownership.New(w.violate, clocksDrifted), Held: ownership.New(violateHeld, clocksDrifted), Count: s.Count,
+		Active: ownership.New(s.Check.Violate, clocksDrifted), Held: ownership.New(violateHeld, clocksDrifted), Count: s.Count,
 	}
 	return hooks{
 		settings: []metadata.Config{
@@ -50,13 +50,6 @@ func streamsGroup(s *Set) hooks {
 			counts["streams: task given"] = w.app.Active.Given
 			counts["streams: commit accepted"] = w.app.Active.Committed
 		},
-	}
-}
-
-// violate reports a violation, unless __consumer_offsets is corrupt beyond repair.
-func (w *streamsWorkload) violate(check, format string, args ...any) {
-	if !w.set.OffsetsCorrupt() {
-		w.set.Check.Violate(check, format, args...)
 	}
 }
 
@@ -128,7 +121,7 @@ func (w *streamsWorkload) awaitCommit(check string, partition int32) {
 func (w *streamsWorkload) await(check string, pending func() string) {
 	s := w.set
 	if problem := s.Poll(cluster.HealLimit+2*w.app.Timeout, pending); problem != "" && !s.LivenessWaived() {
-		w.violate(check, "%s", problem)
+		s.Check.Violate(check, "%s", problem)
 	}
 }
 

@@ -119,8 +119,11 @@ func (w *trashWorkload) round(rng *rand.Rand) {
 		_, ok := m.AnyTopic(inTrash)
 		return !ok
 	})
+	wasEvicted := func(topic string) bool {
+		return s.Exempt.Excuses(exempt.Partition(history.Partition{Topic: topic}), exempt.TrashEviction)
+	}
 	if age := s.Kernel.Now().Sub(deletedAt); s.Check.Newest().Deleted(id) && age < keep/2 && s.Clocks.Reliable() &&
-		!s.Exempt.Excuses(exempt.Anywhere(), exempt.TrashEviction) {
+		!wasEvicted(name) && !wasEvicted(as) {
 		s.Check.Violate(checkTrashKeeps, "%s is gone after %v of %v", inTrash, age, keep)
 	}
 	if t, ok := s.Check.Newest().LiveTopicByID(id); ok {

@@ -6,7 +6,6 @@ import (
 	"github.com/pawlbroker/pawl/linearizability"
 	"github.com/pawlbroker/pawl/linearizability/anomaly"
 	"github.com/pawlbroker/pawl/linearizability/history"
-	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -18,10 +17,6 @@ type linearizabilityChecker struct{ base }
 // legitimately lost a producer's state.
 func (c linearizabilityChecker) Finish(h *history.History) {
 	verdict := linearizability.Check(h, linearizability.DefaultOptions())
-	if verdict.Status == linearizability.Violation && c.Exempt.Excuses(exempt.Anywhere(), exempt.Unrepairable) {
-		h = c.withoutCorruptPartitions(h)
-		verdict = linearizability.Check(h, linearizability.DefaultOptions())
-	}
 	c.Recorder.RecordLinearization(h, verdict) // add the result to the run's timeline
 	const searchLimit = "Porcupine search limit"
 	if verdict.Undecided > 0 {
@@ -48,22 +43,4 @@ func (c linearizabilityChecker) Finish(h *history.History) {
 			c.Check.Violate("linearizability checkers agree", "%s", d)
 		}
 	}
-}
-
-// withoutCorruptPartitions drops the partitions that a node has reported as corrupt. They may
-// lose records. They must still serve no wrong ones, but that was checked for each response.
-func (c linearizabilityChecker) withoutCorruptPartitions(all *history.History) *history.History {
-	intact := func(p history.Partition) bool { return !c.Exempt.Holds(exempt.Partition(p), exempt.Unrepairable) }
-	filtered := &history.History{}
-	for _, op := range all.Operations {
-		if intact(op.Partition) && (op.Group == "" || !c.OffsetsCorrupt()) {
-			filtered.Add(op)
-		}
-	}
-	for _, log := range all.Final {
-		if intact(log.Partition) {
-			filtered.Final = append(filtered.Final, log)
-		}
-	}
-	return filtered
 }

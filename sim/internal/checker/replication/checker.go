@@ -46,7 +46,7 @@ type Checker struct {
 
 	// Deprecated: Use Exempt. Only a checker from NewWithFlags reads these flags.
 	Beyond, Rotten, Dropped, Gone, ReadErrors bool
-	// Deprecated: Use exempt.Unrepairable.
+	// Damage has the corruption that a single node has reported for each partition.
 	Damage map[history.Partition]string
 	// Deprecated: Use FileChanged.
 	Changed []string

@@ -46,11 +46,9 @@ func (c *cleanupChecker) ModelOf(id storage.LogID) *cleanup.Log {
 }
 
 // producerMayHaveExpired reports whether a producer's batches at two offsets were appended far enough
-// apart for the leader to have forgotten it in between. Nine tenths of the expiry time are enough,
-// because the leader's clock may run fast.
+// apart for the leader to have forgotten it in between.
 func (c *cleanupChecker) producerMayHaveExpired(p history.Partition, earlier, later record.Offset) bool {
-	expiry := c.Host.ProducerExpiryMillis
-	return expiry > 0 && c.millisBetween(p, earlier, later) >= expiry*9/10 && c.Exempt.Excuses(exempt.Partition(p), exempt.ProducerExpiry)
+	return c.outlastsProducer(c.millisBetween(p, earlier, later)) && c.excusesExpiry(c.logIDs[p], p)
 }
 
 // appendTime says when a leader appended the offsets [base, next), by the earliest and the latest clock.
@@ -158,7 +156,7 @@ func (c *cleanupChecker) checkRaiseStart(replica *replicaState, j job.RaiseStart
 	// Retention by size deletes whole segments, unless disk space is low. Then it may delete part of one, so the model
 	// needs the exact size of what remains. It also needs that size after a move between directories, which changes the
 	// segments, because a decision from before the move may be carried out after it.
-	if failure != nil && (replica.move.completed || c.Exempt.Excuses(exempt.Anywhere(), exempt.LowSpace)) {
+	if failure != nil && (replica.move.completed || c.excusesLowSpace(replica)) {
 		retainedBytes = c.bytesFrom(replica, view, j.Start)
 		failure = model.Expire(j.Start, config, view, retainedBytes)
 	}

@@ -159,14 +159,14 @@ func (c *clientChecker) Spoiled(p history.Partition, offset record.Offset, probl
 // position. A node must never return it for an offset that clients have seen, however stale
 // the node is, unless the offset may have been deleted.
 func (c *clientChecker) OutOfRange(p history.Partition, offset record.Offset) {
-	c.checkLostPosition(p, offset, exempt.Unrepairable)
+	c.checkLostPosition(p, offset)
 }
 
 // Severed checks a response that tells a consumer that the log was truncated, which also
 // makes it lose its position. Corruption excuses it, because no CRC covers a batch's leader
 // epoch.
 func (c *clientChecker) Severed(p history.Partition, offset record.Offset) {
-	c.checkLostPosition(p, offset, exempt.Unrepairable, exempt.CorruptResponse)
+	c.checkLostPosition(p, offset, exempt.CorruptResponse)
 }
 
 func (c *clientChecker) checkLostPosition(p history.Partition, offset record.Offset, exemptions ...exempt.Name) {
@@ -183,7 +183,7 @@ func (c *clientChecker) Known(p history.Partition) record.Offset { return c.clie
 // Ends checks the end offset that a leader returned. knownEnd is the result of Known when the
 // request was sent.
 func (c *clientChecker) Ends(p history.Partition, knownEnd, end record.Offset) {
-	if end < knownEnd && !c.Exempt.Excuses(exempt.Partition(p), exempt.ClockDrift, exempt.LastCopyLost, exempt.Unrepairable) {
+	if end < knownEnd && !c.Exempt.Excuses(exempt.Partition(p), exempt.ClockDrift) {
 		c.Violate("no stale reads", "%s ends at %d, but clients already saw end offset %d", p, end, knownEnd)
 	}
 }
@@ -191,7 +191,7 @@ func (c *clientChecker) Ends(p history.Partition, knownEnd, end record.Offset) {
 // Missed is called when a lookup by timestamp has returned a wrong result. That is a violation unless corruption
 // or clock drift explains it.
 func (c *clientChecker) Missed(p history.Partition, problem string) {
-	if !c.Exempt.Excuses(exempt.Partition(p), exempt.ClockDrift, exempt.Unrepairable, exempt.CorruptResponse) {
+	if !c.Exempt.Excuses(exempt.Partition(p), exempt.ClockDrift, exempt.CorruptResponse) {
 		c.Violate("timestamp lookups are correct", "%s: %s", p, problem)
 	}
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/boundary"
-	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -23,7 +22,7 @@ func (c *clientChecker) Issued(id record.ProducerID, epoch record.ProducerEpoch)
 func (c *clientChecker) Refused(p history.Partition, problem string) {
 	*c.stats.refusals++
 	// Once a producer has expired, a delayed retry can set its sequence back.
-	if !c.Exempt.Excuses(exempt.Partition(p), exempt.Unrepairable, exempt.ProducerExpiry) {
+	if !c.excusesExpiry(c.logIDs[p], p) {
 		c.Violate("in-order sequences are accepted", "%s: %s", p, problem)
 	}
 }

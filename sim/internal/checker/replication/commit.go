@@ -6,7 +6,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
-	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -72,7 +71,7 @@ func (c *commitChecker) checkProducerState(replica *replicaState, end record.Off
 	if replica.log.compacted && end < model.compactedAt {
 		return // compaction preserves the producer state only as of the log end at which it ran
 	}
-	if other, ok := model.producerHashes[key]; ok && other != hash && !c.Exempt.Excuses(replica.scope(), exempt.ProducerExpiry) {
+	if other, ok := model.producerHashes[key]; ok && other != hash && !c.excusesExpiry(replica.id, replica.name()) {
 		c.Violate("replicas agree on producers", "%s on node %d at %d: %#x, was %#x elsewhere or before",
 			replica.name(), replica.node.id, end, hash, other)
 	}
@@ -221,7 +220,7 @@ func (c *commitChecker) checkElectableStarts(id storage.LogID, p history.Partiti
 		replica := node.replica(id)
 		mustNotBeElected := node.altered && slices.Contains(part.Restarted, member)
 		skip := !c.modelApplies(node, part) || node.dataLoss != noUnreportedLoss || mustNotBeElected || replica.process.corrupt
-		if actual := c.remote.LogStart(node.index(), id); !skip && actual < start && !c.Exempt.Excuses(exempt.Partition(p), exempt.Unrepairable) {
+		if actual := c.remote.LogStart(node.index(), id); !skip && actual < start {
 			c.Violate("deleted records stay deleted", "%s: node %d is electable with log start %d, but clients saw log start %d; %v",
 				p, member, actual, start, part)
 		}

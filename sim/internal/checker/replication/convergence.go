@@ -18,13 +18,16 @@ func (c *clusterModel) DescribeDivergence() string {
 			return fmt.Sprintf("node %d has metadata to %d, another to %d", node.id, c.meta.Offset(node.index()), c.meta.Newest().Offset())
 		}
 	}
+	return c.DivergentPartition(func(history.Partition) bool { return false })
+}
+
+// DivergentPartition describes a partition that has not converged and is not excused, or returns "".
+func (c *clusterModel) DivergentPartition(isExcused func(history.Partition) bool) string {
 	for topic := range c.meta.Newest().AllTopics() {
 		for p := range c.meta.Newest().Partitions(topic.ID) {
 			name := history.Partition{Topic: topic.OriginalName(), Index: p.Index}
-			if c.lostWhileEmpty(p) {
-				continue
-			}
-			if divergence := c.partitionDivergence(name, storage.LogID{Topic: topic.ID, Partition: p.Index}, p); divergence != "" {
+			divergence := c.partitionDivergence(name, storage.LogID{Topic: topic.ID, Partition: p.Index}, p)
+			if divergence != "" && !c.lostWhileEmpty(p) && !isExcused(name) {
 				return divergence
 			}
 		}
@@ -32,22 +35,18 @@ func (c *clusterModel) DescribeDivergence() string {
 	return ""
 }
 
-// partitionDivergence is DescribeDivergence for one partition.
 func (c *clusterModel) partitionDivergence(name history.Partition, id storage.LogID, p *metadata.Partition) string {
 	if p.Leader == metadata.NoNode || len(p.ISR) != len(p.Replicas) || len(p.Adding) > 0 {
 		return fmt.Sprintf("%s: %v", name, p)
 	}
 	model := c.partitionModel(id)
 	currentEra := model.eras[model.eraOf(p.LeaderEpoch)]
-	for _, replicaID := range p.Replicas {
-		if !c.startCaughtUp(id, p.Leader, replicaID) {
-			return fmt.Sprintf("%s begins at %d on node %d, at %d on the leader %d",
-				name, c.nodes[replicaID-1].replica(id).log.start, replicaID, c.nodes[p.Leader-1].replica(id).log.start, p.Leader)
-		}
-	}
-	committed := currentEra.highWatermark
+	committed, leaderStart := currentEra.highWatermark, c.nodes[p.Leader-1].replica(id).log.start
 	for _, replicaID := range p.Replicas {
 		replica := c.nodes[replicaID-1].replica(id)
+		if replica.log.start < leaderStart {
+			return fmt.Sprintf("%s begins at %d on node %d, at %d on the leader %d", name, replica.log.start, replicaID, leaderStart, p.Leader)
+		}
 		if replica.log.end() != committed || !replica.hasCommitted(currentEra, committed) || replica.last.highWatermark != committed {
 			return fmt.Sprintf("%s on node %d: log end %d, high watermark %d, committed offset %d",
 				name, replicaID, replica.log.end(), replica.last.highWatermark, committed)
@@ -65,9 +64,4 @@ func (c *clusterModel) lostWhileEmpty(p *metadata.Partition) bool {
 		return false
 	}
 	return c.partitionModel(storage.LogID{Topic: p.Topic, Partition: p.Index}).newestEra().highWatermark == 0
-}
-
-// startCaughtUp reports whether a replica's log start offset is at least its leader's.
-func (c *clusterModel) startCaughtUp(id storage.LogID, leader metadata.NodeID, replica metadata.NodeID) bool {
-	return c.nodes[replica-1].replica(id).log.start >= c.nodes[leader-1].replica(id).log.start
 }

@@ -25,11 +25,9 @@ func NewWithFlags(nodes int) *Checker {
 			exempt.CorruptFile:     c.Rotten,
 			exempt.CorruptHeader:   slices.ContainsFunc(c.Changed, inScope),
 			exempt.CorruptResponse: c.Rotten || c.Dropped,
-			exempt.DroppedPages:    c.Dropped,
 			exempt.LastCopyLost:    c.Gone,
 			exempt.ProducerExpiry:  c.Host.ProducerExpiryMillis > 0,
 			exempt.ReadError:       c.ReadErrors,
-			exempt.Unrepairable:    c.Damage[scope.Partition] != "",
 		}[name]
 	}
 	return c

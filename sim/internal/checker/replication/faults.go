@@ -21,7 +21,6 @@ type faultTracker struct {
 // ProcessExited records that a node's process has exited.
 func (c *faultTracker) ProcessExited(nodeIndex int) {
 	node := c.nodes[nodeIndex]
-	c.Exempt.Revoke(node.id, exempt.DroppedPages)
 	c.meta.ProcessExited(nodeIndex)
 	node.offsetsReplicas = nil
 	node.lastStatuses = node.lastStatuses[:0]
@@ -125,22 +124,21 @@ const reserveChangeBytes = 2000
 // noteSpace records a measurement of a disk's free space.
 func (c *faultTracker) noteSpace(node *nodeState, result job.Result) {
 	node.dirs[result.Dir].belowReserve = result.Space.Total > 0 && result.Space.Free < c.Host.ReserveBytes
-	// Below twice its reserve a node may expire parts of segments. A workload may have raised the
-	// reserve by up to reserveChangeBytes.
 	isLow := result.Space.Total > 0 && result.Space.Free/2 < c.Host.ReserveBytes+reserveChangeBytes
 	if isLow {
 		c.Exempt.Grant(exempt.LowSpace, exempt.Node(node.id))
 	}
 	if isLow || result.Space.Free < result.Space.Total/20 {
-		c.Exempt.Grant(exempt.TrashEviction, exempt.Node(node.id))
+		for _, replica := range node.replicas { //pawl:unordered grants are independent
+			if replica.dir == result.Dir && replica.topic != "" {
+				c.Exempt.Grant(exempt.TrashEviction, replica.scope())
+			}
+		}
 	}
 }
 
 // handleCorruptionReport handles a node's report that a log is corrupt. That is a violation unless an injected fault
 // explains it: corrupted bytes, altered files or read errors.
-//
-// A single node has no other copy to repair the log from, so the partition is unrepairable. In a cluster
-// the corruption counts as a data loss of this node.
 func (c *faultTracker) handleCorruptionReport(replica *replicaState, problem string) {
 	p := replica.name()
 	c.noteLostReplica(replica)
@@ -155,7 +153,6 @@ func (c *faultTracker) handleCorruptionReport(replica *replicaState, problem str
 	}
 	if c.isSingleNode() {
 		c.damage[p] = problem
-		c.Exempt.Grant(exempt.Unrepairable, exempt.Partition(p))
 	} else {
 		replica.node.dataLoss = lostWhileRunning
 		*c.stats.losses++

@@ -3,6 +3,7 @@ package replication
 import (
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
@@ -42,6 +43,11 @@ func (c *Checker) Applied(delta metadata.Delta) {
 	for _, p := range delta.Partitions {
 		id := storage.LogID{Topic: p.Topic, Partition: p.Index}
 		model := c.partitionModel(id)
+		for _, node := range p.Replicas {
+			if !slices.Contains(model.everAssigned, node) {
+				model.everAssigned = append(model.everAssigned, node)
+			}
+		}
 		old := model.state
 		if old != nil && p.Epoch <= old.Epoch {
 			continue // another node has already applied this change

@@ -42,6 +42,9 @@ func (c *clusterModel) partitionModel(id storage.LogID) *partitionModel {
 			written:        map[batchKey]writtenBatch{},
 			producerHashes: map[uint64]uint64{},
 		}
+		if c.Host.ProducerExpiryMillis > 0 && c.Host.Clock != nil {
+			model.createdAt, _ = c.Host.Clock()
+		}
 		c.partitions[id] = model
 	}
 	return model
@@ -122,4 +125,27 @@ func (c *clusterModel) excusesCorruption(replica *replicaState) bool {
 // that were altered while the node was down do not count.
 func (c *clusterModel) excusesFaultyDisk(node metadata.NodeID) bool {
 	return c.Exempt.Excuses(exempt.Node(node), exempt.ReadError, exempt.CorruptFile)
+}
+
+// excusesLowSpace reports whether a replica of the same partition was short of space. A former one counts, because a
+// deletion may be carried out long after its decision.
+func (c *clusterModel) excusesLowSpace(replica *replicaState) bool {
+	wasLow := func(node metadata.NodeID) bool { return c.Exempt.Excuses(exempt.Node(node), exempt.LowSpace) }
+	return wasLow(replica.node.id) || slices.ContainsFunc(c.partitionModel(replica.id).everAssigned, wasLow)
+}
+
+// outlastsProducer reports whether an idle producer may expire within a time, on a clock that runs a tenth too fast.
+func (c *clusterModel) outlastsProducer(millis int64) bool {
+	return c.Host.ProducerExpiryMillis > 0 && millis >= c.Host.ProducerExpiryMillis*9/10
+}
+
+// excusesExpiry reports whether a partition is so old that a replica may have expired one of its producers.
+func (c *clusterModel) excusesExpiry(id storage.LogID, p history.Partition) bool {
+	if createdAt := c.partitionModel(id).createdAt; c.Host.Clock != nil {
+		// A clock that was set back may have dated a write before the creation.
+		if earliest, latest := c.Host.Clock(); c.outlastsProducer(int64(latest-createdAt) + int64(latest-earliest)) {
+			c.Exempt.Grant(exempt.ProducerExpiry, exempt.Partition(p))
+		}
+	}
+	return c.Exempt.Excuses(exempt.Partition(p), exempt.ProducerExpiry)
 }

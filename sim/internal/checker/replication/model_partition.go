@@ -22,6 +22,8 @@ type partitionModel struct {
 	written        map[batchKey]writtenBatch // every batch that any replica has submitted to its disk
 	producerHashes map[uint64]uint64         // hash of the producer state, by the log's chain hash plus its origin
 	state          *metadata.Partition       // the latest that any node has applied
+	everAssigned   []metadata.NodeID         // its present and former replicas
+	createdAt      record.Timestamp          // by the earliest clock, if producer ids expire
 
 	cleanupLog  *cleanup.Log  // see cleanupChecker.ModelOf
 	compactedAt record.Offset // the greatest log end at which a compaction pass began

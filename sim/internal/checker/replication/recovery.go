@@ -177,8 +177,7 @@ func (c *recoveryChecker) checkReplayedProducers(replica *replicaState, log *sto
 	switch {
 	case err != nil:
 		c.Violate("producer state can be replayed", "%s: %v", p, err)
-	case end == replica.last.hashedAt && hash != replica.last.producerHash && end > 0 &&
-		!c.Exempt.Excuses(exempt.Partition(p), exempt.ProducerExpiry):
+	case end == replica.last.hashedAt && hash != replica.last.producerHash && end > 0 && !c.excusesExpiry(replica.id, p):
 		c.Violate("replayed producer state matches live state", "%s at %d: %#x, was %#x", p, end, hash, replica.last.producerHash)
 	}
 }
@@ -221,8 +220,7 @@ func (c *recoveryChecker) checkAcknowledgedLogsExist(node *nodeState, dir job.Di
 			return log.ID.Partition == p.Index && node.replica(log.ID).topic == p.Topic
 		})
 		acked := c.clients.Known(p)
-		if acked > 0 && !present && node.replica(c.logIDs[p]).dir == dir && !c.unsyncedAllowed[p] &&
-			!c.Exempt.Excuses(exempt.Partition(p), exempt.Unrepairable) {
+		if acked > 0 && !present && node.replica(c.logIDs[p]).dir == dir && !c.unsyncedAllowed[p] {
 			c.Violate("acknowledged records survive a crash", "%s is gone; acknowledged was %d", p, acked)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/pawlbroker/pawl/internal/remotelog"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
-	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -234,14 +233,13 @@ func (c *remoteChecker) MayBeRemote(p history.Partition, offset record.Offset) b
 }
 
 // ListedStart checks the log start offset, or the local one, in a ListOffsets response. atLeast is the highest start
-// offset that a client had seen when the request was sent (Begins). Any offset is accepted once faults have destroyed
-// records beyond repair.
+// offset that a client had seen when the request was sent (Begins).
 func (c *remoteChecker) ListedStart(p history.Partition, local bool, offset, atLeast record.Offset) {
 	atMost := c.clients.deletableOffset(p)
 	if local {
 		atMost = max(atMost, c.uploadedEnd(c.logIDs[p]))
 	}
-	if (offset < atLeast || offset > atMost) && !c.Exempt.Excuses(exempt.Partition(p), exempt.LastCopyLost, exempt.Unrepairable) {
+	if offset < atLeast || offset > atMost {
 		c.Violate(CheckTierOffsets, "a start offset is wrong: %s has %d, want %d to %d; local: %t", p, offset, atLeast, atMost, local)
 	}
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/pawlbroker/pawl/internal/remotelog"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
-	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -108,7 +107,7 @@ func (c *remoteChecker) checkNewObject(id storage.LogID, r *remoteModel, o remot
 		if problem == "" {
 			check, problem = checkNameObjectIndex, c.differsFromIndex(id, b, contents)
 		}
-		if problem != "" && !c.Exempt.Excuses(exempt.Partition(r.name), exempt.LastCopyLost, exempt.Unrepairable) {
+		if problem != "" {
 			c.Violate(check, "%s; %s in %s", problem, r.name, key)
 		}
 	}

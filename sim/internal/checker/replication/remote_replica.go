@@ -6,7 +6,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/linearizability/history"
-	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -128,7 +127,7 @@ func (c *tierChecker) checkLocalRetention(replica *replicaState, j job.RaiseStar
 		age := int64(now - e.maxTimestamp)
 		byTime := millis >= 0 && age >= millis
 		bySize := bytes >= 0 && bytesFromBase(segments, e.id.next) >= bytes
-		if !byTime && !bySize && !c.Exempt.Excuses(exempt.Anywhere(), exempt.LowSpace) {
+		if !byTime && !bySize && !c.excusesLowSpace(replica) {
 			c.Violate(checkNameLocalRetention, "%s on node %d: offset %d is %d ms old, and local retention is %d ms and %d bytes",
 				r.name, replica.node.id, e.base, age, millis, bytes)
 			return
