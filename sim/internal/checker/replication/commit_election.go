@@ -107,7 +107,7 @@ func (c *commitChecker) beginEra(model *partitionModel, i int, leader *replicaSt
 		if old.id.next <= newEra.highWatermark {
 			continue // addEra has already taken it from the object store
 		}
-		if index, ok := findEntry(leader.log.entries, old.base); !ok || leader.log.entries[index].chain != old.chain {
+		if !leader.hasCommitted(model.eras[previous], old.id.next) {
 			break
 		}
 		newEra.committed = append(newEra.committed, old)

@@ -138,7 +138,7 @@ func (c *jobChecker) relocate(node *nodeState, id storage.LogID, dir job.Dir) *r
 		// intact batches were salvaged without a hole (Prefix). Otherwise the model stays invalid.
 		replica.loss.modelInvalid = true
 		if recovered.Damage == nil || recovered.Incomplete || mark.Prefix {
-			c.recovery.rebuildModel(replica, recovered.View)
+			c.recovery.rebuildModel(replica, recovered.View.Start(), recovered.View.End(), recovered.View.Epochs())
 			c.commits.checkLogMatching(replica, 0)
 		}
 	}

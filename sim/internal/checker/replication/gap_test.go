@@ -1,8 +1,10 @@
 package replication
 
 import (
+	"cmp"
 	"testing"
 
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -46,6 +48,29 @@ func TestOnlyTheRestOfACommittedGapMayBeUploaded(t *testing.T) {
 		checker.partitionModel(storage.LogID{}).newestEra().committed = []batchEntry{newBatchEntry(c.committed)}
 		if problem := checker.differsFromCommitted(storage.LogID{}, c.uploaded); (problem == "") != c.agrees {
 			t.Errorf("%s: got %q, want agreement to be %t", name, problem, c.agrees)
+		}
+	}
+}
+
+func TestLogThatStartsInAGapIsRebuiltAndElected(t *testing.T) {
+	// The replica has fetched the gap from offset 3, and may have raised its start since.
+	for _, start := range []record.Offset{3, 4} {
+		for end, want := range map[record.Offset]string{6: "", 5: "unsynced records survive while a replica has them"} {
+			f := newFixture(storage.LogID{}, history.Partition{Topic: "log"})
+			f.write(0, record.Gap(1, 5, 0))
+			f.write(0, batchAt(5, "b"))
+			f.leader.last.highWatermark = 6
+			f.advanceCommitted(f.leader)
+			model, replica := f.partitionModel(f.leader.id), f.nodes[1].replica(f.leader.id)
+			model.recordWritten([]batchEntry{newBatchEntry(record.Gap(3, 5, 0))}, true)
+			f.rebuildModel(replica, start, end, []storage.EpochStart{{}})
+			f.checkLogMatching(replica, 0)
+			f.addEra(replica.id, &era{firstEpoch: 1})
+			replica.last.epoch = 1
+			f.checkNewLeader(replica)
+			if got := cmp.Or(f.First(), &Violation{}); got.Check != want || model.newestEra().highWatermark != end {
+				t.Errorf("[%d, %d) inherits up to %d: got %+v, want %q", start, end, model.newestEra().highWatermark, got, want)
+			}
 		}
 	}
 }

@@ -137,8 +137,7 @@ func (m *logModel) originIsWithin(e batchEntry) bool {
 func (m *logModel) add(e batchEntry) bool {
 	if m.originIsWithin(e) {
 		m.chainBeforeFirst = m.chainBeforeOrigin
-		e.chain = e.chainAfter(m.chainBeforeOrigin)
-		m.entries = append(m.entries, e)
+		m.link(e)
 		return true
 	}
 	// An empty log with no known earlier batch starts wherever its first batch does.
@@ -148,18 +147,17 @@ func (m *logModel) add(e batchEntry) bool {
 	if e.base != m.end() {
 		return false
 	}
-	e.chain = e.chainAfter(m.chain())
-	if m.isRestOfGap(e) {
-		e.chain = m.gapAtOrigin.chain
-	}
-	m.entries = append(m.entries, e)
+	m.link(e)
 	return true
 }
 
-// isRestOfGap reports whether e is the part of gapAtOrigin from the origin on, which is what its leader serves.
-func (m *logModel) isRestOfGap(e batchEntry) bool {
-	gap := m.gapAtOrigin
-	return gap != nil && e.base == m.origin && e.id.count == 0 && e.id.next == gap.id.next && e.epoch == gap.epoch
+// link appends an entry with its chain hash. The rest of gapAtOrigin gets the hash of the whole gap.
+func (m *logModel) link(e batchEntry) {
+	e.chain = e.chainAfter(m.chain())
+	if gap := m.gapAtOrigin; gap != nil && e.base <= m.origin && e.id.count == 0 && e.id.next == gap.id.next && e.epoch == gap.epoch {
+		e.chain = gap.chain
+	}
+	m.entries = append(m.entries, e)
 }
 
 // submitAppend records the batches of an append as in flight.

@@ -100,7 +100,7 @@ func (c *recoveryChecker) checkRecoveredLog(replica *replicaState, log *storage.
 		return
 	}
 	if replica.loss.modelInvalid { // the files were altered
-		c.rebuildModel(replica, log.View)
+		c.rebuildModel(replica, log.View.Start(), end, log.View.Epochs())
 		c.commits.checkLogMatching(replica, 0)
 	}
 
@@ -229,40 +229,19 @@ func (c *recoveryChecker) checkAcknowledgedLogsExist(node *nodeState, dir job.Di
 // rebuildModel replaces the model of an altered replica by the log that recovery has found. It
 // identifies each batch by its leader epoch and offset among those that were ever written, and
 // recomputes the chain hashes (see batchEntry).
-func (c *recoveryChecker) rebuildModel(replica *replicaState, view storage.View) {
+func (c *recoveryChecker) rebuildModel(replica *replicaState, start, end record.Offset, epochs []storage.EpochStart) {
 	model := c.partitionModel(replica.id)
-	start, end := view.Start(), view.End()
-	epochs := view.Epochs()
-
 	replica.commit.era = 0
-	if len(epochs) > 0 {
+	if start == end { // an empty log has no epoch
+		replica.commit.era = slices.Index(model.eras, model.newestEra())
+	} else if len(epochs) > 0 {
 		replica.commit.era = model.eraOf(epochs[len(epochs)-1].Epoch)
 	}
-	firstBase := start // the first batch may begin below the log start
-	if e, ok := model.writtenBatchAt(start, start, epochs); ok && start < end {
-		firstBase = e.base
-	}
-	committed := model.eras[replica.commit.era].committed
-	// An empty log has no epoch, so it belongs to the newest era.
-	if start == end {
-		replica.commit.era = slices.Index(model.eras, model.newestEra())
-		committed = model.newestEra().committed
-	}
 
-	// Build the new model. The records before the log's first batch are gone, so assume that they were
-	// the committed ones, and continue their chain hash.
-	rebuilt := logModel{
-		start:            firstBase,
-		origin:           start,
-		chainBeforeFirst: chainAt(committed, 0, firstBase),
-		compacted:        c.cleanup.ModelOf(replica.id) != nil,
-		rebuiltFromFiles: start > 0,
-	}
-	// If start is inside a batch, that batch is committed[i-1]. Keep the chain hash before it, which
-	// logModel.add needs if the replica fetches that batch later.
-	if i, _ := findEntry(committed, start); i > 1 {
-		rebuilt.chainBeforeOrigin = committed[i-2].chain
-	}
+	// The records before the log's first batch are gone, so assume that they were the committed ones.
+	committed := model.eras[replica.commit.era].committed
+	rebuilt := logModel{start: start, origin: start, compacted: c.cleanup.ModelOf(replica.id) != nil, rebuiltFromFiles: start > 0}
+	rebuilt.continueCommitted(committed)
 	for offset := start; offset < end; offset = rebuilt.end() {
 		e, ok := model.writtenBatchAt(offset, start, epochs)
 		if !ok {
@@ -270,12 +249,12 @@ func (c *recoveryChecker) rebuildModel(replica *replicaState, view storage.View)
 				replica.name(), replica.node.id, offset, start, end, epochs)
 			return
 		}
-		e.chain = e.chainAfter(rebuilt.chain())
-		rebuilt.entries = append(rebuilt.entries, e)
+		if offset == start { // the first batch may begin below the log start
+			rebuilt.chainBeforeFirst = chainAt(committed, 0, e.base)
+		}
+		rebuilt.link(e)
 	}
-	rebuilt.start = start
 
-	// Adopt the new model, and discard what was known about the old log.
 	replica.log = rebuilt
 	replica.loss.modelInvalid = false
 	replica.commit.mayTruncateAgain = true // its high watermark may be lowered again; see enterEra
