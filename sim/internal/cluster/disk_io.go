@@ -81,7 +81,7 @@ func (d *diskIO) queue(id uint64) *ioQueue { return &d.queues[id] }
 func (d *diskIO) open(disks int) {
 	d.pacers = make([]job.Pacer, disks)
 	for dir := range job.Dir(disks) {
-		d.stores = append(d.stores, job.NewHolder(d.machine.NewFileSystem(dir), d.machine.cluster.StorageConfig()))
+		d.stores = append(d.stores, job.NewHolder(d.machine.NewFileSystem(dir), d.machine.storageConfig()))
 		for lane := range job.Reads {
 			d.queues = append(d.queues, ioQueue{dir: dir, lane: lane})
 		}

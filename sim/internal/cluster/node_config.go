@@ -126,6 +126,21 @@ func (c *Cluster) StorageConfig() storage.Config {
 	return cfg
 }
 
+func (m *Machine) storageConfig() storage.Config {
+	cfg := m.cluster.StorageConfig()
+	cfg.MaxHeldJournalBytes = m.MaxHeldJournalBytes()
+	return cfg
+}
+
+// MaxHeldJournalBytes returns how much journal a new process may keep for unreadable logs. Beyond that they count as
+// corrupt, so the limit is within reach only on a machine that may lose logs anyway.
+func (m *Machine) MaxHeldJournalBytes() int64 {
+	if m.Corrupted {
+		return 2 * m.cluster.Config.JournalFileBytes
+	}
+	return storage.DefaultMaxHeldJournalBytes
+}
+
 // MaxOpenFiles is the size of each node's descriptor cache.
 func (c *Cluster) MaxOpenFiles() int {
 	return cmp.Or(int(c.Config.Cleanup.OpenFiles), defaultOpenFiles)

@@ -12,16 +12,6 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file finds obsolete files, which take disk space although no log needs them. dataDirChecker looks for
-// them after a clean shutdown, and ObsoleteFile on a running node.
-//
-// A data directory keeps its write-ahead journals under journal/, and its segments under logs/. A segment's
-// file name begins with the log id and the base offset, separated by a dot, and ends in ".log".
-
-// maxJournals is the number of journal files that a node may have by default: the active one, and those
-// that it keeps for reuse.
-const maxJournals = 3
-
 // dataDirChecker checks the files that a clean shutdown leaves in the first data directory, and in each
 // other one that the process has closed.
 type dataDirChecker struct{ base }
@@ -34,18 +24,11 @@ func (c dataDirChecker) StoppedCleanly(m *cluster.Machine) {
 	}
 }
 
-// check verifies one data directory. It must have no obsolete files, and no surplus journals unless
-// recovery could not read a log and the node kept them for its next start (CheckpointsSuspended). It must
-// also pass `pawl check`, unless faults have corrupted or altered its files.
+// check verifies one data directory. journalChecker bounds a journal that is held for an unreadable log.
 func (c dataDirChecker) check(m *cluster.Machine, dir job.Dir) {
-	journals := 0
-	for _, f := range m.DiskAt(dir).Files() {
-		if strings.HasPrefix(f.Name, "journal/") {
-			journals++
-		}
-	}
+	journals, _ := c.journalSize(m.DiskAt(dir))
 	obsolete := obsoleteFileIn(c.Cluster, m, dir, nil)
-	if journals > maxJournals+int(c.Config.Cleanup.ExtraJournals) && !c.Check.CheckpointsSuspended(m.Index) {
+	if journals > maxJournals+c.Config.Cleanup.ExtraJournals && !c.Check.CheckpointsSuspended(m.Index) {
 		obsolete = fmt.Sprintf("%s has %d journals", m.Name, journals)
 	}
 	if obsolete != "" {
@@ -118,7 +101,7 @@ func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir, old Fil
 		if !ok {
 			continue
 		}
-		log, rest, _ := strings.Cut(name, ".")
+		log, rest, _ := strings.Cut(name, ".") // the log id, and then the base offset
 		if expected.mayKeepCopy[log] {
 			continue
 		}

@@ -38,6 +38,7 @@ func Attach(c *cluster.Cluster) []Checker {
 		&snapshotChecker{base: b},
 		newDemotionChecker(b),
 		dataDirChecker{b},
+		journalChecker{b, map[machineDisk]int64{}},
 		dirAssignmentChecker{b},
 		newCompressionChecker(b),
 		linearizabilityChecker{b},
