@@ -231,7 +231,8 @@ func (g *reconcilingModel) checkEpochs(m *reconcilingMember) {
 	}
 }
 
-// returnToClassic restarts the last member with the classic protocol. The group must change its type and keep its offset.
+// returnToClassic restarts the last member with the classic protocol, and a consumer then with its own again. The group
+// must change its type and keep its offset.
 func (g *reconcilingModel) returnToClassic() {
 	last := g.members[0]
 	g.commitAs(last.membership, 0, nil)
@@ -246,6 +247,10 @@ func (g *reconcilingModel) returnToClassic() {
 	successor := classicMember{membership: membership{instance: cmp.Or(last.instance, &last.id)}, protocols: []string{"range"}}
 	g.request(1, successor.join())
 	g.checkListed("classic")
+	if g.groupType == "consumer" && g.oneIn(2) {
+		g.heartbeat(g.newMember(successor.instance), 0)
+		g.checkListed("consumer")
+	}
 	g.maybeReload()
 	g.requireEqual("the committed offset", g.committedOffset(firstPartition), offset)
 }

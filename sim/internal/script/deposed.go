@@ -19,6 +19,7 @@ import (
 // several epochs. Requests and moves between disks stay pending across the elections.
 func alternateLeaders(e *env) {
 	e.config.Disks.More = pick[int64](e.rng, 0, 1, 1)
+	e.config.IndexIntervalBytes = pick[int64](e.rng, 100, 200, 4096)
 	e.boot(3, 1, cluster.Setting("replica.alter.log.dirs.io.max.bytes.per.second", 20_000))
 	leader, follower := node(2), node(3)
 	e.create(topic, 1, leader, follower)
@@ -54,7 +55,7 @@ func alternateLeaders(e *env) {
 // startProduce returns once the leader has appended a batch. If that is acknowledged later, it must be in the log.
 func (e *env) startProduce(leader node) (check func()) {
 	value, offset := fmt.Append(nil, e.rng.Uint64()), e.replica(leader).LogEnd
-	batch := record.NewBuilder().Append(e.Clocks.Now(), nil, value).Build(record.Options{})
+	batch := record.NewBuilder().Append(e.Clocks.Now()-record.Timestamp(e.rng.IntN(60_000)), nil, value).Build(record.Options{})
 	response := e.send(e.connect(), leader, kafka.ProduceRequest(firstPartition, batch, 200*time.Millisecond))
 	e.await("the leader appends", func() bool { return e.replica(leader).LogEnd > offset })
 	if e.oneIn(16) {

@@ -38,12 +38,29 @@ func changeMinISR(e *env) {
 		if len(e.partition().ISR) >= min(cmp.Or(overrides[topic], overrides[allBrokers], int(e.config.MinISR)), 3) {
 			e.await("earlier records commit", func() bool { return e.replica(1).HighWatermark == e.replica(1).LogEnd })
 			e.produce(acksAll, message{})
+			e.fetchNear(pick[node](e.rng, 1, 2, 3))
 			continue
 		}
 		before := e.replica(1)
 		e.produce(acksAll, message{}, kerr.NotEnoughReplicas)
 		e.requireEqual("the offset after a rejected batch", e.produce(1, message{}).BaseOffset, int64(before.LogEnd))
 		e.never(commitTime, "a record commits below the minimum", func() bool { return e.replica(1).HighWatermark > before.HighWatermark })
+	}
+}
+
+// fetchNear opens a fetch session on node 1, the leader, from the rack of a replica. Every response must redirect to
+// that replica if it is a follower in the ISR, and otherwise have records (KIP-392).
+func (e *env) fetchNear(replica node) {
+	req := kafka.FetchRequest(firstPartition, 0, 1)
+	req.Version, req.Rack = 12, kafka.Rack(e.Machine(replica).Index)
+	redirects := replica != 1 && e.inSync(replica)
+	for req.SessionEpoch = range 2 {
+		resp := e.request(1, req).(*kmsg.FetchResponse)
+		e.require(len(resp.Topics) > 0, "a fetch has neither records nor a read replica")
+		got := resp.Topics[0].Partitions[0]
+		e.requireEqual("a fetch is redirected", node(got.PreferredReadReplica) == replica, redirects)
+		e.requireEqual("a fetch has records", len(got.RecordBatches) > 0, !redirects)
+		req.SessionID, req.Topics = resp.SessionID, nil
 	}
 }
 

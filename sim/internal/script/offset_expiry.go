@@ -15,7 +15,7 @@ import (
 func expireOffsets(e *env) {
 	const longSession = 600_000
 	e.bootForClients(1, cluster.Setting("offsets.retention.minutes", 1), cluster.Setting("offsets.retention.check.interval.ms", 2000),
-		cluster.Setting("log.cleaner.backoff.ms", 10_000))
+		cluster.Setting("log.cleaner.backoff.ms", 10_000), cluster.Setting("log.cleaner.max.compaction.lag.ms", 1000))
 	unsubscribed := history.Partition{Topic: topic + "-0"}
 	e.create(unsubscribed.Topic, 1, 1)
 	e.request(1, kafka.OffsetCommitRequest(group, firstPartition, 1, ""))
@@ -43,6 +43,9 @@ func expireOffsets(e *env) {
 	after(1, -1)
 	if e.oneIn(2) {
 		after(-1, -1)
+		e.RunFor(35 * time.Second) // compaction removes the tombstones that end the log
+		e.restart(1)
+		e.awaitCoordinators()
 	} else {
 		e.request(1, kafka.OffsetCommitRequest(group, firstPartition, 1, ""))
 		after(1, -1)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -85,7 +86,7 @@ func deleteDuringISRChange(e *env) {
 	e.settle()
 }
 
-// moveEmptiedLog asks a replica that has never had a record for the end of an earlier leader epoch (KIP-320).
+// moveEmptiedLog asks a replica for the end of a leader epoch of which it never had a record (KIP-320).
 func moveEmptiedLog(e *env) {
 	e.boot(2, 1)
 	e.create(topic, 1, 1)
@@ -94,12 +95,19 @@ func moveEmptiedLog(e *env) {
 	query.LeaderEpoch = int32(e.partition().LeaderEpoch)
 	e.Check.Deleting(firstPartition, 1)
 	e.request(1, kafka.DeleteRecordsRequest(firstPartition, 1, waitLimit))
+	req := kmsg.OffsetForLeaderEpochRequest{ReplicaID: -1, Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{
+		Topic: topic, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{query},
+	}}}
+	e.request(1, reassignment(1, 2))
+	e.settle()
+	e.request(2, new(req), kerr.NotLeaderForPartition)
 	e.request(1, reassignment(2))
 	e.await("the new replica leads", func() bool { return e.replica(2).Leads })
-	resp := e.request(2, &kmsg.OffsetForLeaderEpochRequest{ReplicaID: -1, Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{
-		Topic: topic, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{query},
-	}}}).(*kmsg.OffsetForLeaderEpochResponse)
-	e.requireEqual("the end of the epoch", resp.Topics[0].Partitions[0].EndOffset, 1)
+	for range 2 { // without and with a record of a later epoch
+		resp := e.request(2, new(req)).(*kmsg.OffsetForLeaderEpochResponse)
+		e.requireEqual("the end of the epoch", resp.Topics[0].Partitions[0].EndOffset, 1)
+		e.produce(acksAll, message{})
+	}
 }
 
 // delayProgress delays node 3's report of a batch until its leader has replaced that batch and leads again.

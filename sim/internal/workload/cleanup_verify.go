@@ -155,9 +155,10 @@ func (c *cleanupWorkload) verifyLookups(p history.Partition, fetched *cleanup.Re
 	s := c.set
 	rng := s.Kernel.Stream("scan " + p.Topic)
 	loadBegan := cluster.WallTime(s.LoadStart)
-	// Look up the greatest timestamp, the first record, and a random time of the load phase.
+	// Look up the greatest timestamp by name and by value, the first record, and a random time of the load phase.
 	duringLoad := loadBegan + record.Timestamp(rng.Int64N(s.Config.DurationMillis))
-	for _, target := range []record.Timestamp{kafka.MaxTimestamp, 0, duringLoad} {
+	greatest := max(fetched.Lookup(kafka.MaxTimestamp).Timestamp, 0)
+	for _, target := range []record.Timestamp{kafka.MaxTimestamp, greatest, 0, duringLoad} {
 		got := c.listOffset(p, target)
 		want := fetched.Lookup(target)
 		if got != want && !interrupted() {

@@ -8,6 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -91,7 +92,13 @@ func (c *commitChecker) observeHighWatermark(replica *replicaState, status *part
 		replica.last.highWatermark = status.HighWatermark
 		return
 	}
-	if status.HighWatermark > replica.last.highWatermark && len(replica.pending.truncations) == 0 {
+	switch {
+	case status.HighWatermark <= replica.last.highWatermark:
+	case len(replica.pending.truncations) > 0:
+		if j, ok := replica.pending.truncations[0].job.(job.Truncate); ok {
+			c.checkTruncation(replica, j.End, status.HighWatermark)
+		}
+	default:
 		if status.HighWatermark > replica.commit.maxHighWatermark && sameEpoch { // it came from the leader of this epoch
 			const mayTruncateAgain = false
 			replica.enterEra(model, replica.last.epoch, replica.log.end(), mayTruncateAgain)

@@ -5,19 +5,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file checks the jobs that remove records from a replica, and applies them to its model.
-
-// checkTruncation checks that a follower that drops its records from the offset from on keeps all those
-// between its own log start and high watermark. It knows that they are committed, so it must keep them even
-// if its leader has lost them. The check is skipped while an earlier truncation is pending, and for a
-// partition that may lose committed records through unclean elections or unsynced appends.
-func (c *commitChecker) checkTruncation(replica *replicaState, from record.Offset) {
+// checkTruncation checks that a follower that drops its records from an offset on keeps all those below its high
+// watermark. It knows that they are committed, so it must keep them even if its leader has lost them.
+func (c *commitChecker) checkTruncation(replica *replicaState, from, highWatermark record.Offset) {
 	p := replica.name()
-	dropsCommitted := max(from, replica.last.logStart) < replica.last.highWatermark
-	mayLoseCommitted := c.uncleanAllowed[p] || c.unsyncedAllowed[p]
-	if dropsCommitted && len(replica.pending.truncations) == 0 && !mayLoseCommitted {
+	if max(from, replica.last.logStart) < highWatermark && !c.uncleanAllowed[p] && !c.unsyncedAllowed[p] {
 		c.Violate("a follower keeps what it knows to be committed", "%s on node %d: truncates to %d, below its high watermark %d",
-			p, replica.node.id, from, replica.last.highWatermark)
+			p, replica.node.id, from, highWatermark)
 	}
 }
 

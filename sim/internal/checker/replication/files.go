@@ -39,12 +39,13 @@ func (c *fileChecker) checkSegments(replica *replicaState, view storage.View) {
 	for i, name := range view.Files() {
 		segment := segments[i]
 		data := c.readFile(replica, name)
+		greatest := record.NoTimestamp
 		for size := int64(0); size < segment.Bytes; {
 			b, rest, err := record.Cut(data)
 			if err != nil {
 				return // a later job may have changed the file
 			}
-			data, size = rest, size+int64(len(b))
+			data, size, greatest = rest, size+int64(len(b)), max(greatest, b.MaxTimestamp())
 			if b.Count() > 0 && b.MaxTimestamp() > segment.Newest && !c.excusesCorruption(replica) {
 				c.Violate("segments are described correctly",
 					"the greatest timestamp is too low: %s on node %d has %d, and a batch at offset %d has %d",
@@ -55,6 +56,10 @@ func (c *fileChecker) checkSegments(replica *replicaState, view storage.View) {
 					"the end is wrong: %s on node %d ends at offset %d and byte %d, and its last batch at %d and %d",
 					name, replica.node.id, segment.Next, segment.Bytes, b.NextOffset(), size)
 			}
+		}
+		if greatest >= 0 && segment.Newest > greatest && !c.excusesCorruption(replica) {
+			c.Violate("segments are described correctly", "the greatest timestamp is too high: %s on node %d has %d, want %d",
+				name, replica.node.id, segment.Newest, greatest)
 		}
 	}
 }

@@ -48,7 +48,9 @@ func (c *jobChecker) JobSubmitted(nodeIndex int, j job.Job) {
 		c.cleanup.checkCleanupLevel(node, j)
 	case job.Truncate:
 		replica := node.replica(j.Log)
-		c.commits.checkTruncation(replica, j.End)
+		if len(replica.pending.truncations) == 0 {
+			c.commits.checkTruncation(replica, j.End, replica.last.highWatermark)
+		}
 		replica.pending.truncations = append(replica.pending.truncations, truncation{j, replica.last.epoch, replica.process.corrupt})
 	case job.Reset:
 		replica := node.replica(j.Log)

@@ -41,6 +41,7 @@ type lastStatus struct {
 type processState struct {
 	seenOpen        bool // the process has shown a status
 	isLeader        bool
+	settled         bool // it leads, and its high watermark covers the earlier epochs
 	wasTruncated    bool
 	corrupt         bool          // the node reports the log as corrupt
 	foundCorruption string        // corruption that a job has reported, until a repair begins

@@ -58,7 +58,7 @@ func (c *statusChecker) Touched(nodeIndex int, table *partition.Table) {
 // the log's start or end, so it is not compared.
 func sameStatus(a, b *partition.Glance) bool {
 	return a.Log == b.Log && a.Dir == b.Dir && a.View == b.View &&
-		a.LeaderEpoch == b.LeaderEpoch && a.Leads == b.Leads &&
+		a.LeaderEpoch == b.LeaderEpoch && a.Leads == b.Leads && a.Settled == b.Settled &&
 		a.LogStart == b.LogStart && a.LastStable == b.LastStable && a.HighWatermark == b.HighWatermark &&
 		a.OnDisk == b.OnDisk && a.LogEnd == b.LogEnd &&
 		a.Damage == b.Damage && a.Repairing == b.Repairing
@@ -104,7 +104,7 @@ func (c *statusChecker) checkReplica(node *nodeState, status *partition.Glance) 
 	}
 
 	if status.Damage != nil {
-		replica.process.corrupt = true
+		replica.process.corrupt, replica.process.settled = true, false
 		c.faults.handleCorruptionReport(replica, status.Damage.Error())
 		if !replica.loss.modelInvalid { // otherwise the model does not describe this log, which is not served
 			c.commits.observeHighWatermark(replica, status, status.LeaderEpoch == replica.last.epoch)
@@ -113,7 +113,7 @@ func (c *statusChecker) checkReplica(node *nodeState, status *partition.Glance) 
 	}
 	c.checkStatus(replica, status)
 
-	replica.process.corrupt = false
+	replica.process.corrupt, replica.process.settled = false, status.Leads && status.Settled
 	sameEpoch := status.LeaderEpoch == replica.last.epoch
 	if !sameEpoch {
 		replica.process.isLeader = false
@@ -149,6 +149,8 @@ func (c *statusChecker) checkStatus(replica *replicaState, status *partition.Gla
 		c.Violate("high watermark is monotonic", "%s on node %d: from %d to %d", p, node.id, replica.last.highWatermark, status.HighWatermark)
 	case localStart < replica.last.logStart:
 		c.Violate("log start offset is monotonic", "%s: from %d to %d", p, replica.last.logStart, localStart)
+	case status.LeaderEpoch == replica.last.epoch && replica.process.settled && !status.Settled:
+		c.Violate("a leader stays readable within its epoch", "%s on node %d in epoch %d", p, node.id, status.LeaderEpoch)
 	case status.LeaderEpoch < replica.last.epoch:
 		c.Violate("leader epoch is monotonic", "%s: from %d to %d", p, replica.last.epoch, status.LeaderEpoch)
 	}
