@@ -247,10 +247,10 @@ func (g *reconcilingModel) returnToClassic() {
 	successor := classicMember{membership: membership{instance: cmp.Or(last.instance, &last.id)}, protocols: []string{"range"}}
 	g.request(1, successor.join())
 	g.checkListed("classic")
-	if g.groupType == "consumer" && g.oneIn(2) {
+	g.maybeReload()
+	if g.groupType == "consumer" {
 		g.heartbeat(g.newMember(successor.instance), 0)
 		g.checkListed("consumer")
 	}
-	g.maybeReload()
 	g.requireEqual("the committed offset", g.committedOffset(firstPartition), offset)
 }

@@ -6,7 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
@@ -58,5 +61,34 @@ func TestClockJumpDuringRecoveryExpiresNothing(t *testing.T) {
 	}}, 1).Check.First()
 	if v != nil {
 		t.Errorf("%s: %s", v.Check, v.Text)
+	}
+}
+
+func TestALostPartitionExcusesOnlyItself(t *testing.T) {
+	for _, otherIsStuck := range []bool{false, true} {
+		v := play(script{"a check", func(e *env) {
+			e.config.MinISR = 2
+			e.boot(3, 1)
+			e.create(topic, 1, 2, 3)
+			e.produce(acksAll, message{})
+			e.Machine(2).ReplaceAllDisks()
+			e.Machine(3).ReplaceAllDisks()
+			e.RunFor(waitLimit)
+			other := kmsg.CreateTopicsRequestTopic{Topic: "other", NumPartitions: -1, ReplicationFactor: -1}
+			other.ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{2}}}
+			e.request(1, &kmsg.CreateTopicsRequest{TimeoutMillis: timeoutMillis, Topics: []kmsg.CreateTopicsRequestTopic{other}})
+			if otherIsStuck {
+				e.block(2, 3)
+				move := reassignment(2, 3, 1)
+				move.Topics[0].Topic = "other"
+				e.request(1, move)
+			}
+			e.AwaitConvergence()
+			e.requireEqual("convergence fails", strings.Contains(e.LivenessFailure, "other-0"), otherIsStuck)
+			e.require(otherIsStuck || !e.Failed() && e.Exempt.Counts()[string(exempt.LastCopyLost)].Used > 0, "the exemption is not used")
+		}}, 1).Check.First()
+		if v != nil {
+			t.Errorf("stuck %t: %s: %s", otherIsStuck, v.Check, v.Text)
+		}
 	}
 }

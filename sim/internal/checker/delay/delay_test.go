@@ -106,17 +106,20 @@ func TestDiskFaultBetweenSamplesExcusesOnlyItsOperations(t *testing.T) {
 	}
 }
 
-func TestFencingDoesNotMakeThePastQuiet(t *testing.T) {
+func TestFencingOutsideTheISRExcusesAWaitOnlyBriefly(t *testing.T) {
 	f := newFixture(t)
 	fenced := f.RunUntil(cluster.HealLimit, func() bool {
 		b, _ := f.Check.Newest().Broker(f.follower.NodeID())
 		return b.Fenced
 	})
-	for range 2 { // as the controller applies it, and after the leader has
-		if quiet := f.partitionQuiet(f.partition()); !fenced || quiet < f.now() {
-			t.Errorf("fenced %t, quiet for %v: %v", fenced, f.now().Sub(quiet), f.Check.First())
+	quiet := func() clock.Instant { return f.partitionQuiet(f.partition()) }
+	// The wait is checked as the controller applies the fencing, after the leader has, and after the recovery time.
+	for _, elapsed := range []time.Duration{0, changeRecovery / 2, faultRecovery} {
+		f.RunFor(elapsed)
+		f.bound(waitKey{check: "a check", node: 1}, 0, time.Millisecond, quiet)
+		if v := f.Check.First(); !fenced || (v != nil && v.Check == "a check") != (elapsed == faultRecovery) {
+			t.Errorf("after %v: fenced %t, got %v", elapsed, fenced, v)
 		}
-		f.RunFor(changeRecovery / 2)
 	}
 }
 

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"cmp"
+	"reflect"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -36,6 +37,7 @@ func newFixture(id storage.LogID, p history.Partition) fixture {
 	f.Host.Level = func(int) metadata.FeatureLevel { return metadata.LevelCleanup }
 	f.Host.TopicConfig = func(int, metadata.TopicID) metadata.TopicConfig { return metadata.TopicConfig{} }
 	f.Host.ReadObject = func(string) ([]byte, bool) { return nil, false }
+	f.setClock(0)
 	f.logIDs[p] = id
 	f.leader = f.nodes[0].newReplica(id, p.Topic, 0)
 	f.write(0, batchAt(0, "a"))
@@ -43,6 +45,10 @@ func newFixture(id storage.LogID, p history.Partition) fixture {
 	f.checkNewLeader(f.leader)
 	f.advanceCommitted(f.leader)
 	return f
+}
+
+func (f fixture) setClock(now record.Timestamp) {
+	f.Host.Clock = func() (earliest, latest record.Timestamp) { return now, now }
 }
 
 func (f fixture) write(nodeIndex int, b record.Batch) {
@@ -75,30 +81,101 @@ func TestEachCheckerFails(t *testing.T) {
 			f.handleCorruptionReport(f.leader, "wrong CRC")
 		}
 	}
-	for _, test := range []struct {
+	statuses := func(settled ...bool) func(fixture) {
+		return func(f fixture) {
+			f.JobSubmitted(0, job.Truncate{Log: id, End: 1}) // so the status needs no view
+			for _, s := range settled {
+				f.checkReplica(f.nodes[0], &partition.Glance{Log: id, HighWatermark: 1, OnDisk: 1, LogEnd: 1, Leads: true, Settled: s})
+			}
+		}
+	}
+	removeEarly := func(low metadata.NodeID) func(fixture) {
+		return func(f fixture) {
+			f.Host.View = func(int, storage.LogID) storage.View { return storage.View{} }
+			f.Applied(metadata.Delta{Partitions: []*metadata.Partition{{Topic: id.Topic, Replicas: []metadata.NodeID{1, 2}}}})
+			f.Exempt.Grant(exempt.LowSpace, exempt.Node(low))
+			f.tierChecker.remotes[id] = &remoteModel{}
+			var config metadata.TopicConfig
+			config.Tiering.LocalRetentionMillis, config.Tiering.LocalRetentionBytes = 1000, 1000
+			config.RetentionMillis, config.RetentionBytes = 1000, 1000
+			f.checkLocalRetention(f.leader, job.RaiseStart{Log: id, Start: 1}, config)
+		}
+	}
+	rejectAt := func(now record.Timestamp) func(fixture) {
+		return func(f fixture) {
+			f.Host.ProducerExpiryMillis = 1000
+			f.setClock(now)
+			f.Refused(p, "out of order")
+		}
+	}
+	failed := map[string]bool{"violations": true, "clusterModel": true} // these check nothing
+	for i, test := range []struct {
 		name, want string
 		run        func(fixture)
 	}{
 		{"correct", "", func(f fixture) { f.write(1, batchAt(0, "a")); f.Served(p, batchAt(0, "a")) }},
-		{"faults, exempt", "", corruptOn(0, false)},
-		{"faults, another node exempt", "no spurious corruption", corruptOn(1, false)},
-		{"faults, no longer exempt", "no spurious corruption", corruptOn(0, true)},
-		{"clients", "clients see only committed records", func(f fixture) { f.Served(p, batchAt(1, "a")) }},
-		{"commits", "logs match", func(f fixture) { f.write(1, batchAt(0, "b")) }},
-		{"jobs", "appends are contiguous", func(f fixture) { f.write(0, batchAt(2, "b")) }},
-		{"status", "high watermark is monotonic", func(f fixture) { f.checkReplica(f.nodes[0], &partition.Glance{Log: id}) }},
-		{"recovery", "synced records survive a crash", func(f fixture) { f.Recovered(0, &storage.Recovered{}, false, false) }},
-		{"files", "compaction keeps the offsets of a log", func(f fixture) { f.checkSwap(f.leader, storage.View{}) }},
-		{"cleanup", cleanup.CheckPolicy, func(f fixture) { f.JobSubmitted(0, job.Compact{Log: id}) }},
-		{"remote", checkNameObjectsExist, func(f fixture) {
+		{"faultTracker", "", corruptOn(0, false)},
+		{"faultTracker", "no spurious corruption", corruptOn(1, false)},
+		{"faultTracker", "no spurious corruption", corruptOn(0, true)},
+		{"clientChecker", "clients see only committed records", func(f fixture) { f.Served(p, batchAt(1, "a")) }},
+		{"clientChecker", "one batch per offset", func(f fixture) { f.Acked(p, 0, batchAt(0, "b")) }},
+		{"clientChecker", "producer ids are unique", func(f fixture) { f.Issued(1, 0); f.Issued(1, 0) }},
+		{"clientChecker", "only produced records are served", func(f fixture) { f.Spoiled(p, 0, "wrong CRC") }},
+		{"clientChecker", "an offset that was served is in range", func(f fixture) { f.OutOfRange(p, 0) }},
+		{"clientChecker", "no unrequested deletion", func(f fixture) { f.Deleted(p, 1) }},
+		{"clientChecker", "no stale reads", func(f fixture) { f.Exempt.Grant(exempt.LastCopyLost, exempt.Partition(p)); f.Ends(p, 1, 0) }},
+		{"clientChecker", "in-order sequences are accepted", rejectAt(800)},
+		{"clientChecker", "", rejectAt(1000)},
+		{"commitChecker", "logs match", func(f fixture) { f.write(1, batchAt(0, "b")) }},
+		{"commitChecker", "one leader per epoch", func(f fixture) { f.checkNewLeader(f.nodes[1].replica(id)) }},
+		{"commitChecker", "leaders have all committed records", func(f fixture) {
+			f.nodes[1].replica(id).last.epoch = 1
+			f.checkNewLeader(f.nodes[1].replica(id))
+		}},
+		{"commitChecker", "no unrequested unclean election", func(f fixture) {
+			f.checkElection(id, &metadata.Partition{}, &metadata.Partition{Leader: 2, LeaderEpoch: 1, Recovering: true})
+		}},
+		{"commitChecker", "committed records are durable", func(f fixture) {
+			f.observeHighWatermark(f.leader, &partition.Glance{Log: id, HighWatermark: 2}, true)
+		}},
+		{"commitChecker", "committed records are not truncated", func(f fixture) { f.applyTruncation(f.leader, 0, 1) }},
+		{"commitChecker", "only committed records are deleted", func(f fixture) { f.applyRaisedStart(f.leader, 2) }},
+		{"commitChecker", "a follower keeps what it knows to be committed", func(f fixture) {
+			f.JobSubmitted(1, job.Truncate{Log: id})
+			f.observeHighWatermark(f.nodes[1].replica(id), &partition.Glance{Log: id, HighWatermark: 1}, true)
+		}},
+		{"jobChecker", "appends are contiguous", func(f fixture) { f.write(0, batchAt(2, "b")) }},
+		{"jobChecker", "the scrub reports only real corruption", func(f fixture) {
+			f.JobDone(0, job.Result{Job: job.Scrub{}, Err: &storage.DamageError{}})
+		}},
+		{"jobChecker", checkNameMove, func(f fixture) {
+			f.JobDone(0, job.Result{Job: job.Import{Log: id}, Dir: 1})
+			f.relocate(f.nodes[0], id, 1)
+		}},
+		{"statusChecker", "high watermark is monotonic", func(f fixture) { f.checkReplica(f.nodes[0], &partition.Glance{Log: id}) }},
+		{"statusChecker", "a leader stays readable within its epoch", statuses(true, false)},
+		{"statusChecker", "", statuses(false, true)},
+		{"recoveryChecker", "unclean shutdown is detected", func(f fixture) { f.Recovered(1, &storage.Recovered{Clean: true}, false, false) }},
+		{"recoveryChecker", "a recovered log holds only written batches", func(f fixture) { f.rebuildModel(f.leader, 0, 2, []storage.EpochStart{{}}) }},
+		{"recoveryChecker", "synced records survive a crash", func(f fixture) { f.Recovered(0, &storage.Recovered{}, false, false) }},
+		{"fileChecker", "compaction keeps the offsets of a log", func(f fixture) { f.checkSwap(f.leader, storage.View{}) }},
+		{"fileChecker", "no spurious corruption", func(f fixture) { f.JobDone(0, job.Result{Job: job.Inspect{}, Err: &storage.DamageError{}}) }},
+		{"cleanupChecker", cleanup.CheckPolicy, func(f fixture) { f.JobSubmitted(0, job.Compact{Log: id}) }},
+		{"remoteChecker", checkNameObjectsExist, func(f fixture) {
 			objects := []remotelog.Object{{ID: remotelog.ID{Next: 1}}}
 			f.checkCommittedObjects(id, &remoteModel{log: &metadata.RemoteLog{Objects: objects}})
 		}},
-		{"tiers", checkNameLocalRemoval, func(f fixture) {
+		{"remoteChecker", checkNameRemoteLog, func(f fixture) {
+			f.checkRemoteChange(id, &remoteModel{log: &metadata.RemoteLog{Start: 1}}, &metadata.RemoteLog{}, true)
+		}},
+		{"remoteChecker", CheckTierOffsets, func(f fixture) { f.ListedStart(p, false, 1, 0) }},
+		{"tierChecker", "", removeEarly(2)},
+		{"tierChecker", checkNameLocalRetention, removeEarly(3)},
+		{"tierChecker", checkNameLocalRemoval, func(f fixture) {
 			f.tierChecker.remotes[id] = &remoteModel{log: &metadata.RemoteLog{}}
 			f.checkLocalRemoval(f.leader, job.RaiseStart{Log: id, Start: 1})
 		}},
-		{"groups", "group state matches its log", func(f fixture) {
+		{"groupChecker", "group state matches its log", func(f fixture) {
 			key, value := kmsg.OffsetCommitKey{Version: 1, Group: "g", Topic: "log"}, kmsg.OffsetCommitValue{Version: 3}
 			shard := group.New(group.DefaultConfig(), nil, metadata.Image{})
 			if err := shard.Replay(group.Record{Key: key.AppendTo(nil), Value: value.AppendTo(nil)}); err != nil {
@@ -111,7 +188,27 @@ func TestEachCheckerFails(t *testing.T) {
 		f := newFixture(id, p)
 		test.run(f)
 		if got := cmp.Or(f.First(), &Violation{}); got.Check != test.want {
-			t.Errorf("%s: got %+v, want %q", test.name, got, test.want)
+			t.Errorf("case %d, %s: got %+v, want %q", i, test.name, got, test.want)
+		}
+		failed[test.name] = failed[test.name] || f.First() != nil
+	}
+	for field := range reflect.TypeFor[Checker]().Fields() {
+		if field.Anonymous && !failed[field.Name] {
+			t.Errorf("%s fails in no case", field.Name)
+		}
+	}
+}
+
+func TestOnlyTheLogsOfAFullDiskMayLeaveTheTrash(t *testing.T) {
+	f := newFixture(storage.LogID{}, history.Partition{Topic: "log"})
+	f.nodes[0].newReplica(storage.LogID{Topic: [16]byte{1}}, "elsewhere", 1)
+	full := job.Result{Job: job.Space{}}
+	full.Space.Total = 1 << 20
+	f.JobDone(0, full)
+	f.nodes[0].newReplica(storage.LogID{Topic: [16]byte{2}}, "later", 0)
+	for topic, want := range map[string]bool{"log": true, "elsewhere": false, "later": false} {
+		if f.Exempt.Holds(exempt.Partition(history.Partition{Topic: topic}), exempt.TrashEviction) != want {
+			t.Errorf("%s: want exempt to be %t", topic, want)
 		}
 	}
 }
@@ -179,9 +276,8 @@ func TestADuplicateIsExcusedOnlyAfterTheProducerCanHaveExpired(t *testing.T) {
 	for elapsed, excused := range map[record.Timestamp]bool{500: false, 1000: true} {
 		f := newFixture(id, p)
 		f.Host.ProducerExpiryMillis = 1000
-		f.Exempt.Grant(exempt.ProducerExpiry, exempt.Anywhere())
 		for i, now := range []record.Timestamp{0, elapsed} {
-			f.Host.Clock = func() (earliest, latest record.Timestamp) { return now, now }
+			f.setClock(now)
 			b := record.NewBuilder().Append(7, nil, nil).Build(record.Options{Producer: &record.Producer{ID: 1}})
 			b.Assign(record.Offset(1+i), 0)
 			f.write(0, b)

@@ -25,7 +25,6 @@ func NewWithFlags(nodes int) *Checker {
 			exempt.CorruptFile:     c.Rotten,
 			exempt.CorruptHeader:   slices.ContainsFunc(c.Changed, inScope),
 			exempt.CorruptResponse: c.Rotten || c.Dropped,
-			exempt.LastCopyLost:    c.Gone,
 			exempt.ProducerExpiry:  c.Host.ProducerExpiryMillis > 0,
 			exempt.ReadError:       c.ReadErrors,
 		}[name]
