@@ -56,7 +56,6 @@ func (c *Cluster) awaitIntactPartitions() {
 	}
 }
 
-// firstDifference describes a way in which the nodes have not converged, or returns "".
 func (c *Cluster) firstDifference() string {
 	if !c.AllServing() {
 		return "a node is fenced or not ready"
@@ -75,7 +74,6 @@ const maxEntriesPerStep = 50
 // member exactly once, with its current incarnation.
 func (c *Cluster) quorumDifference() string {
 	members := c.Machines[0].Node.Quorum().Members()
-	// The number of voters must be the configured one, unless the run has clients that change the voters.
 	votersMayChange := c.Config.Operators != 0 || c.Config.VoterChurners() > 0
 	if !votersMayChange && int64(len(c.Machines[0].Voters())) != c.Config.Voters {
 		return fmt.Sprintf("the quorum is %v, want %d voters", members, c.Config.Voters)

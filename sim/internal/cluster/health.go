@@ -148,7 +148,6 @@ func (m *Machine) HoldsLastCopy() bool {
 	return false
 }
 
-// logOffline reports whether the running node has taken a log offline, which sets Damage in its status.
 func (m *Machine) logOffline(id storage.LogID) bool {
 	return m.Node != nil && slices.ContainsFunc(m.Node.Table().Status(), func(s partition.Status) bool { return s.Log == id && s.Damage != nil })
 }

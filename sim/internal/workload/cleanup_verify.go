@@ -98,8 +98,6 @@ func (c *cleanupWorkload) dirtyRecords() (count int64) {
 func (c *cleanupWorkload) auditReplicas() (pending string) {
 	checker := c.set.Check
 	c.forEachReplica(func(name history.Partition, p *metadata.Partition, m *cluster.Machine, id storage.LogID) {
-		// The replica must have the same log start offset as its leader. LogStart takes a machine's index,
-		// which is its node id minus one.
 		start := checker.LogStart(m.Index, id)
 		if leaderStart := checker.LogStart(int(p.Leader)-1, id); start != leaderStart {
 			pending = fmt.Sprintf("replicas disagree on the log start: %s begins at %d on %s, at %d on its leader",

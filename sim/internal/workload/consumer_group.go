@@ -94,7 +94,6 @@ func (s *Set) setGroupConfigs() {
 func (g *Group) start() {
 	s := g.set
 	run := &s.Config
-	// Clocks that have drifted beyond their bound make timeouts unpredictable, which relaxes the checker.
 	g.ownership = ownership.New(s.Check.Violate, s.Exempt.ExcusesStale)
 
 	mainTopic, _ := s.Check.Newest().Topic(cluster.MainTopic)

@@ -42,7 +42,6 @@ func (s *Set) Drain(limit time.Duration) bool {
 		s.Group.stopMisbehaving()
 	}
 
-	// Waiting is pointless once a node is dead, which means that it can no longer be started.
 	done := s.RunUntil(limit, func() bool { return s.idle() || s.AnyDead() })
 	if done && !s.AnyDead() {
 		// A request that its client has given up must not commit during the final reads.
@@ -71,8 +70,6 @@ func (s *Set) Drain(limit time.Duration) bool {
 		return true
 	}
 
-	// The clients have not finished. That is a failure unless faults have destroyed the last copy of some
-	// data. Either way, their operations end with an unknown outcome.
 	if !s.LivenessWaived() {
 		s.LivenessFailure = s.DescribePending()
 	}

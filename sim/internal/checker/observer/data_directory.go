@@ -149,8 +149,6 @@ type expectedLogs struct {
 	segments    map[string][]string      // the live segment files of the logs that may be compacted
 }
 
-// expectedLogsIn derives the expected logs from Check.Newest, the newest metadata image that any node has had. It lists
-// live segments only for the CleanupTopics, which are those subject to retention or compaction.
 func expectedLogsIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir) expectedLogs {
 	logs := expectedLogs{assigned: map[string]storage.LogID{}, mayKeepCopy: map[string]bool{}, segments: map[string][]string{}}
 	for p := range c.Check.Newest().PartitionsOf(m.NodeID()) {

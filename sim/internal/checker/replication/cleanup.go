@@ -25,10 +25,6 @@ type cleanupChecker struct {
 	cleanupTopics map[metadata.TopicID]bool // topics with retention or compaction
 }
 
-// checkNameFeatureLevel names the check that retention and compaction wait for the cluster feature level that
-// introduces them, metadata.LevelCleanup. The level before that one is called the base level.
-const checkNameFeatureLevel = "nothing expires before the upgrade"
-
 // Model returns the retention and compaction model of a partition, or nil if it has none.
 func (c *cleanupChecker) Model(p history.Partition) *cleanup.Log { return c.ModelOf(c.logIDs[p]) }
 
@@ -57,7 +53,6 @@ type appendTime struct {
 	earliest, latest record.Timestamp
 }
 
-// recordAppendTime is called with the batches of a leader's append.
 func (c *cleanupChecker) recordAppendTime(id storage.LogID, batches []batchEntry) {
 	if c.Host.ProducerExpiryMillis > 0 && c.ModelOf(id) == nil && len(batches) > 0 {
 		earliest, latest := c.Host.Clock()
@@ -83,7 +78,6 @@ func (c *cleanupChecker) millisBetween(p history.Partition, earlier, later recor
 	return millis
 }
 
-// reportFailure records a failure of the model's checks, if there is one.
 func (c *cleanupChecker) reportFailure(replica *replicaState, failure *cleanup.Failure) {
 	if failure != nil {
 		c.Violate(failure.Check, "%s; %s on node %d", failure.Text, replica.name(), replica.node.id)
@@ -131,11 +125,9 @@ func (c *cleanupChecker) originalBatches(replica *replicaState, j job.Append) (b
 	return batches, rewritten
 }
 
-// checkCleanupLevel checks that a node does not submit the retention or compaction job j before the cluster has
-// reached metadata.LevelCleanup.
 func (c *cleanupChecker) checkCleanupLevel(node *nodeState, j job.Job) {
 	if c.Host.Level(node.index()) < metadata.LevelCleanup {
-		c.Violate(checkNameFeatureLevel, "a job at the base level: node %d submits %v", node.id, j)
+		c.Violate("nothing expires before the upgrade", "a job at the base level: node %d submits %v", node.id, j)
 	}
 }
 
@@ -161,11 +153,8 @@ func (c *cleanupChecker) checkRaiseStart(replica *replicaState, j job.RaiseStart
 		failure = model.Expire(j.Start, config, view, retainedBytes)
 	}
 	// A move may have held the job back, so the settings from the time of the move can justify it too.
-	if configAtMove := replica.move.config; failure != nil && configAtMove != nil {
-		failureAtMove := model.Expire(j.Start, *configAtMove, view, retainedBytes)
-		if failureAtMove == nil {
-			failure = nil
-		}
+	if atMove := replica.move.config; failure != nil && atMove != nil && model.Expire(j.Start, *atMove, view, retainedBytes) == nil {
+		return
 	}
 	c.reportFailure(replica, failure)
 }
@@ -231,9 +220,6 @@ func (c *cleanupChecker) auditFiles(replica *replicaState, view storage.View) *c
 		for size > 0 {
 			b, rest, err := record.Cut(data)
 			if err != nil {
-				// The file does not hold what the view says. That is excused if a pending truncation,
-				// start change, split or deletion may already have changed it, or if a fault may have destroyed
-				// its bytes.
 				model.Unobserved = true
 				changePending := replica.pending.any() || len(replica.log.pendingStarts) > 0
 				if !changePending && !replica.node.dirs[replica.dir].unsyncedMayBeLost && !c.excusesCorruption(replica) {
@@ -269,8 +255,6 @@ func (c *cleanupChecker) checkLastStable(replica *replicaState, status *partitio
 	if model == nil || model.Diverged || len(replica.pending.truncations) > 0 {
 		return
 	}
-	// model.LastStable(from) is the first offset of an open transaction at or after from, or else the high
-	// watermark.
 	if atMost := model.LastStable(max(status.LogStart, replica.last.logStart)); status.LastStable > atMost {
 		c.Violate(transactions.CheckUncommitted, "a replica's last stable offset is too high: %s on node %d has %d, want at most %d",
 			replica.name(), replica.node.id, status.LastStable, atMost)

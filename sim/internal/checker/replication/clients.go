@@ -63,8 +63,6 @@ func (c *clientChecker) Served(p history.Partition, b record.Batch) bool {
 	return true
 }
 
-// checkServedAgainstModel checks a batch that a client fetched from a partition with a model, and then each of its
-// originals. It reports whether the client may use the batch.
 func (c *clientChecker) checkServedAgainstModel(p history.Partition, b record.Batch) bool {
 	stored, failure := c.cleanup.Model(p).Verify(b)
 	if failure != nil {
@@ -133,17 +131,14 @@ func (c *clientChecker) checkCommitted(how string, p history.Partition, base rec
 // records. After an unclean election an offset may hold different batches over time, so only the second
 // comparison is made.
 func (c *clientChecker) checkObserved(how string, p history.Partition, base record.Offset, b batchID) {
-	observed := c.clientLog(p)
-	if c.hadUncleanElection(p) {
-		c.checkCommitted(how, p, base, b)
-		return
+	if observed := c.clientLog(p); !c.hadUncleanElection(p) {
+		if old, ok := observed.batches[base]; ok && old != b {
+			c.Violate("one batch per offset", "%s offset %d: was %+v, is now %s as %+v", p, base, old, how, b)
+			return
+		}
+		observed.batches[base] = b
+		observed.observedEnd = max(observed.observedEnd, b.next)
 	}
-	if old, ok := observed.batches[base]; ok && old != b {
-		c.Violate("one batch per offset", "%s offset %d: was %+v, is now %s as %+v", p, base, old, how, b)
-		return
-	}
-	observed.batches[base] = b
-	observed.observedEnd = max(observed.observedEnd, b.next)
 	c.checkCommitted(how, p, base, b)
 }
 

@@ -40,7 +40,6 @@ type producerKey struct {
 	epoch record.ProducerEpoch
 }
 
-// noteRebuilt records that a replica has lost the state of early producers.
 func (c *clientChecker) noteRebuilt(p history.Partition) { c.clientLog(p).replicaRebuilt = true }
 
 func (c *clientChecker) wasRebuilt(p history.Partition) bool { return c.clientLog(p).replicaRebuilt }

@@ -3,6 +3,7 @@ package replication
 import (
 	"slices"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
@@ -53,8 +54,6 @@ func (c *commitChecker) checkLogMatching(replica *replicaState, first int) {
 // of this replica's producer state at the offset end. A replica knows no producer from before its origin,
 // the offset at which its log was last empty, so only replicas with the same origin are compared.
 func (c *commitChecker) checkProducerState(replica *replicaState, end record.Offset, hash uint64) {
-	// Skip a log that is empty or that the model does not describe at this moment. The states are also
-	// not comparable if the model was rebuilt from altered files.
 	modelIsBehind := len(replica.pending.truncations) > 0 || replica.log.end() != end
 	if modelIsBehind || end == 0 || replica.log.rebuiltFromFiles {
 		return
@@ -191,14 +190,8 @@ func (c *commitChecker) checkElectable(id storage.LogID, p history.Partition) {
 	c.checkElectableStarts(id, p)
 	for _, member := range slices.Concat(part.ISR, part.ELR) {
 		node := c.nodes[member-1]
-		if node.altered && slices.Contains(part.Restarted, member) {
-			continue // the controller knows of its restart and must not elect it, which checkNewLeader verifies
-		}
-		if node.dataLoss != noUnreportedLoss {
-			continue // it has an unreported data loss
-		}
-		if !c.modelApplies(node, part) {
-			continue // its replica model describes a log in another directory than the assigned one
+		if !c.mustBeComplete(node, part) {
+			continue
 		}
 		replica := node.replica(id)
 		if node.tailLost && replica.loss.tailLost {
@@ -211,6 +204,12 @@ func (c *commitChecker) checkElectable(id storage.LogID, p history.Partition) {
 	}
 }
 
+// mustBeComplete reports whether an electable member's model must have all that is committed. The controller must not
+// elect an altered node of whose restart it knows, which checkNewLeader verifies.
+func (c *commitChecker) mustBeComplete(node *nodeState, p *metadata.Partition) bool {
+	return node.dataLoss == noUnreportedLoss && !(node.altered && slices.Contains(p.Restarted, node.id)) && c.modelApplies(node, p)
+}
+
 // checkElectableStarts checks that every ISR and ELR member has applied the acknowledged
 // deletions.
 func (c *commitChecker) checkElectableStarts(id storage.LogID, p history.Partition) {
@@ -221,12 +220,7 @@ func (c *commitChecker) checkElectableStarts(id storage.LogID, p history.Partiti
 	}
 	for _, member := range slices.Concat(part.ISR, part.ELR) {
 		node := c.nodes[member-1]
-		// A member is exempt if its model describes a log in another directory, if it has lost data that
-		// the controller does not know of yet, if it restarted with altered files and so must not be
-		// elected, or if its log is corrupt.
-		replica := node.replica(id)
-		mustNotBeElected := node.altered && slices.Contains(part.Restarted, member)
-		skip := !c.modelApplies(node, part) || node.dataLoss != noUnreportedLoss || mustNotBeElected || replica.process.corrupt
+		skip := !c.mustBeComplete(node, part) || node.replica(id).process.corrupt
 		if actual := c.remote.LogStart(node.index(), id); !skip && actual < start {
 			c.Violate("deleted records stay deleted", "%s: node %d is electable with log start %d, but clients saw log start %d; %v",
 				p, member, actual, start, part)

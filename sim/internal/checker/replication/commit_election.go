@@ -22,8 +22,6 @@ func (c *commitChecker) checkElection(id storage.LogID, old, p *metadata.Partiti
 		name.Topic = topic.OriginalName()
 	}
 	if !isUncleanElection(old, p) {
-		// The election is clean for the controller, but the leader's files were altered and it may
-		// lack committed records.
 		if c.leaderIsAlteredOnlyCopy(name, p) {
 			c.addEra(id, &era{firstEpoch: p.LeaderEpoch, electedLeader: p.Leader, leaderWasAltered: true})
 		}

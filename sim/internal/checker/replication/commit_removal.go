@@ -43,8 +43,6 @@ func (c *commitChecker) checkDroppedTail(replica *replicaState, end record.Offse
 		if e.id.next <= end || e.id.next > committed {
 			continue
 		}
-		// Dropping a batch is wrong only if it is the committed one, and not a divergent one at the same
-		// offset. Even that is allowed if the log is corrupt, or if the replica model may be outdated.
 		i, ok := findEntry(era.committed, e.base)
 		isCommitted := ok && era.committed[i].chain == e.chain
 		if isCommitted && replica.node.modelsAreCurrent() && !replica.process.corrupt {

@@ -13,8 +13,6 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file keeps the released names of declarations that have been renamed.
-
 // NewWithFlags is New for callers that report faults by setting the deprecated flags of Checker.
 func NewWithFlags(nodes int) *Checker {
 	c := New(nodes)

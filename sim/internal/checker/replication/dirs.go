@@ -64,7 +64,6 @@ func (c *jobChecker) trackSubmission(node *nodeState, dir job.Dir, j job.Job) bo
 	return true
 }
 
-// hostsPartition reports whether a node's own metadata lists it as a replica of a partition.
 func (c *jobChecker) hostsPartition(node *nodeState, id storage.LogID) bool {
 	p, ok := c.Host.Image(node.index()).Partition(id.Topic, id.Partition)
 	return ok && slices.Contains(p.Replicas, node.id)
@@ -107,8 +106,6 @@ func (c *jobChecker) relocate(node *nodeState, id storage.LogID, dir job.Dir) *r
 		return replica
 	case replica.process.imported != nil && replica.process.imported.dir == dir:
 		view := replica.process.imported.view
-		// The move has completed. The old log must have no outstanding job. The copy must have the same offsets,
-		// unless a fault has changed the old log's files so that the model no longer describes them.
 		replica.dir = dir
 		replica.process.imported = nil
 		offsetsDiffer := view.Start() != replica.log.start || view.End() != replica.log.end()
@@ -117,8 +114,6 @@ func (c *jobChecker) relocate(node *nodeState, id storage.LogID, dir job.Dir) *r
 				replica.name(), node.id, replica.log.start, replica.log.end(), replica.process.outstandingJobs, view.Start(), view.End())
 		}
 		replica.log.markFlushed()
-		// Check the batches in the copy. auditFiles covers topics with retention or compaction, and compareFiles the
-		// rest.
 		c.cleanup.auditFiles(replica, view)
 		c.files.compareFiles(replica, view, checkNameMove)
 		return replica
@@ -133,9 +128,6 @@ func (c *jobChecker) relocate(node *nodeState, id storage.LogID, dir job.Dir) *r
 	if recovered := node.recoveredLogs[logInDir{dir, id}]; recovered != nil {
 		assert.Reached("checker: a log is opened in another directory after a restart")
 		mark, _ := recovered.SalvageMark()
-		// Rebuild the model from the log that recovery found in dir. That needs valid offsets, which a log
-		// has if it is intact, if it only lacks bytes that a repair can restore (Incomplete), or if its
-		// intact batches were salvaged without a hole (Prefix). Otherwise the model stays invalid.
 		replica.loss.modelInvalid = true
 		if recovered.Damage == nil || recovered.Incomplete || mark.Prefix {
 			c.recovery.rebuildModel(replica, recovered.View.Start(), recovered.View.End(), recovered.View.Epochs())

@@ -159,8 +159,6 @@ func (c *faultTracker) handleCorruptionReport(replica *replicaState, problem str
 	}
 }
 
-// noteLostReplica is called when a node loses a log. It grants LastCopyLost if that was the partition's last
-// electable copy.
 func (c *faultTracker) noteLostReplica(replica *replicaState) {
 	if !c.isSingleNode() && c.noIntactCandidate(replica) {
 		*c.gone = true
@@ -188,8 +186,6 @@ func (c *faultTracker) noIntactCandidate(replica *replicaState) bool {
 		if other == node {
 			continue
 		}
-		// Another member is intact if it has all committed records, is not corrupt now, and has not
-		// reported corruption in the current partition epoch.
 		era := c.partitionModel(id).newestEra()
 		if theirs.hasCommitted(era, era.highWatermark) && !theirs.process.corrupt && theirs.loss.corruptionEpoch != part.Epoch {
 			return false

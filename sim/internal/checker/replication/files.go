@@ -75,7 +75,6 @@ func (c *fileChecker) checkGreatestTimestamp(replica *replicaState, view storage
 	for segment := range view.Segments() {
 		last = segment
 	}
-	// The segment holds the offsets [Base, Next), and Newest is its greatest timestamp.
 	for _, e := range slices.Backward(replica.log.entries) {
 		if e.base < max(last.Base, view.Start()) {
 			return
@@ -101,12 +100,10 @@ func (c *fileChecker) checkRepairResult(node *nodeState, result job.Result) {
 			c.Violate("no spurious corruption", "node %d: %v: %v", node.id, j, result.Err)
 		}
 	case job.Patch:
-		// The job has overwritten corrupt bytes in place with those of another replica.
 		if result.Err == nil && result.Repair.CopiedBytes > 0 {
 			c.compareFiles(node.replica(j.Log), result.View, checkNameRepair)
 		}
 	case job.SwapRewrite:
-		// The job has replaced a corrupt segment with a rewritten one.
 		if result.Err == nil {
 			c.checkSwap(node.replica(j.Log), result.View)
 			c.compareFiles(node.replica(j.Log), result.View, checkNameRepair)

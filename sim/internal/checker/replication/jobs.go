@@ -76,7 +76,6 @@ func (c *jobChecker) JobSubmitted(nodeIndex int, j job.Job) {
 	}
 }
 
-// isData reports whether a batch is not a transaction marker.
 func isData(b record.Batch) bool { return !b.Control() }
 
 // checkAppend checks an append that a node has submitted, and records it as in flight.
@@ -137,7 +136,6 @@ func (c *jobChecker) JobDone(nodeIndex int, result job.Result) {
 	c.applyResult(node, result)
 }
 
-// isCorruption reports whether a job's error says that a file is corrupt.
 func isCorruption(err error) bool { return errors.As(err, new(*storage.DamageError)) }
 
 // isInDoubt reports whether a job failed in a way that may still have changed the disk. The errors excluded
@@ -147,28 +145,11 @@ func isInDoubt(err error) bool {
 		!errors.Is(err, storage.ErrNoSpace) && !errors.Is(err, storage.ErrNotNext) && !errors.Is(err, storage.ErrUnread)
 }
 
-// applyResult applies a job's result to the models.
 func (c *jobChecker) applyResult(node *nodeState, result job.Result) {
 	inDoubt := isInDoubt(result.Err)
 	switch j := result.Job.(type) {
 	case job.Append:
 		c.applyAppend(node.replica(j.Log), j, result)
-	case job.Space:
-		if result.Err == nil {
-			c.faults.noteSpace(node, result)
-		}
-	case job.Roll:
-		if replica := node.replica(j.Log); result.Err == nil {
-			replica.process.rolledAt = replica.log.end()
-		}
-	case job.Flush:
-		if result.Err == nil {
-			node.markFlushed(result.Dir)
-		}
-	case job.Swap:
-		if result.Err == nil {
-			c.files.checkSwap(node.replica(j.Log), result.View)
-		}
 	case job.Split:
 		replica := node.replica(j.Log)
 		replica.pending.splits = max(replica.pending.splits-1, 0)
@@ -202,14 +183,25 @@ func (c *jobChecker) applyResult(node *nodeState, result job.Result) {
 		if result.Err == nil && result.View.Start() > replica.log.start {
 			c.commits.applyRaisedStart(replica, result.View.Start())
 		}
+	}
+	if result.Err != nil {
+		return
+	}
+	switch j := result.Job.(type) {
+	case job.Space:
+		c.faults.noteSpace(node, result)
+	case job.Roll:
+		replica := node.replica(j.Log)
+		replica.process.rolledAt = replica.log.end()
+	case job.Flush:
+		node.markFlushed(result.Dir)
+	case job.Swap:
+		c.files.checkSwap(node.replica(j.Log), result.View)
 	case job.Delete:
-		if result.Err == nil {
-			node.replica(j.Log).applyDeletion()
-		}
+		node.replica(j.Log).applyDeletion()
 	}
 }
 
-// applyAppend applies the result of an append to the replica's model.
 func (c *jobChecker) applyAppend(replica *replicaState, j job.Append, result job.Result) {
 	var rewritten bool
 	j.Batches, rewritten = c.cleanup.originalBatches(replica, j)

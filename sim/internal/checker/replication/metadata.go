@@ -11,8 +11,6 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 )
 
-// This file shows the metadata to the checkers. Package metalog checks the metadata itself.
-
 // Newest returns the newest metadata image that any node has had.
 func (c *Checker) Newest() metadata.Image { return c.meta.Newest() }
 

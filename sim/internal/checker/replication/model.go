@@ -105,7 +105,6 @@ func (c *clusterModel) modelApplies(node *nodeState, p *metadata.Partition) bool
 	return ok && (dir == replica.dir || replica.process.imported != nil && dir == replica.process.imported.dir)
 }
 
-// readFile returns a file of a replica's log.
 func (c *clusterModel) readFile(replica *replicaState, name string) []byte {
 	if c.Host.ReadFileIn != nil {
 		return c.Host.ReadFileIn(replica.node.index(), replica.dir, name)

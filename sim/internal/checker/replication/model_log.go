@@ -103,7 +103,6 @@ func (m *logModel) end() record.Offset {
 	return m.start
 }
 
-// chain returns the chain hash of the whole log.
 func (m *logModel) chain() uint64 {
 	if n := len(m.entries); n > 0 {
 		return m.entries[n-1].chain
@@ -160,7 +159,6 @@ func (m *logModel) link(e batchEntry) {
 	m.entries = append(m.entries, e)
 }
 
-// submitAppend records the batches of an append as in flight.
 func (m *logModel) submitAppend(batches []record.Batch, unsynced bool) {
 	for _, b := range batches {
 		e := newBatchEntry(b)
@@ -253,7 +251,6 @@ func (m *logModel) truncate(end record.Offset) {
 	m.entries = m.entries[:kept]
 }
 
-// firstBatchOffset returns the base offset of the first entry, or start if there is none.
 func (m *logModel) firstBatchOffset() record.Offset {
 	if len(m.entries) > 0 {
 		return m.entries[0].base
@@ -288,8 +285,6 @@ func (m *logModel) applyRecovery(start, end record.Offset) string {
 		return fmt.Sprintf("the log begins at %d, not at %d, nor at one of %v", start, m.start, pendingStarts)
 	}
 
-	// Add pending batches while the recovered log has records that the model lacks: either the model ends too early, or
-	// it is empty and the recovered log is not.
 	for m.end() < end || len(m.entries) == 0 && end > start {
 		offset := m.end()
 		// The first batch of an empty model begins at the recovered start. But if a pending job set that start, the job
@@ -320,7 +315,6 @@ func (m *logModel) matchesRecovered(start, end record.Offset) bool {
 	if start >= offset && end > start {
 		return false // it has none of this log's records
 	}
-	// See whether the pending appends lead exactly to end.
 	for _, e := range slices.Concat(m.inDoubt, m.inFlight) {
 		if e.base == offset && offset < end {
 			offset = e.id.next

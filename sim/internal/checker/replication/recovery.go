@@ -49,7 +49,6 @@ func (c *recoveryChecker) DirRecovered(nodeIndex int, dir job.Dir, recovered *st
 			replica.loss.modelInvalid = node.altered
 			replica.dir = dir
 		}
-		// Remember every log, but check only those in their replica's directory.
 		node.recoveredLogs[logInDir{dir, log.ID}] = log
 		if node.replica(log.ID).dir == dir {
 			c.checkRecoveredLog(node.replica(log.ID), log)
@@ -57,8 +56,6 @@ func (c *recoveryChecker) DirRecovered(nodeIndex int, dir job.Dir, recovered *st
 	}
 	c.checkMissingLogs(node, dir, recovered)
 
-	// The start is unclean if any directory of this process says so. An empty directory other than the
-	// first does not count.
 	earlierDirUnclean := !node.recovering && node.uncleanStart
 	thisDirUnclean := !recovered.Clean && (dir == 0 || !recovered.Missing)
 	node.uncleanStart = earlierDirUnclean || thisDirUnclean
@@ -67,7 +64,6 @@ func (c *recoveryChecker) DirRecovered(nodeIndex int, dir job.Dir, recovered *st
 	if clean && !recovered.Clean && !c.Exempt.Excuses(exempt.Node(node.id), exempt.CorruptFile, exempt.AlteredFiles) {
 		c.Violate("clean shutdown is detected", "the store reports an unclean shutdown")
 	}
-	// Groups counts the groups of writes that recovery has replayed from the journal (the write-ahead log).
 	if clean && recovered.Groups > 0 && !c.Exempt.Excuses(exempt.Node(node.id), exempt.CorruptFile, exempt.AlteredFiles) {
 		c.Violate("a clean start replays nothing", "%d groups of %d bytes", recovered.Groups, recovered.Bytes)
 	}
@@ -154,11 +150,7 @@ func (c *recoveryChecker) applyPendingJobs(replica *replicaState, start, end rec
 // allowTailLoss shortens the model to a recovered log end, if lost unsynced writes explain
 // the difference.
 func (c *recoveryChecker) allowTailLoss(replica *replicaState, end record.Offset) {
-	if !replica.node.dirs[replica.dir].unsyncedMayBeLost {
-		return
-	}
-	dropped := replica.log.dropUnsynced(end)
-	if dropped {
+	if replica.node.dirs[replica.dir].unsyncedMayBeLost && replica.log.dropUnsynced(end) {
 		*c.stats.shortened++
 		replica.loss.tailLost, replica.node.tailLost = true, true
 		replica.lowerHighWatermark(end)
@@ -194,8 +186,6 @@ func (c *recoveryChecker) checkMissingLogs(node *nodeState, dir job.Dir, recover
 			continue
 		}
 		c.allowTailLoss(replica, 0)
-		// A log that has held synced records may be missing only if it was being deleted, or if a fault has wiped
-		// or altered the node's files.
 		hadRecords := len(replica.log.entries)+int(replica.log.start) > 0
 		explainedByFault := node.dataLoss != noUnreportedLoss || replica.loss.modelInvalid
 		if hadRecords && !replica.pending.deleting && !explainedByFault {

@@ -85,7 +85,6 @@ func (c *remoteChecker) checkRemoteLogs(image metadata.Image) {
 	}
 }
 
-// updateRemote brings the model of partition p up to date with an image, and checks any change of its remote log.
 func (c *remoteChecker) updateRemote(id storage.LogID, r *remoteModel, image metadata.Image, t *metadata.Topic, p *metadata.Partition) {
 	if t != r.topic {
 		r.topic = t

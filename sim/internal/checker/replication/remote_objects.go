@@ -86,7 +86,6 @@ func (c *remoteChecker) checkCommittedObjects(id storage.LogID, r *remoteModel) 
 	}
 }
 
-// checkNewObject reads and checks an object that has just been committed.
 func (c *remoteChecker) checkNewObject(id storage.LogID, r *remoteModel, o remotelog.Object) liveObject {
 	key := remotelog.Partition(id).Key(o.ID)
 	data, ok := c.Host.ReadObject(key)

@@ -72,7 +72,6 @@ func (c *tierChecker) localStart(status *partition.Glance) record.Offset {
 	return status.LogStart
 }
 
-// noteLocalStart records that a replica's local log is about to begin at an offset.
 func (c *tierChecker) noteLocalStart(id storage.LogID, start record.Offset) {
 	if r := c.remotes[id]; r != nil {
 		r.maxLocalStart = max(r.maxLocalStart, start)
@@ -107,8 +106,6 @@ func (c *tierChecker) checkLocalRemoval(replica *replicaState, j job.RaiseStart)
 	c.checkLocalRetention(replica, j, config)
 }
 
-// checkLocalRetention checks that each batch that a job removes from a leader's disk is beyond the local retention,
-// by time or by size.
 func (c *tierChecker) checkLocalRetention(replica *replicaState, j job.RaiseStart, config metadata.TopicConfig) {
 	r := c.remotes[j.Log]
 	millis, bytes := config.LocalRetention()
