@@ -36,3 +36,12 @@ func TestPowerLossDropsOnlyUnsyncedTail(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAppendsInFlightKeepADeletedLogCompacted(t *testing.T) {
+	for inFlight := range 2 {
+		replica := replicaState{log: logModel{compacted: true, inFlight: make([]batchEntry, inFlight)}}
+		if replica.applyDeletion(); replica.log.compacted != (inFlight > 0) {
+			t.Errorf("with %d appends in flight, compacted is %t", inFlight, replica.log.compacted)
+		}
+	}
+}

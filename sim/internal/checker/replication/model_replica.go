@@ -148,7 +148,7 @@ func (l *replicaState) finishTruncation(inDoubt bool) record.LeaderEpoch {
 
 // applyDeletion clears the model of a deleted log. Appends in flight belong to its successor.
 func (l *replicaState) applyDeletion() {
-	l.log = logModel{inFlight: l.log.inFlight}
+	l.log = logModel{inFlight: l.log.inFlight, compacted: l.log.compacted && len(l.log.inFlight) > 0}
 	l.commit.maxHighWatermark = 0
 	l.last.hashedAt = -1
 	l.pending.deleting = false

@@ -194,8 +194,8 @@ func (c *recoveryChecker) checkMissingLogs(node *nodeState, dir job.Dir, recover
 		replica.loss.modelInvalid = false
 		replica.last.logStart = 0
 		replica.pending.truncations = nil // its pending jobs no longer matter
+		replica.log.inFlight = nil        // submitted by the previous process
 		replica.applyDeletion()
-		replica.log.inFlight = nil // submitted by the previous process
 	}
 	if c.isSingleNode() {
 		c.checkAcknowledgedLogsExist(node, dir, recovered)
