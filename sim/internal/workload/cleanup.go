@@ -6,11 +6,14 @@ import (
 	"math"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
+	"github.com/pawlbroker/pawl/sim/internal/client/producer"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -50,7 +53,14 @@ func logCleanup(s *Set) hooks {
 	for _, t := range c.load.Topics {
 		s.CleanupTopics[t.Name] = true
 	}
-	return hooks{settings: c.brokerConfigs(), topics: c.topics(), start: c.start, verify: c.verify, count: c.addCounts}
+	return hooks{settings: c.brokerConfigs(), topics: c.topics(), start: c.start, repair: c.repair, verify: c.verify, count: c.addCounts}
+}
+
+func (c *cleanupWorkload) repair() {
+	electLossyReplicas(c.set, UncleanCompactedTopic, func(index int32, node metadata.NodeID) {
+		p := history.Partition{Topic: UncleanCompactedTopic, Index: index}
+		c.set.Probe.Send(producer.UncleanElection(p, node), func(kmsg.Response, error) {}) // the next repair retries
+	})
 }
 
 // newLoad returns a keyed workload without topics. Its Timeout goes into the TimeoutMillis of requests. The clients

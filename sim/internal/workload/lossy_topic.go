@@ -51,7 +51,7 @@ func lossyTopic(s *Set) hooks {
 					s.Lossy.Elect(i)
 				}
 			}
-			electLossyReplicas(s)
+			electLossyReplicas(s, LossyTopic, s.Lossy.ElectReplica)
 		},
 		count: func(counts map[string]int64) {
 			counts["unclean election"] = s.Check.Unclean
@@ -111,20 +111,21 @@ func startLossyClient(s *Set) {
 	s.background = append(s.background, s.Lossy)
 }
 
-// electLossyReplicas acts as an operator who follows the health report's advice for the lossy topic, in runs
+// electLossyReplicas acts as an operator who follows the health report's advice for a lossy topic, in runs
 // whose faults destroy data. The cluster cannot resolve two situations by itself, so the operator requests
 // the unclean election of a specific replica:
 //   - A follower has committed records that its leader lacks (Diverged). The operator picks either of the
 //     two.
 //   - The only in-sync replica is offline. The operator picks another replica.
-func electLossyReplicas(s *Set) {
+func electLossyReplicas(s *Set, name string, elect func(index int32, node metadata.NodeID)) {
+	topic, exists := s.Check.Newest().Topic(name)
 	for _, m := range s.Machines {
-		if !s.Config.Destroys() || !m.Serving() {
+		if !exists || !s.Config.Destroys() || !m.Serving() {
 			continue
 		}
 		for _, replica := range m.Node.Sample(telemetry.WithPartitions).Partitions {
-			p, ok := s.LossyPartition(replica.Index)
-			if !ok || replica.Topic != LossyTopic || p.Leader == metadata.NoNode {
+			p, ok := s.Check.Newest().Partition(topic.ID, replica.Index)
+			if !ok || replica.Topic != name || p.Leader == metadata.NoNode {
 				continue
 			}
 			// The stream depends on the partition epoch, so repeated calls make the same choice.
@@ -135,13 +136,13 @@ func electLossyReplicas(s *Set) {
 			case replica.Diverged != "":
 				s.Count("operator: chose between diverged replicas")
 				candidates := [...]metadata.NodeID{m.NodeID(), p.Leader}
-				s.Lossy.ElectReplica(replica.Index, candidates[rng.IntN(2)])
+				elect(replica.Index, candidates[rng.IntN(2)])
 			// This node is the leader and the whole ISR, and its log is offline after a fault has altered its files, in
 			// a run whose cluster must survive that (HealsFiles). Package fault restarts other nodes with an offline
 			// log, but leaves this case to an election.
 			case isOfflineSoleISR && len(followers) > 0 && s.HealsFiles() && s.Check.WasAltered(m.Index):
 				s.Count("operator: replaced an offline leader")
-				s.Lossy.ElectReplica(replica.Index, followers[rng.IntN(len(followers))])
+				elect(replica.Index, followers[rng.IntN(len(followers))])
 			}
 		}
 	}

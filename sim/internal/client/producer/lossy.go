@@ -206,20 +206,21 @@ func (l *Lossy) ElectReplica(index int32, node metadata.NodeID) {
 	p := l.partition(int(index))
 	l.topic.Forcing(p)
 	l.k.Trace.Event(l.cluster.Name, "forces an election", uint64(index), 0, 0)
-	topic := kmsg.NewElectLeadersRequestTopic()
-	topic.Topic = l.topic.Name
-	topic.Partitions = []int32{index}
-	req := kmsg.NewPtrElectLeadersRequest()
-	req.ElectionType, req.TimeoutMillis = uncleanElection, 5000
-	req.Topics = append(req.Topics, topic)
-	if node != metadata.NoNode { // a pawl extension names the replica in a tagged field
-		wire.SetTag(&req.UnknownTags, wire.TagReplica, int64(node))
-	}
-	l.cluster.Send(req, func(resp kmsg.Response, err error) {
+	l.cluster.Send(UncleanElection(p, node), func(resp kmsg.Response, err error) {
 		r, ok := resp.(*kmsg.ElectLeadersResponse)
 		hasResult := ok && r.ErrorCode == 0 && len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1
 		if hasResult && r.Topics[0].Partitions[0].ErrorCode == 0 {
 			l.Forced++
 		}
 	})
+}
+
+// UncleanElection returns the request that elects a replica, or any for NoNode.
+func UncleanElection(p history.Partition, node metadata.NodeID) kmsg.Request {
+	topics := []kmsg.ElectLeadersRequestTopic{{Topic: p.Topic, Partitions: []int32{p.Index}}}
+	req := &kmsg.ElectLeadersRequest{ElectionType: uncleanElection, TimeoutMillis: 5000, Topics: topics}
+	if node != metadata.NoNode { // a pawl extension names the replica in a tagged field
+		wire.SetTag(&req.UnknownTags, wire.TagReplica, int64(node))
+	}
+	return req
 }
