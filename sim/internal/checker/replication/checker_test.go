@@ -108,6 +108,14 @@ func TestEachCheckerFails(t *testing.T) {
 			f.Refused(p, "out of order")
 		}
 	}
+	loseLog := func(corrupted int) func(fixture) {
+		return func(f fixture) {
+			f.ProcessExited(0)
+			f.ProcessExited(1)
+			f.FileCorrupted(corrupted, "checkpoint")
+			f.Recovered(0, &storage.Recovered{}, false, false)
+		}
+	}
 	failed := map[string]bool{"violations": true, "clusterModel": true} // these check nothing
 	for i, test := range []struct {
 		name, want string
@@ -157,7 +165,8 @@ func TestEachCheckerFails(t *testing.T) {
 		{"statusChecker", "", statuses(false, true)},
 		{"recoveryChecker", "unclean shutdown is detected", func(f fixture) { f.Recovered(1, &storage.Recovered{Clean: true}, false, false) }},
 		{"recoveryChecker", "a recovered log holds only written batches", func(f fixture) { f.rebuildModel(f.leader, 0, 2, []storage.EpochStart{{}}) }},
-		{"recoveryChecker", "synced records survive a crash", func(f fixture) { f.Recovered(0, &storage.Recovered{}, false, false) }},
+		{"recoveryChecker", "synced records survive a crash", loseLog(1)},
+		{"recoveryChecker", "", loseLog(0)},
 		{"fileChecker", "compaction keeps the offsets of a log", func(f fixture) { f.checkSwap(f.leader, storage.View{}) }},
 		{"fileChecker", "no spurious corruption", func(f fixture) { f.JobDone(0, job.Result{Job: job.Inspect{}, Err: &storage.DamageError{}}) }},
 		{"cleanupChecker", cleanup.CheckPolicy, func(f fixture) { f.JobSubmitted(0, job.Compact{Log: id}) }},

@@ -102,8 +102,11 @@ func (c *faultTracker) FilesAltered(nodeIndex int) {
 	}
 }
 
-// FileCorrupted records that a fault has changed a file, or made a part of it unreadable, on a running machine.
+// FileCorrupted records that a fault has changed a file, or made a part of it unreadable.
 func (c *faultTracker) FileCorrupted(nodeIndex int, file string) {
+	if c.nodes[nodeIndex].recovering && !c.isSingleNode() { // the next process may salvage its logs
+		c.FilesAltered(nodeIndex)
+	}
 	scope := c.nodes[nodeIndex].scopeOfFile(file)
 	c.Exempt.Grant(exempt.CorruptFile, scope)
 	if strings.HasPrefix(file, "logs/") {
