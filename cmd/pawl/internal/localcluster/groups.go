@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // CheckCommitted returns an error unless a consumer group or share group has finished with all these records,
@@ -21,13 +23,9 @@ func (c *Cluster) CheckCommitted(group string, share bool, records []*kgo.Record
 	if err != nil {
 		return err
 	}
-	fetchOffsets := (*Node).committedOffsets
-	if share {
-		fetchOffsets = (*Node).shareOffsets
-	}
 	committed := map[int32]int64{}
 	if topics["__consumer_offsets"] > 0 { // the first consumer creates it
-		if err := c.atCoordinator(func(n *Node) error { return fetchOffsets(n, group, records[0].Topic, committed) }); err != nil {
+		if err := c.atCoordinator(func(n *Node) error { return n.readOffsets(group, share, records[0].Topic, committed) }); err != nil {
 			return fmt.Errorf("offsets of group %s: %w", group, err)
 		}
 	}
@@ -52,36 +50,21 @@ func (c *Cluster) atCoordinator(send func(*Node) error) error {
 	return kerr.CoordinatorNotAvailable
 }
 
-func (n *Node) committedOffsets(group, topic string, offsets map[int32]int64) error {
-	resp, err := n.request(&kmsg.OffsetFetchRequest{Group: group})
+func (n *Node) readOffsets(group string, share bool, topic string, offsets map[int32]int64) error {
+	read := n.client().CommittedOffsets
+	if share {
+		read = n.client().ShareOffsets
+	}
+	groups, err := read(kclient.AnyNode, group)
 	if err != nil {
 		return err
 	}
-	fetched := resp.(*kmsg.OffsetFetchResponse)
-	for _, t := range fetched.Topics {
-		for _, p := range t.Partitions {
-			if t.Topic == topic {
-				offsets[p.Partition] = p.Offset
-			}
+	for _, o := range groups[0].Offsets {
+		if o.Topic == topic {
+			offsets[o.Partition] = o.Offset
 		}
 	}
-	return kerr.ErrorForCode(fetched.ErrorCode)
-}
-
-func (n *Node) shareOffsets(group, topic string, offsets map[int32]int64) error {
-	resp, err := n.request(&kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}})
-	if err != nil {
-		return err
-	}
-	described := resp.(*kmsg.DescribeShareGroupOffsetsResponse).Groups[0]
-	for _, t := range described.Topics {
-		for _, p := range t.Partitions {
-			if t.Topic == topic {
-				offsets[p.Partition] = p.StartOffset
-			}
-		}
-	}
-	return kerr.ErrorForCode(described.ErrorCode)
+	return groups[0].Err
 }
 
 // RemoveMember leaves a group in the name of a member, to which that looks as if its session had expired.

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // CreateTopic creates a topic with the default replication factor and waits until its
@@ -147,11 +149,18 @@ func (c *Cluster) Topics() (map[string]int32, error) {
 }
 
 func (n *Node) metadata() (*kmsg.MetadataResponse, error) {
-	resp, err := n.request(kmsg.NewPtrMetadataRequest())
-	if err != nil {
-		return nil, err
-	}
-	return resp.(*kmsg.MetadataResponse), nil
+	return kclient.Send[*kmsg.MetadataResponse](n.client(), kclient.AnyNode, kmsg.NewPtrMetadataRequest())
+}
+
+// client returns a client that sends every request to this node.
+func (n *Node) client() *kclient.Client {
+	return &kclient.Client{Runtime: kclient.Immediate{}, Transport: nodeTransport{n}}
+}
+
+type nodeTransport struct{ node *Node }
+
+func (t nodeTransport) Request(_ int32, req kmsg.Request) (kmsg.Response, error) {
+	return t.node.request(req)
 }
 
 // requestVersions limits Fetch and OffsetFetch to their last versions with topic names and a single group.

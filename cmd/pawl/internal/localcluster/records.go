@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // Read returns the committed records of a topic, one partition after another. It waits up to patience for
@@ -55,9 +55,10 @@ type partitionReader struct {
 
 // readFrom reads the rest of the partition. After an error, it may be called again.
 func (r *partitionReader) readFrom(leader *Node) error {
+	route := kclient.Route{TopicPartition: kclient.TopicPartition{Topic: r.topic, Partition: r.partition}, Leader: kclient.AnyNode}
 	for r.end < 0 || r.next < r.end {
-		fetched, err := r.fetch(leader)
-		if err != nil {
+		fetched, err := leader.client().Fetch(route, r.next, kclient.FetchOptions{MaxBytes: 1 << 20, Isolation: kclient.ReadCommitted})
+		if fetched == nil { // the partition's own error is handled below
 			return err
 		}
 		if r.next < fetched.LogStartOffset {
@@ -79,22 +80,4 @@ func (r *partitionReader) readFrom(leader *Node) error {
 		r.next = next
 	}
 	return nil
-}
-
-func (r *partitionReader) fetch(leader *Node) (*kmsg.FetchResponseTopicPartition, error) {
-	const readCommitted, maxBytes = 1, 1 << 20
-	partition := kmsg.NewFetchRequestTopicPartition()
-	partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = r.partition, r.next, maxBytes
-	req := kmsg.NewPtrFetchRequest()
-	req.IsolationLevel = readCommitted
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.topic, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
-	resp, err := leader.request(req)
-	if err != nil {
-		return nil, err
-	}
-	fetched := resp.(*kmsg.FetchResponse)
-	if err := kerr.ErrorForCode(fetched.ErrorCode); err != nil {
-		return nil, err
-	}
-	return &fetched.Topics[0].Partitions[0], nil
 }
