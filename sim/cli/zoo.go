@@ -43,7 +43,8 @@ type killResult struct {
 	WithoutAssertions bool           `json:"deaf,omitempty"`  // ExpectedFailure was found with assertions disabled
 	SeedsPerKill      int            `json:"pace,omitempty"`  // seeds until ExpectedFailure
 	Shrunk            *shrinkSummary `json:"shrunk,omitempty"`
-	Seeds             int            `json:"seeds"` // total number of seeds run
+	Report            string         `json:"report,omitempty"` // the HTML file of --out
+	Seeds             int            `json:"seeds"`            // total number of seeds run
 	WallMS            int64          `json:"wall_ms"`
 	Error             string         `json:"error,omitempty"` // why it could not be built or run
 }
@@ -55,6 +56,7 @@ type zooFlags struct {
 	from       string
 	overlay    string
 	shrinkRuns int
+	out        string
 	save       bool
 	asJSON     bool
 
@@ -91,6 +93,7 @@ func zooCommand() *cobra.Command {
 	f.StringVar(&z.overlay, "overlay", "", "write a go build -overlay file per mutant (S01.json) to this directory, without running")
 	f.BoolVar(&z.save, "save", false, "give each mutant all of --seeds, and save the number that it needs as its baseline")
 	f.IntVar(&z.shrinkRuns, "shrink", 0, "shrink each failing run with up to this many attempts")
+	f.StringVar(&z.out, "out", "", "with --shrink, write each shrunk run's plan and HTML report to this directory")
 	f.DurationVar(&z.swarmBudget, "swarm", 0, "run the default swarm for this much CPU time per mutant")
 	f.Var((*settingsFlag)(&z.set), "set", "with --swarm, name=value pairs that override every seed's settings")
 	f.IntVar(&z.sample, "sample", 0, "run a random sample of this many mutants")
@@ -107,6 +110,8 @@ func (z *zooFlags) validate() error {
 		return fmt.Errorf("%w: --swarm excludes --save and --shrink", errUsage)
 	case z.swarmBudget == 0 && z.overlay == "" && z.from != filepath.Join("sim", "zoo"):
 		return fmt.Errorf("%w: --from needs --swarm or --overlay", errUsage)
+	case z.out != "" && (z.shrinkRuns <= 0 || z.overlay != ""):
+		return fmt.Errorf("%w: --out needs --shrink, and excludes --overlay", errUsage)
 	case z.swarmBudget == 0 && z.set != "":
 		return fmt.Errorf("%w: --set needs --swarm", errUsage)
 	}
@@ -268,7 +273,7 @@ func (z *zooFlags) tryToKill(m zoo.Mutant, builder *mutantBuilder, maxSeeds int)
 	if err != nil {
 		k.Error = err.Error()
 	}
-	k.Killed = k.ExpectedFailure != nil
+	k.Killed = k.ExpectedFailure != nil && err == nil
 	return k
 }
 
@@ -283,14 +288,27 @@ func mutantSweepCommand(binary string, m zoo.Mutant, seeds string) *exec.Cmd {
 	return mutantCommand(binary, m, "sweep", "--once", "--keep-going", "--seeds", seeds)
 }
 
-// shrinkFailure shrinks a failing run with the mutant's binary.
-func (z *zooFlags) shrinkFailure(binary string, m zoo.Mutant, seed uint64) (*shrinkSummary, error) {
-	out, err := mutantCommand(binary, m, "shrink", "--seed", fmt.Sprint(seed), "--runs", fmt.Sprint(z.shrinkRuns)).Output()
-	if err != nil {
-		return nil, fmt.Errorf("shrink seed %d: %w", seed, err)
+// shrinkFailure shrinks the expected failure with the mutant's binary, and writes the files of --out.
+func (z *zooFlags) shrinkFailure(binary string, m zoo.Mutant, k *killResult) error {
+	seed := k.ExpectedFailure.Seed
+	dir := cmp.Or(z.out, filepath.Dir(binary))
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
 	}
-	var s shrinkSummary
-	return &s, json.Unmarshal(out, &s)
+	plan := filepath.Join(dir, m.ID+".plan")
+	out, err := mutantCommand(binary, m, "shrink", "--seed", fmt.Sprint(seed), "--runs", fmt.Sprint(z.shrinkRuns), "--out", plan).Output()
+	if err != nil {
+		return fmt.Errorf("shrink seed %d: %w", seed, err)
+	}
+	if err := json.Unmarshal(out, &k.Shrunk); err != nil || z.out == "" {
+		return err
+	}
+	report := filepath.Join(dir, m.ID+".html")
+	if out, err := exec.Command(binary, "report", "--bundle", plan, "--out", report).CombinedOutput(); err != nil {
+		return fmt.Errorf("report %s: %w: %s", plan, err, out)
+	}
+	k.Report = report
+	return nil
 }
 
 // retractIfUnrelated retracts a kill if its seed also fails without the mutant, since the checker
@@ -359,7 +377,7 @@ func (z *zooFlags) buildAndSweep(m zoo.Mutant, builder *mutantBuilder, maxSeeds 
 		}
 		k.ExpectedFailure, k.SeedsPerKill = failure, seeds
 		if z.shrinkRuns > 0 {
-			k.Shrunk, err = z.shrinkFailure(binary, m, k.ExpectedFailure.Seed)
+			err = z.shrinkFailure(binary, m, k)
 		}
 		return err
 	}
@@ -385,6 +403,9 @@ func (k *killResult) print(w io.Writer, asJSON bool) error {
 	}
 	if k.Shrunk != nil {
 		fmt.Fprintf(w, "       shrunk    %s\n", k.Shrunk)
+	}
+	if k.Report != "" {
+		fmt.Fprintf(w, "       report    %s\n", k.Report)
 	}
 	return nil
 }
