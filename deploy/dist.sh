@@ -11,10 +11,10 @@ cd "$(dirname "$0")/.."
 go=${GO:-go}
 nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 
-# Prints the tag of this commit, or a version that sorts after the last tag by commit time.
+# Prints the tag of this commit, or a version that sorts after the last release by commit time.
 describe() {
 	git describe --tags --match 'v[0-9]*' --exact-match && return
-	git describe --tags --match 'v[0-9]*' --abbrev=0 | tr -d '\n' || printf 0.0.0
+	git describe --tags --match 'v[0-9]*' --abbrev=0 | tr -d '\n' || sed -nE '/^## [0-9]/{s/^## ([0-9.]+).*/\1/p;q;}' CHANGELOG.md | tr -d '\n'
 	TZ=UTC git log -1 --date=format-local:%Y%m%d%H%M%S --format=+git%cd.%h || true
 }
 VERSION=${VERSION:-$(describe 2>/dev/null)}
@@ -32,6 +32,8 @@ mkdir "$work/completions"
 for shell in bash zsh fish; do
 	"$work/pawl" completion $shell >"$work/completions/pawl.$shell"
 done
+
+deploy/copy-manual.sh "$work/manual"
 
 # Prints the licences of Go and of the modules that are linked into pawl.
 licenses() {
@@ -51,8 +53,7 @@ for platform; do
 	name=pawl_${VERSION}_${GOOS}_$GOARCH
 	stage=$work/$name
 	"$go" build -trimpath -ldflags '-s -w' -o "$stage/pawl" ./cmd/pawl
-	cp -R LICENSE README.md CHANGELOG.md docs deploy "$work/completions" "$stage"
-	rm -rf "$stage/docs/playground"
+	cp -R "$work/manual/." deploy "$work/completions" "$stage"
 	licenses >"$stage/THIRD_PARTY_LICENSES"
 	tar -C "$work" "${owner[@]}" --numeric-owner -czf "$out/$name.tar.gz" "$name"
 	files+=("$name.tar.gz")

@@ -19,7 +19,7 @@ contents:
   - {src: completions/pawl.fish, dst: /usr/share/fish/vendor_completions.d/pawl.fish}
   - {src: LICENSE, dst: /usr/share/doc/pawl/copyright}
   - {src: THIRD_PARTY_LICENSES, dst: /usr/share/doc/pawl/THIRD_PARTY_LICENSES}
-  - {src: docs, dst: /usr/share/doc/pawl/docs, type: tree}
+  - {src: ../manual, dst: /usr/share/doc/pawl, type: tree}
 scripts:
   postinstall: deploy/debian/postinst
   preremove: deploy/debian/prerm
