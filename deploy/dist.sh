@@ -52,7 +52,7 @@ for platform; do
 	export GOOS=${platform%/*} GOARCH=${platform#*/}
 	name=pawl_${VERSION}_${GOOS}_$GOARCH
 	stage=$work/$name
-	"$go" build -trimpath -ldflags '-s -w' -o "$stage/pawl" ./cmd/pawl
+	"$go" build -trimpath -ldflags "-s -w -X github.com/pawlbroker/pawl/cmd/pawl/cli.packagedVersion=v$VERSION" -o "$stage/pawl" ./cmd/pawl
 	cp -R "$work/manual/." deploy "$work/completions" "$stage"
 	licenses >"$stage/THIRD_PARTY_LICENSES"
 	tar -C "$work" "${owner[@]}" --numeric-owner -czf "$out/$name.tar.gz" "$name"

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"runtime/debug"
@@ -17,6 +18,9 @@ type Version struct {
 	Go       string `json:"go"`
 }
 
+// packagedVersion is set by the linker in make dist.
+var packagedVersion string
+
 // BuildVersion reads what the go command recorded in the binary.
 func BuildVersion() Version {
 	v := Version{Version: "(devel)"}
@@ -25,9 +29,7 @@ func BuildVersion() Version {
 		return v
 	}
 	v.Go = info.GoVersion
-	if info.Main.Version != "" {
-		v.Version = info.Main.Version
-	}
+	v.Version = cmp.Or(packagedVersion, info.Main.Version, v.Version)
 	for _, s := range info.Settings {
 		switch s.Key {
 		case "vcs.revision":
