@@ -11,6 +11,7 @@ CI_SEEDS ?= 1-500
 CI_NODES ?= 0
 CI_REQUESTS ?= 3000
 CI_ZOO   ?= G06,G11,L-delete,M07,M16,R01,R24,S08b,T05,X06
+BUG      ?= R24
 FUZZTIME ?= 20s
 CHECKS   ?= 20000
 COUNT    ?= 6
@@ -39,10 +40,18 @@ RELEASES ?= 11fe048 f139664 a4a9106
 # Build tags of the tests that `go test ./...` leaves out.
 TAGS = availability,interop,monitoring,s3,scale,soak,upgrade
 
-# The packages that make test leaves to make test-long. Those that start processes are listed longest first.
-PROCESS_TESTS = ./cmd/pawl ./workloads/internal/systemtest/disaster ./workloads/internal/systemtest/kill9 ./workloads/internal/systemtest/alerting ./maelstrom \
+# The packages whose tests start processes, longest first, or run whole simulations. make test runs only SMOKE_TESTS of them.
+PROCESS_TESTS = ./cmd/pawl $(addprefix ./workloads/internal/systemtest/,disaster kill9 alerting) ./maelstrom \
 	./workloads/internal/bench $(addprefix ./workloads/internal/systemtest/,upgrade limits disks tiering scale prediction)
 SIM_TESTS = ./sim
+SMOKE_TESTS = TestClusterOutlivesItsController|TestGreatestCommittedOffsetSurvivesRestart|TestTheCatalogueOfMarksIsThatOfTheSource|TestEveryFaultIsInFaultsMD
+
+# Tests that repeat the manual's experiments, build another module or flood a cluster. make test leaves them to make test-long.
+SLOW_TESTS = Test[A-Za-z]*Experiment|TestTheExamplesDoWhatThePageSays|TestEachCallIsTriedOnce|TestRudeClientsFailAlone
+
+# unit-tests FLAGS,PACKAGES: tests those that are in neither PROCESS_TESTS nor SIM_TESTS.
+unit-tests = $(GOTEST) -timeout 30m $(1) $$($(GO) list -f "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}" $(2) | \
+	grep -vxF "$$($(GO) list $(PROCESS_TESTS) $(SIM_TESTS))")
 
 # The tests that make maelstrom runs when it has no Maelstrom.
 HARNESS_TESTS = ^(TestNodeUnderFaults|TestClusterInVirtualTime|TestSlowNetworkInVirtualTime)$$
@@ -54,8 +63,11 @@ GOTEST = $(GO) test -vet=off
 SOURCES = broker cmd internal linearizability maelstrom sim storage workloads
 
 # Builds and tests share their compiled packages only if these settings are the same.
-export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS))
 export CGO_ENABLED ?= 0
+BUILD_FLAGS = -trimpath
+# The compiler and linker otherwise spend a third of their time on garbage collection. This does not change their output.
+BUILD_FLAGS += '-toolexec=env GOGC=off GOMEMLIMIT=768MiB'
+export GOFLAGS := $(BUILD_FLAGS) $(subst $(BUILD_FLAGS),,$(shell $(GO) env GOFLAGS))
 
 # By default a program that is built with -race sleeps for a second at exit, and some tests run hundreds.
 export GORACE ?= atexit_sleep_ms=0
@@ -77,17 +89,25 @@ for release in $(or $(RELEASE),$(RELEASES)); do echo "$@: release $$release"; .c
 	{ status=$$?; printf '\nTo repeat this: make $@ RELEASE=%s\n' $$release >&2; exit $$status; }; done
 endef
 
-##@ Build and run
-.PHONY: help build run install dist playground
+# What make help lists, in this order.
+MAIN_TARGETS = run build install test check test-long demo sim maelstrom bench dist help-all
 
-help: ## list the targets
-	@awk -F ':.*## ' '/^##@ / { printf "\n%s:\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+##@ Build and run
+.PHONY: help help-all build bin/pawl bin/pawlsim run install dist playground
+
+help: ## list the main targets
+	@for target in $(MAIN_TARGETS); do printf '  make %-10s %s\n' $$target "$$(sed -n "s/^$$target:.*## //p" Makefile)"; done
+
+help-all: ## list all targets
+	@awk -F ':.*## ' '/^##@ / { printf "\n%s:\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 }' Makefile
 
 build: ## build all binaries into ./bin
-	@mkdir -p bin
-	@$(call again,CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./cmd/pawl*)
+	CGO_ENABLED=0 $(GO) build -o bin/ ./cmd/pawl*
 
-run: build ## run a single node on 127.0.0.1:9092 with data in ./pawl-data
+bin/pawl bin/pawlsim:
+	CGO_ENABLED=0 $(GO) build -o $@ ./cmd/$(@F)
+
+run: bin/pawl ## run a single node on 127.0.0.1:9092 with data in ./pawl-data
 	./bin/pawl serve --listen 127.0.0.1:9092 --data-dir ./pawl-data
 
 install: ## install pawl into PREFIX/bin (PREFIX=/usr/local)
@@ -100,20 +120,30 @@ playground: build ## build the browser playground, a static site, into docs/play
 	@$(call again,.ci/playground docs/playground)
 
 ##@ Checks before a commit, and in CI
-.PHONY: test test-long test-unit test-processes test-sim test-seeds test-mutants check vet staticcheck check-plot test-examples console-check apidiff
+.PHONY: test test-long test-short test-smoke test-slow test-unit test-processes test-sim test-seeds test-mutants check vet staticcheck check-plot test-examples console-check apidiff
 
-test: ## what every commit needs: vet, test-unit and 100 simulation seeds
-	@MAKE="$(MAKE)" .ci/steps build vet test-unit "test-seeds CI_SEEDS=1-100"
+test: ## short tests of every package, a cluster of real brokers and 20 simulation seeds
+	@MAKE="$(MAKE)" .ci/steps test-short test-smoke "test-seeds CI_SEEDS=1-20"
 
 # The first list mostly waits for timers, and the second only computes.
-test-long: build ## the rest of CI: real processes, upgrades, the race detector, packaging, conformance, monitoring, staticcheck, apidiff, seeds and mutants
-	@MAKE="$(MAKE) --old-file=build" .ci/steps \
-		test-processes upgrade "maelstrom TIME=10s" race-hosts test-packaging test-examples "conformance REQUESTS=$(CI_REQUESTS)" avro-oracle monitoring \
+test-long: build ## the rest of CI, which needs the packages that .ci/run installs
+	@MAKE="$(MAKE) --old-file=build --old-file=bin/pawlsim" .ci/steps \
+		test-slow test-processes upgrade "maelstrom TIME=10s" race-hosts test-packaging test-examples "test-chaos EXAMPLES=lint" "conformance REQUESTS=$(CI_REQUESTS)" avro-oracle monitoring \
 		$(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) \
-		--background staticcheck check-plot apidiff test-sim test-seeds test-mutants
+		--background staticcheck check-plot apidiff test-sim test-seeds test-mutants demo
+
+test-short: ## test-unit with fewer generated cases, and without SLOW_TESTS
+	@echo "Compiling and testing; each package prints a line. The first run takes several minutes."
+	@$(call unit-tests,-short -skip "^($(SLOW_TESTS))$$",./...)
+
+test-smoke: ## a few tests of test-processes and test-sim
+	@$(call again,$(GOTEST) -count=1 -run "^($(SMOKE_TESTS))$$" ./cmd/pawl ./maelstrom ./sim)
+
+test-slow: ## test-unit for the packages in which test-short does less
+	@$(call unit-tests,,-e $$(grep -rlE --include='*_test.go' 'testing.Short|pgregory.net/rapid|^func ($(SLOW_TESTS))' $(SOURCES:%=./%) | xargs -n1 dirname | sort -u))
 
 test-unit: ## the Go tests, except those of test-processes and test-sim
-	@$(call again,packages=$$($(GO) list ./... | grep -vxF "$$($(GO) list $(PROCESS_TESTS) $(SIM_TESTS))") && $(GOTEST) -timeout 30m $$packages)
+	@$(call unit-tests,,./...)
 
 # Go's test cache does not notice changes to a binary that a test builds, hence -count=1.
 test-processes: ## the Go tests that start brokers as processes, except those of make maelstrom
@@ -122,7 +152,7 @@ test-processes: ## the Go tests that start brokers as processes, except those of
 test-sim: ## the Go tests that run whole simulations
 	@$(call again,$(GOTEST) -timeout 1h $(SIM_TESTS))
 
-test-seeds: build ## run seeds twice and compare their trace hashes (CI_SEEDS=1-500)
+test-seeds: bin/pawlsim ## run seeds twice and compare their trace hashes (CI_SEEDS=1-500)
 	@for nodes in $(CI_NODES); do .ci/seeds $(CI_SEEDS) $$nodes; done
 
 test-mutants: build ## a sample of make zoo (CI_ZOO) and of make mutate
@@ -157,7 +187,11 @@ apidiff: ## the exported Go API must be compatible with each of RELEASES, or wit
 	@$(call each-release,$(GO) run ./cmd/pawlvet/internal/apicheck "$$RELEASE_SOURCE" .)
 
 ##@ Simulation
-.PHONY: sim exhaust determinism zoo mutate maelstrom
+.PHONY: demo sim exhaust determinism zoo mutate maelstrom
+
+demo: bin/pawlsim ## plant a bug in a copy of the broker, catch it, shrink the failure and write its report
+	bin/pawlsim zoo --id $(BUG) --shrink 300 --out bin
+	@test -s bin/$(BUG).html
 
 sim: build ## simulate single nodes and clusters; 10,000 or more seeds must hit every fault and coverage point (SEEDS=1-20000)
 	@$(call again,bin/pawlsim sweep --require-marks --seeds $(SEEDS))

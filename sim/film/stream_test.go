@@ -36,7 +36,11 @@ func TestPartsAddUpToTheTimeline(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for seed := range uint64(4) {
+	seeds := uint64(4)
+	if testing.Short() {
+		seeds = 1
+	}
+	for seed := range seeds {
 		var reel film.Streamer
 		var got film.Film
 		events, parts := 0, 0
