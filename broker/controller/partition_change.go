@@ -322,6 +322,7 @@ func retainRemoved(p *metadata.Partition, to metadata.Partition) metadata.Partit
 	to.Replicas = slices.Concat(to.Replicas, removed)
 	to.Adding = slices.Concat(to.Adding, without(intersect(to.Replicas, p.Adding), to.Adding))
 	to.ISR = slices.Concat(to.ISR, intersect(removed, p.ISR))
+	to.ELR = slices.Concat(to.ELR, intersect(removed, p.ELR))
 	return to
 }
 
