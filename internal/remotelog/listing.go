@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"math"
 	"slices"
 	"sort"
@@ -57,59 +58,69 @@ func (l *Listing) Within(generation int32, level uint8, from, to record.Offset) 
 	return ids
 }
 
-// Read downloads and verifies a whole object.
-func (l *Listing) Read(id ID) (*Contents, error) {
-	data, err := l.Store.Get(l.Key(id), 0, cmp.Or(l.Size(id), objstore.MaxObjectBytes))
-	if err != nil {
-		return nil, err
+// download reads and decodes a range of an object, or all of it if length is wholeObject. Bytes can also change in
+// transit, so the object is corrupt only if a second read returns the same invalid ones.
+func download[T any](l *Listing, id ID, pos, length int64, decode func([]byte) (T, error)) (value T, err error) {
+	get := objstore.GetExact
+	if length == wholeObject {
+		get, length = objstore.Store.Get, cmp.Or(l.Size(id), objstore.MaxObjectBytes)
 	}
-	c, err := Parse(data)
-	if err == nil && (c.Partition != l.Partition || c.Object.ID != id) {
-		err = errOtherObject
+	var checksums [2]uint32
+	for i := range checksums {
+		var data []byte
+		if data, err = get(l.Store, l.Key(id), pos, length); err != nil {
+			return value, err
+		}
+		if value, err = decode(data); err == nil {
+			return value, nil
+		}
+		checksums[i] = crc32.ChecksumIEEE(data)
 	}
-	return c, l.corrupt(id, err)
+	if checksums[0] != checksums[1] {
+		return value, fmt.Errorf("%w: two reads of %s returned different bytes", objstore.ErrUnavailable, l.Key(id))
+	}
+	return value, fmt.Errorf("%w: %s: %v", objstore.ErrCorrupt, l.Key(id), err)
 }
+
+const wholeObject = -1
 
 var errOtherObject = errors.New("the header is that of another object")
 
+// Read downloads and verifies a whole object.
+func (l *Listing) Read(id ID) (*Contents, error) {
+	return download(l, id, 0, wholeObject, func(data []byte) (*Contents, error) {
+		c, err := Parse(data)
+		if err == nil && (c.Partition != l.Partition || c.Object.ID != id) {
+			err = errOtherObject
+		}
+		return c, err
+	})
+}
+
 // Describe reads an object's descriptor from its header.
 func (l *Listing) Describe(id ID) (Object, error) {
-	header, err := objstore.GetExact(l.Store, l.Key(id), 0, HeaderBytes)
-	if err != nil {
-		return Object{}, err
-	}
-	p, o, err := DecodeHeader(header)
-	if err == nil && (p != l.Partition || o.ID != id) {
-		err = errOtherObject
-	}
-	return o, l.corrupt(id, err)
+	return download(l, id, 0, HeaderBytes, func(header []byte) (Object, error) {
+		p, o, err := DecodeHeader(header)
+		if err == nil && (p != l.Partition || o.ID != id) {
+			err = errOtherObject
+		}
+		return o, err
+	})
 }
 
 // Children reads the list of a manifest.
-func (l *Listing) Children(manifest Object) ([]Object, error) {
-	list, err := objstore.GetExact(l.Store, l.Key(manifest.ID), manifest.IndexPos(), int64(manifest.IndexBytes))
-	if err != nil {
-		return nil, err
-	}
-	children, err := DecodeManifest(manifest, list)
-	return children, l.corrupt(manifest.ID, err)
+func (l *Listing) Children(o Object) ([]Object, error) {
+	return download(l, o.ID, o.IndexPos(), int64(o.IndexBytes), func(list []byte) ([]Object, error) { return DecodeManifest(o, list) })
 }
 
 // Index reads the index of a data object.
 func (l *Listing) Index(o Object) (*Index, error) {
-	data, err := objstore.GetExact(l.Store, l.Key(o.ID), o.IndexPos(), int64(o.IndexBytes))
-	if err != nil {
-		return nil, err
-	}
-	index, err := DecodeIndex(o, data)
-	return index, l.corrupt(o.ID, err)
+	return download(l, o.ID, o.IndexPos(), int64(o.IndexBytes), func(data []byte) (*Index, error) { return DecodeIndex(o, data) })
 }
 
-func (l *Listing) corrupt(id ID, err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%w: %s: %v", objstore.ErrCorrupt, l.Key(id), err)
+// Batches reads a chunk of a data object.
+func (l *Listing) Batches(id ID, c Chunk) ([]record.Batch, error) {
+	return download(l, id, c.Pos, c.Bytes, func(data []byte) ([]record.Batch, error) { return DecodeChunk(c, data) })
 }
 
 // Expand follows objects through their manifests, and returns those that end above from. The leaves are contiguous:

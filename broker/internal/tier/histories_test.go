@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/remotelog"
 	"github.com/pawlbroker/pawl/internal/storeclaim"
 	"github.com/pawlbroker/pawl/sim/simdisk"
@@ -252,5 +253,30 @@ func TestCatalogHasTheRetentionThatTheTrashHolds(t *testing.T) {
 	want := map[string]string{"remote.storage.enable": "true", "remote.log.copy.disable": "true", "retention.ms": "-1", "retention.bytes": "9000"}
 	if got := storeclaim.TopicsOf(h.image, h.broker)[0].Configs; !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestBitsThatChangeInTransitCostNoRecords(t *testing.T) {
+	h := newHarness(t)
+	h.append(30)
+	h.settle()
+	local, _ := h.localLog(testLog, 0, h.now)
+	plan := h.manager.newRepairPlan(h.remote(), 0, local)
+	plan.skip = Range{0, 30}
+	h.store.Faults.FlipPercent = 10
+	completed := 0
+	for range 30 {
+		output, err := plan.Run(h.store)
+		if objstore.StoreFailed(err) {
+			continue
+		}
+		h.must(err)
+		completed++
+		if res := decodeResult[repairResult](output); len(res.Lost) > 0 || !slices.Equal(res.Objects, h.remote().Objects) {
+			t.Fatalf("the repair replaces or loses intact objects: %+v", res)
+		}
+	}
+	if completed == 0 {
+		t.Error("no repair has completed")
 	}
 }

@@ -259,9 +259,8 @@ func (r *repairRun) salvage(o remotelog.Object, lost Range) remotelog.Data {
 	if index, err := r.stored.Index(o); !r.failed(err) {
 		data.Aborted = index.Aborted
 		for _, chunk := range index.Chunks {
-			content, err := r.stored.Store.Get(r.stored.Key(o.ID), chunk.Pos, chunk.Bytes)
+			batches, err := r.stored.Batches(o.ID, chunk)
 			r.failed(err)
-			batches, _ := remotelog.DecodeChunk(chunk, content)
 			for _, b := range batches {
 				if b.NextOffset() > lost.From && b.NextOffset() <= lost.To {
 					skipTo(b.BaseOffset())
