@@ -128,6 +128,14 @@ func (f *follower) backOff(p *local.Partition, at Moment) {
 	f.table.isr.schedule(p) // the ISR manager also keeps the timers of followers
 }
 
+// endBackoff ends a pause early, once its cause is gone.
+func (f *follower) endBackoff(p *local.Partition, at Moment) {
+	if p.Replica.Following() && p.Replica.Position(at.Now).Paused {
+		p.Replica.Pause(at.Now)
+		f.table.isr.schedule(p)
+	}
+}
+
 // resume lets a partition fetch again. Whatever delays that queues the partition, and resumes it later.
 func (f *follower) resume(p *local.Partition, at Moment, out *Out) {
 	switch {

@@ -46,6 +46,7 @@ func (t *Table) FlushTier(at Moment, out *Out) tier.Out {
 	for _, id := range tierOut.Rescued {
 		if p := t.catalog.Partition(id); p != nil {
 			p.EnsureRare().Rescuing = false
+			t.follower.endBackoff(p, at)
 			t.deletions.followLeaderStart(p, out)
 			t.leaderResets.resume(p, at, out)
 		}

@@ -92,3 +92,30 @@ func TestALostPartitionExcusesOnlyItself(t *testing.T) {
 		}
 	}
 }
+
+func TestFollowerFetchesAsSoonAsItsRescueEnds(t *testing.T) {
+	v := play(script{"a check", func(e *env) {
+		e.hasObjectStore, e.config.MinISR = true, 1
+		e.boot(2, 1, cluster.Setting("remote.log.manager.task.interval.ms", 20), cluster.Setting("log.retention.check.interval.ms", 20))
+		e.create(topic, 1, 1, 2)
+		e.configure(topic, "remote.storage.enable", "true")
+		e.configure(topic, "segment.bytes", "1024")
+		for i := range 6 {
+			if i == 3 {
+				e.Machine(2).HeldDown = true
+				e.Machine(2).Shutdown()
+				e.await("the follower stops", func() bool { return e.Machine(2).Node == nil })
+			}
+			e.produce(acksAll, message{valueBytes: 600})
+		}
+		e.configure(topic, "local.retention.bytes", "0")
+		e.await("the leader deletes local records", func() bool { return e.replica(1).View.Start() > 3 })
+		e.start(2)
+		e.await("the follower serves", e.Machine(2).Serving)
+		took := e.await("the follower catches up", func() bool { return e.replica(2).LogEnd == 6 })
+		e.require(took < 500*time.Millisecond, "the follower took %v", took)
+	}}, 1).Check.First()
+	if v != nil {
+		t.Errorf("%s: %s", v.Check, v.Text)
+	}
+}
