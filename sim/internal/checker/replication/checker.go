@@ -46,7 +46,8 @@ type Checker struct {
 
 	// Deprecated: Use Exempt. Only a checker from NewWithFlags reads these flags.
 	Beyond, Rotten, Dropped, Gone, ReadErrors bool
-	// Damage has the corruption that a single node has reported for each partition.
+	// Damage has the corruption that a single node has reported for each partition. A checker from NewWithFlags lets
+	// those partitions lose records.
 	Damage map[history.Partition]string
 	// Deprecated: Use FileChanged.
 	Changed []string

@@ -319,3 +319,28 @@ func TestTopicInTheTrashKeepsItsModelWhenANodeLoadsIt(t *testing.T) {
 		}
 	}
 }
+
+func TestDeprecatedFlagsExcuseOnlyForTheirCallers(t *testing.T) {
+	p := history.Partition{Topic: "log"}
+	gone, dropped := func(c *Checker) { c.Gone = true }, func(c *Checker) { c.Dropped = true }
+	damage := func(c *Checker) { c.Damage[p] = "wrong CRC" }
+	for i, test := range []struct{ flag, fail func(*Checker) }{
+		{gone, func(c *Checker) { c.Ends(p, 1, 0) }},
+		{gone, func(c *Checker) { c.ListedStart(p, false, 0, 1) }},
+		{damage, func(c *Checker) { c.Ends(p, 1, 0) }},
+		{damage, func(c *Checker) { c.OutOfRange(p, 0) }},
+		{damage, func(c *Checker) { c.Missed(p, "wrong offset") }},
+		{damage, func(c *Checker) { c.Refused(p, "out of order") }},
+		{dropped, func(c *Checker) { c.JobDone(0, job.Result{Job: job.Scrub{}, Err: &storage.DamageError{}}) }},
+		{dropped, func(c *Checker) { c.JobDone(0, job.Result{Job: job.Inspect{}, Err: &storage.DamageError{}}) }},
+	} {
+		flagged, unflagged, current := NewWithFlags(1), NewWithFlags(1), New(1)
+		test.flag(flagged)
+		test.flag(current)
+		for j, c := range []*Checker{flagged, unflagged, current} {
+			if test.fail(c); (c.First() == nil) != (c == flagged) {
+				t.Errorf("case %d, checker %d: got %v", i, j, c.First())
+			}
+		}
+	}
+}

@@ -221,7 +221,7 @@ func (c *commitChecker) checkElectableStarts(id storage.LogID, p history.Partiti
 	for _, member := range slices.Concat(part.ISR, part.ELR) {
 		node := c.nodes[member-1]
 		skip := !c.mustBeComplete(node, part) || node.replica(id).process.corrupt
-		if actual := c.remote.LogStart(node.index(), id); !skip && actual < start {
+		if actual := c.remote.LogStart(node.index(), id); !skip && actual < start && !c.flags.damaged(p) {
 			c.Violate("deleted records stay deleted", "%s: node %d is electable with log start %d, but clients saw log start %d; %v",
 				p, member, actual, start, part)
 		}

@@ -16,6 +16,7 @@ import (
 // NewWithFlags is New for callers that report faults by setting the deprecated flags of Checker.
 func NewWithFlags(nodes int) *Checker {
 	c := New(nodes)
+	c.flags = deprecatedFlags{c}
 	c.Exempt.Assumed = func(name exempt.Name, scope exempt.Scope) bool {
 		inScope := func(file string) bool { return isLogFile(file, c.logIDs[scope.Partition]) }
 		return map[exempt.Name]bool{
@@ -28,6 +29,19 @@ func NewWithFlags(nodes int) *Checker {
 		}[name]
 	}
 	return c
+}
+
+// deprecatedFlags reads the flags that excuse more than any exemption does. Its zero value excuses nothing.
+type deprecatedFlags struct{ of *Checker }
+
+func (f deprecatedFlags) dropped() bool { return f.of != nil && f.of.Dropped }
+
+func (f deprecatedFlags) damaged(p history.Partition) bool {
+	return f.of != nil && f.of.Damage[p] != ""
+}
+
+func (f deprecatedFlags) lost(p history.Partition) bool {
+	return f.of != nil && f.of.Gone || f.damaged(p)
 }
 
 // Deprecated: Use DescribeDivergence.

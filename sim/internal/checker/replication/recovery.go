@@ -210,7 +210,7 @@ func (c *recoveryChecker) checkAcknowledgedLogsExist(node *nodeState, dir job.Di
 			return log.ID.Partition == p.Index && node.replica(log.ID).topic == p.Topic
 		})
 		acked := c.clients.Known(p)
-		if acked > 0 && !present && node.replica(c.logIDs[p]).dir == dir && !c.unsyncedAllowed[p] {
+		if acked > 0 && !present && node.replica(c.logIDs[p]).dir == dir && !c.unsyncedAllowed[p] && !c.flags.damaged(p) {
 			c.Violate("acknowledged records survive a crash", "%s is gone; acknowledged was %d", p, acked)
 		}
 	}
