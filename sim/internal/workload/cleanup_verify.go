@@ -115,18 +115,20 @@ func (c *cleanupWorkload) auditReplicas() (pending string) {
 func (c *cleanupWorkload) verifyByConsuming(t keyed.Topic) {
 	s := c.set
 	p := t.Partition()
+	topic, _ := s.Check.Newest().Topic(t.Name)
 	epoch := func() record.LeaderEpoch {
-		topic, _ := s.Check.Newest().Topic(t.Name)
 		part, _ := s.Check.Newest().Partition(topic.ID, 0)
 		return part.LeaderEpoch
 	}
-	// Give up if the leader changes. Another leader may have other records, and other segments for retention
-	// by size.
 	firstEpoch := epoch()
-	interrupted := func() bool { return s.LivenessWaived() || epoch() != firstEpoch }
-
 	model := s.Check.Model(p)
 	fetched := cleanup.Replica{Fetched: true, Start: c.listOffset(p, kafka.EarliestTimestamp).Offset}
+	// Another leader may have other records, and other segments for retention by size. Objects may still expire,
+	// because awaitCleanup watches only the disks.
+	interrupted := func() bool {
+		remote := s.Check.Newest().RemoteLog(topic.ID, 0)
+		return s.LivenessWaived() || epoch() != firstEpoch || remote != nil && remote.Start > fetched.Start
+	}
 	end := c.listOffset(p, kafka.LatestTimestamp).Offset
 	servedAt := s.Kernel.Now() // when a fetch last returned records
 	for offset := fetched.Start; offset < end; {

@@ -169,12 +169,15 @@ func (w *trashWorkload) create(name string) (metadata.TopicID, bool) {
 	return t.ID, w.awaitKnown(t)
 }
 
-// awaitKnown waits until t's name stands for t on every serving node.
+// awaitKnown waits until t's name stands for t on every serving node, including one in a controlled shutdown.
 func (w *trashWorkload) awaitKnown(t *metadata.Topic) bool {
 	defer w.conns.InvalidateLeader(history.Partition{Topic: t.Name})
 	return w.retry(func() bool {
 		return !slices.ContainsFunc(w.set.Machines, func(m *cluster.Machine) bool {
-			if !m.Serving() {
+			if m.Node == nil {
+				return false
+			}
+			if phase, serving := m.Node.Ready(); !serving && phase != "leaving" {
 				return false
 			}
 			known, ok := m.Node.Image().Topic(t.Name)
