@@ -25,6 +25,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simdisk"
@@ -189,6 +190,9 @@ func (c *Cluster) MarkDisturbed(d time.Duration) {
 
 // ClientHost returns the network address of the i-th client host.
 func ClientHost(i int) simnet.Host { return simnet.Host(swarm.MaxNodes + i) }
+
+// Zone returns the zone of a host, which for a node is its broker.rack.
+func (c *Cluster) Zone(h simnet.Host) string { return kafka.Rack(int(h) % swarm.MaxNodes) }
 
 // TimelineRow returns a host's index in the timeline, where clients follow the nodes.
 func (c *Cluster) TimelineRow(h simnet.Host) int {

@@ -11,7 +11,6 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -61,7 +60,7 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 		if c.SASL != nil {
 			cfg.Membership.Listeners = fmt.Sprintf("*PLAINTEXT://%s:%d,%s://%s:%d", m.Name, clientPort, SASLListener, m.Name, SASLPort)
 		}
-		cfg.Rack = kafka.Rack(m.Index)
+		cfg.Rack = c.Zone(m.Host())
 		cfg.Membership.JumpProbation = jumpProbation // how long a node distrusts its wall clock after a jump
 		settings = append(settings,
 			Setting("offsets.retention.check.interval.ms", run.ExpiryMillis),
