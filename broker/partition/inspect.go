@@ -80,7 +80,7 @@ func glanceOf(p *local.Partition) Glance {
 		View:           p.View,
 		Dir:            p.Dir,
 		Damage:         p.OfflineErr,
-		Repairing:      p.Repairing,
+		Repairing:      p.IsRepairing(),
 		Leader:         p.Replica.Leader(),
 		PartitionEpoch: p.Replica.PartitionEpoch(),
 		Leads:          p.Replica.IsActiveLeader(),

@@ -135,7 +135,7 @@ func (t *Table) samplePartitions(s *telemetry.Sample) {
 			if p != nil {
 				part := samplePartition(p)
 				part.Remote = t.sampleRemote(p)
-				if p.Repairing {
+				if p.IsRepairing() {
 					part.Offline = p.OfflineErr != nil
 					part.Corruption, part.Repair = t.repairer.Describe(p)
 				}
@@ -164,7 +164,7 @@ func summarize(p *local.Partition, sum *telemetry.Replicas) {
 	sum.Count++
 	sum.SizeBytes += p.View.Size()
 	countIf(&sum.Offline, p.OfflineErr != nil)
-	countIf(&sum.Corrupt, p.Repairing)
+	countIf(&sum.Corrupt, p.IsRepairing())
 	countIf(&sum.Diverged, p.RetainedRange() != nil)
 	countIf(&sum.Leaders, r.Leading())
 	countIf(&sum.AtMinISR, r.AtMinISR())

@@ -89,7 +89,7 @@ func (r *reclaimer) scan(now clock.Instant) {
 
 // partlyDeleted returns the first segment of p, and reports whether it can be split and the log starts within it.
 func (r *reclaimer) partlyDeleted(p *local.Partition) (storage.SegmentInfo, bool) {
-	intact := p.OfflineErr == nil && !p.Repairing
+	intact := p.OfflineErr == nil && !p.IsRepairing()
 	if p.IsOpen() && intact && !p.Truncating && needsReclaim(r.DirOf(p)) && !r.host.IsMoving(p) {
 		for first := range p.View.Segments() {
 			return first, first.Base < p.View.Start() && p.View.Start() < first.Next

@@ -21,6 +21,8 @@ import (
 //   - View is an immutable view of the log's files, as of the last job result. Reads use it.
 //
 // Replica and Producers include appends that are still in flight, so they may be ahead of View.
+//
+// The struct fills its allocation size class of 288 bytes, so a new field usually belongs in RareState.
 type Partition struct {
 	Topic                *Topic
 	Replica              replica.Replica
@@ -38,7 +40,6 @@ type Partition struct {
 	UncleanLeader        bool    // it has won an unclean election, and is still recovering (KIP-704)
 	OutsideISRAndELR     bool    // neither leader nor in the ISR or ELR, so its log may be discarded
 	Truncating           bool    // a truncation is outstanding, or a reset
-	Repairing            bool    // the log is corrupt or suspected to be; set by package repair
 	Dir                  job.Dir // the data directory that holds the log
 
 	LeaderISRSize int16 // the ISR size in the last assignment, for metrics; 0 if another node leads
@@ -58,6 +59,9 @@ func (p *Partition) Log(out *Out, level slog.Level, text string, attrs ...slog.A
 
 // IsOpen reports whether p has not been dropped. A newer replica of the same partition is another Partition.
 func (p *Partition) IsOpen() bool { return p.Topic.Partitions[p.Index] == p }
+
+// IsRepairing reports whether the log is corrupt or suspected to be.
+func (p *Partition) IsRepairing() bool { return p.Rare != nil && p.Rare.Repairing }
 
 // IsTiered reports whether tiering is enabled now.
 func (p *Partition) IsTiered() bool { return p.Topic.Config.Tiering.Enabled }

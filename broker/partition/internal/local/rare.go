@@ -30,7 +30,8 @@ type RareState struct {
 	Rescuing             bool                // that rescue is running
 	TierCheckBytes       int64               // AppendedBytes at which the tier manager next checks the partition
 
-	FalseAlarms int // read failures in a row for which no corruption was found
+	Repairing   bool // set by package repair
+	FalseAlarms int  // read failures in a row for which no corruption was found
 
 	// After compaction ran out of space, it waits for this time or this much free space.
 	CompactAfter     clock.Instant

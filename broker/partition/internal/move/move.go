@@ -217,7 +217,7 @@ func (mv *Mover) throttledUntil(m *move) clock.Instant {
 func (mv *Mover) checkFeasible(m *move, now clock.Instant) error {
 	p := m.partition
 	switch {
-	case p.OfflineErr != nil || p.Repairing:
+	case p.OfflineErr != nil || p.IsRepairing():
 		return errors.New("the log is corrupt")
 	case !m.target.Online():
 		return errors.New("the target directory is offline")

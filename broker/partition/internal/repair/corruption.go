@@ -123,7 +123,7 @@ func (c *corruption) attrs(more ...slog.Attr) []slog.Attr {
 	return append(attrs, more...)
 }
 
-// Describe returns the corruption of a partition that has Repairing set, and the state of its repair.
+// Describe returns the corruption of a partition that IsRepairing, and the state of its repair.
 func (r *Repairer) Describe(p *local.Partition) (string, telemetry.RepairState) {
 	c := r.logs[p]
 	text := c.cause.Error()

@@ -29,7 +29,7 @@ func (r *Repairer) ReadFailed(p *local.Partition, err error, at local.Moment, ou
 	unreadable := errors.Is(err, syscall.EIO)
 	switch {
 	case (corrupt || unreadable) && r.canCopyRanges(p) && p.EnsureRare().FalseAlarms < maxFalseAlarms:
-		if !p.Repairing { // other corruption is found again by the reads that follow the repair
+		if !p.IsRepairing() { // other corruption is found again by the reads that follow the repair
 			r.addSuspect(p, suspectRangeOf(p, err), err, at)
 		}
 		corrupted := r.logs[p]
@@ -47,7 +47,7 @@ func (r *Repairer) ReadFailed(p *local.Partition, err error, at local.Moment, ou
 
 // TruncationFailed is ReadFailed for the error of a truncation or a reset.
 func (r *Repairer) TruncationFailed(p *local.Partition, err error, at local.Moment, out *local.Out) {
-	if p.Repairing && r.logs[p].stalled && errors.Is(err, storage.ErrUnread) {
+	if p.IsRepairing() && r.logs[p].stalled && errors.Is(err, storage.ErrUnread) {
 		// The truncation needs to read a part of the log that the repair has failed to restore. That part includes the
 		// diverging records, which no other replica can supply.
 		r.TakeOfflineForRecopy(p, err, at, out)
@@ -77,7 +77,7 @@ func (r *Repairer) CheckRecovered(p *local.Partition, rec *storage.RecoveredLog,
 // Withhold keeps the ISR proposal of an offline partition, whose followers only appear to lag. The replica needs an
 // outcome for it when the partition returns to service.
 func (r *Repairer) Withhold(p *local.Partition, proposal *replica.Proposal) {
-	if p.Repairing {
+	if p.IsRepairing() {
 		r.logs[p].withheldProposal = proposal
 	}
 }

@@ -47,7 +47,7 @@ type Repairer struct {
 	source    source
 	refetches refetchTable
 
-	logs    map[*local.Partition]*corruption // its keys have Repairing set
+	logs    map[*local.Partition]*corruption // its keys have Rare.Repairing set
 	corrupt []*local.Partition               // in the order of their attempts; some may be dropped or whole again
 	attempt *attempt                         // nil between attempts
 	wakeAt  clock.Instant
@@ -80,7 +80,7 @@ func (r *Repairer) Handle(m *wire.Repair, at local.Moment, out *local.Out) {
 // replicas can repair may stay in service for offlineDelay.
 func (r *Repairer) track(p *local.Partition, cause error, at local.Moment) *corruption {
 	if r.logs[p] == nil {
-		p.Repairing = true
+		p.EnsureRare().Repairing = true
 		r.logs[p] = &corruption{
 			cause:         cause,
 			offlineAt:     at.Now,
@@ -102,8 +102,10 @@ func (r *Repairer) track(p *local.Partition, cause error, at local.Moment) *corr
 
 // Forget ends the repair of a log that is whole, discarded or dropped.
 func (r *Repairer) Forget(p *local.Partition) {
-	delete(r.logs, p)
-	p.Repairing = false
+	if p.IsRepairing() {
+		delete(r.logs, p)
+		p.Rare.Repairing = false
+	}
 }
 
 // addSuspect queues a part of a log to be inspected, and repaired if it is corrupt.
@@ -127,11 +129,11 @@ func (r *Repairer) wake(at local.Moment, out *local.Out) {
 	for _, p := range slices.Clone(r.corrupt) {
 		if !p.IsOpen() {
 			r.Forget(p)
-		} else if p.Repairing {
+		} else if p.IsRepairing() {
 			r.review(p, at, out)
 		}
 	}
-	r.corrupt = slices.DeleteFunc(r.corrupt, func(p *local.Partition) bool { return !p.Repairing })
+	r.corrupt = slices.DeleteFunc(r.corrupt, func(p *local.Partition) bool { return !p.IsRepairing() })
 	for i := 0; i < len(r.corrupt) && r.attempt == nil; i++ {
 		p := r.corrupt[i]
 		if started := r.startAttempt(p, at, out); started {

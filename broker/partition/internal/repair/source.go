@@ -49,7 +49,7 @@ func (s *source) handle(msg *wire.Repair, at local.Moment, out *local.Out) {
 	// A salvaged log may have gaps in place of lost records, which must not spread. A log with known corruption cannot
 	// pass a verification, although it may still supply an intact range.
 	mayHaveGaps := IsSalvaged(p) && !salvageMark(p).Prefix
-	failsVerification := msg.Kind != wire.RepairRead && p.Repairing
+	failsVerification := msg.Kind != wire.RepairRead && p.IsRepairing()
 	if mayHaveGaps || failsVerification {
 		s.reply(msg, wire.Repair{Kind: wire.RepairCorrupt}, out)
 		return
@@ -78,7 +78,7 @@ func (s *source) complete(req *wire.Repair, p *local.Partition, res job.Result, 
 	// repair is already under way.
 	if corrupt && req.Kind != wire.RepairRead {
 		s.repairer.addSuspect(p, suspectRange{from: res.Repair.From, to: res.Repair.From + 1}, res.Err, at)
-	} else if corrupt && !p.Repairing {
+	} else if corrupt && !p.IsRepairing() {
 		s.repairer.addSuspect(p, suspectRange{from: req.From, to: req.To}, res.Err, at)
 	}
 	switch {
