@@ -85,7 +85,7 @@ func (c *checker) run() error {
 // checkLog checks one replayed log. A log that recovery would take offline gives a single finding.
 func (c *checker) checkLog(l *replayedLog) error {
 	if mark := l.salvageMark(); mark != nil && !mark.Accepted {
-		return c.report(&DamageError{File: checkpointName, What: fmt.Sprintf("log %s is out of service: %s", l.state.log, mark.reason)})
+		return c.report(&DamageError{File: checkpointName, What: fmt.Sprintf("log %s is out of service: %s", l.state.logID(), mark.reason)})
 	}
 	if l.tailLost {
 		l.applyStart(l.deferredStart)

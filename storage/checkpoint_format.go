@@ -79,7 +79,7 @@ func (l *Log) appendTo(b []byte) []byte {
 		b = append(b, p...)
 	}
 
-	b = v.log.appendTo(b)
+	b = v.logID().appendTo(b)
 	u64(int64(v.start))
 	u64(int64(v.end))
 	u32(v.generation)
@@ -211,7 +211,7 @@ func (s *logSet) decodeCheckpoint(b []byte) (decodedCheckpoint, error) {
 // its size, so that the stored bytes are verified before they are first served.
 func (s *logSet) decodeLog(r *payloadReader, version uint32) *Log {
 	id := r.logID()
-	v := &logState{log: id, start: r.offset(), end: r.offset(), generation: r.u32()}
+	v := &logState{start: r.offset(), end: r.offset(), generation: r.u32()}
 	if r.u8() != 0 {
 		v.damage = &DamageError{File: string(r.bytes()), Pos: r.i64(), What: string(r.bytes())}
 	}

@@ -152,9 +152,9 @@ func (s *logSet) loadCheckpoint(fsys vfs.FS, payload []byte) (decodedCheckpoint,
 	}
 	assert.Reached("storage: incremental checkpoint loaded")
 	base, err := s.decodeCheckpoint(payload)
-	unchanged := slices.DeleteFunc(base.logs, func(l *Log) bool { return incremental.changed[l.state.log] })
+	unchanged := slices.DeleteFunc(base.logs, func(l *Log) bool { return incremental.changed[l.state.logID()] })
 	c.logs = append(c.logs, unchanged...)
-	slices.SortFunc(c.logs, func(a, b *Log) int { return compareLogIDs(a.state.log, b.state.log) })
+	slices.SortFunc(c.logs, func(a, b *Log) int { return compareLogIDs(a.state.logID(), b.state.logID()) })
 	return c, err
 }
 

@@ -120,14 +120,14 @@ func (g *Group) stageOf(index *map[LogID]int, w *Write) (int, error) {
 	all := g.stages
 	if *index == nil {
 		for i := range all {
-			if all[i].next.log == w.Log {
+			if all[i].next.logID() == w.Log {
 				return i, nil
 			}
 		}
 		if len(all) == maxLinearSearch {
 			*index = make(map[LogID]int, 64)
 			for i := range all {
-				(*index)[all[i].next.log] = i
+				(*index)[all[i].next.logID()] = i
 			}
 		}
 	} else if i, ok := (*index)[w.Log]; ok {

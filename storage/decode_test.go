@@ -151,7 +151,7 @@ func TestOlderCheckpoints(t *testing.T) {
 
 func FuzzIncrementalCheckpoint(f *testing.F) {
 	l := someLog()
-	s := &logSet{volume: &volume{indexInterval: 4096}, upgraded: true, logs: map[LogID]*Log{l.state.log: l}}
+	s := &logSet{volume: &volume{indexInterval: 4096}, upgraded: true, logs: map[LogID]*Log{l.state.logID(): l}}
 	ids := append([]byte{0, 0, 0, incrementalVersion, 1, 2, 3, 4, 0, 0, 0, 1}, make([]byte, 20)...)
 	f.Add(append(ids, s.encodeLogs(s.sortedLogIDs(), 7, 9)...))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -156,7 +156,7 @@ func (g *Group) installStates() {
 		if len(st.segmentWrites) == 0 {
 			continue // all writes to this log were rejected
 		}
-		id := st.next.log
+		id := st.next.logID()
 		st.log.state = st.next
 		g.writer.trackUnsynced(st)
 		g.writer.markChanged(id)
@@ -321,7 +321,7 @@ func (lw *logWriter) rollBack(oldest *Group) error {
 				lw.markUnsynced(seg)
 			}
 			if st.isNew && len(st.segmentWrites) > 0 {
-				lw.removeLog(st.next.log)
+				lw.removeLog(st.next.logID())
 			}
 		}
 		if err := lw.files.undoWrites(g.stages); err != nil {
@@ -339,7 +339,7 @@ func (g *Group) recordFailedFirstAppends() {
 	for i := range g.stages {
 		st := &g.stages[i]
 		if st.isNew && len(st.batches) > 0 {
-			g.writer.failedFirstAppends[st.next.log] = st.batches[0].BaseOffset()
+			g.writer.failedFirstAppends[st.next.logID()] = st.batches[0].BaseOffset()
 		}
 	}
 }

@@ -117,7 +117,7 @@ func (g *Group) draftStage(st *logStage) error {
 		if err := g.writer.files.openSegmentWrite(w, st.batches[w.from:w.to]); err != nil {
 			return err
 		}
-		start := segmentPos{log: st.next.log, base: w.seg.base, generation: w.seg.generation, pos: w.pos}
+		start := segmentPos{log: st.next.logID(), base: w.seg.base, generation: w.seg.generation, pos: w.pos}
 		if kind == kindBatches {
 			rec := g.draft.Add(posHeaderSize + int(w.bytes))
 			header := journalRecord{kind: kindBatches, segmentPos: start}
@@ -142,7 +142,7 @@ func (g *Group) draftStage(st *logStage) error {
 	if c := st.next.compaction; c != st.prev.compaction {
 		// Only the newest checkpoint format can store a compaction state, so switch the store to it.
 		g.writer.upgraded = true
-		r := journalRecord{kind: kindCompaction, segmentPos: segmentPos{log: st.next.log}, compaction: c}
+		r := journalRecord{kind: kindCompaction, segmentPos: segmentPos{log: st.next.logID()}, compaction: c}
 		r.appendTo(g.draft.Add(compactionSize)[:0])
 	}
 	return nil

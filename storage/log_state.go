@@ -17,16 +17,14 @@ import (
 //   - The active segment's index is the first entriesOnFile entries of its file, then pendingEntries, then
 //     openRun.
 type logState struct {
-	log        LogID
-	generation uint32        // in the names of new segments; a truncation or reset raises it
-	start      record.Offset // the log start offset
-	end        record.Offset // the log end offset
-	epochs     []EpochStart  // ascending by epoch and by offset
+	start  record.Offset // the log start offset
+	end    record.Offset // the log end offset
+	epochs []EpochStart  // ascending by epoch and by offset
 
 	compaction Compaction
 
 	sealed []*segment
-	active *segment // has no file before its first byte
+	active *segment // never nil; has no file before its first byte
 
 	// These fields describe the active segment.
 	size           int64            // bytes
@@ -43,7 +41,11 @@ type logState struct {
 	// incomplete is set if the files only lack bytes that this state describes, so that Patch can
 	// repair the log. It is not persisted either: every Open detects it again.
 	incomplete bool
+
+	generation uint32 // in the names of new segments; a truncation or reset raises it
 }
+
+func (s *logState) logID() LogID { return s.active.log }
 
 // A tailEntry locates one batch. It takes only 8 bytes, so that an idle log costs little memory.
 type tailEntry struct {
@@ -59,7 +61,7 @@ const (
 )
 
 func newLogState(seg *segment) *logState {
-	return &logState{log: seg.log, start: seg.base, end: seg.base, active: seg, generation: seg.generation, maxTime: record.NoTimestamp}
+	return &logState{start: seg.base, end: seg.base, active: seg, generation: seg.generation, maxTime: record.NoTimestamp}
 }
 
 // addBatch accounts for a batch that is appended to the active segment. It writes nothing. interval is the
@@ -115,7 +117,7 @@ func (s *logState) rollsBySize(b record.Batch, segmentBytes int64) bool {
 
 // rollAtEnd is roll to a new segment at the log end.
 func (s *logState) rollAtEnd() []indexEntry {
-	return s.roll(s.active.newSegment(s.log, s.end, s.generation))
+	return s.roll(s.active.newSegment(s.logID(), s.end, s.generation))
 }
 
 // roll seals the active segment and makes next the active one. It returns the

@@ -34,11 +34,11 @@ func (sf *segmentFiles) dropSegments(segments []*segment) {
 func (sf *segmentFiles) dropLogFiles(v *logState) {
 	sf.dropSegments(v.sealed)
 	sf.dropSegments([]*segment{v.active})
-	for _, name := range sf.strayFiles[v.log] {
+	for _, name := range sf.strayFiles[v.logID()] {
 		// The journal of the previous process may refer to the file.
 		sf.obsolete = append(sf.obsolete, obsoleteFile{name: name, neededUntil: firstCheckpoint})
 	}
-	delete(sf.strayFiles, v.log)
+	delete(sf.strayFiles, v.logID())
 }
 
 // reclaimObsolete frees disk space when no checkpoint can be written. It removes the obsolete files that recovery

@@ -199,7 +199,7 @@ func (r *outlineReader) readGrown(s logState, batches uint64) *logState {
 func (r *outlineReader) timestamp() record.Timestamp { return record.Timestamp(r.varint()) }
 
 func (r *outlineReader) readWhole(id LogID) *logState {
-	s := &logState{log: id, start: record.Offset(r.varint()), end: record.Offset(r.varint())}
+	s := &logState{start: record.Offset(r.varint()), end: record.Offset(r.varint())}
 	s.active = &segment{log: id, base: record.Offset(r.varint())}
 	// View.Find requires the active segment to have a file, so it gets a placeholder.
 	s.active.file.Store(new(vfs.File))

@@ -123,7 +123,7 @@ func (lw *logWriter) sealDamaged(v *logState) error {
 	if err := lw.files.writeIndex(v.active, v.entriesOnFile, v.pendingEntries); errors.Is(err, ErrNoSpace) {
 		return err
 	}
-	roll := journalRecord{kind: kindRoll, segmentPos: segmentPos{log: v.log, base: v.end, generation: v.generation}}
+	roll := journalRecord{kind: kindRoll, segmentPos: segmentPos{log: v.logID(), base: v.end, generation: v.generation}}
 	if err := lw.commitRecords(roll); err != nil {
 		return err
 	}

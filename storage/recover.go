@@ -230,7 +230,7 @@ func (l *replayedLog) batchesAfterSnapshot() ([]BatchInfo, error) {
 			return nil, nil
 		}
 		if err != nil {
-			return nil, fmt.Errorf("batches of log %s: %w", l.state.log, err)
+			return nil, fmt.Errorf("batches of log %s: %w", l.state.logID(), err)
 		}
 	}
 	// Drop the batches that the snapshot already covers.

@@ -95,7 +95,7 @@ func newReplay(fsys vfs.FS, checkpointPayload []byte) (*replay, error) {
 
 // addLog begins the replay of a log at its end. It forgets what was noted about earlier contents under the same id.
 func (r *replay) addLog(l *Log) *replayedLog {
-	id := l.state.log
+	id := l.state.logID()
 	r.set.addLog(id, l)
 	replayed := cmp.Or(r.logs[id], new(replayedLog))
 	*replayed = replayedLog{Log: l, batchesFrom: l.state.end, indexes: map[*segment]indexState{}, isDeferring: replayed.isDeferring}

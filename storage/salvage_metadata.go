@@ -147,7 +147,7 @@ func (m *salvageMetadata) readCheckpoint(fsys vfs.FS, cause *DamageError) (journ
 	m.lastGroup = c.lastGroup
 	m.firstFile = c.firstJournalFile
 	for _, l := range c.logs {
-		m.logs[l.state.log] = metadataOf(l)
+		m.logs[l.state.logID()] = metadataOf(l)
 	}
 	return c.firstJournalFile, nil
 }
@@ -159,7 +159,7 @@ func newLogMetadata(id LogID) *logMetadata {
 // metadataOf converts a log of the checkpoint.
 func metadataOf(log *Log) *logMetadata {
 	v := log.state
-	l := newLogMetadata(v.log)
+	l := newLogMetadata(v.logID())
 	l.exact, l.hasStart, l.endKnown, l.hasGeneration = true, true, true, true
 	l.start, l.end = v.start, v.end
 	l.generation = v.generation

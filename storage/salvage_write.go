@@ -195,19 +195,19 @@ func (w *salvageWriter) writeHole(v *logState, next record.Offset, epoch record.
 		return fmt.Errorf("offsets %s are too many to be lost; move misnamed files out of %s", OffsetRange{v.end, next}, logsDir)
 	}
 	for v.end < next {
-		seg := w.newSegment(v.log, v.end)
+		seg := w.newSegment(v.logID(), v.end)
 		gap := record.Gap(v.end, v.end+min(next-v.end, maxOffsetDelta), epoch)
 		v.setActive(seg)
 		v.addBatch(gap, seg.indexInterval)
 		if !accepted {
 			v.end = next
-			v.roll(nil)
+			v.rollAtEnd()
 			break
 		}
 		if err := w.create(seg.name(), bytes.NewReader(gap)); err != nil {
 			return err
 		}
-		entries := v.roll(nil)
+		entries := v.rollAtEnd()
 		if err := w.writeIndex(seg, entries); err != nil {
 			return err
 		}
@@ -231,9 +231,9 @@ func setGapTimes(segments []*segment) {
 // that file, and any other is copied to a new one.
 func (w *salvageWriter) writeRange(state *logState, r intactRange) error {
 	source := r.source
-	seg := w.set.newSegment(state.log, source.seg.base, source.seg.generation)
+	seg := w.set.newSegment(state.logID(), source.seg.base, source.seg.generation)
 	if r.from > 0 {
-		seg = w.newSegment(state.log, r.first)
+		seg = w.newSegment(state.logID(), r.first)
 	}
 	state.setActive(seg)
 	err := eachBatchInRange(w.fs, r, func(b record.Batch, _ int64) error {
@@ -261,7 +261,7 @@ func (w *salvageWriter) writeRange(state *logState, r intactRange) error {
 	if err != nil {
 		return err
 	}
-	entries := state.roll(nil)
+	entries := state.rollAtEnd()
 	return w.writeIndex(seg, entries)
 }
 

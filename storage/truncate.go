@@ -86,7 +86,7 @@ func (l *Log) advanceStart(after *logState, startSnapshot []byte) {
 // planTruncate returns the journal record for a truncation to end, and changes nothing. The record's offset
 // is below end if end lies inside a batch. If end is the log end offset, the record only seals the active segment.
 func (s *logState) planTruncate(end record.Offset) (journalRecord, error) {
-	r := journalRecord{kind: kindTruncate, segmentPos: segmentPos{log: s.log}, offset: end, nextGeneration: s.generation + 1}
+	r := journalRecord{kind: kindTruncate, segmentPos: segmentPos{log: s.logID()}, offset: end, nextGeneration: s.generation + 1}
 	if end <= s.start {
 		return r, nil // the log becomes empty and starts at end
 	}
@@ -152,7 +152,7 @@ func (s *logState) planTruncate(end record.Offset) (journalRecord, error) {
 	}
 	// The first removed batch holds the log start offset, so the log becomes empty and keeps that start.
 	if r.offset <= s.start {
-		return journalRecord{kind: kindTruncate, segmentPos: segmentPos{log: s.log}, offset: s.start, nextGeneration: r.nextGeneration}, nil
+		return journalRecord{kind: kindTruncate, segmentPos: segmentPos{log: s.logID()}, offset: s.start, nextGeneration: r.nextGeneration}, nil
 	}
 	return r, nil
 }
@@ -223,7 +223,7 @@ func (s *logState) truncated(r journalRecord) (after *logState, dropped []*segme
 		assert.That(false, "storage: truncation removes nothing")
 	}
 	// The log continues in a new, empty active segment.
-	state.setActive(&segment{volume: s.active.volume, log: s.log, base: r.offset, generation: r.nextGeneration})
+	state.setActive(&segment{volume: s.active.volume, log: s.logID(), base: r.offset, generation: r.nextGeneration})
 	return &state, dropped, shortened
 }
 

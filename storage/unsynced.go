@@ -19,7 +19,7 @@ import (
 
 // unsyncedSegments returns the segments of a log that begin below end and have unsynced extents.
 func (lw *logWriter) unsyncedSegments(v *logState, end record.Offset) (segments []*segment) {
-	if _, ok := lw.unsynced[v.log]; !ok {
+	if _, ok := lw.unsynced[v.logID()]; !ok {
 		return nil
 	}
 	durable := lw.checkpoints.durable()
@@ -43,7 +43,7 @@ type segmentSyncs struct {
 func (syncs *segmentSyncs) add(lw *logWriter, v *logState, end record.Offset) {
 	if segments := lw.unsyncedSegments(v, end); len(segments) > 0 {
 		syncs.segments = append(syncs.segments, segments...)
-		syncs.records = append(syncs.records, journalRecord{kind: kindSynced, segmentPos: segmentPos{log: v.log}, offset: end})
+		syncs.records = append(syncs.records, journalRecord{kind: kindSynced, segmentPos: segmentPos{log: v.logID()}, offset: end})
 	}
 }
 
@@ -123,7 +123,7 @@ func (lw *logWriter) trackUnsynced(st *logStage) {
 	for _, seg := range st.earlierUnsynced {
 		seg.unsynced = false
 	}
-	delete(lw.unsynced, st.next.log)
+	delete(lw.unsynced, st.next.logID())
 }
 
 // markUnsynced records that seg has an unsynced extent, which the next checkpoint to begin will sync.

@@ -67,7 +67,7 @@ func (v View) Find(from, limit record.Offset, maxBytes int64) (Region, bool) {
 		return Region{}, false
 	}
 	start := int64(s.tail[i].pos)
-	r := Region{Log: s.log, File: *file, Pos: start}
+	r := Region{Log: s.logID(), File: *file, Pos: start}
 	for k := i; k < len(s.tail); k++ {
 		// Batch k ends where the following one begins, or with the segment. It is added if it is within
 		// limit and maxBytes, except that the first batch may exceed maxBytes.
