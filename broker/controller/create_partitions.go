@@ -31,26 +31,13 @@ func (c *Controller) CreatePartitions(image metadata.Image, req *kmsg.CreatePart
 	resp := kmsg.NewPtrCreatePartitionsResponse()
 	resp.Version = req.Version
 	resp.Topics = []kmsg.CreatePartitionsResponseTopic{}
-	occurrences := map[string]int{}
-	for i := range req.Topics {
-		occurrences[req.Topics[i].Topic]++
-	}
 	d := c.newDraft(image)
-	for i := range req.Topics {
-		name := req.Topics[i].Topic
-		n := occurrences[name]
-		if n == 0 {
-			continue // a repeated topic, already in the response
-		}
-		occurrences[name] = 0
-		var err error
-		if n == 1 {
-			err = d.createPartitions(&req.Topics[i], rng)
-		} else {
-			err = fmt.Errorf("%w: the topic occurs %d times in the request", metadata.ErrInvalidRequest, n)
+	for entry, err := range distinctTopics(req.Topics, func(t *kmsg.CreatePartitionsRequestTopic) string { return t.Topic }) {
+		if err == nil {
+			err = d.createPartitions(entry, rng)
 		}
 		t := kmsg.NewCreatePartitionsResponseTopic()
-		t.Topic = name
+		t.Topic = entry.Topic
 		t.ErrorCode, t.ErrorMessage = wire.Code(err), wire.Message(err)
 		resp.Topics = append(resp.Topics, t)
 	}

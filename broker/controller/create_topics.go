@@ -3,6 +3,7 @@ package controller
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -39,31 +40,40 @@ func (c *Controller) CreateTopics(image metadata.Image, req *kmsg.CreateTopicsRe
 	resp := kmsg.NewPtrCreateTopicsResponse()
 	resp.Version = req.Version
 	resp.Topics = []kmsg.CreateTopicsResponseTopic{}
-	occurrences := map[string]int{}
-	for i := range req.Topics {
-		occurrences[req.Topics[i].Topic]++
-	}
 	d := c.newDraft(image)
-	for i := range req.Topics {
-		name := req.Topics[i].Topic
-		n := occurrences[name]
-		if n == 0 {
-			continue // a repeated topic, already in the response
-		}
-		occurrences[name] = 0
+	for entry, err := range distinctTopics(req.Topics, func(t *kmsg.CreateTopicsRequestTopic) string { return t.Topic }) {
 		var topic createdTopic
-		var err error
-		if n == 1 {
-			topic, err = d.createTopic(topicSpecOf(&req.Topics[i]), rng)
-		} else {
-			err = fmt.Errorf("%w: the topic occurs %d times in the request", metadata.ErrInvalidRequest, n)
+		if err == nil {
+			topic, err = d.createTopic(topicSpecOf(entry), rng)
 		}
-		resp.Topics = append(resp.Topics, d.createTopicsResult(name, topic, err))
+		resp.Topics = append(resp.Topics, d.createTopicsResult(entry.Topic, topic, err))
 	}
 	if req.ValidateOnly {
 		return Result{Response: resp}
 	}
 	return Result{Records: d.records, Response: resp}
+}
+
+// distinctTopics yields the first entry of each topic in a request, with an error if the request repeats that topic.
+func distinctTopics[T any](entries []T, nameOf func(*T) string) iter.Seq2[*T, error] {
+	return func(yield func(*T, error) bool) {
+		occurrences := map[string]int{}
+		for i := range entries {
+			occurrences[nameOf(&entries[i])]++
+		}
+		for i := range entries {
+			name := nameOf(&entries[i])
+			n := occurrences[name]
+			delete(occurrences, name)
+			var err error
+			if n > 1 {
+				err = fmt.Errorf("%w: the topic occurs %d times in the request", metadata.ErrInvalidRequest, n)
+			}
+			if n > 0 && !yield(&entries[i], err) {
+				return
+			}
+		}
+	}
 }
 
 // Refusal is a topic that could not be created, with the reason.
