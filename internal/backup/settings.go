@@ -33,7 +33,7 @@ var validationSettings = []string{"confluent.key.schema.validation", "confluent.
 // isPortable reports whether a setting makes sense in another cluster.
 func isPortable(name string) bool {
 	local := []string{metadata.RestoreIDConfig, metadata.RestorePendingConfig, metadata.LastBackupConfig, metadata.BackupHistoryConfig, health.SilencesSetting}
-	return !slices.Contains(local, name) && !strings.Contains(name, ".Replication.throttled.")
+	return !slices.Contains(local, name) && !strings.Contains(name, ".replication.throttled.")
 }
 
 func (s Settings) portable() Settings {
