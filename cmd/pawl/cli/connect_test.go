@@ -82,6 +82,14 @@ func TestErrorsNameOnlyTheBrokerAtFault(t *testing.T) {
 }
 
 func TestOffsetsAreListedAcrossAChangeOfLeader(t *testing.T) {
+	checkOffsetsAreListedAfter(t, kerr.OffsetNotAvailable)
+}
+
+func TestOffsetsAreListedOnceTheLeaderKnowsANewTopic(t *testing.T) {
+	checkOffsetsAreListedAfter(t, kerr.UnknownTopicOrPartition)
+}
+
+func checkOffsetsAreListedAfter(t *testing.T, failure *kerr.Error) {
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	if err != nil {
 		t.Fatal(err)
@@ -94,7 +102,7 @@ func TestOffsetsAreListedAcrossAChangeOfLeader(t *testing.T) {
 		for range 2 { // each applies to one request
 			c.ControlKey(kmsg.ListOffsets.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
 				resp := req.ResponseKind().(*kmsg.ListOffsetsResponse)
-				resp.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsResponseTopicPartition{{ErrorCode: kerr.OffsetNotAvailable.Code}}}}
+				resp.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsResponseTopicPartition{{ErrorCode: failure.Code}}}}
 				return resp, nil, true
 			})
 		}

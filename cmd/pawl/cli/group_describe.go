@@ -154,6 +154,9 @@ func describeGroup(ctx context.Context, client *kgo.Client, id string) (*describ
 	}
 	franz.New(ctx, client).MeasureLag(func(kclient.TopicPartition) bool { return true }, g)
 	for _, p := range g.Positions {
+		if leaderIsBehind(p.Route, p.LogErr) {
+			p.LogErr = kerr.NotLeaderForPartition
+		}
 		// Any other error only leaves the partition's lag unknown.
 		if err := p.LogErr; isFailover(err) || kclient.NoResponse(err) || errors.Is(err, kerr.LeaderNotAvailable) || errors.Is(err, kerr.TopicAuthorizationFailed) {
 			return nil, fmt.Errorf("partition %v: %w", p.Route, err)

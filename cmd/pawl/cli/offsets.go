@@ -3,9 +3,11 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
@@ -52,6 +54,12 @@ func selectPartitions(ctx context.Context, client *kgo.Client, topic string, req
 	return partitionSet{client: client, topic: detail, partitions: partitions, explicit: len(requested) > 0}, nil
 }
 
+// leaderIsBehind reports whether a leader does not know a partition that another broker has named, as just after its
+// creation. If the topic was deleted instead, the next lookup of its leaders says so.
+func leaderIsBehind(route kclient.Route, err error) bool {
+	return route.Err == nil && errors.Is(err, kerr.UnknownTopicOrPartition)
+}
+
 // listOffsets returns the offset of a timestamp in each partition, or -1 if no record is that late.
 // With an error, it still returns the offsets that it got.
 func (s partitionSet) listOffsets(ctx context.Context, timestamp int64, isolation kclient.Isolation) (map[int32]int64, error) {
@@ -71,6 +79,8 @@ func (s partitionSet) listOffsets(ctx context.Context, timestamp int64, isolatio
 		for i, o := range listed {
 			if o.Err == nil {
 				offsets[s.partitions[i]] = o.Offset
+			} else if leaderIsBehind(routes[i], o.Err) {
+				err = fmt.Errorf("partition %v: %w", routes[i], kerr.NotLeaderForPartition)
 			}
 		}
 		return err
