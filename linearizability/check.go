@@ -38,6 +38,12 @@ type Options struct {
 	anomaly.Options
 	// Search limits the Porcupine search. Zero Search.Operations disables it.
 	Search model.Limits
+	// Kafka accepts the responses that Apache Kafka may give although they are not linearizable: a high
+	// watermark below the records that come with it, and stale reads around a change of leader or
+	// coordinator. The history must record Operation.Epoch and Operation.Via.
+	Kafka bool
+	// DurableWeak requires an append that was acknowledged with acks=1 to be in the final log.
+	DurableWeak bool
 }
 
 // DefaultOptions returns options that run both checkers, for a log in which appends are
@@ -92,6 +98,7 @@ func (v *Verdict) String() string {
 // that breaks this rule is listed in Verdict.Unjudged.
 func Check(h *history.History, opt Options) *Verdict {
 	v := &Verdict{}
+	h = v.rewrite(h, opt)
 	parts, order := groupByPartition(h)
 	for _, name := range topicNames(h) {
 		v.checkTopic(name, h, opt)
@@ -119,7 +126,7 @@ type partitionOps struct {
 }
 
 // groupByPartition groups operations by partition, and returns the partitions in sorted order. It
-// omits operations on topics.
+// omits operations on topics and transactions.
 func groupByPartition(h *history.History) (parts map[history.Partition]*partitionOps, sorted []history.Partition) {
 	parts = make(map[history.Partition]*partitionOps)
 	opsOf := func(p history.Partition) *partitionOps {
@@ -131,7 +138,7 @@ func groupByPartition(h *history.History) (parts map[history.Partition]*partitio
 	}
 	for i := range h.Operations {
 		o := &h.Operations[i]
-		if o.Kind.OnTopic() {
+		if o.Kind.OnTopic() || o.Kind.OnTxn() {
 			continue
 		}
 		p := opsOf(o.Partition)
@@ -218,6 +225,8 @@ func (v *Verdict) checkLog(p history.Partition, part *partitionOps, final *histo
 		v.Unjudged = append(v.Unjudged, fmt.Sprintf("%s: %s", p, problem))
 		return
 	}
+	// Transaction markers and aborted records leave gaps.
+	opt.Dense = opt.Dense && !slices.ContainsFunc(part.log, func(o *history.Operation) bool { return o.Txn != 0 })
 	found := anomaly.Log(p, part.log, final, opt.Options)
 	v.Findings = append(v.Findings, found...)
 	if final == nil {

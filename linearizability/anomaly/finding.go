@@ -6,6 +6,8 @@
 //   - Committed checks a group's committed offset as a register with unique
 //     values, using zones (Gibbons and Korach, "Testing Shared Memories",
 //     1997). It is also exact.
+//   - Transactions decides which transactions committed, so that Log and
+//     Committed can check their writes.
 //   - Kafka applies the definitions of Jepsen's Kafka workload to sends and
 //     polls without a final log, as Maelstrom requires.
 //
@@ -86,6 +88,10 @@ const (
 	CommitOrder Kind = "commit-order"
 	// TopicOrder means that no order of the operations on a topic explains their responses.
 	TopicOrder Kind = "topic-order"
+	// DirtyRead means that a transaction's record or offset was read before its commit was called.
+	DirtyRead Kind = "dirty-read"
+	// FencedCommit means that a producer committed a transaction after its successor had initialized.
+	FencedCommit Kind = "fenced-commit"
 )
 
 // Finding is one anomaly.

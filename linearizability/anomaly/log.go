@@ -252,6 +252,9 @@ func (c *logCheck) checkWriter(r history.Record, reader *history.Operation) {
 	case w.op.Outcome == history.Failed:
 		f.Kind, f.Operations = AbortedRead, append(f.Operations, w.op.ID)
 		f.Text = fmt.Sprintf("%#x at %d is visible, but its append failed", uint64(r.Value), r.Offset)
+		if w.op.Txn != 0 {
+			f.Text = fmt.Sprintf("%#x at %d is visible, but its transaction did not commit", uint64(r.Value), r.Offset)
+		}
 	default:
 		return
 	}

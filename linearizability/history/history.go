@@ -76,15 +76,22 @@ const (
 	DeleteRecords               // DeleteRecords
 	ListStart                   // ListOffsets, earliest
 	DeleteCommitted             // OffsetDelete or DeleteGroups
+	InitProducer                // InitProducerId, with a transactional id
+	CommitTxn                   // EndTxn
+	AbortTxn                    // EndTxn
 )
 
 var kindNames = [...]string{
 	"append", "read", "listEnd", "commit", "fetchCommitted", "createTopic", "deleteTopic", "setConfig", "getConfig", "deleteRecords", "listStart", "deleteCommitted",
+	"initProducer", "commitTxn", "abortTxn",
 }
 
 // OnTopic reports whether the operation acts on a topic itself, rather than on its records
 // or committed offsets.
 func (k Kind) OnTopic() bool { return k >= CreateTopic && k <= GetConfig }
+
+// OnTxn reports whether the operation goes to a transaction coordinator, and so has no partition.
+func (k Kind) OnTxn() bool { return k >= InitProducer && k <= AbortTxn }
 
 // String is the kind's name in a history file.
 func (k Kind) String() string { return nameOf(kindNames[:], uint8(k)) }
@@ -170,9 +177,18 @@ type Operation struct {
 	//
 	// There means that the topic existed before the operation. CreateTopic has no effect if
 	// it did; DeleteTopic and SetConfig have none if it did not. Via is the node whose
-	// local, possibly stale metadata gave the response, or AsOfNow.
+	// local, possibly stale metadata gave the response, or AsOfNow. For Commit and
+	// FetchCommitted it is the coordinator that responded, if the client records that.
 	There bool
 	Via   int32
+
+	// Epoch is the leader epoch under which a Read or ListEnd was served, if the client records that.
+	Epoch int32
+
+	// Txn identifies the transaction that an Append or Commit belongs to, that CommitTxn or AbortTxn
+	// ends, or that InitProducer fences before its end. It is 0 if there is none. Reads of what
+	// transactions write must be read_committed, and fetches must require stable offsets.
+	Txn Value
 
 	Note string // free text, such as the error or the node; not checked
 }
@@ -219,6 +235,8 @@ func (o *Operation) String() string {
 		s = fmt.Sprintf("#%d client %d %s %s token %#x exists %t via %d", o.ID, o.Client, o.Kind, o.Partition.Topic, uint64(o.Token), o.There, o.Via)
 	case Commit:
 		s += fmt.Sprintf(" group %s offset %d token %#x", o.Group, o.Committed, uint64(o.Token))
+	case InitProducer, CommitTxn, AbortTxn:
+		s = fmt.Sprintf("#%d client %d %s", o.ID, o.Client, o.Kind)
 	case DeleteCommitted:
 		s += " group " + o.Group
 	case FetchCommitted:
@@ -226,6 +244,9 @@ func (o *Operation) String() string {
 		if o.Outcome == OK {
 			s += fmt.Sprintf(" got %d token %#x", o.Committed, uint64(o.Token))
 		}
+	}
+	if o.Txn != 0 {
+		s += fmt.Sprintf(" txn %#x", uint64(o.Txn))
 	}
 	if o.Outcome != OK {
 		s += " " + o.Outcome.String()

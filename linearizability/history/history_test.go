@@ -13,7 +13,7 @@ func example() *History {
 	h := &History{}
 	h.Add(Operation{Client: 1, Kind: Append, Partition: p, Call: 1, Return: 9, Values: []Value{1<<64 - 1, 2}, Base: 5, Idempotent: true})
 	h.Add(Operation{Client: 2, Kind: Append, Outcome: Unknown, Partition: p, Call: 2, Return: Never, Values: []Value{7}, Base: NoOffset, Weak: true, Note: "timed out"})
-	h.Add(Operation{Client: 3, Kind: Read, Partition: p, Call: 3, Return: 4, From: 5, Records: []Record{{5, 1<<64 - 1}, {6, 2}}, End: 7})
+	h.Add(Operation{Client: 3, Kind: Read, Partition: p, Call: 3, Return: 4, From: 5, Records: []Record{{5, 1<<64 - 1}, {6, 2}}, End: 7, Epoch: 2})
 	h.Add(Operation{Client: 3, Kind: ListEnd, Partition: p, Call: 5, Return: 5, End: NoOffset})
 	h.Add(Operation{Client: 4, Kind: Commit, Outcome: Failed, Partition: p, Call: 5, Return: 6, Group: "g", Committed: 6, Token: 99})
 	h.Add(Operation{Client: 4, Kind: FetchCommitted, Partition: p, Call: 7, Return: 8, Group: "g", Committed: NoOffset})
@@ -21,6 +21,7 @@ func example() *History {
 	h.Add(Operation{Client: 5, Kind: ListStart, Partition: p, Call: 9, Return: 10, Start: 5})
 	h.Add(Operation{Client: 6, Kind: Read, Partition: p, Call: 9, Return: 10, From: 3, End: NoOffset, Start: 5, OutOfRange: true})
 	h.Add(Operation{Client: 7, Kind: DeleteCommitted, Partition: p, Call: 11, Return: 12, Group: "g"})
+	h.Add(Operation{Client: 8, Kind: CommitTxn, Call: 12, Return: 13, Txn: 4})
 	h.Final = []Log{{Partition: p, Start: 5, End: 7, Records: []Record{{5, 1<<64 - 1}, {6, 2}}}}
 	return h
 }
@@ -66,6 +67,7 @@ func TestOperationsDescribeThemselves(t *testing.T) {
 		"#7 client 5 listStart orders-3 start 5 [9, 10]",
 		"#8 client 6 read orders-3 from 3 out of range, start 5 [9, 10]",
 		"#9 client 7 deleteCommitted orders-3 group g [11, 12]",
+		"#10 client 8 commitTxn txn 0x4 [12, 13]",
 	}
 	h := example()
 	for i := range h.Operations {
@@ -73,8 +75,8 @@ func TestOperationsDescribeThemselves(t *testing.T) {
 			t.Errorf("got  %s\nwant %s", got, want[i])
 		}
 	}
-	if ok, failed, unknown := h.Count(); ok != 8 || failed != 1 || unknown != 1 {
-		t.Errorf("got %d ok, %d failed, %d unknown, want 8, 1, 1", ok, failed, unknown)
+	if ok, failed, unknown := h.Count(); ok != 9 || failed != 1 || unknown != 1 {
+		t.Errorf("got %d ok, %d failed, %d unknown, want 9, 1, 1", ok, failed, unknown)
 	}
 }
 

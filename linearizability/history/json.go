@@ -13,8 +13,8 @@ import (
 // ErrMalformed means that a line is neither an operation nor a final log.
 var ErrMalformed = errors.New("malformed history")
 
-// maxLineBytes bounds one line in bytes; a final log of a million records fits.
-const maxLineBytes = 64 << 20
+// maxLineBytes bounds one line in bytes; a final log of 30 million records fits.
+const maxLineBytes = 1 << 30
 
 // jsonLine is one line of a history file: an operation, or a final log if Final is true. An
 // absent "return" means Never, and other absent fields are zero. The fields are copied one to one
@@ -43,6 +43,8 @@ type jsonLine struct {
 	Token      Value        `json:"token,omitempty"`
 	There      bool         `json:"there,omitempty"`
 	Via        int32        `json:"via,omitempty"`
+	Epoch      int32        `json:"epoch,omitempty"`
+	Txn        Value        `json:"txn,omitempty"`
 	Note       string       `json:"note,omitempty"`
 }
 
@@ -85,6 +87,7 @@ func (e *Encoder) Operation(o *Operation) error {
 		Values: o.Values, Base: o.Base, Idempotent: o.Idempotent, Weak: o.Weak,
 		From: o.From, Records: toJSONRecords(o.Records), End: o.End, Start: o.Start, OutOfRange: o.OutOfRange,
 		Group: o.Group, Committed: o.Committed, Token: o.Token, There: o.There, Via: o.Via, Note: o.Note,
+		Epoch: o.Epoch, Txn: o.Txn,
 	}
 	if o.Return != Never {
 		l.Return = &o.Return
@@ -166,6 +169,7 @@ func (h *History) addLine(b []byte, names map[string]string) error {
 		Values: l.Values, Base: l.Base, Idempotent: l.Idempotent, Weak: l.Weak,
 		From: l.From, Records: fromJSONRecords(l.Records), End: l.End, Start: l.Start, OutOfRange: l.OutOfRange,
 		Group: intern(names, l.Group), Committed: l.Committed, Token: l.Token, There: l.There, Via: l.Via, Note: intern(names, l.Note),
+		Epoch: l.Epoch, Txn: l.Txn,
 	}
 	if len(o.Values) == 0 {
 		o.Values = nil
