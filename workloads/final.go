@@ -11,11 +11,21 @@ import (
 // failed operation. If the log start offset overtakes the read, the partition is read again. If the end
 // moves, as when a coordinator writes transaction markers, the read follows it a limited number of times.
 type FinalRead struct {
+	// Barrier appends a record to each partition with acks=all, and reads at least that far. The result
+	// is then complete even if a broker reports a stale end, or is still replicating acks=1 appends.
+	Barrier bool
+	// ReadCommitted omits aborted transactions, and waits for open ones.
+	ReadCommitted bool
+
+	barriers   uint64 // the number of barrier appends so far
 	maxBytes   int32
 	partitions []finalPartition
 }
 
 const noOwner history.Client = -1
+
+// firstBarrier is the number of the first barrier value, above those of any workload.
+const firstBarrier = 1 << (clientShift - 1)
 
 // maxEndMoves limits how often a read follows a partition's end, so that it finishes beside an active producer.
 const maxEndMoves = 16
@@ -27,6 +37,8 @@ type finalPartition struct {
 	owner history.Client // the client with an operation in flight, or noOwner
 	moves int            // how often the read has followed the end
 	done  bool
+
+	barrierEnd history.Offset // the offset after the barrier; 0 until one is acknowledged
 }
 
 // NewFinalRead returns a FinalRead of the partitions. maxBytes limits each Read.
@@ -50,13 +62,18 @@ func (f *FinalRead) Next(client history.Client) (Op, bool) {
 			continue
 		}
 		p.owner = client
+		if f.Barrier && p.barrierEnd == 0 {
+			value := MakeValue(client, firstBarrier+f.barriers)
+			f.barriers++
+			return Append{Partition: p.log.Partition, Values: []history.Value{value}, Acks: AcksAll}, true
+		}
 		if p.log.Start == history.NoOffset {
 			return ListStart{Partition: p.log.Partition}, true
 		}
 		if p.log.End == history.NoOffset {
 			return ListEnd{Partition: p.log.Partition}, true
 		}
-		return Read{Partition: p.log.Partition, From: p.next, MaxBytes: f.maxBytes}, true
+		return Read{Partition: p.log.Partition, From: p.next, MaxBytes: f.maxBytes, ReadCommitted: f.ReadCommitted}, true
 	}
 	return nil, false
 }
@@ -79,7 +96,12 @@ func (f *FinalRead) Done(client history.Client, op Op, r Result) bool {
 }
 
 func (p *finalPartition) applyResult(op Op, r Result) {
+	if p.barrierEnd > 0 {
+		r.End = max(r.End, r.Next, p.barrierEnd)
+	}
 	switch op.(type) {
+	case Append:
+		p.barrierEnd = r.Base + 1
 	case ListStart:
 		p.log.Start, p.next = r.Start, r.Start
 	case ListEnd:

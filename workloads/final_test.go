@@ -30,3 +30,24 @@ func TestFinalReadFollowsTheEndAndFinishes(t *testing.T) {
 		}
 	}
 }
+
+func TestFinalReadReachesItsBarrierDespiteAStaleEnd(t *testing.T) {
+	f := NewFinalRead([]history.Partition{{Topic: "t"}}, 1)
+	f.Barrier = true
+	results := []Result{
+		{Outcome: history.Unknown}, {Base: 1}, // two attempts at the barrier
+		{Start: 0}, {End: 0},
+		{End: 1, Next: 1, Records: []history.Record{{Offset: 0}}},
+		{End: 1, Next: 3, Records: []history.Record{{Offset: 1}, {Offset: 2}}},
+	}
+	for i, result := range results {
+		op, ok := f.Next(0)
+		if _, isAppend := op.(Append); !ok || isAppend != (i < 2) {
+			t.Fatalf("operation %d is %v", i, op)
+		}
+		f.Done(0, op, result)
+	}
+	if log := f.Logs()[0]; !f.Finished() || log.End != 3 || len(log.Records) != 3 {
+		t.Errorf("%v: %+v, want 3 records", f, log)
+	}
+}

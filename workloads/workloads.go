@@ -42,7 +42,7 @@ type Workload interface {
 }
 
 // Op is one operation to carry out: Append, Read, ListEnd, ListStart, DeleteRecords, Commit,
-// FetchCommitted, DeleteCommitted, CreateTopic, DeleteTopic, SetConfig or GetConfig.
+// FetchCommitted, DeleteCommitted, CreateTopic, DeleteTopic, SetConfig, GetConfig, InitProducer or EndTxn.
 type Op interface {
 	fmt.Stringer
 	isOp()
@@ -57,6 +57,7 @@ type Append struct {
 	Size       int // bytes of each record's value; at least MinPayload
 	Idempotent bool
 	Acks       Acks
+	Txn        history.Value // the client's transaction, which its first Append begins; 0 for none
 }
 
 // Acks is how many replicas must have a record before it is acknowledged.
@@ -71,9 +72,10 @@ const (
 
 // Read fetches records from the partition's leader, starting at the offset From.
 type Read struct {
-	Partition history.Partition
-	From      history.Offset
-	MaxBytes  int32
+	Partition     history.Partition
+	From          history.Offset
+	MaxBytes      int32
+	ReadCommitted bool
 }
 
 // ListEnd asks the leader for the partition's latest offset.
@@ -96,6 +98,21 @@ type Commit struct {
 	Partition history.Partition
 	Offset    history.Offset
 	Token     history.Value
+	Txn       history.Value // the client's open transaction; 0 for none
+}
+
+// InitProducer starts a new transactional producer for the client's later transactions. That ends any
+// transaction that is open under the transactional id.
+type InitProducer struct {
+	TransactionalID string
+	// Fences is the open transaction, if its producer will still try to commit it.
+	Fences history.Value
+}
+
+// EndTxn commits or aborts the client's transaction, through the producer that began it.
+type EndTxn struct {
+	Txn    history.Value
+	Commit bool
 }
 
 // FetchCommitted fetches Group's committed offset for a partition.
@@ -150,6 +167,14 @@ func (DeleteRecords) isOp()   {}
 func (Commit) isOp()          {}
 func (FetchCommitted) isOp()  {}
 func (DeleteCommitted) isOp() {}
+func (InitProducer) isOp()    {}
+func (EndTxn) isOp()          {}
+
+// String describes the operation in one line.
+func (o InitProducer) String() string { return "initProducer " + o.TransactionalID }
+
+// String describes the operation in one line.
+func (o EndTxn) String() string { return fmt.Sprintf("endTxn %#x commit=%t", uint64(o.Txn), o.Commit) }
 
 // String describes the operation in one line.
 func (o Append) String() string {
@@ -227,21 +252,24 @@ type Result struct {
 	// There is set if the topic existed before a CreateTopic, DeleteTopic or SetConfig.
 	There bool
 	// Via is, for those operations and GetConfig, the node whose metadata the response came from. It is
-	// history.AsOfNow if the response reflects the cluster's current state.
-	Via  int32
-	Note string // the error text, for reports
+	// history.AsOfNow if the response reflects the cluster's current state. For Commit and FetchCommitted it
+	// is the coordinator.
+	Via   int32
+	Epoch int32  // the leader epoch of a Read or ListEnd
+	Note  string // the error text, for reports
 }
 
 // Record adds an operation and its result to h. call and ret are the times at which it was called and
 // returned.
 func Record(h *history.History, client history.Client, op Op, call, ret history.Time, result Result) {
-	entry := history.Operation{Client: client, Outcome: result.Outcome, Call: call, Return: ret, Note: result.Note}
+	entry := history.Operation{Client: client, Outcome: result.Outcome, Call: call, Return: ret, Via: result.Via, Epoch: result.Epoch, Note: result.Note}
 	ok := result.Outcome == history.OK
 	switch op := op.(type) {
 	case Append:
 		entry.Kind = history.Append
 		entry.Partition = op.Partition
 		entry.Values = op.Values
+		entry.Txn = op.Txn
 		entry.Idempotent = op.Idempotent
 		// Weak tells the checker that the append may be lost even if it was acknowledged.
 		entry.Weak = op.Acks != AcksAll
@@ -282,29 +310,35 @@ func Record(h *history.History, client history.Client, op Op, call, ret history.
 		entry.Partition.Topic = op.Topic
 		entry.Token = op.Token
 		entry.There = result.There
-		entry.Via = result.Via
 	case DeleteTopic:
 		entry.Kind = history.DeleteTopic
 		entry.Partition.Topic = op.Topic
 		entry.There = result.There
-		entry.Via = result.Via
 	case SetConfig:
 		entry.Kind = history.SetConfig
 		entry.Partition.Topic = op.Topic
 		entry.Token = op.Token
 		entry.There = result.There
-		entry.Via = result.Via
 	case GetConfig:
 		entry.Kind = history.GetConfig
 		entry.Partition.Topic = op.Topic
 		entry.Token = result.Token
-		entry.Via = result.Via
 	case Commit:
 		entry.Kind = history.Commit
 		entry.Partition = op.Partition
 		entry.Group = op.Group
 		entry.Committed = op.Offset
 		entry.Token = op.Token
+		entry.Txn = op.Txn
+	case InitProducer:
+		entry.Kind = history.InitProducer
+		entry.Txn = op.Fences
+	case EndTxn:
+		entry.Kind = history.AbortTxn
+		if op.Commit {
+			entry.Kind = history.CommitTxn
+		}
+		entry.Txn = op.Txn
 	case DeleteCommitted:
 		entry.Kind = history.DeleteCommitted
 		entry.Partition = op.Partition

@@ -44,6 +44,8 @@ type Config struct {
 	ReadMaxBytes int32
 	// Acks is the setting of non-idempotent producers. Idempotent ones always use AcksAll.
 	Acks workloads.Acks
+	// Barrier sets workloads.FinalRead.Barrier.
+	Barrier bool
 }
 
 // DefaultConfig is a small load on the given partitions.
@@ -273,6 +275,7 @@ const finalMaxBytes = 64 << 10
 func (w *Workload) Finish() {
 	if w.finalRead == nil {
 		w.finalRead = workloads.NewFinalRead(w.config.Partitions, max(w.config.ReadMaxBytes, finalMaxBytes))
+		w.finalRead.Barrier = w.config.Barrier
 	}
 }
 

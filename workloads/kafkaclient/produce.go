@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -24,12 +25,25 @@ type producerKind struct {
 type producers struct {
 	config  Config
 	clients map[producerKind]*kgo.Client
+	txn     txnProducer
 }
 
 func (p *producers) close() {
 	for _, c := range p.clients {
 		c.Close()
 	}
+	p.txn.close()
+}
+
+func newProducer(c Config, options ...kgo.Opt) (*kgo.Client, error) {
+	common := []kgo.Opt{
+		kgo.SeedBrokers(c.Seeds...),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.MetadataMinAge(100 * time.Millisecond), // find a new leader soon
+		kgo.ManualFlushing(),                       // so that an append's records make one batch
+		kgo.ProducerBatchCompression(kgo.NoCompression()),
+	}
+	return kgo.NewClient(slices.Concat(common, options, c.Options)...)
 }
 
 func (p *producers) get(kind producerKind) (*kgo.Client, error) {
@@ -43,18 +57,11 @@ func (p *producers) get(kind producerKind) (*kgo.Client, error) {
 	case workloads.AcksNone:
 		acks = kgo.NoAck()
 	}
-	options := []kgo.Opt{
-		kgo.SeedBrokers(p.config.Seeds...),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.MetadataMinAge(100 * time.Millisecond), // find a new leader soon
-		kgo.ManualFlushing(),                       // so that an append's records make one batch
-		kgo.RequiredAcks(acks),
-		kgo.ProducerBatchCompression(kgo.NoCompression()),
-	}
+	options := []kgo.Opt{kgo.RequiredAcks(acks)}
 	if !kind.idempotent {
 		options = append(options, kgo.DisableIdempotentWrite(), kgo.RecordRetries(0))
 	}
-	c, err := kgo.NewClient(append(options, p.config.Options...)...)
+	c, err := newProducer(p.config, options...)
 	if err != nil {
 		return nil, fmt.Errorf("producer: %w", err)
 	}
@@ -72,13 +79,21 @@ type produceResult struct {
 	err    error
 }
 
-// append produces the values as one batch and waits for the acknowledgement.
 func (p *producers) append(ctx context.Context, op workloads.Append) workloads.Result {
 	kind := producerKind{op.Idempotent, op.Acks}
 	c, err := p.get(kind)
 	if err != nil {
 		return failedResult(err)
 	}
+	base, err := produce(ctx, c, op)
+	if err != nil {
+		return p.failureResult(kind, err)
+	}
+	return workloads.Result{Base: base}
+}
+
+// produce sends the values as one batch, and returns the acknowledged offset of the first.
+func produce(ctx context.Context, c *kgo.Client, op workloads.Append) (history.Offset, error) {
 	results := make(chan produceResult, len(op.Values))
 	for i, v := range op.Values {
 		c.Produce(ctx, &kgo.Record{
@@ -87,7 +102,7 @@ func (p *producers) append(ctx context.Context, op workloads.Append) workloads.R
 		}, func(r *kgo.Record, err error) { results <- produceResult{i, r.Offset, err} })
 	}
 	if err := c.Flush(ctx); err != nil {
-		return p.abandon(kind, err)
+		return 0, err
 	}
 	// Collect the result of each record. The first error decides the outcome of the whole append.
 	offsets := make([]int64, len(op.Values))
@@ -95,20 +110,20 @@ func (p *producers) append(ctx context.Context, op workloads.Append) workloads.R
 		select {
 		case result := <-results:
 			if result.err != nil {
-				return p.failureResult(kind, result.err)
+				return 0, result.err
 			}
 			offsets[result.index] = result.offset
 		case <-ctx.Done():
-			return p.abandon(kind, ctx.Err())
+			return 0, ctx.Err()
 		}
 	}
 	// The history describes an append by its base offset alone, so the offsets must be consecutive.
 	for i, o := range offsets {
 		if o != offsets[0]+int64(i) {
-			return unknownResult(fmt.Errorf("%d records went in more than one batch: offsets %v", len(offsets), offsets))
+			return 0, fmt.Errorf("%d records went in more than one batch: offsets %v", len(offsets), offsets)
 		}
 	}
-	return workloads.Result{Base: history.Offset(offsets[0])}
+	return history.Offset(offsets[0]), nil
 }
 
 // abandon closes the producer, so that it cannot send the batch later, and returns the outcome

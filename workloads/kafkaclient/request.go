@@ -45,16 +45,16 @@ func (q *requester) do(ctx context.Context, op workloads.Op) workloads.Result {
 		r, err = q.read(ctx, op)
 		q.invalidateRouteOnError(op.Partition, err)
 	case workloads.ListEnd:
-		r.End, err = q.listOffset(ctx, op.Partition, latestTimestamp)
+		r.End, r.Epoch, err = q.listOffset(ctx, op.Partition, latestTimestamp)
 		q.invalidateRouteOnError(op.Partition, err)
 	case workloads.ListStart:
-		r.Start, err = q.listOffset(ctx, op.Partition, earliestTimestamp)
+		r.Start, _, err = q.listOffset(ctx, op.Partition, earliestTimestamp)
 		q.invalidateRouteOnError(op.Partition, err)
 	case workloads.FetchCommitted:
 		r, err = q.fetchCommitted(ctx, op)
 		q.invalidateRouteOnError(op.Partition, err)
 	case workloads.Commit:
-		if err = q.commit(ctx, op); err != nil {
+		if r.Via, err = q.commit(ctx, op); err != nil {
 			q.invalidateRouteOnError(op.Partition, err)
 			return unknownResult(err)
 		}
@@ -129,6 +129,9 @@ func (q *requester) read(ctx context.Context, op workloads.Read) (workloads.Resu
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxWaitMillis = int32(q.maxWait.Milliseconds())
 	req.MinBytes = 1
+	if op.ReadCommitted {
+		req.IsolationLevel = 1
+	}
 	req.MaxBytes = op.MaxBytes
 	req.Topics = append(req.Topics, topic)
 	resp, err := q.client.Broker(int(route.leader)).Request(ctx, req)
@@ -142,15 +145,19 @@ func (q *requester) read(ctx context.Context, op workloads.Read) (workloads.Resu
 	if len(fetched.Topics) != 1 || len(fetched.Topics[0].Partitions) != 1 {
 		return workloads.Result{}, fmt.Errorf("fetch %s: %w: want exactly one partition", op.Partition, errBadResponse)
 	}
-	return parseFetch(op, &fetched.Topics[0].Partitions[0])
+	r, err := parseFetch(op, &fetched.Topics[0].Partitions[0])
+	r.Epoch = route.leaderEpoch // the leader rejects any other
+	return r, err
 }
 
 // parseFetch decodes the records of a fetched partition. A corrupt record gets the value 0, which no
 // client writes, so the checker reports it.
 func parseFetch(op workloads.Read, partitionResp *kmsg.FetchResponseTopicPartition) (workloads.Result, error) {
-	fetched, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{
-		Offset: int64(op.From), Topic: op.Partition.Topic, Partition: op.Partition.Index,
-	}, partitionResp, kgo.DefaultDecompressor(), nil)
+	opts := kgo.ProcessFetchPartitionOpts{Offset: int64(op.From), Topic: op.Partition.Topic, Partition: op.Partition.Index}
+	if op.ReadCommitted {
+		opts.IsolationLevel = kgo.ReadCommitted()
+	}
+	fetched, next := kgo.ProcessFetchPartition(opts, partitionResp, kgo.DefaultDecompressor(), nil)
 	if fetched.Err != nil {
 		return workloads.Result{}, fmt.Errorf("fetch %s: %w", op.Partition, fetched.Err)
 	}
@@ -179,10 +186,10 @@ const (
 	earliestTimestamp = -2
 )
 
-func (q *requester) listOffset(ctx context.Context, p history.Partition, timestamp int64) (history.Offset, error) {
+func (q *requester) listOffset(ctx context.Context, p history.Partition, timestamp int64) (offset history.Offset, leaderEpoch int32, err error) {
 	route, err := q.lookupRoute(ctx, p)
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	part := kmsg.NewListOffsetsRequestTopicPartition()
 	part.Partition = p.Index
@@ -196,24 +203,37 @@ func (q *requester) listOffset(ctx context.Context, p history.Partition, timesta
 	req.Topics = append(req.Topics, topic)
 	resp, err := q.client.Broker(int(route.leader)).Request(ctx, req)
 	if err != nil {
-		return 0, fmt.Errorf("list offsets of %s: %w", p, err)
+		return 0, 0, fmt.Errorf("list offsets of %s: %w", p, err)
 	}
 	listed := resp.(*kmsg.ListOffsetsResponse)
 	if len(listed.Topics) != 1 || len(listed.Topics[0].Partitions) != 1 {
-		return 0, fmt.Errorf("list offsets of %s: %w: want exactly one partition", p, errBadResponse)
+		return 0, 0, fmt.Errorf("list offsets of %s: %w: want exactly one partition", p, errBadResponse)
 	}
 	partitionResp := listed.Topics[0].Partitions[0]
 	if err := kerr.ErrorForCode(partitionResp.ErrorCode); err != nil {
-		return 0, fmt.Errorf("list offsets of %s: %w", p, err)
+		return 0, 0, fmt.Errorf("list offsets of %s: %w", p, err)
 	}
-	return history.Offset(partitionResp.Offset), nil
+	return history.Offset(partitionResp.Offset), route.leaderEpoch, nil
+}
+
+// askCoordinator sends a request about one group, and returns the node that responded.
+func askCoordinator[Resp kmsg.Response](ctx context.Context, client *kgo.Client, req kmsg.Request) (resp Resp, node int32, err error) {
+	shards := client.RequestSharded(ctx, req)
+	if len(shards) != 1 {
+		return resp, 0, errBadResponse
+	}
+	if err := shards[0].Err; err != nil {
+		client.ForceMetadataRefresh() // to forget a hung coordinator that the cluster has fenced
+		return resp, 0, err
+	}
+	return shards[0].Resp.(Resp), shards[0].Meta.NodeID, nil
 }
 
 // commit commits an offset. The metadata is op.Token, a unique value that shows which commit a later fetch has read.
-func (q *requester) commit(ctx context.Context, op workloads.Commit) error {
+func (q *requester) commit(ctx context.Context, op workloads.Commit) (coordinator int32, err error) {
 	route, err := q.lookupRoute(ctx, op.Partition)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	part := kmsg.NewOffsetCommitRequestTopicPartition()
 	part.Partition = op.Partition.Index
@@ -228,14 +248,14 @@ func (q *requester) commit(ctx context.Context, op workloads.Commit) error {
 	req.Group = op.Group
 	req.Generation = -1
 	req.Topics = append(req.Topics, topic)
-	resp, err := req.RequestWith(ctx, q.client)
+	resp, node, err := askCoordinator[*kmsg.OffsetCommitResponse](ctx, q.client, req)
 	if err != nil {
-		return fmt.Errorf("commit %s: %w", op.Partition, err)
+		return 0, fmt.Errorf("commit %s: %w", op.Partition, err)
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return fmt.Errorf("commit %s: %w: want exactly one partition", op.Partition, errBadResponse)
+		return 0, fmt.Errorf("commit %s: %w: want exactly one partition", op.Partition, errBadResponse)
 	}
-	return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+	return node, kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
 }
 
 func (q *requester) fetchCommitted(ctx context.Context, op workloads.FetchCommitted) (workloads.Result, error) {
@@ -252,7 +272,8 @@ func (q *requester) fetchCommitted(ctx context.Context, op workloads.FetchCommit
 	group.Topics = append(group.Topics, topic)
 	req := kmsg.NewPtrOffsetFetchRequest()
 	req.Groups = append(req.Groups, group)
-	resp, err := req.RequestWith(ctx, q.client)
+	req.RequireStable = true // as consumers do
+	resp, node, err := askCoordinator[*kmsg.OffsetFetchResponse](ctx, q.client, req)
 	if err != nil {
 		return workloads.Result{}, fmt.Errorf("fetch committed %s: %w", op.Partition, err)
 	}
@@ -262,7 +283,9 @@ func (q *requester) fetchCommitted(ctx context.Context, op workloads.FetchCommit
 	if resp.ErrorCode != 0 { // before version 8, the group's error is at the top level
 		resp.Groups[0].ErrorCode = resp.ErrorCode
 	}
-	return parseCommitted(op, &resp.Groups[0])
+	r, err := parseCommitted(op, &resp.Groups[0])
+	r.Via = node
+	return r, err
 }
 
 // parseCommitted decodes the committed offset in a response. GROUP_ID_NOT_FOUND counts as no committed

@@ -38,6 +38,11 @@ type Config struct {
 	MaxWait time.Duration
 	// Backoff is how long a client waits after an operation that was not OK.
 	Backoff time.Duration
+	// Interval is the least mean time between the calls of one client in the main phase.
+	Interval time.Duration
+	// SeparateConnections gives each client its own connections and metadata for reads and commits. A
+	// broker then handles their requests concurrently, and the clients may disagree about a leader.
+	SeparateConnections bool
 	// Seed seeds the clients' random number generators.
 	Seed uint64
 	// Options go to every franz-go client: TLS, SASL.
@@ -67,19 +72,24 @@ func Run(ctx context.Context, c Config, w workloads.Workload) error {
 	defer cancel()
 	r := &runner{config: c, workload: w, start: time.Now()}
 	r.changed.L = &r.mu
-	requests, err := kgo.NewClient(append([]kgo.Opt{
-		kgo.SeedBrokers(c.Seeds...), kgo.RequestRetries(0),
-	}, c.Options...)...)
-	if err != nil {
-		return fmt.Errorf("kafka client: %w", err)
+	for id := range w.Clients() {
+		if id > 0 && !c.SeparateConnections {
+			r.requests = append(r.requests, r.requests[0])
+			continue
+		}
+		client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(c.Seeds...), kgo.RequestRetries(0)}, c.Options...)...)
+		if err != nil {
+			return fmt.Errorf("kafka client: %w", err)
+		}
+		defer client.Close()
+		r.requests = append(r.requests, &requester{client: client, maxWait: c.MaxWait, routes: make(map[history.Partition]route)})
 	}
-	defer requests.Close()
-	r.requests = &requester{client: requests, maxWait: c.MaxWait, routes: make(map[history.Partition]route)}
+	mainPhase, endMainPhase := context.WithCancel(ctx)
 	r.allIdle = make(chan struct{}, 1)
 
 	var running sync.WaitGroup
 	for id := range w.Clients() {
-		running.Go(func() { r.runClient(ctx, history.Client(id)) })
+		running.Go(func() { r.runClient(ctx, mainPhase, history.Client(id)) })
 	}
 	done := make(chan struct{})
 	go func() {
@@ -94,6 +104,7 @@ func Run(ctx context.Context, c Config, w workloads.Workload) error {
 	r.mu.Lock()
 	w.Finish()
 	r.mu.Unlock()
+	endMainPhase()
 	r.wakeClients()
 	select {
 	case <-done:
@@ -116,7 +127,7 @@ func Run(ctx context.Context, c Config, w workloads.Workload) error {
 // runner is the state that the client goroutines share.
 type runner struct {
 	config   Config
-	requests *requester
+	requests []*requester // by client
 	start    time.Time
 	allIdle  chan struct{} // signalled when no client has an operation
 
@@ -149,7 +160,7 @@ func (r *runner) awaitMainPhase(ctx context.Context) {
 }
 
 // runClient executes one client's operations until the run ends.
-func (r *runner) runClient(ctx context.Context, id history.Client) {
+func (r *runner) runClient(ctx, mainPhase context.Context, id history.Client) {
 	rng := rand.New(rand.NewPCG(r.config.Seed, uint64(id)))
 	p := &producers{config: r.config}
 	defer p.close()
@@ -159,7 +170,7 @@ func (r *runner) runClient(ctx context.Context, id history.Client) {
 			return
 		}
 		call := r.now()
-		result := r.do(ctx, p, op)
+		result := r.do(ctx, p, r.requests[id], op)
 		ret := r.now()
 		// The operation may still take effect at any later time, so it counts as never having returned.
 		if result.Outcome == history.Unknown {
@@ -171,6 +182,9 @@ func (r *runner) runClient(ctx context.Context, id history.Client) {
 		r.mu.Unlock()
 		if result.Outcome != history.OK {
 			sleep(ctx, r.config.Backoff)
+		}
+		if r.config.Interval > 0 {
+			sleep(mainPhase, time.Duration(rng.Int64N(2*int64(r.config.Interval)))-time.Duration(r.now()-call))
 		}
 	}
 }
@@ -200,13 +214,25 @@ func (r *runner) next(ctx context.Context, id history.Client, rng *rand.Rand) (w
 	return nil, false
 }
 
-func (r *runner) do(ctx context.Context, p *producers, op workloads.Op) workloads.Result {
+func (r *runner) do(ctx context.Context, p *producers, q *requester, op workloads.Op) workloads.Result {
 	ctx, cancel := context.WithTimeout(ctx, r.config.OperationTimeout)
 	defer cancel()
-	if a, ok := op.(workloads.Append); ok {
-		return p.append(ctx, a)
+	switch op := op.(type) {
+	case workloads.Append:
+		if op.Txn != 0 {
+			return p.txn.append(ctx, op)
+		}
+		return p.append(ctx, op)
+	case workloads.Commit:
+		if op.Txn != 0 {
+			return p.txn.commitOffset(ctx, op)
+		}
+	case workloads.InitProducer:
+		return p.txn.init(ctx, r.config, op)
+	case workloads.EndTxn:
+		return p.txn.end(ctx, op)
 	}
-	return r.requests.do(ctx, op)
+	return q.do(ctx, op)
 }
 
 func sleep(ctx context.Context, d time.Duration) {

@@ -144,6 +144,7 @@ var importTable = map[string]string{
 	"workloads/admin":           "linearizability/history workloads",
 	"workloads/appendlog":       "linearizability/history workloads",
 	"workloads/offsets":         "linearizability/history workloads",
+	"workloads/transactions":    "linearizability/history workloads",
 	"workloads/interop":         "",
 	"workloads/kafkaclient":     "linearizability/history workloads",
 	"workloads/load":            "",
