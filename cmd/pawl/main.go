@@ -16,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/chaoscmd"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/rebalance"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/schemacmd"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/verifycmd"
 	"github.com/pawlbroker/pawl/cmd/pawl/offline"
 	"github.com/pawlbroker/pawl/cmd/pawl/serve"
 )
@@ -34,7 +35,7 @@ func rootCommand(app *cli.App) *cobra.Command {
 	root := app.Root()
 	root.AddCommand(serve.Command(app), dev.Command(app), cluster.Command(app), offline.Check(app), offline.Dump(app), offline.Recover(app))
 	root.AddCommand(backupcmd.Command(app), schemacmd.Command(app))
-	root.AddCommand(chaoscmd.Command(app), chaoscmd.GuardCommand())
+	root.AddCommand(chaoscmd.Command(app), chaoscmd.GuardCommand(), verifycmd.Command(app))
 	topic, _, _ := root.Find([]string{"topic"}) // Root has it
 	topic.AddCommand(rebalance.ReplicasCommand(app))
 	return root

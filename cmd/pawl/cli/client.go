@@ -69,6 +69,14 @@ func (a *App) WithSeeds(ctx context.Context, f func(context.Context, *kgo.Client
 	return a.explainFirstRequest(strings.Join(a.brokers, ","), err)
 }
 
+// ClientOptions returns the bootstrap brokers and the TLS and SASL options, for a command that creates its own
+// clients. They add no retries.
+func (a *App) ClientOptions() (seeds []string, opts []kgo.Opt, err error) {
+	const abortRequests = false
+	opts, err = a.dialOptions(abortRequests)
+	return a.brokers, append(opts, kgo.DisableClientMetrics()), err
+}
+
 // WithAdmin calls f with a connected admin client and a context that expires after --timeout. topic, which
 // may be empty, is named in error messages.
 func (a *App) WithAdmin(ctx context.Context, topic string, f func(context.Context, *kadm.Client) error) error {
