@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/linearizability"
+	"github.com/pawlbroker/pawl/linearizability/anomaly"
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
@@ -62,6 +63,9 @@ func check(h *history.History, model string) result {
 			res.Errors[cause(o)]++
 		}
 	}
+	// A lost write comes first, since it causes many other anomalies.
+	priority := map[anomaly.Kind]int{anomaly.LostWrite: 1, anomaly.Unseen: 1}
+	slices.SortStableFunc(v.Findings, func(a, b anomaly.Finding) int { return priority[b.Kind] - priority[a.Kind] })
 	for _, f := range v.Findings {
 		found := violation{Kind: string(f.Kind), Text: shorten(f.String()), ids: f.Operations}
 		for _, id := range f.Operations {
