@@ -84,8 +84,11 @@ func (s *Set) FinishExternal(operations *history.History) {
 	}
 }
 
-// Close releases what the extensions hold.
+// Close releases what the clients and the extensions hold.
 func (s *Set) Close() {
+	if s.Started() {
+		s.schedule.Close()
+	}
 	for _, h := range s.hooks {
 		if h.close != nil {
 			h.close()

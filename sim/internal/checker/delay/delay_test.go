@@ -55,6 +55,7 @@ func newFixture(t *testing.T) *fixture {
 	kafka.CreateTopic(c.Kernel, load.Shared[0], load.Topics()[0], func() {})
 	c.RunFor(time.Second)
 	load.Start(&p)
+	t.Cleanup(load.Close)
 	for _, m := range c.Machines {
 		if m != c.Controller() && m.NodeID() != f.partition().Leader {
 			f.follower = m

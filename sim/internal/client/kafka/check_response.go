@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"reflect"
 	"slices"
 
@@ -73,6 +74,17 @@ func (s *Session) checkResponse(p *pendingRequest, resp kmsg.Response) {
 func ErrorCodes(resp kmsg.Response) (codes []int16) {
 	forEachErrorCode(reflect.ValueOf(resp).Elem(), func(code int16) { codes = append(codes, code) })
 	return codes
+}
+
+// CodeNoResponse stands for a missing response. Kafka's own codes start at -1.
+const CodeNoResponse = -2
+
+// ErrorCode returns the first error code in a response, 0 if it has none, or CodeNoResponse if resp is nil.
+func ErrorCode(resp kmsg.Response) int16 {
+	if resp == nil {
+		return CodeNoResponse
+	}
+	return cmp.Or(ErrorCodes(resp)...)
 }
 
 // forEachErrorCode calls f for every ErrorCode that is not zero, however deep.

@@ -225,6 +225,13 @@ func (c *Cluster) InvalidateLeader(p history.Partition) {
 	}
 }
 
+// InvalidateLeaderOn calls InvalidateLeader if an error code means that the leader may have changed.
+func (c *Cluster) InvalidateLeaderOn(p history.Partition, code int16) {
+	if _, moved := Classify(code); moved {
+		c.InvalidateLeader(p)
+	}
+}
+
 // LookUpLeader starts a lookup of a partition's leader.
 func (c *Cluster) LookUpLeader(p history.Partition) {
 	c.awaitingLeader = append(c.awaitingLeader, &unroutedRequest{partition: p, deadline: time.Duration(c.k.Now()) + c.Timeout})

@@ -1,6 +1,8 @@
 package kafka
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -186,4 +188,42 @@ func CreateACLsRequest(acls ...metadata.ACL) kmsg.Request {
 		})
 	}
 	return req
+}
+
+// AlterConfigsRequest returns a request that sets some settings of a resource.
+func AlterConfigsRequest(resourceType kmsg.ConfigResourceType, resourceName string, configs map[string]string) kmsg.Request {
+	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: resourceType, ResourceName: resourceName}
+	for _, name := range slices.Sorted(maps.Keys(configs)) {
+		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: new(configs[name])})
+	}
+	return &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}}
+}
+
+// ReassignRequest returns a request that moves a partition to nodes, which are numbered from 0. Without any, it
+// cancels the partition's reassignment.
+func ReassignRequest(p history.Partition, nodes []int, timeout time.Duration) *kmsg.AlterPartitionAssignmentsRequest {
+	partitions := []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: p.Index}}
+	for _, node := range nodes {
+		partitions[0].Replicas = append(partitions[0].Replicas, int32(node+1))
+	}
+	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+	req.TimeoutMillis = int32(timeout.Milliseconds())
+	req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: p.Topic, Partitions: partitions}}
+	return req
+}
+
+// ProducedPartition returns the partition of a Produce response, or nil unless there is exactly one.
+func ProducedPartition(resp kmsg.Response) *kmsg.ProduceResponseTopicPartition {
+	if r, ok := resp.(*kmsg.ProduceResponse); ok && len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 {
+		return &r.Topics[0].Partitions[0]
+	}
+	return nil
+}
+
+// FetchedPartition returns the partition of a Fetch response, or nil unless there is exactly one.
+func FetchedPartition(resp kmsg.Response) *kmsg.FetchResponseTopicPartition {
+	if r, ok := resp.(*kmsg.FetchResponse); ok && len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 {
+		return &r.Topics[0].Partitions[0]
+	}
+	return nil
 }

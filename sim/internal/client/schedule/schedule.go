@@ -23,6 +23,7 @@ type Schedule struct {
 	k                  *kernel.Kernel
 	loadStart, loadEnd clock.Instant
 	plan               *plan.Plan
+	closers            []func()
 
 	// Taken lists the turns of the load in which a client acted. It also has each client's last turn even
 	// if that was idle, because the last turns determine the order in which the clients act after the load.
@@ -33,6 +34,13 @@ type Schedule struct {
 func New(k *kernel.Kernel, p *plan.Plan) *Schedule {
 	load := time.Duration(p.Config.DurationMillis) * time.Millisecond
 	return &Schedule{k: k, loadStart: k.Now(), loadEnd: k.Now().Add(load), plan: p}
+}
+
+// Close frees the clients' coroutines at the end of a run.
+func (s *Schedule) Close() {
+	for _, f := range s.closers {
+		f()
+	}
 }
 
 // ForClient returns the turns of a client.
@@ -65,6 +73,12 @@ type Turns struct {
 	lastWasIdle bool          // Record has not been called for the client's latest entry in Schedule.Taken
 	loadEnded   bool          // a turn has begun after the load, so numbering has restarted
 }
+
+// Kernel returns the kernel of the run.
+func (t *Turns) Kernel() *kernel.Kernel { return t.schedule.k }
+
+// OnClose adds a function for Schedule.Close to call.
+func (t *Turns) OnClose(f func()) { t.schedule.closers = append(t.schedule.closers, f) }
 
 // Schedule sets the timer for the client's next turn, which calls handler.Happen(TurnEvent, arg). The
 // turn normally follows after pause. During the load, the client's next planned turn takes precedence. If a

@@ -1,0 +1,151 @@
+// Package sequential lets a simulated client be written as straight-line code, which blocks on requests and turns.
+//
+// The code runs in a thread, which is a coroutine. A thread continues within the event that it waits for, so checkers
+// see the cluster as it is when a response arrives, and a panic on a malformed response is a violation. Nothing is
+// retried: the client sees the outcome of every attempt.
+package sequential
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Client has the connections, turns and threads of one client. Only its threads may call the methods that block.
+type Client struct {
+	Conns *kafka.Cluster
+	// Rand is the random stream of the current turn.
+	Rand *rand.Rand
+	// MaxPause is the longest pause that EndTurn draws.
+	MaxPause time.Duration
+
+	turns         *schedule.Turns
+	turnScheduled bool
+	awaitingTurn  *thread
+	threads       []*thread // those that have not returned
+	current       *thread   // nil unless one is running
+	inFlight      int
+	retired       bool
+	halted        bool
+}
+
+// New returns a client without threads. Closing the schedule frees those that it has by then.
+func New(conns *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration) *Client {
+	c := &Client{Conns: conns, Rand: turns.Random(), MaxPause: maxPause, turns: turns}
+	turns.OnClose(c.close)
+	return c
+}
+
+// TakeTurns starts a thread that calls act in each turn until the client retires. Each turn follows a random pause,
+// unless it has been scheduled already.
+func (c *Client) TakeTurns(act func()) {
+	c.Go(func() {
+		for c.AwaitTurn(); !c.retired; c.AwaitTurn() {
+			c.BeginTurn()
+			act()
+		}
+	})
+}
+
+// ScheduleTurn schedules the next turn. The thread must not block again before AwaitTurn.
+func (c *Client) ScheduleTurn(pause time.Duration) {
+	c.turnScheduled = true
+	c.turns.Schedule(pause, c, 0)
+}
+
+// EndTurn is ScheduleTurn with a random pause.
+func (c *Client) EndTurn() { c.ScheduleTurn(kernel.Between(c.Rand, 0, c.MaxPause)) }
+
+// AwaitTurn blocks until the next turn is due. It calls EndTurn if none is scheduled.
+func (c *Client) AwaitTurn() {
+	if !c.turnScheduled {
+		c.EndTurn()
+	}
+	c.awaitingTurn = c.current
+	c.current.block()
+}
+
+// Happen ends AwaitTurn. It implements kernel.Handler.
+func (c *Client) Happen(kernel.EventType, uint64) {
+	t := c.awaitingTurn
+	c.awaitingTurn, c.turnScheduled = nil, false
+	if t != nil {
+		t.resume()
+	}
+}
+
+// BeginTurn takes the turn that is due.
+func (c *Client) BeginTurn() { c.Rand = c.turns.Begin() }
+
+// Describe notes in the run's plan what the client does in its turn. It must be called before the turn blocks.
+func (c *Client) Describe(what string) { c.turns.Describe(what) }
+
+// Retire lets the client finish its turn, and begin no other.
+func (c *Client) Retire() { c.retired = true }
+
+// Halt retires the client in mid-turn: no blocking call returns any more.
+func (c *Client) Halt() { c.retired, c.halted = true, true }
+
+// Retired reports whether Retire or Halt was called.
+func (c *Client) Retired() bool { return c.retired }
+
+// Idle reports whether no thread waits for a request.
+func (c *Client) Idle() bool { return c.inFlight == 0 }
+
+// Sleep blocks for a duration.
+func (c *Client) Sleep(d time.Duration) {
+	c.turns.Kernel().After(d, c.current, 0, 0)
+	c.current.block()
+}
+
+// Await blocks until the request that send starts has completed. The results are those of a kafka.Callback.
+func (c *Client) Await(send func(kafka.Callback)) (resp kmsg.Response, err error) {
+	t := c.current
+	c.inFlight++
+	send(func(r kmsg.Response, e error) {
+		resp, err = r, e
+		c.inFlight--
+		t.resume()
+	})
+	t.block()
+	return resp, err
+}
+
+// Send makes a request to any node.
+func (c *Client) Send(req kmsg.Request) (kmsg.Response, error) {
+	return c.Await(func(done kafka.Callback) { c.Conns.Send(req, done) })
+}
+
+// SendToNode makes a request to one node, numbered from 0.
+func (c *Client) SendToNode(node int, req kmsg.Request) (kmsg.Response, error) {
+	return c.Await(func(done kafka.Callback) { c.Conns.SendToNode(node, req, done) })
+}
+
+// SendToLeader makes a request to a partition's leader.
+func (c *Client) SendToLeader(p history.Partition, req kmsg.Request) (kmsg.Response, error) {
+	return c.Await(func(done kafka.Callback) { c.Conns.SendToLeader(p, nil, req, done) })
+}
+
+// SendToCoordinator makes a request to a group's coordinator.
+func (c *Client) SendToCoordinator(group string, req kmsg.Request) (kmsg.Response, error) {
+	return c.Await(func(done kafka.Callback) { c.Conns.SendToCoordinator(group, req, done) })
+}
+
+// InitProducerID makes a request for the id of an idempotent producer, and reports the id to the watcher.
+func (c *Client) InitProducerID(watcher kafka.Watcher) (p record.Producer, ok bool) {
+	resp, _ := c.Send(kafka.InitProducerIDRequest())
+	r, ok := resp.(*kmsg.InitProducerIDResponse)
+	if !ok || r.ErrorCode != 0 {
+		return p, false
+	}
+	p = record.Producer{ID: record.ProducerID(r.ProducerID), Epoch: record.ProducerEpoch(r.ProducerEpoch)}
+	watcher.Issued(p.ID, p.Epoch)
+	return p, true
+}

@@ -1,0 +1,78 @@
+package sequential
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/plan"
+)
+
+func newClient(t *testing.T) (*kernel.Kernel, *schedule.Schedule, *Client) {
+	k := kernel.New(1)
+	s := schedule.New(k, &plan.Plan{})
+	t.Cleanup(s.Close)
+	return k, s, New(nil, s.ForClient("client"), time.Millisecond)
+}
+
+func TestRetireFinishesTheTurnAndHaltDoesNot(t *testing.T) {
+	for wantFinished, stop := range []func(*Client){(*Client).Halt, (*Client).Retire} {
+		k, s, c := newClient(t)
+		var respond kafka.Callback
+		finished, freed := 0, 0
+		c.TakeTurns(func() {
+			defer func() { freed++ }()
+			_, _ = c.Await(func(done kafka.Callback) { respond = done })
+			finished++
+		})
+		k.Step()
+		stop(c)
+		if c.Idle() {
+			t.Error("idle with a request in flight")
+		}
+		respond(nil, kafka.ErrNoResponse)
+		k.Run(k.Now().Add(time.Second))
+		s.Close()
+		if !c.Idle() || finished != wantFinished || freed != 1 || len(c.threads) != 0 {
+			t.Errorf("idle %v, %d turns finished (want %d), %d freed, %d threads left", c.Idle(), finished, wantFinished, freed, len(c.threads))
+		}
+	}
+}
+
+func TestWaitGroupWaitsForTheSlowestThread(t *testing.T) {
+	k, _, c := newClient(t)
+	var ends []time.Duration
+	c.Go(func() {
+		g := c.NewWaitGroup()
+		for range 2 {
+			g.Go(func() { c.Sleep(3 * time.Second) })
+			g.Go(func() { c.Sleep(time.Second) })
+			g.Go(func() {})
+			g.Wait()
+			ends = append(ends, time.Duration(k.Now()))
+		}
+	})
+	k.Run(k.Now().Add(time.Minute))
+	if want := []time.Duration{3 * time.Second, 6 * time.Second}; !slices.Equal(ends, want) {
+		t.Errorf("the waits end at %v, want %v", ends, want)
+	}
+}
+
+// A kafka.Session turns the panic of a callback into a violation.
+func TestPanicReachesTheCallerOfTheCallback(t *testing.T) {
+	_, _, c := newClient(t)
+	var respond kafka.Callback
+	c.Go(func() {
+		_, _ = c.Await(func(done kafka.Callback) { respond = done })
+		panic("malformed")
+	})
+	defer func() {
+		if v := recover(); v != "malformed" {
+			t.Errorf("recovered %v", v)
+		}
+	}()
+	respond(nil, nil)
+}
