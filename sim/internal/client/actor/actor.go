@@ -7,7 +7,6 @@ package actor
 
 import (
 	"errors"
-	"math/rand/v2"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,42 +15,31 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// Actor is a client that executes the operations of a workload, one at a time. It starts each in
-// a turn, which is a time that the run's schedule gives it to act.
+// Actor is a client that executes the operations of a workload, one at a time.
 type Actor struct {
 	k        *kernel.Kernel
-	cluster  *kafka.Cluster
+	client   *sequential.Client
 	turns    *schedule.Turns
 	id       history.Client // within the workload
 	workload workloads.Workload
 	watcher  kafka.Watcher
 	cfg      kafka.Config
-	rng      *rand.Rand // of this turn
 
-	// op is the operation in progress, or nil. A response that finds op nil belongs to an operation that
-	// Abandon has ended, and is ignored.
-	op           workloads.Op
+	op           workloads.Op // in progress, or nil
 	opStart      history.Time
-	retired      bool
 	paused       bool
 	ackedAppends int64
 
 	producer      record.Producer
 	hasProducerID bool
 	sequences     map[history.Partition]record.Sequence // of each partition's next batch
-	batch         record.Batch                          // of the append in progress
 }
-
-// The actor's timer events, in addition to schedule.TurnEvent.
-const (
-	eventRetry           = schedule.TurnEvent + 1 + iota // retry the operation
-	eventSentWithoutAcks                                 // a Produce with acks=0 was sent
-)
 
 // misrouteOneIn is how rarely a request goes to a random node instead of the leader or coordinator.
 const misrouteOneIn = 30
@@ -60,10 +48,10 @@ const misrouteOneIn = 30
 func New(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, id history.Client, workload workloads.Workload,
 	watcher kafka.Watcher, cfg kafka.Config) *Actor {
 	a := &Actor{
-		k: k, cluster: c, turns: turns, id: id, workload: workload, watcher: watcher, cfg: cfg, rng: turns.Random(),
+		k: k, client: sequential.New(c, turns, cfg.MaxPause), turns: turns, id: id, workload: workload, watcher: watcher, cfg: cfg,
 		sequences: map[history.Partition]record.Sequence{},
 	}
-	a.scheduleTurn()
+	a.client.Go(a.run)
 	return a
 }
 
@@ -77,106 +65,82 @@ func (a *Actor) OpStart() clock.Instant { return clock.Instant(a.opStart) }
 func (a *Actor) Appends() int64 { return a.ackedAppends }
 
 // Retire makes the actor take no further turn.
-func (a *Actor) Retire() { a.retired = true }
+func (a *Actor) Retire() { a.client.Retire() }
 
 // SetPaused pauses or resumes the start of new operations.
 func (a *Actor) SetPaused(paused bool) { a.paused = paused }
 
-// Abandon ends the operation in progress as unknown.
+// Abandon ends the operation in progress as unknown. The actor then starts no other.
 func (a *Actor) Abandon() {
 	if op := a.op; op != nil {
 		a.op = nil
+		a.client.Halt()
 		a.workload.Done(a.id, op, a.opStart, history.Never, workloads.Result{Outcome: history.Unknown, Note: "given up"})
 	}
 }
 
-func (a *Actor) scheduleTurn() {
-	a.turns.Schedule(kernel.Between(a.rng, 0, a.cfg.MaxPause), a, 0)
-}
+// Happen implements kernel.Handler.
+func (a *Actor) Happen(what kernel.EventType, arg uint64) { a.client.Happen(what, arg) }
 
-// Happen implements kernel.Handler. The kernel calls it for each of the actor's timer events.
-func (a *Actor) Happen(what kernel.EventType, _ uint64) {
-	switch what {
-	case schedule.TurnEvent:
-		switch {
-		case a.paused:
-			a.k.After(50*time.Millisecond, a, schedule.TurnEvent, 0)
-		case !a.retired:
-			a.startOp()
+func (a *Actor) run() {
+	for {
+		a.client.AwaitTurn()
+		for a.paused {
+			a.client.Sleep(50 * time.Millisecond)
 		}
-	case eventRetry:
-		a.attempt()
-	case eventSentWithoutAcks: // acks=0 has no response
-		a.finish(workloads.Result{Outcome: history.Unknown, Note: "acks=0"})
-	}
-}
-
-// startOp starts the workload's next operation. If there is none yet, it asks again 10 ms later.
-func (a *Actor) startOp() {
-	a.rng = a.turns.Begin()
-	a.opStart = history.Time(a.k.Now())
-	op, ok := a.workload.Next(a.id, a.opStart, a.rng)
-	if !ok {
-		a.turns.Schedule(10*time.Millisecond, a, 0)
-		return
-	}
-	a.op = op
-	a.turns.Record(op)
-	if a.k.Trace.Printing() {
-		a.k.Trace.Text(a.cluster.Name, op)
-	}
-	// An idempotent batch needs a producer id, so produce builds it once the actor has one.
-	if appendOp, ok := op.(workloads.Append); ok {
-		a.batch = nil
-		if !appendOp.Idempotent {
-			a.batch = a.buildBatch(appendOp)
+		if a.client.Retired() {
+			return
 		}
+		a.client.BeginTurn()
+		a.opStart = history.Time(a.k.Now())
+		op, ok := a.workload.Next(a.id, a.opStart, a.client.Rand)
+		if !ok {
+			a.client.ScheduleTurn(10 * time.Millisecond)
+			continue
+		}
+		a.op = op
+		a.turns.Record(op)
+		if a.k.Trace.Printing() {
+			a.k.Trace.Text(a.client.Conns.Name, op)
+		}
+		a.finish(op, a.execute(op))
 	}
-	a.attempt()
 }
 
-// attempt makes one attempt at the operation.
-func (a *Actor) attempt() {
-	if a.op == nil {
-		return
-	}
-	switch op := a.op.(type) {
+// execute performs an operation. Only an idempotent append is retried.
+func (a *Actor) execute(op workloads.Op) workloads.Result {
+	switch op := op.(type) {
 	case workloads.Append:
-		a.produce(op)
+		return a.produce(op)
 	case workloads.Read:
-		a.read(op)
+		return a.read(op)
 	case workloads.ListEnd:
-		a.listOffsets(op.Partition, kafka.LatestTimestamp, func(offset history.Offset) workloads.Result { return workloads.Result{End: offset} })
+		return a.listOffsets(op.Partition, kafka.LatestTimestamp)
 	case workloads.ListStart:
-		a.listOffsets(op.Partition, kafka.EarliestTimestamp, func(offset history.Offset) workloads.Result {
-			return workloads.Result{Start: offset}
-		})
+		return a.listOffsets(op.Partition, kafka.EarliestTimestamp)
 	case workloads.Commit:
-		a.commit(op)
+		return a.commit(op)
 	case workloads.FetchCommitted:
-		a.fetchCommitted(op)
+		return a.fetchCommitted(op)
 	case workloads.DeleteCommitted:
-		a.deleteCommitted(op)
+		return a.deleteCommitted(op)
 	case workloads.DeleteRecords:
-		a.deleteRecords(op)
-	case workloads.CreateTopic, workloads.DeleteTopic, workloads.SetConfig, workloads.GetConfig:
-		a.runTopicOp(op)
-	default:
-		a.finish(workloads.Result{Outcome: history.Failed, Note: "unsupported operation"})
+		return a.deleteRecords(op)
+	case workloads.CreateTopic:
+		return a.createTopic(op)
+	case workloads.DeleteTopic:
+		return a.changeTopic(kafka.DeleteTopicRequest(op.Topic), kafka.CodeUnknownTopic)
+	case workloads.SetConfig:
+		return a.setConfig(op)
+	case workloads.GetConfig:
+		return a.getConfig(op)
 	}
+	return failed("unsupported operation")
 }
 
-func (a *Actor) scheduleRetry() {
-	a.k.After(kernel.Between(a.rng, time.Millisecond, 50*time.Millisecond), a, eventRetry, 0)
-}
-
-// finish ends the operation in progress, passes its result to the workload, and schedules the next turn.
-// An operation with an unknown outcome gets no return time, because it may still take effect.
-func (a *Actor) finish(result workloads.Result) {
-	op := a.op
-	if op == nil {
-		return
-	}
+// finish passes a result to the workload. An operation with an unknown outcome gets no return time, because it may
+// still take effect.
+func (a *Actor) finish(op workloads.Op, result workloads.Result) {
 	a.op = nil
 	if _, ok := op.(workloads.Append); ok && result.Outcome == history.OK {
 		a.ackedAppends++
@@ -185,36 +149,47 @@ func (a *Actor) finish(result workloads.Result) {
 	if result.Outcome == history.Unknown {
 		returnTime = history.Never
 	}
-	a.k.Trace.Event(a.cluster.Name, outcomeNames[result.Outcome], uint64(result.Base), uint64(result.End), uint64(len(result.Records)))
+	a.k.Trace.Event(a.client.Conns.Name, outcomeNames[result.Outcome], uint64(result.Base), uint64(result.End), uint64(len(result.Records)))
 	if result.Note != "" && a.k.Trace.Printing() {
-		a.k.Trace.Line(a.cluster.Name, result.Note)
+		a.k.Trace.Line(a.client.Conns.Name, result.Note)
 	}
 	a.workload.Done(a.id, op, a.opStart, returnTime, result)
 	if result.Outcome == history.Failed { // back off
-		a.turns.Schedule(kernel.Between(a.rng, 5*time.Millisecond, 100*time.Millisecond), a, 0)
-		return
+		a.client.ScheduleTurn(kernel.Between(a.client.Rand, 5*time.Millisecond, 100*time.Millisecond))
 	}
-	a.scheduleTurn()
 }
 
 var outcomeNames = [...]string{"ok", "failed", "unknown"}
 
-// fail ends an operation that had no effect.
-func (a *Actor) fail(note string) {
-	a.finish(workloads.Result{Outcome: history.Failed, Note: note})
+// failed is the result of an operation that had no effect.
+func failed(note string) workloads.Result {
+	return workloads.Result{Outcome: history.Failed, Note: note}
+}
+
+// unknown is the result of an operation that may have taken effect, or may still do so.
+func unknown(note string) workloads.Result {
+	return workloads.Result{Outcome: history.Unknown, Note: note}
+}
+
+// unanswered is the result of a write without a response.
+func unanswered(err error) workloads.Result {
+	if errors.Is(err, kafka.ErrNotSent) {
+		return failed(err.Error())
+	}
+	return unknown(err.Error())
 }
 
 // drawLeaderEpoch draws the CurrentLeaderEpoch to put in a request (KIP-320). It is usually -1, which
 // disables the broker's check.
 func (a *Actor) drawLeaderEpoch(p history.Partition) int32 {
-	if a.cluster.Nodes() == 1 || a.rng.IntN(3) > 0 {
+	if a.client.Conns.Nodes() == 1 || a.client.Rand.IntN(3) > 0 {
 		return -1
 	}
-	cached := a.cluster.LeaderEpoch(p)
+	cached := a.client.Conns.LeaderEpoch(p)
 	if cached < 0 {
 		return -1
 	}
-	switch a.rng.IntN(8) { // sometimes a stale or future one
+	switch a.client.Rand.IntN(8) { // sometimes a stale or future one
 	case 0:
 		return max(cached-1, 0)
 	case 1:
@@ -225,32 +200,9 @@ func (a *Actor) drawLeaderEpoch(p history.Partition) int32 {
 
 // sendToLeaderOrRandomNode sometimes sends the request to a random node, which must not act as the
 // leader.
-func (a *Actor) sendToLeaderOrRandomNode(p history.Partition, req kmsg.Request, callback kafka.Callback) {
-	if n := a.cluster.Nodes(); n > 1 && a.rng.IntN(misrouteOneIn) == 0 {
-		a.cluster.SendToNode(a.rng.IntN(n), req, callback)
-		return
+func (a *Actor) sendToLeaderOrRandomNode(p history.Partition, req kmsg.Request) (kmsg.Response, error) {
+	if n := a.client.Conns.Nodes(); n > 1 && a.client.Rand.IntN(misrouteOneIn) == 0 {
+		return a.client.SendToNode(a.client.Rand.IntN(n), req)
 	}
-	a.cluster.SendToLeader(p, nil, req, callback)
-}
-
-// invalidateLeaderOn invalidates the cached leader if the error calls for it.
-func (a *Actor) invalidateLeaderOn(p history.Partition, code int16) {
-	if _, leaderMoved := kafka.Classify(code); leaderMoved {
-		a.cluster.InvalidateLeader(p)
-	}
-}
-
-// onWriteResponse returns the callback of a write that is not retried. Without a response it ends the operation.
-func (a *Actor) onWriteResponse(handle func(kmsg.Response)) kafka.Callback {
-	return func(resp kmsg.Response, err error) {
-		switch {
-		case a.op == nil: // abandoned
-		case errors.Is(err, kafka.ErrNotSent):
-			a.fail(err.Error())
-		case err != nil:
-			a.finish(workloads.Result{Outcome: history.Unknown, Note: err.Error()})
-		default:
-			handle(resp)
-		}
-	}
+	return a.client.SendToLeader(p, req)
 }

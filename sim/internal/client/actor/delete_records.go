@@ -13,42 +13,39 @@ import (
 
 // deleteRecords sends one DeleteRecords request, without retries. After a timeout or a leader
 // change its outcome is unknown.
-func (a *Actor) deleteRecords(op workloads.DeleteRecords) {
+func (a *Actor) deleteRecords(op workloads.DeleteRecords) workloads.Result {
 	// A random timeout, up to the client's own, lets some requests time out in the broker.
-	timeout := time.Duration(a.rng.Int64N(a.cluster.Timeout.Milliseconds()+1)) * time.Millisecond
+	timeout := time.Duration(a.client.Rand.Int64N(a.client.Conns.Timeout.Milliseconds()+1)) * time.Millisecond
 	req := kafka.DeleteRecordsRequest(op.Partition, record.Offset(op.Below), timeout)
 	// The watcher checks what all clients observe against each other. Tell it first that these records may disappear.
 	a.watcher.Deleting(op.Partition, record.Offset(op.Below))
+	// If the response reveals or bounds the high watermark, that must not be below what clients have seen by now.
 	knownEnd := a.watcher.Known(op.Partition)
-	a.sendToLeaderOrRandomNode(op.Partition, req, a.onWriteResponse(func(resp kmsg.Response) {
-		a.handleDeleteRecords(op, knownEnd, resp.(*kmsg.DeleteRecordsResponse))
-	}))
-}
-
-// handleDeleteRecords handles the response. knownEnd is the end of the records that clients had seen when the
-// request was sent. If the response reveals or bounds the high watermark, watcher.Ends checks that it is not lower.
-func (a *Actor) handleDeleteRecords(op workloads.DeleteRecords, knownEnd record.Offset, resp *kmsg.DeleteRecordsResponse) {
-	p := op.Partition
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].Partition != p.Index {
-		a.cluster.Violate("DeleteRecords response does not match the requested partitions")
-		a.fail("wrong partitions")
-		return
+	resp, err := a.sendToLeaderOrRandomNode(op.Partition, req)
+	if err != nil {
+		return unanswered(err)
 	}
-	got := resp.Topics[0].Partitions[0]
-	a.invalidateLeaderOn(p, got.ErrorCode)
+	r := resp.(*kmsg.DeleteRecordsResponse)
+	p := op.Partition
+	if len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 || r.Topics[0].Partitions[0].Partition != p.Index {
+		a.client.Conns.Violate("DeleteRecords response does not match the requested partitions")
+		return failed("wrong partitions")
+	}
+	got := r.Topics[0].Partitions[0]
+	a.client.Conns.InvalidateLeaderOn(p, got.ErrorCode)
 	switch got.ErrorCode {
 	case 0:
 		if op.Below < 0 { // up to the high watermark
 			a.watcher.Ends(p, knownEnd, record.Offset(got.LowWatermark))
 		}
 		a.watcher.Deleted(p, record.Offset(got.LowWatermark))
-		a.finish(workloads.Result{Outcome: history.OK, Start: history.Offset(got.LowWatermark)})
+		return workloads.Result{Outcome: history.OK, Start: history.Offset(got.LowWatermark)}
 	case kafka.CodeOffsetOutOfRange:
 		a.watcher.Ends(p, knownEnd, record.Offset(op.Below)-1) // the high watermark is less than op.Below
-		a.fail(kafka.CodeName(got.ErrorCode))
+		return failed(kafka.CodeName(got.ErrorCode))
 	case kafka.CodeUnknownTopic:
-		a.fail(kafka.CodeName(got.ErrorCode))
+		return failed(kafka.CodeName(got.ErrorCode))
 	default:
-		a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(got.ErrorCode)})
+		return unknown(kafka.CodeName(got.ErrorCode))
 	}
 }

@@ -14,62 +14,48 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// read sends one Fetch with random wait and session settings, without retries.
-func (a *Actor) read(op workloads.Read) {
-	req := kafka.FetchRequest(op.Partition, record.Offset(op.From), a.cfg.Boundary.ByteLimit(a.rng, op.MaxBytes, 0))
-	req.MaxWaitMillis = int32(a.rng.Int64N(int64(a.cfg.MaxWait/time.Millisecond) + 1))
-	req.MinBytes = int32(a.rng.IntN(2))
-	req.SessionEpoch = int32(a.rng.IntN(2)) - 1 // 0 asks for a new session (KIP-227)
+// read sends one Fetch with random wait and session settings, without retries. OFFSET_OUT_OF_RANGE is a valid
+// result, since it says something about the log. Every other error makes the read fail.
+func (a *Actor) read(op workloads.Read) workloads.Result {
+	req := kafka.FetchRequest(op.Partition, record.Offset(op.From), a.cfg.Boundary.ByteLimit(a.client.Rand, op.MaxBytes, 0))
+	req.MaxWaitMillis = int32(a.client.Rand.Int64N(int64(a.cfg.MaxWait/time.Millisecond) + 1))
+	req.MinBytes = int32(a.client.Rand.IntN(2))
+	req.SessionEpoch = int32(a.client.Rand.IntN(2)) - 1 // 0 asks for a new session (KIP-227)
 	req.Topics[0].Partitions[0].CurrentLeaderEpoch = a.drawLeaderEpoch(op.Partition)
-	a.cluster.SendToLeader(op.Partition, nil, req, func(resp kmsg.Response, err error) {
-		switch {
-		case a.op == nil: // abandoned
-		case err != nil:
-			a.fail(err.Error())
-		default:
-			a.handleFetch(op, resp.(*kmsg.FetchResponse))
-		}
-	})
-}
-
-// handleFetch ends a read with the result in a Fetch response. OFFSET_OUT_OF_RANGE is a valid result, since
-// it says something about the log. Every other error makes the read fail.
-func (a *Actor) handleFetch(op workloads.Read, resp *kmsg.FetchResponse) {
-	if resp.ErrorCode != 0 {
-		a.fail(kafka.CodeName(resp.ErrorCode))
-		return
+	resp, err := a.client.SendToLeader(op.Partition, req)
+	if err != nil {
+		return failed(err.Error())
 	}
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].Partition != op.Partition.Index {
-		a.fail("wrong partitions")
-		return
+	if code := resp.(*kmsg.FetchResponse).ErrorCode; code != 0 {
+		return failed(kafka.CodeName(code))
 	}
-	got := resp.Topics[0].Partitions[0]
+	got := kafka.FetchedPartition(resp)
+	if got == nil || got.Partition != op.Partition.Index {
+		return failed("wrong partitions")
+	}
 	if got.ErrorCode == kafka.CodeOffsetOutOfRange {
 		a.watcher.OutOfRange(op.Partition, record.Offset(op.From))
-		a.finish(workloads.Result{
+		return workloads.Result{
 			Outcome:    history.OK,
 			OutOfRange: true,
 			Next:       op.From,
 			End:        history.NoOffset,
-			Start:      kafka.LogStart(resp.Version, got.LogStartOffset),
-		})
-		return
+			Start:      kafka.LogStart(resp.GetVersion(), got.LogStartOffset),
+		}
 	}
 	if got.ErrorCode != 0 {
-		a.invalidateLeaderOn(op.Partition, got.ErrorCode)
-		a.fail(kafka.CodeName(got.ErrorCode))
-		return
+		a.client.Conns.InvalidateLeaderOn(op.Partition, got.ErrorCode)
+		return failed(kafka.CodeName(got.ErrorCode))
 	}
 	result, err := a.decodeBatches(op, got.RecordBatches)
 	if err != nil {
 		// Report that the broker served corrupt or wrong bytes.
 		a.watcher.Spoiled(op.Partition, record.Offset(op.From), err.Error())
-		a.fail(err.Error())
-		return
+		return failed(err.Error())
 	}
 	result.End = history.Offset(got.HighWatermark) // -1 if the leader does not know it yet
-	result.Start = kafka.LogStart(resp.Version, got.LogStartOffset)
-	a.finish(result)
+	result.Start = kafka.LogStart(resp.GetVersion(), got.LogStartOffset)
+	return result
 }
 
 // decodeBatches decodes the fetched batches, which must be contiguous and begin with the one that

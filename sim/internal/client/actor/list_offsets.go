@@ -9,25 +9,24 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// listOffsets sends one ListOffsets request for a timestamp, and ends the operation. toResult
-// converts the returned offset to the operation's result.
-func (a *Actor) listOffsets(p history.Partition, timestamp record.Timestamp, toResult func(history.Offset) workloads.Result) {
+// listOffsets lists the start or the end of a log.
+func (a *Actor) listOffsets(p history.Partition, timestamp record.Timestamp) workloads.Result {
 	req := kafka.ListOffsetsRequest(p, timestamp, a.drawLeaderEpoch(p))
-	a.sendToLeaderOrRandomNode(p, req, func(resp kmsg.Response, err error) {
-		if err != nil {
-			a.fail(err.Error())
-			return
-		}
-		r := resp.(*kmsg.ListOffsetsResponse)
-		if len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-			a.fail("wrong partitions")
-			return
-		}
-		if got := r.Topics[0].Partitions[0]; got.ErrorCode != 0 {
-			a.invalidateLeaderOn(p, got.ErrorCode)
-			a.fail(kafka.CodeName(got.ErrorCode))
-		} else {
-			a.finish(toResult(history.Offset(got.Offset)))
-		}
-	})
+	resp, err := a.sendToLeaderOrRandomNode(p, req)
+	if err != nil {
+		return failed(err.Error())
+	}
+	r := resp.(*kmsg.ListOffsetsResponse)
+	if len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
+		return failed("wrong partitions")
+	}
+	switch got := r.Topics[0].Partitions[0]; {
+	case got.ErrorCode != 0:
+		a.client.Conns.InvalidateLeaderOn(p, got.ErrorCode)
+		return failed(kafka.CodeName(got.ErrorCode))
+	case timestamp == kafka.EarliestTimestamp:
+		return workloads.Result{Start: history.Offset(got.Offset)}
+	default:
+		return workloads.Result{End: history.Offset(got.Offset)}
+	}
 }

@@ -1,13 +1,12 @@
 package actor
 
 import (
-	"errors"
 	"fmt"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"time"
 
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/workloads"
 )
@@ -18,7 +17,7 @@ func (a *Actor) buildBatch(op workloads.Append) record.Batch {
 	builder := record.NewBuilder()
 	now := a.cfg.WallClock()
 	for _, v := range op.Values {
-		a.cfg.Boundary.Append(builder, a.rng, now, workloads.RecordKey(v), workloads.AppendPayload(nil, v, op.Size))
+		a.cfg.Boundary.Append(builder, a.client.Rand, now, workloads.RecordKey(v), workloads.AppendPayload(nil, v, op.Size))
 	}
 	var options record.Options
 	if op.Idempotent {
@@ -26,73 +25,58 @@ func (a *Actor) buildBatch(op workloads.Append) record.Batch {
 		producer.BaseSequence = a.sequences[op.Partition]
 		options.Producer = &producer
 	}
-	return a.cfg.BuildBatch(builder, options, a.rng)
+	return a.cfg.BuildBatch(builder, options, a.client.Rand)
 }
 
-// produce sends the operation's batch once. Only an idempotent producer retries, with the same
-// batch.
-func (a *Actor) produce(op workloads.Append) {
-	if op.Idempotent && !a.hasProducerID {
-		a.initProducerID()
-		return
-	}
-	if a.batch == nil {
-		a.batch = a.buildBatch(op)
-	}
-	// The broker's timeout is half the client's, so that its response normally arrives first.
-	req := kafka.ProduceRequest(op.Partition, a.batch, a.cluster.Timeout/2)
-	req.Acks = int16(op.Acks)
-	batch := a.batch
-	a.cluster.SendToLeader(op.Partition, nil, req, func(resp kmsg.Response, err error) {
-		switch {
-		case a.op == nil: // the actor has abandoned the operation
-		case errors.Is(err, kafka.ErrNotSent) && !op.Idempotent:
-			a.finish(workloads.Result{Outcome: history.Failed, Note: err.Error()})
-		case err != nil:
-			a.handleUnknownOutcome(op, err.Error())
-		case resp == nil:
-			// With acks=0 there is no response. The timer event ends the operation as unknown.
-			a.k.After(0, a, eventSentWithoutAcks, 0)
-		default:
-			a.handleProduce(op, batch, resp.(*kmsg.ProduceResponse))
+// produce appends a batch. Only an idempotent producer retries, with the same batch.
+func (a *Actor) produce(op workloads.Append) workloads.Result {
+	for op.Idempotent && !a.hasProducerID {
+		clear(a.sequences)
+		if a.producer, a.hasProducerID = a.client.InitProducerID(a.watcher); !a.hasProducerID {
+			a.backOff()
 		}
-	})
+	}
+	batch := a.buildBatch(op)
+	for {
+		result, retriable := a.sendBatch(op, batch)
+		if !retriable || !op.Idempotent {
+			return result
+		}
+		if result.Outcome == history.Unknown && a.client.Rand.IntN(100) < a.cfg.RestartPercent {
+			a.hasProducerID = false
+			return unknown("producer restarted: " + result.Note)
+		}
+		a.backOff()
+	}
 }
 
-// handleUnknownOutcome handles an attempt whose outcome is unknown. A plain producer ends the operation. An idempotent
-// one retries, or sometimes acts as if its process had restarted.
-func (a *Actor) handleUnknownOutcome(op workloads.Append, note string) {
-	if !op.Idempotent {
-		a.finish(workloads.Result{Outcome: history.Unknown, Note: note})
-		return
-	}
-	if a.rng.IntN(100) < a.cfg.RestartPercent {
-		a.resetProducer()
-		a.finish(workloads.Result{Outcome: history.Unknown, Note: "producer restarted: " + note})
-		return
-	}
-	a.scheduleRetry()
+func (a *Actor) backOff() {
+	a.client.Sleep(kernel.Between(a.client.Rand, time.Millisecond, 50*time.Millisecond))
 }
 
-// resetProducer discards the idempotent producer's state, so that the next append requests a new producer id.
-func (a *Actor) resetProducer() {
-	a.hasProducerID = false
-	clear(a.sequences)
-}
-
-// handleProduce handles a Produce response. The error code decides whether the append succeeded,
-// certainly failed, or has an unknown outcome.
-func (a *Actor) handleProduce(op workloads.Append, batch record.Batch, resp *kmsg.ProduceResponse) {
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].Partition != op.Partition.Index {
-		a.cluster.Violate("Produce response does not match the requested partitions")
-		a.handleUnknownOutcome(op, "wrong partitions")
-		return
+// sendBatch makes one attempt at an append.
+func (a *Actor) sendBatch(op workloads.Append, batch record.Batch) (result workloads.Result, retriable bool) {
+	// The broker's timeout is half the client's, so that its response normally arrives first.
+	req := kafka.ProduceRequest(op.Partition, batch, a.client.Conns.Timeout/2)
+	req.Acks = int16(op.Acks)
+	resp, err := a.client.SendToLeader(op.Partition, req)
+	got := kafka.ProducedPartition(resp)
+	switch {
+	case err != nil && op.Idempotent: // an earlier attempt may have been sent
+		return unknown(err.Error()), true
+	case err != nil:
+		return unanswered(err), true
+	case resp == nil:
+		a.client.Sleep(0) // lets the connection send its other queued requests first
+		return unknown("acks=0"), false
+	case got == nil || got.Partition != op.Partition.Index:
+		a.client.Conns.Violate("Produce response does not match the requested partitions")
+		return unknown("wrong partitions"), true
 	}
-	got := resp.Topics[0].Partitions[0]
-	a.invalidateLeaderOn(op.Partition, got.ErrorCode)
+	a.client.Conns.InvalidateLeaderOn(op.Partition, got.ErrorCode)
 	isrTooSmall := got.ErrorCode == kafka.CodeNotEnoughReplicas || got.ErrorCode == kafka.CodeNotEnoughReplicasAfterAppend
 	if isrTooSmall && op.Acks != workloads.AcksAll {
-		a.cluster.Violate(fmt.Sprintf("Produce with acks=%d fails with NOT_ENOUGH_REPLICAS", op.Acks))
+		a.client.Conns.Violate(fmt.Sprintf("Produce with acks=%d fails with NOT_ENOUGH_REPLICAS", op.Acks))
 	}
 	switch got.ErrorCode {
 	case 0:
@@ -102,53 +86,24 @@ func (a *Actor) handleProduce(op workloads.Append, batch record.Batch, resp *kms
 		if op.Acks == workloads.AcksAll {
 			a.watcher.Acked(op.Partition, record.Offset(got.BaseOffset), batch)
 		}
-		a.finish(workloads.Result{Outcome: history.OK, Base: history.Offset(got.BaseOffset)})
+		return workloads.Result{Outcome: history.OK, Base: history.Offset(got.BaseOffset)}, false
 	case kafka.CodeOutOfOrderSequence, kafka.CodeUnknownProducer, kafka.CodeDuplicateSequence:
 		// The actor's sequences are correct, so this is a violation unless the checker knows why the broker
 		// may have lost them.
 		a.watcher.Refused(op.Partition, kafka.CodeName(got.ErrorCode))
-		a.resetProducer()
-		a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(got.ErrorCode)})
+		a.hasProducerID = false
+		return unknown(kafka.CodeName(got.ErrorCode)), false
 	case kafka.CodeUnknownServer, kafka.CodeTimedOut, kafka.CodeNotEnoughReplicasAfterAppend, kafka.CodeNotLeader:
 		// The batch may have been appended, in the last case before the leader changed.
-		a.handleUnknownOutcome(op, kafka.CodeName(got.ErrorCode))
+		return unknown(kafka.CodeName(got.ErrorCode)), true
 	case kafka.CodeStorageError, kafka.CodeUnknownTopic, kafka.CodeNotEnoughReplicas, kafka.CodeLeaderNotAvailable,
 		kafka.CodeFencedLeaderEpoch, kafka.CodeUnknownLeaderEpoch, kafka.CodeUnknownTopicID, kafka.CodeBrokerNotAvailable:
 		// These errors are retriable, and this attempt certainly had no effect.
-		if op.Idempotent {
-			a.scheduleRetry()
-			return
-		}
-		a.fail(kafka.CodeName(got.ErrorCode))
-	default:
-		if op.Idempotent { // an earlier attempt may have succeeded
-			a.resetProducer()
-			a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(got.ErrorCode)})
-			return
-		}
-		a.fail(kafka.CodeName(got.ErrorCode))
+		return failed(kafka.CodeName(got.ErrorCode)), true
 	}
-}
-
-// initProducerID gets a producer id and continues the append.
-func (a *Actor) initProducerID() {
-	a.cluster.Send(kafka.InitProducerIDRequest(), func(resp kmsg.Response, err error) {
-		if a.op == nil {
-			return
-		}
-		if err != nil {
-			a.scheduleRetry()
-			return
-		}
-		r := resp.(*kmsg.InitProducerIDResponse)
-		if r.ErrorCode != 0 {
-			a.scheduleRetry()
-			return
-		}
-		a.producer = record.Producer{ID: record.ProducerID(r.ProducerID), Epoch: record.ProducerEpoch(r.ProducerEpoch)}
-		a.hasProducerID = true
-		clear(a.sequences)
-		a.watcher.Issued(a.producer.ID, a.producer.Epoch)
-		a.attempt()
-	})
+	if op.Idempotent { // an earlier attempt may have succeeded
+		a.hasProducerID = false
+		return unknown(kafka.CodeName(got.ErrorCode)), false
+	}
+	return failed(kafka.CodeName(got.ErrorCode)), false
 }

@@ -13,39 +13,19 @@ import (
 
 const topicResource = kmsg.ConfigResourceTypeTopic
 
-// runTopicOp makes a single attempt at a topic operation. It picks the node itself, so that the history can
-// record which one responded. CreateTopic and SetConfig store a unique number, the token, in a topic
-// config, so that GetConfig shows which write it has read.
-func (a *Actor) runTopicOp(op workloads.Op) {
-	switch op := op.(type) {
-	case workloads.CreateTopic:
-		a.createTopic(op)
-	case workloads.DeleteTopic:
-		a.changeTopic(kafka.DeleteTopicRequest(op.Topic), kafka.CodeUnknownTopic)
-	case workloads.SetConfig:
-		a.setConfig(op)
-	case workloads.GetConfig:
-		a.getConfig(op)
-	}
-}
-
-func (a *Actor) createTopic(op workloads.CreateTopic) {
+// createTopic stores a unique number, the token, in a topic config, as setConfig does. getConfig thus shows which
+// write it has read.
+func (a *Actor) createTopic(op workloads.CreateTopic) workloads.Result {
 	topic := a.cfg.Topic
 	topic.Name = op.Topic
 	topic.Configs = maps.Clone(topic.Configs)
 	topic.Configs[workloads.TokenConfig] = strconv.FormatUint(uint64(op.Token), 10)
-	a.changeTopic(topic.Request(), kafka.CodeTopicExists)
+	return a.changeTopic(topic.Request(), kafka.CodeTopicExists)
 }
 
-func (a *Actor) setConfig(op workloads.SetConfig) {
-	config := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-	config.Name, config.Value = workloads.TokenConfig, kmsg.StringPtr(strconv.FormatUint(uint64(op.Token), 10))
-	resource := kmsg.NewIncrementalAlterConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = topicResource, op.Topic
-	resource.Configs = append(resource.Configs, config)
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.Resources = append(req.Resources, resource)
-	a.changeTopic(req, kafka.CodeUnknownTopic)
+func (a *Actor) setConfig(op workloads.SetConfig) workloads.Result {
+	configs := map[string]string{workloads.TokenConfig: strconv.FormatUint(uint64(op.Token), 10)}
+	return a.changeTopic(kafka.AlterConfigsRequest(topicResource, op.Topic, configs), kafka.CodeUnknownTopic)
 }
 
 // topicErrorCode returns the error code of a topic change, or false if the response is not about exactly one topic.
@@ -67,37 +47,39 @@ func topicErrorCode(resp kmsg.Response) (code int16, ok bool) {
 	return 0, false
 }
 
-// changeTopic sends a topic change to a random node and ends the operation.
+// changeTopic sends a topic change to a random node, which the history records.
 //
 // The history records whether the topic existed before the operation (Result.There). noEffectCode is the error that
 // reveals this too, and so is a valid result: TOPIC_ALREADY_EXISTS for a creation, and otherwise
 // UNKNOWN_TOPIC_OR_PARTITION.
-func (a *Actor) changeTopic(req kmsg.Request, noEffectCode int16) {
+func (a *Actor) changeTopic(req kmsg.Request, noEffectCode int16) workloads.Result {
 	isCreation := noEffectCode == kafka.CodeTopicExists
-	node := a.rng.IntN(a.cluster.Nodes())
-	a.cluster.SendToNode(node, req, a.onWriteResponse(func(resp kmsg.Response) {
-		errorCode, ok := topicErrorCode(resp)
-		if !ok {
-			a.cluster.Violate("response does not match the requested topics")
-		}
-		switch {
-		case errorCode == 0:
-			a.finish(workloads.Result{Outcome: history.OK, There: !isCreation, Via: a.responseSource(node)})
-		case errorCode == noEffectCode:
-			a.finish(workloads.Result{Outcome: history.OK, There: isCreation, Via: a.responseSource(node)})
-		case errorCode == kafka.CodeTimedOut || errorCode == kafka.CodeUnknownServer:
-			a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(errorCode)})
-		default:
-			a.fail(kafka.CodeName(errorCode))
-		}
-	}))
+	node := a.client.Rand.IntN(a.client.Conns.Nodes())
+	resp, err := a.client.SendToNode(node, req)
+	if err != nil {
+		return unanswered(err)
+	}
+	errorCode, ok := topicErrorCode(resp)
+	if !ok {
+		a.client.Conns.Violate("response does not match the requested topics")
+	}
+	switch {
+	case errorCode == 0:
+		return workloads.Result{Outcome: history.OK, There: !isCreation, Via: a.responseSource(node)}
+	case errorCode == noEffectCode:
+		return workloads.Result{Outcome: history.OK, There: isCreation, Via: a.responseSource(node)}
+	case errorCode == kafka.CodeTimedOut || errorCode == kafka.CodeUnknownServer:
+		return unknown(kafka.CodeName(errorCode))
+	default:
+		return failed(kafka.CodeName(errorCode))
+	}
 }
 
 // responseSource returns the history.Operation.Via of a node's response, which tells the checker whose possibly
 // stale metadata it came from. In a cluster of one node the metadata is never stale, so the response must
 // be linearizable (AsOfNow).
 func (a *Actor) responseSource(node int) int32 {
-	if a.cluster.Nodes() == 1 {
+	if a.client.Conns.Nodes() == 1 {
 		return history.AsOfNow
 	}
 	return int32(node)
@@ -105,47 +87,41 @@ func (a *Actor) responseSource(node int) int32 {
 
 // getConfig reads a topic's token from a random node. The token is 0 if the topic does not exist. op.Now
 // demands that the response is not stale.
-func (a *Actor) getConfig(op workloads.GetConfig) {
+func (a *Actor) getConfig(op workloads.GetConfig) workloads.Result {
 	resource := kmsg.NewDescribeConfigsRequestResource()
 	resource.ResourceType, resource.ResourceName = topicResource, op.Topic
 	resource.ConfigNames = []string{workloads.TokenConfig}
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Resources = append(req.Resources, resource)
-	node := a.rng.IntN(a.cluster.Nodes())
-	a.cluster.SendToNode(node, req, func(resp kmsg.Response, err error) {
-		switch {
-		case a.op == nil: // abandoned
-			return
-		case err != nil:
-			a.fail(err.Error())
-			return
+	node := a.client.Rand.IntN(a.client.Conns.Nodes())
+	resp, err := a.client.SendToNode(node, req)
+	if err != nil {
+		return failed(err.Error())
+	}
+	r := resp.(*kmsg.DescribeConfigsResponse)
+	if len(r.Resources) != 1 {
+		a.client.Conns.Violate("DescribeConfigs response does not match the requested topics")
+		return failed("wrong topics")
+	}
+	result := workloads.Result{Outcome: history.OK, Via: a.responseSource(node)}
+	if op.Now {
+		result.Via = history.AsOfNow
+	}
+	got := &r.Resources[0]
+	switch {
+	case got.ErrorCode == kafka.CodeUnknownTopic:
+		return result
+	case got.ErrorCode != 0:
+		return failed(kafka.CodeName(got.ErrorCode))
+	case len(got.Configs) != 1 || got.Configs[0].Value == nil:
+		a.client.Conns.Violate("DescribeConfigs omits a requested item")
+		return failed("no value")
+	default:
+		token, err := strconv.ParseUint(*got.Configs[0].Value, 10, 64)
+		if err != nil {
+			a.client.Conns.Violate("DescribeConfigs: " + err.Error())
 		}
-		r := resp.(*kmsg.DescribeConfigsResponse)
-		if len(r.Resources) != 1 {
-			a.cluster.Violate("DescribeConfigs response does not match the requested topics")
-			a.fail("wrong topics")
-			return
-		}
-		result := workloads.Result{Outcome: history.OK, Via: a.responseSource(node)}
-		if op.Now {
-			result.Via = history.AsOfNow
-		}
-		got := &r.Resources[0]
-		switch {
-		case got.ErrorCode == kafka.CodeUnknownTopic:
-			a.finish(result)
-		case got.ErrorCode != 0:
-			a.fail(kafka.CodeName(got.ErrorCode))
-		case len(got.Configs) != 1 || got.Configs[0].Value == nil:
-			a.cluster.Violate("DescribeConfigs omits a requested item")
-			a.fail("no value")
-		default:
-			token, err := strconv.ParseUint(*got.Configs[0].Value, 10, 64)
-			if err != nil {
-				a.cluster.Violate("DescribeConfigs: " + err.Error())
-			}
-			result.Token = history.Value(token)
-			a.finish(result)
-		}
-	})
+		result.Token = history.Value(token)
+		return result
+	}
 }
