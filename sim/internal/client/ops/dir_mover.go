@@ -8,19 +8,14 @@ import (
 
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
-	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 )
 
 // DirMover is a simulated client that moves replicas between the data directories of their nodes. It does not wait for
 // a move to finish, so a later request may redirect or cancel one that is in progress.
 type DirMover struct {
-	cluster  *kafka.Cluster
-	turns    *schedule.Turns
-	maxPause time.Duration
-	rng      *rand.Rand // random stream of the current turn (one scheduled action)
-
-	retired  bool
-	inFlight int
+	*sequential.Client
+	moving int // turns whose requests have not completed
 
 	// Accepted counts the replicas whose move was accepted.
 	Accepted int64
@@ -28,46 +23,24 @@ type DirMover struct {
 
 // NewDirMover starts a client that pauses for up to maxPause between turns.
 func NewDirMover(c *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration) *DirMover {
-	m := &DirMover{cluster: c, turns: turns, maxPause: maxPause, rng: turns.Random()}
-	m.scheduleTurn()
+	m := &DirMover{Client: sequential.New(c, turns, maxPause)}
+	m.TakeTurns(func() { m.Go(m.takeTurn) })
 	return m
 }
 
-// Retire makes the client begin no more operations.
-func (m *DirMover) Retire() { m.retired = true }
-
-// Idle reports whether no request is in flight.
-func (m *DirMover) Idle() bool { return m.inFlight == 0 }
-
-func (m *DirMover) scheduleTurn() { m.turns.Schedule(kernel.Between(m.rng, 0, m.maxPause), m, 0) }
-
-// Happen runs one turn: it describes the log directories of a random node, and then moves some of that
-// node's replicas. It implements kernel.Handler.
-func (m *DirMover) Happen(kernel.EventType, uint64) {
-	if m.retired {
+// takeTurn describes the log directories of a random node, and moves some of its replicas. Turns may overlap.
+func (m *DirMover) takeTurn() {
+	m.Describe("move replicas between disks")
+	rng := m.Rand
+	node := rng.IntN(m.Conns.Nodes())
+	if m.moving >= m.Conns.Nodes() {
 		return
 	}
-	rng := m.turns.Begin()
-	m.rng = rng
-	m.turns.Describe("move replicas between disks")
-	node := rng.IntN(m.cluster.Nodes())
-	if m.inFlight < m.cluster.Nodes() {
-		m.send(node, kmsg.NewPtrDescribeLogDirsRequest(), func(resp kmsg.Response) {
-			m.move(node, resp.(*kmsg.DescribeLogDirsResponse).Dirs, rng)
-		})
+	m.moving++
+	if resp, err := m.SendToNode(node, kmsg.NewPtrDescribeLogDirsRequest()); err == nil && !m.Retired() {
+		m.move(node, resp.(*kmsg.DescribeLogDirsResponse).Dirs, rng)
 	}
-	m.scheduleTurn()
-}
-
-// send sends a request to a node. It calls done only if a response arrives before the client retires.
-func (m *DirMover) send(node int, req kmsg.Request, done func(kmsg.Response)) {
-	m.inFlight++
-	m.cluster.SendToNode(node, req, func(resp kmsg.Response, err error) {
-		m.inFlight--
-		if err == nil && !m.retired {
-			done(resp)
-		}
-	})
+	m.moving--
 }
 
 // move sends a few of a node's replicas to one of its directories. It prefers those with records.
@@ -90,7 +63,7 @@ func (m *DirMover) move(node int, dirs []kmsg.DescribeLogDirsResponseDir, rng *r
 	count := min(len(replicas), 1+rng.IntN(3))
 	req := kmsg.NewPtrAlterReplicaLogDirsRequest()
 	req.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{Dir: target, Topics: replicas[:count]}}
-	m.send(node, req, func(resp kmsg.Response) {
+	if resp, err := m.SendToNode(node, req); err == nil && !m.Retired() {
 		m.Accepted += int64(count - len(kafka.ErrorCodes(resp))) // ErrorCodes omits the zero codes
-	})
+	}
 }

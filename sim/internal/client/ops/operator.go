@@ -3,28 +3,25 @@ package ops
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
 // Operator reassigns and adds partitions, elects leaders and changes voters. It does not wait
 // for a reassignment to complete.
 type Operator struct {
-	k       *kernel.Kernel
-	cluster *kafka.Cluster
-	cfg     OperatorConfig
-	turns   *schedule.Turns
-	rng     *rand.Rand // of this turn
-	retired bool
-	busy    bool
+	k      *kernel.Kernel
+	client *sequential.Client
+	cfg    OperatorConfig
 
 	// Done counts the accepted changes by kind.
 	Done map[string]int64
@@ -48,26 +45,23 @@ type OperatorConfig struct {
 
 // NewOperator starts an operator.
 func NewOperator(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, cfg OperatorConfig) *Operator {
-	o := &Operator{k: k, cluster: c, cfg: cfg, turns: turns, rng: turns.Random(), Done: map[string]int64{}}
-	o.scheduleTurn()
+	o := &Operator{k: k, client: sequential.New(c, turns, cfg.Every), cfg: cfg, Done: map[string]int64{}}
+	o.client.TakeTurns(o.takeTurn)
 	return o
 }
 
 // Retire makes the client begin no more operations.
-func (o *Operator) Retire() { o.retired = true }
+func (o *Operator) Retire() { o.client.Retire() }
 
 // Idle reports whether no request is in flight.
-func (o *Operator) Idle() bool { return !o.busy }
+func (o *Operator) Idle() bool { return o.client.Idle() }
 
-func (o *Operator) scheduleTurn() { o.turns.Schedule(kernel.Between(o.rng, 0, o.cfg.Every), o, 0) }
+// Happen implements kernel.Handler.
+func (o *Operator) Happen(what kernel.EventType, arg uint64) { o.client.Happen(what, arg) }
 
-// Happen runs one turn, in which the operator requests one random change. It implements kernel.Handler.
-func (o *Operator) Happen(kernel.EventType, uint64) {
-	if o.retired {
-		return
-	}
-	o.rng = o.turns.Begin()
-	roll := o.rng.IntN(10)
+// takeTurn requests one random change.
+func (o *Operator) takeTurn() {
+	roll := o.client.Rand.IntN(10)
 	switch {
 	case (roll == 1 || roll == 5) && o.cfg.Grown() < o.cfg.Most:
 		o.addPartition()
@@ -81,41 +75,36 @@ func (o *Operator) Happen(kernel.EventType, uint64) {
 	}
 }
 
-// requestChange requests a change, counts it in Done under kind if it is accepted, and schedules the next turn. codeOf
-// extracts the error code of the response. The operator's requests are well formed, so INVALID_REQUEST is a
-// violation, except for a removal that may target the last voter. Other errors are expected under faults.
-func (o *Operator) requestChange(kind string, req kmsg.Request, codeOf func(kmsg.Response) int16) {
-	o.busy = true
-	o.k.Trace.Event(o.cluster.Name, kind, 0, 0, 0)
-	o.cluster.Send(req, func(resp kmsg.Response, err error) {
-		o.busy = false
-		o.scheduleTurn()
-		if err != nil {
-			return
-		}
-		code := codeOf(resp)
-		_, isRemoval := req.(*kmsg.RemoveRaftVoterRequest)
-		switch {
-		case code == 0:
-			o.Done[kind]++
-		case isRemoval && (o.cfg.Hasty || o.cfg.Voters == 1): // it may be the last voter by now, which cannot be removed
-		case code == kafka.CodeInvalidRequest:
-			o.cluster.Violate("operator: " + kind + ": " + kafka.CodeName(code))
-		}
-		if o.k.Trace.Printing() {
-			o.k.Trace.Line(o.cluster.Name, fmt.Sprintf("%s: %s", kind, kafka.CodeName(code)))
-		}
-	})
+// requestChange requests a change, and counts it in Done under kind if it is accepted. The operator's requests are
+// well formed, so INVALID_REQUEST is a violation. Other errors are expected under faults.
+func (o *Operator) requestChange(kind string, req kmsg.Request) {
+	o.k.Trace.Event(o.client.Conns.Name, kind, 0, 0, 0)
+	resp, err := o.client.Send(req)
+	if err != nil {
+		return
+	}
+	code := kafka.ErrorCode(resp)
+	_, isRemoval := req.(*kmsg.RemoveRaftVoterRequest)
+	switch {
+	case code == 0:
+		o.Done[kind]++
+	case isRemoval && (o.cfg.Hasty || o.cfg.Voters == 1): // it may be the last voter by now, which cannot be removed
+	case code == kafka.CodeInvalidRequest:
+		o.client.Conns.Violate("operator: " + kind + ": " + kafka.CodeName(code))
+	}
+	if o.k.Trace.Printing() {
+		o.k.Trace.Line(o.client.Conns.Name, fmt.Sprintf("%s: %s", kind, kafka.CodeName(code)))
+	}
 }
 
 // drawTopic returns a topic and its number of partitions.
 func (o *Operator) drawTopic() (topic string, partitions int) {
-	if o.rng.IntN(10) < o.cfg.Offsets {
+	if o.client.Rand.IntN(10) < o.cfg.Offsets {
 		return metadata.ConsumerOffsets, o.cfg.OffsetParts
 	}
-	if o.cfg.OtherTopics != nil && o.rng.IntN(2) == 0 {
+	if o.cfg.OtherTopics != nil && o.client.Rand.IntN(2) == 0 {
 		if others := o.cfg.OtherTopics(); len(others) > 0 {
-			t := others[o.rng.IntN(len(others))]
+			t := others[o.client.Rand.IntN(len(others))]
 			return t.Name, int(t.Partitions)
 		}
 	}
@@ -125,80 +114,27 @@ func (o *Operator) drawTopic() (topic string, partitions int) {
 // reassign starts or cancels a reassignment.
 func (o *Operator) reassign(cancel bool) {
 	name, partitions := o.drawTopic()
-	o.turns.Describe("reassign a partition of " + name)
-	part := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
-	part.Partition = int32(o.rng.IntN(partitions))
-	kind := "move cancelled"
-	if !cancel {
-		kind = "partition moved"
-		for _, i := range o.rng.Perm(o.cluster.Nodes())[:o.cfg.Replication] {
-			part.Replicas = append(part.Replicas, int32(i+1))
-		}
+	o.client.Describe("reassign a partition of " + name)
+	p := history.Partition{Topic: name, Index: int32(o.client.Rand.IntN(partitions))}
+	if cancel {
+		o.requestChange("move cancelled", kafka.ReassignRequest(p, nil, 5*time.Second))
+		return
 	}
-	topic := kmsg.NewAlterPartitionAssignmentsRequestTopic()
-	topic.Topic = name
-	topic.Partitions = append(topic.Partitions, part)
-	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-	req.TimeoutMillis = 5000
-	req.Topics = append(req.Topics, topic)
-	o.requestChange(kind, req, func(resp kmsg.Response) int16 {
-		r := resp.(*kmsg.AlterPartitionAssignmentsResponse)
-		if r.ErrorCode != 0 || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-			return r.ErrorCode
-		}
-		return r.Topics[0].Partitions[0].ErrorCode
-	})
+	nodes := o.client.Rand.Perm(o.client.Conns.Nodes())[:o.cfg.Replication]
+	o.requestChange("partition moved", kafka.ReassignRequest(p, nodes, 5*time.Second))
 }
 
-// addPartition adds a partition.
 func (o *Operator) addPartition() {
-	o.turns.Describe("add a partition to " + o.cfg.Topic)
-	topic := kmsg.NewCreatePartitionsRequestTopic()
-	topic.Topic, topic.Count = o.cfg.Topic, int32(o.cfg.Grown()+1)
-	req := kmsg.NewPtrCreatePartitionsRequest()
-	req.TimeoutMillis = 5000
-	req.Topics = append(req.Topics, topic)
-	o.requestChange("partition added", req, func(resp kmsg.Response) int16 {
-		r := resp.(*kmsg.CreatePartitionsResponse)
-		if len(r.Topics) != 1 {
-			return kafka.CodeUnknownServer
-		}
-		return r.Topics[0].ErrorCode
-	})
+	o.client.Describe("add a partition to " + o.cfg.Topic)
+	topics := []kmsg.CreatePartitionsRequestTopic{{Topic: o.cfg.Topic, Count: int32(o.cfg.Grown() + 1)}}
+	o.requestChange("partition added", &kmsg.CreatePartitionsRequest{TimeoutMillis: 5000, Topics: topics})
 }
 
-// electPreferredLeader requests a preferred leader election.
 func (o *Operator) electPreferredLeader() {
 	name, partitions := o.drawTopic()
-	o.turns.Describe("elect a preferred leader in " + name)
-	topic := kmsg.NewElectLeadersRequestTopic()
-	topic.Topic = name
-	topic.Partitions = []int32{int32(o.rng.IntN(partitions))}
-	req := kmsg.NewPtrElectLeadersRequest()
-	req.TimeoutMillis = 5000
-	req.Topics = append(req.Topics, topic)
-	o.requestChange("leader elected", req, func(resp kmsg.Response) int16 {
-		r := resp.(*kmsg.ElectLeadersResponse)
-		if r.ErrorCode != 0 || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-			return r.ErrorCode
-		}
-		return r.Topics[0].Partitions[0].ErrorCode
-	})
-}
-
-// changeVoters describes the quorum, and then adds or removes a voter.
-func (o *Operator) changeVoters() {
-	o.busy = true
-	o.turns.Describe("change the voters")
-	o.cluster.Send(kafka.DescribeQuorumRequest(), func(resp kmsg.Response, err error) {
-		o.busy = false
-		voters, observers, ok := decodeQuorum(resp)
-		if !ok || o.retired {
-			o.scheduleTurn()
-			return
-		}
-		o.addOrRemoveVoter(voters, observers)
-	})
+	o.client.Describe("elect a preferred leader in " + name)
+	topics := []kmsg.ElectLeadersRequestTopic{{Topic: name, Partitions: []int32{int32(o.client.Rand.IntN(partitions))}}}
+	o.requestChange("leader elected", &kmsg.ElectLeadersRequest{TimeoutMillis: 5000, Topics: topics})
 }
 
 // decodeQuorum decodes a DescribeQuorum response, if it has directory ids.
@@ -211,20 +147,14 @@ func decodeQuorum(resp kmsg.Response) (voters, observers []kmsg.DescribeQuorumRe
 	return p.CurrentVoters, p.Observers, true
 }
 
-// voterChangeCode returns the error code of a voter change.
-func voterChangeCode(resp kmsg.Response) int16 {
-	switch r := resp.(type) {
-	case *kmsg.AddRaftVoterResponse:
-		return r.ErrorCode
-	case *kmsg.RemoveRaftVoterResponse:
-		return r.ErrorCode
+// changeVoters removes a random voter if there are more than the target, and otherwise promotes a random observer.
+func (o *Operator) changeVoters() {
+	o.client.Describe("change the voters")
+	resp, _ := o.client.Send(kafka.DescribeQuorumRequest())
+	voters, observers, ok := decodeQuorum(resp)
+	if !ok || o.client.Retired() {
+		return
 	}
-	return kafka.CodeUnknownServer
-}
-
-// addOrRemoveVoter removes a random voter if there are more than the target, and otherwise promotes a random
-// observer.
-func (o *Operator) addOrRemoveVoter(voters, observers []kmsg.DescribeQuorumResponseTopicPartitionReplicaState) {
 	isVoter := map[int32]bool{}
 	for _, v := range voters {
 		isVoter[v.ReplicaID] = true
@@ -235,17 +165,15 @@ func (o *Operator) addOrRemoveVoter(voters, observers []kmsg.DescribeQuorumRespo
 	})
 	switch {
 	case len(isVoter) > o.cfg.Voters:
-		v := voters[o.rng.IntN(len(voters))]
+		v := voters[o.client.Rand.IntN(len(voters))]
 		req := kmsg.NewPtrRemoveRaftVoterRequest()
 		req.VoterID, req.VoterDirectoryID = v.ReplicaID, v.ReplicaDirectoryID
-		o.requestChange("voter removed", req, voterChangeCode)
+		o.requestChange("voter removed", req)
 	case len(observers) > 0:
-		v := observers[o.rng.IntN(len(observers))]
+		v := observers[o.client.Rand.IntN(len(observers))]
 		req := kmsg.NewPtrAddRaftVoterRequest()
 		req.TimeoutMillis = 5000
 		req.VoterID, req.VoterDirectoryID = v.ReplicaID, v.ReplicaDirectoryID
-		o.requestChange("voter added", req, voterChangeCode)
-	default:
-		o.scheduleTurn()
+		o.requestChange("voter added", req)
 	}
 }

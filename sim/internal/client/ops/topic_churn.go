@@ -1,9 +1,9 @@
 package ops
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,6 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/workloads"
@@ -19,18 +20,14 @@ import (
 
 // TopicChurn creates, writes, reads and deletes a topic over and over under one name. As the topic's only
 // client, it knows exactly what the topic must hold: in particular, no records or producer state of the
-// deleted topic of that name. Each turn (a time at which the run's schedule lets it act) attempts one
-// churnStep.
+// deleted topic of that name. Each turn attempts one churnStep.
 //
 // A timed-out request that names the topic could still reach the next topic of that name, so after one the
 // client changes the name.
 type TopicChurn struct {
 	k        *kernel.Kernel
-	cluster  *kafka.Cluster
+	client   *sequential.Client
 	watcher  kafka.Watcher
-	cfg      kafka.Config
-	turns    *schedule.Turns
-	rng      *rand.Rand // of this turn
 	id       history.Client
 	violate  func(what string) // reports a violation
 	template kafka.NewTopic
@@ -41,15 +38,13 @@ type TopicChurn struct {
 	mayArriveLate bool     // a timed-out request may still arrive
 	step          churnStep
 	failures      int // consecutive failures of the current step; see unsentFailures
-	nextNode      int // the next to be asked whether the topic is gone
-	retired       bool
 
-	producer       record.Producer
-	batchesAcked   uint64         // counts acknowledged batches, to make values unique
-	batches        []record.Batch // that the topic must hold
-	batchesToWrite int
-	expectedEnd    record.Offset // expected log end offset
-	fetched        []byte        // batches fetched so far in the current step
+	producer     record.Producer
+	batchesAcked uint64         // counts acknowledged batches, to make values unique
+	batches      []record.Batch // that the topic must hold
+	expectedEnd  record.Offset  // expected log end offset
+	batchesRead  int            // how many of batches have been read back
+	position     record.Offset  // the offset after those
 
 	// ProducerExpires makes the client abandon a topic after a failed write, whose retry could be stored twice.
 	ProducerExpires bool
@@ -59,14 +54,11 @@ type TopicChurn struct {
 	Again int64
 }
 
-// The values of the byName argument of retry and handleError. A request that arrives late is harmful only if it
-// changes the topic and identifies it by name.
-const (
-	harmlessIfLate = false
-	harmfulIfLate  = true // the request could change the next topic of that name
+var (
+	errNotWritten = errors.New("a batch that was not written to this topic")
+	errStepFailed = errors.New("the response does not complete the step")
+	errNextNode   = errors.New("the step continues at the next node")
 )
-
-var errNotWritten = errors.New("a batch that was not written to this topic")
 
 // churnStep is the next action of a TopicChurn.
 type churnStep uint8
@@ -101,18 +93,17 @@ const (
 // NewTopicChurn starts a client that reports violations to violate.
 func NewTopicChurn(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, id history.Client,
 	template kafka.NewTopic, watcher kafka.Watcher, cfg kafka.Config, violate func(string)) *TopicChurn {
-	tc := &TopicChurn{k: k, cluster: c, id: id, watcher: watcher, cfg: cfg, turns: turns, rng: turns.Random(),
-		violate: violate, template: template}
+	tc := &TopicChurn{k: k, client: sequential.New(c, turns, cfg.MaxPause), id: id, watcher: watcher, violate: violate, template: template}
 	tc.useNewName()
-	tc.scheduleTurn(cfg.MaxPause)
+	tc.client.Go(tc.run)
 	return tc
 }
 
 // Retire makes the client create no more topics.
-func (tc *TopicChurn) Retire() { tc.retired = true }
+func (tc *TopicChurn) Retire() { tc.client.Retire() }
 
 // Idle reports whether the client has finished: it is retired, and is not working on a topic.
-func (tc *TopicChurn) Idle() bool { return tc.retired && tc.step <= creating }
+func (tc *TopicChurn) Idle() bool { return tc.client.Retired() && tc.step <= creating }
 
 func (tc *TopicChurn) useNewName() {
 	tc.name = fmt.Sprintf("passing-%d", tc.namesUsed)
@@ -120,204 +111,136 @@ func (tc *TopicChurn) useNewName() {
 	tc.namesUsed++
 }
 
-func (tc *TopicChurn) scheduleTurn(maxPause time.Duration) {
-	tc.turns.Schedule(kernel.Between(tc.rng, 0, maxPause), tc, 0)
+// Happen implements kernel.Handler.
+func (tc *TopicChurn) Happen(what kernel.EventType, arg uint64) { tc.client.Happen(what, arg) }
+
+func (tc *TopicChurn) run() {
+	tc.perform(initializing, tc.initProducerID)
+	for {
+		tc.perform(creating, tc.createTopic)
+		batches := tc.client.Rand.IntN(5)
+		if tc.perform(checkingEmpty, tc.fetch) && tc.writeBatches(batches) {
+			tc.perform(reading, tc.fetch)
+		}
+		tc.perform(deleting, tc.deleteTopic)
+		tc.Passed++
+		if !tc.mayArriveLate && (tc.client.Conns.Nodes() == 1 || tc.awaitDeletion()) {
+			tc.Again++
+		} else {
+			tc.useNewName()
+		}
+	}
 }
 
-// scheduleStep schedules a step.
-func (tc *TopicChurn) scheduleStep(step churnStep) {
-	tc.step = step
-	tc.failures = 0
-	tc.scheduleTurn(tc.cfg.MaxPause + time.Millisecond)
+// perform makes one attempt per turn, and reports whether one has succeeded. It gives up after maxFailures, except in
+// the steps that the client cannot do without.
+func (tc *TopicChurn) perform(step churnStep, attempt func() error) bool {
+	tc.step, tc.failures = step, 0
+	maxPause := tc.client.MaxPause
+	if step != initializing {
+		maxPause += time.Millisecond
+	}
+	for required := step <= creating || step == deleting; required || tc.failures <= maxFailures; {
+		tc.nextTurn(maxPause)
+		maxPause = 50 * time.Millisecond
+		switch err := attempt(); {
+		case err == nil:
+			return true
+		case errors.Is(err, errNextNode):
+			maxPause = time.Millisecond
+		case errors.Is(err, kafka.ErrNotSent):
+			tc.failures += unsentFailures
+		case errors.Is(err, errStepFailed):
+			tc.failures++
+		}
+	}
+	return false
 }
 
-// retry schedules the same step again, or abandons the topic after too many failures. err is the
-// connection's error, or nil if the step failed in another way. byName says that the failed request
-// identified the topic by name and changes it, so that it could affect the next topic of that name if it
-// arrives late.
-func (tc *TopicChurn) retry(err error, byName bool) {
-	switch {
-	case errors.Is(err, kafka.ErrNoResponse):
-		tc.mayArriveLate = tc.mayArriveLate || byName
-	case errors.Is(err, kafka.ErrNotSent):
-		tc.failures += unsentFailures
-	case err == nil:
-		tc.failures++
-	}
-	// If some node cannot confirm the deletion, continue under a new name.
-	if tc.failures > maxFailures && tc.step == awaitingDeletion {
-		tc.useNewName()
-		tc.scheduleStep(creating)
-		return
-	}
-	// If the topic cannot be read or written, delete it. The other steps are retried without a limit.
-	if tc.failures > maxFailures && tc.step > creating && tc.step < deleting {
-		tc.scheduleStep(deleting)
-		return
-	}
-	tc.scheduleTurn(50 * time.Millisecond)
-}
-
-// Happen runs one turn, which attempts the current step. It implements kernel.Handler.
-func (tc *TopicChurn) Happen(kernel.EventType, uint64) {
+// nextTurn blocks until the next turn. It ends the thread if the client has finished by then.
+func (tc *TopicChurn) nextTurn(maxPause time.Duration) {
+	tc.client.ScheduleTurn(kernel.Between(tc.client.Rand, 0, maxPause))
+	tc.client.AwaitTurn()
 	if tc.Idle() {
-		return
+		tc.client.Exit()
 	}
-	tc.rng = tc.turns.Begin()
-	tc.turns.Record(tc.step)
-	tc.k.Trace.Event(tc.cluster.Name, "passing", uint64(tc.step), uint64(tc.namesUsed), uint64(len(tc.batches)))
-	switch tc.step {
-	case initializing:
-		tc.initProducerID()
-	case creating:
-		tc.createTopic()
-	case checkingEmpty, reading:
-		tc.fetch()
-	case writing:
-		tc.write()
-	case deleting:
-		tc.deleteTopic()
-	case awaitingDeletion:
-		tc.awaitDeletion()
-	}
+	tc.client.BeginTurn()
+	tc.client.Describe(tc.step.String())
+	tc.k.Trace.Event(tc.client.Conns.Name, "passing", uint64(tc.step), uint64(tc.namesUsed), uint64(len(tc.batches)))
 }
 
 // partition returns the topic's only partition.
 func (tc *TopicChurn) partition() history.Partition { return history.Partition{Topic: tc.name} }
 
-// handleError retries after an error code. After REQUEST_TIMED_OUT or UNKNOWN_SERVER_ERROR the request may
-// still take effect. byName is as in retry.
-func (tc *TopicChurn) handleError(code int16, byName bool) {
-	if _, moved := kafka.Classify(code); moved {
-		tc.cluster.InvalidateLeader(tc.partition())
-	}
-	if code == kafka.CodeTimedOut || code == kafka.CodeUnknownServer {
-		tc.mayArriveLate = tc.mayArriveLate || byName
-	}
-	tc.retry(nil, byName)
+// mayStillApply reports whether a failed request can yet take effect.
+func mayStillApply(resp kmsg.Response, err error) bool {
+	code := kafka.ErrorCode(resp)
+	return errors.Is(err, kafka.ErrNoResponse) || code == kafka.CodeTimedOut || code == kafka.CodeUnknownServer
 }
 
-func (tc *TopicChurn) initProducerID() {
-	tc.cluster.Send(kafka.InitProducerIDRequest(), func(resp kmsg.Response, err error) {
-		if r, ok := resp.(*kmsg.InitProducerIDResponse); ok && r.ErrorCode == 0 {
-			tc.producer = record.Producer{ID: record.ProducerID(r.ProducerID), Epoch: record.ProducerEpoch(r.ProducerEpoch)}
-			tc.watcher.Issued(tc.producer.ID, tc.producer.Epoch)
-			tc.scheduleStep(creating)
-			return
-		}
-		tc.retry(err, harmlessIfLate)
-	})
+func (tc *TopicChurn) initProducerID() error {
+	var ok bool
+	if tc.producer, ok = tc.client.InitProducerID(tc.watcher); !ok {
+		return errStepFailed
+	}
+	return nil
 }
 
-func (tc *TopicChurn) createTopic() {
+func (tc *TopicChurn) createTopic() error {
 	topic := tc.template
 	topic.Name = tc.name
-	req := topic.Request()
-	tc.cluster.Send(req, func(resp kmsg.Response, err error) {
-		// A late request is harmless: it creates this topic or its successor.
-		if err != nil {
-			tc.retry(err, harmlessIfLate)
-			return
-		}
-		r := resp.(*kmsg.CreateTopicsResponse)
-		if len(r.Topics) != 1 || r.Topics[0].ErrorCode != 0 && r.Topics[0].ErrorCode != kafka.CodeTopicExists {
-			tc.retry(nil, harmlessIfLate)
-			return
-		}
-		tc.cluster.InvalidateLeader(tc.partition()) // forget the previous topic's leader and id
-		tc.topicID = r.Topics[0].TopicID            // from version 7
-		if r.Topics[0].ErrorCode != 0 {
-			tc.topicID = [16]byte{}
-		}
-		tc.batches, tc.fetched = nil, nil
-		tc.expectedEnd = 0
-		tc.batchesToWrite = tc.rng.IntN(5)
-		tc.scheduleStep(checkingEmpty)
-	})
-}
-
-// fetch sends one Fetch that continues after the batches fetched so far, and compares the result with what was
-// written. The step repeats until the topic is read to its end.
-func (tc *TopicChurn) fetch() {
-	var offset record.Offset
-	if last, ok := lastBatch(tc.fetched); ok {
-		offset = last.NextOffset()
+	resp, err := tc.client.Send(topic.Request())
+	if err != nil {
+		return err // a late request is harmless: it creates this topic or its successor
 	}
-	req := kafka.FetchRequest(tc.partition(), offset, 1<<20)
-	tc.cluster.SendToLeader(tc.partition(), nil, req, func(resp kmsg.Response, err error) {
-		r, ok := resp.(*kmsg.FetchResponse)
-		if !ok || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-			tc.retry(err, harmlessIfLate) // a late fetch changes nothing
-			return
-		}
-		tc.handleFetch(&r.Topics[0].Partitions[0])
-	})
+	r := resp.(*kmsg.CreateTopicsResponse)
+	if len(r.Topics) != 1 || r.Topics[0].ErrorCode != 0 && r.Topics[0].ErrorCode != kafka.CodeTopicExists {
+		return errStepFailed
+	}
+	tc.client.Conns.InvalidateLeader(tc.partition()) // forget the previous topic's leader and id
+	tc.topicID = r.Topics[0].TopicID                 // from version 7
+	if r.Topics[0].ErrorCode != 0 {
+		tc.topicID = [16]byte{}
+	}
+	tc.batches, tc.expectedEnd = nil, 0
+	tc.batchesRead, tc.position = 0, 0
+	return nil
 }
 
-// handleFetch checks a fetched partition, and moves on to the next step once all of it is read.
-func (tc *TopicChurn) handleFetch(got *kmsg.FetchResponseTopicPartition) {
+// fetch reads on, and compares the batches with those written, by checksums that do not depend on the compression
+// codec. It succeeds at the end of the topic. After a mismatch it starts over.
+func (tc *TopicChurn) fetch() error {
+	resp, err := tc.client.SendToLeader(tc.partition(), kafka.FetchRequest(tc.partition(), tc.position, 1<<20))
+	got := kafka.FetchedPartition(resp)
 	switch {
+	case got == nil:
+		return cmp.Or(err, errStepFailed)
 	// In a cluster, a node may not have learned of the topic yet.
-	case got.ErrorCode == kafka.CodeUnknownTopic && tc.cluster.Nodes() == 1:
+	case got.ErrorCode == kafka.CodeUnknownTopic && tc.client.Conns.Nodes() == 1:
 		tc.violate(fmt.Sprintf("%s is unknown although it was created and not deleted", tc.name))
 	case got.ErrorCode != 0:
-		tc.handleError(got.ErrorCode, harmlessIfLate)
-		return
+		tc.client.Conns.InvalidateLeaderOn(tc.partition(), got.ErrorCode)
+		return errStepFailed
 	case record.Offset(got.HighWatermark) != tc.expectedEnd:
 		tc.violate(fmt.Sprintf("%s ends at %d, want %d", tc.name, got.HighWatermark, tc.expectedEnd))
 	}
-	tc.fetched = append(tc.fetched, got.RecordBatches...)
-	valid := tc.verifyFetched()
-	if !valid {
-		return
-	}
-	last, hasBatches := lastBatch(tc.fetched)
-	if tc.expectedEnd > 0 && (!hasBatches || last.NextOffset() < tc.expectedEnd) {
-		tc.retry(nil, harmlessIfLate) // there is more
-		return
-	}
-	tc.fetched = nil
-	if tc.step == checkingEmpty {
-		tc.scheduleStep(writing)
-	} else {
-		tc.scheduleStep(deleting)
-	}
-}
-
-// lastBatch returns the last of the valid batches at the start of b.
-func lastBatch(b []byte) (last record.Batch, ok bool) {
-	for len(b) > 0 {
-		batch, rest, err := record.Cut(b)
-		if err != nil {
-			return last, ok
-		}
-		last, ok = batch, true
-		b = rest
-	}
-	return last, ok
-}
-
-// verifyFetched reports whether what was read is a prefix of what was written. It compares checksums that do not
-// depend on the compression codec. On a mismatch it reports corruption to the Watcher and schedules a new
-// read from the start.
-func (tc *TopicChurn) verifyFetched() bool {
-	rest := tc.fetched
-	var offset record.Offset
-	for i := 0; len(rest) > 0; i++ {
-		b, after, err := record.Cut(rest)
-		if err == nil && (i >= len(tc.batches) || b.BaseOffset() != offset || cleanup.Checksum(b) != cleanup.Checksum(tc.batches[i])) {
+	for data := got.RecordBatches; len(data) > 0; tc.batchesRead++ {
+		b, rest, err := record.Cut(data)
+		unread := tc.batches[tc.batchesRead:]
+		if err == nil && (len(unread) == 0 || b.BaseOffset() != tc.position || cleanup.Checksum(b) != cleanup.Checksum(unread[0])) {
 			err = errNotWritten
 		}
 		if err != nil {
-			tc.watcher.Spoiled(history.Partition{Topic: tc.name}, offset, err.Error())
-			tc.fetched = nil
-			tc.retry(nil, harmlessIfLate)
-			return false
+			tc.watcher.Spoiled(tc.partition(), tc.position, err.Error())
+			tc.batchesRead, tc.position = 0, 0
+			return errStepFailed
 		}
-		rest = after
-		offset = b.NextOffset()
+		data, tc.position = rest, b.NextOffset()
 	}
-	return true
+	if tc.position < tc.expectedEnd {
+		return errStepFailed
+	}
+	return nil
 }
 
 // nextBatch returns the batch to write. It depends only on what has been acknowledged, so a retry builds the same one.
@@ -333,44 +256,49 @@ func (tc *TopicChurn) nextBatch() record.Batch {
 	return b.Build(record.Options{Producer: &producer})
 }
 
-// write retries one batch until it is acknowledged. Sequences start at 0 in every topic.
-func (tc *TopicChurn) write() {
-	if len(tc.batches) >= tc.batchesToWrite {
-		tc.scheduleStep(reading)
-		return
+// writeBatches writes n batches and then pauses for a turn. It reports whether all were acknowledged.
+func (tc *TopicChurn) writeBatches(n int) bool {
+	for range n {
+		if !tc.perform(writing, tc.write) {
+			return false
+		}
 	}
+	return tc.perform(writing, func() error { return nil })
+}
+
+// write sends the next batch. Sequences start at 0 in every topic.
+func (tc *TopicChurn) write() error {
 	batch := tc.nextBatch()
 	if tc.ProducerExpires {
 		tc.failures = maxFailures + 1
 	}
-	req := kafka.ProduceRequest(tc.partition(), batch, tc.cluster.Timeout/2)
 	if tc.batchesAcked%8 == 0 {
-		tc.sendMarker()
+		tc.client.Go(tc.sendMarker)
 	}
-	tc.cluster.SendToLeader(tc.partition(), nil, req, func(resp kmsg.Response, err error) {
-		r, ok := resp.(*kmsg.ProduceResponse)
-		if !ok || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-			tc.retry(err, harmfulIfLate)
-			return
-		}
-		got := r.Topics[0].Partitions[0]
-		code := got.ErrorCode
-		topicIsLost := code == kafka.CodeUnknownTopic && tc.cluster.Nodes() == 1
-		isSequenceError := code == kafka.CodeOutOfOrderSequence || code == kafka.CodeDuplicateSequence || code == kafka.CodeUnknownProducer
-		switch {
-		case topicIsLost || isSequenceError:
-			tc.violate(fmt.Sprintf("%s rejects sequence %d: %s", tc.name, batch.BaseSequence(), kafka.CodeName(code)))
-		case code != 0:
-			tc.handleError(code, harmfulIfLate)
-		case record.Offset(got.BaseOffset) != tc.expectedEnd:
-			tc.violate(fmt.Sprintf("%s has put a batch at %d, want %d", tc.name, got.BaseOffset, tc.expectedEnd))
-		default:
-			tc.batches = append(tc.batches, batch)
-			tc.expectedEnd += record.Offset(batch.Count())
-			tc.batchesAcked++
-			tc.scheduleStep(writing)
-		}
-	})
+	resp, err := tc.client.SendToLeader(tc.partition(), kafka.ProduceRequest(tc.partition(), batch, tc.client.Conns.Timeout/2))
+	tc.mayArriveLate = tc.mayArriveLate || mayStillApply(resp, err)
+	got := kafka.ProducedPartition(resp)
+	if got == nil {
+		return cmp.Or(err, errStepFailed)
+	}
+	code := got.ErrorCode
+	topicIsLost := code == kafka.CodeUnknownTopic && tc.client.Conns.Nodes() == 1
+	isSequenceError := code == kafka.CodeOutOfOrderSequence || code == kafka.CodeDuplicateSequence || code == kafka.CodeUnknownProducer
+	switch {
+	case topicIsLost || isSequenceError:
+		tc.violate(fmt.Sprintf("%s rejects sequence %d: %s", tc.name, batch.BaseSequence(), kafka.CodeName(code)))
+		tc.client.Exit()
+	case code != 0:
+		tc.client.Conns.InvalidateLeaderOn(tc.partition(), code)
+		return errStepFailed
+	case record.Offset(got.BaseOffset) != tc.expectedEnd:
+		tc.violate(fmt.Sprintf("%s has put a batch at %d, want %d", tc.name, got.BaseOffset, tc.expectedEnd))
+		tc.client.Exit()
+	}
+	tc.batches = append(tc.batches, batch)
+	tc.expectedEnd += record.Offset(batch.Count())
+	tc.batchesAcked++
+	return nil
 }
 
 // sendMarker produces a transaction marker, which the broker must reject. The client does not
@@ -379,78 +307,47 @@ func (tc *TopicChurn) sendMarker() {
 	const commit = "\x00\x00\x00\x01" // version 0, type 1
 	b := record.NewBuilder().Append(churnTimestamp, []byte(commit), make([]byte, 6))
 	req := kafka.ProduceRequest(tc.partition(), b.Build(record.Options{Control: true}), time.Second)
-	tc.cluster.SendToLeader(tc.partition(), nil, req, func(resp kmsg.Response, _ error) {
-		r, ok := resp.(*kmsg.ProduceResponse)
-		if ok && len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 && r.Topics[0].Partitions[0].ErrorCode == 0 {
-			tc.cluster.Violate("Produce accepts a marker from a client")
-		}
-	})
+	resp, _ := tc.client.SendToLeader(tc.partition(), req)
+	if got := kafka.ProducedPartition(resp); got != nil && got.ErrorCode == 0 {
+		tc.client.Conns.Violate("Produce accepts a marker from a client")
+	}
 }
 
 // deleteTopic deletes the topic: by id if that is known and the request version has ids, and otherwise by name.
-func (tc *TopicChurn) deleteTopic() {
-	topic := kmsg.NewDeleteTopicsRequestTopic()
-	topic.TopicID = tc.topicID
-	if tc.topicID == [16]byte{} {
-		topic.Topic = &tc.name
+func (tc *TopicChurn) deleteTopic() error {
+	req := kafka.DeleteTopicRequest(tc.name)
+	if tc.topicID != [16]byte{} {
+		req.Topics[0] = kmsg.DeleteTopicsRequestTopic{TopicID: tc.topicID}
 	}
-	req := kmsg.NewPtrDeleteTopicsRequest()
-	req.TimeoutMillis = 5000
-	req.Topics = append(req.Topics, topic)
-	req.TopicNames = []string{tc.name} // before version 6
-	tc.cluster.Send(req, func(resp kmsg.Response, err error) {
-		const firstVersionWithIDs = 6
-		byName := req.Version < firstVersionWithIDs || topic.Topic != nil
-		r, ok := resp.(*kmsg.DeleteTopicsResponse)
-		if !ok || len(r.Topics) != 1 {
-			tc.retry(err, byName)
-			return
-		}
-		switch r.Topics[0].ErrorCode {
-		case 0, kafka.CodeUnknownTopic, kafka.CodeUnknownTopicID: // an earlier attempt succeeded
-		default:
-			tc.handleError(r.Topics[0].ErrorCode, byName)
-			return
-		}
-		tc.Passed++
-		tc.nextNode = 0
-		// There is no need to wait for other nodes if the name will change or there are none.
-		if tc.mayArriveLate || tc.cluster.Nodes() == 1 {
-			tc.startOver()
-		} else {
-			tc.scheduleStep(awaitingDeletion)
-		}
-	})
-}
-
-// startOver begins the next topic, with the same name if that is safe.
-func (tc *TopicChurn) startOver() {
-	if tc.mayArriveLate {
-		tc.useNewName()
-	} else {
-		tc.Again++
+	resp, err := tc.client.Send(req)
+	const firstVersionWithIDs = 6
+	byName := req.Version < firstVersionWithIDs || req.Topics[0].Topic != nil
+	tc.mayArriveLate = tc.mayArriveLate || byName && mayStillApply(resp, err)
+	r, ok := resp.(*kmsg.DeleteTopicsResponse)
+	if !ok || len(r.Topics) != 1 {
+		return cmp.Or(err, errStepFailed)
 	}
-	tc.scheduleStep(creating)
+	switch r.Topics[0].ErrorCode {
+	case 0, kafka.CodeUnknownTopic, kafka.CodeUnknownTopicID: // an earlier attempt succeeded
+		return nil
+	}
+	tc.client.Conns.InvalidateLeaderOn(tc.partition(), r.Topics[0].ErrorCode)
+	return errStepFailed
 }
 
 // awaitDeletion asks each node in turn whether it still knows the topic. Such a node would apply requests to
 // the deleted one. Its name can be reused only when none does.
-func (tc *TopicChurn) awaitDeletion() {
-	req := kmsg.NewPtrMetadataRequest()
-	topic := kmsg.NewMetadataRequestTopic()
-	topic.Topic = &tc.name
-	req.Topics = append(req.Topics, topic)
-	tc.cluster.SendToNode(tc.nextNode, req, func(resp kmsg.Response, err error) {
+func (tc *TopicChurn) awaitDeletion() (gone bool) {
+	node := 0
+	return tc.perform(awaitingDeletion, func() error {
+		resp, _ := tc.client.SendToNode(node, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &tc.name}}})
 		r, ok := resp.(*kmsg.MetadataResponse)
 		if !ok || len(r.Topics) != 1 || r.Topics[0].ErrorCode != kafka.CodeUnknownTopic {
-			tc.retry(nil, harmlessIfLate)
-			return
+			return errStepFailed
 		}
-		tc.nextNode++
-		if tc.nextNode < tc.cluster.Nodes() {
-			tc.scheduleTurn(time.Millisecond)
-			return
+		if node++; node < tc.client.Conns.Nodes() {
+			return errNextNode
 		}
-		tc.startOver()
+		return nil
 	})
 }

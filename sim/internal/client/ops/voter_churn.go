@@ -1,27 +1,21 @@
 package ops
 
 import (
-	"math/rand/v2"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
 // VoterChurn is a client that changes the quorum's voters as operators do during an outage: through any node, without
 // waiting for responses, with early retries, and from stale information. If a run has several, they do not coordinate.
-// The client acts in turns, the times at which the run's schedule calls Happen.
 type VoterChurn struct {
-	k        *kernel.Kernel
-	cluster  *kafka.Cluster
-	maxPause time.Duration
-	turns    *schedule.Turns
-	rng      *rand.Rand // of this turn
-	retired  bool
-	inFlight int // requests in flight
+	k      *kernel.Kernel
+	client *sequential.Client
 
 	members []quorumMember // as last described
 
@@ -42,62 +36,46 @@ const minVoters = 2
 
 // NewVoterChurn starts a client that pauses for up to maxPause between turns.
 func NewVoterChurn(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration) *VoterChurn {
-	vc := &VoterChurn{k: k, cluster: c, maxPause: maxPause, turns: turns, rng: turns.Random(), Done: map[string]int64{}}
-	vc.scheduleTurn()
+	vc := &VoterChurn{k: k, client: sequential.New(c, turns, maxPause), Done: map[string]int64{}}
+	vc.client.TakeTurns(vc.takeTurn)
 	return vc
 }
 
 // Retire makes the client begin no more operations.
-func (vc *VoterChurn) Retire() { vc.retired = true }
+func (vc *VoterChurn) Retire() { vc.client.Retire() }
 
 // Idle reports whether no request is in flight.
-func (vc *VoterChurn) Idle() bool { return vc.inFlight == 0 }
-
-func (vc *VoterChurn) scheduleTurn() {
-	vc.turns.Schedule(kernel.Between(vc.rng, 0, vc.maxPause), vc, 0)
-}
+func (vc *VoterChurn) Idle() bool { return vc.client.Idle() }
 
 // Happen implements kernel.Handler.
-func (vc *VoterChurn) Happen(kernel.EventType, uint64) {
-	if vc.retired {
-		return
-	}
-	vc.rng = vc.turns.Begin()
-	if vc.rng.IntN(3) == 0 || len(vc.members) == 0 {
-		vc.turns.Describe("describe the quorum")
-		vc.describeQuorum()
+func (vc *VoterChurn) Happen(what kernel.EventType, arg uint64) { vc.client.Happen(what, arg) }
+
+func (vc *VoterChurn) takeTurn() {
+	if vc.client.Rand.IntN(3) == 0 || len(vc.members) == 0 {
+		vc.client.Describe("describe the quorum")
+		vc.client.Go(vc.describeQuorum)
 	} else {
-		vc.turns.Describe("change the voters")
-		for range 1 + vc.rng.IntN(3) {
-			vc.changeRandomMember()
+		vc.client.Describe("change the voters")
+		for range 1 + vc.client.Rand.IntN(3) {
+			vc.client.Go(vc.changeRandomMember)
 		}
 	}
-	vc.scheduleTurn()
-}
-
-func (vc *VoterChurn) send(node int, req kmsg.Request, callback kafka.Callback) {
-	vc.inFlight++
-	vc.cluster.SendToNode(node, req, func(resp kmsg.Response, err error) {
-		vc.inFlight--
-		callback(resp, err)
-	})
 }
 
 // describeQuorum refreshes the list of members.
 func (vc *VoterChurn) describeQuorum() {
-	vc.send(vc.rng.IntN(vc.cluster.Nodes()), kafka.DescribeQuorumRequest(), func(resp kmsg.Response, err error) {
-		voters, observers, ok := decodeQuorum(resp)
-		if !ok {
-			return
-		}
-		vc.members = vc.members[:0]
-		for _, v := range voters {
-			vc.members = append(vc.members, quorumMember{v.ReplicaID, v.ReplicaDirectoryID, true})
-		}
-		for _, o := range observers {
-			vc.members = append(vc.members, quorumMember{o.ReplicaID, o.ReplicaDirectoryID, false})
-		}
-	})
+	resp, _ := vc.client.SendToNode(vc.client.Rand.IntN(vc.client.Conns.Nodes()), kafka.DescribeQuorumRequest())
+	voters, observers, ok := decodeQuorum(resp)
+	if !ok {
+		return
+	}
+	vc.members = vc.members[:0]
+	for _, v := range voters {
+		vc.members = append(vc.members, quorumMember{v.ReplicaID, v.ReplicaDirectoryID, true})
+	}
+	for _, o := range observers {
+		vc.members = append(vc.members, quorumMember{o.ReplicaID, o.ReplicaDirectoryID, false})
+	}
 }
 
 // changeRandomMember adds or removes a random member, and updates the client's own list as if that had succeeded.
@@ -108,7 +86,7 @@ func (vc *VoterChurn) changeRandomMember() {
 			voters++
 		}
 	}
-	m := &vc.members[vc.rng.IntN(len(vc.members))]
+	m := &vc.members[vc.client.Rand.IntN(len(vc.members))]
 	if m.node <= vc.Stable || m.isVoter && voters <= minVoters {
 		return
 	}
@@ -126,18 +104,17 @@ func (vc *VoterChurn) requestChange(m quorumMember, attempts int) {
 		kind = "voter added in haste"
 		add := kmsg.NewPtrAddRaftVoterRequest()
 		add.VoterID, add.VoterDirectoryID = m.node, m.directory
-		add.TimeoutMillis = int32(kernel.Between(vc.rng, 20*time.Millisecond, 2*time.Second).Milliseconds())
-		add.AckWhenCommitted = vc.rng.IntN(3) > 0
+		add.TimeoutMillis = int32(kernel.Between(vc.client.Rand, 20*time.Millisecond, 2*time.Second).Milliseconds())
+		add.AckWhenCommitted = vc.client.Rand.IntN(3) > 0
 		req = add
 	}
-	node := vc.rng.IntN(vc.cluster.Nodes())
-	vc.k.Trace.Event(vc.cluster.Name, kind, uint64(m.node), uint64(node), 0)
-	vc.send(node, req, func(resp kmsg.Response, err error) {
-		switch {
-		case err == nil && voterChangeCode(resp) == 0:
-			vc.Done[kind]++
-		case attempts > 1 && !vc.retired && vc.rng.IntN(2) == 0:
-			vc.requestChange(m, attempts-1)
-		}
-	})
+	node := vc.client.Rand.IntN(vc.client.Conns.Nodes())
+	vc.k.Trace.Event(vc.client.Conns.Name, kind, uint64(m.node), uint64(node), 0)
+	resp, _ := vc.client.SendToNode(node, req)
+	switch {
+	case kafka.ErrorCode(resp) == 0:
+		vc.Done[kind]++
+	case attempts > 1 && !vc.client.Retired() && vc.client.Rand.IntN(2) == 0:
+		vc.requestChange(m, attempts-1)
+	}
 }
