@@ -20,6 +20,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -58,59 +59,32 @@ type Workload struct {
 // Partitions lists the inputs and the outputs.
 func (w *Workload) Partitions() []history.Partition { return slices.Concat(w.Inputs, w.Outputs) }
 
-// Client runs one operation, such as a transaction, per turn. A turn starts when the run's schedule calls
-// Happen, and ends when no request or timer of the operation is outstanding.
+// Client runs one operation, such as a transaction, per turn.
 type Client struct {
 	*Workload
-	conns    *kafka.Cluster
-	turns    *schedule.Turns
-	rng      *rand.Rand // of the current turn
-	act      func()     // starts the operation of a turn
-	maxPause time.Duration
+	*sequential.Client
+	act   func()                // the operation of a turn
+	reads *sequential.WaitGroup // those that overlap the operation; the turn waits for them
 
-	outstanding   int  // requests and timers of the turn
-	timers        int  // the timers among those
 	lateRequests  int  // delayed copies of requests (see LatePercent), which may outlive their turn
 	mayArriveLate bool // a request without a response may still arrive
-	retired       bool
 }
 
 func (w *Workload) newClient(name string, maxPause time.Duration) *Client {
-	c := &Client{Workload: w, conns: w.Connect(), turns: w.Turns(name), maxPause: maxPause}
-	c.turns.Schedule(kernel.Between(c.turns.Random(), 0, maxPause), c, 0)
+	c := &Client{Workload: w, Client: sequential.New(w.Connect(), w.Turns(name), maxPause)}
+	c.reads = c.NewWaitGroup()
+	c.TakeTurns(func() {
+		c.act()
+		c.reads.Wait()
+	})
 	return c
 }
 
 // Retire stops the client. It leaves its transaction to time out.
-func (c *Client) Retire() { c.retired = true }
-
-// Retired reports whether the client has stopped.
-func (c *Client) Retired() bool { return c.retired }
+func (c *Client) Retire() { c.Halt() }
 
 // Idle reports whether no request is in flight.
-func (c *Client) Idle() bool { return c.outstanding-c.timers+c.lateRequests == 0 }
-
-// Happen starts a turn. The call of act counts as outstanding itself, so that resume ends the turn even if
-// act sends nothing. It implements kernel.Handler.
-func (c *Client) Happen(kernel.EventType, uint64) {
-	if !c.retired {
-		c.rng = c.turns.Begin()
-		c.outstanding = 1
-		c.resume(c.act)
-	}
-}
-
-// resume is called when an outstanding request or timer has completed. It continues the operation with next,
-// unless the client has retired, and schedules the next turn if nothing is outstanding any more.
-func (c *Client) resume(next func()) {
-	if !c.retired {
-		next()
-	}
-	c.outstanding--
-	if c.outstanding == 0 {
-		c.turns.Schedule(kernel.Between(c.rng, 0, c.maxPause), c, 0)
-	}
-}
+func (c *Client) Idle() bool { return c.Client.Idle() && c.lateRequests == 0 }
 
 // timer adapts a function to kernel.Handler.
 type timer func()
@@ -118,38 +92,16 @@ type timer func()
 // Happen implements kernel.Handler.
 func (t timer) Happen(kernel.EventType, uint64) { t() }
 
-// sleep calls next after a random time.
-func (c *Client) sleep(atMost time.Duration, next func()) {
-	c.outstanding++
-	c.timers++
-	c.Kernel.After(kernel.Between(c.rng, 0, atMost), timer(func() {
-		c.timers--
-		c.resume(next)
-	}), 0, 0)
-}
+func (c *Client) sleepUpTo(limit time.Duration) { c.Sleep(kernel.Between(c.Rand, 0, limit)) }
 
 func pick[T any](rng *rand.Rand, list []T) T { return list[rng.IntN(len(list))] }
 
 // A sendFunc sends a new copy of one message whenever it is called.
 type sendFunc func(*kafka.Cluster, kafka.Callback)
 
-// noResponse is the error code of a request that got no response. Kafka's own codes start at -1.
-const noResponse = -2
-
-// errorCode returns the first error code in a response, 0 if it has none, or noResponse if resp is nil.
-func errorCode(resp kmsg.Response) int16 {
-	if resp == nil {
-		return noResponse
-	}
-	if codes := kafka.ErrorCodes(resp); len(codes) > 0 {
-		return codes[0]
-	}
-	return 0
-}
-
 func isRetriable(code int16) bool {
 	switch code {
-	case noResponse, kerr.ConcurrentTransactions.Code, kerr.OperationNotAttempted.Code:
+	case kafka.CodeNoResponse, kerr.ConcurrentTransactions.Code, kerr.OperationNotAttempted.Code:
 		return true
 	}
 	return kerr.IsRetriable(kerr.ErrorForCode(code))
@@ -158,30 +110,25 @@ func isRetriable(code int16) bool {
 // maxAttempts is low, so that clients also give up requests that may yet succeed.
 const maxAttempts = 6
 
-// sendWithRetries sends a request up to attempts times, with a growing backoff, until its result is not retriable. done
-// gets the last response, which may be nil, and its error code.
-func (c *Client) sendWithRetries(send sendFunc, attempts int, done func(resp kmsg.Response, code int16)) {
-	c.outstanding++
-	send(c.conns, func(resp kmsg.Response, err error) {
+// sendWithRetries sends a request up to attempts times, with a growing backoff, until its result is not retriable. It
+// returns the last response, which may be nil, and its error code.
+func (c *Client) sendWithRetries(send sendFunc, attempts int) (kmsg.Response, int16) {
+	for ; ; attempts-- {
+		resp, err := c.Await(func(done kafka.Callback) { send(c.Conns, done) })
 		if err != nil && !errors.Is(err, kafka.ErrNotSent) {
 			c.mayArriveLate = true
 		}
-		c.resume(func() {
-			code := errorCode(resp)
-			if attempts > 1 && isRetriable(code) {
-				maxBackoff := 400 * time.Millisecond / time.Duration(attempts)
-				if c.Eager && code == kerr.ConcurrentTransactions.Code {
-					maxBackoff /= 4 // the previous transaction only has to write its markers
-				}
-				c.sleep(maxBackoff, func() { c.sendWithRetries(send, attempts-1, done) })
-			} else {
-				done(resp, code)
-			}
-		})
-	})
+		code := kafka.ErrorCode(resp)
+		if attempts <= 1 || !isRetriable(code) {
+			return resp, code
+		}
+		maxBackoff := 400 * time.Millisecond / time.Duration(attempts)
+		if c.Eager && code == kerr.ConcurrentTransactions.Code {
+			maxBackoff /= 4 // the previous transaction only has to write its markers
+		}
+		c.sleepUpTo(maxBackoff)
+	}
 }
-
-func ignoreResponse(kmsg.Response, int16) {}
 
 // message is a pointer to a request struct. toLeader and toCoordinator take the struct by value and send a
 // new copy for each attempt, because a connection sets the version of the request that it sends.
@@ -195,7 +142,7 @@ type message[T any] interface {
 func toLeader[T any, P message[T]](p history.Partition, req T) sendFunc {
 	return func(conns *kafka.Cluster, callback kafka.Callback) {
 		conns.SendToLeader(p, nil, P(new(req)), func(resp kmsg.Response, err error) {
-			if isRetriable(errorCode(resp)) {
+			if isRetriable(kafka.ErrorCode(resp)) {
 				conns.InvalidateLeader(p)
 			}
 			callback(resp, err)
@@ -208,7 +155,7 @@ func toLeader[T any, P message[T]](p history.Partition, req T) sendFunc {
 func toCoordinator[T any, P message[T]](key kafka.CoordinatorKey, req T) sendFunc {
 	return func(conns *kafka.Cluster, callback kafka.Callback) {
 		conns.SendToCoordinatorOf(key, P(new(req)), func(resp kmsg.Response, err error) {
-			if code := errorCode(resp); code == kafka.CodeNotCoordinator || code == kafka.CodeCoordinatorNotAvailable {
+			if code := kafka.ErrorCode(resp); code == kafka.CodeNotCoordinator || code == kafka.CodeCoordinatorNotAvailable {
 				conns.InvalidateCoordinatorOf(key)
 			}
 			callback(resp, err)

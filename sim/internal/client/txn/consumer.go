@@ -21,28 +21,28 @@ const currentLeader = -1
 func (w *Workload) StartConsumer(maxPause time.Duration) *Client {
 	c := w.newClient("txn-consumer", maxPause)
 	c.act = func() {
-		p := pick(c.rng, w.Partitions())
+		p := pick(c.Rand, w.Partitions())
 		node := currentLeader
-		c.turns.Describe("read committed records of " + p.String())
-		if c.rng.IntN(2) == 0 {
-			node = c.rng.IntN(c.conns.Nodes())
+		c.Describe("read committed records of " + p.String())
+		if c.Rand.IntN(2) == 0 {
+			node = c.Rand.IntN(c.Conns.Nodes())
 		}
-		if slices.Contains(w.Inputs, p) && c.rng.IntN(3) == 0 {
-			c.fetchStableOffset(p, maxAttempts, func(record.Offset) {})
+		if slices.Contains(w.Inputs, p) && c.Rand.IntN(3) == 0 {
+			c.reads.Go(func() { c.fetchStableOffset(p, maxAttempts) })
 		}
-		if w.Eager && c.rng.IntN(5) == 0 {
-			c.lookUpCommitted(p)
+		if w.Eager && c.Rand.IntN(5) == 0 {
+			c.reads.Go(func() { c.lookUpCommitted(p) })
 		}
-		if c.rng.IntN(5) == 0 {
-			c.listOffset(p, kafka.LatestTimestamp, func(record.Offset) {})
+		if c.Rand.IntN(5) == 0 {
+			c.listOffset(p, kafka.LatestTimestamp)
 			return
 		}
 		// Start up to 255 offsets before the last stable offset, usually close to it.
 		lastStable := w.Ledger.LastStable(p)
-		window := 1 << c.rng.IntN(9)
-		from := max(0, lastStable-record.Offset(c.rng.IntN(window)))
-		maxBytes := c.Boundary.ByteLimit(c.rng, int32(64)<<c.rng.IntN(8), 0)
-		c.fetch(p, node, from, maxBytes, func([]record.Offset, record.Offset) {})
+		window := 1 << c.Rand.IntN(9)
+		from := max(0, lastStable-record.Offset(c.Rand.IntN(window)))
+		maxBytes := c.Boundary.ByteLimit(c.Rand, int32(64)<<c.Rand.IntN(8), 0)
+		c.fetch(p, node, from, maxBytes)
 	}
 	return c
 }
@@ -51,50 +51,51 @@ func (w *Workload) StartConsumer(maxPause time.Duration) *Client {
 func (w *Workload) StartScanner() *Client {
 	c := w.newClient("txn-scanner", 10*time.Millisecond)
 	remaining := w.Partitions()
-	var read func(from, end record.Offset)
-	read = func(from, end record.Offset) {
-		if from >= end {
-			remaining = remaining[1:]
-			c.retired = len(remaining) == 0
-			return
-		}
-		c.fetch(remaining[0], currentLeader, from, 1<<20, func(_ []record.Offset, next record.Offset) {
-			if next > from {
-				read(next, end)
-			}
-		})
-	}
-	// Each turn reads the first remaining partition. After a failure, the next turn starts it again.
 	c.act = func() {
-		c.listOffset(remaining[0], kafka.LatestTimestamp, func(end record.Offset) {
-			c.listOffset(remaining[0], kafka.EarliestTimestamp, func(start record.Offset) { read(start, end) })
-		})
+		if c.scan(remaining[0]) {
+			remaining = remaining[1:]
+		}
+		if len(remaining) == 0 {
+			c.Retire()
+		}
 	}
 	return c
 }
 
-// listOffset sends a read_committed ListOffsets and calls next if it succeeds. The ledger checks that
+// scan reads a partition from its start, and reports whether it has reached the last stable offset.
+func (c *Client) scan(p history.Partition) bool {
+	end, ok := c.listOffset(p, kafka.LatestTimestamp)
+	if !ok {
+		return false
+	}
+	from, ok := c.listOffset(p, kafka.EarliestTimestamp)
+	for ok && from < end {
+		_, next := c.fetch(p, currentLeader, from, 1<<20)
+		from, ok = next, next > from
+	}
+	return ok
+}
+
+// listOffset sends a read_committed ListOffsets, and reports whether it succeeded. The ledger checks that
 // the last stable offset is not below the one known when the request was sent.
-func (c *Client) listOffset(p history.Partition, target record.Timestamp, next func(record.Offset)) {
+func (c *Client) listOffset(p history.Partition, target record.Timestamp) (record.Offset, bool) {
 	atLeast := c.Ledger.LastStable(p)
 	req := kafka.ListOffsetsRequest(p, target, -1)
 	req.IsolationLevel = kafka.ReadCommitted
-	c.sendWithRetries(toLeader(p, *req), 1, func(resp kmsg.Response, code int16) {
-		if code != 0 {
-			return
-		}
-		offset := record.Offset(resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset)
-		if target == kafka.LatestTimestamp {
-			c.Ledger.CheckLastStableOffset(p, offset, atLeast)
-		}
-		next(offset)
-	})
+	resp, code := c.sendWithRetries(toLeader(p, *req), 1)
+	if code != 0 {
+		return 0, false
+	}
+	offset := record.Offset(resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset)
+	if target == kafka.LatestTimestamp {
+		c.Ledger.CheckLastStableOffset(p, offset, atLeast)
+	}
+	return offset, true
 }
 
-// fetch reads once with read_committed from the node with the given index, or from the leader. If that
-// succeeds, done gets the offsets of the records that an application would see, and the next position.
-func (c *Client) fetch(p history.Partition, node int, from record.Offset, maxBytes int32,
-	done func(delivered []record.Offset, next record.Offset)) {
+// fetch reads once with read_committed from the node with the given index, or from the leader. It returns the
+// offsets of the records that an application would see, and the next position, which is from after a failure.
+func (c *Client) fetch(p history.Partition, node int, from record.Offset, maxBytes int32) (delivered []record.Offset, next record.Offset) {
 	req := *kafka.FetchRequest(p, from, maxBytes)
 	req.IsolationLevel = kafka.ReadCommitted
 	req.MinBytes, req.MaxWaitMillis = 1, int32(min(c.Timeout.Milliseconds(), 50))
@@ -103,21 +104,20 @@ func (c *Client) fetch(p history.Partition, node int, from record.Offset, maxByt
 		req.Rack = kafka.Rack(node)
 		send = func(conns *kafka.Cluster, callback kafka.Callback) { conns.SendToNode(node, &req, callback) }
 	}
-	c.sendWithRetries(send, 1, func(resp kmsg.Response, code int16) {
-		if code != 0 {
-			return
-		}
-		got := &resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
-		cachedLeader := c.conns.Leader(p)
-		fromFollower := node != currentLeader && cachedLeader >= 0 && cachedLeader != node
-		if fromFollower && len(got.RecordBatches) > 0 {
-			c.Count("read from a follower")
-		}
-		delivered, next := c.deliver(p, from, got)
-		// Only the upper bound is checked (-1 is no lower bound), since a follower may lag.
-		c.Ledger.CheckLastStableOffset(p, record.Offset(got.LastStableOffset), -1)
-		done(delivered, next)
-	})
+	resp, code := c.sendWithRetries(send, 1)
+	if code != 0 {
+		return nil, from
+	}
+	got := &resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
+	cachedLeader := c.Conns.Leader(p)
+	fromFollower := node != currentLeader && cachedLeader >= 0 && cachedLeader != node
+	if fromFollower && len(got.RecordBatches) > 0 {
+		c.Count("read from a follower")
+	}
+	delivered, next = c.deliver(p, from, got)
+	// Only the upper bound is checked (-1 is no lower bound), since a follower may lag.
+	c.Ledger.CheckLastStableOffset(p, record.Offset(got.LastStableOffset), -1)
+	return delivered, next
 }
 
 // deliver returns the offsets of the records in a response that an application would see, and the next
@@ -129,7 +129,7 @@ func (c *Client) deliver(p history.Partition, from record.Offset,
 		return cmp.Compare(a.FirstOffset, b.FirstOffset)
 	}
 	if !slices.IsSortedFunc(got.AbortedTransactions, byFirstOffset) {
-		c.conns.Violate("Fetch lists aborted transactions out of order")
+		c.Conns.Violate("Fetch lists aborted transactions out of order")
 	}
 	next = from
 	for _, b := range c.Consume(p, from, got.RecordBatches) {

@@ -14,40 +14,33 @@ import (
 // that, because a transaction is open only briefly. Only an eager producer adds the step: always until its first
 // commit, and one time in eight after that.
 func (t *transaction) withObservation(read func(), steps ...func()) []func() {
-	if !t.Eager || t.commits > 0 && t.rng.IntN(8) > 0 {
+	if !t.Eager || t.commits > 0 && t.Rand.IntN(8) > 0 {
 		return steps
 	}
 	return append(steps, func() {
-		read()
-		// Keep the transaction open for about as long as the read takes. The timer counts as a request of this
-		// step, so the step does not end before it. run without steps then ends the transaction.
-		t.pendingRequests++
-		t.sleep(t.Timeout/4, func() {
-			t.pendingRequests--
-			t.run()
-		})
+		t.reads.Go(read)
+		t.sleepUpTo(t.Timeout / 4) // keeps the transaction open for about as long as the read takes
 	})
 }
 
 // lookUpCommitted looks up a recent timestamp, or the greatest, with read_committed. The result must be the
 // right one among the records below the last stable offset.
 func (c *Client) lookUpCommitted(p history.Partition) {
-	target := c.WallClock() - record.Timestamp(c.rng.IntN(1<<c.rng.IntN(12)))
-	if c.rng.IntN(2) == 0 {
+	target := c.WallClock() - record.Timestamp(c.Rand.IntN(1<<c.Rand.IntN(12)))
+	if c.Rand.IntN(2) == 0 {
 		target = kafka.MaxTimestamp
 	}
 	stableEnd := c.Ledger.LastStable(p)
 	req := kafka.ListOffsetsRequest(p, target, -1)
 	req.IsolationLevel = kafka.ReadCommitted
-	c.sendWithRetries(toLeader(p, *req), 1, func(resp kmsg.Response, code int16) {
-		if code != 0 {
-			return
-		}
-		got := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
-		result := cleanup.LookupResult{Offset: record.Offset(got.Offset), Timestamp: record.Timestamp(got.Timestamp)}
-		// The record found must be below the last stable offset, so the offset after it must not pass an open
-		// transaction. -1 means that there is no lower bound.
-		c.Ledger.CheckLastStableOffset(p, result.Offset+1, -1)
-		c.OnTimestampLookup(p, target, stableEnd, result)
-	})
+	resp, code := c.sendWithRetries(toLeader(p, *req), 1)
+	if code != 0 {
+		return
+	}
+	got := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
+	result := cleanup.LookupResult{Offset: record.Offset(got.Offset), Timestamp: record.Timestamp(got.Timestamp)}
+	// The record found must be below the last stable offset, so the offset after it must not pass an open
+	// transaction. -1 means that there is no lower bound.
+	c.Ledger.CheckLastStableOffset(p, result.Offset+1, -1)
+	c.OnTimestampLookup(p, target, stableEnd, result)
 }

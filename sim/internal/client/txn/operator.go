@@ -22,16 +22,16 @@ func (w *Workload) StartOperator(maxPause time.Duration) *Client {
 		partitions = append(partitions, history.Partition{Topic: metadata.TransactionState, Index: i})
 	}
 	send := func(description string, req kmsg.Request) {
-		c.turns.Describe(description)
-		c.sendWithRetries(func(conns *kafka.Cluster, callback kafka.Callback) { conns.Send(req, callback) }, 1, ignoreResponse)
+		c.Describe(description)
+		_, _ = c.Send(req)
 	}
 	scratchExists := false
 	c.act = func() {
 		name := w.ScratchTopic.Name
 		// Turns that do not reassign alternate between creating and deleting, whether or not the previous
 		// request succeeded.
-		if w.MayReassign && c.rng.IntN(3) > 0 {
-			send(w.DrawReassignment(pick(c.rng, partitions), c.conns.Nodes(), c.rng))
+		if w.MayReassign && c.Rand.IntN(3) > 0 {
+			send(w.DrawReassignment(pick(c.Rand, partitions), c.Conns.Nodes(), c.Rand))
 			return
 		}
 		scratchExists = !scratchExists

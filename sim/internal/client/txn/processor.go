@@ -33,19 +33,20 @@ func (p processor) poll() {
 	if len(assignment.Partitions) == 0 {
 		return
 	}
-	source := p.Inputs[pick(p.rng, assignment.Partitions)]
-	p.turns.Describe("process " + source.String())
+	source := p.Inputs[pick(p.Rand, assignment.Partitions)]
+	p.Describe("process " + source.String())
 	const skipBump = false // always get a new epoch if the protocol calls for one
-	p.ensureEpoch(skipBump, func() {
-		p.fetchStableOffset(source, maxAttempts, func(from record.Offset) {
-			const maxBytes = 400
-			p.fetch(source, currentLeader, from, maxBytes, func(inputs []record.Offset, next record.Offset) {
-				if next > from {
-					p.process(assignment, source, inputs, next)
-				}
-			})
-		})
-	})
+	if !p.ensureEpoch(skipBump) {
+		return
+	}
+	from, ok := p.fetchStableOffset(source, maxAttempts)
+	if !ok {
+		return
+	}
+	const maxBytes = 400
+	if inputs, next := p.fetch(source, currentLeader, from, maxBytes); next > from {
+		p.process(assignment, source, inputs, next)
+	}
 }
 
 // process runs one transaction in three steps: it adds the output partition and the group to the
@@ -53,9 +54,9 @@ func (p processor) poll() {
 // the offsets of the consumed records. It may be empty if they were all aborted.
 func (p processor) process(assignment member.Assignment, source history.Partition, inputs []record.Offset, next record.Offset) {
 	t := p.begin()
-	sink := pick(p.rng, p.Outputs)
+	sink := pick(p.Rand, p.Outputs)
 	addToTransaction := func() {
-		t.addPartitions(sink)
+		t.step.Go(func() { t.addPartitions(sink) })
 		t.addOffsets()
 	}
 	writeOutputs := func() {
@@ -65,41 +66,38 @@ func (p processor) process(assignment member.Assignment, source history.Partitio
 		}
 	}
 	commitOffset := func() {
-		t.commitOffset(assignment, source, next, func(_ kmsg.Response, code int16) {
-			switch code {
-			case kafka.CodeUnknownMember, kafka.CodeIllegalGeneration, kafka.CodeStaleMemberEpoch, kafka.CodeGroupNotFound:
-				p.Count("processor fenced by its group")
-			}
-			// Under KIP-848 a member can revoke a partition and keep its epoch, so an
-			// application must not commit across a revocation.
-			t.failed = t.failed || p.member.RevokedWithinEpoch(assignment)
-		})
+		switch t.commitOffset(assignment, source, next) {
+		case kafka.CodeUnknownMember, kafka.CodeIllegalGeneration, kafka.CodeStaleMemberEpoch, kafka.CodeGroupNotFound:
+			p.Count("processor fenced by its group")
+		}
+		// Under KIP-848 a member can revoke a partition and keep its epoch, so an
+		// application must not commit across a revocation.
+		t.failed = t.failed || p.member.RevokedWithinEpoch(assignment)
 	}
 	// The transaction may also fetch the offset before it ends, to check that the pending commit is not visible.
-	fetchOffset := func() { p.fetchStableOffset(source, 1, func(record.Offset) {}) }
+	fetchOffset := func() { p.fetchStableOffset(source, 1) }
 	t.run(t.withObservation(fetchOffset, addToTransaction, writeOutputs, commitOffset)...)
 }
 
-// fetchStableOffset fetches the group's committed offset with RequireStable (KIP-447). On success it calls next with
-// that offset, or with 0 if there is none. The ledger, which records all transactions of the run, checks that the
+// fetchStableOffset fetches the group's committed offset with RequireStable (KIP-447). On success it returns
+// that offset, or 0 if there is none. The ledger, which records all transactions of the run, checks that the
 // offset is not older than the commits acknowledged before the request, and that those pending then have ended.
-func (c *Client) fetchStableOffset(p history.Partition, attempts int, next func(record.Offset)) {
+func (c *Client) fetchStableOffset(p history.Partition, attempts int) (record.Offset, bool) {
 	pending := c.Ledger.PendingOffsets(p)
 	atLeast := c.Ledger.CommittedOffset(p)
 	req := kafka.OffsetFetchRequest(Group, p)
 	req.RequireStable = true
-	c.sendWithRetries(toCoordinator(kafka.CoordinatorKey{Name: Group}, *req), attempts, func(resp kmsg.Response, code int16) {
-		if code != 0 {
-			return
-		}
-		offset, metadata, _, ok := kafka.DecodeOffsetFetch(resp.(*kmsg.OffsetFetchResponse))
-		if !ok {
-			c.conns.Violate("OffsetFetch response does not match the request")
-		}
-		c.Ledger.CheckFetchedOffset(p, record.Offset(offset), metadata, atLeast)
-		c.Ledger.CheckNonePending(pending)
-		next(record.Offset(max(offset, 0)))
-	})
+	resp, code := c.sendWithRetries(toCoordinator(kafka.CoordinatorKey{Name: Group}, *req), attempts)
+	if code != 0 {
+		return 0, false
+	}
+	offset, metadata, _, ok := kafka.DecodeOffsetFetch(resp.(*kmsg.OffsetFetchResponse))
+	if !ok {
+		c.Conns.Violate("OffsetFetch response does not match the request")
+	}
+	c.Ledger.CheckFetchedOffset(p, record.Offset(offset), metadata, atLeast)
+	c.Ledger.CheckNonePending(pending)
+	return record.Offset(max(offset, 0)), true
 }
 
 // StartOutputAuditor starts a client that compares the outputs with the committed offsets, and
@@ -108,14 +106,17 @@ func (w *Workload) StartOutputAuditor() *Client {
 	c := w.newClient("txn-auditor", 10*time.Millisecond)
 	remaining := w.Inputs
 	c.act = func() {
-		c.fetchStableOffset(remaining[0], maxAttempts, func(committed record.Offset) {
-			verified := c.Ledger.CheckOutputs(remaining[0], committed)
-			for range verified {
-				c.Count("output verified")
-			}
-			remaining = remaining[1:]
-			c.retired = len(remaining) == 0
-		})
+		committed, ok := c.fetchStableOffset(remaining[0], maxAttempts)
+		if !ok {
+			return
+		}
+		verified := c.Ledger.CheckOutputs(remaining[0], committed)
+		for range verified {
+			c.Count("output verified")
+		}
+		if remaining = remaining[1:]; len(remaining) == 0 {
+			c.Retire()
+		}
 	}
 	return c
 }

@@ -22,8 +22,7 @@ type ProducerConfig struct {
 	Version2 bool
 }
 
-// producer is a transactional producer. This file manages its producer id and epoch (ensureEpoch), and
-// sends its requests (send). transaction.go runs a transaction with them.
+// producer is a transactional producer.
 //
 // Unless it is well behaved, the producer also sends late requests: copies that travel on other connections
 // after a delay. They imitate a request that the network has held back, which may reach the broker during a
@@ -46,7 +45,7 @@ func (w *Workload) newProducer(cfg ProducerConfig, maxPause time.Duration) *prod
 	p := &producer{Client: w.newClient(cfg.Name, maxPause), ProducerConfig: cfg, lateConns: w.Connect(), timeout: w.TransactionTimeout}
 	// The request versions select the transaction protocol. InitProducerId 3 is the first that can bump an
 	// epoch (KIP-360), and TxnOffsetCommit 3 the first with a group generation (KIP-447).
-	for _, conns := range []*kafka.Cluster{p.conns, p.lateConns} {
+	for _, conns := range []*kafka.Cluster{p.Conns, p.lateConns} {
 		conns.Require(kmsg.InitProducerID, 3, 5)
 		if cfg.Version2 {
 			conns.Require(kmsg.Produce, 12, 13)
@@ -69,7 +68,7 @@ func (p *producer) coordinator() kafka.CoordinatorKey {
 
 // misbehaves returns true with the given probability, and never for a well-behaved producer.
 func (p *producer) misbehaves(percent int) bool {
-	return !p.wellBehaved && kernel.Percent(p.rng, percent)
+	return !p.wellBehaved && kernel.Percent(p.Rand, percent)
 }
 
 // allowedFatalErrors are the errors that are not retriable and that a correct producer can get.
@@ -80,21 +79,20 @@ var allowedFatalErrors = []*kerr.Error{
 }
 
 // send sends a request with retries, and reports an error code that a correct producer must never get.
-// Sometimes it also sends the request late, or only late, in which case done gets noResponse.
-func (p *producer) send(r sendFunc, done func(resp kmsg.Response, code int16)) {
+// Sometimes it also sends the request late, or only late, in which case the code is kafka.CodeNoResponse.
+func (p *producer) send(r sendFunc) (kmsg.Response, int16) {
 	if p.misbehaves(p.LatePercent) {
 		p.sendLate(r)
-		if p.rng.IntN(6) == 0 {
-			p.sleep(0, func() { done(nil, noResponse) })
-			return
+		if p.Rand.IntN(6) == 0 {
+			p.sleepUpTo(0)
+			return nil, kafka.CodeNoResponse
 		}
 	}
-	p.sendWithRetries(r, maxAttempts, func(resp kmsg.Response, code int16) {
-		if code != 0 && !isRetriable(code) && !slices.Contains(allowedFatalErrors, kerr.TypedErrorForCode(code)) {
-			p.conns.Violate(fmt.Sprintf("%s: %s to a transactional producer", kmsg.NameForKey(resp.Key()), kafka.CodeName(code)))
-		}
-		done(resp, code)
-	})
+	resp, code := p.sendWithRetries(r, maxAttempts)
+	if code != 0 && !isRetriable(code) && !slices.Contains(allowedFatalErrors, kerr.TypedErrorForCode(code)) {
+		p.Conns.Violate(fmt.Sprintf("%s: %s to a transactional producer", kmsg.NameForKey(resp.Key()), kafka.CodeName(code)))
+	}
+	return resp, code
 }
 
 // sendLate sends a copy of r on other connections after a random delay, and ignores the response.
@@ -102,25 +100,23 @@ func (p *producer) sendLate(r sendFunc) {
 	p.Count("late request")
 	p.lateRequests++
 	p.mayArriveLate = true
-	maxDelay := time.Millisecond << p.rng.IntN(10)
-	p.Kernel.After(kernel.Between(p.rng, 0, maxDelay), timer(func() {
+	maxDelay := time.Millisecond << p.Rand.IntN(10)
+	p.Kernel.After(kernel.Between(p.Rand, 0, maxDelay), timer(func() {
 		r(p.lateConns, func(kmsg.Response, error) { p.lateRequests-- })
 	}), 0, 0)
 }
 
-// ensureEpoch calls next once the producer has a usable epoch, and sends InitProducerId first if necessary. If
-// that fails, next is not called.
+// ensureEpoch sends InitProducerId if necessary, and reports whether the producer has a usable epoch.
 //
 // A new epoch is needed in a new process and after an error (mustBump). The classic protocol also needs one
 // after a request without a response (mayArriveLate), because that request could become part of the next
 // transaction. With skipBump the producer keeps its epoch in this last case. It then marks the grant, the
 // ledger's record of the epoch, as Ambiguous, so that atomicity is not checked for it.
-func (p *producer) ensureEpoch(skipBump bool, next func()) {
+func (p *producer) ensureEpoch(skipBump bool) bool {
 	ambiguous := p.mayArriveLate && !p.Version2
 	if p.grant != nil && !p.mustBump && (skipBump || !ambiguous) {
 		p.grant.Ambiguous = p.grant.Ambiguous || ambiguous
-		next()
-		return
+		return true
 	}
 
 	earlierGrants := p.Ledger.GrantCount()
@@ -133,16 +129,15 @@ func (p *producer) ensureEpoch(skipBump bool, next func()) {
 	if p.grant != nil {
 		req.ProducerID, req.ProducerEpoch = int64(p.grant.ID), int16(p.grant.Epoch)
 	}
-	p.send(toCoordinator(p.coordinator(), req), func(resp kmsg.Response, code int16) {
-		if code == 0 {
-			r := resp.(*kmsg.InitProducerIDResponse)
-			p.adoptEpoch(r.ProducerID, r.ProducerEpoch, earlierGrants)
-			next()
-		} else if !isRetriable(code) {
-			p.Count("producer fenced")
-			p.crash()
-		}
-	})
+	resp, code := p.send(toCoordinator(p.coordinator(), req))
+	if code == 0 {
+		r := resp.(*kmsg.InitProducerIDResponse)
+		p.adoptEpoch(r.ProducerID, r.ProducerEpoch, earlierGrants)
+	} else if !isRetriable(code) {
+		p.Count("producer fenced")
+		p.crash()
+	}
+	return code == 0
 }
 
 // adoptEpoch adopts a new producer id and epoch, and records them in the ledger as a grant. earlierGrants is
@@ -164,6 +159,6 @@ func (p *producer) adoptEpoch(id int64, epoch int16, earlierGrants int) {
 // The transactional id may expire during that time.
 func (p *producer) crash() {
 	p.grant = nil
-	maxDowntime := (60 * time.Millisecond) << p.rng.IntN(6)
-	p.sleep(maxDowntime, func() {})
+	maxDowntime := (60 * time.Millisecond) << p.Rand.IntN(6)
+	p.sleepUpTo(maxDowntime)
 }

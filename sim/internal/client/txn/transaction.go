@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checker/transactions"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/member"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -27,53 +28,45 @@ const EventCommitted = "committed"
 // that tracks all transactions of a run.
 type transaction struct {
 	*producer
-	model           *transactions.Transaction // the ledger's record of this transaction
-	steps           []func()                  // the current step and those after it
-	pendingRequests int                       // requests of the current step
-	failed          bool
+	model  *transactions.Transaction // the ledger's record of this transaction
+	step   *sequential.WaitGroup     // the concurrent requests of the current step
+	failed bool
 }
 
 // begin starts a transaction under p.grant, the producer's current id and epoch.
 func (p *producer) begin() *transaction {
-	return &transaction{producer: p, model: p.Ledger.Begin(p.grant)}
+	return &transaction{producer: p, model: p.Ledger.Begin(p.grant), step: p.NewWaitGroup()}
 }
 
 // run performs the steps in order and then ends the transaction. A step sends any number of requests in
-// parallel with sendInStep, and the next one starts when all have completed. After a failure the remaining
+// parallel with step.Go, and the next one starts when all have completed. After a failure the remaining
 // steps are skipped and the transaction aborts.
 //
 // Before each step, and before the end, a misbehaving producer may crash (1%), or stall and continue as a
 // zombie (2%). It also aborts 25% of the transactions that it could commit.
 func (t *transaction) run(steps ...func()) {
-	t.steps = steps
-	switch {
-	case t.misbehaves(1):
-		t.crash()
-	case t.misbehaves(2):
-		t.sleep(min(2*t.timeout, 1500*time.Millisecond), func() { t.run(steps...) })
-	case t.failed || len(steps) == 0:
-		commit := !t.failed && !t.misbehaves(25)
-		t.end(commit)
-	default:
-		steps[0]()
-		if t.pendingRequests == 0 {
-			t.run(steps[1:]...)
+	for !t.misbehaves(1) {
+		switch {
+		case t.misbehaves(2):
+			t.sleepUpTo(min(2*t.timeout, 1500*time.Millisecond))
+		case t.failed || len(steps) == 0:
+			commit := !t.failed && !t.misbehaves(25)
+			t.end(commit)
+			return
+		default:
+			steps[0]()
+			t.step.Wait()
+			steps = steps[1:]
 		}
 	}
+	t.crash()
 }
 
-// sendInStep sends a request of the current step. An error fails the transaction. The last request of the step to
-// complete starts the next step.
-func (t *transaction) sendInStep(r sendFunc, done func(kmsg.Response, int16)) {
-	t.pendingRequests++
-	t.send(r, func(resp kmsg.Response, code int16) {
-		t.failed = t.failed || code != 0
-		done(resp, code)
-		t.pendingRequests--
-		if t.pendingRequests == 0 {
-			t.run(t.steps[1:]...)
-		}
-	})
+// request makes a request whose failure fails the transaction.
+func (t *transaction) request(r sendFunc) (kmsg.Response, int16) {
+	resp, code := t.send(r)
+	t.failed = t.failed || code != 0
+	return resp, code
 }
 
 func (t *transaction) addPartitionsRequest(partitions ...history.Partition) sendFunc {
@@ -87,15 +80,15 @@ func (t *transaction) addPartitionsRequest(partitions ...history.Partition) send
 // addPartitions sends AddPartitionsToTxn. Transaction version 2 adds partitions implicitly.
 func (t *transaction) addPartitions(partitions ...history.Partition) {
 	if !t.Version2 {
-		t.sendInStep(t.addPartitionsRequest(partitions...), ignoreResponse)
+		t.request(t.addPartitionsRequest(partitions...))
 	}
 }
 
 func (t *transaction) addOffsets() {
 	if !t.Version2 {
-		t.sendInStep(toCoordinator(t.coordinator(), kmsg.AddOffsetsToTxnRequest{
+		t.request(toCoordinator(t.coordinator(), kmsg.AddOffsetsToTxnRequest{
 			TransactionalID: t.TransactionalID, ProducerID: int64(t.model.ID), ProducerEpoch: int16(t.model.Epoch), Group: Group,
-		}), ignoreResponse)
+		}))
 	}
 }
 
@@ -106,23 +99,24 @@ func (t *transaction) produce(p history.Partition, records int) *transactions.Wr
 	payloads, acknowledged := t.Recorded.Appending(p, records)
 	for i := range records {
 		var value []byte
-		if t.rng.IntN(5) > 0 {
-			value = strconv.AppendUint(nil, t.rng.Uint64(), 36)
+		if t.Rand.IntN(5) > 0 {
+			value = strconv.AppendUint(nil, t.Rand.Uint64(), 36)
 		}
-		key := strconv.AppendInt(nil, int64(t.rng.IntN(t.Keys)), 36)
-		value = t.Boundary.Value(b, t.rng, value)
+		key := strconv.AppendInt(nil, int64(t.Rand.IntN(t.Keys)), 36)
+		value = t.Boundary.Value(b, t.Rand, value)
 		if payloads != nil {
 			value = payloads[i]
 		}
-		t.Boundary.Append(b, t.rng, t.WallClock(), key, value)
+		t.Boundary.Append(b, t.Rand, t.WallClock(), key, value)
 	}
 	identity := &record.Producer{ID: t.model.ID, Epoch: t.model.Epoch, BaseSequence: sequence}
-	batch := t.BuildBatch(b, record.Options{Producer: identity, Transactional: true}, t.rng)
+	batch := t.BuildBatch(b, record.Options{Producer: identity, Transactional: true}, t.Rand)
 	t.sequences[p] = sequence.Add(batch.Count())
 
 	req := *kafka.ProduceRequest(p, batch, t.Timeout)
 	req.TransactionID = new(t.TransactionalID)
-	t.sendInStep(toLeader(p, req), func(resp kmsg.Response, code int16) {
+	t.step.Go(func() {
+		resp, code := t.request(toLeader(p, req))
 		// After any error the next sequence is uncertain, so the producer needs a new epoch.
 		t.mustBump = t.mustBump || code != 0
 		switch {
@@ -141,14 +135,15 @@ func (t *transaction) produce(p history.Partition, records int) *transactions.Wr
 
 // commitOffset sends TxnOffsetCommit with the member id and generation of assignment. The ledger supplies a
 // unique metadata string, by which it recognizes the commit later.
-func (t *transaction) commitOffset(assignment member.Assignment, p history.Partition, offset record.Offset, done func(kmsg.Response, int16)) {
+func (t *transaction) commitOffset(assignment member.Assignment, p history.Partition, offset record.Offset) (code int16) {
 	metadata := t.Ledger.CommittingOffset(t.model, p, offset)
 	part := kmsg.TxnOffsetCommitRequestTopicPartition{Partition: p.Index, Offset: int64(offset), LeaderEpoch: -1, Metadata: &metadata}
-	t.sendInStep(toCoordinator(kafka.CoordinatorKey{Name: Group}, kmsg.TxnOffsetCommitRequest{
+	_, code = t.request(toCoordinator(kafka.CoordinatorKey{Name: Group}, kmsg.TxnOffsetCommitRequest{
 		TransactionalID: t.TransactionalID, ProducerID: int64(t.model.ID), ProducerEpoch: int16(t.model.Epoch),
 		Group: Group, Generation: assignment.Generation, MemberID: assignment.MemberID,
 		Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: p.Topic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{part}}},
-	}), done)
+	}))
+	return code
 }
 
 // end sends EndTxn. In transaction version 2 the response carries the epoch for the next transaction.
@@ -162,26 +157,25 @@ func (t *transaction) end(commit bool) {
 		ProducerEpoch:   int16(t.model.Epoch),
 		Commit:          commit,
 	}
-	t.send(toCoordinator(t.coordinator(), req), func(resp kmsg.Response, code int16) {
-		switch {
-		case code != 0:
-			t.Count("outcome unknown")
-			t.mustBump = true
-			return
-		case commit:
-			t.Count(EventCommitted)
-			t.Ledger.Committed(t.model)
-			t.commits++
-			if t.Eager {
-				t.maxPause += eagerSlowdown
-			} else {
-				t.maxPause += slowdown
-			}
-		default:
-			t.Count("aborted")
+	resp, code := t.send(toCoordinator(t.coordinator(), req))
+	switch {
+	case code != 0:
+		t.Count("outcome unknown")
+		t.mustBump = true
+		return
+	case commit:
+		t.Count(EventCommitted)
+		t.Ledger.Committed(t.model)
+		t.commits++
+		if t.Eager {
+			t.MaxPause += eagerSlowdown
+		} else {
+			t.MaxPause += slowdown
 		}
-		if r := resp.(*kmsg.EndTxnResponse); t.Version2 {
-			t.adoptEpoch(r.ProducerID, r.ProducerEpoch, 0) // 0: the ledger marks no earlier epoch as fenced
-		}
-	})
+	default:
+		t.Count("aborted")
+	}
+	if r := resp.(*kmsg.EndTxnResponse); t.Version2 {
+		t.adoptEpoch(r.ProducerID, r.ProducerEpoch, 0) // 0: the ledger marks no earlier epoch as fenced
+	}
 }

@@ -4,8 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
@@ -23,8 +21,9 @@ func (w *Workload) CommitOnce(cfg ProducerConfig) *Client {
 	p.wellBehaved = true
 	p.timeout = 10 * time.Second
 	p.act = func() {
-		p.retired = p.commits > 0
-		if !p.retired {
+		if p.commits > 0 {
+			p.Retire()
+		} else {
 			p.write()
 		}
 	}
@@ -33,28 +32,28 @@ func (w *Workload) CommitOnce(cfg ProducerConfig) *Client {
 
 // write runs one transaction that produces to two or three random partitions.
 func (p *producer) write() {
-	p.turns.Describe("write a transaction")
+	p.Describe("write a transaction")
 	// Sometimes skip the epoch bump that the classic protocol (before Version2, KIP-890) needs after a request without
 	// a response.
 	skipBump := p.misbehaves(30)
-	p.ensureEpoch(skipBump, func() {
-		t := p.begin()
-		partitions := p.drawPartitions()
-		// Sometimes first add a partition of the scratch topic, which another client keeps deleting and
-		// creating. The topic may not exist, so the result is ignored.
-		if !p.Version2 && p.misbehaves(30) {
-			addScratch := t.addPartitionsRequest(history.Partition{Topic: p.ScratchTopic.Name})
-			p.sendWithRetries(addScratch, 1, func(kmsg.Response, int16) { t.writeTo(partitions) })
-		} else {
-			t.writeTo(partitions)
-		}
-	})
+	if !p.ensureEpoch(skipBump) {
+		return
+	}
+	t := p.begin()
+	partitions := p.drawPartitions()
+	// Sometimes first add a partition of the scratch topic, which another client keeps deleting and
+	// creating. The topic may not exist, so the result is ignored.
+	if !p.Version2 && p.misbehaves(30) {
+		addScratch := t.addPartitionsRequest(history.Partition{Topic: p.ScratchTopic.Name})
+		p.sendWithRetries(addScratch, 1)
+	}
+	t.writeTo(partitions)
 }
 
 // drawPartitions returns the partitions of a transaction.
 func (p *producer) drawPartitions() []history.Partition {
 	partitions := p.Partitions()
-	p.rng.Shuffle(len(partitions), func(i, j int) { partitions[i], partitions[j] = partitions[j], partitions[i] })
+	p.Rand.Shuffle(len(partitions), func(i, j int) { partitions[i], partitions[j] = partitions[j], partitions[i] })
 	// A transaction that includes a partition without a leader blocks its transactional id until there is one. An Eager
 	// producer, which is tuned to get work done during faults, usually avoids such partitions.
 	if p.Eager && !p.misbehaves(10) {
@@ -63,13 +62,13 @@ func (p *producer) drawPartitions() []history.Partition {
 			partitions = available
 		}
 	}
-	return partitions[:min(len(partitions), 2+p.rng.IntN(2))]
+	return partitions[:min(len(partitions), 2+p.Rand.IntN(2))]
 }
 
 // writeTo runs a writer's steps: it adds the partitions, produces to all of them, and half of the time produces to
 // the first again.
 func (t *transaction) writeTo(partitions []history.Partition) {
-	repeated := partitions[:t.rng.IntN(2)]
+	repeated := partitions[:t.Rand.IntN(2)]
 	addPartitions := func() { t.addPartitions(partitions...) }
 	produce := func() { t.produceToEach(partitions) }
 	produceAgain := func() { t.produceToEach(repeated) }
@@ -81,6 +80,6 @@ func (t *transaction) writeTo(partitions []history.Partition) {
 
 func (t *transaction) produceToEach(partitions []history.Partition) {
 	for _, partition := range partitions {
-		t.produce(partition, 1+t.rng.IntN(3))
+		t.produce(partition, 1+t.Rand.IntN(3))
 	}
 }
