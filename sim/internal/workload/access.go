@@ -4,6 +4,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/internal/checker/access"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/internal/client/tenant"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
@@ -36,7 +37,7 @@ func accessControl(s *Set) hooks {
 	// The clients are spread over the client hosts, of which there are len(s.Shared).
 	newClient := func(i int, name string) tenant.Client {
 		conns := s.connect(i%len(s.Shared), tenant.FirstConnection+i, s.requestTimeout())
-		return tenant.Client{Config: s.clientConfig(), Conns: conns, Turns: s.schedule.ForClient(name), Image: s.Check.Newest}
+		return tenant.Client{Config: s.clientConfig(), Client: sequential.New(conns, s.schedule.ForClient(name), 0), Image: s.Check.Newest}
 	}
 	h.start = func() {
 		for i := range admin.Tenants {
@@ -47,7 +48,7 @@ func accessControl(s *Set) hooks {
 			s.background = append(s.background, t)
 		}
 		admin.Client = newClient(admin.Tenants, "tenant-admin")
-		admin.Turns.Schedule(0, admin, 0)
+		admin.Start()
 		s.background = append(s.background, admin)
 	}
 

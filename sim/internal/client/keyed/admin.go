@@ -19,22 +19,22 @@ func (w *Workload) StartAdmin(cluster *kafka.Cluster, turns *schedule.Turns, max
 	return w.startClient(cluster, turns, maxPause, func(c *Client) {
 		// A topic with unclean elections keeps its cleanup.policy and gets no DeleteRecords, because its log
 		// start must not move.
-		target := w.drawTopic(c.rng)
-		roll := c.rng.IntN(10)
+		target := w.drawTopic(c.Rand)
+		roll := c.Rand.IntN(10)
 		switch {
 		case roll < 2 && w.MayReassign:
-			description, req := w.DrawReassignment(target.Partition(), c.cluster.Nodes(), c.rng)
-			c.send(description, req, ignoreResponse)
+			description, req := w.DrawReassignment(target.Partition(), c.Conns.Nodes(), c.Rand)
+			c.send(description, req)
 		case roll == 2 && !target.UncleanElections:
 			c.deleteRecords(target)
 		case roll == 9 && w.MayRecompress:
 			// Not snappy, whose output depends on the processor.
-			value := []string{"producer", "uncompressed", "lz4", "zstd", "gzip"}[c.rng.IntN(5)]
+			value := []string{"producer", "uncompressed", "lz4", "zstd", "gzip"}[c.Rand.IntN(5)]
 			c.setTopicConfig(target, "compression.type", value)
 		case roll < 5 && !target.UncleanElections:
 			c.alterSetting(target, policyIndex)
 		default:
-			c.alterSetting(target, 1+c.rng.IntN(len(topicSettings)-1)) // any other setting
+			c.alterSetting(target, 1+c.Rand.IntN(len(topicSettings)-1)) // any other setting
 		}
 	})
 }
@@ -42,42 +42,27 @@ func (w *Workload) StartAdmin(cluster *kafka.Cluster, turns *schedule.Turns, max
 // alterSetting sets the topic config at an index of topicSettings to a random value.
 func (c *Client) alterSetting(target Topic, setting int) {
 	s := topicSettings[setting]
-	c.setTopicConfig(target, s.name, s.values[c.rng.IntN(len(s.values))])
+	c.setTopicConfig(target, s.name, s.values[c.Rand.IntN(len(s.values))])
 }
 
 func (c *Client) setTopicConfig(target Topic, name, value string) {
 	req := target.AlterConfigsRequest(map[string]string{name: value})
-	c.send(fmt.Sprintf("set %s=%s on %s", name, value, target.Name), req, ignoreResponse)
+	c.send(fmt.Sprintf("set %s=%s on %s", name, value, target.Name), req)
 }
 
 // DrawReassignment describes and returns a request that moves a partition to random nodes.
 func (w *Workload) DrawReassignment(p history.Partition, nodes int, rng *rand.Rand) (string, kmsg.Request) {
-	part := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: p.Index}
-	for _, i := range rng.Perm(nodes)[:w.Replication] {
-		part.Replicas = append(part.Replicas, int32(i+1))
-	}
-	topic := kmsg.NewAlterPartitionAssignmentsRequestTopic()
-	topic.Topic, topic.Partitions = p.Topic, append(topic.Partitions, part)
-	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-	req.TimeoutMillis = int32(w.Timeout.Milliseconds())
-	req.Topics = append(req.Topics, topic)
-	return fmt.Sprintf("reassign %s to %v", p, part.Replicas), req
+	req := kafka.ReassignRequest(p, rng.Perm(nodes)[:w.Replication], w.Timeout)
+	return fmt.Sprintf("reassign %s to %v", p, req.Topics[0].Partitions[0].Replicas), req
 }
 
 // deleteRecords moves the log start to a random offset up to the end that clients have seen (Known), which may be
 // inside a compacted batch. It tells the checker (Watcher) of both the request and its result.
 func (c *Client) deleteRecords(target Topic) {
 	p := target.Partition()
-	part := kmsg.NewDeleteRecordsRequestTopicPartition()
-	part.Offset = c.rng.Int64N(int64(c.Watcher.Known(p)) + 1)
-	topic := kmsg.NewDeleteRecordsRequestTopic()
-	topic.Topic, topic.Partitions = target.Name, append(topic.Partitions, part)
-	req := kmsg.NewPtrDeleteRecordsRequest()
-	req.TimeoutMillis, req.Topics = int32(c.Timeout.Milliseconds()), append(req.Topics, topic)
-	c.Watcher.Deleting(p, record.Offset(part.Offset))
-	c.sendToLeader("delete records of", p, req, func(resp kmsg.Response) {
-		if got := resp.(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0]; got.ErrorCode == 0 {
-			c.Watcher.Deleted(p, record.Offset(got.LowWatermark))
-		}
-	})
+	below := record.Offset(c.Rand.Int64N(int64(c.Watcher.Known(p)) + 1))
+	c.Watcher.Deleting(p, below)
+	if resp := c.sendToLeader("delete records of", p, kafka.DeleteRecordsRequest(p, below, c.Timeout)); kafka.ErrorCode(resp) == 0 {
+		c.Watcher.Deleted(p, record.Offset(resp.(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0].LowWatermark))
+	}
 }

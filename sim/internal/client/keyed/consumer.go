@@ -23,9 +23,9 @@ type consumerPositions map[Topic]record.Offset
 func (w *Workload) StartConsumer(cluster *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration) *Client {
 	positions := consumerPositions{}
 	return w.startClient(cluster, turns, maxPause, func(c *Client) {
-		t := w.drawTopic(c.rng)
+		t := w.drawTopic(c.Rand)
 		_, hasPosition := positions[t]
-		roll := c.rng.IntN(12)
+		roll := c.Rand.IntN(12)
 		switch {
 		case !hasPosition || roll == 0:
 			positions.seek(c, t, kafka.EarliestTimestamp)
@@ -34,7 +34,7 @@ func (w *Workload) StartConsumer(cluster *kafka.Cluster, turns *schedule.Turns, 
 		case roll == 2:
 			positions.seek(c, t, kafka.MaxTimestamp)
 		case roll < 5:
-			positions.seek(c, t, c.WallClock()-record.Timestamp(c.rng.IntN(4000)))
+			positions.seek(c, t, c.WallClock()-record.Timestamp(c.Rand.IntN(4000)))
 		default:
 			positions.fetch(c, t)
 		}
@@ -47,24 +47,23 @@ func (w *Workload) StartConsumer(cluster *kafka.Cluster, turns *schedule.Turns, 
 func (positions consumerPositions) seek(c *Client, t Topic, target record.Timestamp) {
 	p := t.Partition()
 	knownEnd := c.Watcher.Known(p) // the end of the records that any client has seen so far
-	c.sendToLeader("list offsets of", p, kafka.ListOffsetsRequest(p, target, -1), func(resp kmsg.Response) {
-		got := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
-		if got.ErrorCode != 0 {
-			return
-		}
-		offset := record.Offset(got.Offset)
-		switch {
-		case t.UncleanElections || target == kafka.EarliestTimestamp: // not checked; an unclean election may shorten the log
-		case target == kafka.LatestTimestamp:
-			c.Watcher.Ends(p, knownEnd, offset) // checks that the log end is not below knownEnd
-		default:
-			c.OnTimestampLookup(p, target, knownEnd, cleanup.LookupResult{Offset: offset, Timestamp: record.Timestamp(got.Timestamp)})
-		}
-		if offset >= 0 {
-			maxSkip := min(3, max(0, knownEnd-offset))
-			positions[t] = offset + record.Offset(c.rng.Int64N(1+int64(maxSkip)))
-		}
-	})
+	resp := c.sendToLeader("list offsets of", p, kafka.ListOffsetsRequest(p, target, -1))
+	if kafka.ErrorCode(resp) != 0 {
+		return
+	}
+	got := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
+	offset := record.Offset(got.Offset)
+	switch {
+	case t.UncleanElections || target == kafka.EarliestTimestamp: // not checked; an unclean election may shorten the log
+	case target == kafka.LatestTimestamp:
+		c.Watcher.Ends(p, knownEnd, offset) // checks that the log end is not below knownEnd
+	default:
+		c.OnTimestampLookup(p, target, knownEnd, cleanup.LookupResult{Offset: offset, Timestamp: record.Timestamp(got.Timestamp)})
+	}
+	if offset >= 0 {
+		maxSkip := min(3, max(0, knownEnd-offset))
+		positions[t] = offset + record.Offset(c.Rand.Int64N(1+int64(maxSkip)))
+	}
 }
 
 // fetch reads from the topic's position with a random size limit, and advances the position. A position that
@@ -72,19 +71,21 @@ func (positions consumerPositions) seek(c *Client, t Topic, target record.Timest
 func (positions consumerPositions) fetch(c *Client, t Topic) {
 	p := t.Partition()
 	from := positions[t]
-	maxBytes := c.Boundary.ByteLimit(c.rng, int32(1)<<c.rng.IntN(16), 0)
-	c.sendToLeader("fetch", p, t.FetchRequest(from, maxBytes), func(resp kmsg.Response) {
-		got := resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
-		if got.ErrorCode == kerr.OffsetOutOfRange.Code {
-			if !t.UncleanElections {
-				c.Watcher.OutOfRange(p, from)
-			}
-			delete(positions, t)
+	maxBytes := c.Boundary.ByteLimit(c.Rand, int32(1)<<c.Rand.IntN(16), 0)
+	resp := c.sendToLeader("fetch", p, t.FetchRequest(from, maxBytes))
+	if resp == nil {
+		return
+	}
+	got := resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
+	if got.ErrorCode == kerr.OffsetOutOfRange.Code {
+		if !t.UncleanElections {
+			c.Watcher.OutOfRange(p, from)
 		}
-		for _, b := range c.Consume(p, from, got.RecordBatches) {
-			positions[t] = b.NextOffset()
-		}
-	})
+		delete(positions, t)
+	}
+	for _, b := range c.Consume(p, from, got.RecordBatches) {
+		positions[t] = b.NextOffset()
+	}
 }
 
 // FetchRequest returns a request that does not wait for records.

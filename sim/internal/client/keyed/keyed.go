@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/boundary"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -41,70 +42,32 @@ type Workload struct {
 
 func (w *Workload) drawTopic(rng *rand.Rand) Topic { return w.Topics[rng.IntN(len(w.Topics))] }
 
-// Client sends one request per turn, and waits for its response. A turn is a time at which the
-// run's schedule lets it act.
+// Client makes one request per turn.
 type Client struct {
 	*Workload
-	cluster  *kafka.Cluster
-	turns    *schedule.Turns
-	maxPause time.Duration
-	act      func(*Client) // sends the request of a turn
-	rng      *rand.Rand    // of the current turn
-	busy     bool
-	retired  bool
+	*sequential.Client
 }
 
 func (w *Workload) startClient(cluster *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration, act func(*Client)) *Client {
-	c := &Client{Workload: w, cluster: cluster, turns: turns, maxPause: maxPause, act: act}
-	turns.Schedule(maxPause/2, c, 0)
+	c := &Client{w, sequential.New(cluster, turns, maxPause)}
+	c.ScheduleTurn(maxPause / 2)
+	c.TakeTurns(func() { act(c) })
 	return c
 }
 
-// Retire makes the client send nothing more.
-func (c *Client) Retire() { c.retired = true }
+// send makes the turn's request to any node. Its effect is observed on the nodes.
+func (c *Client) send(description string, req kmsg.Request) {
+	c.Describe(description)
+	_, _ = c.Send(req)
+}
 
-// Idle reports whether no request is in flight.
-func (c *Client) Idle() bool { return !c.busy }
-
-// Happen implements kernel.Handler. The simulation kernel calls it when the client's next turn is due.
-func (c *Client) Happen(kernel.EventType, uint64) {
-	if !c.retired {
-		c.rng = c.turns.Begin()
-		c.busy = true
-		c.act(c)
+// sendToLeader makes the turn's request to a partition's leader. It returns nil if there is no response.
+func (c *Client) sendToLeader(description string, p history.Partition, req kmsg.Request) kmsg.Response {
+	c.Describe(description + " " + p.String())
+	resp, err := c.SendToLeader(p, req)
+	c.EndTurn()
+	if err == nil && kafka.ErrorCode(resp) != 0 {
+		c.Conns.InvalidateLeader(p)
 	}
+	return resp
 }
-
-func (c *Client) endTurn() {
-	c.busy = false
-	c.turns.Schedule(kernel.Between(c.rng, 0, c.maxPause), c, 0)
-}
-
-// send sends a request to any node. It calls handle if a response arrives.
-func (c *Client) send(description string, req kmsg.Request, handle func(kmsg.Response)) {
-	c.turns.Describe(description)
-	c.cluster.Send(req, func(resp kmsg.Response, err error) {
-		c.endTurn()
-		if err == nil {
-			handle(resp)
-		}
-	})
-}
-
-// sendToLeader is send for a request to a partition's leader.
-func (c *Client) sendToLeader(description string, p history.Partition, req kmsg.Request, handle func(kmsg.Response)) {
-	c.turns.Describe(description + " " + p.String())
-	c.cluster.SendToLeader(p, nil, req, func(resp kmsg.Response, err error) {
-		c.endTurn()
-		if err != nil {
-			return
-		}
-		if len(kafka.ErrorCodes(resp)) > 0 {
-			c.cluster.InvalidateLeader(p)
-		}
-		handle(resp)
-	})
-}
-
-// ignoreResponse handles the response to a request whose effect is observed on the nodes.
-func ignoreResponse(kmsg.Response) {}

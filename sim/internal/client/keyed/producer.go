@@ -31,29 +31,29 @@ type producer struct {
 func (w *Workload) StartProducer(cluster *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration, idempotent bool) *Client {
 	p := &producer{idempotent: idempotent}
 	return w.startClient(cluster, turns, maxPause, func(c *Client) {
-		if p.idempotent && (p.id == nil || c.rng.IntN(100) == 0) {
+		if p.idempotent && (p.id == nil || c.Rand.IntN(100) == 0) {
 			p.initProducerID(c)
 		} else {
-			p.produce(c, w.drawTopic(c.rng))
+			p.produce(c, w.drawTopic(c.Rand))
 		}
 	})
 }
 
 func (p *producer) initProducerID(c *Client) {
-	c.send("get a producer id", kafka.InitProducerIDRequest(), func(resp kmsg.Response) {
-		if r := resp.(*kmsg.InitProducerIDResponse); r.ErrorCode == 0 {
-			p.id = &record.Producer{ID: record.ProducerID(r.ProducerID), Epoch: record.ProducerEpoch(r.ProducerEpoch)}
-			p.sequences = map[Topic]record.Sequence{}
-			p.unacked = map[Topic]record.Batch{}
-			c.Watcher.Issued(p.id.ID, p.id.Epoch)
-			// To test sequences that wrap around, switch to boundary.LastEpoch, in which they start near their
-			// maximum. An empty partition would reject such a start. Known is the end offset that clients have seen.
-			isEmpty := func(t Topic) bool { return !t.UncleanElections && c.Watcher.Known(t.Partition()) == 0 }
-			if c.Boundary.Enabled() && !slices.ContainsFunc(c.Topics, isEmpty) {
-				p.id.Epoch = boundary.LastEpoch
-			}
-		}
-	})
+	c.Describe("get a producer id")
+	id, ok := c.InitProducerID(c.Watcher)
+	if !ok {
+		return
+	}
+	p.id = &id
+	p.sequences = map[Topic]record.Sequence{}
+	p.unacked = map[Topic]record.Batch{}
+	// To test sequences that wrap around, switch to boundary.LastEpoch, in which they start near their
+	// maximum. An empty partition would reject such a start. Known is the end offset that clients have seen.
+	isEmpty := func(t Topic) bool { return !t.UncleanElections && c.Watcher.Known(t.Partition()) == 0 }
+	if c.Boundary.Enabled() && !slices.ContainsFunc(c.Topics, isEmpty) {
+		p.id.Epoch = boundary.LastEpoch
+	}
 }
 
 // nextBatch returns the batch to send to t. An idempotent producer repeats its unacknowledged batch, if it has one.
@@ -62,8 +62,8 @@ func (p *producer) nextBatch(c *Client, t Topic) record.Batch {
 	batch := p.unacked[t]
 	switch {
 	// Occasionally send a batch of exactly max.message.bytes, or one byte more.
-	case !sequenced && c.Boundary.Replaces(c.rng) && c.rng.IntN(8) == 0:
-		batch = boundary.BatchAtLimit(c.rng, c.WallClock(), []byte("0"))
+	case !sequenced && c.Boundary.Replaces(c.Rand) && c.Rand.IntN(8) == 0:
+		batch = boundary.BatchAtLimit(c.Rand, c.WallClock(), []byte("0"))
 	case !sequenced:
 		batch = c.drawBatch(nil)
 	case batch == nil:
@@ -80,25 +80,27 @@ func (p *producer) nextBatch(c *Client, t Topic) record.Batch {
 // produce sends one batch to t, and checks the response.
 func (p *producer) produce(c *Client, t Topic) {
 	batch := p.nextBatch(c, t)
-	c.sendToLeader("produce to", t.Partition(), t.ProduceRequest(batch, c.Timeout), func(resp kmsg.Response) {
-		got := resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
-		tooLarge := len(batch) > boundary.MaxBatchBytes
-		if tooLarge && got.ErrorCode == 0 || !tooLarge && got.ErrorCode == kafka.CodeMessageTooLarge {
-			c.cluster.Violate(fmt.Sprintf("Produce misapplies max.message.bytes: code %d for %d bytes", got.ErrorCode, len(batch)))
+	resp := c.sendToLeader("produce to", t.Partition(), t.ProduceRequest(batch, c.Timeout))
+	if resp == nil {
+		return
+	}
+	got := resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+	tooLarge := len(batch) > boundary.MaxBatchBytes
+	if tooLarge && got.ErrorCode == 0 || !tooLarge && got.ErrorCode == kafka.CodeMessageTooLarge {
+		c.Conns.Violate(fmt.Sprintf("Produce misapplies max.message.bytes: code %d for %d bytes", got.ErrorCode, len(batch)))
+	}
+	switch got.ErrorCode {
+	case 0:
+		c.Watcher.Acked(t.Partition(), record.Offset(got.BaseOffset), batch)
+		if c.Rand.IntN(10) > 0 { // otherwise ignore the acknowledgement and retry later
+			delete(p.unacked, t)
 		}
-		switch got.ErrorCode {
-		case 0:
-			c.Watcher.Acked(t.Partition(), record.Offset(got.BaseOffset), batch)
-			if c.rng.IntN(10) > 0 { // otherwise ignore the acknowledgement and retry later
-				delete(p.unacked, t)
-			}
-		case kerr.OutOfOrderSequenceNumber.Code, kerr.DuplicateSequenceNumber.Code, kerr.UnknownProducerID.Code:
-			// The producer's sequences are always correct, so this is a violation unless the Watcher knows
-			// of a reason why the broker lost them. The producer continues with a new id.
-			c.Watcher.Refused(t.Partition(), kerr.TypedErrorForCode(got.ErrorCode).Message)
-			p.id = nil
-		}
-	})
+	case kerr.OutOfOrderSequenceNumber.Code, kerr.DuplicateSequenceNumber.Code, kerr.UnknownProducerID.Code:
+		// The producer's sequences are always correct, so this is a violation unless the Watcher knows
+		// of a reason why the broker lost them. The producer continues with a new id.
+		c.Watcher.Refused(t.Partition(), kerr.TypedErrorForCode(got.ErrorCode).Message)
+		p.id = nil
+	}
 }
 
 // ProduceRequest returns a request that appends a batch with acks=all.
@@ -115,8 +117,8 @@ var codecs = []int8{
 // drawBatch builds a random batch of keyed records, of which about a quarter are tombstones.
 // producer is nil for a batch without idempotence.
 func (c *Client) drawBatch(producer *record.Producer) record.Batch {
-	compression := codecs[c.rng.IntN(len(codecs))]
-	count, maxValueBytes := 1+c.rng.IntN(5), 60
+	compression := codecs[c.Rand.IntN(len(codecs))]
+	count, maxValueBytes := 1+c.Rand.IntN(5), 60
 	generator := c.Boundary
 	if compression == codec.Snappy {
 		// Snappy's output depends on the processor, except that it stores fewer than
@@ -127,27 +129,27 @@ func (c *Client) drawBatch(producer *record.Producer) record.Batch {
 	builder := record.NewBuilder()
 	for range count {
 		// Low keys are hot. High ones are rarely written again, so their tombstones expire.
-		keyRange := 1 + c.rng.IntN(c.Keys)
-		key := strconv.AppendInt(nil, int64(c.rng.IntN(keyRange)), 36)
-		filler := byte(c.rng.Uint32())
-		value := bytes.Repeat([]byte{filler}, c.rng.IntN(maxValueBytes+1))
-		if c.rng.IntN(4) == 0 {
+		keyRange := 1 + c.Rand.IntN(c.Keys)
+		key := strconv.AppendInt(nil, int64(c.Rand.IntN(keyRange)), 36)
+		filler := byte(c.Rand.Uint32())
+		value := bytes.Repeat([]byte{filler}, c.Rand.IntN(maxValueBytes+1))
+		if c.Rand.IntN(4) == 0 {
 			value = nil
 		}
 		timestamp := c.WallClock()
 		var headers []record.Header
-		roll := c.rng.IntN(60)
+		roll := c.Rand.IntN(60)
 		switch {
 		case roll == 0 && producer == nil:
 			key = nil // accepted only while the topic is not compacted
 		case roll == 1:
 			key = []byte{}
 		case roll < 10:
-			timestamp += record.Timestamp(c.rng.IntN(1200) - 1000) // out of order: up to 1 s earlier or 0.2 s later
+			timestamp += record.Timestamp(c.Rand.IntN(1200) - 1000) // out of order: up to 1 s earlier or 0.2 s later
 		case roll < 20 && compression != codec.Snappy:
 			headers = []record.Header{{Key: "h", Value: key}}
 		}
-		generator.Append(builder, c.rng, timestamp, key, generator.Value(builder, c.rng, value), headers...)
+		generator.Append(builder, c.Rand, timestamp, key, generator.Value(builder, c.Rand, value), headers...)
 	}
 	batch, err := builder.Compressed(record.Options{Producer: producer}, compression, codec.Compress)
 	if err != nil {

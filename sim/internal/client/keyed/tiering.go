@@ -112,17 +112,17 @@ var TieringBrokerSettings = []struct {
 func (w *Workload) StartTieringAdmin(cluster *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration,
 	topics []TieredTopic, onBrokerSetting func(string)) *Client {
 	return w.startClient(cluster, turns, maxPause, func(c *Client) {
-		if c.rng.IntN(5) > 0 {
-			target := topics[c.rng.IntN(len(topics))]
-			configs := DrawTieringChange(c.rng, target.MayExpire)
-			req := alterConfigsRequest(kmsg.ConfigResourceTypeTopic, target.Name, configs)
-			c.send(fmt.Sprintf("set %v on %s", configs, target.Name), req, ignoreResponse)
+		if c.Rand.IntN(5) > 0 {
+			target := topics[c.Rand.IntN(len(topics))]
+			configs := DrawTieringChange(c.Rand, target.MayExpire)
+			req := kafka.AlterConfigsRequest(kmsg.ConfigResourceTypeTopic, target.Name, configs)
+			c.send(fmt.Sprintf("set %v on %s", configs, target.Name), req)
 			return
 		}
-		s := TieringBrokerSettings[c.rng.IntN(len(TieringBrokerSettings))]
-		configs := map[string]string{s.Name: s.Values[c.rng.IntN(len(s.Values))]}
+		s := TieringBrokerSettings[c.Rand.IntN(len(TieringBrokerSettings))]
+		configs := map[string]string{s.Name: s.Values[c.Rand.IntN(len(s.Values))]}
 		onBrokerSetting(s.Name)
-		c.send(fmt.Sprintf("set %v on all brokers", configs), alterConfigsRequest(kmsg.ConfigResourceTypeBroker, "", configs), ignoreResponse)
+		c.send(fmt.Sprintf("set %v on all brokers", configs), kafka.AlterConfigsRequest(kmsg.ConfigResourceTypeBroker, "", configs))
 	})
 }
 
@@ -145,23 +145,24 @@ func (w *Workload) StartTierLister(cluster *kafka.Cluster, turns *schedule.Turns
 		kafka.EarliestPendingTimestamp,
 	}
 	return w.startClient(cluster, turns, maxPause, func(c *Client) {
-		t := topics[c.rng.IntN(len(topics))]
-		p := history.Partition{Topic: t.Name, Index: c.rng.Int32N(t.Partitions)}
-		target := targets[c.rng.IntN(len(targets))]
+		t := topics[c.Rand.IntN(len(topics))]
+		p := history.Partition{Topic: t.Name, Index: c.Rand.Int32N(t.Partitions)}
+		target := targets[c.Rand.IntN(len(targets))]
 		knownStart := c.Watcher.Begins(p) // the highest log start offset that any client has seen
 		// The leader epoch -1 skips the broker's check of the epoch.
-		c.sendToLeader("list the tiers of", p, kafka.ListOffsetsRequest(p, target, -1), func(resp kmsg.Response) {
-			got := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
-			switch offset := record.Offset(got.Offset); {
-			case got.ErrorCode != 0: // there is no offset to check
-			case target == kafka.EarliestTimestamp || target == kafka.EarliestLocalTimestamp:
-				watcher.ListedStart(p, target == kafka.EarliestLocalTimestamp, offset, knownStart)
-			case offset == -1: // nothing is uploaded
-			case target == kafka.LatestTieredTimestamp: // the last uploaded offset
-				watcher.ListedUploadedEnd(p, offset+1)
-			default: // EarliestPendingTimestamp: the first offset that is not uploaded
-				watcher.ListedUploadedEnd(p, offset)
-			}
-		})
+		resp := c.sendToLeader("list the tiers of", p, kafka.ListOffsetsRequest(p, target, -1))
+		if kafka.ErrorCode(resp) != 0 {
+			return
+		}
+		got := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
+		switch offset := record.Offset(got.Offset); {
+		case target == kafka.EarliestTimestamp || target == kafka.EarliestLocalTimestamp:
+			watcher.ListedStart(p, target == kafka.EarliestLocalTimestamp, offset, knownStart)
+		case offset == -1: // nothing is uploaded
+		case target == kafka.LatestTieredTimestamp: // the last uploaded offset
+			watcher.ListedUploadedEnd(p, offset+1)
+		default: // EarliestPendingTimestamp: the first offset that is not uploaded
+			watcher.ListedUploadedEnd(p, offset)
+		}
 	})
 }

@@ -1,15 +1,14 @@
 package keyed
 
 import (
-	"maps"
 	"math/rand/v2"
-	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/boundary"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
 // Topic is one topic of the retention and compaction workload.
@@ -73,19 +72,5 @@ func (w *Workload) LimitBatchSize(configs map[string]string) {
 
 // AlterConfigsRequest returns a request that changes some of the topic's settings.
 func (t Topic) AlterConfigsRequest(configs map[string]string) kmsg.Request {
-	return alterConfigsRequest(kmsg.ConfigResourceTypeTopic, t.Name, configs)
-}
-
-func alterConfigsRequest(resourceType kmsg.ConfigResourceType, resourceName string, configs map[string]string) kmsg.Request {
-	resource := kmsg.NewIncrementalAlterConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = resourceType, resourceName
-	for _, name := range slices.Sorted(maps.Keys(configs)) {
-		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{
-			Name:  name,
-			Value: kmsg.StringPtr(configs[name]),
-		})
-	}
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.Resources = append(req.Resources, resource)
-	return req
+	return kafka.AlterConfigsRequest(kmsg.ConfigResourceTypeTopic, t.Name, configs)
 }

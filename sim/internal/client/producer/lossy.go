@@ -1,7 +1,6 @@
 package producer
 
 import (
-	"math/rand/v2"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -11,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/workloads"
@@ -21,20 +21,16 @@ import (
 // knows when a loss is allowed.
 type Lossy struct {
 	k       *kernel.Kernel
-	cluster *kafka.Cluster
+	client  *sequential.Client
 	watcher kafka.Watcher
 	cfg     kafka.Config
-	turns   *schedule.Turns
-	rng     *rand.Rand // of this turn
 	id      history.Client
 	topic   LossyTopic
 
 	nextValue     uint64
 	positions     []record.Offset // the next offset to fetch, by partition
 	failures      []int           // consecutive failed writes, by partition
-	busy          bool
-	retired       bool
-	onlyPartition int32 // -1 if the client uses all partitions
+	onlyPartition int32           // -1 if the client uses all partitions
 
 	// Acked counts the acknowledged batches, by partition.
 	Acked []int64
@@ -62,46 +58,40 @@ const uncleanElection = 1
 func NewLossy(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, id history.Client, topic LossyTopic,
 	watcher kafka.Watcher, cfg kafka.Config) *Lossy {
 	l := &Lossy{
-		k: k, cluster: c, id: id, watcher: watcher, cfg: cfg, turns: turns, rng: turns.Random(), topic: topic, onlyPartition: -1,
+		k: k, client: sequential.New(c, turns, cfg.MaxPause+20*time.Millisecond),
+		id: id, watcher: watcher, cfg: cfg, topic: topic, onlyPartition: -1,
 		positions: make([]record.Offset, topic.Partitions),
 		failures:  make([]int, topic.Partitions),
 		Acked:     make([]int64, topic.Partitions),
 	}
-	l.scheduleTurn()
+	l.client.TakeTurns(l.takeTurn)
 	return l
 }
 
 // Retire makes the client begin no more operations.
-func (l *Lossy) Retire() { l.retired = true }
+func (l *Lossy) Retire() { l.client.Retire() }
 
 // Idle reports whether no request is in flight.
-func (l *Lossy) Idle() bool { return !l.busy }
+func (l *Lossy) Idle() bool { return l.client.Idle() }
 
 // RestrictToPartition makes the client use one partition, or all if index is negative.
 func (l *Lossy) RestrictToPartition(index int32) { l.onlyPartition = index }
 
-func (l *Lossy) scheduleTurn() {
-	l.turns.Schedule(kernel.Between(l.rng, 0, l.cfg.MaxPause+20*time.Millisecond), l, 0)
-}
+// Happen implements kernel.Handler.
+func (l *Lossy) Happen(what kernel.EventType, arg uint64) { l.client.Happen(what, arg) }
 
-// Happen runs one turn, which writes to a partition, reads it or requests an election for it. It implements
-// kernel.Handler.
-func (l *Lossy) Happen(kernel.EventType, uint64) {
-	if l.retired {
-		return
-	}
-	l.rng = l.turns.Begin()
-	partition := l.rng.IntN(l.topic.Partitions)
+// takeTurn writes to a partition, reads it or requests an election for it.
+func (l *Lossy) takeTurn() {
+	partition := l.client.Rand.IntN(l.topic.Partitions)
 	if l.onlyPartition >= 0 {
 		partition = int(l.onlyPartition)
 	}
 	switch {
 	case l.topic.Force && l.failures[partition] >= failuresBeforeElection:
 		l.failures[partition] = 0
-		l.turns.Describe("unclean election for " + l.partition(partition).String())
+		l.client.Describe("unclean election for " + l.partition(partition).String())
 		l.Elect(int32(partition))
-		l.scheduleTurn()
-	case l.rng.IntN(3) == 0:
+	case l.client.Rand.IntN(3) == 0:
 		l.read(partition)
 	default:
 		l.write(partition)
@@ -112,70 +102,51 @@ func (l *Lossy) partition(partition int) history.Partition {
 	return history.Partition{Topic: l.topic.Name, Index: int32(partition)}
 }
 
-// endRequest ends a request to a partition and schedules the next turn. After an error that may mean a new
-// leader, it forgets the cached one.
-func (l *Lossy) endRequest(partition int, code int16, err error) {
-	l.busy = false
-	l.scheduleTurn()
-	if _, moved := kafka.Classify(code); moved || err != nil {
-		l.cluster.InvalidateLeader(l.partition(partition))
+// send makes the turn's request to a partition's leader. It returns nil if there is no response.
+func (l *Lossy) send(partition int, req kmsg.Request) kmsg.Response {
+	p := l.partition(partition)
+	resp, err := l.client.SendToLeader(p, req)
+	l.client.EndTurn()
+	if _, moved := kafka.Classify(kafka.ErrorCode(resp)); moved || err != nil {
+		l.client.Conns.InvalidateLeader(p)
 	}
+	return resp
 }
 
 // write produces one batch to a partition, without retries.
 func (l *Lossy) write(partition int) {
-	l.turns.Describe("append to " + l.partition(partition).String())
+	l.client.Describe("append to " + l.partition(partition).String())
 	b := record.NewBuilder()
-	for range 1 + l.rng.IntN(3) {
+	for range 1 + l.client.Rand.IntN(3) {
 		v := workloads.MakeValue(l.id, l.nextValue)
 		l.nextValue++
 		// Boundary adds the record to b, but sometimes with an extreme timestamp, key or headers.
-		l.cfg.Boundary.Append(b, l.rng, l.cfg.WallClock(), workloads.RecordKey(v), workloads.AppendPayload(nil, v, 12+l.rng.IntN(200)))
+		l.cfg.Boundary.Append(b, l.client.Rand, l.cfg.WallClock(), workloads.RecordKey(v), workloads.AppendPayload(nil, v, 12+l.client.Rand.IntN(200)))
 	}
 	batch := b.Build(record.Options{})
-	req := kafka.ProduceRequest(l.partition(partition), batch, l.cluster.Timeout/2)
-	l.busy = true
-	l.cluster.SendToLeader(l.partition(partition), nil, req, func(resp kmsg.Response, err error) {
-		r, ok := resp.(*kmsg.ProduceResponse)
-		if !ok || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-			l.endRequest(partition, 0, err)
-			l.failures[partition]++
-			return
-		}
-		got := r.Topics[0].Partitions[0]
-		l.endRequest(partition, got.ErrorCode, nil)
-		l.failures[partition]++
-		if got.ErrorCode == 0 {
-			l.watcher.Acked(l.partition(partition), record.Offset(got.BaseOffset), batch)
-			l.failures[partition] = 0
-			l.Acked[partition]++
-		}
-	})
+	req := kafka.ProduceRequest(l.partition(partition), batch, l.client.Conns.Timeout/2)
+	got := kafka.ProducedPartition(l.send(partition, req))
+	l.failures[partition]++
+	if got != nil && got.ErrorCode == 0 {
+		l.watcher.Acked(l.partition(partition), record.Offset(got.BaseOffset), batch)
+		l.failures[partition] = 0
+		l.Acked[partition]++
+	}
 }
 
 // read fetches the next batches, and starts over if the log was truncated.
 func (l *Lossy) read(partition int) {
-	l.turns.Describe("read " + l.partition(partition).String())
+	l.client.Describe("read " + l.partition(partition).String())
 	req := kafka.FetchRequest(l.partition(partition), l.positions[partition], 1<<20)
-	req.MinBytes, req.MaxWaitMillis = 1, int32(l.rng.IntN(50))
-	l.busy = true
-	l.cluster.SendToLeader(l.partition(partition), nil, req, func(resp kmsg.Response, err error) {
-		r, ok := resp.(*kmsg.FetchResponse)
-		if !ok || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-			l.endRequest(partition, 0, err)
-			return
-		}
-		got := r.Topics[0].Partitions[0]
-		l.endRequest(partition, got.ErrorCode, nil)
-		// Sometimes start over without a reason too, so that old records are checked again.
-		if got.ErrorCode == kafka.CodeOffsetOutOfRange || l.rng.IntN(20) == 0 {
-			l.positions[partition] = 0
-			return
-		}
-		if got.ErrorCode == 0 {
-			l.consume(partition, got.RecordBatches)
-		}
-	})
+	req.MinBytes, req.MaxWaitMillis = 1, int32(l.client.Rand.IntN(50))
+	switch got := kafka.FetchedPartition(l.send(partition, req)); {
+	case got == nil:
+	// Sometimes start over without a reason too, so that old records are checked again.
+	case got.ErrorCode == kafka.CodeOffsetOutOfRange || l.client.Rand.IntN(20) == 0:
+		l.positions[partition] = 0
+	case got.ErrorCode == 0:
+		l.consume(partition, got.RecordBatches)
+	}
 }
 
 // consume checks that fetched batches continue at the fetch offset, and advances the offset. The Watcher checks each
@@ -205,8 +176,8 @@ func (l *Lossy) Elect(index int32) { l.ElectReplica(index, metadata.NoNode) }
 func (l *Lossy) ElectReplica(index int32, node metadata.NodeID) {
 	p := l.partition(int(index))
 	l.topic.Forcing(p)
-	l.k.Trace.Event(l.cluster.Name, "forces an election", uint64(index), 0, 0)
-	l.cluster.Send(UncleanElection(p, node), func(resp kmsg.Response, err error) {
+	l.k.Trace.Event(l.client.Conns.Name, "forces an election", uint64(index), 0, 0)
+	l.client.Conns.Send(UncleanElection(p, node), func(resp kmsg.Response, err error) {
 		r, ok := resp.(*kmsg.ElectLeadersResponse)
 		hasResult := ok && r.ErrorCode == 0 && len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1
 		if hasResult && r.Topics[0].Partitions[0].ErrorCode == 0 {

@@ -36,11 +36,11 @@ func hasRenewal(acks []acknowledgement) bool {
 func (c *consumer) drawAcknowledgements(s *session) (acks []acknowledgement) {
 	// Most calls treat all records alike, which gives long ranges. The others decide each record by itself.
 	usual := c.drawAckType()
-	mixed := c.rng.IntN(3) == 0
-	skipPercent := pick(c.rng, 0, 0, 0, 10, 50, 100)
+	mixed := c.Rand.IntN(3) == 0
+	skipPercent := pick(c.Rand, 0, 0, 0, 10, 50, 100)
 	var remaining []heldRecord
 	for _, r := range s.held {
-		if !c.acceptsAll && kernel.Percent(c.rng, skipPercent) {
+		if !c.acceptsAll && kernel.Percent(c.Rand, skipPercent) {
 			remaining = append(remaining, r)
 			continue
 		}
@@ -67,7 +67,7 @@ func (c *consumer) drawAcknowledgements(s *session) (acks []acknowledgement) {
 }
 
 func (c *consumer) drawAckType() share.AckType {
-	switch roll := c.rng.IntN(20); {
+	switch roll := c.Rand.IntN(20); {
 	case roll < 3:
 		return share.Release
 	case roll < 5:

@@ -60,7 +60,7 @@ func (w *Workload) StartDrainer(name string, g *Group) *Client {
 func (w *Workload) newConsumer(name string, g *Group, maxPause time.Duration) *consumer {
 	c := &consumer{Client: w.newClient(name, maxPause), group: g, oldConns: w.Connect(), closeOldAt: clock.Never}
 	c.restart()
-	c.act = c.takeTurn
+	c.TakeTurns(c.takeTurn)
 	return c
 }
 
@@ -71,7 +71,7 @@ func (c *consumer) restart() {
 	c.memberEpoch = joinEpoch
 	c.nextHeartbeat = 0
 	c.assigned = nil
-	c.sessions = make([]session, c.conns.Nodes())
+	c.sessions = make([]session, c.Conns.Nodes())
 }
 
 // takeTurn performs the consumer's next action, which sends at most one request. While the group is vacated, so that
@@ -85,14 +85,14 @@ func (c *consumer) takeTurn() {
 	case needsConfigs:
 		c.send("configure the share group", c.group.ConfigureRequest())
 	case c.Kernel.Now() >= c.closeOldAt:
-		c.turns.Describe("close the connections of the replaced sessions")
+		c.Describe("close the connections of the replaced sessions")
 		c.oldConns.Disconnect()
 		c.closeOldAt = clock.Never
 	case c.group.vacated && c.memberEpoch != joinEpoch:
 		c.heartbeat(leaveEpoch)
 	case !c.group.vacated && c.Kernel.Now() >= c.nextHeartbeat:
 		c.heartbeat(c.memberEpoch)
-	case !c.acceptsAll && kernel.Percent(c.rng, c.MisbehavePercent):
+	case !c.acceptsAll && kernel.Percent(c.Rand, c.MisbehavePercent):
 		c.misbehave()
 	default:
 		c.consume(c.assigned)
@@ -104,20 +104,19 @@ func (c *consumer) heartbeat(epoch int32) {
 	if epoch == joinEpoch || c.missedResponse {
 		req.SubscribedTopicNames = c.Subscription
 	}
-	c.sendToCoordinator(fmt.Sprintf("share heartbeat with epoch %d", epoch), c.group, req, func(resp kmsg.Response) {
-		c.missedResponse = !succeeded(resp)
-		c.nextHeartbeat = c.Kernel.Now().Add(retryBackoff)
-		if resp != nil {
-			c.handleHeartbeat(epoch, resp.(*kmsg.ShareGroupHeartbeatResponse))
-		}
-	})
+	resp := c.sendToCoordinator(fmt.Sprintf("share heartbeat with epoch %d", epoch), c.group, req)
+	c.missedResponse = !succeeded(resp)
+	c.nextHeartbeat = c.Kernel.Now().Add(retryBackoff)
+	if resp != nil {
+		c.handleHeartbeat(epoch, resp.(*kmsg.ShareGroupHeartbeatResponse))
+	}
 }
 
 func (c *consumer) handleHeartbeat(sentEpoch int32, resp *kmsg.ShareGroupHeartbeatResponse) {
 	switch code := resp.ErrorCode; {
 	case code == kafka.CodeUnknownMember, code == kafka.CodeFencedMemberEpoch, code == kafka.CodeGroupNotFound:
 		if sentEpoch == joinEpoch {
-			c.conns.Violate("ShareGroupHeartbeat does not let a member join: " + kafka.CodeName(code))
+			c.Conns.Violate("ShareGroupHeartbeat does not let a member join: " + kafka.CodeName(code))
 		}
 		c.Count("member fenced")
 		c.memberEpoch = joinEpoch
@@ -128,7 +127,7 @@ func (c *consumer) handleHeartbeat(sentEpoch int32, resp *kmsg.ShareGroupHeartbe
 		c.memberEpoch = joinEpoch
 	// A misbehaving consumer sends futureEpoch, which no group reaches, so the coordinator must reject it.
 	case sentEpoch == futureEpoch || resp.MemberEpoch < max(sentEpoch, 1):
-		c.conns.Violate(fmt.Sprintf("ShareGroupHeartbeat accepts a wrong epoch: %d gets %d", sentEpoch, resp.MemberEpoch))
+		c.Conns.Violate(fmt.Sprintf("ShareGroupHeartbeat accepts a wrong epoch: %d gets %d", sentEpoch, resp.MemberEpoch))
 	default:
 		c.memberEpoch = resp.MemberEpoch
 		c.nextHeartbeat = c.Kernel.Now().Add(time.Duration(resp.HeartbeatIntervalMillis) * time.Millisecond)
@@ -145,7 +144,7 @@ func (c *consumer) adopt(assignment *kmsg.ShareGroupHeartbeatResponseAssignment)
 			id := storage.LogID{Topic: t.TopicID, Partition: index}
 			name, exists := c.nameOf(id)
 			if slices.Contains(c.assigned, id) || exists && !slices.Contains(c.Subscription, name.Topic) {
-				c.conns.Violate(fmt.Sprintf("ShareGroupHeartbeat assigns a partition twice or without a subscription: %s", name))
+				c.Conns.Violate(fmt.Sprintf("ShareGroupHeartbeat assigns a partition twice or without a subscription: %s", name))
 			}
 			c.assigned = append(c.assigned, id)
 		}

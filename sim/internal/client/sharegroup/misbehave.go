@@ -3,8 +3,6 @@ package sharegroup
 import (
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/pawlbroker/pawl/sim/internal/checker/share"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -21,10 +19,10 @@ const (
 
 // misbehave takes a turn in which the consumer fails, or does what a correct one would not.
 func (c *consumer) misbehave() {
-	switch c.rng.IntN(12) {
+	switch c.Rand.IntN(12) {
 	case 0:
 		c.note("crash")
-		c.conns.Disconnect()
+		c.Conns.Disconnect()
 		c.restart()
 	case 1:
 		c.note("abandon the records")
@@ -33,11 +31,11 @@ func (c *consumer) misbehave() {
 		}
 	case 2:
 		c.note("close the connections")
-		c.conns.Disconnect()
+		c.Conns.Disconnect()
 	case 3:
 		c.replaceSessions()
 	case 4:
-		c.heartbeat(pick(c.rng, futureEpoch, joinEpoch, max(c.memberEpoch-2, joinEpoch)))
+		c.heartbeat(pick(c.Rand, futureEpoch, joinEpoch, max(c.memberEpoch-2, joinEpoch)))
 	case 5:
 		c.consume(c.Partitions()) // also unassigned ones, since brokers do not enforce the assignment
 	default:
@@ -47,15 +45,15 @@ func (c *consumer) misbehave() {
 
 // note describes and counts a turn without a request.
 func (c *consumer) note(what string) {
-	c.turns.Describe(what)
+	c.Describe(what)
 	c.Count(what)
 }
 
 // replaceSessions opens new sessions on other connections, and closes the old connections a few turns later.
 func (c *consumer) replaceSessions() {
 	c.note("replace the sessions")
-	c.conns, c.oldConns = c.oldConns, c.conns
-	c.closeOldAt = c.Kernel.Now().Add(kernel.Between(c.rng, c.maxPause, 4*c.maxPause))
+	c.Conns, c.oldConns = c.oldConns, c.Conns
+	c.closeOldAt = c.Kernel.Now().Add(kernel.Between(c.Rand, c.MaxPause, 4*c.MaxPause))
 	for node := range c.sessions {
 		c.sessions[node].epoch = share.OpenSession
 	}
@@ -73,18 +71,18 @@ func (c *consumer) misuseSession() {
 	if len(open) == 0 {
 		return
 	}
-	node := pick(c.rng, open...)
+	node := pick(c.Rand, open...)
 	s := &c.sessions[node]
 	acks := c.drawAcknowledgements(s)
 	// extra begins as an acknowledgement of the last record that the node has delivered.
-	extra := acknowledgement{heldRecord: s.last, kind: pick(c.rng, share.Accept, share.Accept, share.Release, share.Reject)}
+	extra := acknowledgement{heldRecord: s.last, kind: pick(c.Rand, share.Accept, share.Accept, share.Release, share.Reject)}
 	epoch := s.epoch
 	problem := "" // why the request must fail, if it must
-	switch c.rng.IntN(6) {
+	switch c.Rand.IntN(6) {
 	case 0:
 		c.Count("close a session")
 		acks = slices.DeleteFunc(acks, func(a acknowledgement) bool { return a.kind == share.Renew })
-		c.acknowledge(node, share.CloseSession, acks, func(kmsg.Response) {})
+		c.acknowledge(node, share.CloseSession, acks)
 		return
 	case 1:
 		epoch, problem = futureEpoch, "a wrong session epoch"
@@ -94,15 +92,14 @@ func (c *consumer) misuseSession() {
 		extra.kind, problem = unknownAckType, "an unknown acknowledgement type"
 	default:
 		// A nearby record may be finished, available or another member's. The checker knows which.
-		extra.offset = max(0, extra.offset+pick[record.Offset](c.rng, -20, -3, -1, 0, 1, 2, 5))
+		extra.offset = max(0, extra.offset+pick[record.Offset](c.Rand, -20, -3, -1, 0, 1, 2, 5))
 	}
 	acks = withAcknowledgement(acks, extra)
 	c.Count("invalid acknowledgement")
-	c.acknowledge(node, epoch, acks, func(resp kmsg.Response) {
-		if problem != "" && succeeded(resp) {
-			c.conns.Violate("ShareAcknowledge accepts " + problem)
-		}
-	})
+	resp := c.acknowledge(node, epoch, acks)
+	if problem != "" && succeeded(resp) {
+		c.Conns.Violate("ShareAcknowledge accepts " + problem)
+	}
 }
 
 // withAcknowledgement adds extra to the sorted acks. It replaces an acknowledgement of the same record.

@@ -32,7 +32,7 @@ type operator struct {
 // StartOperator starts the operator.
 func (w *Workload) StartOperator(maxPause time.Duration) *Client {
 	o := &operator{Client: w.newClient("share-operator", maxPause)}
-	o.act = o.takeTurn
+	o.TakeTurns(o.takeTurn)
 	return o.Client
 }
 
@@ -45,30 +45,30 @@ func (w *Workload) EndResets() {
 
 // takeTurn continues a reset, or takes a random action. A roll whose action is not allowed goes to a later case.
 func (o *operator) takeTurn() {
-	g := pick(o.rng, o.Groups...)
+	g := pick(o.Rand, o.Groups...)
 	// Consumers give a group its initial settings only while it has none, so the operator must not set one first.
 	isConfigured := len(o.Image().GroupConfigs(g.ID)) > 0
 	scratch, hasScratch := o.Image().Topic(o.ScratchTopic.Name)
-	switch roll := o.rng.IntN(14); {
+	switch roll := o.Rand.IntN(14); {
 	case o.resetting != nil:
 		o.reset()
 	case roll < 2:
-		o.turns.Describe("vacate a share group")
+		o.Describe("vacate a share group")
 		g.vacated = true
 		o.resetting, o.resetAttempts = g, 0
 	case roll < 4 && isConfigured:
-		o.alterSetting(kmsg.ConfigResourceTypeGroupConfig, g.ID, pick(o.rng, groupSettings...))
+		o.alterSetting(kmsg.ConfigResourceTypeGroupConfig, g.ID, pick(o.Rand, groupSettings...))
 	case roll < 6:
 		o.toggleTopic(o.ScratchTopic)
 	case roll < 8 && o.BreakDeadLetters:
 		o.toggleDeadLetters()
 	case roll == 6 && isConfigured:
-		o.alterSetting(kmsg.ConfigResourceTypeBroker, "", pick(o.rng, BrokerSettings...))
+		o.alterSetting(kmsg.ConfigResourceTypeBroker, "", pick(o.Rand, BrokerSettings...))
 	case roll < 9 && o.MayReassign:
-		topic := pick(o.rng, metadata.ShareGroupState, metadata.ShareGroupState, o.JobsTopic.Name, o.DeadLetterTopic.Name)
-		o.send(o.DrawReassignment(history.Partition{Topic: topic, Index: o.rng.Int32N(TopicPartitions)}, o.conns.Nodes(), o.rng))
+		topic := pick(o.Rand, metadata.ShareGroupState, metadata.ShareGroupState, o.JobsTopic.Name, o.DeadLetterTopic.Name)
+		o.send(o.DrawReassignment(history.Partition{Topic: topic, Index: o.Rand.Int32N(TopicPartitions)}, o.Conns.Nodes(), o.Rand))
 	case roll == 9:
-		o.sendToCoordinator("describe a share group", g, &kmsg.ShareGroupDescribeRequest{GroupIDs: []string{g.ID}}, func(kmsg.Response) {})
+		o.sendToCoordinator("describe a share group", g, &kmsg.ShareGroupDescribeRequest{GroupIDs: []string{g.ID}})
 	case roll >= 12 && !hasScratch:
 		o.toggleTopic(o.ScratchTopic)
 	case roll >= 12 && scratch.Partitions < 2*TopicPartitions:
@@ -101,25 +101,25 @@ var groupSettings = []Setting{
 }
 
 func (o *operator) alterSetting(resource kmsg.ConfigResourceType, name string, s Setting) {
-	value := pick(o.rng, s.Values...)
-	o.send(fmt.Sprintf("set %s=%s", s.Name, value), alterConfigsRequest(resource, name, map[string]string{s.Name: value}))
+	value := pick(o.Rand, s.Values...)
+	o.send(fmt.Sprintf("set %s=%s", s.Name, value), kafka.AlterConfigsRequest(resource, name, map[string]string{s.Name: value}))
 }
 
 // reset alters or deletes the offsets of the vacated group, or deletes the group.
 func (o *operator) reset() {
 	g := o.resetting
-	id := pick(o.rng, o.Partitions()...)
+	id := pick(o.Rand, o.Partitions()...)
 	p, _ := o.nameOf(id)
 	var req kmsg.Request
 	var description string
-	switch o.rng.IntN(6) {
+	switch o.Rand.IntN(6) {
 	case 0:
 		description, req = "delete a share group", &kmsg.DeleteGroupsRequest{Groups: []string{g.ID}}
 	case 1:
 		description = "delete the share offsets of " + p.Topic
 		req = &kmsg.DeleteShareGroupOffsetsRequest{GroupID: g.ID, Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: p.Topic}}}
 	default:
-		start := o.rng.Int64N(int64(o.Checker.HighWatermark(id)) + 1)
+		start := o.Rand.Int64N(int64(o.Checker.HighWatermark(id)) + 1)
 		description = fmt.Sprintf("reset the share offset of %s to %d", p, start)
 		req = &kmsg.AlterShareGroupOffsetsRequest{GroupID: g.ID, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{
 			Topic: p.Topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{Partition: p.Index, StartOffset: start}},
@@ -127,36 +127,34 @@ func (o *operator) reset() {
 	}
 	o.Checker.ResetRequested(req)
 	o.resetAttempts++
-	o.sendToCoordinator(description, g, req, func(resp kmsg.Response) {
-		if succeeded(resp) {
-			o.Count("offsets reset")
-		}
-		if succeeded(resp) || o.resetAttempts == maxResetAttempts {
-			g.vacated = false
-			o.resetting = nil
-		}
-	})
+	resp := o.sendToCoordinator(description, g, req)
+	if succeeded(resp) {
+		o.Count("offsets reset")
+	}
+	if succeeded(resp) || o.resetAttempts == maxResetAttempts {
+		g.vacated = false
+		o.resetting = nil
+	}
 }
 
 // describeOffsets describes the group's offset in a random partition, and has the checker verify the result.
 func (o *operator) describeOffsets(g *Group) {
-	id := pick(o.rng, o.Partitions()...)
+	id := pick(o.Rand, o.Partitions()...)
 	p, _ := o.nameOf(id)
 	req := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{
 		GroupID: g.ID, Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{{Topic: p.Topic, Partitions: []int32{p.Index}}},
 	}}}
 	before := o.Checker.Progress(share.Key{Group: g.ID, Log: id})
-	o.sendToCoordinator("describe the share offset of "+p.String(), g, req, func(resp kmsg.Response) {
-		if !succeeded(resp) {
-			return
-		}
-		r := resp.(*kmsg.DescribeShareGroupOffsetsResponse)
-		topic := &r.Groups[0].Topics[0]
-		if topic.TopicID == id.Topic { // otherwise the topic was created again
-			const firstVersionWithLag = 1
-			o.Checker.CheckDescription(before, &topic.Partitions[0], r.Version >= firstVersionWithLag)
-		}
-	})
+	resp := o.sendToCoordinator("describe the share offset of "+p.String(), g, req)
+	if !succeeded(resp) {
+		return
+	}
+	r := resp.(*kmsg.DescribeShareGroupOffsetsResponse)
+	topic := &r.Groups[0].Topics[0]
+	if topic.TopicID == id.Topic { // otherwise the topic was created again
+		const firstVersionWithLag = 1
+		o.Checker.CheckDescription(before, &topic.Partitions[0], r.Version >= firstVersionWithLag)
+	}
 }
 
 // toggleTopic deletes a topic if it exists, and otherwise creates it.
@@ -177,7 +175,7 @@ func (o *operator) toggleDeadLetters() {
 	switch repair := o.RepairDeadLettersRequest(); {
 	case repair != nil:
 		o.send("repair the dead-letter topic", repair)
-	case o.rng.IntN(2) == 0:
+	case o.Rand.IntN(2) == 0:
 		o.toggleTopic(o.DeadLetterTopic)
 	default:
 		o.send("disable the dead-letter topic", o.enableDeadLettersRequest("false"))

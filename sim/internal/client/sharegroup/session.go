@@ -14,10 +14,6 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file has the share sessions (KIP-932) of a simulated consumer, which fetches and acknowledges records with
-// random parameters and checks the responses. The consumer acts in scheduled turns. c.await does not block: it returns
-// a callback that handles the response, or nil if none arrives, and then ends the turn.
-
 // recordLimitMode is the acquire mode in which MaxRecords is exact (KIP-1206).
 const recordLimitMode = 1
 
@@ -45,15 +41,15 @@ func (c *consumer) consume(wanted []storage.LogID) {
 	if len(nodes) == 0 {
 		return
 	}
-	node := pick(c.rng, nodes...)
+	node := pick(c.Rand, nodes...)
 	s := &c.sessions[node]
 	if s.epoch == share.OpenSession { // the first request of a session cannot acknowledge
 		c.fetch(node, byNode[node], nil)
 		return
 	}
 	acks := c.drawAcknowledgements(s)
-	if len(acks) > 0 && c.rng.IntN(3) == 0 {
-		c.acknowledge(node, s.epoch, acks, func(kmsg.Response) {})
+	if len(acks) > 0 && c.Rand.IntN(3) == 0 {
+		c.acknowledge(node, s.epoch, acks)
 	} else {
 		c.fetch(node, byNode[node], acks)
 	}
@@ -68,14 +64,14 @@ func (c *consumer) groupByLeader(partitions []storage.LogID) [][]storage.LogID {
 		node := slices.IndexFunc(c.sessions, func(s session) bool { return slices.Contains(s.partitions, id) })
 		name, exists := c.nameOf(id)
 		if exists {
-			node = c.conns.Leader(name)
+			node = c.Conns.Leader(name)
 		}
 		switch {
 		case node >= 0:
 			byNode[node] = append(byNode[node], id)
 		case exists && !lookingUp:
-			c.turns.Describe("look up the leader of " + name.String())
-			c.conns.LookUpLeader(name)
+			c.Describe("look up the leader of " + name.String())
+			c.Conns.LookUpLeader(name)
 			lookingUp = true
 		}
 	}
@@ -90,17 +86,16 @@ func (c *consumer) fetch(node int, partitions []storage.LogID, acks []acknowledg
 		c.drawLimits(req)
 	}
 	s.prepareRequest(req, partitions, acks)
-	description := fmt.Sprintf("share fetch from n%d with %d acknowledgements", node+1, len(acks))
-	c.conns.SendToNode(node, req, c.await(description, func(resp kmsg.Response) {
-		r, _ := resp.(*kmsg.ShareFetchResponse)
-		unreachable := r == nil
-		if unreachable || r.ErrorCode != 0 {
-			c.abandonSession(s, unreachable)
-			return
-		}
-		s.epoch++
-		c.handleFetch(s, req, r)
-	}))
+	c.Describe(fmt.Sprintf("share fetch from n%d with %d acknowledgements", node+1, len(acks)))
+	resp, _ := c.SendToNode(node, req)
+	r, _ := resp.(*kmsg.ShareFetchResponse)
+	unreachable := r == nil
+	if unreachable || r.ErrorCode != 0 {
+		c.abandonSession(s, unreachable)
+		return
+	}
+	s.epoch++
+	c.handleFetch(s, req, r)
 }
 
 // prepareRequest makes partitions the content of the session. It lists in req those that are new or have
@@ -143,16 +138,16 @@ func (s *session) prepareRequest(req *kmsg.ShareFetchRequest, partitions []stora
 // drawLimits gives a fetch a random wait time and random limits. A consumer that accepts every record and never
 // misbehaves (acceptsAll) gets fixed, generous limits.
 func (c *consumer) drawLimits(req *kmsg.ShareFetchRequest) {
-	req.MaxWaitMillis = c.Boundary.WaitMillis(c.rng, int32(min(c.Timeout.Milliseconds(), 80)))
+	req.MaxWaitMillis = c.Boundary.WaitMillis(c.Rand, int32(min(c.Timeout.Milliseconds(), 80)))
 	req.MinBytes, req.MaxBytes = 1, 1<<20
 	req.MaxRecords, req.BatchSize = 500, 500
 	if c.acceptsAll {
 		return
 	}
-	req.MaxBytes = max(1, c.Boundary.ByteLimit(c.rng, int32(64)<<c.rng.IntN(10), 0))
-	req.MaxRecords = pick[int32](c.rng, 1, 2, 3, 10, 50, 500, math.MaxInt32)
-	req.BatchSize = pick(c.rng, 1, 4, req.MaxRecords)
-	req.ShareAcquireMode = pick[int8](c.rng, 0, recordLimitMode)
+	req.MaxBytes = max(1, c.Boundary.ByteLimit(c.Rand, int32(64)<<c.Rand.IntN(10), 0))
+	req.MaxRecords = pick[int32](c.Rand, 1, 2, 3, 10, 50, 500, math.MaxInt32)
+	req.BatchSize = pick(c.Rand, 1, 4, req.MaxRecords)
+	req.ShareAcquireMode = pick[int8](c.Rand, 0, recordLimitMode)
 }
 
 // abandonSession makes the next request to a node open a new session. If the node has not responded, the leaders
@@ -168,7 +163,7 @@ func (c *consumer) abandonSession(s *session, unreachable bool) {
 
 func (c *consumer) invalidateLeader(id storage.LogID) {
 	if name, exists := c.nameOf(id); exists {
-		c.conns.InvalidateLeader(name)
+		c.Conns.InvalidateLeader(name)
 	}
 }
 
@@ -180,7 +175,7 @@ func (c *consumer) handleFetch(s *session, req *kmsg.ShareFetchRequest, resp *km
 			got := &t.Partitions[i]
 			id := storage.LogID{Topic: t.TopicID, Partition: got.Partition}
 			if !slices.Contains(s.partitions, id) || got.ErrorCode != 0 && len(got.AcquiredRecords) > 0 {
-				c.conns.Violate("ShareFetch returns a partition outside the session, or records with an error")
+				c.Conns.Violate("ShareFetch returns a partition outside the session, or records with an error")
 				return
 			}
 			if _, leaderMoved := kafka.Classify(got.ErrorCode); leaderMoved {
@@ -190,7 +185,7 @@ func (c *consumer) handleFetch(s *session, req *kmsg.ShareFetchRequest, resp *km
 		}
 	}
 	if isExact := req.ShareAcquireMode == recordLimitMode || req.IsRenewAck; isExact && delivered > int(req.MaxRecords) {
-		c.conns.Violate(fmt.Sprintf("ShareFetch exceeds the record limit: %d records, want at most %d", delivered, req.MaxRecords))
+		c.Conns.Violate(fmt.Sprintf("ShareFetch exceeds the record limit: %d records, want at most %d", delivered, req.MaxRecords))
 	}
 }
 
@@ -227,7 +222,7 @@ func compareHeld(a, b heldRecord) int {
 }
 
 // acknowledge sends a ShareAcknowledge with the given session epoch. acks must be sorted by partition and offset.
-func (c *consumer) acknowledge(node int, epoch int32, acks []acknowledgement, handle func(kmsg.Response)) {
+func (c *consumer) acknowledge(node int, epoch int32, acks []acknowledgement) kmsg.Response {
 	req := &kmsg.ShareAcknowledgeRequest{GroupID: &c.group.ID, MemberID: new(c.memberID), ShareSessionEpoch: epoch, IsRenewAck: hasRenewal(acks)}
 	// The first acknowledgement of each partition adds the entry for all of them.
 	for i, a := range acks {
@@ -244,15 +239,14 @@ func (c *consumer) acknowledge(node int, epoch int32, acks []acknowledgement, ha
 		})
 	}
 	s := &c.sessions[node]
-	description := fmt.Sprintf("acknowledge %d records to n%d with session epoch %d", len(acks), node+1, epoch)
-	c.conns.SendToNode(node, req, c.await(description, func(resp kmsg.Response) {
-		r, _ := resp.(*kmsg.ShareAcknowledgeResponse)
-		unreachable := r == nil
-		if unreachable || r.ErrorCode != 0 || epoch == share.CloseSession {
-			c.abandonSession(s, unreachable)
-		} else {
-			s.epoch++
-		}
-		handle(resp)
-	}))
+	c.Describe(fmt.Sprintf("acknowledge %d records to n%d with session epoch %d", len(acks), node+1, epoch))
+	resp, _ := c.SendToNode(node, req)
+	r, _ := resp.(*kmsg.ShareAcknowledgeResponse)
+	unreachable := r == nil
+	if unreachable || r.ErrorCode != 0 || epoch == share.CloseSession {
+		c.abandonSession(s, unreachable)
+	} else {
+		s.epoch++
+	}
+	return resp
 }

@@ -1,17 +1,15 @@
 // Package sharegroup holds the clients of share groups (KIP-932): consumers, a producer and an operator.
 //
-// A turn is a time at which the run's schedule lets a client act. Each client sends at most one request per turn.
-// The run's plan, from which the run can be replayed, lists only the turns that the client has described (see
-// Client.await). Any other turn must therefore change nothing.
+// Each client sends at most one request per turn.
+// The run's plan, from which the run can be replayed, lists only the turns that the client has described.
+// Any other turn must therefore change nothing.
 //
 // The checker (share.Checker) sees fetches and acknowledgements at the nodes, so the clients report only what the
 // nodes cannot show it: the records that arrive, and the results of describing offsets.
 package sharegroup
 
 import (
-	"maps"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,7 +20,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
-	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/storage"
 )
 
@@ -68,15 +66,7 @@ type Group struct {
 
 // ConfigureRequest returns the request that gives the group its Configs.
 func (g *Group) ConfigureRequest() kmsg.Request {
-	return alterConfigsRequest(kmsg.ConfigResourceTypeGroupConfig, g.ID, g.Configs)
-}
-
-func alterConfigsRequest(resourceType kmsg.ConfigResourceType, resourceName string, configs map[string]string) kmsg.Request {
-	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: resourceType, ResourceName: resourceName}
-	for _, name := range slices.Sorted(maps.Keys(configs)) {
-		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: new(configs[name])})
-	}
-	return &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}}
+	return kafka.AlterConfigsRequest(kmsg.ConfigResourceTypeGroupConfig, g.ID, g.Configs)
 }
 
 // Partitions lists the existing partitions of the subscribed topics.
@@ -100,72 +90,32 @@ func (w *Workload) nameOf(id storage.LogID) (history.Partition, bool) {
 	return history.Partition{Topic: topic.Name, Index: id.Partition}, true
 }
 
-// Client takes the turns of a consumer, the producer or the operator.
+// Client is a consumer, the producer or the operator. A retired consumer leaves its locks and its membership to expire.
 type Client struct {
 	*Workload
-	conns    *kafka.Cluster
-	turns    *schedule.Turns
-	rng      *rand.Rand // of the current turn
-	act      func()     // may send one request, with a callback from await
-	maxPause time.Duration
-	busy     bool
-	retired  bool
+	*sequential.Client
 }
 
 func (w *Workload) newClient(name string, maxPause time.Duration) *Client {
-	c := &Client{Workload: w, conns: w.Connect(), turns: w.Turns(name), maxPause: maxPause}
-	c.turns.Schedule(kernel.Between(c.turns.Random(), 0, maxPause), c, 0)
-	return c
+	return &Client{w, sequential.New(w.Connect(), w.Turns(name), maxPause)}
 }
 
-// Retire makes the client send nothing more. A consumer leaves its locks and its membership to expire.
-func (c *Client) Retire() { c.retired = true }
-
-// Idle reports whether no request is in flight.
-func (c *Client) Idle() bool { return !c.busy }
-
-// Happen starts a turn. It implements kernel.Handler.
-func (c *Client) Happen(kernel.EventType, uint64) {
-	if c.retired {
-		return
-	}
-	c.rng = c.turns.Begin()
-	c.act()
-	if !c.busy {
-		c.endTurn()
-	}
-}
-
-func (c *Client) endTurn() {
-	c.busy = false
-	c.turns.Schedule(kernel.Between(c.rng, 0, c.maxPause), c, 0)
-}
-
-// await describes the turn, and returns the callback of its request. handle gets nil if there is no response.
-func (c *Client) await(description string, handle func(kmsg.Response)) kafka.Callback {
-	c.turns.Describe(description)
-	c.busy = true
-	return func(resp kmsg.Response, _ error) {
-		handle(resp)
-		c.endTurn()
-	}
-}
-
-// send sends a request to any node, and ignores the result.
+// send makes the turn's request to any node, and ignores the result.
 func (c *Client) send(description string, req kmsg.Request) {
-	c.conns.Send(req, c.await(description, func(kmsg.Response) {}))
+	c.Describe(description)
+	_, _ = c.Send(req)
 }
 
-// sendToCoordinator sends a request to a group's coordinator. handle gets nil if there is no response.
-func (c *Client) sendToCoordinator(description string, g *Group, req kmsg.Request, handle func(kmsg.Response)) {
-	c.conns.SendToCoordinator(g.ID, req, c.await(description, func(resp kmsg.Response) {
-		if !succeeded(resp) {
-			c.conns.InvalidateCoordinator(g.ID)
-		}
-		handle(resp)
-	}))
+// sendToCoordinator makes the turn's request to a group's coordinator. It returns nil if there is no response.
+func (c *Client) sendToCoordinator(description string, g *Group, req kmsg.Request) kmsg.Response {
+	c.Describe(description)
+	resp, _ := c.SendToCoordinator(g.ID, req)
+	if !succeeded(resp) {
+		c.Conns.InvalidateCoordinator(g.ID)
+	}
+	return resp
 }
 
-func succeeded(resp kmsg.Response) bool { return resp != nil && len(kafka.ErrorCodes(resp)) == 0 }
+func succeeded(resp kmsg.Response) bool { return kafka.ErrorCode(resp) == 0 }
 
 func pick[T any](rng *rand.Rand, list ...T) T { return list[rng.IntN(len(list))] }

@@ -41,13 +41,15 @@ type aclState struct {
 	unacknowledged int  // requests that are in flight, or failed and may still take effect
 }
 
-// Happen sends one random change to a random node. It implements kernel.Handler, and runs again a short pause after
-// the request ends.
-func (a *Admin) Happen(kernel.EventType, uint64) {
-	if a.retired {
-		return
-	}
-	rng := a.Turns.Begin()
+// Start begins the administrator's turns.
+func (a *Admin) Start() {
+	a.ScheduleTurn(0)
+	a.TakeTurns(a.takeTurn)
+}
+
+// takeTurn sends one random change to a random node.
+func (a *Admin) takeTurn() {
+	rng := a.Rand
 	node := rng.IntN(a.Conns.Nodes())
 	pause := kernel.Between(rng, 0, 150*time.Millisecond)
 	if len(a.changedACLs) < 8 { // so that ACLs overlap in short runs too
@@ -56,16 +58,15 @@ func (a *Admin) Happen(kernel.EventType, uint64) {
 	roll := rng.IntN(10)
 	switch {
 	case roll == 0:
-		a.send(a, a.Conns, node, a.setCredential(rng), pause, func(kmsg.Response) {})
+		a.send(a.Conns, node, a.setCredential(rng), pause)
 	case roll < 3 && a.Quotas:
-		a.send(a, a.Conns, node, a.setQuota(rng), pause, func(kmsg.Response) {})
+		a.send(a.Conns, node, a.setQuota(rng), pause)
 	default:
 		req, onAcknowledged := a.changeACL(rng)
-		a.send(a, a.Conns, node, req, pause, func(resp kmsg.Response) {
-			if resp != nil && len(kafka.ErrorCodes(resp)) == 0 {
-				onAcknowledged()
-			}
-		})
+		resp := a.send(a.Conns, node, req, pause)
+		if kafka.ErrorCode(resp) == 0 {
+			onAcknowledged()
+		}
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
-	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simnet"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -53,30 +53,17 @@ func FindLabels(data []byte) (labels []string) {
 // Client is what tenants and the administrator have in common.
 type Client struct {
 	kafka.Config
-	Conns *kafka.Cluster
-	Turns *schedule.Turns
+	*sequential.Client
 	// Image returns the cluster's newest metadata, which a tenant may not be allowed to request.
 	Image func() metadata.Image
-
-	busy, retired bool
 }
 
-// Retire makes the client begin no more operations.
-func (c *Client) Retire() { c.retired = true }
-
-// Idle reports whether no request is in flight.
-func (c *Client) Idle() bool { return !c.busy }
-
-// send sends a request to a node and passes the response to done, or nil if there is none. It then schedules
-// the next turn of self, the embedding client, after pause.
-func (c *Client) send(self kernel.Handler, conns *kafka.Cluster, node int, req kmsg.Request, pause time.Duration, done func(kmsg.Response)) {
-	c.Turns.Describe(fmt.Sprintf("%s at n%d", kmsg.NameForKey(req.Key()), node+1))
-	c.busy = true
-	conns.SendToNode(node, req, func(resp kmsg.Response, _ error) {
-		c.busy = false
-		done(resp)
-		c.Turns.Schedule(pause, self, 0)
-	})
+// send makes the turn's request, and schedules the next turn after pause. It returns nil if there is no response.
+func (c *Client) send(conns *kafka.Cluster, node int, req kmsg.Request, pause time.Duration) kmsg.Response {
+	c.Describe(fmt.Sprintf("%s at n%d", kmsg.NameForKey(req.Key()), node+1))
+	resp, _ := c.Await(func(done kafka.Callback) { conns.SendToNode(node, req, done) })
+	c.ScheduleTurn(pause)
+	return resp
 }
 
 func pick[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }
@@ -120,16 +107,13 @@ func (t *Tenant) Start(i int) {
 		topic, _ := t.Image().Topic(name)
 		t.Conns.CacheTopicIDs(&kmsg.MetadataResponse{Topics: []kmsg.MetadataResponseTopic{{Topic: &name, TopicID: topic.ID}}})
 	}
-	t.Turns.Schedule(0, t, 0)
+	t.ScheduleTurn(0)
+	t.TakeTurns(t.takeTurn)
 }
 
-// Happen sends one random request: a produce, a fetch, an offset commit, a topic creation or deletion,
-// or another. It implements kernel.Handler.
-func (t *Tenant) Happen(kernel.EventType, uint64) {
-	if t.retired {
-		return
-	}
-	rng := t.Turns.Begin()
+// takeTurn makes one random request.
+func (t *Tenant) takeTurn() {
+	rng := t.Rand
 	name := pick(rng, ResourceNames...)
 	node := rng.IntN(t.Conns.Nodes())
 	var req kmsg.Request
@@ -165,11 +149,10 @@ func (t *Tenant) Happen(kernel.EventType, uint64) {
 	}
 
 	pause := kernel.Between(rng, 0, 60*time.Millisecond)
-	t.send(t, conns, node, req, pause, func(resp kmsg.Response) {
-		if req.Key() == kmsg.Fetch.Int16() {
-			t.session.advance(resp)
-		}
-	})
+	resp := t.send(conns, node, req, pause)
+	if req.Key() == kmsg.Fetch.Int16() {
+		t.session.advance(resp)
+	}
 }
 
 // createACLRequest returns a request that opens a group, whose name is a label, to all users.
