@@ -115,6 +115,10 @@ func (g *Group) newPositions() (positions []*Position) {
 	return positions
 }
 
+// Behind counts the offsets from a committed one up to end. With the high watermark as end, that is lag as Kafka's tools
+// and the metrics report it, which a Position splits into Lag and Lost.
+func Behind(committed, end int64) int64 { return max(end-committed, 0) }
+
 func (p *Position) measure(groupType string, logStart int64) {
 	retained := max(p.End-logStart, 0)
 	switch {
@@ -125,7 +129,7 @@ func (p *Position) measure(groupType string, logStart int64) {
 	case p.Committed < 0:
 		p.Lag = retained
 	default:
-		p.Lag, p.Lost = min(max(p.End-p.Committed, 0), retained), max(logStart-p.Committed, 0)
+		p.Lag, p.Lost = min(Behind(p.Committed, p.End), retained), Behind(p.Committed, logStart)
 	}
 }
 

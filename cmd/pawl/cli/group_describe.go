@@ -33,6 +33,8 @@ type describedGroup struct {
 	Partitions  []describedCommit `json:"partitions"`
 	// Rebalances are the most recent ones that the coordinator knows, oldest first.
 	Rebalances []wire.Rebalance `json:"rebalances"`
+	// LagIncomplete says that Lag omits a partition. The console and the metrics report no total then.
+	LagIncomplete bool `json:"lag_incomplete,omitempty"`
 }
 
 type describedMember struct {
@@ -76,6 +78,9 @@ func (a *App) groupDescribe() *cobra.Command {
 
 func (d *describedGroup) write(w io.Writer) {
 	fmt.Fprintf(w, "group %s, %s, %s, %s, coordinator %d, lag %d\n", terminal.Quote(d.Group), d.Type, d.State, plural.Count(len(d.Members), "member"), d.Coordinator, d.Lag)
+	if d.LagIncomplete {
+		fmt.Fprintln(w, "the lag of some partitions is unknown, so the total is a lower bound")
+	}
 	if d.Reason != "" {
 		fmt.Fprintf(w, "not ready: %s\n", d.Reason)
 	}
@@ -176,7 +181,8 @@ func newDescribedGroup(g *kclient.Group) (*describedGroup, error) {
 		Group: g.ID, Type: g.Type, State: g.State, Protocol: g.Assignor, Coordinator: g.Coordinator,
 		Members: []describedMember{}, Partitions: []describedCommit{}, Rebalances: append([]wire.Rebalance{}, rebalances...),
 	}
-	d.Lag, _ = g.Lag()
+	lag, complete := g.Lag()
+	d.Lag, d.LagIncomplete = lag, !complete
 	if millis, ok := wire.GetTag(&g.Offsets.Tags, wire.TagExpiry); ok {
 		d.Expires = new(time.UnixMilli(millis).UTC())
 	}

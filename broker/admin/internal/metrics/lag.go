@@ -8,6 +8,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/telemetry"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 const (
@@ -117,7 +118,7 @@ func (t *lagTracker) estimate(positions []position, ends map[partitionID]int64) 
 			continue
 		}
 		millis, precise := line.age(p.offset)
-		lags[i] = lag{records: max(0, end-p.offset), ageMillis: millis}
+		lags[i] = lag{records: kclient.Behind(p.offset, end), ageMillis: millis}
 		if !precise {
 			coarse[p] = true
 		}

@@ -1,0 +1,22 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/pawlbroker/pawl/internal/kclient"
+)
+
+func TestDescribedGroupMarksAnIncompleteLag(t *testing.T) {
+	for _, lag := range []int64{0, -1} {
+		d, err := newDescribedGroup(&kclient.Group{Positions: []*kclient.Position{{Lag: 5}, {Lag: lag}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var text strings.Builder
+		d.write(&text)
+		if unknown := lag < 0; d.Lag != 5 || d.LagIncomplete != unknown || strings.Contains(text.String(), "lower bound") != unknown {
+			t.Errorf("lags 5 and %d give %+v:\n%s", lag, d, &text)
+		}
+	}
+}
