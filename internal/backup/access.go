@@ -77,30 +77,16 @@ func (c *client) addUser(u User) error {
 	}
 	backupwire.ImportKeys.Set(&upsertion.UnknownTags)
 	req := &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{upsertion}}
-	resp, err := send[*kmsg.AlterUserSCRAMCredentialsResponse](c, c.node, req)
-	if err != nil {
-		return err
-	}
-	if len(resp.Results) != 1 {
-		return kclient.ErrIncomplete
-	}
-	return kclient.BrokerError(resp.Results[0].ErrorCode, resp.Results[0].ErrorMessage)
+	return c.admin().AlterCredential(req)
 }
 
 // describeACLs returns the ACLs, and whether the cluster has an authorizer.
 func (c *client) describeACLs() (acls []ACL, enforced bool, err error) {
-	resp, err := send[*kmsg.DescribeACLsResponse](c, c.node, &kmsg.DescribeACLsRequest{
-		ResourceType: kmsg.ACLResourceTypeAny, ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
-		Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
-	})
-	if err != nil {
-		return nil, false, err
-	}
-	err = kclient.BrokerError(resp.ErrorCode, resp.ErrorMessage)
+	resources, err := c.admin().DescribeACLs()
 	if errors.Is(err, kerr.SecurityDisabled) {
 		return nil, false, nil
 	}
-	for _, r := range resp.Resources {
+	for _, r := range resources {
 		for _, a := range r.ACLs {
 			acls = append(acls, ACL{
 				ResourceType: r.ResourceType, Resource: Text(r.ResourceName), PatternType: r.ResourcePatternType,
@@ -190,12 +176,6 @@ func (c *client) addQuota(q Quota) error {
 	for _, kind := range slices.Sorted(maps.Keys(q.Entity)) {
 		entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: kind, Name: (*string)(q.Entity[kind])})
 	}
-	resp, err := send[*kmsg.AlterClientQuotasResponse](c, c.node, &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{entry}})
-	if err != nil {
-		return err
-	}
-	if len(resp.Entries) != 1 {
-		return kclient.ErrIncomplete
-	}
-	return kclient.BrokerError(resp.Entries[0].ErrorCode, resp.Entries[0].ErrorMessage)
+	const validateOnly = false
+	return c.admin().AlterQuota(entry, validateOnly)
 }

@@ -32,6 +32,8 @@ func newClient(env *Env) *client {
 	return &client{Client: &kclient.Client{Runtime: env, Transport: env.Cluster, Unreachable: map[int32]error{}}, env: env}
 }
 
+func (c *client) admin() kclient.Admin { return kclient.Admin{Client: c.Client, Node: c.node} }
+
 // topology is the cluster's metadata at one instant.
 type topology struct {
 	clusterID string
@@ -93,7 +95,7 @@ func (c *client) describe() (*topology, error) {
 	// Send an empty change of settings as a barrier. The broker forwards it to the controller, and responds only once
 	// its own metadata has caught up.
 	const validateOnly = true
-	if err := c.alterSettings(kmsg.ConfigResourceTypeBroker, "", nil, validateOnly); err != nil {
+	if err := c.admin().AlterConfigs(kmsg.ConfigResourceTypeBroker, "", nil, validateOnly); err != nil {
 		return nil, wrapf(err, "reach the controller")
 	}
 	resp, err := send[*kmsg.MetadataResponse](c, c.node, kmsg.NewPtrMetadataRequest())

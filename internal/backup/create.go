@@ -294,7 +294,7 @@ func (c *creation) copyCut(cut *cut) (*Manifest, error) {
 
 // addClusterState adds all but the topics to a manifest.
 func (c *creation) addClusterState(m *Manifest, offsets []groupOffset) error {
-	configured, err := c.client.listResources(kmsg.ConfigResourceTypeGroupConfig)
+	configured, err := c.client.admin().ListResources(kmsg.ConfigResourceTypeGroupConfig)
 	if err != nil {
 		return err
 	}

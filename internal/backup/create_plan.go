@@ -162,7 +162,7 @@ func (c *creation) checkNotWiped(topo *topology) error {
 
 // checkVisible returns an error if ACLs hide a topic, which the backup would silently lack.
 func (c *creation) checkVisible(topo *topology) error {
-	names, err := c.client.listResources(kmsg.ConfigResourceTypeTopic)
+	names, err := c.client.admin().ListResources(kmsg.ConfigResourceTypeTopic)
 	req := &kmsg.MetadataRequest{}
 	for _, name := range names {
 		if topo.byName[name] == nil {

@@ -132,7 +132,7 @@ func (c *client) checkMayRestore(g Group) error {
 		return nil
 	}
 	const validateOnly = true
-	return c.alterSettings(kmsg.ConfigResourceTypeGroupConfig, string(g.ID), nil, validateOnly)
+	return c.admin().AlterConfigs(kmsg.ConfigResourceTypeGroupConfig, string(g.ID), nil, validateOnly)
 }
 
 // writeOffsets sets a group's offsets in one topic, without leader epochs: those of restored partitions start again.

@@ -166,7 +166,7 @@ func (c *creation) record(changes []settingChange) error {
 		}
 		connected = false
 		const validateOnly = false
-		return c.client.alterSettings(kmsg.ConfigResourceTypeBroker, "", changes, validateOnly)
+		return c.client.admin().AlterConfigs(kmsg.ConfigResourceTypeBroker, "", changes, validateOnly)
 	})
 }
 

@@ -257,7 +257,7 @@ func (r *restoration) restoreOffsets(topo *topology) error {
 func (r *restoration) openTopics(*topology) error {
 	const validateOnly = false
 	return cmp.Or(r.checkNoneMissing(), r.forTopics(TopicPartial, func(t *TopicPlan) error {
-		return r.client.alterSettings(kmsg.ConfigResourceTypeTopic, t.Name, r.openingChanges(t), validateOnly)
+		return r.client.admin().AlterConfigs(kmsg.ConfigResourceTypeTopic, t.Name, r.openingChanges(t), validateOnly)
 	}))
 }
 
@@ -304,7 +304,7 @@ func (r *restoration) addSettings(kind kmsg.ConfigResourceType, name string, set
 		}
 	}
 	const validateOnly = false
-	err = r.client.alterSettings(kind, name, changes, validateOnly)
+	err = r.client.admin().AlterConfigs(kind, name, changes, validateOnly)
 	if errors.Is(err, kerr.InvalidConfig) || errors.Is(err, kerr.InvalidRequest) {
 		r.env.Warn(fmt.Sprintf("the settings of %s are not restored: %v", subject, err))
 		return nil

@@ -52,7 +52,7 @@ func (r *restoration) planBrokerSettings() error {
 	for _, t := range r.topics {
 		restored[t.Name] = true
 	}
-	topics, err := r.client.listResources(kmsg.ConfigResourceTypeTopic)
+	topics, err := r.client.admin().ListResources(kmsg.ConfigResourceTypeTopic)
 	if i := slices.IndexFunc(topics, func(name string) bool { return !restored[name] && !metadata.IsInternal(name) }); i >= 0 {
 		r.brokerSettings = brokerSettingsPlan{skipped: lacking, otherTopic: topics[i]}
 	} else {

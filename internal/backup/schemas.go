@@ -34,7 +34,7 @@ func (c *client) useRegistry(f func(context.Context, *registry.Client) error) er
 
 // hasRegistry reports whether the registry's topic exists, whatever the ACLs on it.
 func (c *client) hasRegistry() (bool, error) {
-	topics, err := c.listResources(kmsg.ConfigResourceTypeTopic)
+	topics, err := c.admin().ListResources(kmsg.ConfigResourceTypeTopic)
 	if err != nil || !slices.Contains(topics, metadata.Schemas) {
 		return false, err
 	}

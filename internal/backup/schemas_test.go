@@ -95,6 +95,7 @@ func (level clusterAt) Request(_ int32, req kmsg.Request) (kmsg.Response, error)
 	case *kmsg.MetadataResponse:
 		r.Brokers, r.Topics = []kmsg.MetadataResponseBroker{{NodeID: 1}}, []kmsg.MetadataResponseTopic{{Topic: new(metadata.Schemas)}}
 	case *kmsg.ListConfigResourcesResponse:
+		r.Version = 1
 		r.ConfigResources = []kmsg.ListConfigResourcesResponseConfigResource{{Name: metadata.Schemas}}
 	case *kmsg.IncrementalAlterConfigsResponse:
 		r.Resources = make([]kmsg.IncrementalAlterConfigsResponseResource, 1)

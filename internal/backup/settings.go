@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/health"
@@ -30,15 +29,15 @@ func brokerDefaults(name string) []metadata.Synonym {
 // a restore turns them on only after it has appended the records.
 var validationSettings = []string{"confluent.key.schema.validation", "confluent.value.schema.validation"}
 
-// isPortable reports whether a setting makes sense in another cluster.
-func isPortable(name string) bool {
+// IsPortable reports whether a setting makes sense in another cluster.
+func IsPortable(name string) bool {
 	local := []string{metadata.RestoreIDConfig, metadata.RestorePendingConfig, metadata.LastBackupConfig, metadata.BackupHistoryConfig, health.SilencesSetting}
 	return !slices.Contains(local, name) && !strings.Contains(name, ".replication.throttled.")
 }
 
 func (s Settings) portable() Settings {
 	s = maps.Clone(s)
-	maps.DeleteFunc(s, func(name string, _ Text) bool { return !isPortable(name) })
+	maps.DeleteFunc(s, func(name string, _ Text) bool { return !IsPortable(name) })
 	return s
 }
 
@@ -81,38 +80,23 @@ var ownSources = map[kmsg.ConfigResourceType]metadata.ConfigSource{
 
 // describeSettings returns the settings of resources, by name. It omits secrets, which brokers do not return.
 func (c *client) describeSettings(kind kmsg.ConfigResourceType, names []string) (map[string]resourceSettings, error) {
-	const resourcesPerRequest = 500
+	const synonyms = false
+	resources, err := c.admin().DescribeConfigs(kind, names, synonyms)
 	all := map[string]resourceSettings{}
-	for batch := range slices.Chunk(names, resourcesPerRequest) {
-		req := kmsg.NewPtrDescribeConfigsRequest()
-		for _, name := range batch {
-			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name})
-		}
-		resp, err := send[*kmsg.DescribeConfigsResponse](c, c.node, req)
-		if err != nil {
-			return nil, err
-		}
-		if len(resp.Resources) != len(batch) {
-			return nil, kclient.ErrIncomplete
-		}
-		for _, r := range resp.Resources {
-			if err := kclient.BrokerError(r.ErrorCode, r.ErrorMessage); err != nil {
-				return nil, wrapf(err, "read the settings of %s %q", strings.ToLower(kind.String()), r.ResourceName)
+	for _, r := range resources {
+		s := resourceSettings{Settings{}, Settings{}}
+		for _, config := range r.Configs {
+			switch {
+			case config.Value == nil:
+			case metadata.ConfigSource(config.Source) == ownSources[kind]:
+				s.own[config.Name] = Text(*config.Value)
+			case brokerDefaults(config.Name) != nil:
+				s.inherited[config.Name] = Text(*config.Value)
 			}
-			s := resourceSettings{Settings{}, Settings{}}
-			for _, config := range r.Configs {
-				switch {
-				case config.Value == nil:
-				case metadata.ConfigSource(config.Source) == ownSources[kind]:
-					s.own[config.Name] = Text(*config.Value)
-				case brokerDefaults(config.Name) != nil:
-					s.inherited[config.Name] = Text(*config.Value)
-				}
-			}
-			all[r.ResourceName] = s
 		}
+		all[r.ResourceName] = s
 	}
-	return all, nil
+	return all, err
 }
 
 func (c *client) describeTopicSettings(topics []*kclient.Topic) (map[string]resourceSettings, error) {
@@ -123,35 +107,9 @@ func (c *client) describeTopicSettings(topics []*kclient.Topic) (map[string]reso
 	return c.describeSettings(kmsg.ConfigResourceTypeTopic, names)
 }
 
-// listResources returns the names of all topics, or of the groups with settings, whatever the ACLs on them.
-func (c *client) listResources(kind kmsg.ConfigResourceType) (names []string, err error) {
-	resp, err := send[*kmsg.ListConfigResourcesResponse](c, c.node, &kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{int8(kind)}})
-	if err != nil {
-		return nil, err
-	}
-	for _, r := range resp.ConfigResources {
-		names = append(names, r.Name)
-	}
-	return names, wrapf(kerr.ErrorForCode(resp.ErrorCode), "list the cluster's resources")
-}
-
 // settingChange sets a setting, or deletes it if Value is nil.
 type settingChange = kmsg.IncrementalAlterConfigsRequestResourceConfig
 
 func setSetting(name, value string) settingChange {
 	return settingChange{Name: name, Op: kmsg.IncrementalAlterConfigOpSet, Value: &value}
-}
-
-func (c *client) alterSettings(kind kmsg.ConfigResourceType, name string, changes []settingChange, validateOnly bool) error {
-	resp, err := send[*kmsg.IncrementalAlterConfigsResponse](c, c.node, &kmsg.IncrementalAlterConfigsRequest{
-		Resources:    []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kind, ResourceName: name, Configs: changes}},
-		ValidateOnly: validateOnly,
-	})
-	if err != nil {
-		return err
-	}
-	if len(resp.Resources) != 1 {
-		return kclient.ErrIncomplete
-	}
-	return kclient.BrokerError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
 }
