@@ -2,12 +2,13 @@ package cli
 
 import (
 	"cmp"
-	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/aclcheck"
 )
 
 // This file turns the flags of `pawl acl` into ACLs to create, or into filters for listing and deleting.
@@ -39,13 +40,11 @@ func sortACLs(acls []acl) []acl {
 	return slices.Compact(acls)
 }
 
-// aclOperations lists, by resource type, the operations that exist and those that
-// --producer and --consumer stand for.
-var aclOperations = map[kmsg.ACLResourceType]struct{ valid, producer, consumer string }{
-	kmsg.ACLResourceTypeTopic:           {"all read write create delete alter describe describe-configs alter-configs", "write describe create", "read describe"},
-	kmsg.ACLResourceTypeGroup:           {"all read delete describe describe-configs alter-configs", "", "read"},
-	kmsg.ACLResourceTypeTransactionalId: {"all write describe", "write describe", ""},
-	kmsg.ACLResourceTypeCluster:         {"all create alter describe cluster-action describe-configs alter-configs idempotent-write", "", ""},
+// aclOperations lists, by resource type, the operations that --producer and --consumer stand for.
+var aclOperations = map[kmsg.ACLResourceType]struct{ producer, consumer string }{
+	kmsg.ACLResourceTypeTopic:           {"write describe create", "read describe"},
+	kmsg.ACLResourceTypeGroup:           {"", "read"},
+	kmsg.ACLResourceTypeTransactionalId: {"write describe", ""},
 }
 
 // aclFlags selects ACLs: every combination of its principals, hosts, resources and operations.
@@ -170,13 +169,6 @@ func (f aclFlags) aclsToCreate() ([]acl, error) {
 	f.allow = f.allow || !f.deny
 	acls, err := f.filters()
 	for _, entry := range acls {
-		valid := strings.Fields(aclOperations[entry.ResourceType].valid)
-		_, addrErr := netip.ParseAddr(entry.Host)
-		_, rangeErr := netip.ParsePrefix(entry.Host)
-		// kmsg spells an operation DESCRIBE_CONFIGS, and aclOperations describe-configs.
-		operation := strings.ReplaceAll(strings.ToLower(entry.Operation.String()), "_", "-")
-		// No topic name contains '*', and it is a wildcard only as the whole name of a literal pattern.
-		isWildcard := entry.Name == "*" && entry.Pattern != kmsg.ACLResourcePatternTypePrefixed
 		switch {
 		case entry.Principal == "":
 			return nil, Usage("--principal is missing")
@@ -184,14 +176,12 @@ func (f aclFlags) aclsToCreate() ([]acl, error) {
 			return nil, Usage("name a resource with --topic, --group, --transactional-id or --cluster")
 		case entry.Operation == kmsg.ACLOperationAny:
 			return nil, Usage("name the operations with --operation, --producer or --consumer")
-		case !slices.Contains(valid, operation):
-			return nil, Usage("%v does not apply to a %v: want one of %s", entry.Operation, entry.ResourceType, strings.Join(valid, ", "))
-		case entry.Pattern != kmsg.ACLResourcePatternTypeLiteral && entry.Pattern != kmsg.ACLResourcePatternTypePrefixed:
-			return nil, Usage("--pattern %s: want literal or prefixed", f.pattern)
-		case entry.ResourceType == kmsg.ACLResourceTypeTopic && strings.Contains(entry.Name, "*") && !isWildcard:
-			return nil, Usage("--topic %s matches no topic: use '*' alone, or --pattern prefixed without a '*'", entry.Name)
-		case entry.Host != "*" && addrErr != nil && rangeErr != nil:
-			return nil, Usage("--host %s: want an IP address, a CIDR range or '*'", entry.Host)
+		}
+		creation := kmsg.CreateACLsRequestCreation{
+			ResourceType: entry.ResourceType, ResourceName: entry.Name, ResourcePatternType: entry.Pattern, Host: entry.Host, Operation: entry.Operation,
+		}
+		if err := aclcheck.Check(creation, "--"); err != nil {
+			return nil, Usage("%v", err)
 		}
 	}
 	return acls, err
