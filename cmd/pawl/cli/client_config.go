@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -108,6 +109,31 @@ func (c clientConfig) options() ([]kgo.Opt, *tls.Config, error) {
 		opts = append(opts, kgo.SASL(mechanism))
 	}
 	return opts, tlsConfig, err
+}
+
+// Principal returns the principal that the command logs in as, or "" if the broker derives it from a
+// certificate or a token.
+func (a *App) Principal(ctx context.Context) string {
+	tlsConfig, mechanism, err := a.config.credentials()
+	switch {
+	case err != nil:
+		return ""
+	case mechanism == nil && (tlsConfig == nil || len(tlsConfig.Certificates) == 0 && tlsConfig.GetClientCertificate == nil):
+		return "User:ANONYMOUS"
+	case mechanism == nil || mechanism.Name() == "OAUTHBEARER":
+		return ""
+	}
+	// The first SASL message has the name, whichever property it came from. Nothing is sent.
+	_, first, err := mechanism.Authenticate(ctx, "")
+	if err != nil {
+		return ""
+	}
+	if mechanism.Name() == "PLAIN" {
+		return "User:" + strings.Split(string(first), "\x00")[1]
+	}
+	_, name, _ := strings.Cut(string(first), ",n=")
+	name, _, _ = strings.Cut(name, ",")
+	return "User:" + strings.NewReplacer("=2C", ",", "=3D", "=").Replace(name)
 }
 
 // securityAdvice returns the remedy for a TLS, SASL or authorization error, or "".

@@ -51,6 +51,7 @@ func (a *App) topicCreate() *cobra.Command {
 	var partitions int32
 	var replication int16
 	var configs []string
+	var ifNotExists bool
 	cmd := &cobra.Command{
 		Use: "create NAME", Short: "Create a topic", Args: Positional("NAME"),
 		Example: "  pawl topic create orders --partitions 3 --replication 3 --config min.insync.replicas=2",
@@ -65,6 +66,11 @@ func (a *App) topicCreate() *cobra.Command {
 			}
 			return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
 				created, err := admin.CreateTopic(ctx, partitions, replication, values, args[0])
+				if ifNotExists && errors.Is(err, kerr.TopicAlreadyExists) {
+					return a.Print(topicOutcome{args[0], "exists"}, func(w io.Writer) {
+						fmt.Fprintf(w, "topic %s already exists, and is unchanged\n", args[0])
+					})
+				}
 				if err != nil {
 					return WithMessage(err, created.ErrMessage)
 				}
@@ -87,6 +93,7 @@ func (a *App) topicCreate() *cobra.Command {
 	cmd.Flags().Int32Var(&partitions, "partitions", -1, "number of partitions (default the broker's num.partitions)")
 	cmd.Flags().Int16Var(&replication, "replication", -1, "replication factor (default the broker's default.replication.factor)")
 	cmd.Flags().StringArrayVar(&configs, "config", nil, "topic config as key=value")
+	cmd.Flags().BoolVar(&ifNotExists, "if-not-exists", false, "succeed if the topic exists, whatever its partitions and settings")
 	return cmd
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/clusterfile"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/rebalance"
 )
 
@@ -30,5 +31,6 @@ func Command(a *cli.App) *cobra.Command {
 		votersCommand(a), unregisterCommand(a), upgradeCommand(a),
 		rebalance.Command(a), cordonCommand(a), uncordonCommand(a), configCommand(a), dirsCommand(a),
 	)
+	cmd.AddCommand(clusterfile.Commands(a)...)
 	return cmd
 }

@@ -1,0 +1,139 @@
+package clusterfile
+
+import (
+	"cmp"
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/aclcheck"
+	"github.com/pawlbroker/pawl/internal/kclient"
+)
+
+func (p *plan) planACLs() {
+	if p.have.acls == nil && len(p.want.acls) > 0 {
+		p.reject(0, "the file has ACLs, which need authorizer.class.name on every node")
+		return
+	}
+	var added, removed, after []acl
+	for _, a := range keys(p.have.acls, p.want.acls) {
+		if !has(p.want.acls, a) && p.prunes(p.aclChange(remove, a)) {
+			removed = append(removed, a)
+			continue
+		}
+		after = append(after, a)
+		if !has(p.have.acls, a) {
+			added = append(added, a)
+		}
+	}
+	p.checkLockout(added, removed, after)
+
+	// The caller's right to continue comes first. Denials are added early and removed late, so that an interrupted
+	// plan grants no more than the old or the new ACLs.
+	rank := func(a acl) int { return slices.Index([]bool{p.grantsAlter(a), a.denies(), true}, true) }
+	slices.SortStableFunc(added, func(a, b acl) int { return rank(a) - rank(b) })
+	slices.SortStableFunc(removed, func(a, b acl) int { return rank(b) - rank(a) })
+	for _, a := range added {
+		if err := a.check(); err != nil {
+			p.reject(p.want.acls[a], "%w", err)
+		}
+		p.addAccessStep(p.aclChange(add, a), func() error { return p.cluster.createACL(a) })
+	}
+	for _, a := range removed {
+		p.addAccessStep(p.aclChange(remove, a), func() error { return p.cluster.deleteACL(a) })
+	}
+}
+
+func (p *plan) aclChange(action string, a acl) change {
+	return change{Action: action, Resource: "acl " + a.String(), line: p.want.acls[a]}
+}
+
+// check applies only to new ACLs, so that any export can be applied to its own cluster.
+func (a acl) check() error {
+	kind, name, _ := strings.Cut(a.principal, ":")
+	hosts, _ := netip.ParsePrefix(a.host)
+	switch {
+	case hosts.Addr().Is4In6() || strings.Contains(a.host, "%"):
+		return errors.New("want a host without a zone, and an IPv4 range in IPv4 notation")
+	case kind == "" || name == "" || kind != "User" && strings.EqualFold(kind, "User"):
+		return errors.New("want a principal such as User:alice")
+	case a.kind == kmsg.ACLResourceTypeCluster && a.name != clusterResource:
+		return errors.New(`want "cluster: true"`)
+	case a.kind == kmsg.ACLResourceTypeDelegationToken || a.kind == kmsg.ACLResourceTypeUser:
+		return errors.New("ACLs for delegation tokens can be kept or removed, but not created")
+	}
+	return aclcheck.Check(a.creation(), "")
+}
+
+func (a acl) onCluster() bool { return a.kind == kmsg.ACLResourceTypeCluster }
+
+// decidesAlter reports whether an ACL is about the caller's permission to change ACLs.
+func (p *plan) decidesAlter(a acl) bool {
+	return a.onCluster() && (a.principal == p.principal || a.principal == "User:*") &&
+		(a.operation == kmsg.ACLOperationAlter || a.operation == kmsg.ACLOperationAll)
+}
+
+func (p *plan) grantsAlter(a acl) bool { return p.decidesAlter(a) && !a.denies() }
+
+// checkLockout rejects a plan that removes the caller's ACLs, or leaves the caller unable to undo it.
+func (p *plan) checkLockout(added, removed, after []acl) {
+	if len(removed) == 0 && !slices.ContainsFunc(added, acl.onCluster) {
+		return
+	}
+	if p.principal == "" {
+		p.reject(0, "the changes to ACLs could lock you out, and only the broker knows the principal of your certificate or token: name it with --principal")
+		return
+	}
+	if p.isSuperUser() {
+		return
+	}
+	for _, a := range removed {
+		if a.principal == p.principal && !a.denies() {
+			p.reject(0, "--prune would remove your own ACL %s: add it to the file, or apply as another principal", a)
+			return
+		}
+	}
+	addsDenial := slices.ContainsFunc(added, func(a acl) bool { return p.decidesAlter(a) && a.denies() })
+	// The first ACL on the cluster ends the effect of allow.everyone.if.no.acl.found.
+	addsFirst := slices.ContainsFunc(added, acl.onCluster) && !slices.ContainsFunc(keys(p.have.acls), acl.onCluster)
+	losesGrant := (addsFirst || slices.ContainsFunc(removed, p.grantsAlter)) && allows(p.have.operations, kmsg.ACLOperationAlter)
+	// Only the broker knows the caller's address.
+	keepsGrant := slices.ContainsFunc(after, func(a acl) bool { return p.grantsAlter(a) && a.host == "*" })
+	if addsDenial || losesGrant && !keepsGrant {
+		p.reject(0, "the ACLs could lock you out: allow %s to alter the cluster from any host", p.principal)
+	}
+}
+
+// isSuperUser reports whether the caller is known to need no ACLs. Kafka hides the values of the authorizer's settings,
+// but a permission that nothing else explains is evidence too.
+func (p *plan) isSuperUser() bool {
+	if p.have.everyBroker("super.users", func(list string) bool { return slices.Contains(strings.Split(list, ";"), p.principal) }) {
+		return true
+	}
+	existing := keys(p.have.acls)
+	mayBeOpen := len(p.have.brokers) == 0 || has(p.have.brokers[0], "allow.everyone.if.no.acl.found")
+	return allows(p.have.operations, kmsg.ACLOperationAlter) && !slices.ContainsFunc(existing, p.grantsAlter) &&
+		(!mayBeOpen || slices.ContainsFunc(existing, acl.onCluster))
+}
+
+func (c *cluster) createACL(a acl) error {
+	resp, err := send[*kmsg.CreateACLsResponse](c, &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{a.creation()}})
+	if err != nil || len(resp.Results) != 1 {
+		return cmp.Or(err, kclient.ErrIncomplete)
+	}
+	return kclient.BrokerError(resp.Results[0].ErrorCode, resp.Results[0].ErrorMessage)
+}
+
+func (c *cluster) deleteACL(a acl) error {
+	resp, err := send[*kmsg.DeleteACLsResponse](c, &kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{{
+		ResourceType: a.kind, ResourceName: &a.name, ResourcePatternType: a.pattern,
+		Principal: &a.principal, Host: &a.host, Operation: a.operation, PermissionType: a.permission,
+	}}})
+	if err != nil || len(resp.Results) != 1 {
+		return cmp.Or(err, kclient.ErrIncomplete)
+	}
+	return kclient.BrokerError(resp.Results[0].ErrorCode, resp.Results[0].ErrorMessage)
+}

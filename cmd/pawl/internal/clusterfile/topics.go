@@ -1,0 +1,174 @@
+package clusterfile
+
+import (
+	"cmp"
+	"encoding/base64"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
+)
+
+// planSettingsAndTopics changes each topic before or after the cluster's defaults, so that the state in between deletes
+// no record that both the old and the new state keep.
+func (p *plan) planSettingsAndTopics() {
+	oldDefaults, newDefaults := p.have.settings, p.have.settings
+	var defaults step
+	if p.want.settings != nil {
+		p.checkClusterSettings()
+		want := maps.Clone(p.want.settings)
+		// Kafka sets this one itself, and rejects its removal (KIP-966).
+		if name := "min.insync.replicas"; !p.have.isPawl() && has(oldDefaults, name) && !has(want, name) {
+			want[name] = oldDefaults[name]
+		}
+		defaults, newDefaults = p.settingsStep(kmsg.ConfigResourceTypeBroker, "", "cluster", oldDefaults, want)
+	}
+	var later []step
+	for _, name := range keys(p.have.topics) {
+		have, want := p.have.topics[name], p.want.topics[name]
+		if !has(p.want.topics, name) {
+			if p.prune && p.want.topics != nil {
+				continue // it is deleted
+			}
+			want = have
+		}
+		s, own := p.settingsStep(kmsg.ConfigResourceTypeTopic, name, "topic "+name, have.settings, want.settings)
+		before, after := layers{have.settings, oldDefaults}, layers{own, newDefaults}
+		if reason := p.have.loss(before, after); reason != "" {
+			mark := change{Action: alter, Resource: "topic " + name, DeletesRecords: reason}
+			if len(s.changes) > 0 {
+				s.changes = append(s.changes, mark)
+			} else {
+				defaults.changes = append(defaults.changes, mark)
+			}
+		}
+		isSafe := func(between layers) bool {
+			return p.have.loss(before, between) == "" || p.have.loss(after, between) == ""
+		}
+		switch {
+		case isSafe(layers{have.settings, newDefaults}):
+			later = append(later, s)
+		case isSafe(layers{own, oldDefaults}):
+			p.add(s)
+		default:
+			p.reject(want.line, "topic %s could lose records between its change and that of the cluster's settings: first apply its final retention as its own settings", name)
+		}
+		later = append(later, p.resizeStep(name, have, want))
+	}
+	p.add(defaults)
+	p.add(later...)
+
+	// Brokers validate each new topic alone, so they miss a collision between two.
+	created := map[string]string{}
+	for _, name := range keys(p.want.topics) {
+		if want := p.want.topics[name]; !has(p.have.topics, name) {
+			metricName := strings.ReplaceAll(name, ".", "_")
+			if has(created, metricName) {
+				p.reject(want.line, "topic %s collides with %s, since '.' and '_' count as the same", name, created[metricName])
+			}
+			created[metricName] = name
+			p.add(p.createStep(name, want))
+		}
+	}
+}
+
+// checkClusterSettings rejects unknown names. Kafka would store them, and then hide them as possible secrets.
+func (p *plan) checkClusterSettings() {
+	broker := p.have.brokers[0]
+	isPawl := p.have.isPawl() // pawl validates the names that it does not describe
+	for _, name := range keys(p.want.settings) {
+		described, ok := broker[listenerPrefix.ReplaceAllString(name, "")]
+		if ok && !described.IsSensitive || has(p.have.settings, name) || isPawl && brokerDefinition(name).Name != "" {
+			continue
+		}
+		hint := ""
+		if suggestion := metadata.SuggestConfig(name, metadata.BrokerConfigs()); suggestion != "" && suggestion != name {
+			hint = ": did you mean " + suggestion + "?"
+		}
+		p.reject(p.want.settings[name].line, "the brokers describe no setting %s%s", name, hint)
+	}
+}
+
+func (p *plan) createStep(name string, want topic) step {
+	const brokerDefault = -1
+	t := kmsg.CreateTopicsRequestTopic{
+		Topic: name, NumPartitions: int32(cmp.Or(want.partitions, brokerDefault)), ReplicationFactor: int16(cmp.Or(want.replication, brokerDefault)),
+	}
+	resource := "topic " + name
+	detail := strings.ReplaceAll(fmt.Sprintf("partitions %d, replication %d", t.NumPartitions, t.ReplicationFactor), "-1", "by default")
+	changes, names, _ := p.compare(resource, nil, want.settings)
+	changes = slices.Insert(changes, 0, change{Action: add, Resource: resource, Detail: detail, line: want.line})
+	for _, name := range names {
+		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: new(want.settings[name].value)})
+	}
+	return step{changes, "Create and DescribeConfigs on " + resource, func(validateOnly bool) error {
+		resp, err := send[*kmsg.CreateTopicsResponse](p.cluster, &kmsg.CreateTopicsRequest{
+			Topics: []kmsg.CreateTopicsRequestTopic{t}, TimeoutMillis: p.cluster.timeoutMillis, ValidateOnly: validateOnly,
+		})
+		if err != nil || len(resp.Topics) != 1 {
+			return cmp.Or(err, kclient.ErrIncomplete)
+		}
+		r := resp.Topics[0]
+		return kclient.BrokerError(cmp.Or(r.ErrorCode, r.ConfigErrorCode), r.ErrorMessage)
+	}}
+}
+
+func (p *plan) resizeStep(name string, have, want topic) step {
+	if want.replication != 0 && want.replication != have.replication {
+		p.reject(want.line, "topic %s has replication %d, and apply moves no replicas: correct the file, or first run pawl topic replicas %[1]s %[3]d (on Kafka, reassign its partitions)",
+			name, have.replication, want.replication)
+	}
+	if want.partitions != 0 && want.partitions < have.partitions {
+		p.reject(want.line, "topic %s has %d partitions, which cannot be reduced to %d: correct the file", name, have.partitions, want.partitions)
+	}
+	if want.partitions <= have.partitions {
+		return step{}
+	}
+	detail := fmt.Sprintf("partitions %d -> %d (keys will map to other partitions)", have.partitions, want.partitions)
+	c := change{Action: alter, Resource: "topic " + name, Detail: detail, line: want.line}
+	return step{[]change{c}, "Alter on " + c.Resource, func(validateOnly bool) error {
+		resp, err := send[*kmsg.CreatePartitionsResponse](p.cluster, &kmsg.CreatePartitionsRequest{
+			Topics:        []kmsg.CreatePartitionsRequestTopic{{Topic: name, Count: int32(want.partitions)}},
+			TimeoutMillis: p.cluster.timeoutMillis, ValidateOnly: validateOnly,
+		})
+		if err != nil || len(resp.Topics) != 1 {
+			return cmp.Or(err, kclient.ErrIncomplete)
+		}
+		return kclient.BrokerError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+	}}
+}
+
+func (p *plan) planTopicDeletions() {
+	for _, name := range keys(p.have.topics) {
+		info := p.have.topicInfo[name]
+		// The id makes the plan differ if the topic is re-created before the confirmation.
+		c := change{Action: remove, Resource: "topic " + name, Detail: "id " + base64.RawURLEncoding.EncodeToString(info.TopicID[:])}
+		if p.want.topics == nil || has(p.want.topics, name) || !p.prunes(c) {
+			continue
+		}
+		c.DeletesRecords = "all of them"
+		p.add(step{[]change{c}, "Delete on " + c.Resource, func(validateOnly bool) error {
+			switch {
+			case !allows(info.AuthorizedOperations, kmsg.ACLOperationDelete):
+				return kerr.TopicAuthorizationFailed
+			case p.have.everyBroker("delete.topic.enable", func(v string) bool { return strings.EqualFold(v, "false") }):
+				return kerr.TopicDeletionDisabled
+			case validateOnly:
+				return nil
+			}
+			resp, err := send[*kmsg.DeleteTopicsResponse](p.cluster, &kmsg.DeleteTopicsRequest{
+				Topics: []kmsg.DeleteTopicsRequestTopic{{TopicID: info.TopicID}}, TimeoutMillis: p.cluster.timeoutMillis,
+			})
+			if err != nil || len(resp.Topics) != 1 {
+				return cmp.Or(err, kclient.ErrIncomplete)
+			}
+			return kclient.BrokerError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+		}})
+	}
+}
