@@ -158,18 +158,18 @@ var importTable = map[string]string{
 	"sim/digest":    "",
 	"sim/kernel":    "broker/clock sim/digest",
 	"sim/swarm":     "sim/kernel",
-	"sim/plan":      "sim/swarm",
+	"sim/plan":      "sim/swarm internal/scenariofile",
 	"sim/simdisk":   "sim/digest storage/vfs",
 	"sim/simnet":    "broker/clock sim/kernel",
 	"sim/film":      "broker broker/clock broker/metadata broker/partition broker/quorum broker/wire linearizability linearizability/anomaly linearizability/history sim/kernel sim/simnet storage storage/job storage/record workloads",
 	"sim/report":    "broker/clock sim/film",
 	"sim/client":    "broker/clock broker/metadata linearizability/history sim/kernel sim/plan sim/simnet sim/internal/checker/ownership storage/assert storage/codec storage/record workloads",
-	"sim":           "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/survivor broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/internal/checker/replication sim/client sim/digest sim/film sim/kernel sim/internal/checker/liveness sim/plan sim/simdisk sim/simnet sim/swarm sim/internal/checker/ownership storage storage/assert storage/codec storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets broker/telemetry broker/health broker/predict broker/gate internal/objstore internal/objstore/simstore internal/remotelog internal/remotetopic internal/backup internal/registry internal/registry/registrywire internal/registry/schema internal/registry/schema/avro internal/storeclaim internal/kclient",
+	"sim":           "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/survivor broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/internal/checker/replication sim/client sim/digest sim/film sim/kernel sim/internal/checker/liveness sim/plan sim/simdisk sim/simnet sim/swarm sim/internal/checker/ownership storage storage/assert storage/codec storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets broker/telemetry broker/health broker/predict broker/gate internal/objstore internal/objstore/simstore internal/remotelog internal/remotetopic internal/backup internal/registry internal/registry/registrywire internal/registry/schema internal/registry/schema/avro internal/storeclaim internal/kclient internal/scenariofile",
 	"sim/extension": "broker/metadata linearizability/history sim/kernel sim/swarm",
 	"sim/zoo":       "broker/textfile",
 	"sim/shrink":    "sim/plan sim/swarm",
 	"sim/mutate":    "sim/mutate/lever",
-	"sim/cli":       "broker/clock broker/recording sim sim/film sim/kernel sim/mutate sim/mutate/lever sim/plan sim/report sim/shrink sim/swarm sim/zoo broker/predict broker/textfile",
+	"sim/cli":       "broker/clock broker/recording sim sim/film sim/kernel sim/mutate sim/mutate/lever sim/plan sim/report sim/shrink sim/swarm sim/zoo broker/predict broker/textfile internal/scenariofile",
 
 	"sim/mutate/lever": "",
 
@@ -218,10 +218,13 @@ var importTable = map[string]string{
 	// Decoding of the files that users write.
 	"broker/textfile": "",
 
+	// Scenarios, which pawl writes and pawlsim runs.
+	"internal/scenariofile": "broker/metadata broker/textfile",
+
 	// Programs.
 	"cmd/pawl":                anyImport,
 	"cmd/pawl/cli":            anyImport,
-	"cmd/pawl/cluster":        "broker/metadata broker/wire cmd/pawl/cli broker/health internal/kclient internal/kclient/franz",
+	"cmd/pawl/cluster":        "broker/metadata broker/wire cmd/pawl/cli broker/health internal/kclient internal/kclient/franz internal/scenariofile",
 	"cmd/pawl/config":         "internal/httpconfig broker/host broker/metadata broker/security broker/textfile",
 	"cmd/pawl/dev":            "broker/security cmd/pawl/cli internal/ports broker/textfile",
 	"cmd/pawl/offline":        anyImport,

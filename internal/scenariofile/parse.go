@@ -1,0 +1,251 @@
+package scenariofile
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/textfile"
+)
+
+// Parse validates a file. The error for a mistake in its contents begins with the line.
+func Parse(file []byte) (*Scenario, error) {
+	if len(file) > MaxFileBytes {
+		return nil, fmt.Errorf("the file is larger than %d bytes", MaxFileBytes)
+	}
+	text, err := textfile.Normalize(file)
+	if err != nil {
+		return nil, err
+	}
+	root, err := parseYAML(text)
+	if err != nil {
+		return nil, err
+	}
+	s := &Scenario{}
+	f := root.fields("zones", "voters", "controller-only", "latency", "topics", "settings", "load", "events")
+	s.parseZones(f["zones"].required())
+	s.parseRoles(f["voters"].required(), f["controller-only"])
+	for _, v := range f["latency"].items() {
+		s.parseLatency(v)
+	}
+	for _, v := range f["topics"].required().entries() {
+		s.parseTopic(v)
+	}
+	for _, v := range f["settings"].entries() {
+		setting := settingOf(v)
+		v.key = "settings" // the error names the setting
+		v.check(s.add(setting))
+	}
+	s.parseLoad(f["load"])
+	for _, v := range f["events"].items() {
+		s.parseEvent(v)
+	}
+	if root.failed() {
+		return nil, *root.err
+	}
+	slices.SortStableFunc(s.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
+	return s, nil
+}
+
+func settingOf(v value) Setting { return Setting{v.key, strings.ToLower(v.text()), v.line} }
+
+func (s *Scenario) parseZones(zones value) {
+	for _, zone := range zones.entries() {
+		for _, v := range zone.required().items() {
+			id := v.number(0, math.MaxInt32)
+			switch i := s.indexOf(id); {
+			case i >= 0:
+				v.fail("node %d is already in zone %s", id, s.Nodes[i].Zone)
+			case len(s.Nodes) == MaxNodes:
+				v.fail("more than %d nodes", MaxNodes)
+			default:
+				s.Nodes = append(s.Nodes, Node{ID: id, Zone: zone.key})
+			}
+		}
+	}
+	slices.SortStableFunc(s.Nodes, func(a, b Node) int { return cmp.Compare(a.ID, b.ID) })
+}
+
+// parseRoles gives the nodes their final indexes.
+func (s *Scenario) parseRoles(voters, controllerOnly value) {
+	var voting, others []Node
+	listed := s.parseNodes(voters)
+	for i, n := range s.Nodes {
+		if slices.Contains(listed, i) {
+			voting = append(voting, n)
+		} else {
+			others = append(others, n)
+		}
+	}
+	s.Nodes, s.Voters = append(voting, others...), len(voting)
+	if s.Voters > maxVoters {
+		voters.fail("more than %d voters", maxVoters)
+	}
+	for _, i := range s.parseNodes(controllerOnly) {
+		if i >= s.Voters {
+			controllerOnly.fail("node %d is not a voter", s.Nodes[i].ID)
+		}
+		s.Nodes[i].ControllerOnly = true
+	}
+	if s.brokers() == 0 {
+		controllerOnly.fail("no broker remains")
+	}
+}
+
+func (s *Scenario) parseNodes(list value) (nodes []int) {
+	for _, v := range list.items() {
+		id := v.number(0, math.MaxInt32)
+		switch i := s.indexOf(id); {
+		case i < 0:
+			v.fail("node %d is in no zone", id)
+		case slices.Contains(nodes, i):
+			v.fail("node %d is listed twice", id)
+		default:
+			nodes = append(nodes, i)
+		}
+	}
+	return nodes
+}
+
+func (s *Scenario) parseZone(v value) string {
+	var zones []string
+	for _, n := range s.Nodes {
+		zones = append(zones, n.Zone)
+	}
+	if v.given() {
+		v.check(checkChoice(v.text(), slices.Compact(slices.Sorted(slices.Values(zones)))...))
+	}
+	return v.text()
+}
+
+func (s *Scenario) parseLatency(v value) {
+	f := v.fields("between", "rtt")
+	l := latency{roundTrip: f["rtt"].required().duration(0, maxRoundTrip)}
+	if pair := f["between"].items(); len(pair) == 2 {
+		a, b := s.parseZone(pair[0]), s.parseZone(pair[1])
+		l.zones = [2]string{min(a, b), max(a, b)}
+	}
+	switch {
+	case f["between"].given() && l.zones[0] == l.zones[1]:
+		f["between"].fail("want two different zones")
+	case slices.ContainsFunc(s.latencies, func(other latency) bool { return other.zones == l.zones }):
+		v.fail("an earlier entry is for the same zones")
+	default:
+		s.latencies = append(s.latencies, l)
+	}
+}
+
+func (s *Scenario) parseTopic(v value) {
+	if v.failed() {
+		return
+	}
+	v.check(metadata.ValidateTopicName(v.key))
+	if metadata.IsInternal(v.key) || v.key == "__cluster_metadata" {
+		v.fail("an internal topic cannot be simulated")
+	}
+	for _, other := range s.Topics {
+		if strings.ReplaceAll(other.Name, ".", "_") == strings.ReplaceAll(v.key, ".", "_") {
+			v.fail("the name collides with %s, because '.' and '_' count as the same", other.Name)
+		}
+	}
+	f := v.fields(append([]string{"partitions", "replicas"}, topicSettings...)...)
+	t := Topic{Name: v.key}
+	switch {
+	case !f["replicas"].given():
+		t.Partitions = f["partitions"].required().number(1, MaxPartitions)
+	case f["partitions"].given() || f[ReplicationFactor].given():
+		f["replicas"].fail("cannot be combined with partitions or %s", ReplicationFactor)
+	default:
+		t.Replicas = s.parseReplicas(f["replicas"].required())
+		t.Partitions = len(t.Replicas)
+	}
+	for _, name := range topicSettings {
+		if f[name].given() {
+			setting := settingOf(f[name])
+			f[name].check(s.checkValue(name, setting.Value))
+			t.Settings = append(t.Settings, setting)
+		}
+	}
+	s.Topics = append(s.Topics, t)
+	if s.Partitions() > MaxPartitions {
+		v.fail("the topics have more than %d partitions", MaxPartitions)
+	}
+}
+
+func (s *Scenario) parseReplicas(list value) (partitions [][]int) {
+	for index, v := range list.items() {
+		nodes := s.parseNodes(v.required())
+		s.requireBrokers(v, nodes)
+		partitions = append(partitions, nodes)
+		if len(nodes) != len(partitions[0]) {
+			v.fail("partition %d has %d replicas, and partition 0 has %d", index, len(nodes), len(partitions[0]))
+		}
+	}
+	return partitions
+}
+
+func (s *Scenario) requireBrokers(v value, nodes []int) {
+	for _, i := range nodes {
+		if s.Nodes[i].ControllerOnly {
+			v.fail("node %d is controller-only, and holds no replicas", s.Nodes[i].ID)
+		}
+	}
+}
+
+func (s *Scenario) parseLoad(v value) {
+	f := v.fields("duration", "rate", "zone")
+	s.Load = Load{
+		Duration: cmp.Or(f["duration"].duration(time.Second, maxDuration), 20*time.Second),
+		Rate:     cmp.Or(f["rate"].number(1, 200), 10),
+		Zone:     s.parseZone(f["zone"]),
+	}
+	if records := s.Records(); records > maxRecords {
+		v.fail("%d records in all, and the limit is %d; lower the rate or the duration", records, maxRecords)
+	}
+}
+
+func (s *Scenario) parseEvent(v value) {
+	if len(s.Events) == maxEvents {
+		v.fail("more than %d events", maxEvents)
+		return
+	}
+	f := v.fields("at", "action", "zone", "nodes", "for", "delay")
+	e := Event{
+		Line:   v.line,
+		At:     f["at"].required().duration(0, maxDuration),
+		Action: Action(f["action"].required().text()),
+		Zone:   s.parseZone(f["zone"]),
+		For:    f["for"].duration(time.Millisecond, maxDuration),
+		Delay:  f["delay"].duration(time.Millisecond, maxDiskDelay),
+	}
+	f["action"].check(checkChoice(e.Action, PowerOff, Kill, Stop, Isolate, SlowDisk, RollingRestart, Drain))
+	switch hasZone, hasNodes := f["zone"].given(), f["nodes"].given(); {
+	case hasZone && !hasNodes:
+		e.Nodes = s.nodesWhere(func(n Node) bool { return n.Zone == e.Zone && !(e.Action == Drain && n.ControllerOnly) })
+	case hasNodes && !hasZone:
+		e.Nodes = s.parseNodes(f["nodes"].required())
+	case !hasZone && e.Action == RollingRestart:
+		e.Nodes = s.nodesWhere(func(Node) bool { return true })
+	default:
+		v.fail("want either zone or nodes")
+	}
+	switch {
+	case len(e.Nodes) == 0:
+		f["zone"].fail("%s has no brokers", e.Zone)
+	case e.At >= s.Load.Duration || e.At+e.For > s.Load.Duration:
+		v.fail("the event outlasts the load of %v; raise its duration", s.Load.Duration)
+	case e.Action == SlowDisk:
+		f["delay"].required()
+	case e.Delay > 0:
+		f["delay"].fail("applies only to %s", SlowDisk)
+	case e.Action == Drain && e.For > 0:
+		f["for"].fail("does not apply to %s", Drain)
+	case e.Action == Drain:
+		s.requireBrokers(v, e.Nodes)
+	}
+	s.Events = append(s.Events, e)
+}

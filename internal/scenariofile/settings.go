@@ -1,0 +1,148 @@
+package scenariofile
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// The settings that a topic can override.
+const (
+	ReplicationFactor = "replication.factor"
+	MinISR            = "min.insync.replicas"
+	UncleanElection   = "unclean.leader.election.enable"
+	Flush             = "pawl.flush"
+)
+
+var (
+	topicSettings    = []string{ReplicationFactor, MinISR, UncleanElection, Flush}
+	producerSettings = []string{"acks", "enable.idempotence", "request.timeout.ms", "delivery.timeout.ms"}
+	clusterSettings  = []string{
+		"broker.session.timeout.ms", "pawl.session.min.timeout.ms", "controller.quorum.election.timeout.ms",
+		"replica.lag.time.max.ms", "leader.imbalance.check.interval.seconds",
+	}
+	allSettings = slices.Concat(topicSettings, producerSettings, clusterSettings)
+)
+
+// Setting is a setting under Kafka's name.
+type Setting struct {
+	Name, Value string
+	line        int // 0 if it comes from Scenario.Set
+}
+
+// OfTopics reports whether the setting is one that Scenario.TopicConfig resolves.
+func (s Setting) OfTopics() bool { return slices.Contains(topicSettings, s.Name) }
+
+// Settings is a list of settings with distinct names.
+type Settings []Setting
+
+// find returns the zero Setting if the name is not set.
+func (list Settings) find(name string) Setting {
+	for _, s := range list {
+		if s.Name == name {
+			return s
+		}
+	}
+	return Setting{}
+}
+
+// TopicConfig holds the effective settings of a topic.
+type TopicConfig struct {
+	Replication, MinISR int
+	Unclean, Unsynced   bool
+}
+
+// TopicConfig resolves a topic's settings. The zero Topic has the scenario's defaults.
+func (s *Scenario) TopicConfig(t Topic) TopicConfig {
+	settings := slices.Concat(t.Settings, s.Settings)
+	// A number that is set is valid, and any other is 0.
+	replication, _ := strconv.Atoi(settings.find(ReplicationFactor).Value)
+	minISR, _ := strconv.Atoi(settings.find(MinISR).Value)
+	if t.Replicas != nil {
+		replication = len(t.Replicas[0])
+	}
+	return TopicConfig{
+		Replication: cmp.Or(replication, min(3, s.brokers())),
+		MinISR:      cmp.Or(minISR, 1),
+		Unclean:     settings.find(UncleanElection).Value == "true",
+		Unsynced:    settings.find(Flush).Value == "os",
+	}
+}
+
+// Set adds a setting that the file leaves open.
+func (s *Scenario) Set(name, value string) error { return s.add(Setting{Name: name, Value: value}) }
+
+func (s *Scenario) add(setting Setting) error {
+	name := setting.Name
+	inherits := func(t Topic) bool {
+		return t.Settings.find(name).Name == "" && (name != ReplicationFactor || t.Replicas == nil)
+	}
+	switch earlier := s.Settings.find(name); {
+	case !slices.Contains(allSettings, name):
+		return fmt.Errorf("%q does not apply to a scenario; want one of %s", name, strings.Join(allSettings, ", "))
+	case earlier.line > 0:
+		return fmt.Errorf("line %d sets %s too; remove one of them", earlier.line, name)
+	case earlier.Name != "":
+		return fmt.Errorf("%s is given twice", name)
+	case !slices.ContainsFunc(s.Topics, inherits):
+		return fmt.Errorf("%s has no effect, because every topic has its own", name)
+	case len(s.Nodes) == 1 && slices.Contains(clusterSettings, name):
+		return fmt.Errorf("%s needs more than one node", name)
+	}
+	if err := s.checkValue(name, setting.Value); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	all := append(s.Settings, setting)
+	if acks := all.find("acks").Value; (acks == "0" || acks == "1") && all.find("enable.idempotence").Value == "true" {
+		return errors.New("enable.idempotence=true needs acks=all")
+	}
+	s.Settings = all
+	return nil
+}
+
+// checkValue also rejects the timeouts with which a healthy cluster would make no progress, or with which a run would
+// not recover within the simulator's limit.
+func (s *Scenario) checkValue(name, value string) (err error) {
+	minTimeoutMillis := max(300, int(s.NetworkTime().Milliseconds()))
+	switch name {
+	case "acks":
+		err = checkChoice(value, "all", "-1", "1", "0")
+	case "enable.idempotence", UncleanElection:
+		err = checkChoice(value, "true", "false")
+	case Flush:
+		err = checkChoice(value, "fsync", "os")
+	case ReplicationFactor:
+		_, err = parseNumber(value, 1, s.brokers())
+	case MinISR:
+		_, err = parseNumber(value, 1, MaxNodes)
+	case "leader.imbalance.check.interval.seconds":
+		_, err = parseNumber(value, 1, 3600)
+	case "replica.lag.time.max.ms":
+		_, err = parseNumber(value, 1000, 600_000)
+	case "delivery.timeout.ms":
+		_, err = parseNumber(value, minTimeoutMillis, 600_000)
+	case "controller.quorum.election.timeout.ms":
+		_, err = parseNumber(value, minTimeoutMillis, 10_000)
+	default:
+		_, err = parseNumber(value, minTimeoutMillis, 30_000)
+	}
+	return err
+}
+
+func checkChoice[T ~string](value T, choices ...T) error {
+	if !slices.Contains(choices, value) {
+		return fmt.Errorf("got %q, want one of %q", value, choices)
+	}
+	return nil
+}
+
+func parseNumber(text string, least, most int) (int, error) {
+	n, err := strconv.Atoi(text)
+	if err != nil || n < least || n > most {
+		return 0, fmt.Errorf("got %q, want a number from %d to %d", text, least, most)
+	}
+	return n, nil
+}
