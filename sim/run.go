@@ -81,6 +81,9 @@ func newWorld(p plan.Plan) *World {
 		cfg.SetIntervalMillis(f.Kind, max(cfg.IntervalMillis(f.Kind), 1))
 	}
 	c := cluster.New(p.Seed, cfg)
+	if p.Scenario != nil {
+		c.UseScenario(p.Scenario)
+	}
 	load := workload.New(c)
 	return &World{plan: p, cluster: c, load: load, faults: fault.NewInjector(c, load), checkers: observer.Attach(c)}
 }
@@ -146,9 +149,13 @@ func (w *World) observe(opts Options) {
 		c.Check.Say = func(what string) { c.Kernel.Trace.Line("image", what) }
 	}
 	if opts.Film != nil {
+		maxDelay := time.Duration(c.Config.NetMicros) * time.Microsecond
+		if c.Scenario != nil {
+			maxDelay += c.Scenario.MaxRoundTrip() / 2
+		}
 		c.Recorder = film.New(opts.Film, c.Kernel, film.Config{
 			Nodes: len(c.Machines), Clients: w.load.ClientHosts(), Host: c.TimelineRow,
-			MaxDelay: time.Duration(c.Config.NetMicros) * time.Microsecond,
+			MaxDelay: maxDelay,
 		})
 		c.Net.Watch = c.Recorder
 	}

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -49,7 +50,8 @@ func compareCommand() *cobra.Command {
 			"from a fixed baseline: one controller, three brokers and 50 records per second.\n" +
 			"Loss that a setting permits is measured; any other fails the command.\n\n" + sharedRateNote,
 		Example: "  pawlsim compare --vary acks=1,all --vary min.insync.replicas=1,2 --out acks.html\n" +
-			"  pawlsim compare --vary faults=kill,blackout --set pawl.flush=os --seeds 1-20 --json",
+			"  pawlsim compare --vary faults=kill,blackout --set pawl.flush=os --seeds 1-20 --json\n" +
+			"  pawlsim compare --scenario remote-zone.yaml --vary acks=1,all",
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c.faultsGiven = cmd.Flags().Changed("faults")
@@ -57,6 +59,7 @@ func compareCommand() *cobra.Command {
 		},
 	}
 	c.addCommonFlags(cmd)
+	c.addScenarioFlag(cmd)
 	f := cmd.Flags()
 	f.StringArrayVar(&c.vary, "vary", nil, "KEY=A,B,C: a setting of --set, or faults, and its values; "+
 		"+ joins a further setting to a value, or a further fault, which shares the fault rate; "+
@@ -84,10 +87,13 @@ type variant struct {
 
 // variants validates --vary, and returns its keys and all combinations of their values.
 func (c *compareFlags) variants() (keys []string, variants []variant, err error) {
-	if len(c.vary) == 0 {
+	if len(c.vary) == 0 && c.scenario == "" {
 		return nil, nil, fmt.Errorf("%w: compare needs --vary KEY=A,B, such as --vary acks=1,all", errUsage)
 	}
 	variants = []variant{{runOptions: c.runOptions}}
+	if len(c.vary) == 0 { // only the seeds vary
+		keys, variants[0].values = []string{"scenario"}, []string{filepath.Base(c.scenario)}
+	}
 	for _, text := range c.vary {
 		key, list, _ := strings.Cut(text, "=")
 		values := strings.Split(list, ",")
@@ -95,6 +101,8 @@ func (c *compareFlags) variants() (keys []string, variants []variant, err error)
 		switch {
 		case len(values) < 2 || slices.Contains(values, "") || len(strings.Fields(text)) != 1:
 			return nil, nil, fmt.Errorf("%w: --vary %q: want KEY=A,B with two or more values", errUsage, text)
+		case key == faultsKey && c.scenario != "":
+			return nil, nil, fmt.Errorf("%w: --vary faults cannot be used with --scenario, whose file determines the events", errUsage)
 		case slices.Contains(keys, key) || isSet || key == faultsKey && c.faultsGiven:
 			return nil, nil, fmt.Errorf("%w: --vary %s: another flag gives %s too", errUsage, text, key)
 		}
@@ -129,24 +137,28 @@ func (c *compareFlags) prepare(keys []string, variants []variant) (*comparison.R
 		result.Notes = append(result.Notes, strings.ReplaceAll(sharedRateNote, "\n", " "))
 	}
 	for _, v := range variants {
-		cfg, err := v.config(0) // the baseline does not depend on the seed
+		p, err := v.plan(0) // the baseline does not depend on the seed
 		if err != nil {
 			return nil, err
 		}
 		for _, other := range result.Variants {
-			if other.Config == cfg.String() {
+			if other.Config == p.Config.String() {
 				return nil, fmt.Errorf("%w: --vary: %s and %s are the same configuration",
 					errUsage, strings.Join(other.Values, "/"), strings.Join(v.values, "/"))
 			}
 		}
-		result.Variants = append(result.Variants, &comparison.Variant{Values: v.values, Config: cfg.String(), Runs: map[uint64]*sim.Measurements{}})
+		result.Variants = append(result.Variants, &comparison.Variant{Values: v.values, Config: p.Config.String(), Runs: map[uint64]*sim.Measurements{}})
 	}
 	return result, nil
 }
 
 // command returns the command line that repeats the comparison.
 func (c *compareFlags) command() string {
-	s := fmt.Sprintf("%s compare --vary %s --seeds %s --nodes %d", program(), strings.Join(c.vary, " --vary "), c.seeds, c.nodes)
+	s := strings.Join(append([]string{program() + " compare"}, c.vary...), " --vary ") + " --seeds " + c.seeds
+	if c.scenario != "" {
+		return s + c.args()
+	}
+	s += fmt.Sprint(" --nodes ", c.nodes)
 	if c.faultsGiven {
 		s += " --faults " + c.faults
 	}
@@ -163,6 +175,9 @@ func (c *compareFlags) run(stdout, stderr io.Writer) error {
 	}
 	if seeds.from == seeds.to {
 		return fmt.Errorf("%w: --seeds %s: confidence intervals need at least two seeds", errUsage, c.seeds)
+	}
+	if info, err := os.Stat(c.scenario); err == nil && !info.Mode().IsRegular() {
+		return fmt.Errorf("%w: --scenario %s: want a regular file, since every run reads it", errUsage, c.scenario)
 	}
 	keys, variants, err := c.variants()
 	if err != nil {

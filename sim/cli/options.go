@@ -22,6 +22,7 @@ type runOptions struct {
 	set         string
 	verbatim    bool
 	baseline    bool
+	scenario    string // a file, which replaces all of the above but set
 }
 
 func (o *runOptions) addFlags(cmd *cobra.Command) {
@@ -85,6 +86,9 @@ func (o *runOptions) config(seed uint64) (swarm.Config, error) {
 
 // flags returns all the options as arguments for the worker processes among which a command divides its runs.
 func (o *runOptions) flags() []string {
+	if o.scenario != "" {
+		return []string{"--scenario", o.scenario, "--set", o.set}
+	}
 	args := []string{
 		"--nodes", fmt.Sprint(o.nodes), "--workload", o.workload, "--duration", o.duration.String(), "--faults", o.faults, "--set", o.set,
 	}
@@ -110,6 +114,10 @@ func (o *runOptions) switches() (args []string) {
 
 // args formats the options for a command line with which the user can repeat the run. It leaves out defaults.
 func (o *runOptions) args() string {
+	if o.scenario != "" {
+		rest := runOptions{faults: "all", set: o.set}
+		return " --scenario " + shellQuote(o.scenario) + rest.args()
+	}
 	s := ""
 	if o.nodes != 0 || o.baseline {
 		s += fmt.Sprintf(" --nodes %d", o.nodes)

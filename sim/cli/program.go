@@ -19,7 +19,10 @@ func program() string {
 	if len(extspec.All()) == 0 {
 		return stockProgram
 	}
-	name := os.Args[0]
+	return shellQuote(os.Args[0])
+}
+
+func shellQuote(name string) string {
 	if strings.ContainsAny(name, " \t'\"$&;()") {
 		return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
 	}

@@ -4,11 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
+	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim"
+	"github.com/pawlbroker/pawl/sim/cli/internal/comparison"
 	"github.com/pawlbroker/pawl/sim/film"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	pages "github.com/pawlbroker/pawl/sim/report"
 )
 
@@ -22,16 +26,24 @@ func reportCommand() *cobra.Command {
 		Long: "Run a seed and print its timeline. With --out, write a self-contained HTML page that\n" +
 			"shows nodes, messages, faults, leaders, logs, disks and clients over time, and the\n" +
 			"events that caused a violation.",
-		Example: "  pawlsim report --seed 42 --nodes 3 --out run.html",
+		Example: "  pawlsim report --seed 42 --nodes 3 --out run.html\n  pawlsim report --scenario zone-outage.yaml --out zone.html",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			p, _, err := from.loadPlan(&o)
 			if err != nil {
 				return err
 			}
+			if s := p.Scenario; s != nil && s.Records() > scenariofile.MaxReportRecords {
+				return fmt.Errorf("%w: %s: the load has %d records, and a report shows at most %d; lower its rate or duration",
+					errUsage, o.scenario, s.Records(), scenariofile.MaxReportRecords)
+			}
 			var f film.Film // receives the timeline of the run
-			if _, err := simulate(p, sim.Options{Film: &f}); err != nil {
+			r, err := simulate(p, sim.Options{Film: &f})
+			if err != nil {
 				return err
+			}
+			if p.Config.Measured() {
+				addMeasurements(&f, &r)
 			}
 			f.Run.Command = fmt.Sprintf("%s run --seed %d%s", program(), p.Seed, o.args())
 			if from.bundle != "" {
@@ -44,10 +56,33 @@ func reportCommand() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("--out: %w", err)
 			}
-			return errors.Join(pages.HTML(page, &f), page.Close())
+			if err := errors.Join(pages.HTML(page, &f), page.Close()); err != nil {
+				return err
+			}
+			fmt.Fprintf(cmd.ErrOrStderr(), "wrote the report of seed %d (%s) to %s\n", p.Seed, r.Verdict, out)
+			return nil
 		},
 	}
 	from.addFlags(cmd, &o)
+	o.addScenarioFlag(cmd)
 	cmd.Flags().StringVar(&out, "out", "", "write an HTML report to this file")
 	return cmd
+}
+
+// addMeasurements adds a measured run's clients and results to its timeline, and selects the partition to show first.
+func addMeasurements(f *film.Film, r *sim.Result) {
+	f.Run.Clients = append(slices.Repeat([]string{"consumer"}, int(r.Plan.Config.Load.Consumers)), "producer")
+	if m := r.Measurements; m != nil {
+		f.Run.Measured = comparison.Describe(m)
+		shown := cluster.MainTopic + "-0"
+		if m.Scenario != nil {
+			f.Run.Outcome, f.Run.Tables = describeOutcome(m), outcomeTables(m.Scenario)
+			shown = partitionName(worstFirst(m.Scenario.Partitions)[0])
+		}
+		f.Verdict.Partition = max(slices.Index(f.Partitions, shown), 0)
+	}
+	if s := r.Plan.Scenario; s != nil {
+		f.Run.Replication, f.Run.MinISR = 0, 0 // they differ by topic
+		f.Run.Tables = append(f.Run.Tables, nodeTable(s))
+	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/cli/internal/comparison"
 	"github.com/pawlbroker/pawl/sim/plan"
+	pages "github.com/pawlbroker/pawl/sim/report"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
@@ -45,7 +46,8 @@ type runReport struct {
 	Adjusted      []string          `json:"adjusted,omitempty"`              // drawn settings that were changed to suit the flags, and why
 	LeftOut       []string          `json:"faults_left_out,omitempty"`       // named in --faults, and not enabled by the seed
 	WithoutEffect []string          `json:"faults_without_effect,omitempty"` // named and enabled, and never took effect
-	Measurements  *sim.Measurements `json:"measurements,omitempty"`          // of a run with --baseline
+	Measurements  *sim.Measurements `json:"measurements,omitempty"`          // of a run with --baseline or --scenario
+	Scenario      string            `json:"scenario,omitempty"`              // the file
 }
 
 type violation struct {
@@ -72,8 +74,12 @@ func newRunReport(r *sim.Result, o *runOptions, wall time.Duration) runReport {
 	if m := r.Measurements; m != nil {
 		out.Measurements, out.Ops = m, operationCounts{OK: m.Acknowledged, Unknown: m.Offered - m.Acknowledged}
 	}
-	_, out.Adjusted, _ = o.options().Config(r.Plan.Seed) // the options were valid for the run
-	out.LeftOut, out.WithoutEffect = missingFaults(r, o.options())
+	if o.scenario != "" {
+		out.Scenario, out.Size = o.scenario, ""
+	} else {
+		_, out.Adjusted, _ = o.options().Config(r.Plan.Seed) // the options were valid for the run
+		out.LeftOut, out.WithoutEffect = missingFaults(r, o.options())
+	}
 	s := r.Plan.Config.Scenario
 	if strings.Contains(o.set, "scenario=") && s > swarm.RestartAll && r.Verdict == sim.OK && r.Faults["scenario "+s.String()] == 0 {
 		out.Unchecked = append(out.Unchecked, "the cluster's state did not suit the chosen scenario")
@@ -101,6 +107,9 @@ func (r *runReport) print(w io.Writer) {
 	r.printMissingFaults(w)
 	if r.Measurements != nil {
 		fmt.Fprintln(w, "  measured:", comparison.Describe(r.Measurements))
+		if outcome := r.Measurements.Scenario; outcome != nil {
+			fmt.Fprintf(w, "\n%s.\n%s", describeOutcome(r.Measurements), pages.FormatTables(outcomeTables(outcome)))
+		}
 	}
 }
 
@@ -113,15 +122,15 @@ func runCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "run",
 		Short:   "Run and check one seed",
-		Example: "  pawlsim run --seed 42 --duration 10s --faults power,sync-error --json",
+		Example: "  pawlsim run --seed 42 --duration 10s --faults power,sync-error --json\n  pawlsim run --scenario zone-outage.yaml",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := o.config(seed)
+			p, err := o.plan(seed)
 			if err != nil {
 				return err
 			}
 			start := time.Now()
-			r, err := trace.run(plan.Of(seed, cfg), cmd.OutOrStdout())
+			r, err := trace.run(p, cmd.OutOrStdout())
 			if err != nil {
 				return err
 			}
@@ -134,6 +143,7 @@ func runCommand() *cobra.Command {
 		},
 	}
 	o.addFlags(cmd)
+	o.addScenarioFlag(cmd)
 	f := cmd.Flags()
 	f.Uint64Var(&seed, "seed", 1, "random seed")
 	trace.addFlags(cmd, "")
@@ -293,8 +303,8 @@ func (s *runSource) addFlags(cmd *cobra.Command, o *runOptions) {
 // is either a JSON report or a plan in text form.
 func (s *runSource) loadPlan(o *runOptions) (p plan.Plan, hash string, err error) {
 	if s.bundle == "" {
-		cfg, err := o.config(s.seed)
-		return plan.Of(s.seed, cfg), "", err
+		p, err = o.plan(s.seed)
+		return p, "", err
 	}
 	text, err := os.ReadFile(s.bundle)
 	if err != nil {
@@ -306,6 +316,8 @@ func (s *runSource) loadPlan(o *runOptions) (p plan.Plan, hash string, err error
 	var rep runReport
 	if jsonErr := json.Unmarshal(text, &rep); jsonErr != nil {
 		p, err = plan.Read(bytes.NewReader(text))
+	} else if rep.Scenario != "" {
+		err = fmt.Errorf("%w: the result of a scenario is not a bundle; repeat it with %s", errUsage, rep.Repro)
 	} else {
 		p.Seed = rep.Seed
 		p.Config, err = swarm.Parse(rep.Config)

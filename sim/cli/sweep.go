@@ -16,7 +16,6 @@ import (
 	"golang.org/x/term"
 
 	"github.com/pawlbroker/pawl/sim"
-	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
@@ -88,11 +87,10 @@ const determinismCheck = "runs are deterministic"
 func (s *sweepFlags) runSeed(seed uint64, abandon func(runReport)) (rep runReport, err error) {
 	before := cpu()
 	defer func() { rep.CPUMS = (cpu() - before).Milliseconds() }()
-	cfg, err := s.config(seed)
+	p, err := s.plan(seed)
 	if err != nil {
 		return runReport{}, err
 	}
-	p := plan.Of(seed, cfg)
 	beforeExit := func() { abandon(endlessReport(p, &s.runOptions, s.cpuLimit)) }
 	start := time.Now()
 	r, err := simulateWithin(s.cpuLimit, beforeExit, p, sim.Options{})
@@ -140,6 +138,7 @@ func workCommand() *cobra.Command {
 		},
 	}
 	s.addFlags(cmd)
+	s.addScenarioFlag(cmd)
 	cmd.Flags().Uint64Var(&first, "first", 0, "")
 	cmd.Flags().Uint64Var(&step, "step", 1, "")
 	return cmd

@@ -51,6 +51,17 @@ type Run struct {
 	LivenessWaived bool          `json:"livenessWaived"` // faults destroyed so much that progress was not required
 	// Command repeats the run. The caller of the simulator sets it, if there is one.
 	Command string `json:"command"`
+	// The caller also sets the results of a measured run. Outcome is a scenario's, in one sentence.
+	Measured string  `json:"measured,omitempty"`
+	Outcome  string  `json:"outcome,omitempty"`
+	Tables   []Table `json:"tables,omitempty"`
+}
+
+// Table is a table of a report.
+type Table struct {
+	Title   string     `json:"title"`
+	Heading []string   `json:"heading"`
+	Rows    [][]string `json:"rows"`
 }
 
 // Cause identifies the event that a node was handling when it acted: n > 0 is

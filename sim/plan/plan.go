@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
@@ -25,6 +26,8 @@ type Plan struct {
 	Decided bool
 	Faults  []Fault // in order of time
 	Turns   []Turn  // in order of execution
+	// Scenario, if not nil, gives a measured run its layout, topics and events. The text form does not include it.
+	Scenario *scenariofile.Scenario
 }
 
 // Fault is one injection of a fault.

@@ -33,16 +33,17 @@ func TestReportsInABrowser(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name string, args ...string) {
 		var out bytes.Buffer
-		if status := cli.Main(append([]string{"report", "--size", "full", "--out", filepath.Join(dir, name)}, args...), &out, &out); status != 0 {
+		if status := cli.Main(append([]string{"report", "--out", filepath.Join(dir, name)}, args...), &out, &out); status != 0 {
 			t.Fatalf("%s: exit status %d: %s", name, status, &out)
 		}
 	}
-	write("readme.html", "--seed", "7", "--nodes", "3")
-	write("seven.html", "--seed", "2", "--nodes", "7", "--duration", "3s")
+	write("readme.html", "--size", "full", "--seed", "7", "--nodes", "3")
+	write("seven.html", "--size", "full", "--seed", "2", "--nodes", "7", "--duration", "3s")
+	write("scenario.html", "--scenario", "../../docs/simulation/scenarios/zone-outage.yaml")
 	if err := extension.Register(stableLeader); err != nil {
 		t.Fatal(err)
 	}
-	write("failing.html", "--seed", "7", "--nodes", "3", "--faults", "restart", "--set", "every_ms.restart=300 check.stable-leader=1")
+	write("failing.html", "--size", "full", "--seed", "7", "--nodes", "3", "--faults", "restart", "--set", "every_ms.restart=300 check.stable-leader=1")
 
 	server := httptest.NewServer(http.FileServer(http.Dir(dir)))
 	defer server.Close()

@@ -18,6 +18,9 @@ type overview struct {
 	Summary  []string `json:"summary"` // sentences
 	Facts    []fact   `json:"facts"`
 	Settings string   `json:"settings"`
+	// Neutral says that the headline is a scenario's outcome, and not a verdict.
+	Neutral bool         `json:"neutral"`
+	Tables  []film.Table `json:"tables,omitempty"`
 }
 
 // fact is one row of a run's configuration.
@@ -37,8 +40,14 @@ func newOverview(f *film.Film) overview {
 		}
 	}
 	v, run := &f.Verdict, &f.Run
-	o := overview{Failed: v.Check != "", Settings: run.Settings}
+	o := overview{Failed: v.Check != "", Settings: run.Settings, Neutral: run.Outcome != "", Tables: run.Tables}
 	switch {
+	case o.Neutral:
+		o.Headline = run.Outcome
+		o.Summary = []string{
+			"No check found a violation.",
+			fmt.Sprintf("Times in the tables count from the start of the load, at %s of the timeline.", roundedSeconds(run.LoadStart)),
+		}
 	case !o.Failed:
 		o.Headline = fmt.Sprintf("Seed %d passed", f.Seed)
 		o.Summary = []string{"No check found a violation."}
@@ -53,11 +62,17 @@ func newOverview(f *film.Film) overview {
 	if run.LivenessWaived {
 		o.Summary = append(o.Summary, "Faults may have destroyed every copy of some data, so some checks of progress were skipped.")
 	}
+	cluster := plural(f.Nodes, "node") + ", " + plural(run.Voters, "voter")
+	if run.Replication > 0 {
+		cluster += fmt.Sprintf(", replication factor %d, min.insync.replicas %d", run.Replication, run.MinISR)
+	}
 	o.Facts = []fact{
-		{"Cluster", fmt.Sprintf("%s, %s, replication factor %d, min.insync.replicas %d",
-			plural(f.Nodes, "node"), plural(run.Voters, "voter"), run.Replication, run.MinISR)},
+		{"Cluster", cluster},
 		{"Clients", tally(clientRoles(run.Clients))},
 		{"Faults", tally(faults)},
+	}
+	if run.Measured != "" {
+		o.Facts = append(o.Facts, fact{"Measured", run.Measured})
 	}
 	if run.Command != "" {
 		o.Facts = append(o.Facts, fact{"Reproduce", run.Command})

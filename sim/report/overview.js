@@ -9,7 +9,11 @@
  * @property {string[]} summary
  * @property {{name: string, value: string}[]} facts
  * @property {string} settings
+ * @property {boolean} neutral
+ * @property {Table[]} [tables]
  */
+
+/** @typedef {{title: string, heading: string[], rows: string[][]}} Table */
 
 /**
  * @template {keyof HTMLElementTagNameMap} Name
@@ -34,18 +38,26 @@ function swatch(colour, shape = "") {
   return sample;
 }
 
+/** @param {Table} table */
+function tableSection({ title, heading, rows }) {
+  const head = element("tr", {}, ...heading.map((text) => element("th", {}, text)));
+  const body = rows.map((row) => element("tr", {}, ...row.map((text) => element("td", {}, text))));
+  return element("section", { tabIndex: 0, ariaLabel: title }, element("table", {}, element("caption", {}, title), head, ...body));
+}
+
 /**
  * Returns the opening of a report: its verdict, summary and configuration.
  * @param {Overview} overview
  */
-function overviewHeader({ failed, headline, summary, facts, settings }) {
+function overviewHeader({ failed, headline, summary, facts, settings, neutral, tables }) {
   const rows = facts.flatMap(({ name, value }) => [element("dt", {}, name), element("dd", {}, value)]);
   const allSettings = element("details", {},
     element("summary", {}, "those that differ from the simplest run"),
     element("code", {}, settings || "none"));
   return element("header", { className: failed ? "overview failed" : "overview" },
-    element("div", {}, element("h1", {}, headline), element("p", {}, summary.join(" "))),
-    element("dl", {}, ...rows, element("dt", {}, "Settings"), element("dd", {}, allSettings)));
+    element("div", {}, element("h1", { className: neutral ? "neutral" : "" }, headline), element("p", {}, summary.join(" "))),
+    element("dl", {}, ...rows, element("dt", {}, "Settings"), element("dd", {}, allSettings)),
+    element("div", { className: "tables", hidden: !tables }, ...(tables ?? []).map(tableSection)));
 }
 
 /**

@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"strings"
+	"text/tabwriter"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -20,6 +22,9 @@ func Text(w io.Writer, f *film.Film) error {
 	}
 	o := newOverview(f)
 	fmt.Fprint(b, "\nSummary\n")
+	if o.Neutral {
+		fmt.Fprintf(b, "  %s.\n", o.Headline)
+	}
 	for _, sentence := range o.Summary {
 		fmt.Fprintf(b, "  %s\n", sentence)
 	}
@@ -27,6 +32,7 @@ func Text(w io.Writer, f *film.Film) error {
 	for _, row := range o.Facts {
 		fmt.Fprintf(b, "  %-10s %s\n", row.Name, row.Value)
 	}
+	b.WriteString(FormatTables(o.Tables))
 	for _, c := range Story(f) {
 		fmt.Fprintf(b, "\n%s\n", c.Title)
 		for _, l := range c.Lines {
@@ -34,6 +40,20 @@ func Text(w io.Writer, f *film.Film) error {
 		}
 	}
 	return b.Flush()
+}
+
+// FormatTables returns tables as plain text, each after an empty line.
+func FormatTables(tables []film.Table) string {
+	var b strings.Builder
+	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	for _, t := range tables {
+		fmt.Fprintf(w, "\n%s\n  %s\n", t.Title, strings.Join(t.Heading, "\t"))
+		for _, row := range t.Rows {
+			fmt.Fprintf(w, "  %s\n", strings.Join(row, "\t"))
+		}
+	}
+	_ = w.Flush() // a Builder never fails
+	return b.String()
 }
 
 // seconds formats an instant as seconds with six decimals.

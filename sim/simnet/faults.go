@@ -28,6 +28,12 @@ func (n *Net) Hits(f Fault) int64 { return n.hits[f] }
 // undone by Unblock.
 func (n *Net) Block(from, to Host) { n.path(from, to).blocked++ }
 
+// Blocked reports whether a Block of the link is in force.
+func (n *Net) Blocked(from, to Host) bool {
+	p := n.paths[[2]Host{from, to}]
+	return p != nil && p.blocked > 0
+}
+
 // Unblock undoes one Block.
 func (n *Net) Unblock(from, to Host) {
 	p := n.path(from, to)

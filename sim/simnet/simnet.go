@@ -134,6 +134,7 @@ type path struct {
 	to           *host
 	blocked      int              // number of active faults that block it
 	blackHoles   int              // number of active faults that drop its large packets
+	baseLatency  time.Duration    // added to every delay, even after Heal
 	extraLatency time.Duration    // added to every delay
 	timePerKB    time.Duration    // transmission time of 1,000 bytes
 	conns        []*conn          // connections that use it, oldest first; some may have ended
@@ -209,6 +210,11 @@ const (
 // New returns a network without hosts.
 func New(k *kernel.Kernel, cfg Config) *Net {
 	return &Net{kernel: k, cfg: cfg, hosts: map[Host]*host{}, paths: map[[2]Host]*path{}, conns: map[ConnID]*conn{}}
+}
+
+// SetRoundTrip sets the latency that the distance between two hosts adds. It is not a fault, so Heal keeps it.
+func (n *Net) SetRoundTrip(a, b Host, roundTrip time.Duration) {
+	n.path(a, b).baseLatency, n.path(b, a).baseLatency = roundTrip/2, roundTrip/2
 }
 
 // Listen powers a host on and makes p accept its connections at a port.
@@ -357,7 +363,7 @@ func (n *Net) discardInFlight(c *conn, from Side) {
 // predecessor, plus its transmission time on a link with limited bandwidth.
 func (n *Net) enqueue(c *conn, from Side, p packet) {
 	s := &c.streams[from]
-	delay := kernel.Skewed(s.rng, n.cfg.MinDelay, n.cfg.MaxDelay) + s.path.extraLatency
+	delay := kernel.Skewed(s.rng, n.cfg.MinDelay, n.cfg.MaxDelay) + s.path.baseLatency + s.path.extraLatency
 	transmission := time.Duration(len(p.data)) * s.path.timePerKB / 1000
 	p.due = max(s.lastDue, n.kernel.Now().Add(delay)).Add(transmission)
 	s.lastDue = p.due
@@ -382,11 +388,11 @@ func (n *Net) resume(p *path) {
 	}
 }
 
-// expedite schedules the packets in flight from one end for delivery within MaxDelay,
+// expedite schedules the packets in flight from one end for delivery without any extra delay,
 // unless the path's bandwidth is limited.
 func (n *Net) expedite(c *conn, from Side) {
 	s := &c.streams[from]
-	soon := n.kernel.Now().Add(n.cfg.MaxDelay)
+	soon := n.kernel.Now().Add(n.cfg.MaxDelay + s.path.baseLatency)
 	s.path.disturbedUntil = max(s.path.disturbedUntil, soon)
 	if s.path.timePerKB == 0 {
 		s.capDue(soon)

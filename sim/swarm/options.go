@@ -198,6 +198,9 @@ func (b *builder) set(word string, onlySelected, verbatim bool) error {
 	if slices.Contains(authorizerSettings, name) && !b.Measured() {
 		return fmt.Errorf("%w: %s cannot be set; to run with an authorizer and ACLs, use --workload access,principals", ErrConfig, name)
 	}
+	if name == "broker.rack" {
+		return fmt.Errorf("%w: %s cannot be set; to choose the zones, use --scenario", ErrConfig, name)
+	}
 	translated := word
 	if k := findKafkaSetting(name); k != nil {
 		var workloadName string

@@ -1,6 +1,6 @@
 // Package cluster is the simulated cluster: machines with a disk and clocks each, the
 // broker processes on them, and the network between them. It takes the place of the
-// production runtime, and knows nothing of fault schedules, workloads or scenarios. It uses these terms:
+// production runtime, and knows nothing of fault schedules, workloads or scripted scenarios. It uses these terms:
 //   - A Machine outlives the processes that run on it. Each process holds a Node, the broker's production state
 //     machine. A step is one call of Node.Step, which handles one event.
 //   - The kernel (Cluster.Kernel) keeps simulated time and the queue of events. A random stream is a generator
@@ -23,9 +23,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
+	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
-	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simdisk"
@@ -59,6 +59,8 @@ type Cluster struct {
 
 	// The fields of this block are set before Boot.
 
+	// Scenario is set by UseScenario, and otherwise nil.
+	Scenario *scenariofile.Scenario
 	// Unmodelled keeps the nodes' state from Check, whose models need a single history. Check then only collects violations.
 	Unmodelled bool
 	// NewNode creates the state machine of a process.
@@ -191,15 +193,17 @@ func (c *Cluster) MarkDisturbed(d time.Duration) {
 // ClientHost returns the network address of the i-th client host.
 func ClientHost(i int) simnet.Host { return simnet.Host(swarm.MaxNodes + i) }
 
-// Zone returns the zone of a host, which for a node is its broker.rack.
-func (c *Cluster) Zone(h simnet.Host) string { return kafka.Rack(int(h) % swarm.MaxNodes) }
+// ClientHost is like the function, but also suits a scenario with more than swarm.MaxNodes nodes.
+func (c *Cluster) ClientHost(i int) simnet.Host {
+	return max(ClientHost(i), simnet.Host(len(c.Machines)+i))
+}
 
 // TimelineRow returns a host's index in the timeline, where clients follow the nodes.
 func (c *Cluster) TimelineRow(h simnet.Host) int {
-	if h < swarm.MaxNodes {
+	if h < c.ClientHost(0) {
 		return int(h)
 	}
-	return len(c.Machines) + int(h-ClientHost(0))
+	return len(c.Machines) + int(h-c.ClientHost(0))
 }
 
 // Millis converts a setting of the run to a duration.

@@ -80,9 +80,9 @@ func (c *Cluster) quorumDifference() string {
 	}
 	for _, m := range c.Machines {
 		q := m.Node.Quorum()
-		// A run with a shortened lease may be without one between heartbeats. A connection then
+		// A run with a shortened lease, or with distant zones, may be without one between heartbeats. A connection then
 		// suffices.
-		shortLease := c.Config.Timing.LeaseMillis != 0
+		shortLease := c.Config.Timing.LeaseMillis != 0 || c.hasDistantZones()
 		if !m.Node.Leased() && (!shortLease || !m.Node.Connected()) {
 			return m.Name + " has no lease"
 		}
@@ -115,7 +115,7 @@ func (c *Cluster) Quiescent() bool {
 }
 
 // busy reports whether the node has disk work, client requests, or outstanding peer calls
-// other than replica fetches.
+// other than replica fetches. Between distant zones some heartbeat is always outstanding, so calls do not count.
 func (m *Machine) busy() bool {
-	return m.io.busy() || m.server.busy() || m.peers != nil && m.peers.busy()
+	return m.io.busy() || m.server.busy() || m.peers != nil && m.peers.busy() && !m.cluster.hasDistantZones()
 }

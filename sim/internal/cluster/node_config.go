@@ -61,6 +61,9 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 			cfg.Membership.Listeners = fmt.Sprintf("*PLAINTEXT://%s:%d,%s://%s:%d", m.Name, clientPort, SASLListener, m.Name, SASLPort)
 		}
 		cfg.Rack = c.Zone(m.Host())
+		if c.Scenario != nil && c.Scenario.Nodes[m.Index].ControllerOnly {
+			cfg.Role = metadata.ControllerRole
+		}
 		cfg.Membership.JumpProbation = jumpProbation // how long a node distrusts its wall clock after a jump
 		settings = append(settings,
 			Setting("offsets.retention.check.interval.ms", run.ExpiryMillis),

@@ -43,12 +43,26 @@ func partitionZone(f *occurrence) {
 	block(f, peerFaultDuration(f), crossingLinks(c, func(h simnet.Host) bool { return c.Zone(h) == c.Zone(f.target.Host()) })...)
 }
 
+// Separate blocks the links between the hosts that are inside and the others, until undo is called or the cluster is
+// healed.
+func Separate(c *cluster.Cluster, inside func(simnet.Host) bool) (undo func()) {
+	links := crossingLinks(c, inside)
+	for _, l := range links {
+		c.Net.Block(l.from, l.to)
+	}
+	return func() {
+		for _, l := range links {
+			c.Net.Unblock(l.from, l.to)
+		}
+	}
+}
+
 // crossingLinks returns both directions of the links between the hosts that are inside and the other nodes and shared
 // client hosts.
 func crossingLinks(c *cluster.Cluster, inside func(simnet.Host) bool) (links []link) {
 	var others []simnet.Host
 	for i := range int(c.Config.Sessions) {
-		others = append(others, cluster.ClientHost(i))
+		others = append(others, c.ClientHost(i))
 	}
 	for _, m := range c.Machines {
 		for _, other := range others {

@@ -4,17 +4,17 @@
 //
 // The load is one producer, to which records are offered (handed for sending) at a fixed rate, and optionally a
 // consumer group in a rolling restart. After the load, the topic is read back to count lost and duplicated records.
+//
+// A scenario (Cluster.Scenario) replaces the topic and the schedule with its own topics and events.
 package measure
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
@@ -29,21 +29,27 @@ const (
 	adminConnections    = 20_000
 	producerConnections = 20_001
 	memberConnections   = 20_002
+	senderConnections   = 21_000
 )
 
 // run is one measured run.
 type run struct {
 	*cluster.Cluster
-	admin    *kafka.Cluster
-	leaders  *leaderHistory
-	producer *producer
-	group    *group // nil without consumers
+	partitions []partition
+	admin      *kafka.Cluster
+	leaders    *leaderHistory
+	producer   *producer
+	group      *group // nil without consumers
+
+	// These are nil without a scenario.
+	events    *eventRunner
+	obstacles *obstacleHistory
 }
 
 // Run runs a plan on a cluster that has not booted. It returns nil if the run fails. visit, if not nil, is
 // called before each event under load and may request faults.
 func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(next clock.Instant) []plan.Fault) *Measurements {
-	r := &run{Cluster: c}
+	r := &run{Cluster: c, partitions: partitionsOf(c)}
 	if !r.setUp() {
 		return nil
 	}
@@ -56,6 +62,9 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 	duration := cluster.Millis(c.Config.DurationMillis)
 	r.producer.start(duration)
 	r.group.startRestarts(duration)
+	if c.Scenario != nil {
+		r.events, r.obstacles = startEvents(c, r.admin), watchObstacles(r.producer)
+	}
 	r.RunUntil(duration, func() bool {
 		if visit != nil {
 			faults.Request(visit(c.Kernel.Next()))
@@ -64,6 +73,11 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 		return false
 	})
 	faults.Stop()
+	if c.Scenario != nil {
+		for _, m := range c.Machines {
+			m.ReleaseHold()
+		}
+	}
 	faults.StartRepairs()
 
 	if !r.await("records are still unacknowledged after the faults", r.producer.idle) {
@@ -96,15 +110,15 @@ func (r *run) await(failure string, done func() bool) bool {
 // setUp boots the cluster, creates the topic and lets the clients connect, and reports whether that succeeded.
 func (r *run) setUp() bool {
 	load := &r.Config.Load
-	for i := range r.Config.Partitions {
-		if load.Unclean > 0 {
-			r.Check.AllowUncleanElection(partition(int(i)))
+	for _, p := range r.partitions {
+		if p.Unclean {
+			r.Check.AllowUncleanElection(p.Partition)
 		}
-		if load.Unsynced > 0 {
-			r.Check.AllowUnsyncedAppends(partition(int(i)))
+		if p.Unsynced {
+			r.Check.AllowUnsyncedAppends(p.Partition)
 		}
+		r.LossyTopics[p.Topic] = p.Unclean
 	}
-	r.LossyTopics[cluster.MainTopic] = load.Unclean > 0
 	r.leaders = watchLeaders(r.Cluster)
 	if load.Consumers > 0 {
 		r.Settings = append(r.Settings, groupSettings(&r.Config)...)
@@ -114,9 +128,11 @@ func (r *run) setUp() bool {
 		return false
 	}
 	r.admin = r.connect(adminConnections, 5*time.Second)
-	r.createTopic()
+	for _, t := range topicsOf(r.Cluster) {
+		r.createTopic(t)
+	}
 	r.AwaitConvergence()
-	r.producer = newProducer(r.Cluster, r.connect(producerConnections, cluster.Millis(r.Config.PatienceMillis)))
+	r.producer = newProducer(r)
 	if !r.await("the producer did not start in time", r.producer.ready) {
 		return false
 	}
@@ -134,39 +150,7 @@ func (r *run) connect(number int, timeout time.Duration) *kafka.Cluster {
 		nodes = append(nodes, m.Host())
 	}
 	violate := func(what string) { r.Check.Violate("protocol conformance", "%s", what) }
-	return kafka.NewCluster(r.Kernel, r.Net, number, cluster.ClientHost(0), nodes, timeout, violate)
-}
-
-// createTopic creates the main topic, with its leaders spread evenly over the brokers.
-func (r *run) createTopic() {
-	cfg := &r.Config
-	topic := kafka.NewTopic{Name: cluster.MainTopic, Partitions: -1, Replication: -1, Configs: map[string]string{
-		"segment.bytes":                  fmt.Sprint(cfg.SegmentBytes),
-		"min.insync.replicas":            fmt.Sprint(cfg.MinISR),
-		"unclean.leader.election.enable": fmt.Sprint(cfg.Load.Unclean > 0),
-	}}
-	if cfg.Load.Unsynced > 0 {
-		topic.Configs["pawl.flush"] = "os"
-	}
-	if cfg.Cleanup.FlushMillis > 0 {
-		topic.Configs["flush.ms"] = fmt.Sprint(cfg.Cleanup.FlushMillis)
-	}
-	if cfg.Cleanup.FlushMessages > 0 {
-		topic.Configs["flush.messages"] = fmt.Sprint(cfg.Cleanup.FlushMessages)
-	}
-	req := topic.Request()
-	for p := range cfg.Partitions {
-		assignment := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-		assignment.Partition = int32(p)
-		for replica := range cfg.Replication {
-			assignment.Replicas = append(assignment.Replicas, int32(brokerID(cfg, p+replica)))
-		}
-		req.Topics[0].ReplicaAssignment = append(req.Topics[0].ReplicaAssignment, assignment)
-	}
-	r.request("the topic was not created in time", func(callback kafka.Callback) { r.admin.Send(req, callback) }, func(resp kmsg.Response) bool {
-		code := resp.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode
-		return code == 0 || code == kafka.CodeTopicExists
-	})
+	return kafka.NewCluster(r.Kernel, r.Net, number, r.ClientHost(0), nodes, timeout, violate)
 }
 
 // request repeats send until a response is accepted, and reports whether that happened in time.
@@ -188,10 +172,6 @@ func (r *run) request(failure string, send func(kafka.Callback), accept func(kms
 // brokerID returns the node id of the i-th broker, from 0 and wrapping around. The brokers are the last nodes.
 func brokerID(cfg *swarm.Config, i int64) metadata.NodeID {
 	return metadata.NodeID(cfg.Nodes - cfg.Brokers() + i%cfg.Brokers() + 1)
-}
-
-func partition(index int) history.Partition {
-	return history.Partition{Topic: cluster.MainTopic, Index: int32(index)}
 }
 
 // callback makes a function a kernel.Handler.

@@ -76,7 +76,7 @@ func TestOnlyPermittedLossAndDuplicatesPass(t *testing.T) {
 		{"pawl.flush=os", lostTail, 0, true},
 	} {
 		c := cluster.New(1, baseline(t, test.set))
-		r := &run{Cluster: c, leaders: watchLeaders(c), producer: &producer{records: []offeredRecord{{acked: true, ackedBy: 1, sentAt: 10}}}}
+		r := &run{Cluster: c, partitions: partitionsOf(c), leaders: watchLeaders(c), producer: &producer{records: []offeredRecord{{acked: true, ackedBy: 1, sentAt: 10}}}}
 		test.event(r)
 		r.checkRecords([]int{test.copies})
 		if violation := c.Check.First(); (violation == nil) != test.permitted {
@@ -95,5 +95,27 @@ func TestRecoveryLastsUntilEveryPartitionHasAcknowledged(t *testing.T) {
 	}
 	if got := recoveryTime(records, 2, 5, 50); got != 70 {
 		t.Errorf("got %d, want 70", got)
+	}
+}
+
+func TestFindOutages(t *testing.T) {
+	acked := func(offeredAt, ackedAt clock.Instant) offeredRecord {
+		return offeredRecord{offeredAt: offeredAt, acked: true, ackedAt: ackedAt}
+	}
+	for _, test := range []struct {
+		name    string
+		records []offeredRecord
+		want    []Outage
+	}{
+		{"idle", []offeredRecord{acked(0, 10), acked(50, 51), acked(95, 101)}, nil},
+		{"backlog", []offeredRecord{acked(5, 40), acked(10, 42), acked(15, 42)}, []Outage{{Start: 5, End: 40}}},
+		{"adjacent", []offeredRecord{acked(5, 20), acked(10, 40), acked(50, 70)}, []Outage{{Start: 5, End: 40}, {Start: 50, End: 70}}},
+		{"expired", []offeredRecord{{offeredAt: 5}, acked(38, 40)}, []Outage{{Start: 5, End: 40}}},
+		{"all expired", []offeredRecord{{offeredAt: 5}, {offeredAt: 95}}, []Outage{{Start: 5, End: 100, Ongoing: true}}},
+		{"after the load", []offeredRecord{acked(5, 130), acked(50, 160)}, []Outage{{Start: 5, End: 100, Ongoing: true}}},
+	} {
+		if got := findOutages(test.records, 0, 100, 10); !reflect.DeepEqual(got, test.want) {
+			t.Errorf("%s: got %v, want %v", test.name, got, test.want)
+		}
 	}
 }

@@ -34,6 +34,8 @@ type Measurements struct {
 	MaxRecovery  time.Duration `json:"recovery_max_ns"`
 	// Group is nil without consumers.
 	Group *GroupMeasurements `json:"group,omitempty"`
+	// Scenario is nil without a scenario, whose events do not count as Faults.
+	Scenario *Outcome `json:"scenario,omitempty"`
 }
 
 // GroupMeasurements describes the rebalances of a run.
@@ -83,6 +85,9 @@ func (r *run) measurements(copies []int, faults []plan.Fault) *Measurements {
 	if r.group != nil {
 		m.Group = &r.group.stats
 		m.Group.Partitions = int(r.Config.Partitions)
+	}
+	if r.Scenario != nil {
+		m.Scenario = r.outcome(copies)
 	}
 	return m
 }

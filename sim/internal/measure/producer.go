@@ -41,7 +41,6 @@ type offeredRecord struct {
 // delivery timeout.
 type producer struct {
 	*cluster.Cluster
-	conns   *kafka.Cluster
 	records []offeredRecord
 	senders []*sender // by partition
 }
@@ -49,20 +48,28 @@ type producer struct {
 // sender sends the records of one partition.
 type sender struct {
 	*producer
-	index    int
-	queued   []int // the records that wait for a batch, oldest first
-	inFlight []int // the records of batch
-	batch    record.Batch
+	index     int
+	partition partition
+	conns     *kafka.Cluster
+	queued    []int // the records that wait for a batch, oldest first
+	inFlight  []int // the records of batch
+	batch     record.Batch
 	// identity has the id, epoch and next sequence number of an idempotent producer. It is nil until InitProducerId has
 	// succeeded. Each partition has its own, so that starting over on one does not affect the others.
 	identity *record.Producer
 }
 
-func newProducer(c *cluster.Cluster, conns *kafka.Cluster) *producer {
-	p := &producer{Cluster: c, conns: conns}
-	conns.FailFast() // a request fails as soon as its connection attempt does
-	for i := range int(c.Config.Partitions) {
-		s := &sender{producer: p, index: i}
+func newProducer(r *run) *producer {
+	p := &producer{Cluster: r.Cluster}
+	timeout := cluster.Millis(r.Config.PatienceMillis)
+	conns := r.connect(producerConnections, timeout)
+	for i, partition := range r.partitions {
+		if r.Scenario != nil {
+			// Responses arrive in order, so on a shared connection a stopped partition would delay the others.
+			conns = r.connect(senderConnections+i, timeout)
+		}
+		conns.FailFast() // a request fails as soon as its connection attempt does
+		s := &sender{producer: p, index: i, partition: partition, conns: conns}
 		p.senders = append(p.senders, s)
 		s.attempt() // there is no batch yet, so this only gets a producer id and finds the leader
 	}
@@ -71,7 +78,7 @@ func newProducer(c *cluster.Cluster, conns *kafka.Cluster) *producer {
 
 // ready reports whether the first record needs neither a lookup nor a producer id.
 func (p *producer) ready() bool {
-	return !slices.ContainsFunc(p.senders, func(s *sender) bool { return s.needsIdentity() || p.conns.Leader(partition(s.index)) < 0 })
+	return !slices.ContainsFunc(p.senders, func(s *sender) bool { return s.needsIdentity() || s.conns.Leader(s.partition.Partition) < 0 })
 }
 
 func (p *producer) idle() bool {
@@ -83,8 +90,14 @@ func (p *producer) start(duration time.Duration) {
 	end := p.Kernel.Now().Add(duration)
 	p.repeatUntil(end, time.Second/time.Duration(p.Config.Load.RecordsPerSecond), p.offer)
 	if p.Config.Acks == 0 && len(p.Machines) > 1 {
-		// The lookup of one partition refreshes the leaders of the whole topic.
-		p.repeatUntil(end, metadataAge, func() { p.conns.LookUpLeader(partition(0)) })
+		p.repeatUntil(end, metadataAge, func() {
+			for _, s := range p.senders {
+				// On shared connections, one lookup refreshes the leaders of the whole topic.
+				if s.index == 0 || s.conns != p.senders[0].conns {
+					s.conns.LookUpLeader(s.partition.Partition)
+				}
+			}
+		})
 	}
 }
 
@@ -134,7 +147,7 @@ func (s *sender) needsIdentity() bool { return s.Config.Load.Idempotent > 0 && s
 
 // attempt sends the batch once it has a producer id and a leader. Without a batch it only gets those.
 func (s *sender) attempt() {
-	node := s.conns.Leader(partition(s.index))
+	node := s.conns.Leader(s.partition.Partition)
 	switch {
 	case len(s.inFlight) > 0 && s.expired(s.inFlight[0]):
 		s.identity = nil // the batch may have been stored, so its sequence numbers cannot be used again
@@ -142,7 +155,7 @@ func (s *sender) attempt() {
 	case s.needsIdentity():
 		s.initProducerID()
 	case node < 0:
-		s.conns.LookUpLeader(partition(s.index))
+		s.conns.LookUpLeader(s.partition.Partition)
 		if len(s.inFlight) > 0 {
 			after(s.Kernel, lookupPoll, s.attempt)
 		}
@@ -176,15 +189,15 @@ func (s *sender) produce(node int) {
 		s.batch = b.Build(record.Options{Producer: s.identity})
 	}
 	part := kmsg.NewProduceRequestTopicPartition()
-	part.Partition, part.Records = int32(s.index), s.batch
+	part.Partition, part.Records = s.partition.Index, s.batch
 	topic := kmsg.NewProduceRequestTopic()
-	topic.Topic, topic.Partitions = cluster.MainTopic, []kmsg.ProduceRequestTopicPartition{part}
+	topic.Topic, topic.Partitions = s.partition.Topic, []kmsg.ProduceRequestTopicPartition{part}
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks, req.Topics = int16(s.Config.Acks), []kmsg.ProduceRequestTopic{topic}
 	// The broker's timeout is half the client's (PatienceMillis), so that its response normally arrives first.
 	req.TimeoutMillis = int32(s.Config.PatienceMillis / 2)
 	sentAt := s.Kernel.Now()
-	s.conns.SendToLeader(partition(s.index), nil, req, func(resp kmsg.Response, err error) {
+	s.conns.SendToLeader(s.partition.Partition, nil, req, func(resp kmsg.Response, err error) {
 		switch {
 		case err != nil:
 			after(s.Kernel, retryBackoff, s.attempt)
@@ -197,7 +210,7 @@ func (s *sender) produce(node int) {
 }
 
 func (s *sender) handleProduce(got *kmsg.ProduceResponseTopicPartition, node int, sentAt clock.Instant) {
-	p := partition(s.index)
+	p := s.partition.Partition
 	switch got.ErrorCode {
 	case 0:
 		if s.Config.Acks == int64(workloads.AcksAll) {
@@ -207,7 +220,7 @@ func (s *sender) handleProduce(got *kmsg.ProduceResponseTopicPartition, node int
 		return
 	case kafka.CodeOutOfOrderSequence, kafka.CodeUnknownProducer, kafka.CodeDuplicateSequence:
 		// The partition has lost earlier batches. Like Kafka's producer, start over with new sequence numbers.
-		if !mayLoseCommitted(s.Cluster) {
+		if !s.partition.mayLoseCommitted(s.Cluster) {
 			s.Check.Refused(p, kafka.CodeName(got.ErrorCode)) // reports an error that nothing excuses
 		}
 		s.identity, s.batch = nil, nil

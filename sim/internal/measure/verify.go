@@ -11,6 +11,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/storage/codec"
@@ -30,11 +31,11 @@ func (r *run) readTopic() (copies []int, ok bool) {
 
 // readPartition fetches a partition up to its high watermark, and adds its records to copies.
 func (r *run) readPartition(index int, copies []int) {
-	p := partition(index)
+	p := r.partitions[index].Partition
 	// end becomes the high watermark. It starts at 1 only to force the first fetch.
 	next, end := record.Offset(0), record.Offset(1)
 	for next < end && !r.Failed() {
-		send := func(callback kafka.Callback) { r.admin.SendToLeader(p, nil, fetchRequest(index, next), callback) }
+		send := func(callback kafka.Callback) { r.admin.SendToLeader(p, nil, fetchRequest(p, next), callback) }
 		madeProgress := func(resp kmsg.Response) bool {
 			got := &resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
 			if got.ErrorCode != 0 {
@@ -50,14 +51,14 @@ func (r *run) readPartition(index int, copies []int) {
 	}
 }
 
-func fetchRequest(index int, from record.Offset) *kmsg.FetchRequest {
+func fetchRequest(p history.Partition, from record.Offset) *kmsg.FetchRequest {
 	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition = int32(index)
+	part.Partition = p.Index
 	part.FetchOffset = int64(from)
 	part.PartitionMaxBytes = 1 << 20
 	part.CurrentLeaderEpoch = -1
 	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.Partitions = cluster.MainTopic, []kmsg.FetchRequestTopicPartition{part}
+	topic.Topic, topic.Partitions = p.Topic, []kmsg.FetchRequestTopicPartition{part}
 	req := kmsg.NewPtrFetchRequest()
 	req.ReplicaID = -1
 	req.SessionEpoch = -1
@@ -72,14 +73,14 @@ func (r *run) countCopies(index int, next record.Offset, data []byte, copies []i
 	for len(data) > 0 {
 		b, rest, err := record.Cut(data)
 		// Check.Served compares the batch with the checker's model of the log, and reports whether it is usable.
-		if err == nil && (b.BaseOffset() != next || !r.Check.Served(partition(index), b)) {
+		if err == nil && (b.BaseOffset() != next || !r.Check.Served(r.partitions[index].Partition, b)) {
 			err = kafka.ErrWrongBatch
 		}
 		if err == nil {
 			err = r.countBatch(index, b, copies)
 		}
 		if err != nil {
-			r.Check.Spoiled(partition(index), next, err.Error()) // reports that a client received a bad batch
+			r.Check.Spoiled(r.partitions[index].Partition, next, err.Error()) // reports that a client received a bad batch
 			break
 		}
 		data, next = rest, b.NextOffset()
@@ -115,10 +116,10 @@ func (r *run) checkRecords(copies []int) {
 		switch {
 		case rec.acked && copies[i] == 0 && !r.mayLose(&rec):
 			r.Check.Violate("a measured run loses only what its settings permit", "%s lacks record %d, which n%d acknowledged at %v with acks=%d",
-				partition(rec.partition), i, rec.ackedBy+1, time.Duration(rec.ackedAt), r.Config.Acks)
-		case copies[i] > 1 && r.Config.Load.Idempotent > 0 && !mayLoseCommitted(r.Cluster):
+				r.partitions[rec.partition].Partition, i, rec.ackedBy+1, time.Duration(rec.ackedAt), r.Config.Acks)
+		case copies[i] > 1 && r.Config.Load.Idempotent > 0 && !r.partitions[rec.partition].mayLoseCommitted(r.Cluster):
 			r.Check.Violate("a measured run duplicates only what its settings permit", "%s has %d copies of record %d of an idempotent producer",
-				partition(rec.partition), copies[i], i)
+				r.partitions[rec.partition].Partition, copies[i], i)
 		}
 	}
 }
@@ -127,31 +128,30 @@ func (r *run) checkRecords(copies []int) {
 func (r *run) mayLose(rec *offeredRecord) bool {
 	failedOver := r.Config.Acks == 1 && r.leaders.otherLedSince(rec.partition, rec.ackedBy, rec.sentAt)
 	leaderLostDisk := r.Config.Acks == 1 && r.Config.Destroys()
-	return r.Config.Acks == 0 || failedOver || leaderLostDisk || mayLoseCommitted(r.Cluster)
+	return r.Config.Acks == 0 || failedOver || leaderLostDisk || r.partitions[rec.partition].mayLoseCommitted(r.Cluster)
 }
 
 // mayLoseCommitted reports whether the run has had an event that may lose committed records under its settings.
 // The replication checker verifies which records each such event may take.
-func mayLoseCommitted(c *cluster.Cluster) bool {
-	load := &c.Config.Load
-	// The fields of load are settings of the run. Those of Check count what has happened: unclean elections, and power
-	// losses that shortened a log.
-	hadUncleanElection := load.Unclean > 0 && c.Check.Unclean > 0
-	lostUnsyncedTail := load.Unsynced > 0 && c.Check.Shortened > 0
+func (p partition) mayLoseCommitted(c *cluster.Cluster) bool {
+	// The fields of Check count what has happened: unclean elections, and power losses that shortened a log.
+	hadUncleanElection := p.Unclean && c.Check.Unclean > 0
+	lostUnsyncedTail := p.Unsynced && c.Check.Shortened > 0
 	return hadUncleanElection || lostUnsyncedTail || c.DataLost()
 }
 
 // leaderHistory records which nodes have led each partition.
 type leaderHistory struct {
 	cluster.NopObserver
-	cluster *cluster.Cluster
+	cluster    *cluster.Cluster
+	partitions []partition
 	// ledUntil says, by partition and node index, when the node last was the leader. It is clock.Never for
 	// the current leader.
 	ledUntil [][]clock.Instant
 }
 
 func watchLeaders(c *cluster.Cluster) *leaderHistory {
-	h := &leaderHistory{cluster: c}
+	h := &leaderHistory{cluster: c, partitions: partitionsOf(c)}
 	for range c.Config.Partitions {
 		h.ledUntil = append(h.ledUntil, make([]clock.Instant, len(c.Machines)))
 	}
@@ -162,15 +162,11 @@ func watchLeaders(c *cluster.Cluster) *leaderHistory {
 // ImageChanged implements cluster.Observer.
 func (h *leaderHistory) ImageChanged(*cluster.Machine) {
 	image := h.cluster.Check.Newest()
-	topic, ok := image.Topic(cluster.MainTopic)
-	if !ok {
-		return
-	}
 	for index, until := range h.ledUntil {
-		p, ok := image.Partition(topic.ID, int32(index))
+		p := lookUp(image, h.partitions[index].Partition)
 		for node := range until {
 			until[node] = min(until[node], h.cluster.Kernel.Now()) // changes only the previous leader's entry
-			if ok && p.Leader == metadata.NodeID(node+1) {
+			if p != nil && p.Leader == metadata.NodeID(node+1) {
 				until[node] = clock.Never
 			}
 		}

@@ -76,3 +76,15 @@ for (const { name, nodes, passes } of [{ name: "readme", nodes: 3, passes: true 
     });
   }
 }
+
+for (const width of [1280, 390]) {
+  pageTest(`scenario at ${width} px`, "", async (page) => {
+    await page.addInitScript(recordTexts);
+    await page.setViewportSize({ width, height: 1000 });
+    await page.goto("scenario.html");
+    await see(page, "of 6 partitions stopped", ".overview h1");
+    await see(page, "all replicas are down", ".tables");
+    assert.equal(await checkLabels(page, 5), 0, "red must mean a violation");
+    await screenshot(page, `scenario-${width}`);
+  });
+}

@@ -56,8 +56,9 @@ type Metric struct {
 
 func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-func hasFaults(m *sim.Measurements) bool { return m.Faults > 0 }
-func hasGroup(m *sim.Measurements) bool  { return m.Group != nil && m.Group.Changes > 0 }
+func hasFaults(m *sim.Measurements) bool   { return m.Faults > 0 }
+func hasScenario(m *sim.Measurements) bool { return m.Scenario != nil }
+func hasGroup(m *sim.Measurements) bool    { return m.Group != nil && m.Group.Changes > 0 }
 
 var metrics = []Metric{
 	{
@@ -75,6 +76,12 @@ var metrics = []Metric{
 	}, {
 		Name: "recovery", Title: "recovery", Unit: "ms", Description: "Mean time from a fault until every partition has acknowledged a record offered after it.",
 		of: func(m *sim.Measurements) float64 { return millis(m.MeanRecovery) }, shown: hasFaults,
+	}, {
+		Name: "stopped_partitions", Title: "stopped", Unit: "partitions", Description: "Partitions that had an outage: records waited, and none was acknowledged.",
+		of: func(m *sim.Measurements) float64 { return float64(m.Scenario.Stopped) }, shown: hasScenario,
+	}, {
+		Name: "longest_outage", Title: "longest outage", Unit: "ms", Description: "The longest outage of any partition.",
+		of: func(m *sim.Measurements) float64 { return millis(m.Scenario.LongestOutage) }, shown: hasScenario,
 	}, {
 		Name: "lost", Title: "lost", Unit: "records", Description: "Acknowledged records that the topic lacks at the end of a run.",
 		of: func(m *sim.Measurements) float64 { return float64(m.Lost) },

@@ -1,0 +1,89 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/sim/plan"
+	"github.com/pawlbroker/pawl/sim/swarm"
+)
+
+// addScenarioFlag registers --scenario with a command whose RunE is set, and makes that reject conflicting flags.
+func (o *runOptions) addScenarioFlag(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringVar(&o.scenario, "scenario", "", "YAML file with zones, topics, load and events, such as pawl cluster scenario writes; "+
+		"the result says which partitions stop, for how long, and what is lost")
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if f.Changed("scenario") && o.scenario == "" {
+			return fmt.Errorf("%w: --scenario needs a file", errUsage)
+		}
+		for _, name := range strings.Fields("nodes workload duration faults force-faults size baseline verbatim bundle history") {
+			if o.scenario != "" && f.Changed(name) {
+				return fmt.Errorf("%w: --%s cannot be used with --scenario, whose file determines the cluster, load and events", errUsage, name)
+			}
+		}
+		return run(cmd, args)
+	}
+}
+
+// plan validates the options and returns the plan of a seed under them.
+func (o *runOptions) plan(seed uint64) (plan.Plan, error) {
+	if o.scenario == "" {
+		cfg, err := o.config(seed)
+		return plan.Of(seed, cfg), err
+	}
+	s, err := readScenario(o.scenario)
+	if err != nil {
+		return plan.Plan{}, fmt.Errorf("%w: %s: %w", errUsage, o.scenario, err)
+	}
+	for _, word := range strings.Fields(o.set) {
+		name, value, _ := strings.Cut(word, "=")
+		if err := s.Set(name, value); err != nil {
+			return plan.Plan{}, fmt.Errorf("%w: %s with %s: %w", errUsage, o.scenario, word, err)
+		}
+	}
+	cfg, err := scenarioConfig(s)
+	return plan.Plan{Seed: seed, Config: cfg, Scenario: s}, err
+}
+
+func readScenario(name string) (*scenariofile.Scenario, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, scenariofile.MaxFileBytes+1))
+	if err != nil {
+		return nil, err
+	}
+	return scenariofile.Parse(text)
+}
+
+// scenarioConfig returns the baseline with a scenario's settings and sizes. Those may exceed the limits of the swarm.
+func scenarioConfig(s *scenariofile.Scenario) (swarm.Config, error) {
+	o := swarm.Options{Baseline: true, Duration: s.Load.Duration}
+	for _, setting := range s.Settings {
+		if !setting.OfTopics() {
+			o.Set += " " + setting.Name + "=" + setting.Value
+		}
+	}
+	cfg, _, err := o.Config(0)
+	cfg.Nodes, cfg.Voters = int64(len(s.Nodes)), int64(s.Voters)
+	cfg.Partitions = int64(s.Partitions())
+	cfg.Load.RecordsPerSecond = cfg.Partitions * int64(s.Load.Rate)
+	defaults := s.TopicConfig(scenariofile.Topic{})
+	cfg.Replication, cfg.MinISR = int64(defaults.Replication), int64(defaults.MinISR)
+	if defaults.Unclean {
+		cfg.Load.Unclean = 1
+	}
+	if defaults.Unsynced {
+		cfg.Load.Unsynced = 1
+	}
+	return cfg, err
+}

@@ -1,0 +1,103 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/sim"
+	"github.com/pawlbroker/pawl/sim/film"
+	"github.com/pawlbroker/pawl/sim/internal/measure"
+)
+
+// describeOutcome returns what a scenario did, in one sentence.
+func describeOutcome(m *sim.Measurements) string {
+	o := m.Scenario
+	stopped := fmt.Sprintf("No partition stopped for more than %v", o.Threshold)
+	if o.Stopped > 0 {
+		stopped = fmt.Sprintf("%d of %d partitions stopped, for up to %s", o.Stopped, len(o.Partitions), tenths(o.LongestOutage))
+	}
+	ongoing := 0
+	for _, p := range o.Partitions {
+		if slices.ContainsFunc(p.Outages, func(o measure.Outage) bool { return o.Ongoing }) {
+			ongoing++
+		}
+	}
+	if ongoing > 0 {
+		stopped += fmt.Sprintf(", and %d had not resumed by the end", ongoing)
+	}
+	return fmt.Sprintf("%s; %d of %d acknowledged records were lost", stopped, m.Lost, m.Acknowledged)
+}
+
+// outcomeTables lists the events, and the affected partitions if there are any.
+func outcomeTables(o *measure.Outcome) []film.Table {
+	events := film.Table{Title: "Events", Heading: []string{"event", "start", "end"}}
+	for _, e := range o.Events {
+		end := tenths(e.End)
+		if e.Rejected != "" {
+			end = "rejected: " + e.Rejected
+		} else if e.End == 0 {
+			end = "still in progress"
+		}
+		events.Rows = append(events.Rows, []string{e.Description, tenths(e.Start), end})
+	}
+	partitions := film.Table{
+		Title:   "Affected partitions",
+		Heading: []string{"partition", "replicas", "stopped", "lost", "duplicated", "expired", "outages"},
+	}
+	for _, p := range worstFirst(o.Partitions) {
+		if expired := p.Offered - p.Acknowledged; p.Stopped > 0 || p.Lost+p.Duplicated+expired > 0 {
+			partitions.Rows = append(partitions.Rows, []string{
+				partitionName(p), strings.Trim(fmt.Sprint(p.Replicas), "[]"), tenths(p.Stopped),
+				fmt.Sprint(p.Lost), fmt.Sprint(p.Duplicated), fmt.Sprint(expired), describeOutages(p.Outages),
+			})
+		}
+	}
+	return slices.DeleteFunc([]film.Table{events, partitions}, func(t film.Table) bool { return len(t.Rows) == 0 })
+}
+
+func worstFirst(partitions []measure.PartitionOutcome) []measure.PartitionOutcome {
+	return slices.SortedStableFunc(slices.Values(partitions), func(a, b measure.PartitionOutcome) int {
+		return cmp.Or(cmp.Compare(b.Lost, a.Lost), cmp.Compare(b.Stopped, a.Stopped))
+	})
+}
+
+func partitionName(p measure.PartitionOutcome) string {
+	return fmt.Sprintf("%s-%d", p.Topic, p.Partition)
+}
+
+func describeOutages(outages []measure.Outage) string {
+	const maxListed = 3
+	var parts []string
+	for _, o := range outages[:min(len(outages), maxListed)] {
+		end := tenths(o.End)
+		if o.Ongoing {
+			end = "the end"
+		}
+		parts = append(parts, fmt.Sprintf("%s to %s: %s", tenths(o.Start), end, o.Cause))
+	}
+	if len(outages) > maxListed {
+		parts = append(parts, fmt.Sprintf("%d more", len(outages)-maxListed))
+	}
+	return cmp.Or(strings.Join(parts, "; "), "none")
+}
+
+// nodeTable relates the simulator's names for the nodes to the ids of the file.
+func nodeTable(s *scenariofile.Scenario) film.Table {
+	t := film.Table{Title: "Nodes", Heading: []string{"node", "zone", "roles", "shown as"}}
+	for i, n := range s.Nodes {
+		roles := "broker"
+		if n.ControllerOnly {
+			roles = "voter"
+		} else if i < s.Voters {
+			roles = "broker, voter"
+		}
+		t.Rows = append(t.Rows, []string{fmt.Sprint(n.ID), n.Zone, roles, fmt.Sprint("n", i+1)})
+	}
+	return t
+}
+
+func tenths(d time.Duration) string { return fmt.Sprintf("%.1f s", d.Seconds()) }

@@ -1,0 +1,39 @@
+package cluster
+
+import (
+	"time"
+
+	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/simnet"
+	"github.com/pawlbroker/pawl/sim/swarm"
+)
+
+// UseScenario gives the cluster a scenario's zones, latencies and roles. It must be called before the checkers attach.
+func (c *Cluster) UseScenario(s *scenariofile.Scenario) {
+	c.Scenario = s
+	c.CheckIncrementally(s.Partitions())
+	others := []simnet.Host{c.ClientHost(0)}
+	for _, m := range c.Machines {
+		for _, other := range others {
+			c.Net.SetRoundTrip(m.Host(), other, s.RoundTrip(c.Zone(m.Host()), c.Zone(other)))
+		}
+		others = append(others, m.Host())
+	}
+}
+
+// hasDistantZones reports whether a round trip takes a noticeable part of the heartbeat interval.
+func (c *Cluster) hasDistantZones() bool {
+	return c.Scenario != nil && c.Scenario.MaxRoundTrip() > 2*time.Millisecond
+}
+
+// Zone returns the zone of a host, which for a node is its broker.rack.
+func (c *Cluster) Zone(h simnet.Host) string {
+	switch {
+	case c.Scenario == nil:
+		return kafka.Rack(int(h) % swarm.MaxNodes)
+	case h < c.ClientHost(0):
+		return c.Scenario.Nodes[h].Zone
+	}
+	return c.Scenario.Load.Zone
+}

@@ -1,0 +1,85 @@
+package measure
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+)
+
+// topic is a topic under load, with its effective settings.
+type topic struct {
+	scenariofile.Topic
+	scenariofile.TopicConfig
+}
+
+// partition is a partition under load. A run numbers them through all its topics.
+type partition struct {
+	history.Partition
+	scenariofile.TopicConfig
+}
+
+// topicsOf returns a scenario's topics, or else the main topic with its leaders spread evenly over the brokers.
+func topicsOf(c *cluster.Cluster) (topics []topic) {
+	if s := c.Scenario; s != nil {
+		for _, t := range s.Topics {
+			topics = append(topics, topic{t, s.TopicConfig(t)})
+		}
+		return topics
+	}
+	cfg := &c.Config
+	t := scenariofile.Topic{Name: cluster.MainTopic, Partitions: int(cfg.Partitions), Replicas: make([][]int, cfg.Partitions)}
+	for p := range cfg.Partitions {
+		for replica := range cfg.Replication {
+			t.Replicas[p] = append(t.Replicas[p], c.Machine(brokerID(cfg, p+replica)).Index)
+		}
+	}
+	return []topic{{t, scenariofile.TopicConfig{MinISR: int(cfg.MinISR), Unclean: cfg.Load.Unclean > 0, Unsynced: cfg.Load.Unsynced > 0}}}
+}
+
+func partitionsOf(c *cluster.Cluster) (partitions []partition) {
+	for _, t := range topicsOf(c) {
+		for index := range int32(t.Partitions) {
+			partitions = append(partitions, partition{history.Partition{Topic: t.Name, Index: index}, t.TopicConfig})
+		}
+	}
+	return partitions
+}
+
+func (r *run) createTopic(t topic) {
+	cfg := &r.Config
+	created := kafka.NewTopic{Name: t.Name, Partitions: -1, Replication: -1, Configs: map[string]string{
+		"segment.bytes":                  fmt.Sprint(cfg.SegmentBytes),
+		"min.insync.replicas":            fmt.Sprint(t.MinISR),
+		"unclean.leader.election.enable": fmt.Sprint(t.Unclean),
+	}}
+	if t.Replicas == nil {
+		created.Partitions, created.Replication = int32(t.Partitions), int16(t.Replication)
+	}
+	if t.Unsynced {
+		created.Configs["pawl.flush"] = "os"
+	}
+	if cfg.Cleanup.FlushMillis > 0 {
+		created.Configs["flush.ms"] = fmt.Sprint(cfg.Cleanup.FlushMillis)
+	}
+	if cfg.Cleanup.FlushMessages > 0 {
+		created.Configs["flush.messages"] = fmt.Sprint(cfg.Cleanup.FlushMessages)
+	}
+	req := created.Request()
+	for index, nodes := range t.Replicas {
+		assignment := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
+		assignment.Partition = int32(index)
+		for _, node := range nodes {
+			assignment.Replicas = append(assignment.Replicas, int32(r.Machines[node].NodeID()))
+		}
+		req.Topics[0].ReplicaAssignment = append(req.Topics[0].ReplicaAssignment, assignment)
+	}
+	r.request("topic "+t.Name+" was not created in time", func(callback kafka.Callback) { r.admin.Send(req, callback) }, func(resp kmsg.Response) bool {
+		code := resp.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode
+		return code == 0 || code == kafka.CodeTopicExists
+	})
+}
