@@ -1,0 +1,39 @@
+package cluster
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/internal/scenariofile"
+)
+
+func TestScenarioSelectsTopics(t *testing.T) {
+	p := fake(t)
+	if err := p.fake.CreateTopic("wide", scenariofile.MaxPartitions, nil); err != nil {
+		t.Fatal(err)
+	}
+	p.refused(1, "select some with --topic", "scenario")
+	p.refused(1, "topic absent", "scenario", "--topic", "absent")
+	code, out, warnings := p.run("scenario", "--topic", "orders")
+	s, err := scenariofile.Parse([]byte(out))
+	if code != cli.ExitOK || err != nil || len(s.Nodes) != 5 || s.Partitions() != 4 || !strings.Contains(warnings, "the voters are a guess") {
+		t.Fatalf("exit %d, %v:\n%s%s", code, err, out, warnings)
+	}
+}
+
+func TestScenarioKeepsUnlistedNodes(t *testing.T) {
+	l := layout{zones: map[string][]int32{}, replicas: map[string][][]int32{"null": {{2, 0}}}}
+	if err := l.placeNodes([]broker{{id: 0, rack: "eu: #1"}}, &quorum{voters: []quorumMember{{id: 3000}}}); err != nil {
+		t.Fatal(err)
+	}
+	s, err := scenariofile.Parse([]byte(l.scenario()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = "[{3000 node-3000 true} {0 eu: #1 false} {2 node-2 false}] [2 0]"
+	if got := fmt.Sprint(s.Nodes, s.IDs(s.Topics[0].Replicas[0])); got != want || !strings.Contains(l.scenario(), "[2, 3000] report no rack") {
+		t.Errorf("got %s from:\n%s", got, l.scenario())
+	}
+}
