@@ -32,11 +32,10 @@ func simulateWithin(limit time.Duration, beforeExit func(), p plan.Plan, o sim.O
 	var watchdog sync.WaitGroup
 	watchdog.Go(func() {
 		if exceedsLimits(limit, math.MaxUint64, done) { // no memory limit
+			printStacks(os.Stderr, p.Seed)
 			if p.Scenario != nil {
 				fmt.Fprintf(os.Stderr, "%s: the scenario exceeds the limit of %v of CPU time; shorten it, or leave out some topics\n", program(), limit)
-				os.Exit(2)
 			}
-			printStacks(os.Stderr, p.Seed)
 			beforeExit()
 			os.Exit(1)
 		}
