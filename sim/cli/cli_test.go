@@ -126,7 +126,7 @@ func TestReportTellsOfARun(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "run.html")
 	status, text, errs = pawlsim(append(args, "--out", file)...)
 	page, err := os.ReadFile(file)
-	if status != 0 || errs != "" || text != "" || !strings.HasPrefix(string(page), "<!doctype html>") {
+	if status != 0 || errs != "wrote the report of seed 7 (ok) to "+file+"\n" || text != "" || !strings.HasPrefix(string(page), "<!doctype html>") {
 		t.Fatalf("status %d: %s%s%.40s, %v", status, errs, text, page, err)
 	}
 }
