@@ -170,3 +170,15 @@ func TestRequestFollowsATopicThatLosesItsName(t *testing.T) {
 		t.Errorf("got %v, want a delayed request", v)
 	}
 }
+
+func TestMarkersFollowOnlyTheirOwnTopicByID(t *testing.T) {
+	f := newFixture(t)
+	for name, want := range map[string]bool{cluster.MainTopic: true, "other": false} {
+		var txn kmsg.DescribeTransactionsResponseTransactionState
+		txn.Topics = []kmsg.DescribeTransactionsResponseTransactionStateTopic{{Topic: name, Partitions: []int32{0}}}
+		got := partitionsOf(&txn, f.Check.Newest())
+		if follows := got[len(got)-1].id == f.partition().Topic; follows != want {
+			t.Errorf("a transaction on %s waits for %v", name, got)
+		}
+	}
+}

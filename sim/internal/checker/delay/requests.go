@@ -73,7 +73,7 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 	c.addTieringWaits(&r, req.Body)
 	// A topic that moves to the trash loses its name, but the request goes on waiting for its replicas.
 	for _, name := range r.partitions {
-		if topic, ok := m.Node.Image().Topic(name.topic); ok {
+		if topic, ok := m.Node.Image().AnyTopic(name.topic); ok {
 			r.add("", topic.ID, name.index)
 		}
 	}

@@ -29,7 +29,7 @@ func (c *checker) checkTransactions() {
 			key := waitKey{check: check, what: "a decided transaction is not complete", node: m.NodeID(), id: id}
 			// The description lists only unwritten markers, but each shares its request with the others of its leader.
 			if c.waits[key] == nil {
-				c.waits[key] = &wait{since: c.now(), partitions: partitionsOf(&t)}
+				c.waits[key] = &wait{since: c.now(), partitions: partitionsOf(&t, m.Node.Image())}
 			}
 			w := c.waits[key]
 			w.sample = c.samples
@@ -38,10 +38,17 @@ func (c *checker) checkTransactions() {
 	}
 }
 
-func partitionsOf(t *kmsg.DescribeTransactionsResponseTransactionState) (names []partitionName) {
+// partitionsOf lists the partitions that may need a marker. A topic in the trash still does, even if another has taken
+// its name.
+func partitionsOf(t *kmsg.DescribeTransactionsResponseTransactionState, image metadata.Image) (names []partitionName) {
 	for _, topic := range t.Topics {
 		for _, index := range topic.Partitions {
 			names = append(names, partitionName{topic: topic.Topic, index: index})
+			for known := range image.AllTopics() {
+				if known.OriginalName() == topic.Topic && index < known.Partitions {
+					names = append(names, partitionName{id: known.ID, index: index})
+				}
+			}
 		}
 	}
 	return names
