@@ -26,11 +26,16 @@ type shell struct {
 	t       *testing.T
 	ctx     context.Context
 	brokers string
+	fault   func() // if set, runs just before the workloads
 }
+
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 func newShell(t *testing.T, brokers ...string) shell {
 	t.Chdir(t.TempDir())
-	return shell{t, t.Context(), strings.Join(brokers, ",")}
+	return shell{t: t, ctx: t.Context(), brokers: strings.Join(brokers, ",")}
 }
 
 func newFake(t *testing.T, opts ...kfake.Opt) (*kfake.Cluster, shell) {
@@ -44,7 +49,13 @@ func newFake(t *testing.T, opts ...kfake.Opt) (*kfake.Cluster, shell) {
 
 func (s shell) run(line string) (code int, output string) {
 	var out bytes.Buffer
-	app := cli.New(strings.NewReader(""), &out, &out, func(key string) string { return map[string]string{"PAWL_BROKERS": s.brokers}[key] })
+	stderr := writerFunc(func(p []byte) (int, error) {
+		if s.fault != nil && bytes.Contains(p, []byte("inject faults now")) {
+			s.fault()
+		}
+		return out.Write(p)
+	})
+	app := cli.New(strings.NewReader(""), &out, stderr, func(key string) string { return map[string]string{"PAWL_BROKERS": s.brokers}[key] })
 	root := app.Root()
 	root.AddCommand(Command(app))
 	code = app.Execute(s.ctx, root, strings.Fields(line))
@@ -94,6 +105,17 @@ func TestPawlPassesAndKeepsOtherTopicsAndGroups(t *testing.T) {
 	s.want("verify --recheck h.jsonl --json", 0, `"verdict":"ok","model":"kafka".*"porcupine":{"operations":[1-9]`)
 }
 
+func TestSurvivesTheLossOfItsBootstrapBroker(t *testing.T) {
+	node := pawltest.Start(t, pawltest.Nodes(3)).Nodes()[0]
+	s := newShell(t, node.Addr())
+	s.fault = node.Kill
+	// So short a run may be inconclusive, but must read everything back and clean up.
+	_, output := s.run("verify --model strict --duration 300ms")
+	if !strings.Contains(output, "model strict") || regexp.MustCompile("violation|did not end|could not delete").MatchString(output) {
+		t.Error(output)
+	}
+}
+
 func TestAbortedReadIsFoundAndDrawn(t *testing.T) {
 	c, s := newFake(t)
 	c.ControlKey(kmsg.EndTxn.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -116,7 +138,7 @@ func TestInterruptCleansUpAndIsInconclusive(t *testing.T) {
 		interrupt()
 		return nil, nil, false
 	})
-	shell{t, ctx, s.brokers}.want("verify --history h.jsonl", 2, "inconclusive: .*interrupted")
+	shell{t: t, ctx: ctx, brokers: s.brokers}.want("verify --history h.jsonl", 2, "inconclusive: .*interrupted")
 	s.wantNothingLeft()
 	s.want("verify --recheck h.jsonl", 2, "the final log was not read")
 }

@@ -37,7 +37,7 @@ type options struct {
 func (o *options) register(f *pflag.FlagSet) {
 	f.StringVar(&o.model, "model", modelKafka, "the guarantees to check: kafka or strict")
 	f.DurationVar(&o.duration, "duration", time.Minute, "how long the workloads run")
-	f.DurationVar(&o.settle, "settle", 2*time.Minute, "how long to wait for the cluster in each of setup, the final read and cleanup")
+	f.DurationVar(&o.settle, "settle", 2*time.Minute, "how long to wait for the cluster in the final read, and in each step of setup and cleanup")
 	f.StringSliceVar(&o.workloads, "workloads", workloadNames, "the workloads to run")
 	f.IntVar(&o.rate, "rate", 1000, "the most operations per second")
 	f.StringVar(&o.acks, "acks", "all", "acks of the log workload's non-idempotent producers: all or 1; a lost write is a violation with either")

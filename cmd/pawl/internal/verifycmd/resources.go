@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -25,6 +27,8 @@ const namePrefix = "pawl-verify-"
 type resources struct {
 	app *cli.App
 	*options
+	seeds         []string
+	clientOptions []kgo.Opt
 
 	topics, groups, transactionalIDs []string
 
@@ -50,21 +54,39 @@ func isRejection(err error) bool {
 func (r *resources) retry(ctx context.Context, step func(context.Context, *kgo.Client) error) error {
 	ctx, cancel := context.WithTimeout(ctx, r.settle)
 	defer cancel()
-	return franz.Retry(ctx, func(err error) bool { return !isRejection(err) }, func() (stepErr error) {
-		connectErr := r.app.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
-			stepErr = step(ctx, client)
-			return nil
-		})
-		return cmp.Or(connectErr, stepErr)
+	return franz.Retry(ctx, func(err error) bool { return !isRejection(err) }, func() error {
+		r.seeds = slices.Concat(r.seeds[1:], r.seeds[:1]) // the first may be hung
+		client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(r.seeds...)}, r.clientOptions...)...)
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		ctx, cancel := context.WithTimeout(ctx, r.timeout)
+		defer cancel()
+		return step(ctx, client)
+	})
+}
+
+// connect makes every broker a seed, since a fault may take away the one that the user named. It does not retry:
+// a cluster that is unreachable at first is more likely a mistake than a fault.
+func (r *resources) connect(ctx context.Context) (err error) {
+	if r.seeds, r.clientOptions, err = r.app.ClientOptions(); err != nil {
+		return err
+	}
+	return r.app.WithAdmin(ctx, "", func(ctx context.Context, admin *kadm.Client) error {
+		brokers, err := admin.ListBrokers(ctx)
+		for _, b := range brokers {
+			if addr := net.JoinHostPort(b.Host, fmt.Sprint(b.Port)); !slices.Contains(r.seeds, addr) {
+				r.seeds = append(r.seeds, addr)
+			}
+		}
+		r.replication = cmp.Or(r.replication, int16(min(len(brokers), 3)))
+		return err
 	})
 }
 
 // create creates the topics, and waits until their leaders and the coordinators respond.
 func (r *resources) create(ctx context.Context) error {
-	// A cluster that is unreachable at first is more likely a mistake than a fault, so that is not retried.
-	if err := r.app.WithClient(ctx, "", func(context.Context, *kgo.Client) error { return nil }); err != nil {
-		return err
-	}
 	// An interrupt does not abandon a creation, which could then overtake the deletion.
 	err := r.retry(ctx, func(ctx context.Context, client *kgo.Client) error {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.timeout)
@@ -78,13 +100,7 @@ func (r *resources) create(ctx context.Context) error {
 }
 
 func (r *resources) createTopics(ctx context.Context, client *kgo.Client) error {
-	admin := r.app.Admin(client)
-	brokers, err := admin.ListBrokers(ctx)
-	if err != nil {
-		return err
-	}
-	replication := cmp.Or(r.replication, int16(min(len(brokers), 3)))
-	responses, err := admin.CreateTopics(ctx, r.partitions, replication, r.topicConfigs, r.topics...)
+	responses, err := r.app.Admin(client).CreateTopics(ctx, r.partitions, r.replication, r.topicConfigs, r.topics...)
 	for _, topic := range r.topics {
 		resp := responses[topic]
 		if errors.Is(resp.Err, kerr.TopicAlreadyExists) { // by an attempt whose response was lost
@@ -141,8 +157,7 @@ func (r *resources) initProducers(c *kclient.Client) error {
 // remove deletes the topics and groups, even if ctx has ended. The topics go first, so that a late commit cannot
 // bring a group back.
 func (r *resources) remove(ctx context.Context) (err error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.settle)
-	defer cancel()
+	ctx = context.WithoutCancel(ctx)
 	deleteAll := func(kind string, names []string, deleteOne func(context.Context, *kgo.Client, string) error) {
 		if len(names) == 0 {
 			return
@@ -164,7 +179,7 @@ func (r *resources) remove(ctx context.Context) (err error) {
 	}
 	if r.used {
 		// A transaction that this fails to abort times out.
-		abortCtx, cancel := context.WithTimeout(ctx, min(r.timeout, r.settle/4))
+		abortCtx, cancel := context.WithTimeout(ctx, r.timeout)
 		defer cancel()
 		_ = r.retry(abortCtx, func(ctx context.Context, client *kgo.Client) error { return r.initProducers(franz.New(ctx, client)) })
 	}

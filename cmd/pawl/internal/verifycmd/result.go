@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/linearizability"
 	"github.com/pawlbroker/pawl/linearizability/anomaly"
 	"github.com/pawlbroker/pawl/linearizability/history"
@@ -185,7 +186,7 @@ func (res result) headline() string { return res.Verdict + ": " + res.Summary }
 // notes returns the lines that follow the violations.
 func (res result) notes() (text string) {
 	if more := len(res.Violations) - len(res.examples()); more > 0 {
-		text += fmt.Sprintf("--json lists %d more of these kinds.\n", more)
+		text += "--json lists " + plural.Count(more, "more violation") + ".\n"
 	}
 	const maxListed = 5
 	for _, reason := range res.Unchecked[:min(len(res.Unchecked), maxListed)] {

@@ -20,12 +20,11 @@ import (
 
 // run executes the workloads on the cluster. Once they have started, it returns a history even with an error.
 func run(ctx context.Context, a *cli.App, o *options) (h *history.History, err error) {
-	seeds, clientOptions, err := a.ClientOptions()
-	if err != nil {
+	r := &resources{app: a, options: o}
+	if err := r.connect(ctx); err != nil {
 		return nil, err
 	}
 	prefix := fmt.Sprintf("%s%012x-", namePrefix, rand.Uint64N(1<<48))
-	r := &resources{app: a, options: o}
 	all := &combined{progress: a.Progress}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(o.workloads))) {
 		w, err := r.newWorkload(name, prefix+name)
@@ -44,8 +43,8 @@ func run(ctx context.Context, a *cli.App, o *options) (h *history.History, err e
 	}
 	r.used = true
 
-	c := kafkaclient.DefaultConfig(seeds...)
-	c.Options, c.Seed, c.SeparateConnections = clientOptions, rand.Uint64(), true
+	c := kafkaclient.DefaultConfig(r.seeds...)
+	c.Options, c.Seed, c.SeparateConnections = r.clientOptions, rand.Uint64(), true
 	c.Duration, c.FinalWithin, c.OperationTimeout = o.duration, o.settle, o.timeout
 	c.Interval = time.Duration(all.Clients()) * time.Second / time.Duration(o.rate)
 	fmt.Fprintf(a.Err, "running for %v in %s*: inject faults now\n", o.duration, prefix)
