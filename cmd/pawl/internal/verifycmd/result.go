@@ -143,6 +143,9 @@ func isError(o *history.Operation) bool {
 
 // cause returns the name of an operation's Kafka error, or else its innermost message.
 func cause(o *history.Operation) string {
+	if strings.Contains(o.Note, "closed the connection") { // franz-go goes on to suspect TLS or SASL, which setup has tested
+		return "EOF"
+	}
 	messages := strings.Split(o.Note, ": ")
 	return cmp.Or(errorName.FindString(o.Note), messages[len(messages)-1], "unspecified")
 }
