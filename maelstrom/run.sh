@@ -1,29 +1,37 @@
 #!/usr/bin/env bash
-# Runs a node under the real Maelstrom: MAELSTROM is the path of its launcher,
-# the argument that of the node. Besides Maelstrom's verdict it fails on what
-# Maelstrom only logs: a node that it no longer listens to, and answers that
-# break the schema. It does not look at the end of the log: of nodes that are torn
-# down one after another, the last may write to the first.
+# Runs the node given as the argument under Jepsen's Maelstrom, whose launcher is $MAELSTROM.
+# Besides an invalid verdict, it fails on what Maelstrom only logs: a node whose output it
+# no longer reads, and responses that break the schema.
 set -euo pipefail
 
 node=$(realpath "$1")
-: "${MAELSTROM:?is not set: the path of maelstrom\'s launcher}"
-launcher=$(realpath "$MAELSTROM")
+if ! launcher=$(command -v "${MAELSTROM:-}") || [[ ! -x $launcher ]]; then
+	echo "MAELSTROM=${MAELSTROM:-} is not an executable file; set it to the maelstrom script of a Maelstrom release" >&2
+	exit 2
+fi
+launcher=$(realpath "$launcher")
+seconds=${SECONDS_EACH:-${TIME:-30s}}
+if [[ ! $seconds =~ ^[1-9][0-9]*s?$ ]]; then
+	echo "the time limit under Maelstrom is a number of seconds, such as 90s, not $seconds" >&2
+	exit 2
+fi
 work=$(mktemp -d)
-echo "results: $work/store/kafka/latest"
+log=$work/store/kafka/latest/jepsen.log
+echo "Running Jepsen's Maelstrom ($launcher). Results: $work/store/kafka"
 
-try() {
-	echo "maelstrom test -w kafka --bin $node $*"
-	(cd "$work" && PAWL_DIR=$(mktemp -d "$work/data.XXXXXX") "$launcher" test -w kafka --bin "$node" "$@")
-	if awk '/Tearing down n/ { exit } /maelstrom.process Error!|Malformed RPC response/ { print; found = 1 } END { exit !found }' \
-		"$work/store/kafka/latest/jepsen.log"; then
-		echo "the log has errors: $work/store/kafka/latest/jepsen.log" >&2
+run() {
+	set -- test -w kafka --bin "$node" --time-limit "${seconds%s}" "$@"
+	echo "maelstrom $*"
+	(cd "$work" && PAWL_DIR=$(mktemp -d "$work/data.XXXXXX") "$launcher" "$@")
+	# Errors during teardown are expected: a running node may write to one that has been stopped.
+	if ! awk '/Tearing down n/ { exit } /maelstrom\.process:? Error!|Malformed RPC response/ { print; exit 1 }' "$log"; then
+		echo "the log has errors: $log" >&2
 		return 1
 	fi
 }
 
-try --node-count 1 --concurrency 4n --rate 200 --time-limit "${SECONDS_EACH:-30}" --availability 0.95
-try --node-count 3 --concurrency 2n --rate 100 --time-limit "${SECONDS_EACH:-30}" \
-	--nemesis partition --nemesis-interval 5 --availability 0.9
-try --node-count 5 --concurrency 2n --rate 100 --time-limit "${SECONDS_EACH:-30}" --latency 10 --latency-dist exponential \
+run --node-count 1 --concurrency 4n --rate 200 --availability 0.95
+run --node-count 3 --concurrency 2n --rate 100 --nemesis partition --nemesis-interval 5 --availability 0.9
+run --node-count 5 --concurrency 2n --rate 100 --latency 10 --latency-dist exponential \
 	--nemesis partition --nemesis-interval 10 --availability 0.9
+echo "Passed under Jepsen's Maelstrom. Results: $work/store/kafka"
