@@ -130,7 +130,7 @@ func Run(cfg Config, launch Launcher) (Result, error) {
 		keys: newKeyGenerator(cfg.KeyCount, cfg.MaxWrites, cfg.Seed),
 	}
 	defer r.net.close()
-	if err := r.bootAll(); err != nil {
+	if err := r.bootAll(names); err != nil {
 		return Result{}, err
 	}
 
@@ -173,11 +173,11 @@ func Run(cfg Config, launch Launcher) (Result, error) {
 // initTimeout limits the wait for a node's response to init.
 const initTimeout = 10 * time.Second
 
-// bootAll boots all nodes at once.
-func (r *run) bootAll() error {
-	errs := make([]error, len(r.net.names))
+// bootAll boots nodes at once, as Maelstrom does. A node may wait for the others before it responds to init.
+func (r *run) bootAll(names []string) error {
+	errs := make([]error, len(names))
 	var boots sync.WaitGroup
-	for i, name := range r.net.names {
+	for i, name := range names {
 		boots.Go(func() { errs[i] = r.boot(name) })
 	}
 	boots.Wait()

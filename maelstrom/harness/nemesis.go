@@ -85,14 +85,11 @@ func (r *run) injectFault(rnd *rand.Rand) (heal func()) {
 
 // reboot restarts killed nodes. It records a failure as an unexpected exit, which ends the run.
 func (r *run) reboot(names []string) {
-	for _, name := range names {
-		if err := r.boot(name); err != nil {
-			r.net.mu.Lock()
-			defer r.net.mu.Unlock()
-			if r.net.exitErr == nil {
-				r.net.exitErr = err
-			}
-			return
+	if err := r.bootAll(names); err != nil {
+		r.net.mu.Lock()
+		defer r.net.mu.Unlock()
+		if r.net.exitErr == nil {
+			r.net.exitErr = err
 		}
 	}
 }
