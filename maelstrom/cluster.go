@@ -38,6 +38,10 @@ const (
 const (
 	// brokerTimeout is both broker.session.timeout.ms and replica.lag.time.max.ms.
 	brokerTimeout = 1500 * time.Millisecond
+	// heartbeatInterval is twice the default, because each heartbeat costs a round of Raft messages.
+	heartbeatInterval = 200 * time.Millisecond
+	// maxFetchBackoff is replica.fetch.backoff.ms. After a partition heals, writes to new topics wait for it.
+	maxFetchBackoff = 200 * time.Millisecond
 	// electionTicks is the Raft election timeout, in ticks of 100 ms.
 	electionTicks = 6
 	// shutdownTimeout limits the controlled shutdown that begins when the node's input
@@ -93,25 +97,30 @@ func (c cluster) id() string {
 	return host.DeriveClusterID("maelstrom " + strings.Join(names, ","))
 }
 
-// voters returns the first three nodes. Of two nodes only the first votes, because two
-// voters tolerate no failure either.
+// replicationFactor is the number of replicas of each partition. Up to five nodes, every node has one,
+// so any majority can serve every key.
+func (c cluster) replicationFactor() int { return min(5, len(c.nodes)) }
+
+// voters returns the first one, three or five nodes. An even number would tolerate no more failures.
 func (c cluster) voters() []member {
-	if len(c.nodes) < 3 {
-		return c.nodes[:1]
+	n := c.replicationFactor()
+	if n%2 == 0 {
+		n--
 	}
-	return c.nodes[:3]
+	return c.nodes[:n]
 }
 
-// brokerConfig returns the configuration of this node's broker, with up to three replicas and
-// short timeouts.
+// brokerConfig returns the configuration of this node's broker, with short timeouts.
 func (c cluster) brokerConfig(clusterID string) (broker.Config, error) {
 	cfg := broker.DefaultConfig(c.self.id, clusterID)
-	replicas := min(3, len(c.nodes))
+	replicas := c.replicationFactor()
 	timeout := brokerTimeout + c.latencyAllowance
 	var err error
 	cfg.Broker, err = metadata.NewBrokerConfig([]metadata.Config{
 		{Name: "default.replication.factor", Value: strconv.Itoa(replicas)},
-		{Name: "min.insync.replicas", Value: strconv.Itoa(replicas/2 + 1)},
+		{Name: "min.insync.replicas", Value: strconv.Itoa(min(2, replicas))},
+		{Name: "offsets.topic.replication.factor", Value: strconv.Itoa(replicas)},
+		{Name: "offsets.topic.num.partitions", Value: strconv.Itoa(len(c.nodes))}, // there is one group per node
 		{Name: "broker.session.timeout.ms", Value: strconv.FormatInt(timeout.Milliseconds(), 10)},
 		{Name: "replica.lag.time.max.ms", Value: strconv.FormatInt(timeout.Milliseconds(), 10)},
 		{Name: "group.initial.rebalance.delay.ms", Value: "0"}, // each group has one member
@@ -123,6 +132,8 @@ func (c cluster) brokerConfig(clusterID string) (broker.Config, error) {
 	cfg.Partition.MaxLag = timeout
 	// The election timeout is extended by half of the latency allowance, converted to ticks.
 	cfg.Quorum.ElectionTicks = electionTicks + int(c.latencyAllowance/2/cfg.Quorum.Tick)
+	cfg.Membership.HeartbeatEvery = heartbeatInterval
+	cfg.Fetcher.MaxBackoff = maxFetchBackoff
 	cfg.Membership.ShutdownTimeout = shutdownTimeout
 	cfg.Host, cfg.Port = c.self.name, clientPort
 	cfg.PeerHost, cfg.PeerPort = c.self.name, peerPort

@@ -8,7 +8,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/host"
-	"github.com/pawlbroker/pawl/maelstrom/mesh"
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/vfs"
@@ -27,7 +27,7 @@ type instance struct {
 }
 
 // startInstance starts a broker. It sends messages to other nodes with send, which must not block.
-func startInstance(cfg Config, c cluster, send func(to string, f mesh.Frame), logger *slog.Logger) (*instance, error) {
+func startInstance(cfg Config, c cluster, send func(to string, m peerMessage), logger *slog.Logger) (*instance, error) {
 	root, err := dataDir(cfg.Dir, c.self.name)
 	if err != nil {
 		return nil, err
@@ -65,10 +65,25 @@ func startInstance(cfg Config, c cluster, send func(to string, f mesh.Frame), lo
 		hostConfig.Network = inst.peers
 		hostConfig.Peers = inst.peers
 	}
-	inst.host = host.Start(hostConfig, func(env broker.Env) host.Node { return broker.New(brokerConfig, env) })
+	inst.host = host.Start(hostConfig, func(env broker.Env) host.Node {
+		node := broker.New(brokerConfig, env)
+		if c.singleNode() {
+			return node
+		}
+		return clusterNode{node, inst.peers}
+	})
 	local.open(inst.host.Post)
 	return inst, nil
 }
+
+// clusterNode is a broker that tells its network whether it knows an active controller.
+type clusterNode struct {
+	*broker.Node
+	peers *peerNetwork
+}
+
+// Publish implements host.Publisher.
+func (n clusterNode) Publish() { n.peers.hasController.Store(n.Leader() != metadata.NoNode) }
 
 // dataDir creates a node's data directory and returns its path.
 func dataDir(dir, name string) (string, error) {
@@ -83,9 +98,9 @@ func dataDir(dir, name string) (string, error) {
 func (i *instance) wait() error { return i.host.Wait() }
 
 // receive handles a message from another node.
-func (i *instance) receive(from string, f mesh.Frame) {
+func (i *instance) receive(from string, m peerMessage) {
 	if i.peers != nil {
-		i.peers.receive(from, f)
+		i.peers.receive(from, m)
 	}
 }
 

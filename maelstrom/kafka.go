@@ -32,30 +32,32 @@ type requester interface {
 	request(ctx context.Context, to metadata.NodeID, req kmsg.Request) (kmsg.Response, error)
 }
 
+// anyBroker is the destination of a request that every broker serves. The requester chooses one whose
+// metadata is likely to be current.
+const anyBroker = metadata.NoNode
+
 // service implements Maelstrom's kafka workload with Kafka requests. A key is a topic with
 // one partition, and a message is a record. Any node serves any key: it finds the leader in
-// its own broker's metadata and sends the request there.
+// a broker's metadata and sends the request there.
 type service struct {
-	requester        requester
-	self             metadata.NodeID
-	acks             int16         // of Produce requests
-	latencyAllowance time.Duration // added to timeouts to allow for network delay
-	attemptTimeout   time.Duration
-	producers        producerPool
-	group            string   // this node's consumer group
-	groups           []string // the groups of all nodes
-	committer        committer
+	requester      requester
+	cluster        cluster
+	acks           int16 // of Produce requests
+	attemptTimeout time.Duration
+	producers      producerPool
+	group          string   // this node's consumer group
+	groups         []string // the groups of all nodes
+	committer      committer
 }
 
 func newService(nodes requester, c cluster, acks int16) *service {
 	s := &service{
-		requester:        nodes,
-		self:             c.self.id,
-		acks:             acks,
-		latencyAllowance: c.latencyAllowance,
-		attemptTimeout:   attemptTimeout + c.latencyAllowance,
-		group:            groupOf(c.self.name),
-		committer:        committer{lock: make(chan struct{}, 1)},
+		requester:      nodes,
+		cluster:        c,
+		acks:           acks,
+		attemptTimeout: attemptTimeout + c.latencyAllowance,
+		group:          groupOf(c.self.name),
+		committer:      committer{lock: make(chan struct{}, 1)},
 	}
 	for _, m := range c.nodes {
 		s.groups = append(s.groups, groupOf(m.name))
@@ -146,6 +148,13 @@ func sendRequest[R kmsg.Response](ctx context.Context, s *service, to metadata.N
 		return resp, fmt.Errorf("%w: unexpected response type", errUnknown)
 	}
 	return resp, nil
+}
+
+// awaitReady waits until the group coordinators respond, or ctx ends. In a new cluster that takes a
+// controller and enough registered brokers to create a topic.
+func (s *service) awaitReady(ctx context.Context) error {
+	_, err := s.listCommitted(ctx, nil)
+	return err
 }
 
 // send appends a message to a key and returns its offset.

@@ -84,9 +84,9 @@ func (s *service) commitOnce(ctx context.Context, offsets map[string]int64) erro
 	// Cancelling an attempt at the client's deadline would force another join. On a slow network, a join
 	// takes longer than the next client waits, so that client would fail too. The attempt therefore gets
 	// extra time: twice the latency allowance.
-	if deadline, ok := ctx.Deadline(); ok && s.latencyAllowance > 0 {
+	if deadline, ok := ctx.Deadline(); ok && s.cluster.latencyAllowance > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(2*s.latencyAllowance))
+		ctx, cancel = context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(2*s.cluster.latencyAllowance))
 		defer cancel()
 	}
 	if c.membership == nil {
@@ -267,11 +267,11 @@ func (s *service) fetchCommitted(ctx context.Context, coordinator metadata.NodeI
 	return found, nil
 }
 
-// findCoordinators returns each group's coordinator, according to the local broker.
+// findCoordinators returns each group's coordinator.
 func (s *service) findCoordinators(ctx context.Context, groups []string) (map[string]metadata.NodeID, error) {
 	req := kmsg.NewPtrFindCoordinatorRequest()
 	req.CoordinatorKeys = groups
-	resp, err := sendRequest[*kmsg.FindCoordinatorResponse](ctx, s, s.self, req)
+	resp, err := sendRequest[*kmsg.FindCoordinatorResponse](ctx, s, anyBroker, req)
 	if err != nil {
 		return nil, err
 	}

@@ -62,7 +62,9 @@ func withBroker(t *testing.T, do func(ctx context.Context, p *lossyRequester, se
 			if err != nil {
 				t.Fatal(err)
 			}
-			return newService(p, c, acksAll)
+			s := newService(p, c, acksAll)
+			s.cluster = singleNodeCluster // where topics are placed
+			return s
 		})
 	})
 }

@@ -4,8 +4,8 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"log/slog"
-	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker"
@@ -22,7 +22,7 @@ import (
 //
 //   - A peerLink (peers.go) carries this broker's requests to another broker, such as replica fetches.
 //   - A remoteClient (remote_client.go) carries the Kafka requests that this node makes to another node on
-//     behalf of Maelstrom's clients.
+//     behalf of Maelstrom's clients. routing.go chooses among them.
 //   - A serverConn (server.go) is the receiving end of either kind.
 //
 // Client requests to this node's own broker need no connection, and go through the localClient.
@@ -52,12 +52,15 @@ type peerNetwork struct {
 	log    *slog.Logger
 	post   func(...broker.Event) // delivers events to the broker; set by Open
 	local  *localClient          // for requests to this node's broker
+	send   func(to string, m peerMessage)
+
+	hasController atomic.Bool // the local broker knows an active controller
 
 	mu         sync.Mutex
 	dialAt     time.Time // no connection is opened earlier
 	mesh       *mesh.Mesh
 	links      []*peerLink                       // outbound inter-broker links
-	remotes    map[metadata.NodeID]*remoteClient // outbound connections for forwarded client requests
+	remotes    map[metadata.NodeID]*remoteBroker // outbound connections for forwarded client requests
 	server     *transport.Server                 // admission control of the inbound connections
 	conns      map[uint64]*serverConn            // inbound connections, by id
 	lastConnID uint64
@@ -73,14 +76,15 @@ const localConn = 1
 
 // newPeerNetwork returns a network that sends messages with send, which must not block. It
 // is idle until Open.
-func newPeerNetwork(c cluster, clusterID string, local *localClient, send func(to string, f mesh.Frame), log *slog.Logger) *peerNetwork {
+func newPeerNetwork(c cluster, clusterID string, local *localClient, send func(to string, m peerMessage), log *slog.Logger) *peerNetwork {
 	n := &peerNetwork{
 		self:       wire.PeerHello{ClusterID: clusterID, Node: c.self.id, Version: "maelstrom"},
 		others:     c.others(),
 		start:      time.Now(),
 		log:        log,
 		local:      local,
-		remotes:    map[metadata.NodeID]*remoteClient{},
+		send:       send,
+		remotes:    map[metadata.NodeID]*remoteBroker{},
 		server:     newTransportServer(),
 		conns:      map[uint64]*serverConn{},
 		lastConnID: localConn,
@@ -92,11 +96,11 @@ func newPeerNetwork(c cluster, clusterID string, local *localClient, send func(t
 	cfg := mesh.DefaultConfig()
 	// Extend the mesh's timeouts by the allowance for network delay.
 	cfg.OpenTime += c.latencyAllowance
-	cfg.SilentTime += c.latencyAllowance
+	cfg.SilentTime = brokerTimeout + c.latencyAllowance // requests stop waiting for a broker when it is fenced
 	cfg.GapTime += c.latencyAllowance
-	n.mesh = mesh.New(cfg, hex.EncodeToString(n.self.Incarnation[:]), send, n.accept)
+	n.mesh = mesh.New(cfg, hex.EncodeToString(n.self.Incarnation[:]), n.sendFrame, n.accept)
 	for _, m := range n.others {
-		n.remotes[m.id] = &remoteClient{network: n, to: m, pending: map[int32]chan []byte{}}
+		n.remotes[m.id] = newRemoteBroker(n, c, m)
 	}
 	return n
 }
@@ -121,16 +125,6 @@ func (n *peerNetwork) Open(post func(...broker.Event)) {
 }
 
 func (n *peerNetwork) now() clock.Instant { return clock.Instant(time.Since(n.start)) }
-
-// receive handles a message from another node. It drops those of unknown senders.
-func (n *peerNetwork) receive(from string, f mesh.Frame) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.closed || !slices.ContainsFunc(n.others, func(m member) bool { return m.name == from }) {
-		return
-	}
-	n.mesh.Receive(time.Now(), from, f)
-}
 
 // tick closes the connections that have timed out. From dialAt on, it also lets the outbound links
 // and clients dial.

@@ -15,7 +15,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/maelstrom/mesh"
 )
 
 // pair is two nodes. The first makes calls, and the second responds and is sometimes
@@ -46,7 +45,7 @@ func (p *pair) start(t *testing.T, i int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	send := func(_ string, f mesh.Frame) { p.send(names[i], 1-i, f) }
+	send := func(_ string, f peerMessage) { p.send(names[i], 1-i, f) }
 	network := newPeerNetwork(c, "cluster", newLocalClient(names[i]), send, p.logs)
 	network.Open(map[int]func(...broker.Event){0: p.handleReplies, 1: func(events ...broker.Event) { p.handleRequests(network, events) }}[i])
 	p.mu.Lock()
@@ -58,7 +57,7 @@ func (p *pair) start(t *testing.T, i int) {
 	}
 }
 
-func (p *pair) send(from string, to int, f mesh.Frame) {
+func (p *pair) send(from string, to int, f peerMessage) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.lossless && p.rand.IntN(500) == 0 {

@@ -61,7 +61,7 @@ func (s *service) acquireProducer(ctx context.Context) (*producer, error) {
 	if idle := s.producers.take(); idle != nil {
 		return idle, nil
 	}
-	resp, err := sendRequest[*kmsg.InitProducerIDResponse](ctx, s, s.self, kmsg.NewPtrInitProducerIDRequest())
+	resp, err := sendRequest[*kmsg.InitProducerIDResponse](ctx, s, anyBroker, kmsg.NewPtrInitProducerIDRequest())
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}

@@ -19,7 +19,7 @@ const maxFrameBytes = 64 << 20
 // node forwards there share. network.mu guards it, and is held when its methods are called.
 type remoteClient struct {
 	network *peerNetwork
-	to      member
+	address string // in the mesh
 
 	conn            *mesh.Conn // nil while disconnected
 	accepted        bool       // the other node has accepted conn
@@ -29,10 +29,17 @@ type remoteClient struct {
 	pending         map[int32]chan []byte // by correlation id; buffered, and closed on disconnect
 }
 
+func newRemoteClient(n *peerNetwork, address string) *remoteClient {
+	return &remoteClient{network: n, address: address, pending: map[int32]chan []byte{}}
+}
+
 // request implements requester for the local broker and those of other nodes. An error
 // matches errNotSent if the request certainly did not reach the broker, and otherwise
 // errNoResponse.
 func (n *peerNetwork) request(ctx context.Context, to metadata.NodeID, req kmsg.Request) (kmsg.Response, error) {
+	if to == anyBroker {
+		to = n.chooseBroker()
+	}
 	if to == n.self.Node {
 		return n.local.request(ctx, to, req)
 	}
@@ -40,8 +47,11 @@ func (n *peerNetwork) request(ctx context.Context, to metadata.NodeID, req kmsg.
 		return nil, err
 	}
 	n.mu.Lock()
-	rc := n.remotes[to]
-	if rc == nil || !rc.accepted || n.closed {
+	var rc *remoteClient
+	if b := n.remotes[to]; b != nil {
+		rc = b.client()
+	}
+	if rc == nil || n.closed {
 		n.mu.Unlock()
 		return nil, fmt.Errorf("%w: node %d is not connected", errNotSent, to)
 	}
@@ -67,7 +77,7 @@ func (n *peerNetwork) request(ctx context.Context, to metadata.NodeID, req kmsg.
 
 func (rc *remoteClient) tick(now time.Time) {
 	if rc.conn == nil && !now.Before(rc.dialAt) {
-		rc.conn = rc.network.mesh.Dial(now, rc.to.name, kindClient, rc)
+		rc.conn = rc.network.mesh.Dial(now, rc.address, kindClient, rc)
 	}
 }
 

@@ -45,6 +45,8 @@ const (
 	// Maelstrom's clients leave after 5 seconds, and Maelstrom ignores all further output
 	// of a node that writes to a client that has left.
 	replyDeadline = 4500 * time.Millisecond
+	// startupTimeout limits the wait for the cluster in init. Maelstrom aborts the test after 10 seconds.
+	startupTimeout = 7 * time.Second
 )
 
 // maxLineBytes is the longest line that Maelstrom's library reads, in bytes.
@@ -161,12 +163,14 @@ func (s *server) read(in io.Reader, library io.Writer) error {
 		case state != nil && header.Type == protocol.Init:
 			s.replyError(m, protocol.Abort, errors.New("the node is already initialized"))
 		case header.Type == mesh.Type:
-			var f mesh.Frame
-			if err := json.Unmarshal(m.Body, &f); err != nil {
+			var batch peerBatch
+			if err := json.Unmarshal(m.Body, &batch); err != nil {
 				s.logger.Error("invalid peer message", slog.String("address", m.Src), slog.Any("err", err))
 				continue
 			}
-			state.broker.receive(m.Src, f)
+			for _, message := range batch.Messages {
+				state.broker.receive(m.Src, message)
+			}
 		case execute == nil && header.Type != protocol.Init:
 			s.replyError(m, protocol.NotSupported, fmt.Errorf("unknown request type %q", header.Type))
 		case len(line) > maxLineBytes && header.Type == protocol.Init:
@@ -182,14 +186,17 @@ func (s *server) read(in io.Reader, library io.Writer) error {
 	}
 }
 
-// init starts the broker and responds without waiting for it to serve. Maelstrom
-// initializes nodes one at a time, and none can serve before a majority runs.
+// init starts the broker and responds once the cluster serves, because Maelstrom starts its clients and
+// partitions when all nodes have responded. After startupTimeout it responds anyway: a restarted node may be
+// without a quorum for long.
 func (s *server) init(jepsen.Message) error {
+	ctx, cancel := context.WithTimeout(s.ctx, startupTimeout)
+	defer cancel()
 	c, err := newCluster(s.node.ID(), s.node.NodeIDs())
 	c.latencyAllowance = allowancePerLatency * s.cfg.Latency // extends the timeouts on a slow network
 	var broker *instance
 	if err == nil {
-		broker, err = startInstance(s.cfg, c, s.peerSender(c.self.name), s.logger)
+		broker, err = startInstance(s.cfg, c, newBatcher(s.peerSender(c.self.name)).add, s.logger)
 	}
 	if err != nil {
 		s.failed <- err
@@ -203,13 +210,16 @@ func (s *server) init(jepsen.Message) error {
 			s.failed <- fmt.Errorf("broker: %w", err)
 		}
 	}()
+	if err := s.currentState().service.awaitReady(ctx); err != nil && s.ctx.Err() == nil {
+		s.logger.Warn("responding to init before the cluster is ready", slog.Any("err", err))
+	}
 	return nil
 }
 
-// peerSender returns the function with which node from sends frames to other nodes.
-func (s *server) peerSender(from string) func(to string, f mesh.Frame) {
-	return func(to string, f mesh.Frame) {
-		body, err := json.Marshal(f)
+// peerSender returns the function with which node from sends messages to other nodes.
+func (s *server) peerSender(from string) func(to string, b peerBatch) {
+	return func(to string, b peerBatch) {
+		body, err := json.Marshal(b)
 		if err == nil {
 			err = s.out.put(jepsen.Message{Src: from, Dest: to, Body: body}, time.Time{})
 		}

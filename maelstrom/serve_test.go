@@ -135,8 +135,8 @@ func TestNodeWithoutQuorumFailsInTime(t *testing.T) {
 	withNode(t, func(in io.Writer, lines <-chan string) {
 		began := time.Now()
 		sendInit(t, in, lines, 3)
-		if took := time.Since(began); took > time.Second {
-			t.Errorf("init took %v", took)
+		if took := time.Since(began); took != startupTimeout {
+			t.Errorf("init took %v, want %v", took, startupTimeout)
 		}
 		for _, c := range []struct {
 			body string
@@ -214,7 +214,8 @@ func TestNodeNames(t *testing.T) {
 		{"n0", []string{"n0"}, true, 1},
 		{"n2", []string{"n1", "n2"}, true, 1},
 		{"n2", []string{"n2", "n1", "n3"}, true, 3},
-		{"n5", []string{"n1", "n2", "n3", "n4", "n5"}, true, 3},
+		{"n5", []string{"n1", "n2", "n3", "n4", "n5"}, true, 5},
+		{"n4", []string{"n1", "n2", "n3", "n4"}, true, 3},
 		{"n1", []string{"n0"}, false, 0},
 		{"n1", []string{"n1", "n1"}, false, 0},
 		{"x", []string{"x"}, false, 0},

@@ -11,18 +11,21 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// findLeaders returns the leader of each topic that has one, according to the local broker. It
-// creates unknown topics, even for a read: the local metadata may be stale, and only the
-// controller knows that a topic does not exist. An error matches errUnavailable or
-// errRejected.
+// findLeaders returns the leader of each topic that has one. It creates unknown topics, even for a read: a
+// broker's metadata may be stale, and only the controller knows that a topic does not exist. An error matches
+// errUnavailable or errRejected.
 func (s *service) findLeaders(ctx context.Context, topics []string) (map[string]metadata.NodeID, error) {
 	for {
-		leaders, missing, err := s.fetchMetadata(ctx, topics)
+		resp, err := s.fetchMetadata(ctx, topics)
+		if err != nil {
+			return nil, err
+		}
+		leaders, missing, err := leadersIn(resp, topics)
 		if err != nil || len(missing) == 0 {
 			return leaders, err
 		}
-		// Once CreateTopics responds, the local metadata has the topics, new or not.
-		if err := s.createTopics(ctx, missing); err != nil {
+		// Once a broker responds to CreateTopics, its metadata has the topics, new or not.
+		if err := s.createTopics(ctx, missing, s.assignReplicas(resp)); err != nil {
 			return nil, err
 		}
 	}
@@ -41,7 +44,7 @@ func (s *service) findLeader(ctx context.Context, topic string) (metadata.NodeID
 	return leader, nil
 }
 
-func (s *service) fetchMetadata(ctx context.Context, topics []string) (leaders map[string]metadata.NodeID, missing []string, err error) {
+func (s *service) fetchMetadata(ctx context.Context, topics []string) (*kmsg.MetadataResponse, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation = false
 	for i := range topics {
@@ -49,10 +52,14 @@ func (s *service) fetchMetadata(ctx context.Context, topics []string) (leaders m
 		t.Topic = &topics[i]
 		req.Topics = append(req.Topics, t)
 	}
-	resp, err := sendRequest[*kmsg.MetadataResponse](ctx, s, s.self, req)
+	resp, err := sendRequest[*kmsg.MetadataResponse](ctx, s, anyBroker, req)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%w: metadata: %v", errUnavailable, err)
+		return nil, fmt.Errorf("%w: metadata: %v", errUnavailable, err)
 	}
+	return resp, nil
+}
+
+func leadersIn(resp *kmsg.MetadataResponse, topics []string) (leaders map[string]metadata.NodeID, missing []string, err error) {
 	leaders = map[string]metadata.NodeID{}
 	for _, t := range resp.Topics {
 		err := kerr.ErrorForCode(t.ErrorCode)
@@ -68,17 +75,39 @@ func (s *service) fetchMetadata(ctx context.Context, topics []string) (leaders m
 	return leaders, missing, nil
 }
 
+// assignReplicas returns the replicas of a new topic, or nil to let the controller choose. While a broker is
+// fenced, the network may be partially partitioned, and only the controller is known to reach every unfenced
+// broker. So it leads: another leader's first write could have to wait for the ISR to shrink.
+func (s *service) assignReplicas(resp *kmsg.MetadataResponse) []int32 {
+	// With more nodes than replicas, the followers must be chosen too, which the controller does better.
+	nodes := s.cluster.nodes
+	if len(resp.Brokers) == len(nodes) || resp.ControllerID < 0 || s.cluster.replicationFactor() < len(nodes) {
+		return nil
+	}
+	replicas := []int32{resp.ControllerID}
+	for _, m := range nodes {
+		if int32(m.id) != resp.ControllerID {
+			replicas = append(replicas, int32(m.id))
+		}
+	}
+	return replicas
+}
+
 // createTopics creates topics with one partition, unless they exist. An error matches
 // errUnavailable or errRejected.
-func (s *service) createTopics(ctx context.Context, topics []string) error {
+func (s *service) createTopics(ctx context.Context, topics []string, replicas []int32) error {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.TimeoutMillis = int32(s.attemptTimeout.Milliseconds())
 	for _, topic := range topics {
 		t := kmsg.NewCreateTopicsRequestTopic()
 		t.Topic, t.NumPartitions, t.ReplicationFactor = topic, 1, -1
+		if replicas != nil {
+			t.NumPartitions = -1
+			t.ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicas}}
+		}
 		req.Topics = append(req.Topics, t)
 	}
-	resp, err := sendRequest[*kmsg.CreateTopicsResponse](ctx, s, s.self, req)
+	resp, err := sendRequest[*kmsg.CreateTopicsResponse](ctx, s, anyBroker, req)
 	if err != nil {
 		return fmt.Errorf("%w: create: %v", errUnavailable, err)
 	}

@@ -3,7 +3,7 @@
 //
 //	pawlmaelstrom [dir=PATH] [sync=true|false] [latency=DURATION]
 //
-// The nodes that Maelstrom starts form one cluster, with up to three replicas of
+// The nodes that Maelstrom starts form one cluster, with up to five replicas of
 // each partition.
 //
 // A node stores its data under dir, or PAWL_DIR in the environment, in a directory
