@@ -213,9 +213,11 @@ mutate: build ## mutation testing of the whole core (many hours; resumes if inte
 
 maelstrom: build ## run under Maelstrom (MAELSTROM=path to its launcher), or else the built-in harness (TIME=30s SEED=1)
 ifdef MAELSTROM
-	@$(call again,MAELSTROM=$(MAELSTROM) maelstrom/run.sh bin/pawlmaelstrom)
+	@$(call again,MAELSTROM=$(MAELSTROM) TIME=$(TIME) maelstrom/run.sh bin/pawlmaelstrom)
 else
+	@echo "Running pawl's built-in harness. Set MAELSTROM to run Jepsen's Maelstrom: see docs/simulation/maelstrom.md."
 	@$(call again,$(GOTEST) -count=1 -v -timeout 1h -run "$(HARNESS_TESTS)" ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
+	@echo "Passed under pawl's built-in harness. Jepsen's Maelstrom was not run."
 endif
 
 ##@ Longer Go tests
