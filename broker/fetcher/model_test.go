@@ -1,6 +1,7 @@
 package fetcher
 
 import (
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -520,6 +521,10 @@ func (w *world) done() error {
 // end the follower has everything, and it never got anything but the next
 // records.
 func TestFollowerReceivesEverything(t *testing.T) {
+	if testing.Short() { // rapid would run too few cases to cover every kind of event
+		flag.Set("test.short", "false")
+		defer flag.Set("test.short", "true")
+	}
 	var stats Stats
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t, rapid.IntRange(1, 6).Draw(t, "partitions"), rapid.IntRange(0, 2).Draw(t, "slots"), rapid.IntRange(3, 20).Draw(t, "weight"))
