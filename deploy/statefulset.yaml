@@ -1,5 +1,17 @@
+# Generated from deploy/helm by make manifest.
 # A three-node cluster without authentication, for Kubernetes 1.28 or later.
 # Set the image, then apply the file to any namespace. Clients use pawl:9092.
+# Unlike the chart, it prefers separate hosts but does not require them; see docs/operations/kubernetes.md.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: pawl
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: pawl
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -24,16 +36,6 @@ spec:
     - {name: kafka, port: 9092}
     - {name: peer, port: 9093}
     - {name: http, port: 9644}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: pawl
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      app.kubernetes.io/name: pawl
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -66,6 +68,15 @@ spec:
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: pawl
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: topology.kubernetes.io/zone
+                labelSelector:
+                  matchLabels:
+                    app.kubernetes.io/name: pawl
       containers:
         - name: pawl
           image: pawl:local
@@ -81,18 +92,22 @@ spec:
             - name: PAWL_NODE_ID
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
-            - name: PAWL_CONTROLLER_QUORUM_VOTERS
-              value: 0@pawl-0.$(DOMAIN):9093,1@pawl-1.$(DOMAIN):9093,2@pawl-2.$(DOMAIN):9093
+            # Kubernetes 1.35 and later copy this label from the host. Without it the node has no rack.
+            - name: PAWL_BROKER_RACK
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
             - name: PAWL_ADVERTISED_LISTENERS
-              value: PLAINTEXT://$(POD).$(DOMAIN):9092
-            - name: PAWL_PEER_LISTEN
-              value: 0.0.0.0:9093
-            - name: PAWL_PEER_ADVERTISE
-              value: $(POD).$(DOMAIN):9093
+              value: "PLAINTEXT://$(POD).$(DOMAIN):9092"
+            - name: PAWL_CONTROLLER_QUORUM_VOTERS
+              value: "0@pawl-0.$(DOMAIN):9093,1@pawl-1.$(DOMAIN):9093,2@pawl-2.$(DOMAIN):9093"
             - name: PAWL_DEFAULT_REPLICATION_FACTOR
               value: "3"
             - name: PAWL_MIN_INSYNC_REPLICAS
               value: "2"
+            - name: PAWL_PEER_ADVERTISE
+              value: "$(POD).$(DOMAIN):9093"
+            - name: PAWL_PEER_LISTEN
+              value: "0.0.0.0:9093"
             - name: PAWL_TRASH_RETENTION_MS
               value: "86400000"
           ports:
@@ -110,9 +125,11 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           resources:
-            requests: {cpu: 500m, memory: 1Gi}
-            # The total of docs/operations/sizing.md. Raise it for tiered storage.
-            limits: {memory: 2Gi}
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 500m
+              memory: 1Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

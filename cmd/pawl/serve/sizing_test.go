@@ -45,8 +45,8 @@ func TestDefaultsFitTheManualAndTheManifest(t *testing.T) {
 		}
 	}
 	if !strings.Contains(section, fmt.Sprintf("**%d,%03d MiB**", totalMiB/1000, totalMiB%1000)) ||
-		!strings.Contains(read("deploy/statefulset.yaml"), fmt.Sprintf("limits: {memory: %gGi}", float64(totalMiB)/1024)) {
-		t.Errorf("the rows add up to %d MiB, unlike the manual's total or the manifest's limit", totalMiB)
+		!strings.Contains(read("deploy/helm/values.yaml"), fmt.Sprintf("limits: {memory: %gGi}", float64(totalMiB)/1024)) {
+		t.Errorf("the rows add up to %d MiB, unlike the manual's total or the chart's limit", totalMiB)
 	}
 	liveBytes := (totalMiB - rows["garbage and the program"]) << 20
 	if limit := softLimit(defaultOf("pawl.memory.max"), 0, liveBytes); limit <= liveBytes || limit>>20 > totalMiB*7/8 {

@@ -12,28 +12,63 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-const namespace = "streaming"
+const (
+	namespace    = "streaming"
+	manifestPath = "deploy/statefulset.yaml"
+	indexLabel   = "apps.kubernetes.io/pod-index"
+)
 
-func loadManifest(t *testing.T) (bootstrap, headless core.Service, budget policy.PodDisruptionBudget, set apps.StatefulSet) {
-	objects := []any{&bootstrap, &headless, &budget, &set}
-	for i, document := range strings.Split(read(t, repository+"/deploy/statefulset.yaml"), "\n---\n") {
-		check(t, yaml.UnmarshalStrict([]byte(document), objects[i]))
+// manifest holds the objects of one cluster, except those for monitoring.
+type manifest struct {
+	services map[string]core.Service // by name
+	budget   policy.PodDisruptionBudget
+	set      apps.StatefulSet
+}
+
+func parseManifest(t *testing.T, text string) manifest {
+	m := manifest{services: map[string]core.Service{}}
+	for document := range strings.SplitSeq(text, "\n---\n") {
+		var header struct{ Kind string }
+		check(t, yaml.Unmarshal([]byte(document), &header))
+		switch header.Kind {
+		case "Service":
+			var service core.Service
+			check(t, yaml.UnmarshalStrict([]byte(document), &service))
+			m.services[service.Name] = service
+		case "PodDisruptionBudget":
+			check(t, yaml.UnmarshalStrict([]byte(document), &m.budget))
+		case "StatefulSet":
+			check(t, yaml.UnmarshalStrict([]byte(document), &m.set))
+		}
 	}
-	return bootstrap, headless, budget, set
+	return m
+}
+
+func loadManifest(t *testing.T) manifest {
+	return parseManifest(t, read(t, repository+"/"+manifestPath))
+}
+
+// pod returns the pod that the StatefulSet controller would create.
+func (m manifest) pod(index int) core.Pod {
+	template := m.set.Spec.Template.DeepCopy()
+	pod := core.Pod{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
+	pod.Name, pod.Namespace = fmt.Sprintf("%s-%d", m.set.Name, index), namespace
+	pod.Labels[indexLabel] = fmt.Sprint(index)
+	return pod
 }
 
 // Readiness is the only pause that every supported Kubernetes applies to a Parallel
 // StatefulSet, and the only one that a PodDisruptionBudget counts.
 func TestRestartedPodHasTimeToCatchUp(t *testing.T) {
-	_, _, _, set := loadManifest(t)
-	probe := set.Spec.Template.Spec.Containers[0].ReadinessProbe
+	probe := loadManifest(t).set.Spec.Template.Spec.Containers[0].ReadinessProbe
 	if pause := (max(probe.SuccessThreshold, 1) - 1) * probe.PeriodSeconds; pause < 30 {
 		t.Errorf("a pod is ready %d s after its node, want 30 s", pause)
 	}
 }
 
 func testStatefulSet(t *testing.T, img image) {
-	bootstrap, headless, budget, set := loadManifest(t)
+	m := loadManifest(t)
+	bootstrap, headless, budget, set := m.services["pawl"], m.services["pawl-nodes"], m.budget, m.set
 	for _, selector := range []map[string]string{bootstrap.Spec.Selector, headless.Spec.Selector, budget.Spec.Selector.MatchLabels, set.Spec.Selector.MatchLabels} {
 		if !maps.Equal(selector, set.Spec.Template.Labels) {
 			t.Errorf("selector %v does not match the pods", selector)
@@ -51,9 +86,7 @@ func testStatefulSet(t *testing.T, img image) {
 	var network []string
 	for index := range *set.Spec.Replicas + 1 { // one more, as after kubectl scale
 		pod, name := newContainer(t, img, spec.VolumeMounts[0].MountPath), fmt.Sprintf("%s-%d", set.Name, index)
-		pod.env = append(serviceVariables(bootstrap, pod.ip), expand(spec.Env, map[string]string{
-			"metadata.name": name, "metadata.namespace": namespace, "metadata.labels['apps.kubernetes.io/pod-index']": fmt.Sprint(index),
-		})...)
+		pod.env = append(serviceVariables(bootstrap, pod.ip), expand(m.pod(int(index)), nil)...)
 		pods, network = append(pods, pod), append(network, fmt.Sprintf("%s.%s.%s.svc", name, headless.Name, namespace), pod.ip)
 	}
 	for _, batch := range [][]*container{pods[:*set.Spec.Replicas], pods[*set.Spec.Replicas:]} {
@@ -69,13 +102,22 @@ func testStatefulSet(t *testing.T, img image) {
 	testRollingRestart(t, pods, network)
 }
 
-// expand resolves field references and $(NAME) as the kubelet does.
-func expand(variables []core.EnvVar, fields map[string]string) (env []string) {
-	var earlier []string
-	for _, v := range variables {
-		value := strings.NewReplacer(earlier...).Replace(v.Value)
-		if v.ValueFrom != nil {
-			value = fields[v.ValueFrom.FieldRef.FieldPath]
+// expand resolves references and $(NAME) in a pod's environment as the kubelet does. secrets is keyed by NAME/KEY.
+func expand(pod core.Pod, secrets map[string]string) (env []string) {
+	fields := map[string]string{"metadata.name": pod.Name, "metadata.namespace": pod.Namespace}
+	for label, value := range pod.Labels {
+		fields["metadata.labels['"+label+"']"] = value
+	}
+	earlier := []string{"$$", "$"}
+	for _, v := range pod.Spec.Containers[0].Env {
+		var value string
+		switch from := v.ValueFrom; {
+		case from == nil:
+			value = strings.NewReplacer(earlier...).Replace(v.Value)
+		case from.SecretKeyRef != nil:
+			value = secrets[from.SecretKeyRef.Name+"/"+from.SecretKeyRef.Key]
+		default:
+			value = fields[from.FieldRef.FieldPath]
 		}
 		env, earlier = append(env, v.Name+"="+value), append(earlier, "$("+v.Name+")", value)
 	}

@@ -1,0 +1,14 @@
+{{/* The name of the cluster's objects. It starts with "pawl", as the alert rules expect of a scrape job. */}}
+{{- define "pawl.name" -}}
+{{ if not (hasPrefix "pawl" .Release.Name) }}pawl-{{ end }}{{ .Release.Name }}
+{{- end }}
+
+{{/* The selector of an existing StatefulSet is immutable, so this one label also tells releases apart. */}}
+{{- define "pawl.selector" -}}
+app.kubernetes.io/name: {{ include "pawl.name" . }}
+{{- end }}
+
+{{/* The environment variable for a broker setting. */}}
+{{- define "pawl.variable" -}}
+PAWL_{{ trimPrefix "pawl." . | replace "_" "__" | replace "-" "___" | replace "." "_" | upper }}
+{{- end }}

@@ -1,0 +1,110 @@
+{{/* Rejects combinations of values that would not work. values.schema.json checks single values. */}}
+{{- define "pawl.validate" -}}
+{{- $name := include "pawl.name" . }}
+{{- $replicas := int .Values.replicas }}
+{{- $config := .Values.config }}
+{{- $tls := .Values.tls.secret }}
+{{- $sasl := .Values.sasl.secret }}
+{{- $authenticates := or $sasl (eq (get $config "ssl.client.auth" | toString) "required") }}
+
+{{- if not (regexMatch "^[a-z0-9-]{1,50}$" $name) }}
+  {{- fail (printf "the name %s must have at most 50 characters and no dots; choose another release name" $name) }}
+{{- end }}
+{{- if lt $replicas (int .Values.voters) }}
+  {{- fail (printf "voters (%v) exceeds replicas (%d)" .Values.voters $replicas) }}
+{{- end }}
+{{- range list "default.replication.factor" "min.insync.replicas" }}
+  {{- if lt $replicas (get $config . | int) }}
+    {{- fail (printf "config: %s exceeds replicas (%d)" . $replicas) }}
+  {{- end }}
+{{- end }}
+{{- range .Values.drained }}
+  {{- if lt (int .) $replicas }}
+    {{- fail (printf "drained lists node %v, which replicas (%d) keeps" . $replicas) }}
+  {{- end }}
+{{- end }}
+
+{{- if eq .Values.spread.zones "required" }}
+  {{- if lt (int .Values.voters) 3 }}
+    {{- fail "spread.zones=required needs at least 3 voters" }}
+  {{- end }}
+  {{- if and (gt $replicas 3) (semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version) }}
+    {{- fail "spread.zones=required with more than 3 replicas needs Kubernetes 1.35: before it, nodes have no rack, so a partition's replicas may share a zone" }}
+  {{- end }}
+{{- end }}
+
+{{- if and $sasl (not $tls) }}
+  {{- fail "sasl.secret needs tls.secret, with which the nodes authenticate each other" }}
+{{- end }}
+{{- if and $sasl (hasKey $config "ssl.client.auth") }}
+  {{- fail "config: ssl.client.auth does not apply to SASL listeners; remove it or sasl.secret" }}
+{{- end }}
+{{- range $key, $_ := $config }}
+  {{- if and (contains "ssl." $key) (not $tls) }}
+    {{- fail (printf "config: %s needs tls.secret" $key) }}
+  {{- end }}
+  {{- if and (contains "sasl." $key) (not $sasl) }}
+    {{- fail (printf "config: %s needs sasl.secret" $key) }}
+  {{- end }}
+{{- end }}
+
+{{- with .Values.external }}
+  {{- if and (not .domain) (or .firstNodePort .annotations .sourceRanges .allowAnonymous) }}
+    {{- fail "the values under external need external.domain" }}
+  {{- end }}
+  {{- if and .domain (not $authenticates) (not .allowAnonymous) }}
+    {{- fail "external.domain would expose the cluster without authentication; set sasl.secret, or external.allowAnonymous=true" }}
+  {{- end }}
+  {{- if and .allowAnonymous $authenticates }}
+    {{- fail "external.allowAnonymous has no effect in a cluster with authentication" }}
+  {{- end }}
+  {{- if and .firstNodePort (gt $replicas 10) }}
+    {{- fail "external.firstNodePort supports at most 10 replicas" }}
+  {{- end }}
+  {{- if and .firstNodePort .sourceRanges }}
+    {{- fail "external.sourceRanges applies to load balancers, not to node ports" }}
+  {{- end }}
+{{- end }}
+
+{{- with .Values.monitoring }}
+  {{- if and .secret (not (and .podMonitor $sasl)) }}
+    {{- fail "monitoring.secret needs monitoring.podMonitor and sasl.secret" }}
+  {{- end }}
+  {{- if and .podMonitor $authenticates (not .secret) (ne (get $config "pawl.http.metrics.public" | toString) "true") }}
+    {{- fail "Prometheus could not log in; set monitoring.secret, or pawl.http.metrics.public in config" }}
+  {{- end }}
+  {{- if and .labels (not (or .podMonitor .rules)) }}
+    {{- fail "monitoring.labels needs monitoring.podMonitor or monitoring.rules" }}
+  {{- end }}
+  {{- if and .rules (not (fromYaml .rules).groups) }}
+    {{- fail "monitoring.rules must be the content of a rule file; use --set-file" }}
+  {{- end }}
+  {{- if and .dashboard (not (fromJson .dashboard).panels) }}
+    {{- fail "monitoring.dashboard must be the content of a dashboard; use --set-file" }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Rejects changes that a rolling update cannot make safely. Under helm template, lookup finds nothing. */}}
+{{- define "pawl.validateUpgrade" -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "pawl.name" .) }}
+  {{- $env := dict }}
+  {{- range (first .spec.template.spec.containers).env }}{{ $_ := set $env .name .value }}{{ end }}
+
+  {{- if and (ne (get $env "PAWL_CONTROLLER_QUORUM_VOTERS") (include "pawl.voters" $)) (not (hasKey $.Values.config "cluster.id")) }}
+    {{- fail "voters differs from the running cluster's; change the quorum with pawl cluster voters first, and set cluster.id in config" }}
+  {{- end }}
+
+  {{- $protocol := get $env "PAWL_LISTENER_SECURITY_PROTOCOL_MAP" | regexFind "(SASL_)?SSL" | default "PLAINTEXT" }}
+  {{- if ne $protocol (include "pawl.protocol" $) }}
+    {{- $stop := printf "kubectl delete statefulset %s --namespace %s --cascade=foreground" .metadata.name .metadata.namespace }}
+    {{- fail (printf "the values change the protocol from %s to %s; if that is intended, first stop the cluster, which keeps its volumes: %s" $protocol (include "pawl.protocol" $) $stop) }}
+  {{- end }}
+
+  {{- range untilStep (int $.Values.replicas) (int .spec.replicas) 1 }}
+    {{- if not (has (toString .) (toStrings $.Values.drained)) }}
+      {{- fail (printf "replicas (%v) removes node %d; run pawl cluster drain %d, then list the node in drained" $.Values.replicas . .) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- end }}

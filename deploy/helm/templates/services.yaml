@@ -1,0 +1,24 @@
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "pawl.name" . }}
+spec:
+  selector:
+    {{ include "pawl.selector" . }}
+  ports:
+    - {name: kafka, port: 9092}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "pawl.name" . }}-nodes
+spec:
+  clusterIP: None
+  # Nodes must find each other to become ready.
+  publishNotReadyAddresses: true
+  selector:
+    {{ include "pawl.selector" . }}
+  ports:
+    - {name: kafka, port: 9092}
+    - {name: peer, port: 9093}
+    - {name: http, port: 9644}

@@ -1,0 +1,80 @@
+# docs/operations/kubernetes.md has examples.
+
+image: pawl:local
+
+# Number of nodes. A node's id is the index of its pod.
+replicas: 3
+# The first 1, 3 or 5 nodes form the metadata quorum.
+voters: 3
+# Ids of drained nodes, which an upgrade may remove by lowering replicas.
+drained: []
+
+# Broker settings, such as `num.partitions: 6`. With three or more voters,
+# default.replication.factor defaults to 3 and min.insync.replicas to 2.
+config:
+  pawl.trash.retention.ms: 86400000
+# Further environment variables in Kubernetes' format, for settings and credentials that are in Secrets.
+env: []
+
+# Each is required or preferred.
+spread:
+  # One pod per host.
+  hosts: required
+  # Voters evenly over at least three zones.
+  zones: preferred
+
+# Kubernetes rejects changes to these after the installation.
+storage:
+  size: 10Gi
+  # Empty selects the default StorageClass.
+  className: ""
+
+resources:
+  requests: {cpu: 500m, memory: 1Gi}
+  # The total of docs/operations/sizing.md. Raise it for tiered storage.
+  limits: {memory: 2Gi}
+
+tls:
+  # Secret with the keys ca.crt and tls-combined.pem (private key and certificate chain). Enables TLS on every port.
+  secret: ""
+
+sasl:
+  # Secret whose key password is the initial password of the super user admin. Enables SCRAM-SHA-512 and ACLs.
+  secret: ""
+
+external:
+  # Gives each pod a Service for clients outside Kubernetes, and advertises it as POD.DOMAIN.
+  domain: ""
+  # With 0 the Services are load balancers on port 9094. With a multiple of 10, pod N has the node port firstNodePort + N.
+  firstNodePort: 0
+  # Annotations of these Services.
+  annotations: {}
+  # CIDR ranges that the load balancers admit. Empty admits all.
+  sourceRanges: []
+  # Allows an external listener without authentication.
+  allowAnonymous: false
+
+monitoring:
+  # Creates a PodMonitor for the Prometheus Operator.
+  podMonitor: false
+  # Secret with the keys username and password, with which Prometheus logs in.
+  secret: ""
+  # Content of a rule file, for a PrometheusRule.
+  rules: ""
+  # Labels by which Prometheus selects the PodMonitor and the PrometheusRule.
+  labels: {}
+  # Content of a dashboard, for a ConfigMap that Grafana's sidecar loads.
+  dashboard: ""
+
+# Time for a restarted node to rejoin the ISRs before the next one is updated or evicted. A multiple of 5.
+readinessDelaySeconds: 30
+# RollingUpdate or OnDelete. Empty omits the field.
+updateStrategy: RollingUpdate
+
+# These are copied into the pod template.
+podAnnotations: {}
+imagePullSecrets: []
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+serviceAccountName: ""
