@@ -23,6 +23,8 @@ SOAK     ?=
 AVAIL    ?=
 S3       ?=
 WEED     ?= bin/seaweedfs/bin/weed
+HELM     ?= bin/helm/bin/helm
+KUBE_BIN ?= bin/kubernetes/bin
 
 BENCH     ?=
 BENCH_TXN ?= --warmup 3s --duration 3s
@@ -128,7 +130,7 @@ test: ## short tests of every package, a cluster of real brokers and 20 simulati
 # The first list mostly waits for timers, and the second only computes.
 test-long: build ## the rest of CI, which needs the packages that .ci/run installs
 	@MAKE="$(MAKE) --old-file=build --old-file=bin/pawlsim" .ci/steps \
-		test-slow test-processes upgrade "maelstrom TIME=10s" race-hosts test-packaging test-examples "test-chaos EXAMPLES=lint" "conformance REQUESTS=$(CI_REQUESTS)" avro-oracle monitoring \
+		test-slow test-processes upgrade "maelstrom TIME=10s" race-hosts test-packaging test-helm test-examples "test-chaos EXAMPLES=lint" "conformance REQUESTS=$(CI_REQUESTS)" avro-oracle monitoring \
 		$(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) \
 		--background staticcheck check-plot apidiff test-sim test-seeds test-mutants demo
 
@@ -244,7 +246,7 @@ rapid: ## all property tests with a random seed, and more cases than the default
 	done
 
 ##@ Tests with real processes
-.PHONY: interop test-chaos avro-oracle test-s3 test-s3-short conformance kill9 upgrade fixtures monitoring availability soak soak-clients test-packaging test-deb
+.PHONY: interop test-chaos avro-oracle test-s3 test-s3-short conformance kill9 upgrade fixtures monitoring availability soak soak-clients test-packaging test-deb test-helm test-kubernetes manifest test-arm64
 
 interop: ## test third-party Kafka clients against a real broker
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop ./workloads/internal/systemtest/interop)
@@ -302,6 +304,30 @@ test-packaging: ## test the archive, make install, and the container files as pl
 
 test-deb: ## install the Debian package on this machine, test it and remove it (needs root and systemd-analyze)
 	@$(call again,$(GO) -C workloads/internal/systemtest/packaging test -count=1 -v -timeout 30m -tags deb -run TestDebianPackage)
+
+HELM_TEST = $(GO) -C workloads/internal/systemtest/packaging test -vet=off -count=1 -timeout 30m -tags helm -helm $(abspath $(HELM))
+
+test-helm: $(HELM) ## lint the Helm chart and run its pods as plain processes (Linux; needs OpenSSL 3, the git history, and micromamba or HELM)
+	@$(call again,$(HELM_TEST) -run ^TestChart)
+
+test-kubernetes: $(HELM) $(KUBE_BIN)/kube-apiserver ## install the chart on a Kubernetes control plane on loopback (also needs micromamba or KUBE_BIN)
+	@$(call again,$(HELM_TEST) -v -run ^TestKubernetes -kube-bin $(abspath $(KUBE_BIN)))
+
+manifest: $(HELM) ## generate deploy/statefulset.yaml from the chart
+	$(HELM_TEST) -run ^TestChartGeneratesManifest -rewrite
+
+bin/helm/bin/helm:
+	@command -v micromamba >/dev/null || { echo "install micromamba, or name Helm with HELM=/path/to/helm" >&2; exit 1; }
+	micromamba create --yes --quiet --prefix $(CURDIR)/bin/helm --override-channels --channel conda-forge kubernetes-helm=4.2.0
+
+bin/kubernetes/bin/kube-apiserver:
+	@command -v micromamba >/dev/null || { echo "install micromamba, or set KUBE_BIN to a directory with etcd, kubectl and Kubernetes' servers" >&2; exit 1; }
+	micromamba create --yes --quiet --prefix $(CURDIR)/bin/kubernetes --override-channels --channel conda-forge kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16
+
+test-arm64: bin/pawlsim ## run the arm64 broker and simulator under emulation (Linux; needs qemu-user)
+	@command -v qemu-aarch64 >/dev/null || { echo "install qemu-user" >&2; exit 1; }
+	CGO_ENABLED=0 GOARCH=arm64 $(GO) build -o bin/arm64/ ./cmd/pawl ./cmd/pawlsim
+	@$(call again,$(GO) -C workloads/internal/systemtest/packaging test -vet=off -count=1 -v -timeout 30m -tags qemu -run ^TestArm64)
 
 ##@ Benchmarks
 .PHONY: bench bench-plot bench-txn bench-tls bench-s3 microbench scale-sim scale-connections scale

@@ -70,22 +70,40 @@ func startBroker(t *testing.T, cmd *exec.Cmd) (stop func()) {
 	return stop
 }
 
+// await polls a condition until it returns nil.
+func await(t *testing.T, condition func() error) {
+	t.Helper()
+	deadline := time.Now().Add(3 * time.Minute)
+	for pause := 50 * time.Millisecond; ; pause = min(2*pause, 500*time.Millisecond) {
+		err := condition()
+		if err == nil {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatal(err)
+		}
+		time.Sleep(pause)
+	}
+}
+
 // awaitOK polls an HTTP route until it returns 200.
 func awaitOK(t *testing.T, route string) {
 	t.Helper()
-	client := http.Client{Timeout: 10 * time.Second}
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		resp, err := client.Get("http://" + route)
-		if err == nil {
-			if resp.Body.Close(); resp.StatusCode == http.StatusOK {
-				return
-			}
-			err = fmt.Errorf("status %s", resp.Status)
+	awaitURL(t, &http.Client{Timeout: 10 * time.Second}, "http://"+route)
+}
+
+func awaitURL(t *testing.T, client *http.Client, url string) {
+	t.Helper()
+	await(t, func() error {
+		resp, err := client.Get(url)
+		if err != nil {
+			return err
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: %v", route, err)
+		if resp.Body.Close(); resp.StatusCode != http.StatusOK {
+			return fmt.Errorf("%s: status %s", url, resp.Status)
 		}
-	}
+		return nil
+	})
 }
 
 func produce(t *testing.T, pawl, broker string) {

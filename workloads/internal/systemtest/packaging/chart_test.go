@@ -1,0 +1,104 @@
+//go:build helm
+
+package packaging
+
+import (
+	"flag"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+var rewrite = flag.Bool("rewrite", false, "regenerate "+manifestPath)
+
+const manifestHeader = `# Generated from deploy/helm by make manifest.
+# A three-node cluster without authentication, for Kubernetes 1.28 or later.
+# Set the image, then apply the file to any namespace. Clients use pawl:9092.
+# Unlike the chart, it prefers separate hosts but does not require them; see docs/operations/kubernetes.md.
+`
+
+func TestChartGeneratesManifest(t *testing.T) {
+	// Existing clusters may have volumes that share a host, or an update strategy that was set with kubectl.
+	text := newOfflineShell(t).run(t, helmTemplate+"--set spread.hosts=preferred,updateStrategy=")
+	if *rewrite {
+		noise := regexp.MustCompile(`(?m)\A---\n|^# Source: .*\n|^\n`)
+		write(t, repository+"/"+manifestPath, manifestHeader+noise.ReplaceAllString(text, ""))
+	}
+	if !reflect.DeepEqual(parseManifest(t, text), loadManifest(t)) {
+		t.Errorf("%s differs from the chart; run make manifest", manifestPath)
+	}
+}
+
+func TestChartPassesLint(t *testing.T) {
+	newOfflineShell(t).run(t, "helm lint --strict deploy/helm; helm lint --strict deploy/helm -f production.yaml")
+}
+
+func TestChartKeepsImmutableFields(t *testing.T) {
+	immutable := func(m manifest) []any {
+		spec := m.set.Spec
+		return []any{m.set.Name, spec.Selector, spec.ServiceName, spec.PodManagementPolicy, spec.VolumeClaimTemplates}
+	}
+	got, want := immutable(newOfflineShell(t).render(t, "")), immutable(parseManifest(t, releasedManifest(t)))
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("the chart has %v, and the released manifest %v", got, want)
+	}
+}
+
+func TestChartAppliesValues(t *testing.T) {
+	sh := newOfflineShell(t)
+	text := sh.run(t, "helm template orders deploy/helm -f "+allValues)
+	wantContains(t, text, "registry-login", "broker-pool", "broker-taint", "broker-priority", "broker-account", "pod-note",
+		"service-note", "fast-disks", "2Ti", "8Gi", "OnDelete", "successThreshold: 13", "main-prometheus")
+	m := parseManifest(t, text)
+	wantContains(t, strings.Join(expand(m.pod(5), map[string]string{"s3/key": "secret"}), "\n"),
+		",4@pawl-orders-4.pawl-orders-nodes.streaming.svc:9093\n", "EXTERNAL://pawl-orders-5.kafka.example.com:30095\n",
+		"PAWL_LOG_RETENTION_BYTES=1000000000000\n", "PAWL_AUTO_CREATE_TOPICS_ENABLE=false\n", "PAWL_TRASH_RETENTION_MS=0\n",
+		"PAWL_MIN_INSYNC_REPLICAS=3\n", "PAWL_SUPER_USERS=User:$(POD)$$\n", "AWS_SECRET_ACCESS_KEY=secret")
+	external := m.services["pawl-orders-5-external"].Spec
+	if external.Ports[0].NodePort != 30095 || external.Selector["statefulset.kubernetes.io/pod-name"] != m.pod(5).Name {
+		t.Errorf("the advertised port does not lead to pod 5: %v", external)
+	}
+	wantContains(t, sh.run(t, helmTemplate+"-f production.yaml --set external.sourceRanges={192.0.2.0/24}"), "192.0.2.0/24")
+}
+
+var allValues = repository + "/workloads/internal/systemtest/packaging/testdata/values.yaml"
+
+func TestChartRejectsValues(t *testing.T) {
+	const production = "-f production.yaml "
+	sh := newOfflineShell(t)
+	for _, c := range []struct{ flags, message string }{
+		{"--kube-version 1.27.0", "1.28"},
+		{"--set replicaCount=5", "replicaCount"},
+		{"--set tls.enabled=true", "enabled"},
+		{"--set voters=2", "voters"},
+		{"--set storage.size=10GB", "size"},
+		{"--set replicas=2", "voters (3) exceeds replicas (2)"},
+		{"--set drained={2}", "drained lists node 2"},
+		{"--set config.num.partitions=3", "num"},
+		{`--set 'config.log\.dirs=/tmp'`, "controls log.dirs"},
+		{`--set 'config.default\.replication\.factor=4'`, "exceeds replicas"},
+		{`--set-json 'config={"log.retention.ms":9223372036854775807}'`, "in quotes"},
+		{`--set 'config.ssl\.client\.auth=required'`, "needs tls.secret"},
+		{`--set 'config.sasl\.enabled\.mechanisms=PLAIN'`, "needs sasl.secret"},
+		{"--set env[0].name=KAFKA_LOG_DIRS", "controls KAFKA_LOG_DIRS"},
+		{"--set spread.zones=required,voters=1", "at least 3 voters"},
+		{"--set spread.zones=required,replicas=4 --kube-version 1.34.3", "needs Kubernetes 1.35"},
+		{"--set sasl.secret=s", "needs tls.secret"},
+		{production + `--set 'config.ssl\.client\.auth=required'`, "does not apply to SASL"},
+		{"--set external.domain=example.com,tls.secret=s", "without authentication"},
+		{"--set external.firstNodePort=30090", "need external.domain"},
+		{production + "--set external.allowAnonymous=true", "no effect"},
+		{production + "--set external.firstNodePort=30091", "firstNodePort"},
+		{"-f " + allValues + " --set replicas=11", "at most 10"},
+		{"-f " + allValues + " --set external.sourceRanges={192.0.2.0/24}", "not to node ports"},
+		{production + "--set monitoring.secret=", "could not log in"},
+		{"--set monitoring.secret=s", "needs monitoring.podMonitor"},
+		{"--set monitoring.labels.a=b", "needs monitoring.podMonitor"},
+		{"--set monitoring.rules=rules.yml", "--set-file"},
+		{"--set monitoring.dashboard=dashboard.json", "--set-file"},
+	} {
+		sh.wantFailure(t, helmTemplate+c.flags, c.message)
+	}
+	sh.wantFailure(t, "helm template a.b deploy/helm", "another release name")
+}
