@@ -148,6 +148,7 @@ func TestOnlyPruneRemoves(t *testing.T) {
 	n := start(t)
 	n.run(0, "topic create __private", "")
 	empty := n.export()
+	n.run(0, "topic create _schemas", "")
 	n.run(0, applyLine, manualBlock(t, "yaml"))
 	full := n.export()
 	n.run(0, applyLine, empty, "kept without --prune")
@@ -161,6 +162,7 @@ func TestOnlyPruneRemoves(t *testing.T) {
 	n.run(0, "cluster export", "", empty)
 	n.run(0, "topic create __private --if-not-exists", "", "already exists")
 	n.run(1, "topic create __private", "", "already exists")
+	n.run(0, "topic describe _schemas", "")
 	n.run(0, "topic create new --if-not-exists", "", "created")
 }
 

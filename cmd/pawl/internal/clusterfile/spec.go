@@ -87,9 +87,9 @@ func (a acl) creation() kmsg.CreateACLsRequestCreation {
 }
 
 // isInternal reports whether brokers or a schema registry own a topic. Kafka does not flag all of its own, such as
-// __remote_log_metadata.
+// __remote_log_metadata. Confluent's registry keeps its schemas in _schemas.
 func isInternal(topic string) bool {
-	return metadata.IsInternal(topic) || strings.HasPrefix(topic, "__")
+	return metadata.IsInternal(topic) || strings.HasPrefix(topic, "__") || topic == "_schemas"
 }
 
 // keys returns the keys that any of the maps has, sorted by their text.
