@@ -93,7 +93,7 @@ func (n node) run(code int, line, file string, texts ...string) string {
 	topic.AddCommand(rebalance.ReplicasCommand(app))
 	got := app.Execute(n.Context(), root, args)
 	lacks := func(text string) bool { return !strings.Contains(out.String(), text) }
-	if got != code || slices.ContainsFunc(texts, lacks) || !lacks("hunter") || !lacks("warning") {
+	if got != code || slices.ContainsFunc(texts, lacks) || !lacks("hunter") || !lacks("warning") && !slices.Contains(texts, "warning") {
 		n.Errorf("pawl %s with\n%s\nwant exit %d and %q, without a password or warning; got exit %d:\n%s", line, file, code, texts, got, &out)
 	}
 	return out.String()
@@ -164,6 +164,18 @@ func TestOnlyPruneRemoves(t *testing.T) {
 	n.run(1, "topic create __private", "", "already exists")
 	n.run(0, "topic describe _schemas", "")
 	n.run(0, "topic create new --if-not-exists", "", "created")
+}
+
+func TestRevertedPruneAdvisesUndelete(t *testing.T) {
+	n := start(t, "pawl.trash.retention.ms=86400000")
+	const file = "topics: {t: {}}"
+	n.run(0, applyLine, file)
+	n.run(0, pruneLine, "topics: {}"+end)
+	n.run(0, "cluster apply --dry-run", "topics: {other: {}}")
+	_, advice, _ := strings.Cut(n.run(0, "cluster apply --dry-run", file, "warning"), "first run pawl ")
+	advice, _, _ = strings.Cut(advice, "\n")
+	n.run(0, advice, "")
+	n.run(0, "cluster diff", file)
 }
 
 func TestInvalidPlanChangesNothing(t *testing.T) {

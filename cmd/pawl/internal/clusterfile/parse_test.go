@@ -13,6 +13,7 @@ var invalidFiles = map[string]string{
 	"topics:\n  a:\n    partitons: 1":                           `line 3: unknown key "partitons"`,
 	"topics:\n  a: {}\n  a: {}":                                 `line 3: "a" repeats line 2`,
 	"topics:\n  a: {}\n  b: {}\n c: {}\nend: true":              "line 4: ",
+	"acls: [{principal: u, allow: read,write, topic: t}]":       "several values as [a, b]",
 	"topics:\n\ta: {}":                                          "not tabs",
 	"topics: {}\n# caf\xe9 au lait\nend: true":                  "line 2: ",
 	"topics: {}\n---\nusers: {}":                                "line 3: want one YAML document",

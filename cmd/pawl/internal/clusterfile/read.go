@@ -274,7 +274,7 @@ func (c *cluster) readACLs(s *snapshot) error {
 	return err
 }
 
-func (s *snapshot) isPawl() bool { return has(s.brokers[0], "pawl.flush") }
+func (s *snapshot) isPawl() bool { return len(s.brokers) > 0 && has(s.brokers[0], "pawl.flush") }
 
 // everyBroker reports whether a setting is known to satisfy ok on all brokers.
 func (s *snapshot) everyBroker(name string, ok func(value string) bool) bool {

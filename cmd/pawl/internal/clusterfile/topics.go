@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
@@ -74,6 +75,25 @@ func (p *plan) planSettingsAndTopics() {
 			}
 			created[metricName] = name
 			p.add(p.createStep(name, want))
+		}
+	}
+	if len(created) > 0 && p.have.isPawl() {
+		p.warnOfTrashedTopics()
+	}
+}
+
+// warnOfTrashedTopics names the new topics that are in the trash, since reverting a file does not undo a deletion.
+func (p *plan) warnOfTrashedTopics() {
+	req := wire.TrashRequest{Action: wire.TrashList}.Request()
+	req.TimeoutMillis = p.cluster.timeoutMillis
+	resp, err := send[*kmsg.AlterPartitionAssignmentsResponse](p.cluster, req)
+	if err != nil {
+		return // the plan does not depend on the trash
+	}
+	listing, _ := wire.TrashListingOf(resp)
+	for _, t := range listing.Topics {
+		if has(p.want.topics, t.Topic) && !has(p.have.topics, t.Topic) {
+			p.warnings = append(p.warnings, fmt.Sprintf("topic %s is in the trash, and apply creates an empty one: to get its records back, first run pawl topic undelete %s", t.Topic, t.TrashName))
 		}
 	}
 }

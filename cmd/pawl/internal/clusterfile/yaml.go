@@ -158,7 +158,9 @@ func (p *parser) fields(n *yaml.Node, known ...string) (fields []field) {
 				for _, merged := range slices.Backward(p.oneOrMany(f.value)) {
 					pending = append(pending, merged)
 				}
-			case f.value.Tag == "!!null": // not quoted: {password:secret} is such a key
+			case f.value.Tag == "!!null" && mapping.Style&yaml.FlowStyle != 0: // not quoted: {password:secret} is such a key
+				p.fail(f.key, "a key has no value: within { }, write a space after each colon, and several values as [a, b]")
+			case f.value.Tag == "!!null":
 				p.fail(f.key, "the key has no value: write {} or [] for none")
 			case known != nil && !slices.Contains(known, f.name):
 				p.fail(f.key, "unknown key %q: want one of %s", f.name, strings.Join(known, ", "))
