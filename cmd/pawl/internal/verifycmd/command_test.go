@@ -183,6 +183,8 @@ func TestBadInput(t *testing.T) {
 		"--replication 0":                 "at least 1",
 		"--config x":                      "key=value",
 		"--config cleanup.policy=compact": "want delete",
+		"--config retention.ms=500":       "want -1",
+		"--config retention.bytes=500":    "want -1",
 		"--out missing/x":                 "no such file",
 		"--history missing/x":             "no such file",
 		"--recheck h":                     "no such file",

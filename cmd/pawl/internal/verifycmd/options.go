@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -82,15 +83,15 @@ func (o *options) complete(f *pflag.FlagSet) (err error) {
 	case o.html != "" && samePath(o.html, cmp.Or(o.history, o.recheck)):
 		return fmt.Errorf("--out %s would overwrite the history", o.html)
 	}
-	// Records that the cluster's default policy removed would count as lost.
-	o.topicConfigs = map[string]*string{"cleanup.policy": new("delete"), "retention.ms": new("-1"), "retention.bytes": new("-1")}
+	keepRecords := map[string]*string{"cleanup.policy": new("delete"), "retention.ms": new("-1"), "retention.bytes": new("-1")}
+	o.topicConfigs = maps.Clone(keepRecords)
 	for _, config := range o.configs {
 		key, value, ok := strings.Cut(config, "=")
 		if !ok {
 			return fmt.Errorf("--config %q: want key=value", config)
 		}
-		if key == "cleanup.policy" && value != "delete" {
-			return fmt.Errorf("--config %s: want delete, since compacted records would count as lost", config)
+		if want := keepRecords[key]; want != nil && value != *want {
+			return fmt.Errorf("--config %s: want %s, since expired or compacted records would count as lost", config, *want)
 		}
 		o.topicConfigs[key] = &value
 	}
