@@ -83,6 +83,10 @@ func verify(ctx context.Context, a *cli.App, o *options) (verdict string, err er
 		h, err = run(ctx, a, o)
 	}
 	if h == nil {
+		if o.html != "" {
+			page.Sections = []timeline.Section{{Heading: "error", Text: err.Error()}}
+			err = errors.Join(err, page.WriteFile(o.html))
+		}
 		return "", err
 	}
 	a.Progress(fmt.Sprintf("checking %d operations", len(h.Operations)))

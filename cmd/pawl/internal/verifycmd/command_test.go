@@ -138,7 +138,7 @@ func TestInterruptCleansUpAndIsInconclusive(t *testing.T) {
 		interrupt()
 		return nil, nil, false
 	})
-	shell{t: t, ctx: ctx, brokers: s.brokers}.want("verify --history h.jsonl", 2, "inconclusive: .*interrupted")
+	shell{t: t, ctx: ctx, brokers: s.brokers}.want("verify --history h.jsonl", 2, "with replication 3: .*inconclusive: .*interrupted")
 	s.wantNothingLeft()
 	s.want("verify --recheck h.jsonl", 2, "the final log was not read")
 }
@@ -151,7 +151,10 @@ func TestOldClusterWithoutTransactions(t *testing.T) {
 		resp.ErrorCode = kerr.TransactionalIDAuthorizationFailed.Code
 		return resp, nil, req.(*kmsg.InitProducerIDRequest).TransactionalID != nil
 	})
-	s.want("verify", 2, "TRANSACTIONAL_ID_AUTHORIZATION_FAILED.*--workloads log,offsets")
+	s.want("verify --out h.html", 2, "TRANSACTIONAL_ID_AUTHORIZATION_FAILED.*--workloads log,offsets.*Write on transactional ids")
+	if page, err := os.ReadFile("h.html"); !bytes.Contains(page, []byte("AUTHORIZATION_FAILED")) {
+		t.Errorf("the report lacks the error: %v", err)
+	}
 	s.wantNothingLeft()
 	s.verifyUntil("--workloads log,offsets", 0, "ok: ")
 }

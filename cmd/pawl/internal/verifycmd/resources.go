@@ -50,6 +50,15 @@ func isRejection(err error) bool {
 	return ok && !code.Retriable && code != kerr.ConcurrentTransactions || franz.IsUnsupported(err)
 }
 
+// namePermissions adds the ACLs that a run needs to an authorization error.
+func namePermissions(err error) error {
+	if code, ok := errors.AsType[*kerr.Error](err); !ok || !strings.HasSuffix(code.Message, "_AUTHORIZATION_FAILED") {
+		return err
+	}
+	return fmt.Errorf("%w; for the prefix %s, a run needs Create, Read, Write and Delete on topics, Read and Delete on groups, "+
+		"and Write on transactional ids", err, namePrefix)
+}
+
 // retry repeats step, each time with a new client, until it succeeds, is rejected, or --settle has passed.
 func (r *resources) retry(ctx context.Context, step func(context.Context, *kgo.Client) error) error {
 	ctx, cancel := context.WithTimeout(ctx, r.settle)

@@ -35,7 +35,7 @@ func run(ctx context.Context, a *cli.App, o *options) (h *history.History, err e
 	}
 	defer func() {
 		a.Progress("deleting the topics and groups")
-		err = errors.Join(err, r.remove(ctx))
+		err = namePermissions(errors.Join(err, r.remove(ctx)))
 		a.Progress("")
 	}()
 	if err := r.create(ctx); err != nil {
@@ -47,7 +47,7 @@ func run(ctx context.Context, a *cli.App, o *options) (h *history.History, err e
 	c.Options, c.Seed, c.SeparateConnections = r.clientOptions, rand.Uint64(), true
 	c.Duration, c.FinalWithin, c.OperationTimeout = o.duration, o.settle, o.timeout
 	c.Interval = time.Duration(all.Clients()) * time.Second / time.Duration(o.rate)
-	fmt.Fprintf(a.Err, "running for %v in %s*: inject faults now\n", o.duration, prefix)
+	fmt.Fprintf(a.Err, "running for %v in %s* with replication %d: inject faults now\n", o.duration, prefix, o.replication)
 	switch err = kafkaclient.Run(ctx, c, all); {
 	case errors.Is(err, kafkaclient.ErrUnfinished):
 		err = fmt.Errorf("%w: end the faults sooner, or raise --settle", err)
