@@ -49,7 +49,9 @@ func Command(a *cli.App) *cobra.Command {
 			if err := o.complete(); err != nil {
 				return cli.Usage("%v", err)
 			}
-			return runSeeds(cmd.Context(), a, &o)
+			ctx, stop := terminal.UntilHangup(cmd.Context())
+			defer stop()
+			return runSeeds(ctx, a, &o)
 		},
 	}
 	o.register(cmd.Flags())

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"regexp"
 	"runtime"
@@ -139,6 +140,9 @@ func TestVerdicts(t *testing.T) {
 }
 
 func TestNoProcessIsLeft(t *testing.T) {
+	// Under nohup, the command would inherit an ignored SIGHUP.
+	_, stop := signal.NotifyContext(t.Context(), syscall.SIGHUP)
+	defer stop()
 	stopWith := func(sig syscall.Signal) func(*testing.T, string) {
 		return func(t *testing.T, dir string) {
 			// Every descendant holds the pipe open, so it ends only with the last of them.
@@ -166,12 +170,12 @@ func TestNoProcessIsLeft(t *testing.T) {
 			if rest, err := io.ReadAll(pipe); len(rest) > 0 || err != nil {
 				t.Errorf("read %q, %v", rest, err)
 			}
-			if left, _ := filepath.Glob(dir + "/pawl-chaos*"); sig == syscall.SIGINT && len(left) > 0 {
+			if left, _ := filepath.Glob(dir + "/pawl-chaos*"); sig != syscall.SIGKILL && len(left) > 0 {
 				t.Errorf("%s is left", left)
 			}
 		}
 	}
-	concurrently(t, map[string]func(*testing.T, string){"SIGINT": stopWith(syscall.SIGINT), "SIGKILL": stopWith(syscall.SIGKILL)})
+	concurrently(t, map[string]func(*testing.T, string){"SIGINT": stopWith(syscall.SIGINT), "SIGHUP": stopWith(syscall.SIGHUP), "SIGKILL": stopWith(syscall.SIGKILL)})
 }
 
 func TestBadCommandLines(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/timeline"
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
@@ -46,7 +47,9 @@ func Command(a *cli.App) *cobra.Command {
 			if err := o.complete(cmd.Flags()); err != nil {
 				return cli.Usage("%v", err)
 			}
-			verdict, err := verify(cmd.Context(), a, &o)
+			ctx, stop := terminal.UntilHangup(cmd.Context())
+			defer stop()
+			verdict, err := verify(ctx, a, &o)
 			switch verdict {
 			case verdictViolation:
 				return errors.Join(errors.New("found a violation"), err)

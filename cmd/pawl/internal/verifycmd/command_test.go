@@ -5,8 +5,11 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
+	"os/signal"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -20,6 +23,17 @@ import (
 	"github.com/pawlbroker/pawl/internal/ports"
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
+
+// TestMain lets the test binary stand for pawl verify.
+func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == "verify" {
+		app := cli.New(os.Stdin, os.Stdout, os.Stderr, os.Getenv)
+		root := app.Root()
+		root.AddCommand(Command(app))
+		os.Exit(app.Execute(context.Background(), root, os.Args[1:]))
+	}
+	os.Exit(m.Run())
+}
 
 // shell runs pawl commands against a cluster, in a temporary directory.
 type shell struct {
@@ -141,6 +155,35 @@ func TestInterruptCleansUpAndIsInconclusive(t *testing.T) {
 	shell{t: t, ctx: ctx, brokers: s.brokers}.want("verify --history h.jsonl", 2, "with replication 3: .*inconclusive: .*interrupted")
 	s.wantNothingLeft()
 	s.want("verify --recheck h.jsonl", 2, "the final log was not read")
+}
+
+func TestHangupWithClosedPipeCleansUp(t *testing.T) {
+	// Under nohup, the command would inherit an ignored SIGHUP.
+	_, stop := signal.NotifyContext(t.Context(), syscall.SIGHUP)
+	defer stop()
+	c, s := newFake(t)
+	ctx, hangUp := context.WithCancel(t.Context())
+	defer hangUp()
+	c.ControlKey(kmsg.Produce.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
+		hangUp()
+		return nil, nil, false
+	})
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(ctx, self, "verify", "--brokers", s.brokers, "--history", "h.jsonl")
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGHUP) }
+	stderr, err := cmd.StderrPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	stderr.Close()
+	if cmd.Run() == nil {
+		t.Error("an interrupted run has passed")
+	}
+	s.wantNothingLeft()
+	s.want("verify --recheck h.jsonl", 2, "inconclusive: [1-9]")
 }
 
 func TestOldClusterWithoutTransactions(t *testing.T) {
