@@ -15,6 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/timeline"
 )
 
 const help = `Test a Kafka application in any language. pawl chaos starts a cluster and a schema registry, runs instances of
@@ -29,7 +30,8 @@ PROGRAM, --setup and --check get these environment variables:
   CHAOS_DIR                               a new directory for each run; --check finds the input there, in input.jsonl
   CHAOS_INSTANCE                          1, 2, ... for PROGRAM; a restart keeps it, so it suits a transactional.id
 
-The exit code is 0 if every run passes, 1 after a violation, and 2 if PROGRAM does not start, connect or fetch its input.`
+The exit code is 0 if every run passes, 1 after a violation, and 2 after an interrupt or an error, such as a PROGRAM that
+does not start, connect or fetch its input.`
 
 // Command is `pawl chaos`.
 func Command(a *cli.App) *cobra.Command {
@@ -65,16 +67,17 @@ func runSeeds(ctx context.Context, a *cli.App, o *options) error {
 		progress = a.Err
 	}
 	var results []result
-	// Empty reports reveal a bad path early, and replace those of an earlier command.
-	if err := writeReports(o, results); err != nil {
-		return cli.Usage("%v", err)
-	}
 	for seed := o.seed; ; seed++ {
+		// These reports reveal a bad path early, and remain if the command is killed.
+		unfinished := result{Seed: seed, Verdict: verdictError, Summary: "the run has not finished"}
+		unfinished.sections = []timeline.Section{{Heading: unfinished.headline()}}
+		if err := writeReports(o, append(results, unfinished)); err != nil {
+			return cli.Usage("%v", err)
+		}
 		res, err := runSeed(ctx, o, seed, progress)
 		results = append(results, res)
-		err = errors.Join(err, res.print(a.Out, o.json), writeReports(o, results))
-		if err != nil || seed == o.lastSeed {
-			return err
+		if err = errors.Join(err, res.print(a.Out, o.json)); err != nil || seed == o.lastSeed {
+			return errors.Join(err, writeReports(o, results))
 		}
 	}
 }

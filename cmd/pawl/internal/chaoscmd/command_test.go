@@ -153,7 +153,7 @@ func TestNoProcessIsLeft(t *testing.T) {
 			if runtime.GOOS == "linux" {
 				detach = "setsid"
 			}
-			cmd := shellCommand(t, dir, short+`-- sh -c 'trap "" TERM; exec >pipe; sleep 200 & (`+detach+` sh -c "echo; sleep 200; echo survived" &); wait; echo survived'`)
+			cmd := shellCommand(t, dir, short+`--junit j.xml -- sh -c 'trap "" TERM; exec >pipe; sleep 200 & (`+detach+` sh -c "echo; sleep 200; echo survived" &); wait; echo survived'`)
 			if err := cmd.Start(); err != nil {
 				t.Fatal(err)
 			}
@@ -164,9 +164,10 @@ func TestNoProcessIsLeft(t *testing.T) {
 			defer pipe.Close()
 			pipe.Read(make([]byte, 1))
 			cmd.Process.Signal(sig)
-			if cmd.Wait() == nil {
-				t.Error("an interrupted run has passed")
+			if err := cmd.Wait(); err == nil || sig != syscall.SIGKILL && cmd.ProcessState.ExitCode() != 2 {
+				t.Errorf("an interrupted run has ended with %v", err)
 			}
+			wantFile(t, dir+"/j.xml", `tests="1" failures="0" errors="1"`)
 			if rest, err := io.ReadAll(pipe); len(rest) > 0 || err != nil {
 				t.Errorf("read %q, %v", rest, err)
 			}

@@ -15,7 +15,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
@@ -144,7 +143,7 @@ func (r *run) runCheck(ctx context.Context, f *findings) error {
 	case exited && exit.ExitCode() != exitCannotRun && exit.ExitCode() != exitNotFound:
 		f.checkFailure = fmt.Sprintf("--check failed with %v:\n%s", err, &printed)
 	default:
-		return cli.Usage("--check: %v: %s", err, strings.TrimSpace(printed.String()))
+		return fmt.Errorf("--check: %w: %s", err, strings.TrimSpace(printed.String()))
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package chaoscmd
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
@@ -45,12 +47,13 @@ func (r *run) newResult(f findings, err error) (result, error) {
 	switch {
 	case err != nil:
 		res.Verdict, res.Summary, res.Explanation = verdictError, err.Error(), r.lastOutput()
+		err = cli.Usage("%v", err) // for its exit code
 	case f.passed():
 		res.Verdict, res.Summary = verdictOK, r.summary(f)
 	default:
 		res.Verdict, res.Summary = verdictViolation, r.summary(f)
 		res.Explanation, evidence = r.explain(f)
-		res.Explanation += "Faults:\n" + faultLog + r.lastOutput()
+		res.Explanation += "Faults:\n" + cmp.Or(faultLog, "  none\n") + r.lastOutput()
 		err = fmt.Errorf("seed %d found a violation", in.Seed)
 	}
 	if r.html != "" {

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/admin"
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
@@ -111,7 +110,7 @@ func (r *run) execute(ctx context.Context) (found findings, err error) {
 		return found, injectErr
 	}
 	if found, err = r.finish(ctx); err == nil && found.passed() && injectErr != nil {
-		err = cli.Usage("%v", injectErr)
+		err = injectErr
 	}
 	return found, err
 }
@@ -136,12 +135,12 @@ func (r *run) prepare(ctx context.Context) error {
 		}
 		// The records of a file may have old timestamps.
 		if err := r.cluster.CreateTopic(topic, int32(r.partitions), "retention.ms=-1"); err != nil {
-			return cli.Usage("%v", err)
+			return err
 		}
 	}
 	if r.setup != "" {
 		if err := r.shell(ctx, r.setup, r.printer("setup")); err != nil {
-			return cli.Usage("--setup: %v", err)
+			return fmt.Errorf("--setup: %w", err)
 		}
 	}
 	return nil
@@ -176,10 +175,10 @@ func (r *run) startProgram(ctx context.Context) error {
 			lastMissing, start = missing, time.Now()
 		}
 		if exits := int(r.exits.Load()); exits >= maxEarlyExits*r.instances {
-			return cli.Usage("%s exited %d times without %s", r.program[0], exits, missing)
+			return fmt.Errorf("%s exited %d times without %s", r.program[0], exits, missing)
 		}
 		if time.Since(start) > r.timeout {
-			return cli.Usage("%s ran for %v without %s", r.program[0], r.timeout, missing)
+			return fmt.Errorf("%s ran for %v without %s", r.program[0], r.timeout, missing)
 		}
 	}
 	return ctx.Err()
