@@ -18,6 +18,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/pawlbroker/pawl/internal/samefile"
 )
 
 var (
@@ -36,10 +38,11 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	debug.SetGCPercent(800) // runs are short and leave mostly garbage, so collect rarely
 	debug.SetMemoryLimit(softMemoryLimit)
 	root := &cobra.Command{
-		Use:           "pawlsim",
-		Short:         "Simulate a pawl cluster with faults, from a seed",
-		SilenceErrors: true,
-		SilenceUsage:  true,
+		Use:               "pawlsim",
+		Short:             "Simulate a pawl cluster with faults, from a seed",
+		SilenceErrors:     true,
+		SilenceUsage:      true,
+		PersistentPreRunE: protectInput,
 	}
 	root.SetArgs(args)
 	root.SetOut(stdout)
@@ -79,6 +82,19 @@ func isCobraUsage(err error) bool {
 func noArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		return fmt.Errorf("%w: %s takes no arguments, got %q", errUsage, cmd.Name(), args[0])
+	}
+	return nil
+}
+
+// protectInput rejects an output file that is the command's input. Only shrink may replace a plan, by a smaller one.
+func protectInput(cmd *cobra.Command, _ []string) error {
+	for _, input := range []string{"scenario", "bundle"} {
+		for _, output := range []string{"out", "trace"} {
+			in, out := cmd.Flag(input), cmd.Flag(output)
+			if in != nil && out != nil && out.Changed && cmd.Name() != "shrink" && samefile.Is(in.Value.String(), out.Value.String()) {
+				return fmt.Errorf("%w: --%s %s would overwrite the %s", errUsage, output, out.Value, input)
+			}
+		}
 	}
 	return nil
 }

@@ -125,6 +125,8 @@ func TestScenarioMistakesAreUsageErrors(t *testing.T) {
 		"scenario.yaml: line 5: event": {"run", "--scenario", writeScenario(t, text+"event: []")},
 		"a report shows at most":       {"report", "--scenario", writeScenario(t, text+"load: {rate: 200, duration: 2m}")},
 		"no such file":                 {"report", "--scenario", good + "x"},
+		"overwrite the scenario":       {"report", "--scenario", good, "--out", good},
+		"overwrite the bundle":         {"replay", "--bundle", good, "--trace", good},
 		"needs a file":                 {"run", "--scenario", ""},
 		"--nodes cannot":               {"run", "--scenario", good, "--nodes", "3"},
 		"--bundle cannot":              {"report", "--scenario", good, "--bundle", good},

@@ -31,6 +31,9 @@ var importTable = map[string]string{
 	// The limit on open files.
 	"internal/descriptors": "",
 
+	// Comparison of file paths, for commands.
+	"internal/samefile": "",
+
 	// The settings of the HTTP servers.
 	"internal/httpconfig": "",
 
@@ -169,7 +172,7 @@ var importTable = map[string]string{
 	"sim/zoo":       "broker/textfile",
 	"sim/shrink":    "sim/plan sim/swarm",
 	"sim/mutate":    "sim/mutate/lever",
-	"sim/cli":       "broker/clock broker/recording sim sim/film sim/kernel sim/mutate sim/mutate/lever sim/plan sim/report sim/shrink sim/swarm sim/zoo broker/predict broker/textfile internal/scenariofile",
+	"sim/cli":       "internal/samefile broker/clock broker/recording sim sim/film sim/kernel sim/mutate sim/mutate/lever sim/plan sim/report sim/shrink sim/swarm sim/zoo broker/predict broker/textfile internal/scenariofile",
 
 	"sim/mutate/lever": "",
 

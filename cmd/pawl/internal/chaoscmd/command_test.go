@@ -204,6 +204,8 @@ func TestBadCommandLines(t *testing.T) {
 		"--file long -- sh":                   "long:1: the line is longer",
 		"--file /dev/null -- sh":              "has no records",
 		"--set num.partition=1 -- sh":         "did you mean",
+		"--file plain --out ./plain -- sh":    "different files",
+		"--junit r --out r -- sh":             "different files",
 		"--junit absent/j.xml -- sh":          "no such file",
 	} {
 		var stderr strings.Builder

@@ -17,6 +17,7 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
+	"github.com/pawlbroker/pawl/internal/samefile"
 )
 
 const atLeastOnce, exactlyOnce = "at-least-once", "exactly-once"
@@ -114,6 +115,8 @@ func (o *options) checkCombinations() error {
 		return errors.New("--input and --output must differ")
 	case o.file != "" && given("rate"):
 		return errors.New("give --file or --rate, not both")
+	case samefile.Is(o.file, o.html) || samefile.Is(o.file, o.junit) || samefile.Is(o.html, o.junit):
+		return errors.New("--file, --out and --junit must name different files")
 	case given("seed") && given("seeds"):
 		return errors.New("give --seed or --seeds, not both")
 	case o.settle < 0 || o.timeout <= o.settle:

@@ -5,12 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"github.com/pawlbroker/pawl/internal/samefile"
 )
 
 const (
@@ -80,7 +81,7 @@ func (o *options) complete(f *pflag.FlagSet) (err error) {
 		return fmt.Errorf("--partitions %d: want 1 to %d", o.partitions, maxPartitions)
 	case f.Changed("replication") && o.replication < 1:
 		return fmt.Errorf("--replication %d: want at least 1", o.replication)
-	case o.html != "" && samePath(o.html, cmp.Or(o.history, o.recheck)):
+	case samefile.Is(o.html, cmp.Or(o.history, o.recheck)):
 		return fmt.Errorf("--out %s would overwrite the history", o.html)
 	}
 	keepRecords := map[string]*string{"cleanup.policy": new("delete"), "retention.ms": new("-1"), "retention.bytes": new("-1")}
@@ -96,10 +97,4 @@ func (o *options) complete(f *pflag.FlagSet) (err error) {
 		o.topicConfigs[key] = &value
 	}
 	return nil
-}
-
-func samePath(a, b string) bool {
-	a, _ = filepath.Abs(a)
-	b, _ = filepath.Abs(b)
-	return a == b
 }
