@@ -13,10 +13,10 @@ import (
 const stockProgram = "pawlsim"
 
 // program returns the command that starts this simulator, for messages such as "reproduce: ...". Another module
-// may build its own simulator with extensions (package sim/extension), whose runs pawlsim cannot repeat. In that
-// case program returns the name by which this process was invoked, quoted for the shell.
+// may build its own simulator with extensions (package sim/extension), and a mutant's binary is named ID.exe. Since
+// pawlsim cannot repeat their runs, program then returns the name by which this process was invoked, quoted for the shell.
 func program() string {
-	if len(extspec.All()) == 0 {
+	if len(extspec.All()) == 0 && !strings.HasSuffix(os.Args[0], ".exe") {
 		return stockProgram
 	}
 	return shellQuote(os.Args[0])

@@ -257,7 +257,7 @@ func replayCommand() *cobra.Command {
 			}
 			rep := newRunReport(&r, &o, time.Since(start))
 			if from.bundle != "" {
-				rep.Repro = program() + " replay --bundle " + from.bundle
+				rep.Repro = program() + " replay --bundle " + shellQuote(from.bundle)
 			}
 			if wantHash != "" && wantHash != rep.TraceHash {
 				return fmt.Errorf("seed %d: trace hash is %s, was %s: the code has changed or is not deterministic", p.Seed, rep.TraceHash, wantHash)

@@ -152,7 +152,7 @@ func (s *searchFlags) save(p *plan.Plan) (repro string, err error) {
 		repro = fmt.Sprintf("%s search --seed %d --runs %d --varied %d%s", program(), s.seed, s.runs, s.variedPercent, s.args())
 		return repro, fmt.Errorf("--out: the plan was not saved: %w", err)
 	}
-	return program() + " replay --bundle " + s.out, nil
+	return program() + " replay --bundle " + shellQuote(s.out), nil
 }
 
 // reportEndless saves the plan of a run that has exceeded the CPU limit, and prints how to repeat the run.

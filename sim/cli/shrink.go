@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/sim"
+	"github.com/pawlbroker/pawl/sim/internal/extspec"
 	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/shrink"
 )
@@ -59,8 +60,7 @@ func shrinkCommand() *cobra.Command {
 		Example: "  pawlsim shrink --seed 42 --nodes 3 --out 42.plan; pawlsim replay --bundle 42.plan",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			// The program differs from stockProgram if another module has built the simulator with extensions.
-			if strings.HasSuffix(out, "_test.go") && program() != stockProgram {
+			if strings.HasSuffix(out, "_test.go") && len(extspec.All()) > 0 {
 				return fmt.Errorf("%w: --out %s: a test of package sim cannot run extensions; write a plan instead", errUsage, out)
 			}
 			p, _, err := from.loadPlan(&o)

@@ -93,7 +93,7 @@ func zooCommand() *cobra.Command {
 	f.StringVar(&z.overlay, "overlay", "", "write a go build -overlay file per mutant (S01.json) to this directory, without running")
 	f.BoolVar(&z.save, "save", false, "give each mutant all of --seeds, and save the number that it needs as its baseline")
 	f.IntVar(&z.shrinkRuns, "shrink", 0, "shrink each failing run with up to this many attempts")
-	f.StringVar(&z.out, "out", "", "with --shrink, write each shrunk run's plan and HTML report to this directory")
+	f.StringVar(&z.out, "out", "", "with --shrink, write each shrunk run's plan, HTML report and mutated simulator to this directory")
 	f.DurationVar(&z.swarmBudget, "swarm", 0, "run the default swarm for this much CPU time per mutant")
 	f.Var((*settingsFlag)(&z.set), "set", "with --swarm, name=value pairs that override every seed's settings")
 	f.IntVar(&z.sample, "sample", 0, "run a random sample of this many mutants")
@@ -301,6 +301,10 @@ func (z *zooFlags) shrinkFailure(binary string, m zoo.Mutant, k *killResult) err
 		return fmt.Errorf("shrink seed %d: %w", seed, err)
 	}
 	if err := json.Unmarshal(out, &k.Shrunk); err != nil || z.out == "" {
+		return err
+	}
+	// The report's command names the binary that wrote it, and only the mutant's repeats the failure.
+	if binary, err = copyBinary(binary, dir); err != nil {
 		return err
 	}
 	report := filepath.Join(dir, m.ID+".html")

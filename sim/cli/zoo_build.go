@@ -47,6 +47,16 @@ func (b *mutantBuilder) build(m zoo.Mutant) (string, error) {
 	return binary, buildSimulator(b.root, binary, "-overlay", overlay)
 }
 
+// copyBinary copies a mutant's binary into dir under the same name, and returns a path by which a shell can run it.
+func copyBinary(binary, dir string) (string, error) {
+	content, err := os.ReadFile(binary)
+	if err != nil {
+		return "", err
+	}
+	path := filepath.Clean(dir) + "/" + filepath.Base(binary) // Join would drop "./"
+	return path, os.WriteFile(path, content, 0o755)
+}
+
 // buildSimulator builds pawlsim from the module at root, with further flags for go build.
 func buildSimulator(root, binary string, flags ...string) error {
 	args := slices.Concat([]string{"build", "-ldflags=-s -w"}, flags, []string{"-o", binary, "./cmd/pawlsim"})
