@@ -66,7 +66,7 @@ func (a *Actor) sendBatch(op workloads.Append, batch record.Batch) (result workl
 		return unknown(err.Error()), true
 	case err != nil:
 		return unanswered(err), true
-	case resp == nil:
+	case req.Acks == 0:
 		a.client.Sleep(0) // lets the connection send its other queued requests first
 		return unknown("acks=0"), false
 	case got == nil || got.Partition != op.Partition.Index:

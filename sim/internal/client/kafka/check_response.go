@@ -56,6 +56,8 @@ func (s *Session) checkResponse(p *pendingRequest, resp kmsg.Response) {
 		s.checkListOffsets(p, p.req.(*kmsg.ListOffsetsRequest), r)
 	case *kmsg.OffsetForLeaderEpochResponse:
 		s.checkOffsetForLeaderEpoch(p, p.req.(*kmsg.OffsetForLeaderEpochRequest), r)
+	case *kmsg.FindCoordinatorResponse:
+		s.checkFindCoordinator(p.req.(*kmsg.FindCoordinatorRequest), r)
 	default:
 		s.checkResourceNames(p.req, resp)
 	}

@@ -46,9 +46,7 @@ type cachedLeader struct {
 // unroutedRequest is a request that waits for a leader lookup.
 type unroutedRequest struct {
 	partition history.Partition
-	isStale   func() bool // see SendToLeader
-	req       kmsg.Request
-	callback  Callback      // nil for a lookup without a request (see Cluster.LookUpLeader)
+	done      func(error)
 	deadline  time.Duration // since the start of the run
 }
 
@@ -182,9 +180,13 @@ func (c *Cluster) SendToLeader(p history.Partition, isStale func() bool, req kms
 		c.sendToKnownLeader(node, p, isStale, req, callback)
 		return
 	}
-	deadline := time.Duration(c.k.Now()) + c.Timeout
-	c.awaitingLeader = append(c.awaitingLeader, &unroutedRequest{partition: p, isStale: isStale, req: req, callback: callback, deadline: deadline})
-	c.scheduleRefresh(0)
+	c.AwaitLeader(p, func(err error) {
+		if err != nil {
+			callback(nil, err)
+			return
+		}
+		c.sendToKnownLeader(c.Leader(p), p, isStale, req, callback)
+	})
 }
 
 func (c *Cluster) sendToKnownLeader(node int, p history.Partition, isStale func() bool, req kmsg.Request, callback Callback) {
@@ -233,8 +235,11 @@ func (c *Cluster) InvalidateLeaderOn(p history.Partition, code int16) {
 }
 
 // LookUpLeader starts a lookup of a partition's leader.
-func (c *Cluster) LookUpLeader(p history.Partition) {
-	c.awaitingLeader = append(c.awaitingLeader, &unroutedRequest{partition: p, deadline: time.Duration(c.k.Now()) + c.Timeout})
+func (c *Cluster) LookUpLeader(p history.Partition) { c.AwaitLeader(p, func(error) {}) }
+
+// AwaitLeader starts a lookup, and calls done in a later event: once the leader is cached, or with ErrNotSent.
+func (c *Cluster) AwaitLeader(p history.Partition, done func(error)) {
+	c.awaitingLeader = append(c.awaitingLeader, &unroutedRequest{partition: p, done: done, deadline: time.Duration(c.k.Now()) + c.Timeout})
 	c.scheduleRefresh(0)
 }
 
@@ -279,9 +284,7 @@ func (c *Cluster) expireLookups() {
 	for len(c.awaitingLeader) > 0 && c.awaitingLeader[0].deadline <= now {
 		w := c.awaitingLeader[0]
 		c.awaitingLeader = c.awaitingLeader[1:]
-		if w.callback != nil {
-			w.callback(nil, fmt.Errorf("%w: no leader", ErrNotSent))
-		}
+		w.done(fmt.Errorf("%w: no leader", ErrNotSent))
 	}
 }
 
@@ -291,12 +294,10 @@ func (c *Cluster) dispatch() {
 	waiting := c.awaitingLeader
 	c.awaitingLeader = nil
 	for _, w := range waiting {
-		node := c.Leader(w.partition)
-		switch {
-		case node < 0:
+		if c.Leader(w.partition) < 0 {
 			c.awaitingLeader = append(c.awaitingLeader, w)
-		case w.callback != nil:
-			c.sendToKnownLeader(node, w.partition, w.isStale, w.req, w.callback)
+		} else {
+			w.done(nil)
 		}
 	}
 	c.expireLookups()

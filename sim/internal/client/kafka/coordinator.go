@@ -39,7 +39,7 @@ func (c *Cluster) SendToCoordinatorOf(key CoordinatorKey, req kmsg.Request, call
 	find.CoordinatorKeys = []string{key.Name}
 	c.Send(find, func(resp kmsg.Response, err error) {
 		if err == nil {
-			err = c.cacheCoordinator(key, resp.(*kmsg.FindCoordinatorResponse))
+			err = c.applyCoordinator(key, resp.(*kmsg.FindCoordinatorResponse))
 		} else {
 			err = fmt.Errorf("%w: no coordinator: %w", ErrNotSent, err)
 		}
@@ -59,21 +59,31 @@ func (c *Cluster) InvalidateCoordinator(group string) {
 // InvalidateCoordinatorOf invalidates a cached coordinator.
 func (c *Cluster) InvalidateCoordinatorOf(key CoordinatorKey) { delete(c.coordinators, key) }
 
-// cacheCoordinator caches the result of FindCoordinator as a node index, which is the node id - 1.
-func (c *Cluster) cacheCoordinator(key CoordinatorKey, r *kmsg.FindCoordinatorResponse) error {
-	const firstBatchedVersion = 4
+// firstBatchedLookup is the first version of FindCoordinator with a list of keys.
+const firstBatchedLookup = 4
+
+// checkFindCoordinator checks that the lookup of one key is answered for that key.
+func (s *Session) checkFindCoordinator(req *kmsg.FindCoordinatorRequest, r *kmsg.FindCoordinatorResponse) {
+	keys := req.CoordinatorKeys
+	if r.Version >= firstBatchedLookup && len(keys) == 1 && (len(r.Coordinators) != 1 || r.Coordinators[0].Key != keys[0]) {
+		s.violate("FindCoordinator response does not match the requested groups")
+	}
+}
+
+func (c *Cluster) applyCoordinator(key CoordinatorKey, r *kmsg.FindCoordinatorResponse) error {
 	id, code := r.NodeID, r.ErrorCode
-	if r.Version >= firstBatchedVersion {
-		if len(r.Coordinators) != 1 || r.Coordinators[0].Key != key.Name {
-			c.Violate("FindCoordinator response does not match the requested groups")
-			return ErrNotSent
-		}
+	if r.Version >= firstBatchedLookup {
 		id, code = r.Coordinators[0].NodeID, r.Coordinators[0].ErrorCode
 	}
-	switch {
-	case code != 0:
+	if code != 0 {
 		return fmt.Errorf("%w: no coordinator: %s", ErrNotSent, CodeName(code))
-	case id < 1 || int(id) > len(c.sessions):
+	}
+	return c.CacheCoordinator(key, id)
+}
+
+// CacheCoordinator checks and caches the node id that FindCoordinator has returned.
+func (c *Cluster) CacheCoordinator(key CoordinatorKey, id int32) error {
+	if id < 1 || int(id) > len(c.sessions) {
 		c.Violate(fmt.Sprintf("FindCoordinator names node %d", id))
 		return ErrNotSent
 	}

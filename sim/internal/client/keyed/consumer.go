@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
@@ -47,18 +48,18 @@ func (w *Workload) StartConsumer(cluster *kafka.Cluster, turns *schedule.Turns, 
 func (positions consumerPositions) seek(c *Client, t Topic, target record.Timestamp) {
 	p := t.Partition()
 	knownEnd := c.Watcher.Known(p) // the end of the records that any client has seen so far
-	resp := c.sendToLeader("list offsets of", p, kafka.ListOffsetsRequest(p, target, -1))
-	if kafka.ErrorCode(resp) != 0 {
+	c.Describe("list offsets of " + p.String())
+	offset, timestamp, err := c.ListOffset(p, target, kclient.ReadUncommitted)
+	c.EndTurn()
+	if err != nil {
 		return
 	}
-	got := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
-	offset := record.Offset(got.Offset)
 	switch {
 	case t.UncleanElections || target == kafka.EarliestTimestamp: // not checked; an unclean election may shorten the log
 	case target == kafka.LatestTimestamp:
 		c.Watcher.Ends(p, knownEnd, offset) // checks that the log end is not below knownEnd
 	default:
-		c.OnTimestampLookup(p, target, knownEnd, cleanup.LookupResult{Offset: offset, Timestamp: record.Timestamp(got.Timestamp)})
+		c.OnTimestampLookup(p, target, knownEnd, cleanup.LookupResult{Offset: offset, Timestamp: timestamp})
 	}
 	if offset >= 0 {
 		maxSkip := min(3, max(0, knownEnd-offset))

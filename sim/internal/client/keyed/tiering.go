@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
@@ -149,13 +150,9 @@ func (w *Workload) StartTierLister(cluster *kafka.Cluster, turns *schedule.Turns
 		p := history.Partition{Topic: t.Name, Index: c.Rand.Int32N(t.Partitions)}
 		target := targets[c.Rand.IntN(len(targets))]
 		knownStart := c.Watcher.Begins(p) // the highest log start offset that any client has seen
-		// The leader epoch -1 skips the broker's check of the epoch.
-		resp := c.sendToLeader("list the tiers of", p, kafka.ListOffsetsRequest(p, target, -1))
-		if kafka.ErrorCode(resp) != 0 {
-			return
-		}
-		got := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
-		switch offset := record.Offset(got.Offset); {
+		c.Describe("list the tiers of " + p.String())
+		switch offset, _, err := c.ListOffset(p, target, kclient.ReadUncommitted); {
+		case err != nil:
 		case target == kafka.EarliestTimestamp || target == kafka.EarliestLocalTimestamp:
 			watcher.ListedStart(p, target == kafka.EarliestLocalTimestamp, offset, knownStart)
 		case offset == -1: // nothing is uploaded

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
@@ -102,15 +103,12 @@ func (l *Lossy) partition(partition int) history.Partition {
 	return history.Partition{Topic: l.topic.Name, Index: int32(partition)}
 }
 
-// send makes the turn's request to a partition's leader. It returns nil if there is no response.
-func (l *Lossy) send(partition int, req kmsg.Request) kmsg.Response {
-	p := l.partition(partition)
-	resp, err := l.client.SendToLeader(p, req)
+// endRequest ends the turn, and forgets a leader that has moved or not responded.
+func (l *Lossy) endRequest(partition int, code int16) {
 	l.client.EndTurn()
-	if _, moved := kafka.Classify(kafka.ErrorCode(resp)); moved || err != nil {
-		l.client.Conns.InvalidateLeader(p)
+	if _, moved := kafka.Classify(code); moved || code == kafka.CodeNoResponse {
+		l.client.Conns.InvalidateLeader(l.partition(partition))
 	}
-	return resp
 }
 
 // write produces one batch to a partition, without retries.
@@ -125,7 +123,9 @@ func (l *Lossy) write(partition int) {
 	}
 	batch := b.Build(record.Options{})
 	req := kafka.ProduceRequest(l.partition(partition), batch, l.client.Conns.Timeout/2)
-	got := kafka.ProducedPartition(l.send(partition, req))
+	resp, _ := l.client.SendToLeader(l.partition(partition), req)
+	l.endRequest(partition, kafka.ErrorCode(resp))
+	got := kafka.ProducedPartition(resp)
 	l.failures[partition]++
 	if got != nil && got.ErrorCode == 0 {
 		l.watcher.Acked(l.partition(partition), record.Offset(got.BaseOffset), batch)
@@ -137,10 +137,14 @@ func (l *Lossy) write(partition int) {
 // read fetches the next batches, and starts over if the log was truncated.
 func (l *Lossy) read(partition int) {
 	l.client.Describe("read " + l.partition(partition).String())
-	req := kafka.FetchRequest(l.partition(partition), l.positions[partition], 1<<20)
-	req.MinBytes, req.MaxWaitMillis = 1, int32(l.client.Rand.IntN(50))
-	switch got := kafka.FetchedPartition(l.send(partition, req)); {
-	case got == nil:
+	options := kclient.FetchOptions{MaxBytes: 1 << 20, MaxWait: time.Duration(l.client.Rand.IntN(50)) * time.Millisecond}
+	got, _ := l.client.API.Fetch(l.client.Route(l.partition(partition)), int64(l.positions[partition]), options)
+	if got == nil {
+		l.endRequest(partition, kafka.CodeNoResponse)
+		return
+	}
+	l.endRequest(partition, got.ErrorCode)
+	switch {
 	// Sometimes start over without a reason too, so that old records are checked again.
 	case got.ErrorCode == kafka.CodeOffsetOutOfRange || l.client.Rand.IntN(20) == 0:
 		l.positions[partition] = 0

@@ -11,16 +11,17 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/kernel"
-	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // Client has the connections, turns and threads of one client. Only its threads may call the methods that block.
 type Client struct {
 	Conns *kafka.Cluster
+	// API is the client that pawl's commands use, on Conns. Its runtime neither sleeps nor starts threads.
+	API kclient.Client
 	// Rand is the random stream of the current turn.
 	Rand *rand.Rand
 	// MaxPause is the longest pause that EndTurn draws.
@@ -39,6 +40,7 @@ type Client struct {
 // New returns a client without threads. Closing the schedule frees those that it has by then.
 func New(conns *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration) *Client {
 	c := &Client{Conns: conns, Rand: turns.Random(), MaxPause: maxPause, turns: turns}
+	c.API = kclient.Client{Runtime: kclient.Immediate{}, Transport: transport{c}}
 	turns.OnClose(c.close)
 	return c
 }
@@ -116,36 +118,4 @@ func (c *Client) Await(send func(kafka.Callback)) (resp kmsg.Response, err error
 	})
 	t.block()
 	return resp, err
-}
-
-// Send makes a request to any node.
-func (c *Client) Send(req kmsg.Request) (kmsg.Response, error) {
-	return c.Await(func(done kafka.Callback) { c.Conns.Send(req, done) })
-}
-
-// SendToNode makes a request to one node, numbered from 0.
-func (c *Client) SendToNode(node int, req kmsg.Request) (kmsg.Response, error) {
-	return c.Await(func(done kafka.Callback) { c.Conns.SendToNode(node, req, done) })
-}
-
-// SendToLeader makes a request to a partition's leader.
-func (c *Client) SendToLeader(p history.Partition, req kmsg.Request) (kmsg.Response, error) {
-	return c.Await(func(done kafka.Callback) { c.Conns.SendToLeader(p, nil, req, done) })
-}
-
-// SendToCoordinator makes a request to a group's coordinator.
-func (c *Client) SendToCoordinator(group string, req kmsg.Request) (kmsg.Response, error) {
-	return c.Await(func(done kafka.Callback) { c.Conns.SendToCoordinator(group, req, done) })
-}
-
-// InitProducerID makes a request for the id of an idempotent producer, and reports the id to the watcher.
-func (c *Client) InitProducerID(watcher kafka.Watcher) (p record.Producer, ok bool) {
-	resp, _ := c.Send(kafka.InitProducerIDRequest())
-	r, ok := resp.(*kmsg.InitProducerIDResponse)
-	if !ok || r.ErrorCode != 0 {
-		return p, false
-	}
-	p = record.Producer{ID: record.ProducerID(r.ProducerID), Epoch: record.ProducerEpoch(r.ProducerEpoch)}
-	watcher.Issued(p.ID, p.Epoch)
-	return p, true
 }

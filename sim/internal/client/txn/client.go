@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/transactions"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
@@ -104,7 +105,7 @@ func isRetriable(code int16) bool {
 	case kafka.CodeNoResponse, kerr.ConcurrentTransactions.Code, kerr.OperationNotAttempted.Code:
 		return true
 	}
-	return kerr.IsRetriable(kerr.ErrorForCode(code))
+	return kclient.Retriable(kerr.ErrorForCode(code))
 }
 
 // maxAttempts is low, so that clients also give up requests that may yet succeed.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -80,17 +81,11 @@ func (c *Client) scan(p history.Partition) bool {
 // the last stable offset is not below the one known when the request was sent.
 func (c *Client) listOffset(p history.Partition, target record.Timestamp) (record.Offset, bool) {
 	atLeast := c.Ledger.LastStable(p)
-	req := kafka.ListOffsetsRequest(p, target, -1)
-	req.IsolationLevel = kafka.ReadCommitted
-	resp, code := c.sendWithRetries(toLeader(p, *req), 1)
-	if code != 0 {
-		return 0, false
-	}
-	offset := record.Offset(resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset)
-	if target == kafka.LatestTimestamp {
+	offset, _, err := c.ListOffset(p, target, kclient.ReadCommitted)
+	if err == nil && target == kafka.LatestTimestamp {
 		c.Ledger.CheckLastStableOffset(p, offset, atLeast)
 	}
-	return offset, true
+	return offset, err == nil
 }
 
 // fetch reads once with read_committed from the node with the given index, or from the leader. It returns the

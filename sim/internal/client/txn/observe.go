@@ -1,8 +1,9 @@
 package txn
 
 import (
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"errors"
 
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
@@ -31,16 +32,13 @@ func (c *Client) lookUpCommitted(p history.Partition) {
 		target = kafka.MaxTimestamp
 	}
 	stableEnd := c.Ledger.LastStable(p)
-	req := kafka.ListOffsetsRequest(p, target, -1)
-	req.IsolationLevel = kafka.ReadCommitted
-	resp, code := c.sendWithRetries(toLeader(p, *req), 1)
-	if code != 0 {
+	offset, timestamp, err := c.ListOffset(p, target, kclient.ReadCommitted)
+	if err != nil {
+		c.mayArriveLate = c.mayArriveLate || errors.Is(err, kafka.ErrNoResponse)
 		return
 	}
-	got := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
-	result := cleanup.LookupResult{Offset: record.Offset(got.Offset), Timestamp: record.Timestamp(got.Timestamp)}
 	// The record found must be below the last stable offset, so the offset after it must not pass an open
 	// transaction. -1 means that there is no lower bound.
-	c.Ledger.CheckLastStableOffset(p, result.Offset+1, -1)
-	c.OnTimestampLookup(p, target, stableEnd, result)
+	c.Ledger.CheckLastStableOffset(p, offset+1, -1)
+	c.OnTimestampLookup(p, target, stableEnd, cleanup.LookupResult{Offset: offset, Timestamp: timestamp})
 }
