@@ -14,7 +14,7 @@ type Schedule schedule.Schedule
 // NewSchedule returns the schedule of a workload that begins now. p is the plan of the run.
 func NewSchedule(k *kernel.Kernel, p *plan.Plan) *Schedule { return (*Schedule)(schedule.New(k, p)) }
 
-// Close frees the goroutines of the schedule's clients. Call it when the run has ended.
+// Close frees the goroutines of the schedule's clients. Call it when the run has ended, unless all are retired and idle.
 func (s *Schedule) Close() { (*schedule.Schedule)(s).Close() }
 
 // Of returns the part of the schedule that belongs to the named client.

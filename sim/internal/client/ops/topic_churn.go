@@ -95,6 +95,7 @@ func NewTopicChurn(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, id
 	template kafka.NewTopic, watcher kafka.Watcher, cfg kafka.Config, violate func(string)) *TopicChurn {
 	tc := &TopicChurn{k: k, client: sequential.New(c, turns, cfg.MaxPause), id: id, watcher: watcher, violate: violate, template: template}
 	tc.useNewName()
+	tc.client.Unfinished = func() bool { return !tc.Idle() }
 	tc.client.Go(tc.run)
 	return tc
 }
@@ -161,9 +162,6 @@ func (tc *TopicChurn) perform(step churnStep, attempt func() error) bool {
 func (tc *TopicChurn) nextTurn(maxPause time.Duration) {
 	tc.client.ScheduleTurn(kernel.Between(tc.client.Rand, 0, maxPause))
 	tc.client.AwaitTurn()
-	if tc.Idle() {
-		tc.client.Exit()
-	}
 	tc.client.BeginTurn()
 	tc.client.Describe(tc.step.String())
 	tc.k.Trace.Event(tc.client.Conns.Name, "passing", uint64(tc.step), uint64(tc.namesUsed), uint64(len(tc.batches)))

@@ -7,6 +7,7 @@ package sequential
 
 import (
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -26,6 +27,8 @@ type Client struct {
 	Rand *rand.Rand
 	// MaxPause is the longest pause that EndTurn draws.
 	MaxPause time.Duration
+	// Unfinished, if set, reports whether a retired client needs further turns.
+	Unfinished func() bool
 
 	turns         *schedule.Turns
 	turnScheduled bool
@@ -41,7 +44,7 @@ type Client struct {
 func New(conns *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration) *Client {
 	c := &Client{Conns: conns, Rand: turns.Random(), MaxPause: maxPause, turns: turns}
 	c.API = kclient.Client{Runtime: kclient.Immediate{}, Transport: transport{c}}
-	turns.OnClose(c.close)
+	turns.OnClose(c.Halt)
 	return c
 }
 
@@ -49,7 +52,8 @@ func New(conns *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration) *C
 // unless it has been scheduled already.
 func (c *Client) TakeTurns(act func()) {
 	c.Go(func() {
-		for c.AwaitTurn(); !c.retired; c.AwaitTurn() {
+		for {
+			c.AwaitTurn()
 			c.BeginTurn()
 			act()
 		}
@@ -65,10 +69,14 @@ func (c *Client) ScheduleTurn(pause time.Duration) {
 // EndTurn is ScheduleTurn with a random pause.
 func (c *Client) EndTurn() { c.ScheduleTurn(kernel.Between(c.Rand, 0, c.MaxPause)) }
 
-// AwaitTurn blocks until the next turn is due. It calls EndTurn if none is scheduled.
+// AwaitTurn blocks until the next turn is due. It calls EndTurn if none is scheduled. If the client has retired, it
+// ends the thread instead.
 func (c *Client) AwaitTurn() {
 	if !c.turnScheduled {
 		c.EndTurn()
+	}
+	if c.finished() {
+		c.Exit()
 	}
 	c.awaitingTurn = c.current
 	c.current.block()
@@ -90,10 +98,24 @@ func (c *Client) BeginTurn() { c.Rand = c.turns.Begin() }
 func (c *Client) Describe(what string) { c.turns.Describe(what) }
 
 // Retire lets the client finish its turn, and begin no other.
-func (c *Client) Retire() { c.retired = true }
+func (c *Client) Retire() {
+	c.retired = true
+	if c.awaitingTurn != nil && c.finished() {
+		c.awaitingTurn.stop()
+	}
+}
+
+func (c *Client) finished() bool { return c.retired && (c.Unfinished == nil || !c.Unfinished()) }
 
 // Halt retires the client in mid-turn: no blocking call returns any more.
-func (c *Client) Halt() { c.retired, c.halted = true, true }
+func (c *Client) Halt() {
+	c.retired, c.halted = true, true
+	for _, t := range slices.Clone(c.threads) {
+		if t.blocked { // the others end when they next block
+			t.stop()
+		}
+	}
+}
 
 // Retired reports whether Retire or Halt was called.
 func (c *Client) Retired() bool { return c.retired }

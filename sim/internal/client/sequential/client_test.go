@@ -20,7 +20,7 @@ func newClient(t *testing.T) (*kernel.Kernel, *schedule.Schedule, *Client) {
 
 func TestRetireFinishesTheTurnAndHaltDoesNot(t *testing.T) {
 	for wantFinished, stop := range []func(*Client){(*Client).Halt, (*Client).Retire} {
-		k, s, c := newClient(t)
+		k, _, c := newClient(t)
 		var respond kafka.Callback
 		finished, freed := 0, 0
 		c.TakeTurns(func() {
@@ -34,11 +34,25 @@ func TestRetireFinishesTheTurnAndHaltDoesNot(t *testing.T) {
 			t.Error("idle with a request in flight")
 		}
 		respond(nil, kafka.ErrNoResponse)
-		k.Run(k.Now().Add(time.Second))
-		s.Close()
 		if !c.Idle() || finished != wantFinished || freed != 1 || len(c.threads) != 0 {
 			t.Errorf("idle %v, %d turns finished (want %d), %d freed, %d threads left", c.Idle(), finished, wantFinished, freed, len(c.threads))
 		}
+	}
+}
+
+func TestThreadsEndBetweenTurnsWithoutAnotherEvent(t *testing.T) {
+	_, s, c := newClient(t)
+	c.TakeTurns(func() {})
+	if c.Retire(); len(c.threads) != 0 {
+		t.Error("a retired client keeps its thread")
+	}
+	c.Unfinished = func() bool { return true }
+	c.TakeTurns(func() {})
+	if c.Retire(); len(c.threads) != 1 {
+		t.Error("an unfinished client loses its thread")
+	}
+	if s.Close(); len(c.threads) != 0 {
+		t.Error("a thread outlives its schedule")
 	}
 }
 

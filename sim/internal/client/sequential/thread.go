@@ -14,6 +14,8 @@ type thread struct {
 	next   func() (struct{}, bool)
 	yield  func(struct{}) bool
 	stop   func()
+
+	blocked bool
 }
 
 // unwind is the panic that unwinds a thread.
@@ -57,20 +59,15 @@ func (t *thread) resume() {
 }
 
 func (t *thread) block() {
-	if !t.yield(struct{}{}) {
+	t.blocked = true
+	if t.client.halted || !t.yield(struct{}{}) {
 		panic(unwind{})
 	}
+	t.blocked = false
 }
 
 // Happen ends Sleep. It implements kernel.Handler.
 func (t *thread) Happen(kernel.EventType, uint64) { t.resume() }
-
-func (c *Client) close() {
-	c.Halt()
-	for _, t := range slices.Clone(c.threads) {
-		t.stop()
-	}
-}
 
 // WaitGroup lets one thread of a client wait for others.
 type WaitGroup struct {
