@@ -56,8 +56,6 @@ func (s *Session) checkResponse(p *pendingRequest, resp kmsg.Response) {
 		s.checkListOffsets(p, p.req.(*kmsg.ListOffsetsRequest), r)
 	case *kmsg.OffsetForLeaderEpochResponse:
 		s.checkOffsetForLeaderEpoch(p, p.req.(*kmsg.OffsetForLeaderEpochRequest), r)
-	case *kmsg.FindCoordinatorResponse:
-		s.checkFindCoordinator(p.req.(*kmsg.FindCoordinatorRequest), r)
 	default:
 		s.checkResourceNames(p.req, resp)
 	}

@@ -62,15 +62,19 @@ func (c *Cluster) InvalidateCoordinatorOf(key CoordinatorKey) { delete(c.coordin
 // firstBatchedLookup is the first version of FindCoordinator with a list of keys.
 const firstBatchedLookup = 4
 
-// checkFindCoordinator checks that the lookup of one key is answered for that key.
-func (s *Session) checkFindCoordinator(req *kmsg.FindCoordinatorRequest, r *kmsg.FindCoordinatorResponse) {
-	keys := req.CoordinatorKeys
-	if r.Version >= firstBatchedLookup && len(keys) == 1 && (len(r.Coordinators) != 1 || r.Coordinators[0].Key != keys[0]) {
-		s.violate("FindCoordinator response does not match the requested groups")
+// CheckLookup reports a violation, and returns an error, unless a response is about the given key alone.
+func (c *Cluster) CheckLookup(key string, r *kmsg.FindCoordinatorResponse) error {
+	if r.Version >= firstBatchedLookup && (len(r.Coordinators) != 1 || r.Coordinators[0].Key != key) {
+		c.Violate("FindCoordinator response does not match the requested groups")
+		return ErrNotSent
 	}
+	return nil
 }
 
 func (c *Cluster) applyCoordinator(key CoordinatorKey, r *kmsg.FindCoordinatorResponse) error {
+	if err := c.CheckLookup(key.Name, r); err != nil {
+		return err
+	}
 	id, code := r.NodeID, r.ErrorCode
 	if r.Version >= firstBatchedLookup {
 		id, code = r.Coordinators[0].NodeID, r.Coordinators[0].ErrorCode

@@ -23,6 +23,9 @@ func (t transport) Request(node int32, req kmsg.Request) (kmsg.Response, error) 
 			t.Conns.SendToNode(int(node)-1, req, done)
 		}
 	})
+	if r, ok := resp.(*kmsg.FindCoordinatorResponse); ok {
+		err = t.Conns.CheckLookup(req.(*kmsg.FindCoordinatorRequest).CoordinatorKey, r)
+	}
 	if resp == nil && err == nil { // acks=0
 		resp = req.ResponseKind()
 	}
