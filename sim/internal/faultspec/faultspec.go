@@ -17,7 +17,8 @@ type Spec struct {
 	// Description is the fault's effect, as its row in FAULTS.md gives it. The faults of
 	// swarm's enumeration are described only there.
 	Description string
-	// OneIn says that one in this many seeds enables the fault, if it is allowed.
+	// OneIn says that one in this many full runs enables the fault, if it is allowed. Small and long runs, which are
+	// most seeds, pick their few faults without regard to it.
 	OneIn int
 	// IntervalsMillis are the mean intervals between occurrences, of which a seed draws one.
 	IntervalsMillis []int64
