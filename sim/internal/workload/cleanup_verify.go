@@ -121,13 +121,24 @@ func (c *cleanupWorkload) verifyByConsuming(t keyed.Topic) {
 		return part.LeaderEpoch
 	}
 	firstEpoch := epoch()
+	remoteStart := func(image metadata.Image) record.Offset {
+		if remote := image.RemoteLog(topic.ID, 0); remote != nil {
+			return remote.Start
+		}
+		return 0
+	}
+	knownStart := remoteStart(s.Check.Newest()) // to every node, before the scan
+	for _, m := range s.Machines {
+		if m.Node != nil {
+			knownStart = min(knownStart, remoteStart(m.Node.Image()))
+		}
+	}
 	model := s.Check.Model(p)
 	fetched := cleanup.Replica{Fetched: true, Start: c.listOffset(p, kafka.EarliestTimestamp).Offset}
 	// Another leader may have other records, and other segments for retention by size. Objects may still expire,
 	// because awaitCleanup watches only the disks.
 	interrupted := func() bool {
-		remote := s.Check.Newest().RemoteLog(topic.ID, 0)
-		return s.LivenessWaived() || epoch() != firstEpoch || remote != nil && remote.Start > fetched.Start
+		return s.LivenessWaived() || epoch() != firstEpoch || remoteStart(s.Check.Newest()) > max(knownStart, fetched.Start)
 	}
 	end := c.listOffset(p, kafka.LatestTimestamp).Offset
 	servedAt := s.Kernel.Now() // when a fetch last returned records
