@@ -80,10 +80,7 @@ func (c *Cluster) quorumDifference() string {
 	}
 	for _, m := range c.Machines {
 		q := m.Node.Quorum()
-		// A run with a shortened lease, or with distant zones, may be without one between heartbeats. A connection then
-		// suffices.
-		shortLease := c.Config.Timing.LeaseMillis != 0 || c.hasDistantZones()
-		if !m.Node.Leased() && (!shortLease || !m.Node.Connected()) {
+		if !m.Node.Leased() && (!c.leasesMayLapse() || !m.Node.Connected()) {
 			return m.Name + " has no lease"
 		}
 		if entries := int64(q.Applied() - q.Compacted()); entries > 3*c.Config.SnapshotEntries+maxEntriesPerStep {
@@ -114,8 +111,7 @@ func (c *Cluster) Quiescent() bool {
 	return !c.Net.HasPacketsInFlight(simnet.ClientPort)
 }
 
-// busy reports whether the node has disk work, client requests, or outstanding peer calls
-// other than replica fetches. Between distant zones some heartbeat is always outstanding, so calls do not count.
+// busy reports whether the node has disk work, client requests, or outstanding peer calls.
 func (m *Machine) busy() bool {
-	return m.io.busy() || m.server.busy() || m.peers != nil && m.peers.busy() && !m.cluster.hasDistantZones()
+	return m.io.busy() || m.server.busy() || m.peers != nil && m.peers.busy()
 }

@@ -111,9 +111,12 @@ func (p *peerLinks) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request)
 }
 
 // busy reports whether a call is outstanding. Calls on a connected fetch link do not count, since a follower
-// always has a Fetch waiting.
+// always has a Fetch waiting. Between distant zones the same holds for control links and heartbeats.
 func (p *peerLinks) busy() bool {
-	return slices.ContainsFunc(p.links, func(l *peerLink) bool { return l.InFlight() > 0 && (l.kind != wire.LinkFetch || !l.Up()) })
+	return slices.ContainsFunc(p.links, func(l *peerLink) bool {
+		neverIdle := l.kind == wire.LinkFetch || l.kind == wire.LinkControl && p.machine.cluster.HasDistantZones()
+		return l.InFlight() > 0 && (!neverIdle || !l.Up())
+	})
 }
 
 // post gives the node an event after its current step.

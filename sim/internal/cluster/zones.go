@@ -22,9 +22,15 @@ func (c *Cluster) UseScenario(s *scenariofile.Scenario) {
 	}
 }
 
-// hasDistantZones reports whether a round trip takes a noticeable part of the heartbeat interval.
-func (c *Cluster) hasDistantZones() bool {
+// HasDistantZones reports whether a round trip takes a noticeable part of the heartbeat interval.
+func (c *Cluster) HasDistantZones() bool {
 	return c.Scenario != nil && c.Scenario.MaxRoundTrip() > 2*time.Millisecond
+}
+
+// leasesMayLapse reports whether a healthy node may be without a lease between heartbeats. A lease must outlast two
+// heartbeats, each of which takes several round trips.
+func (c *Cluster) leasesMayLapse() bool {
+	return c.Config.Timing.LeaseMillis != 0 || c.Scenario != nil && c.Scenario.MaxRoundTrip() > 50*time.Millisecond
 }
 
 // Zone returns the zone of a host, which for a node is its broker.rack.

@@ -107,7 +107,10 @@ func (r *eventRunner) impair(e scenariofile.Event) (undos []func()) {
 		switch e.Action {
 		case scenariofile.SlowDisk:
 			m.CommitDelay += e.Delay
-			undos = append(undos, func() { m.CommitDelay -= e.Delay })
+			undos = append(undos, func() {
+				m.DiskDelayedUntil = max(m.DiskDelayedUntil, r.Kernel.Now().Add(m.CommitDelay)) // a sync in progress stays slow
+				m.CommitDelay -= e.Delay
+			})
 		case scenariofile.PowerOff:
 			undos = append(undos, r.holdDown(m, m.PowerOff))
 		case scenariofile.Kill:

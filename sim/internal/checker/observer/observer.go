@@ -7,6 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checker/decision"
 	"github.com/pawlbroker/pawl/sim/internal/checker/delay"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 // A Checker observes a run and reports through Check.Violate.
@@ -48,9 +49,20 @@ func Attach(c *cluster.Cluster) []Checker {
 		c.Observers = append(c.Observers, checker)
 	}
 	// These two read all partitions, and need each decision in one log entry. Neither suits a large cluster.
-	if !c.Check.Incremental {
+	if !isLarge(c) {
 		decision.Attach(c)
-		delay.Attach(c)
+		if !c.HasDistantZones() { // its bounds and recovery times assume a local network
+			delay.Attach(c)
+		}
 	}
 	return all
+}
+
+// isLarge reports whether a cluster is too large for the checkers that read all partitions.
+func isLarge(c *cluster.Cluster) bool {
+	const maxPartitions = 32
+	if c.Scenario != nil {
+		return len(c.Machines) > swarm.MaxNodes || c.Scenario.Partitions() > maxPartitions
+	}
+	return c.Check.Incremental
 }

@@ -18,7 +18,7 @@ type snapshotChecker struct {
 }
 
 func (c *snapshotChecker) ImageChanged(m *cluster.Machine) {
-	if image := m.Node.Image(); image.Offset() >= c.next && !c.Check.Incremental {
+	if image := m.Node.Image(); image.Offset() >= c.next && !isLarge(c.Cluster) {
 		c.next = image.Offset() + snapshotInterval
 		if err := checkSnapshot(image); err != nil {
 			c.Check.Violate("a snapshot restores the metadata", "at offset %d: %v", image.Offset(), err)

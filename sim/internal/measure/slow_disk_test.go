@@ -1,0 +1,43 @@
+package measure
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/sim/internal/checker/delay"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/fault"
+	"github.com/pawlbroker/pawl/sim/internal/workload"
+	"github.com/pawlbroker/pawl/sim/plan"
+)
+
+func TestASlowDiskExcusesOnlyItsLastSync(t *testing.T) {
+	s, err := scenariofile.Parse([]byte(`{zones: {a: [1, 2, 3]}, voters: [1, 2, 3], topics: {t: {partitions: 1}}, load: {duration: 6s},
+  events: [{at: 1s, action: slow-disk, nodes: [2], for: 500ms, delay: 3s}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, extra := range []time.Duration{0, 5 * time.Second} {
+		p := plan.Of(1, baseline(t, "num.partitions=1"))
+		p.Decided, p.Config.Nodes, p.Config.Voters = true, 3, 3
+		c := cluster.New(p.Seed, p.Config)
+		c.UseScenario(s)
+		delay.Attach(c)
+		// During the event, the disk is slower than the scenario says.
+		var prolong func()
+		prolong = func() {
+			if m := c.Machine(2); m.CommitDelay > 0 {
+				m.CommitDelay += extra
+				after(c.Kernel, 400*time.Millisecond, func() { m.CommitDelay -= extra })
+			} else {
+				after(c.Kernel, 50*time.Microsecond, prolong)
+			}
+		}
+		prolong()
+		Run(&p, c, fault.NewInjector(c, workload.New(c)), nil)
+		if v := c.Check.First(); (v != nil) != (extra > 0) || c.LivenessFailure != "" {
+			t.Errorf("%v longer: got %v %s", extra, v, c.LivenessFailure)
+		}
+	}
+}
