@@ -115,7 +115,7 @@ func (v View) ListBatches(q BatchQuery) (BatchList, error) {
 		switch {
 		case !contiguous:
 			err = fmt.Errorf("offsets from %d to %d, want %d", header.BaseOffset(), header.LastOffset(), next)
-		case q.Verify || b.Empty || b.Aborted:
+		case q.Verify || b.Aborted: // forEachBatch has verified an empty one
 			_, err = verifier.verifiedBatch()
 		}
 		if err != nil {

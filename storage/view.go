@@ -132,9 +132,9 @@ func (p segmentView) read(from, limit record.Offset, maxBytes int64) (Region, er
 		return Region{}, err
 	}
 	cursor := batchCursor{file: f, name: p.seg.name(), pos: e.pos, end: e.end()}
-	first, size, err := cursor.seek(from)
+	first, size, err := cursor.seek(e.firstOffset, from)
 	if err != nil {
-		return Region{}, p.recordDamage(cursor.pos, e.end(), err)
+		return Region{}, p.recordDamage(e.pos, e.end(), err)
 	}
 	if first.NextOffset() > limit {
 		// Either the batch extends beyond the limit, or its header was corrupted after it was
@@ -192,13 +192,19 @@ func (p segmentView) extend(r Region, cursor batchCursor, e indexEntry, limit re
 	return r, nil
 }
 
-// seek steps to the batch that holds offset.
-func (w *batchCursor) seek(offset record.Offset) (record.Batch, int64, error) {
+// seek steps from the batch that begins at base to the one that holds offset. The offsets must be contiguous, or a
+// header that was corrupted after its verification could hide a batch from the client and its CRC check. The cause of
+// an error may be in an earlier batch than the cursor's.
+func (w *batchCursor) seek(base, offset record.Offset) (record.Batch, int64, error) {
 	for {
 		h, size, err := w.header()
+		if err == nil && h.BaseOffset() != base {
+			err = fmt.Errorf("base offset %d, want %d", h.BaseOffset(), base)
+		}
 		if err != nil || h.NextOffset() > offset {
 			return h, size, err
 		}
+		base = h.NextOffset()
 		w.pos += size
 	}
 }
@@ -269,21 +275,19 @@ func (p segmentView) forEachBatch(from record.Offset, whole bool, f func(record.
 		if err := p.verifyOnce(e); err != nil {
 			return false, err
 		}
-		for cursor.end = e.end(); cursor.pos < cursor.end; {
-			h, size, err := cursor.header()
-			// A control batch is always read whole, because its record holds the transaction marker.
-			if err == nil && h.Control() {
+		cursor.end = e.end()
+		for next := e.firstOffset; cursor.pos < cursor.end; {
+			h, size, err := cursor.seek(next, max(next, from))
+			// A control batch is always read whole, because its record holds the transaction marker. So is an empty
+			// one, because callers skip it.
+			if err == nil && (whole || h.Control() || h.Count() == 0) {
 				h, err = cursor.verifiedBatch()
-			} else if err == nil && whole && h.NextOffset() > from {
-				h, err = cursor.batch()
 			}
 			if err != nil {
-				return false, p.recordDamage(cursor.pos, cursor.end, err)
+				return false, p.recordDamage(e.pos, e.end(), err)
 			}
+			next = h.NextOffset()
 			cursor.pos += size
-			if h.NextOffset() <= from {
-				continue
-			}
 			if more, err := f(h); err != nil || !more {
 				return false, err
 			}
