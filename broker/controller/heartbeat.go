@@ -25,8 +25,8 @@ import (
 //   - In a controlled shutdown the broker is first marked InShutdown, so that it gets no
 //     new leaderships, and other replicas take over its partitions. It stays in the ISRs,
 //     so that nothing commits without it while it may serve reads. Once it has replayed
-//     those changes, it is fenced and told to shut down. Until then it keeps the
-//     partitions that no other replica can lead.
+//     those changes, which ends its lease, it is fenced and told to shut down. Until then
+//     it keeps the partitions that no other replica can lead.
 //   - The only broker of a cluster may shut down at once, and is still the leader when it
 //     returns.
 //   - A fenced broker may shut down at once.

@@ -11,6 +11,9 @@
 // then it is called a grant. A grant that has expired by the time it becomes valid is still of use: it proves
 // that the broker was the leader until its end, so the reads that arrived by then may be served.
 //
+// A controlled shutdown is the exception: the controller fences the broker as soon as that has applied the start of
+// the shutdown. The broker therefore gives up its lease then, and later grants have no duration.
+//
 // A node that is the only voter needs no lease, since nothing commits without it.
 //
 // Sources: KIP-631 (registration, heartbeats), KIP-841 (fencing); Gray and Cheriton, Leases (1989).
@@ -198,6 +201,7 @@ type Member struct {
 
 	// Controlled shutdown.
 	shuttingDown     bool
+	leaseGivenUp     bool
 	released         bool
 	releaseAt        clock.Instant // when it proceeds without the controller, or clock.Never
 	shutdownDeadline clock.Instant // the latest value of releaseAt
@@ -379,6 +383,10 @@ func (m *Member) observeRegistration(image metadata.Image, now clock.Instant, ou
 	case ok && b.Incarnation == m.cfg.Incarnation:
 		// The registration is that of this process.
 		m.epoch, m.fenced = b.Epoch, b.Fenced
+		if b.InShutdown && !m.leaseGivenUp {
+			m.leaseGivenUp, m.pendingGrants = true, nil
+			m.setLease(min(m.leaseExpiry, now), out)
+		}
 		if !m.joined {
 			m.joined, out.Joined = true, true
 			m.nextSendAt = now
@@ -427,6 +435,9 @@ func (m *Member) setLease(until clock.Instant, out *Out) {
 // leaseDuration returns the length of a lease by this broker's clock, which may run slower
 // than the controller's.
 func (m *Member) leaseDuration() time.Duration {
+	if m.leaseGivenUp {
+		return 0
+	}
 	return m.cfg.Lease * time.Duration(100-m.cfg.MaxDrift) / 100
 }
 
