@@ -344,3 +344,17 @@ func TestDeprecatedFlagsExcuseOnlyForTheirCallers(t *testing.T) {
 		}
 	}
 }
+
+func TestDuplicateBatchIsNotTakenForAMisplacedOne(t *testing.T) {
+	p := history.Partition{Topic: "log"}
+	f := newFixture(storage.LogID{}, p)
+	f.write(0, batchAt(1, "a"))
+	f.leader.last.highWatermark = 2
+	f.advanceCommitted(f.leader)
+	f.Exempt.Grant(exempt.CorruptHeader, exempt.Partition(p))
+	for offset, want := range []bool{true, true, false} {
+		if got := f.Served(p, batchAt(record.Offset(offset), "a")); got != want || f.First() != nil {
+			t.Errorf("offset %d: accepted is %t, violation %v", offset, got, f.First())
+		}
+	}
+}

@@ -87,12 +87,18 @@ func (c *clientChecker) hasCorruptBaseOffset(p history.Partition, base record.Of
 	if model == nil || !c.Exempt.Holds(exempt.Partition(p), exempt.CorruptHeader) {
 		return false
 	}
+	// A log can have the same batch at two offsets, as after a retry by an expired producer.
+	for _, era := range model.eras {
+		if i, ok := findEntry(era.committed, base); ok && era.committed[i].id == b {
+			return false
+		}
+	}
 	for _, era := range model.eras {
 		for _, original := range era.committed {
 			// An id depends on the base offset only through next, so move that by the difference.
 			shifted := original.id
 			shifted.next += base - original.base
-			if original.base != base && shifted == b {
+			if shifted == b {
 				return c.Exempt.Excuses(exempt.Partition(p), exempt.CorruptHeader)
 			}
 		}
