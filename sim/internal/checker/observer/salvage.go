@@ -72,7 +72,7 @@ func (c *salvageChecker) Finish(*history.History) {
 	if len(c.files) == 0 { // no start was sampled, or one on a replaced disk
 		return
 	}
-	segments := map[string]bool{}
+	segments := map[string]int64{}
 	want, err := readLogs(simdisk.New().Restore(c.files), segments)
 	if err != nil {
 		return // a failed sync has left the copy corrupt
@@ -82,7 +82,7 @@ func (c *salvageChecker) Finish(*history.History) {
 	plan, disk, err := c.salvageWithPowerCuts(corrupt.disk)
 	var got map[storage.LogID][]record.Batch
 	if err == nil {
-		got, err = readLogs(disk, map[string]bool{})
+		got, err = readLogs(disk, map[string]int64{})
 	}
 	if err == nil && len(c.Machines) == 1 {
 		err = serveSalvaged(disk.Kill(), c.objects, c.nodeConfig, c.Clocks.Now(), plan)
@@ -154,7 +154,7 @@ func (c *salvageChecker) compare(planned *storage.SalvagedLog, want, got []recor
 	// cannot know that this has yet to happen, so it may serve that output's batches.
 	isInUnusedOutput := func(served record.Batch) bool {
 		return served != nil && slices.ContainsFunc(outputs, func(name string) bool {
-			return !corrupt.segments[name] && bytes.Contains(c.files[name], served)
+			return corrupt.segments[name] == 0 && bytes.Contains(c.files[name], served)
 		})
 	}
 	if len(planned.Lost) > 0 {
@@ -194,8 +194,8 @@ func (c *salvageChecker) compactionOutputs(id storage.LogID) []string {
 	})
 }
 
-// readLogs opens a store and reads every log. It adds the names of their segments to a set.
-func readLogs(disk *simdisk.Disk, segments map[string]bool) (map[storage.LogID][]record.Batch, error) {
+// readLogs opens a store and reads every log. It adds the sizes of their segments to a map, by file name.
+func readLogs(disk *simdisk.Disk, segments map[string]int64) (map[storage.LogID][]record.Batch, error) {
 	_, recovered, err := storage.Open(disk, storage.DefaultConfig())
 	if err != nil {
 		return nil, err
@@ -207,8 +207,9 @@ func readLogs(disk *simdisk.Disk, segments map[string]bool) (map[storage.LogID][
 		if mark, _ := l.SalvageMark(); l.Damage != nil && !mark.Accepted {
 			return nil, l.Damage
 		}
-		for _, name := range l.View.Files() {
-			segments[name] = true
+		names := l.View.Files()
+		for i, segment := range slices.Collect(l.View.Segments()) {
+			segments[names[i]] = segment.Bytes
 		}
 		for offset := l.View.Start(); offset < l.View.End(); {
 			region, err := l.View.Read(offset, l.View.End(), 1)
@@ -231,9 +232,9 @@ type corruptCopy struct {
 	disk    *simdisk.Disk
 	files   simdisk.Contents // as far as they can be read
 	changes []string
-	// segments names the files that belonged to the logs before the corruption. hasIntact ignores the others,
-	// such as the input of a finished compaction, because their batches may be outdated.
-	segments       map[string]bool
+	// segments has the sizes of the logs' segments before the corruption. hasIntact ignores all other bytes, which may
+	// be outdated: the input of a finished compaction, or what a split has left beyond the end of a segment.
+	segments       map[string]int64
 	journalCorrupt bool // one of the files is a journal
 }
 
@@ -289,7 +290,8 @@ func makeCorruptCopy(original simdisk.Contents, rng *rand.Rand) *corruptCopy {
 // hasIntact reports whether a segment of the log still has the batch.
 func (d *corruptCopy) hasIntact(id storage.LogID, b record.Batch) bool {
 	for name, data := range d.files { //pawl:unordered whether there is one
-		if d.segments[name] && strings.HasPrefix(name, "logs/"+id.String()+".") && bytes.Contains(data, b) {
+		data = data[:min(int64(len(data)), d.segments[name])]
+		if strings.HasPrefix(name, "logs/"+id.String()+".") && bytes.Contains(data, b) {
 			return true
 		}
 	}
