@@ -76,3 +76,19 @@ turn gambler 8 at 3ms # append to lax-1
 fault bit-rot 0 at 4ms on n1
 `)
 }
+
+// The probe of the lasting fault leaves its topic in the trash, where a default of log.cleanup.policy would compact it.
+func TestIntrusiveSettingsWaitForTheTrash(t *testing.T) {
+	p, err := plan.Read(strings.NewReader(`pawlsim plan 1
+seed 411033
+config duration_ms=5 nodes=2 replication=2 cleanup_ms=200 trash_ms=4000 condition=4 reconfigure_ms=200
+decisions 0
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := sim.Run(p, sim.Options{})
+	if err != nil || r.Verdict != sim.OK || r.Faults["intrusive settings wait for the trash"] == 0 {
+		t.Fatal(r.Explain(), r.Faults, err)
+	}
+}

@@ -1,6 +1,9 @@
 package scenario
 
 import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/workload"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
@@ -12,6 +15,11 @@ func tryIntrusiveSettings(e *env) {
 	const perRun = 3
 	if e.Config.Search.ReconfigureMillis == 0 || e.Failed() || !e.runs(swarm.IntrusiveSettings, true) {
 		return
+	}
+	// Broker defaults also apply in the trash, where an earlier probe may have left sealed segments.
+	if isEmpty := func() bool { return len(slices.Collect(e.Check.Newest().Trash())) == 0 }; !isEmpty() {
+		e.Count("intrusive settings wait for the trash")
+		e.RunUntil(cluster.HealLimit, isEmpty)
 	}
 	order := e.Kernel.Stream("intrusive settings").Perm(len(workload.IntrusiveSettings))
 	for _, i := range order[:perRun] {
