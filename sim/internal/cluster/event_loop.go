@@ -216,6 +216,7 @@ func (m *Machine) step(ev broker.Event) {
 	}
 	c.Recorder.Step(m.Index, ev)
 	m.repliedToClient = false
+	m.cluster.Clocks.beforeStep(m)
 	m.runCatchingPanics(func() { m.Node.Step(ev) })
 	if m.Node != nil {
 		c.Recorder.Stepped(m.Index, m.Node)

@@ -99,6 +99,10 @@ type process struct {
 	server      *server
 	peers       *peerLinks
 
+	// startBehindMillis is how far behind the first cluster time that the process learned may have been.
+	startBehindMillis int64
+	knowsClusterTime  bool
+
 	Monitor         *health.Output // the health monitor's latest output, or nil
 	webhookInFlight []string       // ids of the notifications in the pending webhook request
 

@@ -151,6 +151,7 @@ func checkerHost(c *Cluster) replication.Host {
 		ProducerExpiryMillis: c.Config.Cleanup.ProducerExpiryMillis,
 		ReserveBytes:         c.Config.Cleanup.ReserveBytes,
 		Clock:                c.Clocks.bounds,
+		StartClock:           c.Clocks.startClock,
 		Level:                func(node int) metadata.FeatureLevel { return c.Machines[node].Node.Image().FeatureLevel() },
 		View:                 func(node int, id storage.LogID) storage.View { return c.Machines[node].View(id) },
 		TopicConfig:          func(node int, id metadata.TopicID) metadata.TopicConfig { return c.Machines[node].topicConfig(id) },

@@ -65,6 +65,20 @@ func (c *WallClocks) acceptOffset(m *Machine) {
 	c.maxAheadMillis[m.Index] = max(c.maxAheadMillis[m.Index], m.wallOffsetMillis)
 }
 
+// beforeStep notes how far behind the clocks may be, until a process has learned the cluster time from the controller.
+func (c *WallClocks) beforeStep(m *Machine) {
+	if !m.knowsClusterTime {
+		m.startBehindMillis = c.maxBehindMillis
+		m.knowsClusterTime = m.Serving() && (m.Node.Leased() || m.Node.Connected())
+	}
+}
+
+// startClock implements replication.Host.StartClock.
+func (c *WallClocks) startClock(node int) (record.Timestamp, bool) {
+	behindMillis := c.cluster.Machines[node].startBehindMillis
+	return c.Now() - record.Timestamp(behindMillis), behindMillis > 0
+}
+
 // bounds returns the earliest and the latest time that a correct node may take for the present when it
 // expires data. It implements cleanup.Clock.
 func (c *WallClocks) bounds() (earliest, latest record.Timestamp) {

@@ -58,6 +58,14 @@ func (l *Log) BeginPass(config metadata.TopicConfig) {
 	})
 }
 
+// Backdate lets the retention of the committed tombstones count from now. It is for a pass by a process that has
+// started with a clock that was behind, and so has never seen the time at which they were committed.
+func (l *Log) Backdate(now record.Timestamp) {
+	for _, r := range l.committed {
+		r.committedAt = min(r.committedAt, now)
+	}
+}
+
 // mostPermissivePass returns the most permissive settings of the passes that began after r was committed. ok is
 // false if there was none.
 func (l *Log) mostPermissivePass(r *Record) (lowest compactionPass, ok bool) {

@@ -198,6 +198,11 @@ func (c *cleanupChecker) checkCompaction(replica *replicaState, j job.Job) {
 	}
 	if step, ok := j.(job.Compact); ok && step.Plan != nil {
 		model.BeginPass(config)
+		if c.Host.StartClock != nil {
+			if now, behind := c.Host.StartClock(node.index()); behind {
+				model.Backdate(now)
+			}
+		}
 		partition := c.partitionModel(id)
 		partition.compactedAt = max(partition.compactedAt, replica.last.logEnd)
 	}

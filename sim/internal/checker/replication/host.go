@@ -6,6 +6,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // Host gives the checker what only the simulator knows. Nodes are numbered from 0.
@@ -21,6 +22,9 @@ type Host struct {
 	ProducerExpiryMillis int64
 	// Clock bounds the time by which a correct node expires data.
 	Clock cleanup.Clock
+	// StartClock, if set, returns the present by the earliest clock with which a running node may have started. It
+	// reports false if that clock was not behind.
+	StartClock func(node int) (record.Timestamp, bool)
 	// Level returns the cluster's feature level (like Kafka's metadata.version) as a running node knows it now.
 	Level func(node int) metadata.FeatureLevel
 	// View returns a running node's current view of a log.
