@@ -85,6 +85,9 @@ define again
 { $(1); } || { status=$$?; printf '\nTo repeat this: %s\n' '$(1)' >&2; exit $$status; }
 endef
 
+# check-module DIR,FLAGS: runs go vet and staticcheck on a nested module.
+check-module = $(call again,staticcheck=$$($(GO) tool -n staticcheck) && (cd $(1) && $(GO) vet $(2) ./... && $$staticcheck $(2) ./...))
+
 # each-release COMMAND: runs it with the source of each release in $RELEASE_SOURCE.
 define each-release
 for release in $(or $(RELEASE),$(RELEASES)); do echo "$@: release $$release"; .ci/with-release $$release '$(1)' || \
@@ -122,7 +125,7 @@ playground: build ## build the browser playground, a static site, into docs/play
 	@$(call again,.ci/playground docs/playground)
 
 ##@ Checks before a commit, and in CI
-.PHONY: test test-long test-short test-smoke test-slow test-unit test-processes test-sim test-seeds test-mutants check vet staticcheck check-plot test-examples console-check apidiff
+.PHONY: test test-long test-short test-smoke test-slow test-unit test-processes test-sim test-seeds test-mutants check vet staticcheck check-plot check-packaging test-examples console-check apidiff
 
 test: ## short tests of every package, a cluster of real brokers and 20 simulation seeds
 	@MAKE="$(MAKE)" .ci/steps test-short test-smoke "test-seeds CI_SEEDS=1-20"
@@ -132,7 +135,7 @@ test-long: build ## the rest of CI, which needs the packages that .ci/run instal
 	@MAKE="$(MAKE) --old-file=build --old-file=bin/pawlsim" .ci/steps \
 		test-slow test-processes upgrade "maelstrom TIME=10s" race-hosts test-packaging test-helm test-examples "test-chaos EXAMPLES=lint" "conformance REQUESTS=$(CI_REQUESTS)" avro-oracle monitoring \
 		$(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) \
-		--background staticcheck check-plot apidiff test-sim test-seeds test-mutants demo
+		--background staticcheck check-plot check-packaging apidiff test-sim test-seeds test-mutants demo
 
 test-short: ## test-unit with fewer generated cases, and without SLOW_TESTS
 	@echo "Compiling and testing; each package prints a line. The first run takes several minutes."
@@ -173,8 +176,10 @@ staticcheck: ## Staticcheck, which takes minutes the first time
 	@$(call again,$(GO) tool staticcheck -tags $(TAGS) ./...)
 
 check-plot: ## vet and staticcheck for the benchmark plot, which is a module of its own
-	@$(call again,$(GO) -C workloads/internal/bench/plot vet ./...)
-	@$(call again,staticcheck=$$($(GO) tool -n staticcheck) && (cd workloads/internal/bench/plot && $$staticcheck ./...))
+	@$(call check-module,workloads/internal/bench/plot)
+
+check-packaging: ## the same for the module of the packaging tests
+	@$(call check-module,workloads/internal/systemtest/packaging,-tags "deb helm qemu")
 
 test-examples: ## vet and run the examples of pawltest, which are a module of their own, from a copy outside the checkout
 	@copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && cp cmd/pawl/pawltest/examples/* "$$copy" && cd "$$copy" && \
@@ -307,7 +312,7 @@ test-deb: ## install the Debian package on this machine, test it and remove it (
 
 HELM_TEST = $(GO) -C workloads/internal/systemtest/packaging test -vet=off -count=1 -timeout 30m -tags helm -helm $(abspath $(HELM))
 
-test-helm: $(HELM) ## lint the Helm chart and run its pods as plain processes (Linux; needs OpenSSL 3, the git history, and micromamba or HELM)
+test-helm: $(HELM) ## lint the Helm chart and run its pods as plain processes (Linux; needs OpenSSL 3 and the git history; installs Helm unless HELM names it)
 	@$(call again,$(HELM_TEST) -run ^TestChart)
 
 test-kubernetes: $(HELM) $(KUBE_BIN)/kube-apiserver ## install the chart on a Kubernetes control plane on loopback (also needs micromamba or KUBE_BIN)
@@ -317,8 +322,11 @@ manifest: $(HELM) ## generate deploy/statefulset.yaml from the chart
 	$(HELM_TEST) -run ^TestChartGeneratesManifest -rewrite
 
 bin/helm/bin/helm:
-	@command -v micromamba >/dev/null || { echo "install micromamba, or name Helm with HELM=/path/to/helm" >&2; exit 1; }
+ifneq ($(shell command -v micromamba),)
 	micromamba create --yes --quiet --prefix $(CURDIR)/bin/helm --override-channels --channel conda-forge kubernetes-helm=4.2.0
+else
+	GOBIN=$(CURDIR)/$(@D) $(GO) install helm.sh/helm/v4/cmd/helm@v4.2.0
+endif
 
 bin/kubernetes/bin/kube-apiserver:
 	@command -v micromamba >/dev/null || { echo "install micromamba, or set KUBE_BIN to a directory with etcd, kubectl and Kubernetes' servers" >&2; exit 1; }
