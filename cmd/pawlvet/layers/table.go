@@ -75,7 +75,7 @@ var importTable = map[string]string{
 	"broker/tcp":        "broker broker/clock broker/metadata broker/transport broker/wire storage storage/assert storage/record storage/vfs broker/telemetry broker/security broker/internal/access/audit",
 	"broker/peer":       "broker broker/clock broker/metadata broker/transport broker/wire storage/assert broker/security",
 	"broker/standalone": "internal/descriptors broker broker/host broker/metadata broker/partition broker/peer broker/recording broker/tcp broker/wire storage storage/job storage/vfs broker/telemetry broker/health broker/predict broker/transport broker/security broker/internal/monitoring/history broker/internal/access/audit broker/internal/access/scram broker/internal/protocol/listeners internal/objstore internal/objstore/backend",
-	"broker/admin":      "broker/gate broker/health broker/internal/access/authorizer broker/internal/control/balance broker/internal/httpproxy broker/internal/monitoring/history broker/internal/protocol/api broker/internal/registry/registryhttp broker/internal/registry/schemas broker/internal/web/aborted broker/internal/web/access broker/internal/web/buffers broker/internal/web/routing broker/metadata broker/predict broker/security broker/standalone broker/tcp broker/telemetry broker/wire internal/descriptors internal/httpconfig internal/kclient internal/kclient/franz internal/memory internal/registry internal/registry/registrywire internal/registry/schema internal/registry/schema/jsontext internal/registry/schema/serde storage/codec storage/record",
+	"broker/admin":      "broker/gate broker/health broker/internal/access/authorizer broker/internal/control/balance broker/internal/httpproxy broker/internal/monitoring/history broker/internal/protocol/api broker/internal/registry/registryhttp broker/internal/registry/schemas internal/kclient/aborted broker/internal/web/access broker/internal/web/buffers broker/internal/web/routing broker/metadata broker/predict broker/security broker/standalone broker/tcp broker/telemetry broker/wire internal/descriptors internal/httpconfig internal/kclient internal/kclient/franz internal/memory internal/registry internal/registry/registrywire internal/registry/schema internal/registry/schema/jsontext internal/registry/schema/serde storage/codec storage/record",
 
 	// The internal packages of the core, by subject.
 	"broker/internal/access/apiauth":                "broker/internal/access/authorizer broker/internal/protocol/api broker/metadata broker/wire internal/backup/backupwire internal/registry/registrywire",
@@ -129,8 +129,7 @@ var importTable = map[string]string{
 	"broker/internal/registry/schemastore":  "broker/clock broker/health broker/internal/coordinators/coordination broker/metadata broker/wire internal/registry/registrywire internal/registry/schema storage/record",
 
 	// The HTTP proxy, and what all HTTP servers share.
-	"broker/internal/httpproxy":   "broker/health broker/internal/registry/schemas broker/internal/web/aborted broker/internal/web/access broker/internal/web/buffers broker/internal/web/routing broker/metadata broker/standalone broker/transport internal/kclient internal/kclient/franz internal/memory internal/registry internal/registry/registrywire internal/registry/schema internal/registry/schema/jsontext internal/registry/schema/serde storage/codec storage/record",
-	"broker/internal/web/aborted": "storage/record",
+	"broker/internal/httpproxy":   "broker/health broker/internal/registry/schemas internal/kclient/aborted broker/internal/web/access broker/internal/web/buffers broker/internal/web/routing broker/metadata broker/standalone broker/transport internal/kclient internal/kclient/franz internal/memory internal/registry internal/registry/registrywire internal/registry/schema internal/registry/schema/jsontext internal/registry/schema/serde storage/codec storage/record",
 	"broker/internal/web/access":  "broker/clock broker/gate broker/health broker/internal/access/audit broker/internal/access/quota broker/metadata broker/textfile broker/wire",
 	"broker/internal/web/buffers": "broker/internal/web/access internal/registry/schema/jsontext storage/codec storage/record",
 	"broker/internal/web/routing": "broker/metadata internal/kclient",
@@ -196,8 +195,9 @@ var importTable = map[string]string{
 	"broker/security/securitytest": "",
 
 	// The request-level Kafka client, and its transport for real clusters.
-	"internal/kclient":       "broker/clock storage/record",
-	"internal/kclient/franz": "broker/clock internal/kclient storage/record",
+	"internal/kclient":         "broker/clock storage/record",
+	"internal/kclient/aborted": "storage/record",
+	"internal/kclient/franz":   "broker/clock internal/kclient storage/record",
 
 	// Backup and restore, which the commands and the simulator run.
 	"internal/backup":            "broker/clock broker/health broker/metadata internal/backup/backupwire internal/objstore storage storage/assert storage/codec storage/record internal/registry internal/registry/registrywire internal/registry/schema internal/kclient",

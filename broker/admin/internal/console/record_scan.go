@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/internal/web/aborted"
 	"github.com/pawlbroker/pawl/broker/internal/web/buffers"
+	"github.com/pawlbroker/pawl/internal/kclient/aborted"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
 )

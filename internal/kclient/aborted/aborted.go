@@ -20,7 +20,7 @@ type Filter struct {
 
 // NewFilter returns the filter for the aborted transactions of a response, which it sorts.
 func NewFilter(aborted []transaction) *Filter {
-	slices.SortFunc(aborted, func(a, b transaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
+	slices.SortStableFunc(aborted, func(a, b transaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
 	return &Filter{upcoming: aborted, active: map[record.ProducerID]bool{}}
 }
 
