@@ -8,10 +8,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/logcopy"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -136,41 +135,31 @@ func (c *copier) advanceStart(start record.Offset) {
 	}
 }
 
-// newFetchRequest names the target's leader epoch, so that all responses come from the log that the target describes.
-// The request waits for records only if offset is below the target.
-func (c *copier) newFetchRequest(offset record.Offset, maxBytes int64, lastEpoch record.LeaderEpoch) *kmsg.FetchRequest {
-	options := kclient.FetchOptions{MaxBytes: int32(maxBytes), MaxWait: fetchWaitMillis * time.Millisecond}
-	req := options.Request(kclient.Cursor{Route: c.target.Route, Offset: int64(offset)})
-	p := &req.Topics[0].Partitions[0]
-	p.CurrentLeaderEpoch, p.LastFetchedEpoch = int32(c.target.end.epoch), int32(lastEpoch)
-	if offset >= c.target.end.offset {
-		req.MinBytes = 0
-	}
-	backupwire.WantCompaction.Set(&req.UnknownTags)
-	return req
-}
-
 // request fetches from an offset, and repeats the request while it is throttled or lacks the expected records. So a
 // result without an error or divergence has records if the offset is below the target.
-func (c *copier) request(offset record.Offset, maxBytes int64, lastEpoch record.LeaderEpoch) (*kmsg.FetchResponseTopicPartition, error) {
-	req := c.newFetchRequest(offset, maxBytes, lastEpoch)
+func (c *copier) request(offset record.Offset, maxBytes int64, lastEpoch record.LeaderEpoch) (*logcopy.Fetched, error) {
+	// With the target's leader epoch, all responses come from the log that the target describes.
+	position := logcopy.Position{Route: c.target.Route, Offset: offset, LeaderEpoch: c.target.end.epoch, LastEpoch: lastEpoch}
+	options := logcopy.FetchOptions{PartitionMaxBytes: int32(maxBytes)}
+	options.MaxBytes, options.MaxWait = int32(maxBytes), fetchWaitMillis*time.Millisecond
+	if offset < c.target.end.offset {
+		options.MinBytes = 1
+	}
 	began := c.env.Now()
 	for {
-		resp, err := send[*kmsg.FetchResponse](c.client, c.target.Leader, req)
+		fetched, throttle, err := logcopy.Fetch(c.client.Client, options, position)
 		wait := kclient.MinBackoff
 		switch {
 		case err != nil:
 			return nil, err
-		case resp.ErrorCode != 0:
-			return nil, kerr.ErrorForCode(resp.ErrorCode)
-		case len(resp.Topics) == 0 && resp.ThrottleMillis > 0:
-			wait = time.Duration(resp.ThrottleMillis) * time.Millisecond
+		case fetched[0] == nil && throttle > 0:
+			wait = throttle
 			began = c.env.Now().Add(wait) // throttling restarts the timeout below
-		case len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1:
+		case fetched[0] == nil:
 			return nil, kclient.ErrIncomplete
 		default:
-			result := &resp.Topics[0].Partitions[0]
-			lacksRecords := len(result.RecordBatches) == 0 && req.MinBytes != 0
+			result := fetched[0]
+			lacksRecords := len(result.RecordBatches) == 0 && options.MinBytes != 0
 			if !lacksRecords || result.ErrorCode != 0 || result.DivergingEpoch.Epoch >= 0 {
 				return result, nil
 			}
@@ -197,9 +186,9 @@ func (c *copier) checkLastBatch() error {
 	if err := kerr.ErrorForCode(p.ErrorCode); err != nil && !errors.Is(err, kerr.OffsetOutOfRange) {
 		return err
 	}
-	source, _ := backupwire.CompactionOf(&p.UnknownTags)
+	source, _ := logcopy.CompactionOf(p)
 	// Compaction changes the CRC. The copy of a compacted topic is of this history (see adopt), so its epochs suffice.
-	mayBeRewritten := max(source.Reach, source.Clean) >= int64(c.copy.End) && c.settings[c.target.Topic].hasPolicy("compact")
+	mayBeRewritten := max(source.Reach, source.Clean) >= c.copy.End && c.settings[c.target.Topic].hasPolicy("compact")
 	if p.ErrorCode != 0 || mayBeRewritten {
 		return nil
 	}
@@ -247,12 +236,11 @@ func (c *copier) fetch() error {
 
 // trackCompaction returns an error if the leader's compaction has made a response inconsistent with the copy or the
 // cut. Otherwise it updates the copy's compaction state.
-func (c *copier) trackCompaction(p *kmsg.FetchResponseTopicPartition) error {
-	tag, ok := backupwire.CompactionOf(&p.UnknownTags)
-	if !ok {
-		return kclient.ErrIncomplete
+func (c *copier) trackCompaction(p *logcopy.Fetched) error {
+	source, err := logcopy.CompactionOf(p)
+	if err != nil {
+		return err
 	}
-	source := storage.Compaction{Clean: record.Offset(tag.Clean), Purged: record.Offset(tag.Purged), Reach: record.Offset(tag.Reach)}
 	own := storage.Compaction{Clean: c.copy.Clean}
 	from := c.copy.End
 	wasEmpty := c.isEmpty()
@@ -270,30 +258,22 @@ func (c *copier) trackCompaction(p *kmsg.FetchResponseTopicPartition) error {
 	return nil
 }
 
-// checkOffsets checks the base offset of a fetched batch, which its CRC does not cover. Only the first batch of a
-// response may follow a hole, where empty ones were skipped.
-func (c *copier) checkOffsets(b record.Batch, isFirst bool, highWatermark int64) error {
-	inSequence := isFirst || b.BaseOffset() == c.copy.End
-	if !inSequence || int64(b.NextOffset()) > highWatermark {
-		return fmt.Errorf("%w: base offset %d", record.ErrCorrupt, b.BaseOffset())
-	}
-	return nil
-}
-
 func (c *copier) reachedCut() bool { return c.target.atCut && c.copy.End >= c.target.end.offset }
 
 // addFetched adds the batches of a response, up to the cut, and stores the buffer if it is full.
-func (c *copier) addFetched(p *kmsg.FetchResponseTopicPartition) error {
+func (c *copier) addFetched(p *logcopy.Fetched) error {
 	if err := c.trackCompaction(p); err != nil {
 		return err
 	}
 	from := c.copy.End
-	rest, aborted := p.RecordBatches, abortListOf(p)
-	for len(rest) > 0 && !c.reachedCut() {
-		batch, after, err := record.Cut(rest) // splits off one batch and checks its CRC
-		if err == nil {
-			isFirst := len(rest) == len(p.RecordBatches)
-			err = c.checkOffsets(batch, isFirst, p.HighWatermark)
+	bytes, aborted := 0, abortListOf(p)
+	for batch, err := range logcopy.Batches(p) {
+		if c.reachedCut() {
+			break
+		}
+		// Pawl leaves a hole only before the first batch of a response, where it has skipped empty ones.
+		if err == nil && bytes > 0 && batch.BaseOffset() != c.copy.End {
+			err = fmt.Errorf("%w: base offset %d", record.ErrCorrupt, batch.BaseOffset())
 		}
 		if err != nil {
 			return transient("batch after offset %d: %w", c.copy.End, err)
@@ -301,17 +281,17 @@ func (c *copier) addFetched(p *kmsg.FetchResponseTopicPartition) error {
 		if err := c.addWithOutcome(batch, aborted); err != nil {
 			return err
 		}
-		rest = after
+		bytes += len(batch)
 	}
 	if c.copy.End == from {
-		return transient("the leader returns only records below offset %d", from)
+		return transient("the leader returns no whole batch at offset %d", from)
 	}
 	if int64(len(c.buffer)) >= c.options.ChunkBytes {
 		if err := c.flush(); err != nil {
 			return err
 		}
 	}
-	return c.meter.add(int64(c.copy.End-from), int64(len(p.RecordBatches)-len(rest)))
+	return c.meter.add(int64(c.copy.End-from), int64(bytes))
 }
 
 // add adds a batch to the buffer. One without records only advances the copy.

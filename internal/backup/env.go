@@ -4,12 +4,11 @@
 package backup
 
 import (
-	"cmp"
 	"fmt"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/logcopy"
 	"github.com/pawlbroker/pawl/internal/objstore"
 )
 
@@ -52,7 +51,7 @@ type meter struct {
 	// Env.Lock guards the remaining fields.
 
 	progress Progress
-	paidAt   clock.Instant // when the transfer of all bytes so far would end at the allowed rate
+	rate     logcopy.Throttle
 }
 
 func (m *meter) beginStep(step string, total int64) {
@@ -72,15 +71,10 @@ func (m *meter) add(done, bytes int64) error {
 	return m.throttle(bytes)
 }
 
-// throttle waits until further bytes are within the rate. Idle time earns at most a second's worth.
+// throttle waits until further bytes are within the rate.
 func (m *meter) throttle(bytes int64) error {
 	m.env.Lock()
-	now, wait := m.env.Now(), time.Duration(0)
-	if rate := m.env.BytesPerSecond; rate > 0 {
-		m.paidAt = max(cmp.Or(m.paidAt, now), now.Add(-time.Second))
-		m.paidAt = m.paidAt.Add(time.Duration(bytes) * time.Second / time.Duration(rate))
-		wait = max(m.paidAt.Sub(now), 0)
-	}
+	wait := m.rate.Add(m.env.Now(), bytes, m.env.BytesPerSecond)
 	m.env.Unlock()
 	return m.env.Sleep(wait)
 }

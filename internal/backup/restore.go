@@ -13,6 +13,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/logcopy"
 	"github.com/pawlbroker/pawl/internal/registry"
 	"github.com/pawlbroker/pawl/storage/assert"
 )
@@ -216,7 +217,7 @@ func (r *restoration) appendRecords(topo *topology) error {
 		if ends[i].offset > 0 {
 			assert.Reached("backup: restore resumes within a partition")
 		}
-		a := appender{restoration: r, partition: partitions[i], sent: ends[i].offset, next: ends[i].offset}
+		a := appender{restoration: r, partition: partitions[i], queue: logcopy.NewQueue(ends[i].offset)}
 		return wrapf(a.run(copies[i]), "partition %s", partitions[i])
 	})
 	// Failures count against Env.RetryFor only while nothing is appended.

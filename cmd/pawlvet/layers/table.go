@@ -200,8 +200,9 @@ var importTable = map[string]string{
 	"internal/kclient/franz":   "broker/clock internal/kclient storage/record",
 
 	// Backup and restore, which the commands and the simulator run.
-	"internal/backup":            "broker/clock broker/health broker/metadata internal/backup/backupwire internal/objstore storage storage/assert storage/codec storage/record internal/registry internal/registry/registrywire internal/registry/schema internal/kclient",
+	"internal/backup":            "broker/clock broker/health broker/metadata internal/backup/backupwire internal/objstore storage storage/assert storage/codec storage/record internal/registry internal/registry/registrywire internal/registry/schema internal/kclient internal/logcopy",
 	"internal/backup/backupwire": "",
+	"internal/logcopy":           "broker/clock internal/backup/backupwire internal/kclient storage storage/record",
 
 	// Schema formats and the schema registry, which the broker, the commands and the simulator share.
 	"internal/memory":                     "",
