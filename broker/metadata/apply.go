@@ -60,6 +60,9 @@ func (m Image) clone() Image {
 
 // apply applies one record to m, which must be a clone that is not yet shared.
 func (m *Image) apply(r Record) error {
+	if m.linkOwners != nil && m.Owner(r) != 0 {
+		m.setOwner(OwnerRecord(0, r))
+	}
 	switch r := r.(type) {
 	case *RegisterBroker:
 		return m.registerBroker(r)
@@ -87,6 +90,17 @@ func (m *Image) apply(r Record) error {
 		return m.setCredential(r)
 	case *ClientQuota:
 		return m.setQuota(r)
+	case *Link:
+		return m.setLink(r)
+	case *Mirror:
+		return m.setMirror(r)
+	case *MirrorCheckpoint:
+		return m.setMirrorCheckpoint(r)
+	case *LinkOwner:
+		if _, ok := m.LinkByID(r.Link); !ok {
+			return errUnknownLink
+		}
+		m.setOwner(r)
 	case *LogDirs:
 		return m.setLogDirs(r)
 	case *ReplicaDir:
@@ -233,6 +247,7 @@ func (m *Image) removeTopic(r *RemoveTopic) error {
 		return ErrUnknownTopicID
 	}
 	m.releaseName(t)
+	m.removeMirror(t)
 	for i := range t.Partitions {
 		p, _ := treeDelete(m.partitions, keyOf(t.ID, i))
 		m.updateIndexes(p, nil)
@@ -293,7 +308,7 @@ func (m *Image) setPartition(r *Partition) error {
 		return fmt.Errorf("the topic has %d partitions", t.Partitions)
 	default:
 		m.updateIndexes(nil, r)
-		m.replaceTopic(&Topic{ID: t.ID, Name: t.Name, Partitions: t.Partitions + 1, Configs: t.Configs, Trash: t.Trash})
+		m.replaceTopic(&Topic{ID: t.ID, Name: t.Name, Partitions: t.Partitions + 1, Configs: t.Configs, Trash: t.Trash, Mirror: t.Mirror})
 	}
 	m.partitions.ReplaceOrInsert(r.entry())
 	m.addToHash(r)
@@ -397,7 +412,7 @@ func (m *Image) setTopicConfig(r *ConfigureTopic) error {
 	default:
 		configs = slices.Insert(configs, i, Config{r.Name, r.Value})
 	}
-	changed := &Topic{ID: t.ID, Name: t.Name, Partitions: t.Partitions, Configs: configs, Trash: t.Trash}
+	changed := &Topic{ID: t.ID, Name: t.Name, Partitions: t.Partitions, Configs: configs, Trash: t.Trash, Mirror: t.Mirror}
 	m.replaceTopic(changed)
 	m.removeFromHash(t.addTopicRecord())
 	m.addToHash(changed.addTopicRecord())

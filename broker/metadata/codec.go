@@ -99,6 +99,14 @@ func (d *decoder) record(k recordKind) Record {
 		return &RemoveTopic{d.id()}
 	case kindSetTrash:
 		return d.setTrash()
+	case kindLink:
+		return d.link()
+	case kindMirror:
+		return d.mirror()
+	case kindMirrorCheckpoint:
+		return &MirrorCheckpoint{Topic: d.id(), Index: d.int32(), Version: d.int64(), Data: d.blob()}
+	case kindLinkOwner:
+		return &LinkOwner{Key: d.string(), Link: LinkID(d.int64())}
 	case kindPartition:
 		return d.partition()
 	case kindPartitionWithELR, kindPartitionWithRestarted:
@@ -360,6 +368,9 @@ func (d *decoder) id() (id [16]byte) {
 }
 
 func (d *decoder) string() string { return string(d.bytes(d.length(1))) }
+
+// blob reads a string as bytes, which are nil if it is empty.
+func (d *decoder) blob() []byte { return append([]byte(nil), d.bytes(d.length(1))...) }
 
 func (d *decoder) nodes() []NodeID {
 	n := d.length(1)

@@ -206,6 +206,7 @@ type TopicConfig struct {
 	PageCache            bool   // pawl.flush=os: a write is acknowledged before it is synced
 	UncleanLeaderAllowed bool
 	Restoring            bool // only a restore may append
+	Mirrored             bool // only a cluster link may append
 
 	SegmentMillis          int64
 	SegmentJitterMillis    int64
@@ -240,6 +241,7 @@ func (t *Topic) Config(b BrokerConfig) TopicConfig {
 	}
 	retention := t.Trash.Held.Max(Retention{c.RetentionMillis, c.RetentionBytes})
 	c.RetentionMillis, c.RetentionBytes = retention.Millis, retention.Bytes
+	c.Mirrored = t.Mirror.ReadOnly()
 	if t.Restoring() {
 		c.suspendCleanup()
 	}

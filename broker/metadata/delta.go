@@ -9,7 +9,7 @@ import (
 type Delta struct {
 	Created    []*Topic     // in record order, as they are in the later image
 	Deleted    []*Topic     // as they were in the earlier image
-	Configured []*Topic     // existing topics whose configs, name or Trash changed
+	Configured []*Topic     // existing topics whose configs, name, Trash or Mirror changed
 	Renamed    []*Topic     // those of Configured that entered or left the trash
 	Partitions []*Partition // new or changed, including those of created topics; sorted by topic id and index
 	Brokers    []NodeID     // registered, changed or unregistered; sorted
@@ -52,7 +52,7 @@ func computeDelta(prev, next Image, records []Record) Delta {
 			d.Created = append(d.Created, after)
 		case exists && before.Name != after.Name:
 			d.Configured, d.Renamed = append(d.Configured, after), append(d.Renamed, after)
-		case exists && (before.Trash != after.Trash || !slices.Equal(before.Configs, after.Configs)):
+		case exists && (before.Trash != after.Trash || !sameMirror(before.Mirror, after.Mirror) || !slices.Equal(before.Configs, after.Configs)):
 			d.Configured = append(d.Configured, after)
 		}
 	}
@@ -82,6 +82,8 @@ func computeDelta(prev, next Image, records []Record) Delta {
 		case *ConfigureTopic:
 			compareTopic(r.Topic)
 		case *SetTrash:
+			compareTopic(r.Topic)
+		case *Mirror:
 			compareTopic(r.Topic)
 		case *Partition:
 			if p, ok := next.Partition(r.Topic, r.Index); ok {

@@ -42,11 +42,13 @@ const (
 	LevelSchemas FeatureLevel = 12
 	// LevelSafeguards enables the trash, and the safeguards of tiered topics against lost or foreign objects.
 	LevelSafeguards FeatureLevel = 13
+	// LevelLinks enables cluster links.
+	LevelLinks FeatureLevel = 14
 )
 
 // NewestLevel is the highest level that this build supports. Its value grows
 // with every release that adds a level.
-const NewestLevel = LevelSafeguards
+const NewestLevel = LevelLinks
 
 // FeatureLevel returns the cluster's finalized level.
 func (m Image) FeatureLevel() FeatureLevel { return cmp.Or(m.featureLevel, LevelBase) }

@@ -19,6 +19,7 @@ type Topic struct {
 	Partitions int32    // the partition count
 	Configs    []Config // the topic's overrides, sorted by name
 	Trash      Trash
+	Mirror     *Mirror // nil unless a cluster link has created the topic
 }
 
 // Broker is one registered broker.
@@ -64,6 +65,10 @@ type Image struct {
 	quotas       QuotaSet
 	credentials  tree[*SCRAMCredential] // nil until the first record
 	groupConfigs tree[ConfigureGroup]   // likewise
+
+	links             tree[*Link]
+	linkOwners        tree[*LinkOwner]
+	mirrorCheckpoints tree[keyed[MirrorCheckpoint]]
 }
 
 // tombstone is the id of a deleted topic. seq orders the deletions, so that the oldest is forgotten first.
@@ -301,7 +306,7 @@ func (m Image) Records() []Record {
 	if m.nextBrokerEpoch > 0 {
 		records = append(records, &BrokerEpochs{m.nextBrokerEpoch})
 	}
-	return m.appendSecurityRecords(records)
+	return m.appendLinkRecords(m.appendSecurityRecords(records))
 }
 
 func (m Image) appendSecurityRecords(records []Record) []Record {

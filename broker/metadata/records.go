@@ -194,6 +194,10 @@ const (
 	kindReplicaDir              recordKind = 25
 	kindRemoteLog               recordKind = 26
 	kindSetTrash                recordKind = 30
+	kindLink                    recordKind = 31
+	kindMirror                  recordKind = 32
+	kindMirrorCheckpoint        recordKind = 33
+	kindLinkOwner               recordKind = 34
 )
 
 // kind returns the oldest kind that can represent the record, so that older releases can read it unless it
