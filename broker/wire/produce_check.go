@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -17,7 +18,8 @@ import (
 const produceZstdVersion = 7
 
 // checkProduce validates the batch of each partition and moves it out of the request. A request with the Restore tag
-// comes from the restore of a backup. It must have a single partition, which may have several batches.
+// comes from the restore of a backup. It must have a single partition, which may have several batches. So may each
+// partition of a cluster link's request.
 func checkProduce(req *kmsg.ProduceRequest, maxDecompressed int) []ProduceEntry {
 	n := 0
 	for i := range req.Topics {
@@ -25,13 +27,14 @@ func checkProduce(req *kmsg.ProduceRequest, maxDecompressed int) []ProduceEntry 
 	}
 	entries := make([]ProduceEntry, 0, n)
 	restores := backupwire.Restore.In(&req.UnknownTags)
+	_, mirrors := linkwire.FenceOf(req)
 	for i := range req.Topics {
 		for j := range req.Topics[i].Partitions {
 			p := &req.Topics[i].Partitions[j]
 			switch {
-			case !restores:
+			case !restores && !mirrors:
 				entries = append(entries, checkRecords(p.Records, req.Version, maxDecompressed))
-			case n == 1:
+			case n == 1 || mirrors:
 				entries = append(entries, checkRestored(p.Records, maxDecompressed))
 			default:
 				entries = append(entries, ProduceEntry{Err: fmt.Errorf("%w: a restore takes one partition per request", ErrInvalidRecord), Unframed: true})

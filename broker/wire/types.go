@@ -57,7 +57,7 @@ type ProduceEntry struct {
 	// Unframed is set if Err says that the data is not exactly one batch of a kind that the request's version
 	// allows. The node reports that ahead of errors in the acks, the topic's limits or the records.
 	Unframed bool
-	// Restored is set if the request restores a backup, and may then have several batches. Batch is the first of them.
+	// Restored is set if the request is from a restore or a cluster link, and may have several batches. Batch is the first.
 	Restored []record.Batch
 }
 

@@ -43,7 +43,7 @@ var importTable = map[string]string{
 	"broker/metadata":       "storage/assert storage/record broker/health broker/internal/access/secret broker/internal/isoduration internal/objstore internal/remotelog",
 	"broker/replica":        "storage storage/assert storage/record broker/clock broker/metadata",
 	"broker/producer":       "storage storage/assert storage/record broker/clock",
-	"broker/wire":           "storage storage/assert storage/codec storage/record broker/metadata broker/producer broker/replica broker/health broker/internal/protocol/api internal/objstore internal/backup/backupwire",
+	"broker/wire":           "storage storage/assert storage/codec storage/record broker/metadata broker/producer broker/replica broker/health broker/internal/protocol/api internal/objstore internal/backup/backupwire internal/link/linkwire",
 	"broker/session":        "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/list",
 	"broker/fetcher":        "storage storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/component broker/internal/list",
 	"broker/partition":      "broker/internal/control/epochgap storage storage/assert storage/codec storage/job storage/record broker/clock broker/metadata broker/producer broker/replica broker/session broker/wire broker/telemetry broker/internal/access/quota broker/internal/component broker/internal/control/candidate broker/internal/control/trash broker/internal/disk/cleanup broker/internal/disk/diskspace broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/disk/logdir broker/internal/tier internal/backup/backupwire broker/internal/registry/schemacheck internal/remotelog",
@@ -203,6 +203,9 @@ var importTable = map[string]string{
 	"internal/backup":            "broker/clock broker/health broker/metadata internal/backup/backupwire internal/objstore storage storage/assert storage/codec storage/record internal/registry internal/registry/registrywire internal/registry/schema internal/kclient internal/logcopy",
 	"internal/backup/backupwire": "",
 	"internal/logcopy":           "broker/clock internal/backup/backupwire internal/kclient storage storage/record",
+
+	"internal/link":          "broker/clock broker/metadata internal/kclient internal/link/linkwire storage/assert storage/record",
+	"internal/link/linkwire": "broker/metadata storage/record",
 
 	// Schema formats and the schema registry, which the broker, the commands and the simulator share.
 	"internal/memory":                     "",
