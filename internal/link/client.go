@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
@@ -48,9 +49,8 @@ func Change(c *kclient.Client, node int32, change linkwire.Change) (linkwire.Cha
 
 // Barrier returns once a node has applied every change that was committed before. It needs Describe on the cluster.
 func Barrier(c *kclient.Client, node int32) error {
-	req := kmsg.NewPtrListPartitionReassignmentsRequest()
-	req.Topics = []kmsg.ListPartitionReassignmentsRequestTopic{}
-	resp, err := kclient.Send[*kmsg.ListPartitionReassignmentsResponse](c, node, req)
+	// A node forwards this to the controller, and responds only once its own metadata has caught up.
+	resp, err := kclient.Send[*kmsg.AlterPartitionAssignmentsResponse](c, node, wire.TrashRequest{Action: wire.TrashList}.Request())
 	if err != nil {
 		return err
 	}

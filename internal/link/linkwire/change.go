@@ -23,7 +23,7 @@ const (
 type Action string
 
 // The actions of operators name the link by Change.Name. Repeating one changes nothing, but a second Create or Delete
-// is an error.
+// gets DUPLICATE_RESOURCE or RESOURCE_NOT_FOUND.
 const (
 	Create   Action = "create" // takes SourceCluster, Spec and Secret
 	Update   Action = "update" // replaces Spec and Secret, where they are not empty
@@ -70,6 +70,26 @@ type CheckpointChange struct {
 	Position
 	Index int32
 	Data  []byte
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (t *Topic) UnmarshalJSON(text []byte) error {
+	type plain Topic
+	return unmarshalElement(text, (*plain)(t))
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (c *CheckpointChange) UnmarshalJSON(text []byte) error {
+	type plain CheckpointChange
+	return unmarshalElement(text, (*plain)(c))
+}
+
+// unmarshalElement rejects text that is too short for a topic id, so that a list needs little more memory than its text.
+func unmarshalElement(text []byte, element any) error {
+	if len(text) < 2*len(metadata.TopicID{}) {
+		return errMalformed
+	}
+	return json.Unmarshal(text, element)
 }
 
 // Changed is the response to a Change.

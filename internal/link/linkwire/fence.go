@@ -90,7 +90,7 @@ func FenceOf(req kmsg.Request) (Fence, bool) {
 
 // Check returns an error unless the link is active and has the fence's epoch.
 func (f Fence) Check(image metadata.Image) error {
-	l, err := f.activeLink(image)
+	l, err := f.ActiveLink(image)
 	if err == nil && l.Epoch != f.Epoch {
 		return fenced("link %s has epoch %d, not %d", l.Name, l.Epoch, f.Epoch)
 	}
@@ -108,7 +108,7 @@ func (f Fence) CheckTopic(t *metadata.Topic) error {
 // CheckPosition returns an error unless the link may change a partition. The position takes the place of the link's
 // epoch, so that a new epoch does not interrupt the copying of records.
 func (f Fence) CheckPosition(image metadata.Image, index int32, at Position) error {
-	if _, err := f.activeLink(image); err != nil {
+	if _, err := f.ActiveLink(image); err != nil {
 		return err
 	}
 	t, live := image.LiveTopicByID(at.Topic)
@@ -122,7 +122,8 @@ func (f Fence) CheckPosition(image metadata.Image, index int32, at Position) err
 	return f.CheckTopic(t)
 }
 
-func (f Fence) activeLink(image metadata.Image) (*metadata.Link, error) {
+// ActiveLink returns the link if it is active, in any epoch.
+func (f Fence) ActiveLink(image metadata.Image) (*metadata.Link, error) {
 	l, ok := image.LinkByID(f.Link)
 	switch {
 	case !ok:
