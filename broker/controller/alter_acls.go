@@ -42,10 +42,11 @@ func (c *Controller) checkACLSupport(image metadata.Image) error {
 
 // atomicResult returns a result with all records in one batch, or fails the request if they do not fit.
 func (c *Controller) atomicResult(image metadata.Image, req kmsg.Request, resp kmsg.Response, records []metadata.Record) Result {
-	if err := c.newDraft(image).add(records...); err != nil {
+	d := c.newDraft(image)
+	if err := d.addOwned(records...); err != nil {
 		return Result{Response: wire.ErrorResponse(req, err)}
 	}
-	return Result{Records: records, Response: resp}
+	return Result{Records: d.records, Response: resp}
 }
 
 // createACLs adds the valid ACLs of a request. One that exists is no error.

@@ -169,7 +169,10 @@ func (d *draft) alterTopic(name string, ops []configOp, replaceAll bool) error {
 	if err := cmp.Or(checkCleanupPolicy(name, before, after), metadata.CheckTiering(name, before, after, d.brokerConfig())); err != nil {
 		return err
 	}
-	var records []metadata.Record
+	records, err := d.localSettingRecords(t, ops, after)
+	if err != nil {
+		return err
+	}
 	diffConfigs(before, after, func(c metadata.Config, unset bool) {
 		records = append(records, &metadata.ConfigureTopic{Topic: t.ID, Name: c.Name, Value: c.Value, Unset: unset})
 	})
@@ -179,6 +182,9 @@ func (d *draft) alterTopic(name string, ops []configOp, replaceAll bool) error {
 // alterBroker adds the records that change the dynamic configs of a broker or, for an empty name, the
 // cluster-wide defaults.
 func (d *draft) alterBroker(name string, ops []configOp, replaceAll bool) error {
+	if d.fromLink() {
+		return fmt.Errorf("%w: a link cannot change the settings of brokers", metadata.ErrPolicyViolation)
+	}
 	node := metadata.EveryBroker
 	if name != "" {
 		n, err := strconv.ParseInt(name, 10, 32)

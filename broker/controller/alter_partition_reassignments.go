@@ -2,12 +2,14 @@ package controller
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
 // AlterPartitionReassignments
@@ -38,7 +40,16 @@ import (
 //   - v1 can forbid a change of the replication factor (KIP-860):
 //     INVALID_REPLICATION_FACTOR.
 
-func init() { handle((*Controller).AlterPartitionReassignments) }
+func init() {
+	handleWithRand(func(c *Controller, image metadata.Image, req *kmsg.AlterPartitionAssignmentsRequest, rng *rand.Rand) Result {
+		if change, err := linkwire.ChangeOf(req); err != nil {
+			return Result{Response: wire.ErrorResponse(req, err)}
+		} else if change != nil {
+			return c.changeLink(image, req, change, rng)
+		}
+		return c.AlterPartitionReassignments(image, req)
+	})
+}
 
 // AlterPartitionReassignments starts, replaces or cancels reassignments.
 func (c *Controller) AlterPartitionReassignments(image metadata.Image, req *kmsg.AlterPartitionAssignmentsRequest) Result {

@@ -49,6 +49,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -102,6 +103,7 @@ type Controller struct {
 	ClusterTime record.Timestamp
 	// FromClient is set if that request is a client's, rather than a node's own.
 	FromClient bool
+	fence      linkwire.Fence // set if that request is a cluster link's
 }
 
 // New returns a controller.
@@ -142,10 +144,11 @@ type draft struct {
 	bytes         int
 	admitMutation func(partitions int) error // may be nil
 	fromClient    bool
+	fence         linkwire.Fence
 }
 
 func (c *Controller) newDraft(image metadata.Image) *draft {
-	return &draft{cfg: &c.cfg, image: image, admitMutation: c.AdmitMutation, fromClient: c.FromClient}
+	return &draft{cfg: &c.cfg, image: image, admitMutation: c.AdmitMutation, fromClient: c.FromClient, fence: c.fence}
 }
 
 // addWithQuota adds records that create or delete partitions, after charging that number of partitions to the

@@ -54,6 +54,9 @@ func (d *draft) createPartitions(entry *kmsg.CreatePartitionsRequestTopic, rng *
 	if !ok {
 		return fmt.Errorf("%w: %s", metadata.ErrUnknownTopic, entry.Topic)
 	}
+	if err := d.checkMayAddPartitions(t); err != nil {
+		return err
+	}
 	added := int(entry.Count) - int(t.Partitions)
 	switch {
 	case metadata.IsInternal(t.Name):

@@ -190,6 +190,9 @@ func (d *draft) createTopic(spec topicSpec, rng *rand.Rand) (createdTopic, error
 	if records, err = d.withRemoteTopic(records, t, &spec.tags); err != nil {
 		return createdTopic{}, err
 	}
+	if records, err = d.withMirror(records, t, &spec.tags); err != nil {
+		return createdTopic{}, err
+	}
 	if err := d.addWithQuota(len(partitions), records...); err != nil {
 		return createdTopic{}, err
 	}

@@ -78,7 +78,7 @@ func (c *Controller) DeleteTopics(image metadata.Image, req *kmsg.DeleteTopicsRe
 		default:
 			t.Topic, t.TopicID = &topic.Name, topic.ID
 			record, notice := c.deletionRecord(image, topic)
-			if err = d.addWithQuota(int(topic.Partitions), record); err == nil {
+			if err = d.addWithQuota(int(topic.Partitions), append(d.fenceDeletedMirror(image, topic), record)...); err == nil {
 				setTrashNotice(&t.UnknownTags, notice)
 			}
 		}

@@ -39,5 +39,5 @@ func (d *draft) alterGroup(name string, ops []configOp, replaceAll bool) error {
 	if len(records) == 0 {
 		return nil
 	}
-	return d.add(records...)
+	return d.addOwned(records...)
 }

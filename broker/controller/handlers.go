@@ -8,6 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
 var (
@@ -41,6 +42,13 @@ func (c *Controller) Decide(image metadata.Image, req kmsg.Request, rng *rand.Ra
 	h, ok := handlers.Lookup(req)
 	if !ok {
 		return Result{}, false
+	}
+	if fence, ok := linkwire.FenceOf(req); ok {
+		if err := fence.Check(image); err != nil {
+			return Result{Response: wire.ErrorResponse(req, err)}, true
+		}
+		c = new(*c)
+		c.fence = fence
 	}
 	return h(c, image, req, rng), true
 }

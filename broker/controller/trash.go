@@ -81,6 +81,10 @@ func (c *Controller) undelete(d *draft, t *metadata.Topic, name string) error {
 		r.Trash = t.Trash
 		r.Trash.Deletion, r.Trash.Since = 0, c.ClusterTime
 	}
+	// Under another name, a mirror has no source.
+	if t.Mirror != nil && (name != t.OriginalName() || d.image.Released(t.Mirror.Link, name)) {
+		return d.add(r, &metadata.Mirror{Topic: t.ID})
+	}
 	return d.add(r)
 }
 

@@ -1,0 +1,112 @@
+package controller
+
+// A cluster link changes the cluster through Kafka's own requests, with a linkwire.Fence. These rules confine it to
+// what it has created, and keep other clients from changing the shape of its mirrors.
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
+)
+
+func (d *draft) fromLink() bool { return d.fence.Link != 0 }
+
+// withMirror completes the records that create a topic.
+func (d *draft) withMirror(records []metadata.Record, t *metadata.Topic, tags *kmsg.Tags) ([]metadata.Record, error) {
+	switch {
+	case !d.fromLink():
+		return records, nil
+	case metadata.IsInternal(t.Name):
+		return nil, fmt.Errorf("%w: the internal topic %s cannot be mirrored", metadata.ErrPolicyViolation, t.Name)
+	case d.image.Released(d.fence.Link, t.Name):
+		return nil, fmt.Errorf("%w: topic %s was promoted or failed over", metadata.ErrPolicyViolation, t.Name)
+	}
+	return append(records, &metadata.Mirror{Topic: t.ID, Link: d.fence.Link, Source: linkwire.SourceOf(tags), State: metadata.MirrorActive}), nil
+}
+
+func (d *draft) checkMayAddPartitions(t *metadata.Topic) error {
+	switch {
+	case d.fromLink():
+		return d.fence.CheckTopic(t)
+	case t.Mirror.ReadOnly():
+		return fmt.Errorf("%w: topic %s is a read-only mirror; add the partitions on the source", metadata.ErrPolicyViolation, t.Name)
+	}
+	return nil
+}
+
+// localSettingRecords returns the record, if any, that notes which settings of a mirror a user has set. after is the
+// result of ops. Removing a setting returns it to the link.
+func (d *draft) localSettingRecords(t *metadata.Topic, ops []configOp, after []metadata.Config) ([]metadata.Record, error) {
+	isRequested := func(name string) bool {
+		return slices.ContainsFunc(ops, func(op configOp) bool { return op.name == name })
+	}
+	if d.fromLink() {
+		if err := d.fence.CheckTopic(t); err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(t.Mirror.Local, isRequested); i >= 0 {
+			return nil, fmt.Errorf("%w: %s was set on this cluster", metadata.ErrPolicyViolation, t.Mirror.Local[i])
+		}
+	}
+	if d.fromLink() || !t.Mirror.ReadOnly() {
+		return nil, nil
+	}
+	next := *t.Mirror
+	next.Local = nil
+	for _, c := range after {
+		if isRequested(c.Name) || slices.Contains(t.Mirror.Local, c.Name) {
+			next.Local = append(next.Local, strings.Clone(c.Name))
+		}
+	}
+	if slices.Equal(next.Local, t.Mirror.Local) {
+		return nil, nil
+	}
+	return []metadata.Record{&next}, nil
+}
+
+// addOwned is add for changes of ACLs, quotas and group settings. It marks those of a link as its own, and rejects them
+// all if one would change an entry that the link has not created.
+func (d *draft) addOwned(records ...metadata.Record) error {
+	if !d.fromLink() {
+		return d.add(records...)
+	}
+	var marked []metadata.Record
+	for _, r := range records {
+		var exists, remains bool
+		switch r := r.(type) {
+		case *metadata.ACLChange:
+			exists, remains = d.image.ACLs().Contains(r.ACL), !r.Remove
+		case *metadata.ClientQuota:
+			_, exists = d.image.Quotas().Get(r.Entity, r.Key)
+			remains = r.ValueBits != 0
+		case *metadata.ConfigureGroup:
+			exists = slices.ContainsFunc(d.image.GroupConfigs(r.Group), func(c metadata.Config) bool { return c.Name == r.Name })
+			remains = !r.Unset
+		}
+		if exists && d.image.Owner(r) != d.fence.Link {
+			return fmt.Errorf("%w: the link may change only what it has created: %v", metadata.ErrPolicyViolation, r)
+		}
+		marked = append(marked, r)
+		if remains {
+			marked = append(marked, metadata.OwnerRecord(d.fence.Link, r))
+		}
+	}
+	return d.add(marked...)
+}
+
+// fenceDeletedMirror returns the record, if any, that raises the epoch of a deleted topic's link, once for a request
+// that began at before. Delayed requests that name the topic then cannot reach its next copy.
+func (d *draft) fenceDeletedMirror(before metadata.Image, t *metadata.Topic) []metadata.Record {
+	if t.Mirror.ReadOnly() {
+		old, _ := before.LinkByID(t.Mirror.Link)
+		if current, _ := d.image.LinkByID(t.Mirror.Link); current == old {
+			return []metadata.Record{nextLinkEpoch(*old)}
+		}
+	}
+	return nil
+}
