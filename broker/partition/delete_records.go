@@ -104,7 +104,7 @@ func (dm *deletionManager) handle(c wire.Caller, body *kmsg.DeleteRecordsRequest
 				respTopic.Partitions = append(respTopic.Partitions, respPartition)
 				continue
 			}
-			p, offset, err := dm.validate(respTopic.Topic, requested, arrived)
+			p, offset, err := dm.validate(body, respTopic.Topic, requested, arrived)
 			if err == nil && seen[p] {
 				err = errDuplicatePartition
 			}
@@ -134,15 +134,18 @@ func (dm *deletionManager) handle(c wire.Caller, body *kmsg.DeleteRecordsRequest
 
 // validate returns the partition and its new log start offset. arrived is when the request arrived.
 func (dm *deletionManager) validate(
-	name string, requested *kmsg.DeleteRecordsRequestTopicPartition, arrived clock.Instant,
+	body kmsg.Request, name string, requested *kmsg.DeleteRecordsRequestTopicPartition, arrived clock.Instant,
 ) (*local.Partition, record.Offset, error) {
 	p, err := dm.FindActiveLeader(name, requested.Partition, record.NoEpoch)
-	switch {
+	if err != nil {
+		return nil, 0, err
+	}
+	switch fromLink, err := checkLink(dm.Catalog, p, body, &requested.UnknownTags); {
 	case err != nil:
 		return nil, 0, err
 	case metadata.IsInternal(name):
 		return nil, 0, fmt.Errorf("%w: %s is an internal topic", metadata.ErrInvalidTopic, name)
-	case !p.Topic.Config.Delete:
+	case !p.Topic.Config.Delete && !fromLink:
 		return nil, 0, fmt.Errorf("%w: cleanup.policy of %s does not include delete", metadata.ErrPolicyViolation, name)
 	}
 	offset, highWatermark := record.Offset(requested.Offset), p.Replica.HighWatermark()

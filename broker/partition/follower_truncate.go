@@ -39,7 +39,9 @@ func (f *follower) truncate(p *local.Partition, resp *wire.FetchedPartition, at 
 	// Compaction removes a key's older values in favor of a newer record. Finished passes have looked for such records
 	// below the offset Reach, and a running pass does so below PassLimit. Truncating one of them would lose the key
 	// altogether, so reset the log and fetch all of it again. That is allowed only if the replica cannot be elected.
-	if p.OutsideISRAndELR && end < max(expectedCompaction(p).Reach, f.table.cleaner.PassLimit(p)) {
+	// The gap batches of a mirror raise Reach too, although no compaction relies on the records before them.
+	onlyGaps := p.Topic.Config.Mirrored && !p.Topic.Config.Compact && expectedCompaction(p).Clean == 0 && f.table.cleaner.PassLimit(p) <= 0
+	if p.OutsideISRAndELR && !onlyGaps && end < max(expectedCompaction(p).Reach, f.table.cleaner.PassLimit(p)) {
 		assert.Reached("partition: truncation below compacted records")
 		p.EnsureRare().StartedIn = nil
 		f.table.submit(p, job.Reset{Log: p.LogID(), Start: resp.LogStart}, out)

@@ -134,7 +134,7 @@ func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out
 			slot.entry.Partition = reqTopic.Partitions[i].Partition
 			slot.entry.BaseOffset = -1
 			r.remaining++
-			if err := h.append(slot, reqTopic.TopicID, batches[i], at, out); err != nil {
+			if err := h.append(slot, reqTopic.TopicID, batches[i], body, &reqTopic.Partitions[i].UnknownTags, at, out); err != nil {
 				h.fail(queuedBatch{slot, batches[i]}, err, out)
 			}
 		}
@@ -173,8 +173,11 @@ func (h *produceHandler) nameOf(reqTopic *kmsg.ProduceRequestTopic, version int1
 
 // append validates one partition's batch and appends it, or queues it for recompression or verification. If
 // it returns an error, the caller must fail the slot. Otherwise the slot gets its result when the batch is
-// acknowledged or rejected. data.Err is an error that decoding or authorization has already found.
-func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, data wire.ProduceEntry, at Moment, out *Out) (err error) {
+// acknowledged or rejected. data.Err is an error that decoding or authorization has already found. tags are those of the
+// partition in body.
+func (h *produceHandler) append(
+	slot produceSlot, topicID metadata.TopicID, data wire.ProduceEntry, body *kmsg.ProduceRequest, tags *kmsg.Tags, at Moment, out *Out,
+) (err error) {
 	t, r := h.table, slot.request
 	if errors.Is(data.Err, wire.ErrTopicAuthorization) || errors.Is(data.Err, wire.ErrTransactionalIDAuthorization) {
 		return data.Err // before any error that reveals whether the topic exists
@@ -213,7 +216,11 @@ func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, data
 		return cmp.Or(checkWritable(p, r.acks), data.Err)
 	}
 	if data.Restored != nil {
-		return h.appendRestored(p, slot, data.Restored, at, out)
+		fromLink, err := checkLink(h.Catalog, p, body, tags)
+		if err != nil {
+			return err
+		}
+		return h.appendRestored(p, slot, data.Restored, fromLink, at, out)
 	}
 	h.firstSequences.transferEarlyBatch(p, data.Batch.ProducerID(), at.Now)
 	if queued := t.recompressor.enqueue(p, slot, data, at, out); queued {

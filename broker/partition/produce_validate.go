@@ -36,6 +36,9 @@ func (h *produceHandler) validate(p *local.Partition, r *pendingProduce, data wi
 	if err := checkWritable(p, r.acks); err != nil {
 		return err
 	}
+	if p.Topic.Config.Mirrored {
+		return errMirrored
+	}
 	if p.Topic.Config.Restoring {
 		return errRestoring
 	}

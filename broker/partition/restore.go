@@ -25,13 +25,13 @@ var (
 	errNotRestoring = fmt.Errorf("%w: the topic is not being restored", metadata.ErrPolicyViolation)
 )
 
-// appendRestored appends the batches of a restore, or returns the error with which the caller must fail the slot.
-func (h *produceHandler) appendRestored(p *local.Partition, slot produceSlot, batches []record.Batch, at Moment, out *Out) error {
+// appendRestored appends the batches of a restore or a link, or returns the error with which the caller must fail the slot.
+func (h *produceHandler) appendRestored(p *local.Partition, slot produceSlot, batches []record.Batch, fromLink bool, at Moment, out *Out) error {
 	const internal = false
 	if err := cmp.Or(checkWritable(p, slot.request.acks), h.table.disk.checkProduce(p, internal)); err != nil {
 		return err
 	}
-	if !p.Topic.Config.Restoring {
+	if !p.Topic.Config.Restoring && !fromLink {
 		return errNotRestoring
 	}
 	if base, end := batches[0].BaseOffset(), p.Replica.LogEnd(); base != end {
@@ -52,7 +52,7 @@ func (h *produceHandler) appendRestored(p *local.Partition, slot produceSlot, ba
 }
 
 // skipsMarker reports whether a transaction marker is acknowledged without being appended. A producer that was
-// started too early aborts its transaction, and that marker must not take the offset of a restored record.
+// started too early aborts its transaction, and that marker must not take the offset of a copied record.
 func skipsMarker(p *local.Partition, marker record.Batch) bool {
-	return p.Topic.Config.Restoring && !p.Producers.Status(marker.ProducerID()).Open
+	return (p.Topic.Config.Restoring || p.Topic.Config.Mirrored) && !p.Producers.Status(marker.ProducerID()).Open
 }
