@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -62,6 +63,12 @@ func (s *Store) buildCommitRecords(body *kmsg.OffsetCommitRequest, resp *kmsg.Of
 	if !format.FitsStringField(body.Group) {
 		return nil, wire.ErrInvalidGroupID
 	}
+	fence, fromLink := linkwire.FenceOf(body)
+	if fromLink {
+		if err := fence.Check(s.shard.Image); err != nil {
+			return nil, err
+		}
+	}
 	var staleMember PartitionOwner
 	if memberErr != nil {
 		if g, ok := s.shard.Lookup(body.Group).(OwnerTracker); ok {
@@ -89,6 +96,11 @@ func (s *Store) buildCommitRecords(body *kmsg.OffsetCommitRequest, resp *kmsg.Of
 			if p.Metadata != nil && s.isMetadataTooLarge(*p.Metadata) {
 				result.ErrorCode = wire.Code(wire.ErrMetadataTooLarge)
 				continue
+			}
+			if fromLink {
+				if result.ErrorCode = wire.Code(s.checkLinkCommit(fence, body.Group, t, p.Partition)); result.ErrorCode != wire.CodeNone {
+					continue
+				}
 			}
 			acceptOldEpoch = acceptOldEpoch && staleMember.OwnedSince(body.Generation, t.ID, p.Partition)
 			r := commitRecord(body, t, p, at)
@@ -175,6 +187,10 @@ func commitRecord(body *kmsg.OffsetCommitRequest, t *metadata.Topic, p *kmsg.Off
 	}
 	if body.Version >= 2 && body.Version <= 4 && body.RetentionTimeMillis >= 0 {
 		c.expireTime = addMillis(at.Time(), body.RetentionTimeMillis)
+	}
+	if _, fromLink := linkwire.FenceOf(body); fromLink {
+		// A leader epoch of the source means nothing here.
+		c.expireTime, c.leaderEpoch = copiedByLink, record.NoEpoch
 	}
 	return shard.Record{Key: encodeOffsetKey(offsetKey{body.Group, t.Name, p.Partition}), Value: encodeOffset(&c)}
 }

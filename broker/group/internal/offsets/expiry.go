@@ -211,7 +211,7 @@ func (s *Store) eachExpiry(id string, offsets *groupOffsets, yield func(block *o
 				retentionStart = max(retentionStart, offsets.emptySince)
 			}
 			expires := addDuration(retentionStart, s.shard.Config.Retention)
-			if offset.expireTime != record.NoTimestamp {
+			if offset.expireTime != record.NoTimestamp && offset.expireTime != copiedByLink {
 				expires = offset.expireTime
 			}
 			if !yield(block, offset, expires) {

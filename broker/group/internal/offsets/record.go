@@ -71,7 +71,7 @@ func decodeOffset(b []byte) (committedOffset, error) {
 	if v.Version == 1 && v.ExpireTimestamp >= 0 {
 		c.expireTime = record.Timestamp(v.ExpireTimestamp)
 	}
-	if at, ok := wire.GetTag(&v.UnknownTags, tagExpires); ok && at >= 0 {
+	if at, ok := wire.GetTag(&v.UnknownTags, tagExpires); ok && (at >= 0 || record.Timestamp(at) == copiedByLink) {
 		c.expireTime = record.Timestamp(at)
 	}
 	return c, nil

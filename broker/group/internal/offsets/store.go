@@ -70,7 +70,7 @@ type committedOffset struct {
 	topicID     metadata.TopicID // zero if the record has no topic id
 	offset      record.Offset
 	commitTime  record.Timestamp
-	expireTime  record.Timestamp // requested by the client, or NoTimestamp
+	expireTime  record.Timestamp // requested by the client, or NoTimestamp, or copiedByLink
 	metadata    string           // opaque, from the client
 	partition   int32
 	leaderEpoch record.LeaderEpoch // of the last record before offset, or NoEpoch

@@ -38,6 +38,8 @@ const initialEpoch = 1
 type epochValue struct {
 	number    int32
 	inputHash int64
+	// linked means that a cluster link has created the group, and that no client has joined or reset it since.
+	linked bool
 }
 
 // member is the metadata of a member. It is immutable once it is in the group.
@@ -71,6 +73,8 @@ func (g *group) groupEpoch() int32 {
 	return g.epoch.number
 }
 
+func (g *group) isLinked() bool { return g.epoch != nil && g.epoch.linked }
+
 // subscribedTopics returns the names that any member subscribes to, sorted.
 func (g *group) subscribedTopics() []string {
 	names := map[string]bool{}
@@ -99,7 +103,7 @@ func (g *group) refresh(cause wire.Rebalance, at shard.Moment, out *shard.Out) {
 			}
 		}
 		// The epoch comes last. If only some of the batches commit, the next refresh starts over.
-		next := epochValue{g.groupEpoch() + 1, hash}
+		next := epochValue{g.groupEpoch() + 1, hash, g.isLinked() && !g.HasMembers()}
 		g.Write(format.ShareEpoch, "", next.encode(), out)
 	}
 	out.AfterReplay(g.syncState, at)

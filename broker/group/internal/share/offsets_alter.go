@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/sharestate"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -23,6 +24,7 @@ import (
 //     letters in the partitions.
 //   - The topic's other partitions start at 0 if they have no state yet, as in Kafka.
 //   - An unknown partition or an offset below -1 fails only that partition. With -1, share.auto.offset.reset applies.
+//   - A cluster link gets POLICY_VIOLATION once a client has joined or reset the group.
 //   - After COORDINATOR_NOT_AVAILABLE, any of the partitions may have been reset.
 
 func init() {
@@ -55,6 +57,15 @@ func (gs *Groups) resetStartOffsets(r *adminRequest, body *kmsg.AlterShareGroupO
 	if g != nil && g.HasMembers() {
 		return wire.ErrNonEmptyGroup
 	}
+	fence, fromLink := linkwire.FenceOf(body)
+	if fromLink {
+		if err := fence.Check(gs.shard.Image); err != nil {
+			return err
+		}
+		if g != nil && !g.isLinked() {
+			return fmt.Errorf("%w: a client of this cluster has used the group", metadata.ErrPolicyViolation)
+		}
+	}
 	resp, keys, startOffsets := gs.parseStartOffsets(r.group, body)
 	if len(keys) == 0 {
 		r.finish(resp, nil, out)
@@ -63,10 +74,13 @@ func (gs *Groups) resetStartOffsets(r *adminRequest, body *kmsg.AlterShareGroupO
 	isDeleting := func(k sharestate.Key) bool { return g.topics[k.TopicID].deleting }
 	if g == nil {
 		// The replay of this record creates the group.
-		epoch := epochValue{number: initialEpoch}
+		epoch := epochValue{number: initialEpoch, linked: fromLink}
 		out.Records = append(out.Records, shard.NewRecord(format.ShareEpoch, r.group, "", epoch.encode()))
 	} else if slices.ContainsFunc(keys, isDeleting) {
 		return fmt.Errorf("%w: the group's offsets of a topic are still being deleted", wire.ErrCoordinatorNotAvailable)
+	} else if g.isLinked() && !fromLink {
+		epoch := epochValue{number: g.epoch.number, inputHash: g.epoch.inputHash}
+		g.Write(format.ShareEpoch, "", epoch.encode(), out)
 	}
 
 	reset := func(keys []sharestate.Key, stateEpoch int32) kmsg.Request {
@@ -87,6 +101,7 @@ func (gs *Groups) parseStartOffsets(group string, body *kmsg.AlterShareGroupOffs
 ) {
 	resp = &kmsg.AlterShareGroupOffsetsResponse{Version: body.Version}
 	startOffsets = map[sharestate.Key]record.Offset{}
+	fence, fromLink := linkwire.FenceOf(body)
 	for _, requested := range body.Topics {
 		result := kmsg.AlterShareGroupOffsetsResponseTopic{Topic: requested.Topic}
 		t, exists := gs.shard.Image.Topic(requested.Topic)
@@ -98,6 +113,8 @@ func (gs *Groups) parseStartOffsets(group string, body *kmsg.AlterShareGroupOffs
 			switch {
 			case !shard.ValidPartition(t, p.Partition):
 				err = metadata.ErrUnknownTopic
+			case fromLink && !t.Mirror.Follows(fence.Link):
+				err = fence.CheckTopic(t)
 			case p.StartOffset < -1:
 				err = validate.InvalidRequest("the start offset is below -1")
 			default:

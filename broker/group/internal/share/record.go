@@ -6,16 +6,25 @@ import (
 	"github.com/pawlbroker/pawl/broker/group/internal/format"
 	"github.com/pawlbroker/pawl/broker/group/internal/partset"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 )
+
+// tagLinked is an empty tagged field that stands for epochValue.linked. It needs metadata.LevelLinks.
+const tagLinked = wire.FirstTag
 
 func (e *epochValue) encode() []byte {
 	b := kbin.AppendInt32(format.NewValue(), e.number)
 	b = kbin.AppendInt64(b, e.inputHash)
+	if e.linked {
+		const fields, size = 1, 0
+		return append(kbin.AppendUvarint(append(b, fields), tagLinked), size)
+	}
 	return format.EndStruct(b)
 }
 
 func decodeEpoch(b []byte) (e *epochValue, err error) {
-	err = format.DecodeValue(b, func(r *kbin.Reader) { e = &epochValue{number: r.Int32(), inputHash: r.Int64()} }, nil)
+	err = format.DecodeValue(b, func(r *kbin.Reader) { e = &epochValue{number: r.Int32(), inputHash: r.Int64()} },
+		func(tag uint32, _ *kbin.Reader) { e.linked = e.linked || tag == tagLinked })
 	return e, err
 }
 

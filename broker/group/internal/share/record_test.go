@@ -22,7 +22,7 @@ func exampleShareRecords() map[string]shard.Record {
 	topics := topicStates{topic: {name: "t", initialized: []int32{2}}}
 	return map[string]shard.Record{
 		"000a 000167 00016d | 0000 00 0263 0268 02 0274 00":                                       shard.NewRecord(format.ShareMember, "g", "m", member.encode()),
-		"000b 000167 | 0000 00000003 0000000000000004 00":                                         shard.NewRecord(format.ShareEpoch, "g", "", (&epochValue{3, 4}).encode()),
+		"000b 000167 | 0000 00000003 0000000000000004 00":                                         shard.NewRecord(format.ShareEpoch, "g", "", (&epochValue{number: 3, inputHash: 4}).encode()),
 		"000d 000167 00016d | 0000 02" + exampleTopicHex + "02 00000002 00 00":                    shard.NewRecord(format.ShareTarget, "g", "m", partset.EncodeTarget(partitions)),
 		"000e 000167 00016d | 0000 00000003 00000001 00 02" + exampleTopicHex + "0200000002 0000": shard.NewRecord(format.ShareAssignment, "g", "m", assignment{3, 1, partitions}.encode()),
 		"000f 000167 | 0000 01 02" + exampleTopicHex + "0274 0200000002 00 01 00":                 shard.NewRecord(format.ShareTopics, "g", "", topics.encode()),
