@@ -23,7 +23,10 @@ type userPassword struct{ user, password string }
 // Client reads the Java client's keys, librdkafka's keys for passwords and PEM files, and
 // sasl.oauthbearer.token for a literal token. It ignores all others.
 func Client(props Properties) (cfg *tls.Config, mechanism sasl.Mechanism, err error) {
-	s := settings{props: props}
+	return newClient(settings{props: props})
+}
+
+func newClient(s settings) (cfg *tls.Config, mechanism sasl.Mechanism, err error) {
 	log := slog.New(slog.DiscardHandler)
 	protocol := Protocol(strings.ToUpper(cmp.Or(s.get("security.protocol"), string(Plaintext))))
 	if err := oneOf(protocols...)(string(protocol)); err != nil {

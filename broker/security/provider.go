@@ -35,7 +35,10 @@ func newEndpoint(s settings, key string, options Properties, log *slog.Logger) (
 	if e.path == "" && !isHTTP {
 		return nil, s.errorf(key, "OAUTHBEARER needs an https:, http: or file: URL here; unsigned tokens are not supported")
 	}
-	if e.tls, err = newTLS(settings{props: options}, log); err != nil {
+	if e.path != "" && s.packedFile != nil {
+		return nil, s.errorf(key, "a token file cannot be renewed on another machine; use an https: URL")
+	}
+	if e.tls, err = newTLS(settings{props: options, packedFile: s.packedFile}, log); err != nil {
 		return nil, s.errorf("sasl.jaas.config", "%w", err)
 	}
 	return e, nil

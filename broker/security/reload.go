@@ -93,7 +93,9 @@ func newReloader(s settings, kind string, fileKeys, inlineKeys []string, log *sl
 func (r *reloader) load(old *loadedStore) (*loadedStore, error) {
 	data := []byte(r.inline)
 	read := readRegularFile
-	if old == nil && r.settings.listener == "" { // a client, which has no listener, may first read from a pipe
+	if r.settings.packedFile != nil {
+		read = r.settings.packedFile
+	} else if old == nil && r.settings.listener == "" { // a client, which has no listener, may first read from a pipe
 		read = readFileOrPipe
 	}
 	for _, path := range r.paths {

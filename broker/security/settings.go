@@ -33,6 +33,8 @@ const listenerPrefix = "listener.name."
 type settings struct {
 	props               Properties
 	listener, mechanism string
+	// packedFile, if set, replaces the file system for a client; see PackClient.
+	packedFile func(path string) ([]byte, error)
 }
 
 // scopedKey returns the most specific form of a key: listener.name.LISTENER[.MECHANISM].KEY.
