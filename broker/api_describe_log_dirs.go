@@ -5,16 +5,24 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
 func init() { registerHandler(handleDescribeLogDirs) }
 
 // handleDescribeLogDirs has the partition table describe the data directories, and tells it whether the
 // broker is cordoned (closed to new replicas). A DescribeLogDirs request with pawl's health tag asks for
-// the cluster's health instead, and gets the monitor's status.
-func handleDescribeLogDirs(n *Node, r *Request, _ *kmsg.DescribeLogDirsRequest) {
+// the cluster's health instead, and gets the monitor's status. Another tag addresses the link engine.
+func handleDescribeLogDirs(n *Node, r *Request, req *kmsg.DescribeLogDirsRequest) {
 	if n.monitor != nil && health.IsRequest(r.Body) {
 		n.reply(r.Caller, n.monitor.Describe(n.monitorInput()).Response(r.Body))
+		return
+	}
+	if call, err := linkwire.CallOf(&req.UnknownTags); err != nil {
+		n.shared.Fail(r.ref(), err)
+		return
+	} else if call != nil {
+		n.handleLinkCall(r, *call)
 		return
 	}
 	// The table has the measurements of disk space; -1 means unknown.

@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -37,6 +38,8 @@ type Env struct {
 	JobHeld func(job.Job)
 	// Monitored, unless it is nil, receives the monitor's history and notifications.
 	Monitored func(*health.Output)
+	// LinkCall, unless it is nil, starts an operation of the host's link engine, which returns the result in a request.
+	LinkCall func(linkwire.Call)
 	// SetLogLevel, unless it is nil, is called when a client changes the level of the
 	// broker logger. The level is a Log4j name, such as DEBUG.
 	SetLogLevel func(level string)

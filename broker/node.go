@@ -82,6 +82,7 @@ type Node struct {
 	meters     *meters
 	monitor    *monitor.Monitor // nil while the node recovers, or if it is off
 	timePeak   timePeak
+	linkCalls  linkCalls
 
 	admission    *admission.Pipeline
 	coordinators *hosting.Set

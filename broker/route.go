@@ -12,6 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
 // handlers has this package's handlers of the route api.Node. Components register theirs in Node.shared.Handlers.
@@ -101,6 +102,12 @@ func (n *Node) dispatch(route api.Route, r *Request) bool {
 			c.controller.Request(r.Caller, &r.Request, *view, n.env.Clock.Now(), n.env.Clock.Wall(), &c.controllerOut)
 		}
 	case api.SchemaCoordinator:
+		if fence, fromLink := linkwire.FenceOf(r.Body); fromLink {
+			if err := fence.Check(n.Image()); err != nil {
+				n.shared.Fail(r.ref(), err)
+				break
+			}
+		}
 		n.schemas.Handle(r.ref())
 	default: // the route of a coordinator
 		return n.coordinators.Handle(route, r.ref())

@@ -7,6 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 	"github.com/pawlbroker/pawl/storage"
 )
 
@@ -100,8 +101,9 @@ func (c *coder) request(r *broker.Request) {
 			number(c, &e.Facts.NullKey)
 			number(c, &e.Sizes.PayloadBytes)
 			number(c, &e.Sizes.MaxRecordBytes)
-			// A request that restores a backup may have several batches for a partition.
-			if req, ok := r.Body.(*kmsg.ProduceRequest); ok && backupwire.Restore.In(&req.UnknownTags) {
+			// A request of a restore or a link may have several batches for a partition.
+			_, fromLink := linkwire.FenceOf(r.Body)
+			if req, ok := r.Body.(*kmsg.ProduceRequest); ok && (fromLink || backupwire.Restore.In(&req.UnknownTags)) {
 				list(c, &e.Restored, c.batch)
 			}
 		} else {

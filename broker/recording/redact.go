@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/internal/access/secret"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
 // This file keeps secrets and user records out of a recording, which holds a node's events and a checksum of each of
@@ -68,6 +69,14 @@ func appendRedacted(b []byte, m message) []byte {
 			})
 		})
 		return redacted.AppendTo(b)
+	case *kmsg.AlterPartitionAssignmentsRequest: // this and the next may carry the credentials of a link
+		redacted := *m
+		redacted.UnknownTags = linkwire.Redacted(&m.UnknownTags)
+		return redacted.AppendTo(b)
+	case *kmsg.DescribeLogDirsRequest:
+		redacted := *m
+		redacted.UnknownTags = linkwire.Redacted(&m.UnknownTags)
+		return redacted.AppendTo(b)
 	case *kmsg.EnvelopeRequest: // only ever an output
 		// The forwarded request starts with its API key. It is zeroed as a whole, which is safe because an
 		// output is only checksummed, never decoded.
@@ -81,7 +90,7 @@ func appendRedacted(b []byte, m message) []byte {
 }
 
 func mayHaveSecrets(key kmsg.Key) bool {
-	return key == kmsg.AlterUserSCRAMCredentials || key == kmsg.AlterConfigs || key == kmsg.IncrementalAlterConfigs
+	return key == kmsg.AlterUserSCRAMCredentials || key == kmsg.AlterConfigs || key == kmsg.IncrementalAlterConfigs || key == kmsg.AlterPartitionAssignments
 }
 
 // cloneAndEdit returns a copy of list with edit applied to each element.

@@ -112,6 +112,7 @@ type Broker struct {
 	peers           peers
 	node            *observedNode         // the state machine, and its latest status for other goroutines
 	monitor         *monitorHost          // stores the monitoring history and delivers alerts
+	links           *linkHost             // runs the cluster links
 	recordingWriter *host.RecordingWriter // the flight recorder's file, or nil
 	stopped         chan struct{}         // closed once all goroutines have ended and the directories are released
 	err             error                 // why it stopped; set before stopped is closed
@@ -199,8 +200,10 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 			return err
 		}
 	}
+	b.links = newLinkHost(b)
 	b.host = host.Start(hostCfg, func(env broker.Env) host.Node {
 		env.Monitored = func(out *health.Output) { b.monitor.publish(out, b.node.Forecasts()) }
+		env.Applied, env.LinkCall = b.links.applied, b.links.call
 		env.SetLogLevel = b.logLevel.set
 		b.node.create(cfg.Node, env, b.recordingWriter)
 		return b.node
@@ -266,15 +269,18 @@ func (b *Broker) run(cfg Config, log *slog.Logger) {
 	if advertised := cfg.advertisedAddresses(); len(advertised) > 0 && cfg.Machine == nil {
 		tasks.Go(func() { checkReachability(ctx, log, advertised, cfg.Cluster.Controllers) })
 	}
+	tasks.Go(b.links.run)
 	tasks.Go(func() { b.monitor.run(ctx, b.host.Post, b.hostReport) })
 
 	b.err = b.host.Wait()
 	cancel()
+	b.links.cancel()
 	b.server.Close()
 	if b.peers.client != nil {
 		b.peers.client.Close()
 	}
 	tasks.Wait()
+	b.links.tasks.Wait()
 	if b.recordingWriter != nil {
 		b.err = errors.Join(b.err, b.recordingWriter.Close())
 	}
@@ -334,6 +340,7 @@ func (b *Broker) Shutdown() error {
 	case <-b.node.leadershipMoved: // the controller has moved the leaderships
 	case <-b.stopped:
 	}
+	b.links.cancel()
 	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
 	b.server.Shutdown(ctx) // an error only means that some connections were closed early

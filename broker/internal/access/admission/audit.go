@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/access/audit"
 	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
 // Auditor writes the node's part of the audit log: denials and administrative changes.
@@ -36,9 +37,17 @@ func (a *Auditor) begin(r wiring.Request) {
 	if r.Forwarded || !audit.IsAdministrative(r.Body) {
 		return
 	}
-	if client, ok := ClientOf(r); ok && a.pending[r.Caller].body == nil {
+	if client, ok := ClientOf(r); ok && a.pending[r.Caller].body == nil && !isLinkProgress(r) {
 		a.pending[r.Caller] = auditedRequest{client, r.Body}
 	}
+}
+
+// isLinkProgress reports whether a broker's link engine follows a log start offset or a share group of its source. Those
+// change all the time, and would crowd out the other lines.
+func isLinkProgress(r wiring.Request) bool {
+	_, fromLink := linkwire.FenceOf(r.Body)
+	key := kmsg.Key(r.Body.Key())
+	return fromLink && r.Principal == wire.NodePrincipal && (key == kmsg.DeleteRecords || key == kmsg.AlterShareGroupOffsets)
 }
 
 // finish logs the changes of the request that a reply completes.

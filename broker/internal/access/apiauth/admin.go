@@ -15,6 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
 func init() {
@@ -44,6 +45,13 @@ func init() {
 	registerRule(func(c *requestCheck, req *kmsg.DescribeUserSCRAMCredentialsRequest) {
 		// A backup asks for the credentials' keys in a tagged field. They go only to a client that could replace them.
 		if backupwire.ExportKeys.In(&req.UnknownTags) {
+			c.requireAllowed(c.authorizeCluster(kmsg.ACLOperationAlter))
+		} else {
+			c.requireAllowed(c.authorizeAPI(authorizer.ClusterName))
+		}
+	})
+	registerRule(func(c *requestCheck, req *kmsg.DescribeLogDirsRequest) {
+		if call, _ := linkwire.CallOf(&req.UnknownTags); call != nil && call.NeedsAlter() {
 			c.requireAllowed(c.authorizeCluster(kmsg.ACLOperationAlter))
 		} else {
 			c.requireAllowed(c.authorizeAPI(authorizer.ClusterName))

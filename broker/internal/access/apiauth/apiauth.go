@@ -27,6 +27,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
 // Decision is the outcome of authorizing a request.
@@ -68,7 +69,9 @@ func (k *Checker) Check(a *api.API, r *wire.Request, access *authorizer.Access, 
 	c.listener = r.Listener
 
 	apply, hasRule := rules.Lookup(r.Body)
+	_, fromLink := linkwire.FenceOf(r.Body)
 	switch {
+	case fromLink && a.Key != kmsg.Produce && !c.requireAllowed(c.authorizeCluster(kmsg.ACLOperationAlter)): // produce fails the batches instead
 	case hasRule:
 		apply(c)
 	case a.ACL.Public: // no permission is needed

@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
 func init() {
@@ -47,9 +48,9 @@ const produceTopicIDVersion = 13
 // produce sets the error of each denied batch. An unknown topic id is left to the handler, which runs on
 // the same metadata and must record that the batch's producer sequence was rejected.
 func produce(c *requestCheck, req *kmsg.ProduceRequest) {
-	// A Produce that restores a backup chooses its offsets and is exempt from the topic's limits, so it also needs
+	// A Produce of a restore or a link chooses its offsets and is exempt from the topic's limits, so it also needs
 	// ALTER on the cluster.
-	if backupwire.Restore.In(&req.UnknownTags) {
+	if _, fromLink := linkwire.FenceOf(req); fromLink || backupwire.Restore.In(&req.UnknownTags) {
 		if err := c.authorizeCluster(kmsg.ACLOperationAlter); err != nil {
 			failBatches(c.batches, err)
 			return

@@ -12,6 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
 // Change is what an administrative request did, or tried to do, to one resource.
@@ -30,6 +31,7 @@ const (
 	clusterResource = "CLUSTER"
 	userResource    = "USER"
 	brokerResource  = "BROKER"
+	linkResource    = "LINK"
 )
 
 // addChangeFunc receives the changes of one request.
@@ -73,6 +75,7 @@ func init() {
 	registerDescriber(exportCredentials)
 	registerDescriber(electLeaders)
 	registerDescriber(alterReassignments)
+	registerDescriber(startPromotion)
 	registerDescriber(deleteOffsets)
 	registerDescriber(writeMarkers)
 	registerDescriber(updateFeatures)
@@ -199,6 +202,9 @@ func electLeaders(req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse
 // balance request, which changes a topic's replication factor or acts on the whole cluster. A dry run and a
 // status query change nothing, and are not logged.
 func alterReassignments(req *kmsg.AlterPartitionAssignmentsRequest, resp *kmsg.AlterPartitionAssignmentsResponse, add addChangeFunc) {
+	if c, _ := linkwire.ChangeOf(req); c != nil && c.Action != linkwire.Advance && c.Action != linkwire.Checkpoint {
+		add(linkResource, cmp.Or(c.Name, fmt.Sprint(c.Fence.Link)), resp.ErrorCode, fmt.Sprintf("action=%s topics=%d whole=%t", c.Action, len(c.Topics), c.Whole))
+	}
 	if trash, _ := wire.TrashRequestOf(req); trash != nil && trash.Action != wire.TrashList {
 		add(topicResource, trash.Topic, resp.ErrorCode, fmt.Sprintf("action=%s as=%s", trash.Action, trash.As))
 	}
@@ -223,6 +229,13 @@ func alterReassignments(req *kmsg.AlterPartitionAssignmentsRequest, resp *kmsg.A
 			code := cmp.Or(resp.ErrorCode, codes[topicPartition{t.Topic, p.Partition}])
 			add(topicResource, t.Topic, code, fmt.Sprintf("partition=%d replicas=%v", p.Partition, p.Replicas))
 		}
+	}
+}
+
+// startPromotion names the user who asks for the promotion of a link, which the engine then makes as the node.
+func startPromotion(req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse, add addChangeFunc) {
+	if call, _ := linkwire.CallOf(&req.UnknownTags); call != nil && call.Op == linkwire.OpPromote && call.Step == linkwire.Start {
+		add(linkResource, "", resp.ErrorCode, fmt.Sprintf("action=attempt-promotion %.300s", call.Body))
 	}
 }
 

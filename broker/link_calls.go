@@ -1,0 +1,82 @@
+package broker
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
+)
+
+const (
+	// maxLinkCalls applies to each operation, so that requests for the status cannot displace a promotion.
+	maxLinkCalls         = 16
+	maxLinkArgumentBytes = 1 << 20
+	// linkCallLifetime frees the place of a call whose result was lost.
+	linkCallLifetime = 5 * time.Minute
+)
+
+// linkCalls holds the operations that the host's link engine runs for clients, until those have polled the results.
+type linkCalls struct {
+	byOp    [linkwire.NumOps][]linkCall // oldest first
+	started uint32
+}
+
+type linkCall struct {
+	reply   linkwire.Call // Running, or Done with the result
+	expires clock.Instant
+}
+
+func (n *Node) handleLinkCall(r *Request, call linkwire.Call) {
+	switch {
+	case n.Image().FeatureLevel() < metadata.LevelLinks:
+		n.shared.Fail(r.ref(), wire.ErrUnsupportedVersion)
+	case call.Step != linkwire.Start:
+		n.reply(r.Caller, n.linkCalls.advance(call).Response(r.Body))
+	case len(call.Body) > maxLinkArgumentBytes:
+		n.shared.Fail(r.ref(), fmt.Errorf("%w: the arguments exceed %d bytes", metadata.ErrInvalidRequest, maxLinkArgumentBytes))
+	default:
+		reply := n.linkCalls.start(call.Op, n.shared.BrokerEpoch(), n.env.Clock.Now())
+		if reply.Step == linkwire.Running && n.env.LinkCall != nil {
+			call.Ticket = reply.Ticket
+			n.env.LinkCall(call)
+		}
+		n.reply(r.Caller, reply.Response(r.Body))
+	}
+}
+
+// start returns a ticket that differs from those of the node's earlier processes.
+func (lc *linkCalls) start(op linkwire.Op, epoch metadata.BrokerEpoch, now clock.Instant) linkwire.Call {
+	calls := &lc.byOp[op]
+	*calls = slices.DeleteFunc(*calls, func(c linkCall) bool { return now >= c.expires })
+	if len(*calls) == maxLinkCalls {
+		i := slices.IndexFunc(*calls, func(c linkCall) bool { return c.reply.Step == linkwire.Done })
+		if i < 0 {
+			return linkwire.Call{Op: op, Step: linkwire.Busy}
+		}
+		*calls = slices.Delete(*calls, i, i+1)
+	}
+	lc.started++
+	reply := linkwire.Call{Op: op, Step: linkwire.Running, Ticket: int64(epoch)<<32 | int64(lc.started)}
+	*calls = append(*calls, linkCall{reply, now.Add(linkCallLifetime)})
+	return reply
+}
+
+// advance stores the engine's result, or responds to a poll.
+func (lc *linkCalls) advance(call linkwire.Call) linkwire.Call {
+	calls := lc.byOp[call.Op]
+	i := slices.IndexFunc(calls, func(c linkCall) bool { return c.reply.Ticket == call.Ticket })
+	if i < 0 {
+		return linkwire.Call{Op: call.Op, Step: linkwire.Unknown}
+	}
+	reply := calls[i].reply
+	if call.Step == linkwire.Finish {
+		calls[i].reply.Step, calls[i].reply.Body = linkwire.Done, call.Body
+	} else if reply.Step == linkwire.Done {
+		lc.byOp[call.Op] = slices.Delete(calls, i, i+1)
+	}
+	return reply
+}

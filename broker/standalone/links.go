@@ -1,0 +1,147 @@
+package standalone
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/security"
+	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
+	"github.com/pawlbroker/pawl/internal/link"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
+)
+
+const (
+	linkClientID       = "pawl-link"
+	linkDialTimeout    = 5 * time.Second
+	linkRequestTimeout = 30 * time.Second
+	// linkMaxFrameBytes leaves the size of a batch to the limits of the two clusters.
+	linkMaxFrameBytes = 1 << 30
+)
+
+// linkHost runs the engine of the cluster links on goroutines.
+type linkHost struct {
+	broker *Broker
+	engine *link.Engine
+	ctx    context.Context
+	cancel context.CancelFunc
+	tasks  sync.WaitGroup
+	// image is set before the node responds to the request that has changed it, unlike observedNode.image.
+	image     atomic.Pointer[metadata.Image]
+	firstLink sync.Once // closes hasLink
+	hasLink   chan struct{}
+}
+
+func newLinkHost(b *Broker) *linkHost {
+	h := &linkHost{broker: b, hasLink: make(chan struct{})}
+	h.ctx, h.cancel = context.WithCancel(context.Background())
+	h.image.Store(new(metadata.Image))
+	h.engine = link.New(link.Env{
+		Runtime: franz.NewRuntime(h.ctx), Go: h.tasks.Go, Node: b.node.self, ClusterID: b.metadataDir.ClusterID,
+		Image: func() metadata.Image { return *h.image.Load() }, Connect: h.connect, Dial: h.dial, Log: b.log,
+	})
+	return h
+}
+
+// applied implements broker.Env.Applied.
+func (h *linkHost) applied(d metadata.Delta) {
+	h.image.Store(new(d.Image))
+	if d.Image.LinkCount() > 0 {
+		h.firstLink.Do(func() { close(h.hasLink) })
+	}
+}
+
+// run starts the engine once it has work, and the node no longer replays old states.
+func (h *linkHost) run() {
+	for _, condition := range []<-chan struct{}{h.hasLink, h.broker.Ready()} {
+		select {
+		case <-condition:
+		case <-h.ctx.Done():
+			return
+		}
+	}
+	h.engine.Run()
+}
+
+// call implements broker.Env.LinkCall.
+func (h *linkHost) call(c linkwire.Call) { h.tasks.Go(func() { h.engine.Serve(c) }) }
+
+func (h *linkHost) connect() (link.Conn, error) {
+	c, err := h.newConn(h.broker.ClientOptions())
+	if err != nil {
+		return nil, err
+	}
+	return destinationConn{c, h.broker.node.self}, nil
+}
+
+func (h *linkHost) dial(bootstrap []string, secret []byte) (link.Conn, error) {
+	tlsConfig, mechanism, err := security.PackedClient(secret)
+	if err != nil {
+		return nil, err
+	}
+	dial := func(ctx context.Context, _, addr string) (net.Conn, error) { return h.dialSource(ctx, addr, tlsConfig) }
+	options := []kgo.Opt{kgo.SeedBrokers(bootstrap...), kgo.Dialer(dial)}
+	if mechanism != nil {
+		options = append(options, kgo.SASL(mechanism))
+	}
+	c, err := h.newConn(options)
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+func (h *linkHost) dialSource(ctx context.Context, addr string, tlsConfig *tls.Config) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, linkDialTimeout)
+	defer cancel()
+	conn, err := h.broker.machine.dial(ctx, addr)
+	if err != nil || tlsConfig == nil {
+		return conn, err
+	}
+	host, _, _ := net.SplitHostPort(addr) // the dial has checked it
+	secured := tls.Client(conn, security.ForHost(tlsConfig, host))
+	if err := secured.HandshakeContext(ctx); err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return secured, nil
+}
+
+func (h *linkHost) newConn(options []kgo.Opt) (linkConn, error) {
+	// A retry of a request for any broker turns to another one.
+	client, err := kgo.NewClient(append(options, kgo.WithContext(h.ctx), kgo.ClientID(linkClientID), kgo.DisableClientMetrics(),
+		kgo.RequestRetries(3), kgo.RetryBackoffFn(func(int) time.Duration { return kclient.MinBackoff }),
+		kgo.BrokerMaxReadBytes(linkMaxFrameBytes), kgo.BrokerMaxWriteBytes(linkMaxFrameBytes))...)
+	return linkConn{franz.Transport{Context: h.ctx, Client: client, Timeout: linkRequestTimeout}}, err
+}
+
+type linkConn struct{ franz.Transport }
+
+func (c linkConn) Close() { c.Client.Close() }
+
+// destinationConn prefers its own node, which it reaches in memory even while that is fenced.
+type destinationConn struct {
+	linkConn
+	self metadata.NodeID
+}
+
+func (c destinationConn) Request(node int32, req kmsg.Request) (kmsg.Response, error) {
+	if node == kclient.AnyNode || node == int32(c.self) {
+		ctx, cancel := context.WithTimeout(c.Context, c.Timeout)
+		defer cancel()
+		return c.Client.SeedBrokers()[0].Request(ctx, req)
+	}
+	resp, err := c.linkConn.Request(node, req)
+	if err != nil { // the broker may have another address, which the client learns from this response
+		_, _ = c.linkConn.Request(kclient.AnyNode, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
+	}
+	return resp, err
+}
