@@ -95,7 +95,16 @@ type HostReport struct {
 	Problems     []Problem
 	Certificates []Certificate
 	Connections  int64
-	Limits       []Limit `json:",omitempty"`
+	Limits       []Limit       `json:",omitempty"`
+	Links        []ClusterLink `json:",omitempty"`
+}
+
+// ClusterLink summarizes a node's part in an active cluster link.
+type ClusterLink struct {
+	Name, Error   string
+	BehindSeconds int64 // since the partition Slowest was last caught up
+	Slowest       string
+	Incomplete    string // a partition that lacks records or tombstones, or empty
 }
 
 // Limit is the use of a resource for which requests are rejected at Max.

@@ -50,6 +50,10 @@ const (
 	BackupOld          Kind = "backup-old"
 	RetentionHeld      Kind = "retention-held"
 	RestoreUnfinished  Kind = "restore-unfinished"
+	MirrorFailed       Kind = "mirror-failed"
+	MirrorErrors       Kind = "mirror-errors"
+	MirrorLag          Kind = "mirror-lag"
+	MirrorIncomplete   Kind = "mirror-incomplete"
 	DiskFilling        Kind = "disk-filling"
 	RetentionLoss      Kind = "retention-loss"
 	DiskDegrading      Kind = "disk-degrading"
@@ -103,6 +107,7 @@ func DefaultRules() []Rule {
 		{Kind: NodeFenced, ForMs: minute, Doc: "the controller has fenced a node"},
 		{Kind: UnderReplicated, ForMs: 5 * minute, Doc: "a replica is not in sync"},
 		{Kind: UncleanElection, Severity: Critical, Notice: true, Doc: "a replica that was not in sync became leader in the last 10 minutes"},
+		{Kind: MirrorFailed, Severity: Critical, Notice: true, Doc: "a cluster link has stopped copying a topic, whose source has diverged or is gone"},
 		{Kind: CorruptionRepaired, Notice: true, Doc: "a node found corruption in the last 10 minutes, and has none left"},
 		{Kind: StoreShared, Notice: true, Doc: "another copy of the cluster has used the object store, so no object is deleted"},
 		{Kind: ObjectsKept, Notice: true, Doc: "the object store has records of another history of the cluster"},
@@ -117,6 +122,9 @@ func DefaultRules() []Rule {
 		{Kind: CertificateExpiry, Notice: true, Threshold: 30, Unit: "days", Doc: "a TLS certificate expires within the threshold"},
 		{Kind: BackupOld, Notice: true, Threshold: 26 * 60, Unit: "minutes", Doc: "the last backup has reached the age of the threshold"},
 		{Kind: RestoreUnfinished, Notice: true, ForMs: 60 * minute, Doc: "the restore of a topic has not finished"},
+		{Kind: MirrorErrors, Notice: true, ForMs: minute, Doc: "the requests of a cluster link are failing"},
+		{Kind: MirrorLag, Notice: true, ForMs: minute, Threshold: 60, Unit: "seconds", Doc: "a mirror has been behind its source for longer than the threshold"},
+		{Kind: MirrorIncomplete, Notice: true, Doc: "the source of a mirror has deleted records before they were copied"},
 		{Kind: RetentionHeld, Notice: true, ForMs: minute, Doc: "a lowered retention will delete records when pawl.trash.retention.ms has passed"},
 		{Kind: DiskFilling, Notice: true, Threshold: 90, Unit: "windows", Doc: "a disk is predicted to fill up"},
 		{Kind: RetentionLoss, Notice: true, Threshold: 120, Unit: "windows", Doc: "a group is predicted to lose unread records to retention"},

@@ -70,6 +70,7 @@ func diagnose(v *view, limit int) *diagnosis {
 	d.add(quorumProblems(v)...)
 	d.add(oldBackup(v)...)
 	d.add(unfinishedRestore(v)...)
+	d.add(failedMirrors(v)...)
 	heldRetentions(d)
 	for b := range v.Image.Brokers() {
 		// logDirs is nil for a node with one data directory, whose disk is checked as a whole.

@@ -74,6 +74,7 @@ func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 	problems = append(problems, strayLogs(v)...)
 	problems = append(problems, expiringCertificates(v, host.Certificates)...)
 	problems = append(problems, nearLimits(v, slices.Concat(v.Limits, host.Limits))...)
+	problems = append(problems, linkProblems(v, host.Links)...)
 	for _, p := range host.Problems {
 		add(p.Kind, p.Text, p.Cause, p.NextStep)
 	}
