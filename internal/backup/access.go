@@ -4,20 +4,17 @@ package backup
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
-
-// aclsPerRequest keeps a request below the controller's limit on one change.
-const aclsPerRequest = 1000
 
 // describeUsers returns the SCRAM credentials with their keys. Kafka's API does not reveal keys, so the request asks
 // for them with ExportKeys, a tagged field of pawl. A cluster that returns none does not support backups.
@@ -82,29 +79,21 @@ func (c *client) addUser(u User) error {
 
 // describeACLs returns the ACLs, and whether the cluster has an authorizer.
 func (c *client) describeACLs() (acls []ACL, enforced bool, err error) {
-	resources, err := c.admin().DescribeACLs()
-	if errors.Is(err, kerr.SecurityDisabled) {
-		return nil, false, nil
+	listed, enforced, err := clustermeta.ReadACLs(c.admin())
+	for _, a := range listed {
+		acls = append(acls, ACL{a.Resource, Text(a.Name), a.Pattern, Text(a.Principal), Text(a.Host), a.Operation, a.Permission})
 	}
-	for _, r := range resources {
-		for _, a := range r.ACLs {
-			acls = append(acls, ACL{
-				ResourceType: r.ResourceType, Resource: Text(r.ResourceName), PatternType: r.ResourcePatternType,
-				Principal: Text(a.Principal), Host: Text(a.Host), Operation: a.Operation, Permission: a.PermissionType,
-			})
-		}
-	}
-	return acls, true, wrapf(err, "read the ACLs")
+	return acls, enforced, wrapf(err, "read the ACLs")
 }
 
 // addACLs creates ACLs. Those on the cluster come last, since they may take away the permission to continue. Otherwise
 // denials come first, so that an interrupted restore grants no more than the backup does.
 func (c *client) addACLs(acls []ACL) error {
-	var denials, others, onCluster []kmsg.CreateACLsRequestCreation
+	var denials, others, onCluster []metadata.ACL
 	for _, a := range acls {
-		creation := kmsg.CreateACLsRequestCreation{
-			ResourceType: a.ResourceType, ResourceName: string(a.Resource), ResourcePatternType: a.PatternType,
-			Principal: string(a.Principal), Host: string(a.Host), Operation: a.Operation, PermissionType: a.Permission,
+		creation := metadata.ACL{
+			ResourcePattern: metadata.ResourcePattern{Resource: a.ResourceType, Name: string(a.Resource), Pattern: a.PatternType},
+			Principal:       string(a.Principal), Host: string(a.Host), Operation: a.Operation, Permission: a.Permission,
 		}
 		switch {
 		case a.ResourceType == kmsg.ACLResourceTypeCluster:
@@ -115,20 +104,11 @@ func (c *client) addACLs(acls []ACL) error {
 			others = append(others, creation)
 		}
 	}
-	batches := slices.Collect(slices.Chunk(append(denials, others...), aclsPerRequest))
-	batches = slices.AppendSeq(batches, slices.Chunk(onCluster, aclsPerRequest))
-	for _, batch := range batches {
-		resp, err := send[*kmsg.CreateACLsResponse](c, c.node, &kmsg.CreateACLsRequest{Creations: batch})
-		if err != nil {
-			return err
-		}
-		for _, r := range resp.Results {
-			if err := kclient.BrokerError(r.ErrorCode, r.ErrorMessage); err != nil {
-				return wrapf(err, "restore the ACLs")
-			}
-		}
+	err := clustermeta.CreateACLs(c.admin(), append(denials, others...))
+	if err == nil {
+		err = clustermeta.CreateACLs(c.admin(), onCluster)
 	}
-	return nil
+	return wrapf(err, "restore the ACLs")
 }
 
 func (c *client) describeQuotas() (quotas []Quota, err error) {

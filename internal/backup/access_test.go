@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
@@ -22,7 +23,7 @@ func (r *aclRecorder) Request(_ int32, req kmsg.Request) (kmsg.Response, error) 
 func TestDenialsAreRestoredFirst(t *testing.T) {
 	var created aclRecorder
 	c := newClient(&Env{Runtime: kclient.Immediate{}, Cluster: &created})
-	acls := append(slices.Repeat([]ACL{{Permission: kmsg.ACLPermissionTypeAllow}}, aclsPerRequest), ACL{Permission: kmsg.ACLPermissionTypeDeny})
+	acls := append(slices.Repeat([]ACL{{Permission: kmsg.ACLPermissionTypeAllow}}, clustermeta.ACLsPerRequest), ACL{Permission: kmsg.ACLPermissionTypeDeny})
 	err := c.addACLs(acls)
 	if at := slices.Index(created, kmsg.ACLPermissionTypeDeny); err != nil || at != 0 || len(created) != len(acls) {
 		t.Errorf("the denial is at %d of %d: %v", at, len(created), err)

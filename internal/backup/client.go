@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -138,18 +139,8 @@ func orEmpty(s *string) string { return *cmp.Or(s, new(string)) }
 
 // featureLevel returns the cluster's level, or 0 if it is not a pawl cluster.
 func (c *client) featureLevel() (metadata.FeatureLevel, error) {
-	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = "pawl", "backup"
-	resp, err := send[*kmsg.ApiVersionsResponse](c, c.node, req)
-	if err != nil {
-		return 0, err
-	}
-	for _, f := range resp.FinalizedFeatures {
-		if f.Name == metadata.FeatureName {
-			return metadata.FeatureLevel(f.MaxVersionLevel), nil
-		}
-	}
-	return 0, kerr.ErrorForCode(resp.ErrorCode)
+	features, err := clustermeta.ReadFeatures(c.admin(), "backup")
+	return features.Level, err
 }
 
 // checkFeatureLevel returns an error unless the cluster supports backups.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/objstore"
 )
@@ -274,7 +275,7 @@ func (c *creation) copyCut(cut *cut) (*Manifest, error) {
 	m.TopicDefaults = Settings{}
 	for i := range m.Topics {
 		t := &m.Topics[i]
-		t.Settings, t.Inherited = settings[t.Name].own.portable(), settings[t.Name].inherited.only(cleanupSettings)
+		t.Settings, t.Inherited = settings[t.Name].own.portable(), settings[t.Name].inherited.only(clustermeta.CleanupSettings)
 		maps.Copy(m.TopicDefaults, settings[t.Name].inherited)
 		for j := range t.Partitions {
 			// Note the size of a copy that was made from scratch, so that later backups can tell how much it has grown.

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -61,18 +60,13 @@ func (c *client) readOffsets(topo *topology, share bool) ([]groupOffset, error) 
 }
 
 func (c *client) listGroups(node, shard int32, share bool) (groups []string, err error) {
-	req := kmsg.NewPtrListGroupsRequest()
-	backupwire.SetShard(&req.UnknownTags, shard)
-	resp, err := send[*kmsg.ListGroupsResponse](c, node, req)
-	if err != nil {
-		return nil, err
-	}
-	for _, g := range resp.Groups {
-		if strings.EqualFold(g.GroupType, "share") == share {
-			groups = append(groups, g.Group)
+	listed, err := clustermeta.ListGroups(c.Client, node, shard)
+	for _, g := range listed {
+		if (g.Type == kclient.Share) == share {
+			groups = append(groups, g.ID)
 		}
 	}
-	return groups, kerr.ErrorForCode(resp.ErrorCode)
+	return groups, err
 }
 
 // collectGroups builds the list of groups for the backup's manifest m, in which the topics must already be filled in.
@@ -135,22 +129,15 @@ func (c *client) checkMayRestore(g Group) error {
 	return c.admin().AlterConfigs(kmsg.ConfigResourceTypeGroupConfig, string(g.ID), nil, validateOnly)
 }
 
-// writeOffsets sets a group's offsets in one topic, without leader epochs: those of restored partitions start again.
+// writeOffsets sets a group's offsets in one topic.
 func (c *client) writeOffsets(group string, share bool, topic *kclient.Topic, offsets []Offset) error {
 	var entries []kclient.GroupOffset
 	for _, o := range offsets {
 		tp := kclient.TopicPartition{Topic: topic.Name, Partition: o.Partition}
 		entries = append(entries, kclient.GroupOffset{TopicPartition: tp, TopicID: topic.ID, Offset: int64(o.Offset), Metadata: string(o.Metadata)})
 	}
-	node, err := c.FindCoordinator(c.node, group)
-	switch {
-	case err != nil:
-	case share:
-		err = c.AlterShareOffsets(node, group, entries)
-	default:
-		err = c.Commit(node, kclient.Committer{Group: group, Generation: -1}, entries)
-	}
-	if errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.NonEmptyGroup) || errors.Is(err, kerr.RebalanceInProgress) {
+	err := clustermeta.WriteOffsets(c.admin(), group, share, entries)
+	if clustermeta.HasMembers(err) {
 		return fmt.Errorf("group %q has members or pending dead letters; stop its members and repeat the command, or add --skip-offsets", group)
 	}
 	return wrapf(err, "restore the offsets of group %q", group)

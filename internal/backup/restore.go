@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/logcopy"
 	"github.com/pawlbroker/pawl/internal/registry"
@@ -140,7 +141,7 @@ func (r *restoration) validateTopic(t *TopicPlan) (Settings, error) {
 	for name, value := range t.settings.inherited { //pawl:unordered each by itself
 		switch _, isOwn := settings[name]; {
 		case isOwn || effective[name] == value:
-		case slices.Contains(recordSettings, name):
+		case slices.Contains(clustermeta.RecordSettings, name):
 			settings[name] = value
 		default:
 			t.otherDefaults[name] = effective[name]

@@ -12,14 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/clustermeta"
 )
-
-// recordSettings decide which records a topic accepts and keeps, and in what form. A restored topic gets their values
-// even if it had inherited them. The other settings suit a cluster's size and disks, so they follow the new cluster.
-var recordSettings = append([]string{
-	"compression.type", "delete.retention.ms", "max.compaction.lag.ms", "max.decompressed.message.bytes", "max.message.bytes",
-	"message.timestamp.after.max.ms", "message.timestamp.before.max.ms", "message.timestamp.type", "min.compaction.lag.ms",
-}, cleanupSettings...)
 
 // inheritedBy returns the defaults that applied to a topic, as far as the backup records them.
 func (m *Manifest) inheritedBy(t *Topic) Settings {
@@ -93,7 +87,7 @@ func (r *restoration) defaultsWarnings() (warnings []string) {
 	isAdded := func(s metadata.Synonym) bool { return r.brokerSettings.added[s.Name] != "" }
 	for _, name := range r.manifest.TopicDefaults.names() {
 		changed := slices.DeleteFunc(slices.Clone(missing), func(t *TopicPlan) bool { return t.otherDefaults[name] == "" })
-		if len(changed) > 0 && !slices.ContainsFunc(brokerDefaults(name), isAdded) {
+		if len(changed) > 0 && !slices.ContainsFunc(clustermeta.BrokerDefaults(name), isAdded) {
 			warnings = append(warnings, fmt.Sprintf("%s changes from %s to this cluster's default of %s in %d of the topics, such as %s; to keep it, add --set %[1]s=%[2]s",
 				name, r.manifest.TopicDefaults[name], changed[0].otherDefaults[name], len(changed), changed[0].Name))
 		}

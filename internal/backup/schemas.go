@@ -4,33 +4,19 @@ package backup
 
 import (
 	"context" //pawl:allow sync contexts are only passed on to Send and Backoff
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/registry"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 	"github.com/pawlbroker/pawl/internal/registry/schema"
 )
-
-// useRegistry calls f with a client that sends its requests to c.node. Like c, that client does not retry.
-func (c *client) useRegistry(f func(context.Context, *registry.Client) error) error {
-	err := f(context.Background(), &registry.Client{
-		Send: func(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
-			return send[kmsg.Response](c, c.node, req)
-		},
-		Backoff: func(context.Context, int) error { return kclient.ErrGaveUp },
-	})
-	if errors.Is(err, registry.ErrUnavailable) || errors.Is(err, registry.ErrOutcomeUnknown) {
-		return kclient.Transient(err)
-	}
-	return err
-}
 
 // hasRegistry reports whether the registry's topic exists, whatever the ACLs on it.
 func (c *client) hasRegistry() (bool, error) {
@@ -42,12 +28,12 @@ func (c *client) hasRegistry() (bool, error) {
 	return level >= metadata.LevelSchemas, err
 }
 
-// readRegistry is like useRegistry, but does nothing if the cluster has no registry. The backup of such a cluster
+// readRegistry calls read, unless the cluster has no registry. The backup of such a cluster
 // therefore needs no permission to read schemas.
 func (c *client) readRegistry(read func(context.Context, *registry.Client) error) error {
 	exists, err := c.hasRegistry()
 	if err == nil && exists {
-		err = c.useRegistry(read)
+		err = clustermeta.UseRegistry(c.admin(), read)
 	}
 	return wrapf(err, "read the schemas in topic %s", metadata.Schemas)
 }
@@ -190,7 +176,7 @@ func (r *restoration) restoreSchemas(*topology) error {
 }
 
 func (r *restoration) writeSchemas(validateOnly bool) error {
-	err := r.client.useRegistry(func(ctx context.Context, c *registry.Client) error { return c.Restore(ctx, r.schemas, validateOnly) })
+	err := clustermeta.UseRegistry(r.client.admin(), func(ctx context.Context, c *registry.Client) error { return c.Restore(ctx, r.schemas, validateOnly) })
 	if registrywire.CodeOf(err) == registrywire.NotPermitted {
 		advice := "restore into a cluster whose registry is empty, or, if no stored record uses this registry's ids, " +
 			"reset it with pawl topic delete " + metadata.Schemas + " --force --brokers TARGET"

@@ -200,8 +200,9 @@ var importTable = map[string]string{
 	"internal/kclient/franz":   "broker/clock internal/kclient storage/record",
 
 	// Backup and restore, which the commands and the simulator run.
-	"internal/backup":            "broker/clock broker/health broker/metadata internal/backup/backupwire internal/objstore storage storage/assert storage/codec storage/record internal/registry internal/registry/registrywire internal/registry/schema internal/kclient internal/logcopy",
+	"internal/backup":            "broker/clock broker/metadata internal/backup/backupwire internal/objstore storage storage/assert storage/codec storage/record internal/registry internal/registry/registrywire internal/registry/schema internal/kclient internal/logcopy internal/clustermeta",
 	"internal/backup/backupwire": "",
+	"internal/clustermeta":       "broker/health broker/metadata internal/backup/backupwire internal/kclient internal/registry",
 	"internal/logcopy":           "broker/clock internal/backup/backupwire internal/kclient storage storage/record",
 
 	"internal/link":          "broker/clock broker/metadata internal/kclient internal/link/linkwire storage/assert storage/record broker/wire",

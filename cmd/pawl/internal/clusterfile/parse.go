@@ -15,7 +15,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/textfile"
-	"github.com/pawlbroker/pawl/internal/backup"
+	"github.com/pawlbroker/pawl/internal/clustermeta"
 )
 
 const maxFileBytes = 16 << 20
@@ -85,7 +85,7 @@ func (p *parser) settings(section field) settings {
 	return byName(p.fields(section.value), func(f field) setting {
 		if isSecret(f.name) {
 			p.fail(f.key, "%s is a secret that brokers do not reveal, so it cannot be compared: set it outside this file", f.name)
-		} else if !backup.IsPortable(f.name) {
+		} else if !clustermeta.IsPortable(f.name) {
 			p.fail(f.key, "%s is maintained by other commands: remove it from the file", f.name)
 		}
 		var items []string

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/backup"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
@@ -94,7 +94,7 @@ func (c *cluster) readSettings(s *snapshot, kind kmsg.ConfigResourceType, source
 		all[r.ResourceName] = settings{}
 		for _, e := range r.Configs {
 			s.types[e.Name] = metadata.ConfigType(e.ConfigType)
-			if metadata.ConfigSource(e.Source) == source && e.Value != nil && !isSecret(e.Name) && backup.IsPortable(e.Name) {
+			if metadata.ConfigSource(e.Source) == source && e.Value != nil && !isSecret(e.Name) && clustermeta.IsPortable(e.Name) {
 				all[r.ResourceName][e.Name] = setting{value: *e.Value}
 			}
 		}
