@@ -22,8 +22,9 @@ type Env struct {
 	// Connect returns a new client of the destination that has all permissions.
 	Connect func() (Conn, error)
 	// Dial returns a new client of a source. secret is metadata.Link.Secret.
-	Dial func(bootstrap []string, secret []byte) (Conn, error)
-	Log  *slog.Logger
+	Dial   func(bootstrap []string, secret []byte) (Conn, error)
+	Log    *slog.Logger
+	Tuning Tuning
 }
 
 // Conn is a client that connects on demand, and that tasks may share. It has three connections to each broker: for

@@ -1,0 +1,81 @@
+package link
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// checkpoint is what the metadata holds about a mirror's partition, as JSON. It is stored before the appends that it
+// describes, so it holds for the log of any replica.
+type checkpoint struct {
+	// Epoch is the source's leader epoch of the last fetched batch, or NoEpoch.
+	Epoch record.LeaderEpoch `json:"epoch"`
+	// First is the source's log start offset when the copy began, which becomes the mirror's.
+	First record.Offset `json:"first,omitempty"`
+	// [SkipFrom, SkipTo) is the last range that the source had deleted before it was copied. At first it is [0, First).
+	SkipFrom record.Offset `json:"skip_from,omitempty"`
+	SkipTo   record.Offset `json:"skip_to,omitempty"`
+	// Lost counts the skipped offsets from First on.
+	Lost int64 `json:"lost,omitempty"`
+
+	// Clean is the copy's storage.Compaction.Clean, if the source is pawl.
+	Clean record.Offset `json:"clean,omitempty"`
+	// Reached is a recent sample that the copy has reached. It is kept up only for compacted topics.
+	Reached          sample `json:"reached"`
+	MissedTombstones bool   `json:"missed_tombstones,omitempty"`
+
+	// Failure says how the source has diverged. It is final.
+	Failure string `json:"failure,omitempty"`
+}
+
+// sample is a last stable offset of the source. The records from there on became stable after Time.
+type sample struct {
+	Offset record.Offset    `json:"offset"`
+	Time   record.Timestamp `json:"time"`
+}
+
+func (p *pair) loadCheckpoint(image metadata.Image) {
+	stored := image.MirrorCheckpoint(p.topic.ID, p.mirror.Partition)
+	p.checkpoint, p.version = checkpoint{Epoch: record.NoEpoch}, stored.Version
+	if stored.Version > 0 {
+		if err := json.Unmarshal(stored.Data, &p.checkpoint); err != nil {
+			p.fail(fmt.Errorf("read the link's checkpoint: %w", err))
+		}
+	}
+}
+
+// copiedEnd returns the end of the mirror, without a skipped range in which it ends.
+func (p *pair) copiedEnd() record.Offset {
+	if p.end <= p.checkpoint.SkipTo {
+		return min(p.end, p.checkpoint.SkipFrom)
+	}
+	return p.end
+}
+
+// saveCheckpoints fails a pair whose leader or checkpoint has changed.
+func (s *session) saveCheckpoints(pairs []*pair) {
+	const perRequest = 1000
+	for pairs := range slices.Chunk(healthy(pairs), perRequest) {
+		change := linkwire.Change{Action: linkwire.Checkpoint}
+		for _, p := range pairs {
+			data, _ := json.Marshal(p.checkpoint) // cannot fail for this type
+			change.Checkpoints = append(change.Checkpoints, linkwire.CheckpointChange{Position: p.position(), Index: p.mirror.Partition, Data: data})
+		}
+		changed, err := s.change(change)
+		for i, p := range pairs {
+			if err != nil || slices.Contains(changed.Rejected, i) {
+				p.fail(fmt.Errorf("store the link's checkpoint: %w", cmp.Or[error](err, kerr.FencedLeaderEpoch)))
+			} else {
+				p.version++
+			}
+		}
+	}
+}

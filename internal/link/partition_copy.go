@@ -1,0 +1,153 @@
+package link
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/internal/kclient/aborted"
+	"github.com/pawlbroker/pawl/internal/logcopy"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// partitionCopy is one attempt to copy a partition, which lasts until its first error. It belongs to one task at a
+// time, and makes no requests.
+type partitionCopy struct {
+	*pair
+	led   *ledPartition
+	queue logcopy.Queue // fetched, and not appended yet
+	saved checkpoint    // pair.checkpoint as it is stored
+
+	observedAt clock.Instant // when sourceStable was read; 0 before that
+	// target is the oldest sample that the mirror had not reached when it was taken, and reached the newest that it has.
+	target, reached     sample
+	targetAt, reachedAt clock.Instant
+
+	compacted             bool
+	deleteRetentionMillis int64
+}
+
+func pairsOf(copies []*partitionCopy) (pairs []*pair) {
+	for _, c := range copies {
+		pairs = append(pairs, c.pair)
+	}
+	return pairs
+}
+
+// begin positions the copy after checkHistory, and skips what the source has deleted.
+func (c *partitionCopy) begin(now record.Timestamp) {
+	cp := &c.checkpoint
+	c.saved, c.queue = *cp, logcopy.NewQueue(c.end)
+	switch from := c.fetchOffset(); {
+	case c.version == 0:
+		cp.First, cp.SkipTo, cp.Reached = c.sourceStart, c.sourceStart, sample{Time: now}
+	case c.sourceStart > from:
+		cp.SkipFrom, cp.SkipTo = c.copiedEnd(), c.sourceStart
+		cp.Lost += int64(c.sourceStart - from)
+		cp.MissedTombstones = cp.MissedTombstones || c.compacted && cp.SkipFrom > c.start
+	}
+	if cp.Reached.Offset <= c.end { // otherwise an unclean election has truncated the mirror
+		c.reached = cp.Reached
+	}
+}
+
+// fetchOffset is beyond the queue while a skipped range is not filled yet. That waits for the next batch, which may
+// begin within the range.
+func (c *partitionCopy) fetchOffset() record.Offset { return max(c.queue.Next, c.checkpoint.SkipTo) }
+
+func (c *partitionCopy) hasBacklog() bool { return c.fetchOffset() < c.sourceStable }
+
+// add queues the committed batches of a response that has arrived now, with gaps for all other offsets.
+func (c *partitionCopy) add(p *logcopy.Fetched, now record.Timestamp) error {
+	source, err := logcopy.CompactionOf(p)
+	if err = cmp.Or(fetchError(p), checkOffset(p.LastStableOffset), err); err != nil {
+		return fmt.Errorf("offset %d: %w", c.fetchOffset(), err)
+	}
+	c.sourceStable, c.sourceEnd = record.Offset(p.LastStableOffset), record.Offset(p.HighWatermark)
+	from, wasEmpty := c.fetchOffset(), c.checkpoint.Epoch == record.NoEpoch
+	next, hasHoles, err := c.addBatches(p)
+	if next > from {
+		c.trackTombstones(source, from, wasEmpty, hasHoles, now)
+		err = nil // the next fetch begins with the bad batch
+	}
+	if next > from || from == c.sourceEnd {
+		c.queue.SkipTo(next)
+	}
+	return err
+}
+
+// addBatches returns the offset after the last good batch, and whether compaction has removed records before it.
+func (c *partitionCopy) addBatches(p *logcopy.Fetched) (next record.Offset, hasHoles bool, _ error) {
+	next = c.fetchOffset()
+	filter := aborted.NewFilter(p.AbortedTransactions)
+	for b, err := range logcopy.Batches(p) {
+		if errors.Is(err, record.ErrMagic) {
+			err = fmt.Errorf("%w; a link needs format 2, which Kafka writes since 0.11", err)
+		} else if err == nil && b.LeaderEpoch() > c.source.epoch { // the CRC does not cover it
+			err = fmt.Errorf("%w: leader epoch %d", record.ErrCorrupt, b.LeaderEpoch())
+		}
+		if err != nil {
+			return next, hasHoles, fmt.Errorf("offset %d: %w", next, err)
+		}
+		switch skip := filter.ShouldSkip(b) || b.Count() == 0; {
+		case b.NextOffset() <= next || b.NextOffset() > c.sourceStable:
+			continue
+		case !skip && b.BaseOffset() < c.queue.Next:
+			return next, hasHoles, &divergence{b.BaseOffset(), "a batch of the source spans the end of the mirror"}
+		case !skip:
+			c.queue.Add(b)
+		}
+		hasHoles = hasHoles || b.BaseOffset() > next || b.Count() <= b.LastOffsetDelta()
+		next, c.checkpoint.Epoch = b.NextOffset(), max(c.checkpoint.Epoch, b.LeaderEpoch())
+	}
+	return next, hasHoles, nil
+}
+
+// trackTombstones notes whether the batches from an offset on may lack a tombstone for a value that the mirror has.
+// Pawl tells how far it has purged them. Kafka keeps one for delete.retention.ms after it has become stable.
+func (c *partitionCopy) trackTombstones(source storage.Compaction, from record.Offset, wasEmpty, hasHoles bool, now record.Timestamp) {
+	own := storage.Compaction{Clean: c.checkpoint.Clean}
+	missed := own.MissesTombstones(source, from)
+	if source == (storage.Compaction{}) {
+		missed = hasHoles && int64(now-c.reached.Time) >= c.deleteRetentionMillis
+	}
+	if missed && !wasEmpty {
+		c.checkpoint.MissedTombstones = true
+	}
+	c.checkpoint.Clean = own.Extended(source, from, from, wasEmpty).Clean
+}
+
+// observe notes that sourceStable is from a fetch that was sent and has arrived at the given times.
+func (c *partitionCopy) observe(sent record.Timestamp, arrived clock.Instant) {
+	c.observedAt = arrived
+	if c.end >= c.target.Offset {
+		c.target, c.targetAt = sample{c.sourceStable, sent}, arrived
+	}
+	c.advanceEnd(c.end)
+}
+
+// minSampleMillis is the least time between checkpoints that only renew checkpoint.Reached.
+const minSampleMillis = 60_000
+
+// advanceEnd notes that the mirror's records are committed up to end.
+func (c *partitionCopy) advanceEnd(end record.Offset) {
+	if c.end = end; end < c.target.Offset {
+		return
+	}
+	c.reached, c.reachedAt = c.target, c.targetAt
+	if c.compacted && int64(c.reached.Time-c.checkpoint.Reached.Time) > max(c.deleteRetentionMillis/4, minSampleMillis) {
+		c.checkpoint.Reached = c.reached
+	}
+}
+
+// publish needs Env.Lock.
+func (c *partitionCopy) publish() {
+	if l := c.led; c.err == nil && c.observedAt != 0 {
+		l.last, l.observedAt, l.caughtUpAt = *c.pair, c.observedAt, max(l.caughtUpAt, c.reachedAt)
+		if c.queue.Empty() {
+			l.err, l.backoff = nil, 0
+		}
+	}
+}

@@ -1,0 +1,249 @@
+package link
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Promotion is the result of Promote. It has changed nothing if it has Blockers.
+type Promotion struct {
+	Topics   []string `json:"topics"` // those that are promoted
+	Blockers []string `json:"blockers,omitempty"`
+	// Permanent says that waiting does not remove the blockers.
+	Permanent bool `json:"permanent,omitempty"`
+	// Warnings name the records that the source had deleted before they were copied.
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+type promoteArgs struct {
+	Link   string
+	Topics []string
+}
+
+// ErrBlocked accompanies a Promotion with Blockers.
+var ErrBlocked = errors.New("promotion could lose data")
+
+// Promote makes mirrors writable once they have everything that the source has, and the source is no longer in use.
+// If no topic is named, it takes all and stops the link. It begins no further attempt after the timeout.
+func Promote(c *kclient.Client, name string, topics []string, timeout time.Duration) (Promotion, error) {
+	began := c.Runtime.Now()
+	for known := false; ; {
+		var result Promotion
+		var err error
+		if !known {
+			_, err = describeTopics(c, name, topics)
+			known = err == nil
+		}
+		if known {
+			err = callSyncer(c, linkwire.OpPromote, promoteArgs{name, topics}, &result)
+		}
+		if err == nil && len(result.Blockers) == 0 {
+			awaitBrokers(c)
+			return result, nil
+		}
+		isFinal := result.Permanent || err != nil && !kclient.Retriable(err)
+		if isFinal || c.Runtime.Now().Sub(began) >= timeout || c.Runtime.Sleep(100*time.Millisecond) != nil {
+			return result, cmp.Or(err, ErrBlocked)
+		}
+	}
+}
+
+// promoter makes one attempt at a promotion. It relies on nothing that the fetchers have reported.
+type promoter struct {
+	session
+	whole  bool
+	topics []*metadata.Topic // those that are still read-only
+	pairs  []*pair
+	result Promotion
+}
+
+func (e *Engine) promote(args promoteArgs) (Promotion, error) {
+	image := e.env.Image()
+	l, ok := image.Link(args.Link)
+	if !ok {
+		return Promotion{}, kclient.Transient(noLink(args.Link))
+	}
+	p := &promoter{session: session{env: e.env, link: l}, whole: len(args.Topics) == 0}
+	defer p.close()
+	if err := p.choose(image, args.Topics); err != nil {
+		return Promotion{}, err
+	}
+	var err error
+	switch r := e.runnerOf(l); {
+	case p.blocked():
+		p.result.Permanent = true
+	case l.State == metadata.LinkStopped || !p.whole && len(p.topics) == 0: // an earlier attempt has succeeded
+	case r == nil || Syncer(image) != e.env.Node:
+		err = retriablef("node %d does not run link %s yet", e.env.Node, l.Name)
+	default:
+		err = p.run(r)
+	}
+	if p.blocked() {
+		p.result.Topics = nil
+	}
+	p.result.Blockers, p.result.Warnings = abridge(p.result.Blockers), abridge(p.result.Warnings)
+	return p.result, err
+}
+
+func abridge(lines []string) []string {
+	const maxLines = 50
+	if len(lines) <= maxLines {
+		return lines
+	}
+	return append(lines[:maxLines], fmt.Sprintf("and %d more", len(lines)-maxLines))
+}
+
+func (p *promoter) block(format string, args ...any) {
+	p.result.Blockers = append(p.result.Blockers, fmt.Sprintf(format, args...))
+}
+
+func (p *promoter) blocked() bool { return len(p.result.Blockers) > 0 }
+
+const recopyAdvice = "delete the topic here to copy it again, or accept it as it is with pawl link failover"
+
+// choose finds the mirrors to promote, and the blockers that the metadata shows.
+func (p *promoter) choose(image metadata.Image, names []string) error {
+	for _, name := range names {
+		if t, ok := image.Topic(name); !ok || t.Mirror == nil || t.Mirror.Link != p.link.ID {
+			return retriablef("link %s does not mirror topic %q", p.link.Name, name)
+		}
+	}
+	if p.link.State == metadata.LinkPaused {
+		p.block("the link is paused; run pawl link resume %s", p.link.Name)
+	}
+	for t := range image.Mirrors(p.link.ID) {
+		switch state := t.Mirror.State; {
+		case !p.whole && !slices.Contains(names, t.Name):
+		case state == metadata.MirrorFailed:
+			p.block("topic %s has failed: %s; %s", t.Name, t.Mirror.Reason, recopyAdvice)
+		case state == metadata.MirrorFailedOver:
+			if !p.whole || p.link.State == metadata.LinkStopped {
+				p.block("topic %s has already failed over", t.Name)
+			}
+		case state == metadata.MirrorPromoted:
+			p.result.Topics = append(p.result.Topics, t.Name)
+		default:
+			p.result.Topics, p.topics = append(p.result.Topics, t.Name), append(p.topics, t)
+			for partition := range image.Partitions(t.ID) {
+				pair := newPair(t, partition)
+				pair.loadCheckpoint(image)
+				p.pairs = append(p.pairs, pair)
+			}
+		}
+	}
+	p.checkCheckpoints()
+	return nil
+}
+
+func (p *promoter) checkCheckpoints() {
+	p.result.Warnings = nil
+	for _, pair := range p.pairs {
+		switch cp, name := pair.checkpoint, pair.mirror.TopicPartition; {
+		case cp.Failure != "":
+			p.block("partition %v: %s; %s", name, cp.Failure, recopyAdvice)
+		case cp.MissedTombstones:
+			p.block("partition %v may have keys whose tombstones the source removed before they were copied; %s", name, recopyAdvice)
+		case cp.Lost > 0:
+			p.result.Warnings = append(p.result.Warnings,
+				fmt.Sprintf("partition %v lacks %d offsets below %d, which the source deleted before they were copied", name, cp.Lost, cp.SkipTo))
+		}
+	}
+}
+
+func (p *promoter) run(r *runner) error {
+	if err := p.open(); err != nil {
+		return err
+	}
+	if err := p.locate(p.pairs); err != nil {
+		return err
+	}
+	p.onSource().logEnds(p.pairs, func(pair *pair, end record.Offset) { pair.sourceEnd = end })
+	if err := p.env.Sleep(p.env.Tuning.Quiet); err != nil {
+		return err
+	}
+	if p.checkEnds(); p.blocked() {
+		return nil
+	}
+	if !r.lockSync() {
+		return retriablef("link %s has changed", p.link.Name)
+	}
+	defer r.unlockSync()
+	l, err := p.advanceEpoch() // the image now has the checkpoints of all copied records too
+	if err != nil {
+		return err
+	}
+	p.checkHistory(p.pairs)
+	change := linkwire.Change{Action: linkwire.Promote, Fence: linkwire.FenceFor(l), Whole: p.whole}
+	if p.result.Blockers, err = newSyncer(p.env, l, p.spec, p.source, p.fenced(change.Fence)).final(p.topics, p.whole); err != nil {
+		return err
+	}
+	p.checkCheckpoints()
+	for _, pair := range healthy(p.pairs) {
+		if pair.start < pair.checkpoint.First {
+			pair.fail(errors.New("the mirror does not have its log start offset yet"))
+		}
+		if skipTo := pair.checkpoint.SkipTo; pair.sourceStart < skipTo {
+			pair.fail(fmt.Errorf("the source has records below offset %d again, which it had deleted; %s", skipTo, recopyAdvice))
+		}
+	}
+	if p.checkEnds(); p.blocked() {
+		return nil
+	}
+	for _, t := range p.topics {
+		change.Topics = append(change.Topics, linkwire.Topic{ID: t.ID, Partitions: t.Partitions})
+	}
+	_, err = Change(p.dest, int32(p.env.Node), change)
+	return err
+}
+
+// checkEnds adds a blocker for each partition that has failed, has grown since the last reading, or is incomplete.
+func (p *promoter) checkEnds() {
+	var before []pair
+	for _, pair := range p.pairs {
+		before = append(before, *pair)
+	}
+	_ = p.locate(p.pairs) // each pair has the error too
+	p.loadEnds(p.pairs)
+	for i, pair := range p.pairs {
+		switch name := pair.mirror.TopicPartition; {
+		case pair.err != nil:
+			p.block("partition %v: %v", name, pair.err)
+		case pair.source != before[i].source:
+			p.block("partition %v has changed its leader on the source", name)
+		case pair.sourceEnd != before[i].sourceEnd:
+			p.block("partition %v is still being written on the source: its end moved from %d to %d", name, before[i].sourceEnd, pair.sourceEnd)
+		case pair.sourceStable < pair.sourceEnd:
+			p.block("partition %v has %s on the source, from offset %d", name, p.describeUnstable(pair), pair.sourceStable)
+		case pair.end != pair.sourceEnd:
+			p.block("partition %v is copied up to offset %d, and the source ends at %d", name, pair.end, pair.sourceEnd)
+		}
+	}
+}
+
+// describeUnstable names what holds back the source's last stable offset. It asks only for the first few blockers.
+func (p *promoter) describeUnstable(pair *pair) string {
+	const maxLookups, unknown = 10, "an open transaction or unreplicated records"
+	if len(p.result.Blockers) >= maxLookups {
+		return unknown
+	}
+	topics := []kmsg.DescribeProducersRequestTopic{{Topic: pair.topic.Name, Partitions: []int32{pair.source.Partition}}}
+	resp, err := kclient.Send[*kmsg.DescribeProducersResponse](p.source, pair.source.Leader, &kmsg.DescribeProducersRequest{Topics: topics})
+	if err == nil && len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 {
+		for _, producer := range resp.Topics[0].Partitions[0].ActiveProducers {
+			if first := record.Offset(producer.CurrentTxnStartOffset); first >= 0 && first <= pair.sourceStable {
+				return fmt.Sprintf("an open transaction of producer %d", producer.ProducerID)
+			}
+		}
+	}
+	return unknown
+}
