@@ -7,7 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
 func TestSecretSettingsAreRedacted(t *testing.T) {
@@ -48,5 +50,21 @@ func TestExportedKeysAreRedacted(t *testing.T) {
 	resp := &kmsg.DescribeUserSCRAMCredentialsResponse{Results: []kmsg.DescribeUserSCRAMCredentialsResponseResult{{CredentialInfos: infos}}}
 	if bytes.Contains(appendRedacted(nil, resp), key) || !bytes.Contains(resp.AppendTo(nil), key) {
 		t.Error("the key is recorded, or the response was modified")
+	}
+}
+
+func TestLinkCredentialsAreRedacted(t *testing.T) {
+	password := []byte("password")
+	credentials := bytes.Repeat(password, 100)
+	change := linkwire.Change{Secret: credentials}.Request()
+	call := linkwire.Call{Secret: credentials}.Request()
+	call.Version = 4
+	for _, req := range []kmsg.Request{
+		change, call, &kmsg.EnvelopeRequest{RequestData: wire.AppendRequest(nil, 0, "", change)[wire.PrefixSize:]},
+		&wire.QuorumMessages{Messages: [][]byte{metadata.Encode([]metadata.Record{&metadata.Link{Secret: credentials}})}},
+	} {
+		if bytes.Contains(appendRedacted(nil, req), password) || !bytes.Contains(req.AppendTo(nil), password) {
+			t.Errorf("%T: the credentials are recorded, or the request was modified", req)
+		}
 	}
 }
