@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/logcopy"
@@ -249,6 +250,9 @@ func (c *copier) trackCompaction(p *logcopy.Fetched) error {
 		assert.Reached("backup: copy begins again after purged tombstones")
 		return c.discard(errMissedTombstones)
 	case c.target.atCut && source.Reach > max(c.target.stable, from):
+		if source.Clean == 0 && !c.mayCompact() { // a cluster link's gap batches raise Reach too
+			break
+		}
 		// Compaction has looked beyond the cut, and may have removed a value in favor of one that the backup lacks.
 		assert.Reached("backup: compaction passes the cut")
 		return errCompactedAfterCut
@@ -256,6 +260,16 @@ func (c *copier) trackCompaction(p *logcopy.Fetched) error {
 	// The copy is clean only as far as both it and the leader's log are.
 	c.copy.Clean = own.Extended(source, from, from, wasEmpty).Clean
 	return nil
+}
+
+// mayCompact reports false only if the topic was not compacted before the cut, and is not now on its leader.
+func (c *copier) mayCompact() bool {
+	topic, leader := c.target.Topic, client{Client: c.client.Client, node: c.target.Leader}
+	if c.settings[topic].hasPolicy("compact") {
+		return true
+	}
+	settings, err := leader.describeSettings(kmsg.ConfigResourceTypeTopic, []string{topic})
+	return err != nil || settings[topic].hasPolicy("compact")
 }
 
 func (c *copier) reachedCut() bool { return c.target.atCut && c.copy.End >= c.target.end.offset }

@@ -11,11 +11,24 @@ import (
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
+// cleanupPolicy is a broker that describes a topic with this policy.
+type cleanupPolicy string
+
+func (p cleanupPolicy) Request(int32, kmsg.Request) (kmsg.Response, error) {
+	configs := []kmsg.DescribeConfigsResponseResourceConfig{{Name: "cleanup.policy", Value: new(string(p)), Source: kmsg.ConfigSourceDynamicTopicConfig}}
+	return &kmsg.DescribeConfigsResponse{Resources: []kmsg.DescribeConfigsResponseResource{{ResourceType: kmsg.ConfigResourceTypeTopic, Configs: configs}}}, nil
+}
+
 // The simulator seldom lets compaction pass a cut.
 func TestCompactionBeyondTheCutIsRejected(t *testing.T) {
-	for reach, want := range map[int64]error{0: nil, 12: nil, 13: errCompactedAfterCut} {
+	for _, test := range []struct {
+		reach  int64
+		policy cleanupPolicy
+		want   error
+	}{{0, "compact", nil}, {12, "compact", nil}, {13, "compact", errCompactedAfterCut}, {13, "delete", nil}} {
+		reach, want := test.reach, test.want
 		chunk, data := chunkOf("...")
-		env := &Env{Runtime: kclient.Immediate{}, Progress: func(Progress) {}}
+		env := &Env{Runtime: kclient.Immediate{}, Cluster: test.policy, Progress: func(Progress) {}}
 		c := copier{
 			creation: newCreation(env, DefaultCreateOptions()),
 			target:   copyTarget{end: listedOffset{offset: chunk.Next}, atCut: true, stable: 12},
