@@ -304,7 +304,7 @@ test-deb: ## install the Debian package on this machine, test it and remove it (
 	@$(call again,$(GO) -C workloads/internal/systemtest/packaging test -count=1 -v -timeout 30m -tags deb -run TestDebianPackage)
 
 ##@ Benchmarks
-.PHONY: bench bench-plot bench-txn bench-tls bench-s3 microbench scale-sim scale-connections scale
+.PHONY: bench bench-plot bench-txn bench-link bench-tls bench-s3 microbench scale-sim scale-connections scale
 
 bench: bin/bench $(if $(KAFKA),bin/kafka) $(if $(BASELINE),bin/pawl-$(BASELINE)) ## pawl beside the null broker, Apache Kafka (KAFKA=1; needs a JDK and Maven) and a commit (BASELINE=); Linux only; BENCH holds flags
 	bin/bench --out bin/bench.jsonl $(if $(KAFKA),--kafka 'bin/kafka/*') $(if $(BASELINE),--baseline bin/pawl-$(BASELINE)) $(BENCH)
@@ -329,6 +329,9 @@ endif
 
 bench-txn: ## transactions of pawl beside Apache Kafka (needs a JDK and Maven; BENCH_TXN holds flags for pawl bench txn)
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop -run TestTransactionSpeed ./workloads/internal/systemtest/interop -bench-txn "$(BENCH_TXN)")
+
+bench-link: ## a cluster link beside MirrorMaker 2, its lag, and the promotion of 1,000 partitions (needs a JDK, Maven and 4 times MB=2000 on disk)
+	@$(call again,$(GO) test -vet=off -count=1 -v -timeout 1h -tags interop -run TestLinkSpeed ./workloads/internal/systemtest/interop -bench-link $(or $(MB),2000))
 
 bench-tls: ## the TLS rows of make bench, with their plaintext counterparts, beside Apache Kafka
 	@$(MAKE) --no-print-directory bench KAFKA=1 BENCH="--rows 'raw-1m,fetch-1m,tls-*' --modes synced $(BENCH)"
