@@ -95,11 +95,10 @@ func (s *session) compare(pairs []*pair, comparisons map[*pair]*comparison, dead
 			continue
 		}
 		// A leader returns no records while it loads them from tiered storage, or if they are not committed yet.
-		if idle++; idle == maxIdleRounds || s.env.Sleep(s.env.Tuning.Poll) != nil {
+		if idle++; idle >= maxIdleRounds || s.env.Sleep(s.env.Tuning.Poll) != nil {
 			for _, p := range round {
 				p.fail(retriablef("the source or the mirror returns no committed records at offset %d", comparisons[p].Next))
 			}
-			idle = 0
 		}
 	}
 }

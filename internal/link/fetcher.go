@@ -93,11 +93,10 @@ func (f *fetcher) step(pause time.Duration) time.Duration {
 		arrived clock.Instant
 	)
 	fetch := func() {
-		if err = f.env.Sleep(pause); err == nil {
-			sent = f.env.Wall()
-			fetched, pause, err = logcopy.Fetch(f.source, options, positions...)
-			arrived = f.env.Now()
-		}
+		f.sleep(pause) // if the runner stops, the request fails
+		sent = f.env.Wall()
+		fetched, pause, err = logcopy.Fetch(f.source, options, positions...)
+		arrived = f.env.Now()
 	}
 	tasks := []func(){fetch, f.appendQueued}
 	_ = kclient.ForEach(f.env, len(tasks), len(tasks), func(i int) error {

@@ -84,12 +84,15 @@ func (r *runner) stop() {
 	r.close()
 }
 
-// sleep reports whether the runner is still running afterwards.
-func (r *runner) sleep(d time.Duration) bool {
-	err := r.env.Sleep(d)
-	r.env.Lock()
-	defer r.env.Unlock()
-	return err == nil && !r.stopped
+// sleep reports whether the runner is still running afterwards. It returns within a second of stop.
+func (r *runner) sleep(d time.Duration) (running bool) {
+	for ; ; d -= time.Second {
+		err := r.env.Sleep(min(d, time.Second))
+		r.env.locked(func() { running = err == nil && !r.stopped })
+		if !running || d <= time.Second {
+			return running
+		}
+	}
 }
 
 func (r *runner) assignLoop() {

@@ -1,8 +1,10 @@
 package link
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -130,7 +132,10 @@ func (e *Engine) verify(args verifyArgs) ([]verifyCursor, error) {
 	if err := s.locate(pairs); err != nil {
 		return nil, err
 	}
+	before := slices.Clone(args.Cursors)
 	s.verifyPairs(pairs, args.Cursors)
+	var err error
+	progress := false
 	for i, p := range pairs {
 		c := &args.Cursors[i]
 		switch d, diverged := errors.AsType[*divergence](p.err); {
@@ -139,11 +144,15 @@ func (e *Engine) verify(args verifyArgs) ([]verifyCursor, error) {
 		case errors.Is(p.err, errRecreated), errors.Is(p.err, kerr.UnknownTopicOrPartition) && !p.topic.Mirror.Follows(l.ID):
 			c.Difference = &Difference{c.TopicPartition, 0, p.err.Error()}
 		case p.err != nil:
-			return nil, fmt.Errorf("partition %v: %w", c.TopicPartition, p.err)
+			err = cmp.Or(err, fmt.Errorf("partition %v: %w", c.TopicPartition, p.err))
 		}
-		c.Done = p.err != nil || c.Comparison.Next >= c.Comparison.To
+		c.Done = c.Difference != nil || p.err == nil && c.Comparison.Next >= c.Comparison.To
+		progress = progress || c.Done || c.Comparison.Next > before[i].Comparison.Next
 	}
-	return args.Cursors, nil
+	if progress { // the next call meets a lasting error again
+		err = nil
+	}
+	return args.Cursors, err
 }
 
 func (s *session) verifyPairs(pairs []*pair, cursors []verifyCursor) {
@@ -152,7 +161,7 @@ func (s *session) verifyPairs(pairs []*pair, cursors []verifyCursor) {
 	comparisons := map[*pair]*comparison{}
 	for i, p := range pairs {
 		c := &cursors[i]
-		if c.Began == 0 {
+		if c.Began == 0 && p.err == nil {
 			c.Began, c.Comparison.To = s.env.Wall(), min(p.end, p.sourceStable)
 			c.Pending = int64(max(p.sourceEnd-max(c.Comparison.To, p.sourceStart), 0))
 		}
