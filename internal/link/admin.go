@@ -137,11 +137,10 @@ func describeTopics(c *kclient.Client, name string, topics []string) (Status, er
 // Failover makes one attempt to make mirrors writable without asking the source. If no topic is named, it takes all and
 // stops the link. It returns their status from just before: the source's records from each End on may be missing.
 func Failover(c *kclient.Client, name string, topics []string) (Status, error) {
-	s, err := describeTopics(c, name, topics)
+	s, err := PlanFailover(c, name, topics)
 	if err != nil {
 		return s, err
 	}
-	s.addEnds(c)
 	change := linkwire.Change{Action: linkwire.Failover, Name: name, Whole: len(topics) == 0}
 	found, _ := c.Topics(topics...) // each topic has the error too
 	for _, topic := range slices.Compact(slices.Sorted(slices.Values(topics))) {
@@ -151,6 +150,15 @@ func Failover(c *kclient.Client, name string, topics []string) (Status, error) {
 		change.Topics = append(change.Topics, linkwire.Topic{ID: found[topic].ID})
 	}
 	return s, Apply(c, change)
+}
+
+// PlanFailover returns what Failover would, and changes nothing.
+func PlanFailover(c *kclient.Client, name string, topics []string) (Status, error) {
+	s, err := describeTopics(c, name, topics)
+	if err == nil {
+		s.addEnds(c)
+	}
+	return s, err
 }
 
 // addEnds reads the high watermarks that the engines do not know, as far as their leaders respond.

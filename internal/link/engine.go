@@ -84,6 +84,8 @@ func (e *Engine) handle(call linkwire.Call) (any, error) {
 	switch call.Op {
 	case linkwire.OpStatus:
 		return withArgs(call, e.report)
+	case linkwire.OpCheck:
+		return withArgs(call, func(p Proposal) (*Plan, error) { return e.check(p, call.Secret) })
 	case linkwire.OpVerify:
 		return withArgs(call, e.verify)
 	case linkwire.OpPromote:

@@ -23,11 +23,13 @@ type Promotion struct {
 	Permanent bool `json:"permanent,omitempty"`
 	// Warnings name the records that the source had deleted before they were copied.
 	Warnings []string `json:"warnings,omitempty"`
+	Notes    []Note   `json:"notes,omitempty"` // what else was not copied
 }
 
 type promoteArgs struct {
 	Link   string
 	Topics []string
+	DryRun bool
 }
 
 // ErrBlocked accompanies a Promotion with Blockers.
@@ -36,16 +38,25 @@ var ErrBlocked = errors.New("promotion could lose data")
 // Promote makes mirrors writable once they have everything that the source has, and the source is no longer in use.
 // If no topic is named, it takes all and stops the link. It begins no further attempt after the timeout.
 func Promote(c *kclient.Client, name string, topics []string, timeout time.Duration) (Promotion, error) {
+	return promoteWithin(c, promoteArgs{Link: name, Topics: topics}, timeout)
+}
+
+// CheckPromotion is Promote without its last step, so the mirrors stay read-only.
+func CheckPromotion(c *kclient.Client, name string, topics []string, timeout time.Duration) (Promotion, error) {
+	return promoteWithin(c, promoteArgs{Link: name, Topics: topics, DryRun: true}, timeout)
+}
+
+func promoteWithin(c *kclient.Client, args promoteArgs, timeout time.Duration) (Promotion, error) {
 	began := c.Runtime.Now()
 	for known := false; ; {
 		var result Promotion
 		var err error
 		if !known {
-			_, err = describeTopics(c, name, topics)
+			_, err = describeTopics(c, args.Link, args.Topics)
 			known = err == nil
 		}
 		if known {
-			err = callSyncer(c, linkwire.OpPromote, promoteArgs{name, topics}, &result)
+			err = callSyncer(c, linkwire.OpPromote, args, &result)
 		}
 		if err == nil && len(result.Blockers) == 0 {
 			awaitBrokers(c)
@@ -62,6 +73,7 @@ func Promote(c *kclient.Client, name string, topics []string, timeout time.Durat
 type promoter struct {
 	session
 	whole  bool
+	dryRun bool
 	topics []*metadata.Topic // those that are still read-only
 	pairs  []*pair
 	result Promotion
@@ -73,7 +85,7 @@ func (e *Engine) promote(args promoteArgs) (Promotion, error) {
 	if !ok {
 		return Promotion{}, kclient.Transient(noLink(args.Link))
 	}
-	p := &promoter{session: session{env: e.env, link: l}, whole: len(args.Topics) == 0}
+	p := &promoter{session: session{env: e.env, link: l}, whole: len(args.Topics) == 0, dryRun: args.DryRun}
 	defer p.close()
 	if err := p.choose(image, args.Topics); err != nil {
 		return Promotion{}, err
@@ -184,7 +196,15 @@ func (p *promoter) run(r *runner) error {
 	}
 	p.checkHistory(p.pairs)
 	change := linkwire.Change{Action: linkwire.Promote, Fence: linkwire.FenceFor(l), Whole: p.whole}
-	if p.result.Blockers, err = newSyncer(p.env, l, p.spec, p.source, p.fenced(change.Fence)).final(p.topics, p.whole); err != nil {
+	notes, err := newSyncer(p.env, l, p.spec, &r.memory, p.source, p.fenced(change.Fence)).final(p.topics, p.whole)
+	for _, n := range notes {
+		if n.Blocking {
+			p.block("%v", n)
+		} else {
+			p.result.Notes = append(p.result.Notes, n)
+		}
+	}
+	if err != nil && !p.blocked() {
 		return err
 	}
 	p.checkCheckpoints()
@@ -196,7 +216,7 @@ func (p *promoter) run(r *runner) error {
 			pair.fail(fmt.Errorf("the source has records below offset %d again, which it had deleted; %s", skipTo, recopyAdvice))
 		}
 	}
-	if p.checkEnds(); p.blocked() {
+	if p.checkEnds(); p.blocked() || p.dryRun {
 		return nil
 	}
 	for _, t := range p.topics {

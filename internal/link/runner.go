@@ -17,7 +17,8 @@ import (
 type runner struct {
 	session
 	started clock.Instant
-	openErr error // if set, the runner has no tasks
+	openErr error      // if set, the runner has no tasks
+	memory  syncMemory // lockSync guards it
 
 	// Env.Lock guards the remaining fields.
 

@@ -51,7 +51,7 @@ func (r *runner) syncOnce(held *metadata.Link) (_ *metadata.Link, err error) {
 	}
 	source, dest := *r.source, r.fenced(linkwire.FenceFor(held))
 	source.Unreachable, dest.Unreachable = map[int32]error{}, map[int32]error{}
-	notes, err := newSyncer(r.env, held, r.spec, &source, dest).round()
+	notes, err := newSyncer(r.env, held, r.spec, &r.memory, &source, dest).round()
 	if err == nil || len(notes) > 0 {
 		r.env.locked(func() { r.notes = notes })
 	}

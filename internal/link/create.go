@@ -1,0 +1,107 @@
+package link
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
+)
+
+// Proposal is a new link, or new options for an existing one.
+type Proposal struct {
+	Name   string
+	Spec   Spec
+	Update bool
+	// Secret is metadata.Link.Secret. An update without one keeps the old, but cannot change Spec.Bootstrap.
+	Secret []byte `json:"-"`
+}
+
+// Plan is what a link would copy, and what it would not.
+type Plan struct {
+	SourceCluster string         `json:"source_cluster"`
+	Topics        []PlannedTopic `json:"topics"`
+	Groups        int            `json:"groups"`
+	ACLs          int            `json:"acls"`
+	Quotas        int            `json:"quotas"`
+	Schemas       int            `json:"schemas"`
+	Notes         []Note         `json:"notes,omitempty"`
+}
+
+// PlannedTopic is a mirror in a Plan.
+type PlannedTopic struct {
+	Name        string `json:"name"`
+	Partitions  int    `json:"partitions"`
+	Replication int16  `json:"replication"`
+}
+
+// Check has a broker examine the source with a proposal's credentials, and changes nothing. If a note prevents a new
+// link, it returns the plan together with an error.
+func Check(c *kclient.Client, p Proposal) (*Plan, error) {
+	nodes, err := activeBrokers(c)
+	plan := &Plan{}
+	if err == nil {
+		err = Call(c, nodes[0], linkwire.OpCheck, p, p.Secret, plan)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(plan.Notes, func(n Note) bool { return n.Blocking }); i >= 0 && !p.Update {
+		return plan, errors.New(plan.Notes[i].String())
+	}
+	return plan, nil
+}
+
+// Create makes one attempt to check a proposal and to apply it.
+func Create(c *kclient.Client, p Proposal) (*Plan, error) {
+	plan, err := Check(c, p)
+	if err != nil {
+		return plan, err
+	}
+	change := linkwire.Change{Action: linkwire.Create, Name: p.Name, SourceCluster: plan.SourceCluster, Spec: p.Spec.Encode(), Secret: p.Secret}
+	if p.Update {
+		change.Action = linkwire.Update
+	}
+	return plan, Apply(c, change)
+}
+
+func (e *Engine) check(p Proposal, secret []byte) (*Plan, error) {
+	proposed, err := proposedLink(e.env.Image(), p, secret)
+	if err != nil {
+		return nil, err
+	}
+	s := session{env: e.env, link: proposed}
+	defer s.close()
+	if err := s.open(); err != nil {
+		return nil, err
+	}
+	round := newSyncer(e.env, proposed, s.spec, &syncMemory{failures: int(e.env.Wall() % 1000)}, s.source, s.dest) // a retry may turn to another broker
+	round.mode = dryRun
+	_, err = round.round()
+	return &round.plan, err
+}
+
+func proposedLink(image metadata.Image, p Proposal, secret []byte) (*metadata.Link, error) {
+	existing, exists := image.Link(p.Name)
+	switch {
+	case image.FeatureLevel() < metadata.LevelLinks:
+		return nil, ErrUnsupported
+	case exists && !p.Update:
+		return nil, kclient.BrokerError(kerr.DuplicateResource.Code, new("link "+p.Name+" already exists; pawl link update changes it"))
+	case !p.Update:
+		return &metadata.Link{Name: p.Name, Spec: p.Spec.Encode(), Secret: secret}, nil
+	case !exists:
+		return nil, noLink(p.Name)
+	}
+	l := *existing
+	l.Spec = p.Spec.Encode()
+	if len(secret) > 0 {
+		l.Secret = secret
+	} else if old, _ := ParseSpec(existing.Spec); !slices.Equal(old.Bootstrap, p.Spec.Bootstrap) {
+		return nil, errors.New("a link's credentials are not sent to other brokers: give them again")
+	}
+	return &l, nil
+}

@@ -1,0 +1,131 @@
+package link
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/logcopy"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	probeWorkers = 8
+	maxProbeTime = 30 * time.Second
+)
+
+// clientVisibleSettings are the broker settings on which applications commonly rely.
+var clientVisibleSettings = []string{
+	"auto.create.topics.enable", "default.replication.factor", "group.consumer.session.timeout.ms", "group.max.session.timeout.ms",
+	"group.min.session.timeout.ms", "group.share.delivery.count.limit", "group.share.record.lock.duration.ms", "log.cleanup.policy",
+	"message.max.bytes", "min.insync.replicas", "num.partitions", "offset.metadata.max.bytes", "offsets.retention.minutes",
+	"transaction.max.timeout.ms", "transactional.id.expiration.ms",
+}
+
+// pluginSettings name Java classes that change what a broker accepts.
+var pluginSettings = []string{"alter.config.policy.class.name", "client.quota.callback.class", "create.topic.policy.class.name"}
+
+// inspect ends a dry run with the checks that other rounds leave out.
+func (s *syncer) inspect() error {
+	return cmp.Or(s.inspectPatterns(), s.inspectBrokers(), s.inspectRecords())
+}
+
+func (s *syncer) inspectPatterns() error {
+	visible := slices.DeleteFunc(sortedKeys(s.source.topics), isInternal)
+	if s.source.topics[metadata.TransactionState] != nil {
+		s.note("transactions", "only committed records are copied: producers must finish their transactions on the source, and restart here")
+	}
+	// Only this list has the topics that ACLs hide.
+	names, err := s.source.ListResources(kmsg.ConfigResourceTypeTopic)
+	if err != nil && !isUnavailable(err) {
+		return err
+	}
+	for _, pattern := range s.spec.Topics {
+		if !slices.ContainsFunc(visible, compilePatterns(pattern).match) {
+			s.note("pattern "+pattern, "matches no topic that the link can see on the source")
+			names = append(names, pattern)
+		}
+	}
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return s.source.topics[name] != nil || isInternal(name) || !s.selectsTopic(name) || metadata.ValidateTopicName(name) != nil
+	})
+	if len(names) == 0 {
+		return nil
+	}
+	topics, err := s.source.topicsAt(s.source.Node, names...)
+	for _, name := range sortedKeys(topics) {
+		if isDenied(topics[name].Err) {
+			s.block("topic "+name, missingRead)
+		}
+	}
+	return err
+}
+
+const missingRead = "missing permission Read: grant it on the source, or use --exclude-topic"
+
+func (s *syncer) inspectBrokers() error {
+	source, err := brokerSettings(s.source.Admin, slices.Concat(clientVisibleSettings, pluginSettings))
+	if isRejected(err) {
+		s.note("brokers", "their settings are not compared: %v", err)
+		return nil
+	}
+	local, localErr := brokerSettings(s.dest, clientVisibleSettings)
+	for _, name := range sortedKeys(source) {
+		if value, known := local[name]; known && value != source[name] {
+			s.note("brokers", "%s is %s on the source, and %s here", name, source[name], value)
+		} else if slices.Contains(pluginSettings, name) && source[name] != "" {
+			s.note("brokers", "pawl has no plugins such as %s=%s", name, source[name])
+		}
+	}
+	return cmp.Or(err, localErr)
+}
+
+// inspectRecords fetches the oldest batch of each partition, for as long as time allows. That finds a missing permission
+// and an old message format.
+func (s *syncer) inspectRecords() error {
+	var routes []kclient.Route
+	for _, t := range s.plan.Topics {
+		for i := range int32(t.Partitions) {
+			routes = append(routes, s.source.topics[t.Name].Route(i))
+		}
+	}
+	slices.SortStableFunc(routes, func(a, b kclient.Route) int { return cmp.Compare(a.Partition, b.Partition) }) // every topic early
+	starts, _ := s.source.ListOffsets(routes, kclient.OffsetQuery{Timestamp: kclient.Earliest})                  // each result has its error
+	began := s.env.Now()
+	return kclient.ForEach(s.env, len(routes), probeWorkers, func(i int) error {
+		if s.env.Now().Sub(began) > maxProbeTime {
+			s.note("topics", "not every partition's message format was checked within %v", maxProbeTime)
+			return nil
+		}
+		switch subject, err := "topic "+routes[i].Topic, s.probe(routes[i], starts[i]); {
+		case isDenied(err):
+			s.block(subject, missingRead)
+		case errors.Is(err, record.ErrMagic):
+			s.block(subject, "has records in an old message format, from before Kafka 0.11: delete them on the source, or use --exclude-topic")
+		case err != nil:
+			s.note(subject, "its records were not checked: %v", err)
+		}
+		return nil
+	})
+}
+
+func (s *syncer) probe(r kclient.Route, start kclient.ListedOffset) error {
+	if start.Err != nil {
+		return start.Err
+	}
+	fetched, err := s.source.Fetch(r, start.Offset, kclient.FetchOptions{MaxBytes: 1})
+	if err != nil {
+		return err
+	}
+	for _, err := range logcopy.Batches(fetched) {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,100 @@
+package link
+
+import (
+	"cmp"
+	"context" //pawl:allow sync contexts are only passed on to Send and Backoff
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/clustermeta"
+	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/registry"
+	"github.com/pawlbroker/pawl/internal/registry/registrywire"
+)
+
+// externalRegistryTopic is where Confluent's registry and its substitutes keep their schemas.
+const externalRegistryTopic = "_schemas"
+
+// registryEnds has the high watermarks of the source's and the destination's registries.
+type registryEnds [2]int64
+
+// syncSchemas adds what the registry lacks of a pawl source's. It deletes and changes nothing.
+func (s *syncer) syncSchemas() error {
+	if s.source.topics[externalRegistryTopic] != nil {
+		s.note(partSchemas, "topic %s belongs to a separate registry, which the link does not follow: copy it with pawl schema import", externalRegistryTopic)
+	}
+	if s.source.Level < metadata.LevelSchemas {
+		return nil
+	}
+	topics, err := s.source.topicsAt(s.source.Node, metadata.Schemas)
+	if err != nil || errors.Is(topics[metadata.Schemas].Err, kerr.UnknownTopicOrPartition) {
+		return err
+	}
+	var ends registryEnds
+	for i, c := range []*kclient.Client{s.source.Client, s.dest.Client} {
+		log := kclient.TopicPartition{Topic: metadata.Schemas}
+		offsets, _ := c.Offsets([]kclient.TopicPartition{log}, kclient.OffsetQuery{Timestamp: kclient.Latest})
+		ends[i] = offsets[log] // 0 after an error
+	}
+	if s.mode == periodicSync && ends == s.memory.schemas && min(ends[0], ends[1]) > 0 {
+		return nil
+	}
+	notes := len(s.plan.Notes)
+	if err = s.copySchemas(); err == nil && len(s.plan.Notes) == notes {
+		s.memory.schemas = ends
+	}
+	return err
+}
+
+func (s *syncer) copySchemas() error {
+	source, err := dumpRegistry(s.source.Admin)
+	if err != nil {
+		return err
+	}
+	local, err := dumpRegistry(s.dest)
+	if err != nil {
+		return err
+	}
+	s.plan.Schemas = len(slices.DeleteFunc(slices.Clone(source.Schemas), registrywire.Schema.Retired))
+	source.Versions = slices.DeleteFunc(source.Versions, func(v registrywire.Version) bool {
+		i, exists := slices.BinarySearchFunc(local.Versions, v, registrywire.CompareVersions)
+		switch subject := fmt.Sprintf("subject %s version %d", v.Subject, v.Version); {
+		case exists && local.Versions[i].ID != v.ID:
+			s.block(subject, "has id %d on the source and %d here: delete it here permanently, or use --skip schemas", v.ID, local.Versions[i].ID)
+		case exists && v.Deleted && !local.Versions[i].Deleted:
+			s.note(subject, "was deleted on the source, which the link does not follow")
+		}
+		return exists
+	})
+	for _, settings := range source.Settings {
+		i, exists := slices.BinarySearchFunc(local.Settings, settings, func(a, b registrywire.Settings) int { return strings.Compare(a.Subject, b.Subject) })
+		if exists && !local.Settings[i].Equal(settings) {
+			s.note("subject "+cmp.Or(settings.Subject, "defaults"), "has another mode or configuration here, which the link does not change")
+		}
+	}
+	if s.mode == dryRun && len(local.Schemas) == 0 { // nothing conflicts, and the check would create the registry's topic
+		return nil
+	}
+	err = clustermeta.UseRegistry(s.dest, func(ctx context.Context, r *registry.Client) error { return r.Restore(ctx, source, s.mode == dryRun) })
+	if isRejected(err) {
+		s.block(partSchemas, "%v; with --skip schemas, mirrored records may be decoded with the wrong schemas", err)
+		return nil
+	}
+	return err
+}
+
+func dumpRegistry(a kclient.Admin) (snapshot registry.Snapshot, err error) {
+	err = clustermeta.UseRegistry(a, func(ctx context.Context, r *registry.Client) error {
+		snapshot, err = r.Dump(ctx)
+		return err
+	})
+	if registrywire.CodeOf(err) == registrywire.Stale {
+		err = kclient.Transient(err)
+	}
+	return snapshot, err
+}

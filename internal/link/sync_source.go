@@ -1,0 +1,133 @@
+package link
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/clustermeta"
+	"github.com/pawlbroker/pawl/internal/kclient"
+)
+
+// sourceView is the source's metadata, as the broker Admin.Node has it.
+type sourceView struct {
+	kclient.Admin
+	clustermeta.Features
+	clusterID   string
+	brokers     []int32
+	topics      map[string]*kclient.Topic // those that the link may describe
+	mayDescribe bool                      // the link has Describe on the cluster
+}
+
+// read selects a broker by turn, and fills in the view.
+func (v *sourceView) read(turn int) error {
+	resp, err := kclient.Send[*kmsg.MetadataResponse](v.Client, kclient.AnyNode, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
+	if err != nil || len(resp.Brokers) == 0 {
+		return cmp.Or(err, kclient.Transient(errors.New("no broker is active")))
+	}
+	v.Node = brokerIDs(resp)[turn%len(resp.Brokers)]
+	if v.Features, err = clustermeta.ReadFeatures(v.Admin, "link"); err != nil {
+		return err
+	}
+	// For a Kafka broker, the barrier proves only that it reaches the controller.
+	if err = Barrier(v.Client, v.Node); err != nil && !isUnavailable(err) {
+		return err
+	}
+	v.mayDescribe = !isDenied(err)
+	if resp, err = kclient.Send[*kmsg.MetadataResponse](v.Client, v.Node, kmsg.NewPtrMetadataRequest()); err != nil {
+		return err
+	}
+	v.clusterID, v.brokers, v.topics = *cmp.Or(resp.ClusterID, new(string)), brokerIDs(resp), topicsOf(resp)
+	return nil
+}
+
+func (v *sourceView) isPawl() bool { return v.Level > 0 }
+
+func (v *sourceView) supports(api kmsg.Key) bool {
+	_, ok := v.MaxVersions[api]
+	return ok
+}
+
+// topicsAt asks one broker for topics by name, which tells a missing topic from a hidden one.
+func (v *sourceView) topicsAt(node int32, names ...string) (map[string]*kclient.Topic, error) {
+	req := &kmsg.MetadataRequest{}
+	for _, name := range names {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	resp, err := kclient.Send[*kmsg.MetadataResponse](v.Client, node, req)
+	if err != nil {
+		return nil, err
+	}
+	topics := topicsOf(resp)
+	if *cmp.Or(resp.ClusterID, new(string)) != v.clusterID || slices.ContainsFunc(names, func(name string) bool { return topics[name] == nil }) {
+		return nil, kclient.ErrIncomplete
+	}
+	return topics, nil
+}
+
+func brokerIDs(resp *kmsg.MetadataResponse) (ids []int32) {
+	for _, b := range resp.Brokers {
+		ids = append(ids, b.NodeID)
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+func topicsOf(resp *kmsg.MetadataResponse) map[string]*kclient.Topic {
+	topics := map[string]*kclient.Topic{}
+	for _, entry := range resp.Topics {
+		t := kclient.NewTopic(entry)
+		topics[t.Name] = t
+	}
+	return topics
+}
+
+// sourceSettings is the configuration of a topic or a group, or why it is unknown.
+type sourceSettings struct {
+	own, inherited map[string]string
+	err            error
+}
+
+// settings returns an entry for each name. Resources fail independently.
+func (v *sourceView) settings(kind kmsg.ConfigResourceType, names []string) (map[string]sourceSettings, error) {
+	all := map[string]sourceSettings{}
+	for batch := range slices.Chunk(names, entriesPerRequest) {
+		req := &kmsg.DescribeConfigsRequest{}
+		for _, name := range batch {
+			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name})
+			all[name] = sourceSettings{err: kclient.ErrIncomplete}
+		}
+		resp, err := kclient.Send[*kmsg.DescribeConfigsResponse](v.Client, v.Node, req)
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range resp.Resources {
+			own, inherited := clustermeta.SplitSettings[string](r)
+			all[r.ResourceName] = sourceSettings{own, inherited, kclient.BrokerError(r.ErrorCode, r.ErrorMessage)}
+		}
+	}
+	return all, nil
+}
+
+// entriesPerRequest bounds the topics or groups of a request.
+const entriesPerRequest = 200
+
+// brokerSettings returns the values that the broker a.Node reveals of some of its settings.
+func brokerSettings(a kclient.Admin, names []string) (map[string]string, error) {
+	resp, err := kclient.Send[*kmsg.DescribeConfigsResponse](a.Client, a.Node, &kmsg.DescribeConfigsRequest{
+		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(a.Node), ConfigNames: names}},
+	})
+	if err != nil || len(resp.Resources) != 1 {
+		return nil, cmp.Or(err, kclient.ErrIncomplete)
+	}
+	values, broker := map[string]string{}, resp.Resources[0]
+	for _, c := range broker.Configs {
+		if c.Value != nil {
+			values[c.Name] = *c.Value
+		}
+	}
+	return values, kclient.BrokerError(broker.ErrorCode, broker.ErrorMessage)
+}

@@ -1,0 +1,193 @@
+package link
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/clustermeta"
+	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
+)
+
+const controllerTimeoutMillis = 5000
+
+// isInternal reports whether brokers own a topic. Kafka does not flag all of its own, and applications use the prefix
+// "__" too, as Debezium does.
+func isInternal(topic string) bool {
+	return metadata.IsInternal(topic) || topic == "__remote_log_metadata" || topic == "__cluster_metadata"
+}
+
+// syncTopics creates mirrors, and follows their partitions and settings.
+func (s *syncer) syncTopics() error {
+	failure := s.matchMirrors()
+	names := s.newTopics()
+	for _, t := range s.followed {
+		names = append(names, t.Name)
+	}
+	settings, err := s.source.settings(kmsg.ConfigResourceTypeTopic, names)
+	if err != nil {
+		return err
+	}
+	planned := make([]PlannedTopic, len(names))
+	err = kclient.ForEach(s.env, len(names), kclient.MaxInFlight, func(i int) error {
+		source, subject := s.source.topics[names[i]], "topic "+names[i]
+		planned[i] = PlannedTopic{Name: source.Name, Partitions: len(source.Leaders), Replication: s.replicationFor(source)}
+		switch err := s.syncTopic(source, settings[source.Name]); {
+		case isDenied(err):
+			s.block(subject, "missing permission DescribeConfigs: grant it on the source")
+		case isRejected(err):
+			s.block(subject, "%v", err)
+		case err != nil:
+			return fmt.Errorf("%s: %w", subject, err)
+		}
+		return nil
+	})
+	s.plan.Topics = planned
+	return cmp.Or(failure, err)
+}
+
+// newTopics returns the source's topics that need a mirror.
+func (s *syncer) newTopics() (names []string) {
+	for _, name := range sortedKeys(s.source.topics) {
+		if s.only != nil || s.lacksDenials || isInternal(name) || !s.selectsTopic(name) || s.image.Released(s.link.ID, name) {
+			continue
+		}
+		if t, exists := s.image.Topic(name); !exists {
+			names = append(names, name)
+		} else if !s.owns(t) {
+			s.block("topic "+name, "already exists here: delete it, or leave it out with --exclude-topic")
+		}
+	}
+	return names
+}
+
+func (s *syncer) owns(t *metadata.Topic) bool { return t.Mirror != nil && t.Mirror.Link == s.link.ID }
+
+// matchMirrors sets s.followed, and fails the mirrors whose topics are gone.
+func (s *syncer) matchMirrors() error {
+	var suspects []*metadata.Topic
+	for t := range s.image.Mirrors(s.link.ID) {
+		switch source := s.source.topics[t.Name]; {
+		case !t.Mirror.Follows(s.link.ID) || s.only != nil && !s.only[t.Name]:
+		case source != nil && mismatch(t, source) == "":
+			s.followed = append(s.followed, t)
+		default:
+			suspects = append(suspects, t)
+		}
+	}
+	if len(suspects) == 0 || s.mode == dryRun {
+		return nil
+	}
+	return s.failMirrors(suspects)
+}
+
+// mismatch returns why a topic is not the one that a mirror has copied, or "" if there is no evidence of that.
+func mismatch(mirror *metadata.Topic, source *kclient.Topic) string {
+	switch was, is := mirror.Mirror.Source, metadata.TopicID(source.ID); {
+	case errors.Is(source.Err, kerr.UnknownTopicOrPartition):
+		return "the topic was deleted on the source"
+	case source.Err != nil:
+	case was != is && was != metadata.TopicID{} && is != metadata.TopicID{}:
+		return fmt.Sprintf("the topic was re-created on the source: its id was %s, and is %s", was, is)
+	case len(source.Leaders) < int(mirror.Partitions):
+		return fmt.Sprintf("the topic was re-created on the source: it had %d partitions, and has %d", mirror.Partitions, len(source.Leaders))
+	}
+	return ""
+}
+
+// failMirrors fails the mirrors about which all the source's brokers agree, since one may have stale metadata.
+func (s *syncer) failMirrors(suspects []*metadata.Topic) error {
+	var names []string
+	for _, t := range suspects {
+		names = append(names, t.Name)
+	}
+	reasons := make([][]string, len(suspects)) // by suspect and broker
+	for _, node := range s.source.brokers {
+		topics, err := s.source.topicsAt(node, names...)
+		if err != nil {
+			return fmt.Errorf("look for topic %s on the source: %w", names[0], err)
+		}
+		for i, t := range suspects {
+			reasons[i] = append(reasons[i], mismatch(t, topics[t.Name]))
+		}
+	}
+	change := linkwire.Change{Action: linkwire.Fail, Fence: linkwire.FenceFor(s.link)}
+	for i, t := range suspects {
+		if len(reasons[i]) == 0 || slices.Contains(reasons[i], "") {
+			s.block("topic "+t.Name, "is not visible on the source: the link lacks the permission Describe, or the source's brokers disagree")
+			continue
+		}
+		s.block("topic "+t.Name, "%s", reasons[i][0])
+		change.Topics = append(change.Topics, linkwire.Topic{ID: t.ID, Reason: reasons[i][0]})
+	}
+	if len(change.Topics) == 0 {
+		return nil
+	}
+	_, err := Change(s.dest.Client, s.dest.Node, change)
+	return err
+}
+
+func (s *syncer) syncTopic(source *kclient.Topic, settings sourceSettings) error {
+	if err := cmp.Or(source.Err, settings.err); err != nil {
+		return err
+	}
+	wanted := s.mirrorSettings(source.Name, settings)
+	mirror, exists := s.image.Topic(source.Name)
+	complete := exists && int(mirror.Partitions) == len(source.Leaders)
+	if !complete && s.mode == finalSync {
+		s.block("topic "+source.Name, "has new partitions on the source, which are not copied yet")
+	}
+	if !exists {
+		return s.createMirror(source, wanted)
+	}
+	if !complete {
+		if err := s.addPartitions(source); err != nil {
+			return err
+		}
+	}
+	isLocal := func(name string) bool { return slices.Contains(mirror.Mirror.Local, name) }
+	changes := s.settingChanges("topic "+mirror.Name, mirror.Configs, wanted, isLocal)
+	// Without its tiering settings, a mirror would delete its uploaded records.
+	changes = slices.DeleteFunc(changes, func(c settingChange) bool {
+		return c.Value == nil && (isTiering(c.Name) || !clustermeta.IsPortable(c.Name))
+	})
+	return s.alterSettings(kmsg.ConfigResourceTypeTopic, mirror.Name, changes)
+}
+
+func (s *syncer) replicationFor(source *kclient.Topic) int16 {
+	return cmp.Or(s.spec.Replication, int16(max(min(int(source.Replication), s.image.PlacementNodes(0)), 1)))
+}
+
+func (s *syncer) createMirror(source *kclient.Topic, settings map[string]string) error {
+	topic := kmsg.CreateTopicsRequestTopic{Topic: source.Name, NumPartitions: int32(len(source.Leaders)), ReplicationFactor: s.replicationFor(source)}
+	for _, name := range sortedKeys(settings) {
+		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: new(settings[name])})
+	}
+	linkwire.SetSource(&topic.UnknownTags, source.ID)
+	resp, err := kclient.Send[*kmsg.CreateTopicsResponse](s.dest.Client, s.dest.Node, &kmsg.CreateTopicsRequest{
+		Topics: []kmsg.CreateTopicsRequestTopic{topic}, TimeoutMillis: controllerTimeoutMillis, ValidateOnly: s.mode == dryRun,
+	})
+	if err != nil || len(resp.Topics) != 1 {
+		return cmp.Or(err, kclient.ErrIncomplete)
+	}
+	return kclient.BrokerError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+}
+
+func (s *syncer) addPartitions(source *kclient.Topic) error {
+	if s.mode == dryRun {
+		return nil
+	}
+	resp, err := kclient.Send[*kmsg.CreatePartitionsResponse](s.dest.Client, s.dest.Node, &kmsg.CreatePartitionsRequest{
+		Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: source.Name, Count: int32(len(source.Leaders))}}, TimeoutMillis: controllerTimeoutMillis,
+	})
+	if err != nil || len(resp.Topics) != 1 {
+		return cmp.Or(err, kclient.ErrIncomplete)
+	}
+	return kclient.BrokerError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+}
