@@ -77,6 +77,20 @@ func loadClientConfig(file string, overrides []string) (clientConfig, error) {
 	return config, nil
 }
 
+// PackClientConfig reads a properties file, if one is named, for a client that runs in a broker. It returns the file's
+// bootstrap servers, and security.PackClient of its TLS and SASL settings.
+func PackClientConfig(file string) (servers []string, secret []byte, err error) {
+	config, err := loadClientConfig(file, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	props := security.Properties{"sasl.mechanism": "PLAIN"}
+	maps.Copy(props, config)
+	maps.DeleteFunc(props, func(key, _ string) bool { return !slices.Contains(clientPropertyKeys, key) })
+	secret, err = security.PackClient(props)
+	return config.bootstrapServers(), secret, err
+}
+
 func (c clientConfig) bootstrapServers() (addrs []string) {
 	for addr := range strings.FieldsSeq(strings.ReplaceAll(c["bootstrap.servers"], ",", " ")) {
 		if _, rest, hasProtocol := strings.Cut(addr, "://"); hasProtocol {
