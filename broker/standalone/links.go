@@ -1,6 +1,7 @@
 package standalone
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/internal/kclient"
@@ -49,6 +51,21 @@ func newLinkHost(b *Broker) *linkHost {
 		Image: func() metadata.Image { return *h.image.Load() }, Connect: h.connect, Dial: h.dial, Log: b.log,
 	})
 	return h
+}
+
+// Links describes the cluster links, with only the partitions that this node leads.
+func (b *Broker) Links() []link.Status { return b.links.engine.Status() }
+
+// report returns the input of the monitor's alerts.
+func (h *linkHost) report() (links []health.ClusterLink) {
+	for _, l := range h.engine.Status() {
+		if s := link.Summarize(l.Topics...); l.State == metadata.LinkActive {
+			links = append(links, health.ClusterLink{
+				Name: l.Name, Error: cmp.Or(l.Error, s.Error), BehindSeconds: s.BehindMillis / 1000, Slowest: s.Slowest, Incomplete: s.Incomplete,
+			})
+		}
+	}
+	return links
 }
 
 // applied implements broker.Env.Applied.

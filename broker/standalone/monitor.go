@@ -220,8 +220,9 @@ func (m *monitorHost) updateReport(post func(...broker.Event), change func(*heal
 	m.report.Delivered = nil // each delivery is reported once
 }
 
-// hostReport returns the number of client connections, and the expiry and reload errors of the certificates.
+// hostReport returns the state of the links, the number of client connections, and the expiry and reload errors of the certificates.
 func (b *Broker) hostReport() (r health.HostReport) {
+	r.Links = b.links.report()
 	for _, l := range b.ListenerStats() {
 		if l.Name != security.PeerLabel && l.Name != wire.InternalListener {
 			r.Connections += l.Open

@@ -220,6 +220,14 @@ groups:
           summary: "The last backup is too old."
           description: "Check the job that runs pawl backup create."
 
+      - alert: PawlMirrorBehind
+        expr: sum by (job, kind) (pawl_health_problems{kind=~"mirror-.+"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A cluster link has the problem {{ $labels.kind }}."
+          description: "pawl link status names the topics."
+
       - alert: PawlOffsetsExpiring
         expr: min by (job, consumergroup) (pawl_consumergroup_expiry_timestamp_seconds) - time() < 86400
         for: 10m

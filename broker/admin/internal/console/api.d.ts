@@ -283,6 +283,20 @@ declare namespace API {
     topics: TopicPartitions[];
   }
 
+  interface LinkProgress {
+    link: string;
+    state: string;
+    lag: number | null;
+    behindMs: number | null;
+    lostOffsets: number;
+    error: string;
+  }
+
+  interface Links {
+    links: LinkProgress[];
+    mirrors: Page<LinkProgress & { topic: string }>;
+  }
+
   interface Reassignment {
     topic: string;
     partition: number;

@@ -84,6 +84,7 @@ func (h *handler) scrape(ctx context.Context, w *writer) {
 	writeHealth(w, h.broker.ClusterHealth())
 	writeListeners(w, h.broker.ListenerStats())
 	writeCertificates(w, h.broker.Security().Certificates())
+	writeLinks(w, h.broker.Links())
 	h.services.write(w)
 	cpu := h.process.write(w)
 	if err != nil {

@@ -36,6 +36,7 @@ var alertInputs = map[string][]input{
 	"PawlDeadLettersBlocked":      {{"pawl_health_problems", `kind="dead-letters-blocked"`, "0+0", "1+0"}},
 	"PawlObjectStoreFailing":      {{"pawl_remote_failing_seconds", "", "2+0", "0+60"}},
 	"PawlRemoteLogFailing":        {{"pawl_health_problems", `kind="remote-log-failing"`, "0+0", "1+0"}},
+	"PawlMirrorBehind":            {{"pawl_health_problems", `kind="mirror-lag"`, "0+0", "1+0"}},
 	"PawlBackupOld":               {{"pawl_health_problems", `kind="backup-old"`, "0+0", "1+0"}},
 	"PawlOffsetsExpiring":         {{"pawl_consumergroup_expiry_timestamp_seconds", "", "600000+0", "80000+0"}},
 	"PawlHangingTransaction":      {{"pawl_oldest_open_transaction_seconds", "", "30+0", "0+60"}},

@@ -9,6 +9,7 @@ import { alertsPage } from "./pages/alerts.js";
 import { eventsPage } from "./pages/events.js";
 import { forecastsPage } from "./pages/forecasts.js";
 import { groupPage, groupsPage } from "./pages/groups.js";
+import { linksPage } from "./pages/links.js";
 import { brand, loginPage } from "./pages/login.js";
 import { nodePage, nodesPage } from "./pages/nodes.js";
 import { overviewPage } from "./pages/overview.js";
@@ -30,6 +31,7 @@ const sections = [
   { name: "schemas", title: "Schemas", pages: { schemas: subjectsPage, subject: subjectPage, schema: schemaPage } },
   { name: "transactions", title: "Transactions", pages: { transactions: transactionsPage } },
   { name: "reassignments", title: "Reassignments", cluster: true, pages: { reassignments: reassignmentsPage } },
+  { name: "links", title: "Cluster links", cluster: true, pages: { links: linksPage } },
   { name: "access", title: "Users and ACLs", cluster: true, pages: { access: accessPage } },
   { name: "alerts", title: "Alerts", cluster: true, pages: { alerts: alertsPage } },
   { name: "forecasts", title: "Forecasts", cluster: true, pages: { forecasts: forecastsPage } },

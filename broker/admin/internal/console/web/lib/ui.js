@@ -43,10 +43,10 @@ export const inline = (...content) => h("span", "inline", ...content);
 export const clip = (content) => h("div", { className: "clip", title: typeof content === "string" ? content : content.innerText }, content);
 
 const tones = {
-  good: ["online", "Stable", "CompleteCommit", "resolved"],
+  good: ["online", "Stable", "CompleteCommit", "resolved", "active", "mirroring"],
   info: ["Ongoing", "PrepareCommit", "copying", "controller"],
-  warning: ["warning", "pending", "blocked", "cordoned", "stopping", "PreparingRebalance", "CompletingRebalance", "Reconciling", "Assigning", "PrepareAbort"],
-  critical: ["critical", "firing", "fenced", "unreachable", "disk full", "full", "stalled", "offline"],
+  warning: ["warning", "pending", "blocked", "paused", "cordoned", "stopping", "PreparingRebalance", "CompletingRebalance", "Reconciling", "Assigning", "PrepareAbort"],
+  critical: ["critical", "firing", "fenced", "unreachable", "disk full", "full", "stalled", "offline", "failed"],
 };
 
 /**
