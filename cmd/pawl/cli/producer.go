@@ -306,8 +306,8 @@ func (p *producer) explainFailure(ctx context.Context) error {
 	}
 	// franz-go drops the broker's message. Only a pending restore gives a Produce this error.
 	if errors.Is(err, kerr.PolicyViolation) {
-		return fmt.Errorf("topic %s: it is being restored (%s): wait for pawl backup restore, or repeat that command if it has stopped",
-			topic, kerr.PolicyViolation.Message)
+		return fmt.Errorf("topic %s: it is read-only (%s): a mirror needs pawl link promote or pawl link failover; if the topic "+
+			"is being restored, wait for pawl backup restore, or repeat that command if it has stopped", topic, kerr.PolicyViolation.Message)
 	}
 	if errors.Is(err, kerr.InvalidRecord) {
 		return fmt.Errorf("topic %s: a record was rejected (%s): with schema validation, records must match the topic's subject, "+
