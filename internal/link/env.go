@@ -23,7 +23,7 @@ type Env struct {
 	Connect func() (Conn, error)
 	// Dial returns a new client of a source. secret is metadata.Link.Secret.
 	Dial   func(bootstrap []string, secret []byte) (Conn, error)
-	Log    *slog.Logger
+	Log    *slog.Logger //pawl:allow os the engine only writes to it, and the host chooses the handler
 	Tuning Tuning
 }
 

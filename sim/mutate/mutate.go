@@ -48,7 +48,7 @@ func Packages() []string {
 		broker/internal/coordinators/hosting broker/internal/coordinators/transaction/txnnode
 		broker/internal/registry/schemanode broker/internal/share/sharenode broker/internal/tier/tiernode
 		broker/internal/disk/cleanup broker/internal/disk/diskspace broker/internal/disk/logdir
-		broker/internal/protocol/api broker/internal/protocol/listeners
+		broker/internal/protocol/api broker/internal/protocol/listeners internal/link/linkwire
 		storage storage/checkpoint storage/internal/cleaner storage/job storage/journal storage/record storage/vfs`)
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/traffic"
 )
@@ -187,6 +188,11 @@ func (r *rollout) expectBlocked(by *testcluster.Node) {
 	}
 	if out, err := r.c.Run("cluster", "upgrade"); err == nil || !strings.Contains(out, fmt.Sprint("node ", by.ID)) {
 		r.t.Fatalf("node %d runs the release and must block the upgrade: %v\n%s", by.ID, err, out)
+	}
+	if r.c.level < metadata.LevelLinks {
+		if out, err := r.c.Run("link", "list"); err == nil || !strings.Contains(out, "pawl cluster upgrade") {
+			r.t.Errorf("links must wait for the upgrade: %v\n%s", err, out)
+		}
 	}
 }
 
