@@ -36,6 +36,7 @@ type testCluster struct {
 
 	options []func(*broker.Config)                                 // applied at every start
 	onCall  func(to metadata.NodeID, req kmsg.Request) (lost bool) // may be nil
+	onJob   func(job.Job)                                          // may be nil
 }
 
 type scheduledEvent struct {
@@ -219,6 +220,9 @@ func (n *testNode) Log(l slog.Level, text string, attrs ...slog.Attr) {
 }
 
 func (n *testNode) Submit(j job.Job) {
+	if n.onJob != nil {
+		n.onJob(j)
+	}
 	incarnation := n.incarnation
 	n.later(latency, func() {
 		if n.incarnation != incarnation || n.down {

@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
 	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -370,4 +371,45 @@ func TestLinkCallsAreBoundedAndKeptApart(t *testing.T) {
 	h.restart()
 	exchange(verify, linkwire.Running)
 	exchange(poll, linkwire.Unknown)
+}
+
+func TestFormerLeaderOfAMirrorWithGapsKeepsItsLog(t *testing.T) {
+	w := newTestCluster(t, 3, 3)
+	w.ready()
+	first := w.nodes[1]
+	w.until("links are enabled", func() bool { return first.node.Image().FeatureLevel() >= metadata.LevelLinks })
+	created, _ := linkwire.ChangedOf(first.roundTrip(wire.Request{Body: createLink.Request()}).Body.(*kmsg.AlterPartitionAssignmentsResponse))
+	create := newTopics(1, "m")
+	create.Topics[0].ReplicationFactor = 3
+	created.Fence.Set(create)
+	id := first.roundTrip(wire.Request{Body: create}).Body.(*kmsg.CreateTopicsResponse).Topics[0].TopicID
+	elapse(w, time.Second)
+
+	leader := w.leader("m", 0)
+	w.onCall = func(_ metadata.NodeID, req kmsg.Request) bool { return req.Key() == kmsg.Fetch.Int16() }
+	for offset := range record.Offset(3) { // only the first can reach the followers
+		r := produceRequest("m", 0, batchOf(1))
+		gap := record.Gap(offset, offset+1, 0)
+		r.Produce[0] = wire.ProduceEntry{Batch: gap, Restored: []record.Batch{gap}}
+		req := r.Body.(*kmsg.ProduceRequest)
+		req.Acks = 1
+		created.Fence.Set(req)
+		linkwire.Position{Topic: id}.Set(&req.Topics[0].Partitions[0].UnknownTags)
+		leader.roundTrip(r)
+	}
+	leader.kill()
+	w.onCall = nil
+	w.until("another node leads", func() bool { return w.leader("m", 0) != nil })
+
+	truncated := false
+	w.onJob = func(j job.Job) {
+		switch j.(type) {
+		case job.Truncate:
+			truncated = true
+		case job.Reset:
+			t.Fatal("the whole log is fetched again")
+		}
+	}
+	leader.start()
+	w.until("the former leader truncates", func() bool { return truncated })
 }
