@@ -16,9 +16,10 @@ func failedMirrors(v *view) (problems []health.Problem) {
 			if t.Mirror.State == metadata.MirrorFailed && len(problems) < maxReportedPerKind {
 				problems = append(problems, health.Problem{
 					Kind: health.MirrorFailed, Resource: health.Resource{Topic: t.Name},
-					Text:     fmt.Sprintf("link %s no longer copies the topic", l.Name),
-					Cause:    t.Mirror.Reason,
-					NextStep: fmt.Sprintf("keep its records with pawl link failover %s --topic %s, or delete the topic to copy it again", l.Name, t.Name),
+					Text:  fmt.Sprintf("link %s no longer copies the topic", l.Name),
+					Cause: t.Mirror.Reason,
+					NextStep: fmt.Sprintf("keep its records with pawl link failover %s --topic %s; deleting the topic discards them, "+
+						"and copies whatever the source has now", l.Name, t.Name),
 				})
 			}
 		}
