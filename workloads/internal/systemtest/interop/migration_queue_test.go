@@ -51,7 +51,7 @@ func hasQueueRecords(ctx context.Context, admin *kadm.Client) error {
 
 // migrateQueue runs the manual's commands for share groups.
 func migrateQueue(t *testing.T, source *migrationSource, target *testcluster.Cluster) {
-	page, err := os.ReadFile("../../../../docs/start/migration.md")
+	page, err := os.ReadFile("../../../../docs/start/mirrormaker.md")
 	check(t, err)
 	_, section, _ := strings.Cut(string(page), "## Group settings and share groups")
 	section, _, _ = strings.Cut(section, "\n## ")

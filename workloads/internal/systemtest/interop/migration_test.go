@@ -20,7 +20,7 @@ import (
 
 const migratedTopic = "orders"
 
-// TestMigration follows docs/start/migration.md, from Apache Kafka to three pawl nodes.
+// TestMigration follows docs/start/mirrormaker.md, from Apache Kafka to three pawl nodes.
 func TestMigration(t *testing.T) {
 	jars := fetchJars(t, "testdata/mirrormaker")
 	source := startMigrationSource(t)
