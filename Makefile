@@ -41,7 +41,7 @@ RELEASES ?= 11fe048 f139664 a4a9106
 TAGS = availability,interop,monitoring,s3,scale,soak,upgrade
 
 # The packages whose tests start processes, longest first, or run whole simulations. make test runs only SMOKE_TESTS of them.
-PROCESS_TESTS = ./cmd/pawl $(addprefix ./workloads/internal/systemtest/,disaster kill9 alerting) ./maelstrom \
+PROCESS_TESTS = ./cmd/pawl $(addprefix ./workloads/internal/systemtest/,disaster kill9 alerting mirroring) ./maelstrom \
 	./workloads/internal/bench $(addprefix ./workloads/internal/systemtest/,upgrade limits disks tiering scale prediction zones)
 SIM_TESTS = ./sim
 SMOKE_TESTS = TestClusterOutlivesItsController|TestGreatestCommittedOffsetSurvivesRestart|TestTheCatalogueOfMarksIsThatOfTheSource|TestEveryFaultIsInFaultsMD

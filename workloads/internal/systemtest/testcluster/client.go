@@ -232,3 +232,14 @@ func (c *Cluster) AwaitPartition(topic string, partition int32, ok func(kadm.Par
 	})
 	return p
 }
+
+// Dump returns a line for the range of each partition, and one with the offset, timestamp and content of each record.
+func Dump(logs []Log) (lines []string) {
+	for p, log := range logs {
+		lines = append(lines, fmt.Sprintf("partition %d from %d to %d", p, log.Start, log.End))
+		for _, r := range log.Records {
+			lines = append(lines, fmt.Sprintf("%d %d %q %q %q", r.Offset, r.Timestamp.UnixMilli(), r.Key, r.Value, r.Headers))
+		}
+	}
+	return lines
+}
