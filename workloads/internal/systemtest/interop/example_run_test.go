@@ -36,13 +36,19 @@ type exampleRun struct {
 	stopInput func() []string
 }
 
-func newExampleRun(t *testing.T, name string, brokerSettings ...string) *exampleRun {
+// buildExample returns a run without a cluster.
+func buildExample(t *testing.T, name string) *exampleRun {
 	root := t.TempDir()
 	if err := os.CopyFS(root, os.DirFS("../../../examples")); err != nil {
 		t.Fatal(err)
 	}
 	e := &exampleRun{t: t, dir: filepath.Join(root, name), state: t.TempDir()}
 	maven(t, e.dir, "compile")
+	return e
+}
+
+func newExampleRun(t *testing.T, name string, brokerSettings ...string) *exampleRun {
+	e := buildExample(t, name)
 	e.cluster = startTxnCluster(t, 3, brokerSettings...)
 	e.brokers = strings.Join(e.cluster.Addrs(), ",")
 	e.cluster.CreateTopic("lines", 3)
@@ -130,27 +136,29 @@ func (e *exampleRun) finish(expected func(lines []string) []string) {
 	e.t.Helper()
 	e.awaitProgress()
 	want := expected(e.stopInput())
-	compare := func() error {
-		missing := map[string]bool{}
-		for _, value := range want {
-			missing[value] = true
-		}
-		for _, value := range e.output() {
-			if !missing[value] {
-				e.t.Fatalf("the output %q is wrong or duplicated", value)
-			}
-			delete(missing, value)
-		}
-		if len(missing) > 0 {
-			return fmt.Errorf("%d of %d outputs are missing, such as %q", len(missing), len(want), slices.Sorted(maps.Keys(missing))[0])
-		}
-		return nil
-	}
-	e.app.await(compare)
+	e.app.await(func() error { return e.compare(want) })
 	e.app.Kill()
 	e.cluster.AwaitOutput("no hanging transactions", "txn", "find-hanging")
-	if err := compare(); err != nil {
+	if err := e.compare(want); err != nil {
 		e.t.Error(err)
 	}
 	e.t.Logf("%d outputs, each exactly once", len(want))
+}
+
+// compare returns an error while outputs are missing, and fails the test on a wrong one.
+func (e *exampleRun) compare(want []string) error {
+	missing := map[string]bool{}
+	for _, value := range want {
+		missing[value] = true
+	}
+	for _, value := range e.output() {
+		if !missing[value] {
+			e.t.Fatalf("the output %q is wrong or duplicated", value)
+		}
+		delete(missing, value)
+	}
+	if len(missing) > 0 {
+		return fmt.Errorf("%d of %d outputs are missing, such as %q", len(missing), len(want), slices.Sorted(maps.Keys(missing))[0])
+	}
+	return nil
 }
