@@ -32,14 +32,15 @@ var pluginSettings = []string{"alter.config.policy.class.name", "client.quota.ca
 
 // inspect ends a dry run with the checks that other rounds leave out.
 func (s *syncer) inspect() error {
-	return cmp.Or(s.inspectPatterns(), s.inspectBrokers(), s.inspectRecords())
-}
-
-func (s *syncer) inspectPatterns() error {
-	visible := slices.DeleteFunc(sortedKeys(s.source.topics), isInternal)
 	if s.source.topics[metadata.TransactionState] != nil {
 		s.note("transactions", "only committed records are copied: producers must finish their transactions on the source, and restart here")
 	}
+	return cmp.Or(s.inspectBrokers(), s.inspectRecords())
+}
+
+// findHiddenTopics reports the selected topics that the link may not describe, and patterns without a match.
+func (s *syncer) findHiddenTopics() error {
+	visible := slices.DeleteFunc(sortedKeys(s.source.topics), isInternal)
 	// Only this list has the topics that ACLs hide.
 	names, err := s.source.ListResources(kmsg.ConfigResourceTypeTopic)
 	if err != nil && !isUnavailable(err) {
@@ -52,7 +53,8 @@ func (s *syncer) inspectPatterns() error {
 		}
 	}
 	names = slices.DeleteFunc(names, func(name string) bool {
-		return s.source.topics[name] != nil || isInternal(name) || !s.selectsTopic(name) || metadata.ValidateTopicName(name) != nil
+		return s.source.topics[name] != nil || isInternal(name) || !s.selectsTopic(name) ||
+			s.image.Released(s.link.ID, name) || metadata.ValidateTopicName(name) != nil
 	})
 	if len(names) == 0 {
 		return nil

@@ -89,6 +89,9 @@ func (s *syncer) round() ([]Note, error) {
 			s.noteUsers(),
 		)
 	}
+	if err == nil && s.mode != periodicSync && s.only == nil {
+		err = s.findHiddenTopics()
+	}
 	if err == nil && s.mode == dryRun {
 		err = s.inspect()
 	}

@@ -22,6 +22,9 @@ func (s *syncer) syncGroups() error {
 	if !s.source.mayDescribe {
 		s.note(partGroups, "without Describe on the source cluster, the link sees only the groups that it may describe")
 	}
+	if _, ok := s.image.Topic(metadata.ConsumerOffsets); !ok && len(groups) > 0 && s.mode != dryRun {
+		_, _ = s.dest.FindCoordinator(s.dest.Node, groups[0].ID) // creates the topic early, so that the first commit succeeds
+	}
 	settingsErr := s.syncGroupSettings(groups)
 	local := s.localOffsets()
 	err := kclient.ForEach(s.env, len(groups), kclient.MaxInFlight, func(i int) error {

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
@@ -32,8 +34,7 @@ func (v *sourceView) read(turn int) error {
 	if v.Features, err = clustermeta.ReadFeatures(v.Admin, "link"); err != nil {
 		return err
 	}
-	// For a Kafka broker, the barrier proves only that it reaches the controller.
-	if err = Barrier(v.Client, v.Node); err != nil && !isUnavailable(err) {
+	if err = v.barrier(); err != nil && !isUnavailable(err) {
 		return err
 	}
 	v.mayDescribe = !isDenied(err)
@@ -42,6 +43,20 @@ func (v *sourceView) read(turn int) error {
 	}
 	v.clusterID, v.brokers, v.topics = *cmp.Or(resp.ClusterID, new(string)), brokerIDs(resp), topicsOf(resp)
 	return nil
+}
+
+// barrier needs Describe on the cluster. Kafka would take a Barrier for a change, so its broker proves only that it
+// reaches the controller.
+func (v *sourceView) barrier() error {
+	if v.Level >= metadata.LevelSafeguards {
+		return Barrier(v.Client, v.Node)
+	}
+	req := &kmsg.ListPartitionReassignmentsRequest{TimeoutMillis: controllerTimeoutMillis, Topics: []kmsg.ListPartitionReassignmentsRequestTopic{}}
+	resp, err := kclient.Send[*kmsg.ListPartitionReassignmentsResponse](v.Client, v.Node, req)
+	if err != nil || resp.ErrorCode == kerr.NotController.Code { // with ZooKeeper, brokers do not forward it
+		return err
+	}
+	return kclient.BrokerError(resp.ErrorCode, resp.ErrorMessage)
 }
 
 func (v *sourceView) isPawl() bool { return v.Level > 0 }

@@ -161,7 +161,9 @@ func TestLinkFromKafka(t *testing.T) {
 	dest := startTxnCluster(t, 3, linkSettings...)
 	follow := kafka.manual(a, dest)
 	follow("Prepare")
-	follow("Copy")
+	if out := follow("Copy"); !strings.Contains(out, "user link: passwords cannot be copied") {
+		t.Error("the dry run does not list the users")
+	}
 	kafka.writeTransactions(10)
 	kafka.nodes[0].Kill()
 	for _, n := range dest.Nodes {
