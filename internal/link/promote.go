@@ -121,7 +121,7 @@ func (p *promoter) block(format string, args ...any) {
 
 func (p *promoter) blocked() bool { return len(p.result.Blockers) > 0 }
 
-const recopyAdvice = "delete the topic here to copy it again, or accept it as it is with pawl link failover"
+const recopyAdvice = "keep the mirror as it is with pawl link failover, or delete the topic here, which discards its records and copies what the source has now"
 
 // choose finds the mirrors to promote, and the blockers that the metadata shows.
 func (p *promoter) choose(image metadata.Image, names []string) error {
