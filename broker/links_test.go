@@ -186,6 +186,7 @@ func TestLinkCannotChangeWhatItHasNotCreated(t *testing.T) {
 	h.byLink(misplaced, kerr.FencedLeaderEpoch)
 	h.byLink(newTopics(1, "t"), kerr.TopicAlreadyExists)
 	h.byLink(setConfigs(kmsg.ConfigResourceTypeBroker, "", "log.retention.ms=1"), kerr.PolicyViolation)
+	h.byLink(grantRequest())
 	h.byUser(grantRequest())
 	h.byLink(grantRequest())
 	h.byLink(revokeRequest(), kerr.PolicyViolation)

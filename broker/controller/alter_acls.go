@@ -66,8 +66,10 @@ func (c *Controller) createACLs(image metadata.Image, req *kmsg.CreateACLsReques
 			Principal: creation.Principal, Host: creation.Host, Operation: creation.Operation, Permission: creation.PermissionType,
 		}
 		err := authorizer.Validate(acl)
-		if err == nil && !image.ACLs().Contains(acl) {
-			records = append(records, &metadata.ACLChange{ACL: acl})
+		change := &metadata.ACLChange{ACL: acl}
+		takesFromLink := c.fence.Link == 0 && image.Owner(change) != 0 // which then cannot revoke it
+		if err == nil && (!image.ACLs().Contains(acl) || takesFromLink) {
+			records = append(records, change)
 		}
 		resp.Results = append(resp.Results, kmsg.CreateACLsResponseResult{ErrorCode: wire.Code(err), ErrorMessage: wire.Message(err)})
 	}
