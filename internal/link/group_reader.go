@@ -12,7 +12,10 @@ import (
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
-const firstBatchedOffsetFetch = 8
+const (
+	firstBatchedOffsetFetch = 8
+	firstOffsetFetchByID    = 10
+)
 
 // groupReader reads a cluster's groups, with their offsets in some topics.
 type groupReader struct {

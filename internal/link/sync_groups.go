@@ -19,6 +19,11 @@ func (s *syncer) syncGroups() error {
 	// The ends come first: what a share group has finished later includes everything below them.
 	ends, endsErr := s.mirrorEnds()
 	groups, listErr := s.sourceGroups()
+	if s.source.MaxVersions[kmsg.OffsetFetch] < firstOffsetFetchByID {
+		if err := s.checkNotRecreated(s.followed...); err != nil {
+			return err
+		}
+	}
 	if !s.source.mayDescribe {
 		s.note(partGroups, "without Describe on the source cluster, the link sees only the groups that it may describe")
 	}

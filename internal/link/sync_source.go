@@ -68,7 +68,7 @@ func (v *sourceView) supports(api kmsg.Key) bool {
 
 // topicsAt asks one broker for topics by name, which tells a missing topic from a hidden one.
 func (v *sourceView) topicsAt(node int32, names ...string) (map[string]*kclient.Topic, error) {
-	req := &kmsg.MetadataRequest{}
+	req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}
 	for _, name := range names {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}

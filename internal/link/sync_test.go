@@ -115,3 +115,13 @@ func TestMirrorSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestMirrorDoesNotGetTheSettingsOfARecreatedTopic(t *testing.T) {
+	s := scriptedSyncer(func(_ int32, _ kmsg.Request, resp kmsg.Response) {
+		resp.(*kmsg.MetadataResponse).Topics = []kmsg.MetadataResponseTopic{{Topic: new("t"), TopicID: [16]byte{2}}}
+	}, func(_ int32, req kmsg.Request, _ kmsg.Response) { t.Errorf("sent %+v", req) })
+	mirror := &metadata.Topic{Name: "t", Mirror: &metadata.Mirror{Source: metadata.TopicID{1}}}
+	if err := s.syncMirrorSettings(mirror, map[string]string{"retention.ms": "1"}); !kclient.Retriable(err) {
+		t.Errorf("got %v", err)
+	}
+}

@@ -26,10 +26,7 @@ func isInternal(topic string) bool {
 // syncTopics creates mirrors, and follows their partitions and settings.
 func (s *syncer) syncTopics() error {
 	failure := s.matchMirrors()
-	names := s.newTopics()
-	for _, t := range s.followed {
-		names = append(names, t.Name)
-	}
+	names := append(s.newTopics(), namesOf(s.followed)...)
 	settings, err := s.source.settings(kmsg.ConfigResourceTypeTopic, names)
 	if err != nil {
 		return err
@@ -103,10 +100,7 @@ func mismatch(mirror *metadata.Topic, source *kclient.Topic) string {
 
 // failMirrors fails the mirrors about which all the source's brokers agree, since one may have stale metadata.
 func (s *syncer) failMirrors(suspects []*metadata.Topic) error {
-	var names []string
-	for _, t := range suspects {
-		names = append(names, t.Name)
-	}
+	names := namesOf(suspects)
 	reasons := make([][]string, len(suspects)) // by suspect and broker
 	for _, node := range s.source.brokers {
 		topics, err := s.source.topicsAt(node, names...)
@@ -151,13 +145,44 @@ func (s *syncer) syncTopic(source *kclient.Topic, settings sourceSettings) error
 			return err
 		}
 	}
+	return s.syncMirrorSettings(mirror, wanted)
+}
+
+func (s *syncer) syncMirrorSettings(mirror *metadata.Topic, wanted map[string]string) error {
 	isLocal := func(name string) bool { return slices.Contains(mirror.Mirror.Local, name) }
 	changes := s.settingChanges("topic "+mirror.Name, mirror.Configs, wanted, isLocal)
 	// Without its tiering settings, a mirror would delete its uploaded records.
 	changes = slices.DeleteFunc(changes, func(c settingChange) bool {
 		return c.Value == nil && (isTiering(c.Name) || !clustermeta.IsPortable(c.Name))
 	})
+	if len(changes) == 0 {
+		return nil
+	}
+	if err := s.checkNotRecreated(mirror); err != nil {
+		return err
+	}
 	return s.alterSettings(kmsg.ConfigResourceTypeTopic, mirror.Name, changes)
+}
+
+// checkNotRecreated follows a read by topic name. A new topic's retention could delete the only copy of the old one.
+func (s *syncer) checkNotRecreated(mirrors ...*metadata.Topic) error {
+	topics, err := s.source.topicsAt(s.source.Node, namesOf(mirrors)...)
+	if err != nil {
+		return err
+	}
+	for _, t := range mirrors {
+		if source := topics[t.Name]; source.Err != nil || mismatch(t, source) != "" {
+			return retriablef("topic %s is changing on the source", t.Name)
+		}
+	}
+	return nil
+}
+
+func namesOf(topics []*metadata.Topic) (names []string) {
+	for _, t := range topics {
+		names = append(names, t.Name)
+	}
+	return names
 }
 
 func (s *syncer) replicationFor(source *kclient.Topic) int16 {

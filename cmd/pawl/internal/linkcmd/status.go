@@ -108,6 +108,8 @@ func formatBehind(millis, lag int64) string {
 	return (time.Duration(millis) * time.Millisecond).Round(100 * time.Millisecond).String()
 }
 
+const mirrorAdvice = "keep the mirror as it is with pawl link failover --topic; deleting it here discards its records, and copies what the source has now"
+
 // problems returns what needs an operator's attention.
 func problems(s link.Status) (found []link.Note) {
 	add := func(subject, text string) {
@@ -118,7 +120,7 @@ func problems(s link.Status) (found []link.Note) {
 	add("link "+s.Name, s.Error)
 	for _, t := range s.Topics {
 		if t.State == metadata.MirrorFailed {
-			add("topic "+t.Name, t.Reason+"; keep the mirror with pawl link failover --topic, or delete it here to copy the topic again")
+			add("topic "+t.Name, t.Reason+"; "+mirrorAdvice)
 		}
 		for _, p := range t.Partitions {
 			subject := fmt.Sprintf("partition %s-%d", t.Name, p.Partition)
@@ -129,7 +131,7 @@ func problems(s link.Status) (found []link.Note) {
 				add(subject, fmt.Sprintf("lacks %s below %d, which the source deleted before they were copied", plural.Count(p.LostOffsets, "offset"), p.LostBelow))
 			}
 			if p.MissedTombstones {
-				add(subject, "may have keys whose tombstones the source removed before they were copied; delete the topic here to copy it again")
+				add(subject, "may have keys whose tombstones the source removed before they were copied; "+mirrorAdvice)
 			}
 		}
 	}

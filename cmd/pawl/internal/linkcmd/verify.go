@@ -33,7 +33,7 @@ func verify(in invocation, topics []string) error {
 		return err
 	}
 	if len(v.Differences) > 0 {
-		err = fmt.Errorf("the mirrors differ from the source in %s; delete such a topic here to copy it again", plural.Count(len(v.Differences), "partition"))
+		err = fmt.Errorf("the mirrors differ from the source in %s; %s", plural.Count(len(v.Differences), "partition"), mirrorAdvice)
 	}
 	return cmp.Or(err, in.Print(v, func(w io.Writer) {
 		fmt.Fprintf(w, "%s in %s, %s\n", plural.Count(v.Records, "equal record"), plural.Count(v.Partitions, "partition"), plural.Count(len(v.Differences), "difference"))
