@@ -97,6 +97,7 @@ func (c *partitionCopy) addBatches(p *logcopy.Fetched) (next record.Offset, hasH
 		case !skip && b.BaseOffset() < c.queue.Next:
 			return next, hasHoles, &divergence{b.BaseOffset(), "a batch of the source spans the end of the mirror"}
 		case !skip:
+			logcopy.ClearDeleteHorizon(b) // the mirror may still have the values that the source has removed
 			c.queue.Add(b)
 		}
 		hasHoles = hasHoles || b.BaseOffset() > next || b.Count() <= b.LastOffsetDelta()

@@ -66,3 +66,13 @@ func (q *Queue) Take(maxBytes int) []byte {
 	q.batches, q.bytes = q.batches[n:], q.bytes-size
 	return records
 }
+
+// ClearDeleteHorizon makes the retention of a batch's tombstones (KIP-534) begin again at its next compaction. The
+// records keep their timestamps.
+func ClearDeleteHorizon(b record.Batch) {
+	const lowAttributesAt, deleteHorizonBit = 22, 1 << 6
+	if b.DeleteHorizon() {
+		b[lowAttributesAt] &^= deleteHorizonBit
+		b.SetMaxTimestamp(b.MaxTimestamp()) // updates the CRC
+	}
+}
