@@ -1,8 +1,10 @@
 package cleanup
 
 import (
+	"cmp"
 	"math"
 	"slices"
+	"sort"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/codec"
@@ -142,7 +144,12 @@ func (s *StoredBatch) compareWithOriginal(b record.Batch, deletable record.Offse
 		if err != nil || e.Offset < next {
 			return fail(CheckUnchanged, "a batch is malformed: [%d, %d) from offset %d: %v", s.base, s.next, next, err)
 		}
-		r := &original.Records[e.Offset-s.base]
+		// The original of a mirror may have been compacted on its source.
+		i, found := sort.Find(len(original.Records), func(i int) int { return cmp.Compare(e.Offset, original.Records[i].Offset) })
+		if !found {
+			return fail(CheckUnchanged, "no leader appended this record: offset %d", e.Offset)
+		}
+		r := &original.Records[i]
 		if contentHash(e) != contentHash(r.Entry) {
 			return fail(CheckUnchanged, "a record differs: offset %d has key %q and timestamp %d, had %q and %d",
 				e.Offset, e.Key, e.Timestamp, r.Key, r.Timestamp)

@@ -65,6 +65,7 @@ type Log struct {
 	originals     map[position]*Batch
 	contentHashes map[digest.Digest]bool          // of every record
 	committed     []*Record                       // in commit order
+	sparseEnd     record.Offset                   // of the last committed original with unused offsets, as a mirror has them
 	latestByKey   map[string]*Record              // among the visible records
 	openRecords   map[record.ProducerID][]*Record // committed, and not followed by a marker
 	verified      map[batchVersion]*StoredBatch   // the cached results of Verify
@@ -137,6 +138,9 @@ func (l *Log) Commit(epoch record.LeaderEpoch, base record.Offset) (committed *B
 		return nil // Verify has failed for it
 	}
 	now, _ := l.clock()
+	if b.Bytes.Count() <= b.Bytes.LastOffsetDelta() {
+		l.sparseEnd = max(l.sparseEnd, b.Bytes.NextOffset())
+	}
 	for i := range b.Records {
 		r := &b.Records[i]
 		if r.commitIndex > 0 {

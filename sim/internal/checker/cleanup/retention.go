@@ -20,7 +20,7 @@ func (l *Log) Expire(start record.Offset, config metadata.TopicConfig, view stor
 	if !config.Delete {
 		return fail(CheckRetention, "cleanup.policy does not include delete: log start %d", start)
 	}
-	if n := len(l.committed); n == 0 || start > l.committed[n-1].Offset+1 {
+	if start > l.HighWatermark() {
 		return fail(CheckCommitted, "the log start passes the high watermark: %d", start)
 	}
 	_, now := l.clock()

@@ -69,9 +69,9 @@ func (l *Log) CommittedFrom(offset record.Offset) []*Record {
 // HighWatermark returns the high watermark.
 func (l *Log) HighWatermark() record.Offset {
 	if len(l.committed) == 0 {
-		return 0
+		return l.sparseEnd
 	}
-	return l.committed[len(l.committed)-1].Offset + 1
+	return max(l.committed[len(l.committed)-1].Offset+1, l.sparseEnd)
 }
 
 // LastStable returns the offset of the first open record from start on, or else the high watermark.
