@@ -93,11 +93,12 @@ const maxScript = 1000
 // drawFeatures returns appendlog and one to three other workloads.
 func drawFeatures(seed uint64, nodes int64) []string {
 	rng := kernel.Stream(seed, "swarm features")
-	candidates := slices.Concat(namesOf(drawnWorkloads), favouredFeatures)
+	names := namesOf(drawnWorkloads)
+	candidates := slices.DeleteFunc(slices.Concat(names, favouredFeatures), func(name string) bool { return name == "link" }) // see drawsLink
 	features := []string{"appendlog", "tail"}
 	for want := len(features) + oneOf(rng, 1, 2, 2, 3); len(features) < want; {
 		for name := range strings.SplitSeq(oneOf(rng, candidates...), ",") {
-			w := drawnWorkloads[slices.Index(candidates, name)]
+			w := drawnWorkloads[slices.Index(names, name)]
 			// A drill of mistakes costs as much as several runs, and does not interact with the other workloads.
 			unsuited := w.needsPeers && nodes == 1 || name == "mistakes" && rng.IntN(4) > 0
 			// These cost several times as much on a cluster, and a single node has most of their states.

@@ -37,7 +37,7 @@ func TestSmallRunsCoverPairsOfFeaturesAndFaults(t *testing.T) {
 		}
 	}
 	// A few of the rarest pairs may be missing by chance.
-	all := len(faults) + len(drawnWorkloads) - 3
+	all := len(faults) + len(drawnWorkloads) - 4 // without appendlog, tail, mistakes and link
 	t.Logf("%d of %d ordered pairs; scenarios: %v", len(pairs), all*all, scenarios)
 	if len(names) != all || len(pairs) < all*all*98/100 {
 		t.Errorf("%d of %d workloads and faults occur, in %d ordered pairs", len(names), all, len(pairs))
@@ -64,5 +64,23 @@ func TestChoicesTakeEffectInEverySize(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestFewDefaultRunsHaveALinkAndItChangesNothingElse(t *testing.T) {
+	faults, _ := ParseFaults("all")
+	links := 0
+	for seed := range uint64(1000) {
+		c := Options{}.draw(seed, faults)
+		if c.Link.LoadMillis > 0 {
+			links++
+			c.Link = Link{}
+		}
+		if sized := (Options{Size: Options{}.SizeOf(seed)}).draw(seed, faults); c != sized {
+			t.Fatalf("seed %d: %s", seed, c.differences(sized))
+		}
+	}
+	if links < 10 || links > 50 {
+		t.Errorf("%d of 1000 runs have a link", links)
 	}
 }

@@ -176,6 +176,8 @@ type Config struct {
 	Schemas Schemas
 	// Mistakes configures the drill of an operator's mistakes.
 	Mistakes Mistakes
+	// Link configures a cluster link.
+	Link Link
 	// Script selects a script by its number in CHECKS.md, modulo their count. With 0 the run has none.
 	Script int64
 	// Trash configures the trash, and the client that undeletes topics.
@@ -291,6 +293,7 @@ func (c *Config) fields() []field {
 	out = append(out, c.Backup.fields()...)
 	out = append(out, c.Schemas.fields()...)
 	out = append(out, c.Mistakes.fields()...)
+	out = append(out, c.Link.fields()...)
 	out = append(out, field{"script", &c.Script, 0, maxScript})
 	out = append(out, c.Trash.fields()...)
 	out = append(out, c.extensions.fields()...)
@@ -439,6 +442,9 @@ func (o Options) draw(seed uint64, faults []Fault) Config {
 		b.Config = o.drawFocused(seed, faults)
 	}
 	_ = b.constrain() // only choices can be in the way
+	if o.drawsLink(seed) {
+		b.enableLink()
+	}
 	return b.Config
 }
 

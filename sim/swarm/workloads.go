@@ -128,6 +128,12 @@ var drawnWorkloads = []workload{
 		disable:    func(c *Config) { c.Scaling.Discovery = 0 },
 		needsPeers: true,
 	},
+	{
+		name:    "link",
+		runs:    func(c *Config) bool { return c.Link.LoadMillis > 0 },
+		enable:  (*Config).enableLink,
+		disable: func(c *Config) { c.Link = Link{} },
+	},
 }
 
 // baselineWorkloads are the workloads of a measured run.
@@ -224,6 +230,7 @@ var settingUsers = []struct{ prefixes, workloads string }{
 	{"keyed_", "cleanup"},
 	{"keys alter_ms", "cleanup transactions share-groups tiering"},
 	{"backup_", "backup"},
+	{"link_", "link"},
 	{"mistake_kind", "mistakes"},
 	{"quotas allow_if_no_acl", "access"},
 	{"disk_move_", "disk-moves"},

@@ -59,6 +59,8 @@ type Cluster struct {
 
 	// The fields of this block are set before Boot.
 
+	// ID is the cluster id.
+	ID string
 	// Scenario is set by UseScenario, and otherwise nil.
 	Scenario *scenariofile.Scenario
 	// Unmodelled keeps the nodes' state from Check, whose models need a single history. Check then only collects violations.
@@ -131,6 +133,7 @@ type PowerCut struct {
 // New returns a cluster whose machines are not started.
 func New(seed uint64, cfg swarm.Config) *Cluster {
 	c := &Cluster{
+		ID:             clusterID,
 		Config:         cfg,
 		Kernel:         kernel.New(seed),
 		Check:          replication.New(int(cfg.Nodes)),

@@ -42,7 +42,7 @@ func (c *Cluster) OffsetsRetention() time.Duration {
 // nodeConfig returns the configuration of a process that starts.
 func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 	run := &c.Config
-	cfg := broker.DefaultConfig(m.NodeID(), clusterID)
+	cfg := broker.DefaultConfig(m.NodeID(), c.ID)
 	settings := append(slices.Concat(monitorSettings(), c.Settings),
 		Setting("log.segment.delete.delay.ms", run.FreeMillis),
 		metadata.Config{Name: "compression.type", Value: run.CompressionType()},

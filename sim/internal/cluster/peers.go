@@ -250,7 +250,7 @@ func (l *peerLink) read() {
 
 // hello is how the process introduces itself to other nodes.
 func (m *Machine) hello() wire.PeerHello {
-	h := wire.PeerHello{ClusterID: clusterID, Node: m.NodeID(), Version: "sim"}
+	h := wire.PeerHello{ClusterID: m.cluster.ID, Node: m.NodeID(), Version: "sim"}
 	binary.BigEndian.PutUint64(h.Incarnation[:], m.Generation)
 	h.Incarnation[8] = byte(m.Index + 1)
 	return h

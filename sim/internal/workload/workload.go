@@ -98,6 +98,7 @@ var registry = []func(*Set) hooks{
 	streamsGroup,
 	backupAndRestore,
 	operatorMistakes,
+	clusterLink,
 }
 
 // Set is the workloads of one run.
