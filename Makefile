@@ -43,7 +43,7 @@ RELEASES ?= 11fe048 f139664 a4a9106
 TAGS = availability,interop,monitoring,s3,scale,soak,upgrade
 
 # The packages whose tests start processes, longest first, or run whole simulations. make test runs only SMOKE_TESTS of them.
-PROCESS_TESTS = ./cmd/pawl $(addprefix ./workloads/internal/systemtest/,disaster kill9 alerting) ./maelstrom \
+PROCESS_TESTS = ./cmd/pawl $(addprefix ./workloads/internal/systemtest/,disaster kill9 alerting mirroring) ./maelstrom \
 	./workloads/internal/bench $(addprefix ./workloads/internal/systemtest/,upgrade limits disks tiering scale prediction zones)
 SIM_TESTS = ./sim
 SMOKE_TESTS = TestClusterOutlivesItsController|TestGreatestCommittedOffsetSurvivesRestart|TestTheCatalogueOfMarksIsThatOfTheSource|TestEveryFaultIsInFaultsMD
@@ -338,7 +338,7 @@ test-arm64: bin/pawlsim ## run the arm64 broker and simulator under emulation (L
 	@$(call again,$(GO) -C workloads/internal/systemtest/packaging test -vet=off -count=1 -v -timeout 30m -tags qemu -run ^TestArm64)
 
 ##@ Benchmarks
-.PHONY: bench bench-plot bench-txn bench-tls bench-s3 microbench scale-sim scale-connections scale
+.PHONY: bench bench-plot bench-txn bench-link bench-tls bench-s3 microbench scale-sim scale-connections scale
 
 bench: bin/bench $(if $(KAFKA),bin/kafka) $(if $(BASELINE),bin/pawl-$(BASELINE)) ## pawl beside the null broker, Apache Kafka (KAFKA=1; needs a JDK and Maven) and a commit (BASELINE=); Linux only; BENCH holds flags
 	bin/bench --out bin/bench.jsonl $(if $(KAFKA),--kafka 'bin/kafka/*') $(if $(BASELINE),--baseline bin/pawl-$(BASELINE)) $(BENCH)
@@ -363,6 +363,9 @@ endif
 
 bench-txn: ## transactions of pawl beside Apache Kafka (needs a JDK and Maven; BENCH_TXN holds flags for pawl bench txn)
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop -run TestTransactionSpeed ./workloads/internal/systemtest/interop -bench-txn "$(BENCH_TXN)")
+
+bench-link: ## a cluster link beside MirrorMaker 2, its lag, and the promotion of 1,000 partitions (needs a JDK, Maven and 4 times MB=2000 on disk)
+	@$(call again,$(GO) test -vet=off -count=1 -v -timeout 1h -tags interop -run TestLinkSpeed ./workloads/internal/systemtest/interop -bench-link $(or $(MB),2000))
 
 bench-tls: ## the TLS rows of make bench, with their plaintext counterparts, beside Apache Kafka
 	@$(MAKE) --no-print-directory bench KAFKA=1 BENCH="--rows 'raw-1m,fetch-1m,tls-*' --modes synced $(BENCH)"

@@ -12,7 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/logcopy"
 	"github.com/pawlbroker/pawl/internal/registry"
 	"github.com/pawlbroker/pawl/storage/assert"
 )
@@ -139,7 +141,7 @@ func (r *restoration) validateTopic(t *TopicPlan) (Settings, error) {
 	for name, value := range t.settings.inherited { //pawl:unordered each by itself
 		switch _, isOwn := settings[name]; {
 		case isOwn || effective[name] == value:
-		case slices.Contains(recordSettings, name):
+		case slices.Contains(clustermeta.RecordSettings, name):
 			settings[name] = value
 		default:
 			t.otherDefaults[name] = effective[name]
@@ -216,7 +218,7 @@ func (r *restoration) appendRecords(topo *topology) error {
 		if ends[i].offset > 0 {
 			assert.Reached("backup: restore resumes within a partition")
 		}
-		a := appender{restoration: r, partition: partitions[i], sent: ends[i].offset, next: ends[i].offset}
+		a := appender{restoration: r, partition: partitions[i], queue: logcopy.NewQueue(ends[i].offset)}
 		return wrapf(a.run(copies[i]), "partition %s", partitions[i])
 	})
 	// Failures count against Env.RetryFor only while nothing is appended.
