@@ -164,7 +164,8 @@ func (p *promoter) checkCheckpoints() {
 		case cp.Failure != "":
 			p.block("partition %v: %s; %s", name, cp.Failure, recopyAdvice)
 		case cp.MissedTombstones:
-			p.block("partition %v may have keys whose tombstones the source removed before they were copied; %s", name, recopyAdvice)
+			p.block("partition %v may have keys whose tombstones the source removed before they were copied; %s; "+
+				"before a new copy, raise delete.retention.ms on the source above the time that it takes", name, recopyAdvice)
 		case cp.Lost > 0:
 			p.result.Warnings = append(p.result.Warnings,
 				fmt.Sprintf("partition %v lacks %d offsets below %d, which the source deleted before they were copied", name, cp.Lost, cp.SkipTo))
