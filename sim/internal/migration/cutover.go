@@ -39,8 +39,9 @@ func (o *operator) promote() {
 	o.retry(links.CheckCommands, func() error {
 		o.resume()
 		result, err := link.Promote(o.dest.Client, linkName, topics, 0)
-		if slices.ContainsFunc(result.Blockers, func(b string) bool { return strings.Contains(b, "tombstones") }) {
-			o.copyAgain(tableTopic) // as the blocker advises
+		if slices.ContainsFunc(result.Blockers, func(b string) bool { return strings.Contains(b, "raise delete.retention.ms") }) {
+			o.source.configure(tableTopic, map[string]string{"delete.retention.ms": "60000"})
+			o.copyAgain(tableTopic)
 		}
 		if err != nil {
 			return fmt.Errorf("%w: %q", err, result.Blockers)
@@ -76,7 +77,7 @@ func (o *operator) failOver(topics []string) {
 	o.checkFinal(topics, o.dest.state(topics))
 }
 
-// settle waits until every node of the destination has applied the cutover, and committed what it accepted before.
+// settle stops the destination's clients, and waits until its nodes have the same metadata and have committed all appends.
 func (o *operator) settle() {
 	o.engines.delayPercent = 0
 	o.local.loops.stop(o.migration)

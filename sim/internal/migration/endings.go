@@ -38,6 +38,12 @@ var fragile = history.Partition{Topic: fragileTopic}
 
 func promoteAsPlanned(o *operator) {
 	o.catchUp()
+	if o.oneIn(3) { // the groups lose their offsets with the mirror
+		o.settle()
+		o.local.hasMoved = false
+		o.copyAgain(eventsTopic)
+		o.catchUp()
+	}
 	o.promote()
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/links"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -54,6 +55,9 @@ func (o *operator) mirrorUnderLoad() {
 			o.apply(linkwire.Resume)
 		case 2:
 			o.copyAgain(tableTopic)
+		case 3, 4, 5, 6, 7:
+			o.reassign(o.source)
+			o.reassign(o.dest)
 		}
 	}
 }
@@ -87,6 +91,18 @@ func (o *operator) apply(action linkwire.Action) {
 func (o *operator) resume() {
 	if l, _ := o.dest.image().Link(linkName); l.State == metadata.LinkPaused {
 		o.apply(linkwire.Resume)
+	}
+}
+
+// reassign tries to move every partition. A new replica lacks the leader epochs and the records that are gone.
+func (o *operator) reassign(c client) {
+	if len(c.Machines) == 1 {
+		return
+	}
+	for _, p := range c.partitions(allTopics...) {
+		if _, err := c.send(kclient.AnyNode, kafka.ReassignRequest(p, o.rng.Perm(len(c.Machines))[:2], requestTimeout/2)); err != nil {
+			return
+		}
 	}
 }
 

@@ -26,10 +26,11 @@ const (
 	taskMillis         = 100 // the interval of retention, compaction and uploads
 )
 
-// faults destroy no durable data. A repeated one is more likely.
+// faults leave a copy of every committed record. A repeated one is more likely.
 var faults = []swarm.Fault{
 	swarm.Kill, swarm.Kill, swarm.Power, swarm.Power, swarm.Restart, swarm.Restart, swarm.Pause, swarm.LongPause, swarm.Isolate,
 	swarm.Partition, swarm.Late, swarm.SlowDisk, swarm.Reset, swarm.LostReply, swarm.HalfOpen, swarm.Cut, swarm.SlowLink,
+	swarm.DiskFull, swarm.SyncError, swarm.Blackout, swarm.Wipe,
 }
 
 // A site is one of the two clusters, with a kernel and a network of its own.
@@ -84,7 +85,6 @@ func (s *site) addObjectStore() {
 	store := s.AddObjectStore()
 	store.MaxLatency = time.Millisecond
 	store.OnPut, store.OnDelete, s.Check.Host.ReadObject = s.Check.ObjectWritten, s.Check.ObjectDeleted, store.Peek
-	s.Check.Host.FollowersSkipUploaded = true
 	s.Settings = append(s.Settings, cluster.Setting("remote.log.manager.task.interval.ms", taskMillis))
 }
 
