@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -151,6 +152,9 @@ type destinationConn struct {
 }
 
 func (c destinationConn) Request(node int32, req kmsg.Request) (kmsg.Response, error) {
+	if produce, ok := req.(*kmsg.ProduceRequest); ok {
+		req = presizedProduce{produce}
+	}
 	if node == kclient.AnyNode || node == int32(c.self) {
 		ctx, cancel := context.WithTimeout(c.Context, c.Timeout)
 		defer cancel()
@@ -161,4 +165,18 @@ func (c destinationConn) Request(node int32, req kmsg.Request) (kmsg.Response, e
 		_, _ = c.linkConn.Request(kclient.AnyNode, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
 	}
 	return resp, err
+}
+
+// presizedProduce grows its buffer once. Growing it for each partition would copy the records several times.
+type presizedProduce struct{ *kmsg.ProduceRequest }
+
+func (r presizedProduce) AppendTo(dst []byte) []byte {
+	const partitionOverheadBytes = 128
+	size := 0
+	for _, t := range r.Topics {
+		for _, p := range t.Partitions {
+			size += len(p.Records) + partitionOverheadBytes
+		}
+	}
+	return r.ProduceRequest.AppendTo(slices.Grow(dst, size))
 }
