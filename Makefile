@@ -364,8 +364,8 @@ endif
 bench-txn: ## transactions of pawl beside Apache Kafka (needs a JDK and Maven; BENCH_TXN holds flags for pawl bench txn)
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop -run TestTransactionSpeed ./workloads/internal/systemtest/interop -bench-txn "$(BENCH_TXN)")
 
-bench-link: ## a cluster link beside MirrorMaker 2, its lag, and the promotion of 1,000 partitions (needs a JDK, Maven and 4 times MB=2000 on disk)
-	@$(call again,$(GO) test -vet=off -count=1 -v -timeout 1h -tags interop -run TestLinkSpeed ./workloads/internal/systemtest/interop -bench-link $(or $(MB),2000))
+bench-link: ## a cluster link beside MirrorMaker 2, its lag, and the promotion of 1,000 partitions (needs a JDK, Maven and 4 times MB=1500 on disk)
+	@$(call again,$(GO) test -vet=off -count=1 -v -timeout 1h -tags interop -run TestLinkSpeed ./workloads/internal/systemtest/interop -bench-link $(or $(MB),1500))
 
 bench-tls: ## the TLS rows of make bench, with their plaintext counterparts, beside Apache Kafka
 	@$(MAKE) --no-print-directory bench KAFKA=1 BENCH="--rows 'raw-1m,fetch-1m,tls-*' --modes synced $(BENCH)"
