@@ -322,6 +322,7 @@ func TestInvalidLinkChangesNothing(t *testing.T) {
 		{Action: "unknown"},
 		{Action: linkwire.Create, Name: "a b", SourceCluster: "source"},
 		{Action: linkwire.Create, Name: "self", SourceCluster: h.cfg.ClusterID},
+		{Action: linkwire.Update, Name: "l", Spec: []byte(`{"bootstrap":["other:9092"]}`)}, // with the stored credentials
 		{Action: linkwire.Update, Name: "l", Secret: make([]byte, linkwire.MaxSecretBytes+1)},
 	} {
 		h.change(c, kerr.InvalidRequest)

@@ -70,8 +70,8 @@ func (lc *linkChange) create(rng *rand.Rand) error {
 		return fmt.Errorf("%w: the cluster has %d links, which is the limit", metadata.ErrPolicyViolation, linkwire.MaxLinks)
 	}
 	id := metadata.LinkID(1 + rng.Int64N(math.MaxInt64))
-	lc.link = &metadata.Link{ID: id, Name: r.Name, SourceCluster: r.SourceCluster, Spec: r.Spec, Secret: r.Secret}
-	lc.advance(metadata.LinkActive)
+	lc.link = &metadata.Link{ID: id, Name: r.Name, Epoch: 1, State: metadata.LinkActive, SourceCluster: r.SourceCluster, Spec: r.Spec, Secret: r.Secret}
+	lc.records = append(lc.records, lc.link)
 	return nil
 }
 
@@ -91,14 +91,17 @@ func (lc *linkChange) byOperator() error {
 	case r.Action == linkwire.Resume:
 		lc.enter(metadata.LinkActive)
 	default:
-		lc.advance(lc.link.State)
-		if len(r.Spec) > 0 {
-			lc.link.Spec = r.Spec
-		}
-		if len(r.Secret) > 0 {
-			lc.link.Secret = r.Secret
-		}
+		return lc.update()
 	}
+	return nil
+}
+
+func (lc *linkChange) update() (err error) {
+	if lc.link, err = linkwire.Updated(*lc.link, lc.req.Spec, lc.req.Secret); err != nil {
+		return err
+	}
+	lc.link.Epoch++
+	lc.records = append(lc.records, lc.link)
 	return nil
 }
 
@@ -119,16 +122,11 @@ func (lc *linkChange) byEngine() (err error) {
 	return nil
 }
 
-// advance adds the link's record with the next epoch.
+// advance begins the link's next epoch.
 func (lc *linkChange) advance(state metadata.LinkState) {
-	lc.link = nextLinkEpoch(*lc.link)
-	lc.link.State = state
-	lc.records = append(lc.records, lc.link)
-}
-
-func nextLinkEpoch(l metadata.Link) *metadata.Link {
-	l.Epoch++
-	return &l
+	lc.link = new(*lc.link)
+	lc.link.Epoch, lc.link.State = lc.link.Epoch+1, state
+	lc.records = append(lc.records, &metadata.LinkEpoch{Link: lc.link.ID, Epoch: lc.link.Epoch, State: state})
 }
 
 func (lc *linkChange) enter(state metadata.LinkState) {
@@ -231,6 +229,5 @@ func (lc *linkChange) delete() error {
 		lc.records = append(lc.records, &metadata.Mirror{Topic: t.ID})
 	}
 	lc.advance(metadata.LinkDeleted)
-	lc.link.Spec, lc.link.Secret = nil, nil
 	return nil
 }

@@ -105,7 +105,7 @@ func (d *draft) fenceDeletedMirror(before metadata.Image, t *metadata.Topic) []m
 	if t.Mirror.ReadOnly() {
 		old, _ := before.LinkByID(t.Mirror.Link)
 		if current, _ := d.image.LinkByID(t.Mirror.Link); current == old {
-			return []metadata.Record{nextLinkEpoch(*old)}
+			return []metadata.Record{&metadata.LinkEpoch{Link: old.ID, Epoch: old.Epoch + 1, State: old.State}}
 		}
 	}
 	return nil

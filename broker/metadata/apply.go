@@ -92,6 +92,8 @@ func (m *Image) apply(r Record) error {
 		return m.setQuota(r)
 	case *Link:
 		return m.setLink(r)
+	case *LinkEpoch:
+		return m.setLinkEpoch(r)
 	case *Mirror:
 		return m.setMirror(r)
 	case *MirrorCheckpoint:

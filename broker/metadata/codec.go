@@ -101,6 +101,8 @@ func (d *decoder) record(k recordKind) Record {
 		return d.setTrash()
 	case kindLink:
 		return d.link()
+	case kindLinkEpoch:
+		return &LinkEpoch{Link: LinkID(d.int64()), Epoch: d.int64(), State: LinkState(d.string())}
 	case kindMirror:
 		return d.mirror()
 	case kindMirrorCheckpoint:

@@ -27,11 +27,11 @@ const (
 type Link struct {
 	ID   LinkID
 	Name string
-	// Epoch increases with every record, which fences the link's earlier requests.
+	// Epoch increases with every change, which fences the link's earlier requests.
 	Epoch         int64
 	State         LinkState
 	SourceCluster string // the cluster id of the source
-	Spec          []byte // what to copy and from where; only the link's engine parses it
+	Spec          []byte // what to copy and from where, as JSON
 	// Secret has the credentials for the source. A flight recording replaces it with zeros, so no decision of a node
 	// may depend on its content.
 	Secret []byte
@@ -71,6 +71,33 @@ func (d *decoder) link() *Link {
 func (r Link) withoutSecret() *Link {
 	r.Secret = nil
 	return &r
+}
+
+// LinkEpoch is the record that changes a link's epoch and state, without repeating its options and credentials.
+type LinkEpoch struct {
+	Link  LinkID
+	Epoch int64
+	State LinkState
+}
+
+func (*LinkEpoch) kind() recordKind { return kindLinkEpoch }
+
+func (r *LinkEpoch) String() string {
+	return fmt.Sprintf("link epoch id=%d epoch=%d state=%s", r.Link, r.Epoch, r.State)
+}
+
+func (r *LinkEpoch) encode(b []byte) []byte {
+	return appendString(binary.AppendVarint(binary.AppendVarint(b, int64(r.Link)), r.Epoch), string(r.State))
+}
+
+func (m *Image) setLinkEpoch(r *LinkEpoch) error {
+	old, ok := m.LinkByID(r.Link)
+	if !ok {
+		return errUnknownLink
+	}
+	l := *old
+	l.Epoch, l.State = r.Epoch, r.State
+	return m.setLink(&l)
 }
 
 // Links iterates over the cluster links, sorted by name.

@@ -198,6 +198,7 @@ const (
 	kindMirror                  recordKind = 32
 	kindMirrorCheckpoint        recordKind = 33
 	kindLinkOwner               recordKind = 34
+	kindLinkEpoch               recordKind = 35
 )
 
 // kind returns the oldest kind that can represent the record, so that older releases can read it unless it

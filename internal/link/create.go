@@ -96,12 +96,5 @@ func proposedLink(image metadata.Image, p Proposal, secret []byte) (*metadata.Li
 	case !exists:
 		return nil, noLink(p.Name)
 	}
-	l := *existing
-	l.Spec = p.Spec.Encode()
-	if len(secret) > 0 {
-		l.Secret = secret
-	} else if old, _ := ParseSpec(existing.Spec); !slices.Equal(old.Bootstrap, p.Spec.Bootstrap) {
-		return nil, errors.New("a link's credentials are not sent to other brokers: give them again")
-	}
-	return &l, nil
+	return linkwire.Updated(*existing, p.Spec.Encode(), secret)
 }

@@ -3,6 +3,7 @@ package linkwire
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -56,6 +57,29 @@ type Change struct {
 	Topics        []Topic            `json:",omitempty"`
 	Whole         bool               `json:",omitempty"` // also stops the link
 	Checkpoints   []CheckpointChange `json:",omitempty"`
+}
+
+// Updated returns a link with the spec and the secret of an Update. Other addresses need a new secret, or the update
+// could reveal the stored one.
+func Updated(l metadata.Link, spec, secret []byte) (*metadata.Link, error) {
+	before := bootstrapOf(l.Spec)
+	if len(spec) > 0 {
+		l.Spec = spec
+	}
+	if len(secret) > 0 {
+		l.Secret = secret
+	} else if !slices.Equal(before, bootstrapOf(l.Spec)) {
+		return nil, fmt.Errorf("%w: a link's credentials are not sent to other brokers: give them again", metadata.ErrInvalidRequest)
+	}
+	return &l, nil
+}
+
+func bootstrapOf(spec []byte) []string {
+	var s struct {
+		Bootstrap []string `json:"bootstrap"`
+	}
+	_ = json.Unmarshal(spec, &s) // an engine does not connect with a malformed spec
+	return s.Bootstrap
 }
 
 // Topic is a mirror in a Change.

@@ -1,0 +1,25 @@
+package controller
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
+)
+
+func TestNewLinkEpochDoesNotRepeatTheCredentials(t *testing.T) {
+	l := &metadata.Link{ID: 1, Name: "l", Epoch: 1, State: metadata.LinkActive, Secret: []byte("password")}
+	log := []metadata.Record{&metadata.SetFeatureLevel{Level: metadata.LevelLinks}, l}
+	for i, action := range []linkwire.Action{linkwire.Advance, linkwire.Pause, linkwire.Resume, linkwire.Failover, linkwire.Delete} {
+		image, _, err := metadata.Restore(metadata.Image{}, 0, log)
+		if got, _ := image.Link("l"); err != nil || got.Epoch != int64(1+i) || !bytes.Equal(got.Secret, l.Secret) {
+			t.Fatalf("before %s: %v, %v", action, got, err)
+		}
+		lc := &linkChange{sequence: new(Controller).newSequence(image), req: &linkwire.Change{Action: action, Name: "l", Fence: linkwire.FenceFor(l), Whole: true}}
+		if err := lc.decide(nil); err != nil || bytes.Contains(metadata.Encode(lc.records), l.Secret) {
+			t.Errorf("%s writes %v: %v", action, lc.records, err)
+		}
+		log = append(log, lc.records...)
+	}
+}
