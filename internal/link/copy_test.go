@@ -49,7 +49,7 @@ func parseBatch(text string) record.Batch {
 	b := builder.Build(record.Options{Producer: &record.Producer{ID: 1}, Transactional: true})
 	var compactor record.Rewriter
 	compactor.Reset(b, record.NoTimestamp)
-	for r := range codec.Records(b, 1<<20) {
+	for r := range codec.Records(b, maxDecompressedBytes) {
 		if len(r.Key) > 0 {
 			compactor.Add(&r.Record)
 		}

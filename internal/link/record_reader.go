@@ -7,14 +7,18 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// maxDecompressedBytes limits one batch in a comparison.
-const maxDecompressedBytes = 256 << 20
+// These limit the memory for one batch. A reader ends early within a batch that has more records.
+const (
+	maxDecompressedBytes = 256 << 20
+	maxDecodedRecords    = 1 << 17
+)
 
 // recordReader reads the committed records of a fetched partition in order. It decodes one batch at a time.
 type recordReader struct {
 	batches []record.Batch // those after current
 	filter  *aborted.Filter
 	current record.Batch
+	end     record.Offset // of the decoded part of current
 	skipped bool          // current is a marker, or is aborted
 	records []codec.Entry // the unread ones of current
 	err     error         // why the batches end early
@@ -33,7 +37,7 @@ func newRecordReader(p *logcopy.Fetched) *recordReader {
 // read returns the record at an offset, or nil, and the next offset that may have one. If the response does not reach
 // that far, next equals offset.
 func (r *recordReader) read(offset record.Offset) (entry *codec.Entry, next record.Offset) {
-	for r.current == nil || r.current.NextOffset() <= offset {
+	for r.current == nil || r.end <= offset {
 		if !r.nextBatch(offset) {
 			return nil, offset
 		}
@@ -43,7 +47,7 @@ func (r *recordReader) read(offset record.Offset) (entry *codec.Entry, next reco
 	}
 	switch {
 	case len(r.records) == 0:
-		return nil, r.current.NextOffset()
+		return nil, r.end
 	case r.records[0].Offset > offset:
 		return nil, r.records[0].Offset
 	}
@@ -55,6 +59,7 @@ func (r *recordReader) nextBatch(from record.Offset) bool {
 		return false
 	}
 	r.current, r.batches, r.records = r.batches[0], r.batches[1:], nil
+	r.end = r.current.NextOffset()
 	if r.skipped = r.filter.ShouldSkip(r.current); r.skipped || r.current.Count() == 0 {
 		return true
 	}
@@ -62,6 +67,10 @@ func (r *recordReader) nextBatch(from record.Offset) bool {
 		if err != nil {
 			r.current, r.batches, r.err = nil, nil, err
 			return false
+		}
+		if len(r.records) == maxDecodedRecords {
+			r.end, r.batches, r.err = entry.Offset, nil, nil
+			break
 		}
 		if entry.Offset >= from {
 			r.records = append(r.records, entry)

@@ -64,7 +64,7 @@ func Verify(c *kclient.Client, name string, topics []string) (Verification, erro
 		return err
 	})
 	for err == nil && len(cursors) > 0 {
-		n := min(len(cursors), verifyPartitions)
+		n := cursorsInCall(cursors)
 		var advanced []verifyCursor
 		err = retry.Do(c.Runtime, func() error { return callSyncer(c, linkwire.OpVerify, verifyArgs{name, cursors[:n]}, &advanced) })
 		for _, cursor := range advanced {
@@ -75,6 +75,16 @@ func Verify(c *kclient.Client, name string, topics []string) (Verification, erro
 		cursors = append(where(advanced, func(c verifyCursor) bool { return !c.Done }), cursors[n:]...)
 	}
 	return v, err
+}
+
+// cursorsInCall returns how many of the first cursors fit into a broker's limit of 1 MiB for arguments.
+func cursorsInCall(cursors []verifyCursor) (n int) {
+	for keys := 0; n < min(len(cursors), verifyPartitions); n++ {
+		if keys += len(cursors[n].Comparison.Unmatched); n > 0 && keys > 3*maxUnmatched {
+			break
+		}
+	}
+	return n
 }
 
 func (v *Verification) add(c verifyCursor) {
