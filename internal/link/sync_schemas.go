@@ -17,23 +17,22 @@ import (
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 )
 
-// externalRegistryTopic is where Confluent's registry and its substitutes keep their schemas.
-const externalRegistryTopic = "_schemas"
-
 // registryEnds has the high watermarks of the source's and the destination's registries.
 type registryEnds [2]int64
 
 // syncSchemas adds what the registry lacks of a pawl source's. It deletes and changes nothing.
 func (s *syncer) syncSchemas() error {
-	if s.source.topics[externalRegistryTopic] != nil {
-		s.note(partSchemas, "topic %s belongs to a separate registry, which the link does not follow: copy it with pawl schema import", externalRegistryTopic)
-	}
 	if s.source.Level < metadata.LevelSchemas {
-		return nil
+		return s.checkExternalRegistry()
 	}
 	topics, err := s.source.topicsAt(s.source.Node, metadata.Schemas)
-	if err != nil || errors.Is(topics[metadata.Schemas].Err, kerr.UnknownTopicOrPartition) {
+	switch {
+	case err != nil:
 		return err
+	case errors.Is(topics[metadata.Schemas].Err, kerr.UnknownTopicOrPartition):
+		return s.checkExternalRegistry()
+	case s.source.topics[externalRegistryTopic] != nil:
+		s.note(partSchemas, "the link follows the source's built-in registry, and not the one in topic %s", externalRegistryTopic)
 	}
 	var ends registryEnds
 	for i, c := range []*kclient.Client{s.source.Client, s.dest.Client} {

@@ -1,0 +1,131 @@
+package link
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/logcopy"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// externalRegistryTopic is where Confluent's registry and its substitutes keep their schemas, in partition 0.
+const externalRegistryTopic = "_schemas"
+
+const importAdvice = "copy them with pawl schema import, or keep that registry and run pawl link update %s --skip %s"
+
+// checkExternalRegistry blocks a promotion until this cluster has every schema of a separate registry under its id.
+func (s *syncer) checkExternalRegistry() error {
+	advice := fmt.Sprintf(importAdvice, s.link.Name, strings.Join(append([]string{partSchemas}, s.spec.Skip...), ","))
+	if s.mode != finalSync {
+		if s.source.topics[externalRegistryTopic] != nil {
+			s.note(partSchemas, "promotion needs those of the separate registry in topic %s: %s", externalRegistryTopic, advice)
+		}
+		return nil
+	}
+	topics, err := s.source.topicsAt(s.source.Node, externalRegistryTopic)
+	topic := topics[externalRegistryTopic]
+	switch {
+	case err != nil || errors.Is(topic.Err, kerr.UnknownTopicOrPartition):
+		return err
+	case isDenied(topic.Err): // whether or not the topic exists
+		s.note(partSchemas, "not checked, since the link may not describe topic %s, where a separate registry would keep them", externalRegistryTopic)
+		return nil
+	}
+	local, err := dumpRegistry(s.dest)
+	if err != nil {
+		return err
+	}
+	diff := schemaDiff{local: map[int32]string{}, missing: map[string]int32{}}
+	for _, schema := range local.Schemas {
+		if !schema.Retired() {
+			diff.local[int32(schema.ID)] = schema.Text
+		}
+	}
+	switch err := s.readPartition(topic.Route(0), diff.replay); {
+	case isDenied(err):
+		s.block(partSchemas, "missing permission Read on topic %s: grant it on the source, or use --skip schemas", externalRegistryTopic)
+	case err != nil && !errors.Is(err, errTooManyMissing):
+		return fmt.Errorf("read topic %s: %w", externalRegistryTopic, err)
+	case len(diff.missing) > 0:
+		first := sortedKeys(diff.missing)[0]
+		s.block(partSchemas, "some in topic %s are missing or different here, such as id %d of %s: %s", externalRegistryTopic, diff.missing[first], first, advice)
+	}
+	return nil
+}
+
+// schemaDiff compares the log of a separate registry with this cluster's schemas.
+type schemaDiff struct {
+	local   map[int32]string // texts by id
+	missing map[string]int32 // ids by subject and version
+}
+
+const maxMissingSchemas = 100_000
+
+var errTooManyMissing = errors.New("too many schemas are missing")
+
+// replay applies a record of the log. A soft-deleted version counts, since records may still have its id.
+func (d schemaDiff) replay(key, value []byte) error {
+	var k struct {
+		KeyType, Subject string
+		Version          int32
+	}
+	if json.Unmarshal(key, &k) != nil || k.KeyType != "SCHEMA" {
+		return nil
+	}
+	var v struct {
+		ID     int32
+		Schema string
+	}
+	err := json.Unmarshal(value, &v)
+	name := fmt.Sprintf("subject %.500s version %d", k.Subject, k.Version)
+	switch text, exists := d.local[v.ID]; {
+	case len(value) == 0, err == nil && exists && withoutSpace(text) == withoutSpace(v.Schema):
+		delete(d.missing, name)
+	case len(d.missing) == maxMissingSchemas:
+		return errTooManyMissing
+	default:
+		d.missing[name] = v.ID
+	}
+	return nil
+}
+
+// withoutSpace allows for a registry that serves a schema in another layout than it stores.
+func withoutSpace(text string) string { return strings.Join(strings.Fields(text), "") }
+
+// readPartition visits the committed records of a partition of the source.
+func (s *syncer) readPartition(route kclient.Route, visit func(key, value []byte) error) error {
+	starts, startErr := s.source.ListOffsets([]kclient.Route{route}, queryStart)
+	ends, endErr := s.source.ListOffsets([]kclient.Route{route}, queryStable)
+	if err := cmp.Or(startErr, endErr, checkOffset(starts[0].Offset), checkOffset(ends[0].Offset)); err != nil {
+		return err
+	}
+	options := s.env.Tuning.fetchOptions(s.env.Tuning.FetchBytes)
+	for offset := record.Offset(starts[0].Offset); offset < record.Offset(ends[0].Offset); {
+		fetched, throttle, err := logcopy.Fetch(s.source.Client, options, endpoint{route, record.NoEpoch}.at(offset))
+		if err = cmp.Or(err, s.env.Sleep(throttle)); err == nil && fetched[0] == nil && throttle > 0 {
+			continue
+		}
+		if err != nil || fetched[0] == nil {
+			return cmp.Or(err, kclient.ErrIncomplete)
+		}
+		reader, from := newRecordReader(fetched[0]), offset
+		for entry, next := reader.read(offset); next > offset; entry, next = reader.read(offset) {
+			if offset = next; entry == nil {
+				continue
+			}
+			if err := visit(entry.Key, entry.Value); err != nil {
+				return err
+			}
+		}
+		if offset == from {
+			return cmp.Or(fetchError(fetched[0]), reader.failure("source", offset), retriablef("the source returns no records at offset %d", offset))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,30 @@
+package mirroring
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// A third cluster plays the separate registry, whose log the test writes.
+func TestPromotionNeedsTheSchemasOfASeparateRegistry(t *testing.T) {
+	t.Parallel()
+	source, dest, registry := start(t, 1), start(t, 1), start(t, 1)
+	source.run("topic create orders", "topic create _schemas --partitions 1")
+	client := source.Client()
+	defer client.Close()
+	write := func(key, value string) {
+		must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "_schemas", Key: []byte(key), Value: []byte(value)}).FirstErr())
+	}
+	registry.run("schema register a --file " + writeFile(t, t.TempDir(), "a.avsc", `"int"`) + registry.registry)
+	write(`{"keytype":"NOOP","magic":0}`, "")
+	write(`{"keytype":"SCHEMA","subject":"a","version":1,"magic":1}`, `{"subject":"a","version":1,"id":1,"schema":"\"int\"","deleted":false}`)
+
+	dest.expect(0, "link create old --from "+source.Nodes[0].Addr, "pawl schema import")
+	dest.await(1, "link promote old --timeout 1s", "id 1 of subject a version 1", "pawl schema import", "pawl link update old --skip schemas")
+	dest.run("schema import --yes"+strings.Replace(registry.registry, "--registry", "--from", 1)+dest.registry, "link promote old --topic orders")
+
+	write(`{"keytype":"SCHEMA","subject":"b","version":1,"magic":1}`, `{"subject":"b","version":1,"id":2,"schema":"\"long\"","deleted":false}`)
+	dest.run("link update old --skip schemas", "link promote old")
+}
