@@ -46,15 +46,23 @@ func (s *syncer) mirrorSettings(topic string, source sourceSettings) map[string]
 	return wanted
 }
 
+// settingText omits the value from a note of the status, which clients may read without DescribeConfigs.
+func (s *syncer) settingText(name, value string) string {
+	if s.mode == periodicSync {
+		return name
+	}
+	return name + "=" + value
+}
+
 // dropUnsupported removes the settings that pawl rejects, and notes them.
 func (s *syncer) dropUnsupported(subject string, table []*metadata.ConfigDef, settings map[string]string) {
 	for _, name := range sortedKeys(settings) {
 		def, value := clustermeta.Definition(table, name), settings[name]
 		if def == nil {
-			s.note(subject, "%s=%s is not copied, since pawl has no such setting", name, value)
+			s.note(subject, "%s is not copied, since pawl has no such setting", s.settingText(name, value))
 			delete(settings, name)
-		} else if err := def.Validate(value); err != nil && !slices.Contains(clustermeta.CleanupSettings, name) { // no mirror without its retention
-			s.note(subject, "a setting is not copied: %v", err)
+		} else if def.Validate(value) != nil && !slices.Contains(clustermeta.CleanupSettings, name) { // no mirror without its retention
+			s.note(subject, "%s is not copied, since pawl does not accept the value", s.settingText(name, value))
 			delete(settings, name)
 		} else if def.Inert && s.mode == dryRun {
 			s.note(subject, "%s has no effect in pawl", name)
@@ -73,7 +81,7 @@ func (s *syncer) settingChanges(subject string, current []metadata.Config, wante
 		switch value := wanted[name]; {
 		case slices.Contains(current, metadata.Config{Name: name, Value: value}):
 		case isLocal(name):
-			s.note(subject, "%s=%s is not copied, since the setting was changed here", name, value)
+			s.note(subject, "%s is not copied, since the setting was changed here", s.settingText(name, value))
 		default:
 			changes = append(changes, settingChange{Name: name, Op: kmsg.IncrementalAlterConfigOpSet, Value: &value})
 		}

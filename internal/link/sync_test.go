@@ -109,7 +109,7 @@ func TestMirrorSettings(t *testing.T) {
 	if want := (map[string]string{"segment.ms": "3", "retention.bytes": "7", "retention.ms": "1", "compression.type": "lz4"}); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	for _, text := range []string{"is tiered", "vendor.placement", "message.timestamp.difference.max.ms"} {
+	for _, text := range []string{"is tiered", "vendor.placement is not copied", "message.timestamp.difference.max.ms"} {
 		if !strings.Contains(fmt.Sprint(s.plan.Notes), text) {
 			t.Errorf("the notes lack %q: %v", text, s.plan.Notes)
 		}
