@@ -26,8 +26,8 @@ const (
 	linkClientID       = "pawl-link"
 	linkDialTimeout    = 5 * time.Second
 	linkRequestTimeout = 30 * time.Second
-	// linkMaxFrameBytes leaves the size of a batch to the limits of the two clusters.
-	linkMaxFrameBytes = 1 << 30
+	// linkMaxFrameBytes is below 336 MiB, the size for which a client without TLS would take a TLS alert.
+	linkMaxFrameBytes = 256 << 20
 )
 
 // linkHost runs the engine of the cluster links on goroutines.
@@ -47,8 +47,9 @@ func newLinkHost(b *Broker) *linkHost {
 	h := &linkHost{broker: b, hasLink: make(chan struct{})}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	h.image.Store(new(metadata.Image))
+	runtime := linkRuntime{franz.NewRuntime(h.ctx), b.log}
 	h.engine = link.New(link.Env{
-		Runtime: franz.NewRuntime(h.ctx), Go: h.tasks.Go, Node: b.node.self, ClusterID: b.metadataDir.ClusterID,
+		Runtime: runtime, Protect: runtime.protect, Go: h.tasks.Go, Node: b.node.self, ClusterID: b.metadataDir.ClusterID,
 		Image: func() metadata.Image { return *h.image.Load() }, Connect: h.connect, Dial: h.dial, Log: b.log,
 	})
 	return h

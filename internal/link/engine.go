@@ -35,6 +35,12 @@ func New(env Env) *Engine {
 	t.FetchWait = cmp.Or(t.FetchWait, 500*time.Millisecond)
 	t.Quiet = cmp.Or(t.Quiet, 2*time.Second)
 	t.FetchBytes = cmp.Or(t.FetchBytes, 8<<20)
+	if env.Protect == nil {
+		env.Protect = func(task func()) error {
+			task()
+			return nil
+		}
+	}
 	return &Engine{env: env}
 }
 

@@ -14,7 +14,9 @@ import (
 type Env struct {
 	kclient.Runtime
 	// Go runs task concurrently. The host waits for all tasks before it stops.
-	Go        func(task func())
+	Go func(task func())
+	// Protect runs task, and may return its panic as an error. If it is nil, a panic stops the host.
+	Protect   func(task func()) error
 	Node      metadata.NodeID
 	ClusterID string
 	// Image returns the node's metadata, which may be stale. It is cheap.

@@ -16,13 +16,13 @@ import (
 // advance their log start offsets, and copy everything but records while the broker is the Syncer.
 type runner struct {
 	session
-	started clock.Instant
-	openErr error      // if set, the runner has no tasks
-	memory  syncMemory // lockSync guards it
+	memory syncMemory // lockSync guards it
 
 	// Env.Lock guards the remaining fields.
 
 	stopped     bool
+	err         error // has stopped the runner, at failedAt
+	failedAt    clock.Instant
 	led         []*ledPartition    // the slice is immutable
 	fetchers    map[int32]*fetcher // by the source's node id
 	throttle    logcopy.Throttle
@@ -66,23 +66,44 @@ func indexLed(led []*ledPartition) map[partitionKey]*ledPartition {
 
 func startRunner(env Env, l *metadata.Link) *runner {
 	env.Log = env.Log.With(slog.String("link", l.Name))
-	r := &runner{session: session{env: env, link: l}, started: env.Now(), fetchers: map[int32]*fetcher{}}
-	if r.openErr = r.open(); r.openErr == nil {
-		env.Go(r.assignLoop)
-		env.Go(r.trimLoop)
-		env.Go(r.syncLoop)
+	r := &runner{session: session{env: env, link: l}, fetchers: map[int32]*fetcher{}}
+	if err := r.open(); err != nil {
+		r.abort(err)
+		return r
 	}
+	r.spawn(r.assignLoop)
+	r.spawn(r.trimLoop)
+	r.spawn(r.syncLoop)
 	return r
 }
 
+// spawn starts a task. After a panic, a new runner begins from the stored state, as after a crash.
+func (r *runner) spawn(task func()) {
+	r.env.Go(func() {
+		if err := r.env.Protect(task); err != nil {
+			r.abort(err)
+		}
+	})
+}
+
+func (r *runner) abort(err error) {
+	r.env.locked(func() { r.err, r.failedAt = err, r.env.Now() })
+	r.stop()
+}
+
 func (r *runner) dueForRestart() bool {
-	return r.openErr != nil && r.env.Now().Sub(r.started) > r.env.Tuning.SyncInterval
+	r.env.Lock()
+	defer r.env.Unlock()
+	return r.err != nil && r.env.Now().Sub(r.failedAt) > r.env.Tuning.SyncInterval
 }
 
 // stop does not wait for the tasks, whose requests fail from now on.
 func (r *runner) stop() {
-	r.env.locked(func() { r.stopped = true })
-	r.close()
+	var wasStopped bool
+	r.env.locked(func() { wasStopped, r.stopped = r.stopped, true })
+	if !wasStopped {
+		r.close()
+	}
 }
 
 // sleep reports whether the runner is still running afterwards. It returns within a second of stop.
@@ -155,7 +176,7 @@ func (r *runner) assign() {
 		if f == nil {
 			f = &fetcher{runner: r, leader: c.source.Leader, window: partitionsPerFetch}
 			r.fetchers[f.leader] = f
-			r.env.Go(f.run)
+			r.spawn(f.run)
 		}
 		f.inbox = append(f.inbox, c)
 	}

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,7 +17,10 @@ import (
 // Serve runs an operation that the node has passed to its host, and gives the node the result. Calls may be concurrent
 // with each other and with Run, which need not be running.
 func (e *Engine) Serve(call linkwire.Call) {
-	finish := linkwire.Call{Op: call.Op, Step: linkwire.Finish, Ticket: call.Ticket, Body: encodeOutcome(e.handle(call))}
+	finish := linkwire.Call{Op: call.Op, Step: linkwire.Finish, Ticket: call.Ticket}
+	if err := e.env.Protect(func() { finish.Body = encodeOutcome(e.handle(call)) }); err != nil {
+		finish.Body = encodeOutcome(nil, err)
+	}
 	conn, err := e.env.Connect()
 	if err == nil {
 		defer conn.Close()
@@ -33,7 +37,9 @@ func (e *Engine) Serve(call linkwire.Call) {
 // withArgs runs an operation on the arguments of a call.
 func withArgs[Args, Result any](call linkwire.Call, operation func(Args) (Result, error)) (any, error) {
 	var args Args
-	if err := json.Unmarshal(call.Body, &args); err != nil {
+	decoder := json.NewDecoder(bytes.NewReader(call.Body))
+	decoder.DisallowUnknownFields() // an option of a later release must not be ignored
+	if err := decoder.Decode(&args); err != nil {
 		return nil, fmt.Errorf("%w: %w", kerr.InvalidRequest, err)
 	}
 	return operation(args)

@@ -111,7 +111,7 @@ func (e *Engine) statusOf(image metadata.Image, l *metadata.Link, include func(*
 	var led map[partitionKey]*ledPartition
 	if r := e.runnerOf(l); r != nil && l.State == metadata.LinkActive {
 		e.env.locked(func() {
-			s.Error, s.CopiedBytes, s.Notes, led = errorText(cmp.Or(r.openErr, r.syncErr)), r.copiedBytes, r.notes, indexLed(r.led)
+			s.Error, s.CopiedBytes, s.Notes, led = errorText(cmp.Or(r.err, r.syncErr)), r.copiedBytes, r.notes, indexLed(r.led)
 		})
 	}
 	for t := range image.Mirrors(l.ID) {
