@@ -101,6 +101,22 @@ func TestEachCheckerFails(t *testing.T) {
 			f.checkLocalRetention(f.leader, job.RaiseStart{Log: id, Start: 1}, config)
 		}
 	}
+	// Node 2 is assigned at metadata offset 5. It copies an uploaded record with its metadata at each of the offsets.
+	copyUploadedAt := func(offsets ...metadata.Offset) func(fixture) {
+		return func(f fixture) {
+			f.Host.FollowersSkipUploaded = true
+			uploaded := &metadata.RemoteLog{Objects: []remotelog.Object{{ID: remotelog.ID{Next: 1}}}}
+			r := &remoteModel{log: uploaded, newReplicas: map[metadata.NodeID]assignment{}}
+			f.tierChecker.remotes[id] = r
+			f.updateRemote(id, r, metadata.Image{}.WithOffset(5), nil, &metadata.Partition{Replicas: []metadata.NodeID{2}})
+			var j job.Append
+			j.Log, j.Batches, j.Fetched = id, []record.Batch{batchAt(0, "a")}, true
+			for _, offset := range offsets {
+				f.Host.Image = func(int) metadata.Image { return metadata.Image{}.WithOffset(offset) }
+				f.checkFirstCopy(f.nodes[1].replica(id), j)
+			}
+		}
+	}
 	rejectAt := func(now record.Timestamp) func(fixture) {
 		return func(f fixture) {
 			f.Host.ProducerExpiryMillis = 1000
@@ -178,6 +194,9 @@ func TestEachCheckerFails(t *testing.T) {
 			f.checkRemoteChange(id, &remoteModel{log: &metadata.RemoteLog{Start: 1}}, &metadata.RemoteLog{}, true)
 		}},
 		{"remoteChecker", CheckTierOffsets, func(f fixture) { f.ListedStart(p, false, 1, 0) }},
+		{"tierChecker", "", copyUploadedAt(4)},
+		{"tierChecker", checkNameFirstCopy, copyUploadedAt(5)},
+		{"tierChecker", checkNameFirstCopy, copyUploadedAt(4, 6)},
 		{"tierChecker", "", removeEarly(2)},
 		{"tierChecker", checkNameLocalRetention, removeEarly(3)},
 		{"tierChecker", checkNameLocalRemoval, func(f fixture) {

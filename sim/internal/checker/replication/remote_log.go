@@ -54,8 +54,14 @@ type remoteModel struct {
 	topic                   *metadata.Topic // the source of the last of configs
 
 	replicas []metadata.NodeID
-	// endWhenAssigned has, for the replicas that have yet to copy their first batch, the end of log at their assignment.
-	endWhenAssigned map[metadata.NodeID]record.Offset
+	// newReplicas has the replicas that have yet to copy their first batch.
+	newReplicas map[metadata.NodeID]assignment
+}
+
+// assignment is the metadata change that added a replica.
+type assignment struct {
+	offset      metadata.Offset
+	uploadedEnd record.Offset // at that time
 }
 
 // checkRemoteLogs updates the remote models from an image, unless they reflect a newer one.
@@ -75,7 +81,7 @@ func (c *remoteChecker) checkRemoteLogs(image metadata.Image) {
 			if c.remotes[id] == nil && t.Tiered() {
 				c.remotes[id] = &remoteModel{
 					name: history.Partition{Topic: t.OriginalName(), Index: p.Index}, log: &metadata.RemoteLog{},
-					endWhenAssigned: map[metadata.NodeID]record.Offset{},
+					newReplicas: map[metadata.NodeID]assignment{},
 				}
 			}
 			if r := c.remotes[id]; r != nil {
@@ -103,7 +109,7 @@ func (c *remoteChecker) updateRemote(id storage.LogID, r *remoteModel, image met
 	}
 	for _, node := range p.Replicas {
 		if !slices.Contains(r.replicas, node) {
-			r.endWhenAssigned[node] = r.log.End()
+			r.newReplicas[node] = assignment{image.Offset(), r.log.End()}
 		}
 	}
 	r.replicas = p.Replicas
@@ -115,11 +121,11 @@ func (c *remoteChecker) checkRemoteChange(id storage.LogID, r *remoteModel, next
 	goesBack := next.Version < old.Version || next.Start < old.Start || next.End() < old.End()
 	switch {
 	case c.meta.HasLostQuorum() && next.Version < old.Version: // the recovered quorum has older metadata
-		clear(r.endWhenAssigned)
+		clear(r.newReplicas)
 	case next.Generation > old.Generation && !tiered:
 		assert.Reached("checker: tiering disabled")
 		c.clients.Deleting(r.name, old.End())
-		clear(r.endWhenAssigned)
+		clear(r.newReplicas)
 	case goesBack || next.Generation != old.Generation || !tiered:
 		c.Violate(checkNameRemoteLog, "%s: from %v to %v, tiered: %t", r.name, old, next, tiered)
 	default:

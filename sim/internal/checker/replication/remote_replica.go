@@ -140,8 +140,13 @@ func (c *tierChecker) checkFirstCopy(replica *replicaState, j job.Append) {
 	if r == nil || !c.Host.FollowersSkipUploaded {
 		return
 	}
-	end := r.endWhenAssigned[node.id] // of the uploaded records; 0 after the replica's first append
-	delete(r.endWhenAssigned, node.id)
+	// Until the node has applied the assignment, it appends to an earlier replica, which it does not know to be removed.
+	assigned, isNew := r.newReplicas[node.id]
+	if !isNew || c.Host.Image(node.index()).Offset() < assigned.offset {
+		return
+	}
+	delete(r.newReplicas, node.id)
+	end := assigned.uploadedEnd
 	if !j.Fetched || end <= r.log.Start || len(log.entries)+len(log.inFlight) > 0 {
 		return
 	}
