@@ -54,6 +54,7 @@ func (c *conn) connsFor(req kmsg.Request) *kafka.Cluster {
 	}
 	if *conns == nil {
 		*conns = c.site.connect(c.engine.machine.Index)
+		(*conns).DisableChecks() // the default checks of responses assume one partition per request
 		if h := c.engine.host; c.site == h.source {
 			h.clientIDs[kafka.ClientID(c.site.clients)] = true
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/checker/observer"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
@@ -78,6 +79,7 @@ func newSite(m *migration, name string, nodes int64, unclean bool) *site {
 		cluster.Setting("share.coordinator.state.topic.num.partitions", 1),
 	}
 	s.faults = fault.NewInjector(s.Cluster, nil) // only sequences of faults and repairs consult the clients
+	observer.Attach(s.Cluster)
 	return s
 }
 
@@ -85,6 +87,7 @@ func (s *site) addObjectStore() {
 	store := s.AddObjectStore()
 	store.MaxLatency = time.Millisecond
 	store.OnPut, store.OnDelete, s.Check.Host.ReadObject = s.Check.ObjectWritten, s.Check.ObjectDeleted, store.Peek
+	s.Check.Host.FollowersSkipUploaded = true
 	s.Settings = append(s.Settings, cluster.Setting("remote.log.manager.task.interval.ms", taskMillis))
 }
 
@@ -98,7 +101,6 @@ func (s *site) connect(host int) *kafka.Cluster {
 	violate := func(what string) { s.Check.Violate("protocol conformance", "%s", what) }
 	conns := kafka.NewCluster(s.Kernel, s.Net, s.clients, cluster.ClientHost(host), nodes, requestTimeout, violate)
 	conns.UseNewestVersions()
-	conns.DisableChecks()
 	conns.FailFast()
 	return conns
 }

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -65,23 +66,30 @@ func (s *Session) checkEpoch(p *pendingRequest, partition history.Partition, req
 	}
 }
 
-// checkListOffsets checks a ListOffsets response. Simulated clients name one partition per request.
+// checkListOffsets checks a ListOffsets response.
 func (s *Session) checkListOffsets(p *pendingRequest, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
 	const firstVersionWithEpoch = 4
-	hasOnePartition := len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1
-	if !hasOnePartition || resp.Topics[0].Partitions[0].Partition != req.Topics[0].Partitions[0].Partition {
+	samePartitions := func(a kmsg.ListOffsetsRequestTopic, b kmsg.ListOffsetsResponseTopic) bool {
+		return slices.EqualFunc(a.Partitions, b.Partitions, func(x kmsg.ListOffsetsRequestTopicPartition, y kmsg.ListOffsetsResponseTopicPartition) bool {
+			return x.Partition == y.Partition
+		})
+	}
+	if !slices.EqualFunc(req.Topics, resp.Topics, samePartitions) {
 		s.violate("ListOffsets response does not match the requested partitions")
 		return
 	}
-	requested := req.Topics[0].Partitions[0]
-	if resp.Version < firstVersionWithEpoch {
-		requested.CurrentLeaderEpoch = -1
+	for i, t := range req.Topics {
+		for j, requested := range t.Partitions {
+			if resp.Version < firstVersionWithEpoch {
+				requested.CurrentLeaderEpoch = -1
+			}
+			partition := history.Partition{Topic: t.Topic, Index: requested.Partition}
+			s.checkEpoch(p, partition, requested.CurrentLeaderEpoch, resp.Topics[i].Partitions[j].ErrorCode)
+		}
 	}
-	partition := history.Partition{Topic: req.Topics[0].Topic, Index: requested.Partition}
-	s.checkEpoch(p, partition, requested.CurrentLeaderEpoch, resp.Topics[0].Partitions[0].ErrorCode)
 }
 
-// checkOffsetForLeaderEpoch is checkListOffsets for OffsetForLeaderEpoch.
+// checkOffsetForLeaderEpoch is checkListOffsets for OffsetForLeaderEpoch. Simulated clients name one partition per request.
 func (s *Session) checkOffsetForLeaderEpoch(p *pendingRequest, req *kmsg.OffsetForLeaderEpochRequest, resp *kmsg.OffsetForLeaderEpochResponse) {
 	hasOnePartition := len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1
 	if !hasOnePartition || resp.Topics[0].Partitions[0].Partition != req.Topics[0].Partitions[0].Partition {
