@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/links"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // drawScope returns the topics of a cutover by topic, or nil for the whole link.
@@ -25,7 +27,8 @@ func (o *operator) drawScope() []string {
 // promote needs a source whose load has stopped.
 func (o *operator) promote() {
 	topics := o.drawScope()
-	if writer := o.load.transactional; o.oneIn(3) {
+	withProducer := o.oneIn(3)
+	if writer := o.load.transactional; !withProducer && o.oneIn(2) {
 		o.note("promotion during a transaction")
 		o.resume()
 		o.load.mustWrite(writer, consumed)
@@ -36,6 +39,10 @@ func (o *operator) promote() {
 		o.retry(checkOperations, writer.init)
 	}
 	before := o.source.state(topics)
+	if withProducer {
+		end := "the end of " + consumed.String()
+		before[end] = max(before[end], int64(o.promoteWhileProducing(topics)))
+	}
 	o.retry(links.CheckCommands, func() error {
 		o.resume()
 		result, err := link.Promote(o.dest.Client, linkName, topics, 0)
@@ -49,6 +56,9 @@ func (o *operator) promote() {
 		return nil
 	})
 	o.note("promoted")
+	if withProducer { // a copy of its last records may be appended but not committed yet
+		o.settle()
+	}
 	// A request that a client of the source has given up may still have taken effect meanwhile.
 	state := o.dest.state(topics)
 	o.report(state.Within(links.CheckPromotion, before, o.source.state(topics)))
@@ -60,6 +70,23 @@ func (o *operator) promote() {
 	o.load.start()
 	o.settle()
 	o.checkFinal(topics, state)
+}
+
+// promoteWhileProducing attempts promotions while a producer writes to the consumed partition, until one may have taken
+// effect. It returns the end of the records that were acknowledged before the last attempt.
+func (o *operator) promoteWhileProducing(topics []string) (acknowledged record.Offset) {
+	o.resume()
+	maxPause := pick[time.Duration](o.rng, 1, 5, 20) * o.engines.tuning.Quiet
+	o.load.loops.add(o.migration, maxPause, func() { _ = o.load.write(o.load.writer, consumed) })
+	err := link.ErrBlocked
+	for until := o.process.Now().Add(time.Second); errors.Is(err, link.ErrBlocked) && o.process.Now() < until; {
+		o.sleep(0, 150*time.Millisecond)
+		acknowledged = o.load.written
+		_, err = link.Promote(o.dest.Client, linkName, topics, 0)
+	}
+	o.note(fmt.Sprint("promoted despite a producer: ", err == nil))
+	o.load.loops.stop(o.migration)
+	return acknowledged
 }
 
 // failOver leaves the source's load as it is.
