@@ -4,6 +4,7 @@ package audit
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"strings"
 
@@ -235,7 +236,14 @@ func alterReassignments(req *kmsg.AlterPartitionAssignmentsRequest, resp *kmsg.A
 // startPromotion names the user who asks for the promotion of a link, which the engine then makes as the node.
 func startPromotion(req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse, add addChangeFunc) {
 	if call, _ := linkwire.CallOf(&req.UnknownTags); call != nil && call.Op == linkwire.OpPromote && call.Step == linkwire.Start {
-		add(linkResource, "", resp.ErrorCode, fmt.Sprintf("action=attempt-promotion %.300s", call.Body))
+		var args struct {
+			Link   string
+			Topics []string
+			DryRun bool
+		}
+		if err := json.Unmarshal(call.Body, &args); err != nil || !args.DryRun {
+			add(linkResource, args.Link, resp.ErrorCode, "action=attempt-promotion topics="+cmp.Or(strings.Join(args.Topics, ","), "*"))
+		}
 	}
 }
 
