@@ -21,7 +21,7 @@ type Promotion struct {
 	Blockers []string `json:"blockers,omitempty"`
 	// Permanent says that waiting does not remove the blockers.
 	Permanent bool `json:"permanent,omitempty"`
-	// Warnings name the records that the source had deleted before they were copied.
+	// Warnings name the records that the source had deleted before they were copied, or that have expired here first.
 	Warnings []string `json:"warnings,omitempty"`
 	Notes    []Note   `json:"notes,omitempty"` // what else was not copied
 }
@@ -121,7 +121,7 @@ func (p *promoter) block(format string, args ...any) {
 
 func (p *promoter) blocked() bool { return len(p.result.Blockers) > 0 }
 
-const recopyAdvice = "keep the mirror as it is with pawl link failover, or delete the topic here, which discards its records and copies what the source has now"
+const recopyAdvice = "keep the mirror as it is with pawl link failover --topic, or delete the topic here, which discards its records and copies what the source has now"
 
 // choose finds the mirrors to promote, and the blockers that the metadata shows.
 func (p *promoter) choose(image metadata.Image, names []string) error {
@@ -217,6 +217,7 @@ func (p *promoter) run(r *runner) error {
 			pair.fail(fmt.Errorf("the source has records below offset %d again, which it had deleted; %s", skipTo, recopyAdvice))
 		}
 	}
+	p.checkStarts()
 	if p.checkEnds(); p.blocked() || p.dryRun {
 		return nil
 	}
@@ -225,6 +226,58 @@ func (p *promoter) run(r *runner) error {
 	}
 	_, err = Change(p.dest, int32(p.env.Node), change)
 	return err
+}
+
+// checkStarts reports the offsets that a mirror has deleted and the source still has. That is normal if they have
+// expired, since the two delete whole segments at different times. Otherwise the retention was lower for a while.
+func (p *promoter) checkStarts() {
+	const clockSkewMillis = 60_000
+	shorter := where(healthy(p.pairs), func(pair *pair) bool { return pair.deletedHere() > 0 })
+	for _, pairs := range kclient.GroupBy(shorter, func(pair *pair) string { return pair.topic.Name }) {
+		config, retained := p.config(pairs[0]), queryStart
+		if config.Delete && config.RetentionMillis >= 0 {
+			retained.Timestamp = max(int64(p.env.Wall())-config.RetentionMillis+clockSkewMillis, 0)
+		}
+		var routes []kclient.Route
+		for _, pair := range pairs {
+			routes = append(routes, pair.source.Route)
+		}
+		listed, _ := p.source.ListOffsets(routes, retained) // each entry has its error too
+		for i, pair := range pairs {
+			text := fmt.Sprintf("partition %v starts at offset %d here, and at %d on the source", pair.mirror.TopicPartition, pair.start, pair.sourceStart)
+			switch first := record.Offset(listed[i].Offset); {
+			case p.onSource().fail(pair, listed[i].Err):
+			case first < 0 || config.Delete && config.RetentionBytes >= 0 || !p.lacksRecord(pair, first, retained.Timestamp):
+				p.result.Warnings = append(p.result.Warnings, text+", because of the mirror's retention")
+			default:
+				p.block("%s, although its present retention would keep those records; %s", text, recopyAdvice)
+			}
+		}
+	}
+}
+
+// lacksRecord reports whether the source's next committed record is below the mirror's start, and no older than
+// sinceMillis. Offsets alone do not tell, since the gaps in place of markers and aborted records expire early.
+func (p *promoter) lacksRecord(of *pair, from record.Offset, sinceMillis int64) bool {
+	for of.err == nil && from < of.start {
+		before := from
+		if fetched := p.readNext(p.onSource(), []*pair{of}, map[*pair]*comparison{of: {Next: from}})[of]; fetched != nil {
+			for reader := newRecordReader(fetched); from < of.start; {
+				entry, next := reader.read(from)
+				if entry != nil {
+					return int64(entry.Timestamp) >= sinceMillis
+				}
+				if next == from {
+					break
+				}
+				from = next
+			}
+		}
+		if from == before {
+			of.fail(retriablef("the source returns no committed records at offset %d", from))
+		}
+	}
+	return false
 }
 
 // checkEnds adds a blocker for each partition that has failed, has grown since the last reading, or is incomplete.

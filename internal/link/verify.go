@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -20,6 +21,8 @@ type Verification struct {
 	Records    int64 `json:"records"` // equal on both sides
 	// Compacted counts the records that only one side has, because the two compact at different times.
 	Compacted int64 `json:"compacted"`
+	// Expired counts the source's offsets that the mirrors' retention has deleted.
+	Expired int64 `json:"expired"`
 	// Pending counts the source's offsets beyond the mirrors, which were not compared.
 	Pending     int64        `json:"pending"`
 	Differences []Difference `json:"differences"` // the first of each partition
@@ -37,6 +40,7 @@ type verifyCursor struct {
 	kclient.TopicPartition
 	Comparison comparison
 	Began      record.Timestamp // 0 until Comparison has its range
+	Expired    int64
 	Pending    int64
 	Difference *Difference
 	Done       bool
@@ -91,6 +95,7 @@ func (v *Verification) add(c verifyCursor) {
 	v.Partitions++
 	v.Records += c.Comparison.Equal
 	v.Compacted += c.Comparison.Compacted
+	v.Expired += c.Expired
 	v.Pending += c.Pending
 	if c.Difference != nil {
 		v.Differences = append(v.Differences, *c.Difference)
@@ -173,6 +178,7 @@ func (s *session) verifyPairs(pairs []*pair, cursors []verifyCursor) {
 		c := &cursors[i]
 		if c.Began == 0 && p.err == nil {
 			c.Began, c.Comparison.To = s.env.Wall(), min(p.end, p.sourceStable)
+			c.Expired = p.deletedHere()
 			c.Pending = int64(max(p.sourceEnd-max(c.Comparison.To, p.sourceStart), 0))
 		}
 		comparisons[p] = &c.Comparison
@@ -184,11 +190,18 @@ func (s *session) verifyPairs(pairs []*pair, cursors []verifyCursor) {
 		case c.Next < c.To:
 		case p.end > p.sourceEnd && s.config(p).Mirrored:
 			p.fail(&divergence{p.sourceEnd, fmt.Sprintf("the source ends here, and the mirror at offset %d", p.end)})
+		case p.sourceStable > p.end && p.topic.Mirror.State != metadata.MirrorActive:
+			p.fail(&divergence{p.end, fmt.Sprintf("the copy has ended, but the source continues to offset %d", p.sourceStable)})
 		// Otherwise a later record, or a tombstone that was purged meanwhile, may have replaced an unmatched one.
 		case max(p.end, p.sourceEnd) == c.To && int64(s.env.Wall()-cursors[i].Began) < s.config(p).DeleteRetentionMillis:
 			p.fail(c.firstUnmatched())
 		}
 	}
+}
+
+// deletedHere counts the offsets that the mirror has copied and deleted, and the source still has. It follows loadStarts.
+func (p *pair) deletedHere() int64 {
+	return int64(max(p.start-max(p.sourceStart, p.checkpoint.SkipTo), 0))
 }
 
 // loadEnds reads the mirrors' high watermarks, and then the source's last stable offsets and log end offsets. In that

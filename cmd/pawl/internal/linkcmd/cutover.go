@@ -64,6 +64,7 @@ func promoteCommand(a *cli.App) *cobra.Command {
 		Use: "promote NAME", Short: "Make the mirrors writable, once nothing would be lost", Args: cli.Positional("NAME"),
 		Long: `Wait up to --timeout until the mirrors have everything, copy the groups' offsets a last time, and make the mirrors
 writable. Stop the applications on the source first: the command names what is still writing, consuming or open.
+It watches the source for 2 s, so it can miss a producer that writes less often.
 Without --topic it also stops the link. On a terminal it asks for confirmation.`,
 		Example: `  pawl link promote old --dry-run
   pawl link promote old --topic orders --timeout 5m`,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -17,7 +18,7 @@ func verifyCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "verify NAME", Short: "Compare the mirrors with the source, record by record", Args: cli.Positional("NAME"),
 		Long: `Compare the offset, timestamp, key, value and headers of each committed record, in the range that both sides have.
-A broker reads both logs. Exits with 1 on a difference.`,
+A broker reads both logs. Exits with 1 on a difference, or if the link has no mirror.`,
 		Example: "  pawl link verify old --topic orders",
 		RunE:    connected(a, func(in invocation) error { return verify(in, topics) }),
 	}
@@ -26,6 +27,14 @@ A broker reads both logs. Exits with 1 on a difference.`,
 }
 
 func verify(in invocation, topics []string) error {
+	links, err := in.describe()
+	if err != nil {
+		return err
+	}
+	status := links[0]
+	if len(status.Topics) == 0 {
+		return fmt.Errorf("link %s has no mirror to compare; see pawl link status %[1]s", in.name)
+	}
 	in.Progress("comparing records")
 	v, err := link.Verify(in.client, in.name, topics)
 	in.Progress("")
@@ -33,7 +42,7 @@ func verify(in invocation, topics []string) error {
 		return err
 	}
 	if len(v.Differences) > 0 {
-		err = fmt.Errorf("the mirrors differ from the source in %s; %s", plural.Count(len(v.Differences), "partition"), mirrorAdvice)
+		err = fmt.Errorf("the mirrors differ from the source in %s; %s", plural.Count(len(v.Differences), "partition"), adviceFor(v.Differences, status))
 	}
 	return cmp.Or(err, in.Print(v, func(w io.Writer) {
 		fmt.Fprintf(w, "%s in %s, %s\n", plural.Count(v.Records, "equal record"), plural.Count(v.Partitions, "partition"), plural.Count(len(v.Differences), "difference"))
@@ -46,5 +55,23 @@ func verify(in invocation, topics []string) error {
 		if v.Pending > 0 {
 			printLines(w, "not compared", plural.Count(v.Pending, "offset")+" that the link has yet to copy")
 		}
+		if v.Expired > 0 {
+			printLines(w, "not compared", plural.Count(v.Expired, "offset")+" that the source has, and the mirrors' retention has deleted")
+		}
+		if len(topics) == 0 {
+			printNotes(w, problems(status))
+		}
 	}))
+}
+
+// adviceFor never suggests deleting a writable topic, which has records of its own and is not copied again.
+func adviceFor(differences []link.Difference, s link.Status) string {
+	mirrors := readOnly(s)
+	for _, d := range differences {
+		if !slices.ContainsFunc(mirrors, func(t link.TopicStatus) bool { return t.Name == d.Topic }) {
+			return fmt.Sprintf("topic %s is no longer copied: stop its producers on the source, and read what is missing there with pawl consume %[1]s --partition %d --from %d",
+				d.Topic, d.Partition, d.Offset)
+		}
+	}
+	return mirrorAdvice
 }
