@@ -2,6 +2,7 @@ package link
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -73,6 +74,10 @@ func (e *Engine) check(p Proposal, secret []byte) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The round checks this only for new mirrors. An unchanged value passes, so that a lost broker prevents no update.
+	if brokers := e.env.Image().PlacementNodes(0); int(p.Spec.Replication) > brokers && p.Spec.Replication != e.replicationOf(p.Name) {
+		return nil, kclient.BrokerError(kerr.InvalidReplicationFactor.Code, new(fmt.Sprintf("--replication %d: want at most %d, the number of brokers", p.Spec.Replication, brokers)))
+	}
 	s := session{env: e.env, link: proposed}
 	defer s.close()
 	if err := s.open(); err != nil {
@@ -82,6 +87,16 @@ func (e *Engine) check(p Proposal, secret []byte) (*Plan, error) {
 	round.mode = dryRun
 	_, err = round.round()
 	return &round.plan, err
+}
+
+// replicationOf returns a link's Spec.Replication, or 0 if there is no such link.
+func (e *Engine) replicationOf(name string) int16 {
+	l, ok := e.env.Image().Link(name)
+	if !ok {
+		return 0
+	}
+	spec, _ := ParseSpec(l.Spec) // the runner reports the error
+	return spec.Replication
 }
 
 func proposedLink(image metadata.Image, p Proposal, secret []byte) (*metadata.Link, error) {

@@ -83,12 +83,18 @@ func (s Spec) Validate() error {
 		if _, err := regexp.Compile(pattern); err != nil || pattern == "" || shellWildcard.MatchString(pattern) {
 			return fmt.Errorf("pattern %q: want a name, or a regular expression such as orders-.*", pattern)
 		}
+		if commaList.MatchString(pattern) {
+			return fmt.Errorf(`pattern %q: repeat the flag for each name, or write \, for a comma in a name`, pattern)
+		}
 	}
 	return nil
 }
 
 // shellWildcard finds a pattern such as orders-*, which as a regular expression would silently omit most of what it means.
 var shellWildcard = regexp.MustCompile(`(^|[^\\])[\w-]\*`)
+
+// commaList finds a pattern such as a,b, which would match neither name. A comma in braces or brackets is no separator.
+var commaList = regexp.MustCompile(`(^|[}\]])([^{[\\]|\\.)*,`)
 
 // patterns match whole names.
 type patterns []*regexp.Regexp

@@ -12,7 +12,10 @@ func TestPatternsMatchWholeNames(t *testing.T) {
 			t.Errorf("%s: selected is %t", name, got)
 		}
 	}
-	for pattern, valid := range map[string]bool{".*": true, `a\d*`: true, "[a-z]*": true, "*": false, "a*": false, "log-*": false, "(": false, "": false} {
+	for pattern, valid := range map[string]bool{
+		".*": true, `a\d*`: true, "[a-z]*": true, "*": false, "a*": false, "log-*": false, "(": false, "": false,
+		"a,b": false, "a{1,2},b": false, "a{1,2}": true, "[^,]+": true, `a\,b`: true,
+	} {
 		if err := (Spec{Bootstrap: []string{"a:1"}, Topics: []string{pattern}}).Validate(); (err == nil) != valid {
 			t.Errorf("%q: %v", pattern, err)
 		}

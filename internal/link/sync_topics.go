@@ -35,6 +35,10 @@ func (s *syncer) syncTopics() error {
 	err = kclient.ForEach(s.env, len(names), kclient.MaxInFlight, func(i int) error {
 		source, subject := s.source.topics[names[i]], "topic "+names[i]
 		planned[i] = PlannedTopic{Name: source.Name, Partitions: len(source.Leaders), Replication: s.replicationFor(source)}
+		if t, exists := s.image.Topic(source.Name); exists {
+			first, _ := s.image.Partition(t.ID, 0)
+			planned[i].Replication = int16(len(first.Replicas))
+		}
 		switch err := s.syncTopic(source, settings[source.Name]); {
 		case isDenied(err):
 			s.block(subject, "missing permission DescribeConfigs: grant it on the source")
@@ -52,13 +56,19 @@ func (s *syncer) syncTopics() error {
 // newTopics returns the source's topics that need a mirror.
 func (s *syncer) newTopics() (names []string) {
 	for _, name := range sortedKeys(s.source.topics) {
-		if s.only != nil || s.lacksDenials || isInternal(name) || !s.selectsTopic(name) || s.image.Released(s.link.ID, name) {
+		if s.only != nil || s.lacksDenials || isInternal(name) || !s.selectsTopic(name) {
 			continue
 		}
-		if t, exists := s.image.Topic(name); !exists {
+		switch t, exists := s.image.Topic(name); {
+		case exists && s.owns(t):
+		case s.image.Released(s.link.ID, name):
+			s.note("topic "+name, "was deleted here after its promotion or failover: only a new link copies it again")
+		case !exists:
 			names = append(names, name)
-		} else if !s.owns(t) {
-			s.block("topic "+name, "already exists here: delete it, or leave it out with --exclude-topic")
+		case t.Mirror.ReadOnly():
+			s.block("topic "+name, "already exists here, as a mirror of another link: leave it out with --exclude-topic")
+		default: // it may be the original, of which the source has a mirror
+			s.block("topic "+name, "already exists here: leave it out with --exclude-topic; deleting it here discards its records")
 		}
 	}
 	return names

@@ -27,6 +27,7 @@ type proposer struct {
 	flags      *pflag.FlagSet
 	configFile string
 	settings   []string
+	cleared    map[*[]string]bool // the lists whose earlier values an update drops
 	dryRun     bool
 }
 
@@ -52,7 +53,8 @@ func updateCommand(a *cli.App) *cobra.Command {
 	p := &proposer{Proposal: link.Proposal{Update: true}}
 	return p.attach(a, &cobra.Command{
 		Use: "update NAME", Short: "Change a link's credentials or options",
-		Long: `Replace the options whose flags are given, except that --set adds to the earlier settings. An empty value clears a list.
+		Long: `--set, --skip, --exclude-topic and --exclude-group add to the earlier values, unless their first value is empty.
+The other flags replace them. An empty value alone clears a list.
 --from replaces the credentials too, so repeat --from-config with it.
 A mirror that the patterns no longer select continues until you delete its topic.`,
 		Example: `  pawl link update old --from-config kafka.properties
@@ -70,7 +72,7 @@ func (p *proposer) attach(a *cli.App, cmd *cobra.Command) *cobra.Command {
 	p.flags.StringArrayVar(&p.Spec.ExcludeTopics, "exclude-topic", nil, "leave out the topics that match `PATTERN`; may be repeated")
 	p.flags.StringArrayVar(&p.Spec.Groups, "group", nil, "copy the groups that match `PATTERN`; may be repeated (default all)")
 	p.flags.StringArrayVar(&p.Spec.ExcludeGroups, "exclude-group", nil, "leave out the groups that match `PATTERN`; may be repeated")
-	p.flags.StringSliceVar(&p.Spec.Skip, "skip", nil, "leave out any of groups,acls,quotas,schemas")
+	p.flags.StringArrayVar(&p.Spec.Skip, "skip", nil, "leave out any of groups,acls,quotas,schemas")
 	p.flags.StringArrayVar(&p.settings, "set", nil, "topic setting as key=value, which replaces the source's in every mirror; may be repeated")
 	p.flags.Int16Var(&p.Spec.Replication, "replication", 0, "replication factor of new mirrors (default the source's, at most the number of brokers)")
 	p.flags.Int64Var(&p.Spec.BytesPerSecond, "rate", 0, "limit in bytes of records per second, for each broker (default none)")
@@ -79,9 +81,13 @@ func (p *proposer) attach(a *cli.App, cmd *cobra.Command) *cobra.Command {
 }
 
 func (p *proposer) parseFlags() error {
-	for _, list := range []*[]string{&p.Spec.Topics, &p.Spec.ExcludeTopics, &p.Spec.Groups, &p.Spec.ExcludeGroups, &p.settings} {
-		if p.Update && slices.Equal(*list, []string{""}) {
-			*list = nil
+	if len(p.Spec.Skip) > 0 {
+		p.Spec.Skip = strings.Split(strings.Join(p.Spec.Skip, ","), ",")
+	}
+	p.cleared = map[*[]string]bool{}
+	for _, list := range []*[]string{&p.Spec.Topics, &p.Spec.ExcludeTopics, &p.Spec.Groups, &p.Spec.ExcludeGroups, &p.Spec.Skip, &p.settings} {
+		if p.Update && len(*list) > 0 && (*list)[0] == "" {
+			*list, p.cleared[list] = (*list)[1:], true
 		}
 	}
 	p.Spec.Settings = map[string]string{}
@@ -131,19 +137,28 @@ func (p *proposer) inherit(in invocation) error {
 		p.Spec.Bootstrap = old.Bootstrap
 	}
 	keep(p.flags, "topic", &p.Spec.Topics, old.Topics)
-	keep(p.flags, "exclude-topic", &p.Spec.ExcludeTopics, old.ExcludeTopics)
+	p.extend(&p.Spec.ExcludeTopics, old.ExcludeTopics)
 	keep(p.flags, "group", &p.Spec.Groups, old.Groups)
-	keep(p.flags, "exclude-group", &p.Spec.ExcludeGroups, old.ExcludeGroups)
-	keep(p.flags, "skip", &p.Spec.Skip, old.Skip)
+	p.extend(&p.Spec.ExcludeGroups, old.ExcludeGroups)
+	p.extend(&p.Spec.Skip, old.Skip)
 	keep(p.flags, "replication", &p.Spec.Replication, old.Replication)
 	keep(p.flags, "rate", &p.Spec.BytesPerSecond, old.BytesPerSecond)
 	// Settings are merged, since dropping one such as retention.ms=-1 unasked would delete records.
 	for name, value := range old.Settings {
-		if _, replaced := p.Spec.Settings[name]; !replaced && (len(p.settings) > 0 || !p.flags.Changed("set")) {
+		if _, replaced := p.Spec.Settings[name]; !replaced && !p.cleared[&p.settings] {
 			p.Spec.Settings[name] = value
 		}
 	}
 	return p.validate()
+}
+
+// extend keeps the earlier exclusions, since dropping one unasked would copy what was meant to stay on the source.
+func (p *proposer) extend(list *[]string, old []string) {
+	if !p.cleared[list] {
+		*list = append(*list, old...)
+		slices.Sort(*list)
+		*list = slices.Compact(*list)
+	}
 }
 
 func keep[T any](flags *pflag.FlagSet, name string, field *T, old T) {
