@@ -103,6 +103,16 @@ func (c cluster) awaitCopy(source cluster, topic string) {
 	})
 }
 
+func (c cluster) awaitLog(patterns ...string) {
+	c.t.Helper()
+	testcluster.Await(c.t, func() error {
+		if log := c.Nodes[0].Log(); !matches(log, patterns...) {
+			return fmt.Errorf("the log does not match %q:\n%s", patterns, log)
+		}
+		return nil
+	})
+}
+
 func writeFile(t *testing.T, dir, name, text string) string {
 	t.Helper()
 	path := filepath.Join(dir, name)

@@ -64,6 +64,7 @@ func TestMigration(t *testing.T) {
 	if err := produce(t, dest.Client(), "orders", 1); !errors.Is(err, kerr.PolicyViolation) {
 		t.Fatalf("a write to a mirror: %v", err)
 	}
+	dest.expect(1, "produce orders --file "+writeFile(t, dir, "line", "a"), "POLICY_VIOLATION", "pawl link promote")
 	dest.await(0, "quota list", "alice")
 	dest.expect(1, "link delete old", "pawl link promote old")
 
@@ -87,8 +88,14 @@ func TestMigration(t *testing.T) {
 	dest.expect(0, "group config workers", "20000")
 	dest.expect(0, "consume orders --group billing --count 1", "orders6")
 	dest.expect(0, "consume orders --group workers --share --count 1", "orders7")
-	dest.produce("orders", 1)
-	dest.expect(0, "consume orders --partition 0 --from 13 --count 1", "orders0")
+	dest.run("produce orders --partition 0 --file " + writeFile(t, dir, "line", "local"))
+	dest.expect(0, "consume orders --partition 0 --from 13 --count 1", "local")
+
+	audited := []string{"!s3cr3t", "action=promote topics=2 whole=true"}
+	for _, action := range []string{"create", "update", "attempt-promotion", "delete"} {
+		audited = append(audited, `User:ANONYMOUS.*LINK.*resource\W+old\W.*action=`+action)
+	}
+	dest.awaitLog(audited...)
 }
 
 func TestBadInputChangesNothing(t *testing.T) {
@@ -103,6 +110,7 @@ func TestBadInputChangesNothing(t *testing.T) {
 		"link status a/b":               "link name",
 		"link failover old --topic=":    "--topic is empty",
 		create + " --topic orders-*":    "regular expression",
+		create + " --exclude-topic a,b": "repeat the flag",
 		create + " --skip users":        "want groups",
 		create + " --set retention=1":   "want a topic setting",
 		create + " --rate -1":           "--rate",
@@ -110,7 +118,7 @@ func TestBadInputChangesNothing(t *testing.T) {
 	} {
 		dest.expect(2, line, pattern)
 	}
-	dest.expect(1, create, "topic orders: already exists here", "--exclude-topic")
+	dest.expect(1, create, "topic orders: already exists here", "--exclude-topic", "discards its records")
 	dest.expect(1, create+" --topic other --replication 2", "INVALID_REPLICATION_FACTOR")
 	dest.expect(1, "link create old --from "+dest.Nodes[0].Addr, "cannot link to itself")
 	dest.await(1, "link create old --timeout 1s --from "+testcluster.FreeAddress(t), "cannot read the source", "connection refused")
@@ -119,4 +127,8 @@ func TestBadInputChangesNothing(t *testing.T) {
 	}
 	dest.expect(0, "topic list", "!other")
 	dest.expect(0, create+" --exclude-topic orders", "Mirror 1 topic")
+	dest.expect(1, "link update old --replication 2", "want at most 1")
+	dest.await(1, "link create second --dry-run --from "+source.Nodes[0].Addr, "other: already exists here, as a mirror of another link")
+	dest.run("link create empty --topic none --from " + source.Nodes[0].Addr)
+	dest.expect(1, "link verify empty", "no mirror to compare")
 }

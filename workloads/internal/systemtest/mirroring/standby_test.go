@@ -63,7 +63,7 @@ func TestChangedTopicsAreReportedAndKept(t *testing.T) {
 			t.Errorf("the mirror of %s has %q", topic, got)
 		}
 	}
-	dest.expect(1, "link promote old", "topic deleted has failed")
+	dest.expect(1, "link promote old", "topic deleted has failed", "pawl link failover --topic")
 
 	dest.DeleteTopic("recreated")
 	dest.run("link failover old --topic deleted,trimmed --yes", "link update old --exclude-topic taken")

@@ -1,0 +1,65 @@
+package mirroring
+
+import "testing"
+
+func TestRecordsThatOnlyTheSourceHasAreReported(t *testing.T) {
+	t.Parallel()
+	source, dest := start(t, 1, "pawl.trash.retention.ms=86400000"), start(t, 1, "log.retention.check.interval.ms=100")
+	source.run("topic create orders", "topic create brief")
+	source.produce("orders", 3)
+	source.produce("brief", 2)
+	dest.run("link create old --from " + source.Nodes[0].Addr)
+	dest.awaitCopy(source, "orders")
+	dest.awaitCopy(source, "brief")
+
+	// Only the source has a trash, which lets it undo a lowered retention.
+	source.run("topic config orders --set retention.ms=1")
+	dest.run("topic config brief --set retention.ms=1")
+	dest.await(0, "link verify old", "5 offsets that the source has")
+	source.run("topic config orders --delete retention.ms")
+	dest.await(1, "link promote old --timeout 1s", "orders-0 starts at offset 3 here, and at 0 on the source", "delete the topic here", "!brief")
+	dest.DeleteTopic("orders")
+	dest.expect(0, "link promote old --timeout 2m", "warning: partition brief-0 starts at offset 2", "!orders")
+	dest.awaitCopy(source, "orders")
+
+	source.produce("orders", 1)
+	const advice = "consume orders --partition 0 --from 3"
+	dest.expect(1, "link verify old", "the source continues to offset 4", advice, "!deleting")
+	source.expect(0, advice+" --until-end", "^orders0\n$")
+}
+
+func TestExclusionsAddUp(t *testing.T) {
+	t.Parallel()
+	source, dest := start(t, 1), start(t, 1)
+	source.run("topic create orders", "topic create private", "topic create other")
+	source.produce("orders", 3)
+	dest.run("link create old --exclude-topic private --exclude-group first --skip acls --from " + source.Nodes[0].Addr)
+	dest.awaitCopy(source, "orders")
+	dest.run("group seek mixed --share --topic orders --to 1", "topic create taken", "link failover old --topic other --yes")
+	dest.DeleteTopic("other")
+	source.run("group seek mixed --topic orders --to 2", "topic create taken")
+	dest.await(1, "link promote old --dry-run --timeout 1s", "group mixed: has another type here.*--exclude-group")
+	dest.await(0, "link verify old", "problem: topic taken: already exists")
+
+	dest.expect(0, "link update old --exclude-topic taken --exclude-group mixed --skip quotas", "!private", "!problem", "other: .*only a new link")
+	dest.expect(0, "link status old --json", `"first","mixed"`, `"acls","quotas"`)
+	dest.expect(0, "link update old --exclude-topic= --exclude-topic taken --skip= --dry-run", "private", "!problem")
+	dest.awaitLog("action=failover", "action=update", "!attempt-promotion")
+	dest.run("link promote old")
+	dest.expect(0, "link create second --topic other --from "+source.Nodes[0].Addr, "Mirror 1 topic")
+}
+
+func TestTieredMirror(t *testing.T) {
+	t.Parallel()
+	startTiered := func() cluster {
+		return start(t, 1, "remote.log.storage.system.enable=true", "pawl.remote.url=file://"+t.TempDir())
+	}
+	source, dest := startTiered(), startTiered()
+	source.run("topic create events --config remote.storage.enable=true", "topic create table --config cleanup.policy=compact")
+	source.produce("events", 3)
+	const advice = "--set remote.storage.enable=true"
+	dest.expect(0, "link create old --from "+source.Nodes[0].Addr, "events: is tiered on the source.*"+advice)
+	dest.expect(0, "link update old "+advice, "!is tiered on the source", "table: is compacted", "!problem")
+	dest.await(0, "topic config events", "remote.storage.enable +true")
+	dest.awaitCopy(source, "events")
+}
