@@ -2,6 +2,7 @@ package backup
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -28,7 +29,7 @@ func (a *appender) run(p *Partition) error {
 		if b.BaseOffset() < a.queue.Next {
 			return errForeignRecords
 		}
-		a.queue.Add(b)
+		a.queue.Add(slices.Clone(b)) // b would keep its whole chunk in memory
 		for err == nil && a.queue.Overflows(a.options.RequestBytes) {
 			err = a.send()
 		}
