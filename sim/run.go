@@ -85,6 +85,7 @@ func newWorld(p plan.Plan) *World {
 		c.UseScenario(p.Scenario)
 	}
 	load := workload.New(c)
+	load.AttachCheckers = func(further *cluster.Cluster) { observer.Attach(further) }
 	return &World{plan: p, cluster: c, load: load, faults: fault.NewInjector(c, load), checkers: observer.Attach(c)}
 }
 

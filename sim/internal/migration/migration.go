@@ -33,7 +33,8 @@ type migration struct {
 }
 
 // Run runs the link that a run's configuration asks for, and reports a violation to the run's checker.
-func Run(run *cluster.Cluster) {
+// It calls attachCheckers for each of the two clusters.
+func Run(run *cluster.Cluster, attachCheckers func(*cluster.Cluster)) {
 	m := &migration{run: run, rng: run.Kernel.Stream("migration")}
 	end := pick(m.rng, endings...)
 	if number := run.Config.Link.Ending; number > 0 {
@@ -41,6 +42,8 @@ func Run(run *cluster.Cluster) {
 	}
 	m.source = newSite(m, "source", pick[int64](m.rng, 1, 1, 3), end.uncleanSource)
 	m.dest = newSite(m, "destination", pick[int64](m.rng, 1, 3, 3), end.uncleanDest)
+	attachCheckers(m.source.Cluster)
+	attachCheckers(m.dest.Cluster)
 	if m.oneIn(4) && !end.uncleanDest {
 		m.dest.addObjectStore()
 	}

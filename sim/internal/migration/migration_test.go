@@ -3,19 +3,21 @@ package migration
 import (
 	"testing"
 
+	"github.com/pawlbroker/pawl/sim/internal/checker/observer"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 func TestEveryEndingPassesAndRepeats(t *testing.T) {
 	cfg := swarm.Plain()
+	attach := func(c *cluster.Cluster) { observer.Attach(c) }
 	for i, end := range endings {
 		cfg.Link = swarm.Link{LoadMillis: 500, FaultKinds: 1, Ending: int64(i + 1)}
 		if err := cfg.Validate(); err != nil {
 			t.Fatal(err)
 		}
 		run := cluster.New(uint64(i), cfg)
-		Run(run)
+		Run(run, attach)
 		if v := run.Check.First(); v != nil {
 			t.Errorf("%s: %s", v.Check, v.Text)
 		} else if run.Counts["link: promoted"]+run.Counts["link: failed over"] != 1 {
@@ -25,7 +27,7 @@ func TestEveryEndingPassesAndRepeats(t *testing.T) {
 			continue
 		}
 		again := cluster.New(uint64(i), cfg)
-		if Run(again); again.Kernel.Trace.Sum() != run.Kernel.Trace.Sum() {
+		if Run(again, attach); again.Kernel.Trace.Sum() != run.Kernel.Trace.Sum() {
 			t.Errorf("%s is not deterministic", end.name)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/sim/internal/checker/observer"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
@@ -79,7 +78,6 @@ func newSite(m *migration, name string, nodes int64, unclean bool) *site {
 		cluster.Setting("share.coordinator.state.topic.num.partitions", 1),
 	}
 	s.faults = fault.NewInjector(s.Cluster, nil) // only sequences of faults and repairs consult the clients
-	observer.Attach(s.Cluster)
 	return s
 }
 

@@ -6,7 +6,7 @@ import "github.com/pawlbroker/pawl/sim/internal/migration"
 func clusterLink(s *Set) hooks {
 	return hooks{verifyRestarted: func() {
 		if s.Config.Link.LoadMillis > 0 && !s.Failed() {
-			migration.Run(s.Cluster)
+			migration.Run(s.Cluster, s.AttachCheckers)
 		}
 	}}
 }

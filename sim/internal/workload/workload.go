@@ -129,6 +129,9 @@ type Set struct {
 	external     externals            // the workloads and checkers of other modules
 
 	anonymousFetchers []string // the ids of the clients whose fetch sessions get no principal
+
+	// AttachCheckers adds the checkers to a further cluster. A run with a cluster link must set it.
+	AttachCheckers func(*cluster.Cluster)
 }
 
 // New configures a cluster that has not booted for the workloads of its run.
