@@ -29,7 +29,8 @@ type recovery struct {
 	writer      *logWriter
 	files       *segmentFiles
 	generations *compactedGenerations
-	spares      int // spare files found
+	spares      int      // spare files found
+	truncated   []string // the segment files that it has shortened
 }
 
 // intactSegments yields the segments of the logs that are not offline, in order.
@@ -100,6 +101,13 @@ func (r *recovery) reconcileFiles(names []string, from journal.From) error {
 	}
 	if err := r.removeOrphans(names, wanted); err != nil {
 		return err
+	}
+	// The offsets of the discarded batches will be used again. If a power loss brought such a batch back, a salvage
+	// without the journal would take it for the acknowledged one.
+	for _, name := range r.truncated {
+		if err := syncIfPresent(r.set.fs, name); err != nil {
+			return err
+		}
 	}
 	return r.recoverReuse(names, wanted)
 }
@@ -214,6 +222,7 @@ func (r *recovery) reconcileSegment(l *replayedLog, i int, present map[string]bo
 			return fmt.Errorf("truncate %s: %w", seg.name(), err)
 		}
 		r.files.markDirty(seg)
+		r.truncated = append(r.truncated, seg.name())
 	}
 	index := indexState{onFile: p.entriesOnFile}
 	if found, ok := l.indexes[seg]; ok {
@@ -316,7 +325,7 @@ func (r *recovery) removeOrphans(names []string, wanted map[string]bool) error {
 			r.generations.observe(seg.generation)
 		}
 	}
-	removedFileOfDeletedLog := false
+	removed := false
 	for _, name := range names {
 		id, baseOffset, generation, _, ok := parseSegmentName(name)
 		r.generations.observe(generation)
@@ -336,16 +345,14 @@ func (r *recovery) removeOrphans(names []string, wanted map[string]bool) error {
 		}
 		assert.Reached("storage: leftover file removed")
 		r.files.logsDirDirty = true
-		if l == nil {
-			removedFileOfDeletedLog = true
-		}
+		removed = true
 		if err := r.set.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove %s: %w", name, err)
 		}
 	}
-	// A deleted log's id may be used again with generation 0. Its old segments would look newer than the
-	// new ones if a crash brought them back, so the removals must be durable.
-	if removedFileOfDeletedLog {
+	// The removals must be durable. A deleted log's id may be used again with generation 0, so its old segments would
+	// look newer than the new ones. A discarded segment's offsets are used again too.
+	if removed {
 		return syncDirs(r.set.fs, logsDir)
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -141,5 +142,34 @@ func TestSalvagePrefersCompactedSegmentsToAnOutdatedJournal(t *testing.T) {
 	l.disk = simdisk.New().Restore(files)
 	if got := l.salvagedBytes(); bytes.Contains(got, []byte("replaced")) || !bytes.Contains(got, []byte("latest")) {
 		t.Errorf("salvaged %q", got)
+	}
+}
+
+// A batch that recovery has discarded must stay so after a power loss, since another one may have its offset by then.
+func TestSalvageDoesNotReviveADiscardedBatch(t *testing.T) {
+	for i := range 40 {
+		l := newEmptyLog(t)
+		first := batchAt(0, []byte("first"), record.Options{})
+		l.appendBatches(first)
+		name, pos, open := l.view().Files()[0], len(first), (*simdisk.Disk).Open
+		if i%2 == 1 { // the batch began a segment
+			name, pos, open = strings.Replace(name, "0.0.log", "1.0.log", 1), 0, (*simdisk.Disk).Create
+		}
+		l.must(l.checkpoint())
+		l.disk = l.disk.Kill()
+		f, err := open(l.disk, name)
+		l.must(err)
+		_, err = f.WriteAt(batchAt(1, []byte("discarded"), record.Options{}), int64(pos))
+		l.must(errors.Join(err, f.Sync(), l.disk.SyncDir("logs")))
+		l.store, _, err = storage.Open(l.disk, l.cfg)
+		l.must(err)
+		l.appendBatches(batchAt(1, []byte("committed"), record.Options{}))
+
+		files := l.disk.Crash(rand.New(rand.NewPCG(uint64(i), 0))).Contents()
+		maps.DeleteFunc(files, func(name string, _ []byte) bool { return strings.HasPrefix(name, "journal/") })
+		l.disk = simdisk.New().Restore(files)
+		if bytes.Contains(l.salvagedBytes(), []byte("discarded")) {
+			t.Errorf("crash %d: the discarded batch of %s is back", i, name)
+		}
 	}
 }
