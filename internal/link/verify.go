@@ -38,6 +38,7 @@ type Difference struct {
 // verifyCursor is the progress in one partition, which the client keeps between calls.
 type verifyCursor struct {
 	kclient.TopicPartition
+	Last       record.Offset // if not 0, only this many offsets at the end are compared
 	Comparison comparison
 	Began      record.Timestamp // 0 until Comparison has its range
 	Expired    int64
@@ -60,11 +61,16 @@ const (
 // Verify compares the committed records of the named mirrors, or of all, with the source's. It covers the offsets that
 // both sides have when it reaches a partition.
 func Verify(c *kclient.Client, name string, topics []string) (Verification, error) {
+	return VerifyLast(c, name, topics, 0)
+}
+
+// VerifyLast is Verify for that many of each partition's last common offsets, or for all if last is 0.
+func VerifyLast(c *kclient.Client, name string, topics []string, last record.Offset) (Verification, error) {
 	v := Verification{Differences: []Difference{}}
 	retry := kclient.Retry{If: kclient.Retriable, For: verifyRetryTime}
 	var cursors []verifyCursor
 	err := retry.Do(c.Runtime, func() (err error) {
-		cursors, err = verifyCursors(c, name, topics)
+		cursors, err = verifyCursors(c, name, topics, last)
 		return err
 	})
 	for err == nil && len(cursors) > 0 {
@@ -102,7 +108,7 @@ func (v *Verification) add(c verifyCursor) {
 	}
 }
 
-func verifyCursors(c *kclient.Client, name string, topics []string) (cursors []verifyCursor, err error) {
+func verifyCursors(c *kclient.Client, name string, topics []string, last record.Offset) (cursors []verifyCursor, err error) {
 	s, err := describeTopics(c, name, topics)
 	if err != nil {
 		return nil, err
@@ -117,7 +123,7 @@ func verifyCursors(c *kclient.Client, name string, topics []string) (cursors []v
 			return nil, fmt.Errorf("topic %s: %w", name, err)
 		}
 		for i := range found[name].Leaders {
-			cursors = append(cursors, verifyCursor{TopicPartition: kclient.TopicPartition{Topic: name, Partition: int32(i)}})
+			cursors = append(cursors, verifyCursor{TopicPartition: kclient.TopicPartition{Topic: name, Partition: int32(i)}, Last: last})
 		}
 	}
 	return cursors, nil
@@ -178,6 +184,9 @@ func (s *session) verifyPairs(pairs []*pair, cursors []verifyCursor) {
 		c := &cursors[i]
 		if c.Began == 0 && p.err == nil {
 			c.Began, c.Comparison.To = s.env.Wall(), min(p.end, p.sourceStable)
+			if c.Last > 0 {
+				c.Comparison.Next = max(c.Comparison.To-c.Last, 0)
+			}
 			c.Expired = p.deletedHere()
 			c.Pending = int64(max(p.sourceEnd-max(c.Comparison.To, p.sourceStart), 0))
 		}

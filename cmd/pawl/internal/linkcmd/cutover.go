@@ -23,8 +23,8 @@ var errNotConfirmed = errors.New("not confirmed, and nothing was changed; answer
 
 // cutover has the flags of a command that cannot be undone.
 type cutover struct {
-	topics      []string
-	dryRun, yes bool
+	topics             []string
+	dryRun, yes, force bool
 }
 
 func (c *cutover) addFlags(cmd *cobra.Command) {
@@ -185,11 +185,12 @@ func deleteCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "delete NAME", Short: "Delete a link and its credentials, and keep what it has copied", Args: cli.Positional("NAME"),
 		Long: `Delete a link and its credentials, and keep what it has copied. Its mirrors must have been promoted or failed over.
-On a terminal it asks for confirmation.`,
+It first checks that the source has received no records since the promotion. On a terminal it asks for confirmation.`,
 		Example: "  pawl link delete old",
 		RunE:    connected(a, c.delete),
 	}
 	c.addFlags(cmd)
+	cmd.Flags().BoolVar(&c.force, "force", false, "do not check the source")
 	return cmd
 }
 
@@ -200,6 +201,11 @@ func (c *cutover) delete(in invocation) error {
 	}
 	if mirrors := readOnly(links[0]); len(mirrors) > 0 {
 		return fmt.Errorf("topic %s is still a read-only mirror; first run pawl link promote %s or pawl link failover %[2]s", mirrors[0].Name, in.name)
+	}
+	if !c.force {
+		if err := checkPromoted(in, links[0]); err != nil {
+			return fmt.Errorf("%w; to delete the link anyway, add --force", err)
+		}
 	}
 	plan := fmt.Sprintf("Delete link %s, and keep its %s.", in.name, plural.Count(len(links[0].Topics), "topic"))
 	if c.dryRun {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/internal/link"
@@ -62,6 +63,29 @@ func verify(in invocation, topics []string) error {
 			printNotes(w, problems(status))
 		}
 	}))
+}
+
+// checkPromoted looks for a producer that a promotion has missed. Its records are the source's last, apart from markers
+// and aborted transactions.
+func checkPromoted(in invocation, s link.Status) error {
+	const lastOffsets = 1000
+	var topics []string
+	for _, t := range s.Topics {
+		if t.State == metadata.MirrorPromoted {
+			topics = append(topics, t.Name)
+		}
+	}
+	if len(topics) == 0 {
+		return nil
+	}
+	v, err := link.VerifyLast(in.client, in.name, topics, lastOffsets)
+	if err != nil {
+		return fmt.Errorf("cannot check the source for new records: %w", err)
+	}
+	if len(v.Differences) > 0 {
+		return fmt.Errorf("partition %v has changed on the source since the promotion; see pawl link verify %s", v.Differences[0].TopicPartition, in.name)
+	}
+	return nil
 }
 
 // adviceFor never suggests deleting a writable topic, which has records of its own and is not copied again.

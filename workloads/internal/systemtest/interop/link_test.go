@@ -179,10 +179,10 @@ func TestLinkFromKafka(t *testing.T) {
 	kafka.run("group seek billing --topic orders --to 30")
 	orders, stock := kafka.AwaitStable("orders"), kafka.AwaitStable("stock")
 	follow("Cut over")
+	follow("Finish")
 	for _, n := range kafka.nodes {
 		n.Kill()
 	}
-	follow("Finish")
 
 	if got, want := testcluster.Dump(dest.Read("orders")), testcluster.Dump(orders); !slices.Equal(got, want) {
 		t.Errorf("topic orders has %d lines from %q, want %d from %q", len(got), got[0], len(want), want[0])
@@ -230,8 +230,8 @@ func TestLinkMovesApplications(t *testing.T) {
 				<-e.app.Exited()
 			}
 			follow("Cut over")
-			kafka.nodes[0].Kill()
 			follow("Finish")
+			kafka.nodes[0].Kill()
 
 			runOn(dest)
 			e.finish(func(after []string) []string { return runningCounts(append(before, after...)) })

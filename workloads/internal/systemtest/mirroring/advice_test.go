@@ -26,6 +26,11 @@ func TestRecordsThatOnlyTheSourceHasAreReported(t *testing.T) {
 	const advice = "consume orders --partition 0 --from 3"
 	dest.expect(1, "link verify old", "the source continues to offset 4", advice, "!deleting")
 	source.expect(0, advice+" --until-end", "^orders0\n$")
+
+	dest.expect(1, "link delete old", "orders-0 has changed", "pawl link verify old", "--force")
+	dest.produce("orders", 2) // the source is no longer ahead
+	dest.expect(1, "link delete old", "orders-0 has changed")
+	dest.run("link delete old --force")
 }
 
 func TestExclusionsAddUp(t *testing.T) {
