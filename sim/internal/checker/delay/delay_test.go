@@ -171,6 +171,23 @@ func TestRequestFollowsATopicThatLosesItsName(t *testing.T) {
 	}
 }
 
+func TestLateDeletionExcusesARequestOnlyBriefly(t *testing.T) {
+	f := newFixture(t)
+	r := request{since: f.now(), limit: f.roundTrip()}
+	r.add("", metadata.TopicID{1}, 0) // as after a deletion, no image has the topic
+	f.RunFor(2 * r.limit)
+	f.Net.Heal()
+	// The request is checked as its node catches up with the metadata, and after the recovery time.
+	for _, elapsed := range []time.Duration{0, 2 * faultRecovery} {
+		f.RunFor(elapsed)
+		caughtUp := f.RunUntil(cluster.HealLimit, func() bool { return f.follower.Node.Image().Offset() == f.Check.Newest().Offset() })
+		f.checkRequest(f.follower, &r)
+		if v := f.Check.First(); !caughtUp || (v != nil && v.Check == "requests are not delayed") != (elapsed > 0) {
+			t.Fatalf("after %v: caught up %t, got %v", elapsed, caughtUp, v)
+		}
+	}
+}
+
 func TestMarkersFollowOnlyTheirOwnTopicByID(t *testing.T) {
 	f := newFixture(t)
 	for name, want := range map[string]bool{cluster.MainTopic: true, "other": false} {

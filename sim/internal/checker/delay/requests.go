@@ -256,12 +256,15 @@ func (c *checker) requestQuiet(node metadata.NodeID, r *request) clock.Instant {
 		}
 	}
 	for _, name := range r.partitions {
-		if p, ok := c.resolve(name); ok {
+		p, exists := c.resolve(name)
+		if exists {
 			r.partitionsQuiet = max(r.partitionsQuiet, c.reachQuiet(p, node))
 		}
 		quiet = max(quiet, r.partitionsQuiet)
-		// The node may not know yet that the topic was deleted, or that it is no longer a replica.
-		if m := c.Machine(node); m.Node == nil || m.Node.Image().Offset() < image.Offset() {
+		// The node may not know yet that the topic was deleted, or that it is no longer a replica. When it responds
+		// it does know, but it may have learned late.
+		isGone := name.id != metadata.TopicID{} && (!exists || !slices.Contains(p.Replicas, node))
+		if m := c.Machine(node); isGone || m.Node == nil || m.Node.Image().Offset() < image.Offset() {
 			quiet = max(quiet, c.quorumQuiet(node))
 		}
 	}
