@@ -38,6 +38,7 @@ func (t *Table) Progress(from metadata.NodeID, report *wire.Progress, at Moment,
 		}
 		t.checkFollowerStart(p, progress.LogStart) // in a tiered topic, the follower may lack records that are not uploaded
 		t.applyReplicaOutput(p, before, &replicaOut, at, out)
+		t.throttles.observeProgress(p, from, at, out)
 	}
 }
 

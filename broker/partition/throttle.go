@@ -8,7 +8,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/access/quota"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
-	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
 )
@@ -137,8 +136,8 @@ func (t *throttles) delaysSend(p *local.Partition, to metadata.NodeID, now clock
 		return false
 	}
 	t.leader.Refill(now)
-	if mayLead(p, to) {
-		return false // a follower in the ISR or ELR is served whatever the limit
+	if p.Replica.MayAwait(to) {
+		return false // delaying it would delay the producers
 	}
 	if !t.leader.enqueueIfExceeded(p) {
 		return false
@@ -150,18 +149,16 @@ func (t *throttles) delaysSend(p *local.Partition, to metadata.NodeID, now clock
 // recordSent counts records that went to a follower.
 func (t *throttles) recordSent(p *local.Partition, to metadata.NodeID, bytes int64) {
 	if p.Topic.LeaderThrottled.Has(p.Index) {
-		t.leader.charge(bytes, mayLead(p, to))
+		t.leader.charge(bytes, p.Replica.MayAwait(to))
 	}
 }
 
-// mayLead reports whether a follower is in the ISR or ELR, so that commits may wait for it.
-func mayLead(p *local.Partition, node metadata.NodeID) (may bool) {
-	p.Replica.EachFollower(func(f replica.FollowerStatus) {
-		if f.Node == node && f.MayLead {
-			may = true
-		}
-	})
-	return may
+// observeProgress serves a throttled follower whose report has made commits wait for it.
+func (t *throttles) observeProgress(p *local.Partition, from metadata.NodeID, at Moment, out *Out) {
+	if t.leader.isWaiting[p] && p.Replica.MayAwait(from) {
+		const followersOnly = true
+		t.fetches.notify(p, followersOnly, at, out)
+	}
 }
 
 // recordReceived counts records that came from the leader, before they are appended.

@@ -413,6 +413,16 @@ func (r *Replica) EachFollower(visit func(FollowerStatus)) {
 	}
 }
 
+// MayAwait reports whether commits may wait for a follower: it is in the maximal ISR or the ELR, or it holds back the
+// high watermark in order to join the ISR.
+func (r *Replica) MayAwait(node metadata.NodeID) bool {
+	if r.leaderState == nil {
+		return false
+	}
+	f, ok := r.leaderState.follower(node)
+	return ok && (f.inSync || f.proposedAdd || f.inELR || f.holdsBackHW)
+}
+
 // IsCurrentFollower reports whether node is a follower of this leader and epoch is not a stale broker
 // epoch of that node.
 func (r *Replica) IsCurrentFollower(node metadata.NodeID, epoch metadata.BrokerEpoch, n *Node) bool {
