@@ -69,10 +69,10 @@ type dirLogs struct {
 }
 
 // InUse implements logdir.Logs. It reports whether this directory has synced records of a log (written), and
-// whether it has any, counting appends in flight (writing). The copy that a move is making counts too.
+// whether it has any, counting appends and resets in flight (writing). The copy that a move is making counts too.
 func (d dirLogs) InUse(id storage.LogID) (written, writing bool) {
 	if p := d.table.catalog.Partition(id); p != nil && p.Dir == d.Index {
-		return p.Replica.OnDisk() > 0, p.Replica.LogEnd() > 0
+		return p.Replica.OnDisk() > 0, p.Replica.LogEnd() > 0 || p.Truncating
 	}
 	return d.table.mover.CopyInUse(d.Directory, id)
 }

@@ -35,7 +35,7 @@ func (d *deleteRetrier) wake(now clock.Instant) {
 
 // retry submits the pending deletions. A partition may have been assigned to this node again in the meantime.
 // Its new log has the same id, so the deletion would remove the new records. It is therefore dropped if the
-// new replica has durable records, and postponed while its first append is in flight.
+// new replica has durable records, and postponed while its first append or reset is in flight.
 func (d *deleteRetrier) retry(now clock.Instant) {
 	if len(d.pending) == 0 {
 		return
