@@ -70,6 +70,22 @@ func TestRollExplainsAWaitingFetchOnlyUntilTheNextAppend(t *testing.T) {
 	}
 }
 
+func TestResetMayDropOnlyTheRecordsOfAFailedDeletion(t *testing.T) {
+	f := newFixture(storage.LogID{}, history.Partition{Topic: "log"})
+	follower := f.nodes[1].newReplica(f.leader.id, "log", 0)
+	for _, removed := range []bool{true, false} {
+		f.write(1, batchAt(0, "a"))
+		if removed {
+			f.JobSubmitted(1, job.Delete{})
+			f.JobDone(1, job.Result{Job: job.Delete{}, Err: storage.ErrNoSpace})
+		}
+		f.applyReset(follower, job.Reset{}, 1)
+		if v := f.First(); (v == nil) != removed || v != nil && v.Check != "committed records are not truncated" {
+			t.Fatalf("removed %t: got %v", removed, v)
+		}
+	}
+}
+
 func TestEachCheckerFails(t *testing.T) {
 	id, p := storage.LogID{Topic: [16]byte{1}}, history.Partition{Topic: "log"}
 	corruptOn := func(nodeIndex int, wiped bool) func(fixture) {

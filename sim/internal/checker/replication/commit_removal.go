@@ -66,9 +66,10 @@ func (c *commitChecker) applyReset(replica *replicaState, j job.Reset, epoch rec
 	model := c.partitionModel(j.Log)
 	cleanupLog := c.cleanup.ModelOf(j.Log)
 	mayRecopyCompacted := cleanupLog != nil && cleanupLog.MayNeedRecopy(replica.log.end())
-	if !mayRecopyCompacted && !model.mayRecopyRestored(replica, epoch) {
+	if !mayRecopyCompacted && !model.mayRecopyRestored(replica, epoch) && !replica.pending.deletionFailed {
 		c.checkDroppedTail(replica, j.Start, epoch) // the leader has deleted the earlier records
 	}
+	replica.pending.deletionFailed = false
 	replica.log = logModel{start: j.Start, origin: j.Start}
 	switch {
 	case j.Snapshot != "": // the job brings the producer state of the earlier records

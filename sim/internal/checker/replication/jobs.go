@@ -183,6 +183,8 @@ func (c *jobChecker) applyResult(node *nodeState, result job.Result) {
 		if result.Err == nil && result.View.Start() > replica.log.start {
 			c.commits.applyRaisedStart(replica, result.View.Start())
 		}
+	case job.Delete:
+		node.replica(j.Log).pending.deletionFailed = errors.Is(result.Err, storage.ErrNoSpace)
 	}
 	if result.Err != nil {
 		return

@@ -57,6 +57,8 @@ type pendingJobs struct {
 	truncations []truncation
 	splits      int
 	deleting    bool
+	// deletionFailed means that the model still holds the records of a removed replica, for lack of space to delete them.
+	deletionFailed bool
 }
 
 func (p *pendingJobs) any() bool { return len(p.truncations) > 0 || p.splits > 0 || p.deleting }
@@ -151,5 +153,5 @@ func (l *replicaState) applyDeletion() {
 	l.log = logModel{inFlight: l.log.inFlight, compacted: l.log.compacted && len(l.log.inFlight) > 0}
 	l.commit.maxHighWatermark = 0
 	l.last.hashedAt = -1
-	l.pending.deleting = false
+	l.pending.deleting, l.pending.deletionFailed = false, false
 }
