@@ -200,7 +200,7 @@ func isFailover(err error) bool {
 		return true
 	}
 	return slices.ContainsFunc([]error{
-		dialer.ErrHung, kerr.NotLeaderForPartition, kerr.OffsetNotAvailable,
+		dialer.ErrHung, kerr.BrokerNotAvailable, kerr.NotLeaderForPartition, kerr.OffsetNotAvailable,
 		kerr.CoordinatorNotAvailable, kerr.CoordinatorLoadInProgress, kerr.NotCoordinator,
 	}, func(target error) bool { return errors.Is(err, target) })
 }

@@ -32,7 +32,8 @@ type Transport struct {
 	Timeout time.Duration // of each request, unless it is 0
 }
 
-// Request returns kerr.UnsupportedVersion if the broker lacks the API.
+// Request returns kerr.UnsupportedVersion if the broker lacks the API, and kerr.BrokerNotAvailable if the cluster no longer
+// lists it.
 func (t Transport) Request(node int32, req kmsg.Request) (kmsg.Response, error) {
 	ctx := t.Context
 	if t.Timeout > 0 {
@@ -47,6 +48,8 @@ func (t Transport) Request(node int32, req kmsg.Request) (kmsg.Response, error) 
 	resp, err := to.Request(ctx, req)
 	if IsUnsupported(err) {
 		err = fmt.Errorf("%v: %w", err, kerr.UnsupportedVersion)
+	} else if err != nil && node >= 0 && err.Error() == "unknown broker" { // franz-go does not export this error
+		err = kerr.BrokerNotAvailable
 	}
 	return resp, err
 }
