@@ -142,3 +142,24 @@ func TestHeldJournalMustKeepItsBound(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedDiskWaitsOnlyForSpaceThatWasFreed(t *testing.T) {
+	for freed, want := range map[bool]string{true: "", false: "a requested move completes"} {
+		cfg := swarm.Plain()
+		cfg.Partitions, cfg.Disks.More, cfg.Cleanup.ReserveBytes, cfg.Scenario = 8, 1, 256<<10, swarm.FailedDisk
+		e := idleCluster(cfg, func(*env) {})
+		m := e.Machines[0]
+		disk := m.DiskAt(1)
+		m.DiskWasFull = true
+		disk.SetCapacity(disk.Used())
+		if !e.RunUntil(cluster.HealLimit, func() bool { return m.Node.Table().Disk().Full }) {
+			t.Fatalf("the disk is not reported as full: %s", e.failure())
+		}
+		if freed {
+			disk.SetCapacity(-1)
+		}
+		if failedDisk(e); e.failure() != want {
+			t.Errorf("freed %t: got %q, want %q", freed, e.failure(), want)
+		}
+	}
+}

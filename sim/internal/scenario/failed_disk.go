@@ -46,6 +46,8 @@ func failedDisk(e *env) {
 	}
 	rng.Shuffle(len(elsewhere), func(i, j int) { elsewhere[i], elsewhere[j] = elsewhere[j], elsewhere[i] })
 	e.Count("failed disk")
+	// A disk that a fault has filled rejects moves until the node measures its space again.
+	e.RunUntil(cluster.SettleTime, func() bool { return m.Node != nil && !m.Node.Table().Disk().Full })
 	moved := elsewhere[0]
 	requestMove(e, m, moved, failingDir)
 	e.AwaitMoves()
