@@ -31,8 +31,8 @@ func PackClient(props Properties) ([]byte, error) {
 	return json.Marshal(packed)
 }
 
-// PackedClient is Client for a result of PackClient. It opens no file, so whoever supplies the
-// properties cannot use this machine's keys.
+// PackedClient is Client for a result of PackClient. It opens no file, so the creator of a cluster link
+// cannot use the broker's keys.
 func PackedClient(encoded []byte) (*tls.Config, sasl.Mechanism, error) {
 	var packed packedClient
 	if len(encoded) > 0 && json.Unmarshal(encoded, &packed) != nil {
