@@ -11,8 +11,8 @@ package host
 // The lane job.Logs is pipelined. Its appends are combined into commit groups, which are writes that share
 // one sync. While one group awaits its sync, the worker writes the next.
 //
-// Background work yields to appends: while those arrive, the directory's job.Pacer delays the result of each background
-// job, and with it the job that would follow.
+// Background work yields to appends: if it slows them down, the directory's job.Pacer delays the result of each
+// background job, and with it the job that would follow.
 
 import (
 	"slices"
@@ -122,6 +122,16 @@ func (s *ioQueues) countAppends(q *orderedQueue) {
 	defer s.pacerMu.Unlock()
 	for _, j := range q.submitted {
 		s.pacers[q.dir].Submitted(j, now)
+	}
+}
+
+// timeAppends passes results to the pacer of their directory.
+func (s *ioQueues) timeAppends(dir job.Dir, results []job.Result) {
+	s.pacerMu.Lock()
+	defer s.pacerMu.Unlock()
+	now := time.Since(s.started)
+	for i := range results {
+		s.pacers[dir].Completed(&results[i], now)
 	}
 }
 
@@ -265,6 +275,7 @@ func (s *ioQueues) postResults(dir job.Dir, results []job.Result) {
 	if len(results) == 0 {
 		return
 	}
+	s.timeAppends(dir, results)
 	events := make([]broker.Event, len(results))
 	for i, r := range results {
 		r.Dir = dir

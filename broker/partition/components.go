@@ -58,7 +58,7 @@ func New(cfg Config, rng *rand.Rand) *Table {
 	t.follower = follower{Catalog: c, table: t}
 	t.candidacies = candidacies{Catalog: c, reportAt: clock.Never}
 	t.throttles = throttles{Catalog: c, fetches: &t.fetches, fetcher: &t.follower}
-	t.copies = copyPacer{Catalog: c, fetches: &t.fetches, follower: &t.follower, lastBytes: 1 << 20, lastTook: job.MaxPause}
+	t.copies = copyPacer{Catalog: c, fetches: &t.fetches, follower: &t.follower, live: &t.live, lastBytes: 1 << 20, lastTook: job.MaxPause}
 	t.maintenance = maintenance{
 		Catalog: c, table: t, unstable: map[*local.Partition]bool{},
 		expiryInterval: defaultExpiryInterval, retentionAt: clock.Never, expireAt: clock.Never, flushAt: clock.Never,

@@ -31,11 +31,11 @@ type copyPacer struct {
 	*local.Catalog
 	fetches  *fetchHandler
 	follower *follower
-	live     job.Pacer            // counts the appends of leaders and in-sync followers
+	live     *liveTraffic
 	queue    []*local.ReplicaCopy // wait for a turn, oldest first; some may have ended
 	nextTurn clock.Instant
 
-	// The last response is the estimate for the next. Before the first, a turn is the longest possible.
+	// The last response is the estimate for the next. Before the first, it is taken to be slow.
 	lastBytes int64
 	lastTook  time.Duration
 }
@@ -63,13 +63,6 @@ func (cp *copyPacer) assign(p *local.Partition, state *metadata.Partition) {
 func (cp *copyPacer) hasChosenRate(p *local.Partition) bool {
 	_, planned := cp.Image.PlannedMove(p.Topic.ID, p.Index)
 	return planned || p.Topic.Config.LeaderThrottledReplicas != "" || p.Topic.Config.FollowerThrottledReplicas != ""
-}
-
-// countAppend counts an append as live traffic, unless its replica is catching up.
-func (cp *copyPacer) countAppend(p *local.Partition, batches []record.Batch, now clock.Instant) {
-	if !p.OutsideISRAndELR {
-		cp.live.Appended(local.BatchBytes(batches), time.Duration(now))
-	}
 }
 
 // delays reports whether the records from offset on must not go to the follower yet. If the copy needs a turn, delays
@@ -109,7 +102,8 @@ func (cp *copyPacer) received(p *local.Partition, resp *wire.FetchedPartition, n
 // beginTurn gives c the turn, which takes no time without live traffic.
 func (cp *copyPacer) beginTurn(c *local.ReplicaCopy, now clock.Instant) {
 	c.HasTurn = true
-	cp.nextTurn = now.Add(cp.live.Period(cp.lastBytes, cp.lastTook, time.Duration(now)))
+	period := cp.live.Period(cp.lastBytes, cp.lastTook, time.Duration(now))
+	cp.nextTurn = now.Add(min(period, cp.lastTook+job.MaxPause))
 }
 
 // transferred takes a response with records from offset on, which the leader has sent or the follower has received.

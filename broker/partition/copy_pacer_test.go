@@ -18,6 +18,7 @@ type reassignmentCase struct {
 	liveBytes int64             // per millisecond
 	isr       []metadata.NodeID
 	throttled bool
+	harmless  bool // the copy does not delay commits
 }
 
 // copyTime returns how long node 3 needs for a backlog of eight responses, if each step of the cluster takes 1 ms.
@@ -48,6 +49,18 @@ func (rc reassignmentCase) copyTime(t *testing.T) time.Duration {
 	c.at.Now = c.at.Now.Add(2 * time.Second) // those appends are no longer live traffic
 	assign(metadata.Partition{Epoch: 1, Replicas: []metadata.NodeID{1, 2, 3}, Adding: []metadata.NodeID{3}, ISR: rc.isr}, leader, added)
 
+	for _, id := range rc.liveOn { // earlier work has shown its effect on commits
+		live := &c.nodes[id].table.live
+		for i := range time.Duration(12) {
+			now, latency := time.Duration(c.at.Now)-(12-i)*100*time.Millisecond, time.Millisecond
+			if !rc.harmless {
+				latency <<= 2 * i
+			}
+			live.Period(1, time.Millisecond, now)
+			live.Committed(latency, now)
+		}
+	}
+
 	start := c.at.Now
 	for added.table.catalog.Partition(clusterLog).Replica.OnDisk() < responses {
 		if c.at.Now.Sub(start) > 10*time.Second {
@@ -55,7 +68,7 @@ func (rc reassignmentCase) copyTime(t *testing.T) time.Duration {
 		}
 		c.at.Now = c.at.Now.Add(time.Millisecond)
 		for _, id := range rc.liveOn {
-			c.nodes[id].table.copies.live.Appended(rc.liveBytes, time.Duration(c.at.Now))
+			c.nodes[id].table.live.Appended(rc.liveBytes, time.Duration(c.at.Now))
 		}
 		for _, n := range []*member{leader, added} {
 			c.run(n, len(n.queue))
@@ -98,6 +111,40 @@ func TestReassignmentYieldsToLiveTraffic(t *testing.T) {
 		if tc.yields && (took < 4*fullSpeed || took > limit) || !tc.yields && took != fullSpeed {
 			t.Errorf("%s: the copy takes %v, and %v on an idle cluster", name, took, fullSpeed)
 		}
+	}
+}
+
+func TestHarmlessReassignmentHardlyYields(t *testing.T) {
+	rc := reassignmentCase{isr: []metadata.NodeID{1, 2}, liveBytes: 1, harmless: true}
+	fullSpeed := rc.copyTime(t)
+	rc.liveOn = []metadata.NodeID{1, 3}
+	if took := rc.copyTime(t); took > fullSpeed+job.MaxPause/2 {
+		t.Errorf("the copy takes %v, and %v on an idle cluster", took, fullSpeed)
+	}
+}
+
+func TestSlowCommitsSlowBackgroundWork(t *testing.T) {
+	const step = 10 * time.Millisecond
+	c := newCluster(t)
+	leader, only := c.nodes[1], []metadata.NodeID{1}
+	state := metadata.Partition{Topic: clusterTopic.ID, Leader: leader.id, Replicas: only, ISR: only}
+	var out Out
+	leader.table.Assign(Assignment{Topic: clusterTopic, Partition: &state, MinISR: 1}, nil, c.at, &out)
+	c.act(leader, &out)
+	periodAfter := func(latency time.Duration) (period time.Duration) {
+		for range 6 {
+			var out Out
+			c.at.Now = c.at.Now.Add(100 * time.Millisecond)
+			c.produce(leader, 1, record.NewBuilder().Append(1, nil, nil).Build(record.Options{}), &out)
+			c.act(leader, &out)
+			c.at.Now = c.at.Now.Add(latency)
+			c.run(leader, len(leader.queue))
+			period = leader.table.live.Period(1<<20, step, time.Duration(c.at.Now))
+		}
+		return period
+	}
+	if usual, slow := periodAfter(5*time.Millisecond), periodAfter(20*time.Millisecond); usual >= step || slow <= step {
+		t.Errorf("steps of %v start every %v, and every %v once commits are slow", step, usual, slow)
 	}
 }
 

@@ -36,6 +36,7 @@ type Table struct {
 	follower         follower          // applies the leaders' fetch responses
 	candidacies      candidacies       // reports the logs of leaderless partitions for an election
 	throttles        throttles         // limits replication traffic (KIP-73)
+	live             liveTraffic       // paces background work
 	copies           copyPacer         // makes the replicas that a reassignment adds yield to live traffic
 	maintenance      maintenance       // runs the periodic work, such as retention
 	cleaner          *cleaning.Cleaner // compacts logs and splits partly deleted segments
@@ -96,6 +97,7 @@ func (t *Table) applyReplicaOutput(p *local.Partition, before observedState, rep
 	}
 	t.isr.schedule(p)
 	t.follower.reportProgress(p, at, out)
+	t.live.observeProgress(p, at.Now)
 	t.copies.observeProgress(p, at.Now)
 
 	after := observeState(p)

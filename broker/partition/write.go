@@ -209,7 +209,7 @@ func (pw *writer) appendDone(j job.Append, res job.Result, at Moment, out *Out) 
 // only a restore sets source. p.View shows the result only after the append, so newWrite computes it in advance and
 // keeps it in p.Rare.PendingCompaction for expectedCompaction.
 func (pw *writer) newWrite(p *local.Partition, batches []record.Batch, source storage.Compaction, at Moment) storage.Write {
-	pw.table.copies.countAppend(p, batches, at.Now) // live traffic, for the pacing of reassignments
+	pw.table.live.countAppend(p, batches, at.Now)
 	cfg := &p.Topic.Config
 	from, to := batches[0].BaseOffset(), p.Replica.LogEnd()
 	state := p.View.Compaction()

@@ -335,6 +335,7 @@ func (d *diskIO) deliver(q *ioQueue) {
 	q.completions = q.completions[1:]
 	for _, r := range done.results {
 		r.Dir = q.dir
+		d.pacers[q.dir].Completed(&r, time.Duration(d.machine.cluster.Kernel.Now()))
 		if r.Recovered != nil && !d.machine.cluster.Unmodelled {
 			d.checkRecovery(q.dir, r.Recovered)
 		}
