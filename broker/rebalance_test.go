@@ -241,22 +241,26 @@ func TestThrottlesLimitOnlyReplicasThatCatchUp(t *testing.T) {
 	}
 }
 
-func TestLeaderDoesNotThrottleAFollowerThatCommitsWaitFor(t *testing.T) {
-	w := withEmptyNode(t, 1)
-	configure(w, "t", "leader.replication.throttled.replicas=*")
-	configure(w, "", fmt.Sprint("leader.replication.throttled.rate=", 20*len(batchOf(1))))
-	mustBalance(w, wire.BalanceRequest{Action: wire.BalanceReplicas, Topic: "t", Factor: 4})
-	copied := func(batches int64) {
-		w.until("the new replica copies", func() bool { return w.nodes[4].node.Stats().ReplicatedBatches >= batches })
-		elapse(w, time.Duration(5*latency)) // for its report
-	}
-	// The new replica reaches the log end of its previous report, so it holds back the high watermark.
-	copied(19)
-	w.produce("t", 0)
-	copied(20)
-	begun := w.now
-	w.produce("t", 0)
-	if took := w.now.Sub(begun); took > 40*time.Millisecond {
-		t.Errorf("a produce request took %v of simulated time", took)
+func TestThrottlesExemptAFollowerThatCommitsWaitFor(t *testing.T) {
+	for _, side := range []string{"leader", "follower"} {
+		t.Run(side, func(t *testing.T) {
+			w := withEmptyNode(t, 1)
+			configure(w, "t", side+".replication.throttled.replicas=*")
+			configure(w, "", fmt.Sprint(side+".replication.throttled.rate=", 20*len(batchOf(1))))
+			mustBalance(w, wire.BalanceRequest{Action: wire.BalanceReplicas, Topic: "t", Factor: 4})
+			copied := func(batches int64) {
+				w.until("the new replica copies", func() bool { return w.nodes[4].node.Stats().ReplicatedBatches >= batches })
+				elapse(w, time.Duration(5*latency)) // for its report
+			}
+			// The new replica reaches the log end of its previous report, so it holds back the high watermark.
+			copied(19)
+			w.produce("t", 0)
+			copied(20)
+			begun := w.now
+			w.produce("t", 0)
+			if took := w.now.Sub(begun); took > 40*time.Millisecond {
+				t.Errorf("a produce request took %v of simulated time", took)
+			}
+		})
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 // throttles limits the replication traffic of replicas that are catching up (KIP-73). The traffic of a
 // throttled replica that is in sync counts towards the limit, but is never delayed. Only a replica that is in
-// neither the ISR nor the ELR may be delayed.
+// neither the ISR nor the ELR may be delayed, and not while it is about to join the ISR.
 //
 // A third limit applies to planned moves, the reassignments that the controller's rebalancing starts. It
 // covers only the new replica's backlog: the records that were committed when it began to fetch.
@@ -167,6 +167,9 @@ func (t *throttles) recordReceived(p *local.Partition, resp *wire.FetchedPartiti
 	if p.Topic.FollowerThrottled.Has(p.Index) {
 		t.follower.Refill(now)
 		t.follower.charge(bytes, !p.OutsideISRAndELR)
+		if n := len(resp.Batches); n > 0 && p.OutsideISRAndELR {
+			p.EnsureRare().CatchUp.Observe(resp.Batches[n-1].NextOffset(), resp.HighWatermark, t.Node.MaxLag, now)
+		}
 	}
 	// The first response of a planned move fixes the end of its backlog.
 	if t.isPlannedCopy(p) && p.EnsureRare().BacklogEnd == 0 {
@@ -182,7 +185,8 @@ func (t *throttles) recordReceived(p *local.Partition, resp *wire.FetchedPartiti
 // delaysFetch reports whether a follower must wait before its next fetch, because the follower limit or the
 // rebalance limit applies to it, and is exceeded or gives another partition its turn. If so, p waits for wake.
 func (t *throttles) delaysFetch(p *local.Partition, now clock.Instant) bool {
-	isThrottled := p.OutsideISRAndELR && p.Topic.FollowerThrottled.Has(p.Index)
+	isAwaited := p.Rare != nil && now < p.Rare.CatchUp.AwaitedUntil
+	isThrottled := p.OutsideISRAndELR && !isAwaited && p.Topic.FollowerThrottled.Has(p.Index)
 	// Only one limit gives turns, since a partition might never have its turn in both queues at once.
 	if t.copiesBacklog(p) {
 		if isThrottled && t.follower.enqueueIfExceeded(p) {

@@ -1,7 +1,9 @@
 package local
 
 import (
+	"cmp"
 	"fmt"
+	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -20,6 +22,7 @@ type RareState struct {
 	UnflushedRecords  int64                // records appended since flush.messages was last reached
 	BacklogEnd        record.Offset        // a rebalance throttles this new replica below this offset
 	Copies            []*ReplicaCopy       // transfers to the replicas that a reassignment adds
+	CatchUp           CatchUp              // the progress of a throttled follower outside the ISR
 
 	// These fields serve tiered storage.
 	Remote               *metadata.RemoteLog // the list of uploaded objects, or nil
@@ -90,6 +93,29 @@ type LeaderHold struct {
 	Epoch        record.LeaderEpoch
 	Decided      bool
 	Held, Chosen bool
+}
+
+// CatchUp tells a follower when commits may be waiting for it. Before a follower joins the ISR, the leader holds back
+// the high watermark once that follower has reached a recent log end. The follower knows only the high watermarks,
+// which are no greater, so it compares its log with those.
+type CatchUp struct {
+	older, newer record.Offset // samples of the leader's high watermark; 0 before the first
+	sampledAt    clock.Instant
+	AwaitedUntil clock.Instant
+}
+
+// catchUpSampleInterval exceeds the lag at which a leader begins to wait for a follower.
+const catchUpSampleInterval = 250 * time.Millisecond
+
+// Observe takes the log end after a response with records, and that response's high watermark. maxLag is the longest
+// time for which a leader waits.
+func (c *CatchUp) Observe(logEnd, highWatermark record.Offset, maxLag time.Duration, now clock.Instant) {
+	if c.older == 0 || now.Sub(c.sampledAt) >= catchUpSampleInterval {
+		c.older, c.newer, c.sampledAt = cmp.Or(c.newer, highWatermark), highWatermark, now
+	}
+	if logEnd >= c.older {
+		c.AwaitedUntil = now.Add(maxLag)
+	}
 }
 
 // A ReplicaCopy is the copy of a partition to a new replica, as its leader or that replica sees it.
