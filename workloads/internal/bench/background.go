@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -21,9 +22,11 @@ import (
 
 // This file has the drivers that measure how background work on one topic delays the live traffic of another.
 
-// besideLiveTraffic measures the latency of a second topic, first alone and then while background runs. background
-// must work until liveEnded returns true, or until its task is done, and returns its throughput.
-func (t *topic) besideLiveTraffic(ctx context.Context, background func(liveEnded func() bool) (load.Result, error)) (results.Sample, error) {
+var errBackgroundDone = errors.New("the background work is done")
+
+// besideLiveTraffic measures the latency of a second topic, first alone and then for as long as background runs.
+// background returns its throughput.
+func (t *topic) besideLiveTraffic(ctx context.Context, background func() (load.Result, error)) (results.Sample, error) {
 	d := t.deployment
 	if len(d.topics) == 1 {
 		if _, err := d.createTopic(ctx, newRow("live", "", nil)); err != nil {
@@ -34,23 +37,31 @@ func (t *topic) besideLiveTraffic(ctx context.Context, background func(liveEnded
 	if err := errors.Join(live.setDurability(ctx, t.synced), d.suite.awaitIdle(ctx)); err != nil {
 		return nil, err
 	}
-	alone, _, err := live.runFixedRate(ctx, t.options.rate, t.options.latencyDuration)
+	alone, _, err := live.runFixedRate(ctx, t.options.rate, 3*t.options.latencyDuration)
 	if err != nil {
 		return nil, err
 	}
 
+	liveCtx, stopLive := context.WithCancelCause(ctx)
+	defer stopLive(nil)
 	var during []time.Duration
-	liveDone := make(chan error, 1)
+	liveRuns, liveDone := make(chan struct{}), make(chan error, 1)
 	go func() {
 		var err error
-		during, _, err = live.runFixedRate(ctx, t.options.rate, t.options.latencyDuration)
+		during, _, err = live.runFixedRateNotifying(liveCtx, t.options.rate, t.options.timeout, sync.OnceFunc(func() { close(liveRuns) }))
 		liveDone <- err
 	}()
-	sample, _, err := t.meter(ctx, reading, func() (load.Result, error) {
-		// len tests for the live load's result without taking it.
-		return background(func() bool { return len(liveDone) > 0 })
-	})
-	if err := cmp.Or(err, <-liveDone); err != nil {
+	select {
+	case <-liveRuns:
+	case err := <-liveDone:
+		return nil, err
+	}
+	sample, _, err := t.meter(ctx, reading, background)
+	stopLive(errBackgroundDone)
+	if liveErr := <-liveDone; !errors.Is(liveErr, errBackgroundDone) {
+		err = cmp.Or(err, liveErr)
+	}
+	if err != nil {
 		return nil, err
 	}
 	delete(sample, results.CPUSecondsPerGB) // it includes the live traffic
@@ -60,17 +71,17 @@ func (t *topic) besideLiveTraffic(ctx context.Context, background func(liveEnded
 	return sample, nil
 }
 
-// catchUp evicts the topic from the page cache and reads it, repeatedly.
+// catchUp evicts the topic from the page cache and reads it, repeatedly for four times --latency-duration.
 func catchUp(ctx context.Context, t *topic) (results.Sample, error) {
-	return t.besideLiveTraffic(ctx, func(liveEnded func() bool) (load.Result, error) {
-		return t.readCold(ctx, func(load.Result) bool { return liveEnded() })
+	return t.besideLiveTraffic(ctx, func() (load.Result, error) {
+		return t.readCold(ctx, func(total load.Result) bool { return total.Elapsed >= 4*t.options.latencyDuration })
 	})
 }
 
-// compaction fills the topic with --data-mib in which each key occurs twice, and turns compaction on. It is done
+// compaction fills the topic with twice --data-mib in which each key occurs twice, and turns compaction on. It is done
 // when the files have lost a third of their size.
 func compaction(ctx context.Context, t *topic) (results.Sample, error) {
-	totalBytes := t.options.dataMiB << 20
+	totalBytes := 2 * t.options.dataMiB << 20
 	if err := t.setConfig(ctx, t.name, "segment.bytes", fmt.Sprint(max(totalBytes/16, 1<<20))); err != nil {
 		return nil, err
 	}
@@ -83,7 +94,7 @@ func compaction(ctx context.Context, t *topic) (results.Sample, error) {
 	if err := firstErr.Err(); err != nil {
 		return nil, err
 	}
-	return t.besideLiveTraffic(ctx, func(func() bool) (load.Result, error) {
+	return t.besideLiveTraffic(ctx, func() (load.Result, error) {
 		start := time.Now()
 		if err := t.setConfig(ctx, t.name, "cleanup.policy", "compact"); err != nil {
 			return load.Result{}, err
@@ -113,7 +124,7 @@ func (t *topic) storedBytes(ctx context.Context) (total int64, err error) {
 // rebalanceRate is the default of pawl.rebalance.rate, in bytes per second.
 const rebalanceRate = 32 << 20
 
-// throttledReassignment is reassignment with the copy throttled to rebalanceRate.
+// throttledReassignment copies at rebalanceRate, for twice --latency-duration.
 func throttledReassignment(ctx context.Context, t *topic) (results.Sample, error) {
 	const targetNode = 2
 	throttle := kadm.AlterConfig{Name: "follower.replication.throttled.rate", Value: new(fmt.Sprint(rebalanceRate))}
@@ -121,20 +132,23 @@ func throttledReassignment(ctx context.Context, t *topic) (results.Sample, error
 	if err := errors.Join(err, t.setConfig(ctx, t.name, "follower.replication.throttled.replicas", "*")); err != nil {
 		return nil, err
 	}
-	return reassignment(ctx, t)
+	return t.addReplica(ctx, int64(2*t.options.latencyDuration.Seconds()*rebalanceRate))
 }
 
-// reassignment fills the topic on node 1, and adds a replica on node 2. At rebalanceRate the copy would take twice
-// --latency-duration.
+// reassignment copies twice --data-mib.
 func reassignment(ctx context.Context, t *topic) (results.Sample, error) {
-	totalBytes := int64(2 * t.options.latencyDuration.Seconds() * rebalanceRate)
+	return t.addReplica(ctx, 2*t.options.dataMiB<<20)
+}
+
+// addReplica fills the topic on node 1, and adds a replica on node 2.
+func (t *topic) addReplica(ctx context.Context, totalBytes int64) (results.Sample, error) {
 	if err := t.reassign(ctx, 1); err != nil {
 		return nil, err
 	}
 	if err := errors.Join(t.setConfig(ctx, t.name, "min.insync.replicas", "1"), t.writeUnmeasured(ctx, bulkLoad, totalBytes)); err != nil {
 		return nil, err
 	}
-	return t.besideLiveTraffic(ctx, func(func() bool) (load.Result, error) {
+	return t.besideLiveTraffic(ctx, func() (load.Result, error) {
 		start := time.Now()
 		err := t.reassign(ctx, 1, 2)
 		return load.Result{Elapsed: time.Since(start), Bytes: totalBytes}, err

@@ -50,7 +50,14 @@ func (s schedule) send(ctx context.Context, records int, produce func(record int
 // runFixedRate produces rate records per second and consumes concurrently. It returns the sorted times
 // from when each record was due until the consumer had it. A stall therefore counts
 // against every record that it delays, even one that could not be sent meanwhile.
-func (t *topic) runFixedRate(ctx context.Context, rate int, duration time.Duration) (latencies []time.Duration, result load.Result, err error) {
+func (t *topic) runFixedRate(ctx context.Context, rate int, duration time.Duration) ([]time.Duration, load.Result, error) {
+	return t.runFixedRateNotifying(ctx, rate, duration, func() {})
+}
+
+// runFixedRateNotifying is runFixedRate with a call of measured after each latency.
+func (t *topic) runFixedRateNotifying(
+	ctx context.Context, rate int, duration time.Duration, measured func(),
+) (latencies []time.Duration, result load.Result, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	producer, consumer, err := t.newProducerAndConsumer(ctx)
@@ -99,6 +106,7 @@ func (t *topic) runFixedRate(ctx context.Context, rate int, duration time.Durati
 			received++
 			if i >= warmupRecords {
 				latencies = append(latencies, now.Sub(sched.dueTime(i)))
+				measured()
 			}
 		}
 	}

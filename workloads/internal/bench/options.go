@@ -80,7 +80,7 @@ func (o *options) register(f *pflag.FlagSet) {
 		"the baseline takes part in only this many of the last rounds; --rounds changes the default")
 	f.DurationVar(&o.duration, "duration", 800*time.Millisecond, "length of a burst")
 	f.DurationVar(&o.latencyDuration, "latency-duration", 1500*time.Millisecond,
-		"length of live traffic beside background work; the latency rows take a multiple")
+		"unit of length of the latency rows and of those with background work")
 	f.DurationVar(&o.sustainedDuration, "sustained-duration", 6*time.Second,
 		"length of a sustained measurement, after twice the retention size is written")
 	f.DurationVar(&o.jvmWarmup, "jvm-warmup", 20*time.Second,
