@@ -1,6 +1,8 @@
 package storage_test
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -63,5 +65,54 @@ func TestParallelRecovery(t *testing.T) {
 		if l.View.End() != wantEnd || (l.Damage != nil) != (i == shortIdle) || l.TailLost != (i == shortUnsynced) {
 			t.Errorf("log %d ends at %d, want %d; damage %v, tail lost %t", i, l.View.End(), wantEnd, l.Damage, l.TailLost)
 		}
+	}
+}
+
+// The journal's files are large enough to be verified in parallel, and are mapped where the system allows it.
+func TestParallelRecoveryRestoresSegmentsFromTheJournal(t *testing.T) {
+	const logs, appends = 16, 24
+	dir, cfg := t.TempDir(), storage.DefaultConfig()
+	cfg.JournalFileBytes = 2 << 20
+	files := vfs.NewCache(vfs.OS(dir), logs)
+	store, _, err := storage.Open(files, cfg)
+	must(t, err)
+	want := make([][]byte, logs)
+	for offset := range record.Offset(appends) {
+		var writes []storage.Write
+		for i := range int32(logs) {
+			b := batchAt(offset, bytes.Repeat([]byte{byte(i)}, 16<<10), record.Options{})
+			want[i] = append(want[i], b...)
+			writes = append(writes, storage.Write{Log: storage.LogID{Partition: i}, SegmentBytes: 1 << 30, AppendTime: record.NoTimestamp, Batches: []record.Batch{b}})
+		}
+		for _, c := range store.Commit(writes) {
+			must(t, c.Err)
+		}
+	}
+	must(t, errors.Join(files.Close(), os.RemoveAll(filepath.Join(dir, "logs"))))
+
+	files = vfs.NewCache(vfs.OS(dir), logs)
+	defer files.Close()
+	_, recovered, err := storage.Open(files, cfg)
+	must(t, err)
+	for i := range want {
+		got, err := os.ReadFile(filepath.Join(dir, recovered.Logs[i].View.Files()[0]))
+		if err != nil || !bytes.Equal(got, want[i]) {
+			t.Errorf("log %d: %d bytes differ from the %d appended; error %v", i, len(got), len(want[i]), err)
+		}
+	}
+	if mappings, _ := os.ReadFile("/proc/self/maps"); bytes.Contains(mappings, []byte(dir)) {
+		t.Error("a journal file is still mapped")
+	}
+}
+
+// The group's own checksum is valid, because the batch was corrupt before it was journaled.
+func TestReplayRejectsACorruptBatch(t *testing.T) {
+	l := newEmptyLog(t)
+	b := batchAt(0, []byte("value"), record.Options{})
+	b[len(b)-2] ^= 1
+	l.appendBatches(b)
+	_, _, err := storage.Open(l.disk.Kill(), l.cfg)
+	if _, ok := errors.AsType[*storage.DamageError](err); !ok {
+		t.Errorf("got %v, want corruption", err)
 	}
 }

@@ -43,8 +43,9 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 		return nil, recovered, err
 	}
 	from := replayed.from
-	from.Buffer = new(journal.Buffer) // for both readings of the journal
-	logJournal, err := journal.Open(fsys, journalDir, cfg.journalConfig(), from, replayed.applyGroup)
+	from.Buffer = &journal.Buffer{Map: true} // for both readings of the journal
+	defer from.Buffer.Release()
+	logJournal, err := replayed.openJournal(cfg.journalConfig(), from)
 	if err != nil {
 		return nil, recovered, err
 	}
@@ -237,7 +238,7 @@ func (l *replayedLog) batchesAfterSnapshot() ([]BatchInfo, error) {
 	for len(l.batches) > 0 && l.batches[0].LastOffset < l.snapshotEnd {
 		l.batches = l.batches[1:]
 	}
-	return append(before.list(), l.batches...), nil
+	return slices.Insert(l.batches, 0, before.list()...), nil
 }
 
 // setDamage takes a log offline. It keeps the first cause. A failed read also marks the log as unreadable,

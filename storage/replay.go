@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"slices"
+	"sync/atomic"
 
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/checkpoint"
@@ -31,6 +32,8 @@ type replay struct {
 	// them, even if they no longer belong to a log.
 	extentFiles  map[string]bool
 	currentGroup journal.Group // the group being applied, or the last one before it
+	// batchesVerified is set while verifyBatches sees every group first, and has found no invalid batch.
+	batchesVerified atomic.Bool
 
 	// deferring lists the logs that may have deferred extents, and deferredCount is at least the number of those.
 	// See replay_unsynced.go.
@@ -101,6 +104,27 @@ func (r *replay) addLog(l *Log) *replayedLog {
 	*replayed = replayedLog{Log: l, batchesFrom: l.state.end, indexes: map[*segment]indexState{}, isDeferring: replayed.isDeferring}
 	r.logs[id] = replayed
 	return replayed
+}
+
+// openJournal opens the journal and applies its groups. from must have a Buffer.
+func (r *replay) openJournal(cfg journal.Config, from journal.From) (*journal.Journal, error) {
+	r.batchesVerified.Store(true)
+	from.Buffer.Preview = r.verifyBatches
+	defer func() { from.Buffer.Preview = nil }()
+	return journal.Open(r.set.fs, journalDir, cfg, from, r.applyGroup)
+}
+
+// verifyBatches checks the batches of a group on any goroutine. It leaves it to applyAppend to report an invalid one.
+func (r *replay) verifyBatches(g journal.Group) {
+	for _, b := range g.Records {
+		rec, err := decodeJournalRecord(b)
+		for rest := rec.batches; err == nil && len(rest) > 0; {
+			_, rest, err = record.Cut(rest)
+		}
+		if err != nil {
+			r.batchesVerified.Store(false)
+		}
+	}
 }
 
 // applyGroup applies one journal group. Groups are numbered consecutively.
@@ -236,10 +260,14 @@ func (r *replay) applyAppend(l *replayedLog, rec journalRecord) error {
 		return l.applyExtent(rec, &batchCursor{})
 	}
 	r.hasBatches = true
+	nextBatch := record.Cut
+	if r.batchesVerified.Load() {
+		nextBatch = record.Peek
+	}
 	for rest := rec.batches; len(rest) > 0; {
 		var b record.Batch
 		var err error
-		if b, rest, err = record.Cut(rest); err != nil {
+		if b, rest, err = nextBatch(rest); err != nil {
 			return r.inconsistent(err.Error())
 		}
 		l.addBatch(b)

@@ -15,8 +15,22 @@ const readChunkBytes = 8 << 20
 type Buffer struct {
 	// BeforeReuse, if set, is called before a file overwrites the records of the previous one. An error ends the scan.
 	BeforeReuse func() error
+	// Preview, if set, sees each group before the scan's callback does, while its bytes are in the CPU's cache. It is
+	// called concurrently and in any order, and may also see groups beyond the journal's end.
+	Preview func(Group)
+	// Map saves the copy of each file where vfs.Map works. Records are then read-only, and the caller must call Release.
+	Map bool
 
 	bytes []byte
+	unmap func() // nil unless the current file is mapped
+}
+
+// Release invalidates the records of the current file. The Buffer stays usable.
+func (b *Buffer) Release() {
+	if b.unmap != nil {
+		b.unmap()
+		b.unmap = nil
+	}
 }
 
 // readFile returns the contents of a file in new memory.
@@ -29,6 +43,7 @@ func (b *Buffer) read(fsys vfs.FS, name string) ([]byte, error) {
 			return nil, err
 		}
 	}
+	b.Release()
 	file, err := fsys.Open(name)
 	if err != nil {
 		return nil, err
@@ -37,6 +52,12 @@ func (b *Buffer) read(fsys vfs.FS, name string) ([]byte, error) {
 	size, err := file.Size()
 	if err != nil {
 		return nil, fmt.Errorf("size of %s: %w", name, err)
+	}
+	if b.Map {
+		if contents, unmap, err := vfs.Map(fsys, file, size); err == nil {
+			b.unmap = unmap
+			return contents, nil
+		}
 	}
 	if int64(cap(b.bytes)) < size {
 		// Full files differ slightly in size, and the margin lets the next one fit.

@@ -2,6 +2,7 @@ package journal
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -65,5 +66,19 @@ func TestBufferReadsAFileInChunks(t *testing.T) {
 	must(t, err)
 	if !bytes.Equal(got, want) {
 		t.Errorf("read %d bytes that differ from the %d written", len(got), len(want))
+	}
+}
+
+// A mapped page whose sync has failed may revert during the scan. Its group must not be taken for durable.
+func TestOpenRejectsAnUnsyncedGroupThatChanges(t *testing.T) {
+	d := newDisk(t)
+	j, _ := open(t, d, small, From{})
+	must(t, j.put("last"))
+	_, err := Open(d, "j", small, From{Seq: 1}, func(g Group) error {
+		clear(g.Records[0])
+		return nil
+	})
+	if _, corrupt := errors.AsType[*vfs.DamageError](err); err == nil || corrupt {
+		t.Errorf("got %v, want an error that is not corruption", err)
 	}
 }

@@ -166,20 +166,24 @@ func pad(buf []byte) []byte {
 	return buf
 }
 
-// decodeGroup decodes the group at the start of buf. Its records alias buf unless the group was
-// escaped.
-func decodeGroup(buf []byte, seq Seq) (Group, error) {
+// groupSize returns the size of the group at the start of buf, without and with its padding, according to its
+// unverified header. ok is false unless all of it is in buf: a group that lacks its padding was never synced.
+func groupSize(buf []byte, seq Seq) (unpadded, size int64, ok bool) {
 	if !startsGroup(buf, seq) {
-		return Group{}, errInvalidGroup
+		return 0, 0, false
 	}
 	length := int64(binary.BigEndian.Uint32(buf[lengthAt:]))
 	escapes := int64(binary.BigEndian.Uint32(buf[escapesAt:]))
-	unpadded := groupHeaderSize + length + 4*escapes
-	size := (unpadded + sectorSize - 1) / sectorSize * sectorSize
-	if size > int64(len(buf)) { // a group that lacks its padding was never synced
-		return Group{}, errInvalidGroup
-	}
-	if crc32.Checksum(buf[lengthAt:unpadded], castagnoli) != binary.BigEndian.Uint32(buf[crcAt:]) {
+	unpadded = groupHeaderSize + length + 4*escapes
+	size = (unpadded + sectorSize - 1) / sectorSize * sectorSize
+	return unpadded, size, size <= int64(len(buf))
+}
+
+// decodeGroup decodes the group at the start of buf. Its records alias buf unless the group was
+// escaped.
+func decodeGroup(buf []byte, seq Seq) (Group, error) {
+	unpadded, size, ok := groupSize(buf, seq)
+	if !ok || crc32.Checksum(buf[lengthAt:unpadded], castagnoli) != binary.BigEndian.Uint32(buf[crcAt:]) {
 		return Group{}, errInvalidGroup
 	}
 	flags := binary.BigEndian.Uint32(buf[flagsAt:])
@@ -190,11 +194,11 @@ func decodeGroup(buf []byte, seq Seq) (Group, error) {
 		Durable: binary.BigEndian.Uint64(buf[durableAt:]),
 		Reset:   flags&flagReset != 0,
 	}
-	body := buf[:groupHeaderSize+length]
-	if escapes > 0 {
+	body := buf[:groupHeaderSize+int64(binary.BigEndian.Uint32(buf[lengthAt:]))]
+	if list := buf[len(body):unpadded]; len(list) > 0 {
 		// Undo escape in a copy: put the magic back at the start of each listed sector.
 		body = append([]byte(nil), body...)
-		for list := buf[groupHeaderSize+length : unpadded]; len(list) > 0; list = list[4:] {
+		for ; len(list) > 0; list = list[4:] {
 			pos := int64(binary.BigEndian.Uint32(list)) * sectorSize
 			if pos < sectorSize || pos+4 > int64(len(body)) {
 				return Group{}, errInvalidGroup

@@ -23,6 +23,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
+// minWorkerBytes is the part of a file that justifies one goroutine to verify it.
+const minWorkerBytes = 1 << 20
+
 // From tells a scan where to start, and what the caller knows about the journal.
 type From struct {
 	// Seq is the first file to read. Zero selects the file with the newest group that replaced all earlier
@@ -243,19 +246,9 @@ func (s *scanner) scanGroups(buf []byte, seq Seq, durable uint64, isLast bool) e
 	pos := int64(sectorSize)
 	firstGroup := s.end.Next
 	lastSynced := durable // the last group proven synced, also by the headers of later groups
-	type start struct {
-		number uint64
-		pos    int64
-	}
-	var starts []start
-	for {
-		g, err := decodeGroup(buf[min(pos, int64(len(buf))):], seq)
-		if err != nil || g.Number != s.end.Next {
-			break
-		}
-		g.Pos = pos
+	groups := s.decodeGroups(buf, seq)
+	for _, g := range groups {
 		lastSynced = max(lastSynced, g.Durable)
-		starts = append(starts, start{g.Number, pos})
 		if err := s.emit(g); err != nil {
 			return err
 		}
@@ -278,9 +271,9 @@ func (s *scanner) scanGroups(buf []byte, seq Seq, durable uint64, isLast bool) e
 	// unsyncedPos is that of the first group that was readable but is not known to be synced. It may be
 	// only in the page cache, so Open writes everything from there again.
 	unsyncedPos := pos
-	for _, st := range starts {
-		if st.number > lastSynced {
-			unsyncedPos = st.pos
+	for _, g := range groups {
+		if g.Number > lastSynced {
+			unsyncedPos = g.Pos
 			break
 		}
 	}
@@ -288,18 +281,60 @@ func (s *scanner) scanGroups(buf []byte, seq Seq, durable uint64, isLast bool) e
 	if lastSynced < firstGroup && s.durableFile != seq {
 		unsyncedPos = 0 // even the file's creation is not known to be durable
 	}
-	size := int64(len(buf))
 	s.end.Seq = seq
 	s.end.Pos = pos
-	s.end.Size = size
+	s.end.Size = int64(len(buf))
 	s.end.syncedSize = decodeSyncedSize(buf)
 	s.end.Suspect = unsyncedPos
-	s.end.unsyncedTail = buf[min(unsyncedPos, size):min(pos, size)]
-	if !isLast {
-		// The next file overwrites buf, and the journal still ends here if that file is incomplete.
-		s.end.unsyncedTail = slices.Clone(s.end.unsyncedTail)
-	}
 	s.end.Torn = !exact && hasGroupRemains(buf, pos, seq)
+	// The next file replaces buf, and the journal still ends here if that file is incomplete.
+	s.end.unsyncedTail = slices.Clone(buf[unsyncedPos:pos])
+	return s.checkUnsyncedTail(groups)
+}
+
+// decodeGroups returns the consecutive valid groups of a file. It verifies them in parallel.
+func (s *scanner) decodeGroups(buf []byte, seq Seq) []Group {
+	var starts []int64
+	for pos := int64(sectorSize); ; {
+		_, size, ok := groupSize(buf[pos:], seq)
+		if !ok {
+			break
+		}
+		starts = append(starts, pos)
+		pos += size
+	}
+	groups := make([]Group, len(starts))
+	_ = vfs.ForEach(s.fs, len(groups), len(buf)/minWorkerBytes, func(i int) error {
+		g, err := decodeGroup(buf[starts[i]:], seq)
+		if err != nil {
+			return err // groups[i] stays zero
+		}
+		g.Pos = starts[i]
+		groups[i] = g
+		if b := s.from.Buffer; b != nil && b.Preview != nil {
+			b.Preview(g)
+		}
+		return nil
+	})
+	for i, g := range groups {
+		if g.Size == 0 || g.Number != s.end.Next+uint64(i) {
+			return groups[:i]
+		}
+	}
+	return groups
+}
+
+// checkUnsyncedTail verifies the copy of the groups that Open will write again. A mapped file may have changed since
+// they were decoded, because the kernel may evict a page whose sync has failed.
+func (s *scanner) checkUnsyncedTail(groups []Group) error {
+	for _, g := range groups {
+		if g.Pos < s.end.Suspect {
+			continue
+		}
+		if _, err := decodeGroup(s.end.unsyncedTail[g.Pos-s.end.Suspect:], g.Seq); err != nil {
+			return fmt.Errorf("%s: unsynced group %d changed while it was read", filePath(s.dir, g.Seq), g.Number)
+		}
+	}
 	return nil
 }
 
