@@ -36,11 +36,7 @@ func (r *recovery) preserveBatches(from journal.From, selected func(*logState) b
 	}
 	targets := map[segmentKey]*preservedFile{}
 	var files []vfs.File
-	defer func() {
-		for _, f := range files {
-			err = errors.Join(err, f.Close())
-		}
-	}()
+	defer func() { err = errors.Join(err, closeFiles(files)) }()
 	err = r.eachJournaledAppend(from, r.currentGroup.Number, func(rec journalRecord) (err error) {
 		if !corrupt(rec.log) || !r.logs[rec.log].mayStillContain(rec) {
 			return nil
@@ -63,8 +59,8 @@ func (r *recovery) preserveBatches(from journal.From, selected func(*logState) b
 		return err
 	}
 	assert.Reached("storage: journaled batches of a corrupt log preserved")
-	if err := r.set.fs.SyncFiles(files); err != nil {
-		return fmt.Errorf("sync %d segments: %w", len(files), err)
+	if err := r.syncSegments(files); err != nil {
+		return err
 	}
 	return syncDirs(r.set.fs, logsDir)
 }

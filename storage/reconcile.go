@@ -29,8 +29,9 @@ type recovery struct {
 	writer      *logWriter
 	files       *segmentFiles
 	generations *compactedGenerations
-	spares      int      // spare files found
-	truncated   []string // the segment files that it has shortened
+	firstStart  bool          // the directory was empty
+	spares      int           // spare files found
+	truncated   []segmentView // their files await finishTruncations
 }
 
 // intactSegments yields the segments of the logs that are not offline, in order.
@@ -96,18 +97,14 @@ func (r *recovery) reconcileFiles(names []string, from journal.From) error {
 		}
 		r.set.logs[id].state = l.state
 	}
+	if err := r.finishTruncations(); err != nil {
+		return err
+	}
 	if err := r.preserveBatches(from, (*logState).isCorrupt); err != nil {
 		return err
 	}
 	if err := r.removeOrphans(names, wanted); err != nil {
 		return err
-	}
-	// The offsets of the discarded batches will be used again. If a power loss brought such a batch back, a salvage
-	// without the journal would take it for the acknowledged one.
-	for _, name := range r.truncated {
-		if err := syncIfPresent(r.set.fs, name); err != nil {
-			return err
-		}
 	}
 	return r.recoverReuse(names, wanted)
 }
@@ -218,11 +215,11 @@ func (r *recovery) reconcileSegment(l *replayedLog, i int, present map[string]bo
 	}
 	if size > p.size {
 		assert.Reached("storage: segment truncated to its durable size")
-		if err := f.Truncate(p.size); err != nil {
+		if err := f.Truncate(p.size + 1); err != nil { // see finishTruncations
 			return fmt.Errorf("truncate %s: %w", seg.name(), err)
 		}
 		r.files.markDirty(seg)
-		r.truncated = append(r.truncated, seg.name())
+		r.truncated = append(r.truncated, p)
 	}
 	index := indexState{onFile: p.entriesOnFile}
 	if found, ok := l.indexes[seg]; ok {
@@ -233,6 +230,36 @@ func (r *recovery) reconcileSegment(l *replayedLog, i int, present map[string]bo
 	}
 	if wasClosed && !seg.dirty {
 		return closeIdle(seg)
+	}
+	return nil
+}
+
+// finishTruncations makes the truncations durable. The offsets of the discarded batches will be used again. If a power
+// loss brought such a batch back, a salvage without the journal would take it for the acknowledged one.
+//
+// Each file stays one byte too long until it is synced, so that the next recovery syncs it if this one is killed.
+func (r *recovery) finishTruncations() error {
+	var files []vfs.File
+	for _, p := range r.truncated {
+		files = append(files, *p.seg.file.Load())
+	}
+	if err := r.syncSegments(files); err != nil {
+		return err
+	}
+	for i, p := range r.truncated {
+		if err := files[i].Truncate(p.size); err != nil {
+			return fmt.Errorf("truncate %s: %w", p.seg.name(), err)
+		}
+	}
+	return nil
+}
+
+func (r *recovery) syncSegments(files []vfs.File) error {
+	if len(files) == 0 {
+		return nil
+	}
+	if err := r.set.fs.SyncFiles(files); err != nil {
+		return fmt.Errorf("sync %d segments: %w", len(files), err)
 	}
 	return nil
 }
@@ -325,7 +352,6 @@ func (r *recovery) removeOrphans(names []string, wanted map[string]bool) error {
 			r.generations.observe(seg.generation)
 		}
 	}
-	removed := false
 	for _, name := range names {
 		id, baseOffset, generation, _, ok := parseSegmentName(name)
 		r.generations.observe(generation)
@@ -345,23 +371,25 @@ func (r *recovery) removeOrphans(names []string, wanted map[string]bool) error {
 		}
 		assert.Reached("storage: leftover file removed")
 		r.files.logsDirDirty = true
-		removed = true
 		if err := r.set.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove %s: %w", name, err)
 		}
 	}
-	// The removals must be durable. A deleted log's id may be used again with generation 0, so its old segments would
-	// look newer than the new ones. A discarded segment's offsets are used again too.
-	if removed {
-		return syncDirs(r.set.fs, logsDir)
+	// The removals must be durable, and so must those of a process that was killed before this sync. A deleted log's id
+	// may be used again with generation 0, so its old segments would look newer than the new ones. A discarded
+	// segment's offsets are used again too.
+	if r.firstStart {
+		return nil
 	}
-	return nil
+	return syncDirs(r.set.fs, logsDir)
 }
 
 // recoverReuse removes the spare files and the markers that the previous process has left. names lists the logs
 // directory, and wanted has the files that belong to a log. Recovery has truncated those to their sizes.
-func (r *recovery) recoverReuse(names []string, wanted map[string]bool) error {
+func (r *recovery) recoverReuse(names []string, wanted map[string]bool) (err error) {
 	var markers []string
+	var reused []vfs.File
+	defer func() { err = errors.Join(err, closeFiles(reused)) }()
 	for _, name := range names {
 		path := logsDir + "/" + name
 		if isSpareName(name) {
@@ -391,25 +419,23 @@ func (r *recovery) recoverReuse(names []string, wanted map[string]bool) error {
 			continue
 		default:
 			// Recovery has cut off the stale tail. That must be durable before the marker is removed.
-			if err := syncIfPresent(r.set.fs, file); err != nil {
-				return err
+			if f, err := r.set.fs.Open(file); err == nil {
+				reused = append(reused, f)
+			} else if !errors.Is(err, fs.ErrNotExist) {
+				return fmt.Errorf("open %s: %w", file, err)
 			}
 		}
 		markers = append(markers, path)
 	}
+	if err := r.syncSegments(reused); err != nil {
+		return err
+	}
 	return r.set.removeMarkers(markers)
 }
 
-func syncIfPresent(fsys vfs.FS, name string) error {
-	f, err := fsys.Open(name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+func closeFiles(files []vfs.File) (err error) {
+	for _, f := range files {
+		err = errors.Join(err, f.Close())
 	}
-	if err == nil {
-		err = errors.Join(f.Sync(), f.Close())
-	}
-	if err != nil {
-		return fmt.Errorf("sync %s: %w", name, err)
-	}
-	return nil
+	return err
 }

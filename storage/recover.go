@@ -64,7 +64,7 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 		return nil, recovered, err
 	}
 
-	r := &recovery{replay: replayed, writer: &s.logWriter, files: s.logWriter.files, generations: &s.compactor.generations}
+	r := &recovery{replay: replayed, writer: &s.logWriter, files: s.logWriter.files, generations: &s.compactor.generations, firstStart: recovered.Missing}
 	if err := r.reconcileFiles(logFiles, from); err != nil {
 		return nil, recovered, err
 	}

@@ -146,8 +146,10 @@ func TestSalvagePrefersCompactedSegmentsToAnOutdatedJournal(t *testing.T) {
 }
 
 // A batch that recovery has discarded must stay so after a power loss, since another one may have its offset by then.
+// That holds also if an earlier recovery was killed at any of its calls.
 func TestSalvageDoesNotReviveADiscardedBatch(t *testing.T) {
-	for i := range 40 {
+	const crashesPerCall = 16
+	for i, completed := 0, 0; completed < 3*crashesPerCall; i++ {
 		l := newEmptyLog(t)
 		first := batchAt(0, []byte("first"), record.Options{})
 		l.appendBatches(first)
@@ -161,6 +163,13 @@ func TestSalvageDoesNotReviveADiscardedBatch(t *testing.T) {
 		l.must(err)
 		_, err = f.WriteAt(batchAt(1, []byte("discarded"), record.Options{}), int64(pos))
 		l.must(errors.Join(err, f.Sync(), l.disk.SyncDir("logs")))
+		l.disk.CutPowerAt(int64(i/crashesPerCall), 0)
+		if _, _, err = storage.Open(l.disk, l.cfg); err == nil {
+			completed++
+		} else if !errors.Is(err, simdisk.ErrCrashed) {
+			t.Fatal(err)
+		}
+		l.disk = l.disk.Kill()
 		l.store, _, err = storage.Open(l.disk, l.cfg)
 		l.must(err)
 		l.appendBatches(batchAt(1, []byte("committed"), record.Options{}))
