@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/pawlbroker/pawl/storage"
@@ -114,5 +115,23 @@ func TestReplayRejectsACorruptBatch(t *testing.T) {
 	_, _, err := storage.Open(l.disk.Kill(), l.cfg)
 	if _, ok := errors.AsType[*storage.DamageError](err); !ok {
 		t.Errorf("got %v, want corruption", err)
+	}
+}
+
+// Recovery must not trust the entries since the checkpoint, but freeing their blocks in every log would take long.
+func TestRecoveryOverwritesTheIndexInPlace(t *testing.T) {
+	l := newEmptyLog(t)
+	for offset := range record.Offset(40) {
+		l.appendBatches(batchAt(offset, make([]byte, l.cfg.IndexIntervalBytes), record.Options{}))
+	}
+	name := strings.Replace(l.view().Files()[0], ".log", ".index", 1)
+	files := l.disk.Contents()
+	want := bytes.Clone(files[name])
+	clear(files[name])
+	disk := l.disk.Restore(files)
+	_, _, err := storage.Open(disk, l.cfg)
+	must(t, err)
+	if got := disk.Contents()[name]; len(got) == 0 || !bytes.Equal(got, want) {
+		t.Errorf("the index has %d bytes that differ from the %d written", len(got), len(want))
 	}
 }

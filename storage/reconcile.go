@@ -221,11 +221,18 @@ func (r *recovery) reconcileSegment(l *replayedLog, i int, present map[string]bo
 		r.files.markDirty(seg)
 		r.truncated = append(r.truncated, p)
 	}
+	hasIndex := present[trimLogsDir(seg.indexName())]
+	if hasIndex && seg == l.state.active {
+		if err := r.overwriteActiveIndex(l.state); err != nil {
+			return err
+		}
+		p = l.state.segmentAt(i)
+	}
 	index := indexState{onFile: p.entriesOnFile}
 	if found, ok := l.indexes[seg]; ok {
 		index = found
 	}
-	if err := r.reconcileIndex(l, p, index, present[trimLogsDir(seg.indexName())]); err != nil {
+	if err := r.reconcileIndex(p, index, hasIndex); err != nil {
 		return err
 	}
 	if wasClosed && !seg.dirty {
@@ -295,32 +302,57 @@ func closeIdle(seg *segment) error {
 // trimLogsDir returns the name of a file in the logs directory without that directory.
 func trimLogsDir(name string) string { return name[len(logsDir)+1:] }
 
+// overwriteActiveIndex moves as many pending entries to the active segment's index as fit in its present size. The
+// file then rarely needs a truncation, which frees blocks and may wait for the device.
+func (r *recovery) overwriteActiveIndex(v *logState) error {
+	_, size, err := v.active.openIndexWithSize()
+	n := min(size/indexEntrySize-v.entriesOnFile, int64(len(v.pendingEntries)))
+	if err != nil || n <= 0 {
+		return err
+	}
+	switch err := r.files.writeIndex(v.active, v.entriesOnFile, v.pendingEntries[:n]); {
+	case err == nil:
+		v.entriesOnFile += n
+		v.pendingEntries = slices.Clone(v.pendingEntries[n:])
+	case !errors.Is(err, ErrNoSpace): // on a full disk the entries stay pending
+		return err
+	}
+	return nil
+}
+
+func (s *segment) openIndexWithSize() (f vfs.File, size int64, err error) {
+	if f, err = s.openIndex(); err != nil {
+		return nil, 0, err
+	}
+	if size, err = f.Size(); err != nil {
+		return nil, 0, fmt.Errorf("size of %s: %w", s.indexName(), err)
+	}
+	return f, size, nil
+}
+
 // reconcileIndex makes an index file hold exactly the entries that want describes: it keeps the first want.onFile
-// entries and appends want.entries. If the file has too few, it rebuilds the index from the segment. exists
+// entries, and want.entries follow. If the file has too few, it rebuilds the index from the segment. exists
 // says whether the file is present.
-func (r *recovery) reconcileIndex(l *replayedLog, p segmentView, want indexState, exists bool) error {
+func (r *recovery) reconcileIndex(p segmentView, want indexState, exists bool) error {
 	seg := p.seg
+	wantBytes := (want.onFile + int64(len(want.entries))) * indexEntrySize
 	// Remove the file only if the index is to be empty. Any other file is reused, because a full disk may
 	// have no space for a new one.
-	if exists && want.onFile+int64(len(want.entries)) == 0 {
-		if err := r.set.fs.Remove(seg.indexName()); err != nil {
-			return fmt.Errorf("remove %s: %w", seg.indexName(), err)
+	if exists && wantBytes == 0 {
+		if err := r.removeIndex(seg); err != nil {
+			return err
 		}
 		exists = false
 	}
 	short := !exists && want.onFile > 0
 	if exists {
-		f, err := seg.openIndex()
+		f, size, err := seg.openIndexWithSize()
 		if err != nil {
 			return err
 		}
-		size, err := f.Size()
-		if err != nil {
-			return fmt.Errorf("size of %s: %w", seg.indexName(), err)
-		}
 		short = size < want.onFile*indexEntrySize
-		if size > want.onFile*indexEntrySize {
-			if err := f.Truncate(want.onFile * indexEntrySize); err != nil {
+		if size > wantBytes {
+			if err := f.Truncate(wantBytes); err != nil {
 				return fmt.Errorf("truncate %s: %w", seg.indexName(), err)
 			}
 			r.files.markDirty(seg)
@@ -335,12 +367,22 @@ func (r *recovery) reconcileIndex(l *replayedLog, p segmentView, want indexState
 		return err
 	}
 	if exists {
-		if err := r.set.fs.Remove(seg.indexName()); err != nil {
-			return fmt.Errorf("remove %s: %w", seg.indexName(), err)
+		if err := r.removeIndex(seg); err != nil {
+			return err
 		}
-		seg.index.Store(nil)
 	}
 	return r.files.writeIndex(seg, 0, entries)
+}
+
+// removeIndex removes a segment's index file, so that the next write creates one.
+func (r *recovery) removeIndex(seg *segment) error {
+	if err := r.set.fs.Remove(seg.indexName()); err != nil {
+		return fmt.Errorf("remove %s: %w", seg.indexName(), err)
+	}
+	if f := seg.index.Swap(nil); f != nil {
+		return (*f).Close()
+	}
+	return nil
 }
 
 // removeOrphans removes the files that belong to no log. Those that the journal still refers to are
