@@ -338,7 +338,7 @@ test-arm64: bin/pawlsim ## run the arm64 broker and simulator under emulation (L
 	@$(call again,$(GO) -C workloads/internal/systemtest/packaging test -vet=off -count=1 -v -timeout 30m -tags qemu -run ^TestArm64)
 
 ##@ Benchmarks
-.PHONY: bench bench-plot bench-txn bench-link bench-tls bench-s3 microbench scale-sim scale-connections scale
+.PHONY: bench bench-plot bench-txn bench-link bench-tls bench-s3 microbench scale-sim scale-connections scale-tenfold scale
 
 bench: bin/bench $(if $(KAFKA),bin/kafka) $(if $(BASELINE),bin/pawl-$(BASELINE)) ## pawl beside the null broker, Apache Kafka (KAFKA=1; needs a JDK and Maven) and a commit (BASELINE=); Linux only; BENCH holds flags
 	bin/bench --out bin/bench.jsonl $(if $(KAFKA),--kafka 'bin/kafka/*') $(if $(BASELINE),--baseline bin/pawl-$(BASELINE)) $(BENCH)
@@ -383,5 +383,8 @@ scale-sim: build ## cost of each phase of a large simulated cluster beside a ten
 scale-connections: build ## CPU and memory of a real broker with 1,000 and 10,000 connections; Linux, ulimit -n 20000
 	@$(call again,$(GO) test -count=1 -v -timeout 30m -tags scale ./workloads/internal/systemtest/connections -pawl $(CURDIR)/bin/pawl)
 
+scale-tenfold: ## start, failover, memory and idle CPU of three real nodes with 1,000 and 10,000 partitions, and as many groups; Linux (SCALE="-size 1000")
+	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags scale -run TestTenfold ./workloads/internal/systemtest/scale $(SCALE))
+
 scale: ## three nodes grown to six and back under load: moves against the minimum, and produce p99
-	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags scale ./workloads/internal/systemtest/scale $(SCALE))
+	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags scale -skip TestTenfold ./workloads/internal/systemtest/scale $(SCALE))
