@@ -71,7 +71,8 @@ func (t *topic) besideLiveTraffic(ctx context.Context, background func() (load.R
 	return sample, nil
 }
 
-// catchUp evicts the topic from the page cache and reads it, repeatedly for four times --latency-duration.
+// catchUp evicts the topic from the page cache and reads it, repeatedly for four times --latency-duration. The topic
+// is small, because evicting a large one can stall a virtual machine for long enough to set the live p99.
 func catchUp(ctx context.Context, t *topic) (results.Sample, error) {
 	return t.besideLiveTraffic(ctx, func() (load.Result, error) {
 		return t.readCold(ctx, func(total load.Result) bool { return total.Elapsed >= 4*t.options.latencyDuration })

@@ -154,7 +154,7 @@ func allRows() []row {
 		newRow("cold-1m", "raw fetch of evicted data, 1 MB batches, 4 partitions",
 			coldFetch, readOnly, readBound, partitions(4), prefilled(largeBatchRecords, 1)),
 		newRow("catch-up", "the reader of cold-16k beside live traffic at --rate",
-			catchUp, readBound, partitions(4), prefilled(smallBatchRecords, 1)),
+			catchUp, readBound, partitions(4), prefilled(smallBatchRecords, 8)),
 		newRow("compaction", "the compaction of a log that has each key twice, beside live traffic", compaction, partitions(1)),
 		newRow("groups", "ten franz-go consumer groups, each reading one topic of 8 partitions",
 			consumerGroups, readOnly, prefilled(smallBatchRecords, 8)),
