@@ -27,6 +27,8 @@ type Client struct {
 	Transport Transport
 	// Router, if set, replaces the Metadata requests by which the client finds partitions.
 	Router Router
+	// Cache, if set, spares At its lookups.
+	Cache Cache
 	// Unreachable, if not nil, collects the brokers that fail to respond. Further requests to them fail at once, so a
 	// hung broker costs one timeout. Runtime.Lock guards it.
 	Unreachable map[int32]error

@@ -109,6 +109,72 @@ func TestRetry(t *testing.T) {
 	}
 }
 
+func TestRetryLimitsAttempts(t *testing.T) {
+	attempts := 0
+	err := Retry{If: Retriable, For: Forever, MaxAttempts: 4}.Do(Immediate{}, func() error {
+		attempts++
+		return kerr.NotCoordinator
+	})
+	if attempts != 4 || !errors.Is(err, ErrGaveUp) || !errors.Is(err, kerr.NotCoordinator) {
+		t.Errorf("%v after %d attempts", err, attempts)
+	}
+}
+
+type mapCache map[Destination]int32
+
+func (m mapCache) Coordinator(key CoordinatorKey) (int32, bool) { return m[key], m[key] != 0 }
+func (m mapCache) Forget(to Destination)                        { delete(m, to) }
+
+func (m mapCache) SetCoordinator(key CoordinatorKey, node int32) error {
+	m[key] = node
+	return nil
+}
+
+func TestAtForgetsOnlyStaleRoutes(t *testing.T) {
+	leader, coordinator := TopicPartition{"t", 0}, CoordinatorKey{Name: "g"}
+	for _, test := range []struct {
+		to   Destination
+		err  error
+		kept bool
+	}{
+		{leader, nil, true},
+		{leader, kerr.NotEnoughReplicas, true},
+		{leader, kerr.NotLeaderForPartition, false},
+		{leader, &RequestError{Err: io.EOF}, false},
+		{coordinator, kerr.CoordinatorLoadInProgress, true},
+		{coordinator, kerr.UnknownTopicID, true},
+		{coordinator, BrokerError(kerr.NotCoordinator.Code, new("moved")), false},
+	} {
+		c, cache := new(fakeCluster).client(), mapCache{test.to: 1}
+		c.Cache = cache
+		err := c.At(test.to, func(int32) error { return test.err })
+		if _, kept := cache[test.to]; kept != test.kept || err != test.err {
+			t.Errorf("%+v: got %v, kept %v", test, err, kept)
+		}
+	}
+}
+
+func TestAtLooksUpUntilItFindsTheCoordinator(t *testing.T) {
+	code := kerr.CoordinatorNotAvailable.Code
+	f := &fakeCluster{respond: func(req kmsg.Request, resp kmsg.Response) {
+		node := 6 + int32(req.(*kmsg.FindCoordinatorRequest).CoordinatorType)
+		resp.(*kmsg.FindCoordinatorResponse).Coordinators = []kmsg.FindCoordinatorResponseCoordinator{{NodeID: node, ErrorCode: code}}
+		code = 0
+	}}
+	c := f.client()
+	c.Cache = mapCache{}
+	var tried []int32
+	for range 3 {
+		_ = c.At(CoordinatorKey{1, "id"}, func(node int32) error {
+			tried = append(tried, node)
+			return nil
+		})
+	}
+	if len(f.sent) != 2 || !slices.Equal(tried, []int32{7, 7}) {
+		t.Errorf("sent %q, tried the nodes %v", f.sent, tried)
+	}
+}
+
 func TestForEachStopsAtPermanentError(t *testing.T) {
 	errs, started := []error{kerr.NotCoordinator, nil, kerr.InvalidRequest, nil}, 0
 	err := ForEach(Immediate{}, len(errs), 1, func(i int) error {

@@ -8,7 +8,7 @@ import (
 )
 
 var (
-	// ErrGaveUp means that a retriable failure has lasted for Retry.For.
+	// ErrGaveUp means that a retriable failure has outlasted a limit of Retry.
 	ErrGaveUp = errors.New("gave up retrying")
 	// ErrIncomplete is retriable, since a throttled response may be empty.
 	ErrIncomplete = Transient(errors.New("the response lacks a requested entry"))

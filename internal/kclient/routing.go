@@ -35,6 +35,10 @@ type Route struct {
 // Router finds partitions in metadata that the caller already has.
 type Router interface {
 	Route(TopicPartition) Route
+}
+
+// topicNamer is a Router that also knows all topic ids.
+type topicNamer interface {
 	// TopicName returns "" for an unknown id.
 	TopicName(id [16]byte) string
 }
@@ -118,8 +122,8 @@ func (c *Client) topicNames(ids [][16]byte) (map[[16]byte]string, error) {
 	names := map[[16]byte]string{}
 	req := kmsg.NewPtrMetadataRequest()
 	for _, id := range ids {
-		if c.Router != nil {
-			names[id] = c.Router.TopicName(id)
+		if namer, ok := c.Router.(topicNamer); ok {
+			names[id] = namer.TopicName(id)
 		} else {
 			req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{TopicID: id})
 		}
@@ -139,8 +143,13 @@ func (c *Client) topicNames(ids [][16]byte) (map[[16]byte]string, error) {
 
 // FindCoordinator asks a broker for a group's coordinator. That also creates __consumer_offsets if it is missing.
 func (c *Client) FindCoordinator(via int32, group string) (node int32, err error) {
+	return c.findCoordinator(via, CoordinatorKey{Name: group})
+}
+
+func (c *Client) findCoordinator(via int32, key CoordinatorKey) (node int32, err error) {
 	const firstBatchedVersion = 4
-	resp, err := Send[*kmsg.FindCoordinatorResponse](c, via, &kmsg.FindCoordinatorRequest{CoordinatorKey: group, CoordinatorKeys: []string{group}})
+	req := &kmsg.FindCoordinatorRequest{CoordinatorType: key.Type, CoordinatorKey: key.Name, CoordinatorKeys: []string{key.Name}}
+	resp, err := Send[*kmsg.FindCoordinatorResponse](c, via, req)
 	switch {
 	case err != nil:
 		return 0, err

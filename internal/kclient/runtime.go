@@ -3,6 +3,7 @@ package kclient
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -36,24 +37,31 @@ func (Immediate) Unlock()                       {}
 // MinBackoff is the pause before the first retry. Each further pause is twice as long.
 const MinBackoff = 20 * time.Millisecond
 
+// Forever is a Retry.For without a limit.
+const Forever time.Duration = math.MaxInt64
+
 // Retry is a policy for repeating an operation.
 type Retry struct {
 	// If selects the errors to retry. It is usually Retriable.
 	If func(error) bool
 	// For is about how long they are tolerated. An attempt counts as at most a quarter of it, since a long one has
 	// usually made progress.
-	For        time.Duration
-	MaxBackoff time.Duration // a second if 0
+	For         time.Duration
+	MaxBackoff  time.Duration // a second if 0
+	MaxAttempts int           // unlimited if 0
 }
 
 // Do calls attempt until it succeeds, the policy gives up, or Sleep fails.
 func (r Retry) Do(rt Runtime, attempt func() error) error {
-	used := time.Duration(0)
+	used, attempts := time.Duration(0), 0
 	for backoff := MinBackoff; ; backoff = min(2*backoff, cmp.Or(r.MaxBackoff, time.Second)) {
 		began := rt.Now()
 		err := attempt()
 		if err == nil || !r.If(err) {
 			return err
+		}
+		if attempts++; attempts == r.MaxAttempts {
+			return fmt.Errorf("%w after %d attempts: %w", ErrGaveUp, attempts, err)
 		}
 		used += min(rt.Now().Sub(began), r.For/4) + backoff
 		if interrupted := rt.Sleep(backoff); interrupted != nil {

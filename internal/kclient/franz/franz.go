@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"strings"
 	"sync"
 	"time"
@@ -65,7 +64,7 @@ func IsUnsupported(err error) bool {
 // Retry repeats attempt while isRetriable accepts its error, until ctx ends. The retries are frequent, since a user is
 // waiting. It returns the last error that says more than that the time is up.
 func Retry(ctx context.Context, isRetriable func(error) bool, attempt func() error) (last error) {
-	policy := kclient.Retry{If: isRetriable, For: math.MaxInt64, MaxBackoff: 100 * time.Millisecond}
+	policy := kclient.Retry{If: isRetriable, For: kclient.Forever, MaxBackoff: 100 * time.Millisecond}
 	_ = policy.Do(NewRuntime(ctx), func() error {
 		if err := attempt(); last == nil || !errors.Is(err, context.DeadlineExceeded) {
 			last = err
