@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/extspec"
 )
@@ -101,12 +102,12 @@ func (r *Run) machine(node int32) *cluster.Machine {
 // panicCheck is the check that a panic in an extension violates.
 const panicCheck = "extensions do not panic"
 
-// call calls extension code, and turns a panic into a violation. It ignores runEnded, the panic with which the
+// call calls extension code, and turns a panic into a violation. It ignores the panic with which the
 // simulator unwinds a client's coroutine that it has abandoned.
 func (r *Run) call(f func()) {
 	defer func() {
 		v := recover() //pawl:allow recover the violation ends the run
-		if _, ended := v.(runEnded); v == nil || ended {
+		if _, ended := v.(sequential.Unwind); v == nil || ended {
 			return
 		}
 		if trace := &r.cluster.Kernel.Trace; trace.Printing() {

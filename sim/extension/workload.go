@@ -11,6 +11,7 @@ import (
 
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/extspec"
 	"github.com/pawlbroker/pawl/sim/internal/workload"
@@ -84,7 +85,7 @@ func (w Workload) attach(s *workload.Set) workload.External {
 	if r.funcs.Turn == nil {
 		r.run.Failf("the workload has no Turn function")
 	}
-	e := workload.External{Start: r.start, Verify: r.verify, Close: r.close}
+	e := workload.External{Start: r.start, Verify: r.verify}
 	for _, name := range slices.Sorted(maps.Keys(w.Topics)) {
 		if slices.ContainsFunc(s.Topics(), func(t kafka.NewTopic) bool { return t.Name == name }) {
 			r.run.Failf("the topic %q belongs to another workload", name)
@@ -99,22 +100,24 @@ type workloadRun struct {
 	run     *Run
 	set     *workload.Set
 	funcs   WorkloadFuncs
-	clients []*Client
+	clients int
 }
 
-func (r *workloadRun) newClient() *Client {
-	c := &Client{Run: r.run, ID: len(r.clients), conns: r.set.ConnectExternal()}
-	r.clients = append(r.clients, c)
-	return c
+func (r *workloadRun) newClient() *turnTaker {
+	t := &turnTaker{Client: &Client{Run: r.run, ID: r.clients}}
+	r.clients++
+	t.turns = r.set.ExternalTurns(t.String())
+	t.client = sequential.New(r.set.ConnectExternal(), t.turns, time.Duration(r.set.Config.ThinkMicros)*time.Microsecond)
+	return t
 }
 
-// start creates the clients and schedules their first turns.
+// start creates the clients. They take turns only under load, so that a plan lists them all.
 func (r *workloadRun) start() {
-	clientCount := r.set.Config.Extension(r.run.owner.Name)
-	for range clientCount {
-		t := &turnTaker{client: r.newClient(), turn: r.funcs.Turn, maxPause: time.Duration(r.set.Config.ThinkMicros) * time.Microsecond}
-		t.turns = r.set.AddExternalClient(t.String(), t)
-		t.turns.Schedule(t.maxPause/2, t, 0)
+	for range r.set.Config.Extension(r.run.owner.Name) {
+		t := r.newClient()
+		r.set.AddExternalClient(t)
+		t.client.ScheduleTurn(t.client.MaxPause / 2)
+		t.client.TakeTurnsUntil(func() bool { return r.set.FaultsEnded }, func() { t.takeTurn(r.funcs.Turn) })
 	}
 }
 
@@ -126,48 +129,37 @@ func (r *workloadRun) verify() {
 	}
 	c := r.newClient()
 	c.Rand = r.set.Kernel.Stream("verify " + r.run.owner.Name)
-	c.begin(r.funcs.Verify, func() {}) // as a coroutine, which abandon ends if it is still waiting
-	done := r.set.RunUntil(cluster.HealLimit, c.idle)
-	if !done && !r.set.LivenessWaived() {
+	c.client.Go(func() { c.call(func() { r.funcs.Verify(c.Client) }) })
+	if r.set.RunUntil(cluster.HealLimit, c.Idle) {
+		return
+	}
+	if !r.set.LivenessWaived() {
 		r.set.LivenessFailure = fmt.Sprintf("Verify of workload %s has not finished after %v", r.run.owner.Name, cluster.HealLimit)
 	}
-	c.abandon()
+	c.client.Halt()
 }
 
-func (r *workloadRun) close() {
-	for _, c := range r.clients {
-		c.abandon()
-	}
-}
-
-// turnTaker gives a client its turns.
+// turnTaker has the methods of a Client that only the simulator calls.
 type turnTaker struct {
-	client   *Client
-	turn     func(*Client)
-	turns    *schedule.Turns
-	maxPause time.Duration
+	*Client
+	turns *schedule.Turns
 }
 
 // String returns the client's name in plans. No built-in client has a period in its name.
-func (t *turnTaker) String() string { return fmt.Sprintf("%s.%d", t.client.owner.Name, t.client.ID) }
+func (t *turnTaker) String() string { return fmt.Sprintf("%s.%d", t.owner.Name, t.ID) }
 
 // Retire tells a client to begin no more operations. It has nothing to do here, because turns end with the load.
 func (t *turnTaker) Retire() {}
 
 // Idle reports whether no turn is in progress.
-func (t *turnTaker) Idle() bool { return t.client.idle() }
+func (t *turnTaker) Idle() bool { return t.client.Idle() }
 
-// Happen takes a turn. Only turns under load are taken, so that a plan lists them all. It implements kernel.Handler.
-func (t *turnTaker) Happen(kernel.EventType, uint64) {
-	c := t.client
-	if c.cluster.FaultsEnded {
-		return
-	}
-	c.Rand = t.turns.Begin()
-	c.sent = &requestNames{}
-	t.turns.Record(c.sent)
-	pause := kernel.Between(c.Rand, time.Microsecond, max(t.maxPause, time.Microsecond))
-	c.begin(t.turn, func() { t.turns.Schedule(pause, t, 0) })
+func (t *turnTaker) takeTurn(turn func(*Client)) {
+	t.Rand, t.sent = t.client.Rand, &requestNames{}
+	t.turns.Record(t.sent)
+	pause := kernel.Between(t.Rand, time.Microsecond, max(t.client.MaxPause, time.Microsecond))
+	t.call(func() { turn(t.Client) })
+	t.client.ScheduleTurn(pause)
 }
 
 // requestNames describes a turn in a plan by the APIs of its requests.

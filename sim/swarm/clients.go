@@ -17,7 +17,7 @@ type Clients struct {
 	// SharedTopics lets workloads use each other's topics: plain and idempotent producers write between the
 	// batches of transactions, and the operator moves the partitions of all topics: 0 or 1.
 	SharedTopics int64
-	// EagerTransactions makes transactional producers retry sooner, prefer available partitions and read their
+	// EagerTransactions makes transactional producers slow down less, prefer available partitions and read their
 	// own open transactions, and makes paced faults wait for their commits: 0 or 1.
 	EagerTransactions int64
 	// MembersStartOver makes group members sometimes join again while the coordinator still knows them, classic

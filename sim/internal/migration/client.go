@@ -109,12 +109,12 @@ func (c client) offset(p history.Partition, which record.Timestamp) (record.Offs
 // The types of coordinator keys.
 const groupKey, transactionKey = 0, 1
 
-func (c client) sendToCoordinator(keyType int8, key string, req kmsg.Request) (kmsg.Response, error) {
-	resp, err := c.send(kclient.AnyNode, &kmsg.FindCoordinatorRequest{CoordinatorType: keyType, CoordinatorKeys: []string{key}})
-	if err != nil {
-		return nil, err
-	}
-	return c.send(resp.(*kmsg.FindCoordinatorResponse).Coordinators[0].NodeID, req)
+func (c client) sendToCoordinator(keyType int8, key string, req kmsg.Request) (resp kmsg.Response, err error) {
+	err = c.At(kclient.CoordinatorKey{Type: keyType, Name: key}, func(node int32) error {
+		resp, err = c.send(node, req)
+		return err
+	})
+	return resp, err
 }
 
 func (c client) committed(group string, p history.Partition) (kmsg.OffsetFetchResponseGroupTopicPartition, error) {

@@ -4,7 +4,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/internal/checker/access"
-	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/internal/client/tenant"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
@@ -37,7 +36,7 @@ func accessControl(s *Set) hooks {
 	// The clients are spread over the client hosts, of which there are len(s.Shared).
 	newClient := func(i int, name string) tenant.Client {
 		conns := s.connect(i%len(s.Shared), tenant.FirstConnection+i, s.requestTimeout())
-		return tenant.Client{Config: s.clientConfig(), Client: sequential.New(conns, s.schedule.ForClient(name), 0), Image: s.Check.Newest}
+		return tenant.Client{Config: s.clientConfig(), Client: s.newSequential(name, conns), Image: s.Check.Newest}
 	}
 	h.start = func() {
 		for i := range admin.Tenants {

@@ -15,6 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/actor"
 	"github.com/pawlbroker/pawl/sim/internal/client/boundary"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/simnet"
 	"github.com/pawlbroker/pawl/workloads"
@@ -95,6 +96,11 @@ func (s *Set) newClient() (history.Client, *kafka.Cluster) {
 	id := s.nextClientID
 	s.nextClientID++
 	return history.Client(id), s.Shared[id%len(s.Shared)]
+}
+
+// newSequential returns a client that schedules each of its turns itself.
+func (s *Set) newSequential(name string, conns *kafka.Cluster) *sequential.Client {
+	return sequential.New(conns, s.schedule.ForClient(name), 0)
 }
 
 func (s *Set) clientConfig() kafka.Config {

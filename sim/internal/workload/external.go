@@ -23,8 +23,6 @@ type External struct {
 	Exchange kafka.ExchangeFunc
 	// Finish is called with the history if the run ends without a violation.
 	Finish func(*history.History)
-	// Close is called last, however the run ends.
-	Close func()
 }
 
 var externalRegistry []func(*Set) External
@@ -69,11 +67,11 @@ func (s *Set) ConnectExternal() *kafka.Cluster {
 	return conns
 }
 
-// AddExternalClient makes Set.Drain wait for a client to finish, and returns the schedule of the client's operations.
-func (s *Set) AddExternalClient(name string, c backgroundClient) *schedule.Turns {
-	s.background = append(s.background, c)
-	return s.schedule.ForClient(name)
-}
+// ExternalTurns returns the turns of a client of an extension.
+func (s *Set) ExternalTurns(name string) *schedule.Turns { return s.schedule.ForClient(name) }
+
+// AddExternalClient makes Set.Drain wait for a client to finish.
+func (s *Set) AddExternalClient(c backgroundClient) { s.background = append(s.background, c) }
 
 // FinishExternal runs the extensions' final checks.
 func (s *Set) FinishExternal(operations *history.History) {
@@ -84,7 +82,7 @@ func (s *Set) FinishExternal(operations *history.History) {
 	}
 }
 
-// Close releases what the clients and the extensions hold.
+// Close releases what the clients hold.
 func (s *Set) Close() {
 	if s.Started() {
 		s.schedule.Close()
@@ -92,11 +90,6 @@ func (s *Set) Close() {
 	for _, h := range s.hooks {
 		if h.close != nil {
 			h.close()
-		}
-	}
-	for _, e := range s.external.attached {
-		if e.Close != nil {
-			e.Close()
 		}
 	}
 }

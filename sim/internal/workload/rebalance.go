@@ -12,7 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
-	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
@@ -25,15 +25,11 @@ var throttleRates = [...]string{"leader.replication.throttled.rate", "follower.r
 // without waiting for earlier moves. A plan is the list of replica moves that the controller computes for
 // such a request.
 type rebalancer struct {
-	set   *Set
-	conns *kafka.Cluster
-	turns *schedule.Turns
+	set    *Set
+	client *sequential.Client
 	// drainedNode is the only node that is ever drained, which cordons it: it gets no new replicas. Topics can
 	// still be created on the others.
 	drainedNode metadata.NodeID
-
-	inFlight bool // a request has no response yet
-	retired  bool // Retire was called
 }
 
 // rebalance is the workload that runs a rebalancer.
@@ -58,47 +54,39 @@ func (slicedPlanner) Starting(m *cluster.Machine, cfg *broker.Config) {
 }
 
 func (r *rebalancer) start() {
-	_, r.conns = r.set.newClient()
-	r.turns = r.set.schedule.ForClient("rebalancer")
+	_, conns := r.set.newClient()
+	r.client = r.set.newSequential("rebalancer", conns)
 	r.set.background = append(r.set.background, r)
-	// Schedule the first call of r.Happen, without a pause.
-	r.turns.Schedule(0, r, 0)
+	r.client.ScheduleTurn(0)
+	r.client.TakeTurns(r.takeTurn)
 }
 
 // Retire implements backgroundClient.
 func (r *rebalancer) Retire() {
-	r.retired = true
+	r.client.Retire()
 	r.removeTemporaryConfigs()
 }
 
 // Idle implements backgroundClient. No request may be in flight. Unless progress is no longer required, every
 // plan must also be complete and the temporary settings removed.
 func (r *rebalancer) Idle() bool {
-	if r.inFlight {
+	if !r.client.Idle() {
 		return false
 	}
 	finished := r.set.Check.Newest().PlannedMoveCount() == 0 && !r.hasTemporaryConfigs()
 	return finished || r.set.LivenessWaived()
 }
 
-// Happen implements kernel.Handler. Each call is a turn, the client's opportunity to act. It sends a random request.
-// The next turn follows the response after a pause of at most Scaling.PlanMillis.
-func (r *rebalancer) Happen(kernel.EventType, uint64) {
-	if r.retired {
-		return
-	}
-	rng := r.turns.Begin()
+// takeTurn sends a random request.
+func (r *rebalancer) takeTurn() {
+	rng := r.client.Rand
 	pause := kernel.Between(rng, 0, cluster.Millis(r.set.Config.Scaling.PlanMillis))
 	description, req := r.drawRequest(rng)
-	r.turns.Describe(description)
-	r.inFlight = true
-	r.conns.Send(req, func(resp kmsg.Response, err error) {
-		if err == nil && len(kafka.ErrorCodes(resp)) == 0 {
-			r.set.Count("rebalancer: " + description)
-		}
-		r.inFlight = false
-		r.turns.Schedule(pause, r, 0)
-	})
+	r.client.Describe(description)
+	if resp, _ := r.client.Send(req); kafka.ErrorCode(resp) == 0 {
+		r.set.Count("rebalancer: " + description)
+	}
+	r.client.ScheduleTurn(pause)
 }
 
 // drawRequest returns a random request and its description. The default is a plain rebalance, which also replaces a

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
-	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
@@ -15,12 +15,9 @@ import (
 // reconfigurer is a client that keeps changing dynamic settings of one broker, all brokers or the main topic.
 type reconfigurer struct {
 	set      *Set
-	conns    *kafka.Cluster
-	turns    *schedule.Turns
+	client   *sequential.Client
 	settings []liveSetting   // what it may change, with values under which every check holds
 	changed  []settingTarget // what restore must reset
-	inFlight bool            // a request has no response yet
-	retired  bool            // Retire was called
 }
 
 // settingTarget is a setting of one resource.
@@ -39,23 +36,16 @@ func reconfigure(s *Set) hooks {
 	}
 	r := &reconfigurer{set: s, settings: liveSettings(&s.Config)}
 	return hooks{verify: r.restore, start: func() {
-		r.conns = s.connect(0, reconfigureConnections, s.requestTimeout())
-		r.turns = s.schedule.ForClient("reconfigurer")
-		r.turns.Schedule(cluster.Millis(s.Config.Search.ReconfigureMillis), r, 0)
-		s.background = append(s.background, r)
+		r.client = s.newSequential("reconfigurer", s.connect(0, reconfigureConnections, s.requestTimeout()))
+		r.client.ScheduleTurn(cluster.Millis(s.Config.Search.ReconfigureMillis))
+		r.client.TakeTurns(r.takeTurn)
+		s.background = append(s.background, r.client)
 	}}
 }
 
-func (r *reconfigurer) Retire()    { r.retired = true }
-func (r *reconfigurer) Idle() bool { return !r.inFlight }
-
-// Happen implements kernel.Handler. It is one turn: it changes a random setting, and schedules the next turn
-// after the response.
-func (r *reconfigurer) Happen(kernel.EventType, uint64) {
-	if r.retired {
-		return
-	}
-	rng := r.turns.Begin()
+// takeTurn changes a random setting.
+func (r *reconfigurer) takeTurn() {
+	rng := r.client.Rand
 	setting := r.settings[0]
 	// The first setting, min.insync.replicas, is favoured because it interacts most with faults.
 	if rng.IntN(4) > 0 {
@@ -78,18 +68,13 @@ func (r *reconfigurer) Happen(kernel.EventType, uint64) {
 		r.changed = append(r.changed, target)
 	}
 
-	r.turns.Describe(fmt.Sprintf("set %s=%s on %v %q", target.Name, value, target.Resource, target.resourceName))
+	r.client.Describe(fmt.Sprintf("set %s=%s on %v %q", target.Name, value, target.Resource, target.resourceName))
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	target.addTo(req, value)
-	r.inFlight = true
-	r.conns.Send(req, func(resp kmsg.Response, err error) {
-		r.inFlight = false
-		if err == nil && len(kafka.ErrorCodes(resp)) == 0 {
-			r.set.Count("live setting changed")
-		}
-		pause := kernel.Between(rng, 0, cluster.Millis(r.set.Config.Search.ReconfigureMillis))
-		r.turns.Schedule(pause, r, 0)
-	})
+	if resp, _ := r.client.Send(req); kafka.ErrorCode(resp) == 0 {
+		r.set.Count("live setting changed")
+	}
+	r.client.ScheduleTurn(kernel.Between(rng, 0, cluster.Millis(r.set.Config.Search.ReconfigureMillis)))
 }
 
 // restore returns to the settings that the final checks assume. A changed setting gets the value with which

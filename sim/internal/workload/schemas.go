@@ -2,15 +2,13 @@ package workload
 
 import (
 	"errors"
-	"math/rand/v2"
+	"fmt"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/checker/liveness"
 	"github.com/pawlbroker/pawl/sim/internal/checker/schemas"
-	"github.com/pawlbroker/pawl/sim/internal/client/coroutine"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
-	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/client/schemaclient"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/kernel"
@@ -31,14 +29,17 @@ type schemaWorkload struct {
 	set     *Set
 	load    schemaclient.Workload
 	actors  []schemaActor
-	retired bool
+	clients []backgroundClient // of the actors
 	// waived is set once faults may have destroyed records of the registry. The history is checked up to then.
 	waived bool
 	audits int // counts the audits, each of which needs its own connections and schema
 }
 
-// schemaActor draws what a client does next. It returns a description, and a function that blocks while it does that.
-type schemaActor func(*rand.Rand) (what string, act func())
+// schemaActor is a client and what it does in a turn. act calls describe before it blocks.
+type schemaActor struct {
+	*schemaclient.Client
+	act func(describe func(string))
+}
 
 func schemaRegistry(s *Set) hooks {
 	if s.Config.Schemas.Clients == 0 {
@@ -46,13 +47,13 @@ func schemaRegistry(s *Set) hooks {
 	}
 	w := &schemaWorkload{set: s}
 	w.load = schemaclient.Workload{
-		Process:      coroutine.New(s.Kernel, s.Clocks.Now()),
+		WallClock:    s.Clocks.Now,
 		History:      schemas.History{Violate: w.violate},
 		Observe:      w.checkBeforeDataLoss,
 		MayLackLevel: s.Config.FeatureLevels() != swarm.LatestLevel,
 		Count:        func(event string) { s.Count("schemas: " + event) },
 	}
-	h := hooks{start: w.start, verify: w.verify, verifyRestarted: w.audit, close: w.load.Process.Close}
+	h := hooks{start: w.start, verify: w.verify, verifyRestarted: w.audit}
 	// The registry's topic, __pawl_schemas, shares this setting with the transaction log.
 	if s.Config.Transactions.Writers == 0 { // otherwise the transactions workload sets it
 		h.settings = []metadata.Config{cluster.Setting("transaction.state.log.min.isr", s.Config.MinISR)}
@@ -66,70 +67,48 @@ func schemaRegistry(s *Set) hooks {
 
 func (w *schemaWorkload) start() {
 	for _, name := range numberedNames("schema-client", w.set.Config.Schemas.Clients) {
-		client := w.newClient()
-		w.startActor(name, func(rng *rand.Rand) (string, func()) {
-			op := w.load.Draw(rng)
-			return op.String(), func() { client.Act(op, rng) }
+		client := w.newClient(name)
+		w.startActor(client, func(describe func(string)) {
+			op := w.load.Draw(client.Rand)
+			describe(op.String())
+			client.Act(op)
 		})
 	}
 	if w.validates() {
-		producer := w.newProducer(w.newClient())
-		w.startActor("schema-producer", func(rng *rand.Rand) (string, func()) {
-			return "produce to " + schemaclient.Validated.Name, func() { producer.Act(rng) }
+		producer := w.newProducer(w.newClient("schema-producer"))
+		w.startActor(producer.Client, func(describe func(string)) {
+			describe("produce to " + schemaclient.Validated.Name)
+			producer.Act()
 		})
 	}
-	w.set.background = append(w.set.background, w)
+	w.set.background = append(w.set.background, w.clients...)
 }
 
 // newClient returns the client of the next actor.
-func (w *schemaWorkload) newClient() *schemaclient.Client {
+func (w *schemaWorkload) newClient(name string) *schemaclient.Client {
 	s, i := w.set, len(w.actors)
 	timeout := max(2*s.requestTimeout(), 400*time.Millisecond)
 	conns := s.connect(i%len(s.Shared), schemaConnections+i, timeout)
-	return w.load.NewClient(conns, s.Kernel.Stream("schema client", uint64(i)), timeout)
+	return w.load.NewClient(s.newSequential(name, conns), timeout)
 }
 
-func (w *schemaWorkload) startActor(name string, actor schemaActor) {
-	w.actors = append(w.actors, actor)
-	t := &schemaTurns{workload: w, actor: actor, turns: w.set.schedule.ForClient(name)}
-	t.scheduleNext()
-}
-
-// schemaTurns gives one client its turns.
-type schemaTurns struct {
-	workload *schemaWorkload
-	actor    schemaActor
-	turns    *schedule.Turns
-}
-
-// scheduleNext waits for the next round. The clients start together, so that their few operations overlap.
-func (t *schemaTurns) scheduleNext() {
-	s := t.workload.set
+// startActor gives a client a turn in each round. The clients start together, so that their few operations overlap.
+func (w *schemaWorkload) startActor(c *schemaclient.Client, act func(describe func(string))) {
+	s := w.set
+	w.actors, w.clients = append(w.actors, schemaActor{c, act}), append(w.clients, c)
 	round := max(cluster.Millis(s.Config.DurationMillis)/schemaRounds, 50*time.Millisecond)
-	jitter := kernel.Between(t.turns.Random(), 0, time.Millisecond)
-	untilNextRound := round - time.Duration(s.Kernel.Now())%round
-	t.turns.Schedule(untilNextRound+jitter, t, 0)
-}
-
-// Happen takes a turn. It implements kernel.Handler.
-func (t *schemaTurns) Happen(kernel.EventType, uint64) {
-	w := t.workload
-	if w.retired || w.set.FaultsEnded {
-		return
+	scheduleNext := func() {
+		untilNextRound := round - time.Duration(s.Kernel.Now())%round
+		c.ScheduleTurn(untilNextRound + kernel.Between(c.Rand, 0, time.Millisecond))
 	}
-	what, act := t.actor(t.turns.Begin())
-	t.turns.Describe(what)
-	w.load.Process.Go(func() {
-		act()
-		t.scheduleNext()
+	scheduleNext()
+	c.TakeTurnsUntil(func() bool { return s.FaultsEnded }, func() {
+		act(c.Describe)
+		scheduleNext()
 	})
 }
 
-// Retire implements backgroundClient.
-func (w *schemaWorkload) Retire() { w.retired = true }
-
-// Idle implements backgroundClient.
-func (w *schemaWorkload) Idle() bool { return w.load.Process.Done() }
+func (w *schemaWorkload) idle() bool { return allIdle(w.clients) }
 
 func (w *schemaWorkload) violate(check, format string, args ...any) {
 	if !w.waived && !(check == schemas.CheckLinearizable && w.set.Exempt.ExcusesStale()) {
@@ -170,12 +149,12 @@ func (w *schemaWorkload) mustServe() bool {
 // the registry is unavailable for most of the load.
 func (w *schemaWorkload) verify() {
 	s := w.set
-	for round := 0; round < healedSchemaRounds && w.mustServe() && w.Idle(); round++ {
+	for round := 0; round < healedSchemaRounds && w.mustServe() && w.idle(); round++ {
 		for i, actor := range w.actors {
-			_, act := actor(s.Kernel.Stream("schema client after faults", uint64(i), uint64(round)))
-			w.load.Process.Go(act)
+			actor.Rand = s.Kernel.Stream("schema client after faults", uint64(i), uint64(round))
+			actor.Go(func() { actor.act(func(string) {}) })
 		}
-		s.RunUntil(cluster.HealLimit, w.Idle)
+		s.RunUntil(cluster.HealLimit, w.idle)
 	}
 	w.audit()
 	if w.validates() {
@@ -190,10 +169,10 @@ func (w *schemaWorkload) audit() {
 	if w.mustServe() {
 		w.audits++
 		conns := s.connect(s.probeHost(), schemaAuditConnections+w.audits, liveness.ClientTimeout)
-		auditor := w.load.NewClient(conns, s.Kernel.Stream("schema audit", uint64(w.audits)), cluster.HealLimit)
+		auditor := w.load.NewClient(s.newSequential(fmt.Sprint("schema-audit-", w.audits), conns), cluster.HealLimit)
 		failure := errors.New("the final reads do not finish")
-		w.load.Process.Go(func() { failure = auditor.Audit(firstAuditVariant + w.audits) })
-		s.RunUntil(10*cluster.HealLimit, w.Idle)
+		auditor.Go(func() { failure = auditor.Audit(firstAuditVariant + w.audits) })
+		s.RunUntil(10*cluster.HealLimit, func() bool { return auditor.Idle() && w.idle() })
 		if failure != nil && w.mustServe() {
 			w.violate(schemas.CheckAvailable, "without faults: %v", failure)
 		}

@@ -6,8 +6,9 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/checker/share"
-	"github.com/pawlbroker/pawl/sim/internal/client/coroutine"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/swarm"
@@ -96,9 +97,10 @@ func TestUndeleteIsCheckedUnlessANodeRespondsFromOldMetadata(t *testing.T) {
 		// Only the workload sees the altered node.
 		view, machine := *s.Cluster, *s.Machine(1)
 		view.Machines, machine.Node = []*cluster.Machine{&machine}, node
-		w := &trashWorkload{set: &Set{Cluster: &view}, process: coroutine.New(s.Kernel, 0), conns: s.Probe}
-		t.Cleanup(w.process.Close)
-		w.process.Go(func() { w.checkUndeleted(topic, 0, []byte("a lost record")) })
+		turns := schedule.New(s.Kernel, &plan.Plan{}).ForClient("undeleter")
+		w := &trashWorkload{set: &Set{Cluster: &view}, client: sequential.New(s.Probe, turns, 0)}
+		t.Cleanup(w.client.Halt)
+		w.client.Go(func() { w.checkUndeleted(topic, 0, []byte("a lost record")) })
 		if s.RunUntil(cluster.HealLimit, w.Idle); !w.Idle() || violatedCheck(s) != test.want {
 			t.Errorf("%+v: idle %t, got %v", test, w.Idle(), s.Check.First())
 		}

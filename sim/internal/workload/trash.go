@@ -6,7 +6,6 @@ package workload
 import (
 	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -14,11 +13,11 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/linearizability/history"
-	"github.com/pawlbroker/pawl/sim/internal/client/coroutine"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
-	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/kernel"
@@ -39,9 +38,7 @@ const (
 
 type trashWorkload struct {
 	set     *Set
-	process *coroutine.Process
-	conns   *kafka.Cluster
-	turns   *schedule.Turns
+	client  *sequential.Client
 	rounds  int
 	retired bool
 	// ambiguous is set once a commit of this round has gone without a response, and so may still take effect.
@@ -52,42 +49,33 @@ func trash(s *Set) hooks {
 	if s.Config.Trash.RetentionMillis == 0 {
 		return hooks{}
 	}
-	w := &trashWorkload{set: s, process: coroutine.New(s.Kernel, s.Clocks.Now())}
+	w := &trashWorkload{set: s}
 	return hooks{
 		settings: []metadata.Config{cluster.Setting(metadata.TrashRetentionConfig, s.Config.Trash.RetentionMillis)},
-		start:    w.start, verify: w.verify, close: w.process.Close,
+		start:    w.start, verify: w.verify,
 	}
 }
 
 func (w *trashWorkload) start() {
 	s := w.set
 	s.superUsers = append(s.superUsers, kafka.ClientID(trashConnections))
-	w.conns = s.dial(0, trashConnections, max(s.requestTimeout(), time.Second))
-	w.conns.Require(kmsg.DeleteTopics, 6, 6) // by id, so that a late request spares the next topic of the name
-	w.turns = s.schedule.ForClient("undeleter")
-	w.turns.Schedule(0, w, 0)
+	w.client = s.newSequential("undeleter", s.dial(0, trashConnections, max(s.requestTimeout(), time.Second)))
+	w.client.Conns.Require(kmsg.DeleteTopics, 6, 6) // by id, so that a late request spares the next topic of the name
+	w.client.ScheduleTurn(0)
+	w.client.TakeTurnsUntil(func() bool { return w.retired || s.FaultsEnded }, func() {
+		w.client.Describe("delete and undelete a topic")
+		w.round()
+		w.client.ScheduleTurn(kernel.Between(w.client.Rand, 200*time.Millisecond, time.Second))
+	})
 	s.background = append(s.background, w)
 }
 
 func (w *trashWorkload) Retire()    { w.retired = true }
-func (w *trashWorkload) Idle() bool { return w.process.Done() }
-
-// Happen takes a turn. It implements kernel.Handler.
-func (w *trashWorkload) Happen(kernel.EventType, uint64) {
-	if w.retired || w.set.FaultsEnded {
-		return
-	}
-	rng := w.turns.Begin()
-	w.turns.Describe("delete and undelete a topic")
-	w.process.Go(func() {
-		w.round(rng)
-		w.turns.Schedule(kernel.Between(rng, 200*time.Millisecond, time.Second), w, 0)
-	})
-}
+func (w *trashWorkload) Idle() bool { return w.client.Idle() }
 
 // round deletes a topic, sometimes reuses its name, and undeletes it. It gives up if faults keep a step from succeeding.
-func (w *trashWorkload) round(rng *rand.Rand) {
-	s := w.set
+func (w *trashWorkload) round() {
+	s, rng := w.set, w.client.Rand
 	if s.Check.Newest().FeatureLevel() < metadata.LevelSafeguards {
 		return
 	}
@@ -114,7 +102,7 @@ func (w *trashWorkload) round(rng *rand.Rand) {
 			as += undeletedSuffix
 		}
 	}
-	_ = w.process.Sleep(kernel.Between(rng, 0, keep/4)) // it fails only when the run has ended
+	w.client.Sleep(kernel.Between(rng, 0, keep/4))
 	w.change(wire.TrashRequest{Action: wire.TrashUndelete, Topic: inTrash, As: as}.Request(), func(m metadata.Image) bool {
 		_, ok := m.AnyTopic(inTrash)
 		return !ok
@@ -141,11 +129,8 @@ func (w *trashWorkload) checkUndeleted(t *metadata.Topic, offset int64, value []
 	if !w.awaitKnown(t) {
 		return
 	}
-	part, fetch := kmsg.NewFetchRequestTopicPartition(), kmsg.NewPtrFetchRequest()
-	part.FetchOffset, part.PartitionMaxBytes = offset, 1<<20
-	fetch.Topics = []kmsg.FetchRequestTopic{{Topic: t.Name, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
-	fetched, ok := w.request(p, false, fetch).(*kmsg.FetchResponse)
-	committed, ok2 := w.request(p, true, kafka.OffsetFetchRequest(trashGroup, p)).(*kmsg.OffsetFetchResponse)
+	fetched, ok := w.request(kafka.LeaderOf(p), t.Name, kafka.FetchRequest(p, record.Offset(offset), 1<<20)).(*kmsg.FetchResponse)
+	committed, ok2 := w.request(kafka.CoordinatorOf(trashGroup), t.Name, kafka.OffsetFetchRequest(trashGroup, p)).(*kmsg.OffsetFetchResponse)
 	// A late duplicate of the deletion may have struck meanwhile.
 	if _, live := s.Check.Newest().LiveTopicByID(t.ID); !ok || !ok2 || !live || w.ambiguous || s.DataLost() {
 		return
@@ -171,7 +156,7 @@ func (w *trashWorkload) create(name string) (metadata.TopicID, bool) {
 
 // awaitKnown waits until t's name stands for t on every serving node, including one in a controlled shutdown.
 func (w *trashWorkload) awaitKnown(t *metadata.Topic) bool {
-	defer w.conns.InvalidateLeader(history.Partition{Topic: t.Name})
+	defer w.client.Conns.InvalidateLeader(history.Partition{Topic: t.Name})
 	return w.retry(func() bool {
 		return !slices.ContainsFunc(w.set.Machines, func(m *cluster.Machine) bool {
 			if m.Node == nil {
@@ -196,7 +181,7 @@ func (w *trashWorkload) delete(id metadata.TopicID) bool {
 
 func (w *trashWorkload) produce(name string, value []byte) (offset int64, ok bool) {
 	t, batch := keyed.Topic{Name: name}, record.NewBuilder().Append(w.set.Clocks.Now(), nil, value).Build(record.Options{})
-	resp, ok := w.request(t.Partition(), false, t.ProduceRequest(batch, w.conns.Timeout/2)).(*kmsg.ProduceResponse)
+	resp, ok := w.request(kafka.LeaderOf(t.Partition()), name, t.ProduceRequest(batch, w.client.Conns.Timeout/2)).(*kmsg.ProduceResponse)
 	if !ok {
 		return 0, false
 	}
@@ -204,55 +189,45 @@ func (w *trashWorkload) produce(name string, value []byte) (offset int64, ok boo
 }
 
 func (w *trashWorkload) commit(name string, offset int64) bool {
-	part, req := kmsg.NewOffsetCommitRequestTopicPartition(), kmsg.NewPtrOffsetCommitRequest()
-	part.Offset = offset
-	req.Group, req.Topics = trashGroup, []kmsg.OffsetCommitRequestTopic{{Topic: name, Partitions: []kmsg.OffsetCommitRequestTopicPartition{part}}}
-	return w.request(history.Partition{Topic: name}, true, req) != nil
+	req := kafka.OffsetCommitRequest(trashGroup, history.Partition{Topic: name}, offset, "")
+	req.Topics[0].Partitions[0].Metadata = nil // which the actors never send
+	return w.request(kafka.CoordinatorOf(trashGroup), name, req) != nil
 }
 
 // change repeats a request to the controller until the newest metadata satisfies done.
 func (w *trashWorkload) change(req kmsg.Request, done func(metadata.Image) bool) bool {
 	return w.retry(func() bool {
 		if !done(w.set.Check.Newest()) {
-			w.process.Await(func(wake func()) { w.conns.Send(req, func(kmsg.Response, error) { wake() }) })
+			_, _ = w.client.Send(req)
 		}
 		return done(w.set.Check.Newest())
 	})
 }
 
-// request repeats a request to p's leader or the group's coordinator, and returns the first response without errors, or nil.
-func (w *trashWorkload) request(p history.Partition, toCoordinator bool, req kmsg.Request) (success kmsg.Response) {
+// request repeats a request about a topic, and returns the first response without errors, or nil.
+func (w *trashWorkload) request(to kclient.Destination, topic string, req kmsg.Request) (success kmsg.Response) {
 	w.retry(func() bool {
-		w.process.Await(func(wake func()) {
-			handle := func(resp kmsg.Response, err error) {
-				if err == nil && len(kafka.ErrorCodes(resp)) == 0 {
-					success = resp
-				} else {
-					w.conns.InvalidateLeader(p)
-					w.conns.InvalidateCoordinator(trashGroup)
-				}
-				w.ambiguous = w.ambiguous || err != nil && req.Key() == kmsg.OffsetCommit.Int16()
-				wake()
-			}
-			if toCoordinator {
-				w.conns.SendToCoordinator(trashGroup, req, handle)
-			} else {
-				w.conns.SendToLeader(p, nil, req, handle)
-			}
-		})
+		resp, err := w.client.SendTo(to, req)
+		w.ambiguous = w.ambiguous || err != nil && req.Key() == kmsg.OffsetCommit.Int16()
+		if kafka.ErrorCode(resp) == 0 {
+			success = resp
+		} else {
+			w.client.Conns.InvalidateTopicID(topic) // it may be that of the name's previous topic
+		}
 		return success != nil
 	})
 	return success
 }
 
-func (w *trashWorkload) retry(attempt func() bool) bool {
-	for i := 0; i < trashAttempts && !w.retired && w.process.Err() == nil; i++ {
-		if attempt() {
-			return true
+// retry reports whether an attempt has succeeded before the client gave up or retired.
+func (w *trashWorkload) retry(attempt func() bool) (ok bool) {
+	_ = w.client.Retry(kclient.Retry{MaxAttempts: trashAttempts, MaxBackoff: 110 * time.Millisecond}, func() error {
+		if ok = !w.retired && attempt(); ok || w.retired {
+			return nil
 		}
-		_ = w.process.Sleep(50 * time.Millisecond) // the loop checks its error
-	}
-	return false
+		return kclient.ErrIncomplete
+	})
+	return ok
 }
 
 // verify runs a round without faults. It then turns the trash off and waits until it is empty, because the final checks
@@ -263,11 +238,12 @@ func (w *trashWorkload) verify() {
 		return
 	}
 	w.retired = false
-	w.process.Go(func() { w.round(s.Kernel.Stream("undeleter after faults")) })
+	w.client.Rand = s.Kernel.Stream("undeleter after faults")
+	w.client.Go(w.round)
 	s.RunUntil(cluster.HealLimit, w.Idle)
 	w.retired = true
 	s.RunUntil(cluster.HealLimit, w.Idle)
-	w.conns.Disconnect()
+	w.client.Conns.Disconnect()
 
 	off := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	settingTarget{SettingKey: SettingKey{kmsg.ConfigResourceTypeBroker, metadata.TrashRetentionConfig}}.addTo(off, "0")

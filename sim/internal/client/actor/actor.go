@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
@@ -198,11 +199,15 @@ func (a *Actor) drawLeaderEpoch(p history.Partition) int32 {
 	return cached
 }
 
-// sendToLeaderOrRandomNode sometimes sends the request to a random node, which must not act as the
-// leader.
-func (a *Actor) sendToLeaderOrRandomNode(p history.Partition, req kmsg.Request) (kmsg.Response, error) {
-	if n := a.client.Conns.Nodes(); n > 1 && a.client.Rand.IntN(misrouteOneIn) == 0 {
-		return a.client.SendToNode(a.client.Rand.IntN(n), req)
+// sendOrMisroute sometimes sends the request to a random node, which must not act as the leader or coordinator.
+func (a *Actor) sendOrMisroute(to kclient.Destination, req kmsg.Request) (kmsg.Response, error) {
+	nodes := a.client.Conns.Nodes()
+	if nodes == 1 || a.client.Rand.IntN(misrouteOneIn) > 0 {
+		return a.client.SendTo(to, req)
 	}
-	return a.client.SendToLeader(p, req)
+	resp, err := a.client.SendToNode(a.client.Rand.IntN(nodes), req)
+	if to.Moved(kafka.ErrorCode(resp)) {
+		a.client.API.Cache.Forget(to)
+	}
+	return resp, err
 }

@@ -21,7 +21,7 @@ func (a *Actor) deleteRecords(op workloads.DeleteRecords) workloads.Result {
 	a.watcher.Deleting(op.Partition, record.Offset(op.Below))
 	// If the response reveals or bounds the high watermark, that must not be below what clients have seen by now.
 	knownEnd := a.watcher.Known(op.Partition)
-	resp, err := a.sendToLeaderOrRandomNode(op.Partition, req)
+	resp, err := a.sendOrMisroute(kafka.LeaderOf(op.Partition), req)
 	if err != nil {
 		return unanswered(err)
 	}
@@ -32,7 +32,6 @@ func (a *Actor) deleteRecords(op workloads.DeleteRecords) workloads.Result {
 		return failed("wrong partitions")
 	}
 	got := r.Topics[0].Partitions[0]
-	a.client.Conns.InvalidateLeaderOn(p, got.ErrorCode)
 	switch got.ErrorCode {
 	case 0:
 		if op.Below < 0 { // up to the high watermark

@@ -44,7 +44,6 @@ func (a *Actor) read(op workloads.Read) workloads.Result {
 		}
 	}
 	if got.ErrorCode != 0 {
-		a.client.Conns.InvalidateLeaderOn(op.Partition, got.ErrorCode)
 		return failed(kafka.CodeName(got.ErrorCode))
 	}
 	result, err := a.decodeBatches(op, got.RecordBatches)

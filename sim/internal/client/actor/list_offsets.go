@@ -12,7 +12,7 @@ import (
 // listOffsets lists the start or the end of a log.
 func (a *Actor) listOffsets(p history.Partition, timestamp record.Timestamp) workloads.Result {
 	req := kafka.ListOffsetsRequest(p, timestamp, a.drawLeaderEpoch(p))
-	resp, err := a.sendToLeaderOrRandomNode(p, req)
+	resp, err := a.sendOrMisroute(kafka.LeaderOf(p), req)
 	if err != nil {
 		return failed(err.Error())
 	}
@@ -22,7 +22,6 @@ func (a *Actor) listOffsets(p history.Partition, timestamp record.Timestamp) wor
 	}
 	switch got := r.Topics[0].Partitions[0]; {
 	case got.ErrorCode != 0:
-		a.client.Conns.InvalidateLeaderOn(p, got.ErrorCode)
 		return failed(kafka.CodeName(got.ErrorCode))
 	case timestamp == kafka.EarliestTimestamp:
 		return workloads.Result{Start: history.Offset(got.Offset)}

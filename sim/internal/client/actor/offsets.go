@@ -12,23 +12,13 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// invalidateCachesOn invalidates the cached coordinator or topic id if the error calls for it.
-func (a *Actor) invalidateCachesOn(group, topic string, code int16) {
-	switch code {
-	case kafka.CodeNotCoordinator, kafka.CodeCoordinatorNotAvailable:
-		a.client.Conns.InvalidateCoordinator(group)
-	case kafka.CodeUnknownTopicID: // the topic may have been recreated
+// sendToCoordinator sends a request about a group's offsets in a topic.
+func (a *Actor) sendToCoordinator(group, topic string, req kmsg.Request) (kmsg.Response, error) {
+	resp, err := a.sendOrMisroute(kafka.CoordinatorOf(group), req)
+	if kafka.ErrorCode(resp) == kafka.CodeUnknownTopicID { // the topic may have been recreated
 		a.client.Conns.InvalidateTopicID(topic)
 	}
-}
-
-// sendToCoordinatorOrRandomNode sometimes sends the request to a random node, which must not act as the
-// coordinator.
-func (a *Actor) sendToCoordinatorOrRandomNode(group string, req kmsg.Request) (kmsg.Response, error) {
-	if n := a.client.Conns.Nodes(); n > 1 && a.client.Rand.IntN(misrouteOneIn) == 0 {
-		return a.client.SendToNode(a.client.Rand.IntN(n), req)
-	}
-	return a.client.SendToCoordinator(group, req)
+	return resp, err
 }
 
 // commitMetadata returns the metadata string of the commit with a token. Its first line is the token. Some tokens
@@ -42,7 +32,7 @@ func (a *Actor) commitMetadata(token history.Value) string {
 // identifies the commit in the history.
 func (a *Actor) commit(op workloads.Commit) workloads.Result {
 	req := kafka.OffsetCommitRequest(op.Group, op.Partition, int64(op.Offset), a.commitMetadata(op.Token))
-	resp, err := a.sendToCoordinatorOrRandomNode(op.Group, req)
+	resp, err := a.sendToCoordinator(op.Group, op.Partition.Topic, req)
 	if err != nil {
 		return unanswered(err)
 	}
@@ -52,7 +42,6 @@ func (a *Actor) commit(op workloads.Commit) workloads.Result {
 		return unknown("wrong partitions")
 	}
 	code := r.Topics[0].Partitions[0].ErrorCode
-	a.invalidateCachesOn(op.Group, op.Partition.Topic, code)
 	size := len(a.commitMetadata(op.Token))
 	if tooLarge := size > boundary.MaxMetadataBytes; tooLarge && code == 0 || !tooLarge && code == kafka.CodeMetadataTooLarge {
 		a.client.Conns.Violate(fmt.Sprintf("OffsetCommit misapplies offset.metadata.max.bytes: code %d for %d bytes", code, size))
@@ -68,12 +57,11 @@ func (a *Actor) commit(op workloads.Commit) workloads.Result {
 }
 
 func (a *Actor) fetchCommitted(op workloads.FetchCommitted) workloads.Result {
-	resp, err := a.sendToCoordinatorOrRandomNode(op.Group, kafka.OffsetFetchRequest(op.Group, op.Partition))
+	resp, err := a.sendToCoordinator(op.Group, op.Partition.Topic, kafka.OffsetFetchRequest(op.Group, op.Partition))
 	if err != nil {
 		return failed(err.Error())
 	}
 	offset, metadata, code, ok := kafka.DecodeOffsetFetch(resp.(*kmsg.OffsetFetchResponse))
-	a.invalidateCachesOn(op.Group, op.Partition.Topic, code)
 	switch {
 	case !ok:
 		a.client.Conns.Violate("OffsetFetch response does not match the requested partitions")
@@ -98,12 +86,11 @@ func (a *Actor) fetchCommitted(op workloads.FetchCommitted) workloads.Result {
 
 // deleteCommitted makes a single attempt to delete an offset or a group.
 func (a *Actor) deleteCommitted(op workloads.DeleteCommitted) workloads.Result {
-	resp, err := a.sendToCoordinatorOrRandomNode(op.Group, kafka.DeleteCommittedRequest(op))
+	resp, err := a.sendToCoordinator(op.Group, op.Partition.Topic, kafka.DeleteCommittedRequest(op))
 	if err != nil {
 		return unanswered(err)
 	}
 	code := a.client.Conns.DeletionCode(resp)
-	a.invalidateCachesOn(op.Group, op.Partition.Topic, code)
 	switch code {
 	case 0:
 		return workloads.Result{Outcome: history.OK}

@@ -1,12 +1,13 @@
 package actor
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
-	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/workloads"
 )
@@ -29,29 +30,30 @@ func (a *Actor) buildBatch(op workloads.Append) record.Batch {
 }
 
 // produce appends a batch. Only an idempotent producer retries, with the same batch.
-func (a *Actor) produce(op workloads.Append) workloads.Result {
-	for op.Idempotent && !a.hasProducerID {
+func (a *Actor) produce(op workloads.Append) (result workloads.Result) {
+	untilDone := kclient.Retry{MaxBackoff: 50 * time.Millisecond}
+	if op.Idempotent && !a.hasProducerID {
 		clear(a.sequences)
-		if a.producer, a.hasProducerID = a.client.InitProducerID(a.watcher); !a.hasProducerID {
-			a.backOff()
-		}
+		_ = a.client.Retry(untilDone, func() (err error) {
+			a.producer, err = a.client.InitProducerID(a.watcher)
+			return err
+		})
+		a.hasProducerID = true
 	}
 	batch := a.buildBatch(op)
-	for {
-		result, retriable := a.sendBatch(op, batch)
-		if !retriable || !op.Idempotent {
-			return result
+	_ = a.client.Retry(untilDone, func() error {
+		var retriable bool
+		if result, retriable = a.sendBatch(op, batch); !retriable || !op.Idempotent {
+			return nil
 		}
 		if result.Outcome == history.Unknown && a.client.Rand.IntN(100) < a.cfg.RestartPercent {
 			a.hasProducerID = false
-			return unknown("producer restarted: " + result.Note)
+			result = unknown("producer restarted: " + result.Note)
+			return nil
 		}
-		a.backOff()
-	}
-}
-
-func (a *Actor) backOff() {
-	a.client.Sleep(kernel.Between(a.client.Rand, time.Millisecond, 50*time.Millisecond))
+		return kclient.Transient(errors.New(result.Note))
+	})
+	return result
 }
 
 // sendBatch makes one attempt at an append.
@@ -73,7 +75,6 @@ func (a *Actor) sendBatch(op workloads.Append, batch record.Batch) (result workl
 		a.client.Conns.Violate("Produce response does not match the requested partitions")
 		return unknown("wrong partitions"), true
 	}
-	a.client.Conns.InvalidateLeaderOn(op.Partition, got.ErrorCode)
 	isrTooSmall := got.ErrorCode == kafka.CodeNotEnoughReplicas || got.ErrorCode == kafka.CodeNotEnoughReplicasAfterAppend
 	if isrTooSmall && op.Acks != workloads.AcksAll {
 		a.client.Conns.Violate(fmt.Sprintf("Produce with acks=%d fails with NOT_ENOUGH_REPLICAS", op.Acks))

@@ -279,9 +279,7 @@ func (t *Tail) consume(got *kmsg.FetchResponseTopicPartition) {
 		return // not requested
 	}
 	part := t.partition(int(got.Partition))
-	if _, moved := kafka.Classify(got.ErrorCode); moved {
-		t.cluster.InvalidateLeader(part)
-	}
+	t.cluster.InvalidateLeaderOn(part, got.ErrorCode)
 	if got.ErrorCode == kafka.CodeOffsetOutOfRange {
 		t.watcher.OutOfRange(part, t.positions[got.Partition])
 		t.outOfRange[got.Partition] = true
@@ -362,9 +360,7 @@ func (t *Tail) listOffsets(i int, timestamp record.Timestamp, onSuccess func(*km
 			return
 		}
 		got := &r.Topics[0].Partitions[0]
-		if _, moved := kafka.Classify(got.ErrorCode); moved {
-			t.cluster.InvalidateLeader(t.partition(i))
-		}
+		t.cluster.InvalidateLeaderOn(t.partition(i), got.ErrorCode)
 		if got.ErrorCode == 0 {
 			onSuccess(got)
 		}

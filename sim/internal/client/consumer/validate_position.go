@@ -3,7 +3,6 @@ package consumer
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -34,9 +33,7 @@ func (t *Tail) validatePosition(i int) {
 			return
 		}
 		got := &r.Topics[0].Partitions[0]
-		if _, moved := kafka.Classify(got.ErrorCode); moved {
-			t.cluster.InvalidateLeader(t.partition(i))
-		}
+		t.cluster.InvalidateLeaderOn(t.partition(i), got.ErrorCode)
 		if got.ErrorCode == 0 && record.Offset(got.EndOffset) < last.nextOffset {
 			t.watcher.Severed(t.partition(i), last.nextOffset) // the log was truncated below a consumed offset
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simnet"
@@ -32,7 +33,7 @@ type Cluster struct {
 	awaitingLeader []*unroutedRequest  // oldest first
 	refreshing     bool                // a Metadata request is scheduled or in flight
 
-	coordinators map[CoordinatorKey]int // cached nodes
+	coordinators map[kclient.CoordinatorKey]int // cached nodes
 }
 
 // cachedLeader is the last known leader of a partition.
@@ -63,7 +64,7 @@ func NewCluster(k *kernel.Kernel, net *simnet.Net, client int, from simnet.Host,
 	timeout time.Duration, violate func(string)) *Cluster {
 	c := &Cluster{
 		k: k, rng: k.Stream("cluster", uint64(client)), Name: fmt.Sprintf("c%d", client), Timeout: timeout, Violate: violate,
-		leaders: map[history.Partition]cachedLeader{}, topicIDs: map[string][16]byte{}, coordinators: map[CoordinatorKey]int{},
+		leaders: map[history.Partition]cachedLeader{}, topicIDs: map[string][16]byte{}, coordinators: map[kclient.CoordinatorKey]int{},
 	}
 	for _, node := range nodes {
 		c.sessions = append(c.sessions, NewSession(k, net, client, from, node, timeout, violate))
@@ -227,9 +228,14 @@ func (c *Cluster) InvalidateLeader(p history.Partition) {
 	}
 }
 
+// LeaderOf returns the kclient.Destination of a partition's requests.
+func LeaderOf(p history.Partition) kclient.TopicPartition {
+	return kclient.TopicPartition{Topic: p.Topic, Partition: p.Index}
+}
+
 // InvalidateLeaderOn calls InvalidateLeader if an error code means that the leader may have changed.
 func (c *Cluster) InvalidateLeaderOn(p history.Partition, code int16) {
-	if _, moved := Classify(code); moved {
+	if LeaderOf(p).Moved(code) {
 		c.InvalidateLeader(p)
 	}
 }

@@ -5,25 +5,19 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/workloads"
 )
 
 // TransactionCoordinator is the key type of a transactional id. That of a group is zero.
 const TransactionCoordinator = 1
 
-// CoordinatorKey names a group or a transactional id.
-type CoordinatorKey struct {
-	Type int8
-	Name string
-}
+// CoordinatorOf returns the kclient.Destination of a group's requests.
+func CoordinatorOf(group string) kclient.CoordinatorKey { return kclient.CoordinatorKey{Name: group} }
 
 // SendToCoordinator sends a request to a group's coordinator, which it looks up if necessary.
 func (c *Cluster) SendToCoordinator(group string, req kmsg.Request, callback Callback) {
-	c.SendToCoordinatorOf(CoordinatorKey{Name: group}, req, callback)
-}
-
-// SendToCoordinatorOf is SendToCoordinator for any type of key.
-func (c *Cluster) SendToCoordinatorOf(key CoordinatorKey, req kmsg.Request, callback Callback) {
+	key := CoordinatorOf(group)
 	if node, ok := c.coordinators[key]; ok {
 		c.SendToNode(node, req, func(resp kmsg.Response, err error) {
 			if err != nil {
@@ -33,10 +27,7 @@ func (c *Cluster) SendToCoordinatorOf(key CoordinatorKey, req kmsg.Request, call
 		})
 		return
 	}
-	find := kmsg.NewPtrFindCoordinatorRequest()
-	find.CoordinatorType = key.Type
-	find.CoordinatorKey = key.Name // before version 4
-	find.CoordinatorKeys = []string{key.Name}
+	find := &kmsg.FindCoordinatorRequest{CoordinatorKey: group, CoordinatorKeys: []string{group}}
 	c.Send(find, func(resp kmsg.Response, err error) {
 		if err == nil {
 			err = c.applyCoordinator(key, resp.(*kmsg.FindCoordinatorResponse))
@@ -47,17 +38,17 @@ func (c *Cluster) SendToCoordinatorOf(key CoordinatorKey, req kmsg.Request, call
 			callback(nil, err)
 			return
 		}
-		c.SendToCoordinatorOf(key, req, callback)
+		c.SendToCoordinator(group, req, callback)
 	})
 }
 
 // InvalidateCoordinator invalidates the cached coordinator of a group.
 func (c *Cluster) InvalidateCoordinator(group string) {
-	c.InvalidateCoordinatorOf(CoordinatorKey{Name: group})
+	c.InvalidateCoordinatorOf(CoordinatorOf(group))
 }
 
 // InvalidateCoordinatorOf invalidates a cached coordinator.
-func (c *Cluster) InvalidateCoordinatorOf(key CoordinatorKey) { delete(c.coordinators, key) }
+func (c *Cluster) InvalidateCoordinatorOf(key kclient.CoordinatorKey) { delete(c.coordinators, key) }
 
 // firstBatchedLookup is the first version of FindCoordinator with a list of keys.
 const firstBatchedLookup = 4
@@ -71,7 +62,7 @@ func (c *Cluster) CheckLookup(key string, r *kmsg.FindCoordinatorResponse) error
 	return nil
 }
 
-func (c *Cluster) applyCoordinator(key CoordinatorKey, r *kmsg.FindCoordinatorResponse) error {
+func (c *Cluster) applyCoordinator(key kclient.CoordinatorKey, r *kmsg.FindCoordinatorResponse) error {
 	if err := c.CheckLookup(key.Name, r); err != nil {
 		return err
 	}
@@ -86,7 +77,7 @@ func (c *Cluster) applyCoordinator(key CoordinatorKey, r *kmsg.FindCoordinatorRe
 }
 
 // CacheCoordinator checks and caches the node id that FindCoordinator has returned.
-func (c *Cluster) CacheCoordinator(key CoordinatorKey, id int32) error {
+func (c *Cluster) CacheCoordinator(key kclient.CoordinatorKey, id int32) error {
 	if id < 1 || int(id) > len(c.sessions) {
 		c.Violate(fmt.Sprintf("FindCoordinator names node %d", id))
 		return ErrNotSent
@@ -95,9 +86,9 @@ func (c *Cluster) CacheCoordinator(key CoordinatorKey, id int32) error {
 	return nil
 }
 
-// Coordinator returns the index (node id - 1) of a group's cached coordinator, or -1 if none is cached.
-func (c *Cluster) Coordinator(group string) int {
-	if node, ok := c.coordinators[CoordinatorKey{Name: group}]; ok {
+// Coordinator returns the index (node id - 1) of a cached coordinator, or -1 if none is cached.
+func (c *Cluster) Coordinator(key kclient.CoordinatorKey) int {
+	if node, ok := c.coordinators[key]; ok {
 		return node
 	}
 	return -1

@@ -6,18 +6,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Classify reports whether a partition error is retriable, and whether the leader may have
-// changed.
-func Classify(code int16) (retriable, leaderMoved bool) {
-	switch code {
-	case CodeUnknownTopic, CodeLeaderNotAvailable, CodeNotLeader, CodeFencedLeaderEpoch, CodeUnknownLeaderEpoch, CodeUnknownTopicID:
-		return true, true
-	case CodeStorageError, CodeNotEnoughReplicas, CodeOffsetNotAvailable, CodeBrokerNotAvailable:
-		return true, false
-	}
-	return false, false
-}
-
 // IsDenial reports whether an error code means that the client lacks a permission.
 func IsDenial(code int16) bool {
 	switch code {

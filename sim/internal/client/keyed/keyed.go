@@ -64,10 +64,7 @@ func (c *Client) send(description string, req kmsg.Request) {
 // sendToLeader makes the turn's request to a partition's leader. It returns nil if there is no response.
 func (c *Client) sendToLeader(description string, p history.Partition, req kmsg.Request) kmsg.Response {
 	c.Describe(description + " " + p.String())
-	resp, err := c.SendToLeader(p, req)
+	resp, _ := c.SendToLeader(p, req)
 	c.EndTurn()
-	if err == nil && kafka.ErrorCode(resp) != 0 {
-		c.Conns.InvalidateLeader(p)
-	}
 	return resp
 }

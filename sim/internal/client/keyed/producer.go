@@ -41,8 +41,8 @@ func (w *Workload) StartProducer(cluster *kafka.Cluster, turns *schedule.Turns, 
 
 func (p *producer) initProducerID(c *Client) {
 	c.Describe("get a producer id")
-	id, ok := c.InitProducerID(c.Watcher)
-	if !ok {
+	id, err := c.InitProducerID(c.Watcher)
+	if err != nil {
 		return
 	}
 	p.id = &id

@@ -105,7 +105,7 @@ func (m *Member) ID() string { return m.identity.ID }
 
 // Coordinator returns the cached coordinator, or -1.
 func (m *Member) Coordinator() int {
-	return m.cluster.Coordinator(m.cfg.Group)
+	return m.cluster.Coordinator(kafka.CoordinatorOf(m.cfg.Group))
 }
 
 // Metadata returns the metadata that the member has sent, formatted by kafka.FormatMemberMetadata.

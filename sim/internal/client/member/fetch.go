@@ -79,9 +79,7 @@ func (m *Member) fetchEntry(p int32) kmsg.FetchRequestTopicPartition {
 // since only ownership and commits are checked here.
 func (m *Member) consume(got *kmsg.FetchResponseTopicPartition) {
 	p := got.Partition
-	if _, moved := kafka.Classify(got.ErrorCode); moved {
-		m.cluster.InvalidateLeader(m.partition(p))
-	}
+	m.cluster.InvalidateLeaderOn(m.partition(p), got.ErrorCode)
 	if got.ErrorCode == 0 && got.HighWatermark > m.positions[p] {
 		m.positions[p]++ // one record per fetch
 	} else if got.ErrorCode == kafka.CodeOffsetOutOfRange {

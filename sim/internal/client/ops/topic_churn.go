@@ -176,12 +176,9 @@ func mayStillApply(resp kmsg.Response, err error) bool {
 	return errors.Is(err, kafka.ErrNoResponse) || code == kafka.CodeTimedOut || code == kafka.CodeUnknownServer
 }
 
-func (tc *TopicChurn) initProducerID() error {
-	var ok bool
-	if tc.producer, ok = tc.client.InitProducerID(tc.watcher); !ok {
-		return errStepFailed
-	}
-	return nil
+func (tc *TopicChurn) initProducerID() (err error) {
+	tc.producer, err = tc.client.InitProducerID(tc.watcher)
+	return err
 }
 
 func (tc *TopicChurn) createTopic() error {
@@ -217,7 +214,6 @@ func (tc *TopicChurn) fetch() error {
 	case got.ErrorCode == kafka.CodeUnknownTopic && tc.client.Conns.Nodes() == 1:
 		tc.violate(fmt.Sprintf("%s is unknown although it was created and not deleted", tc.name))
 	case got.ErrorCode != 0:
-		tc.client.Conns.InvalidateLeaderOn(tc.partition(), got.ErrorCode)
 		return errStepFailed
 	case record.Offset(got.HighWatermark) != tc.expectedEnd:
 		tc.violate(fmt.Sprintf("%s ends at %d, want %d", tc.name, got.HighWatermark, tc.expectedEnd))
@@ -287,7 +283,6 @@ func (tc *TopicChurn) write() error {
 		tc.violate(fmt.Sprintf("%s rejects sequence %d: %s", tc.name, batch.BaseSequence(), kafka.CodeName(code)))
 		tc.client.Exit()
 	case code != 0:
-		tc.client.Conns.InvalidateLeaderOn(tc.partition(), code)
 		return errStepFailed
 	case record.Offset(got.BaseOffset) != tc.expectedEnd:
 		tc.violate(fmt.Sprintf("%s has put a batch at %d, want %d", tc.name, got.BaseOffset, tc.expectedEnd))
@@ -329,7 +324,6 @@ func (tc *TopicChurn) deleteTopic() error {
 	case 0, kafka.CodeUnknownTopic, kafka.CodeUnknownTopicID: // an earlier attempt succeeded
 		return nil
 	}
-	tc.client.Conns.InvalidateLeaderOn(tc.partition(), r.Topics[0].ErrorCode)
 	return errStepFailed
 }
 

@@ -103,14 +103,6 @@ func (l *Lossy) partition(partition int) history.Partition {
 	return history.Partition{Topic: l.topic.Name, Index: int32(partition)}
 }
 
-// endRequest ends the turn, and forgets a leader that has moved or not responded.
-func (l *Lossy) endRequest(partition int, code int16) {
-	l.client.EndTurn()
-	if _, moved := kafka.Classify(code); moved || code == kafka.CodeNoResponse {
-		l.client.Conns.InvalidateLeader(l.partition(partition))
-	}
-}
-
 // write produces one batch to a partition, without retries.
 func (l *Lossy) write(partition int) {
 	l.client.Describe("append to " + l.partition(partition).String())
@@ -124,7 +116,6 @@ func (l *Lossy) write(partition int) {
 	batch := b.Build(record.Options{})
 	req := kafka.ProduceRequest(l.partition(partition), batch, l.client.Conns.Timeout/2)
 	resp, _ := l.client.SendToLeader(l.partition(partition), req)
-	l.endRequest(partition, kafka.ErrorCode(resp))
 	got := kafka.ProducedPartition(resp)
 	l.failures[partition]++
 	if got != nil && got.ErrorCode == 0 {
@@ -138,12 +129,15 @@ func (l *Lossy) write(partition int) {
 func (l *Lossy) read(partition int) {
 	l.client.Describe("read " + l.partition(partition).String())
 	options := kclient.FetchOptions{MaxBytes: 1 << 20, MaxWait: time.Duration(l.client.Rand.IntN(50)) * time.Millisecond}
-	got, _ := l.client.API.Fetch(l.client.Route(l.partition(partition)), int64(l.positions[partition]), options)
+	tp := kafka.LeaderOf(l.partition(partition))
+	var got *kmsg.FetchResponseTopicPartition
+	_ = l.client.API.At(tp, func(node int32) (err error) {
+		got, err = l.client.API.Fetch(kclient.Route{TopicPartition: tp, Leader: node}, int64(l.positions[partition]), options)
+		return err
+	})
 	if got == nil {
-		l.endRequest(partition, kafka.CodeNoResponse)
 		return
 	}
-	l.endRequest(partition, got.ErrorCode)
 	switch {
 	// Sometimes start over without a reason too, so that old records are checked again.
 	case got.ErrorCode == kafka.CodeOffsetOutOfRange || l.client.Rand.IntN(20) == 0:

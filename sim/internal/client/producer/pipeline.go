@@ -207,9 +207,7 @@ func (p *Pipeline) handleProduce(entry *unackedBatch, round uint64, resp kmsg.Re
 		if entry == p.unacked[0] && isSequenceError {
 			p.abandonProducerID(kafka.CodeName(code))
 		}
-		if _, moved := kafka.Classify(got.ErrorCode); moved {
-			p.cluster.InvalidateLeader(p.partition)
-		}
+		p.cluster.InvalidateLeaderOn(p.partition, got.ErrorCode)
 		p.scheduleResend()
 	}
 }

@@ -72,10 +72,9 @@ func (w *Workload) drawVersion(rng *rand.Rand, subject string) int32 {
 
 // Act performs an operation, and sometimes the one that a user would follow it with: the retry of a failed
 // registration, a read of the registered id, or a permanent deletion after a soft one.
-func (c *Client) Act(op schemas.Operation, rng *rand.Rand) {
-	c.rng = rng
+func (c *Client) Act(op schemas.Operation) {
 	result, err := c.Do(op)
-	if rng.IntN(3) == 0 {
+	if c.Rand.IntN(3) == 0 {
 		return
 	}
 	isSoftDelete := (op.Kind == schemas.DeleteVersion || op.Kind == schemas.DeleteSubject) && !op.Permanent

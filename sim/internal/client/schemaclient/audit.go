@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/registry"
 	"github.com/pawlbroker/pawl/sim/internal/checker/schemas"
 )
@@ -49,10 +50,9 @@ func (c *Client) Audit(variant int) error {
 // doUntilKnown repeats an operation whose outcome is unknown, as after a change of the coordinator.
 func (c *Client) doUntilKnown(op schemas.Operation) error {
 	deadline := c.now() + c.retryFor
-	for {
+	mayRepeat := func(err error) bool { return errors.Is(err, registry.ErrOutcomeUnknown) && c.now() < deadline }
+	return c.Retry(kclient.Retry{If: mayRepeat}, func() error {
 		_, err := c.Do(op)
-		if !errors.Is(err, registry.ErrOutcomeUnknown) || c.now() >= deadline {
-			return err
-		}
-	}
+		return err
+	})
 }

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context" //pawl:allow sync the registry client needs one, which is never cancelled
 	"errors"
-	"math/rand/v2"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,15 +15,15 @@ import (
 	"github.com/pawlbroker/pawl/internal/registry/schema"
 	"github.com/pawlbroker/pawl/internal/registry/schema/avro"
 	"github.com/pawlbroker/pawl/sim/internal/checker/schemas"
-	"github.com/pawlbroker/pawl/sim/internal/client/coroutine"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // Workload is what the clients share.
 type Workload struct {
-	// Process runs the clients. Their methods block, so only its threads may call them.
-	Process *coroutine.Process
-	History schemas.History
+	WallClock func() record.Timestamp
+	History   schemas.History
 	// Observe is called before each result is recorded. If faults may have destroyed records of the registry, that is
 	// the last chance to check the history without results that show the loss.
 	Observe func()
@@ -38,52 +37,40 @@ type Workload struct {
 	baseID      int32            // of a schema in schemas.BaseSubject, or 0
 }
 
-// Client performs one operation at a time. It sends each request to a random node.
+// Client performs one operation at a time. It sends each request to a random node. Only its threads may call it.
 type Client struct {
+	*sequential.Client
 	load     *Workload
-	conns    *kafka.Cluster
 	registry registry.Client
-	rng      *rand.Rand
 
 	retryFor   time.Duration // how long each operation is retried
 	retryUntil time.Duration // when that ends for the current one, since the start of the run
 }
 
 // NewClient returns a client that retries each operation for a time.
-func (w *Workload) NewClient(conns *kafka.Cluster, rng *rand.Rand, retryFor time.Duration) *Client {
-	conns.FailFast()
-	c := &Client{load: w, conns: conns, rng: rng, retryFor: retryFor}
+func (w *Workload) NewClient(client *sequential.Client, retryFor time.Duration) *Client {
+	client.Conns.FailFast()
+	c := &Client{Client: client, load: w, retryFor: retryFor}
 	c.registry = registry.Client{Send: c.send, Parse: avro.Parse, Backoff: c.backoff, AtMostOnce: true}
 	return c
 }
 
 func (c *Client) send(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
-	resp, err := c.await(func(done kafka.Callback) { c.conns.SendToNode(c.rng.IntN(c.conns.Nodes()), req, done) })
+	resp, err := c.SendToNode(c.Rand.IntN(c.Conns.Nodes()), req)
 	if errors.Is(err, kafka.ErrNotSent) {
 		return nil, rw.ErrNotExecuted
 	}
 	return resp, err
 }
 
-// await blocks until the request that start sends has finished.
-func (c *Client) await(start func(kafka.Callback)) (resp kmsg.Response, err error) {
-	err = coroutine.ErrKilled // if the run ends first
-	c.load.Process.Await(func(wake func()) {
-		start(func(r kmsg.Response, e error) {
-			resp, err = r, e
-			wake()
-		})
-	})
-	return resp, err
-}
-
-func (c *Client) now() time.Duration { return time.Duration(c.load.Process.Now()) }
+func (c *Client) now() time.Duration { return time.Duration(c.API.Runtime.Now()) }
 
 func (c *Client) backoff(_ context.Context, retry int) error {
 	if c.now() >= c.retryUntil {
 		return context.DeadlineExceeded
 	}
-	return c.load.Process.Sleep(registry.Delay(retry))
+	c.Sleep(registry.Delay(retry))
+	return nil
 }
 
 // Do performs and records an operation. A rejection by the registry is returned in Result.Code. An error means that
@@ -93,9 +80,6 @@ func (c *Client) Do(op schemas.Operation) (schemas.Result, error) {
 	c.retryUntil = c.now() + c.retryFor
 	call := w.History.Begin(op)
 	result, err := c.perform(context.Background(), op)
-	if killed := w.Process.Err(); killed != nil {
-		return schemas.Result{}, killed
-	}
 	w.Observe()
 	switch code := rw.CodeOf(err); {
 	case err == nil:

@@ -4,13 +4,11 @@ package schemaclient
 
 import (
 	"encoding/binary"
-	"math/rand/v2"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/sim/internal/checker/schemas"
-	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -40,20 +38,19 @@ type Producer struct {
 
 // Act produces one batch, sometimes after it has registered a schema. Once it has a schema, it registers no more while
 // too many registry writes have an unknown outcome, because each multiplies the work of the checker.
-func (p *Producer) Act(rng *rand.Rand) {
-	p.rng = rng
-	if len(p.ids) == 0 || rng.IntN(3) == 0 && p.load.History.Unresolved() < maxUnresolved {
-		p.produceWithNewSchema(rng)
+func (p *Producer) Act() {
+	if len(p.ids) == 0 || p.Rand.IntN(3) == 0 && p.load.History.Unresolved() < maxUnresolved {
+		p.produceWithNewSchema()
 	} else {
-		p.produceWithKnownSchema(rng)
+		p.produceWithKnownSchema()
 	}
 }
 
 // produceWithNewSchema registers a schema and uses it at once.
-func (p *Producer) produceWithNewSchema(rng *rand.Rand) {
+func (p *Producer) produceWithNewSchema() {
 	// Sometimes use the next id before it exists. The leader must not cache that it was missing. The payload has only
 	// one of the two fields, so the batch is invalid even if the id does exist.
-	if rng.IntN(2) == 0 {
+	if p.Rand.IntN(2) == 0 {
 		p.produce("unregistered id", encode(p.load.highestID+1, 0))
 	}
 	registered := p.register()
@@ -63,10 +60,10 @@ func (p *Producer) produceWithNewSchema(rng *rand.Rand) {
 }
 
 // produceWithKnownSchema sends a valid batch, or one in which a single record has a defect.
-func (p *Producer) produceWithKnownSchema(rng *rand.Rand) {
-	id := pick(rng, p.ids...)
+func (p *Producer) produceWithKnownSchema() {
+	id := pick(p.Rand, p.ids...)
 	valid := encode(id, 2, 4)
-	switch rng.IntN(6) {
+	switch p.Rand.IntN(6) {
 	case 0:
 		p.produce("truncated payload", valid, encode(id, 2))
 	case 1:
@@ -76,7 +73,7 @@ func (p *Producer) produceWithKnownSchema(rng *rand.Rand) {
 			p.produce("schema of another subject", valid, encode(p.load.baseID, 2))
 		}
 	default:
-		p.produce(ValidKey, valid, nil, encode(pick(rng, p.ids...), 6, 8))
+		p.produce(ValidKey, valid, nil, encode(pick(p.Rand, p.ids...), 6, 8))
 	}
 }
 
@@ -102,14 +99,11 @@ func (p *Producer) produce(key string, values ...[]byte) {
 	w, partition := p.load, Validated.Partition()
 	builder := record.NewBuilder()
 	for _, value := range values {
-		builder.Append(w.Process.Wall(), []byte(key), value)
+		builder.Append(w.WallClock(), []byte(key), value)
 	}
 	batch := builder.Build(record.Options{})
-	resp, err := p.await(func(done kafka.Callback) {
-		p.conns.SendToLeader(partition, nil, Validated.ProduceRequest(batch, p.conns.Timeout/2), done)
-	})
+	resp, err := p.SendToLeader(partition, Validated.ProduceRequest(batch, p.Conns.Timeout/2))
 	if err != nil {
-		p.conns.InvalidateLeader(partition)
 		return
 	}
 	w.Observe()
@@ -125,7 +119,5 @@ func (p *Producer) produce(key string, values ...[]byte) {
 		w.Count("batch rejected: " + key)
 	case rejected && !p.ReadsMayBeStale():
 		w.History.Violate(schemas.CheckValidAccepted, "a batch with the values %x is rejected as invalid", values)
-	default:
-		p.conns.InvalidateLeader(partition)
 	}
 }

@@ -1,8 +1,8 @@
 // Package sequential lets a simulated client be written as straight-line code, which blocks on requests and turns.
 //
 // The code runs in a thread, which is a coroutine. A thread continues within the event that it waits for, so checkers
-// see the cluster as it is when a response arrives, and a panic on a malformed response is a violation. Nothing is
-// retried: the client sees the outcome of every attempt.
+// see the cluster as it is when a response arrives, and a panic on a malformed response is a violation. Routing
+// and retries are those of kclient. Nothing is retried implicitly, so the client sees the outcome of every attempt.
 package sequential
 
 import (
@@ -21,7 +21,7 @@ import (
 // Client has the connections, turns and threads of one client. Only its threads may call the methods that block.
 type Client struct {
 	Conns *kafka.Cluster
-	// API is the client that pawl's commands use, on Conns. Its runtime neither sleeps nor starts threads.
+	// API is the client that pawl's commands use, on Conns.
 	API kclient.Client
 	// Rand is the random stream of the current turn.
 	Rand *rand.Rand
@@ -43,17 +43,19 @@ type Client struct {
 // New returns a client without threads. Closing the schedule frees those that it has by then.
 func New(conns *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration) *Client {
 	c := &Client{Conns: conns, Rand: turns.Random(), MaxPause: maxPause, turns: turns}
-	c.API = kclient.Client{Runtime: kclient.Immediate{}, Transport: transport{c}}
+	c.API = kclient.Client{Runtime: jittered{client: c}, Transport: transport{c}, Router: routes{c}, Cache: routes{c}}
 	turns.OnClose(c.Halt)
 	return c
 }
 
 // TakeTurns starts a thread that calls act in each turn until the client retires. Each turn follows a random pause,
 // unless it has been scheduled already.
-func (c *Client) TakeTurns(act func()) {
+func (c *Client) TakeTurns(act func()) { c.TakeTurnsUntil(c.finished, act) }
+
+// TakeTurnsUntil is like TakeTurns, but also ends if done holds when a turn is due.
+func (c *Client) TakeTurnsUntil(done func() bool, act func()) {
 	c.Go(func() {
-		for {
-			c.AwaitTurn()
+		for c.AwaitTurn(); !done(); c.AwaitTurn() {
 			c.BeginTurn()
 			act()
 		}
@@ -120,8 +122,13 @@ func (c *Client) Halt() {
 // Retired reports whether Retire or Halt was called.
 func (c *Client) Retired() bool { return c.retired }
 
-// Idle reports whether no thread waits for a request.
-func (c *Client) Idle() bool { return c.inFlight == 0 }
+// Idle reports whether no request is in flight, and no thread waits for anything but a turn.
+func (c *Client) Idle() bool {
+	return c.inFlight == 0 && !slices.ContainsFunc(c.threads, func(t *thread) bool { return t != c.awaitingTurn })
+}
+
+// Running reports whether one of the client's threads is running.
+func (c *Client) Running() bool { return c.current != nil }
 
 // Sleep blocks for a duration.
 func (c *Client) Sleep(d time.Duration) {
@@ -129,8 +136,8 @@ func (c *Client) Sleep(d time.Duration) {
 	c.current.block()
 }
 
-// Await blocks until the request that send starts has completed. The results are those of a kafka.Callback.
-func (c *Client) Await(send func(kafka.Callback)) (resp kmsg.Response, err error) {
+// await blocks until the request that send starts has completed. The results are those of a kafka.Callback.
+func (c *Client) await(send func(kafka.Callback)) (resp kmsg.Response, err error) {
 	t := c.current
 	c.inFlight++
 	send(func(r kmsg.Response, e error) {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/kernel"
@@ -25,7 +26,7 @@ func TestRetireFinishesTheTurnAndHaltDoesNot(t *testing.T) {
 		finished, freed := 0, 0
 		c.TakeTurns(func() {
 			defer func() { freed++ }()
-			_, _ = c.Await(func(done kafka.Callback) { respond = done })
+			_, _ = c.await(func(done kafka.Callback) { respond = done })
 			finished++
 		})
 		k.Step()
@@ -75,12 +76,32 @@ func TestWaitGroupWaitsForTheSlowestThread(t *testing.T) {
 	}
 }
 
+func TestClientIsBusyDuringABackoff(t *testing.T) {
+	k, _, c := newClient(t)
+	attempts := 0
+	c.TakeTurnsUntil(func() bool { return attempts > 0 }, func() {
+		_ = c.Retry(kclient.Retry{MaxAttempts: 3}, func() error {
+			attempts++
+			return kclient.ErrIncomplete
+		})
+	})
+	if !c.Idle() {
+		t.Error("busy before its turn")
+	}
+	if k.Step(); c.Idle() || attempts != 1 {
+		t.Errorf("idle %v after %d attempts, want a backoff after the first", c.Idle(), attempts)
+	}
+	if k.Run(k.Now().Add(time.Minute)); len(c.threads) != 0 || attempts != 3 {
+		t.Errorf("%d threads left after %d attempts, want none after 3", len(c.threads), attempts)
+	}
+}
+
 // A kafka.Session turns the panic of a callback into a violation.
 func TestPanicReachesTheCallerOfTheCallback(t *testing.T) {
 	_, _, c := newClient(t)
 	var respond kafka.Callback
 	c.Go(func() {
-		_, _ = c.Await(func(done kafka.Callback) { respond = done })
+		_, _ = c.await(func(done kafka.Callback) { respond = done })
 		panic("malformed")
 	})
 	defer func() {

@@ -1,9 +1,11 @@
 package sequential
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/internal/kclient"
@@ -12,99 +14,80 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// transport implements kclient.Transport for the threads of a client.
-type transport struct{ *Client }
-
-func (t transport) Request(node int32, req kmsg.Request) (kmsg.Response, error) {
-	resp, err := t.Await(func(done kafka.Callback) {
-		if node == kclient.AnyNode {
-			t.Conns.Send(req, done)
-		} else {
-			t.Conns.SendToNode(int(node)-1, req, done)
-		}
+// SendTo makes one attempt at a request. An error code is left in the response. An error is retriable, and wraps that
+// of a kafka.Callback.
+func (c *Client) SendTo(to kclient.Destination, req kmsg.Request) (resp kmsg.Response, err error) {
+	located := false
+	err = c.API.At(to, func(node int32) (err error) {
+		located = true
+		resp, err = kclient.Send[kmsg.Response](&c.API, node, req)
+		return Failure(resp, err)
 	})
-	if r, ok := resp.(*kmsg.FindCoordinatorResponse); ok {
-		err = t.Conns.CheckLookup(req.(*kmsg.FindCoordinatorRequest).CoordinatorKey, r)
+	if !located {
+		return nil, kclient.Transient(fmt.Errorf("%w: lookup failed: %v", kafka.ErrNotSent, err))
 	}
-	if resp == nil && err == nil { // acks=0
-		resp = req.ResponseKind()
+	if resp == nil {
+		return nil, err
 	}
-	return resp, err
+	return resp, nil
 }
 
-// Send makes a request to any node. An error wraps that of a kafka.Callback.
+// Failure returns the error of an attempt, or else the first error code of its response.
+func Failure(resp kmsg.Response, err error) error {
+	if err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(kafka.ErrorCode(resp))
+}
+
+// Send is SendTo for any node.
 func (c *Client) Send(req kmsg.Request) (kmsg.Response, error) {
 	return kclient.Send[kmsg.Response](&c.API, kclient.AnyNode, req)
 }
 
-// SendToNode makes a request to one node, numbered from 0.
+// SendToNode is SendTo for one node, numbered from 0.
 func (c *Client) SendToNode(node int, req kmsg.Request) (kmsg.Response, error) {
 	return kclient.Send[kmsg.Response](&c.API, int32(node)+1, req)
 }
 
-// Route returns the route to a partition's cached leader, and blocks for a lookup if there is none. An outdated cache
-// is useful, because it sends requests to deposed leaders.
-func (c *Client) Route(p history.Partition) kclient.Route {
-	r := kclient.Route{TopicPartition: kclient.TopicPartition{Topic: p.Topic, Partition: p.Index}}
-	if c.Conns.Leader(p) < 0 {
-		_, r.Err = c.Await(func(done kafka.Callback) { c.Conns.AwaitLeader(p, func(err error) { done(nil, err) }) })
-	}
-	r.Leader = int32(c.Conns.Leader(p)) + 1
-	return r
-}
-
-// SendToLeader makes a request to a partition's leader.
+// SendToLeader is SendTo for a partition's leader.
 func (c *Client) SendToLeader(p history.Partition, req kmsg.Request) (kmsg.Response, error) {
-	route := c.Route(p)
-	if route.Err != nil {
-		return nil, route.Err
-	}
-	resp, err := kclient.Send[kmsg.Response](&c.API, route.Leader, req)
-	if err != nil {
-		c.Conns.InvalidateLeader(p)
-	}
-	return resp, err
+	return c.SendTo(kafka.LeaderOf(p), req)
 }
 
-// SendToCoordinator makes a request to a group's coordinator.
-func (c *Client) SendToCoordinator(group string, req kmsg.Request) (kmsg.Response, error) {
-	if c.Conns.Coordinator(group) < 0 {
-		id, err := c.API.FindCoordinator(kclient.AnyNode, group)
-		if err == nil {
-			err = c.Conns.CacheCoordinator(kafka.CoordinatorKey{Name: group}, id)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%w: no coordinator: %w", kafka.ErrNotSent, err)
-		}
+// Retry repeats an attempt under a policy, which by default retries what is kclient.Retriable without a time limit.
+func (c *Client) Retry(policy kclient.Retry, attempt func() error) error {
+	if policy.If == nil {
+		policy.If = kclient.Retriable
 	}
-	resp, err := c.SendToNode(c.Conns.Coordinator(group), req)
-	if err != nil {
-		c.Conns.InvalidateCoordinator(group)
-	}
-	return resp, err
+	policy.For = cmp.Or(policy.For, kclient.Forever)
+	return policy.Do(c.API.Runtime, attempt)
 }
 
 // ListOffset asks a partition's leader for the offset of a timestamp.
 func (c *Client) ListOffset(p history.Partition, target record.Timestamp, isolation kclient.Isolation) (record.Offset, record.Timestamp, error) {
-	route := c.Route(p)
-	listed, err := c.API.ListOffsets([]kclient.Route{route}, kclient.OffsetQuery{Timestamp: int64(target), Isolation: isolation})
+	tp, query := kafka.LeaderOf(p), kclient.OffsetQuery{Timestamp: int64(target), Isolation: isolation}
+	found := kclient.ListedOffset{Offset: -1}
+	err := c.API.At(tp, func(node int32) error {
+		listed, err := c.API.ListOffsets([]kclient.Route{{TopicPartition: tp, Leader: node}}, query)
+		found = listed[0]
+		return err
+	})
 	if errors.Is(err, kclient.ErrIncomplete) {
 		c.Conns.Violate("ListOffsets response does not match the requested partitions")
 	}
-	if err != nil && route.Err == nil {
-		c.Conns.InvalidateLeader(p)
-	}
-	return record.Offset(listed[0].Offset), record.Timestamp(listed[0].Timestamp), err
+	return record.Offset(found.Offset), record.Timestamp(found.Timestamp), err
 }
 
-// InitProducerID makes a request for the id of an idempotent producer, and reports the id to the watcher.
-func (c *Client) InitProducerID(watcher kafka.Watcher) (p record.Producer, ok bool) {
-	resp, _ := c.Send(kafka.InitProducerIDRequest())
-	r, ok := resp.(*kmsg.InitProducerIDResponse)
-	if !ok || r.ErrorCode != 0 {
-		return p, false
+// InitProducerID makes a request for the id of an idempotent producer, and reports the id to the watcher. Every
+// error is retriable.
+func (c *Client) InitProducerID(watcher kafka.Watcher) (p record.Producer, err error) {
+	resp, err := c.Send(kafka.InitProducerIDRequest())
+	if err := Failure(resp, err); err != nil {
+		return p, kclient.Transient(err)
 	}
+	r := resp.(*kmsg.InitProducerIDResponse)
 	p = record.Producer{ID: record.ProducerID(r.ProducerID), Epoch: record.ProducerEpoch(r.ProducerEpoch)}
 	watcher.Issued(p.ID, p.Epoch)
-	return p, true
+	return p, nil
 }

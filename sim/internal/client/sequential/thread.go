@@ -18,8 +18,8 @@ type thread struct {
 	blocked bool
 }
 
-// unwind is the panic that unwinds a thread.
-type unwind struct{}
+// Unwind is the panic that unwinds a thread.
+type Unwind struct{}
 
 // Go runs f in a new thread, and returns when that first blocks.
 func (c *Client) Go(f func()) {
@@ -34,13 +34,13 @@ func (c *Client) Go(f func()) {
 }
 
 // Exit ends the current thread.
-func (*Client) Exit() { panic(unwind{}) }
+func (*Client) Exit() { panic(Unwind{}) }
 
 // finish removes the thread. A panic continues in the caller of resume, without the thread's stack, so finish traces that.
 func (t *thread) finish() {
 	c := t.client
 	c.threads = slices.DeleteFunc(c.threads, func(other *thread) bool { return other == t })
-	if v := recover(); v != nil && v != (unwind{}) { //pawl:allow recover only unwind is swallowed
+	if v := recover(); v != nil && v != (Unwind{}) { //pawl:allow recover only Unwind is swallowed
 		if trace := &c.turns.Kernel().Trace; trace.Printing() {
 			trace.Line(c.Conns.Name, string(debug.Stack()))
 		}
@@ -61,7 +61,7 @@ func (t *thread) resume() {
 func (t *thread) block() {
 	t.blocked = true
 	if t.client.halted || !t.yield(struct{}{}) {
-		panic(unwind{})
+		panic(Unwind{})
 	}
 	t.blocked = false
 }

@@ -37,7 +37,5 @@ func (c *Client) produce() {
 		b.Append(c.WallClock(), []byte("large"), value)
 	}
 	c.Describe("produce to " + p.String())
-	if resp, _ := c.SendToLeader(p, kafka.ProduceRequest(p, b.Build(record.Options{}), c.Timeout)); !succeeded(resp) {
-		c.Conns.InvalidateLeader(p)
-	}
+	_, _ = c.SendToLeader(p, kafka.ProduceRequest(p, b.Build(record.Options{}), c.Timeout))
 }

@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/sim/internal/checker/share"
-	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -178,7 +178,7 @@ func (c *consumer) handleFetch(s *session, req *kmsg.ShareFetchRequest, resp *km
 				c.Conns.Violate("ShareFetch returns a partition outside the session, or records with an error")
 				return
 			}
-			if _, leaderMoved := kafka.Classify(got.ErrorCode); leaderMoved {
+			if (kclient.TopicPartition{}).Moved(got.ErrorCode) {
 				c.invalidateLeader(id)
 			}
 			delivered += c.hold(s, id, got)

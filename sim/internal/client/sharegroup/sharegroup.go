@@ -109,10 +109,7 @@ func (c *Client) send(description string, req kmsg.Request) {
 // sendToCoordinator makes the turn's request to a group's coordinator. It returns nil if there is no response.
 func (c *Client) sendToCoordinator(description string, g *Group, req kmsg.Request) kmsg.Response {
 	c.Describe(description)
-	resp, _ := c.SendToCoordinator(g.ID, req)
-	if !succeeded(resp) {
-		c.Conns.InvalidateCoordinator(g.ID)
-	}
+	resp, _ := c.SendTo(kafka.CoordinatorOf(g.ID), req)
 	return resp
 }
 

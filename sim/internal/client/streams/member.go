@@ -2,7 +2,6 @@ package streams
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -14,17 +13,16 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checker/ownership"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// Member is a stream thread. In each turn (a call of Happen by the run's schedule) it sends one heartbeat, whose
-// response schedules the next turn. Until Retire it also commits, stalls, is slow to revoke, crashes, leaves and rejoins.
+// Member is a stream thread. In each turn it sends one heartbeat.
+// Until Retire it also commits, stalls, is slow to revoke, crashes, leaves and rejoins.
 type Member struct {
 	app    *App
 	k      *kernel.Kernel
-	conns  *kafka.Cluster
-	turns  *schedule.Turns
-	rng    *rand.Rand // of the current turn
+	client *sequential.Client
 	number int
 
 	restarts int
@@ -42,7 +40,7 @@ type Member struct {
 	endpointEpoch int32
 	endpoints     map[uint16]assignment // the tasks of all members as the coordinator last listed them, by port
 
-	retired, stopped bool
+	retired bool
 }
 
 // The member epochs that leave the group.
@@ -53,12 +51,13 @@ const (
 
 // AddMember starts a member, which must be the only user of conns.
 func (a *App) AddMember(k *kernel.Kernel, conns *kafka.Cluster, turns *schedule.Turns) *Member {
-	m := &Member{app: a, k: k, conns: conns, turns: turns, rng: turns.Random(), number: len(a.Members)}
+	m := &Member{app: a, k: k, client: sequential.New(conns, turns, 0), number: len(a.Members)}
 	a.Members = append(a.Members, m)
 	conns.FailFast()
 	conns.Require(kmsg.OffsetCommit, 9, 10) // earlier versions have no member epochs
 	m.restart()
 	m.pause(0, a.Timeout)
+	m.client.TakeTurns(m.takeTurn)
 	return m
 }
 
@@ -93,10 +92,10 @@ func (m *Member) Retire() { m.retired = true }
 func (m *Member) Idle() bool { return true }
 
 // Stop ends the member without telling the coordinator, which must expire it.
-func (m *Member) Stop() { m.stopped = true }
+func (m *Member) Stop() { m.client.Retire() }
 
 func (m *Member) pause(least, most time.Duration) {
-	m.turns.Schedule(kernel.Between(m.rng, least, most), m, 0)
+	m.client.ScheduleTurn(kernel.Between(m.client.Rand, least, most))
 }
 
 // restart replaces the member with a new one. The checkers keep the claims of the old one until they expire.
@@ -107,38 +106,33 @@ func (m *Member) restart() {
 	m.assigned, m.owned, m.endpoints = assignment{}, assignment{}, nil
 }
 
-// Happen runs one turn. It implements kernel.Handler.
-func (m *Member) Happen(kernel.EventType, uint64) {
-	if m.stopped {
-		return
-	}
-	m.rng = m.turns.Begin()
-	roll := m.rng.IntN(30)
+func (m *Member) takeTurn() {
+	roll := m.client.Rand.IntN(30)
 	if m.retired || m.epoch == 0 {
-		m.turns.Describe("heartbeat")
+		m.client.Describe("heartbeat")
 		m.heartbeat()
 		return
 	}
 	switch timeout := m.app.Timeout; roll {
 	case 0:
-		m.turns.Describe("stall")
+		m.client.Describe("stall")
 		m.pause(timeout/2, 2*timeout)
 	case 1:
-		m.turns.Describe("crash")
+		m.client.Describe("crash")
 		m.restart()
 		m.pause(0, timeout)
 	case 2:
-		m.turns.Describe("leave")
-		m.leave()
+		m.client.Describe("leave")
+		m.client.Go(m.leave)
 		m.restart()
 		m.pause(0, timeout/2)
 	case 3:
-		m.turns.Describe("rejoin")
+		m.client.Describe("rejoin")
 		m.abandonTasks()
 		m.heartbeat()
 	default:
-		m.turns.Describe("commit and heartbeat")
-		m.commit()
+		m.client.Describe("commit and heartbeat")
+		m.client.Go(m.commit)
 		m.heartbeat()
 	}
 }
@@ -183,7 +177,7 @@ func (m *Member) leave() {
 	if req.InstanceID != nil {
 		req.MemberEpoch = staticLeaveEpoch
 	}
-	m.conns.SendToCoordinator(Group, req, func(kmsg.Response, error) {})
+	_, _ = m.client.SendTo(kafka.CoordinatorOf(Group), req)
 }
 
 func (m *Member) heartbeat() {
@@ -197,19 +191,18 @@ func (m *Member) heartbeat() {
 		req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = m.owned.list(active), m.owned.list(standby), []kmsg.TaskIDs{}
 	}
 	sentAt := m.k.Now()
-	m.conns.SendToCoordinator(Group, req, func(resp kmsg.Response, err error) {
-		r, _ := resp.(*kmsg.StreamsGroupHeartbeatResponse)
-		if err == nil && r.ErrorCode == 0 {
-			m.applyResponse(r, sentAt)
-			m.pause(m.app.Timeout/10, m.app.Timeout/5)
-			return
-		}
-		m.mustReport = true
-		if err == nil {
-			m.handleError(r.ErrorCode)
-		}
-		m.pause(5*time.Millisecond, m.app.Timeout/10)
-	})
+	resp, err := m.client.SendTo(kafka.CoordinatorOf(Group), req)
+	r, _ := resp.(*kmsg.StreamsGroupHeartbeatResponse)
+	if err == nil && r.ErrorCode == 0 {
+		m.applyResponse(r, sentAt)
+		m.pause(m.app.Timeout/10, m.app.Timeout/5)
+		return
+	}
+	m.mustReport = true
+	if err == nil {
+		m.handleError(r.ErrorCode)
+	}
+	m.pause(5*time.Millisecond, m.app.Timeout/10)
 }
 
 // handleError handles a failed heartbeat. A code that does not fit the member's state is a violation. The empty
@@ -218,9 +211,7 @@ func (m *Member) handleError(code int16) {
 	hasJoined := m.epoch > 0
 	isStatic := m.instance() != ""
 	switch {
-	case code == kafka.CodeNotCoordinator, code == kafka.CodeCoordinatorNotAvailable:
-		m.conns.InvalidateCoordinator(Group)
-	case code == kafka.CodeCoordinatorLoading:
+	case code == kafka.CodeNotCoordinator, code == kafka.CodeCoordinatorNotAvailable, code == kafka.CodeCoordinatorLoading:
 	case code == kerr.UnsupportedVersion.Code: // the cluster has not been upgraded yet
 	case code == kafka.CodeUnreleasedInstance && m.epoch == 0 && isStatic: // its predecessor has not expired yet
 	case code == kafka.CodeFencedMemberEpoch && hasJoined: // it has missed responses
@@ -230,7 +221,7 @@ func (m *Member) handleError(code int16) {
 		m.app.Count("streams: member expired")
 		m.abandonTasks()
 	default:
-		m.conns.Violate(fmt.Sprintf("StreamsGroupHeartbeat: %s to a member of epoch %d", kafka.CodeName(code), m.epoch))
+		m.client.Conns.Violate(fmt.Sprintf("StreamsGroupHeartbeat: %s to a member of epoch %d", kafka.CodeName(code), m.epoch))
 	}
 }
 
@@ -242,14 +233,14 @@ func (m *Member) applyResponse(r *kmsg.StreamsGroupHeartbeatResponse, sentAt clo
 		var err error
 		m.assigned, err = newAssignment(r.ActiveTasks, r.StandbyTasks)
 		if err != nil {
-			m.conns.Violate("StreamsGroupHeartbeat: " + err.Error())
+			m.client.Conns.Violate("StreamsGroupHeartbeat: " + err.Error())
 		}
 	}
 	mustRevoke := m.owned.intersect(m.assigned) != m.owned
 	if !mustRevoke {
 		m.settledAt = sentAt
 	}
-	if !mustRevoke || m.retired || m.rng.IntN(3) > 0 {
+	if !mustRevoke || m.retired || m.client.Rand.IntN(3) > 0 {
 		m.adoptAssignment()
 	}
 	m.confirmed = ownership.Confirmation{Generation: m.epoch, Asked: sentAt, Heard: m.k.Now(), Lasts: m.settledAt.Add(m.app.Timeout).Sub(sentAt)}
@@ -284,16 +275,15 @@ func (m *Member) updateEndpoints(r *kmsg.StreamsGroupHeartbeatResponse) {
 
 // commit commits an offset of a random partition of Input, if the member runs its task.
 func (m *Member) commit() {
-	partition := m.rng.Int32N(InputPartitions)
+	partition := m.client.Rand.Int32N(InputPartitions)
 	if m.owned[partition] != active {
 		return
 	}
 	identity, confirmed, sentAt := m.inGroup(), m.confirmed, m.k.Now()
-	m.conns.SendToCoordinator(Group, CommitRequest(m.id, m.epoch, partition), func(resp kmsg.Response, err error) {
-		if err == nil && len(kafka.ErrorCodes(resp)) == 0 {
-			m.app.Active.CommitAccepted(identity, confirmed, partition, sentAt)
-		}
-	})
+	resp, err := m.client.SendTo(kafka.CoordinatorOf(Group), CommitRequest(m.id, m.epoch, partition))
+	if err == nil && len(kafka.ErrorCodes(resp)) == 0 {
+		m.app.Active.CommitAccepted(identity, confirmed, partition, sentAt)
+	}
 }
 
 // CommitRequest commits offset 0 of a partition of Input.

@@ -58,12 +58,12 @@ func (a *Admin) takeTurn() {
 	roll := rng.IntN(10)
 	switch {
 	case roll == 0:
-		a.send(a.Conns, node, a.setCredential(rng), pause)
+		a.send(node, a.setCredential(rng), pause)
 	case roll < 3 && a.Quotas:
-		a.send(a.Conns, node, a.setQuota(rng), pause)
+		a.send(node, a.setQuota(rng), pause)
 	default:
 		req, onAcknowledged := a.changeACL(rng)
-		resp := a.send(a.Conns, node, req, pause)
+		resp := a.send(node, req, pause)
 		if kafka.ErrorCode(resp) == 0 {
 			onAcknowledged()
 		}

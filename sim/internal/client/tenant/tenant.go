@@ -59,9 +59,9 @@ type Client struct {
 }
 
 // send makes the turn's request, and schedules the next turn after pause. It returns nil if there is no response.
-func (c *Client) send(conns *kafka.Cluster, node int, req kmsg.Request, pause time.Duration) kmsg.Response {
+func (c *Client) send(node int, req kmsg.Request, pause time.Duration) kmsg.Response {
 	c.Describe(fmt.Sprintf("%s at n%d", kmsg.NameForKey(req.Key()), node+1))
-	resp, _ := c.Await(func(done kafka.Callback) { conns.SendToNode(node, req, done) })
+	resp, _ := c.SendToNode(node, req)
 	c.ScheduleTurn(pause)
 	return resp
 }
@@ -140,7 +140,7 @@ func (t *Tenant) takeTurn() {
 	case roll < 14:
 		req = t.createOrDeleteRequest(name, rng)
 		if t.Conns.Nodes() > 1 && rng.IntN(2) == 0 {
-			conns = t.Controller
+			t.Conns = t.Controller // for this turn
 		}
 	default:
 		createACL := createACLRequest(rng)
@@ -149,7 +149,8 @@ func (t *Tenant) takeTurn() {
 	}
 
 	pause := kernel.Between(rng, 0, 60*time.Millisecond)
-	resp := t.send(conns, node, req, pause)
+	resp := t.send(node, req, pause)
+	t.Conns = conns
 	if req.Key() == kmsg.Fetch.Int16() {
 		t.session.advance(resp)
 	}

@@ -49,7 +49,7 @@ type Workload struct {
 	TransactionTimeout time.Duration
 	// LatePercent is the share of requests of which a delayed copy is sent on another connection.
 	LatePercent int
-	// Eager makes producers retry sooner, slow down less, and prefer partitions that have a leader.
+	// Eager makes producers slow down less, and prefer partitions that have a leader.
 	Eager bool
 	// HasLeader reports whether a partition has a leader.
 	HasLeader func(history.Partition) bool
@@ -87,79 +87,31 @@ func (c *Client) Retire() { c.Halt() }
 // Idle reports whether no request is in flight.
 func (c *Client) Idle() bool { return c.Client.Idle() && c.lateRequests == 0 }
 
-// timer adapts a function to kernel.Handler.
-type timer func()
-
-// Happen implements kernel.Handler.
-func (t timer) Happen(kernel.EventType, uint64) { t() }
-
 func (c *Client) sleepUpTo(limit time.Duration) { c.Sleep(kernel.Between(c.Rand, 0, limit)) }
 
 func pick[T any](rng *rand.Rand, list []T) T { return list[rng.IntN(len(list))] }
 
-// A sendFunc sends a new copy of one message whenever it is called.
-type sendFunc func(*kafka.Cluster, kafka.Callback)
+// isRetriable adds the codes that only a transactional producer retries.
+func isRetriable(err error) bool {
+	return kclient.Retriable(err) || errors.Is(err, kerr.ConcurrentTransactions) || errors.Is(err, kerr.OperationNotAttempted)
+}
 
-func isRetriable(code int16) bool {
-	switch code {
-	case kafka.CodeNoResponse, kerr.ConcurrentTransactions.Code, kerr.OperationNotAttempted.Code:
-		return true
-	}
-	return kclient.Retriable(kerr.ErrorForCode(code))
+// isFatal reports whether a code is an error that no retry can overcome.
+func isFatal(code int16) bool {
+	return code != 0 && code != kafka.CodeNoResponse && !isRetriable(kerr.ErrorForCode(code))
 }
 
 // maxAttempts is low, so that clients also give up requests that may yet succeed.
 const maxAttempts = 6
 
-// sendWithRetries sends a request up to attempts times, with a growing backoff, until its result is not retriable. It
-// returns the last response, which may be nil, and its error code.
-func (c *Client) sendWithRetries(send sendFunc, attempts int) (kmsg.Response, int16) {
-	for ; ; attempts-- {
-		resp, err := c.Await(func(done kafka.Callback) { send(c.Conns, done) })
+// sendWithRetries sends a request up to attempts times. It returns the last response, which may be nil, and its error code.
+func (c *Client) sendWithRetries(to kclient.Destination, req kmsg.Request, attempts int) (resp kmsg.Response, code int16) {
+	_ = c.Retry(kclient.Retry{If: isRetriable, MaxAttempts: attempts}, func() (err error) {
+		resp, err = c.SendTo(to, req)
 		if err != nil && !errors.Is(err, kafka.ErrNotSent) {
 			c.mayArriveLate = true
 		}
-		code := kafka.ErrorCode(resp)
-		if attempts <= 1 || !isRetriable(code) {
-			return resp, code
-		}
-		maxBackoff := 400 * time.Millisecond / time.Duration(attempts)
-		if c.Eager && code == kerr.ConcurrentTransactions.Code {
-			maxBackoff /= 4 // the previous transaction only has to write its markers
-		}
-		c.sleepUpTo(maxBackoff)
-	}
-}
-
-// message is a pointer to a request struct. toLeader and toCoordinator take the struct by value and send a
-// new copy for each attempt, because a connection sets the version of the request that it sends.
-type message[T any] interface {
-	*T
-	kmsg.Request
-}
-
-// toLeader returns a request that goes to the leader of p, and looks the leader up again after a
-// retriable error.
-func toLeader[T any, P message[T]](p history.Partition, req T) sendFunc {
-	return func(conns *kafka.Cluster, callback kafka.Callback) {
-		conns.SendToLeader(p, nil, P(new(req)), func(resp kmsg.Response, err error) {
-			if isRetriable(kafka.ErrorCode(resp)) {
-				conns.InvalidateLeader(p)
-			}
-			callback(resp, err)
-		})
-	}
-}
-
-// toCoordinator returns a request that goes to the coordinator of key, and looks it up again if it has
-// moved.
-func toCoordinator[T any, P message[T]](key kafka.CoordinatorKey, req T) sendFunc {
-	return func(conns *kafka.Cluster, callback kafka.Callback) {
-		conns.SendToCoordinatorOf(key, P(new(req)), func(resp kmsg.Response, err error) {
-			if code := kafka.ErrorCode(resp); code == kafka.CodeNotCoordinator || code == kafka.CodeCoordinatorNotAvailable {
-				conns.InvalidateCoordinatorOf(key)
-			}
-			callback(resp, err)
-		})
-	}
+		return sequential.Failure(resp, err)
+	})
+	return resp, kafka.ErrorCode(resp)
 }

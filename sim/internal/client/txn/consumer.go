@@ -91,15 +91,15 @@ func (c *Client) listOffset(p history.Partition, target record.Timestamp) (recor
 // fetch reads once with read_committed from the node with the given index, or from the leader. It returns the
 // offsets of the records that an application would see, and the next position, which is from after a failure.
 func (c *Client) fetch(p history.Partition, node int, from record.Offset, maxBytes int32) (delivered []record.Offset, next record.Offset) {
-	req := *kafka.FetchRequest(p, from, maxBytes)
+	req := kafka.FetchRequest(p, from, maxBytes)
 	req.IsolationLevel = kafka.ReadCommitted
 	req.MinBytes, req.MaxWaitMillis = 1, int32(min(c.Timeout.Milliseconds(), 50))
-	send := toLeader(p, req)
+	var to kclient.Destination = kafka.LeaderOf(p)
 	if node != currentLeader {
 		req.Rack = kafka.Rack(node)
-		send = func(conns *kafka.Cluster, callback kafka.Callback) { conns.SendToNode(node, &req, callback) }
+		to = kclient.Node(node + 1)
 	}
-	resp, code := c.sendWithRetries(send, 1)
+	resp, code := c.sendWithRetries(to, req, 1)
 	if code != 0 {
 		return nil, from
 	}

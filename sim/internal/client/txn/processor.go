@@ -87,7 +87,7 @@ func (c *Client) fetchStableOffset(p history.Partition, attempts int) (record.Of
 	atLeast := c.Ledger.CommittedOffset(p)
 	req := kafka.OffsetFetchRequest(Group, p)
 	req.RequireStable = true
-	resp, code := c.sendWithRetries(toCoordinator(kafka.CoordinatorKey{Name: Group}, *req), attempts)
+	resp, code := c.sendWithRetries(kafka.CoordinatorOf(Group), req, attempts)
 	if code != 0 {
 		return 0, false
 	}

@@ -2,15 +2,18 @@ package txn
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/transactions"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -30,8 +33,8 @@ type ProducerConfig struct {
 type producer struct {
 	*Client
 	ProducerConfig
-	lateConns *kafka.Cluster // carries the late requests
-	timeout   time.Duration  // transaction.timeout.ms
+	late    *sequential.Client // sends the late requests, also after the producer has halted
+	timeout time.Duration      // transaction.timeout.ms
 	// wellBehaved turns off stalls, crashes, voluntary aborts and late requests.
 	wellBehaved bool
 
@@ -42,10 +45,11 @@ type producer struct {
 }
 
 func (w *Workload) newProducer(cfg ProducerConfig, maxPause time.Duration) *producer {
-	p := &producer{Client: w.newClient(cfg.Name, maxPause), ProducerConfig: cfg, lateConns: w.Connect(), timeout: w.TransactionTimeout}
+	p := &producer{Client: w.newClient(cfg.Name, maxPause), ProducerConfig: cfg, timeout: w.TransactionTimeout}
+	p.late = sequential.New(w.Connect(), w.Turns(cfg.Name), 0)
 	// The request versions select the transaction protocol. InitProducerId 3 is the first that can bump an
 	// epoch (KIP-360), and TxnOffsetCommit 3 the first with a group generation (KIP-447).
-	for _, conns := range []*kafka.Cluster{p.Conns, p.lateConns} {
+	for _, conns := range []*kafka.Cluster{p.Conns, p.late.Conns} {
 		conns.Require(kmsg.InitProducerID, 3, 5)
 		if cfg.Version2 {
 			conns.Require(kmsg.Produce, 12, 13)
@@ -62,8 +66,8 @@ func (w *Workload) newProducer(cfg ProducerConfig, maxPause time.Duration) *prod
 	return p
 }
 
-func (p *producer) coordinator() kafka.CoordinatorKey {
-	return kafka.CoordinatorKey{Type: kafka.TransactionCoordinator, Name: p.TransactionalID}
+func (p *producer) coordinator() kclient.CoordinatorKey {
+	return kclient.CoordinatorKey{Type: kafka.TransactionCoordinator, Name: p.TransactionalID}
 }
 
 // misbehaves returns true with the given probability, and never for a well-behaved producer.
@@ -80,30 +84,34 @@ var allowedFatalErrors = []*kerr.Error{
 
 // send sends a request with retries, and reports an error code that a correct producer must never get.
 // Sometimes it also sends the request late, or only late, in which case the code is kafka.CodeNoResponse.
-func (p *producer) send(r sendFunc) (kmsg.Response, int16) {
+func (p *producer) send(to kclient.Destination, req kmsg.Request) (kmsg.Response, int16) {
 	if p.misbehaves(p.LatePercent) {
-		p.sendLate(r)
+		p.sendLate(to, req)
 		if p.Rand.IntN(6) == 0 {
 			p.sleepUpTo(0)
 			return nil, kafka.CodeNoResponse
 		}
 	}
-	resp, code := p.sendWithRetries(r, maxAttempts)
-	if code != 0 && !isRetriable(code) && !slices.Contains(allowedFatalErrors, kerr.TypedErrorForCode(code)) {
+	resp, code := p.sendWithRetries(to, req, maxAttempts)
+	if isFatal(code) && !slices.Contains(allowedFatalErrors, kerr.TypedErrorForCode(code)) {
 		p.Conns.Violate(fmt.Sprintf("%s: %s to a transactional producer", kmsg.NameForKey(resp.Key()), kafka.CodeName(code)))
 	}
 	return resp, code
 }
 
-// sendLate sends a copy of r on other connections after a random delay, and ignores the response.
-func (p *producer) sendLate(r sendFunc) {
+// sendLate sends a copy of req on other connections after a random delay, and ignores the response.
+func (p *producer) sendLate(to kclient.Destination, req kmsg.Request) {
 	p.Count("late request")
 	p.lateRequests++
 	p.mayArriveLate = true
 	maxDelay := time.Millisecond << p.Rand.IntN(10)
-	p.Kernel.After(kernel.Between(p.Rand, 0, maxDelay), timer(func() {
-		r(p.lateConns, func(kmsg.Response, error) { p.lateRequests-- })
-	}), 0, 0)
+	duplicate := kmsg.RequestForKey(req.Key()) // each connection sets the version of the request that it sends
+	reflect.ValueOf(duplicate).Elem().Set(reflect.ValueOf(req).Elem())
+	p.late.Go(func() {
+		p.late.Sleep(kernel.Between(p.Rand, 0, maxDelay))
+		_, _ = p.late.SendTo(to, duplicate)
+		p.lateRequests--
+	})
 }
 
 // ensureEpoch sends InitProducerId if necessary, and reports whether the producer has a usable epoch.
@@ -129,11 +137,11 @@ func (p *producer) ensureEpoch(skipBump bool) bool {
 	if p.grant != nil {
 		req.ProducerID, req.ProducerEpoch = int64(p.grant.ID), int16(p.grant.Epoch)
 	}
-	resp, code := p.send(toCoordinator(p.coordinator(), req))
+	resp, code := p.send(p.coordinator(), &req)
 	if code == 0 {
 		r := resp.(*kmsg.InitProducerIDResponse)
 		p.adoptEpoch(r.ProducerID, r.ProducerEpoch, earlierGrants)
-	} else if !isRetriable(code) {
+	} else if isFatal(code) {
 		p.Count("producer fenced")
 		p.crash()
 	}

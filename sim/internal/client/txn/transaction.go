@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/transactions"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
@@ -63,32 +64,32 @@ func (t *transaction) run(steps ...func()) {
 }
 
 // request makes a request whose failure fails the transaction.
-func (t *transaction) request(r sendFunc) (kmsg.Response, int16) {
-	resp, code := t.send(r)
+func (t *transaction) request(to kclient.Destination, req kmsg.Request) (kmsg.Response, int16) {
+	resp, code := t.send(to, req)
 	t.failed = t.failed || code != 0
 	return resp, code
 }
 
-func (t *transaction) addPartitionsRequest(partitions ...history.Partition) sendFunc {
+func (t *transaction) addPartitionsRequest(partitions ...history.Partition) kmsg.Request {
 	req := kmsg.AddPartitionsToTxnRequest{TransactionalID: t.TransactionalID, ProducerID: int64(t.model.ID), ProducerEpoch: int16(t.model.Epoch)}
 	for _, p := range partitions {
 		req.Topics = append(req.Topics, kmsg.AddPartitionsToTxnRequestTopic{Topic: p.Topic, Partitions: []int32{p.Index}})
 	}
-	return toCoordinator(t.coordinator(), req)
+	return &req
 }
 
 // addPartitions sends AddPartitionsToTxn. Transaction version 2 adds partitions implicitly.
 func (t *transaction) addPartitions(partitions ...history.Partition) {
 	if !t.Version2 {
-		t.request(t.addPartitionsRequest(partitions...))
+		t.request(t.coordinator(), t.addPartitionsRequest(partitions...))
 	}
 }
 
 func (t *transaction) addOffsets() {
 	if !t.Version2 {
-		t.request(toCoordinator(t.coordinator(), kmsg.AddOffsetsToTxnRequest{
+		t.request(t.coordinator(), &kmsg.AddOffsetsToTxnRequest{
 			TransactionalID: t.TransactionalID, ProducerID: int64(t.model.ID), ProducerEpoch: int16(t.model.Epoch), Group: Group,
-		}))
+		})
 	}
 }
 
@@ -113,10 +114,10 @@ func (t *transaction) produce(p history.Partition, records int) *transactions.Wr
 	batch := t.BuildBatch(b, record.Options{Producer: identity, Transactional: true}, t.Rand)
 	t.sequences[p] = sequence.Add(batch.Count())
 
-	req := *kafka.ProduceRequest(p, batch, t.Timeout)
+	req := kafka.ProduceRequest(p, batch, t.Timeout)
 	req.TransactionID = new(t.TransactionalID)
 	t.step.Go(func() {
-		resp, code := t.request(toLeader(p, req))
+		resp, code := t.request(kafka.LeaderOf(p), req)
 		// After any error the next sequence is uncertain, so the producer needs a new epoch.
 		t.mustBump = t.mustBump || code != 0
 		switch {
@@ -138,11 +139,11 @@ func (t *transaction) produce(p history.Partition, records int) *transactions.Wr
 func (t *transaction) commitOffset(assignment member.Assignment, p history.Partition, offset record.Offset) (code int16) {
 	metadata := t.Ledger.CommittingOffset(t.model, p, offset)
 	part := kmsg.TxnOffsetCommitRequestTopicPartition{Partition: p.Index, Offset: int64(offset), LeaderEpoch: -1, Metadata: &metadata}
-	_, code = t.request(toCoordinator(kafka.CoordinatorKey{Name: Group}, kmsg.TxnOffsetCommitRequest{
+	_, code = t.request(kafka.CoordinatorOf(Group), &kmsg.TxnOffsetCommitRequest{
 		TransactionalID: t.TransactionalID, ProducerID: int64(t.model.ID), ProducerEpoch: int16(t.model.Epoch),
 		Group: Group, Generation: assignment.Generation, MemberID: assignment.MemberID,
 		Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: p.Topic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{part}}},
-	}))
+	})
 	return code
 }
 
@@ -157,7 +158,7 @@ func (t *transaction) end(commit bool) {
 		ProducerEpoch:   int16(t.model.Epoch),
 		Commit:          commit,
 	}
-	resp, code := t.send(toCoordinator(t.coordinator(), req))
+	resp, code := t.send(t.coordinator(), &req)
 	switch {
 	case code != 0:
 		t.Count("outcome unknown")

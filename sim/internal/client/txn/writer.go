@@ -45,7 +45,7 @@ func (p *producer) write() {
 	// creating. The topic may not exist, so the result is ignored.
 	if !p.Version2 && p.misbehaves(30) {
 		addScratch := t.addPartitionsRequest(history.Partition{Topic: p.ScratchTopic.Name})
-		p.sendWithRetries(addScratch, 1)
+		p.sendWithRetries(p.coordinator(), addScratch, 1)
 	}
 	t.writeTo(partitions)
 }
