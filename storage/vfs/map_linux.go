@@ -3,6 +3,7 @@ package vfs
 import (
 	"errors"
 	"os"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -11,8 +12,8 @@ import (
 const mapChunkBytes = 8 << 20
 
 // Map returns the first size bytes of a file of fsys as a read-only view of the page cache, which is valid until
-// unmap is called or the file is truncated. It loads every page first, so that an unreadable one is an error rather
-// than a signal. After any error the caller should read the file, which reports the cause if there is one.
+// unmap is called or the file is truncated. It fails unless every page is cached, because a read fetches pages faster
+// than page faults do, and reports errors without a signal. After any error the caller should read the file.
 func Map(fsys FS, f File, size int64) (contents []byte, unmap func(), err error) {
 	err = withOSFile(f, func(file *os.File) error {
 		return control(file, func(fd int) (err error) {
@@ -26,8 +27,11 @@ func Map(fsys FS, f File, size int64) (contents []byte, unmap func(), err error)
 	if err != nil {
 		return nil, nil, err
 	}
-	unmap = func() { _ = unix.Munmap(contents) }     // fails only for an invalid range
-	_ = unix.Madvise(contents, unix.MADV_SEQUENTIAL) // a hint for read-ahead
+	unmap = func() { _ = unix.Munmap(contents) } // fails only for an invalid range
+	if cached, total, err := cachedPages(contents); err != nil || cached < total {
+		unmap()
+		return nil, nil, errors.ErrUnsupported
+	}
 	chunks := (len(contents) + mapChunkBytes - 1) / mapChunkBytes
 	err = ForEach(fsys, chunks, chunks, func(i int) error {
 		rest := contents[i*mapChunkBytes:]
@@ -38,4 +42,18 @@ func Map(fsys FS, f File, size int64) (contents []byte, unmap func(), err error)
 		return nil, nil, err
 	}
 	return contents, unmap, nil
+}
+
+// cachedPages counts the pages of a mapping that are in the page cache.
+func cachedPages(mapping []byte) (cached, total int, err error) {
+	pages := make([]byte, (len(mapping)+os.Getpagesize()-1)/os.Getpagesize())
+	_, _, errno := unix.Syscall(unix.SYS_MINCORE,
+		uintptr(unsafe.Pointer(&mapping[0])), uintptr(len(mapping)), uintptr(unsafe.Pointer(&pages[0])))
+	if errno != 0 {
+		return 0, 0, errno
+	}
+	for _, flags := range pages {
+		cached += int(flags & 1)
+	}
+	return cached, len(pages), nil
 }

@@ -3,8 +3,6 @@ package vfs
 import (
 	"errors"
 	"os"
-	"slices"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -42,22 +40,16 @@ func (s *osFS) PrepareOverwrite(name string, evict bool) error {
 // requireUncached returns ErrInUse if the page cache has any page of a file of size bytes.
 func requireUncached(fd int, size int64) error {
 	const windowBytes = 64 << 20 // bounds the address space
-	pageBytes := os.Getpagesize()
-	resident := make([]byte, windowBytes/pageBytes) // mincore sets the low bit of each cached page's byte
 	for pos := int64(0); pos < size; pos += windowBytes {
 		window, err := unix.Mmap(fd, pos, int(min(size-pos, windowBytes)), unix.PROT_READ, unix.MAP_SHARED)
 		if err != nil {
 			return err
 		}
-		_, _, errno := unix.Syscall(unix.SYS_MINCORE,
-			uintptr(unsafe.Pointer(&window[0])), uintptr(len(window)), uintptr(unsafe.Pointer(&resident[0])))
-		pages := resident[:(len(window)+pageBytes-1)/pageBytes]
-		switch err := unix.Munmap(window); {
+		cached, _, err := cachedPages(window)
+		switch err := errors.Join(err, unix.Munmap(window)); {
 		case err != nil:
 			return err
-		case errno != 0:
-			return errno
-		case slices.ContainsFunc(pages, func(flags byte) bool { return flags&1 != 0 }):
+		case cached > 0:
 			return ErrInUse
 		}
 	}
