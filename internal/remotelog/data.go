@@ -223,10 +223,19 @@ func (ix *Index) describes(o Object) bool {
 
 // DecodeChunk verifies the bytes of a chunk, and returns its batches, which share them.
 func DecodeChunk(c Chunk, data []byte) ([]record.Batch, error) {
-	if err := c.Verify(data); err != nil {
-		return nil, err
+	batches, err := cutBatches(c, data)
+	crc := uint32(0)
+	for _, b := range batches {
+		crc = extendChecksum(crc, b)
 	}
-	var batches []record.Batch
+	if err != nil || crc != c.CRC || int64(len(data)) != c.Bytes {
+		return nil, cmp.Or(c.Verify(data), err)
+	}
+	return batches, nil
+}
+
+// cutBatches verifies the CRCs and offsets of a chunk's batches.
+func cutBatches(c Chunk, data []byte) (batches []record.Batch, err error) {
 	next := c.Base
 	for rest := data; len(rest) > 0; {
 		b, after, err := record.Cut(rest)

@@ -88,6 +88,31 @@ func TestEveryChangeIsDetected(t *testing.T) {
 	}
 }
 
+func TestChunkOfLargeBatchesIsVerified(t *testing.T) {
+	var ix Index
+	var data []byte
+	var positions []int
+	for i, size := range []int{minCombinedBytes, 10, 3*minCombinedBytes + 77} {
+		b := record.NewBuilder().Append(0, nil, make([]byte, size)).Build(record.Options{})
+		b.Assign(record.Offset(i), 0)
+		ix.add(b, 1<<20)
+		for pos := range record.HeaderSize {
+			positions = append(positions, len(data)+pos, len(data)+len(b)-1-pos)
+		}
+		data = append(data, b...)
+	}
+	if batches, err := DecodeChunk(ix.Chunks[0], data); len(batches) != 3 {
+		t.Fatalf("got %d batches, %v", len(batches), err)
+	}
+	for _, pos := range positions {
+		data[pos] ^= 1
+		if _, err := DecodeChunk(ix.Chunks[0], data); err == nil {
+			t.Errorf("a change of byte %d is accepted", pos)
+		}
+		data[pos] ^= 1
+	}
+}
+
 func TestRangePrefixCoversItsKeys(t *testing.T) {
 	for first := record.Offset(95); first < 125; first++ {
 		for last := first; last < 125; last++ {
