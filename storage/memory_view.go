@@ -56,7 +56,7 @@ func MemoryView(id LogID, name string, description, data []byte) (View, error) {
 	if r.failed || s.size != int64(len(data)) {
 		return View{}, fmt.Errorf("%s: %w", name, errMalformedOutline)
 	}
-	s.active.file.Store(new(vfs.File(memoryFile{bytes.NewReader(data), name})))
+	s.active.file.Store(new(vfs.File(&memoryFile{data, name})))
 	return View{s}, nil
 }
 
@@ -71,14 +71,20 @@ func (v View) From(start record.Offset) View {
 
 // A memoryFile is the read-only segment of a MemoryView.
 type memoryFile struct {
-	data *bytes.Reader
+	data []byte
 	name string
 }
 
-func (f memoryFile) ReadAt(p []byte, pos int64) (int, error) { return f.data.ReadAt(p, pos) }
-func (f memoryFile) Name() string                            { return f.name }
-func (f memoryFile) Size() (int64, error)                    { return f.data.Size(), nil }
-func (memoryFile) WriteAt([]byte, int64) (int, error)        { return 0, errors.ErrUnsupported }
-func (memoryFile) Truncate(int64) error                      { return errors.ErrUnsupported }
-func (memoryFile) Sync() error                               { return nil }
-func (memoryFile) Close() error                              { return nil }
+// Bytes lets a host send the file without a copy.
+func (f memoryFile) Bytes() []byte { return f.data }
+
+func (f memoryFile) ReadAt(p []byte, pos int64) (int, error) {
+	return bytes.NewReader(f.data).ReadAt(p, pos)
+}
+
+func (f memoryFile) Name() string                     { return f.name }
+func (f memoryFile) Size() (int64, error)             { return int64(len(f.data)), nil }
+func (memoryFile) WriteAt([]byte, int64) (int, error) { return 0, errors.ErrUnsupported }
+func (memoryFile) Truncate(int64) error               { return errors.ErrUnsupported }
+func (memoryFile) Sync() error                        { return nil }
+func (memoryFile) Close() error                       { return nil }

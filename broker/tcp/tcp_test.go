@@ -378,6 +378,13 @@ func fetched(f vfs.File, pos int64, lengths ...int64) wire.Response {
 	return wire.Response{Body: &wire.FetchResponse{Version: 11, Topics: []wire.FetchTopic{topic}}}
 }
 
+type cachedFile struct {
+	vfs.File
+	data []byte
+}
+
+func (f cachedFile) Bytes() []byte { return f.data }
+
 func TestRegionsOfOneFileReachManyConnections(t *testing.T) {
 	const conns, rounds = 8, 4
 	lengths := []int64{3 << 20, 100, 20 << 10, 0, minSendfileBytes - 1, minSendfileBytes, 5}
@@ -389,7 +396,8 @@ func TestRegionsOfOneFileReachManyConnections(t *testing.T) {
 	d := open(t, DefaultConfig(), func(env broker.Env, ev broker.Event) {
 		if r, ok := ev.(broker.Request); ok {
 			pos := int64(r.Correlation)
-			env.Network.Reply(r.Caller, fetched(file, pos, lengths...))
+			files := []vfs.File{file, cachedFile{file, data}}
+			env.Network.Reply(r.Caller, fetched(files[pos%2], pos, lengths...))
 		}
 	})
 	var wg sync.WaitGroup

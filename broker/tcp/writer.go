@@ -121,7 +121,8 @@ func (w *writer) sendFrame() error {
 		head := f.Bytes[pos:h.At] // the bytes between the previous hole and this one
 		pos = h.At
 		// sendfile needs a plain TCP socket, without TLS, and a file of the operating system.
-		if w.conn.tcp == nil || h.Region.Len < minSendfileBytes || !hasDescriptor(h.Region.File) {
+		_, inMemory := h.Region.File.(memoryFile)
+		if w.conn.tcp == nil || h.Region.Len < minSendfileBytes || !inMemory && !hasDescriptor(h.Region.File) {
 			w.gathered = append(w.gathered, head...)
 			if err := w.copyRegion(h.Region); err != nil {
 				return err
@@ -202,8 +203,14 @@ func (w *writer) writeChunk(p []byte, more bool) error {
 	return err
 }
 
-// sendRegion sends a region with sendfile.
+// A memoryFile is the segment of a storage.MemoryView.
+type memoryFile interface{ Bytes() []byte }
+
+// sendRegion sends a region with sendfile, or straight from memory.
 func (w *writer) sendRegion(r storage.Region) error {
+	if f, ok := r.File.(memoryFile); ok {
+		return w.writeChunks(f.Bytes()[r.Pos:r.Pos+r.Len], false /* more */)
+	}
 	for r.Len > 0 {
 		chunkBytes := min(r.Len, maxChunkBytes)
 		if err := w.extendDeadline(); err != nil {
