@@ -9,8 +9,9 @@ import (
 
 // Client gives access to the store at one URL.
 type Client struct {
-	dir string
-	s3  *s3Client // nil for a directory
+	dir     string
+	cursors dirCursors
+	s3      *s3Client // nil for a directory
 }
 
 // Open returns a client of the store at a URL. It makes no request, so it succeeds during an outage. The bucket or
@@ -35,7 +36,7 @@ func (c *Client) Store(ctx context.Context) objstore.Store {
 // WithContext is like Store, but leaves the connections open for later requests. The caller must close them.
 func (c *Client) WithContext(ctx context.Context) objstore.Store {
 	if c.s3 == nil {
-		return dirStore{ctx: ctx, root: c.dir}
+		return dirStore{ctx: ctx, root: c.dir, cursors: &c.cursors}
 	}
 	return s3Store{ctx: ctx, s3Client: c.s3}
 }

@@ -11,8 +11,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -22,9 +20,10 @@ import (
 // dirStore keeps each object in a file whose path below root is the key. Several processes may share root, for
 // example over NFS.
 type dirStore struct {
-	ctx    context.Context
-	root   string
-	marker string // if set, the key of an object without which requests fail
+	ctx     context.Context
+	root    string
+	marker  string // if set, the key of an object without which requests fail
+	cursors *dirCursors
 }
 
 // RequireMarker implements objstore.RequireMarker. An unmounted store leaves its mount point, an empty directory.
@@ -225,72 +224,6 @@ func (d dirStore) delete(key string) error {
 			return err
 		}
 	}
-}
-
-func (d dirStore) List(prefix, token string) (objstore.Page, error) {
-	if err := cmp.Or(objstore.CheckPrefix(prefix), d.checkMarker()); err != nil {
-		return objstore.Page{}, err
-	}
-	var page objstore.Page
-	if err := errors.Join(d.list("", prefix, token, &page), d.checkRoot()); err != nil {
-		return objstore.Page{}, d.classify("list", prefix, err)
-	}
-	return page, nil
-}
-
-// list adds the objects under dir whose keys start with prefix and follow after, in the order of their keys. dir is
-// empty or ends with a slash. list sets page.Next when the page is full.
-func (d dirStore) list(dir, prefix, after string, page *objstore.Page) error {
-	if err := d.ctx.Err(); err != nil {
-		return err
-	}
-	entries, err := os.ReadDir(d.path(dir))
-	if err != nil && !isMissing(err) {
-		return err
-	}
-	var keys []string // those of directories end with a slash, which sorts them as their objects
-	for _, entry := range entries {
-		key := dir + entry.Name()
-		if objstore.CheckKey(key) != nil {
-			continue
-		}
-		if entry.IsDir() {
-			key += "/"
-		}
-		isAncestorOf := func(other string) bool { return entry.IsDir() && strings.HasPrefix(other, key) }
-		mayMatch := strings.HasPrefix(key, prefix) || isAncestorOf(prefix)
-		mayFollow := key > after || isAncestorOf(after)
-		if mayMatch && mayFollow {
-			keys = append(keys, key)
-		}
-	}
-	slices.Sort(keys)
-	for _, key := range keys {
-		if strings.HasSuffix(key, "/") {
-			err = d.list(key, prefix, after, page)
-		} else {
-			err = d.listFile(key, page)
-		}
-		if err != nil || page.Next != "" {
-			return err
-		}
-	}
-	return nil
-}
-
-func (d dirStore) listFile(key string, page *objstore.Page) error {
-	info, err := os.Stat(d.path(key))
-	if isMissing(err) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	page.Objects = append(page.Objects, objstore.Object{Key: key, Size: info.Size()})
-	if len(page.Objects) == objstore.MaxPageObjects {
-		page.Next = key
-	}
-	return nil
 }
 
 func isMissing(err error) bool {

@@ -79,3 +79,35 @@ func TestDirectoriesInheritGroupAccess(t *testing.T) {
 		}
 	}
 }
+
+func TestListingReadsADirectoryOnce(t *testing.T) {
+	s := dirStore{ctx: t.Context(), root: t.TempDir(), cursors: new(dirCursors)}
+	create := func(key string) {
+		if err := os.WriteFile(s.path(key), nil, 0o640); err != nil {
+			t.Fatal(err)
+		}
+	}
+	wantPage := func(token string, objects int) (next string) {
+		t.Helper()
+		page, err := s.List("", token)
+		if err != nil || len(page.Objects) != objects {
+			t.Fatalf("got %d objects, want %d: %v", len(page.Objects), objects, err)
+		}
+		return page.Next
+	}
+	for i := range objstore.MaxPageObjects + 1 {
+		create(fmt.Sprint(i))
+	}
+	older := wantPage("", objstore.MaxPageObjects)
+	create("late")
+	newer := wantPage("", objstore.MaxPageObjects)
+	wantPage(newer, 2)
+	wantPage(older, 1)
+	wantPage(older, 2) // a repeated request has no cursor
+	for range maxDirCursors + 1 {
+		wantPage("", objstore.MaxPageObjects)
+	}
+	if n := len(s.cursors.saved); n != maxDirCursors {
+		t.Errorf("%d abandoned cursors are kept", n)
+	}
+}
