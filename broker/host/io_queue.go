@@ -270,6 +270,13 @@ func (s *ioQueues) run(dir job.Dir, jobs []job.Job) (results []job.Result, pause
 	return results, s.pacers[dir].Pause(&results[0], now-start, now)
 }
 
+// delay returns the pause after a step of background work that is not a job.
+func (s *ioQueues) delay(dir job.Dir, moved int64, took time.Duration) time.Duration {
+	s.pacerMu.Lock()
+	defer s.pacerMu.Unlock()
+	return s.pacers[dir].Delay(moved, took, time.Since(s.started))
+}
+
 // postResults posts the results of a directory's jobs to the event loop.
 func (s *ioQueues) postResults(dir job.Dir, results []job.Result) {
 	if len(results) == 0 {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/storage/job"
 )
 
 // objectTasks runs each object store task on a goroutine of its own, apart from the disk's I/O queues. The node
@@ -14,13 +15,14 @@ import (
 type objectTasks struct {
 	host    *Host
 	store   objstore.Store
+	ctx     context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
 
 func newObjectTasks(h *Host) *objectTasks {
 	ctx, cancel := context.WithCancel(context.Background())
-	o := &objectTasks{host: h, cancel: cancel}
+	o := &objectTasks{host: h, ctx: ctx, cancel: cancel}
 	if h.cfg.Objects != nil {
 		o.store = h.cfg.Objects(ctx)
 	}
@@ -31,8 +33,23 @@ func newObjectTasks(h *Host) *objectTasks {
 func (o *objectTasks) Start(id objstore.TaskID, task objstore.Task) {
 	o.running.Go(func() {
 		defer o.host.recoverCrash("object store task")
-		o.host.Post(broker.ObjectDone{Result: objstore.Run(o.store, id, task)})
+		o.host.Post(broker.ObjectDone{Result: objstore.Run(o.store, id, objstore.WithYield(task, o.newYield()))})
 	})
+}
+
+// taskStep is how long a background task works between pauses.
+const taskStep = time.Millisecond
+
+// newYield returns the function that pauses one task for as long as the directory's job.Pacer asks.
+func (o *objectTasks) newYield() objstore.YieldFunc {
+	stepStart, moved := time.Now(), int64(0)
+	return func(dir int, bytes int64) {
+		moved += bytes
+		if took := time.Since(stepStart); took >= taskStep && o.ctx.Err() == nil {
+			time.Sleep(o.host.io.delay(job.Dir(dir), moved, took))
+			stepStart, moved = time.Now(), 0
+		}
+	}
 }
 
 // objectStopTimeout is how long a stopped host waits for cancelled tasks. One that is blocked on a network file

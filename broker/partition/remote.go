@@ -115,6 +115,7 @@ func (t *Table) replicaLog(p *local.Partition) tier.LocalLog {
 	return tier.LocalLog{
 		Log:       p.CleanupLog(),
 		View:      p.View,
+		Dir:       int(p.Dir),
 		Start:     max(p.Replica.LogStart(), t.deletions.startJobs[p].to), // counts the deletions in flight
 		Aborted:   p.Producers.Aborted(),
 		Producers: p.Producers.SnapshotBelow,

@@ -17,6 +17,18 @@ type Task interface {
 	fmt.Stringer
 }
 
+// A YieldFunc reports that a background task has processed more bytes of a log in the data directory with the index dir.
+// It may block, to leave the machine to that directory's appends.
+type YieldFunc func(dir int, bytes int64)
+
+// WithYield returns a task that calls yield as it proceeds, if task is background work. Otherwise it returns task.
+func WithYield(task Task, yield YieldFunc) Task {
+	if t, ok := task.(interface{ WithYield(YieldFunc) Task }); ok {
+		return t.WithYield(yield)
+	}
+	return task
+}
+
 // Class is a kind of task. Each has its own limits, so that uploads never delay a consumer.
 type Class uint8
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"log/slog"
+	"math"
 	"slices"
 	"time"
 
@@ -53,6 +54,11 @@ type leader struct {
 	// uploading and writingManifest are the nonces of the running tasks that add to uploaded and that write a manifest, or 0.
 	uploading, writingManifest uint64
 
+	// leastLagBytes is the least that has remained to be uploaded at the start of an upload.
+	leastLagBytes int64
+	// expiring has, by level, the last manifest that retention has read.
+	expiring map[uint8]loadedManifest
+
 	// err is why the last upload failed. It is not set for a failure of the whole store.
 	err error
 	// corruption is the last failure to read one of the objects.
@@ -75,7 +81,7 @@ type leader struct {
 }
 
 func newLeader(m *Manager, id storage.LogID, epoch record.LeaderEpoch) *leader {
-	return &leader{m: m, id: id, epoch: epoch, wakeAt: clock.Never, repair: repair{at: clock.Never}}
+	return &leader{m: m, id: id, epoch: epoch, leastLagBytes: math.MaxInt64, wakeAt: clock.Never, repair: repair{at: clock.Never}}
 }
 
 func (l *leader) partition() remotelog.Partition { return remotelog.Partition(l.id) }

@@ -38,6 +38,8 @@ import (
 type LocalLog struct {
 	cleanup.Log
 	View storage.View
+	// Dir is the index of its data directory.
+	Dir int
 	// Start is the offset below which local records are deleted, or are about to be.
 	Start record.Offset
 	// FollowerStart is the greatest local start offset of a follower.

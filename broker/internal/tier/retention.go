@@ -72,7 +72,7 @@ func (l *leader) expiredObjects(objects []remotelog.Object, newerBytes int64, cf
 		if o.Level == 0 || !mayHaveExpired {
 			return start
 		}
-		children, err := l.m.Reader.children(l.id, o)
+		children, err := l.expiringChildren(o)
 		if err != nil {
 			return start
 		}
@@ -83,6 +83,29 @@ func (l *leader) expiredObjects(objects []remotelog.Object, newerBytes int64, cf
 		}
 	}
 	return start
+}
+
+type loadedManifest struct {
+	id       remotelog.ID
+	children []remotelog.Object
+}
+
+// expiringChildren returns the objects of a manifest on the path to the log start offset. The leader keeps that path,
+// which is about as large as its metadata. In the cache, the paths of many partitions would evict each other before any
+// is complete.
+func (l *leader) expiringChildren(o remotelog.Object) ([]remotelog.Object, error) {
+	if kept := l.expiring[o.Level]; kept.id == o.ID {
+		return kept.children, nil
+	}
+	children, err := l.m.Reader.children(l.id, o)
+	if err != nil {
+		return nil, err
+	}
+	if l.expiring == nil {
+		l.expiring = map[uint8]loadedManifest{}
+	}
+	l.expiring[o.Level] = loadedManifest{o.ID, children}
+	return children, nil
 }
 
 // localRetention returns the local log with the local retention as its policy.

@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -153,6 +155,64 @@ func TestSequentialReaderWaitsOnlyOnce(t *testing.T) {
 		}
 		h.settle()
 	}
+}
+
+// A cache of one entry stands for one that is shared by very many partitions.
+func TestRetentionProceedsWhileManifestsAreEvicted(t *testing.T) {
+	h := newHarness(t, metadata.Config{Name: "remote.log.index.file.cache.total.size.bytes", Value: "1"})
+	h.manager.Reader.indexes.minEntries = 1
+	h.append(100)
+	h.settle()
+	h.setConfig("retention.bytes", "6500")
+	for loads := 0; len(h.commit) == 0; loads++ {
+		if loads > int(h.remote().Objects[0].Level) {
+			t.Fatalf("nothing has expired after %d loads", loads)
+		}
+		if h.flush(); len(h.tasks) > 0 {
+			h.runTask(0)
+		}
+	}
+	h.settle()
+	loaded := h.manager.Stats().LoadedBytes
+	if h.advance(5 * time.Second); h.remote().Start == 0 || h.manager.Stats().LoadedBytes != loaded {
+		t.Errorf("%v, and %d bytes were loaded while idle", h.remote(), h.manager.Stats().LoadedBytes-loaded)
+	}
+}
+
+func TestUploadsYieldUnlessTheyFallBehind(t *testing.T) {
+	const segmentBytes, segmentBatches = 1 << 20, 4
+	h := newHarness(t, metadata.Config{Name: "pawl.remote.object.bytes", Value: "2000000"})
+	h.setConfig("segment.bytes", "1048576")
+	h.setConfig("local.retention.bytes", "-1")
+	h.settle()
+	for i, step := range []struct {
+		newSegments      int
+		spaceLow, yields bool
+	}{
+		{newSegments: 4, yields: true}, // a backlog
+		{newSegments: 1, yields: true},
+		{newSegments: 3},
+		{},
+		{yields: true},
+		{spaceLow: true},
+	} {
+		for range step.newSegments * segmentBatches {
+			b := record.NewBuilder().Append(h.at().Cluster, nil, make([]byte, segmentBytes/segmentBatches)).Build(record.Options{})
+			b.Assign(h.view.End(), 0)
+			result := h.disk.Commit([]storage.Write{{Log: testLog, Batches: []record.Batch{b}, SegmentBytes: segmentBytes}})[0]
+			h.must(result.Err)
+			h.view, h.batches = result.View, append(h.batches, b)
+		}
+		h.spaceLow = step.spaceLow
+		h.manager.Check(testLog)
+		h.flush()
+		yields := 0
+		h.tasks[0] = objstore.WithYield(h.tasks[0], func(int, int64) { yields++ }).(Task)
+		if h.runTask(0); (yields > segmentBatches) != step.yields {
+			t.Errorf("upload %d has yielded %d times", i, yields)
+		}
+	}
+	h.checkSettled(0)
 }
 
 func TestLongestChainAvoidsDeadEnds(t *testing.T) {

@@ -149,10 +149,16 @@ func (u *uploader) start(l *leader, local LocalLog, next upload) {
 		m.submit(newAdoptTask(l, id, local))
 		return
 	}
+	// An upload yields to appends, unless the disk is filling up or the lag has grown by more than the segment that
+	// each roll adds.
+	lagBytes := UploadLagBytes(local.View, next.from)
+	l.leastLagBytes = min(l.leastLagBytes, lagBytes)
+	urgent := local.SpaceLow || lagBytes-l.leastLagBytes > local.Config.SegmentBytes
 	task := &uploadTask{
 		leader: l, partition: l.partition(), id: id, view: local.View, from: next.from, limit: next.limit,
 		maxBytes: min(m.settings.objectBytes, next.segment.Bytes), chunkBytes: m.settings.chunkBytes,
 		aborted: local.Aborted, producers: local.Producers(next.limit), appendTime: next.segment.Newest,
+		dir: local.Dir, urgent: urgent,
 	}
 	u.limit.charge(task.maxBytes, m.at.Now)
 	// The active segment is uploaded at most once per interval. It may take several objects, so the interval starts

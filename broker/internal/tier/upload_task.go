@@ -30,6 +30,28 @@ type uploadTask struct {
 	aborted              storage.AbortIndex
 	producers            []byte // the producer state at limit
 	appendTime           record.Timestamp
+
+	dir    int
+	urgent bool
+	yield  objstore.YieldFunc // nil if the task runs at full speed
+}
+
+// readStepBytes is how much an upload reads between two calls of yield.
+const readStepBytes = 512 << 10
+
+// WithYield implements objstore.WithYield.
+func (t *uploadTask) WithYield(yield objstore.YieldFunc) objstore.Task {
+	paced := *t
+	if !t.urgent {
+		paced.yield = yield
+	}
+	return &paced
+}
+
+func (t *uploadTask) processed(bytes int64) {
+	if t.yield != nil {
+		t.yield(t.dir, bytes)
+	}
 }
 
 func (*uploadTask) Class() objstore.Class { return objstore.Upload }
@@ -45,29 +67,31 @@ func (t *uploadTask) Run(s objstore.Store) (objstore.Output, error) {
 		return objstore.Output{}, err
 	}
 	o, parts := remotelog.EncodeData(t.partition, t.id, data, t.chunkBytes)
-	return objstore.Output{Meta: o.AppendTo(nil)}, putParts(s, t.partition.Key(o.ID), parts)
+	body, size := newPartsReader(parts)
+	return objstore.Output{Meta: o.AppendTo(nil)}, s.Put(t.partition.Key(o.ID), yieldingBody{body, t}, size)
+}
+
+// A yieldingBody paces the hashing and the sending of an object.
+type yieldingBody struct {
+	body io.ReaderAt
+	task *uploadTask
+}
+
+func (b yieldingBody) ReadAt(p []byte, pos int64) (int, error) {
+	n, err := b.body.ReadAt(p, pos)
+	b.task.processed(int64(n))
+	return n, err
 }
 
 // read returns the object's contents: its batches, their aborted transactions, and the producer state at their end.
 func (t *uploadTask) read() (remotelog.Data, error) {
 	d := remotelog.Data{AppendTime: t.appendTime}
-	// Read returns the batches' location in their segment. ReadBatches copies and verifies them.
 	region, err := t.view.Read(t.from, t.limit, t.maxBytes)
 	if err != nil {
 		return d, err
 	}
-	if d.Batches, err = t.view.ReadBatches(t.from, region.Len); err != nil {
+	if d.Batches, err = t.readBatches(region); err != nil {
 		return d, err
-	}
-	// A batch's CRC covers neither its leader epoch nor its base offset. ReadBatches has checked the latter.
-	pos := region.Pos
-	for _, b := range d.Batches {
-		if want := epochOf(t.view.Epochs(), b.NextOffset()-1); b.LeaderEpoch() != want || b.NextOffset() > t.limit {
-			what := fmt.Sprintf("the batch at offset %d has leader epoch %d and ends at %d, want epoch %d and at most %d",
-				b.BaseOffset(), b.LeaderEpoch(), b.NextOffset(), want, t.limit)
-			return d, t.damage(region, pos, what)
-		}
-		pos += int64(len(b))
 	}
 	// A gap batch stands for offsets that compaction has removed. Replicas merge those batches differently, so an
 	// object from an earlier leader may end inside this replica's gap batch. Keep only the rest of the gap.
@@ -88,6 +112,33 @@ func (t *uploadTask) read() (remotelog.Data, error) {
 	return d, err
 }
 
+// readBatches copies and verifies the batches of a region that starts with t.from.
+func (t *uploadTask) readBatches(region storage.Region) (batches []record.Batch, err error) {
+	from, pos, end := t.from, region.Pos, region.Pos+region.Len
+	for len(batches) == 0 || pos < end {
+		step, err := t.view.ReadBatches(from, min(end-pos, readStepBytes))
+		if err != nil {
+			return nil, err
+		}
+		// A batch's CRC covers neither its base offset nor its leader epoch.
+		if len(step) == 0 || len(batches) > 0 && step[0].BaseOffset() != from {
+			return nil, t.damage(region, pos, fmt.Sprintf("no batch starts at offset %d", from))
+		}
+		stepPos := pos
+		for _, b := range step {
+			if want := epochOf(t.view.Epochs(), b.NextOffset()-1); b.LeaderEpoch() != want || b.NextOffset() > t.limit {
+				what := fmt.Sprintf("the batch at offset %d has leader epoch %d and ends at %d, want epoch %d and at most %d",
+					b.BaseOffset(), b.LeaderEpoch(), b.NextOffset(), want, t.limit)
+				return nil, t.damage(region, pos, what)
+			}
+			from, pos = b.NextOffset(), pos+int64(len(b))
+		}
+		batches = append(batches, step...)
+		t.processed(pos - stepPos)
+	}
+	return batches, nil
+}
+
 func (t *uploadTask) damage(region storage.Region, pos int64, what string) error {
 	if region.File == nil { // the first batch extends beyond the limit
 		return fmt.Errorf("log %s: %s", storage.LogID(t.partition), what)
@@ -106,13 +157,17 @@ func epochOf(epochs []storage.EpochStart, offset record.Offset) record.LeaderEpo
 
 // putParts writes the concatenation of parts.
 func putParts(s objstore.Store, key string, parts [][]byte) error {
-	body := partsReader{parts: parts, ends: make([]int64, len(parts))}
-	size := int64(0)
+	body, size := newPartsReader(parts)
+	return s.Put(key, body, size)
+}
+
+func newPartsReader(parts [][]byte) (body partsReader, size int64) {
+	body = partsReader{parts: parts, ends: make([]int64, len(parts))}
 	for i, part := range parts {
 		size += int64(len(part))
 		body.ends[i] = size
 	}
-	return s.Put(key, body, size)
+	return body, size
 }
 
 // A partsReader reads the concatenation of byte slices.

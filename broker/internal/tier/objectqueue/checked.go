@@ -14,6 +14,11 @@ type checkedTask struct {
 	marker string // the key of the cluster's marker
 }
 
+// WithYield implements objstore.WithYield.
+func (t checkedTask) WithYield(yield objstore.YieldFunc) objstore.Task {
+	return checkedTask{objstore.WithYield(t.Task, yield), t.marker}
+}
+
 func (t checkedTask) Run(s objstore.Store) (objstore.Output, error) {
 	checked := checkedStore{objstore.RequireMarker(s, t.marker), t.marker}
 	output, err := t.Task.Run(checked)
