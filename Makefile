@@ -370,8 +370,12 @@ bench-link: ## a cluster link beside MirrorMaker 2, its lag, and the promotion o
 bench-tls: ## the TLS rows of make bench, with their plaintext counterparts, beside Apache Kafka
 	@$(MAKE) --no-print-directory bench KAFKA=1 BENCH="--rows 'raw-1m,fetch-1m,tls-*' --modes synced $(BENCH)"
 
-bench-s3: $(WEED) ## uploads, remote reads, produce p99 and replica moves of a tiered topic on SeaweedFS; needs 2.2 times the partition's size on disk (S3="-partition-mib 1024")
-	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 -v -timeout 2h -tags s3 -run ^TestSpeed$$ ./workloads/internal/systemtest/tiering $(S3))
+bench-s3: $(WEED) ## uploads, remote reads, produce p99 and replica moves of a tiered topic on SeaweedFS; needs 2.2 times the partition's size on disk and 1.7 times in /dev/shm (S3="-partition-mib 1024")
+	@$(call again,env S3_NICE=19 S3_TMPDIR=$(or $(S3_TMPDIR),$(wildcard /dev/shm)) .ci/with-s3 $(WEED) $(GOTEST) -count=1 -v -timeout 2h -tags s3 -run ^TestSpeed$$ ./workloads/internal/systemtest/tiering $(S3))
+
+.PHONY: scale-objects
+scale-objects: ## start, failover, memory and idle CPU with 3,000 and 30,000 objects of a tiered partition; Linux
+	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags scale -run ManyObjects ./workloads/internal/systemtest/tiering $(SCALE))
 
 microbench: ## Go benchmarks, written to bin/bench.txt for benchstat (COUNT=6)
 	@mkdir -p bin
