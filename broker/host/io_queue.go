@@ -270,11 +270,11 @@ func (s *ioQueues) run(dir job.Dir, jobs []job.Job) (results []job.Result, pause
 	return results, s.pacers[dir].Pause(&results[0], now-start, now)
 }
 
-// delay returns the pause after a step of background work that is not a job.
-func (s *ioQueues) delay(dir job.Dir, moved int64, took time.Duration) time.Duration {
+// period is job.Pacer.Period for a step of background work that is not a job.
+func (s *ioQueues) period(dir job.Dir, moved int64, took time.Duration) time.Duration {
 	s.pacerMu.Lock()
 	defer s.pacerMu.Unlock()
-	return s.pacers[dir].Delay(moved, took, time.Since(s.started))
+	return s.pacers[dir].Period(moved, took, time.Since(s.started))
 }
 
 // postResults posts the results of a directory's jobs to the event loop.

@@ -37,8 +37,13 @@ func (o *objectTasks) Start(id objstore.TaskID, task objstore.Task) {
 	})
 }
 
-// taskStep is how long a background task works between pauses.
-const taskStep = time.Millisecond
+const (
+	// taskStep is how long a background task works between pauses.
+	taskStep = time.Millisecond
+	// taskWeight multiplies the time of a step for the pacer, and is the most by which a task is slowed down. No client
+	// waits for an upload, so it gets a smaller share than a consumer.
+	taskWeight = 16
+)
 
 // newYield returns the function that pauses one task for as long as the directory's job.Pacer asks.
 func (o *objectTasks) newYield() objstore.YieldFunc {
@@ -46,7 +51,9 @@ func (o *objectTasks) newYield() objstore.YieldFunc {
 	return func(dir int, bytes int64) {
 		moved += bytes
 		if took := time.Since(stepStart); took >= taskStep && o.ctx.Err() == nil {
-			time.Sleep(o.host.io.delay(job.Dir(dir), moved, took))
+			took = min(took, job.MaxPause) // a longer step has waited for the store
+			period := min(o.host.io.period(job.Dir(dir), moved, taskWeight*took), taskWeight*took)
+			time.Sleep(min(period-took, job.MaxPause))
 			stepStart, moved = time.Now(), 0
 		}
 	}
