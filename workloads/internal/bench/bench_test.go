@@ -72,13 +72,13 @@ func TestSuite(t *testing.T) {
 			}
 			for _, c := range r.contenders(o.systems) {
 				for _, m := range metrics {
-					if f := set.Figure(r.Name, c, m); f.Median <= 0 {
+					if f := set.Figure(r.Name, c, m); f.Median <= 0 && (c.System != results.Disk || m == r.Throughput) {
 						t.Errorf("%s, %s: %s is %+v", r.Name, c, m, f)
 					}
 				}
 			}
 		}
-		if len(set.Runs[0].DiskWrite) == 0 {
+		if set.Ratio("bulk", results.Defaults, results.Disk, results.MBPerSecond).Rounds == 0 {
 			t.Error("the disk was not measured")
 		}
 	})
@@ -148,6 +148,21 @@ func TestLateRecordsKeepTheirDueTimes(t *testing.T) {
 	s.send(t.Context(), 5, func(i int) { due = append(due, s.dueTime(i).Sub(s.start)/time.Millisecond) })
 	if want := []time.Duration{0, 0, 1, 1, 2}; !slices.Equal(due, want) {
 		t.Errorf("due after %d ms, want %d", due, want)
+	}
+}
+
+func TestRoundsEndOnceTheRatioIsPrecise(t *testing.T) {
+	r := newRow("r", "", nil)
+	cells := map[results.Contender][]results.Cell{}
+	// The machine's speed varies threefold, and the ratio by 5%.
+	for round, rates := range [][2]float64{{95, 100}, {315, 300}, {200, 200}, {100, 100}} {
+		for i, system := range []results.System{results.Pawl, results.Kafka} {
+			c := results.Defaults.Contender(system)
+			cells[c] = append(cells[c], results.Cell{Round: round, Sample: results.Sample{results.MBPerSecond: rates[i]}})
+		}
+		if got, want := isDecided(r, cells), round == 3; got != want {
+			t.Errorf("decided after %d rounds: %t", round+1, got)
+		}
 	}
 }
 

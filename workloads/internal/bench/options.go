@@ -26,6 +26,16 @@ import (
 // presets give values to the flags that the user does not set.
 var presets = map[string]map[string]string{
 	"short": {},
+	"headline": {
+		"rows":            "latency,latency-256,single,bulk,raw-1m,raw-lz4,cold-1m,catch-up,java-produce,java-consume,sustained,keyed-16k,keyed-1m,bulk-r3",
+		"modes":           "defaults",
+		"rounds":          "4",
+		"slow-rounds":     "4",
+		"baseline-rounds": "4",
+		"max-rounds":      "16",
+		"duration":        "3s",
+		"data-mib":        "2048",
+	},
 	"full": {
 		"modes":              "synced,unsynced,defaults",
 		"rounds":             "5",
@@ -49,12 +59,12 @@ type options struct {
 	preset                           string
 	rowNames, modeNames, systemNames []string
 
-	rounds, slowRounds, baselineRounds           int
-	duration, latencyDuration, sustainedDuration time.Duration
-	jvmWarmup, timeout                           time.Duration
-	dataMiB, retentionMiB                        int64
-	rate                                         int
-	measureDisk                                  bool
+	rounds, slowRounds, baselineRounds, maxRounds int
+	duration, latencyDuration, sustainedDuration  time.Duration
+	jvmWarmup, timeout                            time.Duration
+	dataMiB, retentionMiB                         int64
+	rate                                          int
+	measureDisk                                   bool
 
 	// Set by resolve.
 	rows    []row
@@ -70,11 +80,12 @@ func (o *options) register(f *pflag.FlagSet) {
 	f.StringVar(&o.dir, "dir", "/var/tmp", "parent of the data directories, on the disk to measure")
 	f.StringVar(&o.out, "out", "bench.jsonl", "result file, which is overwritten")
 	f.StringVar(&o.profileDir, "profile-dir", "", "directory for a CPU profile of pawl's first node in each cell; profiling slows pawl")
-	f.StringVar(&o.preset, "preset", "short", "short, or full: all modes, with more and longer rounds")
+	f.StringVar(&o.preset, "preset", "short", "short; headline: the main rows, to within 10%; or full: all modes, with longer rounds")
 	f.StringSliceVar(&o.rowNames, "rows", []string{"*"}, "rows by name or pattern; a leading - excludes, as in '*,-*-r3'")
 	f.StringSliceVar(&o.modeNames, "modes", nil, "modes of the rows that write: synced, unsynced, defaults (default each row's own)")
 	f.StringSliceVar(&o.systemNames, "systems", nil, "pawl, baseline, kafka, null (default all that are available)")
 	f.IntVar(&o.rounds, "rounds", 3, "rounds of each row; the median is reported")
+	f.IntVar(&o.maxRounds, "max-rounds", 0, "repeat a row up to this many rounds, until its ratio to Kafka is known to within 10%")
 	f.IntVar(&o.slowRounds, "slow-rounds", 1, "rounds of the sustained rows and of those with Kafka's tools")
 	f.IntVar(&o.baselineRounds, "baseline-rounds", 2,
 		"the baseline takes part in only this many of the last rounds; --rounds changes the default")
@@ -86,18 +97,18 @@ func (o *options) register(f *pflag.FlagSet) {
 	f.DurationVar(&o.jvmWarmup, "jvm-warmup", 20*time.Second,
 		"load on a new Kafka cluster before the first row; 0 also omits the warm-up round of each row")
 	f.DurationVar(&o.timeout, "timeout", 3*time.Minute, "limit for one cell, with its preparation")
-	f.Int64Var(&o.dataMiB, "data-mib", 512, "size of the topics that are read, and of the disk measurement")
+	f.Int64Var(&o.dataMiB, "data-mib", 512, "size of the topics that are read")
 	f.Int64Var(&o.retentionMiB, "retention-mib", 0,
 		"retention size of a sustained row, over all replicas (default the kernel's limit on dirty pages)")
 	f.IntVar(&o.rate, "rate", 5000, "records per second of live traffic beside background work; the latency rows offer a multiple")
-	f.BoolVar(&o.measureDisk, "disk", true, "measure the disk's limits first")
+	f.BoolVar(&o.measureDisk, "disk", true, "measure the disk's limit in the same turns")
 }
 
 // resolve applies the preset, validates the flags, and selects the rows and systems.
 func (o *options) resolve(f *pflag.FlagSet) error {
 	preset, ok := presets[o.preset]
 	if !ok {
-		return fmt.Errorf("--preset %s: want short or full", o.preset)
+		return fmt.Errorf("--preset %s: want short, headline or full", o.preset)
 	}
 	for name, value := range preset {
 		if !f.Changed(name) {
@@ -148,7 +159,7 @@ func (o *options) selectSystems() error {
 	for _, name := range o.systemNames {
 		isAvailable, known := available[results.System(name)]
 		if !known {
-			return fmt.Errorf("--systems %s: want one of %v", name, results.Systems)
+			return fmt.Errorf("--systems %s: want pawl, baseline, kafka or null", name)
 		}
 		if !isAvailable {
 			return fmt.Errorf("--systems %s needs --%[1]s", name)
@@ -161,6 +172,9 @@ func (o *options) selectSystems() error {
 			}
 			o.systems = append(o.systems, s)
 		}
+	}
+	if o.measureDisk {
+		o.systems = append(o.systems, results.Disk)
 	}
 	return nil
 }

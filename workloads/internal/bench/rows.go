@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/pawlbroker/pawl/workloads/internal/bench/disk"
 	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
 )
 
@@ -33,6 +34,8 @@ type row struct {
 	// fill, if set, writes the data that every round reads.
 	fill  func(ctx context.Context, t *topic) error
 	drive driver
+	// diskLoad, if set, is the plain I/O that shows the disk's limit for this workload.
+	diskLoad *disk.Load
 
 	readOnly  bool // durability does not affect it, so it has one mode
 	withNull  bool // the null broker takes part
@@ -48,7 +51,7 @@ func (r row) keepsTopic() bool { return r.fill != nil || r.partitions >= 256 }
 func (r row) contenders(systems []results.System) (all []results.Contender) {
 	for _, mode := range r.Modes {
 		for _, system := range systems {
-			if system == results.Null && !r.withNull {
+			if system == results.Null && !r.withNull || system == results.Disk && (r.diskLoad == nil || mode == results.Unsynced) {
 				continue
 			}
 			if c := mode.Contender(system); !slices.Contains(all, c) {
@@ -60,8 +63,7 @@ func (r row) contenders(systems []results.System) (all []results.Contender) {
 }
 
 // option changes a row from the default: one node, 8 partitions, results.Defaults as the only mode, and
-// throughput in MB/s. writeBound and readBound select the limit of the disk that the throughput is
-// compared with. inRecords and inTransactions select its unit.
+// throughput in MB/s. inRecords and inTransactions select its unit.
 type option func(*row)
 
 func allModes(r *row)       { r.Modes = results.Modes }
@@ -70,11 +72,16 @@ func withNull(r *row)       { r.withNull = true }
 func slow(r *row)           { r.slow = true }
 func javaTool(r *row)       { r.slow, r.needsJava = true, true }
 func overTLS(r *row)        { r.tls = true }
-func writeBound(r *row)     { r.DiskLimit = results.WriteLimit }
-func readBound(r *row)      { r.DiskLimit = results.ReadLimit }
 func noThroughput(r *row)   { r.Throughput = "" }
 func inRecords(r *row)      { r.Throughput = results.RecordsPerSecond }
 func inTransactions(r *row) { r.Throughput = results.TransactionsPerSecond }
+
+// These select the disk's limit. For synced writes it depends on the bytes that a workload has in flight: the 32 MiB of a
+// producer's buffer, at most 4 MiB, or one record.
+func bufferBound(r *row) { r.diskLoad = &disk.Load{Files: 8, BlockBytes: 4 << 20} }
+func writeBound(r *row)  { r.diskLoad = &disk.Load{Files: 4, BlockBytes: 1 << 20} }
+func syncBound(r *row)   { r.diskLoad = &disk.Load{Files: 1, BlockBytes: smallRecordBytes} }
+func readBound(r *row)   { r.diskLoad = &disk.Load{Files: 4, BlockBytes: 1 << 20, Read: true} }
 
 func partitions(n int) option { return func(r *row) { r.partitions = n } }
 
@@ -118,33 +125,36 @@ func partitionsRow(n int) row {
 }
 
 // allRows returns the rows in the order in which they run. Rows with the same number
-// of nodes are adjacent, because they share clusters. Those with many partitions come
+// of nodes are adjacent, because they share clusters. Those with thousands of partitions come
 // last, so that the memory and the freed inodes that they leave affect no other.
 func allRows() []row {
 	// franzProduce takes the batch size in bytes. endToEndLatency takes the factors for --rate and --latency-duration.
 	const keyed, unkeyed = true, false // whether franzProduce gives the records keys
 	var (
 		bulk = newRow("bulk", "franz-go, 1 KiB records, 8 partitions",
-			franzProduce(1_000_000, unkeyed), allModes, writeBound)
+			franzProduce(1_000_000, unkeyed), allModes, bufferBound)
 		keyed16k = newRow("keyed-16k", "franz-go, 1 KiB records keyed over 256 partitions, 16 KiB batches",
-			franzProduce(16<<10, keyed), allModes, writeBound, partitions(256))
+			franzProduce(16<<10, keyed), allModes, bufferBound, partitions(256))
 		keyed1m = newRow("keyed-1m", "franz-go, 1 KiB records keyed over 256 partitions, batches of up to 1 MB",
-			franzProduce(1_000_000, keyed), allModes, writeBound, partitions(256))
-		single  = newRow("single", "franz-go, one record of 100 B at a time", singleProduce, allModes, inRecords, partitions(1))
+			franzProduce(1_000_000, keyed), allModes, bufferBound, partitions(256))
+		single  = newRow("single", "franz-go, one record of 100 B at a time", singleProduce, allModes, syncBound, inRecords, partitions(1))
 		latency = newRow("latency", "franz-go producer and consumer, 1 KiB records at four times --rate",
 			endToEndLatency(4, 3), allModes, noThroughput)
 		sustained = newRow("sustained", "raw-1m with retention deleting segments", sustainedProduce(bulkLoad), slow, writeBound)
 		pipelined = newRow("sustained-deep", "sustained, with 5 requests in flight on each connection",
-			sustainedProduce(pipelinedLoad), slow, writeBound)
+			sustainedProduce(pipelinedLoad), slow, bufferBound)
 	)
 	return []row{
-		bulk, single,
+		// Latency comes first. After a row has freed gigabytes, a virtual machine may stall its disk while it returns them.
+		latency,
+		newRow("latency-256", "latency over 256 partitions, for three times as long",
+			endToEndLatency(4, 9), slow, noThroughput, partitions(256)),
+		single, bulk,
 		newRow("raw-1m", "raw produce, 1 MB batches, 4 connections", rawProduce(bulkLoad), allModes, withNull, writeBound),
 		newRow("raw-lz4", "raw produce, LZ4 batches of 1 MB before compression, 4 connections", rawProduce(lz4Load), allModes),
 		newRow("raw-zstd", "raw-lz4 with zstd", rawProduce(zstdLoad), allModes),
 		newRow("raw-small", "raw produce, one record of 100 B per request, 64 connections with 4 requests each",
 			rawProduce(smallLoad), allModes, withNull, inRecords),
-		latency,
 		newRow("fetch-16k", "raw fetch from the page cache, 16 KiB batches, 4 partitions",
 			cachedFetch, readOnly, withNull, partitions(4), prefilled(smallBatchRecords, 2)),
 		newRow("fetch-1m", "raw fetch from the page cache, 1 MB batches, 4 partitions",
@@ -165,15 +175,13 @@ func allRows() []row {
 		newRow("txn-small", "franz-go, 16 producers, transactions of two 100 B records",
 			smallTransactions, syncedMode, inTransactions, partitions(2)),
 		newRow("txn-bulk", "franz-go, one producer, 1 KiB records, a commit every 100 ms",
-			bulkTransactions, syncedMode, writeBound),
-		newRow("java-produce", "kafka-producer-perf-test, 1 KiB records, 8 partitions", producerPerf, javaTool),
+			bulkTransactions, syncedMode, bufferBound),
+		newRow("java-produce", "kafka-producer-perf-test, 1 KiB records, 8 partitions", producerPerf, javaTool, writeBound),
 		newRow("java-consume", "kafka-consumer-perf-test, 1 KiB records, 8 partitions",
 			consumerPerf, javaTool, readOnly, prefilled(smallBatchRecords, 1)),
 		newRow("java-latency", "kafka-e2e-latency, one record of 1 KiB at a time",
 			javaLatency, javaTool, noThroughput, partitions(1)),
 		sustained, pipelined, keyed16k, keyed1m,
-		newRow("latency-256", "latency over 256 partitions, for three times as long",
-			endToEndLatency(4, 9), slow, noThroughput, partitions(256)),
 		partitionsRow(1), partitionsRow(1000), partitionsRow(10000),
 		// These come last, because Kafka's JVM is cold after them.
 		newRow("cold-restart", "one pass of cold-16k after kill -9",

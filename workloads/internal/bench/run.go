@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -74,12 +75,6 @@ func run(ctx context.Context, o *options, progress io.Writer) (err error) {
 		Command: strings.Join(append([]string{"bench"}, os.Args[1:]...), " "),
 		Machine: describeMachine(),
 	}
-	if o.measureDisk {
-		if header.DiskWrite, header.DiskRead, err = disk.Limits(ctx, s.workDir, o.dataMiB<<20); err != nil {
-			return err
-		}
-		s.logf("disk limit: write %.0f MB/s, cold read %.0f MB/s", results.MaxRate(header.DiskWrite), results.MaxRate(header.DiskRead))
-	}
 	if err := s.resultEncoder.Encode(results.Entry{Run: &header}); err != nil {
 		return err
 	}
@@ -114,13 +109,14 @@ func (s *suite) runRow(ctx context.Context, r row) error {
 	if r.slow {
 		rounds = s.slowRounds
 	}
-	for round := range rounds {
+	cells := map[results.Contender][]results.Cell{}
+	for round := 0; round < rounds || round < s.maxRounds && !isDecided(r, cells); round++ {
 		for i := range contenders {
 			c := contenders[(i+round)%len(contenders)]
-			// A contender that has failed gets no more rounds. The baseline, another build of pawl to compare with,
-			// runs only in the last ones.
-			baselineSkips := c.System == results.Baseline && round < rounds-s.baselineRounds
-			if failed[c] || baselineSkips {
+			// The baseline runs only in the last of the regular rounds, and only pawl and Kafka in the extra ones.
+			skips := c.System == results.Baseline && round < rounds-s.baselineRounds ||
+				round >= rounds && c.System != results.Pawl && c.System != results.Kafka
+			if failed[c] || skips {
 				continue
 			}
 			start := time.Now()
@@ -146,6 +142,7 @@ func (s *suite) runRow(ctx context.Context, r row) error {
 				cell.Sample = nil
 				cell.Error = err.Error()
 			}
+			cells[c] = append(cells[c], cell)
 			s.logf("%-18s %-17s round %d: %s", r.Name, c, cell.Round, summarize(r, cell))
 			if err := s.resultEncoder.Encode(results.Entry{Cell: &cell}); err != nil {
 				return err
@@ -155,8 +152,35 @@ func (s *suite) runRow(ctx context.Context, r row) error {
 	return nil
 }
 
+// maxMargin is the precision at which a row needs no extra rounds.
+const maxMargin = 0.10
+
+// isDecided reports whether each of the row's ratios to Kafka is precise enough. For latency that is the median, since
+// the tails vary severalfold.
+func isDecided(r row, cells map[results.Contender][]results.Cell) bool {
+	return !slices.ContainsFunc(r.Modes, func(mode results.Mode) bool {
+		ratio := results.Compare(cells[mode.Contender(results.Pawl)], cells[mode.Contender(results.Kafka)], cmp.Or(r.Throughput, results.P50))
+		return ratio.Rounds > 0 && ratio.Margin > maxMargin
+	})
+}
+
+// measureDiskLimit runs the row's load on the bare disk. The replicas of a row share that rate.
+func (s *suite) measureDiskLimit(ctx context.Context, r row) (results.Sample, error) {
+	if err := s.awaitIdle(ctx); err != nil {
+		return nil, err
+	}
+	rate, err := r.diskLoad.Measure(ctx, s.workDir, s.duration/2, s.dataMiB<<20/4)
+	if r.Throughput == results.MBPerSecond {
+		rate *= float64(r.diskLoad.BlockBytes) / 1e6
+	}
+	return results.Sample{r.Throughput: rate / float64(r.Nodes)}, err
+}
+
 // runCell measures one round of one contender.
 func (s *suite) runCell(ctx context.Context, r row, c results.Contender, round int, isLastRound bool) (results.Sample, error) {
+	if c.System == results.Disk {
+		return s.measureDiskLimit(ctx, r)
+	}
 	d, err := s.ensureDeployment(ctx, r, c)
 	if err != nil {
 		return nil, err

@@ -30,14 +30,19 @@ var modeStyles = []struct {
 // brokers sync a write before they acknowledge it.
 func drawThroughput(set *results.Set, out string) error {
 	var names []string
+	var intervals []plot.Plotter
 	points := make([]plotter.XYs, len(modeStyles))
 	for _, row := range slices.Backward(set.Rows) {
 		measured := false
 		for i, style := range modeStyles {
-			pawl := set.Figure(row.Name, style.mode.Contender(results.Pawl), row.Throughput)
-			kafka := set.Figure(row.Name, style.mode.Contender(results.Kafka), row.Throughput)
-			if slices.Contains(row.Modes, style.mode) && pawl.Median > 0 && kafka.Median > 0 {
-				points[i] = append(points[i], plotter.XY{X: pawl.Median / kafka.Median, Y: float64(len(names))})
+			ratio := set.Ratio(row.Name, style.mode, results.Kafka, row.Throughput)
+			if slices.Contains(row.Modes, style.mode) && ratio.Rounds > 0 {
+				y := float64(len(names))
+				points[i] = append(points[i], plotter.XY{X: ratio.Mean, Y: y})
+				if ratio.Margin < 1 {
+					interval := plotter.XYs{{X: ratio.Mean * (1 - ratio.Margin), Y: y}, {X: ratio.Mean * (1 + ratio.Margin), Y: y}}
+					intervals = append(intervals, &plotter.Line{XYs: interval, LineStyle: draw.LineStyle{Color: style.color, Width: 1}})
+				}
 				measured = true
 			}
 		}
@@ -53,7 +58,7 @@ func drawThroughput(set *results.Set, out string) error {
 	p.X.Label.Text = "throughput of pawl / throughput of Kafka"
 	p.X.Scale = plot.LogScale{}
 	var ticks plot.ConstantTicks
-	for _, ratio := range []float64{0.2, 0.5, 1, 2, 5, 10, 20} {
+	for _, ratio := range []float64{0.2, 0.5, 0.75, 1, 1.5, 2, 5, 10, 20} {
 		ticks = append(ticks, plot.Tick{Value: ratio, Label: fmt.Sprint(ratio)})
 	}
 	p.X.Tick.Marker = ticks
@@ -65,7 +70,11 @@ func drawThroughput(set *results.Set, out string) error {
 		return err
 	}
 	p.Add(grid, parity)
+	p.Add(intervals...)
 	for i, style := range modeStyles {
+		if len(points[i]) == 0 {
+			continue
+		}
 		scatter, err := plotter.NewScatter(points[i])
 		if err != nil {
 			return err

@@ -3,7 +3,6 @@ package results
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -29,7 +28,6 @@ func (s *Set) Markdown() string {
 	}
 	const throughput, latency = true, false // the values of isThroughput in comparisonTable
 	tables := []*table{
-		s.diskTable(),
 		s.comparisonTable("Throughput", throughput, func(r Row) []Metric { return []Metric{r.Throughput} }),
 		s.comparisonTable("End-to-end latency, ms", latency, func(Row) []Metric { return []Metric{P50, P99, P999, P99Alone, MeanRoundTrip} }),
 		s.relativeTable("Throughput / throughput on one partition", func(r Row, c Contender) string {
@@ -67,12 +65,11 @@ func (s *Set) costTable(title string, m Metric) *table {
 }
 
 // comparisonTable returns a table with a line for each workload, mode and metric. Its columns are each
-// system's median and the ratios between them. isThroughput says that higher values are better, and adds
-// the ratio to the disk's limit.
+// system's median and the ratios between them. isThroughput says that higher values are better.
 func (s *Set) comparisonTable(title string, isThroughput bool, metrics func(Row) []Metric) *table {
 	t := &table{title: title, header: []string{
-		"row", "mode", "figure", "pawl", "baseline", "Kafka", "null",
-		"pawl / Kafka", "baseline / Kafka", "pawl / baseline", "pawl / null", "pawl / disk", "spread",
+		"row", "mode", "figure", "pawl", "baseline", "Kafka", "null", "disk",
+		"pawl / Kafka", "pawl / baseline", "pawl / null", "pawl / disk",
 	}}
 	for _, row := range s.Rows {
 		for _, mode := range row.modes() {
@@ -89,15 +86,9 @@ func (s *Set) comparisonTable(title string, isThroughput bool, metrics func(Row)
 				if !measured && !failed {
 					continue
 				}
-				var ofDisk, spread string
-				if isThroughput {
-					ofDisk = ratio(pawl, s.diskLimit(row, mode))
-				}
-				if max(pawl.Rounds, kafka.Rounds) > 1 {
-					spread = fmt.Sprintf("±%.0f %%", 100*max(pawl.Spread, kafka.Spread))
-				}
-				t.add(row.Name, string(mode), metricLabels[m], pawl.String(), baseline.String(), kafka.String(), null.String(),
-					ratioToKafka(pawl, kafka, isThroughput), ratio(baseline, kafka), ratio(pawl, baseline), ratio(pawl, null), ofDisk, spread)
+				to := func(other System) Ratio { return s.Ratio(row.Name, mode, other, m) }
+				t.add(row.Name, string(mode), metricLabels[m], pawl.String(), baseline.String(), kafka.String(), null.String(), figure(Disk).String(),
+					ratioToKafka(to(Kafka), pawl, kafka, isThroughput), to(Baseline).String(), to(Null).String(), to(Disk).String())
 			}
 		}
 	}
@@ -106,10 +97,10 @@ func (s *Set) comparisonTable(title string, isThroughput bool, metrics func(Row)
 
 // ratioToKafka is pawl's ratio to Kafka. It is marked "loses" if pawl is worse by more than the rounding, or
 // failed where Kafka did not.
-func ratioToKafka(pawl, kafka Figure, higherIsBetter bool) string {
-	text := ratio(pawl, kafka)
-	differs := text != "" && text != "1.00"
-	isLower := pawl.Median < kafka.Median
+func ratioToKafka(r Ratio, pawl, kafka Figure, higherIsBetter bool) string {
+	text := r.String()
+	differs := text != "" && !strings.HasPrefix(text, "1.00")
+	isLower := r.Mean < 1
 	isWorse := differs && isLower == higherIsBetter
 	onlyPawlFailed := pawl.Failed && kafka.Rounds > 0
 	if isWorse || onlyPawlFailed {
@@ -118,29 +109,10 @@ func ratioToKafka(pawl, kafka Figure, higherIsBetter bool) string {
 	return text
 }
 
-// diskLimit returns the highest throughput that the disk allows for a row, from the last run that
-// measured the disk. The write rate is divided among the replicas. Unsynced writes have no such limit,
-// and get the zero Figure.
-func (s *Set) diskLimit(row Row, mode Mode) (f Figure) {
-	hasLimit := row.DiskLimit == ReadLimit || (row.DiskLimit == WriteLimit && mode != Unsynced)
-	for _, run := range s.Runs {
-		rates := run.DiskRead
-		copies := 1
-		if row.DiskLimit == WriteLimit {
-			rates = run.DiskWrite
-			copies = row.Nodes
-		}
-		if hasLimit && len(rates) > 0 && copies > 0 {
-			f = Figure{Median: MaxRate(rates) / float64(copies), Rounds: 1}
-		}
-	}
-	return f
-}
-
 // relativeTable returns a table with a line for each workload and mode, and value's result for each
 // system.
 func (s *Set) relativeTable(title string, value func(Row, Contender) string) *table {
-	t := &table{title: title, header: []string{"row", "mode", "pawl", "baseline", "Kafka", "null"}}
+	t := &table{title: title, header: []string{"row", "mode", "pawl", "baseline", "Kafka", "null", "disk"}}
 	for _, row := range s.Rows {
 		for _, mode := range row.modes() {
 			var values []string
@@ -150,19 +122,6 @@ func (s *Set) relativeTable(title string, value func(Row, Contender) string) *ta
 			if slices.ContainsFunc(values, func(v string) bool { return v != "" && v != "failed" }) {
 				t.add(append([]string{row.Name, string(mode)}, values...)...)
 			}
-		}
-	}
-	return t
-}
-
-func (s *Set) diskTable() *table {
-	t := &table{title: "Disk, MB/s", header: []string{"method", "write", "cold read"}}
-	for _, run := range s.Runs {
-		if len(run.DiskWrite) > 0 {
-			t.lines = nil // only the last run that measured the disk is shown
-		}
-		for _, method := range slices.Sorted(maps.Keys(run.DiskWrite)) {
-			t.add(method, fmt.Sprintf("%.0f", run.DiskWrite[method]), fmt.Sprintf("%.0f", run.DiskRead[method]))
 		}
 	}
 	return t

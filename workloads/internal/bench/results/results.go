@@ -25,10 +25,11 @@ const (
 	Baseline System = "baseline" // another build of pawl
 	Kafka    System = "kafka"
 	Null     System = "null" // a minimal server that shows the machine's limit
+	Disk     System = "disk" // plain I/O without a broker
 )
 
 // Systems lists all systems.
-var Systems = []System{Pawl, Baseline, Kafka, Null}
+var Systems = []System{Pawl, Baseline, Kafka, Null, Disk}
 
 // Mode says which systems sync a write before they acknowledge it.
 type Mode string
@@ -103,17 +104,6 @@ type Run struct {
 	Started time.Time `json:"started"`
 	Command string    `json:"command"`
 	Machine string    `json:"machine"`
-	// DiskWrite and DiskRead are MB/s by method.
-	DiskWrite map[string]float64 `json:"disk_write"`
-	DiskRead  map[string]float64 `json:"disk_read"`
-}
-
-// MaxRate returns the highest of the rates of a disk.
-func MaxRate(rates map[string]float64) (best float64) {
-	for _, rate := range rates {
-		best = max(best, rate)
-	}
-	return best
 }
 
 // Row describes a workload.
@@ -124,20 +114,9 @@ type Row struct {
 	Modes       []Mode `json:"modes"`
 	// Throughput is the metric in the throughput table, if any.
 	Throughput Metric `json:"throughput,omitempty"`
-	// DiskLimit is the limit of the disk that can bind the throughput, if any.
-	DiskLimit DiskLimit `json:"disk_limit,omitempty"`
 	// Reference names a row with the same load on one partition.
 	Reference string `json:"reference,omitempty"`
 }
-
-// DiskLimit selects Run.DiskWrite or Run.DiskRead.
-type DiskLimit string
-
-// The limits of a disk.
-const (
-	WriteLimit DiskLimit = "write"
-	ReadLimit  DiskLimit = "read"
-)
 
 // Cell is one round of one contender in one row. It has a sample or an error.
 type Cell struct {
@@ -219,8 +198,7 @@ func (s *Set) addRow(row Row) {
 // Figure summarizes the rounds of one metric.
 type Figure struct {
 	Median float64
-	Spread float64 // half of the range, as a fraction of the median
-	Rounds int     // 0 if the metric was not measured, or a round failed
+	Rounds int // 0 if the metric was not measured, or a round failed
 	Failed bool
 }
 
@@ -241,11 +219,7 @@ func (s *Set) Figure(row string, c Contender, m Metric) Figure {
 		return Figure{}
 	}
 	slices.Sort(values)
-	f := Figure{Median: (values[(n-1)/2] + values[n/2]) / 2, Rounds: n}
-	if f.Median > 0 {
-		f.Spread = (values[n-1] - values[0]) / 2 / f.Median
-	}
-	return f
+	return Figure{Median: (values[(n-1)/2] + values[n/2]) / 2, Rounds: n}
 }
 
 // Failures returns the cells that have an error, in the order of the rows.

@@ -23,8 +23,8 @@ func TestReport(t *testing.T) {
 }
 
 func FuzzReport(f *testing.F) {
-	f.Add([]byte(`{"run":{"disk_write":{"a":1}}}
-{"row":{"name":"r","nodes":1,"modes":["synced"],"throughput":"mb_per_second","disk_limit":"write"}}
+	f.Add([]byte(`{"run":{"command":"bench"}}
+{"row":{"name":"r","nodes":1,"modes":["synced"],"throughput":"mb_per_second"}}
 {"cell":{"row":"r","system":"pawl","synced":true,"sample":{"mb_per_second":1}}}`))
 	f.Fuzz(func(t *testing.T, file []byte) {
 		s := &Set{series: map[seriesKey][]Cell{}}
