@@ -27,14 +27,16 @@ import (
 var presets = map[string]map[string]string{
 	"short": {},
 	"headline": {
-		"rows":            "latency,latency-256,single,bulk,raw-1m,raw-lz4,cold-1m,catch-up,java-produce,java-consume,sustained,keyed-16k,keyed-1m,bulk-r3",
-		"modes":           "defaults",
-		"rounds":          "4",
-		"slow-rounds":     "4",
-		"baseline-rounds": "4",
-		"max-rounds":      "16",
-		"duration":        "3s",
-		"data-mib":        "2048",
+		"rows":               "latency-256,single,bulk,raw-1m,raw-lz4,raw-small,cold-1m,catch-up,java-produce,java-consume,sustained,keyed-16k,keyed-1m,bulk-r3",
+		"modes":              "defaults",
+		"rounds":             "4",
+		"slow-rounds":        "3",
+		"baseline-rounds":    "3",
+		"row-time":           "3m",
+		"duration":           "3s",
+		"latency-duration":   "1s",
+		"sustained-duration": "10s",
+		"data-mib":           "1024",
 	},
 	"full": {
 		"modes":              "synced,unsynced,defaults",
@@ -59,12 +61,12 @@ type options struct {
 	preset                           string
 	rowNames, modeNames, systemNames []string
 
-	rounds, slowRounds, baselineRounds, maxRounds int
-	duration, latencyDuration, sustainedDuration  time.Duration
-	jvmWarmup, timeout                            time.Duration
-	dataMiB, retentionMiB                         int64
-	rate                                          int
-	measureDisk                                   bool
+	rounds, slowRounds, baselineRounds           int
+	duration, latencyDuration, sustainedDuration time.Duration
+	jvmWarmup, timeout, rowTime                  time.Duration
+	dataMiB, retentionMiB                        int64
+	rate                                         int
+	measureDisk                                  bool
 
 	// Set by resolve.
 	rows    []row
@@ -85,7 +87,7 @@ func (o *options) register(f *pflag.FlagSet) {
 	f.StringSliceVar(&o.modeNames, "modes", nil, "modes of the rows that write: synced, unsynced, defaults (default each row's own)")
 	f.StringSliceVar(&o.systemNames, "systems", nil, "pawl, baseline, kafka, null (default all that are available)")
 	f.IntVar(&o.rounds, "rounds", 3, "rounds of each row; the median is reported")
-	f.IntVar(&o.maxRounds, "max-rounds", 0, "repeat a row up to this many rounds, until its ratio to Kafka is known to within 10%")
+	f.DurationVar(&o.rowTime, "row-time", 0, "add rounds to a row for up to this long, until its ratio to Kafka is known to within 10%")
 	f.IntVar(&o.slowRounds, "slow-rounds", 1, "rounds of the sustained rows and of those with Kafka's tools")
 	f.IntVar(&o.baselineRounds, "baseline-rounds", 2,
 		"the baseline takes part in only this many of the last rounds; --rounds changes the default")

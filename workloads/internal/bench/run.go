@@ -110,7 +110,8 @@ func (s *suite) runRow(ctx context.Context, r row) error {
 		rounds = s.slowRounds
 	}
 	cells := map[results.Contender][]results.Cell{}
-	for round := 0; round < rounds || round < s.maxRounds && !isDecided(r, cells); round++ {
+	deadline := time.Now().Add(s.rowTime)
+	for round := 0; round < rounds || time.Now().Before(deadline) && !isDecided(r, cells); round++ {
 		for i := range contenders {
 			c := contenders[(i+round)%len(contenders)]
 			// The baseline runs only in the last of the regular rounds, and only pawl and Kafka in the extra ones.

@@ -54,10 +54,10 @@ func toolResult(records, seconds float64) load.Result {
 	return load.Result{Records: int64(records), Bytes: int64(records) * recordBytes, Elapsed: time.Duration(seconds * float64(time.Second))}
 }
 
-// producerPerf writes half of --data-mib with kafka-producer-perf-test, without throttling.
+// producerPerf writes --data-mib with kafka-producer-perf-test, without throttling.
 func producerPerf(ctx context.Context, t *topic) (results.Sample, error) {
 	s, _, err := t.meterProduce(ctx, func() (load.Result, error) {
-		numbers, err := t.runTool(ctx, "ProducerPerformance", t.options.dataMiB<<20/2/recordBytes, producerSummary,
+		numbers, err := t.runTool(ctx, "ProducerPerformance", t.options.dataMiB<<20/recordBytes, producerSummary,
 			"--record-size", fmt.Sprint(recordBytes), "--throughput", "-1")
 		if err != nil {
 			return load.Result{}, err
