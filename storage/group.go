@@ -277,14 +277,20 @@ func (g *Group) finish() error {
 	return g.writer.fail(err)
 }
 
+// maxSharedSyncBytes bounds the groups that share a journal sync. A larger sync saves little, and would acknowledge all
+// of a producer's requests at once, so that the disk idles until the next ones arrive.
+const maxSharedSyncBytes = 4 << 20
+
 // appendReadyGroups journals the groups after g whose segments are synced, so that they share g's
 // journal sync. A group that hits a full disk tries again in its own Finish.
 func (g *Group) appendReadyGroups() error {
+	bytes := g.maxJournalBytes
 	for next := g.writer.inFlight.after(g); next != nil; next = g.writer.inFlight.after(next) {
 		if next.empty {
 			continue
 		}
-		if len(next.filesToSync) > 0 && !next.synced.Load() {
+		bytes += next.maxJournalBytes
+		if bytes > maxSharedSyncBytes || len(next.filesToSync) > 0 && !next.synced.Load() {
 			return nil
 		}
 		if err := g.writer.journal.Append(&next.draft); err != nil {

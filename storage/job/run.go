@@ -24,8 +24,9 @@ func (h *Holder) store() *storage.Store { return h.opened.Load() }
 
 var errNoStore = errors.New("store is not open")
 
-// maxGroupBytes is the approximate maximum size of a commit group's batches.
-const maxGroupBytes = 8 << 20
+// maxGroupBytes is the approximate maximum size of a commit group's batches. It is a small part of a producer's buffer, so
+// that the groups of one producer overlap.
+const maxGroupBytes = 3 << 20
 
 // Run runs jobs of one lane in order, and returns a result for each. Consecutive appends form one commit
 // group, with one sync. Consecutive small changes to different logs, such as deletions and rolls, share a

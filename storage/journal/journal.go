@@ -125,7 +125,7 @@ func (j *Journal) append(d *Draft, flags uint32) error {
 	// sealGroup adds the header, escapes and padding in place. unsealGroup removes them, so that the caller can
 	// retry.
 	d.buf = sealGroup(d.buf, d.count, flags, j.seq, j.nextGroup, j.durableGroup)
-	if _, err := j.file.WriteAt(d.buf, j.pos); err != nil {
+	if err := j.writeGroup(d.buf); err != nil {
 		if errors.Is(err, vfs.ErrNoSpace) {
 			d.buf = unsealGroup(d.buf)
 			return j.rollBack(err)
@@ -137,6 +137,25 @@ func (j *Journal) append(d *Draft, flags uint32) error {
 	j.size = max(j.size, j.pos)
 	err := j.preallocate(int64(len(d.buf)))
 	j.updateRoom()
+	return err
+}
+
+// writeGroup writes a sealed group at j.pos. A large one goes to the device piece by piece, so that the device works
+// while the rest is copied.
+func (j *Journal) writeGroup(b []byte) error {
+	const piecesPerFile = 128
+	pieceBytes := max(j.cfg.FileBytes/piecesPerFile, 4*sectorSize)
+	pos := j.pos
+	for int64(len(b)) > pieceBytes {
+		n := pieceBytes - pos%pieceBytes
+		if _, err := j.file.WriteAt(b[:n], pos); err != nil {
+			return err
+		}
+		assert.Reached("journal: group written in pieces")
+		vfs.StartWriteBack(j.file, pos, n)
+		b, pos = b[n:], pos+n
+	}
+	_, err := j.file.WriteAt(b, pos)
 	return err
 }
 
