@@ -52,6 +52,30 @@ func TestGroupsThatAreReadyShareASync(t *testing.T) {
 	}
 }
 
+// Three groups of 1.6 MB are each written in pieces, and only two fit in one sync.
+func TestSharedSyncIsBounded(t *testing.T) {
+	disk, cfg := simdisk.New(), storage.DefaultConfig()
+	cfg.LargeAppend = 2 << 20
+	st, _, err := storage.Open(disk, cfg)
+	must(t, err)
+	var groups []*storage.Group
+	for i := range record.Offset(3) {
+		groups = append(groups, st.Begin([]storage.Write{writeAt(ids()[0], i, 1_600_000)}))
+	}
+	for i, want := range []int64{1, 0, 1} {
+		before := disk.Stats().Syncs
+		must(t, groups[i].Finish()[0].Err)
+		if got := disk.Stats().Syncs - before; got != want {
+			t.Errorf("group %d took %d syncs, want %d", i, got, want)
+		}
+	}
+	_, rec, err := storage.Open(disk.Kill(), cfg)
+	must(t, err)
+	if rec.Groups != 3 || rec.Logs[0].View.End() != 3 {
+		t.Fatalf("%d groups, log ends at %d", rec.Groups, rec.Logs[0].View.End())
+	}
+}
+
 // TestWhatAPageCacheWriteWaitsFor begins a durable group behind one that is not:
 // the first does not wait for the second's sync.
 func TestWhatAPageCacheWriteWaitsFor(t *testing.T) {
