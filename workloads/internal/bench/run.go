@@ -170,7 +170,7 @@ func (s *suite) measureDiskLimit(ctx context.Context, r row) (results.Sample, er
 	if err := s.awaitIdle(ctx); err != nil {
 		return nil, err
 	}
-	rate, err := r.diskLoad.Measure(ctx, s.workDir, s.duration/2, s.dataMiB<<20/4)
+	rate, err := r.diskLoad.Measure(ctx, s.workDir, s.duration, s.dataMiB<<20/4)
 	if r.Throughput == results.MBPerSecond {
 		rate *= float64(r.diskLoad.BlockBytes) / 1e6
 	}
