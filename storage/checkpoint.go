@@ -138,6 +138,7 @@ func (cs *checkpointStarter) BeginCheckpoint(snapshots []Snapshot) error {
 	for _, seg := range cs.files.dirtySegments {
 		seg.dirty = false
 	}
+	cs.files.writeBehind.reset(cs.files.dirtySegments)
 	cs.files.dirtySegments, cs.files.obsolete = nil, nil
 	cs.queueCheckpoint(c, budget)
 	return nil

@@ -24,6 +24,7 @@ type Group struct {
 
 	filesToSync     []vfs.File // files for SyncSegments: of large appends, and of earlier unsynced ones
 	writeBacks      []Region   // for SyncSegments, from the writes with WriteBack
+	backlogs        []Region   // of earlier appends, which SyncSegments starts to write back
 	syncDir         bool       // the logs directory must be synced with them
 	durable         bool       // some write must be durable
 	maxJournalBytes int64      // upper bound of its size in the journal, in bytes
@@ -197,6 +198,9 @@ func (g *Group) Large() bool { return len(g.filesToSync) > 0 && !g.empty }
 // the device has accepted the bytes, which slows the writer to the speed of the disk. It may run concurrently with any
 // other method.
 func (g *Group) SyncSegments() {
+	for _, r := range g.backlogs {
+		vfs.StartWriteBack(r.File, r.Pos, r.Len)
+	}
 	for _, r := range g.writeBacks {
 		if err := vfs.WriteBackRange(r.File, r.Pos, r.Len); err != nil {
 			g.writer.fail(fmt.Errorf("write back log %s: %w", r.Log, err))
@@ -233,7 +237,7 @@ func (g *Group) Finish() []Committed {
 		st.log, st.prev, st.next, st.earlierUnsynced = nil, nil, nil, nil
 	}
 	clear(g.filesToSync)
-	g.writeBacks = nil
+	g.writeBacks, g.backlogs = nil, nil
 	g.writer.inFlight.removeOldest(g)
 	return results
 }

@@ -90,6 +90,7 @@ func (g *Group) writeStages() error {
 			return err
 		}
 	}
+	g.backlogs = g.writer.files.writeBehind.takeDue()
 	// A newly created segment survives a crash only if its directory entry is synced too. So a group that
 	// syncs any segment also syncs the logs directory, if files were created since its last sync.
 	if len(g.filesToSync) > 0 && g.writer.files.logsDirDirty {
@@ -124,6 +125,7 @@ func (g *Group) draftStage(st *logStage) error {
 			header.appendTo(rec[:0])
 			// Only reserve the space. segmentWrite.write copies the batches into it.
 			w.journalCopy = rec[posHeaderSize:]
+			g.writer.files.writeBehind.add(w.seg, w.pos, w.bytes)
 			continue
 		}
 		if kind == kindExtent {

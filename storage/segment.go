@@ -40,6 +40,8 @@ type segment struct {
 
 	// reused is set if the segment overwrites a deleted one's file; see reused_file.go. It belongs to the log writer.
 	reused *reusedFile
+	// backlog is the bytes that await their turn in writeBehind. It belongs to the log writer.
+	backlog byteRange
 
 	// verifyBelow is the position at which this process's own writes begin. Earlier bytes are
 	// verified before they are first served.

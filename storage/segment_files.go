@@ -12,6 +12,7 @@ type segmentFiles struct {
 	*volume
 	logsDirDirty  bool               // the logs directory may have entries that are not synced
 	dirtySegments []*segment         // written since the last checkpoint began; each has its dirty flag set
+	writeBehind   writeBehind        // of the dirty segments
 	obsolete      []obsoleteFile     // dropped since the last checkpoint began
 	strayFiles    map[LogID][]string // kept for a salvage until the log is repaired, reset or deleted
 

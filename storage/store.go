@@ -47,7 +47,7 @@ func newStore(cfg Config, logs *logSet, j *journal.Journal) *Store {
 	v, queue := logs.volume, new(checkpointQueue)
 	s := &Store{volume: v, reusePool: reusePool{volume: v}, compactor: compactor{volume: v}}
 	// A killed process may have left unsynced entries in the logs directory.
-	files := &segmentFiles{volume: v, reuse: &s.reusePool, logsDirDirty: true, strayFiles: map[LogID][]string{}}
+	files := &segmentFiles{volume: v, reuse: &s.reusePool, logsDirDirty: true, writeBehind: newWriteBehind(cfg), strayFiles: map[LogID][]string{}}
 	s.logWriter = logWriter{
 		logSet: logs, cfg: cfg, journal: j, files: files, checkpoints: queue,
 		failedFirstAppends: map[LogID]record.Offset{}, unsynced: map[LogID]checkpointNumber{},
