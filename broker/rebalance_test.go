@@ -241,6 +241,26 @@ func TestThrottlesLimitOnlyReplicasThatCatchUp(t *testing.T) {
 	}
 }
 
+func TestStaleHighWatermarkDoesNotLiftTheFollowerThrottle(t *testing.T) {
+	w := withEmptyNode(t, 1)
+	configure(w, "t", "follower.replication.throttled.replicas=*", "min.insync.replicas=3")
+	configure(w, "", fmt.Sprint("follower.replication.throttled.rate=", len(batchOf(1))))
+	mustBalance(w, wire.BalanceRequest{Action: wire.BalanceReplicas, Topic: "t", Factor: 4})
+	copied := func() int64 { return w.nodes[4].node.Stats().ReplicatedBatches }
+	w.until("the copy begins", func() bool { return copied() > 0 })
+	for id := range metadata.NodeID(3) {
+		w.nodes[id+1].kill()
+	}
+	// Without node 3 the ISR is below its minimum, so the high watermark stays that of the checkpoint.
+	w.nodes[1].start()
+	w.nodes[2].start()
+	w.until("the copy resumes", func() bool { return copied() >= 4 })
+	elapse(w, 5*time.Second)
+	if got := copied(); got > 12 {
+		t.Errorf("copied %d batches in about 5 s at 1 per second", got-4)
+	}
+}
+
 func TestThrottlesExemptAFollowerThatCommitsWaitFor(t *testing.T) {
 	for _, side := range []string{"leader", "follower"} {
 		t.Run(side, func(t *testing.T) {

@@ -168,7 +168,7 @@ func (t *throttles) recordReceived(p *local.Partition, resp *wire.FetchedPartiti
 		t.follower.Refill(now)
 		t.follower.charge(bytes, !p.OutsideISRAndELR)
 		if n := len(resp.Batches); n > 0 && p.OutsideISRAndELR {
-			p.EnsureRare().CatchUp.Observe(resp.Batches[n-1].NextOffset(), resp.HighWatermark, t.Node.MaxLag, now)
+			p.EnsureRare().CatchUp.Observe(resp.Batches[n-1], resp.HighWatermark, p.Replica.Epoch(), t.Node.MaxLag, now)
 		}
 	}
 	// The first response of a planned move fixes the end of its backlog.

@@ -107,13 +107,15 @@ type CatchUp struct {
 // catchUpSampleInterval exceeds the lag at which a leader begins to wait for a follower.
 const catchUpSampleInterval = 250 * time.Millisecond
 
-// Observe takes the log end after a response with records, and that response's high watermark. maxLag is the longest
+// Observe takes the last batch and the high watermark of a response from the leader of epoch. maxLag is the longest
 // time for which a leader waits.
-func (c *CatchUp) Observe(logEnd, highWatermark record.Offset, maxLag time.Duration, now clock.Instant) {
+func (c *CatchUp) Observe(last record.Batch, highWatermark record.Offset, epoch record.LeaderEpoch, maxLag time.Duration, now clock.Instant) {
 	if c.older == 0 || now.Sub(c.sampledAt) >= catchUpSampleInterval {
 		c.older, c.newer, c.sampledAt = cmp.Or(c.newer, highWatermark), highWatermark, now
 	}
-	if logEnd >= c.older {
+	// A high watermark that does not cover the earlier epochs may be that of an old checkpoint.
+	isStale := last.LeaderEpoch() < epoch && c.older < last.NextOffset()
+	if last.NextOffset() >= c.older && !isStale {
 		c.AwaitedUntil = now.Add(maxLag)
 	}
 }
