@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/storage/vfs"
@@ -106,13 +107,30 @@ func TestParallelRecoveryRestoresSegmentsFromTheJournal(t *testing.T) {
 	}
 }
 
-// The group's own checksum is valid, because the batch was corrupt before it was journaled.
+// onCreateFS calls a function before it creates a file.
+type onCreateFS struct {
+	vfs.FS
+	call func(name string)
+}
+
+func (f onCreateFS) Create(name string) (vfs.File, error) {
+	f.call(name)
+	return f.FS.Create(name)
+}
+
+// The batch is corrupted in memory after the store has accepted it and before it is journaled, so the group's own
+// checksum is valid.
 func TestReplayRejectsACorruptBatch(t *testing.T) {
-	l := newEmptyLog(t)
+	disk, cfg := simdisk.New(), storage.DefaultConfig()
 	b := batchAt(0, []byte("value"), record.Options{})
-	b[len(b)-2] ^= 1
-	l.appendBatches(b)
-	_, _, err := storage.Open(l.disk.Kill(), l.cfg)
+	store, _, err := storage.Open(onCreateFS{disk, func(name string) {
+		if strings.HasSuffix(name, ".log") {
+			b[len(b)-2] ^= 1
+		}
+	}}, cfg)
+	must(t, err)
+	must(t, store.Commit([]storage.Write{{SegmentBytes: 1 << 30, AppendTime: record.NoTimestamp, Batches: []record.Batch{b}}})[0].Err)
+	_, _, err = storage.Open(disk.Kill(), cfg)
 	if _, ok := errors.AsType[*storage.DamageError](err); !ok {
 		t.Errorf("got %v, want corruption", err)
 	}
