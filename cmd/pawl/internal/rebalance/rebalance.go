@@ -52,7 +52,12 @@ func Run(ctx context.Context, a *cli.App, req wire.BalanceRequest, wait bool) er
 		}
 		result.Done, outcome = true, "done"
 	}
-	return a.Print(result, func(w io.Writer) { printPlan(w, plan, outcome) })
+	return a.Print(result, func(w io.Writer) {
+		printPlan(w, plan, outcome)
+		if req.Action == wire.BalanceStatus || req.Action == wire.BalanceCancel {
+			fmt.Fprintln(w, "manual reassignments are not included; see pawl cluster moves")
+		}
+	})
 }
 
 // requestPlan sends r to the controller and returns its plan. Both travel in tagged fields of
