@@ -122,7 +122,10 @@ func kafkaGoReadUnordered(ctx context.Context, addr, topic string) error {
 
 // kafkaGoAutoCreate tests automatic topic creation through the writer's Metadata requests.
 func kafkaGoAutoCreate(ctx context.Context, addr, topic string) error {
-	w := &kafka.Writer{Addr: kafka.TCP(addr), Topic: topic, AllowAutoTopicCreation: true, BatchTimeout: 10 * time.Millisecond}
+	w := &kafka.Writer{
+		Addr: kafka.TCP(addr), Topic: topic, AllowAutoTopicCreation: true, BatchTimeout: 10 * time.Millisecond,
+		RequiredAcks: kafka.RequireAll, // the default, acks=0, does not keep the order of batches
+	}
 	defer w.Close()
 	for {
 		err := w.WriteMessages(ctx, kafkaGoMessages()...)
