@@ -55,10 +55,15 @@ func (e *election) tickFollower() {
 	}
 	// A sole voter has no leader to wait for. A restarted voter must not campaign until recovery allows it.
 	due := e.elapsedTicks >= e.timeoutTicks || e.self.isSoleVoter()
-	if due && e.recovery.mayCampaign() {
+	switch {
+	case !due:
+	case e.recovery.mayCampaign():
 		e.elapsedTicks = 0
 		e.timeoutTicks = e.randomTimeout()
 		assertNoError(e.self.raft.Campaign())
+	case e.recovery.phase == catchingUp:
+		// Raft forgets a silent leader only in a campaign, and recovery would wait for its entries without limit.
+		assertNoError(e.self.raft.ForgetLeader())
 	}
 }
 

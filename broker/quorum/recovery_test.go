@@ -133,6 +133,22 @@ func TestNoVoteForACandidateBehindTheBestLog(t *testing.T) {
 	w.until("it gives up", func() bool { return w.leader() != nil })
 }
 
+// The voter with the entry is the leader, and falls silent once the restarted one follows it.
+func TestVoterThatIsBehindForgetsASilentLeader(t *testing.T) {
+	w, leader, forgetful := loseAcknowledgement(&failureRecorder{TB: t}, 20*time.Second, wholeCopy)
+	leader.cut = false
+	w.filter = func(m Message) bool { return m.From != leader.id || m.raftMessage.GetType() != raftpb.MsgApp }
+	w.until("it follows the leader", func() bool {
+		return forgetful.q.recovery.phase == catchingUp && forgetful.q.Leader().Node == leader.id
+	})
+	leader.cut = true
+	w.advance(19 * time.Second)
+	if wait := forgetful.q.Wait(); w.leader() != nil || wait == nil || !wait.Behind {
+		t.Fatalf("it waits for %+v:\n%s", wait, w.show())
+	}
+	w.until("it gives up", func() bool { return w.leader() != nil })
+}
+
 func TestRestartedVoterDoesNotVoteTwice(t *testing.T) {
 	w := calmWorld(t, plan{voters: 3, recovery: true})
 	w.commit("first")
