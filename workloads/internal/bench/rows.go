@@ -36,6 +36,8 @@ type row struct {
 	drive driver
 	// diskLoad, if set, is the plain I/O that shows the disk's limit for this workload.
 	diskLoad *disk.Load
+	// diskScale, if set, converts the disk's rate to the workload's: a block may hold several records, or compressed ones.
+	diskScale float64
 
 	readOnly  bool // durability does not affect it, so it has one mode
 	withNull  bool // the null broker takes part
@@ -82,6 +84,15 @@ func bufferBound(r *row) { r.diskLoad = &disk.Load{Files: 8, BlockBytes: 4 << 20
 func writeBound(r *row)  { r.diskLoad = &disk.Load{Files: 4, BlockBytes: 1 << 20} }
 func syncBound(r *row)   { r.diskLoad = &disk.Load{Files: 1, BlockBytes: smallRecordBytes} }
 func readBound(r *row)   { r.diskLoad = &disk.Load{Files: 4, BlockBytes: 1 << 20, Read: true} }
+
+// lz4Bound is writeBound for the batches of lz4Load, which shrink to 40%.
+func lz4Bound(r *row) { r.diskLoad, r.diskScale = &disk.Load{Files: 4, BlockBytes: 400 << 10}, 2.5 }
+
+// groupBound is the limit of smallLoad, if all requests in flight share each sync.
+func groupBound(r *row) {
+	records := smallLoad.connections * smallLoad.depth
+	r.diskLoad, r.diskScale = &disk.Load{Files: 1, BlockBytes: records * smallRecordBytes}, float64(records)
+}
 
 func partitions(n int) option { return func(r *row) { r.partitions = n } }
 
@@ -151,10 +162,10 @@ func allRows() []row {
 			endToEndLatency(4, 9), slow, noThroughput, partitions(256)),
 		single, bulk,
 		newRow("raw-1m", "raw produce, 1 MB batches, 4 connections", rawProduce(bulkLoad), allModes, withNull, writeBound),
-		newRow("raw-lz4", "raw produce, LZ4 batches of 1 MB before compression, 4 connections", rawProduce(lz4Load), allModes),
+		newRow("raw-lz4", "raw produce, LZ4 batches of 1 MB before compression, 4 connections", rawProduce(lz4Load), allModes, lz4Bound),
 		newRow("raw-zstd", "raw-lz4 with zstd", rawProduce(zstdLoad), allModes),
 		newRow("raw-small", "raw produce, one record of 100 B per request, 64 connections with 4 requests each",
-			rawProduce(smallLoad), allModes, withNull, inRecords),
+			rawProduce(smallLoad), allModes, withNull, groupBound, inRecords),
 		newRow("fetch-16k", "raw fetch from the page cache, 16 KiB batches, 4 partitions",
 			cachedFetch, readOnly, withNull, partitions(4), prefilled(smallBatchRecords, 2)),
 		newRow("fetch-1m", "raw fetch from the page cache, 1 MB batches, 4 partitions",

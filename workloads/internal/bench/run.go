@@ -174,7 +174,7 @@ func (s *suite) measureDiskLimit(ctx context.Context, r row) (results.Sample, er
 	if r.Throughput == results.MBPerSecond {
 		rate *= float64(r.diskLoad.BlockBytes) / 1e6
 	}
-	return results.Sample{r.Throughput: rate / float64(r.Nodes)}, err
+	return results.Sample{r.Throughput: rate * cmp.Or(r.diskScale, 1) / float64(r.Nodes)}, err
 }
 
 // runCell measures one round of one contender.
