@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -97,8 +98,8 @@ func run(ctx context.Context, o *options, progress io.Writer) (err error) {
 	return nil
 }
 
-// runRow measures a workload for every contender in each round. Each round starts with a different
-// contender, so that the order favours none.
+// runRow measures a workload for every contender in each round. The order is random, because a cell
+// can slow down the next one, as when the disk discards its files.
 func (s *suite) runRow(ctx context.Context, r row) error {
 	if err := s.resultEncoder.Encode(results.Entry{Row: &r.Row}); err != nil {
 		return err
@@ -112,8 +113,8 @@ func (s *suite) runRow(ctx context.Context, r row) error {
 	cells := map[results.Contender][]results.Cell{}
 	deadline := time.Now().Add(s.rowTime)
 	for round := 0; round < rounds || time.Now().Before(deadline) && !isDecided(r, cells); round++ {
-		for i := range contenders {
-			c := contenders[(i+round)%len(contenders)]
+		for _, i := range rand.Perm(len(contenders)) {
+			c := contenders[i]
 			// The baseline runs only in the last of the regular rounds, and only pawl and Kafka in the extra ones.
 			skips := c.System == results.Baseline && round < rounds-s.baselineRounds ||
 				round >= rounds && c.System != results.Pawl && c.System != results.Kafka
