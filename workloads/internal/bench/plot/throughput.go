@@ -84,6 +84,7 @@ func drawThroughput(set *results.Set, out string) error {
 		p.Legend.Add(style.label, scatter)
 	}
 	p.Legend.Top = true
+	p.Legend.ThumbnailWidth = 16 * vg.Millimeter // a browser's font may be wider than the one that was measured
 	p.X.Min, p.X.Max = p.X.Min/1.2, p.X.Max*1.2
 	return p.Save(20*vg.Centimeter, vg.Length(len(names)+4)*5*vg.Millimeter, out)
 }
