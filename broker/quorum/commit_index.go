@@ -15,6 +15,9 @@ import (
 //
 // So a node that is asked for a vote sends its commit index to the candidate. A committed
 // entry stays committed on every node, so a candidate that has the entry can apply it.
+//
+// The reverse deadlocks too: a learner has the longest log, but does not know that its promotion is
+// committed. So a learner that is asked for a vote commits what the candidate has applied.
 
 // sendCommitIndex responds to a vote request if there is no leader and the candidate's log
 // reaches this node's commit index.
@@ -29,10 +32,10 @@ func (n *localNode) sendCommitIndex(m Message, out *Out) {
 	n.sendControl(m.From, &controlMessage{kind: msgCommit, id: n.id, index: commit, term: term}, out)
 }
 
-// handleCommitIndex raises the commit index if there is no leader and this node has the entry.
-func (n *localNode) handleCommitIndex(m Message) {
+// raiseCommitIndex commits the entry at c, which the sender of m has committed, if there is no leader and this node has
+// the entry.
+func (n *localNode) raiseCommitIndex(m Message, c position) {
 	st := n.raft.BasicStatus()
-	c := m.control
 	sameQuorum := m.quorum != 0 && m.quorum == n.members.quorum
 	if !sameQuorum || st.Lead != raft.None {
 		return

@@ -67,6 +67,14 @@ func (e *election) tickFollower() {
 	}
 }
 
+// forgetSilentLeader makes a learner forget a leader that has been silent for an election timeout. A voter does so
+// when it campaigns.
+func (e *election) forgetSilentLeader() {
+	if !e.self.isVoter() && e.ticksSinceLeader >= e.self.cfg.ElectionTicks {
+		assertNoError(e.self.raft.ForgetLeader())
+	}
+}
+
 // hasLeaderOtherThan reports whether this node leads, or has heard from a leader other than id
 // within an election timeout.
 func (e *election) hasLeaderOtherThan(id uint64) bool {

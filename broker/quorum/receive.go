@@ -111,6 +111,13 @@ func (q *Quorum) handleMessage(m Message, out *Out) {
 	if m.raftMessage.GetType() == raftpb.MsgApp {
 		m.raftMessage = q.self.skipCommitted(m.raftMessage)
 	}
+	isVoteRequest := m.raftMessage.GetType() == raftpb.MsgPreVote || m.raftMessage.GetType() == raftpb.MsgVote
+	if isVoteRequest && !q.self.isVoter() { // the candidate has another membership; see commit_index.go
+		q.election.forgetSilentLeader()
+		if m.logSummary != nil {
+			q.self.raiseCommitIndex(m, m.logSummary.applied)
+		}
+	}
 	if err := q.self.raft.Step(m.raftMessage); err != nil {
 		return // raft rejects responses of non-members; treat them as lost
 	}
@@ -121,7 +128,7 @@ func (q *Quorum) handleMessage(m Message, out *Out) {
 	if m.raftMessage.GetType() == raftpb.MsgPreVoteResp && !m.raftMessage.GetReject() {
 		q.election.preVoteReceived()
 	}
-	if t := m.raftMessage.GetType(); t == raftpb.MsgPreVote || t == raftpb.MsgVote {
+	if isVoteRequest {
 		q.self.sendCommitIndex(m, out) // the candidate may not know of a committed membership change
 	}
 }
@@ -162,7 +169,8 @@ func (q *Quorum) handleControl(m Message, out *Out) {
 		q.bootstrap.handleReject(m, out)
 	case msgCommit:
 		if q.forks.fork == nil {
-			q.self.handleCommitIndex(m)
+			q.election.forgetSilentLeader()
+			q.self.raiseCommitIndex(m, position{term: m.control.term, index: m.control.index})
 		}
 	case msgChunk:
 		if whole, ok := q.transfers.handleChunk(m, out); ok {
