@@ -93,6 +93,8 @@ func expiringCertificates(v *view, certificates []health.Certificate) (problems 
 		text := fmt.Sprintf("certificate %s expires in %d days", cert.Name, remainingMs/dayMs)
 		if remainingMs <= 0 {
 			text = fmt.Sprintf("certificate %s has expired", cert.Name)
+		} else if remainingMs < 2*dayMs {
+			text = fmt.Sprintf("certificate %s expires in less than 2 days", cert.Name)
 		}
 		if remainingMs <= 0 || remainingMs/dayMs < v.rule(health.CertificateExpiry).Threshold {
 			problems = append(problems, localProblem(v, health.CertificateExpiry, text,
