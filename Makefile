@@ -253,8 +253,8 @@ rapid: ## all property tests with a random seed, and more cases than the default
 ##@ Tests with real processes
 .PHONY: interop test-chaos avro-oracle test-s3 test-s3-short conformance kill9 upgrade fixtures monitoring availability soak soak-clients test-packaging test-deb test-helm test-kubernetes manifest test-arm64
 
-interop: ## test third-party Kafka clients against a real broker
-	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop ./workloads/internal/systemtest/interop)
+interop: ## test third-party Kafka clients against a real broker (over an hour on two slow cores)
+	@$(call again,$(GO) test -count=1 -v -timeout 3h -tags interop ./workloads/internal/systemtest/interop)
 
 test-chaos: build ## lint and run the examples of pawl chaos from a copy outside the checkout (needs Python 3.10, a JDK, Maven and npm; EXAMPLES="lint python java javascript")
 	@copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && cp -R workloads/examples/{pom.xml,chaos} "$$copy" && \
