@@ -171,6 +171,30 @@ func TestRequestFollowsATopicThatLosesItsName(t *testing.T) {
 	}
 }
 
+func TestThrottleExcusesOnlyDeleteRecords(t *testing.T) {
+	f := newFixture(t)
+	image, catchingUp := f.Check.Newest(), f.partition()
+	plain, _ := image.TopicByID(catchingUp.Topic)
+	throttled := &metadata.Topic{Configs: []metadata.Config{{Name: "follower.replication.throttled.replicas", Value: "*"}}}
+	inSync := &metadata.Partition{Replicas: catchingUp.ISR, ISR: catchingUp.ISR}
+	deletion := request{key: kmsg.DeleteRecords.Int16(), since: f.now(), limit: f.roundTrip()}
+	produce := request{key: kmsg.Produce.Int16()}
+	if !deletion.waitsForThrottle(image, throttled, catchingUp) {
+		t.Error("a throttled replica outside the ISR does not excuse DeleteRecords")
+	}
+	if deletion.waitsForThrottle(image, throttled, inSync) || deletion.waitsForThrottle(image, plain, catchingUp) ||
+		produce.waitsForThrottle(image, throttled, catchingUp) {
+		t.Error("a request is excused although no throttle delays it")
+	}
+	deletion.add("", plain.ID, 0)
+	leader := f.Machine(catchingUp.Leader).Index
+	f.requests.pending[leader] = append(f.requests.pending[leader], deletion)
+	f.RunFor(cluster.HealLimit)
+	if v := f.Check.First(); v == nil || v.Check != "requests are not delayed" {
+		t.Errorf("got %v, want a delayed request", v)
+	}
+}
+
 func TestLateDeletionExcusesARequestOnlyBriefly(t *testing.T) {
 	f := newFixture(t)
 	r := request{since: f.now(), limit: f.roundTrip()}

@@ -259,6 +259,9 @@ func (c *checker) requestQuiet(node metadata.NodeID, r *request) clock.Instant {
 		p, exists := c.resolve(name)
 		if exists {
 			r.partitionsQuiet = max(r.partitionsQuiet, c.reachQuiet(p, node))
+			if topic, _ := image.TopicByID(p.Topic); r.waitsForThrottle(image, topic, p) {
+				r.partitionsQuiet = max(r.partitionsQuiet, c.notQuiet())
+			}
 		}
 		quiet = max(quiet, r.partitionsQuiet)
 		// The node may not know yet that the topic was deleted, or that it is no longer a replica. When it responds
@@ -269,6 +272,12 @@ func (c *checker) requestQuiet(node metadata.NodeID, r *request) clock.Instant {
 		}
 	}
 	return quiet
+}
+
+// waitsForThrottle reports whether r may wait for a throttled replica of p. DeleteRecords waits for the replicas outside
+// the ISR too (KIP-107), and those learn the log start offset only when the throttle lets them fetch.
+func (r *request) waitsForThrottle(image metadata.Image, topic *metadata.Topic, p *metadata.Partition) bool {
+	return r.key == kmsg.DeleteRecords.Int16() && len(p.ISR) < len(p.Replicas) && isThrottled(image, topic, p)
 }
 
 // planningTime is what the planner of replica moves may take. Some simulated nodes give it only a few steps in each
