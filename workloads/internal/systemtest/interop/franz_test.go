@@ -169,6 +169,14 @@ func runFranzTests(t *testing.T, tests []string) {
 	// Test848RegexBrokerResolves waits for records of two topics, and takes those of
 	// __consumer_offsets, to which it subscribes as well, for some of them.
 	mend(t, filepath.Join(dir, "pkg", "kgo", "consumer_test.go"), "len(ft.Records()) > 0 {\n\t\t\t\tseen[", "len(ft.Records()) > 0 && slices.Contains(want, ft.Topic) {\n\t\t\t\tseen[")
+	// TestShareGroupOffsetsAdmin does not retry its first request, which can reach a coordinator that is still loading.
+	mend(t, filepath.Join(dir, "pkg", "kgo", "share_test.go"), `if err != nil {
+			t.Fatalf("AlterShareGroupOffsets: `, `for err == nil && kerr.IsRetriable(kerr.ErrorForCode(resp.ErrorCode)) {
+			time.Sleep(50 * time.Millisecond)
+			resp, err = req.RequestWith(ctx, cl)
+		}
+		if err != nil {
+			t.Fatalf("AlterShareGroupOffsets: `)
 	suite := filepath.Join(dir, "kgo.test")
 	command{dir: filepath.Join(dir, "pkg", "kgo"), args: []string{"go", "test", "-c", "-o", suite, "."}, most: 10 * time.Minute}.output(t)
 	var names []string // without subtests
