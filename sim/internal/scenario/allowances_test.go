@@ -163,3 +163,21 @@ func TestFailedDiskWaitsOnlyForSpaceThatWasFreed(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedDiskWaitsForSpaceWithoutAReserve(t *testing.T) {
+	cfg := swarm.Plain()
+	cfg.Partitions, cfg.Disks.More, cfg.Scenario = 8, 1, swarm.FailedDisk
+	e := idleCluster(cfg, func(*env) {})
+	m := e.Machines[0]
+	disk := m.DiskAt(1)
+	m.DiskWasFull = true
+	disk.SetCapacity(disk.Used())
+	hasNoSpace := func() bool { d := m.Node.Table().Disk(); return d.TotalBytes > 0 && d.FreeBytes == 0 }
+	if !e.RunUntil(cluster.HealLimit, hasNoSpace) {
+		t.Fatalf("the node does not measure the disk: %s", e.failure())
+	}
+	disk.SetCapacity(-1)
+	if failedDisk(e); e.failure() != "" {
+		t.Error(e.failure())
+	}
+}

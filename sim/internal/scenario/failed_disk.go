@@ -47,8 +47,15 @@ func failedDisk(e *env) {
 	rng.Shuffle(len(elsewhere), func(i, j int) { elsewhere[i], elsewhere[j] = elsewhere[j], elsewhere[i] })
 	e.Count("failed disk")
 	// A disk that a fault has filled rejects moves until the node measures its space again.
-	e.RunUntil(cluster.SettleTime, func() bool { return m.Node != nil && !m.Node.Table().Disk().Full })
+	// Without a reserve such a disk is not reported as full, so the replica must fit too.
 	moved := elsewhere[0]
+	e.RunUntil(cluster.SettleTime, func() bool {
+		if m.Node == nil {
+			return false
+		}
+		disk := m.Node.Table().Disk()
+		return !disk.Full && (disk.TotalBytes == 0 || disk.FreeBytes > disk.ReserveBytes+moved.View.Size())
+	})
 	requestMove(e, m, moved, failingDir)
 	e.AwaitMoves()
 	if now, _ := m.Node.Table().Glance(moved.Log); now.Dir != failingDir && !e.Failed() {
