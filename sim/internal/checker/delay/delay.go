@@ -112,6 +112,7 @@ func (c *checker) Stepping(m *cluster.Machine, ev broker.Event) {
 	case broker.Request:
 		c.logsActive = c.logsActive || ev.Produce != nil
 		c.observeProgress(m, &ev)
+		c.observeCorruptionReport(m, &ev)
 		c.beginRequest(m, &ev)
 	}
 }

@@ -195,6 +195,21 @@ func TestThrottleExcusesOnlyDeleteRecords(t *testing.T) {
 	}
 }
 
+func TestCorruptionReportExcusesOnlyACorruptedLeader(t *testing.T) {
+	f := newFixture(t)
+	leader, log := f.Machine(f.partition().Leader), logOf(f.partition())
+	var req broker.Request
+	req.Body = &wire.Repair{Kind: wire.RepairReport, Log: log}
+	before := f.partitions[log]
+	if f.observeCorruptionReport(leader, &req); f.partitions[log] != before {
+		t.Error("a report excuses a partition although no fault has corrupted it")
+	}
+	leader.Corrupted = true
+	if f.observeCorruptionReport(leader, &req); f.partitions[log] != f.now().Add(faultRecovery) {
+		t.Errorf("the partition is disturbed until %v, want %v from now", f.partitions[log], faultRecovery)
+	}
+}
+
 func TestLateDeletionExcusesARequestOnlyBriefly(t *testing.T) {
 	f := newFixture(t)
 	r := request{since: f.now(), limit: f.roundTrip()}

@@ -5,9 +5,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
@@ -48,6 +50,16 @@ func (c *checker) status(node metadata.NodeID, p *metadata.Partition) (status pa
 		return status, false
 	}
 	return status, true
+}
+
+// observeCorruptionReport records a disturbance if a follower has fetched batches that a fault has corrupted. The follower
+// backs off for a second, while the leader's repair may be too short for status to see it.
+func (c *checker) observeCorruptionReport(m *cluster.Machine, req *broker.Request) {
+	if report, ok := req.Body.(*wire.Repair); ok && report.Kind == wire.RepairReport && m.Corrupted {
+		if p, exists := c.Check.Newest().Partition(report.Log.Topic, report.Log.Partition); exists {
+			c.disturbPartition(p, faultRecovery)
+		}
+	}
 }
 
 // checkPartition checks that the leader commits its records, and that the ISR learns its high watermark and log start
