@@ -208,6 +208,15 @@ func TestCorruptionReportExcusesOnlyACorruptedLeader(t *testing.T) {
 	if f.observeCorruptionReport(leader, &req); f.partitions[log] != f.now().Add(faultRecovery) {
 		t.Errorf("the partition is disturbed until %v, want %v from now", f.partitions[log], faultRecovery)
 	}
+	// The excuse ends, so a request that never completes is still a violation.
+	req.Body = &kmsg.ProduceRequest{Topics: []kmsg.ProduceRequestTopic{
+		{Topic: cluster.MainTopic, Partitions: []kmsg.ProduceRequestTopicPartition{{}}},
+	}}
+	f.beginRequest(leader, &req)
+	f.RunFor(cluster.HealLimit)
+	if v := f.Check.First(); v == nil || v.Check != "requests are not delayed" {
+		t.Errorf("got %v, want a delayed request", v)
+	}
 }
 
 func TestLateDeletionExcusesARequestOnlyBriefly(t *testing.T) {
