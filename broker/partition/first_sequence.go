@@ -100,7 +100,7 @@ func (f *firstSequences) transferEarlyBatch(p *local.Partition, id record.Produc
 	for _, topic := range [...]string{p.Topic.Name, string(p.Topic.ID[:])} {
 		if b, ok := f.early[earlyKey{topic, p.Index, id}]; ok {
 			delete(f.early, earlyKey{topic, p.Index, id})
-			p.Producers.RecordRejection(producer.Batch{ID: id, Epoch: b.epoch, First: b.first}, now)
+			p.Producers.RecordRejection(producer.Batch{ID: id, Epoch: b.epoch, First: b.first, Connection: producer.AnyConnection}, now)
 		}
 	}
 }

@@ -41,6 +41,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/producer"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // acks is the acknowledgement level of a request.
@@ -85,6 +86,13 @@ type pendingProduce struct {
 	// These save allocations in the common case of one partition.
 	inlineTopic     [1]kmsg.ProduceResponseTopic
 	inlinePartition [1]kmsg.ProduceResponseTopicPartition
+}
+
+// describe describes one of the request's batches to the producer state.
+func (r *pendingProduce) describe(batch record.Batch) producer.Batch {
+	b := producer.BatchOf(batch)
+	b.Connection = r.caller.Conn
+	return b
 }
 
 // A produceSlot is the place for one partition's result in a pending request.
@@ -240,7 +248,7 @@ func (h *produceHandler) resumeQueued(p *local.Partition, b queuedBatch, verifie
 // rejectQueued rejects a batch that was held back. It records the rejection in the producer state, so that the
 // producer's pipelined batches cannot overtake it.
 func (h *produceHandler) rejectQueued(p *local.Partition, b queuedBatch, err error, at Moment, out *Out) {
-	p.Producers.RecordRejection(producer.BatchOf(b.Batch), at.Now)
+	p.Producers.RecordRejection(b.slot.request.describe(b.Batch), at.Now)
 	h.fail(b, err, out)
 }
 
@@ -248,7 +256,7 @@ func (h *produceHandler) rejectQueued(p *local.Partition, b queuedBatch, err err
 // verified means that the transaction coordinator has confirmed that it may open a transaction.
 func (h *produceHandler) appendTo(p *local.Partition, slot produceSlot, data wire.ProduceEntry, verified bool, at Moment, out *Out) error {
 	t, r := h.table, slot.request
-	info := producer.BatchOf(data.Batch)
+	info := r.describe(data.Batch)
 	if queued := t.verifier.enqueue(p, queuedBatch{slot, data}); queued {
 		return nil
 	}

@@ -15,6 +15,7 @@ package producer
 
 import (
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -40,7 +41,14 @@ type Batch struct {
 	Marker        record.Marker
 
 	AppendTime record.Timestamp // the log append time, or 0 if the batch has none
+
+	// Connection identifies the client connection on which the batch arrived. Later connections have higher values.
+	// Only Check and RecordRejection use it.
+	Connection uint64
 }
+
+// AnyConnection is the Connection of a rejected batch that must be retried first on every connection.
+const AnyConnection = math.MaxUint64
 
 // BatchOf describes a batch. Base and Next are meaningless until offsets are assigned.
 func BatchOf(b record.Batch) Batch {

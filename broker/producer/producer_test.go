@@ -23,13 +23,18 @@ func TestStories(t *testing.T) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			var sb strings.Builder
 			switch d.Cmd {
-			case "batch":
+			case "batch", "reject":
 				var id, epoch, first, count int64
 				d.ScanArgs(t, "id", &id)
 				d.ScanArgs(t, "epoch", &epoch)
 				d.ScanArgs(t, "first", &first)
 				d.ScanArgs(t, "records", &count)
 				b := Batch{ID: record.ProducerID(id), Epoch: record.ProducerEpoch(epoch), First: record.Sequence(first), Last: record.Sequence(first).Add(int32(count) - 1)}
+				d.MaybeScanArgs(t, "connection", &b.Connection)
+				if d.Cmd == "reject" {
+					s.RecordRejection(b, 0)
+					break
+				}
 				base, next, err := s.Check(b, end == 0)
 				switch {
 				case err != nil:

@@ -1,6 +1,7 @@
 package producer
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -21,6 +22,7 @@ type rejectedBatch struct {
 	epoch         record.ProducerEpoch
 	firstSequence record.Sequence
 	rejectedAt    clock.Instant
+	connection    uint64 // as in Batch, or AnyConnection
 }
 
 // maxRejected bounds the rejected batches of a partition.
@@ -36,7 +38,9 @@ func sequenceAfter(a, b record.Sequence) bool { return (a-b)<<1 > 0 }
 // An unknown producer may start at any sequence, because its state may have expired. There are two exceptions:
 //   - The caller sets mustStartAtZero, because it knows that the producer has not written before.
 //   - An earlier batch of the producer was rejected (see RecordRejection). The producer must not skip that batch,
-//     which could never be written afterwards.
+//     which could never be written afterwards. This does not hold on a later connection, where a producer begins
+//     with its oldest unacknowledged batch. If that is a later one, then another leader has stored the rejected
+//     batch, which was deleted before this replica could fetch it, and no retry will come.
 func (s *State) Check(b Batch, mustStartAtZero bool) (base, next record.Offset, err error) {
 	if b.ID == record.NoProducer {
 		return -1, -1, nil
@@ -47,6 +51,10 @@ func (s *State) Check(b Batch, mustStartAtZero bool) (base, next record.Offset, 
 			return 0, 0, fmt.Errorf("%w: producer %d starts an empty partition at sequence %d", ErrOutOfOrder, b.ID, b.First)
 		}
 		if rejected, ok := s.rejected[b.ID]; ok && rejected.epoch == b.Epoch && sequenceAfter(b.First, rejected.firstSequence) {
+			if b.Connection > rejected.connection {
+				assert.Reached("producer: rejected batch skipped on a later connection")
+				return -1, -1, nil
+			}
 			assert.Reached("producer: batch pipelined behind a rejected one")
 			return 0, 0, fmt.Errorf("%w: producer %d must first retry rejected sequence %d, batch starts at %d",
 				ErrOutOfOrder, b.ID, rejected.firstSequence, b.First)
@@ -97,15 +105,15 @@ func (s *State) RecordRejection(b Batch, now clock.Instant) {
 		return
 	}
 	if old, ok := s.rejected[b.ID]; ok {
-		// Keep the earliest rejected batch of the newest epoch.
-		replacesOld := b.Epoch > old.epoch || (b.Epoch == old.epoch && sequenceAfter(old.firstSequence, b.First))
-		if !replacesOld {
+		// Keep the earliest rejected batch of the latest connection in the newest epoch.
+		newer := cmp.Or(cmp.Compare(b.Epoch, old.epoch), cmp.Compare(b.Connection, old.connection))
+		if newer < 0 || newer == 0 && !sequenceAfter(old.firstSequence, b.First) {
 			return
 		}
 	} else if len(s.rejected) >= maxRejected {
 		return
 	}
-	s.setRejected(b.ID, rejectedBatch{epoch: b.Epoch, firstSequence: b.First, rejectedAt: now})
+	s.setRejected(b.ID, rejectedBatch{epoch: b.Epoch, firstSequence: b.First, rejectedAt: now, connection: b.Connection})
 }
 
 func (s *State) setRejected(id record.ProducerID, r rejectedBatch) {
@@ -120,7 +128,7 @@ func (s *State) setRejected(id record.ProducerID, r rejectedBatch) {
 func (s *State) Rollback(end record.Offset) {
 	for id, e := range s.producers { //pawl:unordered each by itself
 		if batches, markers := e.below(end); len(batches)+len(markers) == 0 && len(e.batches) > 0 {
-			s.setRejected(id, rejectedBatch{e.batches[0].epoch, e.batches[0].firstSequence, e.lastActive})
+			s.setRejected(id, rejectedBatch{e.batches[0].epoch, e.batches[0].firstSequence, e.lastActive, AnyConnection})
 		}
 	}
 	s.Truncate(end)

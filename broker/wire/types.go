@@ -18,7 +18,7 @@ import (
 
 // Caller identifies one request on one client connection. A host never reuses a value.
 type Caller struct {
-	Conn uint64
+	Conn uint64 // higher for later connections
 	Seq  uint64 // position of the request on its connection, from 0
 }
 
