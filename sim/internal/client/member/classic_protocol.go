@@ -84,6 +84,7 @@ func (m *Member) handleJoinGroup(r *kmsg.JoinGroupResponse) {
 	m.generation = r.Generation
 	m.protocol = r.Protocol
 	m.state = memberSyncing
+	m.firstStalledHeartbeat = clock.Never
 	m.isLeader = r.LeaderID == r.MemberID
 	m.groupAssignment, m.plannedPartitions = nil, 0
 	switch {
@@ -155,6 +156,11 @@ func (m *Member) handleSyncGroup(r *kmsg.SyncGroupResponse, sentAt clock.Instant
 	m.state = memberStable
 	m.groupAssignment = nil
 	m.earliestRebalanceStart = sentAt
+	// In a consumer group, a heartbeat before SyncGroup may have told the member to rejoin. As in Kafka, SyncGroup
+	// can then succeed, and does not cancel the rebalance timeout.
+	if m.cfg.MixedProtocols {
+		m.earliestRebalanceStart = min(sentAt, m.firstStalledHeartbeat)
+	}
 	m.reportAssignment(sentAt, m.owned)
 	if len(revoked) > 0 { // rejoin, so that a second rebalance reassigns the revoked partitions
 		m.state = memberJoining
@@ -170,6 +176,9 @@ func (m *Member) heartbeatClassic() {
 	req := kmsg.NewPtrHeartbeatRequest()
 	req.Group, req.Generation, req.MemberID, req.InstanceID = m.cfg.Group, m.generation, m.identity.ID, m.instanceID()
 	sentAt := m.k.Now()
+	if m.state == memberStalled {
+		m.firstStalledHeartbeat = min(m.firstStalledHeartbeat, sentAt)
+	}
 	m.sendToCoordinator(m.cluster, req, func(resp kmsg.Response, err error) {
 		if err != nil {
 			m.scheduleRetry()

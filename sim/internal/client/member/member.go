@@ -53,6 +53,7 @@ type Member struct {
 	unknownOutcomes        int                    // membership requests with an unknown outcome since the last confirmation
 	awaitingResponseSince  clock.Instant          // when the first heartbeat since the last response was sent
 	earliestRebalanceStart clock.Instant          // when its rebalance timeout can have started at the earliest
+	firstStalledHeartbeat  clock.Instant          // when it first sent a heartbeat instead of SyncGroup, or clock.Never
 	sendFullHeartbeat      bool                   // the next KIP-848 heartbeat also sends the optional fields
 	protocol               *string                // the classic protocol name that JoinGroup returned
 	// groupAssignment is the assignment that it has computed as the leader, until SyncGroup succeeds.
