@@ -92,3 +92,67 @@ decisions 0
 		t.Fatal(r.Explain(), r.Faults, err)
 	}
 }
+
+// The first batch waits at n3, which is starting, while its retry is stored on n2 and deleted. n3 rebuilds its
+// replica without the producer, rejects the batch as a follower, and then becomes the leader.
+func TestDelayedBatchDoesNotBlockItsProducer(t *testing.T) {
+	passesAndReaches(t, "producer: rejected batch skipped on a later connection", `pawlsim plan 1
+seed 317417
+config duration_ms=11386 nodes=3 voters=3 replication=3 min_isr=2 rebalance_s=1 idempotent=2 readers=2 deleters=1 admins=2 committers=2 patience_ms=500 in_flight=2 net_us=20000 scenario=none
+decisions 15
+fault rollback 0 at 1ms on n3 for 10ms
+turn deleter-0 16 at 7.389062903s # deleteRecords log-0 below=-1
+fault rollback 4 at 7.390062903s on n3 for 361.998688ms
+fault power 1 at 7.500917612s on n3
+fault rollback 5 at 10.464226547s on n3 for 193.087452ms
+turn deleter-0 26 at 10.508943011s # listStart log-0
+turn committer-0 40 at 10.546957215s # fetchCommitted log-0 group=g
+turn admin-0 32 at 10.552138449s # deleteTopic admin-1
+turn deleter-0 27 at 10.656059586s # deleteRecords log-0 below=0
+turn reader-0 23 at 10.737550594s # read log-0 from=0
+turn reader-1 28 at 10.931307061s # listEnd log-0
+turn admin-0 33 at 10.946310959s # createTopic admin-1 token=0x10000000000
+turn idempotent-1 16 at 10.956961697s # append log-0 values=1 size=23 idempotent=true acks=-1
+turn deleter-0 28 at 11.249869703s # deleteRecords log-0 below=-1
+turn idempotent-1 17 at 11.384575236s # append log-0 values=1 size=42 idempotent=true acks=-1
+`)
+}
+
+// The classic member ignores a heartbeat's REBALANCE_IN_PROGRESS while it stalls, and then syncs. The consumer group
+// rightly removes it one rebalance timeout after that heartbeat.
+func TestMemberThatSyncsLateIsEvictedByItsFirstDeadline(t *testing.T) {
+	p, err := plan.Read(strings.NewReader(`pawlsim plan 1
+seed 318774
+config duration_ms=663 producers=1 idempotent=1 members=3 member_kind=2 member_rebalance_ms=600 partitions=2 max_batch=16 think_us=60000 patience_ms=100 checkpoint_bytes=1 scenario=none backup_pause_ms=300 backup_store_ms=30
+decisions 22
+turn member-0 1 at 1ms # start
+turn idempotent-0 5 at 2ms # append log-1 values=8 size=37 idempotent=true acks=-1
+turn member-1 2 at 3ms # start
+fault power 0 at 5.830895ms on n1
+fault power 1 at 13.748529ms on n1
+turn idempotent-0 6 at 14.748529ms # append log-1 values=16 size=58 idempotent=true acks=-1
+fault power 2 at 24.225468ms on n1
+turn producer-0 8 at 25.225468ms # append log-0 values=7 size=66 idempotent=false acks=-1
+turn member-0 2 at 46.845918ms # heartbeat
+turn backup 1 at 70.596158ms # create a backup
+turn member-0 3 at 71.596158ms # heartbeat
+fault power 3 at 77.577463ms on n1
+fault kill-again 0 at 145.956849ms on n1 for 10ms
+fault power 4 at 146.956849ms on n1
+turn member-0 4 at 147.956849ms # heartbeat
+turn member-2 1 at 168.600211ms # start
+turn member-0 5 at 167.600211ms # heartbeat
+fault no-files 0 at 216.943207ms on n1 for 160ms
+turn member-2 2 at 284.448667ms # join the group
+turn member-0 6 at 283.448667ms # heartbeat
+turn member-2 3 at 366.776914ms # join the group
+fault power 8 at 369.72708ms on n1
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := sim.Run(p, sim.Options{})
+	if err != nil || r.Verdict != sim.OK || r.Faults["member never asks for its assignment"] == 0 || r.Faults["member is told that it is none"] == 0 {
+		t.Fatal(r.Explain(), r.Faults, err)
+	}
+}
