@@ -16,3 +16,14 @@ func TestLimitsOfCoreAndHostWarnBeforeTheyAreReached(t *testing.T) {
 		t.Errorf("got %+v, want a warning about near and a failure of full", got)
 	}
 }
+
+func TestCertificateExpiryStatesTheTimeLeft(t *testing.T) {
+	const hourMs = 3600_000
+	v := &view{rules: health.DefaultRules()}
+	for hours, want := range map[int64]string{0: "has expired", 1: "expires in less than 2 days", 47: "expires in less than 2 days", 48: "expires in 2 days"} {
+		got := expiringCertificates(v, []health.Certificate{{Name: "c", NotAfter: hours * hourMs}})
+		if len(got) != 1 || got[0].Text != "certificate c "+want {
+			t.Errorf("%d hours left: got %+v, want %q", hours, got, want)
+		}
+	}
+}
