@@ -38,9 +38,11 @@ func sequenceAfter(a, b record.Sequence) bool { return (a-b)<<1 > 0 }
 // An unknown producer may start at any sequence, because its state may have expired. There are two exceptions:
 //   - The caller sets mustStartAtZero, because it knows that the producer has not written before.
 //   - An earlier batch of the producer was rejected (see RecordRejection). The producer must not skip that batch,
-//     which could never be written afterwards. This does not hold on a later connection, where a producer begins
-//     with its oldest unacknowledged batch. If that is a later one, then another leader has stored the rejected
-//     batch, which was deleted before this replica could fetch it, and no retry will come.
+//     which could never be written afterwards.
+//
+// The second exception does not apply on a connection that is newer than the rejected batch's. A producer begins each
+// connection with its oldest unacknowledged batch, so a higher sequence shows that another leader has acknowledged the
+// rejected batch. This replica never sees that batch if it was deleted before the replica could fetch it.
 func (s *State) Check(b Batch, mustStartAtZero bool) (base, next record.Offset, err error) {
 	if b.ID == record.NoProducer {
 		return -1, -1, nil
