@@ -25,6 +25,9 @@ var importTable = map[string]string{
 	"internal/objstore/backend":  "internal/objstore",
 	"internal/objstore/simstore": "internal/objstore",
 
+	// The effects of a change, for the core and the commands.
+	"internal/impact": "",
+
 	// Loopback ports, for local clusters and tests.
 	"internal/ports": "",
 
@@ -50,7 +53,7 @@ var importTable = map[string]string{
 	"broker/session":        "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/list",
 	"broker/fetcher":        "storage storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/component broker/internal/list",
 	"broker/partition":      "broker/internal/control/epochgap storage storage/assert storage/codec storage/job storage/record broker/clock broker/metadata broker/producer broker/replica broker/session broker/wire broker/telemetry broker/internal/access/quota broker/internal/component broker/internal/control/candidate broker/internal/control/trash broker/internal/disk/cleanup broker/internal/disk/diskspace broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/disk/logdir broker/internal/tier internal/backup/backupwire broker/internal/registry/schemacheck internal/remotelog internal/link/linkwire",
-	"broker/controller":     "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/scram broker/internal/coordinators/sharestate broker/internal/control/accrual broker/internal/control/balance broker/internal/control/candidate broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/control/dirreport internal/backup/backupwire internal/storeclaim internal/objstore internal/registry/registrywire internal/link/linkwire",
+	"broker/controller":     "internal/impact storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/scram broker/internal/coordinators/sharestate broker/internal/control/accrual broker/internal/control/balance broker/internal/control/candidate broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/control/dirreport internal/backup/backupwire internal/storeclaim internal/objstore internal/registry/registrywire internal/link/linkwire",
 	"broker/quorum":         "storage/assert broker/clock broker/internal/access/secret",
 	"broker/metalog":        "storage/assert broker/clock broker/metadata broker/quorum",
 	"broker/membership":     "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/component broker/internal/control/candidate broker/internal/protocol/listeners broker/internal/control/dirreport",
@@ -77,8 +80,8 @@ var importTable = map[string]string{
 	"broker/transport":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/vfs broker/gate broker/internal/protocol/api",
 	"broker/tcp":        "broker broker/clock broker/metadata broker/transport broker/wire storage storage/assert storage/record storage/vfs broker/telemetry broker/security broker/internal/access/audit",
 	"broker/peer":       "broker broker/clock broker/metadata broker/transport broker/wire storage/assert broker/security",
-	"broker/standalone": "internal/descriptors broker broker/host broker/metadata broker/partition broker/peer broker/recording broker/tcp broker/wire storage storage/job storage/vfs broker/telemetry broker/health broker/predict broker/transport broker/security broker/internal/monitoring/history broker/internal/access/audit broker/internal/access/scram broker/internal/protocol/listeners internal/objstore internal/objstore/backend internal/kclient internal/kclient/franz internal/link internal/link/linkwire",
-	"broker/admin":      "broker/gate broker/health broker/internal/access/authorizer broker/internal/control/balance broker/internal/httpproxy broker/internal/monitoring/history broker/internal/protocol/api broker/internal/registry/registryhttp broker/internal/registry/schemas internal/kclient/aborted broker/internal/web/access broker/internal/web/buffers broker/internal/web/routing broker/metadata broker/predict broker/security broker/standalone broker/tcp broker/telemetry broker/wire internal/descriptors internal/httpconfig internal/kclient internal/kclient/franz internal/memory internal/registry internal/registry/registrywire internal/registry/schema internal/registry/schema/jsontext internal/registry/schema/serde storage/codec storage/record internal/link",
+	"broker/standalone": "internal/impact internal/descriptors broker broker/host broker/metadata broker/partition broker/peer broker/recording broker/tcp broker/wire storage storage/job storage/vfs broker/telemetry broker/health broker/predict broker/transport broker/security broker/internal/monitoring/history broker/internal/access/audit broker/internal/access/scram broker/internal/protocol/listeners internal/objstore internal/objstore/backend internal/kclient internal/kclient/franz internal/link internal/link/linkwire",
+	"broker/admin":      "internal/impact broker/gate broker/health broker/internal/access/authorizer broker/internal/control/balance broker/internal/httpproxy broker/internal/monitoring/history broker/internal/protocol/api broker/internal/registry/registryhttp broker/internal/registry/schemas internal/kclient/aborted broker/internal/web/access broker/internal/web/buffers broker/internal/web/routing broker/metadata broker/predict broker/security broker/standalone broker/tcp broker/telemetry broker/wire internal/descriptors internal/httpconfig internal/kclient internal/kclient/franz internal/memory internal/registry internal/registry/registrywire internal/registry/schema internal/registry/schema/jsontext internal/registry/schema/serde storage/codec storage/record internal/link",
 
 	// The internal packages of the core, by subject.
 	"broker/internal/access/apiauth":                "broker/internal/access/authorizer broker/internal/protocol/api broker/metadata broker/wire internal/backup/backupwire internal/registry/registrywire internal/link/linkwire",
@@ -232,7 +235,7 @@ var importTable = map[string]string{
 	// Programs.
 	"cmd/pawl":                anyImport,
 	"cmd/pawl/cli":            anyImport,
-	"cmd/pawl/cluster":        "broker/metadata broker/wire cmd/pawl/cli broker/health internal/kclient internal/kclient/franz internal/scenariofile",
+	"cmd/pawl/cluster":        "internal/impact broker/metadata broker/wire cmd/pawl/cli broker/health internal/kclient internal/kclient/franz internal/scenariofile",
 	"cmd/pawl/config":         "internal/httpconfig broker/host broker/metadata broker/security broker/textfile",
 	"cmd/pawl/dev":            "broker/security cmd/pawl/cli internal/ports broker/textfile",
 	"cmd/pawl/offline":        anyImport,

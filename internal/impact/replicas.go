@@ -1,0 +1,68 @@
+package impact
+
+import "fmt"
+
+// Partition is the replication state of a partition.
+type Partition struct {
+	Topic    string
+	Index    int32
+	Replicas int // without those that a reassignment is adding
+	InSync   int
+	MinISR   int // the topic's min.insync.replicas, which may exceed Replicas
+	Racks    int // that the replicas are in
+}
+
+func (p Partition) effect(kind Kind, temporary bool, format string, args ...any) Effect {
+	return Effect{Kind: kind, Subject: fmt.Sprintf("%s/%d", p.Topic, p.Index), Temporary: temporary, Reason: fmt.Sprintf(format, args...)}
+}
+
+// StopReplica returns the effects of stopping a node that is in the ISR of p.
+func StopReplica(p Partition) (effects []Effect) {
+	left, possible, required := p.InSync-1, p.Replicas-1, max(1, min(p.MinISR, p.Replicas))
+	if left == 0 {
+		effects = append(effects, p.effect(Unreadable, possible > 0, "without this node it has no in-sync replica"))
+	}
+	if left < required {
+		effects = append(effects, p.effect(Unwritable, left < possible,
+			"without this node %d of %d replicas are in sync, below min.insync.replicas=%d", left, p.Replicas, p.MinISR))
+	}
+	return effects
+}
+
+// Reassign returns the effects of giving p this many replicas in this many racks.
+func Reassign(p Partition, replicas, racks int) []Effect {
+	switch {
+	case replicas < p.Replicas:
+		return []Effect{p.effect(LessDurable, false, "its replicas go from %d to %d", p.Replicas, replicas)}
+	case racks < p.Racks:
+		return []Effect{p.effect(LessDurable, false, "its racks go from %d to %d", p.Racks, racks)}
+	}
+	return nil
+}
+
+// RemoveReplica returns the effects of unregistering a node that has a replica of p. onlyComplete means that no other
+// replica has all committed records.
+func RemoveReplica(p Partition, node int32, onlyComplete bool) []Effect {
+	if onlyComplete {
+		return []Effect{p.effect(Unreadable, false, "broker %d is the only replica with all committed records", node)}
+	}
+	return []Effect{p.effect(LessDurable, false, "node %d is one of its %d replicas", node, p.Replicas)}
+}
+
+const metadataSubject = "the metadata"
+
+// StopVoter returns the effects of stopping one of the voters, while othersActive of the others run.
+func StopVoter(voters, othersActive int) []Effect {
+	majority := voters/2 + 1
+	if othersActive >= majority {
+		return nil
+	}
+	return []Effect{{Kind: Unwritable, Subject: metadataSubject, Temporary: voters-1 >= majority,
+		Reason: fmt.Sprintf("without this node %d of %d voters are left, which is not a majority", othersActive, voters)}}
+}
+
+// RemoveVoter returns the effects of unregistering a node that keeps its vote.
+func RemoveVoter(node int32) []Effect {
+	return []Effect{{Kind: LessDurable, Subject: metadataSubject,
+		Reason: fmt.Sprintf("node %d is still a voter, so the quorum tolerates one failure less", node)}}
+}

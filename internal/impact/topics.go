@@ -1,0 +1,119 @@
+package impact
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Trash is how long the trash keeps deleted topics and holds lowered retentions, in milliseconds.
+type Trash int64
+
+// The values of Trash that are no period.
+const (
+	NoTrash      Trash = 0
+	UnknownTrash Trash = -1 // counts as none
+)
+
+func (t Trash) String() string { return (time.Duration(t) * time.Millisecond).String() }
+
+// final returns the effect of deleting records that the trash does not keep.
+func (t Trash) final(topic string) Effect {
+	reason := "the trash does not keep these records"
+	if t == UnknownTrash {
+		reason = "the trash is not known to be on"
+	}
+	return Effect{Kind: Irreversible, Subject: topic, Reason: reason}
+}
+
+// DeleteTopic returns the effects of deleting a topic.
+func DeleteTopic(topic string, trash Trash) []Effect {
+	e := Effect{Kind: Unreadable, Subject: topic, Reason: "the topic is deleted with all its records"}
+	if trash <= NoTrash {
+		return []Effect{e, trash.final(topic)}
+	}
+	e.Reason += fmt.Sprintf(", which pawl topic undelete can undo for %v", trash)
+	return []Effect{e}
+}
+
+// ChangeTrash returns the effects of changing the period of the trash. What is in the trash keeps its period.
+func ChangeTrash(before, after Trash) []Effect {
+	if after >= before {
+		return nil
+	}
+	return []Effect{{Kind: LessDurable, Subject: "every topic", Reason: fmt.Sprintf("later deletions can be undone for %v instead of %v", after, before)}}
+}
+
+// Settings returns the effective value of a topic setting, or Unknown.
+type Settings func(name string) string
+
+// Unknown stands for a default that the caller may not read. The worst is assumed of it.
+const Unknown = "(the broker's default)"
+
+// settingRules lists the changes of topic settings that can delete or lose records.
+var settingRules = []struct {
+	setting     string
+	policy      string // the rule applies only under this cleanup policy, if it is set
+	applies     func(before, after string) bool
+	kind        Kind
+	held        bool // the trash delays the deletion
+	consequence string
+}{
+	{"cleanup.policy", "", gains("delete"), Unreadable, true, "deletes the records that are beyond retention"},
+	{"cleanup.policy", "", gains("compact"), Unreadable, false, "deletes all but the latest record of each key"},
+	{"retention.ms", "delete", lowered, Unreadable, true, "deletes older records"},
+	{"retention.bytes", "delete", lowered, Unreadable, true, "deletes the oldest records of larger partitions"},
+	{"delete.retention.ms", "compact", lowered, Unreadable, false, "deletes tombstones sooner"},
+	{"min.compaction.lag.ms", "compact", lowered, Unreadable, false, "deletes overwritten records sooner"},
+	{"max.compaction.lag.ms", "compact", lowered, Unreadable, false, "deletes overwritten records sooner"},
+	{"remote.storage.enable", "", loses("true"), Unreadable, false, "deletes the uploaded records"},
+	{"pawl.restore.pending", "", loses("true"), Unreadable, false, "starts retention and compaction in a topic that is being restored"},
+	{"unclean.leader.election.enable", "", gains("true"), LessDurable, false, "can lose committed records in an election"},
+	{"min.insync.replicas", "", lowered, LessDurable, false, "can lose acknowledged records when fewer nodes fail"},
+	{"pawl.flush", "", gains("os"), LessDurable, false, "can lose acknowledged records in a power failure"},
+}
+
+// Configure returns the effects of changing a topic's effective settings.
+func Configure(topic string, before, after Settings, trash Trash) (effects []Effect) {
+	policy, final := after("cleanup.policy"), false
+	for _, r := range settingRules {
+		from, to := before(r.setting), after(r.setting)
+		if from == to || !mayHave(policy, r.policy) || !r.applies(from, to) {
+			continue
+		}
+		reason := fmt.Sprintf("changing %s from %q to %q %s", r.setting, from, to, r.consequence)
+		if r.held && trash > NoTrash {
+			reason += fmt.Sprintf(", which setting it back within %v prevents", trash)
+		} else if r.kind == Unreadable {
+			final = true
+		}
+		effects = append(effects, Effect{Kind: r.kind, Subject: topic, Setting: r.setting, Reason: reason})
+	}
+	if final {
+		effects = append(effects, trash.final(topic))
+	}
+	return effects
+}
+
+// lowered compares two limits, of which a negative one means none.
+func lowered(from, to string) bool {
+	before, fromErr := strconv.ParseInt(from, 10, 64)
+	after, toErr := strconv.ParseInt(to, 10, 64)
+	return toErr != nil || after >= 0 && (fromErr != nil || before < 0 || after < before)
+}
+
+func has(value, word string) bool {
+	return value != Unknown && strings.Contains(strings.ToLower(value), word)
+}
+
+func mayHave(value, word string) bool { return value == Unknown || has(value, word) }
+
+// gains matches a value or list that has word only afterwards.
+func gains(word string) func(before, after string) bool {
+	return func(before, after string) bool { return !has(before, word) && mayHave(after, word) }
+}
+
+func loses(word string) func(before, after string) bool {
+	return func(before, after string) bool { return gains(word)(after, before) }
+}
