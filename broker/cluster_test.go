@@ -19,6 +19,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -33,6 +35,7 @@ type testCluster struct {
 	queue  []scheduledEvent // sorted by time, then by insertion
 	nodes  map[metadata.NodeID]*testNode
 	voters int
+	store  *simstore.Store
 
 	options []func(*broker.Config)                                 // applied at every start
 	onCall  func(to metadata.NodeID, req kmsg.Request) (lost bool) // may be nil
@@ -62,6 +65,7 @@ const latency = clock.Instant(time.Millisecond)
 
 func newTestCluster(t *testing.T, voters, nodes int, options ...func(*broker.Config)) *testCluster {
 	w := &testCluster{t: t, nodes: make(map[metadata.NodeID]*testNode), voters: voters, options: options}
+	w.store = simstore.New(rand.New(rand.NewPCG(1, 2)), func() time.Duration { return time.Duration(w.now) })
 	for i := range nodes {
 		id := metadata.NodeID(i + 1)
 		w.nodes[id] = &testNode{testCluster: w, id: id, disk: simdisk.New(), down: true}
@@ -177,7 +181,7 @@ func (n *testNode) start() {
 	n.conns = make(map[broker.Caller]func(wire.Response))
 	n.holder = job.NewHolder(n.disk, storage.DefaultConfig())
 	n.node = broker.New(cfg, broker.Env{
-		Clock: n, Disk: n, Network: n, Peers: n, Log: n, Rand: rand.New(rand.NewPCG(uint64(n.id), uint64(n.incarnation))),
+		Clock: n, Disk: n, Network: n, Peers: n, Objects: n, Log: n, Rand: rand.New(rand.NewPCG(uint64(n.id), uint64(n.incarnation))),
 		Stop: func(reason error) {
 			if reason != nil {
 				n.t.Errorf("node %d stopped: %v", n.id, reason)
@@ -232,6 +236,17 @@ func (n *testNode) Submit(j job.Job) {
 			if !n.down {
 				n.node.Step(broker.JobDone{Result: res})
 			}
+		}
+	})
+}
+
+// Start runs a task on the object store.
+func (n *testNode) Start(id objstore.TaskID, task objstore.Task) {
+	incarnation := n.incarnation
+	n.later(latency, func() {
+		if n.incarnation == incarnation && !n.down {
+			n.store.TakeElapsed()
+			n.node.Step(broker.ObjectDone{Result: objstore.Run(n.store, id, task)})
 		}
 	})
 }

@@ -169,6 +169,9 @@ func (d *draft) alterTopic(name string, ops []configOp, replaceAll bool) error {
 	if err := cmp.Or(checkCleanupPolicy(name, before, after), metadata.CheckTiering(name, before, after, d.brokerConfig())); err != nil {
 		return err
 	}
+	if err := d.checkTieringDisabled(t, after); err != nil {
+		return err
+	}
 	records, err := d.localSettingRecords(t, ops, after)
 	if err != nil {
 		return err

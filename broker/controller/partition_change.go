@@ -138,7 +138,7 @@ func (d *draft) nextReplicasAndISR(p *metadata.Partition, to metadata.Partition)
 	to.ISR = d.withoutOffline(p, to.ISR)
 	// If all target replicas are in sync, the reassignment completes now, provided that it removes no
 	// unfenced ISR member.
-	if completed, ok := completeReassignment(to); ok {
+	if completed, ok := completeReassignment(to); ok && !d.image.AwaitsObjects(&to) {
 		removesUnfenced := slices.ContainsFunc(without(to.ISR, completed.ISR), d.isUnfenced)
 		switch {
 		case !removesUnfenced:
@@ -209,7 +209,9 @@ func (d *draft) electLeader(p, to *metadata.Partition, mode electionMode, leavin
 			hasSpace = func(n metadata.NodeID) bool { return slices.Contains(able, n) }
 		}
 	}
-	healthy := func(n metadata.NodeID) bool { return hasSpace(n) && n != d.image.Demoted() }
+	healthy := func(n metadata.NodeID) bool {
+		return hasSpace(n) && n != d.image.Demoted() && !d.cannotReadSkipped(p, n)
+	}
 
 	// Take the first match, from the best choice to the worst. The target replicas are those that remain
 	// after a reassignment.

@@ -10,7 +10,8 @@ import (
 // A reassignment moves a partition to other replicas without ever reducing the number of
 // copies (KIP-455). While it is in progress, Replicas holds the target replicas in the
 // requested order, followed by Removing. Once all target replicas are in sync, Removing
-// is dropped from Replicas, and Adding and Removing are cleared.
+// is dropped from Replicas, and Adding and Removing are cleared. A tiered partition may also wait for
+// its objects; see metadata.Image.AwaitsObjects.
 //
 // A replica that is in both Adding and Removing is abandoned: it was being added by a
 // reassignment that has been cancelled or replaced. It stays for a while because it may
@@ -70,7 +71,7 @@ func belowMinISRWithout(image metadata.Image, p *metadata.Partition, removed, ta
 // false if neither is possible yet. The result takes effect only after the handover, which is the wait for the leases
 // of the departing replicas to expire: until then, a former leader among them may still serve reads.
 func afterHandover(image metadata.Image, p *metadata.Partition) (metadata.Partition, bool) {
-	if completed, ok := completeReassignment(*p); ok {
+	if completed, ok := completeReassignment(*p); ok && !image.AwaitsObjects(p) {
 		return completed, true
 	}
 	return dropAbandoned(image, *p)

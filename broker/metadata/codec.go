@@ -148,6 +148,11 @@ func (d *decoder) record(k recordKind) Record {
 		return &ReplicaDir{Node: NodeID(d.int32()), Topic: d.id(), Index: d.int32(), Dir: d.id()}
 	case kindRemoteLog:
 		return d.remoteLog()
+	case kindRemoteLogWithSkipped:
+		r := d.remoteLog()
+		r.Skipped = d.skipped()
+		d.requireKind(kindRemoteLogWithSkipped, r)
+		return r
 	case kindPlannedMove:
 		return &PlannedMove{Topic: d.id(), Index: d.int32(), Replicas: d.nodes()}
 	case kindFeatureLevel:

@@ -17,7 +17,8 @@ const sameAsTotalRetention = -2
 // tieringBrokerConfigs are the broker settings of tiered topics, apart from those of the object store.
 var tieringBrokerConfigs = []*ConfigDef{
 	{Name: "follower.fetch.last.tiered.offset.enable", Type: BooleanConfig, Default: "true",
-		Doc: "Whether the empty followers of this leader start after the last uploaded record. Otherwise they copy its whole local log."},
+		Doc: "Whether the empty followers of this leader skip the uploaded records of topics with a local retention, if it finds their objects. " +
+			"Otherwise they copy its whole local log."},
 	{Name: "log.local.retention.bytes", Type: LongConfig, Default: "-2", Check: atLeast(-2), Doc: "Default of the topic setting local.retention.bytes."},
 	{Name: "log.local.retention.ms", Type: LongConfig, Default: "-2", Check: atLeast(-2), Doc: "Default of the topic setting local.retention.ms."},
 	{Name: "log.remote.copy.lag.bytes", Type: LongConfig, Default: "-1", Check: atLeast(-1), Doc: "Default of the topic setting remote.copy.lag.bytes."},
@@ -67,6 +68,12 @@ func (c *TopicConfig) LocalRetention() (millis, bytes int64) {
 		bytes = c.RetentionBytes
 	}
 	return millis, bytes
+}
+
+// LimitsLocalRetention reports whether a tiered topic keeps less on disk than in total.
+func (c *TopicConfig) LimitsLocalRetention() bool {
+	millis, bytes := c.LocalRetention()
+	return millis != c.RetentionMillis || bytes != c.RetentionBytes
 }
 
 // Tiered reports whether the topic has remote.storage.enable=true.

@@ -44,11 +44,13 @@ const (
 	LevelSafeguards FeatureLevel = 13
 	// LevelLinks enables cluster links.
 	LevelLinks FeatureLevel = 14
+	// LevelGuards records which replicas of a tiered partition have skipped uploaded records.
+	LevelGuards FeatureLevel = 15
 )
 
 // NewestLevel is the highest level that this build supports. Its value grows
 // with every release that adds a level.
-const NewestLevel = LevelLinks
+const NewestLevel = LevelGuards
 
 // FeatureLevel returns the cluster's finalized level.
 func (m Image) FeatureLevel() FeatureLevel { return cmp.Or(m.featureLevel, LevelBase) }

@@ -199,6 +199,7 @@ const (
 	kindMirrorCheckpoint        recordKind = 33
 	kindLinkOwner               recordKind = 34
 	kindLinkEpoch               recordKind = 35
+	kindRemoteLogWithSkipped    recordKind = 40 // a RemoteLog that needs more fields than kind 26 has
 )
 
 // kind returns the oldest kind that can represent the record, so that older releases can read it unless it

@@ -38,7 +38,8 @@ type RemoteLog struct {
 	Objects []remotelog.Object
 	// Store identifies the object store that holds Objects. The controller sets it, and it is the same in all logs that
 	// have objects.
-	Store objstore.StoreID
+	Store   objstore.StoreID
+	Skipped Skipped
 }
 
 // End returns the offset below which every record is in an object or deleted.
@@ -73,7 +74,12 @@ func (r *RemoteLog) SizeBytes() (size int64) {
 	return size
 }
 
-func (*RemoteLog) kind() recordKind { return kindRemoteLog }
+func (r *RemoteLog) kind() recordKind {
+	if len(r.Skipped.Nodes) > 0 {
+		return kindRemoteLogWithSkipped
+	}
+	return kindRemoteLog
+}
 
 func (r *RemoteLog) encode(b []byte) []byte {
 	b = append(b, r.Topic[:]...)
@@ -83,7 +89,11 @@ func (r *RemoteLog) encode(b []byte) []byte {
 	b = binary.AppendVarint(b, int64(r.Start))
 	b = binary.AppendVarint(b, int64(r.Store))
 	b = binary.AppendUvarint(b, uint64(len(r.Objects)))
-	return remotelog.AppendList(b, r.Objects)
+	b = remotelog.AppendList(b, r.Objects)
+	if r.kind() == kindRemoteLogWithSkipped {
+		b = r.Skipped.encode(b)
+	}
+	return b
 }
 
 func (d *decoder) remoteLog() *RemoteLog {
@@ -95,8 +105,12 @@ func (d *decoder) remoteLog() *RemoteLog {
 }
 
 func (r *RemoteLog) String() string {
-	return fmt.Sprintf("remote log topic=%s index=%d generation=%d version=%d offsets=[%d,%d) objects=%d",
+	text := fmt.Sprintf("remote log topic=%s index=%d generation=%d version=%d offsets=[%d,%d) objects=%d",
 		r.Topic, r.Index, r.Generation, r.Version, r.Start, r.End(), len(r.Objects))
+	if s := r.Skipped; len(s.Nodes) > 0 {
+		text += fmt.Sprintf(" skipped_by=%v skipped_below=%d seen_in=%d", s.Nodes, s.Below, s.SeenIn)
+	}
+	return text
 }
 
 // Validate checks the invariants that do not depend on the image.
@@ -137,6 +151,9 @@ func (m Image) RemoteStore() objstore.StoreID {
 func (m *Image) setRemoteLog(r *RemoteLog) error {
 	if m.FeatureLevel() < LevelObjectStorage {
 		return fmt.Errorf("a remote log needs feature level %d", LevelObjectStorage)
+	}
+	if len(r.Skipped.Nodes) > 0 && m.FeatureLevel() < LevelGuards {
+		return fmt.Errorf("skipped records need feature level %d", LevelGuards)
 	}
 	if _, ok := m.Partition(r.Topic, r.Index); !ok {
 		return ErrUnknownTopic

@@ -68,6 +68,7 @@ func New(cfg Config, rng *rand.Rand) *Table {
 	t.tier = tier.New(t.localLog, rng)
 	t.remoteLookups = remoteLookups{Catalog: c, tier: t.tier, repairer: t.repairer, waiting: map[*local.Partition][]*remoteLookup{}}
 	t.leaderResets = leaderResets{Catalog: c, table: t}
+	t.rescues = rescues{table: t}
 	t.SetDirs([]*logdir.Dir{{}})
 	return t
 }
@@ -88,6 +89,7 @@ func (t *Table) components(resolver *schemacheck.Resolver) []local.Component {
 		expiring(resolver.NextWake, t.schemas.expire),
 		expiring(t.remoteLookups.deadlines.Next, t.remoteLookups.expire),
 		{NextWake: t.leaderResets.nextWake, Wake: t.leaderResets.wake},
+		{NextWake: t.rescues.retries.Next, Wake: t.rescues.wake},
 		{NextWake: t.maintenance.nextWake, Wake: t.maintenance.wake, Background: true},
 		{Jobs: []job.Job{job.Recompress{}, job.FindInvalid{}, job.CheckSchemas{}}, Done: t.batchJobs.jobDone, Drain: t.batchJobs.drain},
 		{Jobs: []job.Job{job.Append{}}, Done: t.writer.jobDone},

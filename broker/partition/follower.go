@@ -89,9 +89,7 @@ func (f *follower) handleResponse(from metadata.NodeID, epoch record.LeaderEpoch
 	case p.OfflineErr != nil:
 		positionChanged = f.discardCorrupt(p, resp, out)
 	case f.retainCommitted(p, resp, at, out):
-	// The log may be discarded next, so the store must have its records. A member of the ISR cannot wait for that.
-	case (errors.Is(resp.Err, storage.ErrOutOfRange) || resp.Err == nil && resp.Diverging.Epoch != record.NoEpoch) &&
-		p.OutsideISRAndELR && f.table.rescues(p, resp.LogStart):
+	case f.table.rescues.delays(p, resp):
 		f.backOff(p, at)
 	// The leader has already deleted the records that this log needs next.
 	case errors.Is(resp.Err, storage.ErrOutOfRange) && resp.LogStart > p.Replica.LogEnd():

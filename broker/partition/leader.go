@@ -28,15 +28,17 @@ func (t *Table) Progress(from metadata.NodeID, report *wire.Progress, at Moment,
 			continue
 		}
 		before := observeState(p)
+		oldStart := reportedStart(p, from)
 		var replicaOut replica.Out
 		accepted := p.Replica.HandleProgress(replica.Report{
 			Node: from, BrokerEpoch: report.BrokerEpoch, LeaderEpoch: progress.LeaderEpoch, Durable: progress.Durable, LogStart: progress.LogStart,
+			Tiered: p.HasObjects(),
 		}, t.catalog.NodeFor(p), at.Now, &replicaOut)
 		if !accepted {
 			t.Stats.StaleReports++
 			continue
 		}
-		t.checkFollowerStart(p, progress.LogStart) // in a tiered topic, the follower may lack records that are not uploaded
+		t.checkFollowerStart(p, oldStart, progress.LogStart)
 		t.applyReplicaOutput(p, before, &replicaOut, at, out)
 		t.throttles.observeProgress(p, from, at, out)
 	}

@@ -217,7 +217,7 @@ func (pr *reader) checkFollower(
 		res.setDivergence(replica.Divergence{Epoch: e.LastFetchedEpoch})
 		return nil
 	}
-	if needsStart := pr.startFollower(p, e, maxBytes, res); needsStart {
+	if needsStart := pr.startFollower(p, e, params.peer, maxBytes, res, at); needsStart {
 		return nil
 	}
 	if e.Offset < r.LogStart() {

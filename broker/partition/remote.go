@@ -9,6 +9,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/tier"
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/session"
@@ -45,10 +46,7 @@ func (t *Table) FlushTier(at Moment, out *Out) tier.Out {
 	}
 	for _, id := range tierOut.Rescued {
 		if p := t.catalog.Partition(id); p != nil {
-			p.EnsureRare().Rescuing = false
-			t.follower.endBackoff(p, at)
-			t.deletions.followLeaderStart(p, out)
-			t.leaderResets.resume(p, at, out)
+			t.rescues.ended(p, slices.Contains(tierOut.Unseen, id), at, out)
 		}
 	}
 	return tierOut
@@ -89,25 +87,15 @@ func (t *Table) localLog(id storage.LogID, epoch record.LeaderEpoch, now clock.I
 		log.Chosen = log.Held && p.Rare.Hold.Chosen
 		return log, log.Held
 	}
-	log.FollowerStart = maxFollowerStart(p)
+	log.Replicas = []tier.Replica{{Node: t.catalog.Node.Self, InSync: true, Start: log.Start}}
+	p.Replica.EachFollower(func(f replica.FollowerStatus) {
+		log.FollowerStart = max(log.FollowerStart, f.LogStart)
+		log.Replicas = append(log.Replicas, tier.Replica{Node: f.Node, InSync: f.InSync, Start: startOf(f)})
+	})
 	log.Settled = p.Replica.HighWatermarkCurrent()
 	log.SpaceLow = t.catalog.SpaceOf(p).Low() || t.partialRetention.hasFullFollower(p)
 	log.MetadataRecent = t.catalog.MetadataRecent(now)
 	return log, true
-}
-
-// rescues reports whether a replica must keep its records below start, because they may be missing in the store. Only
-// the first call in a leader epoch has the store checked.
-func (t *Table) rescues(p *local.Partition, start record.Offset) bool {
-	if !p.HasObjects() {
-		return false
-	}
-	if rare, epoch := p.Rare, p.Replica.Epoch(); !rare.Rescuing && (rare.RescuedIn == nil || *rare.RescuedIn != epoch) {
-		rare.RescuedIn = new(epoch)
-		log := t.replicaLog(p)
-		rare.Rescuing = start > max(log.Start, rare.Remote.Start) && t.tier.Rescue(rare.Remote, epoch, log)
-	}
-	return p.Rare.Rescuing
 }
 
 // replicaLog describes the records of any replica.
@@ -122,9 +110,23 @@ func (t *Table) replicaLog(p *local.Partition) tier.LocalLog {
 	}
 }
 
-// maxFollowerStart returns the greatest local start offset that a follower has reported, in sync or not.
-func maxFollowerStart(p *local.Partition) (start record.Offset) {
-	p.Replica.EachFollower(func(f replica.FollowerStatus) { start = max(start, f.LogStart) })
+// startOf returns a follower's local start, or -1 if it has not reported one.
+func startOf(f replica.FollowerStatus) record.Offset {
+	if f.Durable < 0 {
+		return -1
+	}
+	return f.LogStart
+}
+
+// reportedStart is startOf for a follower of a tiered partition.
+func reportedStart(p *local.Partition, node metadata.NodeID) (start record.Offset) {
+	if p.IsTiered() {
+		p.Replica.EachFollower(func(f replica.FollowerStatus) {
+			if f.Node == node {
+				start = startOf(f)
+			}
+		})
+	}
 	return start
 }
 
@@ -143,10 +145,10 @@ func (t *Table) checkTier(p *local.Partition) {
 	}
 }
 
-// checkFollowerStart asks the manager for the same check as checkTier if a follower's log starts after the end of the
-// remote log. That follower lacks records that are not uploaded yet.
-func (t *Table) checkFollowerStart(p *local.Partition, start record.Offset) {
-	if p.IsTiered() && start > 0 && (p.RemoteLog() == nil || start > p.RemoteLog().End()) {
+// checkFollowerStart follows a follower's report of its local start. It asks the manager for the same check as checkTier
+// if that has changed, or is after the end of the remote log. The follower then lacks records that are not uploaded yet.
+func (t *Table) checkFollowerStart(p *local.Partition, old, start record.Offset) {
+	if p.IsTiered() && (start != old || start > 0 && (p.RemoteLog() == nil || start > p.RemoteLog().End())) {
 		t.tier.Check(p.LogID())
 	}
 }

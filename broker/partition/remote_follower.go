@@ -1,12 +1,14 @@
 package partition
 
-// An empty follower of a tiered partition does not copy the uploaded records. Its leader tells it where to start, and
-// sends the producer state of the records below that offset. Unlike in Kafka, replication thus never waits for the
-// object store. A follower that is too far behind, or corrupt, first discards its log as in any other topic.
+// An empty follower of a tiered partition may skip the uploaded records; see tier.Manager.FollowerStart. Its leader tells
+// it where to start, and sends the producer state of the records below that offset. Unlike in Kafka, replication thus
+// works without the object store. A follower that is too far behind, or corrupt, first discards its log as in any other
+// topic.
 
 import (
 	"log/slog"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/session"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -19,19 +21,16 @@ import (
 // startFollower runs on the leader, for a follower's fetch e. If the follower's log is empty and is to begin after the
 // partition's oldest record, it puts the starting point in res and returns true. maxBytes is the room left in the
 // response.
-func (pr *reader) startFollower(p *local.Partition, e *session.Entry, maxBytes int64, res *readResult) bool {
+func (pr *reader) startFollower(p *local.Partition, e *session.Entry, follower metadata.NodeID, maxBytes int64, res *readResult, at Moment) bool {
 	// A follower sends NoEpoch if its log is empty and it has no starting point yet; see emptyLogEpoch.
 	if e.LastFetchedEpoch != record.NoEpoch || !p.HasObjects() {
 		return false
 	}
-	start := max(e.Offset, p.Replica.LogStart())
-	if pr.table.tier.FollowersSkipUploaded() {
-		start = max(start, p.RemoteLog().End())
-	}
-	if start <= p.LogStart() {
+	start, err := pr.table.tier.FollowerStart(p.LogID(), follower, max(e.Offset, p.Replica.LogStart()), at.Now)
+	if err == nil && start <= p.LogStart() {
 		return false
 	}
-	if maxBytes <= 0 { // a response without an error would say that the logs match
+	if err != nil || maxBytes <= 0 { // a response without an error would say that the logs match
 		res.blockedErr = wire.ErrOffsetNotAvailable
 		return true
 	}

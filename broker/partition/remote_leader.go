@@ -114,7 +114,7 @@ func (lr *leaderResets) leadsInImage(p *local.Partition) bool {
 
 // resume submits the reset of a partition that waits, if the producer state is at hand.
 func (lr *leaderResets) resume(p *local.Partition, at Moment, out *Out) {
-	if !slices.Contains(lr.waiting, p) || at.Now < lr.retryAt || p.Rare.Hold.Held || lr.table.rescues(p, p.Replica.LogEnd()) {
+	if !slices.Contains(lr.waiting, p) || at.Now < lr.retryAt || p.Rare.Hold.Held || lr.table.rescues.running(p, p.Replica.LogEnd()) {
 		return
 	}
 	var producers []byte

@@ -47,6 +47,7 @@ type Table struct {
 	tier             *tier.Manager     // runs tiered storage
 	remoteLookups    remoteLookups     // serves the ListOffsets lookups that may need the object store
 	leaderResets     leaderResets      // discards a new leader's log if it contradicts the remote log
+	rescues          rescues           // keeps uploaded records on disk until their objects are seen
 	trash            []dirTrash        // by job.Dir
 
 	producerIDFloor record.ProducerID // see ProducerIDFloor

@@ -140,7 +140,7 @@ func (r *Replica) removeAt(f *followerProgress, n *Node) clock.Instant {
 //     does not prove that, because the high watermark stands still while the ISR is below its minimum;
 //   - have reported since the controller last removed it from the ISR, because it may be dead;
 //   - have reached the leader's log start offset, so that deleted records are deleted on every replica that
-//     may lead.
+//     may lead. That does not apply to the local copies of uploaded records.
 func (r *Replica) canJoin(f *followerProgress, n *Node, now clock.Instant) bool {
 	if r.leaderState.excludedForFullDisk(f, n) {
 		return false
@@ -148,7 +148,7 @@ func (r *Replica) canJoin(f *followerProgress, n *Node, now clock.Instant) bool 
 	hasCommitted := f.durable >= r.highWatermark && f.durable >= r.epochStartOffset
 	recentlyCaughtUp := f.durable >= r.synced || now < f.caughtUpAt.Add(n.MaxLag)
 	reachedLogStart := f.logStart >= r.logStart
-	return hasCommitted && recentlyCaughtUp && !f.removedFromISR && reachedLogStart && n.isActive(f.node, f.brokerEpoch)
+	return hasCommitted && recentlyCaughtUp && !f.removedFromISR && (reachedLogStart || f.tiered) && n.isActive(f.node, f.brokerEpoch)
 }
 
 // HandleProposalOutcome reports the outcome of a proposal. It never changes the ISR: an accepted proposal

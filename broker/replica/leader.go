@@ -116,6 +116,8 @@ type followerProgress struct {
 	brokerEpoch metadata.BrokerEpoch
 	// corrupt is true if its log is corrupt, so that it counts as having no records.
 	corrupt bool
+	// tiered is that of its last report.
+	tiered bool
 	// durable is the follower's synced offset: its log is on disk and matches the leader's up to there. It is
 	// -1 if unknown, and at most Replica.visible, the offset below which followers may fetch.
 	durable record.Offset
@@ -261,6 +263,8 @@ type Report struct {
 	LeaderEpoch record.LeaderEpoch
 	Durable     record.Offset // the follower's log is synced and matches the leader's up to here
 	LogStart    record.Offset
+	// Tiered says that the partition's log start offset is in the metadata, so LogStart may be below the leader's.
+	Tiered bool
 }
 
 // HandleProgress handles a follower's progress report and returns whether it was accepted. It
@@ -323,7 +327,7 @@ func (r *Replica) recordReport(f *followerProgress, report Report, n *Node, now 
 		f.goal, f.goalAt = r.synced, now
 	}
 	f.durable = max(f.durable, report.Durable)
-	f.logStart = report.LogStart
+	f.logStart, f.tiered = report.LogStart, report.Tiered
 	f.reportAt, f.syncedAtReport = now, r.synced
 
 	// A follower starts to hold back the high watermark when it keeps up. It stops when it has not been

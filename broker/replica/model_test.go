@@ -251,7 +251,7 @@ func (w *world) act(s *modelNode, out *Out) {
 		return
 	}
 	if durable, ok := s.r.Progress(&s.node, w.now); ok {
-		w.net = append(w.net, packet{s.r.Leader(), s.node.Self, Report{s.node.Self, s.node.Epoch, s.r.Epoch(), durable, s.r.LogStart()}})
+		w.net = append(w.net, packet{s.r.Leader(), s.node.Self, Report{s.node.Self, s.node.Epoch, s.r.Epoch(), durable, s.r.LogStart(), false}})
 	}
 	w.commit(s)
 }

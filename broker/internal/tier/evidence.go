@@ -28,6 +28,7 @@ type presence struct {
 	from, to record.Offset
 	until    clock.Instant
 	settings metadata.Tiering // a change of these ends it too
+	failures int64            // and so does a change of Manager.storeFailures
 	checking bool             // a presenceTask is running
 }
 
@@ -35,8 +36,8 @@ type presence struct {
 // unknown, it has the store checked.
 func (l *leader) presentBelow(start, wanted record.Offset) record.Offset {
 	m, p := l.m, &l.presence
-	if m.at.Now >= p.until { // only the uploads to come are known
-		p.from, p.to, p.until = l.uploadedEnd(), noOffset, m.after(presenceIntervals)
+	if m.at.Now >= p.until || p.failures != m.storeFailures { // only the uploads to come are known
+		p.from, p.to, p.until, p.failures = l.uploadedEnd(), noOffset, m.after(presenceIntervals), m.storeFailures
 	}
 	if l.repair.active() || l.repair.failed || l.repair.at <= m.at.Now { // the repair may need the local records
 		return min(wanted, start)
@@ -79,14 +80,24 @@ func (t *presenceTask) done(m *Manager, output objstore.Output, err error) {
 		return
 	}
 	l.touch()
-	missing := decodeResult[record.Offset](output)
+	if missing, ok := t.result(output); ok {
+		p := &l.presence
+		p.from, p.to, p.until, p.failures = t.from, missing, m.after(presenceIntervals), m.storeFailures
+	}
+}
+
+// result returns the first offset whose object is missing, and has that repaired. It reports false if the task's
+// remote log is too old to tell.
+func (t *presenceTask) result(output objstore.Output) (missing record.Offset, ok bool) {
+	l := t.leader
+	missing = decodeResult[record.Offset](output)
 	if !l.accepts(t.log.Generation) || missing != noOffset && l.remote.Start > max(missing, t.log.Start) { // it may have expired
-		return
+		return 0, false
 	}
-	l.presence.from, l.presence.to, l.presence.until = t.from, missing, m.after(presenceIntervals)
 	if missing != noOffset {
-		l.repair.request(m.at.Now)
+		l.repair.request(l.m.at.Now)
 	}
+	return missing, true
 }
 
 func listPartition(s objstore.Store, log *metadata.RemoteLog) (*remotelog.Listing, error) {

@@ -68,6 +68,7 @@ type leader struct {
 	audit          audit
 	repair         repair
 	presence       presence
+	skips          skips
 
 	uploadAt       clock.Instant // no task is started earlier
 	activeUploadAt clock.Instant // the active segment is not uploaded earlier
@@ -129,7 +130,7 @@ func (l *leader) setMetadata(tiered bool, remote *metadata.RemoteLog) {
 		l.audit.at = min(l.audit.at, l.m.after(1)) // removes what was replaced
 	}
 	if remote.Generation != old.Generation { // all objects of the old generation are garbage
-		l.uploaded, l.manifest, l.repair.lost = nil, nil, nil
+		l.uploaded, l.manifest, l.repair.lost, l.skips.waiting = nil, nil, nil, nil
 		l.m.sweeper.sweep(l.partition().Prefix())
 		return
 	}
@@ -183,6 +184,7 @@ func (l *leader) advance() {
 	if l.audit.at == 0 { // the first audit finds what earlier leaders have left
 		l.audit.at = now.Add(min(m.settings.taskInterval, m.settings.sweepInterval))
 	}
+	skipped := l.remote.Skipped
 	if local, ok := l.localLog(); local.Held {
 		l.reconcile(local)
 	} else if ok {
@@ -198,33 +200,35 @@ func (l *leader) advance() {
 		if l.tiered {
 			l.startManifest()
 			m.uploads.offer(l, local)
+			skipped = l.nextSkipped(local)
 		}
 	}
-	l.propose()
+	l.propose(skipped)
 	for _, at := range [...]clock.Instant{now.Add(m.settings.taskInterval), l.audit.at, l.repair.at, l.uploadAt, l.proposeAt} {
 		l.wake(at)
 	}
 }
 
 // propose passes the next version of the remote log to the committer, if anything has changed.
-func (l *leader) propose() {
+func (l *leader) propose(skipped metadata.Skipped) {
 	if l.proposal == nil && l.tiered {
 		l.dropObsolete()
-		l.proposal, l.repair.proposed = l.nextVersion(), l.repair.objects != nil
+		l.proposal, l.repair.proposed = l.nextVersion(skipped), l.repair.objects != nil
 	}
 	if l.proposal != nil && l.m.at.Now >= l.proposeAt {
 		l.m.commits.add(l)
 	}
 }
 
-// nextVersion returns remote with the repair, the manifest, the uploaded objects and the wanted start offset, or nil
-// if those change nothing.
-func (l *leader) nextVersion() *metadata.RemoteLog {
-	if l.repair.objects == nil && l.manifest == nil && len(l.uploaded) == 0 && l.wantedStart <= l.remote.Start {
+// nextVersion returns remote with the repair, the manifest, the uploaded objects, the wanted start offset and
+// skipped, or nil if those change nothing.
+func (l *leader) nextVersion(skipped metadata.Skipped) *metadata.RemoteLog {
+	if l.repair.objects == nil && l.manifest == nil && len(l.uploaded) == 0 && l.wantedStart <= l.remote.Start && skipped.Equal(l.remote.Skipped) {
 		return nil
 	}
 	next := *l.remote
 	next.Version++
+	next.Skipped = skipped
 	next.Start = max(next.Start, l.wantedStart)
 	next.Objects = slices.Concat(l.remote.Objects, l.uploaded)
 	if repaired := l.repair.objects; repaired != nil {

@@ -44,7 +44,9 @@ type LocalLog struct {
 	Start record.Offset
 	// FollowerStart is the greatest local start offset of a follower.
 	FollowerStart record.Offset
-	Aborted       storage.AbortIndex
+	// Replicas has all replicas, including the leader.
+	Replicas []Replica
+	Aborted  storage.AbortIndex
 	// Producers encodes the producer state of the records below an offset.
 	Producers func(end record.Offset) []byte
 	// Settled says that the high watermark covers the earlier leader epochs.
@@ -71,6 +73,8 @@ type Out struct {
 	Claim *wire.ClaimChange
 	// Released has the partitions whose held leaders may serve, and Rescued those for which a Rescue has ended.
 	Released, Rescued []storage.LogID
+	// Unseen has those of Rescued for which the store could not be checked.
+	Unseen []storage.LogID
 	// DeleteLocal has the offsets below which leaders delete their local records.
 	DeleteLocal []LocalStart
 	// Loaded has the partitions in which a read that returned ErrPending should be repeated.
@@ -139,6 +143,7 @@ type Manager struct {
 	rescuesWaitUntil clock.Instant // storeWait after a rescueCheck last succeeded
 	reconciledAt     clock.Instant // when a reconcileTask last succeeded
 	sawTiered        bool          // the cluster has had a tiered topic since the node started
+	storeFailures    int64
 
 	stats   Stats
 	out     Out
@@ -170,8 +175,8 @@ func (m *Manager) HasStore() bool { return m.settings.hasStore }
 // NeedsStore reports whether the cluster has had a tiered topic since the node started.
 func (m *Manager) NeedsStore() bool { return m.sawTiered }
 
-// FollowersSkipUploaded reports whether an empty follower starts at the end of the remote log.
-func (m *Manager) FollowersSkipUploaded() bool { return m.settings.followersSkipUploaded }
+// StoreFailed reports a failure of the whole store, after which no object counts as present until it is listed again.
+func (m *Manager) StoreFailed() { m.storeFailures++ }
 
 // ListOffsetsTimeout returns how long a ListOffsets request without a timeout waits for the store.
 func (m *Manager) ListOffsetsTimeout() time.Duration { return m.settings.listOffsetsTimeout }

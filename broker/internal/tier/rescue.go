@@ -12,11 +12,11 @@ import (
 // or whose new leader never had the records, cannot. Before it drops them it runs a rescue: it checks the store itself,
 // and uploads the records of the missing objects. The leader's repair finds those by their keys.
 
-// Rescue starts a rescue of a replica's committed records. Out.Rescued reports its end, which a failure of the store
-// also is, since replication must go on without it. It reports false if there is nothing to wait for.
+// Rescue starts a rescue of a replica's committed records. Out.Rescued reports its end. A failure of the store ends it
+// too, since replication must go on, and is reported in Out.Unseen. It reports false if there is nothing to wait for.
 func (m *Manager) Rescue(log *metadata.RemoteLog, epoch record.LeaderEpoch, local LocalLog) bool {
 	from := max(local.Start, log.Start)
-	if !m.settings.hasStore || from >= min(log.End(), local.LastStable) {
+	if !m.settings.hasStore || from >= min(log.End(), local.View.End()) { // after a crash, the high watermark may be far behind
 		return false
 	}
 	plan := m.newRepairPlan(log, epoch, local)
@@ -43,7 +43,7 @@ func (m *Manager) advanceRescues() {
 			if check.submitted {
 				m.overdueRescues++
 			}
-			m.out.Rescued = append(m.out.Rescued, logID(check.log))
+			m.failRescue(check)
 		}
 	}
 	m.heldRescues = slices.DeleteFunc(m.heldRescues, func(check *rescueCheck) bool { return check.ended })
@@ -54,6 +54,10 @@ func (m *Manager) advanceRescues() {
 		}
 		m.heldRescues = nil
 	}
+}
+
+func (m *Manager) failRescue(check *rescueCheck) {
+	m.out.Rescued, m.out.Unseen = append(m.out.Rescued, logID(check.log)), append(m.out.Unseen, logID(check.log))
 }
 
 type rescueCheck struct {
@@ -69,7 +73,9 @@ func (t *rescueCheck) done(m *Manager, output objstore.Output, err error) {
 	switch {
 	case t.ended:
 		m.overdueRescues--
-	case err == nil && decodeResult[record.Offset](output) < t.plan.upload.limit:
+	case err != nil:
+		m.failRescue(t)
+	case decodeResult[record.Offset](output) < t.plan.upload.limit:
 		m.submit(&rescueUpload{t.plan})
 	default:
 		m.out.Rescued = append(m.out.Rescued, logID(t.log))

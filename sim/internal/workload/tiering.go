@@ -42,6 +42,7 @@ func tiering(s *Set) hooks {
 	store.PageObjects = int(cfg.PageObjects)
 	store.OnPut, store.OnDelete = s.Check.ObjectWritten, s.Check.ObjectDeleted
 	s.Check.Host.ReadObject = store.Peek
+	s.Check.Host.StoreDisturbed = func() bool { return store.DisturbedUntil() > 0 }
 	// With FullCopies, a new replica copies its leader's whole local log, including the uploaded records.
 	s.Check.Host.FollowersSkipUploaded = cfg.FullCopies == 0
 

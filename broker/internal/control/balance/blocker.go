@@ -26,5 +26,8 @@ func BlockedReason(image metadata.Image, p *metadata.Partition, target []metadat
 			return fmt.Sprintf("disk full on node %d", n)
 		}
 	}
+	if image.AwaitsObjects(p) {
+		return "waiting for the object store, which must have the records that a remaining replica has skipped"
+	}
 	return ""
 }

@@ -143,6 +143,9 @@ func (c *Component) TaskDone(res objstore.Result) {
 	}
 	var out objectqueue.Out
 	c.queue.Done(res, c.node.Now(), &out)
+	if objstore.StoreFailed(res.Err) {
+		c.manager.StoreFailed()
+	}
 	status := c.queue.TransferStatus(c.node.Now())
 	c.usable = status.FailingFor < maxRejection || objstore.Retriable(status.Err) && status.FailingFor < maxOutage
 	c.node.Out.Lines = append(c.node.Out.Lines, out.Lines...)

@@ -31,6 +31,8 @@ type RareState struct {
 	Hold                 LeaderHold          // see leaderResets
 	RescuedIn            *record.LeaderEpoch // the last epoch in which the replica has considered a tier.Manager.Rescue, or nil
 	Rescuing             bool                // that rescue is running
+	RescueBelow          record.Offset       // the offset below which it is to drop its records
+	Unseen               bool                // the last rescue could not check the store
 	TierCheckBytes       int64               // AppendedBytes at which the tier manager next checks the partition
 
 	Repairing   bool // set by package repair

@@ -98,6 +98,25 @@ func TestWrongDecisionsViolateTheirCheck(t *testing.T) {
 	e.check()
 }
 
+func TestOnlyATargetThatHasSkippedRecordsExcusesAnIncompleteReassignment(t *testing.T) {
+	p := &metadata.Partition{Topic: metadata.TopicID{1}, Replicas: nodes{1, 2, 3}, ISR: nodes{1, 2}, Removing: nodes{3}, Leader: 1, Epoch: 1}
+	for skipper, excused := range map[metadata.NodeID]bool{2: true, 3: false} {
+		image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
+			&metadata.SetFeatureLevel{Level: metadata.LevelGuards}, &metadata.AddTopic{ID: p.Topic, Name: "t"}, p,
+			&metadata.RemoteLog{Topic: p.Topic, Version: 1, Skipped: metadata.Skipped{Nodes: nodes{skipper}, Below: 5}},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		topic, _ := image.Topic("t")
+		violated := false
+		change{&entry{after: image, violate: func(string, string, ...any) { violated = true }}, topic, p, p}.checkReassignment()
+		if violated == excused {
+			t.Errorf("node %d has skipped records: violation %t", skipper, violated)
+		}
+	}
+}
+
 func TestALongGapLengthensTheSessionTimeout(t *testing.T) {
 	at := func(millis time.Duration) clock.Instant { return clock.Instant(0).Add(millis * time.Millisecond) }
 	s := session{minTimeout: 1200 * time.Millisecond, maxTimeout: 9 * time.Second}

@@ -17,16 +17,17 @@ import (
 type fitness int
 
 const (
-	healthy fitness = iota
-	demoted         // its node predicts its own failure
-	noStore         // the partition is tiered, and its node cannot use the object store
-	demotedNoStore
-	full      // its directory is full
-	departing // a reassignment removes it
+	healthy        fitness = iota
+	demoted                // its node predicts its own failure
+	noStore                // the partition is tiered, and its node cannot use the object store
+	demotedNoStore         // and it is demoted too, or has skipped uploaded records
+	full                   // its directory is full
+	departing              // a reassignment removes it
 	unavailable
 )
 
 func fitnessOf(image metadata.Image, p *metadata.Partition, node metadata.NodeID) fitness {
+	skippers, _ := image.SkippedBy(p, node)
 	switch {
 	case !isAvailable(image, p, node):
 		return unavailable
@@ -34,7 +35,7 @@ func fitnessOf(image metadata.Image, p *metadata.Partition, node metadata.NodeID
 		return departing
 	case isFull(image, p, node):
 		return full
-	case image.LacksStore(p, node) && node == image.Demoted():
+	case image.LacksStore(p, node) && (node == image.Demoted() || len(skippers) > 0):
 		return demotedNoStore
 	case image.LacksStore(p, node):
 		return noStore

@@ -51,4 +51,6 @@ type Host struct {
 	ResolveConfig func(metadata.Image, *metadata.Topic) metadata.TopicConfig
 	// FollowersSkipUploaded says that follower.fetch.last.tiered.offset.enable is true throughout the run.
 	FollowersSkipUploaded bool
+	// StoreDisturbed, if set, reports whether the store has had a fault.
+	StoreDisturbed func() bool
 }

@@ -86,6 +86,9 @@ func (c *remoteChecker) checkRemoteLogs(image metadata.Image) {
 			}
 			if r := c.remotes[id]; r != nil {
 				c.updateRemote(id, r, image, t, p)
+				if config := c.Host.ResolveConfig(image, t); !config.LimitsLocalRetention() || image.FeatureLevel() < metadata.LevelGuards {
+					clear(r.newReplicas) // they copy everything
+				}
 			}
 		}
 	}

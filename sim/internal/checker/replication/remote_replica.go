@@ -133,11 +133,11 @@ func (c *tierChecker) checkLocalRetention(replica *replicaState, j job.RaiseStar
 }
 
 // checkFirstCopy checks an append to a replica that was assigned after records had been uploaded. If its log is empty,
-// it must start after them.
+// it must start after them, unless the store has had faults.
 func (c *tierChecker) checkFirstCopy(replica *replicaState, j job.Append) {
 	node := replica.node
 	r, log := c.remotes[j.Log], &replica.log
-	if r == nil || !c.Host.FollowersSkipUploaded {
+	if r == nil || !c.Host.FollowersSkipUploaded || c.Host.StoreDisturbed != nil && c.Host.StoreDisturbed() {
 		return
 	}
 	// Until the node has applied the assignment, it appends to an earlier replica, which it does not know to be removed.

@@ -1,0 +1,11 @@
+package impact
+
+import "fmt"
+
+// DisableTiering returns the effect of disabling tiering while a replica has skipped the uploaded records below an offset.
+func DisableTiering(topic string, partition, node int32, below int64) Effect {
+	return Effect{
+		Kind: Unreadable, Subject: fmt.Sprintf("%s/%d", topic, partition), Setting: "remote.storage.enable", Temporary: true,
+		Reason: fmt.Sprintf("node %d lacks those below offset %d, which other replicas have on disk", node, below),
+	}
+}
