@@ -7,12 +7,12 @@ import (
 	"net/netip"
 
 	"github.com/pawlbroker/pawl/broker/gate"
-	"github.com/pawlbroker/pawl/broker/internal/access/authorizer"
 	"github.com/pawlbroker/pawl/broker/internal/web/access"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/standalone"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/authorizer"
 )
 
 // authority implements access.Authority with the users and ACLs of the Kafka listeners.

@@ -40,7 +40,7 @@ func Packages() []string {
 		broker/group/internal/classic broker/group/internal/consumer broker/group/internal/format
 		broker/group/internal/offsets broker/group/internal/partset broker/group/internal/session broker/group/internal/shard
 		broker/group/internal/share broker/group/internal/streams broker/group/internal/validate
-		broker/internal/access/apiauth broker/internal/access/audit broker/internal/access/authorizer
+		broker/internal/access/apiauth broker/internal/access/audit internal/authorizer
 		broker/internal/access/quota broker/internal/control/accrual broker/internal/control/balance
 		broker/internal/control/candidate broker/internal/control/demotion broker/internal/control/dirreport
 		broker/internal/coordinators/coordination broker/internal/coordinators/transaction

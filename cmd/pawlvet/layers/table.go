@@ -26,7 +26,8 @@ var importTable = map[string]string{
 	"internal/objstore/simstore": "internal/objstore",
 
 	// The effects of a change, for the core and the commands.
-	"internal/impact": "",
+	"internal/impact":     "broker/metadata broker/wire internal/authorizer",
+	"internal/authorizer": "broker/metadata broker/wire",
 
 	// Loopback ports, for local clusters and tests.
 	"internal/ports": "",
@@ -53,7 +54,7 @@ var importTable = map[string]string{
 	"broker/session":        "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/list",
 	"broker/fetcher":        "storage storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/component broker/internal/list",
 	"broker/partition":      "broker/internal/control/epochgap storage storage/assert storage/codec storage/job storage/record broker/clock broker/metadata broker/producer broker/replica broker/session broker/wire broker/telemetry broker/internal/access/quota broker/internal/component broker/internal/control/candidate broker/internal/control/trash broker/internal/disk/cleanup broker/internal/disk/diskspace broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/disk/logdir broker/internal/tier internal/backup/backupwire broker/internal/registry/schemacheck internal/remotelog internal/link/linkwire",
-	"broker/controller":     "internal/impact storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/scram broker/internal/coordinators/sharestate broker/internal/control/accrual broker/internal/control/balance broker/internal/control/candidate broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/control/dirreport internal/backup/backupwire internal/storeclaim internal/objstore internal/registry/registrywire internal/link/linkwire",
+	"broker/controller":     "internal/impact storage/assert storage/record broker/clock broker/metadata broker/wire internal/authorizer broker/internal/access/quota broker/internal/access/scram broker/internal/coordinators/sharestate broker/internal/control/accrual broker/internal/control/balance broker/internal/control/candidate broker/internal/protocol/api broker/internal/protocol/listeners broker/internal/control/dirreport internal/backup/backupwire internal/storeclaim internal/objstore internal/registry/registrywire internal/link/linkwire",
 	"broker/quorum":         "storage/assert broker/clock broker/internal/access/secret",
 	"broker/metalog":        "storage/assert broker/clock broker/metadata broker/quorum",
 	"broker/membership":     "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/component broker/internal/control/candidate broker/internal/protocol/listeners broker/internal/control/dirreport",
@@ -81,12 +82,11 @@ var importTable = map[string]string{
 	"broker/tcp":        "broker broker/clock broker/metadata broker/transport broker/wire storage storage/assert storage/record storage/vfs broker/telemetry broker/security broker/internal/access/audit",
 	"broker/peer":       "broker broker/clock broker/metadata broker/transport broker/wire storage/assert broker/security",
 	"broker/standalone": "internal/impact internal/descriptors broker broker/host broker/metadata broker/partition broker/peer broker/recording broker/tcp broker/wire storage storage/job storage/vfs broker/telemetry broker/health broker/predict broker/transport broker/security broker/internal/monitoring/history broker/internal/access/audit broker/internal/access/scram broker/internal/protocol/listeners internal/objstore internal/objstore/backend internal/kclient internal/kclient/franz internal/link internal/link/linkwire",
-	"broker/admin":      "internal/impact broker/gate broker/health broker/internal/access/authorizer broker/internal/control/balance broker/internal/httpproxy broker/internal/monitoring/history broker/internal/protocol/api broker/internal/registry/registryhttp broker/internal/registry/schemas internal/kclient/aborted broker/internal/web/access broker/internal/web/buffers broker/internal/web/routing broker/metadata broker/predict broker/security broker/standalone broker/tcp broker/telemetry broker/wire internal/descriptors internal/httpconfig internal/kclient internal/kclient/franz internal/memory internal/registry internal/registry/registrywire internal/registry/schema internal/registry/schema/jsontext internal/registry/schema/serde storage/codec storage/record internal/link",
+	"broker/admin":      "internal/impact broker/gate broker/health internal/authorizer broker/internal/control/balance broker/internal/httpproxy broker/internal/monitoring/history broker/internal/protocol/api broker/internal/registry/registryhttp broker/internal/registry/schemas internal/kclient/aborted broker/internal/web/access broker/internal/web/buffers broker/internal/web/routing broker/metadata broker/predict broker/security broker/standalone broker/tcp broker/telemetry broker/wire internal/descriptors internal/httpconfig internal/kclient internal/kclient/franz internal/memory internal/registry internal/registry/registrywire internal/registry/schema internal/registry/schema/jsontext internal/registry/schema/serde storage/codec storage/record internal/link",
 
 	// The internal packages of the core, by subject.
-	"broker/internal/access/apiauth":                "broker/internal/access/authorizer broker/internal/protocol/api broker/metadata broker/wire internal/backup/backupwire internal/registry/registrywire internal/link/linkwire",
+	"broker/internal/access/apiauth":                "internal/authorizer broker/internal/protocol/api broker/metadata broker/wire internal/backup/backupwire internal/registry/registrywire internal/link/linkwire",
 	"broker/internal/access/audit":                  "broker/clock broker/internal/protocol/api broker/metadata broker/wire internal/backup/backupwire internal/link/linkwire",
-	"broker/internal/access/authorizer":             "broker/metadata broker/wire",
 	"broker/internal/access/quota":                  "broker/clock broker/metadata",
 	"broker/internal/access/scram":                  "broker/internal/access/secret broker/metadata broker/wire",
 	"broker/internal/access/secret":                 "storage/assert",
@@ -120,12 +120,12 @@ var importTable = map[string]string{
 
 	// The components that connect features to a node.
 	"broker/internal/wiring":                           "broker/clock broker/internal/protocol/api broker/metadata broker/partition broker/telemetry broker/wire storage/job",
-	"broker/internal/access/admission":                 "broker/internal/access/apiauth broker/internal/access/audit broker/internal/access/authorizer broker/internal/access/quota broker/internal/protocol/api broker/internal/wiring broker/metadata broker/telemetry broker/wire internal/link/linkwire",
+	"broker/internal/access/admission":                 "broker/internal/access/apiauth broker/internal/access/audit internal/authorizer broker/internal/access/quota broker/internal/protocol/api broker/internal/wiring broker/metadata broker/telemetry broker/wire internal/link/linkwire",
 	"broker/internal/coordinators/groupnode":           "broker/coordinator broker/group broker/internal/access/admission broker/internal/coordinators/hosting broker/internal/protocol/api broker/internal/wiring broker/telemetry broker/wire",
 	"broker/internal/coordinators/hosting":             "broker/clock broker/internal/coordinators/coordination broker/internal/protocol/api broker/internal/wiring broker/metadata broker/partition broker/wire storage storage/job storage/record",
 	"broker/internal/coordinators/transaction/txnnode": "broker/clock broker/controller broker/internal/coordinators/hosting broker/internal/coordinators/transaction broker/internal/protocol/api broker/internal/wiring broker/metadata broker/producer broker/telemetry broker/wire storage/assert storage/record",
 	"broker/internal/registry/schemanode":              "broker/controller broker/internal/access/admission broker/internal/access/audit broker/internal/coordinators/hosting broker/internal/protocol/api broker/internal/registry/schemastore broker/internal/wiring broker/metadata broker/telemetry broker/wire internal/registry/registrywire",
-	"broker/internal/share/sharenode":                  "broker/internal/access/admission broker/internal/access/apiauth broker/internal/access/authorizer broker/internal/coordinators/hosting broker/internal/coordinators/sharestate broker/internal/protocol/api broker/internal/share broker/internal/wiring broker/metadata broker/telemetry broker/wire storage storage/record",
+	"broker/internal/share/sharenode":                  "broker/internal/access/admission broker/internal/access/apiauth internal/authorizer broker/internal/coordinators/hosting broker/internal/coordinators/sharestate broker/internal/protocol/api broker/internal/share broker/internal/wiring broker/metadata broker/telemetry broker/wire storage storage/record",
 	"broker/internal/tier/tiernode":                    "broker/clock broker/internal/tier broker/internal/tier/objectqueue broker/internal/wiring broker/metadata broker/telemetry broker/wire internal/objstore storage/assert",
 
 	// The broker's side of the schema registry.
@@ -206,7 +206,7 @@ var importTable = map[string]string{
 	"internal/kclient/franz":   "broker/clock internal/kclient storage/record",
 
 	// Backup and restore, which the commands and the simulator run.
-	"internal/backup":            "broker/clock broker/metadata internal/backup/backupwire internal/objstore storage storage/assert storage/codec storage/record internal/registry internal/registry/registrywire internal/registry/schema internal/kclient internal/logcopy internal/clustermeta",
+	"internal/backup":            "internal/impact broker/clock broker/metadata internal/backup/backupwire internal/objstore storage storage/assert storage/codec storage/record internal/registry internal/registry/registrywire internal/registry/schema internal/kclient internal/logcopy internal/clustermeta",
 	"internal/backup/backupwire": "",
 	"internal/clustermeta":       "broker/health broker/metadata internal/backup/backupwire internal/kclient internal/registry",
 	"internal/logcopy":           "broker/clock internal/backup/backupwire internal/kclient storage storage/record",

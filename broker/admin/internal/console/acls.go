@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/pawlbroker/pawl/broker/internal/access/authorizer"
+	"github.com/pawlbroker/pawl/internal/authorizer"
 )
 
 // This file has the endpoints that list users and ACLs. They show no salts or keys.

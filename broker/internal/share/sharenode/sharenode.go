@@ -10,7 +10,6 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/internal/access/admission"
 	"github.com/pawlbroker/pawl/broker/internal/access/apiauth"
-	"github.com/pawlbroker/pawl/broker/internal/access/authorizer"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/hosting"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/sharestate"
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
@@ -19,6 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/authorizer"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
