@@ -101,6 +101,8 @@ type Controller struct {
 	AdmitMutation func(partitions int) error
 	// ClusterTime is the wall time that the cluster agrees on, or 0 if it is unknown.
 	ClusterTime record.Timestamp
+	// Wall is this node's wall clock.
+	Wall record.Timestamp
 	// FromClient is set if that request is a client's, rather than a node's own.
 	FromClient bool
 	fence      linkwire.Fence // set if that request is a cluster link's

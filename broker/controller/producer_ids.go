@@ -19,10 +19,31 @@ const producerIDBlockSize = 1000
 // is exhausted.
 type ProducerIDs struct{ next, end record.ProducerID }
 
+// blockStart returns the first id of a new block, given the lowest id that the metadata has not allocated.
+//
+// That counter alone would repeat ids after the metadata is rolled back, or in a cluster that replaces a lost one. Two
+// producers with one id have their batches taken for each other's duplicates. So each millisecond has a block of its own,
+// and the counter follows the clock.
+//
+// The counter may be far ahead, after a wrong clock or pawl recover quorum. It then follows the clock modulo a period, so
+// that another history has the same block only if it allocated in the same millisecond of that period.
+func blockStart(next record.ProducerID, wall record.Timestamp) record.ProducerID {
+	const (
+		clockMask = 1<<43 - 1 // whatever the clock reads, its block is below 2^53, which JSON can represent
+		burst     = 1000 * producerIDBlockSize
+		period    = producerIDBlockSize << 20 // 17 minutes
+	)
+	byClock := record.ProducerID(wall&clockMask) * producerIDBlockSize
+	if lead := next - byClock; lead > burst && next < math.MaxInt64-period {
+		return next + (period-lead%period)%period
+	}
+	return max(next, byClock)
+}
+
 // allocateBlock returns the next block and the record that allocates it. The block may be used
 // once that record is committed.
 func (c *Controller) allocateBlock(image metadata.Image) ([]metadata.Record, ProducerIDs) {
-	from := image.NextProducerID()
+	from := blockStart(image.NextProducerID(), c.Wall)
 	if from > math.MaxInt64-producerIDBlockSize {
 		return nil, ProducerIDs{} // the id space is exhausted
 	}
@@ -37,7 +58,8 @@ func (c *Controller) allocateBlock(image metadata.Image) ([]metadata.Record, Pro
 //
 // Behavior:
 //   - A broker that is not registered with the request's epoch gets STALE_BROKER_EPOCH.
-//   - Every response has a new block, even if an earlier response was lost.
+//   - Every response has a new block, even if an earlier response was lost. Unlike in Kafka,
+//     blocks are not consecutive; see blockStart.
 
 func init() { handle((*Controller).AllocateProducerIDs) }
 

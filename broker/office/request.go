@@ -48,7 +48,7 @@ func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.Vi
 	// this package.
 	c := o.controller.WithContext(r.Context())
 	c.AdmitMutation = view.AdmitMutation // the client's quota for creating and deleting partitions
-	c.ClusterTime = view.ClusterTime
+	c.ClusterTime, c.Wall = view.ClusterTime, wall
 	c.FromClient = r.Forwarded
 	if res, ok := c.Decide(o.log.ProposedImage(), r.Body, o.rand); ok {
 		o.proposeResult(p, res, now, out)

@@ -21,7 +21,6 @@ func (t *Table) initFromLog(p *local.Partition, rec *storage.RecoveredLog, at Mo
 		p.Producers = state
 		replayProducers(&p.Producers, rec.View, rec.After, p.Replica.HighWatermark(), at.Now)
 		t.propagateHighWatermark(p)
-		t.raiseProducerIDFloor(p)
 	}
 	if err == nil && len(rec.After) > 0 {
 		// The replay has dated these batches at.Now. Have the next checkpoint save a new snapshot, or every restart
@@ -38,23 +37,8 @@ func (t *Table) initFromLog(p *local.Partition, rec *storage.RecoveredLog, at Mo
 	t.repairer.CheckRecovered(p, rec, err, at, out)
 }
 
-// maxProducerIDSkip bounds how far ProducerIDFloor exceeds the allocated ids, since a client can
-// write any id.
-const maxProducerIDSkip = 1 << 20
-
-// ProducerIDFloor returns the lowest producer id that may be given out. It is 0 unless a recovered
-// log has ids that the metadata has not allocated, which means that the metadata is from a backup.
-func (t *Table) ProducerIDFloor() record.ProducerID { return t.producerIDFloor }
-
-// raiseProducerIDFloor raises producerIDFloor above the ids in p that the metadata has not allocated.
-func (t *Table) raiseProducerIDFloor(p *local.Partition) {
-	next := t.catalog.Image.NextProducerID()
-	for _, a := range p.Producers.Active() {
-		if a.ID >= next && a.ID-next < maxProducerIDSkip {
-			t.producerIDFloor = max(t.producerIDFloor, a.ID+1)
-		}
-	}
-}
+// Deprecated: ProducerIDFloor returns 0. The controller does not repeat producer ids after a rollback.
+func (t *Table) ProducerIDFloor() record.ProducerID { return 0 }
 
 func epochsOf(v storage.View) []replica.EpochStart {
 	return append([]replica.EpochStart(nil), v.Epochs()...)

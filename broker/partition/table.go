@@ -50,8 +50,6 @@ type Table struct {
 	rescues          rescues           // keeps uploaded records on disk until their objects are seen
 	trash            []dirTrash        // by job.Dir
 
-	producerIDFloor record.ProducerID // see ProducerIDFloor
-
 	// AuthorizeFetch, if set, reports whether a client may fetch from a topic now. asReplica
 	// means that its request has a replica id.
 	AuthorizeFetch func(client wire.RequestContext, topic string, asReplica bool) bool

@@ -21,7 +21,6 @@ func (c *Component) initProducerID(r wiring.Request) {
 		n.Fail(r, metadata.ErrInvalidRequest)
 		return
 	}
-	c.producerIDs.dropUsedBlock()
 	if req.TransactionalID == nil {
 		if resp, ok := c.producerIDs.block.InitProducerID(req); ok {
 			n.Reply(r.Caller, resp)
@@ -50,24 +49,11 @@ type producerIDAllocator struct {
 
 // take returns an id. If none is left it reports false and requests a new block.
 func (a *producerIDAllocator) take() (record.ProducerID, bool) {
-	a.dropUsedBlock()
 	id, ok := a.block.Take()
 	if !ok && len(a.waiters) == 0 {
 		a.refill(func(bool) {})
 	}
 	return id, ok
-}
-
-// dropUsedBlock discards a block whose ids are already in the logs, and reports whether it did. A
-// new producer with such an id would have its first batches taken for duplicates.
-func (a *producerIDAllocator) dropUsedBlock() bool {
-	// Take from a copy, to see the next id without using it up.
-	block := a.block
-	if next, ok := block.Take(); !ok || next >= a.node.Table.ProducerIDFloor() {
-		return false
-	}
-	a.block = controller.ProducerIDs{}
-	return true
 }
 
 // refill requests a new block and calls done with whether one arrived. Earlier waiters
@@ -87,12 +73,6 @@ func (a *producerIDAllocator) requestBlock() {
 func (a *producerIDAllocator) handleResponse(resp kmsg.Response) {
 	if allocated, ok := resp.(*kmsg.AllocateProducerIDsResponse); ok {
 		a.block = controller.ProducerIDsOf(allocated)
-	}
-	// A controller whose metadata was restored from a backup allocates ids again. Keep asking until it is
-	// past those in the logs.
-	if a.dropUsedBlock() {
-		a.requestBlock()
-		return
 	}
 	waiters, ok := a.waiters, a.block.Remaining() > 0
 	a.waiters = nil
