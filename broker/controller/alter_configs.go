@@ -23,9 +23,10 @@ import (
 //   - Each resource succeeds or fails on its own, atomically. INVALID_REQUEST is returned
 //     for every occurrence of a repeated resource, and for a resource with a repeated
 //     config name or a missing value.
-//   - AlterConfigs replaces all overrides of a resource. IncrementalAlterConfigs
-//     (KIP-339) sets, deletes, appends to or subtracts from a config. A list without an
-//     override starts from its default. Deleting an unknown name succeeds.
+//   - AlterConfigs replaces all overrides of a resource, except omitted ones that pawl
+//     manages (managed_configs.go). IncrementalAlterConfigs (KIP-339) sets, deletes,
+//     appends to or subtracts from a config. A list without an override starts from its
+//     default. Deleting an unknown name succeeds.
 //   - An invalid topic config is INVALID_CONFIG. An invalid or read-only broker config is
 //     INVALID_REQUEST, as in Kafka.
 //   - An unknown topic is UNKNOWN_TOPIC_OR_PARTITION, and an unknown broker
@@ -116,7 +117,7 @@ type configResource struct {
 }
 
 // alterResource applies ops to one resource, which has the given number of occurrences in
-// the request. With replaceAll, overrides that ops do not name are removed.
+// the request. With replaceAll, overrides that ops do not name are removed, unless they are pawl's own.
 // The resulting records are added to the draft, which collects those of the whole request.
 func (d *draft) alterResource(r configResource, occurrences int, ops []configOp, replaceAll bool) error {
 	if occurrences > 1 {
@@ -143,10 +144,11 @@ func (d *draft) alterResource(r configResource, occurrences int, ops []configOp,
 func (d *draft) alterTopic(name string, ops []configOp, replaceAll bool) error {
 	t, found := d.image.Topic(name)
 	var before []metadata.Config
+	var mirror *metadata.Mirror
 	if found {
-		before = t.Configs
+		before, mirror = t.Configs, t.Mirror
 	}
-	after, err := applyConfigOps(before, ops, replaceAll, metadata.TopicConfigs())
+	after, err := applyConfigOps(keptConfigs(before, replaceAll, mirror), ops, metadata.TopicConfigs())
 	if err != nil {
 		return err
 	}
@@ -163,7 +165,7 @@ func (d *draft) alterTopic(name string, ops []configOp, replaceAll bool) error {
 	if !found {
 		return fmt.Errorf("%w: %s", metadata.ErrUnknownTopic, name)
 	}
-	if err := cmp.Or(checkSchemaValidation(name, after, d.brokerConfig()), d.checkInternalChange(name, before, after)); err != nil {
+	if err := cmp.Or(checkSchemaValidation(name, after, d.brokerConfig()), d.checkInternalChange(name, before, after), checkRestoreChange(t, after)); err != nil {
 		return err
 	}
 	if err := cmp.Or(checkCleanupPolicy(name, before, after), metadata.CheckTiering(name, before, after, d.brokerConfig())); err != nil {
@@ -198,7 +200,7 @@ func (d *draft) alterBroker(name string, ops []configOp, replaceAll bool) error 
 	}
 	// Configs that a node sets for itself, such as its role and listeners, are left untouched.
 	before := slices.DeleteFunc(d.image.BrokerConfigs(node), isSetByNode)
-	after, err := applyConfigOps(before, ops, replaceAll, metadata.BrokerConfigs())
+	after, err := applyConfigOps(keptConfigs(before, replaceAll, nil), ops, metadata.BrokerConfigs())
 	if err != nil {
 		return err
 	}

@@ -52,13 +52,9 @@ func checkConfigOps(ops []configOp) error {
 }
 
 // applyConfigOps returns the overrides that result from applying ops, which checkConfigOps must have accepted, to
-// before. With replaceAll it starts from no overrides instead. before and the result are sorted by name.
-// table defines the configs of the resource's type.
-func applyConfigOps(before []metadata.Config, ops []configOp, replaceAll bool, table []*metadata.ConfigDef) ([]metadata.Config, error) {
-	var after []metadata.Config
-	if !replaceAll {
-		after = slices.Clone(before)
-	}
+// before. Both are sorted by name. table defines the configs of the resource's type.
+func applyConfigOps(before []metadata.Config, ops []configOp, table []*metadata.ConfigDef) ([]metadata.Config, error) {
+	after := slices.Clone(before)
 	for _, change := range ops {
 		i, found := slices.BinarySearchFunc(after, change.name, compareConfigName)
 		if change.op == kmsg.IncrementalAlterConfigOpDelete {

@@ -17,7 +17,7 @@ var errNoGroupName = fmt.Errorf("%w: the group name is empty; set defaults for g
 // With replaceAll, overrides that ops do not name are removed.
 func (d *draft) alterGroup(name string, ops []configOp, replaceAll bool) error {
 	before := d.image.GroupConfigs(name)
-	after, err := applyConfigOps(before, ops, replaceAll, metadata.GroupConfigs())
+	after, err := applyConfigOps(keptConfigs(before, replaceAll, nil), ops, metadata.GroupConfigs())
 	if err != nil {
 		return err
 	}

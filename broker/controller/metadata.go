@@ -8,6 +8,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 )
 
 // Metadata
@@ -61,7 +62,7 @@ func (v *View) Metadata(req *kmsg.MetadataRequest, rejected []Refusal) (resp *km
 	allTopics := req.Topics == nil || (req.Version == 0 && len(req.Topics) == 0)
 	if allTopics {
 		for t := range v.Image.Topics() {
-			resp.Topics = append(resp.Topics, v.metadataTopic(t, operations, req.Version))
+			resp.Topics = append(resp.Topics, v.metadataTopic(t, operations, req))
 		}
 		return resp, nil
 	}
@@ -76,7 +77,7 @@ func (v *View) Metadata(req *kmsg.MetadataRequest, rejected []Refusal) (resp *km
 		seen[key] = true
 		t, err := v.findTopic(key)
 		if err == nil {
-			resp.Topics = append(resp.Topics, v.metadataTopic(t, operations, req.Version))
+			resp.Topics = append(resp.Topics, v.metadataTopic(t, operations, req))
 			continue
 		}
 		// The topic is missing. Report why its creation failed if it has been tried, and otherwise ask the
@@ -161,7 +162,7 @@ func autoCreateError(rejected []Refusal, name string) error {
 
 // metadataTopic returns the response entry of an existing topic. operations is the bit set of authorized
 // operations to report.
-func (v *View) metadataTopic(t *metadata.Topic, operations int32, version int16) kmsg.MetadataResponseTopic {
+func (v *View) metadataTopic(t *metadata.Topic, operations int32, req *kmsg.MetadataRequest) kmsg.MetadataResponseTopic {
 	topic := kmsg.NewMetadataResponseTopic()
 	topic.Topic, topic.TopicID = &t.Name, t.ID
 	topic.IsInternal = metadata.IsInternal(t.Name)
@@ -172,9 +173,12 @@ func (v *View) metadataTopic(t *metadata.Topic, operations int32, version int16)
 		partition.Partition = p.Index
 		partition.Leader, partition.LeaderEpoch = int32(v.listedLeader(p)), int32(p.LeaderEpoch)
 		partition.Replicas, partition.ISR = toInt32s(p.Replicas), toInt32s(p.ISR)
+		if p.Reassigning() && backupwire.TargetReplicas.In(&req.UnknownTags) {
+			partition.Replicas = toInt32s(targetReplicas(p))
+		}
 		offline := v.offlineReplicas(p)
 		partition.OfflineReplicas = toInt32s(offline)
-		if version == 0 && len(offline) > 0 {
+		if req.Version == 0 && len(offline) > 0 {
 			partition.Replicas, partition.ISR = toInt32s(without(p.Replicas, offline)), toInt32s(without(p.ISR, offline))
 			partition.ErrorCode = wire.Code(metadata.ErrReplicaNotAvailable)
 		}
@@ -182,7 +186,7 @@ func (v *View) metadataTopic(t *metadata.Topic, operations int32, version int16)
 		// the client's listener has no usable address for it.
 		if partition.Leader < 0 {
 			partition.ErrorCode = wire.Code(metadata.ErrLeaderNotAvailable)
-			if version >= 6 && v.isUnfenced(p.Leader) {
+			if req.Version >= 6 && v.isUnfenced(p.Leader) {
 				partition.ErrorCode = kerr.ListenerNotFound.Code
 			}
 		}

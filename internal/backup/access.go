@@ -37,13 +37,10 @@ func (c *client) describeUsers() (users []User, err error) {
 	return users, wrapf(kclient.BrokerError(resp.ErrorCode, resp.ErrorMessage), "read the users")
 }
 
-// addUsers creates the missing credentials. It skips a user who has a credential that the backup lacks, because the
-// password may have been changed after a leak.
-func (c *client) addUsers(users []User) error {
+// missingUsers returns the credentials that the cluster lacks. It skips a user who has a credential that the backup
+// lacks, because the password may have been changed after a leak.
+func (c *client) missingUsers(users []User) ([]User, error) {
 	existing, err := c.describeUsers()
-	if err != nil {
-		return err
-	}
 	inBackup := map[string]bool{} // by fingerprint
 	for _, u := range users {
 		inBackup[u.fingerprint()] = true
@@ -56,11 +53,12 @@ func (c *client) addUsers(users []User) error {
 			changed[u.Name] = true
 		}
 	}
+	return slices.DeleteFunc(slices.Clone(users), func(u User) bool { return present[u.fingerprint()] || changed[u.Name] }), err
+}
+
+func (c *client) addUsers(users []User) error {
 	return kclient.ForEach(c.env, len(users), kclient.MaxInFlight, func(i int) error {
-		if u := users[i]; !present[u.fingerprint()] && !changed[u.Name] {
-			return wrapf(c.addUser(u), "restore user %q", u.Name)
-		}
-		return nil
+		return wrapf(c.addUser(users[i]), "restore user %q", users[i].Name)
 	})
 }
 
@@ -86,22 +84,28 @@ func (c *client) describeACLs() (acls []ACL, enforced bool, err error) {
 	return acls, enforced, wrapf(err, "read the ACLs")
 }
 
+func toMetadata(acls []ACL) (converted []metadata.ACL) {
+	for _, a := range acls {
+		converted = append(converted, metadata.ACL{
+			ResourcePattern: metadata.ResourcePattern{Resource: a.ResourceType, Name: string(a.Resource), Pattern: a.PatternType},
+			Principal:       string(a.Principal), Host: string(a.Host), Operation: a.Operation, Permission: a.Permission,
+		})
+	}
+	return converted
+}
+
 // addACLs creates ACLs. Those on the cluster come last, since they may take away the permission to continue. Otherwise
 // denials come first, so that an interrupted restore grants no more than the backup does.
 func (c *client) addACLs(acls []ACL) error {
 	var denials, others, onCluster []metadata.ACL
-	for _, a := range acls {
-		creation := metadata.ACL{
-			ResourcePattern: metadata.ResourcePattern{Resource: a.ResourceType, Name: string(a.Resource), Pattern: a.PatternType},
-			Principal:       string(a.Principal), Host: string(a.Host), Operation: a.Operation, Permission: a.Permission,
-		}
+	for _, a := range toMetadata(acls) {
 		switch {
-		case a.ResourceType == kmsg.ACLResourceTypeCluster:
-			onCluster = append(onCluster, creation)
+		case a.Resource == kmsg.ACLResourceTypeCluster:
+			onCluster = append(onCluster, a)
 		case a.Permission == kmsg.ACLPermissionTypeDeny:
-			denials = append(denials, creation)
+			denials = append(denials, a)
 		default:
-			others = append(others, creation)
+			others = append(others, a)
 		}
 	}
 	err := clustermeta.CreateACLs(c.admin(), append(denials, others...))
@@ -134,20 +138,18 @@ func (q Quota) name() string {
 	return q.Key + " of " + string(entity)
 }
 
-func (c *client) addQuotas(quotas []Quota) error {
+func (c *client) missingQuotas(quotas []Quota) ([]Quota, error) {
 	existing, err := c.describeQuotas()
-	if err != nil {
-		return err
-	}
 	present := map[string]bool{}
 	for _, q := range existing {
 		present[q.name()] = true
 	}
+	return slices.DeleteFunc(slices.Clone(quotas), func(q Quota) bool { return present[q.name()] }), err
+}
+
+func (c *client) addQuotas(quotas []Quota) error {
 	return kclient.ForEach(c.env, len(quotas), kclient.MaxInFlight, func(i int) error {
-		if q := quotas[i]; !present[q.name()] {
-			return wrapf(c.addQuota(q), "restore quota %s", q.name())
-		}
-		return nil
+		return wrapf(c.addQuota(quotas[i]), "restore quota %s", quotas[i].name())
 	})
 }
 

@@ -99,7 +99,7 @@ func (c *client) describe() (*topology, error) {
 	if err := c.admin().AlterConfigs(kmsg.ConfigResourceTypeBroker, "", nil, validateOnly); err != nil {
 		return nil, wrapf(err, "reach the controller")
 	}
-	resp, err := send[*kmsg.MetadataResponse](c, c.node, kmsg.NewPtrMetadataRequest())
+	resp, err := send[*kmsg.MetadataResponse](c, c.node, clustermeta.TopicsRequest())
 	if err != nil {
 		return nil, err
 	}

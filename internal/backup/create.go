@@ -88,6 +88,8 @@ type creation struct {
 	previous *Manifest
 	history  history // as of the beginning
 	ancestry ancestry
+	// spared has the ids of the backups that must not expire, because topics are being restored from them.
+	spared []string
 	// numberedSaves counts the numbered progress objects. Only the worker that is saving uses it.
 	numberedSaves int
 	// settings has the topics' settings as of the last round before the cut.
@@ -142,7 +144,7 @@ func Create(env *Env, options CreateOptions) (*Created, error) {
 	}
 	created := &Created{Summary: m.summary(), CopiedBytes: c.meter.bytes(), Foreign: m.Foreign, Adopted: c.ancestry.adopted}
 	recordErr := c.recordTime(m.TimeMillis)
-	created.Deleted, err = c.repository.prune(m, options.Keep)
+	created.Deleted, err = c.expire(m)
 	return created, wrapf(cmp.Or(recordErr, err), "backup %s is complete, but the cleanup has failed", c.id)
 }
 
@@ -287,7 +289,7 @@ func (c *creation) copyCut(cut *cut) (*Manifest, error) {
 	}
 	for _, t := range cut.topo.topics {
 		if isPartial(t) {
-			c.env.Warn(fmt.Sprintf("topic %s is left out, because it is being restored", t.Name))
+			c.env.Warn(fmt.Sprintf("topic %s is left out, because it is being restored; --keep spares its backup %s", t.Name, c.spareSource(settings[t.Name])))
 		}
 	}
 	return m, nil

@@ -107,7 +107,8 @@ func (c *creation) planExpiry(topo *topology) (plan *CreatePlan, err error) {
 		c.env.Warn(describeForeign(plan.Foreign) + "; they are kept: give a clone its own prefix, or add --adopt once to let --keep expire them")
 	}
 	withNew := append(slices.Clip(c.earlier), manifestObject{}) // the new backup counts toward Keep
-	for _, o := range expiredBackups(withNew, plan.Foreign, c.options.Keep) {
+	c.spareUnfinished(topo)
+	for _, o := range expiredBackups(withNew, plan.Foreign, c.spared, c.options.Keep) {
 		plan.Delete = append(plan.Delete, o.id)
 	}
 	return plan, nil

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/objstore"
 )
@@ -33,19 +35,48 @@ func newestID(list []manifestObject) string {
 	return list[len(list)-1].id
 }
 
-// expiredBackups returns all but the newest keep of the backups that are not foreign, or none if keep is 0.
-func expiredBackups(complete []manifestObject, foreign []string, keep int) []manifestObject {
+// expiredBackups returns all but the newest keep of the backups that are not foreign, or none if keep is 0. It leaves out
+// those whose ids are in spared.
+func expiredBackups(complete []manifestObject, foreign, spared []string, keep int) []manifestObject {
 	own := slices.DeleteFunc(slices.Clone(complete), func(o manifestObject) bool { return slices.Contains(foreign, o.id) })
 	if keep == 0 || len(own) <= keep {
 		return nil
 	}
-	return own[:len(own)-keep]
+	return slices.DeleteFunc(own[:len(own)-keep], func(o manifestObject) bool { return slices.Contains(spared, o.id) })
+}
+
+// spareSource keeps the backup from which a topic is being restored, since no later one has that topic.
+func (c *creation) spareSource(topic resourceSettings) (id string) {
+	id, _, _ = strings.Cut(topic.value(metadata.RestoreIDConfig), "/")
+	c.spared = append(c.spared, id)
+	return id
+}
+
+// spareUnfinished calls spareSource for the unfinished restores in c.settings.
+func (c *creation) spareUnfinished(topo *topology) {
+	for _, t := range topo.topics {
+		if c.settings[t.Name].restorePending() {
+			c.spareSource(c.settings[t.Name])
+		}
+	}
+}
+
+// expire prunes the store once m is complete. It first looks for restores that have begun since the cut.
+func (c *creation) expire(m *Manifest) (deleted []string, err error) {
+	if len(expiredBackups(append(slices.Clip(c.earlier), manifestObject{}), m.Foreign, c.spared, c.options.Keep)) > 0 {
+		topo, err := c.checkCluster()
+		if err != nil {
+			return []string{}, err
+		}
+		c.spareUnfinished(topo)
+	}
+	return c.repository.prune(m, c.spared, c.options.Keep)
 }
 
 // prune runs after the backup current is complete. It deletes the expired backups, all progress
 // objects, and then the chunks that no remaining backup needs. It returns the ids of the deleted backups. If there is a
 // newer backup or attempt, which may share any chunk, it deletes nothing and returns ErrSuperseded.
-func (r repository) prune(current *Manifest, keep int) (deleted []string, err error) {
+func (r repository) prune(current *Manifest, spared []string, keep int) (deleted []string, err error) {
 	complete, attempts, err := r.listAll()
 	if err != nil {
 		return nil, err
@@ -54,7 +85,7 @@ func (r repository) prune(current *Manifest, keep int) (deleted []string, err er
 		return nil, ErrSuperseded
 	}
 	var keys []string
-	for _, o := range slices.Concat(expiredBackups(complete, current.Foreign, keep), attempts) {
+	for _, o := range slices.Concat(expiredBackups(complete, current.Foreign, spared, keep), attempts) {
 		keys = append(keys, o.Key)
 	}
 	gone, err := r.deleteAll(keys)

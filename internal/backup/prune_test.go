@@ -50,7 +50,7 @@ func TestPrune(t *testing.T) {
 		var deleted []string
 		store.OnDelete = func(key string, _ []byte) { deleted = append(deleted, key) }
 		m, _ := Load(r.env, id("3"))
-		if _, err := r.prune(m, 2); !errors.Is(err, test.want) || !slices.Equal(deleted, test.deleted) {
+		if _, err := r.prune(m, nil, 2); !errors.Is(err, test.want) || !slices.Equal(deleted, test.deleted) {
 			t.Errorf("%s: deleted %v with the error %v; want %v and %v", name, deleted, err, test.deleted, test.want)
 		}
 	}
@@ -99,7 +99,7 @@ func (s *series) finish(t rapid.TB, id string, keys []string, keep int) {
 	c.earlier, _ = r.listManifests(manifestPrefix)
 	s.newest = &Manifest{ID: id, Topics: []Topic{{Name: "t", Partitions: []Partition{p}}}}
 	commitErr := c.commit(s.newest)
-	if _, err := r.prune(s.newest, keep); err != nil || commitErr != nil {
+	if _, err := r.prune(s.newest, nil, keep); err != nil || commitErr != nil {
 		t.Fatal(commitErr, err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/logcopy"
@@ -32,7 +33,10 @@ type restoration struct {
 	topics         []TopicPlan
 	schemas        registry.Snapshot
 	brokerSettings brokerSettingsPlan
+	access         accessPlan
 	hasAuthorizer  bool
+	wasOpen        map[string]bool // the topics that were TopicRestored when the plan was made
+	createsTopics  bool            // some were TopicMissing then
 }
 
 // steps returns the steps of the restore. Each is safe to repeat. Only a restore of the whole cluster includes the
@@ -45,7 +49,7 @@ func (r *restoration) steps() (steps []func(*topology) error) {
 		steps = append(steps, r.restoreBrokerSettings)
 	}
 	steps = append(steps, r.createTopics, r.appendRecords, r.restoreOffsets, r.restoreGroupSettings, r.openTopics)
-	if r.options.isWhole() {
+	if r.hasAccess() {
 		steps = append(steps, r.restoreAccess)
 	}
 	return steps
@@ -134,7 +138,7 @@ func (r *restoration) createTopics(*topology) error {
 func (r *restoration) validateTopic(t *TopicPlan) (Settings, error) {
 	const validateOnly = true
 	settings := maps.Clone(t.settings.own)
-	settings[metadata.RestoreIDConfig] = Text(t.restoreID)
+	settings[metadata.RestoreIDConfig] = Text(t.restoreID + backupwire.UnfinishedSuffix)
 	settings[metadata.RestorePendingConfig] = "true"
 	effective, err := r.createTopic(t, settings, validateOnly)
 	t.otherDefaults = Settings{}
@@ -263,11 +267,11 @@ func (r *restoration) openTopics(*topology) error {
 	}))
 }
 
-// openingChanges returns the changes that open a topic: they remove RestorePendingConfig, and add the validation
-// settings that createTopics has left out. They also set RestoreOptions.Settings, since an earlier run with other
-// options may have created the topic.
+// openingChanges returns the changes that open a topic: they remove RestorePendingConfig and the suffix of
+// RestoreIDConfig, and add the validation settings that createTopics has left out. They also set RestoreOptions.Settings,
+// since an earlier run with other options may have created the topic.
 func (r *restoration) openingChanges(t *TopicPlan) []settingChange {
-	settings := Settings{}
+	settings := Settings{metadata.RestoreIDConfig: Text(t.restoreID)}
 	for _, name := range validationSettings {
 		value, wanted := t.settings.own[name]
 		if _, isSet := t.existing.own[name]; wanted && !isSet {
@@ -312,14 +316,4 @@ func (r *restoration) addSettings(kind kmsg.ConfigResourceType, name string, set
 		return nil
 	}
 	return wrapf(err, "restore the settings of %s", subject)
-}
-
-func (r *restoration) restoreAccess(*topology) error {
-	if err := r.client.addUsers(r.manifest.Users); err != nil {
-		return err
-	}
-	if err := r.client.addQuotas(r.manifest.Quotas); err != nil || !r.hasAuthorizer {
-		return err
-	}
-	return r.client.addACLs(r.manifest.ACLs)
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -34,6 +36,8 @@ type RestoreOptions struct {
 	SkipOffsets bool
 	// SkipSchemas leaves the schema registry alone. OnlySchemas restores nothing but the registry.
 	SkipSchemas, OnlySchemas bool
+	// AllAccess restores all users, ACLs and quotas, even into a cluster that is in use.
+	AllAccess bool
 	// RequestBytes is the size of a Produce request, unless a batch is larger.
 	RequestBytes int
 }
@@ -67,6 +71,8 @@ type RestorePlan struct {
 	Users    int `json:"users"`
 	ACLs     int `json:"acls"`
 	Quotas   int `json:"quotas"`
+	// Access says who gains or loses access. For a new cluster it covers only the cluster itself and the open topics.
+	Access []impact.AccessEffect `json:"access,omitempty"`
 	// Warnings describe what the restored cluster will lack.
 	Warnings []string `json:"warnings"`
 
@@ -84,7 +90,7 @@ type TopicPlan struct {
 	source    *Topic
 	settings  resourceSettings // with RestoreOptions.Settings applied
 	existing  resourceSettings // of the topic in the cluster, unless it is missing
-	restoreID string           // the value of metadata.RestoreIDConfig
+	restoreID string           // the final value of metadata.RestoreIDConfig
 	// otherDefaults has the values that the topic will inherit in place of its original ones.
 	otherDefaults Settings
 }
@@ -114,13 +120,15 @@ func PlanRestore(env *Env, options RestoreOptions) (*RestorePlan, error) {
 		restoration: r,
 	}
 	if options.isWhole() {
-		plan.Settings, plan.Users, plan.ACLs, plan.Quotas = len(m.Settings)-len(r.brokerSettings.skipped), len(m.Users), len(m.ACLs), len(m.Quotas)
+		omitted := r.access.omitted
+		plan.Settings, plan.Access = len(m.Settings)-len(r.brokerSettings.skipped), r.access.effects
+		plan.Users, plan.ACLs, plan.Quotas = len(m.Users)-len(omitted.users), len(m.ACLs)-len(omitted.acls), len(m.Quotas)-len(omitted.quotas)
 	}
 	return plan, nil
 }
 
-// checkCluster checks that the cluster would accept the restore. It sets r.hasAuthorizer, and the state and the
-// replication factor of each topic.
+// checkCluster checks that the cluster would accept the restore. It sets r.hasAuthorizer, r.access, and the state and
+// the replication factor of each topic.
 func (r *restoration) checkCluster() error {
 	topo, err := r.refresh()
 	if err != nil {
@@ -135,6 +143,13 @@ func (r *restoration) checkCluster() error {
 		return err
 	}
 	if err := cmp.Or(r.checkRestoredMatch(), r.checkGroupPermissions(), r.checkSchemas(), r.planBrokerSettings()); err != nil {
+		return err
+	}
+	r.wasOpen, r.createsTopics = map[string]bool{}, len(r.topicsIn(TopicMissing)) > 0
+	for _, t := range r.topicsIn(TopicRestored) {
+		r.wasOpen[t.Name] = true
+	}
+	if r.access, err = r.planAccess(topo); err != nil {
 		return err
 	}
 	brokers := int16(min(len(topo.brokers), 1<<14)) // capped to fit the type
@@ -202,7 +217,11 @@ func (r *restoration) refresh() (*topology, error) {
 	for i := range r.topics {
 		t := &r.topics[i]
 		s, exists := settings[t.Name]
-		switch restoreID := s.value(metadata.RestoreIDConfig); {
+		restoreID := s.value(metadata.RestoreIDConfig)
+		if s.restorePending() { // otherwise a suffix shows that the topic was opened too early
+			restoreID = strings.TrimSuffix(restoreID, backupwire.UnfinishedSuffix)
+		}
+		switch {
 		case !exists:
 			t.State = TopicMissing
 			continue
@@ -291,7 +310,7 @@ func (r *restoration) warnings() []string {
 	if r.options.isWhole() && len(r.manifest.ACLs) > 0 && !r.hasAuthorizer {
 		warnings = append(warnings, "the ACLs are not restored, because the cluster has no authorizer; set authorizer.class.name and repeat the command")
 	}
-	return warnings
+	return append(warnings, r.access.warnings()...)
 }
 
 // retentionWarnings says which records retention may delete as soon as the restore ends.

@@ -51,7 +51,7 @@ func TestSchemasAreStoredAndExpire(t *testing.T) {
 	}
 	expired := putSchemaBackup(t, env, nextID(testID, 0), sampleSnapshot())
 	kept := putSchemaBackup(t, env, nextID(expired.ID, 0), sampleSnapshot())
-	if _, err := (repository{env}).prune(kept, 1); err != nil {
+	if _, err := (repository{env}).prune(kept, nil, 1); err != nil {
 		t.Fatal(err)
 	}
 	if keys := store.Keys(); len(keys) != 4 || slices.ContainsFunc(keys, func(key string) bool { return !strings.Contains(key, kept.ID) }) {

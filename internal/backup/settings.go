@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -61,6 +62,19 @@ func (c *client) describeSettings(kind kmsg.ConfigResourceType, names []string) 
 		all[r.ResourceName] = resourceSettings{own, inherited}
 	}
 	return all, err
+}
+
+// nodeSettings returns the effective settings of c.node, including its static ones.
+func (c *client) nodeSettings() (map[string]string, error) {
+	const synonyms = false
+	resources, err := c.admin().DescribeConfigs(kmsg.ConfigResourceTypeBroker, []string{fmt.Sprint(c.node)}, synonyms)
+	settings := map[string]string{}
+	for _, r := range resources {
+		for _, config := range r.Configs {
+			settings[config.Name] = orEmpty(config.Value)
+		}
+	}
+	return settings, err
 }
 
 func (c *client) describeTopicSettings(topics []*kclient.Topic) (map[string]resourceSettings, error) {

@@ -49,7 +49,7 @@ func TestBackupThatCannotBeDeletedStaysWhole(t *testing.T) {
 	}
 	before, warnings := len(s.Keys()), 0
 	r := repository{&Env{Runtime: kclient.Immediate{}, Store: writeOnceStore{s}, Warn: func(string) { warnings++ }}}
-	if deleted, err := r.prune(s.newest, 1); err != nil || len(deleted) > 0 || warnings != 1 || len(s.Keys()) != before {
+	if deleted, err := r.prune(s.newest, nil, 1); err != nil || len(deleted) > 0 || warnings != 1 || len(s.Keys()) != before {
 		t.Errorf("deleted %v with %d warnings and the error %v; the store has %v", deleted, warnings, err, s.Keys())
 	}
 }

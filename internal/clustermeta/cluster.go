@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/registry"
 )
@@ -39,6 +40,14 @@ func ReadFeatures(a kclient.Admin, tool string) (Features, error) {
 		}
 	}
 	return features, kerr.ErrorForCode(resp.ErrorCode)
+}
+
+// TopicsRequest returns a request for the metadata of all topics. A pawl broker lists only the target replicas of a
+// partition that is being reassigned, so their number is its replication factor.
+func TopicsRequest() *kmsg.MetadataRequest {
+	req := kmsg.NewPtrMetadataRequest()
+	backupwire.TargetReplicas.Set(&req.UnknownTags)
+	return req
 }
 
 // UseRegistry calls f with a client of the cluster's schema registry that does not retry.

@@ -58,7 +58,7 @@ func NewTopic(entry kmsg.MetadataResponseTopic) *Topic {
 	byIndex := func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) }
 	for i, p := range slices.SortedStableFunc(slices.Values(entry.Partitions), byIndex) {
 		t.Leaders = append(t.Leaders, p.Leader)
-		// A partition that is being reassigned has additional replicas.
+		// A partition that is being reassigned has additional replicas, unless the request is clustermeta.TopicsRequest.
 		if n := int16(len(p.Replicas)); i == 0 || n < t.Replication {
 			t.Replication = n
 		}

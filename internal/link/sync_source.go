@@ -38,7 +38,7 @@ func (v *sourceView) read(turn int) error {
 		return err
 	}
 	v.mayDescribe = !isDenied(err)
-	if resp, err = kclient.Send[*kmsg.MetadataResponse](v.Client, v.Node, kmsg.NewPtrMetadataRequest()); err != nil {
+	if resp, err = kclient.Send[*kmsg.MetadataResponse](v.Client, v.Node, clustermeta.TopicsRequest()); err != nil {
 		return err
 	}
 	v.clusterID, v.brokers, v.topics = *cmp.Or(resp.ClusterID, new(string)), brokerIDs(resp), topicsOf(resp)

@@ -37,7 +37,7 @@ func (s *syncer) syncTopics() error {
 		planned[i] = PlannedTopic{Name: source.Name, Partitions: len(source.Leaders), Replication: s.replicationFor(source)}
 		if t, exists := s.image.Topic(source.Name); exists {
 			first, _ := s.image.Partition(t.ID, 0)
-			planned[i].Replication = int16(len(first.Replicas))
+			planned[i].Replication = int16(len(first.Replicas) - len(first.Removing))
 		}
 		switch err := s.syncTopic(source, settings[source.Name]); {
 		case isDenied(err):

@@ -24,7 +24,13 @@ const (
 	// ImportKeys, on an upsertion of an AlterUserScramCredentials request, says that its salted password is the
 	// stored key followed by the server key.
 	ImportKeys Flag = 10093
+	// TargetReplicas, on a Metadata request, omits from each partition's replicas those that a reassignment is removing.
+	TargetReplicas Flag = 10098
 )
+
+// UnfinishedSuffix ends a topic's pawl.restore.id until the restore is complete. The controller then lets that setting
+// and pawl.restore.pending change only together.
+const UnfinishedSuffix = "/unfinished"
 
 const (
 	// CompactionTag is the tag of a partition's Compaction in a Fetch response.

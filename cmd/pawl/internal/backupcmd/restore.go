@@ -37,6 +37,7 @@ func restoreCommand(a *cli.App) *cobra.Command {
 Start the applications when the command has finished.
 
 It never overwrites a topic, a schema, a setting, a user or a quota. If it is interrupted, repeat it to continue.
+In a cluster that is in use, it restores only the users, ACLs and quotas that affect nothing but what it restores.
 With --topic or --prefix, it leaves out the brokers' settings, users, ACLs and quotas, and the schema registry's
 compatibility levels and modes.`,
 		Example: `  pawl backup restore --from s3://backups/prod --dry-run
@@ -56,6 +57,7 @@ compatibility levels and modes.`,
 	flags.BoolVar(&r.options.SkipOffsets, "skip-offsets", false, "leave out the groups' offsets and settings")
 	flags.BoolVar(&r.options.SkipSchemas, "skip-schemas", false, "leave the schema registry alone")
 	flags.BoolVar(&r.options.OnlySchemas, "only-schemas", false, "restore the schema registry and nothing else")
+	flags.BoolVar(&r.options.AllAccess, "all-access", false, "restore all users, ACLs and quotas, even if that changes who may use existing topics")
 	flags.BoolVar(&r.dryRun, "dry-run", false, "show the plan and change nothing")
 	flags.BoolVar(&r.yes, "yes", false, "do not ask for confirmation")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -71,6 +73,9 @@ func (r *restorer) parseFlags() error {
 	changesTopics := len(r.options.Topics) > 0 || r.options.Prefix != "" || r.options.Replication != 0 || len(r.settings) > 0
 	if r.options.OnlySchemas && (changesTopics || r.options.SkipSchemas) {
 		return cli.Usage("--only-schemas cannot be combined with --topic, --prefix, --replication, --set or --skip-schemas")
+	}
+	if r.options.AllAccess && (len(r.options.Topics) > 0 || r.options.Prefix != "" || r.options.OnlySchemas) {
+		return cli.Usage("--all-access cannot be combined with --topic, --prefix or --only-schemas")
 	}
 	if r.options.Replication < 0 {
 		return cli.Usage("--replication %d: want 1 or more", r.options.Replication)
@@ -140,4 +145,7 @@ func describeRestore(w io.Writer, plan *backup.RestorePlan) {
 	}
 	fmt.Fprintf(w, "With %s, %s, %s, %s, %s and %s.\n", plural.Count(plan.Schemas, "schema"), plural.Count(plan.Groups, "group"),
 		plural.Count(plan.Settings, "broker setting"), plural.Count(plan.Users, "credential"), plural.Count(plan.ACLs, "ACL"), plural.Count(plan.Quotas, "quota"))
+	for _, effect := range plan.Access {
+		fmt.Fprintf(w, "Access: %s.\n", effect)
+	}
 }

@@ -155,7 +155,9 @@ func (c *cluster) readTopics(s *snapshot, wanted []string, all bool) error {
 		}
 		wanted = append(wanted, slices.DeleteFunc(listed, isInternal)...)
 	}
-	resp, err := send[*kmsg.MetadataResponse](c, &kmsg.MetadataRequest{IncludeTopicAuthorizedOperations: true})
+	req := clustermeta.TopicsRequest()
+	req.IncludeTopicAuthorizedOperations = true
+	resp, err := send[*kmsg.MetadataResponse](c, req)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,238 @@
+package backup
+
+// This file decides which users, ACLs and quotas a restore adds. A new cluster gets all. In a cluster that is in use,
+// nothing changes for the topics and groups that the restore does not create, nor for the cluster itself.
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/impact"
+)
+
+// accessPlan divides the users, ACLs and quotas of a backup that the cluster lacks.
+type accessPlan struct {
+	added, omitted accessEntries
+	effects        []impact.AccessEffect
+}
+
+type accessEntries struct {
+	users  []User
+	acls   []ACL
+	quotas []Quota
+}
+
+func (e accessEntries) isEmpty() bool { return len(e.users)+len(e.acls)+len(e.quotas) == 0 }
+
+// finishedKey is in the cluster's history once a whole restore of the backup has finished. Before that, open topics may
+// still lack their ACLs. After it, a missing ACL has been deleted on purpose.
+func (r *restoration) finishedKey() string { return "restored-" + r.manifest.ID }
+
+func (r *restoration) hasAccess() bool {
+	return r.options.isWhole() && !accessEntries{r.manifest.Users, r.manifest.ACLs, r.manifest.Quotas}.isEmpty()
+}
+
+func (r *restoration) planAccess(topo *topology) (p accessPlan, err error) {
+	if !r.hasAccess() {
+		return p, nil
+	}
+	current, enforced, aclErr := r.client.describeACLs()
+	users, userErr := r.client.missingUsers(r.manifest.Users)
+	quotas, quotaErr := r.client.missingQuotas(r.manifest.Quotas)
+	p.added = accessEntries{users: users, quotas: quotas}
+	if enforced {
+		p.added.acls = without(r.manifest.ACLs, current)
+	}
+	if err := cmp.Or(aclErr, userErr, quotaErr); err != nil || p.added.isEmpty() {
+		return p, err
+	}
+	existing, restored, err := r.listResources(topo)
+	if err != nil {
+		return p, err
+	}
+	settings, err := r.client.nodeSettings()
+	if err != nil {
+		return p, err
+	}
+	change := impact.AccessChange{Settings: settings, Before: toMetadata(current)}
+	if len(existing) > 0 && !r.options.AllAccess {
+		if err := p.confine(change, existing, restored); err != nil {
+			return p, err
+		}
+	}
+	if len(existing) == 0 { // a new cluster's plan would list every ACL, so it names only the topics that may have clients
+		existing = []impact.Resource{impact.Cluster}
+		restored = slices.DeleteFunc(restored, func(t impact.Resource) bool { return t.Type != kmsg.ACLResourceTypeTopic || !r.wasOpen[t.Name] })
+	}
+	change.After, change.AddedUsers = slices.Concat(change.Before, toMetadata(p.added.acls)), userNames(p.added.users)
+	p.effects, err = change.Effects(slices.Concat(existing, restored))
+	return p, err
+}
+
+// listResources returns the topics and groups that the restore creates, and the cluster with all its others. existing is
+// empty if the cluster is new: it has no other topic, and has finished neither a backup nor a restore.
+func (r *restoration) listResources(topo *topology) (existing, restored []impact.Resource, err error) {
+	h, err := r.client.readHistory()
+	if err != nil {
+		return nil, nil, err
+	}
+	// An open topic belongs to this restore only if that may have been interrupted after opening it.
+	resumes := !r.createsTopics && !h.has(r.finishedKey())
+	isRestored := map[string]bool{}
+	for _, t := range r.topics {
+		if isRestored[t.Name] = resumes || !r.wasOpen[t.Name]; isRestored[t.Name] {
+			restored = append(restored, impact.Resource{Type: kmsg.ACLResourceTypeTopic, Name: t.Name})
+		}
+	}
+	topics, err := r.client.admin().ListResources(kmsg.ConfigResourceTypeTopic)
+	topics = slices.DeleteFunc(topics, func(name string) bool { return isRestored[name] })
+	hasTopics := slices.ContainsFunc(topics, func(name string) bool { return !metadata.IsInternal(name) })
+	if err != nil || !hasTopics && h.lastMillis == 0 && len(h.keys) == 0 {
+		return nil, restored, err
+	}
+	existing = []impact.Resource{impact.Cluster}
+	restoredIDs := map[[16]byte]bool{}
+	for _, t := range topo.topics {
+		restoredIDs[t.ID] = isRestored[t.Name]
+	}
+	for _, name := range topics {
+		existing = append(existing, impact.Resource{Type: kmsg.ACLResourceTypeTopic, Name: name})
+	}
+	// A group is the cluster's own if it has an offset in one of the cluster's own topics.
+	committed, committedErr := r.client.readOffsets(topo, false)
+	shared, sharedErr := r.client.readOffsets(topo, true)
+	isOwn := map[string]bool{}
+	for _, o := range slices.Concat(committed, shared) {
+		if !isOwn[o.group] && !isRestored[o.Topic] && !restoredIDs[o.topicID] {
+			isOwn[o.group] = true
+			existing = append(existing, impact.Resource{Type: kmsg.ACLResourceTypeGroup, Name: o.group})
+		}
+	}
+	for _, g := range r.selectGroups() {
+		if !isOwn[string(g.ID)] && slices.ContainsFunc(g.Offsets, func(o Offset) bool { return isRestored[o.Topic] }) {
+			restored = append(restored, impact.Resource{Type: kmsg.ACLResourceTypeGroup, Name: string(g.ID)})
+		}
+	}
+	return existing, restored, cmp.Or(committedErr, sharedErr)
+}
+
+// confine reduces p.added to what affects only the restored resources. A prefixed or wildcard ACL becomes a literal one
+// on each that it matches, since leaving it out could open them to more principals than the backup does.
+func (p *accessPlan) confine(change impact.AccessChange, existing, restored []impact.Resource) error {
+	all := p.added
+	var literals []ACL
+	for _, a := range all.acls {
+		for _, resource := range restored {
+			if a.matches(resource) {
+				literal := a
+				literal.PatternType, literal.Resource = kmsg.ACLResourcePatternTypeLiteral, Text(resource.Name)
+				literals = append(literals, literal)
+			}
+		}
+	}
+	p.added, p.omitted = accessEntries{acls: without(literals, nil)}, accessEntries{acls: without(all.acls, literals)}
+
+	change.Before = slices.Concat(change.Before, toMetadata(p.added.acls))
+	change.After, change.AddedUsers = change.Before, userNames(all.users)
+	onRestored, restoredErr := change.Effects(restored)
+	onExisting, existingErr := change.Effects(existing)
+	isConfined := map[string]bool{} // by principal
+	for i, e := range slices.Concat(onRestored, onExisting) {
+		isConfined[e.Principal] = i < len(onRestored)
+	}
+	p.added.users, p.omitted.users = split(all.users, func(u User) bool { return isConfined["User:"+string(u.Name)] })
+	p.added.quotas, p.omitted.quotas = split(all.quotas, func(q Quota) bool { return q.Entity["user"] != nil && isConfined["User:"+string(*q.Entity["user"])] })
+	return cmp.Or(restoredErr, existingErr)
+}
+
+func (a ACL) matches(r impact.Resource) bool {
+	if a.PatternType == kmsg.ACLResourcePatternTypePrefixed {
+		return a.ResourceType == r.Type && strings.HasPrefix(r.Name, string(a.Resource))
+	}
+	return a.ResourceType == r.Type && (a.Resource == "*" || string(a.Resource) == r.Name)
+}
+
+// without returns the distinct ACLs of list that others lacks.
+func without(list, others []ACL) (rest []ACL) {
+	seen := map[ACL]bool{}
+	for i, a := range slices.Concat(others, list) {
+		if i >= len(others) && !seen[a] {
+			rest = append(rest, a)
+		}
+		seen[a] = true
+	}
+	return rest
+}
+
+func split[T any](list []T, test func(T) bool) (passed, failed []T) {
+	return slices.DeleteFunc(slices.Clone(list), func(v T) bool { return !test(v) }), slices.DeleteFunc(slices.Clone(list), test)
+}
+
+func userNames(users []User) (names []string) {
+	for _, u := range users {
+		names = append(names, string(u.Name))
+	}
+	return slices.Compact(names)
+}
+
+// warnings names each entry that is left out.
+func (p accessPlan) warnings() (warnings []string) {
+	if p.omitted.isEmpty() {
+		return nil
+	}
+	warnings = []string{"the cluster is in use, so only access to the restored topics and groups comes back; " +
+		"to restore the rest too, review the plan of --all-access --dry-run, and add --all-access"}
+	for _, name := range userNames(p.omitted.users) {
+		warnings = append(warnings, fmt.Sprintf("not restored: user %q", name))
+	}
+	for _, a := range p.omitted.acls {
+		warnings = append(warnings, fmt.Sprintf("not restored: ACL %s %s %s from %s on %s %s %q",
+			a.Principal, a.Permission, a.Operation, a.Host, a.PatternType, a.ResourceType, a.Resource))
+	}
+	for _, q := range p.omitted.quotas {
+		warnings = append(warnings, "not restored: quota "+q.name())
+	}
+	return warnings
+}
+
+// restoreAccess plans again, since the cluster may have come into use while the records were copied.
+func (r *restoration) restoreAccess(topo *topology) error {
+	p, err := r.planAccess(topo)
+	if err != nil {
+		return err
+	}
+	if warnings := p.warnings(); !slices.Equal(warnings, r.access.warnings()) {
+		for _, text := range warnings {
+			r.env.Warn(text)
+		}
+	}
+	r.access = p
+	// Quotas come first, since a repeated restore finds them by the users that are missing.
+	if err := r.client.addQuotas(p.added.quotas); err != nil {
+		return err
+	}
+	err = r.client.addUsers(p.added.users)
+	if err != nil || !r.hasAuthorizer && len(r.manifest.ACLs) > 0 { // the plan advises repeating the command with an authorizer
+		return err
+	}
+	h, err := r.client.readHistory()
+	if err == nil {
+		err = r.client.addACLs(p.added.acls)
+	}
+	if err != nil {
+		return err
+	}
+	const validateOnly = false
+	err = r.client.admin().AlterConfigs(kmsg.ConfigResourceTypeBroker, "", h.change(kmsg.IncrementalAlterConfigOpAppend, r.finishedKey()), validateOnly)
+	if errors.Is(err, kerr.ClusterAuthorizationFailed) { // by the restored ACLs
+		return nil
+	}
+	return err
+}
