@@ -37,7 +37,7 @@ SIZES      ?= 50x10000,50x100000
 MEMORY_MIB ?= 12000
 
 # The releases whose API, data directories and clusters must keep working. RELEASE=commit picks one.
-RELEASES ?= 11fe048 f139664 a4a9106
+RELEASES ?= 11fe048 f139664 a4a9106 5a5e9b84
 
 # Build tags of the tests that `go test ./...` leaves out.
 TAGS = availability,interop,monitoring,s3,scale,soak,upgrade

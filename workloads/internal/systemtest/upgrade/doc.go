@@ -4,7 +4,7 @@
 // holds the directories of a cluster that ran a released binary. The JSON file beside the
 // archive records what that binary reported to clients. `make fixtures RELEASE=commit`
 // adds the archive and the JSON file of a release. The archives in testdata/features also have
-// an object store and backups.
+// an object store and backups, and those in testdata/standby a trash, a store claim and a cluster link.
 //
 // `make upgrade` builds each release from the git history, starts a cluster of that
 // release, and upgrades it node by node under load.

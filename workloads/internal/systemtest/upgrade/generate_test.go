@@ -37,26 +37,32 @@ func TestWriteFixtures(t *testing.T) {
 	if level >= metadata.LevelSchemas {
 		t.Run("features", func(t *testing.T) { writeFeatureFixture(t, release, *fixtures) })
 	}
-	for _, nodes := range []int{1, 3} {
-		for ending, stop := range map[string]func(*cluster){"stopped": (*cluster).StopAndCheck, "killed": (*cluster).killAll} {
-			name := fmt.Sprintf("%s-%dnode-%s", *fixtures, nodes, ending)
-			t.Run(name, func(t *testing.T) {
-				c := newCluster(t, release, nodes, level, fixtureAddresses(t, name), fixtureSettings...)
-				m := manifest{Nodes: nodes, Level: level, Transactions: map[string]int64{}}
-				populate(t, c, &m)
-				deadline := time.Now().Add(openTimeout)
-				if c.hasTransactions() {
-					m.begin(c, "open", true, kgo.TransactionTimeout(openTimeout))
-					m.end(c, "committed-3", false, kgo.TryCommit) // lies beyond the last stable offset
-				}
-				m.State = c.observe()
-				stop(c)
-				if time.Now().After(deadline) {
-					t.Fatal("the open transaction may have timed out; run this again")
-				}
-				pack(c, filepath.Join("testdata", name), m)
-			})
-		}
+	if level >= metadata.LevelLinks {
+		t.Run("standby", func(t *testing.T) { writeStandbyFixture(t, release, *fixtures) })
+	}
+	// The features fixture has a stopped node of a cluster, and the standby fixture a killed single node.
+	for _, f := range []struct {
+		nodes  int
+		ending string
+		stop   func(*cluster)
+	}{{1, "stopped", (*cluster).StopAndCheck}, {3, "killed", (*cluster).killAll}} {
+		name := fmt.Sprintf("%s-%dnode-%s", *fixtures, f.nodes, f.ending)
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, release, f.nodes, level, fixtureAddresses(t, name), fixtureSettings...)
+			m := manifest{Nodes: f.nodes, Level: level, Transactions: map[string]int64{}}
+			populate(t, c, &m)
+			deadline := time.Now().Add(openTimeout)
+			if c.hasTransactions() {
+				m.begin(c, "open", true, kgo.TransactionTimeout(openTimeout))
+				m.end(c, "committed-3", false, kgo.TryCommit) // lies beyond the last stable offset
+			}
+			m.State = c.observe()
+			f.stop(c)
+			if time.Now().After(deadline) {
+				t.Fatal("the open transaction may have timed out; run this again")
+			}
+			pack(c, filepath.Join("testdata", name), m)
+		})
 	}
 }
 
