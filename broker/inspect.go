@@ -26,6 +26,15 @@ func (n *Node) Leased() bool { return n.cluster.membership.HasLease(n.env.Clock.
 // than Leased: over a slow link, a lease can expire before the response that grants it arrives.
 func (n *Node) Connected() bool { return n.partitionTable.MetadataRecent(n.env.Clock.Now()) }
 
+// Disputed returns a non-nil error while the node acknowledges no writes, because the voters have returned with empty
+// data directories and another node has the former metadata.
+func (n *Node) Disputed() error {
+	if n.cluster.controller == nil {
+		return nil
+	}
+	return n.cluster.controller.Disputed()
+}
+
 // Leader returns the active controller that the node knows of, or metadata.NoNode.
 func (n *Node) Leader() metadata.NodeID {
 	if n.cluster.controller == nil {

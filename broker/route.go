@@ -55,6 +55,11 @@ func (n *Node) handleRequest(r Request) {
 	if !n.admission.Admit(a, r.ref()) {
 		return
 	}
+	// The controller rejects the changes of a disputed cluster's metadata.
+	if err := n.Disputed(); err != nil && (a.Key == kmsg.Produce || a.Key == kmsg.OffsetCommit) {
+		n.shared.Fail(r.ref(), fmt.Errorf("%w: %w", wire.ErrTimedOut, err))
+		return
+	}
 	if handled := n.dispatch(a.RouteOf(r.Body), &r); !handled {
 		n.log(slog.LevelError, "request without a handler", slog.Int("api_key", int(r.Body.Key())))
 		n.reject(&r)

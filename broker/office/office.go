@@ -302,6 +302,7 @@ func (o *Office) Received(body *wire.QuorumMessages, now clock.Instant, out *Out
 		out.Messages = append(out.Messages, o.outsiders.Observe(msg, now)...)
 		o.log.Received(msg, now, &o.logOut)
 	}
+	o.updateDispute(now)
 	// Note when the active controller, or the last one while there is none, was last heard from.
 	if body.From == o.log.Leader() || body.From == o.previousLeader.node {
 		o.previousLeader.node = body.From

@@ -1,6 +1,7 @@
 package office
 
 import (
+	"fmt"
 	"log/slog"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -11,6 +12,19 @@ import (
 // Outsiders returns what this node knows of nodes that are not members of its quorum, such as voters
 // that have returned with empty data directories.
 func (o *Office) Outsiders() *quorum.Outsiders { return o.outsiders }
+
+// Disputed returns a non-nil error while the cluster must acknowledge no writes, because its voters have returned empty
+// and another node has the former metadata.
+func (o *Office) Disputed() error {
+	if loss := o.outsiders.Dispute(); loss != nil {
+		return fmt.Errorf("writes are rejected: %s; %s", loss.Cause(), loss.NextStep())
+	}
+	return nil
+}
+
+func (o *Office) updateDispute(now clock.Instant) {
+	o.outsiders.UpdateDispute(now, o.log.Image().PartitionCount() > 0)
+}
 
 // dataLossWarning is the last logged warning about voters that have lost their data directories. It limits
 // repetitions.
@@ -23,6 +37,7 @@ type dataLossWarning struct {
 // It also logs when voters have lost their data directories.
 func (o *Office) watchOutsiders(now clock.Instant, out *Out) {
 	out.Messages = append(out.Messages, o.outsiders.Announce(now, o.registeredNodes)...)
+	o.updateDispute(now)
 	loss := o.outsiders.Loss(now)
 	if loss == nil {
 		o.dataLossWarning = dataLossWarning{}

@@ -1,6 +1,7 @@
 package office
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -73,6 +74,13 @@ func (o *Office) proposeResult(p pendingResponse, res controller.Result, now clo
 	batches := res.Batches()
 	if len(batches) > 0 && !o.log.Quorum().AcceptsProposals() { // leadership is being transferred
 		out.Replies = append(out.Replies, wire.Reply{Caller: p.caller, Response: notControllerResponse(p.request)})
+		return
+	}
+	// Brokers create topics on behalf of clients too.
+	_, createsTopics := p.request.Body.(*kmsg.CreateTopicsRequest)
+	if err := o.Disputed(); err != nil && len(batches) > 0 && (p.request.Forwarded || createsTopics) {
+		resp := wire.ErrorResponse(p.request.Body, fmt.Errorf("%w: %w", wire.ErrTimedOut, err))
+		out.Replies = append(out.Replies, wire.Reply{Caller: p.caller, Response: wire.Response{Body: resp}})
 		return
 	}
 	// An accepted registration or heartbeat may also carry the records that initialize a new cluster: its

@@ -41,6 +41,8 @@ type bootstrap struct {
 
 	peers []peer // the other configured controllers, by node id
 	ticks int    // counts the calls of discover
+	// newUntil is the end of the time in which a quorum that this process has helped to form counts as new, or 0.
+	newUntil clock.Instant
 }
 
 // peer is the latest hello of a configured controller.
@@ -222,6 +224,7 @@ func (b *bootstrap) handleBootstrap(c *controlMessage) {
 // that all voters are up, announces it and campaigns early.
 func (b *bootstrap) finish(ms membership, out *Out) {
 	assertNoError(b.self.load(savedState{id: b.self.id, snapshot: bootstrapSnapshot(ms), hardState: b.writer.savedHardState}, out))
+	b.newUntil = b.self.now.Add(newQuorumTime)
 	if ms.quorum != b.self.id { // this node is not the founder
 		return
 	}

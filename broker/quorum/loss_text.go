@@ -29,6 +29,10 @@ func (l *Loss) Cause() string {
 // NextStep tells an operator how to get a controller again.
 func (l *Loss) NextStep() string {
 	rebuild := fmt.Sprintf("stop node %d, run pawl recover quorum --data-dir DIR on it, and start it again", l.Survivor)
+	if l.Disputed {
+		return fmt.Sprintf("unless their old directories can be brought back, %s; to give up the old cluster instead, "+
+			"start node %d with an empty data directory, or stop it and restart the voters", rebuild, l.Survivor)
+	}
 	if l.Majority {
 		return "unless their old directories can be brought back, " + rebuild + "; if several nodes have theirs, compare them with --dry-run"
 	}

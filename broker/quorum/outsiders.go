@@ -25,6 +25,7 @@ type Outsiders struct {
 	quorum     *Quorum
 	nodes      []outsider // at most one per node
 	successor  *Successor
+	dispute    *dispute
 	announceAt clock.Instant // when the next notices are due
 }
 
@@ -113,6 +114,9 @@ func (o *Outsiders) record(m Message, now clock.Instant) {
 	if m.isNotice() && m.control.index == noticeMajorityLost {
 		latest.lossReportedAt = now
 	}
+	if o.dispute != nil && o.dispute.survivor == m.From && !o.isRival(latest.quorum) {
+		o.dispute, latest.lossReportedAt = nil, never
+	}
 	// Only a raft message within this quorum shows that its sender is a member.
 	isMember := m.raftMessage != nil && latest.quorum == o.quorum.ID()
 	if !isMember && len(o.nodes) < maxMembers {
@@ -200,10 +204,15 @@ type Loss struct {
 	// Empty lists the voters that have returned empty, and Voters all voters. Both are set only on the
 	// survivor.
 	Empty, Voters []NodeID
+	// Disputed means that the empty voters have formed a new quorum, which accepts no writes (dispute.go).
+	Disputed bool
 }
 
 // Loss returns the loss that this node has found or was told of, or nil.
 func (o *Outsiders) Loss(now clock.Instant) *Loss {
+	if loss := o.Dispute(); loss != nil {
+		return loss
+	}
 	q := o.quorum
 	var reported *Loss // by the lowest node id, so that the report does not alternate
 	for _, s := range o.nodes {

@@ -34,6 +34,8 @@ type Status struct {
 	Connected         bool                 // the controller responds, even if too slowly to grant a lease
 	FeatureLevel      metadata.FeatureLevel
 	OldestTransaction time.Duration // age of the oldest open transaction in a local replica
+
+	disputed error // see broker.Node.Disputed
 }
 
 // Health counts a node's replicas by their replication state.
@@ -57,6 +59,9 @@ func (b *Broker) Status() Status {
 // status decides.
 func (b *Broker) NotReady() string {
 	s := b.Status()
+	if s.disputed != nil {
+		return s.disputed.Error()
+	}
 	if s.Ready && !s.Fenced && b.ClusterHealth().Ready {
 		return ""
 	}
@@ -235,6 +240,7 @@ func (o *observedNode) Publish() {
 		Space:             o.Node.Table().Disk(),
 		FeatureLevel:      image.FeatureLevel(),
 		OldestTransaction: o.Node.Table().OldestTransaction(),
+		disputed:          o.Node.Disputed(),
 	}
 	q := o.Node.Quorum()
 	status.Controller = q != nil && q.Leading()

@@ -12,7 +12,7 @@ import (
 // the controller, or clock.Never. For the period grace after that the node stays ready regardless, which
 // allows for an election.
 func isReady(v *view, disconnectedAt clock.Instant, grace time.Duration) bool {
-	if v.Phase != "serving" || v.isFenced(v.Node) {
+	if v.Phase != "serving" || v.isFenced(v.Node) || v.quorumLoss != nil && v.quorumLoss.Disputed {
 		return false
 	}
 	// Partitions keep serving without a controller. If every node then failed its readiness probe, a

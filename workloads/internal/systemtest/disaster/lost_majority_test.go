@@ -172,6 +172,7 @@ func TestObserverSurvivesAllVoters(t *testing.T) {
 		awaitLog(t, n, "\nready\n")
 	}
 	c.AwaitOutput("stop node 4, run pawl recover quorum", "cluster", "health")
+	c.AwaitOutput("writes are rejected", "topic", "create", "new", "--timeout", "2s", "--brokers", voters[0].Addr)
 
 	observer.Kill()
 	recoverQuorum(c, observer)
