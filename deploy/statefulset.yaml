@@ -41,6 +41,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: pawl
+  annotations:
+    pawl/rollout: "a4519fe4172ae53bdb02c62d5323a9fbe41b9744e96c79ffaadd3338cd3f1d01"
 spec:
   serviceName: pawl-nodes
   replicas: 3
@@ -115,9 +117,10 @@ spec:
             - {name: peer, containerPort: 9093}
             - {name: http, containerPort: 9644}
           readinessProbe:
-            httpGet: {path: /ready, port: 9644}
+            # A pod that is out of sync holds up updates and evictions. Images of 0.4.0 and earlier ignore the query.
+            httpGet: {path: "/ready?in-sync", port: 9644}
             periodSeconds: 5
-            # Gives a restarted node 30 s to rejoin the ISRs before the next one is updated or evicted.
+            # A restarted node must pass for 30 s before the next one is updated or evicted.
             # With Parallel, Kubernetes before 1.34 ignores minReadySeconds.
             successThreshold: 7
           livenessProbe:

@@ -61,8 +61,12 @@ func (s *site) routes() http.Handler {
 func (s *site) register(mux console.Mux) {
 	b, cfg, guard := s.broker, s.cfg, s.guard
 	mux.HandleFunc("GET /live", serveLive)
-	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, _ *http.Request) {
-		if reason := b.NotReady(); reason != "" {
+	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, r *http.Request) {
+		reason := b.NotReady()
+		if reason == "" && r.URL.Query().Has("in-sync") {
+			reason = b.NotInSync()
+		}
+		if reason != "" {
 			http.Error(w, reason, http.StatusServiceUnavailable)
 			return
 		}

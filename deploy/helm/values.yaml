@@ -66,10 +66,12 @@ monitoring:
   # Content of a dashboard, for a ConfigMap that Grafana's sidecar loads.
   dashboard: ""
 
-# Time for a restarted node to rejoin the ISRs before the next one is updated or evicted. A multiple of 5.
+# How long a restarted node must be in sync before the next one is updated or evicted. A multiple of 5.
 readinessDelaySeconds: 30
 # RollingUpdate or OnDelete. Empty omits the field.
 updateStrategy: RollingUpdate
+# The number of the one Helm revision that may update the pods while another pod is not ready.
+forceRevision: 0
 
 # These are copied into the pod template.
 podAnnotations: {}

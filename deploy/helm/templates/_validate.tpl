@@ -106,5 +106,32 @@
       {{- fail (printf "replicas (%v) removes node %d; run pawl cluster drain %d, then list the node in drained" $.Values.replicas . .) }}
     {{- end }}
   {{- end }}
+
+  {{- $rolls := eq (default .spec.updateStrategy.type $.Values.updateStrategy) "RollingUpdate" }}
+  {{- $changes := ne (dig "annotations" "pawl/rollout" "" .metadata) (include "pawl.rollout" $) }}
+  {{- if and $rolls $changes (ne (int $.Values.forceRevision) $.Release.Revision) }}
+    {{- include "pawl.validateRollout" (dict "set" . "pods" (min .spec.replicas $.Values.replicas) "revision" $.Release.Revision) }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/*
+Rejects a rollout that would stop a ready pod while another is not ready. Kubernetes replaces the pods from the highest index
+down, and waits only for those that it has replaced. So the highest ones may be unready, as after a failed update.
+*/}}
+{{- define "pawl.validateRollout" -}}
+{{- $unready := "" }}
+{{- range until (int .pods) }}
+  {{- $name := printf "%s-%d" $.set.metadata.name . }}
+  {{- $pod := lookup "v1" "Pod" $.set.metadata.namespace $name }}
+  {{- $ready := false }}
+  {{- range dig "status" "conditions" list $pod }}
+    {{- if and (eq .type "Ready") (eq .status "True") (not $pod.metadata.deletionTimestamp) }}{{ $ready = true }}{{ end }}
+  {{- end }}
+  {{- if not $ready }}
+    {{- $unready = $name }}
+  {{- else if $unready }}
+    {{- fail (printf "the update would stop pod %s while %s is not ready, which may block writes; wait for it, or accept that with --set forceRevision=%d" $name $unready $.revision) }}
+  {{- end }}
 {{- end }}
 {{- end }}

@@ -70,7 +70,10 @@ func testFullDisk(t *testing.T, binary string) {
 	c.awaitProblem("under-replicated", 0, "the disk of node 3 is full", "free space")
 	c.awaitSent("disk-full", 3, "firing")
 	c.awaitHTTP(c.Nodes[2], "/ready", http.StatusOK)
+	c.awaitHTTP(c.Nodes[2], "/ready?in-sync", http.StatusServiceUnavailable)
+	c.awaitHTTP(c.Nodes[1], "/ready?in-sync", http.StatusOK)
 	c.DeleteTopic("orders")
+	c.awaitHTTP(c.Nodes[2], "/ready?in-sync", http.StatusOK)
 	c.awaitSent("disk-full", 3, "resolved")
 	c.awaitHealthy()
 }

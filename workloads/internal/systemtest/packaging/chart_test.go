@@ -39,9 +39,12 @@ func TestChartKeepsImmutableFields(t *testing.T) {
 		spec := m.set.Spec
 		return []any{m.set.Name, spec.Selector, spec.ServiceName, spec.PodManagementPolicy, spec.VolumeClaimTemplates}
 	}
-	got, want := immutable(newOfflineShell(t).render(t, "")), immutable(parseManifest(t, releasedManifest(t)))
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("the chart has %v, and the released manifest %v", got, want)
+	sh := newOfflineShell(t)
+	got := immutable(sh.render(t, ""))
+	for _, released := range []string{releasedManifest(t), sh.run(t, "helm template pawl "+releasedChart(t))} {
+		if want := immutable(parseManifest(t, released)); !reflect.DeepEqual(got, want) {
+			t.Errorf("the chart has %v, and a release %v", got, want)
+		}
 	}
 }
 

@@ -47,6 +47,13 @@ func releasedManifest(t *testing.T) string {
 	return run(t, repository, "git", "show", "a4a9106:"+manifestPath)
 }
 
+// releasedChart returns the path of an archive with the chart of release 0.4.0.
+func releasedChart(t *testing.T) string {
+	path := filepath.Join(t.TempDir(), "pawl.tgz")
+	run(t, repository, "git", "archive", "--prefix", "pawl/", "--output", path, "5a5e9b84:deploy/helm")
+	return path
+}
+
 // shell runs commands in a directory that has deploy, docs/monitoring and the manual's values as production.yaml.
 // Its environment is its own, so helm and kubectl never see the user's clusters.
 type shell struct{ dir string }

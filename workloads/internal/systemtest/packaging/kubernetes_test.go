@@ -35,12 +35,13 @@ func TestKubernetes(t *testing.T) {
 	k.stopPods(t, "helm uninstall pawl")
 
 	t.Log("By default each pod needs its own host.")
-	k.run(t, install)
+	k.run(t, strings.Replace(install, "deploy/helm", releasedChart(t), 1))
 	k.awaitPending(t, "anti-affinity")
 	k.addHost(t, "a2", "a")
 	k.addHost(t, "a3", "a")
 	k.addHost(t, "b1", "b")
 	k.awaitRollout(t)
+	testUnreadyPods(t, k)
 	switchUpdateStrategy(t, k)
 
 	t.Log("Unsafe upgrades are rejected.")
@@ -73,6 +74,7 @@ func TestKubernetes(t *testing.T) {
 	if err := evict("pawl-1"); err == nil || !strings.Contains(err.Error(), "disruption budget") {
 		t.Errorf("the second eviction returned %v", err)
 	}
+	k.awaitRollout(t)
 
 	t.Log("The API server accepts the remaining values, and a second release.")
 	k.run(t, example(t, "--set-file"))
@@ -85,6 +87,29 @@ func TestKubernetes(t *testing.T) {
 	if got := k.run(t, listClaims); got != claims {
 		t.Errorf("the volume claims changed from %s to %s", claims, got)
 	}
+}
+
+// testUnreadyPods checks which upgrades are rejected while a pod is not ready. It begins with the released chart.
+func testUnreadyPods(t *testing.T, k *controlPlane) {
+	setReady := func(pod, status string) {
+		_, err := k.request("PATCH", podsPath+pod+"/status", `{"status": {"conditions": [{"type": "Ready", "status": "`+status+`"}]}}`)
+		check(t, err)
+	}
+	const rejection = "would stop pod pawl-1 while pawl-0 is not ready"
+	setReady("pawl-0", "False")
+	_, advice, _ := strings.Cut(k.wantFailure(t, helmUpgrade, rejection), "accept that with ")
+	k.run(t, helmUpgrade+advice)
+	k.awaitRollout(t)
+
+	setReady("pawl-0", "False")
+	k.wantFailure(t, helmUpgrade+"--set image=pawl:2", rejection) // the advice applied only once
+	k.run(t, helmUpgrade+"--dry-run=server --set replicas=4")
+	k.run(t, helmUpgrade+"--dry-run=server --set image=pawl:2,updateStrategy=OnDelete")
+	setReady("pawl-0", "True")
+
+	setReady("pawl-2", "False") // as after an invalid setting
+	k.run(t, helmUpgrade+"--set image=pawl:2")
+	k.awaitRollout(t)
 }
 
 // switchUpdateStrategy goes to OnDelete and back. The API server's defaults for RollingUpdate are invalid with OnDelete.

@@ -64,6 +64,9 @@ func TestRestartedPodHasTimeToCatchUp(t *testing.T) {
 	if pause := (max(probe.SuccessThreshold, 1) - 1) * probe.PeriodSeconds; pause < 30 {
 		t.Errorf("a pod is ready %d s after its node, want 30 s", pause)
 	}
+	if probe.HTTPGet.Path != "/ready?in-sync" {
+		t.Errorf("with the probe %s, a pod is ready while it is out of sync", probe.HTTPGet.Path)
+	}
 }
 
 func testStatefulSet(t *testing.T, img image) {

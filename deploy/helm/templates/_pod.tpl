@@ -1,0 +1,122 @@
+{{/* The template of the StatefulSet's pods. */}}
+{{- define "pawl.pod" -}}
+metadata:
+  labels:
+    {{ include "pawl.selector" . }}
+  {{- with .Values.podAnnotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  {{- range $field, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" "serviceAccountName" }}
+  {{- if $value }}
+  {{ $field }}: {{ toJson $value }}
+  {{- end }}
+  {{- end }}
+  automountServiceAccountToken: false
+  terminationGracePeriodSeconds: 60
+  securityContext:
+    runAsNonRoot: true
+    fsGroup: 65532
+    fsGroupChangePolicy: OnRootMismatch
+    seccompProfile: {type: RuntimeDefault}
+  topologySpreadConstraints:
+    - maxSkew: 1
+      topologyKey: kubernetes.io/hostname
+      whenUnsatisfiable: ScheduleAnyway
+      labelSelector:
+        matchLabels:
+          {{ include "pawl.selector" . }}
+    {{- if eq .Values.spread.zones "required" }}
+    # Counts only voters, because an even spread of all pods could leave most voters in one zone.
+    - maxSkew: 1
+      minDomains: 3
+      topologyKey: topology.kubernetes.io/zone
+      whenUnsatisfiable: DoNotSchedule
+      labelSelector:
+        matchLabels:
+          {{ include "pawl.selector" . }}
+        matchExpressions:
+          - {key: apps.kubernetes.io/pod-index, operator: In, values: {{ until (int .Values.voters) | toStrings | toJson }}}
+    {{- end }}
+  affinity:
+    podAntiAffinity:
+      {{- if eq .Values.spread.hosts "required" }}
+      requiredDuringSchedulingIgnoredDuringExecution:
+        - topologyKey: kubernetes.io/hostname
+          labelSelector:
+            matchLabels:
+              {{ include "pawl.selector" . }}
+      {{- end }}
+      preferredDuringSchedulingIgnoredDuringExecution:
+        - weight: 100
+          podAffinityTerm:
+            topologyKey: topology.kubernetes.io/zone
+            labelSelector:
+              matchLabels:
+                {{ include "pawl.selector" . }}
+  containers:
+    - name: pawl
+      image: {{ .Values.image }}
+      env:
+        - name: POD
+          valueFrom:
+            fieldRef: {fieldPath: metadata.name}
+        - name: NAMESPACE
+          valueFrom:
+            fieldRef: {fieldPath: metadata.namespace}
+        - name: DOMAIN
+          value: {{ include "pawl.name" . }}-nodes.$(NAMESPACE).svc
+        - name: PAWL_NODE_ID
+          valueFrom:
+            fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
+        # Kubernetes 1.35 and later copy this label from the host. Without it the node has no rack.
+        - name: PAWL_BROKER_RACK
+          valueFrom:
+            fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
+        {{- with .Values.sasl.secret }}
+        - name: ADMIN_PASSWORD
+          valueFrom:
+            secretKeyRef: {name: {{ quote . }}, key: password}
+        {{- end }}
+        {{- include "pawl.env" . | trim | nindent 8 }}
+      ports:
+        - {name: kafka, containerPort: 9092}
+        - {name: peer, containerPort: 9093}
+        - {name: http, containerPort: 9644}
+        {{- if .Values.external.domain }}
+        - {name: external, containerPort: 9094}
+        {{- end }}
+      readinessProbe:
+        # A pod that is out of sync holds up updates and evictions. Images of 0.4.0 and earlier ignore the query.
+        httpGet: {path: "/ready?in-sync", port: 9644{{ if .Values.tls.secret }}, scheme: HTTPS{{ end }}}
+        periodSeconds: 5
+        # A restarted node must pass for {{ .Values.readinessDelaySeconds }} s before the next one is updated or evicted.
+        # With Parallel, Kubernetes before 1.34 ignores minReadySeconds.
+        successThreshold: {{ div .Values.readinessDelaySeconds 5 | add1 }}
+      livenessProbe:
+        httpGet: {path: /live, port: 9644{{ if .Values.tls.secret }}, scheme: HTTPS{{ end }}}
+        timeoutSeconds: 5
+        failureThreshold: 6
+      resources: {{- toYaml .Values.resources | nindent 8 }}
+      securityContext:
+        allowPrivilegeEscalation: false
+        readOnlyRootFilesystem: true
+        capabilities: {drop: [ALL]}
+      volumeMounts:
+        - {name: data, mountPath: /var/lib/pawl}
+  {{- with .Values.tls.secret }}
+        - {name: tls, mountPath: /etc/pawl/tls, readOnly: true}
+  volumes:
+    - name: tls
+      secret:
+        secretName: {{ quote . }}
+        items:
+          - {key: tls-combined.pem, path: tls-combined.pem}
+          - {key: ca.crt, path: ca.crt}
+  {{- end }}
+{{- end }}
+
+{{/* A checksum that changes with every upgrade that replaces pods. */}}
+{{- define "pawl.rollout" -}}
+{{ list (include "pawl.pod" . | fromYaml) .Values.updateStrategy | toJson | sha256sum }}
+{{- end }}
