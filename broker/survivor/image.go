@@ -34,6 +34,8 @@ const (
 	// A generation is the seconds since 2025. The limit leaves room in epochs of 32 bits.
 	generationOriginMillis = 1735689600_000
 	maxGeneration          = 1 << 30
+
+	holdMillis = 24 * 60 * 60 * 1000
 )
 
 func generationAt(now record.Timestamp) uint32 {
@@ -69,6 +71,9 @@ func (d *Directory) recoveredImage(generation uint32) (metadata.Image, error) {
 		records = append(records, storeclaim.Lineage{}.Record())
 	}
 	for t := range image.AllTopics() {
+		if d.HoldsRetention() && !metadata.IsInternal(t.Name) {
+			records = append(records, holdRetention(t))
+		}
 		for p := range image.Partitions(t.ID) {
 			leaderEpoch := advanceCounter(int64(p.LeaderEpoch), generation, 1)
 			epoch := advanceCounter(int64(p.Epoch), generation, 1)
@@ -83,6 +88,19 @@ func (d *Directory) recoveredImage(generation uint32) (metadata.Image, error) {
 	}
 	image, _, err = metadata.Apply(image, image.Offset(), records)
 	return image, err
+}
+
+// HoldsRetention reports whether Recover suspends retention and the expiry of the trash for a day.
+func (d *Directory) HoldsRetention() bool { return d.Image.FeatureLevel() >= metadata.LevelSafeguards }
+
+// holdRetention gives the operator time to repeat what the lost voters may have committed: a longer retention, or an
+// undelete. It ignores the topic's settings, since the brokers' static defaults are unknown here.
+func holdRetention(t *metadata.Topic) metadata.Record {
+	trash := t.Trash
+	trash.Inherited = trash.Inherited || trash.Held == metadata.Retention{} // so that one command releases all topics
+	trash.Held = metadata.Retention{Millis: -1, Bytes: -1}
+	trash.Since, trash.KeepMillis = 0, max(trash.KeepMillis, holdMillis)
+	return t.TrashRecord(trash)
 }
 
 // preferOwnReplica makes the survivor the only eligible leader replica (ELR) of p if it has all committed

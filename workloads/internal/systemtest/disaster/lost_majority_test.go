@@ -10,8 +10,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
@@ -325,4 +327,31 @@ func TestForkIsEndedByRecoveringTheNewerNode(t *testing.T) {
 	awaitHealthy(t, c)
 	expectValues(t, c, "orders", slices.Concat(early, later))
 	expectOutput(t, c.MustRun("topic", "list"), "newer")
+}
+
+// The survivor may have missed that a retention was raised.
+func TestRecoveredQuorumHoldsRetention(t *testing.T) {
+	t.Parallel()
+	c := commands{newCluster(t, 3, "log.retention.check.interval.ms=50"), t}
+	c.Start()
+	survivor := c.Nodes[0]
+	for _, topic := range []string{"orders", "expiring"} {
+		c.CreateTopic(topic, 1, "retention.ms=3600000")
+	}
+	c.AwaitInSync()
+	c.AwaitOutput("3600000", "topic", "config", "expiring", "--brokers", survivor.Addr)
+	destroy(t, c.Nodes[1:]...)
+	survivor.Kill()
+	expectOutput(t, recoverQuorum(c.Cluster, survivor), "pawl cluster config --now")
+	c.Start()
+	c.AwaitInSync()
+
+	old := &kgo.Record{Topic: "orders", Value: []byte("old"), Timestamp: time.Now().Add(-2 * time.Hour)}
+	must(t, c.Client().ProduceSync(t.Context(), old, &kgo.Record{Topic: "expiring", Timestamp: old.Timestamp}).FirstErr())
+	c.AwaitOutput("retention-held", "cluster", "health")
+	c.expect(0, "topic config expiring --now")
+	c.AwaitOutput(`"start":1`, "topic", "describe", "expiring", "--json")
+	expectValues(t, c.Cluster, "orders", []string{"old"})
+	c.expect(0, "cluster config --now")
+	c.AwaitOutput(`"start":1`, "topic", "describe", "orders", "--json")
 }
