@@ -162,6 +162,7 @@ func (c Config) membershipConfig(rng *rand.Rand) membership.Config {
 	cfg.Rack = c.Rack
 	cfg.MaxLevel = c.maxLevel()
 	cfg.Role = c.Role
+	cfg.Defaults = c.Broker.DataDefaults()
 	return cfg
 }
 

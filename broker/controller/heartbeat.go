@@ -64,10 +64,11 @@ func (c *Controller) Heartbeat(image metadata.Image, req *kmsg.BrokerHeartbeatRe
 		}
 	}
 
-	// In every case, store any change of the broker's listeners or role. The heartbeat also proves that the
+	// In every case, store any change of the broker's listeners, role or defaults. The heartbeat also proves that the
 	// broker belongs to this cluster, so its address is no longer marked as stale.
 	recordListeners(s, b.Node, &req.UnknownTags)
 	recordRole(s, b.Node, &req.UnknownTags)
+	recordDefaults(s, b.Node, &req.UnknownTags)
 	confirmAddress(s, b.Node)
 	return s.result(resp)
 }

@@ -36,6 +36,7 @@ func recordRole(s *sequence, node metadata.NodeID, tags *kmsg.Tags) {
 // listeners, and the mark which says that its registered addresses must not be used.
 func removeNodeConfigs(s *sequence, node metadata.NodeID) {
 	s.updateNoStore(node, false)
+	removeDefaults(s, node)
 	for _, name := range [...]string{metadata.CordonConfig, metadata.RoleConfig, listeners.ConfigKey, metadata.StaleAddressConfig} {
 		if _, ok := s.image.BrokerConfig(node, name); ok {
 			s.records = append(s.records, &metadata.ConfigureBroker{Node: node, Name: name, Unset: true})

@@ -49,6 +49,7 @@ const (
 	CertificateExpiry  Kind = "certificate-expiry"
 	BackupOld          Kind = "backup-old"
 	RetentionHeld      Kind = "retention-held"
+	DefaultsDiffer     Kind = "defaults-differ"
 	RestoreUnfinished  Kind = "restore-unfinished"
 	MirrorFailed       Kind = "mirror-failed"
 	MirrorErrors       Kind = "mirror-errors"
@@ -126,6 +127,8 @@ func DefaultRules() []Rule {
 		{Kind: MirrorLag, Notice: true, ForMs: minute, Threshold: 60, Unit: "seconds", Doc: "a mirror has been behind its source for longer than the threshold"},
 		{Kind: MirrorIncomplete, Notice: true, Doc: "the source of a mirror has deleted records before they were copied"},
 		{Kind: RetentionHeld, Notice: true, ForMs: minute, Doc: "a lowered retention will delete records when pawl.trash.retention.ms has passed"},
+		// A notice, so that a rolling restart that changes a setting can wait for health after each node.
+		{Kind: DefaultsDiffer, Notice: true, ForMs: 15 * minute, Doc: "a static setting that affects stored data differs between nodes"},
 		{Kind: DiskFilling, Notice: true, Threshold: 90, Unit: "windows", Doc: "a disk is predicted to fill up"},
 		{Kind: RetentionLoss, Notice: true, Threshold: 120, Unit: "windows", Doc: "a group is predicted to lose unread records to retention"},
 		{Kind: DiskDegrading, Notice: true, Threshold: 275, Unit: "percent of expected", Doc: "a disk is getting slower"},

@@ -57,6 +57,8 @@ type Config struct {
 	Role        metadata.Role
 	// Listeners is the encoded list of named client listeners. The process that runs the node sets it.
 	Listeners string
+	// Defaults is the metadata.BrokerConfig.DataDefaults of the node's static configuration.
+	Defaults string
 	// HeartbeatEvery is the heartbeat interval. Kafka: broker.heartbeat.interval.ms, which is
 	// 2 s there.
 	HeartbeatEvery time.Duration
@@ -487,12 +489,7 @@ func (m *Member) sendRegistration(out *Out) {
 			{Name: metadata.FeatureName, MinSupportedVersion: int16(metadata.LevelBase), MaxSupportedVersion: int16(m.cfg.MaxLevel)},
 		}
 	}
-	if m.cfg.Listeners != "" {
-		wire.SetTagBytes(&req.UnknownTags, listeners.Tag, []byte(m.cfg.Listeners))
-	}
-	if m.cfg.Role != "" {
-		wire.SetTagBytes(&req.UnknownTags, wire.TagRole, []byte(m.cfg.Role))
-	}
+	m.describeNode(&req.UnknownTags)
 	if m.cfg.Rack != "" {
 		req.Rack = &m.cfg.Rack
 	}
@@ -509,6 +506,19 @@ func (m *Member) sendRegistration(out *Out) {
 		wire.SetTag(&req.UnknownTags, wire.TagKeptLogs, 1)
 	}
 	m.registerSeq = m.call(req, out)
+}
+
+// describeNode adds the static settings that the controller stores.
+func (m *Member) describeNode(tags *kmsg.Tags) {
+	if m.cfg.Listeners != "" {
+		wire.SetTagBytes(tags, listeners.Tag, []byte(m.cfg.Listeners))
+	}
+	if m.cfg.Role != "" {
+		wire.SetTagBytes(tags, wire.TagRole, []byte(m.cfg.Role))
+	}
+	if m.cfg.Defaults != "" {
+		wire.SetTagBytes(tags, wire.TagDefaults, []byte(m.cfg.Defaults))
+	}
 }
 
 func newListener(name, host string, port int32) kmsg.BrokerRegistrationRequestListener {
@@ -538,12 +548,7 @@ func (m *Member) sendHeartbeat(now clock.Instant, out *Out) {
 	if wall, ok := m.wallClock.read(now); ok {
 		wire.SetTag(&req.UnknownTags, wire.TagTime, int64(wall))
 	}
-	if m.cfg.Listeners != "" {
-		wire.SetTagBytes(&req.UnknownTags, listeners.Tag, []byte(m.cfg.Listeners))
-	}
-	if m.cfg.Role != "" {
-		wire.SetTagBytes(&req.UnknownTags, wire.TagRole, []byte(m.cfg.Role))
-	}
+	m.describeNode(&req.UnknownTags)
 	// Announce an interval longer than the default, so that the controller allows for it.
 	if m.cfg.HeartbeatEvery > DefaultConfig().HeartbeatEvery {
 		wire.SetTag(&req.UnknownTags, wire.TagInterval, m.cfg.HeartbeatEvery.Milliseconds())

@@ -277,7 +277,7 @@ var effectiveBrokerConfigs = []*ConfigDef{
 	{Name: "pawl.session.min.timeout.ms", Type: IntConfig, Default: "1200", Check: atLeast(1), ReadOnly: true,
 		Doc: "Shortest time without heartbeats before a broker is fenced, in milliseconds. The timeout grows with irregular heartbeats. A disk counts as stalled after at least twice this time."},
 	{Name: TrashRetentionConfig, Type: LongConfig, Default: "0", Check: between(0, 365*24*millisPerHour), Level: LevelSafeguards,
-		Doc: "How long a deleted topic can be undeleted and a lowered retention waits, in milliseconds, up to a year. 0 turns the trash off. The active controller's value applies, and a change affects only later deletions."},
+		Doc: "How long a deleted topic can be undeleted and a lowered retention waits, in milliseconds, up to a year. 0 turns the trash off. If the nodes' static values differ, the longest applies. A change affects only later deletions."},
 	{Name: "process.roles", Type: ListConfig, ReadOnly: true,
 		Doc: "With controller, the node holds no replicas; with broker, it never votes. By default it may do both."},
 	{Name: "producer.id.expiration.check.interval.ms", Type: IntConfig, Default: "600000", Check: atLeast(1), ReadOnly: true,

@@ -2,7 +2,6 @@ package metadata
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 )
 
@@ -12,7 +11,7 @@ import (
 //
 // min.insync.replicas must be the same on all brokers, because the controller acts on it. The
 // active controller's static value, which the image stores under the pseudo-node ControllerStaticConfig, replaces
-// that of b.
+// that of b. So does another node's static value that keeps more data; see NodeDefault.
 func (b BrokerConfig) WithDynamic(image Image, node NodeID) BrokerConfig {
 	b.featureLevel = image.FeatureLevel()
 	if image.brokerConfigs == nil {
@@ -22,20 +21,10 @@ func (b BrokerConfig) WithDynamic(image Image, node NodeID) BrokerConfig {
 	if node >= 0 {
 		b.perBroker = image.BrokerConfigs(node)
 	}
-	// Put the controller's value into the sorted static settings, which are cloned because other copies of
-	// b share them.
 	if value, ok := image.BrokerConfig(ControllerStaticConfig, minISRConfig); ok {
-		i, found := slices.BinarySearchFunc(b.static, Config{Name: minISRConfig}, compareConfig)
-		if found && b.static[i].Value == value {
-			return b
-		}
-		b.static = slices.Clone(b.static)
-		if !found {
-			b.static = slices.Insert(b.static, i, Config{})
-		}
-		b.static[i] = Config{minISRConfig, value}
+		b = b.withStatic(Config{minISRConfig, value})
 	}
-	return b
+	return b.withSafestDefaults(image)
 }
 
 const minISRConfig = "min.insync.replicas"

@@ -58,6 +58,11 @@ const (
 	// TagTrashNotice of a result of DeleteTopics or IncrementalAlterConfigs is a text that says what the trash has kept.
 	TagTrashNotice = FirstTag + 131
 
+	// tagEffects is described at AskForEffects.
+	tagEffects = FirstTag + 170
+	// TagDefaults of a registration or a heartbeat is the DataDefaults of the node's static configuration.
+	TagDefaults = FirstTag + 171
+
 	// TagReplica of an unclean ElectLeaders request is the replica to elect.
 	TagReplica = FirstTag + 71
 

@@ -72,6 +72,7 @@ func diagnose(v *view, limit int) *diagnosis {
 	d.add(unfinishedRestore(v)...)
 	d.add(failedMirrors(v)...)
 	heldRetentions(d)
+	d.add(differingDefaults(v.Image)...)
 	for b := range v.Image.Brokers() {
 		// logDirs is nil for a node with one data directory, whose disk is checked as a whole.
 		if dirs := v.logDirs(b); dirs != nil {
