@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// maxReasons is how many reasons /safe-to-restart gives.
+	// maxReasons is how many reasons to wait /safe-to-restart gives.
 	maxReasons = 20
 	// These bound the memory of concurrent requests. One address gets half, and its further requests wait.
 	maxScrapes  = 4
@@ -100,13 +100,20 @@ func (s *site) register(mux console.Mux) {
 
 func serveLive(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "alive") }
 
-// safeToRestart responds with 503 and the reasons if restarting this node now would be unsafe.
+// safeToRestart responds with 503 and the reasons if restarting this node would be safer after a wait. The outages that
+// no wait avoids are listed too, but cause a 503 only with the parameter strict.
 func safeToRestart(b *standalone.Broker) http.HandlerFunc {
-	return func(w http.ResponseWriter, _ *http.Request) {
-		if reasons := b.UnsafeToRestart(maxReasons); len(reasons) > 0 {
-			http.Error(w, strings.Join(reasons, "\n"), http.StatusServiceUnavailable)
-			return
+	return func(w http.ResponseWriter, r *http.Request) {
+		reasons, unavoidable := b.RestartEffects()
+		strict := r.URL.Query().Has("strict") && r.URL.Query().Get("strict") != "false"
+		text := strings.Join(append(reasons[:min(len(reasons), maxReasons)], unavoidable...), "\n")
+		switch {
+		case len(reasons) > 0 || strict && len(unavoidable) > 0:
+			http.Error(w, text, http.StatusServiceUnavailable)
+		case len(unavoidable) > 0:
+			fmt.Fprintf(w, "safe, except for outages that waiting cannot avoid:\n%s\n", text)
+		default:
+			fmt.Fprintln(w, "safe")
 		}
-		fmt.Fprintln(w, "safe")
 	}
 }

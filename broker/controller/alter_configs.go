@@ -105,7 +105,12 @@ func (c *Controller) IncrementalAlterConfigs(image metadata.Image, req *kmsg.Inc
 	res := retention.result(d, resp)
 	for i := range resp.Resources {
 		r := &resp.Resources[i]
-		setTrashNotice(&r.UnknownTags, retention.notice(configResource{r.ResourceType, r.ResourceName}))
+		resource := configResource{r.ResourceType, r.ResourceName}
+		setTrashNotice(&r.UnknownTags, retention.notice(resource))
+		if tags := &req.Resources[i].UnknownTags; r.ErrorCode == 0 && wire.AsksForEffects(tags) {
+			skip, _ := wire.GetTag(tags, wire.TagTrashSkip)
+			setEffects(&r.UnknownTags, c.resourceEffects(image, d.image, resource, skip == 1))
+		}
 	}
 	return res
 }

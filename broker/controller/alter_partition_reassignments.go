@@ -35,6 +35,8 @@ import (
 //     empty the ISR with INVALID_REPLICA_ASSIGNMENT.
 //   - A leader that is being removed stays a replica until another replica leads and its
 //     own lease has expired.
+//   - For pawl's commands (wire.AskForEffects), fewer replicas than min.insync.replicas are
+//     INVALID_REPLICATION_FACTOR, and a cancellation makes the leader the preferred one.
 //
 // Versions:
 //   - v1 can forbid a change of the replication factor (KIP-860):
@@ -74,6 +76,13 @@ func (c *Controller) AlterPartitionReassignments(image metadata.Image, req *kmsg
 			entry := &req.Topics[i].Partitions[j]
 			name := partitionName{t.Topic, entry.Partition}
 			partition, target, err := b.reassignmentTarget(name, entry.Replicas, keepFactor)
+			fromCommand := err == nil && wire.AsksForEffects(&entry.UnknownTags)
+			if fromCommand && entry.Replicas == nil {
+				target = restoredReplicas(partition)
+			} else if fromCommand {
+				topic, _ := image.TopicByID(partition.Topic)
+				err = b.checkFactor(topic, len(originalReplicas(partition)), len(target))
+			}
 			earlier, repeated := accepted[name]
 			switch {
 			case err != nil:
@@ -88,6 +97,9 @@ func (c *Controller) AlterPartitionReassignments(image metadata.Image, req *kmsg
 			p := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
 			p.Partition = entry.Partition
 			p.ErrorCode, p.ErrorMessage = wire.Code(err), wire.Message(err)
+			if fromCommand && err == nil {
+				setEffects(&p.UnknownTags, reassignmentEffects(image, partition, target))
+			}
 			t.Partitions = append(t.Partitions, p)
 		}
 		resp.Topics = append(resp.Topics, t)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 )
 
@@ -80,6 +81,9 @@ func (c *Controller) DeleteTopics(image metadata.Image, req *kmsg.DeleteTopicsRe
 			record, notice := c.deletionRecord(image, topic)
 			if err = d.addWithQuota(int(topic.Partitions), append(d.fenceDeletedMirror(image, topic), record)...); err == nil {
 				setTrashNotice(&t.UnknownTags, notice)
+				if wire.AsksForEffects(&entries[i].UnknownTags) {
+					setEffects(&t.UnknownTags, impact.DeleteTopic(topic.Name, c.trashFor(image, topic)))
+				}
 			}
 		}
 		inResponse[ref] = true

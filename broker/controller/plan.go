@@ -141,21 +141,16 @@ func (pl *planBuilder) planDrain(req *wire.BalanceRequest) error {
 	return pl.planMoves(balance.Options{AllowFewerRacks: req.FewerRacks}, restoreLeaders)
 }
 
-// planReplicationFactor plans to change a topic's replication factor. It refuses to lower the factor below the topic's
-// min.insync.replicas or, for an internal topic, below the factor that AutoBalance would restore.
+// planReplicationFactor plans to change a topic's replication factor.
 func (pl *planBuilder) planReplicationFactor(topic string, factor int) error {
 	t, ok := pl.image.Topic(topic)
 	if !ok {
 		return fmt.Errorf("%w: %.249s", metadata.ErrUnknownTopic, topic)
 	}
-	minFactor, reason := pl.image.MinISR(t), "its min.insync.replicas"
-	if metadata.IsInternal(topic) {
-		minFactor, reason = internalReplicationFactor(pl.image, pl.brokerConfig(), topic), "the factor that it would grow back to"
-	}
 	for i := range pl.partitions {
 		if p := &pl.partitions[i]; p.Topic == topic {
-			if factor < min(minFactor, p.ReplicationFactor) {
-				return fmt.Errorf("%w: %d for %s is below %s, %d", metadata.ErrInvalidReplicationFactor, factor, topic, reason, minFactor)
+			if err := pl.checkFactor(t, p.ReplicationFactor, factor); err != nil {
+				return err
 			}
 			p.ReplicationFactor = factor
 		}
@@ -204,5 +199,5 @@ func (c *Controller) TryBalance(
 	if balanceReq.DryRun {
 		s.records = nil
 	}
-	return s.result(describePlan(s.image, usage).Response(req)), true
+	return s.result(describePlan(s, usage, balanceReq).Response(req)), true
 }

@@ -1,14 +1,21 @@
 package controller
 
 import (
+	"fmt"
+	"slices"
+	"strings"
+
 	"github.com/pawlbroker/pawl/broker/internal/control/balance"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/impact"
 )
 
 // describePlan builds the response to a rebalance request: the planned replica moves that are
-// unfinished, in order of topic name, and each broker's load before and after them.
-func describePlan(image metadata.Image, usage balance.Usage) wire.BalancePlan {
+// unfinished, in order of topic name, and each broker's load before and after them. It includes
+// the manual reassignments that req asks for, and those that involve its nodes.
+func describePlan(s *sequence, usage balance.Usage, req *wire.BalanceRequest) wire.BalancePlan {
+	image := s.image
 	plan := wire.BalancePlan{Moves: []wire.BalanceMove{}, Nodes: []wire.BalanceNode{}}
 	before, after := brokerLoads{}, brokerLoads{}
 	for t := range image.AllTopics() {
@@ -18,18 +25,25 @@ func describePlan(image metadata.Image, usage balance.Usage) wire.BalancePlan {
 			size := usage.MaxReplicaBytes(t.Name, p.Index, p.Replicas...) // of the largest replica
 			leader := p.Leader
 			before.add(from, leader, size)
-			if move, ok := image.PlannedMove(p.Topic, p.Index); ok {
+			move, planned := image.PlannedMove(p.Topic, p.Index)
+			if planned || p.Reassigning() && (req.Manual || len(intersect(p.Replicas, req.Nodes)) > 0) {
 				added := without(to, from)
 				described := wire.BalanceMove{
 					Topic: t.Name, Partition: p.Index, From: toInt32s(from), To: toInt32s(to), Copies: len(added),
-					Started: moveStarted(p, move), Blocked: balance.BlockedReason(image, p, to),
+					Started: !planned || moveStarted(p, move), Blocked: balance.BlockedReason(image, p, to),
+					Manual: !planned, Effects: impact.Sentences(reassignmentEffects(image, p, to)),
+				}
+				if described.Started {
+					described.Limit = s.copyLimit(t, p, planned)
 				}
 				// Each new replica that is not in sync yet must still copy the bytes that it lacks.
 				for _, n := range without(added, p.ISR) {
 					described.BytesLeft += max(0, size-usage.MaxReplicaBytes(t.Name, p.Index, n))
 				}
 				plan.Moves = append(plan.Moves, described)
-				leader = to[0] // a move ends with the election of its first replica
+				if planned {
+					leader = to[0] // a planned move ends with the election of its first replica
+				}
 			}
 			after.add(to, leader, size)
 		}
@@ -40,6 +54,32 @@ func describePlan(image metadata.Image, usage balance.Usage) wire.BalancePlan {
 		}
 	}
 	return plan
+}
+
+// copyLimit returns what slows the new replicas of a reassignment, or "".
+func (s *sequence) copyLimit(t *metadata.Topic, p *metadata.Partition, planned bool) string {
+	var limits []string
+	throttle := func(side string, n metadata.NodeID) {
+		cfg, name := s.cfg.Broker.WithDynamic(s.image, n), side+".replication.throttled.rate"
+		listed := strings.Split(cfg.TopicValue(t.Configs, side+".replication.throttled.replicas"), ",")
+		if cfg.Text(name) != (metadata.BrokerConfig{}).Text(name) && (listed[0] == "*" || slices.Contains(listed, fmt.Sprintf("%d:%d", p.Index, n))) {
+			limits = append(limits, fmt.Sprintf("%s=%s on node %d", name, cfg.Text(name), n))
+		}
+	}
+	copying := without(targetReplicas(p), p.ISR)
+	for _, n := range copying {
+		if s.image.LacksStore(p, n) {
+			limits = append(limits, fmt.Sprintf("the object store, which node %d cannot use", n))
+		}
+		throttle("follower", n)
+	}
+	if len(copying) > 0 {
+		throttle("leader", p.Leader)
+		if planned {
+			limits = append(limits, "pawl.rebalance.rate="+s.brokerConfig().Text("pawl.rebalance.rate"))
+		}
+	}
+	return strings.Join(limits, " and ")
 }
 
 // brokerLoads sums the replicas, leaders and bytes of each broker.

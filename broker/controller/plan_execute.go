@@ -73,7 +73,7 @@ func cancelPlan(s *sequence) {
 	for move := range s.image.PlannedMoves() {
 		p, _ := s.image.Partition(move.Topic, move.Index)
 		if p.Reassigning() {
-			s.addChange(p, s.withReassignment(p, originalReplicas(p)), electionOnline)
+			s.addChange(p, s.withReassignment(p, restoredReplicas(p)), electionOnline)
 		}
 		s.records = append(s.records, removeMoveRecord(p))
 	}

@@ -26,6 +26,13 @@ func targetReplicas(p *metadata.Partition) []metadata.NodeID { return without(p.
 // originalReplicas returns the replicas that a partition had before its reassignment, if any.
 func originalReplicas(p *metadata.Partition) []metadata.NodeID { return without(p.Replicas, p.Adding) }
 
+// restoredReplicas returns the original replicas for a cancellation. Their order is not stored, but a reassignment keeps
+// the leader, so that was normally the first.
+func restoredReplicas(p *metadata.Partition) []metadata.NodeID {
+	original, leader := originalReplicas(p), []metadata.NodeID{p.Leader}
+	return slices.Concat(intersect(leader, original), without(original, leader))
+}
+
 // completeReassignment returns p with its reassignment completed, if all target replicas
 // are in sync. The removed replicas leave the ISR and the ELR. They may include the
 // leader, so the caller must run an election and bump the epochs.

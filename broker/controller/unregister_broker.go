@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/impact"
 )
 
 // UnregisterBroker
@@ -33,6 +34,12 @@ func (c *Controller) UnregisterBroker(image metadata.Image, req *kmsg.Unregister
 		resp.ErrorCode, resp.ErrorMessage = wire.Code(err), wire.Message(err)
 		return Result{Response: resp}
 	}
+	if wire.AsksForEffects(&req.UnknownTags) {
+		// The node's static defaults may have been those that kept the most. The trash holds no such retention.
+		const now = true
+		s.applyToImage(s.records...)
+		setEffects(&resp.UnknownTags, c.defaultsEffects(image, s.image, now))
+	}
 	return s.result(resp)
 }
 
@@ -54,9 +61,8 @@ func (s *sequence) unregister(node metadata.NodeID) error {
 		completeBefore := len(p.ISR) + len(p.ELR)
 		completeAfter := len(to.ISR) + len(to.ELR)
 		if completeBefore > 0 && completeAfter == 0 {
-			t, _ := s.image.TopicByID(p.Topic)
-			return fmt.Errorf("%w: broker %d is the only replica with all committed records of %s-%d",
-				metadata.ErrInvalidRequest, node, t.Name, p.Index)
+			const onlyComplete = true
+			return fmt.Errorf("%w: %s", metadata.ErrInvalidRequest, impact.RemoveReplica(impactOf(s.image, p), int32(node), onlyComplete)[0])
 		}
 		// Declare the node's log lost, so that the change does not keep it as a candidate for leader.
 		s.addChange(p, to, electionOnline, incompleteReplica{node: node, logLost: true})

@@ -2,6 +2,7 @@ package standalone
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/recording"
+	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
@@ -121,59 +123,48 @@ func (b *Broker) Health() Health {
 // risks that waiting cannot remove, such as that of a partition's only replica. The list is cut short after
 // limit reasons, and is empty if the node may be stopped.
 func (b *Broker) UnsafeToRestart(limit int) []string {
-	status, image, voters := b.node.snapshot()
-	return restartRisks(b.node.self, status, image, voters, limit)
+	reasons, _ := b.RestartEffects()
+	return reasons[:max(0, min(limit, len(reasons)))]
 }
 
-func restartRisks(self metadata.NodeID, status Status, image metadata.Image, voters []metadata.NodeID, limit int) (reasons []string) {
+// RestartEffects returns all the reasons of UnsafeToRestart, and the outages that a restart causes however long one waits.
+func (b *Broker) RestartEffects() (reasons, unavoidable []string) {
+	status, image, voters := b.node.snapshot()
+	return restartEffects(b.node.self, status, image, voters)
+}
+
+func restartEffects(self metadata.NodeID, status Status, image metadata.Image, voters []metadata.NodeID) (reasons, unavoidable []string) {
 	if !status.Ready {
 		reasons = append(reasons, "this node is "+status.Phase+", not serving")
 	} else if status.Leader == metadata.NoNode {
 		reasons = append(reasons, "there is no active controller, so this node could neither hand over its partitions nor rejoin")
 	}
-	isVoter := false
-	otherActiveVoters := 0
-	for _, v := range voters {
-		if v == self {
-			isVoter = true
-		} else if r, ok := image.Broker(v); ok && r.Active() {
-			otherActiveVoters++
+	var effects []impact.Effect
+	if slices.Contains(voters, self) {
+		others := slices.DeleteFunc(slices.Clone(voters), func(v metadata.NodeID) bool {
+			r, ok := image.Broker(v)
+			return v == self || !ok || !r.Active()
+		})
+		effects = impact.StopVoter(len(voters), len(others))
+		if len(voters) == 2 { // waiting does not help, but such a quorum is a step on the way to three voters
+			reasons, effects = append(reasons, impact.Sentences(effects)...), nil
 		}
-	}
-	if isVoter && len(voters) > 1 && otherActiveVoters < len(voters)/2+1 {
-		reasons = append(reasons, fmt.Sprintf("without this node %d of %d voters would be left, which is not a majority",
-			otherActiveVoters, len(voters)))
 	}
 	for p := range image.PartitionsOf(self) {
-		if len(reasons) >= limit {
-			return reasons
-		}
-		if r := minISRRisk(self, image, p); r != "" {
-			reasons = append(reasons, r)
+		if t, _ := image.TopicByID(p.Topic); slices.Contains(p.ISR, self) {
+			effects = append(effects, impact.StopReplica(impact.Partition{
+				Topic: t.Name, Index: p.Index, Replicas: len(p.Replicas) - len(p.Adding), InSync: len(p.ISR), MinISR: image.MinISR(t),
+			})...)
 		}
 	}
-	return reasons
-}
-
-// minISRRisk returns a message if stopping self would take p below min.insync.replicas, and
-// otherwise "". The minimum is capped at the number of other replicas, since waiting cannot
-// bring more than those into the ISR.
-func minISRRisk(self metadata.NodeID, image metadata.Image, p *metadata.Partition) string {
-	othersInISR := 0
-	inISR := false
-	for _, n := range p.ISR {
-		if n == self {
-			inISR = true
+	for _, e := range effects {
+		if e.Temporary {
+			reasons = append(reasons, e.String())
 		} else {
-			othersInISR++
+			unavoidable = append(unavoidable, e.String())
 		}
 	}
-	possible := len(p.Replicas) - len(p.Adding) - 1 // the ISR without self when all replicas are in sync
-	if required := min(image.EffectiveMinISR(p), possible); inISR && othersInISR < required {
-		t, _ := image.TopicByID(p.Topic)
-		return fmt.Sprintf("%s/%d would have %d in-sync replicas, below min.insync.replicas=%d", t.Name, p.Index, othersInISR, required)
-	}
-	return ""
+	return reasons, unavoidable
 }
 
 // observedNode wraps a node, and publishes its state to other goroutines after each batch of steps.

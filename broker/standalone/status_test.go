@@ -42,21 +42,17 @@ func TestWhatStandsAgainstARestart(t *testing.T) {
 	}{
 		"nothing": {serving, clusterOf(t, nil, nodes(1, 2, 3), nodes(2, 3)), nodes(1, 2, 3), nil},
 		"a partition with just enough": {serving, clusterOf(t, nil, nodes(1, 2, 3), nodes(2, 1)), nodes(1, 2, 3),
-			[]string{"t/1 would have 1 in-sync replicas, below min.insync.replicas=2"}},
+			[]string{"t/1 becomes unwritable: without this node 1 of 3 replicas are in sync, below min.insync.replicas=2"}},
 		"a voter that is down": {serving, clusterOf(t, nodes(3), nodes(2, 3)), nodes(1, 2, 3),
-			[]string{"without this node 1 of 3 voters would be left, which is not a majority"}},
+			[]string{"the metadata becomes unwritable: without this node 1 of 3 voters are left, which is not a majority"}},
 		"a voter that is down, and this is none":  {serving, clusterOf(t, nodes(3), nodes(2, 3)), nodes(2, 3, 4), nil},
 		"the only voter, for which no wait helps": {serving, clusterOf(t, nil, nodes(2, 3)), nodes(1), nil},
 		"it does not serve": {Status{Phase: "joining"}, clusterOf(t, nil, nodes(2, 3)), nodes(1, 2, 3),
 			[]string{"this node is joining, not serving"}},
 	} {
-		if got := restartRisks(1, x.status, x.image, x.voters, 10); fmt.Sprint(got) != fmt.Sprint(x.want) {
+		if got, _ := restartEffects(1, x.status, x.image, x.voters); fmt.Sprint(got) != fmt.Sprint(x.want) {
 			t.Errorf("%s: %q, want %q", name, got, x.want)
 		}
-	}
-	many := clusterOf(t, nil, nodes(1, 2), nodes(1, 2), nodes(1, 2))
-	if got := restartRisks(1, serving, many, nil, 2); len(got) != 2 {
-		t.Errorf("%d reasons, want 2 of 3", len(got))
 	}
 }
 

@@ -34,6 +34,8 @@ type BalanceRequest struct {
 	FewerRacks bool              `json:"fewerRacks,omitempty"` // a drain may leave partitions in fewer racks
 	Topic      string            `json:"topic,omitempty"`
 	Factor     int16             `json:"factor,omitempty"`
+	// Manual asks for all manual reassignments too. Those with a replica on one of Nodes are always listed.
+	Manual bool `json:"manual,omitempty"`
 }
 
 // BalancePlan is the response to a BalanceRequest: all unfinished moves, including
@@ -53,6 +55,10 @@ type BalanceMove struct {
 	BytesLeft int64   `json:"bytesLeft"` // to be copied
 	Started   bool    `json:"started"`
 	Blocked   string  `json:"blocked,omitempty"` // why it cannot finish at present
+	Limit     string  `json:"limit,omitempty"`   // what slows it
+	Manual    bool    `json:"manual,omitempty"`  // it is a reassignment outside the plan
+	// Effects says, in sentences, what the move makes less durable.
+	Effects []string `json:"effects,omitempty"`
 }
 
 // BalanceNode is a broker's load now and once all moves are done.

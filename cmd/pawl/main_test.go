@@ -345,6 +345,7 @@ func TestNodeWithANewDiskIsFilledFromTheOthers(t *testing.T) {
 	back := d.again(lost)
 	d.until("healthy: 3 nodes, 2 partitions", "cluster", "health")
 	d.converge()
+	d.change("topic", "config", "orders", "--set", "min.insync.replicas=1")
 	for partition := range 2 { // and what is nowhere else is read from the new disk
 		d.change("cluster", "move", "orders", strconv.Itoa(partition), "--to", strconv.Itoa(lost))
 	}
@@ -394,6 +395,7 @@ func TestNodeThatMovesIsFoundAgain(t *testing.T) {
 		})
 		d.until("healthy: 3 nodes, 1 partition\n", "cluster", "health")
 		d.converge()
+		d.change("topic", "config", "orders", "--set", "min.insync.replicas=1")
 		d.change("cluster", "move", "orders", "0", "--to", strconv.Itoa(moves))
 		if got := d.ok("", "consume", "orders", "--from", "start", "--count", "100"); got != numbered(0, 100) {
 			t.Errorf("consumed %d bytes, which are not what was produced", len(got))

@@ -24,8 +24,8 @@ type Effect struct {
 	Reason string
 	// Temporary means that the same change would do less harm after a wait, because replicas or voters are catching up.
 	Temporary bool
-	// Setting is the topic setting whose change has the effect, or "".
-	Setting string
+	// Setting is the topic setting whose change from From to To has the effect, or "".
+	Setting, From, To string
 }
 
 // String returns a sentence on one line, with the subject and the word of exactly one Kind.

@@ -29,6 +29,8 @@ func TestEffects(t *testing.T) {
 		{StopReplica(partition(2, 1, 1)), "unreadable?,unwritable?"},
 		{StopReplica(partition(1, 1, 2)), "unreadable,unwritable"},
 		{StopReplica(partition(1, 2, 2)), ""}, // a new replica has caught up
+		{RaiseMinISR(partition(3, 3, 2), 4), ""},
+		{RaiseMinISR(partition(3, 2, 2), 3), "unwritable?"},
 		{StopVoter(3, 2), ""},
 		{StopVoter(3, 1), "unwritable?"},
 		{StopVoter(1, 0), "unwritable"},

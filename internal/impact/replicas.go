@@ -29,6 +29,14 @@ func StopReplica(p Partition) (effects []Effect) {
 	return effects
 }
 
+// RaiseMinISR returns the effects of raising the min.insync.replicas of p.
+func RaiseMinISR(p Partition, minISR int) []Effect {
+	if p.InSync >= min(minISR, p.Replicas) {
+		return nil
+	}
+	return []Effect{p.effect(Unwritable, true, "%d of %d replicas are in sync, below min.insync.replicas=%d", p.InSync, p.Replicas, minISR)}
+}
+
 // Reassign returns the effects of giving p this many replicas in this many racks.
 func Reassign(p Partition, replicas, racks int) []Effect {
 	switch {

@@ -20,7 +20,7 @@ func (t Trash) String() string { return (time.Duration(t) * time.Millisecond).St
 
 // final returns the effect of deleting records that the trash does not keep.
 func (t Trash) final(topic string) Effect {
-	reason := "the trash does not keep these records"
+	reason := "the trash does not keep these records, so it cannot be undone"
 	if t == UnknownTrash {
 		reason = "the trash is not known to be on"
 	}
@@ -88,7 +88,7 @@ func Configure(topic string, before, after Settings, trash Trash) (effects []Eff
 		} else if r.kind == Unreadable {
 			final = true
 		}
-		effects = append(effects, Effect{Kind: r.kind, Subject: topic, Setting: r.setting, Reason: reason})
+		effects = append(effects, Effect{Kind: r.kind, Subject: topic, Setting: r.setting, From: from, To: to, Reason: reason})
 	}
 	if final {
 		effects = append(effects, trash.final(topic))

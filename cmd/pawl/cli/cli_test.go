@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -46,11 +47,13 @@ func (p pawl) run(in string, args ...string) (code int, out, err string) {
 	return code, stdout.String(), stderr.String()
 }
 
-// ok returns what a command printed that must succeed, and say nothing else.
+var effectLine = regexp.MustCompile(`note: .* (unreadable|less durable|irreversible): .*\n`)
+
+// ok returns what a command printed that must succeed, and say nothing else but its effects.
 func (p pawl) ok(in string, args ...string) string {
 	p.t.Helper()
 	code, out, err := p.run(in, args...)
-	if code != ExitOK || err != "" {
+	if code != ExitOK || effectLine.ReplaceAllString(err, "") != "" {
 		p.t.Fatalf("pawl %s: exit %d, %s", strings.Join(args, " "), code, err)
 	}
 	return out

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
@@ -398,6 +399,7 @@ func (a *App) deleteTopic(ctx context.Context, client *kgo.Client, topic string)
 		req = registrywire.ResetRequest(topic)
 	}
 	req.TimeoutMillis = a.BrokerTimeoutMillis()
+	wire.AskForEffects(&req.Topics[0].UnknownTags)
 	resp, err := req.RequestWith(ctx, client)
 	if err != nil {
 		return err
@@ -405,7 +407,7 @@ func (a *App) deleteTopic(ctx context.Context, client *kgo.Client, topic string)
 	if len(resp.Topics) != 1 {
 		return errors.New("the response lacks the topic")
 	}
-	a.printTrashNotice(&resp.Topics[0].UnknownTags)
+	a.printNotes(&resp.Topics[0].UnknownTags)
 	return responseError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 }
 

@@ -136,12 +136,13 @@ func (a *App) requestTrash(ctx context.Context, client *kgo.Client, r wire.Trash
 	return listing, nil
 }
 
-// AlterConfig changes the configs of one resource, and prints what the trash keeps. With now, a lowered retention
+// AlterConfig changes the configs of one resource, and prints the effects and what the trash keeps. With now, a lowered retention
 // does not wait.
 func (a *App) AlterConfig(ctx context.Context, client *kgo.Client, resource kmsg.IncrementalAlterConfigsRequestResource, now bool) error {
 	if now {
 		wire.SetTag(&resource.UnknownTags, wire.TagTrashSkip, 1)
 	}
+	wire.AskForEffects(&resource.UnknownTags)
 	send := client.Request
 	// The client would send the change of a broker to that broker, which may be down. Any other forwards it too.
 	if resource.ResourceType == kmsg.ConfigResourceTypeBroker {
@@ -155,12 +156,22 @@ func (a *App) AlterConfig(ctx context.Context, client *kgo.Client, resource kmsg
 		if err := responseError(r.ErrorCode, r.ErrorMessage); err != nil {
 			return err
 		}
-		a.printTrashNotice(&r.UnknownTags)
+		a.printNotes(&r.UnknownTags)
 	}
 	return nil
 }
 
-func (a *App) printTrashNotice(tags *kmsg.Tags) {
+// PrintEffects prints, on stderr, what a change makes unreadable, unwritable, less durable or irreversible.
+func (a *App) PrintEffects(sentences []string) {
+	for _, text := range sentences {
+		a.printNote(text)
+	}
+}
+
+// printNotes prints the effects and the notice of the trash in a response.
+func (a *App) printNotes(tags *kmsg.Tags) {
+	effects, _ := wire.EffectsOf(tags)
+	a.PrintEffects(effects)
 	text, _ := wire.GetTagBytes(tags, wire.TagTrashNotice)
 	a.printNote(string(text))
 }

@@ -57,9 +57,15 @@ func (s *clusterState) planDrain(node int32) (plan []reassignment, err error) {
 	var stuck []string // partitions for which no other node is available
 	for i := range s.partitions {
 		p := &s.partitions[i]
-		index := slices.Index(p.Replicas, node)
-		// Skip a partition that has no replica on the node, or whose ongoing reassignment removes it.
-		if index < 0 || slices.Contains(s.reassignments[p.Topic][p.Partition].RemovingReplicas, node) {
+		if !slices.Contains(p.Replicas, node) {
+			continue
+		}
+		// Start from the target of an ongoing reassignment. If that removes the node, repeat it, so as to wait for it.
+		removing := s.reassignments[p.Topic][p.Partition].RemovingReplicas
+		to := slices.DeleteFunc(slices.Clone(p.Replicas), func(n int32) bool { return slices.Contains(removing, n) })
+		index := slices.Index(to, node)
+		if index < 0 {
+			plan = append(plan, reassignment{p.Topic, p.Partition, p.Replicas, to})
 			continue
 		}
 		target, ok := s.replacementFor(p.Replicas, node, replicaCount)
@@ -69,7 +75,6 @@ func (s *clusterState) planDrain(node int32) (plan []reassignment, err error) {
 		}
 		replicaCount[node]--
 		replicaCount[target]++
-		to := slices.Clone(p.Replicas)
 		to[index] = target
 		plan = append(plan, reassignment{p.Topic, p.Partition, p.Replicas, to})
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,8 +15,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/rebalance"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // This file implements `pawl cluster move` and `pawl cluster moves`.
@@ -40,8 +45,8 @@ func moveCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "move TOPIC PARTITION --to NODES", Aliases: []string{"reassign"}, Short: "Reassign the replicas of a partition",
 		Long: `Reassign a partition to the given nodes; the first is the preferred leader. New replicas catch up before old ones are
-removed, so the partition stays available. The command waits for completion, and says if a node that is down or full
-blocks it. If it is interrupted, the reassignment continues; see pawl cluster moves.`,
+removed, so the partition stays available. It rejects fewer replicas than min.insync.replicas. The command waits for
+completion, and says what blocks or limits it. If it is interrupted, the reassignment continues; see pawl cluster moves.`,
 		Args: cli.Positional("TOPIC", "PARTITION"),
 		Example: `  pawl cluster move orders 0 --to 2,3,1
   pawl cluster move orders 0 --cancel`,
@@ -87,16 +92,25 @@ func parseNodeIDs(text string) (ids []int32, err error) {
 
 // runReassignments starts reassignments, waits for them unless noWait is set, and prints them.
 func runReassignments(ctx context.Context, a *cli.App, moves []reassignment, noWait bool) error {
-	err := a.WithAdmin(ctx, commonTopic(moves), func(ctx context.Context, admin *kadm.Client) error {
-		return submitReassignments(ctx, admin, moves)
+	var submitted []wire.BalanceMove
+	err := a.WithClient(ctx, commonTopic(moves), func(ctx context.Context, client *kgo.Client) (err error) {
+		submitted, err = submitReassignments(ctx, a, client, moves)
+		return err
 	})
+	if err == nil && !noWait {
+		// Only a controller that reports effects also reports the progress of manual reassignments.
+		err = rebalance.ErrUnsupported
+		if len(submitted) > 0 {
+			err = rebalance.AwaitManual(ctx, a, submitted)
+		}
+		if errors.Is(err, rebalance.ErrUnsupported) {
+			if err = awaitReassignments(ctx, a, moves); err != nil {
+				err = fmt.Errorf("%w; the reassignment continues: see pawl cluster moves", err)
+			}
+		}
+	}
 	if err != nil {
 		return err
-	}
-	if !noWait {
-		if err := awaitReassignments(ctx, a, moves); err != nil {
-			return fmt.Errorf("%w; the reassignment continues: see pawl cluster moves", err)
-		}
 	}
 	result := reassignResult{Moves: moves, Done: !noWait}
 	return a.Print(result, func(w io.Writer) {
@@ -116,49 +130,79 @@ func commonTopic(moves []reassignment) string {
 	return ""
 }
 
-// submitReassignments submits the reassignments to the controller, and fills in their current replicas.
-func submitReassignments(ctx context.Context, admin *kadm.Client, moves []reassignment) error {
-	var topics []string
+// submitReassignments submits the reassignments to the controller, fills in their current replicas and prints their
+// effects. It returns those for which the controller has reported effects, as pawl does.
+func submitReassignments(ctx context.Context, a *cli.App, client *kgo.Client, moves []reassignment) (reported []wire.BalanceMove, err error) {
+	var topics kadm.TopicsSet
 	for _, m := range moves {
-		if !slices.Contains(topics, m.Topic) {
-			topics = append(topics, m.Topic)
-		}
+		topics.Add(m.Topic, m.Partition)
 	}
-	current, err := admin.ListTopics(ctx, topics...)
+	current, err := a.Admin(client).ListTopics(ctx, topics.Topics()...)
 	if err == nil {
 		err = current.Error()
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
-	var req kadm.AlterPartitionAssignmentsReq
 	for i := range moves {
 		m := &moves[i]
 		p, ok := current[m.Topic].Partitions[m.Partition]
 		if !ok {
-			return fmt.Errorf("%s: no such partition: the topic has %d", partitionName(m.Topic, m.Partition), len(current[m.Topic].Partitions))
+			return nil, fmt.Errorf("%s: no such partition: the topic has %d", partitionName(m.Topic, m.Partition), len(current[m.Topic].Partitions))
 		}
 		m.From = p.Replicas
-		req.Assign(m.Topic, m.Partition, m.To)
 	}
-	responses, err := admin.AlterPartitionAssignments(ctx, req)
+	results, err := alterAssignments(ctx, a, client, moves)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	var failed error
-	for _, r := range responses.Sorted() {
-		if r.Err != nil {
-			failed = errors.Join(failed, fmt.Errorf("%s: %w", partitionName(r.Topic, r.Partition), cli.WithMessage(r.Err, r.ErrMessage)))
+	for _, m := range moves {
+		name := partitionName(m.Topic, m.Partition)
+		r := results[name]
+		if failure := responseError(r.ErrorCode, r.ErrorMessage); failure != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", name, failure))
+		} else if effects, ok := wire.EffectsOf(&r.UnknownTags); ok {
+			a.PrintEffects(effects)
+			reported = append(reported, wire.BalanceMove{Topic: m.Topic, Partition: m.Partition, From: m.From, To: m.To, Manual: true})
 		}
 	}
-	return failed
+	return reported, err
+}
+
+type assignmentResult = kmsg.AlterPartitionAssignmentsResponseTopicPartition
+
+// alterAssignments sends the reassignments, of which one without To is a cancellation, and returns the results by
+// partitionName.
+func alterAssignments(ctx context.Context, a *cli.App, client *kgo.Client, moves []reassignment) (map[string]assignmentResult, error) {
+	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+	req.TimeoutMillis = a.BrokerTimeoutMillis()
+	for _, group := range kclient.GroupBy(moves, func(m reassignment) string { return m.Topic }) {
+		t := kmsg.AlterPartitionAssignmentsRequestTopic{Topic: group[0].Topic}
+		for _, m := range group {
+			p := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: m.Partition, Replicas: m.To}
+			wire.AskForEffects(&p.UnknownTags)
+			t.Partitions = append(t.Partitions, p)
+		}
+		req.Topics = append(req.Topics, t)
+	}
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	results := map[string]assignmentResult{}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			results[partitionName(t.Topic, p.Partition)] = p
+		}
+	}
+	return results, responseError(resp.ErrorCode, resp.ErrorMessage)
 }
 
 // blockedCheckInterval is the shortest pause between two searches for blocked moves.
 const blockedCheckInterval = time.Second
 
-// awaitReassignments polls the controller until none of the reassignments is in progress. Meanwhile it shows progress,
-// and prints each cause that blocks a reassignment, such as a node that is down, once.
+// awaitReassignments serves Kafka and older releases. It polls the controller until none of the reassignments is in progress.
+// Meanwhile it shows progress, and prints each cause that blocks a reassignment, such as a node that is down, once.
 func awaitReassignments(ctx context.Context, a *cli.App, moves []reassignment) error {
 	var set kadm.TopicsSet
 	for _, m := range moves {
@@ -166,7 +210,7 @@ func awaitReassignments(ctx context.Context, a *cli.App, moves []reassignment) e
 	}
 	// Erase the progress line at the end.
 	defer a.Progress("")
-	notices := newBlockedNotices(a)
+	notices := &rebalance.BlockedNotices{App: a}
 	start := time.Now()
 	nextCheck := start.Add(blockedCheckInterval)
 	return a.Watch(ctx, commonTopic(moves), func(ctx context.Context, admin *kadm.Client) (bool, error) {
@@ -189,19 +233,14 @@ func awaitReassignments(ctx context.Context, a *cli.App, moves []reassignment) e
 }
 
 func cancelMove(ctx context.Context, a *cli.App, topic string, partition int32) error {
-	return a.WithAdmin(ctx, topic, func(ctx context.Context, admin *kadm.Client) error {
-		var req kadm.AlterPartitionAssignmentsReq
-		req.CancelAssign(topic, partition)
-		responses, err := admin.AlterPartitionAssignments(ctx, req)
-		if err != nil {
+	return a.WithClient(ctx, topic, func(ctx context.Context, client *kgo.Client) error {
+		results, err := alterAssignments(ctx, a, client, []reassignment{{Topic: topic, Partition: partition}})
+		r := results[partitionName(topic, partition)]
+		if r.ErrorCode == kerr.NoReassignmentInProgress.Code {
+			return fmt.Errorf("%s: nothing to cancel: %w", partitionName(topic, partition), kerr.NoReassignmentInProgress)
+		}
+		if err := cmp.Or(err, responseError(r.ErrorCode, r.ErrorMessage)); err != nil {
 			return err
-		}
-		r := responses[topic][partition]
-		if errors.Is(r.Err, kerr.NoReassignmentInProgress) {
-			return fmt.Errorf("%s: nothing to cancel: %w", partitionName(topic, partition), r.Err)
-		}
-		if r.Err != nil {
-			return cli.WithMessage(r.Err, r.ErrMessage)
 		}
 		return a.Print(struct {
 			Topic     string `json:"topic"`
@@ -221,6 +260,9 @@ type moveRow struct {
 	Adding    []int32 `json:"adding"`
 	Removing  []int32 `json:"removing"`
 	Blocked   string  `json:"blocked,omitempty"` // why it cannot finish at present
+	// Only pawl's controller reports these two.
+	BytesLeft *int64 `json:"bytesLeft,omitempty"` // to be copied
+	Limit     string `json:"limit,omitempty"`     // what slows it
 }
 
 func movesCommand(a *cli.App) *cobra.Command {
@@ -235,13 +277,29 @@ func movesCommand(a *cli.App) *cobra.Command {
 				rows := []moveRow{}
 				// causes has one entry for each reassignment, in the order of s.reassignments.Sorted.
 				causes := s.blockedCauses(ctx, client)
+				progress := map[string]wire.BalanceMove{}
+				if len(causes) > 0 {
+					unfinished, _ := rebalance.Unfinished(ctx, a) // only adds detail
+					for _, m := range unfinished {
+						progress[partitionName(m.Topic, m.Partition)] = m
+					}
+				}
 				for i, m := range s.reassignments.Sorted() {
-					rows = append(rows, moveRow{m.Topic, m.Partition, m.Replicas, m.AddingReplicas, m.RemovingReplicas, causes[i]})
+					row := moveRow{Topic: m.Topic, Partition: m.Partition, Replicas: m.Replicas, Adding: m.AddingReplicas, Removing: m.RemovingReplicas, Blocked: causes[i]}
+					if p, ok := progress[partitionName(m.Topic, m.Partition)]; ok {
+						row.BytesLeft, row.Limit, row.Blocked = &p.BytesLeft, p.Limit, cmp.Or(row.Blocked, p.Blocked)
+					}
+					rows = append(rows, row)
 				}
 				return a.Print(rows, func(w io.Writer) {
-					cli.Row(w, "PARTITION", "REPLICAS", "ADDING", "REMOVING", "BLOCKED")
+					cli.Row(w, "PARTITION", "REPLICAS", "ADDING", "REMOVING", "BLOCKED", "TO COPY", "LIMITED BY")
 					for _, row := range rows {
-						cli.Row(w, partitionName(row.Topic, row.Partition), formatIDs(row.Replicas), orDash(formatIDs(row.Adding)), orDash(formatIDs(row.Removing)), orDash(row.Blocked))
+						left := "-"
+						if row.BytesLeft != nil {
+							left = rebalance.FormatMiB(*row.BytesLeft)
+						}
+						cli.Row(w, partitionName(row.Topic, row.Partition), formatIDs(row.Replicas), orDash(formatIDs(row.Adding)), orDash(formatIDs(row.Removing)),
+							orDash(row.Blocked), left, orDash(row.Limit))
 					}
 				})
 			})

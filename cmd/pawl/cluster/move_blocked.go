@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/rebalance"
 )
@@ -63,13 +63,6 @@ func (s *clusterState) blockedCause(p *kadm.PartitionDetail, removing []int32, f
 	return ""
 }
 
-// newBlockedNotices returns the printer of blocked reassignments for `pawl cluster move`.
-func newBlockedNotices(a *cli.App) *rebalance.BlockedNotices {
-	return &rebalance.BlockedNotices{App: a, CancelCommand: func(topic string, partition int32) string {
-		return fmt.Sprintf("pawl cluster move %s %d --cancel", topic, partition)
-	}}
-}
-
 // printBlocked prints the cause of each blocked reassignment in moving. It only adds detail to a command,
 // so it ignores errors.
 func printBlocked(ctx context.Context, client *kgo.Client, moving kadm.ListPartitionReassignmentsResponses, notices *rebalance.BlockedNotices) {
@@ -91,6 +84,6 @@ func printBlocked(ctx context.Context, client *kgo.Client, moving kadm.ListParti
 	topics.EachPartition(func(p kadm.PartitionDetail) { s.partitions = append(s.partitions, p) })
 	causes := s.blockedCauses(ctx, client)
 	for i, m := range moving.Sorted() {
-		notices.Print(m.Topic, m.Partition, causes[i])
+		notices.Print(wire.BalanceMove{Topic: m.Topic, Partition: m.Partition, Manual: true, Blocked: causes[i]})
 	}
 }

@@ -149,9 +149,9 @@ func TestADrainKeepsRacksApartAndSpreads(t *testing.T) {
 	if _, err := s.planDrain(9); err == nil {
 		t.Error("a node that is not there can be drained")
 	}
-	// What leaves already is left alone.
+	// A replica that is already leaving gets no replacement, but the drain waits for it.
 	s.reassignments = kadm.ListPartitionReassignmentsResponses{"t": {0: {RemovingReplicas: ids(3)}}}
-	if plan, err := s.planDrain(3); err != nil || len(plan) != 3 {
+	if plan, err := s.planDrain(3); err != nil || len(plan) != 4 || !slices.Equal(plan[0].To, ids(1, 2)) {
 		t.Errorf("%d moves, %v", len(plan), err)
 	}
 }

@@ -9,9 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
+	"github.com/pawlbroker/pawl/internal/impact"
 )
 
 func unregisterCommand(a *cli.App) *cobra.Command {
@@ -28,6 +30,7 @@ the node still has replicas or a vote, which it keeps until pawl cluster drain a
 			return a.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
 				req := kmsg.NewPtrUnregisterBrokerRequest()
 				req.BrokerID = node
+				wire.AskForEffects(&req.UnknownTags)
 				resp, err := req.RequestWith(ctx, client)
 				if err != nil {
 					return err
@@ -35,6 +38,8 @@ the node still has replicas or a vote, which it keeps until pawl cluster drain a
 				if err := responseError(resp.ErrorCode, resp.ErrorMessage); err != nil {
 					return err
 				}
+				effects, _ := wire.EffectsOf(&resp.UnknownTags)
+				a.PrintEffects(effects)
 				for _, warning := range remainingRoles(ctx, client, node) {
 					fmt.Fprintln(a.Err, "warning:", warning)
 				}
@@ -56,13 +61,16 @@ func remainingRoles(ctx context.Context, client *kgo.Client, node int32) (warnin
 	for _, p := range s.partitions {
 		if slices.Contains(p.Replicas, node) {
 			replicas++
+			const onlyComplete = false // or the controller would have rejected the request
+			partition := impact.Partition{Topic: p.Topic, Index: p.Partition, Replicas: s.expectedISRSize(&p)}
+			warnings = append(warnings, impact.Sentences(impact.RemoveReplica(partition, node, onlyComplete))...)
 		}
 	}
 	if replicas > 0 {
 		warnings = append(warnings, fmt.Sprintf("node %d is still a replica of %s; add a node if the others are too few, and run pawl cluster drain %[1]d", node, plural.Count(replicas, "partition")))
 	}
 	if s.quorum != nil && slices.ContainsFunc(s.quorum.voters, func(m quorumMember) bool { return m.id == node }) {
-		warnings = append(warnings, fmt.Sprintf("node %d is still a voter, so the quorum tolerates one failure less; run pawl cluster voters remove %[1]d", node))
+		warnings = append(warnings, fmt.Sprintf("%s; run pawl cluster voters remove %d", impact.RemoveVoter(node)[0], node))
 	}
 	return warnings
 }

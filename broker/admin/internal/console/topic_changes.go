@@ -1,7 +1,6 @@
 package console
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/impact"
 )
 
 // This file has the endpoints that create, configure and delete topics. The brokers write their audit lines.
@@ -63,7 +63,7 @@ func deleteTopic(r *request, admin *kadm.Client, body confirmation) (any, error)
 	if metadata.IsInternal(t.Name) {
 		return nil, badRequest("topic %s is internal and holds a coordinator's state, so the console does not delete it", t.Name)
 	}
-	if err := body.require(t.Name, fmt.Sprintf("this deletes topic %s with all its records, and cannot be undone unless the trash is on", t.Name)); err != nil {
+	if err := body.require(t.Name, impact.Sentences(impact.DeleteTopic(t.Name, r.trash(t)))...); err != nil {
 		return nil, err
 	}
 	deleted, err := admin.DeleteTopic(r.ctx, t.Name)
@@ -102,7 +102,8 @@ func configureTopic(r *request, admin *kadm.Client, body configChange) (any, err
 		return nil, badRequest("%v", err)
 	}
 	before, after := effectiveConfigs(t.Configs, defaults), effectiveConfigs(overrides, defaults)
-	if err := body.require(t.Name, dataLossRisks(before, after)...); err != nil {
+	effects := impact.Configure(t.Name, func(name string) string { return before[name] }, func(name string) string { return after[name] }, r.trash(t))
+	if err := body.require(t.Name, impact.Sentences(effects)...); err != nil {
 		return nil, err
 	}
 	if err := alterError(admin.AlterTopicConfigs(r.ctx, alterations, t.Name)); err != nil {
@@ -136,6 +137,14 @@ func (body configChange) plan(t *metadata.Topic) (alterations []kadm.AlterConfig
 func (r *request) brokerConfig() metadata.BrokerConfig {
 	self := r.node.Identity()
 	return self.Config.WithDynamic(r.image, self.Node)
+}
+
+// trash returns how long the trash would keep what is deleted of t now.
+func (r *request) trash(t *metadata.Topic) impact.Trash {
+	if r.image.FeatureLevel() < metadata.LevelSafeguards || metadata.IsInternal(t.Name) {
+		return impact.NoTrash
+	}
+	return impact.Trash(r.brokerConfig().Int(metadata.TrashRetentionConfig))
 }
 
 func isCompacted(r *request, t *metadata.Topic) bool {

@@ -39,6 +39,8 @@ func (p *plan) planACLs() {
 	for _, a := range added {
 		if err := a.check(); err != nil {
 			p.reject(p.want.acls[a], "%w", err)
+		} else if line := p.want.acls[a]; line == p.want.openACL && !a.denies() {
+			p.reject(line, `the file may be truncated within the ACL %s: make "end: true" its last line`, a)
 		}
 		p.addAccessStep(p.aclChange(add, a), func() error { return p.cluster.createACL(a) })
 	}

@@ -311,3 +311,37 @@ func TestStalePlanIsNotApplied(t *testing.T) {
 	operator.in = strings.NewReader("yes\n")
 	operator.run(0, "cluster apply --prune", "topics: {}"+end, "applied 1 change")
 }
+
+func TestTrashCoversTheWholePlan(t *testing.T) {
+	n := start(t)
+	const off, on = "settings: {}\n", "settings: {pawl.trash.retention.ms: 3600000}\n"
+	retention := func(millis int) string {
+		return fmt.Sprintf("topics: {t: {settings: {retention.ms: %d}}}%s", millis, end)
+	}
+	for i, settings := range []string{on, off} { // turned on, then off
+		n.run(0, "topic create t --if-not-exists", "")
+		n.run(0, fmt.Sprint("topic create new", i), "")
+		if out := n.run(0, pruneLine, settings+retention(9000-i), "undelete can undo for 1h", "setting it back within 1h"); strings.Contains(out, "irreversible") {
+			t.Errorf("the trash keeps everything:\n%s", out)
+		}
+		n.run(0, fmt.Sprint("topic purge new", i), "")
+	}
+	n.run(0, pruneLine, off+retention(5), "the change to t is irreversible")
+	n.run(0, pruneLine, "topics: {}"+end, "t becomes unreadable", "the change to t is irreversible")
+}
+
+func TestTruncatedFileGrantsNothing(t *testing.T) {
+	n := start(t)
+	const acl = "acls:\n  - principal: u\n    allow: read\n    topic: t\n"
+	n.rejects(applyLine, acl, "may be truncated")
+	n.rejects(applyLine, acl+"    host: 10.0.0.1", "may be truncated")
+	n.run(0, applyLine, acl+"    host: 10.0.0.12\n")
+	n.run(0, "topic create t --partitions 12", "")
+	exported := n.export()
+	for i := 1; i < strings.LastIndex(exported, "true"); i++ {
+		if _, err := parse(strings.NewReader(exported[:i])); err == nil {
+			t.Fatalf("accepted:\n%s", exported[:i])
+		}
+	}
+	n.run(0, applyLine, acl+end, "from *")
+}

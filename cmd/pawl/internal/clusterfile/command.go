@@ -189,7 +189,7 @@ func (c *command) apply(ctx context.Context, p *plan) error {
 		if err != nil {
 			return err
 		}
-		if len(current.problems) > 0 || !slices.Equal(current.changes(), changes) {
+		if len(current.problems) > 0 || !slices.Equal(current.changes(), changes) || !slices.Equal(current.effects, p.effects) {
 			return errors.New("the cluster has changed since the plan was made, so nothing was applied; repeat the command")
 		}
 	}
@@ -231,12 +231,15 @@ func countLosses(changes []change) (n int) {
 
 func (c *command) print(p *plan) error {
 	changes := p.changes()
-	return c.app.Print(map[string][]change{"changes": changes, "extras": append([]change{}, p.extras...)}, func(w io.Writer) {
+	return c.app.Print(map[string]any{"changes": changes, "extras": append([]change{}, p.extras...), "effects": append([]string{}, p.effects...)}, func(w io.Writer) {
 		for _, change := range changes {
 			cli.Row(w, change.Action, change)
 		}
 		for _, extra := range p.extras {
 			cli.Row(w, "extra", extra)
+		}
+		for _, effect := range p.effects {
+			cli.Row(w, "effect", effect)
 		}
 		fmt.Fprint(w, plural.Count(len(changes), "change"))
 		if n := countLosses(changes); n > 0 {

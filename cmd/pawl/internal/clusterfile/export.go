@@ -96,6 +96,9 @@ func aclObjects(acls map[acl]int) (list []object) {
 	return list
 }
 
+// exportHeader is the first line of an export, by which parse notices that the last one is missing.
+const exportHeader = `# Written by pawl cluster export. The file is complete only if its last line is "end: true".`
+
 // export writes the spec of a whole cluster in the form that parse reads.
 func (s spec) export(w io.Writer) error {
 	file := object{"settings", s.settings.object(), "topics", objectOf(s.topics, topic.object)}
@@ -105,6 +108,9 @@ func (s spec) export(w io.Writer) error {
 	file = append(file, "quotas", quotaObjects(s.quotas), "users", objectOf(s.users, user.object))
 	if s.acls != nil {
 		file = append(file, "acls", aclObjects(s.acls))
+	}
+	if _, err := io.WriteString(w, exportHeader+"\n"); err != nil {
+		return err
 	}
 	encoder := yaml.NewEncoder(w)
 	encoder.SetIndent(2)

@@ -1,6 +1,8 @@
 package clusterfile
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -63,8 +65,21 @@ func parse(r io.Reader) (s spec, err error) {
 			p.requireTrue(f)
 			s.complete = true
 		}
+		s.openACL = 0
+		if entries := f.value.Content; f.name == "acls" && len(entries) > 0 && p.mayBeCut(entries[len(entries)-1], text) {
+			s.openACL = entries[len(entries)-1].Line
+		}
+	}
+	if !s.complete && bytes.HasPrefix(text, []byte(exportHeader)) {
+		return s, errors.New(`the export is truncated: its last line must be "end: true"`)
 	}
 	return s, p.err
+}
+
+// mayBeCut reports whether an ACL at the end of text may be the beginning of a narrower one. Braces show that it is whole.
+func (p *parser) mayBeCut(entry *yaml.Node, text []byte) bool {
+	hasHost := slices.ContainsFunc(p.fields(entry), func(f field) bool { return f.name == "host" })
+	return entry.Style&yaml.FlowStyle == 0 && (!hasHost || !bytes.HasSuffix(text, []byte("\n")))
 }
 
 func byName[V any](fields []field, parse func(field) V) map[string]V {

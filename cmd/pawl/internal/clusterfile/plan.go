@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -57,7 +58,10 @@ type plan struct {
 	want    spec
 	have    *snapshot
 
+	trash impact.Trash // the period that applies while the steps run
+
 	steps    []step
+	effects  []string // what the steps make unreadable, less durable or irreversible
 	extras   []change // those that are kept
 	problems []error  // a plan that has any must not be applied
 	warnings []string
@@ -69,6 +73,7 @@ func (c *cluster) plan(want spec, policy policy) (*plan, error) {
 		return nil, err
 	}
 	p := &plan{policy: policy, cluster: c, want: want, have: have, warnings: have.warnings}
+	shortenTrash := p.planTrash()
 	p.planSettingsAndTopics()
 	for _, name := range keys(want.groups, have.groups) {
 		s, _ := p.settingsStep(kmsg.ConfigResourceTypeGroupConfig, name, "group "+name, have.groups[name], want.groups[name])
@@ -78,6 +83,7 @@ func (c *cluster) plan(want spec, policy policy) (*plan, error) {
 		p.planQuota(e)
 	}
 	p.planTopicDeletions()
+	p.add(shortenTrash)
 	// Users and ACLs come last, since they may take away what the other steps need.
 	for _, name := range keys(want.users, have.users) {
 		if "User:"+name != p.principal {
@@ -97,6 +103,10 @@ func (p *plan) add(steps ...step) {
 			p.steps = append(p.steps, s)
 		}
 	}
+}
+
+func (p *plan) addEffects(effects []impact.Effect) {
+	p.effects = append(p.effects, impact.Sentences(effects)...)
 }
 
 func (p *plan) reject(line int, format string, args ...any) {

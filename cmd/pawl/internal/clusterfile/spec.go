@@ -23,6 +23,7 @@ type spec struct {
 	users    map[string]user
 	acls     map[acl]int // the value is the line
 	complete bool        // the file ends with "end: true"
+	openACL  int         // the line of an ACL that ends the file and may be truncated, or 0
 }
 
 type settings map[string]setting

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/base64"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -12,18 +11,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // planSettingsAndTopics changes each topic before or after the cluster's defaults, so that the state in between deletes
 // no record that both the old and the new state keep.
 func (p *plan) planSettingsAndTopics() {
-	oldDefaults, newDefaults := p.have.settings, p.have.settings
+	oldDefaults := allBut(p.have.settings, metadata.TrashRetentionConfig) // see planTrash
+	newDefaults := oldDefaults
 	var defaults step
 	if p.want.settings != nil {
 		p.checkClusterSettings()
-		want := maps.Clone(p.want.settings)
+		want := allBut(p.want.settings, metadata.TrashRetentionConfig)
 		// Kafka sets this one itself, and rejects its removal (KIP-966).
 		if name := "min.insync.replicas"; !p.have.isPawl() && has(oldDefaults, name) && !has(want, name) {
 			want[name] = oldDefaults[name]
@@ -41,6 +41,7 @@ func (p *plan) planSettingsAndTopics() {
 		}
 		s, own := p.settingsStep(kmsg.ConfigResourceTypeTopic, name, "topic "+name, have.settings, want.settings)
 		before, after := layers{have.settings, oldDefaults}, layers{own, newDefaults}
+		p.addEffects(p.have.effects(name, before, after, p.trash))
 		if reason := p.have.loss(before, after); reason != "" {
 			mark := change{Action: alter, Resource: "topic " + name, DeletesRecords: reason}
 			if len(s.changes) > 0 {
@@ -79,22 +80,6 @@ func (p *plan) planSettingsAndTopics() {
 	}
 	if len(created) > 0 && p.have.isPawl() {
 		p.warnOfTrashedTopics()
-	}
-}
-
-// warnOfTrashedTopics names the new topics that are in the trash, since reverting a file does not undo a deletion.
-func (p *plan) warnOfTrashedTopics() {
-	req := wire.TrashRequest{Action: wire.TrashList}.Request()
-	req.TimeoutMillis = p.cluster.timeoutMillis
-	resp, err := send[*kmsg.AlterPartitionAssignmentsResponse](p.cluster, req)
-	if err != nil {
-		return // the plan does not depend on the trash
-	}
-	listing, _ := wire.TrashListingOf(resp)
-	for _, t := range listing.Topics {
-		if has(p.want.topics, t.Topic) && !has(p.have.topics, t.Topic) {
-			p.warnings = append(p.warnings, fmt.Sprintf("topic %s is in the trash, and apply creates an empty one: to get its records back, first run pawl topic undelete %s", t.Topic, t.TrashName))
-		}
 	}
 }
 
@@ -173,6 +158,7 @@ func (p *plan) planTopicDeletions() {
 			continue
 		}
 		c.DeletesRecords = "all of them"
+		p.addEffects(impact.DeleteTopic(name, p.trash))
 		p.add(step{[]change{c}, "Delete on " + c.Resource, func(validateOnly bool) error {
 			switch {
 			case !allows(info.AuthorizedOperations, kmsg.ACLOperationDelete):

@@ -2,6 +2,7 @@ package rebalance
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -26,7 +27,7 @@ const (
 func awaitMoves(ctx context.Context, a *cli.App, moves []wire.BalanceMove, poll func() (wire.BalancePlan, error)) error {
 	defer a.Progress("")
 	lastResponse := time.Now()
-	notices := BlockedNotices{App: a, CancelCommand: func(string, int32) string { return "pawl cluster rebalance --cancel" }}
+	notices := BlockedNotices{App: a}
 	for pause := minPollInterval; ; pause = min(pause*5/4, maxPollInterval) {
 		_ = franz.Sleep(ctx, pause)
 		status, err := poll()
@@ -36,19 +37,36 @@ func awaitMoves(ctx context.Context, a *cli.App, moves []wire.BalanceMove, poll 
 		case err == nil:
 			lastResponse = time.Now()
 			for _, m := range status.Moves {
-				notices.Print(m.Topic, m.Partition, m.Blocked)
+				notices.Print(m)
 			}
 			a.Progress(progressText(len(moves), status.Moves))
+		case errors.Is(err, ErrUnsupported):
+			return err
 		case ctx.Err() != nil || time.Since(lastResponse) > outageLimit:
+			if moves[0].Manual {
+				return fmt.Errorf("%w; the reassignment continues: see pawl cluster moves", err)
+			}
 			return fmt.Errorf("%w; the moves continue: see pawl cluster rebalance --status", err)
 		}
 	}
 }
 
+// AwaitManual shows progress until the manual reassignments have ended, and then verifies that they took effect.
+func AwaitManual(ctx context.Context, a *cli.App, moves []wire.BalanceMove) error {
+	return awaitMoves(ctx, a, moves, func() (wire.BalancePlan, error) {
+		all, err := Unfinished(ctx, a)
+		return wire.BalancePlan{Moves: slices.DeleteFunc(all, func(other wire.BalanceMove) bool {
+			return !slices.ContainsFunc(moves, func(m wire.BalanceMove) bool { return m.Topic == other.Topic && m.Partition == other.Partition })
+		})}, err
+	})
+}
+
 func progressText(total int, remaining []wire.BalanceMove) string {
-	text := fmt.Sprintf("%d of %d partitions left, %s to copy", len(remaining), max(total, len(remaining)), formatMiB(bytesLeft(remaining)))
+	text := fmt.Sprintf("%d of %d partitions left, %s to copy", len(remaining), max(total, len(remaining)), FormatMiB(bytesLeft(remaining)))
 	if i := slices.IndexFunc(remaining, func(m wire.BalanceMove) bool { return m.Blocked != "" }); i >= 0 {
 		text += fmt.Sprintf("; %s is blocked: %s", partitionName(remaining[i]), remaining[i].Blocked)
+	} else if i := slices.IndexFunc(remaining, func(m wire.BalanceMove) bool { return m.Limit != "" }); i >= 0 {
+		text += limitText(remaining[i])
 	}
 	return text
 }
@@ -63,11 +81,11 @@ func verifyMoves(ctx context.Context, a *cli.App, moves []wire.BalanceMove) erro
 			return false, err
 		}
 		// Find a move that has not taken effect: the partition has the wrong number of replicas, or still
-		// has one that the move was to remove. The new replicas are not compared, because a later plan may
-		// have chosen other nodes. A partition that was deleted passes.
+		// has one that the move was to remove. The new replicas of a planned move are not compared, because a later
+		// plan may have chosen other nodes. A partition that was deleted passes.
 		i := slices.IndexFunc(moves, func(m wire.BalanceMove) bool {
 			p, exists := topics[m.Topic].Partitions[m.Partition]
-			shouldHaveLeft := func(n int32) bool { return slices.Contains(m.From, n) && !slices.Contains(m.To, n) }
+			shouldHaveLeft := func(n int32) bool { return (m.Manual || slices.Contains(m.From, n)) && !slices.Contains(m.To, n) }
 			return exists && (len(p.Replicas) != len(m.To) || slices.ContainsFunc(p.Replicas, shouldHaveLeft))
 		})
 		if i >= 0 && time.Since(start) > staleLimit {

@@ -1,22 +1,27 @@
 package rebalance
 
 import (
+	"cmp"
 	"fmt"
 
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 )
 
-// BlockedNotices tells the user why moves cannot proceed, also when there is no terminal for
+// BlockedNotices tells the user why moves cannot proceed or are slow, also when there is no terminal for
 // progress. Each cause is printed once.
 type BlockedNotices struct {
-	App *cli.App
-	// CancelCommand returns the command that cancels the move of a partition.
-	CancelCommand func(topic string, partition int32) string
-	printed       map[string]bool
+	App     *cli.App
+	printed map[string]bool
 }
 
-// Print prints the cause that blocks a move, unless it is empty or was printed before.
-func (n *BlockedNotices) Print(topic string, partition int32, cause string) {
+// Print prints the cause that blocks a move or limits a manual one, unless there is none or it was printed before.
+// Planned moves always have a limit.
+func (n *BlockedNotices) Print(m wire.BalanceMove) {
+	cause, cancel := m.Blocked, "pawl cluster rebalance --cancel"
+	if m.Manual {
+		cause, cancel = cmp.Or(cause, m.Limit), fmt.Sprintf("pawl cluster move %s %d --cancel", m.Topic, m.Partition)
+	}
 	if cause == "" || n.printed[cause] {
 		return
 	}
@@ -25,6 +30,10 @@ func (n *BlockedNotices) Print(topic string, partition int32, cause string) {
 	}
 	n.printed[cause] = true
 	n.App.Progress("")
-	fmt.Fprintf(n.App.Err, "the move of %s/%d is blocked: %s; it continues once that is fixed (see pawl cluster health), or cancel it with: %s\n",
-		topic, partition, cause, n.CancelCommand(topic, partition))
+	if m.Blocked == "" {
+		fmt.Fprintf(n.App.Err, "the move of %s has %s to copy%s\n", partitionName(m), FormatMiB(m.BytesLeft), limitText(m))
+		return
+	}
+	fmt.Fprintf(n.App.Err, "the move of %s is blocked: %s; it continues once that is fixed (see pawl cluster health), or cancel it with: %s\n",
+		partitionName(m), cause, cancel)
 }

@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -35,19 +36,32 @@ func Run(ctx context.Context, a *cli.App, req wire.BalanceRequest, wait bool) er
 	if err != nil {
 		return err
 	}
+	if req.Action != wire.BalanceStatus && req.Action != wire.BalanceCancel {
+		for _, m := range plan.Moves {
+			a.PrintEffects(m.Effects)
+		}
+	}
 	result := Result{BalancePlan: plan, Done: len(plan.Moves) == 0}
 	outcome := "in progress; see pawl cluster rebalance --status"
+	if slices.ContainsFunc(plan.Moves, func(m wire.BalanceMove) bool { return m.Manual }) {
+		outcome += " and pawl cluster moves"
+	}
 	switch {
 	case result.Done:
+		if err := checkDrained(plan, req.Nodes); err != nil {
+			return err
+		}
 	case req.DryRun:
 		outcome = "dry run, nothing was changed"
 	case req.Action == wire.BalanceCancel:
 		result.Done, outcome = true, "cancelled"
 	case wait:
-		poll := func() (wire.BalancePlan, error) {
-			return requestPlan(ctx, a, wire.BalanceRequest{Action: wire.BalanceStatus})
+		var last wire.BalancePlan
+		poll := func() (_ wire.BalancePlan, err error) {
+			last, err = requestPlan(ctx, a, wire.BalanceRequest{Action: wire.BalanceStatus, Nodes: req.Nodes})
+			return last, err
 		}
-		if err := awaitMoves(ctx, a, plan.Moves, poll); err != nil {
+		if err := cmp.Or(awaitMoves(ctx, a, plan.Moves, poll), checkDrained(last, req.Nodes)); err != nil {
 			return err
 		}
 		result.Done, outcome = true, "done"
@@ -58,6 +72,24 @@ func Run(ctx context.Context, a *cli.App, req wire.BalanceRequest, wait bool) er
 			fmt.Fprintln(w, "manual reassignments are not included; see pawl cluster moves")
 		}
 	})
+}
+
+// checkDrained fails if one of the nodes has a replica. An older controller does not list the manual reassignments that
+// a drain must wait for, and a move in the trash may have been cancelled.
+func checkDrained(plan wire.BalancePlan, nodes []metadata.NodeID) error {
+	for _, n := range plan.Nodes {
+		if n.Before.Replicas > 0 && slices.Contains(nodes, metadata.NodeID(n.Node)) {
+			return fmt.Errorf("node %d still has %s: wait until pawl cluster moves lists none, and run the command again",
+				n.Node, plural.Count(n.Before.Replicas, "replica"))
+		}
+	}
+	return nil
+}
+
+// Unfinished returns all unfinished moves, planned or manual. An older controller omits the manual ones.
+func Unfinished(ctx context.Context, a *cli.App) ([]wire.BalanceMove, error) {
+	plan, err := requestPlan(ctx, a, wire.BalanceRequest{Action: wire.BalanceStatus, Manual: true})
+	return plan.Moves, err
 }
 
 // requestPlan sends r to the controller and returns its plan. Both travel in tagged fields of
@@ -96,19 +128,26 @@ func printPlan(w io.Writer, plan wire.BalancePlan, outcome string) {
 	for _, m := range plan.Moves {
 		note := "-"
 		if m.Started {
-			note = "started"
+			note = "started" + limitText(m)
 		}
 		copies += m.Copies // the new replicas of the move
-		cli.Row(w, partitionName(m), formatIDs(m.From), formatIDs(m.To), formatMiB(m.BytesLeft), cmp.Or(m.Blocked, note))
+		cli.Row(w, partitionName(m), formatIDs(m.From), formatIDs(m.To), FormatMiB(m.BytesLeft), cmp.Or(m.Blocked, note))
 	}
 	fmt.Fprintln(w)
 	cli.Row(w, "NODE", "REPLICAS", "LEADERS", "SIZE")
 	change := func(before, after any) string { return fmt.Sprintf("%v -> %v", before, after) }
 	for _, n := range plan.Nodes {
 		cli.Row(w, n.Node, change(n.Before.Replicas, n.After.Replicas), change(n.Before.Leaders, n.After.Leaders),
-			change(formatMiB(n.Before.Bytes), formatMiB(n.After.Bytes)))
+			change(FormatMiB(n.Before.Bytes), FormatMiB(n.After.Bytes)))
 	}
-	fmt.Fprintf(w, "\n%s, %s to copy, %s: %s\n", plural.Count(len(plan.Moves), "partition"), plural.Count(copies, "replica"), formatMiB(bytesLeft(plan.Moves)), outcome)
+	fmt.Fprintf(w, "\n%s, %s to copy, %s: %s\n", plural.Count(len(plan.Moves), "partition"), plural.Count(copies, "replica"), FormatMiB(bytesLeft(plan.Moves)), outcome)
+}
+
+func limitText(m wire.BalanceMove) string {
+	if m.Limit == "" {
+		return ""
+	}
+	return ", limited by " + m.Limit
 }
 
 func bytesLeft(moves []wire.BalanceMove) (total int64) {
@@ -119,7 +158,9 @@ func bytesLeft(moves []wire.BalanceMove) (total int64) {
 }
 
 func partitionName(m wire.BalanceMove) string { return fmt.Sprintf("%s/%d", m.Topic, m.Partition) }
-func formatMiB(n int64) string                { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }
+
+// FormatMiB formats a number of bytes.
+func FormatMiB(n int64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }
 
 func formatIDs(nodes []int32) string {
 	return strings.ReplaceAll(strings.Trim(fmt.Sprint(nodes), "[]"), " ", ",")

@@ -34,6 +34,7 @@ func TestOneNodeHasAnotherStore(t *testing.T) {
 	n.Stop()
 	setStore(n, wrong)
 	n.Start()
+	c.run("topic config events --set min.insync.replicas=1")
 	c.run("cluster move events 0 --to 3")
 	c.AwaitPartition("events", 0, func(d kadm.PartitionDetail) bool { return d.Leader == n.ID })
 

@@ -1,0 +1,127 @@
+package controller
+
+// This file describes the controller's changes to package impact. pawl's commands ask for the effects with a tagged
+// field, so Kafka's tools get the responses that Kafka would give.
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/impact"
+)
+
+// maxEffects bounds the effects of one change of settings, which may concern every topic.
+const maxEffects = 1000
+
+func setEffects(tags *kmsg.Tags, effects []impact.Effect) {
+	wire.SetEffects(tags, impact.Sentences(effects))
+}
+
+func impactOf(image metadata.Image, p *metadata.Partition) impact.Partition {
+	t, _ := image.TopicByID(p.Topic)
+	replicas := originalReplicas(p)
+	return impact.Partition{
+		Topic: t.Name, Index: p.Index, Replicas: len(replicas), InSync: len(p.ISR), MinISR: image.MinISR(t), Racks: countRacks(image, replicas),
+	}
+}
+
+// countRacks counts the racks of the registered nodes among replicas.
+func countRacks(image metadata.Image, replicas []metadata.NodeID) int {
+	racks := map[string]bool{}
+	for _, n := range replicas {
+		if b, ok := image.Broker(n); ok {
+			racks[b.Rack] = true
+		}
+	}
+	return len(racks)
+}
+
+func reassignmentEffects(image metadata.Image, p *metadata.Partition, target []metadata.NodeID) []impact.Effect {
+	return impact.Reassign(impactOf(image, p), len(target), countRacks(image, target))
+}
+
+// checkFactor rejects lowering a replication factor below the topic's min.insync.replicas or, for an internal topic,
+// below the factor that AutoBalance would restore.
+func (d *draft) checkFactor(t *metadata.Topic, from, to int) error {
+	minFactor, reason := d.image.MinISR(t), "its min.insync.replicas"
+	if metadata.IsInternal(t.Name) {
+		minFactor, reason = internalReplicationFactor(d.image, d.brokerConfig(), t.Name), "the factor that it would grow back to"
+	}
+	if to < min(minFactor, from) {
+		return fmt.Errorf("%w: %d for %s is below %s, %d", metadata.ErrInvalidReplicationFactor, to, t.Name, reason, minFactor)
+	}
+	return nil
+}
+
+// trashFor returns how long the trash would keep what is deleted of t now.
+func (c *Controller) trashFor(image metadata.Image, t *metadata.Topic) impact.Trash {
+	if metadata.IsInternal(t.Name) {
+		return impact.NoTrash
+	}
+	millis, _ := c.trashRetention(image)
+	return impact.Trash(millis)
+}
+
+// resourceEffects returns the effects of a request's change to the settings of one resource. With now, the trash holds
+// no retention.
+func (c *Controller) resourceEffects(before, after metadata.Image, r configResource, now bool) []impact.Effect {
+	if t, ok := after.Topic(r.name); ok && r.kind == kmsg.ConfigResourceTypeTopic {
+		return c.settingsEffects(before, after, slices.Values([]*metadata.Topic{t}), now)
+	} else if r.kind == kmsg.ConfigResourceTypeBroker {
+		return c.defaultsEffects(before, after, now)
+	}
+	return nil
+}
+
+// defaultsEffects returns the effects of the changes to the brokers' defaults between two images.
+func (c *Controller) defaultsEffects(before, after metadata.Image, now bool) []impact.Effect {
+	from, _ := c.trashRetention(before)
+	to, _ := c.trashRetention(after)
+	return append(impact.ChangeTrash(impact.Trash(from), impact.Trash(to)), c.settingsEffects(before, after, after.AllTopics(), now)...)
+}
+
+// settingsEffects returns the effects, on any broker, of the changes to the settings of topics between two images.
+func (c *Controller) settingsEffects(before, after metadata.Image, topics iter.Seq[*metadata.Topic], now bool) (effects []impact.Effect) {
+	distinct, unchanged := map[[2]string]bool{}, true
+	var brokers []brokerDefaults
+	for b := range after.Brokers() {
+		d := brokerDefaults{c.cfg.Broker.WithDynamic(before, b.Node), c.cfg.Broker.WithDynamic(after, b.Node)}
+		if key := [2]string{d.before.DataDefaults(), d.after.DataDefaults()}; !distinct[key] && !after.DedicatedController(b.Node) {
+			distinct[key], brokers = true, append(brokers, d)
+			unchanged = unchanged && key[0] == key[1]
+		}
+	}
+	for t := range topics {
+		old, _ := before.TopicByID(t.ID)
+		if unchanged && slices.Equal(old.Configs, t.Configs) {
+			continue
+		}
+		if len(effects) >= maxEffects {
+			return append(effects, impact.Effect{Kind: effects[len(effects)-1].Kind, Subject: "any further topic", Reason: "the list is cut short, and the same may apply"})
+		}
+		trash, first := c.trashFor(before, t), len(effects)
+		if now {
+			trash = impact.NoTrash
+		}
+		for _, b := range brokers {
+			from := func(name string) string { return b.before.TopicValue(old.Configs, name) }
+			to := func(name string) string { return b.after.TopicValue(t.Configs, name) }
+			for _, e := range impact.Configure(t.Name, from, to, trash) {
+				if !slices.Contains(effects[first:], e) {
+					effects = append(effects, e)
+				}
+			}
+		}
+		if minISR := after.MinISR(t); minISR > before.MinISR(old) {
+			for p := range before.Partitions(t.ID) {
+				effects = append(effects, impact.RaiseMinISR(impactOf(before, p), minISR)...)
+			}
+		}
+	}
+	return effects
+}
