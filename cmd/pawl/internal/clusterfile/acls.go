@@ -47,6 +47,11 @@ func (p *plan) planACLs() {
 	for _, a := range removed {
 		p.addAccessStep(p.aclChange(remove, a), func() error { return p.cluster.deleteACL(a) })
 	}
+	if len(added)+len(removed) > 0 && len(p.problems) == 0 {
+		if err := p.planAccess(after); err != nil {
+			p.warnings = append(p.warnings, "cannot tell whose access changes: "+err.Error())
+		}
+	}
 }
 
 func (p *plan) aclChange(action string, a acl) change {

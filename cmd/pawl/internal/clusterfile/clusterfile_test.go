@@ -291,6 +291,12 @@ func TestFirstClusterACLKeepsTheCallerIn(t *testing.T) {
 	n.as("ops").run(0, applyLine, file+"- {principal: ops, allow: alter, cluster: true}")
 }
 
+func TestPlanSaysWhoLosesAccess(t *testing.T) {
+	n := start(t, "allow.everyone.if.no.acl.found=true")
+	n.run(0, "topic create t", "")
+	n.run(0, applyLine, "acls: [{principal: a, allow: all, topic: t}]", "every other principal loses READ, WRITE", "on topic t")
+}
+
 // yesAfter confirms a plan after it has run.
 type yesAfter func()
 

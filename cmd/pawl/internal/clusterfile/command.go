@@ -231,7 +231,11 @@ func countLosses(changes []change) (n int) {
 
 func (c *command) print(p *plan) error {
 	changes := p.changes()
-	return c.app.Print(map[string]any{"changes": changes, "extras": append([]change{}, p.extras...), "effects": append([]string{}, p.effects...)}, func(w io.Writer) {
+	result := map[string]any{"changes": changes, "extras": append([]change{}, p.extras...), "effects": append([]string{}, p.effects...)}
+	if len(p.access) > 0 {
+		result["access"] = p.access
+	}
+	return c.app.Print(result, func(w io.Writer) {
 		for _, change := range changes {
 			cli.Row(w, change.Action, change)
 		}
@@ -240,6 +244,9 @@ func (c *command) print(p *plan) error {
 		}
 		for _, effect := range p.effects {
 			cli.Row(w, "effect", effect)
+		}
+		for _, effect := range p.access {
+			cli.Row(w, "access", effect)
 		}
 		fmt.Fprint(w, plural.Count(len(changes), "change"))
 		if n := countLosses(changes); n > 0 {

@@ -62,6 +62,7 @@ type plan struct {
 
 	steps    []step
 	effects  []string // what the steps make unreadable, less durable or irreversible
+	access   []impact.AccessEffect
 	extras   []change // those that are kept
 	problems []error  // a plan that has any must not be applied
 	warnings []string
