@@ -112,6 +112,9 @@ func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
 	for _, id := range n.dirs.StrayLogs() {
 		s.StrayLogs = append(s.StrayLogs, telemetry.StrayLog{Topic: id.Topic, Index: id.Partition})
 	}
+	if c := n.cluster.controller; c != nil {
+		s.Trash = telemetry.Trash{Evictions: c.Evictions().Count, LastEviction: c.Evictions().Last}
+	}
 	if detail&telemetry.WithGroups != 0 {
 		n.groups.Sample(&s)
 	}

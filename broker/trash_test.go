@@ -265,11 +265,57 @@ func TestTrashGivesWayBeforeTheDiskFills(t *testing.T) {
 	disk.SetCapacity(disk.Used() + 2_500_000)
 	produce("t", 20)
 	h.wantTrash(newer)
+	if got := h.node.Sample(0).Trash; got.Evictions != 1 || !strings.Contains(got.LastEviction, "older") {
+		t.Errorf("reported: %+v", got)
+	}
 
 	used := disk.Used()
 	h.want(h.call(wire.TrashRequest{Action: wire.TrashPurge, Topic: newer}.Request()))
 	if h.advance(2 * time.Second); used-disk.Used() < 4_000_000 {
 		t.Errorf("the purge has freed %d bytes", used-disk.Used())
+	}
+}
+
+func TestTieredTopicGivesUpOnlyLocalCopies(t *testing.T) {
+	for _, deleted := range []bool{true, false} {
+		disk := simdisk.New()
+		h := tieredHost{&queueHost{securedHost: securedHost{newCoordinatorHost(t, vfs.NewCache(disk, 100), metadata.NewestLevel,
+			"pawl.trash.retention.ms=86400000", "pawl.disk.reserve.bytes=1000000", "remote.log.storage.system.enable=true", "pawl.remote.url=file:///unused")}}}
+		h.configureTopic("t", "remote.storage.enable=true", "segment.bytes=1000000")
+		for range 25 {
+			h.want(h.as("ANONYMOUS", h.produceRequest(h.batch(100_000), "t")))
+		}
+		h.advance(time.Second)
+		log, inTrash := h.log(), ""
+		if deleted {
+			inTrash = h.trash("t")
+		} else {
+			h.configureTopic("t", "retention.bytes=1")
+		}
+		disk.SetCapacity(disk.Used() + 1_500_000)
+		h.advance(time.Minute)
+		if g, ok := h.node.Table().Glance(log); !ok || g.View.Size() > 0 {
+			t.Fatalf("deleted=%t: the topic is purged, or keeps its local copies", deleted)
+		}
+		if deleted {
+			h.want(h.call(undeleteRequest(inTrash, "t")))
+		}
+		h.wantRecords(0, 25)
+	}
+}
+
+func TestNameInTheTrashIsNotAutoCreated(t *testing.T) {
+	h := newQueueHost(t, trashForAMinute)
+	lookUp := func() int16 {
+		req := &kmsg.MetadataRequest{Version: 12, AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: new("t")}}}
+		return h.call(req).(*kmsg.MetadataResponse).Topics[0].ErrorCode
+	}
+	inTrash := h.trash("t")
+	h.wantCode(lookUp(), kerr.UnknownTopicOrPartition)
+	h.want(h.call(undeleteRequest(inTrash, "t")))
+	h.want(h.call(wire.TrashRequest{Action: wire.TrashPurge, Topic: h.trash("t")}.Request()))
+	if code := lookUp(); code != 0 {
+		t.Errorf("error %d after the purge", code)
 	}
 }
 

@@ -50,6 +50,7 @@ const (
 	BackupOld          Kind = "backup-old"
 	RetentionHeld      Kind = "retention-held"
 	DefaultsDiffer     Kind = "defaults-differ"
+	TrashEvicted       Kind = "trash-evicted"
 	RestoreUnfinished  Kind = "restore-unfinished"
 	MirrorFailed       Kind = "mirror-failed"
 	MirrorErrors       Kind = "mirror-errors"
@@ -109,6 +110,7 @@ func DefaultRules() []Rule {
 		{Kind: UnderReplicated, ForMs: 5 * minute, Doc: "a replica is not in sync"},
 		{Kind: UncleanElection, Severity: Critical, Notice: true, Doc: "a replica that was not in sync became leader in the last 10 minutes"},
 		{Kind: MirrorFailed, Severity: Critical, Notice: true, Doc: "a cluster link has stopped copying a topic, whose source has diverged or is gone"},
+		{Kind: TrashEvicted, Notice: true, Doc: "the trash purged a topic or applied a lowered retention early in the last hour"},
 		{Kind: CorruptionRepaired, Notice: true, Doc: "a node found corruption in the last 10 minutes, and has none left"},
 		{Kind: StoreShared, Notice: true, Doc: "another copy of the cluster has used the object store, so no object is deleted"},
 		{Kind: ObjectsKept, Notice: true, Doc: "the object store has records of another history of the cluster"},

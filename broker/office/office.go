@@ -122,9 +122,10 @@ type Office struct {
 	// previousLeader is the active controller before this one. If its silence caused the election, the session of
 	// its broker is timed from its last message, so that the broker is fenced sooner.
 	previousLeader formerLeader
-	balancer       balancer          // plans and starts replica moves
-	demoter        demoter           // moves leadership off a broker that predicts its own failure
-	trash          trash.Sweeper     // expires deleted topics and held retentions
+	balancer       balancer      // plans and starts replica moves
+	demoter        demoter       // moves leadership off a broker that predicts its own failure
+	trash          trash.Sweeper // expires deleted topics and held retentions
+	evictions      Evictions
 	leaderless     leaderlessWarning // warns while there is no active controller
 	// outsiders tracks nodes that are not in this quorum, such as voters that have lost their data.
 	outsiders       *quorum.Outsiders

@@ -93,7 +93,7 @@ func (t *Table) localLog(id storage.LogID, epoch record.LeaderEpoch, now clock.I
 		log.Replicas = append(log.Replicas, tier.Replica{Node: f.Node, InSync: f.InSync, Start: startOf(f)})
 	})
 	log.Settled = p.Replica.HighWatermarkCurrent()
-	log.SpaceLow = t.catalog.SpaceOf(p).Low() || t.partialRetention.hasFullFollower(p)
+	log.SpaceLow = t.catalog.SpaceOf(p).Low() || t.partialRetention.hasFullFollower(p) || p.Topic.InTrash && t.trash[p.Dir].evictor.Short
 	log.MetadataRecent = t.catalog.MetadataRecent(now)
 	return log, true
 }

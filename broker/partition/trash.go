@@ -7,6 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/control/trash"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
+	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
@@ -67,6 +68,13 @@ func (t *Table) TrashToEvict(measured job.Dir, now clock.Instant) (ids []byte) {
 		state.evictor.Postpone(now)
 	}
 	state.evictor.Update(t.catalog.Image, &dir.Space, size, now)
+	for topic := range t.catalog.Image.Trash() {
+		if state.evictor.Short && topic.InTrash() && topic.Tiered() {
+			for i := range topic.Partitions {
+				t.tier.Check(storage.LogID{Topic: topic.ID, Partition: i})
+			}
+		}
+	}
 	for _, d := range t.catalog.Dirs {
 		if d.Online() {
 			ids = append(ids, t.trash[d.Index].evictor.Request...)

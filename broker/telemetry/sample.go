@@ -44,6 +44,7 @@ type Sample struct {
 	Tiering      Tiering
 	Access       Access
 	StrayLogs    []StrayLog
+	Trash        Trash
 	Limits       []health.Limit
 	Requests     []Request // sorted by API key; for each, the clients' entry precedes the brokers'
 	Peers        []Peer    // by node id
@@ -57,6 +58,12 @@ type Sample struct {
 	ShareGroups []Group
 
 	Host Host // zero in the simulator
+}
+
+// Trash counts the entries of the trash that the node has given up before their time, as the active controller.
+type Trash struct {
+	Evictions    int64
+	LastEviction string // a sentence
 }
 
 // Lease is the state of the node's lease: the time-limited assurance from the controller that the node has

@@ -9,3 +9,12 @@ func DisableTiering(topic string, partition, node int32, below int64) Effect {
 		Reason: fmt.Sprintf("node %d lacks those below offset %d, which other replicas have on disk", node, below),
 	}
 }
+
+// Evict returns the effect of giving up a deleted topic, or else a held retention, before the time of the trash has passed.
+func Evict(topic string, deleted bool, cause string) Effect {
+	what := "its lowered retention was applied early"
+	if deleted {
+		what = "it was purged from the trash early"
+	}
+	return Effect{Kind: Irreversible, Subject: topic, Reason: what + ", because " + cause}
+}

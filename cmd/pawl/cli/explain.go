@@ -101,6 +101,9 @@ func (a *App) explainAt(addrs string, err error, topic string) error {
 	case errors.Is(err, kerr.UnknownTopicID):
 		return fmt.Errorf("topic %s: deleted, and possibly re-created, during the command: see pawl topic describe %s", topic, topic)
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
+		if advice := a.undeleteAdvice(topic); advice != "" {
+			return fmt.Errorf("topic %s: %s", topic, advice)
+		}
 		return fmt.Errorf("topic %s: unknown to the brokers at %s: create it with: pawl topic create %s", topic, addrs, topic)
 	case errors.Is(err, kerr.TopicAlreadyExists):
 		return fmt.Errorf("topic %s: already exists at %s: see it with: pawl topic describe %s", topic, addrs, topic)

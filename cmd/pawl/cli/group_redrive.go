@@ -223,7 +223,7 @@ func (r *redriver) unsentRanges(ctx context.Context) (starts, ends map[int32]int
 	set, err := selectPartitions(ctx, r.client, r.result.Topic, nil)
 	// For an unknown topic, App.explain would advise a plain `pawl topic create`, whose topic would reject dead
 	// letters.
-	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+	if errors.Is(err, kerr.UnknownTopicOrPartition) && r.app.undeleteAdvice(r.result.Topic) == "" {
 		return nil, nil, fmt.Errorf("unknown: to create it as a dead-letter topic, run: %s", createDeadLetterTopicCommand(r.result.Topic))
 	}
 	if err != nil {

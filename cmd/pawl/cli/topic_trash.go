@@ -24,12 +24,15 @@ func (a *App) topicUndelete() *cobra.Command {
 	var as string
 	cmd := &cobra.Command{
 		Use: "undelete NAME", Short: "Bring a deleted topic back from the trash", Args: Positional("NAME"),
-		Long: `Bring a deleted topic back from the trash, with its records, settings and group offsets. If several had the name, the one
-that was deleted last comes back. Select another by its name in the trash, which pawl topic list --deleted shows.`,
+		Long: `Bring a deleted topic back from the trash, with its records, settings and group offsets. If several had the name, select
+one by its name in the trash, which pawl topic list --deleted shows.`,
 		Example: "  pawl topic undelete orders\n  pawl topic undelete orders --as orders-old",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withTrashed(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client, found []wire.TrashedTopic) error {
-				earlier, t := found[:len(found)-1], found[len(found)-1]
+				if len(found) > 1 { // the later ones may be substitutes that an application has created
+					return fmt.Errorf("the trash has %d topics of that name: from the first deleted to the last, name one of %s", len(found), trashNames(found))
+				}
+				t := found[0]
 				if !cmd.Flags().Changed("as") {
 					as = t.Topic
 				}
@@ -38,9 +41,6 @@ that was deleted last comes back. Select another by its name in the trash, which
 					return fmt.Errorf("the name %s is in use: choose another with --as, or delete that topic and run pawl topic undelete %s", as, t.TrashName)
 				} else if err != nil {
 					return err
-				}
-				if len(earlier) > 0 {
-					fmt.Fprintf(a.Err, "note: the trash has earlier topics of that name: %s\n", trashNames(earlier))
 				}
 				return a.Print(topicOutcome{as, "undeleted"}, func(w io.Writer) { fmt.Fprintf(w, "undeleted topic %s\n", terminal.Quote(as)) })
 			})
@@ -107,6 +107,23 @@ func (a *App) withTrashed(ctx context.Context, name string, f func(context.Conte
 		}
 		return f(ctx, client, found)
 	})
+}
+
+// undeleteAdvice returns how to bring back an unknown topic, or "" if the trash is not known to have it.
+func (a *App) undeleteAdvice(topic string) (advice string) {
+	if topic == "" {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), diagnosisTimeout)
+	defer cancel()
+	_ = a.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
+		listing, _ := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashList})
+		if slices.ContainsFunc(listing.Topics, func(t wire.TrashedTopic) bool { return t.Topic == topic }) {
+			advice = "deleted, and in the trash: bring it back with: pawl topic undelete " + topic
+		}
+		return nil
+	})
+	return advice
 }
 
 func trashNames(topics []wire.TrashedTopic) string {

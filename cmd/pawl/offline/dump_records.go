@@ -94,6 +94,9 @@ func (e *exporter) exportDirectories(paths []string) error {
 	if errors.Is(e.catalog.err, quorum.ErrNoLog) {
 		fmt.Fprintln(e.warnings, "if the node has several data directories, list all of them, separated by commas")
 	}
+	if err := e.resolveTrashedTopic(); err != nil {
+		return err
+	}
 	logs, err := e.findLogs(dirs)
 	if err != nil {
 		return err
@@ -107,6 +110,25 @@ func (e *exporter) exportDirectories(paths []string) error {
 			return err
 		}
 		e.reportMissing(l.SalvagedLog)
+	}
+	return nil
+}
+
+// resolveTrashedTopic makes --topic select the topic in the trash that had its name, unless another has the name now.
+func (e *exporter) resolveTrashedTopic() error {
+	var names []string
+	for t := range e.catalog.image.TrashedAs(e.topic) {
+		names = append(names, t.Name)
+	}
+	switch _, live := e.catalog.image.Topic(e.topic); {
+	case len(names) == 0:
+	case live:
+		fmt.Fprintf(e.warnings, "omitting the deleted topics of that name, which --topic can name too: %s\n", strings.Join(names, ", "))
+	case len(names) > 1:
+		return fmt.Errorf("the trash has %d topics of that name: give --topic one of %s", len(names), strings.Join(names, ", "))
+	default:
+		fmt.Fprintf(e.warnings, "topic %s is in the trash, as %s\n", e.topic, names[0])
+		e.topic = names[0]
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
 
@@ -31,7 +32,8 @@ func run(t *testing.T, args ...string) (out, errs string, code int) {
 }
 
 // stopped makes a data directory in which a broker stored some records.
-func stopped(t *testing.T) string {
+// It calls each of then before the broker stops.
+func stopped(t *testing.T, then ...func(*kgo.Client)) string {
 	t.Helper()
 	dir := t.TempDir()
 	cfg := standalone.DefaultConfig(1)
@@ -56,11 +58,30 @@ func stopped(t *testing.T) string {
 			t.Fatal(err)
 		}
 	}
+	for _, f := range then {
+		f(c)
+	}
 	c.Close()
 	if err := b.Shutdown(); err != nil {
 		t.Fatal(err)
 	}
 	return dir
+}
+
+func TestDumpFindsATopicInTheTrash(t *testing.T) {
+	dir := stopped(t, func(c *kgo.Client) {
+		admin := kadm.NewClient(c)
+		_, err := admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "pawl.trash.retention.ms", Value: new("3600000")}})
+		if err == nil {
+			_, err = admin.DeleteTopic(t.Context(), "t")
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	})
+	if out, errs, code := run(t, "dump", "--records", "--topic", "t", dir); code != 0 || strings.Count(out, "\n") != 3 || !strings.Contains(errs, "in the trash") {
+		t.Errorf("exit %d, %q, %q", code, out, errs)
+	}
 }
 
 func TestCheckNamesFileAndPosition(t *testing.T) {

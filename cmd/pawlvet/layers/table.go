@@ -93,7 +93,7 @@ var importTable = map[string]string{
 	"broker/internal/component":                     "broker/clock broker/metadata storage/record",
 	"broker/internal/control/accrual":               "",
 	"broker/internal/control/balance":               "broker/metadata",
-	"broker/internal/control/trash":                 "broker/clock broker/metadata broker/internal/component broker/internal/disk/diskspace storage/record",
+	"broker/internal/control/trash":                 "broker/clock broker/metadata broker/internal/component broker/internal/disk/diskspace internal/impact storage/record",
 	"broker/internal/control/candidate":             "broker/metadata broker/wire storage storage/record",
 	"broker/internal/control/demotion":              "broker/metadata storage/assert",
 	"broker/internal/control/epochgap":              "storage/record",

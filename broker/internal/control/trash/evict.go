@@ -5,7 +5,6 @@ package trash
 
 import (
 	"fmt"
-	"log/slog"
 	"slices"
 	"time"
 
@@ -29,7 +28,9 @@ const (
 type Evictor struct {
 	// Request has the concatenated ids of the chosen topics.
 	Request []byte
-	nextAt  clock.Instant
+	// Short says that the directory needs the space of the trash.
+	Short  bool
+	nextAt clock.Instant
 }
 
 // Postpone reports that space is about to be freed.
@@ -43,12 +44,12 @@ func (e *Evictor) Update(image metadata.Image, space *diskspace.Monitor, size fu
 	}
 	e.Request = nil
 	shortage := max(2*space.Reserve(), min(space.Total()/headroomDivisor, maxHeadroomBytes)) - space.Free()
-	if shortage <= 0 || now < e.nextAt {
+	if e.Short = shortage > 0; !e.Short || now < e.nextAt {
 		return
 	}
 	choose := func(deleted bool) {
 		for _, t := range oldestFirst(image) {
-			if bytes := size(t.ID); t.InTrash() == deleted && bytes > 0 && shortage > 0 && len(e.Request) < maxBatch*idBytes {
+			if bytes := size(t.ID); t.InTrash() == deleted && bytes > 0 && shortage > 0 && len(e.Request) < maxBatch*idBytes && !hasObjects(image, t) {
 				e.Request = append(e.Request, t.ID[:]...)
 				shortage -= bytes
 			}
@@ -63,9 +64,22 @@ func (e *Evictor) Update(image metadata.Image, space *diskspace.Monitor, size fu
 // Evict gives up the entries in the requests of a node's Evictors.
 func Evict(image metadata.Image, node metadata.NodeID, requests []byte) (d Decision) {
 	for _, t := range requested(image, requests) {
-		d.giveUp(t, slog.LevelWarn, fmt.Sprintf("node %d is short of disk space", node))
+		if !hasObjects(image, t) { // the node may have an older release, or older metadata
+			d.evict(t, fmt.Sprintf("node %d is short of disk space", node))
+		}
 	}
 	return d
+}
+
+// hasObjects reports whether a topic has records in the object store. Such a topic is never evicted, since that would
+// erase far more than it frees. Its leaders delete the local copies instead.
+func hasObjects(image metadata.Image, t *metadata.Topic) bool {
+	for i := range t.Partitions {
+		if r := image.RemoteLog(t.ID, i); r != nil && len(r.Objects) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // requested returns the distinct topics of a request that still have an entry.

@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -26,6 +27,14 @@ const (
 type Decision struct {
 	Records []metadata.Record
 	Lines   []component.Line
+	// Evicted has the effects of the entries that are given up before their time.
+	Evicted []impact.Effect
+}
+
+// evict is giveUp before the entry's time has passed.
+func (d *Decision) evict(t *metadata.Topic, reason string) {
+	d.giveUp(t, slog.LevelWarn, reason)
+	d.Evicted = append(d.Evicted, impact.Evict(t.OriginalName(), t.InTrash(), reason))
 }
 
 // giveUp purges a deleted topic, or ends the held retention of another.
@@ -85,7 +94,7 @@ func (s *Sweeper) Sweep(image metadata.Image, now clock.Instant, clusterTime rec
 		case now >= deadline:
 			d.giveUp(t, slog.LevelInfo, metadata.TrashRetentionConfig+" has passed")
 		case t.InTrash() && deleted > maxTopics:
-			d.giveUp(t, slog.LevelWarn, "the trash has too many topics")
+			d.evict(t, "the trash has too many topics")
 		}
 	}
 	return d

@@ -31,7 +31,7 @@ func (w *counterWatch) update(count int64, uptime, period time.Duration) bool {
 
 // localChecks finds the problems that only the node itself can see.
 type localChecks struct {
-	corruption, unclean, compactionFailure counterWatch
+	corruption, unclean, compactionFailure, evictions counterWatch
 	// compactions is the number of successful compaction passes as of the last run.
 	compactions int64
 }
@@ -53,6 +53,10 @@ func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 	if recentUncleanElection {
 		add(health.UncleanElection, "acknowledged records may have been lost", "the node became leader of a partition without being in sync",
 			"find the partition in the event timeline, and tell its users")
+	}
+	if c.evictions.update(v.Trash.Evictions, v.Uptime, time.Hour) {
+		add(health.TrashEvicted, fmt.Sprintf("deleted records were erased before their time in the trash had passed (%d times since the node started)", v.Trash.Evictions),
+			v.Trash.LastEviction, "add disk space or purge topics, so that the trash keeps the rest; the node's log names every topic")
 	}
 	problems = append(problems, lowDisks(v)...)
 	if age := v.Transactions.OldestOpen; int64(age/time.Second) > v.rule(health.LongTransaction).Threshold {

@@ -192,11 +192,13 @@ func TestLocalProblemsReachOtherNodes(t *testing.T) {
 	s := &c.nodes[3].sample
 	s.Disk = telemetry.Disk{TotalBytes: 100 << 20, FreeBytes: 14 << 20, CorruptionErrors: 1}
 	s.Replicas.UncleanElections, s.Cleaner.Failures, s.Transactions.OldestOpen = 1, 1, time.Hour
+	s.Trash.Evictions = 2
 	c.tell(c.nodes[3], health.HostReport{Certificates: []health.Certificate{{Name: "new", NotAfter: 2e12}, {Name: "old", NotAfter: c.wall() + 1e9}}})
 	c.expect(time.Minute)
 	for kind, text := range map[health.Kind]string{
 		health.DiskLow: "14% of the disk", health.CorruptionRepaired: "replaced", health.UncleanElection: "lost",
 		health.CompactionFailing: "not being cleaned", health.LongTransaction: "1h0m0s", health.CertificateExpiry: "old expires in 11 days",
+		health.TrashEvicted: "before their time",
 	} {
 		if p := c.problem(kind); *p.Node != 3 || !strings.Contains(p.Text, text) {
 			t.Errorf("%+v", p)
@@ -204,7 +206,7 @@ func TestLocalProblemsReachOtherNodes(t *testing.T) {
 	}
 	s.Disk.TotalBytes, s.Cleaner.Compactions, s.Transactions.OldestOpen = 0, 1, 0
 	c.tell(c.nodes[3], health.HostReport{})
-	if c.expect(incidentReportPeriod); len(c.nodes[2].status.Notices) > 0 {
+	if c.expect(time.Hour); len(c.nodes[2].status.Notices) > 0 {
 		t.Errorf("%+v", c.nodes[2].status.Notices)
 	}
 }

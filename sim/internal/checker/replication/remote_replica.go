@@ -6,6 +6,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -101,6 +102,10 @@ func (c *tierChecker) checkLocalRemoval(replica *replicaState, j job.RaiseStart)
 	config := c.Host.TopicConfig(replica.node.index(), j.Log.Topic)
 	// A move between directories may hold a job until the settings or the leader have changed.
 	if !replica.process.isLeader || !config.Tiering.Enabled || replica.move.completed {
+		return
+	}
+	// A topic in the trash gives up its local copies where another would be evicted.
+	if t, ok := c.Host.Image(replica.node.index()).TopicByID(j.Log.Topic); ok && t.InTrash() && c.Exempt.Excuses(replica.scope(), exempt.TrashEviction) {
 		return
 	}
 	c.checkLocalRetention(replica, j, config)

@@ -1,0 +1,34 @@
+package cli
+
+import (
+	"regexp"
+	"testing"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/pawltest"
+)
+
+func TestCommandsLeadBackToTheDeletedTopic(t *testing.T) {
+	p, _ := realCluster(t, pawltest.Set("pawl.trash.retention.ms", "3600000"))
+	remove := func() {
+		if code, _, errs := p.run("", "topic", "delete", "orders"); code != ExitOK {
+			t.Fatal(errs)
+		}
+	}
+	p.line("topic create orders")
+	p.ok("a", "produce", "orders")
+	remove()
+	p.refused(ExitFailure, "pawl topic undelete orders", "topic", "describe", "orders")
+	p.line("topic undelete orders")
+	p.refused(ExitFailure, "pawl topic create other", "topic", "describe", "other")
+
+	remove()
+	p.line("topic create orders")
+	remove()
+	code, _, errs := p.run("", "topic", "undelete", "orders")
+	names := regexp.MustCompile(`orders@[\w-]+`).FindAllString(errs, -1)
+	if code != ExitFailure || len(names) != 2 {
+		t.Fatalf("exit %d: %s", code, errs)
+	}
+	p.line("topic undelete " + names[0])
+	p.expect("consume orders --from start --count 1", "^a$")
+}
