@@ -171,7 +171,8 @@ func TestDrainCopiesOnlyWhatIsNotUploaded(t *testing.T) {
 	c := newCluster(t, 3, newDirStore(t).url, "pawl.rebalance.rate=4096")
 	c.Start()
 	topic := traffic.Topic{Name: "events", Partitions: 1, ValueBytes: 16 << 10}
-	c.run("topic create events --replication 2 --config remote.storage.enable=true --config retention.ms=-1 --config segment.bytes=65536")
+	c.run("topic create events --replication 2 --config remote.storage.enable=true --config retention.ms=-1 --config segment.bytes=65536" +
+		" --config local.retention.ms=86400000")
 	p := traffic.NewProducer(t, c.Cluster, topic)
 	produce(p, 8*mib)
 	before := c.awaitOffsets("events", func(o offsets) bool { return o.UploadedEnd >= o.End-8 })
