@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/commands"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite docs/reference/commands.md")
@@ -21,7 +22,7 @@ const referencePath = "../../docs/reference/commands.md"
 // TestCommandReference checks that docs/reference/commands.md matches the help of every command.
 func TestCommandReference(t *testing.T) {
 	t.Setenv("TMPDIR", "/tmp") // the default of a flag
-	root := rootCommand(cli.New(strings.NewReader(""), io.Discard, io.Discard, func(string) string { return "" }))
+	root := commands.Root(cli.New(strings.NewReader(""), io.Discard, io.Discard, func(string) string { return "" }))
 	want := commandReference(root)
 	if *rewrite {
 		if err := os.WriteFile(referencePath, []byte(want), 0o644); err != nil {

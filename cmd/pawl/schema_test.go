@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/commands"
 )
 
 const (
@@ -45,7 +46,7 @@ func (s registryShell) expect(code int, in, command string, texts ...string) str
 	env := map[string]string{"PAWL_BROKERS": s.Brokers[0], "PAWL_REGISTRY": s.address, "PAWL_COMMAND_CONFIG": s.Security.ClientConfig}
 	var stdout, stderr bytes.Buffer
 	app := cli.New(strings.NewReader(in), &stdout, &stderr, func(key string) string { return env[key] })
-	got := app.Execute(s.ctx, rootCommand(app), append(strings.Fields(command), "--timeout", "1m"))
+	got := app.Execute(s.ctx, commands.Root(app), append(strings.Fields(command), "--timeout", "1m"))
 	out := strings.Join(strings.FieldsFunc(stdout.String()+stderr.String(), func(r rune) bool { return r == ' ' }), " ")
 	if got != code {
 		s.t.Fatalf("pawl %s: exit %d, want %d:\n%s", command, got, code, out)

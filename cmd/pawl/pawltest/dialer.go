@@ -6,8 +6,8 @@ import (
 	"net"
 	"slices"
 
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/memnet"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
-	"github.com/pawlbroker/pawl/cmd/pawl/pawltest/internal/memnet"
 )
 
 // Dialer connects clients to a cluster in memory, and to nothing else. Any goroutine may use it.

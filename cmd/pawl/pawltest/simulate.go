@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/pawltest/internal/bubble"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/bubble"
 )
 
 const stallAdvice = `pawltest: fake time has stopped, because the goroutines below wait for a mutex or for something outside the
