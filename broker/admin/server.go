@@ -170,13 +170,15 @@ func ServeWaiting(brokerConfig *standalone.Config, addr string, cfg Config, log 
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "starting: waiting for a controller to respond", http.StatusServiceUnavailable)
 	})
-	server, _, err := listenAndServe(addr, tlsConfig, mux, log)
+	listen := func(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
+	server, _, err := listenAndServe(listen, addr, tlsConfig, mux, log)
 	return server, err
 }
 
 // listenAndServe serves HTTPS unless tlsConfig is nil. Closing the server frees its port.
-func listenAndServe(addr string, tlsConfig *tls.Config, handler http.Handler, log *slog.Logger) (*http.Server, *connectionLimit, error) {
-	listener, err := net.Listen("tcp", addr)
+func listenAndServe(listen func(string) (net.Listener, error), addr string, tlsConfig *tls.Config, handler http.Handler,
+	log *slog.Logger) (*http.Server, *connectionLimit, error) {
+	listener, err := listen(addr)
 	if err != nil {
 		return nil, nil, fmt.Errorf("listen on %s for HTTP: %w", addr, err)
 	}

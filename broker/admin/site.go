@@ -100,7 +100,7 @@ func openSite(b *standalone.Broker, cfg Config, log *slog.Logger) (*site, error)
 
 // listen starts a server, and logs its address.
 func (s *site) listen(kind listenerKind, addr string, handler http.Handler) (*http.Server, error) {
-	server, connections, err := listenAndServe(addr, s.tls, handler, s.log)
+	server, connections, err := listenAndServe(s.broker.Listen, addr, s.tls, handler, s.log)
 	if err != nil {
 		return nil, err
 	}

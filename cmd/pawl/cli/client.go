@@ -44,7 +44,7 @@ func (a *App) ClientFlags(cmd *cobra.Command) {
 		config, err := loadClientConfig(cmp.Or(a.configFile, a.Getenv("PAWL_COMMAND_CONFIG")), a.properties)
 		a.config = config
 		a.brokers = a.seeds()
-		a.dialer = dialer.New(a.timeout.Duration)
+		a.dialer = dialer.New(dialer.Network(cmd.Context()), a.timeout.Duration)
 		return err
 	}
 }

@@ -141,7 +141,7 @@ func TestTopicListAvoidsHungBrokers(t *testing.T) {
 }
 
 func TestEarlyFailureClaimsNoWait(t *testing.T) {
-	a := &App{timeout: timeoutFlag{Duration: time.Minute}, dialer: dialer.New(time.Minute)}
+	a := &App{timeout: timeoutFlag{Duration: time.Minute}, dialer: dialer.New(dialer.Network(t.Context()), time.Minute)}
 	defer a.dialer.Close()
 	for _, op := range []string{"dial", "read"} {
 		err := a.explain(&net.OpError{Op: op, Addr: &net.TCPAddr{}, Err: dialer.ErrHung}, "")

@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/health"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
@@ -54,13 +53,13 @@ func healthCheckOption() kgo.Opt { return kgo.SoftwareNameAndVersion(health.Clie
 
 // fillReport sets r.Status and r.ClusterID from the node at r.Address.
 func (a *App) fillReport(ctx context.Context, r *NodeReport) error {
-	// Use a plain dialer. The App's fails the dial to a hung node, which would then look like one that is down.
+	// Use an unwatched connection. The dial of a watched one fails for a hung node, which would then look like one that is down.
 	opts, tlsConfig, err := a.config.options()
 	if err != nil {
 		return err
 	}
 	opts = append(opts, kgo.Dialer(func(ctx context.Context, _, addr string) (net.Conn, error) {
-		return dialer.Connect(ctx, new(net.Dialer), addr, tlsConfig)
+		return a.dialer.Connect(ctx, addr, tlsConfig)
 	}))
 	client, err := a.newClient([]string{r.Address}, opts, healthCheckOption())
 	if err != nil {

@@ -33,6 +33,7 @@ const (
 
 // Dialer is shared by the clients of a command, so that a hung broker delays it only once.
 type Dialer struct {
+	dial    DialFunc
 	timeout time.Duration
 	ctx     context.Context // of the probes
 	cancel  context.CancelFunc
@@ -50,9 +51,9 @@ type brokerState struct {
 }
 
 // New returns a Dialer whose attempts to connect take at most timeout.
-func New(timeout time.Duration) *Dialer {
+func New(dial DialFunc, timeout time.Duration) *Dialer {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &Dialer{timeout: timeout, ctx: ctx, cancel: cancel, brokers: map[string]*brokerState{}}
+	return &Dialer{dial: dial, timeout: timeout, ctx: ctx, cancel: cancel, brokers: map[string]*brokerState{}}
 }
 
 // Close ends the probes.
@@ -81,7 +82,7 @@ func (d *Dialer) Func(opts Options) func(ctx context.Context, network, addr stri
 		defer cancel(nil)
 		stop := d.watch(addr, opts.TLS, connectDelay, func() { cancel(ErrHung) })
 		defer stop()
-		c, err := d.connect(ctx, addr, opts.TLS)
+		c, err := d.Connect(ctx, addr, opts.TLS)
 		switch {
 		case err == nil:
 			return &conn{Conn: c, dialer: d, addr: addr, opts: opts}, nil
@@ -105,17 +106,21 @@ func (d *Dialer) Unresponsive() (addrs []string) {
 	return addrs
 }
 
-func (d *Dialer) connect(ctx context.Context, addr string, config *tls.Config) (net.Conn, error) {
-	return Connect(ctx, &net.Dialer{Timeout: d.timeout}, addr, config)
-}
-
-// Connect opens a connection that no Dialer watches. config is nil for plaintext.
-func Connect(ctx context.Context, tcp *net.Dialer, addr string, config *tls.Config) (net.Conn, error) {
-	if config == nil {
-		return tcp.DialContext(ctx, "tcp", addr)
+// Connect opens a connection that the Dialer does not watch. config is nil for plaintext.
+func (d *Dialer) Connect(ctx context.Context, addr string, config *tls.Config) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, d.timeout)
+	defer cancel()
+	c, err := d.dial(ctx, "tcp", addr)
+	if err != nil || config == nil {
+		return c, err
 	}
-	host, _, _ := net.SplitHostPort(addr) // the dial reports a malformed address
-	return (&tls.Dialer{NetDialer: tcp, Config: security.ForHost(config, host)}).DialContext(ctx, "tcp", addr)
+	host, _, _ := net.SplitHostPort(addr) // the dial has checked it
+	secured := tls.Client(c, security.ForHost(config, host))
+	if err := secured.HandshakeContext(ctx); err != nil {
+		c.Close()
+		return nil, err
+	}
+	return secured, nil
 }
 
 // watch probes addr after delay, and again at growing intervals, until stop is called.
@@ -172,7 +177,7 @@ func (d *Dialer) startProbe(addr string, config *tls.Config) {
 func (d *Dialer) probe(addr string, config *tls.Config) error {
 	ctx, cancel := context.WithTimeout(d.ctx, 2*d.timeout+laterProbeTimeout)
 	defer cancel()
-	c, err := d.connect(ctx, addr, config)
+	c, err := d.Connect(ctx, addr, config)
 	if err != nil {
 		return err
 	}

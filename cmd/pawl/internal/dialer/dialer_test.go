@@ -70,7 +70,7 @@ func contact(t *testing.T, d *Dialer, s *echoServer, opts Options) (net.Conn, er
 }
 
 func newDialer(t *testing.T) *Dialer {
-	d := New(time.Minute)
+	d := New(Network(t.Context()), time.Minute)
 	t.Cleanup(d.Close)
 	return d
 }

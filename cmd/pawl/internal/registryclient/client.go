@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/security"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
 )
 
 const (
@@ -50,7 +51,10 @@ type server struct {
 }
 
 func newServer(u *url.URL, tlsConfig *tls.Config, login login) server {
-	transport := &http.Transport{MaxIdleConnsPerHost: MaxConcurrentRequests}
+	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+		return dialer.Network(ctx)(ctx, network, addr)
+	}
+	transport := &http.Transport{DialContext: dial, MaxIdleConnsPerHost: MaxConcurrentRequests}
 	if u.Scheme == "https" {
 		transport.TLSClientConfig = security.ForHost(tlsConfig, u.Hostname())
 	}
