@@ -20,7 +20,8 @@ func newClock() wallClock { return wallClock{start: time.Now()} }
 // refresh reads the system clock. One reading gives both the monotonic and the wall time.
 func (c *wallClock) refresh() clock.Instant {
 	t := time.Now()
-	c.now = clock.Instant(t.Sub(c.start)) // monotonic
+	// Many deadlines use 0 for none. In fake time a node can get that far before its clock has advanced.
+	c.now = clock.Instant(t.Sub(c.start)) + 1 // monotonic
 	c.wall = record.Timestamp(t.UnixMilli())
 	return c.now
 }
