@@ -1,0 +1,214 @@
+package operator
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+)
+
+var (
+	alternatives = regexp.MustCompile(`[;,] (or|otherwise|to [a-z]+) |; `)
+	commandText  = regexp.MustCompile(`pawl( [\w@./=:+-]*[\w/=-])+`)
+	// argument matches the names and numbers that a sequence uses, and so tells a command from the sentence around it.
+	argument    = regexp.MustCompile(`^(\d|old$|` + strings.Join(append(topicNames, restoredPrefix, sourceTopic, fillerTopic, group, "__"), "|") + `)`)
+	placeholder = regexp.MustCompile(`^[A-Z][A-Z-]*$`)
+)
+
+// parseAdvice returns the alternatives of an advice that an operator can type: each a list of commands that change
+// something. about fills in the words that stand for a topic or a partition.
+func (w *world) parseAdvice(text string, about health.Resource) (choices [][]command) {
+	text = strings.ReplaceAll(text, "delete that topic and", "pawl topic delete TOPIC, and")
+	text = strings.ReplaceAll(text, " TOPIC", " "+about.Topic)
+	if about.Partition != nil {
+		text = strings.ReplaceAll(text, " PARTITION", fmt.Sprint(" ", *about.Partition))
+	}
+	for _, alternative := range alternatives.Split(text, -1) {
+		var choice []command
+		for _, found := range commandText.FindAllString(strings.ReplaceAll(alternative, " pawl ", " , pawl "), -1) {
+			words := strings.Fields(found)[1:]
+			if strings.Contains(alternative, "repeat "+found) {
+				choice = append(choice, w.earlier(strings.Join(words, " "), about.Topic)...)
+			} else if line, ok := parseCommand(words); ok {
+				choice = append(choice, command{line: line})
+			}
+		}
+		if len(choice) > 0 {
+			choices = append(choices, choice)
+		}
+	}
+	return choices
+}
+
+// earlier returns the last command with this path that has restored the topic, without a limit on its rate.
+func (w *world) earlier(path, topic string) []command {
+	id := w.restoredFrom(topic)
+	for _, c := range slices.Backward(w.history) {
+		j := &job{command: c}
+		covers := j.flag("--topic") == "" && !strings.HasPrefix(topic, restoredPrefix) || j.flag("--prefix")+j.flag("--topic") == topic
+		if j.is(path) && j.flag("--id") == id && covers {
+			return []command{{line: strings.TrimSuffix(c.line, " --rate 100")}}
+		}
+	}
+	return nil
+}
+
+// parseCommand returns the command at the start of words, if it is complete and changes something.
+func parseCommand(words []string) (line string, ok bool) {
+	cmd, _, err := rootCommand().Find(words)
+	path := strings.TrimPrefix(cmd.CommandPath(), "pawl ")
+	if err != nil || findGenerator(path) == nil {
+		return "", false
+	}
+	end := len(strings.Fields(path))
+	for _, word := range strings.Fields(cmd.Use)[1:] {
+		if !placeholder.MatchString(word) {
+			break
+		}
+		if end++; end > len(words) || !argument.MatchString(words[end-1]) {
+			return "", false
+		}
+	}
+	for end < len(words) && strings.HasPrefix(words[end], "--") {
+		flag := cmd.Flags().Lookup(words[end][2:])
+		if flag == nil {
+			return "", false
+		}
+		if end++; flag.NoOptDefVal == "" {
+			if end++; end > len(words) || !argument.MatchString(words[end-1]) && !strings.Contains(words[end-1], "=") {
+				return "", false
+			}
+		}
+	}
+	needsFlag := strings.Contains(cmd.Use, " --") || cmd.Flags().Lookup("data-dir") != nil
+	if needsFlag && !strings.Contains(strings.Join(words[:end], " "), " --") {
+		return "", false
+	}
+	line = strings.Join(words[:end], " ")
+	if cmd.Flags().Lookup("yes") != nil && !hasWord(line, "--yes") {
+		line += " --yes"
+	}
+	return line, true
+}
+
+// follow runs advised commands, as fast as a person types. One may fail only with further advice that works.
+func (w *world) follow(advice []command, about health.Resource, depth int) {
+	const maxDepth = 3
+	for _, c := range advice {
+		time.Sleep(time.Second)
+		j := w.run(c)
+		w.check()
+		if j.status == cli.ExitOK || j.is("topic create") && w.seen.topics[about.Topic] != nil { // a producer was faster
+			continue
+		}
+		choices := w.parseAdvice(j.errorText(), about)
+		if len(choices) == 0 || depth == maxDepth {
+			w.noteHealth()
+			w.fail(adviceWorks, "the advised pawl %s fails: %s", c.line, j.errorText())
+		}
+		w.follow(pick(w, choices...), about, depth+1)
+	}
+}
+
+// errorText returns the message with which a command has failed.
+func (j *job) errorText() string {
+	lines := strings.Split(strings.TrimSpace(j.stderr.String()), "\n")
+	_, text, _ := strings.Cut(lines[len(lines)-1], ": ")
+	return text
+}
+
+// followError follows the advice of a command that has failed, if nothing else is wrong.
+func (w *world) followError(j *job) {
+	if j.request != nil || j.status != cli.ExitFailure || !w.health.Healthy || len(w.jobs) > 0 || len(w.site.stopped()) > 0 || w.storeAway || w.throttled {
+		return
+	}
+	var about health.Resource
+	for _, name := range slices.Concat(topicNames, slices.Sorted(maps.Keys(w.seen.topics))) {
+		if hasWord(j.errorText(), name) {
+			about.Topic = name
+		}
+	}
+	if choices := w.parseAdvice(j.errorText(), about); len(choices) > 0 {
+		w.note("following that advice:")
+		w.follow(pick(w, choices...), about, 1)
+	}
+}
+
+// heal ends the faults, and then follows the advice of health until it is clean.
+func (w *world) heal() {
+	w.interruptAll()
+	if w.storeAway {
+		w.toggleMount(w.site.storeDir())
+		w.storeAway, w.faulted = false, true
+	}
+	for _, n := range w.members() {
+		dir := w.site.dataDirs(n.id)[w.site.dirCount-1]
+		if _, err := os.Stat(dir + awaySuffix); err == nil {
+			w.stopNodes(true, n)
+			w.toggleMount(dir)
+		}
+	}
+	if stopped := w.site.stopped(); len(stopped) > 0 {
+		w.startNodes(stopped...)
+	}
+	w.check()
+	if w.throttled {
+		w.throttled = w.run(pawl(nil, "cluster config --delete %s", throttleSetting)).status != cli.ExitOK
+	}
+	if w.seen.topics[fillerTopic] != nil || slices.ContainsFunc(w.seen.trash, isFiller) {
+		w.run(pawl(nil, "topic delete %s", fillerTopic))
+		w.run(pawl(nil, "topic purge %s --all", fillerTopic))
+	}
+
+	followed := map[string]bool{}
+	key := func(p health.Problem) string { return string(p.Kind) + " " + p.Name() + " " + p.NextStep }
+	findings := func() []health.Problem { return slices.Concat(w.health.Problems, w.health.Notices, w.health.Advice) }
+	// A problem may end by itself, so only one that lasts is acted on.
+	const lasting = 12 * time.Second
+	for since := time.Now(); ; {
+		w.check()
+		i := slices.IndexFunc(findings(), func(p health.Problem) bool { return !followed[key(p)] && w.parseAdvice(p.NextStep, p.Resource) != nil })
+		switch waited := time.Since(since); {
+		case i < 0 && w.health.Healthy:
+			return
+		case i < 0 && waited > 2*patience:
+			w.noteHealth()
+			w.fail(adviceWorks, "the faults have ended, but health is not clean and advises no command")
+		case i < 0 || waited < lasting && !w.health.Healthy:
+			time.Sleep(3 * time.Second)
+			if stopped := w.site.stopped(); len(stopped) > 0 { // as a service manager does
+				w.startNodes(stopped...)
+			}
+			continue
+		}
+		p := findings()[i]
+		followed[key(p)] = true
+		w.note("health: %s: %s", p.Text, p.NextStep)
+		w.follow(pick(w, w.parseAdvice(p.NextStep, p.Resource)...), p.Resource, 0)
+		w.checkWith(adviceWorks, func(*observation) error {
+			return expect(!slices.ContainsFunc(findings(), func(q health.Problem) bool { return key(q) == key(p) }), "the advice has not ended %s", p.Text)
+		})
+		since = time.Now()
+	}
+}
+
+// undeleteAll brings back the topics of the trash, so that their records are checked.
+func (w *world) undeleteAll() {
+	for i, t := range w.seen.trash {
+		if time.Until(time.UnixMilli(t.ExpiresAt)) < time.Hour {
+			continue
+		}
+		if j := w.run(pawl(nil, "topic undelete %s --as %s-%d", t.TrashName, t.Topic, i)); j.status != cli.ExitOK {
+			w.fail(announced, "a topic in the trash does not come back: %s", j.errorText())
+		}
+	}
+}
+
+func isFiller(t wire.TrashedTopic) bool { return t.Topic == fillerTopic }

@@ -1,0 +1,151 @@
+package operator
+
+import (
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// This file has the commands for groups, transactions, access, schemas and links.
+
+const (
+	group       = "billing"
+	sourceTopic = "mirrored"
+)
+
+func (w *world) transactionalID() string { return pick(w, "tx-1", "tx-2") }
+
+var clientGenerators = []generator{
+	{name: "consume", weight: 1, draw: func(w *world) command {
+		return pawl(nil, "consume %s --group %s --from start --count 2 --timeout 3s", w.topic().name, group)
+	}},
+	{name: "group seek", weight: 2, draw: func(w *world) command {
+		p := w.partition()
+		offset := p.start + w.rand.Int64N(max(p.end-p.start, 0)+1)
+		return pawl(func(o *observation, _ string) error {
+			offsets, err := w.site.groupOffsets()
+			committed := offsets[p.TopicPartition]
+			return expect(err != nil || committed == offset || committed > offset && o.topicByID(p.TopicID) != nil &&
+				committed <= o.topicByID(p.TopicID).partitions[p.Partition].start, "the offset is %d", committed)
+		}, "group seek %s --topic %s --partition %d --to %d", group, p.Topic, p.Partition, offset)
+	}},
+	{name: "group delete", needs: "group seek", weight: 1, draw: func(w *world) command { return pawl(w.shows("group list", group, false), "group delete %s", group) }},
+	{name: "group config", weight: 1, draw: func(w *world) command {
+		return pawl(w.shows("group config workers", "earliest", true), "group config workers --set share.auto.offset.reset=earliest")
+	}},
+	{name: "group redrive", weight: 1, draw: func(w *world) command { return pawl(nil, "group redrive workers --topic %s", w.topic().name) }},
+	{name: "txn abort", needs: "transaction", weight: 1, draw: func(w *world) command {
+		id := w.transactionalID()
+		return pawl(w.shows("txn list --state Ongoing", id, false), "txn abort %s", id)
+	}},
+	{name: "quota set", weight: 1, draw: func(w *world) command {
+		return pawl(w.shows("quota list", "5000000", true), "quota set --client-id app producer_byte_rate=5000000")
+	}},
+	{name: "quota delete", needs: "quota set", weight: 1, draw: func(w *world) command {
+		return pawl(w.shows("quota list", "app", false), "quota delete --client-id app")
+	}},
+}
+
+var accessGenerators = []generator{
+	{name: "user create", weight: 4, draw: func(w *world) command { return w.changeUser("create", pick(w, users...), true) }},
+	{name: "user update", needs: "user create", weight: 1, draw: func(w *world) command { return w.changeUser("update", pick(w, users...), true) }},
+	{name: "user delete", needs: "user create", weight: 3, draw: func(w *world) command { return w.changeUser("delete", pick(w, users...), false) }},
+	{name: "acl create", weight: 5, draw: func(w *world) command { return w.createACL(pick(w, users...)) }},
+	{name: "acl delete", needs: "acl create", weight: 3, draw: func(w *world) command {
+		require(w.secured)
+		user := pick(w, users...)
+		return pawl(w.shows("acl list", user, false), "acl delete --principal %s", user)
+	}},
+}
+
+func (w *world) changeUser(verb, user string, exists bool) command {
+	require(w.secured)
+	c := pawl(func(o *observation, _ string) error {
+		return expect(o.access == nil || (o.access[user] != nil) == exists, "the login of %s is as before", user)
+	}, "user %s %s --mechanism SCRAM-SHA-256", verb, user)
+	c.input = user + "\n"
+	return c
+}
+
+func (w *world) createACL(user string) command {
+	require(w.secured)
+	return pawl(w.shows("acl list", user, true), "acl create --principal %s --operation %s --topic %s%s",
+		user, pick(w, "read", "write"), pick(w, w.name(), "*"), w.option(4, "--deny"))
+}
+
+// groupOffsets returns the committed offsets of the group.
+func (s *site) groupOffsets() (offsets map[kclient.TopicPartition]int64, err error) {
+	c := s.client()
+	offsets = map[kclient.TopicPartition]int64{}
+	return offsets, c.At(kclient.CoordinatorKey{Name: group}, func(coordinator int32) error {
+		groups, err := c.CommittedOffsets(coordinator, group)
+		if err != nil {
+			return err
+		}
+		for _, o := range groups[0].Offsets {
+			offsets[o.TopicPartition] = o.Offset
+		}
+		return groups[0].FirstErr()
+	})
+}
+
+var schemaGenerators = []generator{
+	{name: "schema register", weight: 3, draw: func(w *world) command {
+		c := pawl(w.shows("schema list", "customer", true), "schema register customer --format avro --file -")
+		c.input = pick(w, `"int"`, `"long"`, `"string"`)
+		return c
+	}},
+	{name: "schema delete", needs: "schema register", weight: 1, draw: func(w *world) command {
+		return pawl(w.shows("schema list", "customer", false), "schema delete customer --yes%s", w.option(3, "--permanent"))
+	}},
+	{name: "schema compatibility", weight: 1, draw: func(w *world) command {
+		level := pick(w, "NONE", "FULL")
+		return pawl(w.shows("schema compatibility", level, true), "schema compatibility --set %s", level)
+	}},
+	{name: "schema mode", weight: 1, draw: func(w *world) command {
+		mode := pick(w, "READONLY", "READWRITE")
+		return pawl(w.shows("schema mode", mode, true), "schema mode --set %s", mode)
+	}},
+	{name: "schema import", weight: 1, draw: func(w *world) command {
+		return pawl(w.shows("schema list --deleted", "invoice", true), "schema import --from http://%s --yes", w.source().addr(registryPort, 1))
+	}},
+}
+
+var linkGenerators = []generator{
+	{name: "link create", weight: 5, draw: func(w *world) command {
+		return pawl(w.shows("link list", "old", true), "link create old --from %s --skip schemas", w.source().addr(clientPort, 1))
+	}},
+	{name: "link pause", needs: "link create", weight: 1, draw: func(w *world) command { return w.changeLink("pause old", "paused", true) }},
+	{name: "link resume", needs: "link create", weight: 1, draw: func(w *world) command { return w.changeLink("resume old", "paused", false) }},
+	{name: "link update", needs: "link create", weight: 1, draw: func(w *world) command { return w.changeLink("update old --rate 100000", "old", true) }},
+	{name: "link promote", needs: "link create", weight: 1, draw: func(w *world) command { return w.changeLink("promote old --yes", "active", false) }},
+	{name: "link failover", needs: "link create", weight: 1, draw: func(w *world) command { return w.changeLink("failover old --yes", "active", false) }},
+	{name: "link delete", needs: "link create", weight: 1, draw: func(w *world) command { return w.changeLink("delete old --yes", "old", false) }},
+}
+
+func (w *world) changeLink(args, word string, listed bool) command {
+	require(w.linkSource != nil)
+	return pawl(w.shows("link list", word, listed), "link %s", args)
+}
+
+// source returns a cluster of one node that has a topic and a schema.
+func (w *world) source() *site {
+	if w.linkSource == nil {
+		s := newSite(w.site.host, filepath.Join(w.dir, "source"), 280, 1, 0, w.site.log)
+		w.linkSource, w.others = s, append(w.others, s)
+		w.note("another cluster with the topic %s is at %s", sourceTopic, s.addr(clientPort, 1))
+		s.bootstrap()
+		w.query(s, "topic create %s", sourceTopic)
+		<-w.spawn(s, command{line: "schema register invoice --format avro --file -", input: `"boolean"`}).done
+		writer := &producers{site: s, issued: map[record.ProducerID]bool{}}
+		for range 3 {
+			if err := writer.write(s.client().Routes(kclient.TopicPartition{Topic: sourceTopic})[0], time.Now(), 0); err != nil {
+				panic(fmt.Errorf("filling the source: %w", err))
+			}
+		}
+	}
+	return w.linkSource
+}

@@ -1,0 +1,268 @@
+package operator
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+)
+
+// generator draws a step. Its name is the path of the command that it runs, unless it is a fault or a Kafka request.
+type generator struct {
+	name   string
+	weight int
+	needs  string                 // a generator that gives this one something to work on
+	draw   func(w *world) command // or
+	do     func(w *world)
+}
+
+type condition = func(o *observation, output string) error
+
+func pawl(holds condition, format string, args ...any) command {
+	return command{line: fmt.Sprintf(format, args...), holds: holds}
+}
+
+func expect(ok bool, format string, args ...any) error {
+	if ok {
+		return nil
+	}
+	return fmt.Errorf(format, args...)
+}
+
+// shows requires that the output of another command has, or lacks, a word.
+func (w *world) shows(query, word string, want bool) condition {
+	return func(*observation, string) error {
+		j := w.query(w.site, "%s", query)
+		return expect(j.status != cli.ExitOK || hasWord(j.stdout.String(), word) == want, "pawl %s prints:\n%s", query, j.output())
+	}
+}
+
+// ofTopic applies a condition to t, if it still exists.
+func ofTopic(t *topic, holds func(*topic) error) condition {
+	return func(o *observation, _ string) error {
+		if now := o.topicByID(t.id); now != nil {
+			return holds(now)
+		}
+		return nil
+	}
+}
+
+func hasSettings(t *topic, changes []string) condition {
+	return ofTopic(t, func(t *topic) error {
+		for _, change := range changes {
+			if name, value, _ := strings.Cut(change, "="); slices.Contains(observedSettings, name) && t.setting(name) != value {
+				return fmt.Errorf("%s is %s", name, t.setting(name))
+			}
+		}
+		return nil
+	})
+}
+
+func isDeleted(t *topic) condition {
+	return ofTopic(t, func(*topic) error { return errors.New("the topic exists") })
+}
+
+func isTrimmed(t *topic, partition int32, before int64) condition {
+	return ofTopic(t, func(t *topic) error {
+		p := t.partitions[partition]
+		return expect(p.readErr != nil || p.start >= before, "the log starts at %d", p.start)
+	})
+}
+
+func hasPartitions(t *topic, count int) condition {
+	return ofTopic(t, func(t *topic) error {
+		return expect(len(t.partitions) >= count, "it has %d partitions", len(t.partitions))
+	})
+}
+
+func (w *world) createTopic(name string) command {
+	const tiered = "remote.storage.enable=true"
+	settings := pick(w, "", "", "cleanup.policy=compact min.cleanable.dirty.ratio=0.01", tiered, tiered, tiered+" local.retention.ms=1000")
+	settings += " segment.ms=2000" + w.option(4, fmt.Sprint("min.insync.replicas=", pick(w, 1, 3)))
+	exists := func(o *observation, _ string) error { return expect(o.topics[name] != nil, "the topic does not exist") }
+	c := pawl(exists, "topic create %s --partitions %d --replication %d --config %s", name, pick(w, 1, 1, 2), pick(w, 1, 2, 2, 3, 3),
+		strings.Join(strings.Fields(settings), " --config "))
+	age := pick(w, 0, 0, 30*24*time.Hour)
+	c.succeeded = func(string) { w.fill(name, age, 3, 0) }
+	return c
+}
+
+var topicGenerators = []generator{
+	{name: "topic create", weight: 2, draw: func(w *world) command {
+		if len(w.history) == 0 {
+			return w.createTopic(w.focus)
+		}
+		return w.createTopic(pick(w, topicNames...))
+	}},
+	{name: "topic delete", weight: 4, draw: func(w *world) command {
+		t := w.topic()
+		return pawl(isDeleted(t), "topic delete %s", t.name)
+	}},
+	{name: "topic undelete", needs: "topic delete", weight: 4, draw: func(w *world) command {
+		t := pick(w, w.seen.trash...)
+		name := pick(w, t.Topic, t.Topic, t.Topic, t.Topic+"-old")
+		holds := func(o *observation, _ string) error {
+			back := o.topics[name]
+			return expect(back != nil && metadata.TrashName(t.Topic, back.id) == t.TrashName, "that topic is not back")
+		}
+		if name != t.Topic {
+			return pawl(holds, "topic undelete %s --as %s", t.TrashName, name)
+		}
+		return pawl(holds, "topic undelete %s", t.TrashName)
+	}},
+	{name: "topic purge", needs: "topic delete", weight: 1, draw: func(w *world) command {
+		t := pick(w, w.seen.trash...)
+		return pawl(w.shows("topic list --deleted", t.Topic, false), "topic purge %s --all", t.Topic)
+	}},
+	{name: "topic config", weight: 6, draw: func(w *world) command {
+		t := w.topic()
+		changes := w.topicSettings(t)
+		return pawl(hasSettings(t, changes), "topic config %s --set %s%s", t.name, strings.Join(changes, " --set "), w.option(6, "--now"))
+	}},
+	{name: "topic trim", weight: 1, draw: func(w *world) command {
+		t := w.topic()
+		p := pick(w, t.partitions...)
+		before := w.rand.Int64N(p.end + 1)
+		return pawl(isTrimmed(t, p.Partition, before), "topic trim %s --partition %d --before %d", t.name, p.Partition, before)
+	}},
+	{name: "topic add-partitions", weight: 1, draw: func(w *world) command {
+		t := w.topic()
+		return pawl(hasPartitions(t, len(t.partitions)+1), "topic add-partitions %s 1", t.name)
+	}},
+	{name: "topic replicas", weight: 3, draw: func(w *world) command {
+		t, count := w.topic(), pick(w, 1, 2, 3, 3)
+		return pawl(ofTopic(t, func(t *topic) error {
+			i := slices.IndexFunc(t.partitions, func(p *partition) bool { return len(p.replicas) != count })
+			return expect(i < 0, "partition %d has another number", i)
+		}), "topic replicas %s %d", t.name, count)
+	}},
+	{name: "produce", weight: 1, draw: func(w *world) command {
+		t, value := w.topic(), fmt.Sprint("line", w.rand.Uint32())
+		c := pawl(ofTopic(t, func(t *topic) error {
+			p := t.partitions[0]
+			for e := range p.records {
+				if e.value == value {
+					return nil
+				}
+			}
+			return expect(p.readErr != nil || p.stable < p.end || p.start > 0 || w.rolledBack(t), "the record is missing")
+		}), "produce %s --partition 0 --key %s", t.name, value)
+		c.input = value + "\n"
+		return c
+	}},
+}
+
+// rolledBack reports whether a topic has no record that is owed, as after a fault that has destroyed it.
+func (w *world) rolledBack(t *topic) bool {
+	count, _ := w.ledger.account(t.id, t.name).find(func(entry) bool { return true })
+	return count == 0
+}
+
+var clusterGenerators = []generator{
+	{name: "cluster move", weight: 6, draw: func(w *world) command {
+		t := w.topic()
+		p := pick(w, t.partitions...)
+		to := w.assignment(p)
+		if flag := pick(w, "", "", "", "--to "+joinIDs(to)+" --no-wait", "--cancel"); flag != "" {
+			return pawl(nil, "cluster move %s %d %s", t.name, p.Partition, flag)
+		}
+		return pawl(ofTopic(t, func(t *topic) error {
+			now := t.partitions[p.Partition].replicas
+			return expect(sameSet(now, to), "the replicas are %v", now)
+		}), "cluster move %s %d --to %s", t.name, p.Partition, joinIDs(to))
+	}},
+	{name: "cluster drain", weight: 5, draw: func(w *world) command {
+		n := w.node()
+		return pawl(func(o *observation, _ string) error {
+			for _, t := range o.topics {
+				for _, p := range t.partitions {
+					if slices.Contains(p.replicas, n.id) && w.seen.topicByID(t.id) != nil {
+						return fmt.Errorf("%v has the replicas %v", p, p.replicas)
+					}
+				}
+			}
+			return nil
+		}, "cluster drain %d", n.id)
+	}},
+	{name: "cluster rebalance", weight: 3, draw: func(w *world) command {
+		if flag := pick(w, "--wait", "--wait", "", "--cancel"); flag != "--wait" {
+			return pawl(nil, "cluster rebalance %s", flag)
+		}
+		return pawl(w.shows("cluster rebalance --status", "waiting", false), "cluster rebalance --wait")
+	}},
+	{name: "cluster cordon", weight: 1, draw: func(w *world) command {
+		return pawl(w.shows("cluster nodes", "cordoned", true), "cluster cordon %d", w.node().id)
+	}},
+	{name: "cluster uncordon", needs: "cluster cordon", weight: 1, draw: func(w *world) command { return pawl(nil, "cluster uncordon %d", pick(w, w.members()...).id) }},
+	{name: "cluster unregister", needs: "cluster drain", weight: 2, draw: func(w *world) command {
+		n := pick(w, append(w.site.stopped(), pick(w, w.members()...))...)
+		return pawl(nil, "cluster unregister %d", n.id)
+	}},
+	{name: "cluster voters add", weight: 1, draw: func(w *world) command { return w.changeVoter("add", true) }},
+	{name: "cluster voters remove", weight: 1, draw: func(w *world) command { return w.changeVoter("remove", false) }},
+	{name: "cluster elect", weight: 1, draw: func(w *world) command {
+		p := w.partition()
+		return pawl(nil, "cluster elect %s %d %s", p.Topic, p.Partition, pick(w, "", "--unclean", fmt.Sprint("--unclean --replica ", pick(w, p.replicas...))))
+	}},
+	{name: "cluster leaders", weight: 1, draw: func(*world) command { return pawl(nil, "cluster leaders --rebalance") }},
+	{name: "cluster dirs move", weight: 2, draw: func(w *world) command {
+		require(w.site.dirCount > 1)
+		p := w.partition()
+		id := pick(w, p.replicas...)
+		return pawl(nil, "cluster dirs move %s %d --node %d --to %s", p.Topic, p.Partition, id, pick(w, w.site.dataDirs(id)...))
+	}},
+	{name: "cluster config", weight: 4, draw: func(w *world) command {
+		change := pick(w, trashSetting+"=86400000", trashSetting+"=86400000", trashSetting+"=8000", trashSetting+"=0",
+			defaultRetention+"=-1", defaultRetention+"=6000", "min.insync.replicas=1", "pawl.rebalance.rate=100", "pawl.rebalance.continuous=true")
+		name, value, _ := strings.Cut(change, "=")
+		if w.chance(5) {
+			return pawl(nil, "cluster config --delete %s", name)
+		}
+		w.trashIsShort = w.trashIsShort || change == trashSetting+"=8000"
+		return pawl(w.shows("cluster config", value, true), "cluster config --set %s", change)
+	}},
+	{name: "cluster upgrade", weight: 1, draw: func(*world) command { return pawl(nil, "cluster upgrade") }},
+	{name: "cluster alerts rules", weight: 1, draw: func(w *world) command {
+		return pawl(w.shows("cluster alerts rules", "17", true), "cluster alerts rules --set disk-low.threshold=17")
+	}},
+	{name: "cluster alerts silence", weight: 1, draw: func(w *world) command {
+		return pawl(w.shows("cluster alerts", "maintenance", true), "cluster alerts silence --all --comment maintenance")
+	}},
+	{name: "cluster alerts unsilence", needs: "cluster alerts silence", weight: 1, draw: func(w *world) command {
+		var listed struct{ Silences []struct{ ID string } }
+		w.queryJSON(&listed, "cluster alerts")
+		id := pick(w, listed.Silences...).ID
+		return pawl(func(*observation, string) error {
+			listed.Silences = nil
+			w.queryJSON(&listed, "cluster alerts")
+			return expect(!slices.Contains(listed.Silences, struct{ ID string }{id}), "the silence is still listed")
+		}, "cluster alerts unsilence %s", id)
+	}},
+}
+
+func (w *world) changeVoter(verb string, votes bool) command {
+	n := pick(w, w.members()...)
+	return pawl(func(*observation, string) error {
+		voters := w.voters()
+		return expect(voters == nil || slices.Contains(voters, n.id) == votes, "the voters are %v", voters)
+	}, "cluster voters %s %d", verb, n.id)
+}
+
+// voters returns nil if the controller does not respond.
+func (w *world) voters() []int32 {
+	var info struct{ Voters []int32 }
+	w.queryJSON(&info, "cluster info")
+	return info.Voters
+}
+
+// queryJSON leaves result unchanged if the command fails.
+func (w *world) queryJSON(result any, line string) {
+	if j := w.query(w.site, "%s --json --timeout 3s", line); j.status == cli.ExitOK {
+		must(json.Unmarshal([]byte(j.stdout.String()), result))
+	}
+}

@@ -1,0 +1,321 @@
+package operator
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/internal/kclient"
+)
+
+const (
+	smallDiskBytes = 8 << 20
+	fillerTopic    = "filler"
+	awaySuffix     = ".away" // of a directory that is not mounted
+)
+
+var loadGenerators = []generator{
+	{name: "sleep", weight: 3, do: func(w *world) { w.sleep(pick(w, 3*time.Second, 3*time.Second, 10*time.Second)) }},
+	{name: "producer", weight: 3, do: func(w *world) {
+		name, autoCreate := w.name(), !w.chance(3)
+		w.note("an idempotent producer starts to write to %s, with auto-creation %t", name, autoCreate)
+		w.live.Go(func() { w.producers.live(name, autoCreate, w.stopLive) })
+	}},
+	{name: "transaction", weight: 3, do: func(w *world) {
+		routes := slices.Compact([]kclient.Route{w.partition().Route, w.partition().Route})
+		id, end := w.transactionalID(), pick(w, commit, commit, abort, leaveOpen)
+		err := w.producers.transact(id, routes, end)
+		if err != nil { // the first attempt creates the coordinator's topic
+			time.Sleep(300 * time.Millisecond)
+			err = w.producers.transact(id, routes, end)
+		}
+		w.note("transaction %s writes to %s and %s, to %s: %v", id, routes[0].Topic, routes[len(routes)-1].Topic, end, err)
+	}},
+}
+
+// fill writes records to partition 0 of a topic, until one fails.
+func (w *world) fill(name string, age time.Duration, count, valueBytes int) {
+	time.Sleep(20 * time.Millisecond)
+	route := w.site.client().Routes(kclient.TopicPartition{Topic: name})[0]
+	written := 0
+	for ; written < count && w.producers.write(route, time.Now().Add(-age), valueBytes) == nil; written++ {
+	}
+	w.note("%s gets %d records that are %d days old", name, written, age/(24*time.Hour))
+}
+
+var nodeGenerators = []generator{
+	{name: "add node", weight: 4, do: (*world).addNode},
+	{name: "start", needs: "kill", weight: 3, do: func(w *world) {
+		w.startNodes(pick(w, w.site.stopped()...))
+	}},
+	{name: "kill", weight: 2, do: func(w *world) {
+		w.stopNodes(w.chance(2), pick(w, w.site.running()...))
+		w.settle()
+	}},
+	{name: "safe stop", weight: 3, do: (*world).stopIfSafe},
+	{name: "replace disk", weight: 2, do: (*world).replaceDisk},
+	{name: "unmount disk", weight: 1, do: func(w *world) {
+		require(w.site.dirCount > 1)
+		n := pick(w, w.site.running()...)
+		w.stopNodes(false, n)
+		w.toggleMount(w.site.dataDirs(n.id)[1])
+		w.startNodes(n)
+	}},
+	{name: "fill disk", weight: 2, do: func(w *world) {
+		require(strings.Contains(strings.Join(w.site.settings, " "), "pawl.disk.max.bytes"))
+		w.run(pawl(nil, "topic create %s --if-not-exists --replication 3", fillerTopic))
+		const valueBytes = 256 << 10
+		w.fill(fillerTopic, 0, smallDiskBytes/valueBytes, valueBytes)
+		w.settle()
+	}},
+}
+
+var storeGenerators = []generator{
+	{name: "store outage", weight: 4, do: func(w *world) {
+		w.toggleMount(w.site.storeDir())
+		w.storeAway = !w.storeAway
+		w.sleep(6 * time.Second) // uploaded records may be deleted for ten task intervals
+		w.faulted = true
+	}},
+	{name: "lose object", weight: 1, do: func(w *world) {
+		t := w.topic()
+		objects, _ := filepath.Glob(filepath.Join(w.site.storeDir(), "topics", "*", "0", "*"))
+		id := metadata.TopicID(t.id)
+		path := pick(w, slices.DeleteFunc(objects, func(path string) bool {
+			return !strings.Contains(path, id.String()) && !strings.Contains(path, fmt.Sprintf("%x", t.id))
+		})...)
+		w.print("rm %s", path)
+		must(os.Remove(path))
+		w.ledger.account(t.id, t.name).release(func(e entry) bool { return e.partition == 0 })
+		w.settle()
+	}},
+	{name: "recover store", weight: 1, draw: func(*world) command { return pawl(nil, "recover store --yes") }},
+	{name: "recover remote", weight: 1, draw: func(w *world) command { return pawl(nil, "recover remote --yes --from file://%s", w.site.storeDir()) }},
+	{name: "recover skip", weight: 1, draw: func(w *world) command {
+		p := w.partition()
+		return pawl(nil, "recover skip %s %d 0-%d", p.Topic, p.Partition, w.rand.Int64N(p.end+1))
+	}},
+}
+
+var disasterGenerators = []generator{
+	{name: "cold copy", weight: 3, do: (*world).copyCold},
+	{name: "cold restore", needs: "cold copy", weight: 4, do: (*world).restoreCold},
+	{name: "recover quorum", weight: 1, do: (*world).loseQuorum},
+	{name: "recover logs", weight: 1, do: func(w *world) {
+		n := w.node()
+		w.stopNodes(false, n)
+		w.run(pawl(nil, "recover logs --yes --data-dir %s", strings.Join(w.site.dataDirs(n.id), ",")))
+		w.startNodes(n)
+	}},
+}
+
+// settle lets the cluster notice a fault.
+func (w *world) settle() {
+	w.faulted = true
+	w.sleep(3 * time.Second)
+}
+
+func (w *world) addNode() {
+	n := pick(w, w.site.selectNodes(func(n *node) bool { return !n.member })...)
+	if w.chance(2) {
+		n.settings = nil
+	}
+	w.startNodes(n)
+}
+
+func (w *world) startNodes(nodes ...*node) {
+	for _, n := range nodes {
+		w.print("pawl serve --node-id %d %s&", n.id, strings.Join(append(slices.Clone(n.settings), ""), " "))
+		if err := w.site.start(n); err != nil {
+			w.note("  %v", err)
+		}
+	}
+	w.settle()
+}
+
+func (w *world) stopNodes(graceful bool, nodes ...*node) {
+	for _, n := range nodes {
+		if n.broker != nil {
+			w.print("kill %s $NODE%d", map[bool]string{true: "-TERM", false: "-KILL"}[graceful], n.id)
+			if err := w.site.stop(n, graceful); err != nil {
+				w.note("  %v", err)
+			}
+		}
+	}
+	w.faulted = true
+}
+
+func (w *world) toggleMount(dir string) {
+	from, to := dir, dir+awaySuffix
+	if _, err := os.Stat(to); err == nil {
+		from, to = to, from
+		must(os.RemoveAll(to)) // a node without any directory creates it
+	}
+	w.print("mv %s %s", from, to)
+	must(os.Rename(from, to))
+}
+
+func (w *world) remove(path string) {
+	w.print("rm -r %s", path)
+	must(os.RemoveAll(path))
+}
+
+// stopIfSafe stops a node if /safe-to-restart permits it. Whatever worked must go on, unless the response names it.
+func (w *world) stopIfSafe() {
+	w.check()
+	n := pick(w, w.site.running()...)
+	url := "http://" + w.site.addr(httpPort, n.id) + "/safe-to-restart" + pick(w, "", "", "?strict")
+	client := http.Client{Transport: &http.Transport{DialContext: w.site.host.Dial, DisableKeepAlives: true}}
+	resp, err := client.Get(url)
+	must(err)
+	body, err := io.ReadAll(resp.Body)
+	must(err)
+	resp.Body.Close()
+	w.print("curl %s", url)
+	w.note("  %d %q", resp.StatusCode, body)
+	require(resp.StatusCode == http.StatusOK && len(w.jobs) == 0)
+	before := w.seen
+	w.stopNodes(true, n)
+	w.checkWith(done, func(o *observation) error {
+		if !o.complete {
+			return expect(hasWord(string(body), "quorum") || len(w.site.running()) == 0, "it was safe to stop node %d, but there is no controller", n.id)
+		}
+		for _, t := range o.userTopics() {
+			old := before.topicByID(t.id)
+			for i, p := range t.partitions {
+				if old == nil || i >= len(old.partitions) || strings.Contains(string(body), p.String()) {
+					continue
+				}
+				if was := old.partitions[i]; was.readErr == nil && p.readErr != nil && !w.storeAway || was.writeErr == nil && p.writeErr != nil {
+					return fmt.Errorf("it was safe to stop node %d, but %v fails: %v, %v", n.id, p, p.readErr, p.writeErr)
+				}
+			}
+		}
+		return nil
+	})
+	w.settle()
+}
+
+// requireRedundancy ends the step unless all nodes work, and the quorum survives the loss of one.
+func (w *world) requireRedundancy() (voters []int32) {
+	w.interruptAll()
+	w.sleep(2 * time.Second) // for health to be current
+	w.check()
+	voters = w.voters()
+	require(len(voters) >= 3 && len(w.site.serving()) == len(w.members()) && len(w.jobs) == 0)
+	require(!slices.ContainsFunc(w.health.Problems, func(p health.Problem) bool { return p.Kind != "object-store-failing" }))
+	return voters
+}
+
+// destroy kills nodes, and releases the records of each partition that is in sync on no other node.
+func (w *world) destroy(nodes ...*node) {
+	now := &observation{topics: map[string]*topic{}}
+	require(w.site.observeTopics(now) == nil)
+	w.stopNodes(false, nodes...)
+	time.Sleep(10 * time.Millisecond) // for the acknowledgements in flight
+	w.collectAcks()
+	survives := func(id int32) bool { return !slices.Contains(nodes, w.site.nodes[id-1]) }
+	for id, a := range w.ledger {
+		t := now.topicByID(id)
+		a.release(func(e entry) bool {
+			if t == nil { // in the trash, where its replicas may have moved
+				return a.last == nil || int(e.partition) >= len(a.last.partitions) || len(a.last.partitions[e.partition].isr) <= len(nodes) ||
+					len(a.last.partitions[e.partition].isr) < len(a.last.partitions[e.partition].replicas)
+			}
+			return !slices.ContainsFunc(t.partitions[e.partition].isr, survives)
+		})
+	}
+}
+
+func (w *world) replaceDisk() {
+	w.requireRedundancy()
+	n := w.node()
+	w.destroy(n)
+	dir := pick(w, w.site.dataDirs(n.id)...)
+	w.remove(dir)
+	must(os.MkdirAll(dir, 0o755))
+	w.startNodes(n)
+}
+
+// loseQuorum destroys all voters but one, and follows the manual.
+func (w *world) loseQuorum() {
+	voters := w.requireRedundancy()
+	survivor := w.site.nodes[pick(w, voters...)-1]
+	lost := w.site.selectNodes(func(n *node) bool { return n != survivor && slices.Contains(voters, n.id) })
+	observers := w.site.selectNodes(func(n *node) bool { return n.member && !slices.Contains(voters, n.id) })
+	w.destroy(lost...)
+	w.stopNodes(false, w.site.running()...)
+	for _, n := range lost {
+		w.remove(w.site.nodeDir(n.id))
+	}
+	recoverQuorum := func(n *node, flags string) {
+		j := w.run(pawl(nil, "recover quorum --yes --data-dir %s%s", strings.Join(w.site.dataDirs(n.id), ","), flags))
+		if j.status != cli.ExitOK {
+			w.fail(adviceWorks, "the manual's recovery of the quorum fails: %s", j.output())
+		}
+	}
+	recoverQuorum(survivor, "")
+	w.startNodes(append(lost, survivor)...)
+	for _, n := range observers {
+		recoverQuorum(n, " --rejoin")
+		w.startNodes(n)
+	}
+}
+
+// coldCopy is a copy of all data directories.
+type coldCopy struct {
+	members []*node
+	ledger  ledger
+	seen    *observation
+}
+
+func (w *world) copyCold() {
+	w.requireRedundancy()
+	members := w.members()
+	w.stopNodes(false, members...)
+	time.Sleep(10 * time.Millisecond)
+	w.collectAcks()
+	w.cold = &coldCopy{members, w.ledger.clone(), w.seen}
+	w.replaceDir("cold", "nodes")
+	w.startNodes(members...)
+}
+
+// restoreCold rolls all nodes back under the newer object store, while the producers keep running.
+func (w *world) restoreCold() {
+	require(w.cold != nil)
+	w.interruptAll()
+	w.check()
+	w.stopNodes(false, w.site.running()...)
+	time.Sleep(10 * time.Millisecond)
+	w.collectAcks()
+	restored := w.cold.ledger.clone()
+	for id, a := range restored {
+		// The objects of records that were deleted since are gone, and so are those of a topic that is no longer tiered.
+		now := w.ledger[id]
+		if a.last == nil || a.last.tiered() {
+			a.release(func(e entry) bool {
+				return now == nil || !now.owed[e] || now.last == nil || !now.last.tiered() || len(w.jobs) > 0
+			})
+		}
+	}
+	w.ledger, w.seen, w.jobs = restored, w.cold.seen, nil
+	w.replaceDir("nodes", "cold")
+	for _, n := range w.site.nodes {
+		n.member = false
+	}
+	w.startNodes(w.cold.members...)
+}
+
+func (w *world) replaceDir(name, by string) {
+	w.remove(filepath.Join(w.dir, name))
+	w.print("cp -a $DIR/%s $DIR/%s", by, name)
+	must(os.CopyFS(filepath.Join(w.dir, name), os.DirFS(filepath.Join(w.dir, by))))
+}
