@@ -1,8 +1,10 @@
 package controller
 
 import (
+	"math"
 	"slices"
 
+	"github.com/pawlbroker/pawl/broker/internal/control/epochgap"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/storeclaim"
@@ -20,6 +22,7 @@ import (
 //     are those beyond the limits of one request.
 //   - A change adds objects only if the sender's store is the one that has the cluster's other objects.
 //   - After an unclean election, a change may lower the end offset; see metadata.RemoteLog.PrecedesUncleanElection.
+//   - If an object has a later leader epoch than the partition, the partition gets a new one above that.
 //   - A change of the claim is committed if it starts from the current lineage (package storeclaim).
 
 func init() { handle((*Controller).alterRemoteLog) }
@@ -46,11 +49,27 @@ func (c *Controller) alterRemoteLog(image metadata.Image, req *wire.AlterRemoteL
 			store = req.Store
 		}
 		next.Store = store
-		if err := d.add(&next); err != nil {
+		if err := d.add(append([]metadata.Record{&next}, epochAboveObjects(d.image, &next)...)...); err != nil {
 			break // the request has reached its limits
 		}
 	}
 	return Result{Records: d.records, Response: &wire.AlterRemoteLogResponse{}}
+}
+
+// epochAboveObjects returns the record, if one is needed, that keeps leader epochs from decreasing along a log. Objects
+// that are adopted after a cold restore may have later epochs than the metadata, and consumers would take that for a truncation.
+func epochAboveObjects(image metadata.Image, log *metadata.RemoteLog) []metadata.Record {
+	p, _ := image.Partition(log.Topic, log.Index)
+	next := *p
+	for _, o := range log.Objects {
+		if o.LastEpoch > p.LeaderEpoch && o.LastEpoch < math.MaxInt32-epochgap.Size {
+			next.LeaderEpoch, next.Epoch = max(next.LeaderEpoch, o.LastEpoch+1), p.Epoch+1
+		}
+	}
+	if next.Epoch == p.Epoch {
+		return nil
+	}
+	return []metadata.Record{&next}
 }
 
 // addsObjects reports whether next lists an object that current does not. current may be nil.

@@ -169,7 +169,21 @@ type outcome struct {
 }
 
 // runSequence runs a sequence in virtual time. log, unless it is nil, receives the transcript and the nodes' logs.
-func runSequence(t *testing.T, s sequence, log io.Writer, statistics statistics) (result outcome) {
+func runSequence(t *testing.T, s sequence, log io.Writer, statistics statistics) outcome {
+	return runWorld(t, s, log, statistics, func(w *world) {
+		w.begin()
+		for _, step := range s.steps {
+			w.take(step)
+		}
+		if w.check(); w.health.Healthy && len(w.seen.trash) > 0 && len(w.jobs) == 0 {
+			w.undeleteAll()
+			w.check()
+		}
+	})
+}
+
+// runWorld calls operate with the world of a sequence, whose nodes have yet to start.
+func runWorld(t *testing.T, s sequence, log io.Writer, statistics statistics, operate func(*world)) (result outcome) {
 	dir, err := os.MkdirTemp(memoryDir(), "pawl-operator-")
 	must(err)
 	defer os.RemoveAll(dir)
@@ -190,14 +204,7 @@ func runSequence(t *testing.T, s sequence, log io.Writer, statistics statistics)
 				result.violation = v
 			}
 		}()
-		w.begin()
-		for _, step := range s.steps {
-			w.take(step)
-		}
-		if w.check(); w.health.Healthy && len(w.seen.trash) > 0 && len(w.jobs) == 0 {
-			w.undeleteAll()
-			w.check()
-		}
+		operate(w)
 	})
 	return result
 }

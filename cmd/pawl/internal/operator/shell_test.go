@@ -36,9 +36,9 @@ type job struct {
 	done           chan struct{}
 	status         int // set before done is closed
 
-	before     *observation // the last one before its start
-	overlapped bool         // another command has started before its result was checked
-	reported   bool         // the transcript has its result
+	started    time.Time
+	overlapped bool // another command may have undone its result
+	reported   bool // the transcript has its result
 }
 
 func (j *job) output() string { return j.stderr.String() + j.stdout.String() }
@@ -71,7 +71,7 @@ func rootCommand() *cobra.Command { return commands.Root(cli.New(nil, nil, nil, 
 // spawn runs a command against a site in the background.
 func (w *world) spawn(s *site, c command) *job {
 	ctx, cancel := context.WithCancel(dialer.WithNetwork(context.Background(), s.dial))
-	j := &job{command: c, interrupt: cancel, done: make(chan struct{})}
+	j := &job{command: c, started: time.Now(), interrupt: cancel, done: make(chan struct{})}
 	env := map[string]string{"PAWL_BROKERS": strings.Join(s.addrs(clientPort), ","), "PAWL_REGISTRY": "http://" + s.addrs(registryPort)[0]}
 	go func() {
 		defer close(j.done)
@@ -99,11 +99,12 @@ func (w *world) query(s *site, format string, args ...any) *job {
 
 // start begins a command of the operator.
 func (w *world) start(c command) *job {
+	j := w.spawn(w.site, c)
 	for _, other := range w.jobs {
 		other.overlapped = true
+		// One that has run for longer only waits, or copies records.
+		j.overlapped = j.overlapped || !isClosed(other.done) && time.Since(other.started) < time.Second
 	}
-	j := w.spawn(w.site, c)
-	j.before = w.seen
 	w.jobs, w.history = append(w.jobs, j), append(w.history, c)
 	if c.request != nil {
 		w.note("Kafka's %s, like pawl %s", c.requestName, c.line)

@@ -1,0 +1,74 @@
+package operator
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// regression runs a shrunk sequence as code, so that it outlives changes to the generators. Its cluster has one data
+// directory for each node, and no static defaults.
+func regression(t *testing.T, operate func(*world)) {
+	result := runWorld(t, sequence{}, nil, nil, func(w *world) {
+		w.site.dirCount, w.secured, w.defaults = 1, false, nil
+		w.site.settings = w.site.settings[:2]
+		for _, n := range w.site.nodes {
+			n.settings = nil
+		}
+		w.begin()
+		operate(w)
+		w.heal()
+		w.roundTrip()
+	})
+	if result.property != "" {
+		t.Errorf("%s: %s\n\n%s", result.property, result.text, strings.Join(result.transcript, "\n"))
+	}
+}
+
+// must runs commands that have to succeed.
+func (w *world) must(lines ...string) {
+	for _, line := range lines {
+		if j := w.run(command{line: line}); j.status != 0 {
+			w.fail(done, "pawl %s fails", line)
+		}
+		w.check()
+	}
+}
+
+// pass lets time pass, while each partition gets a record every second.
+func (w *world) pass(d time.Duration) {
+	for range d / time.Second {
+		time.Sleep(time.Second)
+		w.check()
+	}
+}
+
+const tieredOrders = "topic create orders --replication 3 --config remote.storage.enable=true --config local.retention.ms=1000 --config segment.ms=1000"
+
+// leader returns the leader of partition 0 of a topic.
+func (w *world) leader(topic string) *node {
+	return w.site.nodes[w.seen.topics[topic].partitions[0].Leader-1]
+}
+
+func TestRestartedFollowerCatchesUpInItsFirstInstant(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must(tieredOrders)
+		w.stopNodes(true, w.leader("orders"))
+		w.pass(5 * time.Second)
+	})
+}
+
+func TestColdRestoreAdoptsObjectsOfLaterEpochs(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must(tieredOrders)
+		w.copyCold()
+		for range 4 {
+			w.check()
+			n := w.leader("orders")
+			w.stopNodes(true, n)
+			w.startNodes(n)
+		}
+		w.pass(4 * time.Second)
+		w.restoreCold()
+	})
+}
