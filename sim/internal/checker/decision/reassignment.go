@@ -43,7 +43,12 @@ func (c change) isRequestedTarget() bool {
 	if move, ok := c.before.PlannedMove(c.old.Topic, c.old.Index); ok && slices.Equal(move.Replicas, want) {
 		return true
 	}
-	return c.old.Reassigning() && slices.Equal(original(c.old), want) || c.requests.assigned(c.topic.Name, want)
+	// pawl's own cancellation puts the leader first.
+	leaderFirst := original(c.old)
+	if i := slices.Index(leaderFirst, c.old.Leader); i > 0 {
+		leaderFirst = slices.Concat(leaderFirst[i:i+1], leaderFirst[:i], leaderFirst[i+1:])
+	}
+	return c.old.Reassigning() && (slices.Equal(original(c.old), want) || slices.Equal(leaderFirst, want)) || c.requests.assigned(c.topic.Name, want)
 }
 
 // checkPlannedMoves checks the moves that the entry plans, starts or completes. A planned move is a reassignment that
