@@ -24,14 +24,20 @@ func TestCheckRestored(t *testing.T) {
 	}
 
 	wrongTime, movedGap := restoredBatch(0, record.Options{}), record.Gap(0, 5, 0)
-	wrongTime.SetMaxTimestamp(6)
+	want := slices.Clone(wrongTime)
+	for _, inexact := range []record.Timestamp{record.NoTimestamp, want.MaxTimestamp() + 1} {
+		wrongTime.SetMaxTimestamp(inexact)
+		if e := checkRestored(wrongTime, 1<<20); e.Err != nil || !slices.Equal(e.Batch, want) {
+			t.Errorf("max timestamp %d: got %x, %v", inexact, e.Batch, e.Err)
+		}
+	}
 	movedGap.Assign(1, 0)
 	var tooMany []byte
 	for i := range record.Offset(backupwire.MaxRestoreBatches + 1) {
 		tooMany = append(tooMany, record.Gap(i, i+1, 0)...)
 	}
 	for name, records := range map[string][]byte{
-		"empty": nil, "truncated": valid[:len(valid)-1], "too many": tooMany, "wrong timestamp": wrongTime, "moved gap": movedGap,
+		"empty": nil, "truncated": valid[:len(valid)-1], "too many": tooMany, "moved gap": movedGap,
 		"hole":     slices.Concat(record.Gap(0, 5, 0), record.Gap(6, 7, 0)),
 		"producer": restoredBatch(0, record.Options{Producer: &record.Producer{ID: 1}}),
 		"too wide": slices.Concat(record.Gap(0, backupwire.MaxRestoreOffsets, 0), restoredBatch(backupwire.MaxRestoreOffsets, record.Options{})),

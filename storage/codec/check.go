@@ -82,6 +82,8 @@ func withUntrustedPayload(decode decompressFunc, b record.Batch, maxBytes int, u
 // CheckRestored validates a batch from a backup, which record.Cut has accepted. Unlike a produced batch, it may lack
 // records that compaction has removed, and have a log append time or a delete horizon. It may also be a gap: a batch
 // that covers a range of offsets and has no records. It must have no producer.
+//
+// Like Check, it corrects the header's max timestamp in place, since the source of a cluster link may have stored any.
 func CheckRestored(b record.Batch, maxBytes int) error {
 	switch {
 	case b.Control() || b.Transactional() || b.ProducerID() != record.NoProducer:
@@ -104,7 +106,7 @@ func CheckRestored(b record.Batch, maxBytes int) error {
 		})
 	})
 	if err == nil && !b.LogAppendTime() && b.MaxTimestamp() != maxTimestamp {
-		return fmt.Errorf("%w: max timestamp %d, the records have %d", record.ErrInvalid, b.MaxTimestamp(), maxTimestamp)
+		b.SetMaxTimestamp(maxTimestamp)
 	}
 	return err
 }
