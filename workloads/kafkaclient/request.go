@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/workloads"
 )
@@ -134,7 +135,7 @@ func (q *requester) read(ctx context.Context, op workloads.Read) (workloads.Resu
 	}
 	req.MaxBytes = op.MaxBytes
 	req.Topics = append(req.Topics, topic)
-	resp, err := q.client.Broker(int(route.leader)).Request(ctx, req)
+	resp, err := q.client.Broker(int(route.leader)).Request(ctx, franz.VersionedFetch(req))
 	if err != nil {
 		return workloads.Result{}, fmt.Errorf("fetch %s: %w", op.Partition, err)
 	}

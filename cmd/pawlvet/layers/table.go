@@ -151,7 +151,7 @@ var importTable = map[string]string{
 	"workloads/offsets":         "linearizability/history workloads",
 	"workloads/transactions":    "linearizability/history workloads",
 	"workloads/interop":         "",
-	"workloads/kafkaclient":     "linearizability/history workloads",
+	"workloads/kafkaclient":     "internal/kclient/franz linearizability/history workloads",
 	"workloads/load":            "",
 	"workloads/load/contest":    "internal/ports workloads/load",
 	"workloads/load/nullbroker": "",

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -44,6 +45,9 @@ func (t Transport) Request(node int32, req kmsg.Request) (kmsg.Response, error) 
 	if node != kclient.AnyNode {
 		to = t.Client.Broker(int(node))
 	}
+	if fetch, ok := req.(*kmsg.FetchRequest); ok {
+		req = VersionedFetch(fetch)
+	}
 	resp, err := to.Request(ctx, req)
 	if IsUnsupported(err) {
 		err = fmt.Errorf("%v: %w", err, kerr.UnsupportedVersion)
@@ -52,6 +56,19 @@ func (t Transport) Request(node int32, req kmsg.Request) (kmsg.Response, error) 
 	}
 	return resp, err
 }
+
+// VersionedFetch limits a request to the versions with topic names if it lacks a topic id. Kafka with an
+// inter.broker.protocol.version below 2.8 offers the later versions, but has no ids.
+func VersionedFetch(req *kmsg.FetchRequest) kmsg.Request {
+	if slices.ContainsFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool { return t.TopicID == [16]byte{} }) {
+		return fetchByName{req}
+	}
+	return req
+}
+
+type fetchByName struct{ *kmsg.FetchRequest }
+
+func (fetchByName) MaxVersion() int16 { return 12 }
 
 // IsUnsupported reports whether err says that a broker lacks an API, or the version of it that is needed.
 // franz-go does not export its errors for these cases, so their text is matched.

@@ -34,6 +34,9 @@ func TestOldAndNewProtocolVersions(t *testing.T) {
 			route := c.Routes(kclient.TopicPartition{Topic: "t"})[0]
 			data, err := c.Fetch(route, 0, kclient.FetchOptions{MaxBytes: 1})
 			must(err)
+			if _, err := c.Fetch(kclient.Route{TopicPartition: route.TopicPartition, Leader: route.Leader}, 0, kclient.FetchOptions{MaxBytes: 1}); err != nil {
+				t.Errorf("without a topic id: %v", err)
+			}
 			offsets := []kclient.GroupOffset{{TopicPartition: route.TopicPartition, TopicID: route.TopicID, Offset: 1}}
 			must(c.Commit(kclient.AnyNode, kclient.Committer{Group: "g", Generation: -1}, offsets))
 			g, err := c.FindGroup("g")
