@@ -12,7 +12,9 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
+	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -414,4 +416,63 @@ func TestFormerLeaderOfAMirrorWithGapsKeepsItsLog(t *testing.T) {
 	}
 	leader.start()
 	w.until("the former leader truncates", func() bool { return truncated })
+}
+
+// fetchFrom sends a Fetch of the mirror "m" without a session, and returns a function that waits for the response.
+func (h linkHost) fetchFrom(offset int64, version int16, edit func(*kmsg.FetchRequest)) func() wire.FetchPartition {
+	req := h.fetchRequest(0, -1, "m")
+	req.Version, req.MinBytes, req.MaxWaitMillis = version, 1, 500
+	req.Topics[0].Topic, req.Topics[0].Partitions[0].FetchOffset = "m", offset
+	if edit != nil {
+		edit(req)
+	}
+	wait := h.send(h.decode("ANONYMOUS", req))
+	return func() wire.FetchPartition { return wait().(*wire.FetchResponse).Topics[0].Partitions[0] }
+}
+
+func (h linkHost) copyGap(from, to record.Offset) {
+	req := h.produceRequest(record.Gap(from, to, 0), "m")
+	h.position("m").Set(&req.Topics[0].Partitions[0].UnknownTags)
+	h.byLink(req)
+}
+
+func TestOldConsumersWaitAtAFinalGap(t *testing.T) {
+	h := newLinkHost(t)
+	h.byLink(h.copyRequest(0, "m"))
+	h.copyGap(10, 11)
+	for _, test := range []struct {
+		version int16
+		bytes   int64
+		waits   bool
+	}{{4, 0, true}, {11, record.HeaderSize, true}, {12, record.HeaderSize, false}} {
+		began := h.now
+		p := h.fetchFrom(10, test.version, nil)()
+		if waited := h.now.Sub(began) >= 500*time.Millisecond; p.ErrorCode != 0 || p.Records.Len != test.bytes || waited != test.waits {
+			t.Errorf("%+v: got %d bytes and the code %d after %v", test, p.Records.Len, p.ErrorCode, h.now.Sub(began))
+		}
+	}
+	began, response := h.now, h.fetchFrom(10, 4, nil)
+	h.advance(100 * time.Millisecond)
+	h.byLink(h.copyRequest(11, "m"))
+	if p := response(); p.Records.Len <= record.HeaderSize || h.now.Sub(began) >= 500*time.Millisecond {
+		t.Errorf("got %d bytes of a new record after %v", p.Records.Len, h.now.Sub(began))
+	}
+}
+
+func TestBackupTellsGapsFromCompaction(t *testing.T) {
+	h := newLinkHost(t)
+	compaction := func() storage.Compaction {
+		return h.fetchFrom(0, 17, func(req *kmsg.FetchRequest) { backupwire.WantCompaction.Set(&req.UnknownTags) })().Compaction
+	}
+	h.byLink(h.copyRequest(0, "m"))
+	h.byLink(h.copyRequest(10, "m"))
+	if c := compaction(); c.Reach != 1 {
+		t.Errorf("after gaps: %+v", c)
+	}
+	h.byLink(setConfigs(kmsg.ConfigResourceTypeTopic, "m", "cleanup.policy=compact", "max.compaction.lag.ms=1"))
+	h.until(func() bool { return compaction().Clean > 0 })
+	h.byLink(h.copyRequest(20, "m"))
+	if c := compaction(); c.Reach != 20 {
+		t.Errorf("after a pass: %+v", c)
+	}
 }

@@ -17,6 +17,7 @@ package partition
 //     NOT_LEADER_OR_FOLLOWER or, from version 11, OFFSET_NOT_AVAILABLE.
 //   - An in-sync follower serves consumers that name their rack (KIP-392). Its high
 //     watermark may be stale by up to about replica.lag.time.max.ms.
+//   - Before version 12, a fetch that finds only a final gap batch waits; see fetch_final_gap.go.
 //   - The last fetched epoch is checked for divergence (KIP-595).
 //   - Records outside the in-memory tail are located and verified by a job.
 //     Corruption is KAFKA_STORAGE_ERROR.
@@ -41,6 +42,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // fetchHandler holds the fetch sessions and the pending Fetch requests.
@@ -110,6 +112,8 @@ type fetchParams struct {
 	readCommitted bool
 	forBackup     bool  // the consumer gets the compaction state too, and the aborted transactions of objects
 	minBytes      int64 // over all partitions
+	// finalGaps has the entries that are known to have no records below the given limit; see fetch_final_gap.go.
+	finalGaps map[*session.Entry]record.Offset
 }
 
 func (params *fetchParams) isConsumer() bool { return params.peer == wire.NoPeer && !params.internal }
@@ -223,6 +227,9 @@ func (h *fetchHandler) tryComplete(f *pendingFetch, at Moment, out *Out) {
 		return
 	}
 	timedOut := at.Now >= f.deadline
+	if timedOut {
+		f.finalGaps = nil
+	}
 	availableBytes, readJobs, respondNow, blocked := h.collect(f, timedOut, at, out)
 	hasResponse := respondNow || readJobs > 0 || availableBytes >= f.minBytes
 	if !hasResponse && !timedOut && f.session.Size() > 0 {
@@ -347,7 +354,7 @@ func (h *fetchHandler) readDone(res job.Result, at Moment, out *Out) {
 		part.region, part.aborted = res.Region, res.Aborted
 	}
 	f.pendingJobs--
-	if f.pendingJobs == 0 {
+	if f.pendingJobs == 0 && !h.holdFinalGaps(f, at, out) {
 		h.failRevoked(f) // the ACLs may have changed during the reads
 		h.respond(f, at, out)
 	}

@@ -145,7 +145,7 @@ func (pr *reader) read(e *session.Entry, params *fetchParams, maxBytes int64, at
 	if params.readCommitted {
 		res.limit = res.lastStable
 	}
-	if res.blockedErr != nil || res.more != nil || e.Offset >= res.limit {
+	if res.blockedErr != nil || res.more != nil || e.Offset >= res.limit || params.finalGaps[e] == res.limit {
 		return res
 	}
 	if params.peer != wire.NoPeer {
@@ -158,6 +158,9 @@ func (pr *reader) read(e *session.Entry, params *fetchParams, maxBytes int64, at
 	// A follower or a backup needs to know how far the log that it copies has been compacted.
 	if !params.isConsumer() || params.forBackup {
 		res.compaction = p.View.Compaction()
+	}
+	if params.forBackup {
+		res.compaction.Reach = reachWithoutGaps(p)
 	}
 	limitBytes := min(int64(e.MaxBytes), maxBytes)
 	if e.Offset < p.Replica.LogStart() {

@@ -44,11 +44,24 @@ func (h *produceHandler) appendRestored(p *local.Partition, slot produceSlot, ba
 	var source storage.Compaction
 	if slices.ContainsFunc(batches, lacksRecords) {
 		source.Reach = batches[len(batches)-1].NextOffset()
+		if rare, epoch := p.EnsureRare(), p.Replica.Epoch(); rare.GapsIn == nil || *rare.GapsIn != epoch {
+			rare.GapsIn, rare.ReachWithoutGaps = &epoch, max(expectedCompaction(p).Reach, h.table.cleaner.PassLimit(p))
+		}
 	}
 	w := appendWaiter{slot: slot}
 	write := h.table.writer.assign(p, batches, source, w, at)
 	h.table.writer.submit(p, write, w, out)
 	return nil
+}
+
+// reachWithoutGaps returns the log's Compaction.Reach, less what this leader's appends of gaps have added. A backup needs
+// that, since those replace no earlier record. It is positive if Reach is, by which a link knows that its source is pawl.
+func reachWithoutGaps(p *local.Partition) record.Offset {
+	reach, rare := p.View.Compaction().Reach, p.Rare
+	if rare == nil || rare.GapsIn == nil || *rare.GapsIn != p.Replica.Epoch() || rare.Repairing {
+		return reach
+	}
+	return min(reach, max(rare.ReachWithoutGaps, 1))
 }
 
 // skipsMarker reports whether a transaction marker is acknowledged without being appended. A producer that was

@@ -322,6 +322,9 @@ func (c *Cleaner) startPass(p *local.Partition, limit record.Offset, at local.Mo
 		// Old records would never expire if they kept being merged with new ones.
 		plan.MergeMillis = min(cfg.SegmentMillis, cfg.RetentionMillis)
 	}
+	if p.Rare != nil {
+		p.Rare.ReachWithoutGaps = max(p.Rare.ReachWithoutGaps, limit)
+	}
 	c.pass = &pass{partition: p, config: cfg, limit: limit, freeBytes: c.SpaceOf(p).Free()}
 	c.holdsResources = true
 	c.dir = p.Dir

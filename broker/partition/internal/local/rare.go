@@ -38,6 +38,11 @@ type RareState struct {
 	Repairing   bool // set by package repair
 	FalseAlarms int  // read failures in a row for which no corruption was found
 
+	// GapsIn is the last epoch in which the replica has appended gaps as a leader, or nil. While that epoch lasts,
+	// compaction has looked no further than ReachWithoutGaps.
+	GapsIn           *record.LeaderEpoch
+	ReachWithoutGaps record.Offset
+
 	// After compaction ran out of space, it waits for this time or this much free space.
 	CompactAfter     clock.Instant
 	CompactFreeBytes int64

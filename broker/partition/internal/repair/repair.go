@@ -105,6 +105,7 @@ func (r *Repairer) Forget(p *local.Partition) {
 	if p.IsRepairing() {
 		delete(r.logs, p)
 		p.Rare.Repairing = false
+		p.Rare.GapsIn = nil // the log may have inherited another replica's compaction
 	}
 }
 

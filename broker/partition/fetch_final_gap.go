@@ -1,0 +1,49 @@
+package partition
+
+// A consumer that has read the last record of a log that ends in a gap is sent that empty batch, and advances to the log
+// end. Some clients do not:
+//
+//   - kafkajs and kafka-go ask for the same offset again at once. So an old fetch that has found only such gaps waits for
+//     records, and gets the gaps when its time is up.
+//   - kafka-python 2.0 fails. So its version of the request never gets one.
+
+import (
+	"github.com/pawlbroker/pawl/broker/session"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	finalGapVersion       = 5  // first version that is sent a final gap
+	promptFinalGapVersion = 12 // first version whose clients all advance past one
+)
+
+// holdFinalGaps examines the results of a fetch's read jobs, and reports whether it has made the fetch wait again.
+func (h *fetchHandler) holdFinalGaps(f *pendingFetch, at Moment, out *Out) bool {
+	// An incremental fetch would lose track of the entry. The clients above use no sessions.
+	if !f.isConsumer() || f.forBackup || f.version >= promptFinalGapVersion || !f.session.Full() {
+		return false
+	}
+	foundGap, hasResponse := false, at.Now >= f.deadline
+	for i := range f.partitions {
+		part := &f.partitions[i]
+		// A job's region begins with an empty batch only if its view has no more records below the limit.
+		if !part.needsReadJob || part.region.Len != record.HeaderSize || part.remote != nil && part.remote.View.End() < part.limit {
+			hasResponse = hasResponse || part.region.Len > 0 || part.respondNow
+			continue
+		}
+		if f.finalGaps == nil {
+			f.finalGaps = map[*session.Entry]record.Offset{}
+		}
+		f.finalGaps[part.entry], foundGap = part.limit, true
+		if f.version < finalGapVersion {
+			part.region.Len = 0
+		}
+	}
+	if !foundGap || hasResponse {
+		return false
+	}
+	h.untrack(f)
+	f.state = fetchWaiting
+	h.tryComplete(f, at, out)
+	return true
+}
