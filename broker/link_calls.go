@@ -15,7 +15,7 @@ const (
 	// maxLinkCalls applies to each operation, so that requests for the status cannot displace a promotion.
 	maxLinkCalls         = 16
 	maxLinkArgumentBytes = 1 << 20
-	// linkCallLifetime frees the place of a call whose result was lost.
+	// linkCallLifetime frees the place of a call that its client no longer polls.
 	linkCallLifetime = 5 * time.Minute
 )
 
@@ -35,7 +35,7 @@ func (n *Node) handleLinkCall(r *Request, call linkwire.Call) {
 	case n.Image().FeatureLevel() < metadata.LevelLinks:
 		n.shared.Fail(r.ref(), wire.ErrUnsupportedVersion)
 	case call.Step != linkwire.Start:
-		n.reply(r.Caller, n.linkCalls.advance(call).Response(r.Body))
+		n.reply(r.Caller, n.linkCalls.advance(call, n.env.Clock.Now()).Response(r.Body))
 	case len(call.Body) > maxLinkArgumentBytes:
 		n.shared.Fail(r.ref(), fmt.Errorf("%w: the arguments exceed %d bytes", metadata.ErrInvalidRequest, maxLinkArgumentBytes))
 	default:
@@ -66,13 +66,14 @@ func (lc *linkCalls) start(op linkwire.Op, epoch metadata.BrokerEpoch, now clock
 }
 
 // advance stores the engine's result, or responds to a poll.
-func (lc *linkCalls) advance(call linkwire.Call) linkwire.Call {
+func (lc *linkCalls) advance(call linkwire.Call, now clock.Instant) linkwire.Call {
 	calls := lc.byOp[call.Op]
 	i := slices.IndexFunc(calls, func(c linkCall) bool { return c.reply.Ticket == call.Ticket })
 	if i < 0 {
 		return linkwire.Call{Op: call.Op, Step: linkwire.Unknown}
 	}
 	reply := calls[i].reply
+	calls[i].expires = now.Add(linkCallLifetime)
 	if call.Step == linkwire.Finish {
 		calls[i].reply.Step, calls[i].reply.Body = linkwire.Done, call.Body
 	} else if reply.Step == linkwire.Done {

@@ -115,16 +115,22 @@ func (h *linkHost) dial(bootstrap []string, secret []byte) (link.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.Timeout = 0 // a request lasts as long as its bytes move; see progressConn
 	return c, nil
 }
 
 func (h *linkHost) dialSource(ctx context.Context, addr string, tlsConfig *tls.Config) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, linkDialTimeout)
+	dialCtx, cancel := context.WithTimeout(ctx, linkDialTimeout)
 	defer cancel()
-	conn, err := h.broker.machine.dial(ctx, addr)
-	if err != nil || tlsConfig == nil {
-		return conn, err
+	conn, err := h.broker.machine.dial(dialCtx, addr)
+	if err != nil {
+		return nil, err
 	}
+	if conn = newProgressConn(conn); tlsConfig == nil {
+		return conn, nil
+	}
+	_ = conn.SetDeadline(time.Now().Add(linkDialTimeout)) // the handshake finds a closed connection
+	defer conn.SetDeadline(time.Time{})
 	host, _, _ := net.SplitHostPort(addr) // the dial has checked it
 	secured := tls.Client(conn, security.ForHost(tlsConfig, host))
 	if err := secured.HandshakeContext(ctx); err != nil {

@@ -136,8 +136,7 @@ func (c *copier) advanceStart(start record.Offset) {
 	}
 }
 
-// request fetches from an offset, and repeats the request while it is throttled or lacks the expected records. So a
-// result without an error or divergence has records if the offset is below the target.
+// request fetches from an offset. A result without an error or divergence has records if the offset is below the target.
 func (c *copier) request(offset record.Offset, maxBytes int64, lastEpoch record.LeaderEpoch) (*logcopy.Fetched, error) {
 	// With the target's leader epoch, all responses come from the log that the target describes.
 	position := logcopy.Position{Route: c.target.Route, Offset: offset, LeaderEpoch: c.target.end.epoch, LastEpoch: lastEpoch}
@@ -146,33 +145,7 @@ func (c *copier) request(offset record.Offset, maxBytes int64, lastEpoch record.
 	if offset < c.target.end.offset {
 		options.MinBytes = 1
 	}
-	began := c.env.Now()
-	for {
-		fetched, throttle, err := logcopy.Fetch(c.client.Client, options, position)
-		wait := kclient.MinBackoff
-		switch {
-		case err != nil:
-			return nil, err
-		case fetched[0] == nil && throttle > 0:
-			wait = throttle
-			began = c.env.Now().Add(wait) // throttling restarts the timeout below
-		case fetched[0] == nil:
-			return nil, kclient.ErrIncomplete
-		default:
-			result := fetched[0]
-			lacksRecords := len(result.RecordBatches) == 0 && options.MinBytes != 0
-			if !lacksRecords || result.ErrorCode != 0 || result.DivergingEpoch.Epoch >= 0 {
-				return result, nil
-			}
-			// The leader responds without records while it waits for tiered storage.
-			if c.env.Now().Sub(began) >= c.env.RetryFor/4 {
-				return nil, transient("the leader returns no records at offset %d", offset)
-			}
-		}
-		if err := c.env.Sleep(wait); err != nil {
-			return nil, err
-		}
-	}
+	return c.reader.Read(c.client.Client, options, position, c.env.RetryFor/4)
 }
 
 // checkLastBatch discards the copy unless the log still has the copy's last batch. Leader epochs miss a divergence if
@@ -250,7 +223,7 @@ func (c *copier) trackCompaction(p *logcopy.Fetched) error {
 		assert.Reached("backup: copy begins again after purged tombstones")
 		return c.discard(errMissedTombstones)
 	case c.target.atCut && source.Reach > max(c.target.stable, from):
-		if source.Clean == 0 && !c.mayCompact() { // a cluster link's gap batches raise Reach too
+		if source.Clean == 0 && !c.mayCompact() { // some of a cluster link's gap batches raise Reach too
 			break
 		}
 		// Compaction has looked beyond the cut, and may have removed a value in favor of one that the backup lacks.
@@ -291,6 +264,11 @@ func (c *copier) addFetched(p *logcopy.Fetched) error {
 		}
 		if err != nil {
 			return transient("batch after offset %d: %w", c.copy.End, err)
+		}
+		if c.target.atCut && batch.BaseOffset() >= c.target.end.offset {
+			// The leader has skipped gaps up to the cut. A log that has the batch's epoch has those too.
+			c.copy.End, c.copy.LastEpoch, c.copy.LastCRC = c.target.end.offset, batch.LeaderEpoch(), 0
+			break
 		}
 		if err := c.addWithOutcome(batch, aborted); err != nil {
 			return err

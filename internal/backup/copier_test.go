@@ -41,3 +41,17 @@ func TestCompactionBeyondTheCutIsRejected(t *testing.T) {
 		}
 	}
 }
+
+// The leader skips a mirror's gaps, so a response may begin beyond the cut.
+func TestGapsBeforeTheCutCompleteTheCopy(t *testing.T) {
+	chunk, data := chunkOf("...")
+	env := &Env{Runtime: kclient.Immediate{}, Progress: func(Progress) {}}
+	c := copier{
+		creation: newCreation(env, DefaultCreateOptions()),
+		target:   copyTarget{end: listedOffset{offset: chunk.Base - 1}, atCut: true, stable: chunk.Base - 1},
+		copy:     Partition{End: chunk.Base - 3},
+	}
+	if err := c.addFetched(&kmsg.FetchResponseTopicPartition{HighWatermark: 20, RecordBatches: data}); err != nil || c.copy.End != chunk.Base-1 || len(c.buffer) > 0 {
+		t.Errorf("copied %d bytes up to %d with the error %v", len(c.buffer), c.copy.End, err)
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/logcopy"
 	"github.com/pawlbroker/pawl/internal/objstore"
 )
 
@@ -80,6 +81,7 @@ type creation struct {
 	client     *client
 	repository repository
 	meter      meter
+	reader     logcopy.Reader // without a rate, which meter enforces
 
 	id, clusterID string
 	// earlier lists the backups that were complete when the copies were adopted, and attempts the unfinished ones.

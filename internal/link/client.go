@@ -57,8 +57,8 @@ func Barrier(c *kclient.Client, node int32) error {
 	return kclient.BrokerError(resp.ErrorCode, resp.ErrorMessage)
 }
 
-// maxCallTime is how long a client waits for the result of an operation.
-const maxCallTime = 2 * time.Minute
+// How long a client waits for the result of an operation. All but OpStatus read records, perhaps over a slow line.
+const maxStatusTime, maxReadingTime = 2 * time.Minute, time.Hour
 
 // Call makes one attempt to run an operation in the engine of a broker, which must not be kclient.AnyNode. args and
 // result travel as JSON. The operation's error keeps its text, its Kafka error code and whether it is retriable.
@@ -66,6 +66,10 @@ func Call(c *kclient.Client, node int32, op linkwire.Op, args any, secret []byte
 	body, err := json.Marshal(args)
 	if err != nil {
 		return err
+	}
+	maxCallTime := maxReadingTime
+	if op == linkwire.OpStatus {
+		maxCallTime = maxStatusTime
 	}
 	call, began := linkwire.Call{Op: op, Step: linkwire.Start, Body: body, Secret: secret}, c.Runtime.Now()
 	for pause := 2 * time.Millisecond; c.Runtime.Now().Sub(began) < maxCallTime; pause = min(2*pause, 100*time.Millisecond) {

@@ -33,19 +33,43 @@ const tailOffsets = 8
 // checkpoints and the log start offsets.
 func (s *session) checkHistory(pairs []*pair) {
 	s.loadStarts(pairs)
-	begun := where(pairs, func(p *pair) bool { return p.checkpoint.Epoch != record.NoEpoch })
-	lastEpoch := func(p *pair) record.LeaderEpoch { return p.checkpoint.Epoch }
-	s.onSource().epochEnds(begun, lastEpoch, func(p *pair, epoch record.LeaderEpoch, end record.Offset) {
-		if epoch < lastEpoch(p) || end < p.copiedEnd() {
-			p.fail(&divergence{min(end, p.end), fmt.Sprintf("it has lost records of leader epoch %d, as in an unclean election", lastEpoch(p))})
-		}
-	})
+	s.checkEpochs(pairs)
 	// Epochs miss a source that was restored from a backup, and an append that a new checkpoint has overtaken.
 	tails := map[*pair]*comparison{}
 	for _, p := range pairs {
 		tails[p] = &comparison{Next: p.end - tailOffsets, To: p.end}
 	}
 	s.compare(pairs, tails, clock.Never)
+}
+
+// checkEpochs fails each pair whose source has lost records of the last leader epoch that was copied.
+func (s *session) checkEpochs(pairs []*pair) {
+	begun := where(pairs, func(p *pair) bool { return p.checkpoint.Epoch != record.NoEpoch })
+	lastEpoch := func(p *pair) record.LeaderEpoch { return p.checkpoint.Epoch }
+	s.onSource().epochEnds(begun, lastEpoch, func(p *pair, epoch record.LeaderEpoch, end record.Offset) {
+		if end < p.copiedEnd() || epoch < lastEpoch(p) && !s.endsInHole(p) {
+			p.fail(&divergence{min(end, p.end), fmt.Sprintf("it has lost records of leader epoch %d, as in an unclean election", lastEpoch(p))})
+		}
+	})
+}
+
+// endsInHole reports whether Kafka's compaction has removed the batch at the mirror's last offset. It may then have removed
+// that whole leader epoch, which a new replica never learns. Pawl keeps the epoch in a gap batch.
+func (s *session) endsInHole(p *pair) bool {
+	last := p.copiedEnd() - 1
+	if last < p.sourceStart {
+		return false
+	}
+	const oneBatch = 1
+	options := s.env.Tuning.fetchOptions(oneBatch)
+	options.MinBytes = 1
+	fetched, err := s.reader().Read(s.source, options, p.source.at(last), s.env.Tuning.FetchWait)
+	if s.onSource().fail(p, err) || s.onSource().fail(p, fetchError(fetched)) {
+		return false
+	}
+	b, _, err := record.Cut(fetched.RecordBatches)
+	state, _ := logcopy.CompactionOf(fetched)
+	return !s.onSource().fail(p, err) && state.Reach == 0 && b.BaseOffset() > last && b.LeaderEpoch() > p.checkpoint.Epoch
 }
 
 // loadStarts reads what limits the range in which both logs have records.
@@ -66,6 +90,8 @@ type comparison struct {
 	Compacted int64
 	// Unmatched has those of them that no later record has replaced so far, by the hash of the key.
 	Unmatched map[uint64]unmatched `json:",omitempty"`
+
+	maxBytes int32 // limits the next read, unless it is 0
 }
 
 type unmatched struct {
@@ -105,10 +131,20 @@ func (s *session) compare(pairs []*pair, comparisons map[*pair]*comparison, dead
 
 // compareNext compares one fetch from each side, and reports whether any pair has advanced or failed.
 func (s *session) compareNext(pairs []*pair, comparisons map[*pair]*comparison) (progress bool) {
-	originals, copies := s.readNext(s.onSource(), pairs, comparisons), s.readNext(s.onMirror(), pairs, comparisons)
+	// The source may be far away, so it is asked only for what the mirror has returned. Its batches have the same sizes,
+	// except that a marker is larger than a gap.
+	copies := s.readNext(s.onMirror(), pairs, comparisons)
+	returned := where(pairs, func(p *pair) bool { return copies[p] != nil && len(copies[p].RecordBatches) > 0 })
+	for _, p := range returned {
+		if c := comparisons[p]; c.To-c.Next <= tailOffsets {
+			c.maxBytes = int32(len(copies[p].RecordBatches) + tailOffsets*record.HeaderSize)
+		}
+	}
+	originals := s.readNext(s.onSource(), returned, comparisons)
 	for _, p := range pairs {
 		c := comparisons[p]
 		from := c.Next
+		c.maxBytes = 0
 		if p.err == nil && originals[p] != nil && copies[p] != nil {
 			state, _ := logcopy.CompactionOf(copies[p])
 			p.fail(c.advance(newRecordReader(originals[p]), newRecordReader(copies[p]), state.Clean > from || s.config(p).Compact))
@@ -123,9 +159,11 @@ func (s *session) readNext(from side, pairs []*pair, comparisons map[*pair]*comp
 	from.eachLeader(pairs, func(_ int32, pairs []*pair) {
 		var positions []logcopy.Position
 		for _, p := range pairs {
-			positions = append(positions, from.endpoint(p).at(comparisons[p].Next))
+			at := from.endpoint(p).at(comparisons[p].Next)
+			at.MaxBytes = comparisons[p].maxBytes
+			positions = append(positions, at)
 		}
-		fetched, throttle, err := logcopy.Fetch(from.client, s.env.Tuning.fetchOptions(s.env.Tuning.FetchBytes), positions...)
+		fetched, throttle, err := from.fetch(from.client, s.env.Tuning.fetchOptions(s.env.Tuning.FetchBytes), positions...)
 		err = cmp.Or(err, s.env.Sleep(throttle))
 		for i, p := range pairs {
 			if !from.fail(p, err) && fetched[i] != nil && !from.fail(p, fetchError(fetched[i])) {

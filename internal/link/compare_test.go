@@ -1,6 +1,7 @@
 package link
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/logcopy"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -40,7 +42,7 @@ func (l fixedLog) Request(_ int32, req kmsg.Request) (kmsg.Response, error) {
 
 func fixedPair(source, mirror fixedLog, policy string) (*session, *pair) {
 	env := New(Env{Runtime: kclient.Immediate{}, Image: func() metadata.Image { return metadata.Image{} }}).env
-	s := &session{env: env, source: &kclient.Client{Runtime: env, Transport: source}, dest: &kclient.Client{Runtime: env, Transport: mirror}}
+	s := &session{env: env, link: &metadata.Link{}, source: &kclient.Client{Runtime: env, Transport: source}, dest: &kclient.Client{Runtime: env, Transport: mirror}}
 	topic := &metadata.Topic{Configs: []metadata.Config{{Name: "cleanup.policy", Value: policy}}, Mirror: &metadata.Mirror{State: metadata.MirrorActive}}
 	return s, &pair{topic: topic, end: record.Offset(parseLog(string(mirror)).HighWatermark)}
 }
@@ -86,6 +88,42 @@ func TestCopyResumesOnlyAfterEqualLastRecords(t *testing.T) {
 		s, p := fixedPair(source, "0:a=1 1:", "delete")
 		if s.checkHistory([]*pair{p}); !strings.Contains(fmt.Sprint(p.err), want) {
 			t.Errorf("%s: got %v, want %q", source, p.err, want)
+		}
+	}
+}
+
+// laterEpoch is a source that lacks leader epoch 1. Its batches have the given epoch, and epoch 0 ends at offset 2.
+type laterEpoch struct {
+	fixedLog
+	epoch record.LeaderEpoch
+	pawl  bool
+}
+
+func (l laterEpoch) Request(node int32, req kmsg.Request) (kmsg.Response, error) {
+	resp, err := l.fixedLog.Request(node, req)
+	switch resp := resp.(type) {
+	case *kmsg.OffsetForLeaderEpochResponse:
+		resp.Topics[0].Partitions[0].EndOffset = 2
+	case *kmsg.FetchResponse:
+		p := &resp.Topics[0].Partitions[0]
+		record.Batch(p.RecordBatches).Assign(record.Batch(p.RecordBatches).BaseOffset(), l.epoch)
+		if l.pawl {
+			p.UnknownTags.Set(backupwire.CompactionTag, bytes.Repeat([]byte{1}, 24))
+		}
+	}
+	return resp, err
+}
+
+func TestEpochThatCompactionHasEmptiedIsNoDivergence(t *testing.T) {
+	for source, diverged := range map[laterEpoch]bool{
+		{"2:a=2", 2, false}:       false,
+		{"2:a=2", 2, true}:        true,
+		{"1:a=1 2:a=2", 0, false}: true,
+	} {
+		s, p := fixedPair("", "1:a=1", "compact")
+		s.source.Transport, p.checkpoint.Epoch = source, 1
+		if s.checkEpochs([]*pair{p}); (p.err != nil) != diverged || diverged && !strings.Contains(p.err.Error(), "unclean election") {
+			t.Errorf("%+v: got %v", source, p.err)
 		}
 	}
 }

@@ -106,9 +106,12 @@ func TestCopyQueuesCommittedBatchesAndGaps(t *testing.T) {
 func TestCopyStopsAtABatchThatItCannotAppend(t *testing.T) {
 	oldFormat, laterEpoch := parseLog("1:a=1"), parseLog("1:a=1")
 	oldFormat.RecordBatches[16] = 1
+	misplaced := parseLog("1:a=1")
+	record.Batch(misplaced.RecordBatches).Assign(7, 0)
 	record.Batch(laterEpoch.RecordBatches).Assign(1, 9)
 	for want, fetched := range map[string]*logcopy.Fetched{
 		"offset 1: unsupported message format 1": oldFormat,
+		"base offset 7":                          misplaced,
 		"leader epoch 9":                         laterEpoch,
 		"diverged from the mirror at offset 0":   parseLog("0:a=1,b=1"),
 		"outside the supported range":            parseLog("9000000000000000:a=1"),

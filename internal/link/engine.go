@@ -29,6 +29,7 @@ type Engine struct {
 
 // New returns an idle engine.
 func New(env Env) *Engine {
+	env.readers = new(readers)
 	t := &env.Tuning
 	t.Poll = cmp.Or(t.Poll, 100*time.Millisecond)
 	t.SyncInterval = cmp.Or(t.SyncInterval, 5*time.Second)

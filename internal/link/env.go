@@ -27,6 +27,8 @@ type Env struct {
 	Dial   func(bootstrap []string, secret []byte) (Conn, error)
 	Log    *slog.Logger //pawl:allow os the engine only writes to it, and the host chooses the handler
 	Tuning Tuning
+
+	readers *readers // set by New
 }
 
 // Conn is a client that connects on demand, and that tasks may share. It has three connections to each broker: for

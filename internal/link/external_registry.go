@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/pawlbroker/pawl/internal/kclient"
-	"github.com/pawlbroker/pawl/internal/logcopy"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -106,15 +105,13 @@ func (s *syncer) readPartition(route kclient.Route, visit func(key, value []byte
 		return err
 	}
 	options := s.env.Tuning.fetchOptions(s.env.Tuning.FetchBytes)
+	options.MinBytes = 1
 	for offset := record.Offset(starts[0].Offset); offset < record.Offset(ends[0].Offset); {
-		fetched, throttle, err := logcopy.Fetch(s.source.Client, options, endpoint{route, record.NoEpoch}.at(offset))
-		if err = cmp.Or(err, s.env.Sleep(throttle)); err == nil && fetched[0] == nil && throttle > 0 {
-			continue
+		fetched, err := s.env.reader(s.link, s.spec).Read(s.source.Client, options, endpoint{route, record.NoEpoch}.at(offset), s.env.Tuning.SyncInterval)
+		if err != nil {
+			return err
 		}
-		if err != nil || fetched[0] == nil {
-			return cmp.Or(err, kclient.ErrIncomplete)
-		}
-		reader, from := newRecordReader(fetched[0]), offset
+		reader, from := newRecordReader(fetched), offset
 		for entry, next := reader.read(offset); next > offset; entry, next = reader.read(offset) {
 			if offset = next; entry == nil {
 				continue
@@ -124,7 +121,7 @@ func (s *syncer) readPartition(route kclient.Route, visit func(key, value []byte
 			}
 		}
 		if offset == from {
-			return cmp.Or(fetchError(fetched[0]), reader.failure("source", offset), retriablef("the source returns no records at offset %d", offset))
+			return cmp.Or(fetchError(fetched), reader.failure("source", offset), retriablef("the source returns no records at offset %d", offset))
 		}
 	}
 	return nil

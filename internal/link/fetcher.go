@@ -95,7 +95,7 @@ func (f *fetcher) step(pause time.Duration) time.Duration {
 	fetch := func() {
 		f.sleep(pause) // if the runner stops, the request fails
 		sent = f.env.Wall()
-		fetched, pause, err = logcopy.Fetch(f.source, options, positions...)
+		fetched, pause, err = f.reader().Fetch(f.source, options, positions...)
 		arrived = f.env.Now()
 	}
 	tasks := []func(){fetch, f.appendQueued}
@@ -115,7 +115,7 @@ func (f *fetcher) step(pause time.Duration) time.Duration {
 		}
 	}
 	f.publish(0)
-	return max(pause, f.pace(size, size > int64(options.MaxBytes/2)))
+	return max(pause, f.pace(size > int64(options.MaxBytes/2)))
 }
 
 // plan chooses the partitions and the limits of the next fetch.
@@ -124,7 +124,7 @@ func (f *fetcher) plan() (chosen []*partitionCopy, options logcopy.FetchOptions)
 	f.env.locked(func() {
 		maxBytes = min(maxBytes, cmp.Or(f.spec.BytesPerSecond, maxBytes)) / int64(len(f.fetchers))
 	})
-	options = f.env.Tuning.fetchOptions(int32(max(maxBytes, 1)))
+	options = f.env.Tuning.fetchOptions(min(int32(max(maxBytes, 1)), f.reader().Limit(f.source, f.leader)))
 	options.MinBytes = 1
 	backlogs := 0
 	for _, c := range f.copies {
@@ -141,8 +141,8 @@ func (f *fetcher) plan() (chosen []*partitionCopy, options logcopy.FetchOptions)
 	return chosen, options
 }
 
-// pace prepares the fetch that follows a response of the given size, and returns the pause before it.
-func (f *fetcher) pace(size int64, wasFull bool) (pause time.Duration) {
+// pace prepares the fetch that follows a response, and returns the pause before it.
+func (f *fetcher) pace(wasFull bool) (pause time.Duration) {
 	// Only the first partition with records is sure to get any (KIP-74).
 	starved := func(c *partitionCopy) bool { return c.hasBacklog() && c.queue.Empty() }
 	f.copies = append(where(f.copies, starved), slices.DeleteFunc(f.copies, starved)...)
@@ -155,9 +155,7 @@ func (f *fetcher) pace(size int64, wasFull bool) (pause time.Duration) {
 	if !slices.ContainsFunc(f.copies, func(c *partitionCopy) bool { return c.hasBacklog() && !c.queue.Empty() }) && !wasFull {
 		pause = f.env.Tuning.FetchWait / 20
 	}
-	f.env.Lock()
-	defer f.env.Unlock()
-	return max(pause, f.throttle.Add(f.env.Now(), size, f.spec.BytesPerSecond))
+	return pause
 }
 
 // appendQueued stores the changed checkpoints, and then empties the queues.

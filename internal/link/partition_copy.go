@@ -72,6 +72,11 @@ func (c *partitionCopy) add(p *logcopy.Fetched, now record.Timestamp) error {
 		c.trackTombstones(source, from, wasEmpty, hasHoles, now)
 		err = nil // the next fetch begins with the bad batch
 	}
+	if next == from && err == nil && c.hasBacklog() {
+		if b, _, cutErr := record.Cut(p.RecordBatches); cutErr == nil && b.BaseOffset() >= c.sourceEnd {
+			err = fmt.Errorf("offset %d: %w: base offset %d", from, record.ErrCorrupt, b.BaseOffset())
+		}
+	}
 	if next > from || from == c.sourceEnd {
 		c.queue.SkipTo(next)
 	}

@@ -25,7 +25,6 @@ type runner struct {
 	failedAt    clock.Instant
 	led         []*ledPartition    // the slice is immutable
 	fetchers    map[int32]*fetcher // by the source's node id
-	throttle    logcopy.Throttle
 	copiedBytes int64
 	syncing     bool // a round or a promotion is in progress
 	notes       []Note

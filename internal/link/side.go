@@ -3,6 +3,7 @@ package link
 import (
 	"cmp"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,14 +19,15 @@ type side struct {
 	name     string
 	client   *kclient.Client
 	endpoint func(*pair) endpoint
+	fetch    func(*kclient.Client, logcopy.FetchOptions, ...logcopy.Position) ([]*logcopy.Fetched, time.Duration, error)
 }
 
 func (s *session) onSource() side {
-	return side{"source", s.source, func(p *pair) endpoint { return p.source }}
+	return side{"source", s.source, func(p *pair) endpoint { return p.source }, s.reader().Fetch}
 }
 
 func (s *session) onMirror() side {
-	return side{"mirror", s.dest, func(p *pair) endpoint { return p.mirror }}
+	return side{"mirror", s.dest, func(p *pair) endpoint { return p.mirror }, logcopy.Fetch}
 }
 
 // fail records an error of this side, and reports whether there was one.

@@ -4,5 +4,5 @@
 // A hole is a range of offsets that no batch covers, as Kafka's compaction leaves. Pawl's logs have none: a gap batch
 // covers such a range, and holds no records.
 //
-// As in package kclient, a function makes one attempt.
+// As in package kclient, a function does not retry after an error, unless it says so.
 package logcopy

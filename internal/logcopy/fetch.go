@@ -1,9 +1,11 @@
 package logcopy
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
+	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -23,6 +25,8 @@ type Position struct {
 	LeaderEpoch record.LeaderEpoch
 	// LastEpoch is that of the last copied batch, which the leader checks for divergence (KIP-595), or NoEpoch.
 	LastEpoch record.LeaderEpoch
+	// MaxBytes, unless it is 0, lowers FetchOptions.PartitionMaxBytes.
+	MaxBytes int32
 }
 
 // FetchOptions are the limits of a fetch.
@@ -45,7 +49,7 @@ func Fetch(c *kclient.Client, options FetchOptions, positions ...Position) (fetc
 		t := kmsg.FetchRequestTopic{Topic: topic[0].Topic, TopicID: topic[0].TopicID}
 		for _, at := range topic {
 			p := kmsg.NewFetchRequestTopicPartition()
-			p.Partition, p.FetchOffset, p.PartitionMaxBytes = at.Partition, int64(at.Offset), options.PartitionMaxBytes
+			p.Partition, p.FetchOffset, p.PartitionMaxBytes = at.Partition, int64(at.Offset), min(cmp.Or(at.MaxBytes, math.MaxInt32), options.PartitionMaxBytes)
 			p.CurrentLeaderEpoch, p.LastFetchedEpoch = int32(at.LeaderEpoch), int32(at.LastEpoch)
 			t.Partitions = append(t.Partitions, p)
 		}
@@ -68,8 +72,8 @@ func Fetch(c *kclient.Client, options FetchOptions, positions ...Position) (fetc
 }
 
 // Batches iterates over the verified batches of a fetched partition. They may have holes between them. An error, which
-// wraps record.ErrCorrupt or record.ErrMagic, ends the iteration. So does a batch that Kafka has truncated to the size
-// limit, without an error.
+// wraps record.ErrCorrupt or record.ErrMagic, ends the iteration. So does, without an error, a batch that Kafka has
+// truncated to the size limit, or that it has read after the response's high watermark.
 func Batches(p *Fetched) iter.Seq2[record.Batch, error] {
 	return func(yield func(record.Batch, error) bool) {
 		const magicAt, magic = 16, 2
@@ -81,8 +85,11 @@ func Batches(p *Fetched) iter.Seq2[record.Batch, error] {
 				err = fmt.Errorf("%w %d", record.ErrMagic, rest[magicAt])
 			case errors.Is(err, record.ErrShort):
 				return
-			case err == nil && (b.BaseOffset() < next || b.BaseOffset() >= end || record.Offset(b.LastOffsetDelta()) >= end-b.BaseOffset()):
+			case err != nil:
+			case b.BaseOffset() < next || b.BaseOffset() > backupwire.MaxOffset:
 				err = fmt.Errorf("%w: base offset %d", record.ErrCorrupt, b.BaseOffset()) // the CRC does not cover it
+			case b.NextOffset() > end:
+				return
 			}
 			if !yield(b, err) || err != nil {
 				return

@@ -33,7 +33,7 @@ func TestBatches(t *testing.T) {
 		"old format":                {oldMessage, 1, record.ErrMagic},
 		"wrong CRC":                 {flipped, 1, record.ErrCorrupt},
 		"overlap":                   {batchAt(1), 1, record.ErrCorrupt},
-		"beyond the high watermark": {batchAt(10), 1, record.ErrCorrupt},
+		"beyond the high watermark": {batchAt(10), 1, nil},
 		"overflow":                  {batchAt(math.MaxInt64), 1, record.ErrCorrupt},
 	} {
 		var err error

@@ -43,6 +43,7 @@ type site struct {
 	settings []string // of every node
 	nodes    []*node  // by id - 1; the set never changes
 	log      io.Writer
+	line     *line // to other sites, unless they are next to this one
 
 	mu   sync.Mutex
 	idle map[string][]net.Conn // connections of Request, by address
@@ -134,6 +135,9 @@ func (s *site) start(n *node) error {
 	cfg, err := brokerconfig.From(loaded)
 	must(err)
 	cfg.Machine = &standalone.Machine{Listen: s.host.Listen, Dial: s.host.Dial}
+	if s.line != nil {
+		cfg.Machine.Dial = s.line.dial
+	}
 	cfg.Readers = 2
 	cfg.Storage.JournalFileBytes, cfg.Storage.JournalGrowBytes = 1<<18, 0
 	log := slog.New(slog.DiscardHandler)
