@@ -1,20 +1,10 @@
 package operator
 
-import (
-	"fmt"
-	"path/filepath"
-	"time"
+import "github.com/pawlbroker/pawl/internal/kclient"
 
-	"github.com/pawlbroker/pawl/internal/kclient"
-	"github.com/pawlbroker/pawl/storage/record"
-)
+// This file has the commands for groups, transactions, access and schemas.
 
-// This file has the commands for groups, transactions, access, schemas and links.
-
-const (
-	group       = "billing"
-	sourceTopic = "mirrored"
-)
+const group = "billing"
 
 func (w *world) transactionalID() string { return pick(w, "tx-1", "tx-2") }
 
@@ -77,7 +67,9 @@ func (w *world) createACL(user string) command {
 }
 
 // groupOffsets returns the committed offsets of the group.
-func (s *site) groupOffsets() (offsets map[kclient.TopicPartition]int64, err error) {
+func (s *site) groupOffsets() (map[kclient.TopicPartition]int64, error) { return s.offsetsOf(group) }
+
+func (s *site) offsetsOf(group string) (offsets map[kclient.TopicPartition]int64, err error) {
 	c := s.client()
 	offsets = map[kclient.TopicPartition]int64{}
 	return offsets, c.At(kclient.CoordinatorKey{Name: group}, func(coordinator int32) error {
@@ -112,40 +104,4 @@ var schemaGenerators = []generator{
 	{name: "schema import", weight: 1, draw: func(w *world) command {
 		return pawl(w.shows("schema list --deleted", "invoice", true), "schema import --from http://%s --yes", w.source().addr(registryPort, 1))
 	}},
-}
-
-var linkGenerators = []generator{
-	{name: "link create", weight: 5, draw: func(w *world) command {
-		return pawl(w.shows("link list", "old", true), "link create old --from %s --skip schemas", w.source().addr(clientPort, 1))
-	}},
-	{name: "link pause", needs: "link create", weight: 1, draw: func(w *world) command { return w.changeLink("pause old", "paused", true) }},
-	{name: "link resume", needs: "link create", weight: 1, draw: func(w *world) command { return w.changeLink("resume old", "paused", false) }},
-	{name: "link update", needs: "link create", weight: 1, draw: func(w *world) command { return w.changeLink("update old --rate 100000", "old", true) }},
-	{name: "link promote", needs: "link create", weight: 1, draw: func(w *world) command { return w.changeLink("promote old --yes", "active", false) }},
-	{name: "link failover", needs: "link create", weight: 1, draw: func(w *world) command { return w.changeLink("failover old --yes", "active", false) }},
-	{name: "link delete", needs: "link create", weight: 1, draw: func(w *world) command { return w.changeLink("delete old --yes", "old", false) }},
-}
-
-func (w *world) changeLink(args, word string, listed bool) command {
-	require(w.linkSource != nil)
-	return pawl(w.shows("link list", word, listed), "link %s", args)
-}
-
-// source returns a cluster of one node that has a topic and a schema.
-func (w *world) source() *site {
-	if w.linkSource == nil {
-		s := newSite(w.site.host, filepath.Join(w.dir, "source"), 280, 1, 0, w.site.log)
-		w.linkSource, w.others = s, append(w.others, s)
-		w.note("another cluster with the topic %s is at %s", sourceTopic, s.addr(clientPort, 1))
-		s.bootstrap()
-		w.query(s, "topic create %s", sourceTopic)
-		<-w.spawn(s, command{line: "schema register invoice --format avro --file -", input: `"boolean"`}).done
-		writer := &producers{site: s, issued: map[record.ProducerID]bool{}}
-		for range 3 {
-			if err := writer.write(s.client().Routes(kclient.TopicPartition{Topic: sourceTopic})[0], time.Now(), 0); err != nil {
-				panic(fmt.Errorf("filling the source: %w", err))
-			}
-		}
-	}
-	return w.linkSource
 }

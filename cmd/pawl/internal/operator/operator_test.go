@@ -19,6 +19,7 @@ var (
 	seedsFlag  = flag.String("operator.seeds", "1-40", "the sequences to run, as FIRST-LAST")
 	replayFlag = flag.String("operator.replay", "", "run this sequence, as a failure prints it, instead")
 	shrinkFlag = flag.Bool("operator.shrink", true, "shrink a sequence that fails")
+	familyFlag = flag.String("operator.family", "", "links for sequences that all use a cluster link")
 	logFlag    = flag.Bool("operator.log", false, "print each step and the nodes' logs")
 )
 
@@ -37,6 +38,10 @@ func TestOperator(t *testing.T) {
 		}
 		if testing.Short() {
 			last = min(last, first+2)
+		}
+		generate := map[string]func(uint64) sequence{"": generate, "links": generateLinks}[*familyFlag]
+		if generate == nil {
+			t.Fatalf("-operator.family %s: want links", *familyFlag)
 		}
 		for seed := first; seed <= last; seed++ {
 			sequences = append(sequences, generate(seed))

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -32,7 +33,8 @@ type ack struct {
 
 // producers writes to a site, and collects the acknowledgements. It is safe for concurrent use.
 type producers struct {
-	site *site
+	site              *site
+	transactionMillis int32 // the timeout, if it is not 0
 
 	mu       sync.Mutex
 	count    int
@@ -91,7 +93,7 @@ func (p *producers) drain() (acks []ack, reissued []record.ProducerID) {
 
 func (p *producers) initProducer(node int32, transactionalID *string) (*record.Producer, error) {
 	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionalID, req.TransactionTimeoutMillis = transactionalID, 15_000
+	req.TransactionalID, req.TransactionTimeoutMillis = transactionalID, cmp.Or(p.transactionMillis, 15_000)
 	resp, err := kclient.Send[*kmsg.InitProducerIDResponse](p.site.client(), node, req)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -43,7 +44,7 @@ type world struct {
 	dir        string
 	rand       *rand.Rand // of the current step
 	site       *site
-	linkSource *site
+	linkSource *source
 	others     []*site // the source of links, and the targets of round trips
 	secured    bool
 	defaults   []string // the static settings that the first nodes have, and a later one may lack
@@ -144,7 +145,7 @@ func (w *world) checkWith(property string, condition func(*observation) error) {
 		if o.complete {
 			w.checkResults(o, ended)
 			w.expectRestored(o)
-			v = w.evaluate(o)
+			v = cmp.Or(w.evaluate(o), w.checkLink(o))
 		} else if o.health.Healthy {
 			v = violation{green, "health is clean, but the controller does not respond"}
 		}
@@ -205,7 +206,7 @@ func (w *world) evaluate(o *observation) violation {
 			if p.readErr != nil {
 				return violation{green, fmt.Sprintf("health is clean, but %v is unreadable: %v", p, p.readErr)}
 			}
-			if p.writeErr != nil && t.name != sourceTopic { // a mirror is read-only
+			if p.writeErr != nil && !rejectsAsMirror(p) {
 				return violation{green, fmt.Sprintf("health is clean, but %v is unwritable: %v", p, p.writeErr)}
 			}
 		}
