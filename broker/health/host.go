@@ -99,12 +99,15 @@ type HostReport struct {
 	Links        []ClusterLink `json:",omitempty"`
 }
 
-// ClusterLink summarizes a node's part in an active cluster link.
+// ClusterLink summarizes a node's part in a cluster link.
 type ClusterLink struct {
 	Name, Error   string
 	BehindSeconds int64 // since the partition Slowest was last caught up
 	Slowest       string
 	Incomplete    string // a partition that lacks records or tombstones, or empty
+	Stall         string `json:",omitempty"` // the open transaction for which Slowest waits
+	// Differs is the first topic, partition, group or the like that the link cannot copy, and Difference says why.
+	Differs, Difference string `json:",omitempty"`
 }
 
 // Limit is the use of a resource for which requests are rejected at Max.

@@ -127,7 +127,7 @@ func DefaultRules() []Rule {
 		{Kind: RestoreUnfinished, Notice: true, ForMs: 60 * minute, Doc: "the restore of a topic has not finished"},
 		{Kind: MirrorErrors, Notice: true, ForMs: minute, Doc: "the requests of a cluster link are failing"},
 		{Kind: MirrorLag, Notice: true, ForMs: minute, Threshold: 60, Unit: "seconds", Doc: "a mirror has been behind its source for longer than the threshold"},
-		{Kind: MirrorIncomplete, Notice: true, Doc: "the source of a mirror has deleted records before they were copied"},
+		{Kind: MirrorIncomplete, Notice: true, Doc: "a cluster link lacks records, offsets, topics or schemas of its source"},
 		{Kind: RetentionHeld, Notice: true, ForMs: minute, Doc: "a lowered retention will delete records when pawl.trash.retention.ms has passed"},
 		// A notice, so that a rolling restart that changes a setting can wait for health after each node.
 		{Kind: DefaultsDiffer, Notice: true, ForMs: 15 * minute, Doc: "a static setting that affects stored data differs between nodes"},

@@ -61,11 +61,15 @@ func (b *Broker) Links() []link.Status { return b.links.engine.Status() }
 // report returns the input of the monitor's alerts.
 func (h *linkHost) report() (links []health.ClusterLink) {
 	for _, l := range h.engine.Status() {
-		if s := link.Summarize(l.Topics...); l.State == metadata.LinkActive {
-			links = append(links, health.ClusterLink{
-				Name: l.Name, Error: cmp.Or(l.Error, s.Error), BehindSeconds: s.BehindMillis / 1000, Slowest: s.Slowest, Incomplete: s.Incomplete,
-			})
+		s := link.Summarize(l.Topics...)
+		summary := health.ClusterLink{Name: l.Name, BehindSeconds: s.BehindMillis / 1000, Slowest: s.Slowest, Stall: s.Stall, Incomplete: s.Incomplete}
+		if l.State == metadata.LinkActive { // after a promotion, the source is meant to go away
+			summary.Error = cmp.Or(l.Error, s.Error)
 		}
+		if len(l.Notes) > 0 && l.Notes[0].Blocking {
+			summary.Differs, summary.Difference = l.Notes[0].Subject, l.Notes[0].Text
+		}
+		links = append(links, summary)
 	}
 	return links
 }

@@ -34,21 +34,31 @@ type checkpoint struct {
 
 	// Failure says how the source has diverged. It is final.
 	Failure string `json:"failure,omitempty"`
+	// Final is stored just before a promotion. It counts only if that has succeeded.
+	Final *finalState `json:"final,omitempty"`
 }
 
 // sample is a last stable offset of the source. The records from there on became stable after Time.
 type sample struct {
 	Offset record.Offset    `json:"offset"`
 	Time   record.Timestamp `json:"time"`
+	// DeleteRetentionMillis is the lowest delete.retention.ms that the source was seen to have since Time, or 0 if none.
+	DeleteRetentionMillis int64 `json:"delete_retention_ms,omitempty"`
+}
+
+func readCheckpoint(image metadata.Image, topic metadata.TopicID, index int32) (cp checkpoint, err error) {
+	cp.Epoch = record.NoEpoch
+	if stored := image.MirrorCheckpoint(topic, index); stored.Version > 0 {
+		err = json.Unmarshal(stored.Data, &cp)
+	}
+	return cp, err
 }
 
 func (p *pair) loadCheckpoint(image metadata.Image) {
-	stored := image.MirrorCheckpoint(p.topic.ID, p.mirror.Partition)
-	p.checkpoint, p.version = checkpoint{Epoch: record.NoEpoch}, stored.Version
-	if stored.Version > 0 {
-		if err := json.Unmarshal(stored.Data, &p.checkpoint); err != nil {
-			p.fail(fmt.Errorf("read the link's checkpoint: %w", err))
-		}
+	var err error
+	p.version = image.MirrorCheckpoint(p.topic.ID, p.mirror.Partition).Version
+	if p.checkpoint, err = readCheckpoint(image, p.topic.ID, p.mirror.Partition); err != nil {
+		p.fail(fmt.Errorf("read the link's checkpoint: %w", err))
 	}
 }
 

@@ -132,11 +132,10 @@ func TestExpiredGapsAreNoMissingRecords(t *testing.T) {
 	for source, want := range map[fixedLog]bool{"0:!a=1 1:| 2:b=1": false, "0:| 1:a=1 2:b=1": true} {
 		s, p := fixedPair(source, "2:b=1", "delete")
 		p.start = 2
-		promoter := &promoter{session: *s}
-		if got := promoter.lacksRecord(p, 0, kclient.Earliest); got != want || p.err != nil {
+		if got := s.lacksRecord(p, 0, kclient.Earliest); got != want || p.err != nil {
 			t.Errorf("%s: got %t, %v", source, got, p.err)
 		}
-		if promoter.lacksRecord(p, 0, 1<<50) {
+		if s.lacksRecord(p, 0, 1<<50) {
 			t.Errorf("%s: an expired record counts as missing", source)
 		}
 	}

@@ -3,6 +3,7 @@ package link
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"math"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/logcopy"
 	"github.com/pawlbroker/pawl/storage/codec"
@@ -141,7 +143,7 @@ func TestHolesAfterTheDeleteRetentionMayHaveHadTombstones(t *testing.T) {
 
 func TestLagIsZeroOnlyAfterARecentFetch(t *testing.T) {
 	e := New(Env{Runtime: kclient.Immediate{}})
-	now, caughtUp := e.env.Now(), pair{end: 5, sourceStable: 5}
+	now, caughtUp := e.env.Now(), pair{end: 5, sourceStable: 5, sourceEnd: 5}
 	for name, test := range map[string]struct {
 		led  ledPartition
 		want int64
@@ -150,12 +152,62 @@ func TestLagIsZeroOnlyAfterARecentFetch(t *testing.T) {
 		"caught up":      {ledPartition{last: caughtUp, observedAt: now}, 0},
 		"hung source":    {ledPartition{last: caughtUp, observedAt: now.Add(-time.Minute)}, Unknown},
 		"error":          {ledPartition{last: caughtUp, observedAt: now, err: errRecreated}, Unknown},
-		"shorter source": {ledPartition{last: pair{end: 5, sourceStable: 4}, observedAt: now}, Unknown},
-		"late start":     {ledPartition{last: pair{sourceStable: 9, checkpoint: checkpoint{SkipTo: 7}}, observedAt: now}, 2},
+		"shorter source": {ledPartition{last: pair{end: 5, sourceStable: 4, sourceEnd: 4}, observedAt: now}, Unknown},
+		"transaction":    {ledPartition{last: pair{end: 5, sourceStable: 5, sourceEnd: 8}, observedAt: now}, 3},
+		"late start":     {ledPartition{last: pair{sourceStable: 9, sourceEnd: 9, checkpoint: checkpoint{SkipTo: 7}}, observedAt: now}, 2},
 	} {
 		s := PartitionStatus{Lag: Unknown}
 		if e.addProgress(&s, &test.led); s.Lag != test.want {
 			t.Errorf("%s: lag %d, want %d", name, s.Lag, test.want)
+		}
+	}
+}
+
+// retentionSource is a fixedLog whose topic has a delete.retention.ms.
+type retentionSource struct {
+	fixedLog
+	millis string
+}
+
+func (s retentionSource) Request(node int32, req kmsg.Request) (kmsg.Response, error) {
+	if _, ok := req.(*kmsg.DescribeConfigsRequest); !ok {
+		return s.fixedLog.Request(node, req)
+	}
+	configs := []kmsg.DescribeConfigsResponseResourceConfig{{Name: "delete.retention.ms", Value: &s.millis}}
+	return &kmsg.DescribeConfigsResponse{Resources: []kmsg.DescribeConfigsResponseResource{{Configs: configs}}}, nil
+}
+
+// The mirror has the default of one day.
+func TestLowestDeleteRetentionOfTheSourceCounts(t *testing.T) {
+	for _, test := range []struct {
+		beforePause, afterPause string
+		want                    bool
+	}{{"100", "100", true}, {"100", "9000", true}, {"9000", "100", true}, {"9000", "9000", false}} {
+		resume := func(millis string, stored []byte) *partitionCopy {
+			s, p := fixedPair("0:a=1", "0:a=1", "compact")
+			s.source.Transport = retentionSource{"0:a=1", millis}
+			if stored != nil {
+				p.topic.ID = metadata.TopicID{1, 1}
+				image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
+					&metadata.SetFeatureLevel{Level: metadata.LevelLinks}, &metadata.Link{ID: 1, Name: "l"},
+					&metadata.AddTopic{ID: p.topic.ID, Name: "t", Configs: p.topic.Configs}, &metadata.Partition{Topic: p.topic.ID, Replicas: []metadata.NodeID{1}, ISR: []metadata.NodeID{1}, Leader: 1},
+					&metadata.Mirror{Topic: p.topic.ID, Link: 1}, &metadata.MirrorCheckpoint{Topic: p.topic.ID, Version: 1, Data: stored},
+				})
+				if err != nil {
+					t.Fatal(err)
+				}
+				s.env.Image = func() metadata.Image { return image }
+			}
+			c := &partitionCopy{pair: p, led: &ledPartition{topic: p.topic}}
+			(&fetcher{runner: &runner{session: *s}}).resume([]*partitionCopy{c})
+			return c
+		}
+		before := resume(test.beforePause, nil).checkpoint
+		before.Epoch = 0
+		stored, _ := json.Marshal(before)
+		c := resume(test.afterPause, stored)
+		if err := cmp.Or(c.err, c.add(parseLog("2:b=1"), before.Reached.Time+500)); err != nil || c.checkpoint.MissedTombstones != test.want {
+			t.Errorf("%+v: got %t, %v", test, c.checkpoint.MissedTombstones, err)
 		}
 	}
 }

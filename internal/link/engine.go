@@ -24,7 +24,7 @@ type Tuning struct {
 // Engine runs one broker's part of every link.
 type Engine struct {
 	env     Env
-	runners []*runner // of the active links; Env.Lock guards the variable, and the slice is immutable
+	runners []*runner // of the links that are not paused; Env.Lock guards the variable, and the slice is immutable
 }
 
 // New returns an idle engine.
@@ -51,7 +51,7 @@ func (e *Engine) Run() {
 	for err := e.env.Sleep(0); err == nil; err = e.env.Sleep(e.env.Tuning.Poll) {
 		var runners []*runner
 		for l := range e.env.Image().Links() {
-			if l.State != metadata.LinkActive {
+			if l.State == metadata.LinkPaused {
 				continue
 			}
 			r := e.runnerOf(l)
@@ -69,7 +69,7 @@ func (e *Engine) runnerOf(l *metadata.Link) *runner {
 	e.env.Lock()
 	defer e.env.Unlock()
 	for _, r := range e.runners {
-		if r.link.ID == l.ID && bytes.Equal(r.link.Spec, l.Spec) && bytes.Equal(r.link.Secret, l.Secret) {
+		if r.link.ID == l.ID && r.link.State == l.State && bytes.Equal(r.link.Spec, l.Spec) && bytes.Equal(r.link.Secret, l.Secret) {
 			return r
 		}
 	}

@@ -59,7 +59,7 @@ func (f *fetcher) configure(copies []*partitionCopy) {
 	for _, topic := range kclient.GroupBy(copies, func(c *partitionCopy) metadata.TopicID { return c.topic.ID }) {
 		config := f.config(topic[0].pair)
 		for _, c := range topic {
-			c.compacted, c.deleteRetentionMillis = config.Compact, config.DeleteRetentionMillis
+			c.compacted, c.deleteRetentionMillis = config.Compact, cmp.Or(c.deleteRetentionMillis, config.DeleteRetentionMillis, 1)
 		}
 	}
 }
@@ -69,6 +69,15 @@ func (f *fetcher) resume(copies []*partitionCopy) {
 	pairs := pairsOf(copies)
 	f.onMirror().logEnds(pairs, func(p *pair, end record.Offset) { p.end = end })
 	f.checkHistory(pairs)
+	var led []*ledPartition
+	for _, c := range copies {
+		led = append(led, c.led)
+	}
+	err := f.readDeleteRetention(led)
+	for _, c := range copies {
+		f.onSource().fail(c.pair, err)
+		f.env.locked(func() { c.deleteRetentionMillis = c.led.deleteRetentionMillis })
+	}
 	f.configure(copies)
 	for _, c := range copies {
 		if c.checkpoint.Failure != "" {

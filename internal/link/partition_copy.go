@@ -22,11 +22,10 @@ type partitionCopy struct {
 
 	observedAt clock.Instant // when sourceStable was read; 0 before that
 	// target is the oldest sample that the mirror had not reached when it was taken, and reached the newest that it has.
-	target, reached     sample
-	targetAt, reachedAt clock.Instant
+	target, reached sample
 
 	compacted             bool
-	deleteRetentionMillis int64
+	deleteRetentionMillis int64 // the source's
 }
 
 func pairsOf(copies []*partitionCopy) (pairs []*pair) {
@@ -50,6 +49,16 @@ func (c *partitionCopy) begin(now record.Timestamp) {
 	}
 	if cp.Reached.Offset <= c.end { // otherwise an unclean election has truncated the mirror
 		c.reached = cp.Reached
+	}
+	c.setDeleteRetention(c.deleteRetentionMillis)
+}
+
+// setDeleteRetention lowers the samples' value and never raises it, since Kafka fixes a tombstone's deadline when it first
+// cleans it (KIP-534).
+func (c *partitionCopy) setDeleteRetention(millis int64) {
+	c.deleteRetentionMillis = millis
+	for _, s := range []*sample{&c.target, &c.reached, &c.checkpoint.Reached} {
+		s.DeleteRetentionMillis = min(cmp.Or(s.DeleteRetentionMillis, millis), millis)
 	}
 }
 
@@ -117,7 +126,7 @@ func (c *partitionCopy) trackTombstones(source storage.Compaction, from record.O
 	own := storage.Compaction{Clean: c.checkpoint.Clean}
 	missed := own.MissesTombstones(source, from)
 	if source == (storage.Compaction{}) {
-		missed = hasHoles && int64(now-c.reached.Time) >= c.deleteRetentionMillis
+		missed = hasHoles && int64(now-c.reached.Time) >= c.reached.DeleteRetentionMillis
 	}
 	if missed && !wasEmpty {
 		c.checkpoint.MissedTombstones = true
@@ -129,7 +138,7 @@ func (c *partitionCopy) trackTombstones(source storage.Compaction, from record.O
 func (c *partitionCopy) observe(sent record.Timestamp, arrived clock.Instant) {
 	c.observedAt = arrived
 	if c.end >= c.target.Offset {
-		c.target, c.targetAt = sample{c.sourceStable, sent}, arrived
+		c.target = sample{c.sourceStable, sent, c.deleteRetentionMillis}
 	}
 	c.advanceEnd(c.end)
 }
@@ -142,8 +151,8 @@ func (c *partitionCopy) advanceEnd(end record.Offset) {
 	if c.end = end; end < c.target.Offset {
 		return
 	}
-	c.reached, c.reachedAt = c.target, c.targetAt
-	if c.compacted && int64(c.reached.Time-c.checkpoint.Reached.Time) > max(c.deleteRetentionMillis/4, minSampleMillis) {
+	c.reached = c.target
+	if c.compacted && int64(c.reached.Time-c.checkpoint.Reached.Time) > max(c.checkpoint.Reached.DeleteRetentionMillis/4, minSampleMillis) {
 		c.checkpoint.Reached = c.reached
 	}
 }
@@ -151,7 +160,11 @@ func (c *partitionCopy) advanceEnd(end record.Offset) {
 // publish needs Env.Lock.
 func (c *partitionCopy) publish() {
 	if l := c.led; c.err == nil && c.observedAt != 0 {
-		l.last, l.observedAt, l.caughtUpAt = *c.pair, c.observedAt, max(l.caughtUpAt, c.reachedAt)
+		c.setDeleteRetention(cmp.Or(l.deleteRetentionMillis, c.deleteRetentionMillis))
+		l.last, l.observedAt = *c.pair, c.observedAt
+		if c.end >= min(l.goal, c.sourceEnd) {
+			l.caughtUpAt, l.goal, l.goalAt = max(l.caughtUpAt, l.goalAt), c.sourceEnd, c.observedAt
+		}
 		if c.queue.Empty() {
 			l.err, l.backoff = nil, 0
 		}

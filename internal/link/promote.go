@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
@@ -95,6 +93,9 @@ func (e *Engine) promote(args promoteArgs) (Promotion, error) {
 	case p.blocked():
 		p.result.Permanent = true
 	case l.State == metadata.LinkStopped || !p.whole && len(p.topics) == 0: // an earlier attempt has succeeded
+		if r != nil {
+			e.env.locked(func() { p.result.Notes = where(r.notes, func(n Note) bool { return n.Late }) })
+		}
 	case r == nil || Syncer(image) != e.env.Node:
 		err = retriablef("node %d does not run link %s yet", e.env.Node, l.Name)
 	default:
@@ -197,9 +198,10 @@ func (p *promoter) run(r *runner) error {
 	}
 	p.checkHistory(p.pairs)
 	change := linkwire.Change{Action: linkwire.Promote, Fence: linkwire.FenceFor(l), Whole: p.whole}
-	notes, err := newSyncer(p.env, l, p.spec, &r.memory, p.source, p.fenced(change.Fence)).final(p.topics, p.whole)
+	round := newSyncer(p.env, l, p.spec, &r.memory, p.source, p.fenced(change.Fence))
+	notes, err := round.final(p.topics, p.whole)
 	for _, n := range notes {
-		if n.Blocking {
+		if n.Blocking && !n.Late { // an earlier promotion cannot be undone
 			p.block("%v", n)
 		} else {
 			p.result.Notes = append(p.result.Notes, n)
@@ -217,7 +219,20 @@ func (p *promoter) run(r *runner) error {
 			pair.fail(fmt.Errorf("the source has records below offset %d again, which it had deleted; %s", skipTo, recopyAdvice))
 		}
 	}
-	p.checkStarts()
+	p.checkStarts(p.pairs, func(pair *pair, lost bool) {
+		if text := fmt.Sprintf("partition %v %s", pair.mirror.TopicPartition, pair.describeStarts()); lost {
+			p.block("%s%s; %s", text, wouldKeep, recopyAdvice)
+		} else {
+			p.result.Warnings = append(p.result.Warnings, text+", because of the mirror's retention")
+		}
+	})
+	p.noteRecentWrites()
+	if !p.blocked() && !p.dryRun && len(healthy(p.pairs)) == len(p.pairs) {
+		for _, pair := range p.pairs {
+			pair.checkpoint.Final = &finalState{pair.sourceEnd, newOffsetFilter(round.positions[pair.mirror.TopicPartition])}
+		}
+		p.saveCheckpoints(p.pairs)
+	}
 	if p.checkEnds(); p.blocked() || p.dryRun {
 		return nil
 	}
@@ -228,56 +243,21 @@ func (p *promoter) run(r *runner) error {
 	return err
 }
 
-// checkStarts reports the offsets that a mirror has deleted and the source still has. That is normal if they have
-// expired, since the two delete whole segments at different times. Otherwise the retention was lower for a while.
-func (p *promoter) checkStarts() {
-	const clockSkewMillis = 60_000
-	shorter := where(healthy(p.pairs), func(pair *pair) bool { return pair.deletedHere() > 0 })
-	for _, pairs := range kclient.GroupBy(shorter, func(pair *pair) string { return pair.topic.Name }) {
-		config, retained := p.config(pairs[0]), queryStart
-		if config.Delete && config.RetentionMillis >= 0 {
-			retained.Timestamp = max(int64(p.env.Wall())-config.RetentionMillis+clockSkewMillis, 0)
-		}
-		var routes []kclient.Route
-		for _, pair := range pairs {
-			routes = append(routes, pair.source.Route)
-		}
-		listed, _ := p.source.ListOffsets(routes, retained) // each entry has its error too
-		for i, pair := range pairs {
-			text := fmt.Sprintf("partition %v starts at offset %d here, and at %d on the source", pair.mirror.TopicPartition, pair.start, pair.sourceStart)
-			switch first := record.Offset(listed[i].Offset); {
-			case p.onSource().fail(pair, listed[i].Err):
-			case first < 0 || config.Delete && config.RetentionBytes >= 0 || !p.lacksRecord(pair, first, retained.Timestamp):
-				p.result.Warnings = append(p.result.Warnings, text+", because of the mirror's retention")
-			default:
-				p.block("%s, although its present retention would keep those records; %s", text, recopyAdvice)
-			}
+// noteRecentWrites names the partitions whose producers may only be idle.
+func (p *promoter) noteRecentWrites() {
+	const recentMinutes = 10
+	var routes []kclient.Route
+	for _, pair := range p.pairs {
+		routes = append(routes, pair.mirror.Route)
+	}
+	listed, _ := p.dest.ListOffsets(routes, kclient.OffsetQuery{Timestamp: max(int64(p.env.Wall())-recentMinutes*60_000, 0)}) // -1 after an error
+	for i, o := range listed {
+		if o.Offset >= 0 {
+			p.result.Notes = append(p.result.Notes, Note{Subject: fmt.Sprint("partition ", routes[i].TopicPartition),
+				Text: fmt.Sprintf("was written in the last %d minutes: make sure that its producers have stopped, and are not just idle", recentMinutes)})
 		}
 	}
-}
-
-// lacksRecord reports whether the source's next committed record is below the mirror's start, and no older than
-// sinceMillis. Offsets alone do not tell, since the gaps in place of markers and aborted records expire early.
-func (p *promoter) lacksRecord(of *pair, from record.Offset, sinceMillis int64) bool {
-	for of.err == nil && from < of.start {
-		before := from
-		if fetched := p.readNext(p.onSource(), []*pair{of}, map[*pair]*comparison{of: {Next: from}})[of]; fetched != nil {
-			for reader := newRecordReader(fetched); from < of.start; {
-				entry, next := reader.read(from)
-				if entry != nil {
-					return int64(entry.Timestamp) >= sinceMillis
-				}
-				if next == from {
-					break
-				}
-				from = next
-			}
-		}
-		if from == before {
-			of.fail(retriablef("the source returns no committed records at offset %d", from))
-		}
-	}
-	return false
+	p.result.Notes = mergeNotes(p.result.Notes)
 }
 
 // checkEnds adds a blocker for each partition that has failed, has grown since the last reading, or is incomplete.
@@ -297,27 +277,9 @@ func (p *promoter) checkEnds() {
 		case pair.sourceEnd != before[i].sourceEnd:
 			p.block("partition %v is still being written on the source: its end moved from %d to %d", name, before[i].sourceEnd, pair.sourceEnd)
 		case pair.sourceStable < pair.sourceEnd:
-			p.block("partition %v has %s on the source, from offset %d", name, p.describeUnstable(pair), pair.sourceStable)
+			p.block("partition %v has %s on the source, from offset %d", name, p.describeUnstable(pair, len(p.result.Blockers)), pair.sourceStable)
 		case pair.end != pair.sourceEnd:
 			p.block("partition %v is copied up to offset %d, and the source ends at %d", name, pair.end, pair.sourceEnd)
 		}
 	}
-}
-
-// describeUnstable names what holds back the source's last stable offset. It asks only for the first few blockers.
-func (p *promoter) describeUnstable(pair *pair) string {
-	const maxLookups, unknown = 10, "an open transaction or unreplicated records"
-	if len(p.result.Blockers) >= maxLookups {
-		return unknown
-	}
-	topics := []kmsg.DescribeProducersRequestTopic{{Topic: pair.topic.Name, Partitions: []int32{pair.source.Partition}}}
-	resp, err := kclient.Send[*kmsg.DescribeProducersResponse](p.source, pair.source.Leader, &kmsg.DescribeProducersRequest{Topics: topics})
-	if err == nil && len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 {
-		for _, producer := range resp.Topics[0].Partitions[0].ActiveProducers {
-			if first := record.Offset(producer.CurrentTxnStartOffset); first >= 0 && first <= pair.sourceStable {
-				return fmt.Sprintf("an open transaction of producer %d", producer.ProducerID)
-			}
-		}
-	}
-	return unknown
 }

@@ -13,7 +13,8 @@ import (
 )
 
 // runner is one broker's part of an active link. Its tasks assign the partitions that the broker leads to fetchers,
-// advance their log start offsets, and copy everything but records while the broker is the Syncer.
+// advance their log start offsets, and copy everything but records while the broker is the Syncer. That of a
+// stopped link only watches the source.
 type runner struct {
 	session
 	memory syncMemory // lockSync guards it
@@ -43,8 +44,14 @@ type ledPartition struct {
 
 	last       pair          // as its fetcher has last published it
 	observedAt clock.Instant // when last.sourceStable was read
-	caughtUpAt clock.Instant // the mirror has all records that were stable then
+	caughtUpAt clock.Instant // the mirror has all records that the source had then
+	goal       record.Offset // the source's high watermark at goalAt, which is the next caughtUpAt
+	goalAt     clock.Instant
 	trimmedTo  record.Offset
+
+	deleteRetentionMillis int64  // the source's, or 0 if it is unknown
+	stalledBy             string // what has held the source's last stable offset at stalledAt
+	stalledAt             record.Offset
 }
 
 type partitionKey struct {
@@ -70,8 +77,11 @@ func startRunner(env Env, l *metadata.Link) *runner {
 		r.abort(err)
 		return r
 	}
-	r.spawn(r.assignLoop)
-	r.spawn(r.trimLoop)
+	if l.State == metadata.LinkActive {
+		r.spawn(r.assignLoop)
+		r.spawn(r.trimLoop)
+		r.spawn(r.probeLoop)
+	}
 	r.spawn(r.syncLoop)
 	return r
 }

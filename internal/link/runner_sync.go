@@ -32,7 +32,7 @@ func (r *runner) syncLoop() {
 		}
 		r.env.locked(func() { r.syncErr = err })
 		wait := r.env.Tuning.SyncInterval
-		if kclient.Retriable(err) {
+		if kclient.Retriable(err) && r.link.State == metadata.LinkActive {
 			wait /= 5
 		}
 		due = r.env.Now().Add(wait)
@@ -41,15 +41,25 @@ func (r *runner) syncLoop() {
 
 // syncOnce returns the link in the epoch that the next round may use, or nil.
 func (r *runner) syncOnce(held *metadata.Link) (_ *metadata.Link, err error) {
+	stopped := r.link.State == metadata.LinkStopped
+	if stopped && len(promotedTopics(r.env.Image(), r.link.ID)) == 0 {
+		r.env.locked(func() { r.notes = nil })
+		return nil, nil
+	}
 	if err := r.locate(nil); err != nil {
 		return held, err
 	}
-	if held == nil || linkwire.FenceFor(held).Check(r.env.Image()) != nil {
+	if stopped { // its epoch is final
+		held = r.link
+	} else if held == nil || linkwire.FenceFor(held).Check(r.env.Image()) != nil {
 		if held, err = r.advanceEpoch(); err != nil {
 			return nil, err
 		}
 	}
 	source, dest := *r.source, r.fenced(linkwire.FenceFor(held))
+	if stopped {
+		dest.Transport = r.dest.Transport
+	}
 	source.Unreachable, dest.Unreachable = map[int32]error{}, map[int32]error{}
 	notes, err := newSyncer(r.env, held, r.spec, &r.memory, &source, dest).round()
 	if err == nil || len(notes) > 0 {

@@ -3,6 +3,7 @@ package link
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
@@ -40,7 +41,7 @@ type PartitionStatus struct {
 	End          int64 `json:"end"`           // the mirror's high watermark
 	SourceStable int64 `json:"source_stable"` // below SourceEnd while a transaction is open
 	SourceEnd    int64 `json:"source_end"`
-	// Lag is the number of stable offsets that remain to be copied. It is Unknown unless the copy is running.
+	// Lag is the number of offsets that remain to be copied. It is Unknown unless the copy is running.
 	Lag int64 `json:"lag"`
 	// BehindMillis is the time since the source had no more than the mirror has now. It is at most the time since the
 	// leader began to copy, and 0 if it has not.
@@ -51,6 +52,8 @@ type PartitionStatus struct {
 	// MissedTombstones says that the mirror may have keys that the source has deleted.
 	MissedTombstones bool   `json:"missed_tombstones,omitempty"`
 	Error            string `json:"error,omitempty"`
+	// Stall names the open transaction for which the copy has been waiting.
+	Stall string `json:"stall,omitempty"`
 }
 
 // Lag returns the sum over the partitions, or Unknown if any is.
@@ -61,9 +64,10 @@ func (t TopicStatus) Lag() (lag int64) {
 	return lag
 }
 
-// Lag returns the sum over the topics. It is Unknown if any is, and before the link has a topic.
+// Lag returns the sum over the topics. It is Unknown if any is, before the link has a topic, while it is paused, and if
+// the source is still in use after a promotion.
 func (s Status) Lag() (lag int64) {
-	if len(s.Topics) == 0 {
+	if len(s.Topics) == 0 || s.State == metadata.LinkPaused || slices.ContainsFunc(s.Notes, func(n Note) bool { return n.Late }) {
 		return Unknown
 	}
 	for _, t := range s.Topics {
@@ -109,7 +113,7 @@ func (e *Engine) statusOf(image metadata.Image, l *metadata.Link, include func(*
 	s := Status{Name: l.Name, State: l.State, SourceCluster: l.SourceCluster, Topics: []TopicStatus{}}
 	s.Spec, _ = ParseSpec(l.Spec) // the runner reports the error
 	var led map[partitionKey]*ledPartition
-	if r := e.runnerOf(l); r != nil && l.State == metadata.LinkActive {
+	if r := e.runnerOf(l); r != nil {
 		e.env.locked(func() {
 			s.Error, s.CopiedBytes, s.Notes, led = errorText(cmp.Or(r.err, r.syncErr)), r.copiedBytes, r.notes, indexLed(r.led)
 		})
@@ -154,9 +158,9 @@ func (e *Engine) addProgress(s *PartitionStatus, l *ledPartition) {
 	s.End, s.SourceStable, s.SourceEnd = int64(l.last.end), int64(l.last.sourceStable), int64(l.last.sourceEnd)
 	switch isRecent := now.Sub(l.observedAt) < 6*e.env.Tuning.FetchWait; {
 	case s.Error != "":
-	case s.SourceStable > s.End:
-		s.Lag = s.SourceStable - max(s.End, min(int64(l.last.checkpoint.SkipTo), s.SourceStable-1))
-	case s.SourceStable == s.End && isRecent:
+	case s.SourceEnd > s.End:
+		s.Lag, s.Stall = s.SourceEnd-max(s.End, min(int64(l.last.checkpoint.SkipTo), s.SourceEnd-1)), l.stall()
+	case s.SourceEnd == s.End && isRecent:
 		s.Lag, s.BehindMillis = 0, 0
 	}
 }

@@ -14,6 +14,7 @@ type Summary struct {
 	LostOffsets  int64
 	BehindMillis int64 // of the partition Slowest
 	Slowest      string
+	Stall        string // of that partition
 	Incomplete   string // the first partition that lacks records or tombstones
 	Error        string // the first of a mirror that has not failed
 }
@@ -30,7 +31,7 @@ func Summarize(topics ...TopicStatus) (s Summary) {
 			}
 			s.LostOffsets += p.LostOffsets
 			if p.BehindMillis > s.BehindMillis {
-				s.BehindMillis, s.Slowest = p.BehindMillis, name.String()
+				s.BehindMillis, s.Slowest, s.Stall = p.BehindMillis, name.String(), p.Stall
 			}
 			if p.LostOffsets > 0 || p.MissedTombstones {
 				s.Incomplete = cmp.Or(s.Incomplete, name.String())

@@ -20,6 +20,8 @@ type Note struct {
 	Text    string `json:"text"`
 	// Blocking means that it prevents the link's creation or promotion.
 	Blocking bool `json:"blocking,omitempty"`
+	// Late means that it is about the source since a promotion. It then prevents the link's deletion instead.
+	Late bool `json:"late,omitempty"`
 }
 
 func (n Note) String() string { return n.Subject + ": " + n.Text }
@@ -43,6 +45,9 @@ type syncMemory struct {
 	// failures selects the source's broker. Rounds stay with one, so that its metadata never goes back.
 	failures int
 	schemas  registryEnds // when the registries were last found equal
+	// offsets has the groups' offsets on the source, each with the time when it was first read.
+	offsets    map[groupPartition]offsetSince
+	lostStarts map[startCheck]bool
 }
 
 // syncer is one round of copying everything but records: it compares the source with the node's metadata, and changes
@@ -65,7 +70,10 @@ type syncer struct {
 	lacksDenials bool
 	// followed has the mirrors whose topics the round has found on the source.
 	followed []*metadata.Topic
-	plan     Plan // Env.Lock guards its notes
+	// positions has the groups' offsets at the end of a final round.
+	positions map[kclient.TopicPartition][]position
+	watching  bool // the round is in watchPromoted
+	plan      Plan // Env.Lock guards its notes
 }
 
 func newSyncer(env Env, l *metadata.Link, spec Spec, memory *syncMemory, source, dest *kclient.Client) *syncer {
@@ -79,7 +87,9 @@ func newSyncer(env Env, l *metadata.Link, spec Spec, memory *syncMemory, source,
 // round runs the round. After an error the notes may be incomplete, and a change may still take effect.
 func (s *syncer) round() ([]Note, error) {
 	err := s.begin()
-	if err == nil {
+	if err == nil && s.link.State == metadata.LinkStopped {
+		err = s.watchPromoted()
+	} else if err == nil {
 		err = cmp.Or( // each runs, whether or not the others fail
 			s.optional(partACLs, "Describe on the cluster", s.syncACLs),
 			s.optional(partSchemas, "Read on topic "+metadata.Schemas, s.syncSchemas),
@@ -87,13 +97,15 @@ func (s *syncer) round() ([]Note, error) {
 			s.optional(partGroups, "Describe on the groups", s.syncGroups),
 			s.optional(partQuotas, "DescribeConfigs on the cluster", s.syncQuotas),
 			s.noteUsers(),
+			s.findLostStarts(),
+			s.watchPromoted(),
 		)
-	}
-	if err == nil && s.mode != periodicSync && s.only == nil {
-		err = s.findHiddenTopics()
-	}
-	if err == nil && s.mode == dryRun {
-		err = s.inspect()
+		if err == nil && s.only == nil {
+			err = s.findHiddenTopics()
+		}
+		if err == nil && s.mode == dryRun {
+			err = s.inspect()
+		}
 	}
 	if failed, ok := errors.AsType[*kclient.RequestError](err); ok && failed.Node == s.source.Node || s.source.topics == nil {
 		s.memory.failures++
@@ -164,6 +176,7 @@ func (s *syncer) block(subject, format string, args ...any) {
 
 func (s *syncer) addNote(n Note) {
 	n.Subject, n.Text = fmt.Sprintf("%.500s", n.Subject), fmt.Sprintf("%.1000s", n.Text)
+	n.Late = n.Blocking && s.watching
 	s.env.Lock()
 	defer s.env.Unlock()
 	s.plan.Notes = append(s.plan.Notes, n)

@@ -18,7 +18,8 @@ import (
 func (s *syncer) syncGroups() error {
 	// The ends come first: what a share group has finished later includes everything below them.
 	ends, endsErr := s.mirrorEnds()
-	groups, listErr := s.sourceGroups()
+	groups, listErr := s.sourceGroups(s.followed)
+	s.rememberOffsets(groups, listErr == nil && s.only == nil)
 	if s.source.MaxVersions[kmsg.OffsetFetch] < firstOffsetFetchByID {
 		if err := s.checkNotRecreated(s.followed...); err != nil {
 			return err
@@ -79,11 +80,11 @@ func (s *syncer) mirrorEnds() (map[kclient.TopicPartition]mirrorEnd, error) {
 	return ends, err
 }
 
-// sourceGroups returns the selected groups with their offsets. After an error, some may be missing.
-func (s *syncer) sourceGroups() ([]*kclient.Group, error) {
+// sourceGroups returns the selected groups with their offsets in some topics. After an error, some may be missing.
+func (s *syncer) sourceGroups(topics []*metadata.Topic) ([]*kclient.Group, error) {
 	reader := groupReader{client: s.source.Client, selects: s.selectsGroup, topics: map[[16]byte]string{}, names: map[string]bool{}, stable: s.mode == finalSync}
 	reader.singly = s.source.MaxVersions[kmsg.OffsetFetch] < firstBatchedOffsetFetch
-	for _, t := range s.followed {
+	for _, t := range topics {
 		reader.topics[s.source.topics[t.Name].ID], reader.names[t.Name] = t.Name, true
 	}
 	shards := s.source.topics[metadata.ConsumerOffsets]
@@ -120,12 +121,16 @@ func offsetsByGroup(groups []*kclient.Group) map[string]offsetTable {
 	return tables
 }
 
-// localOffsets returns the offsets on the destination. A missing one is only written again, so errors do not matter.
-func (s *syncer) localOffsets() map[string]offsetTable {
+func (s *syncer) localReader() groupReader {
 	reader := groupReader{client: s.dest.Client, selects: s.selectsGroup, topics: map[[16]byte]string{}, names: map[string]bool{}}
 	for _, t := range s.followed {
 		reader.topics[t.ID], reader.names[t.Name] = t.Name, true
 	}
+	return reader
+}
+
+// localOffsets returns the offsets on the destination. A missing one is only written again, so errors do not matter.
+func (s *syncer) localOffsets() map[string]offsetTable {
 	var coordinators []int32
 	if t, ok := s.image.Topic(metadata.ConsumerOffsets); ok && s.mode != dryRun {
 		for p := range s.image.Partitions(t.ID) {
@@ -133,8 +138,16 @@ func (s *syncer) localOffsets() map[string]offsetTable {
 		}
 	}
 	slices.Sort(coordinators)
-	groups, _ := reader.read(slices.Compact(coordinators))
+	groups, _ := s.localReader().read(slices.Compact(coordinators))
 	return offsetsByGroup(groups)
+}
+
+// positionOf returns where a group of the source continues in a mirror with the given end.
+func (s *syncer) positionOf(g *kclient.Group, o kclient.GroupOffset, end int64) position {
+	if g.Type == kclient.Share && o.ShareLag == 0 && !s.source.isPawl() { // Kafka's start offset trails its lag
+		return position{g.ID, end}
+	}
+	return position{g.ID, min(o.Offset, end)} // a consumer would reset an offset beyond the end
 }
 
 // copyOffsets writes the offsets that differ. The final round writes all, which fences delayed commits.
@@ -145,12 +158,10 @@ func (s *syncer) copyOffsets(g *kclient.Group, local offsetTable, ends map[kclie
 		if !ok {
 			continue
 		}
-		if o.Offset > end.offset { // a consumer would reset an offset beyond the end
-			o.Offset, o.Metadata = end.offset, ""
+		if o.Offset > end.offset {
+			o.Metadata = ""
 		}
-		if g.Type == kclient.Share && o.ShareLag == 0 && !s.source.isPawl() { // Kafka's start offset trails its lag
-			o.Offset = end.offset
-		}
+		o.Offset = s.positionOf(g, o, end.offset).offset
 		if g.Type == kclient.Share && s.mode == finalSync && o.ShareLag >= 0 && o.ShareLag < end.offset-o.Offset {
 			s.note("group "+g.ID, "may get finished records of %s again, since only its start offset is copied", o.Topic)
 		}
@@ -159,27 +170,18 @@ func (s *syncer) copyOffsets(g *kclient.Group, local offsetTable, ends map[kclie
 			changed = append(changed, o)
 		}
 	}
-	return s.writeOffsets(g, local, changed)
+	return s.writeOffsets(g, changed)
 }
 
-func (s *syncer) writeOffsets(g *kclient.Group, local offsetTable, offsets []kclient.GroupOffset) error {
+func (s *syncer) writeOffsets(g *kclient.Group, offsets []kclient.GroupOffset) error {
 	if len(offsets) == 0 {
 		return nil
 	}
-	subject := "group " + g.ID
-	behind := slices.IndexFunc(offsets, func(o kclient.GroupOffset) bool {
-		old, ok := local[o.TopicPartition]
-		return !ok || old.Offset < o.Offset
-	})
-	switch err := clustermeta.WriteOffsets(s.dest, g.ID, g.Type == kclient.Share, offsets); {
-	case clustermeta.HasMembers(err) && behind >= 0:
-		s.block(subject, "has members here, and is behind the source in %s: stop them, or use --exclude-group", offsets[behind].TopicPartition)
-	case clustermeta.HasMembers(err):
-		s.note(subject, "has members here, so its offsets are not copied")
+	switch subject, err := "group "+g.ID, clustermeta.WriteOffsets(s.dest, g.ID, g.Type == kclient.Share, offsets); {
 	case errors.Is(err, kerr.PolicyViolation) && s.mode == finalSync && len(offsets) > 1: // may hide another partition's error
-		return cmp.Or(s.writeOffsets(g, local, offsets[:len(offsets)/2]), s.writeOffsets(g, local, offsets[len(offsets)/2:]))
-	case errors.Is(err, kerr.PolicyViolation):
-		s.note(subject, "has committed offsets here, which the link does not overwrite")
+		return cmp.Or(s.writeOffsets(g, offsets[:len(offsets)/2]), s.writeOffsets(g, offsets[len(offsets)/2:]))
+	case errors.Is(err, kerr.PolicyViolation), clustermeta.HasMembers(err):
+		return s.compareOffsets(g, offsets, clustermeta.HasMembers(err))
 	case errors.Is(err, kerr.GroupIDNotFound):
 		s.block(subject, "has another type here: delete it with pawl group delete, or use --exclude-group")
 	case isRejected(err):
@@ -190,25 +192,38 @@ func (s *syncer) writeOffsets(g *kclient.Group, local offsetTable, offsets []kcl
 	return nil
 }
 
-// checkGroupsIdle blocks a promotion while a group may still advance on the source. It would read those records twice.
-func (s *syncer) checkGroupsIdle(copied []*kclient.Group, ends map[kclient.TopicPartition]mirrorEnd) error {
-	before := offsetsByGroup(copied)
-	groups, err := s.sourceGroups()
-	s.source.Describe(slices.DeleteFunc(slices.Clone(groups), func(g *kclient.Group) bool { return g.State == "Empty" || len(g.Offsets.Offsets) == 0 })...)
-	for _, g := range groups {
-		if failure := cmp.Or(g.Offsets.FirstErr(), g.Err); kclient.Retriable(failure) {
-			err = cmp.Or(err, fmt.Errorf("group %s: %w", g.ID, failure))
-			continue
-		}
-		for _, o := range g.Offsets.Offsets {
-			unfinished := o.Offset < ends[o.TopicPartition].offset && (g.Type != kclient.Share || o.ShareLag != 0)
-			reads := func(m kclient.Member) bool {
-				return g.State != "Stable" || slices.Contains(m.Assignment, o.TopicPartition)
-			}
-			if old, ok := before[g.ID][o.TopicPartition]; !ok || old.Offset != o.Offset || unfinished && slices.ContainsFunc(g.Members, reads) {
-				s.block("group "+g.ID, "is still consuming %s on the source: stop it, or let it finish", o.Topic)
-			}
-		}
+// compareOffsets reports the offsets of a group that clients use here, which the link cannot write. Only members that
+// are ahead show that the application has moved. Otherwise it would repeat or skip records, as after a trial read.
+func (s *syncer) compareOffsets(g *kclient.Group, wanted []kclient.GroupOffset, hasMembers bool) error {
+	subject := "group " + g.ID
+	node, err := s.dest.FindCoordinator(s.dest.Node, g.ID)
+	here := []*kclient.Group{{ID: g.ID, Type: g.Type, Coordinator: node}}
+	if err == nil {
+		err = cmp.Or(s.localReader().loadOffsets(here), here[0].Offsets.FirstErr())
 	}
-	return err
+	if err != nil {
+		return fmt.Errorf("%s: %w", subject, err)
+	}
+	local := offsetsByGroup(here)[g.ID]
+	describe := func(o kclient.GroupOffset) string {
+		if old, ok := local[o.TopicPartition]; ok {
+			return fmt.Sprintf("is at offset %d of %v here, and at %d on the source", old.Offset, o.TopicPartition, o.Offset)
+		}
+		return fmt.Sprintf("has no offset of %v here, and %d on the source", o.TopicPartition, o.Offset)
+	}
+	differing := where(wanted, func(o kclient.GroupOffset) bool {
+		old, ok := local[o.TopicPartition]
+		return !ok || old.Offset != o.Offset
+	})
+	switch behind := slices.IndexFunc(differing, func(o kclient.GroupOffset) bool { return local[o.TopicPartition].Offset <= o.Offset }); {
+	case len(differing) == 0:
+	case !hasMembers:
+		s.block(subject, "%s, since a client has committed here: if the application has moved, run pawl link update %s --exclude-group %s; "+
+			"otherwise run pawl group delete %[3]s, and the link copies its offsets again", describe(differing[0]), s.link.Name, g.ID)
+	case behind >= 0:
+		s.block(subject, "has members here, and %s: stop them, or use --exclude-group", describe(differing[behind]))
+	default:
+		s.note(subject, "has members here, so its offsets are not copied: it %s", describe(differing[0]))
+	}
+	return nil
 }

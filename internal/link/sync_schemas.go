@@ -30,6 +30,9 @@ func (s *syncer) syncSchemas() error {
 	case err != nil:
 		return err
 	case errors.Is(topics[metadata.Schemas].Err, kerr.UnknownTopicOrPartition):
+		if s.watching {
+			return nil
+		}
 		return s.checkExternalRegistry()
 	case s.source.topics[externalRegistryTopic] != nil:
 		s.note(partSchemas, "the link follows the source's built-in registry, and not the one in topic %s", externalRegistryTopic)
@@ -58,6 +61,10 @@ func (s *syncer) copySchemas() error {
 	local, err := dumpRegistry(s.dest)
 	if err != nil {
 		return err
+	}
+	if s.watching {
+		s.watchSchemas(source, local)
+		return nil
 	}
 	s.plan.Schemas = len(slices.DeleteFunc(slices.Clone(source.Schemas), registrywire.Schema.Retired))
 	source.Versions = slices.DeleteFunc(source.Versions, func(v registrywire.Version) bool {

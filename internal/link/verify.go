@@ -162,6 +162,8 @@ func (e *Engine) verify(args verifyArgs) ([]verifyCursor, error) {
 		switch d, diverged := errors.AsType[*divergence](p.err); {
 		case diverged:
 			c.Difference = &Difference{c.TopicPartition, int64(d.offset), d.text}
+		case errors.Is(p.err, kerr.UnknownTopicOrPartition) && !p.topic.Mirror.ReadOnly() && p.version == 0 && c.Partition > 0:
+			p.err = nil // it was added here
 		case errors.Is(p.err, errRecreated), errors.Is(p.err, kerr.UnknownTopicOrPartition) && !p.topic.Mirror.Follows(l.ID):
 			c.Difference = &Difference{c.TopicPartition, 0, p.err.Error()}
 		case p.err != nil:
@@ -179,11 +181,21 @@ func (e *Engine) verify(args verifyArgs) ([]verifyCursor, error) {
 func (s *session) verifyPairs(pairs []*pair, cursors []verifyCursor) {
 	s.loadEnds(pairs)
 	s.loadStarts(pairs)
-	comparisons := map[*pair]*comparison{}
+	image, comparisons := s.env.Image(), map[*pair]*comparison{}
 	for i, p := range pairs {
 		c := &cursors[i]
+		if c.Began == 0 && p.topic.Mirror.ReadOnly() {
+			s.checkStarts(pairs[i:i+1], func(p *pair, lost bool) {
+				if lost {
+					p.fail(&divergence{p.sourceStart, fmt.Sprintf("the mirror starts at offset %d%s", p.start, wouldKeep)})
+				}
+			})
+		}
 		if c.Began == 0 && p.err == nil {
 			c.Began, c.Comparison.To = s.env.Wall(), min(p.end, p.sourceStable)
+			if final := finalStateOf(image, p.topic, p.mirror.Partition); final != nil {
+				c.Comparison.To = min(c.Comparison.To, final.End)
+			}
 			if c.Last > 0 {
 				c.Comparison.Next = max(c.Comparison.To-c.Last, 0)
 			}
@@ -195,8 +207,10 @@ func (s *session) verifyPairs(pairs []*pair, cursors []verifyCursor) {
 	s.compare(pairs, comparisons, s.env.Now().Add(verifyCallTime))
 	s.loadEnds(pairs)
 	for i, p := range pairs {
-		switch c := comparisons[p]; {
+		switch c, final := comparisons[p], finalStateOf(image, p.topic, p.mirror.Partition); {
 		case c.Next < c.To:
+		case final != nil && p.sourceEnd > final.End:
+			p.fail(&divergence{final.End, fmt.Sprintf("the topic was promoted here, but the source continues to offset %d", p.sourceEnd)})
 		case p.end > p.sourceEnd && s.config(p).Mirrored:
 			p.fail(&divergence{p.sourceEnd, fmt.Sprintf("the source ends here, and the mirror at offset %d", p.end)})
 		case p.sourceStable > p.end && p.topic.Mirror.State != metadata.MirrorActive:
@@ -206,11 +220,6 @@ func (s *session) verifyPairs(pairs []*pair, cursors []verifyCursor) {
 			p.fail(c.firstUnmatched())
 		}
 	}
-}
-
-// deletedHere counts the offsets that the mirror has copied and deleted, and the source still has. It follows loadStarts.
-func (p *pair) deletedHere() int64 {
-	return int64(max(p.start-max(p.sourceStart, p.checkpoint.SkipTo), 0))
 }
 
 // loadEnds reads the mirrors' high watermarks, and then the source's last stable offsets and log end offsets. In that

@@ -41,9 +41,11 @@ func linkProblems(v *view, links []health.ClusterLink) (problems []health.Proble
 		}
 		if l.BehindSeconds > v.rule(health.MirrorLag).Threshold {
 			add(health.MirrorLag, fmt.Sprintf("has not caught up with %s for %v", l.Slowest, time.Duration(l.BehindSeconds)*time.Second),
-				cmp.Or(l.Error, "the link is new, throttled or slower than the source's producers"))
+				cmp.Or(l.Stall, l.Error, "the link is new, throttled or slower than the source's producers"))
 		}
-		if l.Incomplete != "" {
+		if l.Differs != "" {
+			add(health.MirrorIncomplete, "differs from its source in "+truncateText(l.Differs, maxPathBytes), l.Difference)
+		} else if l.Incomplete != "" {
 			add(health.MirrorIncomplete, "lacks records of "+l.Incomplete, "the source deleted records or tombstones before they were copied")
 		}
 	}

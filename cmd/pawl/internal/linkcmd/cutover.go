@@ -64,7 +64,7 @@ func promoteCommand(a *cli.App) *cobra.Command {
 		Use: "promote NAME", Short: "Make the mirrors writable, once nothing would be lost", Args: cli.Positional("NAME"),
 		Long: `Wait up to --timeout until the mirrors have everything, copy the groups' offsets a last time, and make the mirrors
 writable. Stop the applications on the source first: the command names what is still writing, consuming or open.
-It watches the source for 2 s, so it can miss a producer that writes less often.
+It watches the source for 2 s, so it can miss a producer that writes less often; an alert then reports its records.
 Without --topic it also stops the link. On a terminal it asks for confirmation.`,
 		Example: `  pawl link promote old --dry-run
   pawl link promote old --topic orders --timeout 5m`,
@@ -185,7 +185,8 @@ func deleteCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "delete NAME", Short: "Delete a link and its credentials, and keep what it has copied", Args: cli.Positional("NAME"),
 		Long: `Delete a link and its credentials, and keep what it has copied. Its mirrors must have been promoted or failed over.
-It first checks that the source has received no records since the promotion. On a terminal it asks for confirmation.`,
+It first checks that the source has received no records, offsets, topics or schemas since the promotion.
+On a terminal it asks for confirmation.`,
 		Example: "  pawl link delete old",
 		RunE:    connected(a, c.delete),
 	}

@@ -48,8 +48,8 @@ func statusCommand(a *cli.App) *cobra.Command {
 	var byPartition bool
 	cmd := &cobra.Command{
 		Use: "status NAME", Short: "Show each mirror's state and lag, and what the link cannot copy", Args: cli.Positional("NAME"),
-		Long: `Show each mirror's state and lag, and what the link cannot copy. LAG counts the offsets that remain to be copied, up to
-the source's first open transaction. BEHIND is the time since the mirror last had everything. In JSON, -1 means unknown.`,
+		Long: `Show each mirror's state and lag, and what the link cannot copy. LAG counts the offsets that remain to be copied, including
+those behind an open transaction. BEHIND is the time since the mirror last had everything. In JSON, -1 means unknown.`,
 		Example: "  pawl link status old --partitions",
 		RunE: connected(a, func(in invocation) error {
 			links, err := in.describe()
@@ -125,7 +125,7 @@ func problems(s link.Status) (found []link.Note) {
 		for _, p := range t.Partitions {
 			subject := fmt.Sprintf("partition %s-%d", t.Name, p.Partition)
 			if t.State != metadata.MirrorFailed {
-				add(subject, p.Error)
+				add(subject, cmp.Or(p.Error, p.Stall))
 			}
 			if p.LostOffsets > 0 {
 				add(subject, fmt.Sprintf("lacks %s below %d, which the source deleted before they were copied", plural.Count(p.LostOffsets, "offset"), p.LostBelow))

@@ -65,8 +65,8 @@ func verify(in invocation, topics []string) error {
 	}))
 }
 
-// checkPromoted looks for a producer that a promotion has missed. Its records are the source's last, apart from markers
-// and aborted transactions.
+// checkPromoted looks for a client that a promotion has missed. The last records are compared too, since older releases
+// have stored no end offsets.
 func checkPromoted(in invocation, s link.Status) error {
 	const lastOffsets = 1000
 	var topics []string
@@ -84,6 +84,17 @@ func checkPromoted(in invocation, s link.Status) error {
 	}
 	if len(v.Differences) > 0 {
 		return fmt.Errorf("partition %v has changed on the source since the promotion; see pawl link verify %s", v.Differences[0].TopicPartition, in.name)
+	}
+	var late []link.Note
+	err = in.retry(func() (err error) {
+		late, err = link.CheckSource(in.client, s)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("cannot check the source for new commits: %w", err)
+	}
+	if len(late) > 0 {
+		return fmt.Errorf("%v", late[0])
 	}
 	return nil
 }

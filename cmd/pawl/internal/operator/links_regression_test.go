@@ -1,0 +1,149 @@
+package operator
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/internal/kclient"
+)
+
+// linkRegression is regression with a link that has caught up.
+func linkRegression(t *testing.T, operate func(*world, *source)) {
+	regression(t, func(w *world) {
+		s := w.source()
+		w.must("link create old --from " + s.addr(clientPort, 1))
+		w.sleep(copyDelay)
+		w.check()
+		operate(w, s)
+	})
+}
+
+// exits requires the status and the output of a command.
+func (w *world) exits(status int, line, pattern string) {
+	if j := w.run(command{line: line}); j.status != status || !regexp.MustCompile(pattern).MatchString(j.output()) {
+		w.fail(done, "pawl %s exits with %d, want %d and %q:\n%s", line, j.status, status, pattern, j.output())
+	}
+	w.check()
+}
+
+// awaitAlert waits for a finding of health, or without a kind until it has none about the link.
+func (w *world) awaitAlert(kind health.Kind, pattern string) {
+	w.checkWith(green, func(o *observation) error {
+		found := slices.ContainsFunc(o.health.Notices, func(p health.Problem) bool {
+			return kind == "" && strings.HasPrefix(string(p.Kind), "mirror-") || p.Kind == kind && regexp.MustCompile(pattern).MatchString(p.Text+": "+p.Cause)
+		})
+		return expect(found == (kind != ""), "want the alert %q with %q", kind, pattern)
+	})
+}
+
+func TestOpenTransactionCountsAsLag(t *testing.T) {
+	linkRegression(t, func(w *world, s *source) {
+		route := s.route(kclient.TopicPartition{Topic: sourceTopic})
+		w.transactOnSource(route, leaveOpen)
+		w.fillSource(sourceTopic, 0, 5)
+		w.sleep(time.Minute)
+		w.exits(0, "link status old", `mirrored +mirroring +6 +(59|1m)`)
+		w.awaitAlert(health.MirrorLag, `mirrored-0 .*open transaction of producer \d+ on the source, from offset 8`)
+		w.idleSource()
+		w.awaitAlert("", "")
+	})
+}
+
+func TestLateRecordIsNoticedAfterLocalCleanup(t *testing.T) {
+	linkRegression(t, func(w *world, _ *source) {
+		w.fillSource(sourceTopic, 0, 1)
+		w.exits(0, "link promote old", "note: partition mirrored-0: was written in the last")
+		w.fillSource(sourceTopic, 0, 1)
+		w.fillSource(sourceTable, 0, 1)
+		w.pass(14 * time.Second) // compacts the table's offset 8
+		w.must("topic trim mirrored --partition 0 --before 12")
+		w.awaitAlert(health.MirrorIncomplete, "partition mirrored-0: has been written on the source since the promotion.* --from 9")
+		w.exits(0, "link status old", "stopped, lag unknown")
+		w.exits(1, "link verify old", "2 differences")
+		w.exits(1, "link delete old", "mirrored-0 has changed")
+		w.must("link delete old --force")
+		w.awaitAlert("", "")
+	})
+}
+
+func TestLateMetadataBlocksTheDeletion(t *testing.T) {
+	for want, change := range map[string]func(*world){
+		"group billing: has committed":     func(w *world) { w.runOnSource("group seek %s --topic %s --to 5", group, sourceTopic) },
+		"topic audit: has appeared":        func(w *world) { w.runOnSource("topic create audit") },
+		"subject late version 1: has been": func(w *world) { w.registerOnSource("late") },
+	} {
+		t.Run(strings.Fields(want)[0], func(t *testing.T) {
+			linkRegression(t, func(w *world, _ *source) {
+				w.must("link promote old", "group seek billing --topic mirrored --to 8")
+				change(w)
+				w.exits(1, "link delete old", want)
+				w.awaitAlert(health.MirrorIncomplete, want)
+			})
+		})
+	}
+}
+
+func TestLocalChangesAfterAPromotionRaiseNoAlert(t *testing.T) {
+	linkRegression(t, func(w *world, s *source) {
+		w.must("link promote old", "group seek billing --topic mirrored --to 0", "topic add-partitions mirrored 1", "schema delete invoice --yes --permanent")
+		_ = s.site.stop(s.nodes[0], true)
+		w.sleep(copyDelay)
+		w.awaitAlert("", "")
+		w.startSource()
+		w.sleep(copyDelay)
+		w.awaitAlert("", "")
+		w.must("link delete old")
+	})
+}
+
+func TestTrialReadBlocksThePromotion(t *testing.T) {
+	for name, test := range map[string]struct{ count, want, advice string }{
+		"behind": {"1", "is at offset 3 of mirrored-0 here, and at 6 on the source", "group delete billing"},
+		"ahead":  {"5", "is at offset 7 of mirrored-0 here, and at 6 on the source", "link update old --exclude-group billing"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			linkRegression(t, func(w *world, _ *source) {
+				w.must("consume mirrored --group billing --count " + test.count)
+				w.runOnSource("group seek billing --topic mirrored --to 6")
+				w.awaitAlert(health.MirrorIncomplete, test.want)
+				w.exits(1, "link promote old --timeout 12s", test.want+".* pawl "+test.advice)
+				w.must(test.advice, "link promote old")
+			})
+		})
+	}
+}
+
+func TestMovedConsumerDoesNotBlockThePromotion(t *testing.T) {
+	linkRegression(t, func(w *world, s *source) {
+		s.movedUntil = make(chan struct{})
+		w.consume(w.site, sourceTopic, s.movedUntil)
+		w.sleep(copyDelay)
+		w.exits(0, "link promote old", "is at offset 8 of mirrored-0 here, and at 2 on the source")
+	})
+}
+
+func TestConsumerWithManualAssignmentBlocksThePromotion(t *testing.T) {
+	linkRegression(t, func(w *world, _ *source) {
+		w.consumeManually(sourceTopic, maxCommitInterval)
+		w.sleep(time.Second)
+		w.exits(1, "link promote old --timeout 20s", "billing-batch: .* consuming mirrored on the source")
+		w.idleSource()
+		w.must("link promote old")
+	})
+}
+
+func TestMirrorThatHasLostItsOldRecordsRaisesAnAlert(t *testing.T) {
+	linkRegression(t, func(w *world, _ *source) {
+		w.must("topic config mirrored-table --set retention.ms=3600000 --set cleanup.policy=delete --now")
+		w.pass(4 * time.Second)
+		w.must("topic config mirrored-table --delete retention.ms --delete cleanup.policy")
+		w.awaitAlert(health.MirrorIncomplete, "mirrored-table-0: starts at offset 8 here.* delete the topic here")
+		w.exits(1, "link verify old", "the mirror starts at offset 8")
+		w.must("topic delete mirrored-table", "link promote old")
+		w.awaitAlert("", "")
+	})
+}

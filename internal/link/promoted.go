@@ -1,0 +1,164 @@
+package link
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/registry"
+	"github.com/pawlbroker/pawl/internal/registry/registrywire"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// finalState is what the source had of a partition at its promotion. The topic itself cannot tell that later, since its
+// own clients, retention and compaction change it.
+type finalState struct {
+	End     record.Offset `json:"end"`
+	Offsets offsetFilter  `json:"offsets,omitempty"`
+}
+
+// finalStateOf returns nil unless the topic was promoted, by a release that stores the state. A partition that was added
+// since had nothing.
+func finalStateOf(image metadata.Image, t *metadata.Topic, index int32) *finalState {
+	first, _ := readCheckpoint(image, t.ID, 0)
+	if t.Mirror.State != metadata.MirrorPromoted || first.Final == nil {
+		return nil
+	}
+	own, _ := readCheckpoint(image, t.ID, index)
+	return cmp.Or(own.Final, &finalState{})
+}
+
+// position is a group's offset in some partition.
+type position struct {
+	group  string
+	offset int64
+}
+
+// offsetFilter is a Bloom filter of positions, so that any number fits into a checkpoint. Of 100 groups, it misses one
+// change in 30,000.
+type offsetFilter []byte
+
+func newOffsetFilter(positions []position) offsetFilter {
+	const bytesPerGroup, maxBytes = 16, 320
+	f := make(offsetFilter, min(bytesPerGroup*len(positions), maxBytes))
+	for _, p := range positions {
+		for _, bit := range f.bits(p) {
+			f[bit/8] |= 1 << (bit % 8)
+		}
+	}
+	return f
+}
+
+func (f offsetFilter) bits(p position) (bits []int) {
+	hash := sha256.Sum256(fmt.Appendf(nil, "%d %s", p.offset, p.group))
+	for word := range slices.Chunk(hash[:], 4) {
+		bits = append(bits, int(binary.BigEndian.Uint32(word)%uint32(8*len(f))))
+	}
+	return bits
+}
+
+func (f offsetFilter) has(p position) bool {
+	return len(f) > 0 && !slices.ContainsFunc(f.bits(p), func(bit int) bool { return f[bit/8]&(1<<(bit%8)) == 0 })
+}
+
+func promotedTopics(image metadata.Image, link metadata.LinkID) []*metadata.Topic {
+	return where(slices.Collect(image.Mirrors(link)), func(t *metadata.Topic) bool { return t.Mirror.State == metadata.MirrorPromoted })
+}
+
+// watchPromoted notes what the source has accepted since a promotion. It changes nothing.
+func (s *syncer) watchPromoted() error {
+	promoted := promotedTopics(s.image, s.link.ID)
+	if len(promoted) == 0 || s.only != nil {
+		return nil
+	}
+	s.watching = true
+	defer func() { s.watching = false }()
+	var topics []*metadata.Topic
+	var routes []kclient.Route
+	states := map[kclient.TopicPartition]*finalState{}
+	for _, t := range promoted {
+		switch source := s.source.topics[t.Name]; {
+		case source == nil || source.Err != nil: // deleting it is no loss
+		case t.Mirror.Source != metadata.TopicID{} && t.Mirror.Source != source.ID:
+			s.block("topic "+t.Name, "has been created again on the source since the promotion, perhaps by a client that still uses it")
+		case finalStateOf(s.image, t, 0) != nil:
+			topics = append(topics, t)
+			for i := range int32(len(source.Leaders)) {
+				route := source.Route(i)
+				routes, states[route.TopicPartition] = append(routes, route), finalStateOf(s.image, t, i)
+			}
+		}
+	}
+	ends, err := s.source.ListOffsets(routes, queryHighWatermark)
+	for i, r := range routes {
+		if end := states[r.TopicPartition].End; ends[i].Offset > int64(end) {
+			s.block(fmt.Sprint("partition ", r.TopicPartition), "has been written on the source since the promotion: stop its producers, "+
+				"and read what is missing there with pawl consume %s --partition %d --from %d", r.Topic, r.Partition, end)
+		}
+	}
+	err = cmp.Or(err, s.optional(partGroups, "Describe on the groups", func() error { return s.watchGroups(topics, states) }))
+	if s.link.State != metadata.LinkStopped { // otherwise the link still copies topics and schemas
+		return err
+	}
+	for _, name := range sortedKeys(s.source.topics) {
+		if t, exists := s.image.Topic(name); !(exists && s.owns(t)) && !s.image.Released(s.link.ID, name) && !isInternal(name) && s.selectsTopic(name) {
+			s.block("topic "+name, "has appeared on the source since the promotion, and is not copied: a new link with --topic can do that")
+		}
+	}
+	if s.source.Level < metadata.LevelSchemas { // a separate registry's topic is among the promoted ones
+		return err
+	}
+	return cmp.Or(err, s.optional(partSchemas, "Read on topic "+metadata.Schemas, s.syncSchemas))
+}
+
+func (s *syncer) watchGroups(topics []*metadata.Topic, states map[kclient.TopicPartition]*finalState) error {
+	groups, err := s.sourceGroups(topics)
+	for _, g := range groups {
+		if failure := g.Offsets.FirstErr(); !errors.Is(failure, kerr.UnstableOffsetCommit) {
+			err = cmp.Or(err, failure)
+		}
+		for _, o := range g.Offsets.Offsets {
+			if state := states[o.TopicPartition]; o.Err == nil && state != nil && !state.Offsets.has(s.positionOf(g, o, int64(state.End))) {
+				s.block("group "+g.ID, "has committed offsets of %s on the source since the promotion: stop its consumers there, "+
+					"and correct its offsets here with pawl group seek", o.Topic)
+			}
+		}
+	}
+	return err
+}
+
+// watchSchemas compares the registries after a promotion, when both may have given out the same ids and versions.
+func (s *syncer) watchSchemas(source, local registry.Snapshot) {
+	byID := func(snapshot registry.Snapshot) map[schema.ID]registrywire.Schema {
+		schemas := map[schema.ID]registrywire.Schema{}
+		for _, entry := range snapshot.Schemas {
+			schemas[entry.ID] = entry
+		}
+		return schemas
+	}
+	theirs, ours := byID(source), byID(local)
+	for _, v := range source.Versions {
+		i, exists := slices.BinarySearchFunc(local.Versions, v, registrywire.CompareVersions)
+		own, issued := ours[v.ID]
+		if wasDeleted := issued && own.Retired(); !wasDeleted && (!exists || local.Versions[i].ID != v.ID || own.Text != theirs[v.ID].Text) {
+			s.block(fmt.Sprintf("subject %s version %d", v.Subject, v.Version), "has been registered on the source since the promotion, with id %d", v.ID)
+		}
+	}
+}
+
+// CheckSource returns what a link's source has accepted since the promotion of its topics. It reads the source anew.
+func CheckSource(c *kclient.Client, s Status) ([]Note, error) {
+	plan, err := Check(c, Proposal{Name: s.Name, Spec: s.Spec, Update: true})
+	if err != nil {
+		return nil, err
+	}
+	return where(plan.Notes, func(n Note) bool { return n.Late }), nil
+}
