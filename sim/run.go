@@ -26,6 +26,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/internal/checker/observer"
 	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
@@ -85,8 +86,22 @@ func newWorld(p plan.Plan) *World {
 		c.UseScenario(p.Scenario)
 	}
 	load := workload.New(c)
-	load.AttachCheckers = func(further *cluster.Cluster) { observer.Attach(further) }
+	load.AttachCheckers = attachCheckers
 	return &World{plan: p, cluster: c, load: load, faults: fault.NewInjector(c, load), checkers: observer.Attach(c)}
+}
+
+// attachCheckers implements workload.Set.AttachCheckers.
+func attachCheckers(c *cluster.Cluster) (finish func()) {
+	checkers := observer.Attach(c)
+	return func() {
+		if scenario.Settle(c); c.Ended() {
+			return
+		}
+		c.Check.Finish()
+		for _, checker := range checkers {
+			checker.Finish(new(history.History))
+		}
+	}
 }
 
 func (w *World) run(opts Options) (Result, error) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/link"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
 	"github.com/pawlbroker/pawl/linearizability/history"
@@ -40,6 +41,7 @@ func (o *operator) promote() {
 	}
 	before := o.source.state(topics)
 	if withProducer {
+		o.excludeMovedGroup()
 		end := "the end of " + consumed.String()
 		before[end] = max(before[end], int64(o.promoteWhileProducing(topics)))
 	}
@@ -49,6 +51,9 @@ func (o *operator) promote() {
 		if slices.ContainsFunc(result.Blockers, func(b string) bool { return strings.Contains(b, "raise delete.retention.ms") }) {
 			o.source.configure(tableTopic, map[string]string{"delete.retention.ms": "60000"})
 			o.copyAgain(tableTopic)
+		}
+		if slices.ContainsFunc(result.Blockers, func(b string) bool { return strings.Contains(b, "--exclude-group "+movedGroup) }) {
+			o.excludeMovedGroup()
 		}
 		if err != nil {
 			return fmt.Errorf("%w: %q", err, result.Blockers)
@@ -67,9 +72,47 @@ func (o *operator) promote() {
 		mirror.Source = mirror.Source[:state["the end of "+table.String()]]
 		o.report(mirror.VerifyLastValues())
 	}
+	o.checkLate(topics, before, state)
 	o.load.start()
 	o.settle()
 	o.checkFinal(topics, state)
+}
+
+// checkLate checks what the link says about its source after a promotion, before and after a further write. The source
+// had the state before ahead of the promotion, and the destination has the state promoted.
+func (o *operator) checkLate(topics []string, before, promoted links.State) {
+	var late []link.Note
+	read := func() error {
+		all, err := link.Describe(o.dest.Client, linkName)
+		if err == nil {
+			late, err = link.CheckSource(o.dest.Client, all[0])
+		}
+		return err
+	}
+	o.retry(links.CheckCommands, read)
+	isUnchanged := o.source.state(topics).Within(links.CheckLate, before, before) == nil
+	// The states lack movedGroup.
+	late = slices.DeleteFunc(late, func(n link.Note) bool { return n.Subject == "group "+movedGroup })
+	o.require(len(late) == 0 || !isUnchanged, links.CheckLate, "the source is unchanged, but the link says: %v", late)
+	o.load.mustWrite(o.load.writer, consumed)
+	o.retry(links.CheckLate, func() error {
+		err := read()
+		if err == nil && !slices.ContainsFunc(late, func(n link.Note) bool { return n.Subject == "partition "+consumed.Topic+"-0" }) {
+			return fmt.Errorf("the source has records from offset %d on, but the link says: %v", promoted["the end of "+consumed.String()], late)
+		}
+		return err
+	})
+}
+
+// excludeMovedGroup follows the advice for a group that has committed on the destination.
+func (o *operator) excludeMovedGroup() {
+	o.spec.ExcludeGroups = []string{movedGroup}
+	o.retry(links.CheckCommands, func() error {
+		if l, _ := o.dest.image().Link(linkName); l.State == metadata.LinkStopped { // by an attempt whose response was lost
+			return nil
+		}
+		return link.Apply(o.dest.Client, linkwire.Change{Action: linkwire.Update, Name: linkName, Spec: o.spec.Encode()})
+	})
 }
 
 // promoteWhileProducing attempts promotions while a producer writes to the consumed partition, until one may have taken

@@ -82,7 +82,7 @@ func (h *engines) close() {
 }
 
 func (e *engine) start(task func()) {
-	if e.Err() == nil {
+	if e.Err() == nil && !e.host.ended { // the final checks run each cluster alone
 		e.Go(e.host.guard(task))
 	}
 }

@@ -33,8 +33,8 @@ type migration struct {
 }
 
 // Run runs the link that a run's configuration asks for, and reports a violation to the run's checker.
-// It calls attachCheckers for each of the two clusters.
-func Run(run *cluster.Cluster, attachCheckers func(*cluster.Cluster)) {
+// It calls attachCheckers for each of the two clusters, and at the end the final checks that it returns.
+func Run(run *cluster.Cluster, attachCheckers func(*cluster.Cluster) (finish func())) {
 	m := &migration{run: run, rng: run.Kernel.Stream("migration")}
 	end := pick(m.rng, endings...)
 	if number := run.Config.Link.Ending; number > 0 {
@@ -42,8 +42,7 @@ func Run(run *cluster.Cluster, attachCheckers func(*cluster.Cluster)) {
 	}
 	m.source = newSite(m, "source", pick[int64](m.rng, 1, 1, 3), end.uncleanSource)
 	m.dest = newSite(m, "destination", pick[int64](m.rng, 1, 3, 3), end.uncleanDest)
-	attachCheckers(m.source.Cluster)
-	attachCheckers(m.dest.Cluster)
+	m.source.finish, m.dest.finish = attachCheckers(m.source.Cluster), attachCheckers(m.dest.Cluster)
 	if m.oneIn(4) && !end.uncleanDest {
 		m.dest.addObjectStore()
 	}
@@ -55,20 +54,29 @@ func Run(run *cluster.Cluster, attachCheckers func(*cluster.Cluster)) {
 		o.mirrorUnderLoad()
 		m.note(end.name)
 		end.play(o)
+		o.load.loops.stop(m)
+		o.heal()
 		m.ended = true
 	}))
 	for !m.ended && !m.source.Ended() && !m.dest.Ended() {
 		step(m.source.Kernel, m.dest.Kernel)
 	}
+	completed := m.ended
 	m.ended = true
+	m.process.Close()
+	m.engines.close()
 	for _, s := range []*site{m.source, m.dest} {
+		if completed && !s.Ended() {
+			s.finish()
+		}
+		if s.LivenessFailure != "" {
+			s.Check.Violate(checkOperations, "%s", s.LivenessFailure)
+		}
 		run.Kernel.Trace.Word(uint64(s.Kernel.Trace.Sum()))
 		if v := s.Check.First(); v != nil {
 			run.Check.Violate(v.Check, "%s; in the %s of a link that ends with %s", v.Text, s.name, end.name)
 		}
 	}
-	m.process.Close()
-	m.engines.close()
 }
 
 // step handles the next event of two kernels. The other's clock follows to within a nanosecond, so that the event may use both.

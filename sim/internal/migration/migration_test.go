@@ -10,7 +10,10 @@ import (
 
 func TestEveryEndingPassesAndRepeats(t *testing.T) {
 	cfg := swarm.Plain()
-	attach := func(c *cluster.Cluster) { observer.Attach(c) }
+	attach := func(c *cluster.Cluster) func() {
+		observer.Attach(c)
+		return c.AwaitConvergence
+	}
 	for i, end := range endings {
 		cfg.Link = swarm.Link{LoadMillis: 500, FaultKinds: 1, Ending: int64(i + 1)}
 		if err := cfg.Validate(); err != nil {

@@ -22,6 +22,7 @@ const linkName = "move"
 type operator struct {
 	*migration
 	source, dest client
+	spec         link.Spec
 	// firstStart is the source's log start offset in the consumed partition before the link.
 	firstStart record.Offset
 }
@@ -63,15 +64,17 @@ func (o *operator) mirrorUnderLoad() {
 }
 
 func (o *operator) create() {
-	spec := link.Spec{
+	o.spec = link.Spec{
 		Bootstrap: []string{"s1:9092"}, Replication: int16(o.dest.Config.Nodes),
 		BytesPerSecond: pick[int64](o.rng, 0, 0, 0, 3000),
 	}
 	if o.dest.Objects != nil {
-		spec.Settings = map[string]string{"remote.storage.enable": "true", "local.retention.ms": "100"}
+		o.spec.Settings = map[string]string{"remote.storage.enable": "true", "local.retention.ms": "100"}
+	} else if o.oneIn(2) { // must not hide the tombstones that the source has purged
+		o.spec.Settings = map[string]string{"delete.retention.ms": "600000"}
 	}
 	o.retry(links.CheckCommands, func() error {
-		_, err := link.Create(o.dest.Client, link.Proposal{Name: linkName, Spec: spec, Secret: []byte("secret")})
+		_, err := link.Create(o.dest.Client, link.Proposal{Name: linkName, Spec: o.spec, Secret: []byte("secret")})
 		return err
 	})
 }

@@ -39,7 +39,8 @@ type site struct {
 	migration *migration
 	name      string
 	faults    *fault.Injector
-	clients   int // the number of the last one
+	finish    func() // runs the final checks
+	clients   int    // the number of the last one
 }
 
 // newSite returns a stopped cluster. One that needs an unclean election has a single voter and two further nodes.

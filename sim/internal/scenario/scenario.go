@@ -98,6 +98,20 @@ func Run(p *plan.Plan, load *workload.Set, faults *fault.Injector, visit func(ne
 	}
 }
 
+// Settle runs the final checks that need no client on a cluster whose faults have ended: it converges, frees its
+// space, shuts down cleanly and converges again.
+func Settle(c *cluster.Cluster) {
+	c.AwaitConvergence()
+	if c.Ended() {
+		return
+	}
+	reclaimSpace(&env{Set: &workload.Set{Cluster: c}})
+	for _, m := range c.Machines {
+		m.RestartCleanly()
+	}
+	c.AwaitConvergence()
+}
+
 // setUp boots the cluster and creates the topics, and reports whether that succeeded.
 func setUp(e *env) bool {
 	e.Boot()

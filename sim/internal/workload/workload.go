@@ -130,8 +130,8 @@ type Set struct {
 
 	anonymousFetchers []string // the ids of the clients whose fetch sessions get no principal
 
-	// AttachCheckers adds the checkers to a further cluster. A run with a cluster link must set it.
-	AttachCheckers func(*cluster.Cluster)
+	// AttachCheckers adds the checkers to a further cluster, and returns its final checks. A run with a cluster link must set it.
+	AttachCheckers func(*cluster.Cluster) (finish func())
 }
 
 // New configures a cluster that has not booted for the workloads of its run.

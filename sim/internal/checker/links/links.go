@@ -23,6 +23,7 @@ const (
 	CheckLastValues = "a compacted mirror has the source's last values"
 	CheckAccess     = "a link never widens access"
 	CheckCatchesUp  = "a link catches up"
+	CheckLate       = "a link reports what its source accepts after a promotion"
 	CheckLag        = "unknown lag is not zero"
 )
 
