@@ -108,6 +108,9 @@ func (w *world) follow(advice []command, about health.Resource, depth int) {
 		if j.status == cli.ExitOK || j.is("topic create") && w.seen.topics[about.Topic] != nil { // a producer was faster
 			continue
 		}
+		if refusesPromotion(j) {
+			return
+		}
 		choices := w.parseAdvice(j.errorText(), about)
 		if len(choices) == 0 || depth == maxDepth {
 			w.noteHealth()

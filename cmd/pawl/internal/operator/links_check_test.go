@@ -71,6 +71,11 @@ func rejectsAsMirror(p *partition) bool {
 	return errors.Is(p.writeErr, kerr.PolicyViolation) && strings.Contains(p.writeErr.Error(), "mirror")
 }
 
+// refusesPromotion reports whether a promotion has named what it would lose. Advice offers it only beside a failover.
+func refusesPromotion(j *job) bool {
+	return j.is("link promote") && strings.HasPrefix(j.errorText(), "nothing was promoted: ")
+}
+
 // observeSource adds a state, and reports whether the source has responded.
 func (w *world) observeSource() bool {
 	s := w.linkSource
