@@ -38,7 +38,8 @@ one by its name in the trash, which pawl topic list --deleted shows.`,
 				}
 				_, err := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashUndelete, Topic: t.TrashName, As: as})
 				if errors.Is(err, kerr.TopicAlreadyExists) {
-					return fmt.Errorf("the name %s is in use: choose another with --as, or delete that topic and run pawl topic undelete %s", as, t.TrashName)
+					return fmt.Errorf("the name %s is in use: choose another with --as, or delete that topic and run pawl topic undelete %s; "+
+						"if it is a mirror, pause its link first", as, t.TrashName)
 				} else if err != nil {
 					return err
 				}
