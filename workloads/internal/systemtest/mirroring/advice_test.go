@@ -19,7 +19,7 @@ func TestRecordsThatOnlyTheSourceHasAreReported(t *testing.T) {
 	source.run("topic config orders --delete retention.ms")
 	dest.await(1, "link promote old --timeout 1s", "orders-0 starts at offset 3 here, and at 0 on the source", "delete the topic here", "!brief")
 	dest.DeleteTopic("orders")
-	dest.expect(0, "link promote old --timeout 2m", "warning: partition brief-0 starts at offset 2", "!orders")
+	dest.expect(0, "link promote old --timeout 2m", "warning: partition brief-0 starts at offset 2", "!orders-0 starts")
 	dest.awaitCopy(source, "orders")
 
 	source.produce("orders", 1)
