@@ -72,7 +72,7 @@ func (l *line) carried() int {
 // overLine runs a test with one node that reaches its source over a line. The source has the topic "far".
 func overLine(t *testing.T, l *line, partitions int, operate func(w *world, routes []kclient.Route)) {
 	result := runWorld(t, sequence{}, nil, nil, func(w *world) {
-		l.to = w.source()
+		l.to = w.source().site
 		w.site.voters, w.site.dirCount, w.site.settings, w.site.line = 1, 1, nil, l
 		w.site.bootstrap()
 		w.succeed(l.to, "topic create far --partitions %d --config cleanup.policy=compact", partitions)
@@ -105,7 +105,7 @@ func (w *world) linkFar(flags ...string) {
 
 // fillFar writes batches of one record to each partition, and returns their size.
 func (w *world) fillFar(routes []kclient.Route, batches, valueBytes int) int {
-	writer := &producers{site: w.linkSource}
+	writer := &producers{site: w.linkSource.site}
 	for range batches {
 		for _, r := range routes {
 			must(writer.write(r, time.Now(), valueBytes))
@@ -190,7 +190,7 @@ func TestComparisonsObeyTheRateAndReadLittle(t *testing.T) {
 func TestBackupOfABusyStandbyFinishes(t *testing.T) {
 	overLine(t, &line{bytesPerSecond: 1e9}, 12, func(w *world, routes []kclient.Route) {
 		w.linkFar()
-		writer := &producers{site: w.linkSource}
+		writer := &producers{site: w.linkSource.site}
 		w.live.Go(func() {
 			for i := 0; !isClosed(w.stopLive); i++ {
 				_ = writer.transact("streams", routes, []string{commit, abort}[i%2])
