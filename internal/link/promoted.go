@@ -14,7 +14,6 @@ import (
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/registry"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
-	"github.com/pawlbroker/pawl/internal/registry/schema"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -137,18 +136,18 @@ func (s *syncer) watchGroups(topics []*metadata.Topic, states map[kclient.TopicP
 
 // watchSchemas compares the registries after a promotion, when both may have given out the same ids and versions.
 func (s *syncer) watchSchemas(source, local registry.Snapshot) {
-	byID := func(snapshot registry.Snapshot) map[schema.ID]registrywire.Schema {
-		schemas := map[schema.ID]registrywire.Schema{}
+	byID := func(snapshot registry.Snapshot) map[int32]registrywire.Schema {
+		schemas := map[int32]registrywire.Schema{}
 		for _, entry := range snapshot.Schemas {
-			schemas[entry.ID] = entry
+			schemas[int32(entry.ID)] = entry
 		}
 		return schemas
 	}
 	theirs, ours := byID(source), byID(local)
 	for _, v := range source.Versions {
 		i, exists := slices.BinarySearchFunc(local.Versions, v, registrywire.CompareVersions)
-		own, issued := ours[v.ID]
-		if wasDeleted := issued && own.Retired(); !wasDeleted && (!exists || local.Versions[i].ID != v.ID || own.Text != theirs[v.ID].Text) {
+		own, issued := ours[int32(v.ID)]
+		if wasDeleted := issued && own.Retired(); !wasDeleted && (!exists || local.Versions[i].ID != v.ID || own.Text != theirs[int32(v.ID)].Text) {
 			s.block(fmt.Sprintf("subject %s version %d", v.Subject, v.Version), "has been registered on the source since the promotion, with id %d", v.ID)
 		}
 	}

@@ -85,7 +85,9 @@ var linkGenerators = []generator{
 		w.every(period, func() { _ = w.linkSource.writer.write(w.linkSource.route(route.TopicPartition), time.Now(), 0) })
 	}},
 	{name: "source transaction", needs: "link create", weight: 3, do: func(w *world) {
-		w.transactOnSource(pick(w, w.onSource().partitions...).Route, pick(w, commit, abort, leaveOpen, leaveOpen))
+		p := pick(w, w.onSource().partitions...)
+		w.transactOnSource(p.Route, pick(w, commit, abort, leaveOpen, leaveOpen))
+		w.fillSource(p.Topic, 0, w.rand.IntN(3))
 	}},
 	{name: "source commit", needs: "link create", weight: 3, do: func(w *world) {
 		p := pick(w, w.onSource().partitions...)
