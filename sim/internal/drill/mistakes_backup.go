@@ -3,12 +3,9 @@ package drill
 // This file has the mistakes that involve pawl backup.
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/internal/backup"
@@ -18,26 +15,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/coroutine"
 	"github.com/pawlbroker/pawl/storage/record"
 )
-
-// restoreForeignBackup restores the backup of a cluster whose default retention is short.
-func restoreForeignBackup(d *drill) {
-	store, name := d.newStore(), fmt.Sprint("foreign-", len(d.steps))
-	d.elsewhere(1, d.newStore(), func(other *site) {
-		other.start(other.Machines...)
-		other.createTopic(name, 1, map[string]string{"retention.ms": "-1", "retention.bytes": "-1"})
-		d.write(other, &topic{name: name})
-		other.command(anyNode, &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
-			ResourceType: kmsg.ConfigResourceTypeBroker,
-			Configs:      []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: pick(d.rng, "log.retention.ms", "log.retention.bytes"), Value: new("500")}},
-		}}})
-		other.mustSucceed("create", other.createBackup(store))
-	})
-	plan, err := backup.PlanRestore(d.backupEnv(store), backup.DefaultRestoreOptions())
-	if err == nil {
-		err = plan.Apply()
-	}
-	d.mustSucceed("restore", err)
-}
 
 // restoreCluster restores all nodes between two backups. The adopted objects may end within a transaction.
 func restoreCluster(d *drill) {

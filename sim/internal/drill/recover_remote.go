@@ -3,11 +3,13 @@ package drill
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 	"github.com/pawlbroker/pawl/internal/remotetopic"
 	"github.com/pawlbroker/pawl/internal/storeclaim"
 	"github.com/pawlbroker/pawl/sim/internal/checker/lastcopy"
@@ -58,4 +60,8 @@ func (d *drill) copyTopic(to *site, store objstore.Store) error {
 		to.command(anyNode, &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{t.Request(id)}, TimeoutMillis: 1000})
 	}
 	return err
+}
+
+func hasKey(store *simstore.Store, prefix string) bool {
+	return slices.ContainsFunc(store.Keys(), func(key string) bool { return strings.HasPrefix(key, prefix) })
 }
