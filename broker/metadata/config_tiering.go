@@ -118,7 +118,15 @@ func CheckTiering(topic string, before, after []Config, b BrokerConfig) error {
 	case IsInternal(topic) || slices.Contains(splitList(topicConfigText(after, b, "cleanup.policy")), "compact"):
 		return fmt.Errorf("%w: a topic with %s cannot have compact in its cleanup.policy", ErrInvalidConfig, tieredConfig)
 	}
-	return cmp.Or(checkLocalLimits(after, b, "ms"), checkLocalLimits(after, b, "bytes"))
+	// A dynamic default can change without regard to the topics that inherit it. It must not leave one in a state that no
+	// request can change or restore, so the static defaults suffice, as in Kafka.
+	check := func(b BrokerConfig) error {
+		return cmp.Or(checkLocalLimits(after, b, "ms"), checkLocalLimits(after, b, "bytes"))
+	}
+	if check(BrokerConfig{static: b.static}) == nil {
+		return nil
+	}
+	return check(b)
 }
 
 // checkLocalLimits checks that copy lag <= local retention <= total retention. unit, "ms" or "bytes", is the suffix of
