@@ -136,7 +136,7 @@ func (b *Broker) RestartEffects() (reasons, unavoidable []string) {
 func restartEffects(self metadata.NodeID, status Status, image metadata.Image, voters []metadata.NodeID) (reasons, unavoidable []string) {
 	if !status.Ready {
 		reasons = append(reasons, "this node is "+status.Phase+", not serving")
-	} else if status.Leader == metadata.NoNode {
+	} else if status.Leader == metadata.NoNode || !status.Leased && !status.Connected {
 		reasons = append(reasons, "there is no active controller, so this node could neither hand over its partitions nor rejoin")
 	}
 	var effects []impact.Effect

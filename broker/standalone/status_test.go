@@ -33,7 +33,7 @@ func clusterOf(t *testing.T, fenced []metadata.NodeID, isrs ...[]metadata.NodeID
 
 func TestWhatStandsAgainstARestart(t *testing.T) {
 	nodes := func(n ...metadata.NodeID) []metadata.NodeID { return n }
-	serving := Status{Phase: "serving", Ready: true}
+	serving := Status{Phase: "serving", Ready: true, Leased: true}
 	for name, x := range map[string]struct {
 		status Status
 		image  metadata.Image
