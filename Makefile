@@ -194,7 +194,7 @@ apidiff: ## the exported Go API must be compatible with each of RELEASES, or wit
 	@$(call each-release,$(GO) run ./cmd/pawlvet/internal/apicheck "$$RELEASE_SOURCE" .)
 
 ##@ Simulation
-.PHONY: demo sim exhaust determinism zoo mutate maelstrom
+.PHONY: demo sim operator exhaust determinism zoo mutate maelstrom
 
 demo: bin/pawlsim ## plant a bug in a copy of the broker, catch it, shrink the failure and write its report
 	bin/pawlsim zoo --id $(BUG) --shrink 300 --out bin
@@ -203,6 +203,10 @@ demo: bin/pawlsim ## plant a bug in a copy of the broker, catch it, shrink the f
 sim: build ## simulate single nodes and clusters; 10,000 or more seeds must hit every fault and coverage point (SEEDS=1-20000)
 	@$(call again,bin/pawlsim sweep --require-marks --seeds $(SEEDS))
 	@$(call again,bin/pawlsim sweep --once --faults $(BEYOND) --seeds $(SEEDS))
+
+operator: SEEDS = 1-5000
+operator: ## random sequences of commands and faults against whole nodes in virtual time (SEEDS=1-5000, or REPLAY=sequence; OPERATOR holds test flags)
+	@$(call again,$(GO) -C cmd/pawl/internal/operator test -vet=off -timeout 0 -run ^TestOperator$$ -operator.seeds $(SEEDS) -operator.replay "$(REPLAY)" $(OPERATOR))
 
 exhaust: build ## inject a fault at each call of a short run, then a second power failure at each call of recovery (up to an hour)
 	@$(call again,bin/pawlsim exhaust --states 20 --pairs 10)

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -19,7 +20,7 @@ var (
 	commandText  = regexp.MustCompile(`pawl( [\w@./=:+-]*[\w/=-])+`)
 	// argument matches the names and numbers that a sequence uses, and so tells a command from the sentence around it.
 	argument    = regexp.MustCompile(`^(\d|old$|` + strings.Join(append(topicNames, restoredPrefix, sourceTopic, fillerTopic, group, "__"), "|") + `)`)
-	placeholder = regexp.MustCompile(`^[A-Z][A-Z-]*$`)
+	placeholder = regexp.MustCompile(`^[A-Z][A-Z.-]*$`)
 )
 
 // parseAdvice returns the alternatives of an advice that an operator can type: each a list of commands that change
@@ -132,27 +133,43 @@ func (j *job) errorText() string {
 
 // followError follows the advice of a command that has failed, if nothing else is wrong.
 func (w *world) followError(j *job) {
-	if j.request != nil || j.status != cli.ExitFailure || !w.health.Healthy || len(w.jobs) > 0 || len(w.site.stopped()) > 0 || w.storeAway || w.throttled {
+	cordons := func(c command) bool {
+		return strings.Contains(c.line, "cluster drain") || strings.Contains(c.line, "cluster cordon")
+	}
+	if j.request != nil || slices.ContainsFunc(w.history, cordons) || j.status != cli.ExitFailure || !w.health.Healthy || len(w.jobs) > 0 || len(w.site.stopped()) > 0 || w.storeAway || w.throttled {
 		return
 	}
-	var about health.Resource
-	for _, name := range slices.Concat(topicNames, slices.Sorted(maps.Keys(w.seen.topics))) {
-		if hasWord(j.errorText(), name) {
-			about.Topic = name
-		}
-	}
+	about := health.Resource{Topic: w.topicIn(j.errorText())}
 	if choices := w.parseAdvice(j.errorText(), about); len(choices) > 0 {
 		w.note("following that advice:")
 		w.follow(pick(w, choices...), about, 1)
 	}
 }
 
+// topicIn returns the name of a topic that a text mentions, or "".
+func (w *world) topicIn(text string) string {
+	for _, name := range slices.Concat(topicNames, slices.Sorted(maps.Keys(w.seen.topics))) {
+		if hasWord(text, name) {
+			return name
+		}
+	}
+	return ""
+}
+
+// findings returns all that health reports, each with its topic.
+func (w *world) findings() []health.Problem {
+	all := slices.Concat(w.health.Problems, w.health.Notices, w.health.Advice)
+	for i, p := range all {
+		all[i].Topic = cmp.Or(p.Topic, w.topicIn(p.Text))
+	}
+	return all
+}
+
 // heal ends the faults, and then follows the advice of health until it is clean.
 func (w *world) heal() {
 	w.interruptAll()
 	if w.storeAway {
-		w.toggleMount(w.site.storeDir())
-		w.storeAway, w.faulted = false, true
+		w.mountStore()
 	}
 	for _, n := range w.members() {
 		dir := w.site.dataDirs(n.id)[w.site.dirCount-1]
@@ -175,12 +192,11 @@ func (w *world) heal() {
 
 	followed := map[string]bool{}
 	key := func(p health.Problem) string { return string(p.Kind) + " " + p.Name() + " " + p.NextStep }
-	findings := func() []health.Problem { return slices.Concat(w.health.Problems, w.health.Notices, w.health.Advice) }
 	// A problem may end by itself, so only one that lasts is acted on.
 	const lasting = 12 * time.Second
 	for since := time.Now(); ; {
 		w.check()
-		i := slices.IndexFunc(findings(), func(p health.Problem) bool { return !followed[key(p)] && w.parseAdvice(p.NextStep, p.Resource) != nil })
+		i := slices.IndexFunc(w.findings(), func(p health.Problem) bool { return !followed[key(p)] && w.parseAdvice(p.NextStep, p.Resource) != nil })
 		switch waited := time.Since(since); {
 		case i < 0 && w.health.Healthy:
 			return
@@ -194,15 +210,32 @@ func (w *world) heal() {
 			}
 			continue
 		}
-		p := findings()[i]
+		p := w.findings()[i]
 		followed[key(p)] = true
 		w.note("health: %s: %s", p.Text, p.NextStep)
-		w.follow(pick(w, w.parseAdvice(p.NextStep, p.Resource)...), p.Resource, 0)
+		advice := p.NextStep
+		if strings.Contains(advice, "add a node") || strings.Contains(advice, " NEW") {
+			advice = strings.ReplaceAll(advice, " NEW", fmt.Sprint(" ", w.addReplacement().id))
+		}
+		choices := w.parseAdvice(advice, p.Resource)
+		w.follow(pick(w, choices...), p.Resource, 0)
 		w.checkWith(adviceWorks, func(*observation) error {
-			return expect(!slices.ContainsFunc(findings(), func(q health.Problem) bool { return key(q) == key(p) }), "the advice has not ended %s", p.Text)
+			return expect(!slices.ContainsFunc(w.findings(), func(q health.Problem) bool { return key(q) == key(p) }), "the advice has not ended %s", p.Text)
 		})
 		since = time.Now()
 	}
+}
+
+// addReplacement starts a new node if there is one, lets all nodes take replicas, and returns a node that does not vote.
+func (w *world) addReplacement() *node {
+	if spares := w.site.spares(); len(spares) > 0 {
+		w.startNodes(spares[0])
+	}
+	for _, n := range w.members() {
+		w.query(w.site, "cluster uncordon %d", n.id)
+	}
+	voters := w.voters()
+	return pick(w, w.site.selectNodes(func(n *node) bool { return n.member && !slices.Contains(voters, n.id) })...)
 }
 
 // undeleteAll brings back the topics of the trash, so that their records are checked.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // generator draws a step. Its name is the path of the command that it runs, unless it is a fault or a Kafka request.
@@ -82,7 +83,8 @@ func hasPartitions(t *topic, count int) condition {
 
 func (w *world) createTopic(name string) command {
 	const tiered = "remote.storage.enable=true"
-	settings := pick(w, "", "", "cleanup.policy=compact min.cleanable.dirty.ratio=0.01", tiered, tiered, tiered+" local.retention.ms=1000")
+	settings := pick(w, "", "", "cleanup.policy=compact min.cleanable.dirty.ratio=0.01", tiered, tiered+" local.retention.ms=1000",
+		tiered+" local.retention.ms=3600000")
 	settings += " segment.ms=2000" + w.option(4, fmt.Sprint("min.insync.replicas=", pick(w, 1, 3)))
 	exists := func(o *observation, _ string) error { return expect(o.topics[name] != nil, "the topic does not exist") }
 	c := pawl(exists, "topic create %s --partitions %d --replication %d --config %s", name, pick(w, 1, 1, 2), pick(w, 1, 2, 2, 3, 3),
@@ -193,28 +195,56 @@ var clusterGenerators = []generator{
 		if flag := pick(w, "--wait", "--wait", "", "--cancel"); flag != "--wait" {
 			return pawl(nil, "cluster rebalance %s", flag)
 		}
-		return pawl(w.shows("cluster rebalance --status", "waiting", false), "cluster rebalance --wait")
+		return pawl(func(*observation, string) error {
+			status := w.query(w.site, "cluster rebalance --status")
+			return expect(status.status != cli.ExitOK || !strings.Contains(status.output(), "PARTITION") || w.rebalances, "moves remain:\n%s", status.output())
+		}, "cluster rebalance --wait")
 	}},
 	{name: "cluster cordon", weight: 1, draw: func(w *world) command {
-		return pawl(w.shows("cluster nodes", "cordoned", true), "cluster cordon %d", w.node().id)
+		n := w.node()
+		return pawl(w.nodeIs(n, "cordoned"), "cluster cordon %d", n.id)
 	}},
-	{name: "cluster uncordon", needs: "cluster cordon", weight: 1, draw: func(w *world) command { return pawl(nil, "cluster uncordon %d", pick(w, w.members()...).id) }},
+	{name: "cluster uncordon", needs: "cluster cordon", weight: 1, draw: func(w *world) command {
+		n := w.node()
+		return pawl(w.nodeIs(n, "in use"), "cluster uncordon %d", n.id)
+	}},
 	{name: "cluster unregister", needs: "cluster drain", weight: 2, draw: func(w *world) command {
 		n := pick(w, append(w.site.stopped(), pick(w, w.members()...))...)
-		return pawl(nil, "cluster unregister %d", n.id)
+		return pawl(w.nodeIs(n, "unknown"), "cluster unregister %d", n.id)
 	}},
 	{name: "cluster voters add", weight: 1, draw: func(w *world) command { return w.changeVoter("add", true) }},
 	{name: "cluster voters remove", weight: 1, draw: func(w *world) command { return w.changeVoter("remove", false) }},
 	{name: "cluster elect", weight: 1, draw: func(w *world) command {
-		p := w.partition()
-		return pawl(nil, "cluster elect %s %d %s", p.Topic, p.Partition, pick(w, "", "--unclean", fmt.Sprint("--unclean --replica ", pick(w, p.replicas...))))
+		t := w.topic()
+		p := pick(w, t.partitions...)
+		if flag := pick(w, "", "--unclean", "--replica"); flag != "--replica" {
+			return pawl(nil, "cluster elect %s %d %s", t.name, p.Partition, flag)
+		}
+		id := pick(w, p.replicas...)
+		return pawl(ofTopic(t, func(t *topic) error {
+			now := t.partitions[p.Partition]
+			return expect(now.Leader == id || !slices.Equal(now.replicas, p.replicas), "the leader is %d", now.Leader)
+		}), "cluster elect %s %d --unclean --replica %d", t.name, p.Partition, id)
 	}},
 	{name: "cluster leaders", weight: 1, draw: func(*world) command { return pawl(nil, "cluster leaders --rebalance") }},
 	{name: "cluster dirs move", weight: 2, draw: func(w *world) command {
 		require(w.site.dirCount > 1)
 		p := w.partition()
 		id := pick(w, p.replicas...)
-		return pawl(nil, "cluster dirs move %s %d --node %d --to %s", p.Topic, p.Partition, id, pick(w, w.site.dataDirs(id)...))
+		to := pick(w, w.site.dataDirs(id)...)
+		return pawl(func(*observation, string) error {
+			var dirs []struct {
+				Dir      string
+				Replicas []kclient.TopicPartition
+			}
+			w.queryJSON(&dirs, fmt.Sprint("cluster dirs --node ", id))
+			for _, d := range dirs {
+				if d.Dir != to && slices.Contains(d.Replicas, p.TopicPartition) {
+					return fmt.Errorf("the replica is in %s", d.Dir)
+				}
+			}
+			return nil
+		}, "cluster dirs move %s %d --node %d --to %s", p.Topic, p.Partition, id, to)
 	}},
 	{name: "cluster config", weight: 4, draw: func(w *world) command {
 		change := pick(w, trashSetting+"=86400000", trashSetting+"=86400000", trashSetting+"=8000", trashSetting+"=0",
@@ -223,6 +253,7 @@ var clusterGenerators = []generator{
 		if w.chance(5) {
 			return pawl(nil, "cluster config --delete %s", name)
 		}
+		w.rebalances = w.rebalances || name == "pawl.rebalance.continuous"
 		w.trashIsShort = w.trashIsShort || change == trashSetting+"=8000"
 		return pawl(w.shows("cluster config", value, true), "cluster config --set %s", change)
 	}},
@@ -243,6 +274,24 @@ var clusterGenerators = []generator{
 			return expect(!slices.Contains(listed.Silences, struct{ ID string }{id}), "the silence is still listed")
 		}, "cluster alerts unsilence %s", id)
 	}},
+}
+
+// nodeIs requires that pawl cluster nodes shows a node as "cordoned" or "in use", or that it is "unknown" there.
+func (w *world) nodeIs(n *node, want string) condition {
+	return func(*observation, string) error {
+		var listed []struct {
+			Node     int32
+			Cordoned bool
+		}
+		w.queryJSON(&listed, "cluster nodes")
+		state := "unknown"
+		for _, l := range listed {
+			if l.Node == n.id {
+				state = map[bool]string{true: "cordoned", false: "in use"}[l.Cordoned]
+			}
+		}
+		return expect(listed == nil || state == want, "the node is %s", state)
+	}
 }
 
 func (w *world) changeVoter(verb string, votes bool) command {

@@ -25,7 +25,9 @@ func (w *world) members() []*node { return w.site.selectNodes(func(n *node) bool
 // node returns a node of the cluster, most often one with a replica of the topic in focus.
 func (w *world) node() *node {
 	if t := w.seen.topics[w.focus]; t != nil && !w.chance(3) {
-		return w.site.nodes[pick(w, t.partitions[0].replicas...)-1]
+		if n := w.site.nodes[pick(w, t.partitions[0].replicas...)-1]; n.member {
+			return n
+		}
 	}
 	return pick(w, w.members()...)
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/health"
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
@@ -60,8 +59,17 @@ var nodeGenerators = []generator{
 		w.stopNodes(w.chance(2), pick(w, w.site.running()...))
 		w.settle()
 	}},
-	{name: "safe stop", weight: 3, do: (*world).stopIfSafe},
+	{name: "safe stop", weight: 3, do: func(w *world) { w.stopIfSafe(pick(w, w.site.running()...), pick(w, "", "", "?strict")) }},
 	{name: "replace disk", weight: 2, do: (*world).replaceDisk},
+	{name: "lose node", weight: 2, do: func(w *world) {
+		w.requireRedundancy()
+		n := w.node()
+		require(len(w.members()) < len(w.site.nodes)) // one is left to replace it
+		w.destroy(n)
+		w.remove(w.site.nodeDir(n.id))
+		n.member, n.lost = false, true
+		w.settle()
+	}},
 	{name: "unmount disk", weight: 1, do: func(w *world) {
 		require(w.site.dirCount > 1)
 		n := pick(w, w.site.running()...)
@@ -80,22 +88,28 @@ var nodeGenerators = []generator{
 
 var storeGenerators = []generator{
 	{name: "store outage", weight: 4, do: func(w *world) {
-		w.toggleMount(w.site.storeDir())
-		w.storeAway = !w.storeAway
+		if w.storeAway {
+			w.mountStore()
+			w.settle()
+			return
+		}
+		// Before its first object, a cluster cannot tell an empty mount point from its store.
+		leavesMountPoint := len(w.objects("*")) > 0 && w.chance(2)
+		for _, n := range pick(w, w.site.nodes, w.site.nodes, []*node{pick(w, w.members()...)}) {
+			mount := w.site.mountPoint(n.id)
+			w.print("umount %s", mount)
+			must(os.Remove(mount))
+			if leavesMountPoint {
+				must(os.Mkdir(mount, 0o755))
+			}
+		}
+		w.storeAway, w.faulted = true, true
 		w.sleep(6 * time.Second) // uploaded records may be deleted for ten task intervals
-		w.faulted = true
 	}},
-	{name: "lose object", weight: 1, do: func(w *world) {
+	{name: "damage object", weight: 2, needs: "sleep", do: func(w *world) {
+		w.check()
 		t := w.topic()
-		objects, _ := filepath.Glob(filepath.Join(w.site.storeDir(), "topics", "*", "0", "*"))
-		id := metadata.TopicID(t.id)
-		path := pick(w, slices.DeleteFunc(objects, func(path string) bool {
-			return !strings.Contains(path, id.String()) && !strings.Contains(path, fmt.Sprintf("%x", t.id))
-		})...)
-		w.print("rm %s", path)
-		must(os.Remove(path))
-		w.ledger.account(t.id, t.name).release(func(e entry) bool { return e.partition == 0 })
-		w.settle()
+		w.damageObject(t, pick(w, w.objects(fmt.Sprintf("%x", t.id))...), w.chance(2))
 	}},
 	{name: "recover store", weight: 1, draw: func(*world) command { return pawl(nil, "recover store --yes") }},
 	{name: "recover remote", weight: 1, draw: func(w *world) command { return pawl(nil, "recover remote --yes --from file://%s", w.site.storeDir()) }},
@@ -117,6 +131,38 @@ var disasterGenerators = []generator{
 	}},
 }
 
+// objects returns the files in the store of partition 0 of a topic, whose id may be a pattern.
+func (w *world) objects(topic string) []string {
+	paths, err := filepath.Glob(filepath.Join(w.site.storeDir(), "topics", topic, "0", "*"))
+	must(err)
+	return paths
+}
+
+// damageObject corrupts or removes an object. That destroys only records that are not on disk, or are about to leave it.
+func (w *world) damageObject(t *topic, path string, corrupt bool) {
+	if corrupt {
+		w.note("the last records of %s get corrupted", path)
+		data, err := os.ReadFile(path)
+		must(err)
+		data[len(data)-1] ^= 1
+		must(os.WriteFile(path, data, 0o644))
+	} else {
+		w.remove(path)
+	}
+	a, p := w.ledger.account(t.id, t.name), t.partitions[0]
+	a.release(func(e entry) bool {
+		return e.partition == 0 && (a.offloads || p.readErr != nil || e.offset < p.localStart)
+	})
+	w.storeDamaged = true
+	w.settle()
+}
+
+func (w *world) mountStore() {
+	w.print("mount -a")
+	w.site.mountStore()
+	w.storeAway, w.faulted = false, true
+}
+
 // settle lets the cluster notice a fault.
 func (w *world) settle() {
 	w.faulted = true
@@ -124,7 +170,7 @@ func (w *world) settle() {
 }
 
 func (w *world) addNode() {
-	n := pick(w, w.site.selectNodes(func(n *node) bool { return !n.member })...)
+	n := pick(w, w.site.spares()...)
 	if w.chance(2) {
 		n.settings = nil
 	}
@@ -157,7 +203,7 @@ func (w *world) toggleMount(dir string) {
 	from, to := dir, dir+awaySuffix
 	if _, err := os.Stat(to); err == nil {
 		from, to = to, from
-		must(os.RemoveAll(to)) // a node without any directory creates it
+		must(os.RemoveAll(to)) // a node that has only its first directory creates the others
 	}
 	w.print("mv %s %s", from, to)
 	must(os.Rename(from, to))
@@ -169,10 +215,9 @@ func (w *world) remove(path string) {
 }
 
 // stopIfSafe stops a node if /safe-to-restart permits it. Whatever worked must go on, unless the response names it.
-func (w *world) stopIfSafe() {
+func (w *world) stopIfSafe(n *node, query string) {
 	w.check()
-	n := pick(w, w.site.running()...)
-	url := "http://" + w.site.addr(httpPort, n.id) + "/safe-to-restart" + pick(w, "", "", "?strict")
+	url := "http://" + w.site.addr(httpPort, n.id) + "/safe-to-restart" + query
 	client := http.Client{Transport: &http.Transport{DialContext: w.site.host.Dial, DisableKeepAlives: true}}
 	resp, err := client.Get(url)
 	must(err)
@@ -181,12 +226,14 @@ func (w *world) stopIfSafe() {
 	resp.Body.Close()
 	w.print("curl %s", url)
 	w.note("  %d %q", resp.StatusCode, body)
-	require(resp.StatusCode == http.StatusOK && len(w.jobs) == 0)
+	if resp.StatusCode != http.StatusOK || len(w.jobs) > 0 {
+		return
+	}
 	before := w.seen
 	w.stopNodes(true, n)
 	w.checkWith(done, func(o *observation) error {
 		if !o.complete {
-			return expect(hasWord(string(body), "quorum") || len(w.site.running()) == 0, "it was safe to stop node %d, but there is no controller", n.id)
+			return expect(strings.Contains(string(body), "the metadata becomes") || len(w.site.running()) == 0, "it was safe to stop node %d, but there is no controller", n.id)
 		}
 		for _, t := range o.userTopics() {
 			old := before.topicByID(t.id)
@@ -309,7 +356,7 @@ func (w *world) restoreCold() {
 	w.ledger, w.seen, w.jobs = restored, w.cold.seen, nil
 	w.replaceDir("nodes", "cold")
 	for _, n := range w.site.nodes {
-		n.member = false
+		n.member, n.lost = false, false
 	}
 	w.startNodes(w.cold.members...)
 }

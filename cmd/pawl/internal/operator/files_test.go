@@ -82,7 +82,7 @@ func (w *world) stillOwed(earlier ledger) ledger {
 		for _, j := range w.jobs {
 			now.announce(j, &said)
 		}
-		now.releaseByPolicy(now.last, true)
+		now.releaseByPolicy(now.last)
 		a.release(func(e entry) bool { return !now.owed[e] || said.deleted })
 		if a.last.setting("cleanup.policy") != "delete" { // newer records may have replaced these since
 			a.releaseAll()
@@ -159,7 +159,7 @@ func (w *world) roundTrip() {
 	offsets, offsetsErr := w.site.groupOffsets()
 	owed := w.ledger.clone()
 	if j := w.run(pawl(nil, "backup create --to %s --retry-for 20s", url)); j.status != cli.ExitOK {
-		if w.check(); w.health.Healthy && !slices.ContainsFunc(w.seen.userTopics(), func(t *topic) bool { return w.health.mentions(t.name) }) {
+		if w.check(); w.health.Healthy && !slices.ContainsFunc(w.seen.userTopics(), func(t *topic) bool { return w.health.affects(t.name) }) {
 			w.fail(roundTrips, "a healthy cluster cannot be backed up: %s", j.output())
 		}
 		return
@@ -186,7 +186,7 @@ func (w *world) roundTrip() {
 		if t == nil || len(t.partitions) < len(a.last.partitions) {
 			w.fail(roundTrips, "topic %s or some of its partitions are missing", a.name)
 		}
-		a.releaseByPolicy(a.last, true)
+		a.releaseByPolicy(a.last)
 		if count, e := a.find(func(e entry) bool {
 			p := t.partitions[e.partition]
 			return !p.records[e] && !a.last.partitions[e.partition].hidden(e.offset)

@@ -20,6 +20,7 @@ type account struct {
 	floors   map[int32]int64 // by partition, the offset below which records may go
 	last     *topic          // its last observation, or nil
 	expires  time.Time       // when it may leave the trash; zero unless it is there
+	offloads bool            // its records may leave the disks, by its policy now or earlier, or for lack of space
 	restored bool            // a restore has created it, and may still be filling it
 }
 
@@ -75,8 +76,8 @@ func (a *account) find(matches func(entry) bool) (count int, first entry) {
 }
 
 // releaseByPolicy releases what a topic's settings let go. If the nodes describe different settings, it needs the word
-// of all, unless anyNode is set.
-func (a *account) releaseByPolicy(t *topic, anyNode bool) {
+// of all.
+func (a *account) releaseByPolicy(t *topic) {
 	type key struct {
 		partition int32
 		key       string
@@ -101,7 +102,7 @@ func (a *account) releaseByPolicy(t *topic, anyNode bool) {
 				agreeing++
 			}
 		}
-		return agreeing > 0 && (anyNode || agreeing == len(t.settings))
+		return agreeing > 0 && agreeing == len(t.settings)
 	})
 }
 
@@ -110,6 +111,7 @@ type announcement struct {
 	deleted    bool // it may go to the trash
 	final      bool // it may bypass or leave the trash
 	unreadable bool
+	policy     bool // its retention or cleanup policy may change
 }
 
 // announce releases the records that a job may delete by its arguments or its plan, and adds the rest to said.
@@ -142,7 +144,7 @@ func (a *account) announce(j *job, said *announcement) {
 	case named && strings.Contains(j.line, "remote.log.delete.on.disable=true") && a.last != nil && a.last.tiered():
 		// The request gives up the records that are not on disk, and a local retention keeps adding to those.
 		for _, p := range a.last.partitions {
-			if a.releaseBelow(p.Partition, p.localStart); p.readErr != nil && p.localStart < 0 || a.last.setting("local.retention.ms") != "-2" {
+			if a.releaseBelow(p.Partition, p.localStart); p.readErr != nil && p.localStart < 0 || a.offloads {
 				a.release(func(e entry) bool { return e.partition == p.Partition })
 			}
 		}
@@ -150,6 +152,8 @@ func (a *account) announce(j *job, said *announcement) {
 		a.releaseAll() // no observation may have seen the value
 	}
 	said.final = said.final || j.is("cluster config") && hasWord(j.line, trashSetting) && j.overlapped
+	text := j.line + j.output()
+	said.policy = said.policy || strings.Contains(text, "retention") || strings.Contains(text, "cleanup.policy") || named && j.request != nil
 	for line := range strings.Lines(j.output()) {
 		if !hasWord(line, a.name) {
 			continue
@@ -175,7 +179,7 @@ func (w *world) checkRecords(o, before *observation) error {
 			a.announce(j, &said)
 		}
 		if a.last != nil {
-			a.releaseByPolicy(a.last, before.health.mentions(defaultRetention) || o.health.mentions(defaultRetention))
+			a.releaseByPolicy(a.last)
 		}
 		var err error
 		if t := o.topicByID(id); t != nil {
@@ -191,7 +195,14 @@ func (w *world) checkRecords(o, before *observation) error {
 }
 
 func (w *world) checkTopic(a *account, t *topic, o *observation, said announcement) error {
-	a.releaseByPolicy(t, o.health.mentions(defaultRetention))
+	if a.last != nil && a.expires.IsZero() && !w.faulted && !said.policy && len(a.last.settings) > 0 && len(t.settings) > 0 {
+		for _, name := range []string{"retention.ms", "retention.bytes", "cleanup.policy"} {
+			if was := a.last.setting(name); was != t.setting(name) {
+				return fmt.Errorf("%s of %s has changed from %s to %s, although no command has said so", name, t.name, was, t.setting(name))
+			}
+		}
+	}
+	a.releaseByPolicy(t)
 	for _, p := range t.partitions {
 		for e := range p.records {
 			if strings.HasPrefix(e.value, abortedPrefix) {
@@ -199,15 +210,15 @@ func (w *world) checkTopic(a *account, t *topic, o *observation, said announceme
 			}
 		}
 	}
-	if a.restored && o.health.mentions(t.name) {
+	if a.restored && o.health.affects(t.name) {
 		return nil
 	}
 	lost := func(e entry) bool { return int(e.partition) >= len(t.partitions) || t.partitions[e.partition].lacks(e) }
 	if count, e := a.find(lost); count > 0 {
 		return fmt.Errorf("%s has lost %d records, the first in partition %d at offset %d", t.name, count, e.partition, e.offset)
 	}
-	// With a local retention, a cached object may have hidden the outage of the store until now.
-	if w.faulted || w.storeAway && t.setting("local.retention.ms") != "-2" || said.unreadable || a.last == nil || !a.expires.IsZero() {
+	// With a local retention, records become unreadable as they leave the disks and the caches.
+	if w.faulted || (w.storeAway || w.storeDamaged) && a.offloads || said.unreadable || a.last == nil || !a.expires.IsZero() {
 		return nil
 	}
 	// During an outage of the store, a record in it is readable only as long as a cache has it.
@@ -216,9 +227,6 @@ func (w *world) checkTopic(a *account, t *topic, o *observation, said announceme
 			return false
 		}
 		p := t.partitions[e.partition]
-		if p.readErr != nil && t.setting("local.retention.ms") != "-2" { // reading skips to the local start, which moves on
-			return false
-		}
 		return !p.unread(e.offset) && !(w.storeAway && e.offset < p.localStart)
 	}
 	if count, e := a.find(func(e entry) bool { return readable(a.last, e) && !readable(t, e) }); count > 0 {
@@ -231,8 +239,7 @@ func (w *world) checkTopic(a *account, t *topic, o *observation, said announceme
 func (w *world) checkDeleted(a *account, id metadata.TopicID, o, before *observation, said announcement) error {
 	count, _ := a.find(func(entry) bool { return true })
 	inTrash := o.trashed(id) != nil
-	// As with retention, the nodes' settings may differ only if health says so.
-	trashWasOn := slices.Contains(before.trashOn, true) && !(slices.Contains(before.trashOn, false) && o.health.mentions(trashSetting))
+	trashWasOn := slices.Contains(before.trashOn, true)
 	switch {
 	case count == 0:
 	case a.expires.IsZero() && !said.deleted:
@@ -261,7 +268,9 @@ func (l ledger) record(o *observation) {
 	for _, t := range o.userTopics() {
 		a := l.account(t.id, t.name)
 		a.name, a.last, a.expires = t.name, t, time.Time{}
+		a.offloads = a.offloads || t.dropsLocalRecords() || o.topics[fillerTopic] != nil
 		for _, p := range t.partitions {
+			a.offloads = a.offloads || t.setting("local.retention.ms") != "-2" && slices.ContainsFunc(slices.Collect(maps.Keys(p.records)), isOld)
 			for e := range p.records {
 				a.add(e)
 			}
@@ -275,6 +284,8 @@ func (l ledger) record(o *observation) {
 		}
 	}
 }
+
+func isOld(e entry) bool { return time.Since(time.UnixMilli(e.millis)) > time.Hour }
 
 // checkAccess returns an error if a user's access to a topic has changed, and no recent command has named the user.
 func (w *world) checkAccess(o, before *observation) error {

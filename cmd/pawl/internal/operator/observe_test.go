@@ -44,6 +44,13 @@ func (r report) mentions(word string) bool {
 	})
 }
 
+// affects reports whether a notice says that the requests of a topic's clients fail.
+func (r report) affects(topic string) bool {
+	return slices.ContainsFunc(r.Notices, func(p health.Problem) bool {
+		return p.AffectsClients && (p.Topic == topic || hasWord(p.Text, topic) || strings.HasSuffix(p.Text, " more)"))
+	})
+}
+
 type topic struct {
 	name       string
 	id         topicID
@@ -70,13 +77,17 @@ func (t *topic) setting(name string) string {
 	return t.settings[0][name]
 }
 
+// dropsLocalRecords reports whether a topic's policy lets records leave the disks within a sequence.
+func (t *topic) dropsLocalRecords() bool { return t.setting("local.retention.ms") == "1000" }
+
 func (t *topic) tiered() bool { return t.setting("remote.storage.enable") == "true" }
 
 type partition struct {
 	kclient.Route
 	replicas, isr []int32
 	records       map[entry]bool // the committed ones that were read
-	// The offsets in [unreadFrom, unreadTo) could not be read, for the reason readErr. An open transaction hides those in
+	damaged       map[int64]bool
+	// The damaged offsets and those in [unreadFrom, unreadTo) could not be read, for the reason readErr. An open transaction hides those in
 	// [stable, end). Every other record is in records, or does not exist.
 	unreadFrom, unreadTo, stable, end int64
 	start, localStart                 int64
@@ -85,7 +96,10 @@ type partition struct {
 
 func (p *partition) String() string { return fmt.Sprintf("%s/%d", p.Topic, p.Partition) }
 
-func (p *partition) unread(offset int64) bool { return offset >= p.unreadFrom && offset < p.unreadTo }
+func (p *partition) unread(offset int64) bool {
+	return p.damaged[offset] || offset >= p.unreadFrom && offset < p.unreadTo
+}
+
 func (p *partition) hidden(offset int64) bool { return offset >= p.stable && offset < p.end }
 
 // lacks reports whether the partition certainly does not have the record.
@@ -201,7 +215,7 @@ func (s *site) observeMetadata(o *observation) error {
 // read fetches the partition's committed records. If those in the object store fail, it goes on with the local ones.
 func (p *partition) read(c *kclient.Client, tiered bool) {
 	const unknownEnd = 1 << 62
-	p.records = map[entry]bool{}
+	p.records, p.damaged = map[entry]bool{}, map[int64]bool{}
 	if tiered {
 		listed, _ := c.ListOffsets([]kclient.Route{p.Route}, kclient.OffsetQuery{Timestamp: kclient.EarliestLocal})
 		p.localStart = listed[0].Offset
@@ -228,8 +242,14 @@ func (p *partition) read(c *kclient.Client, tiered bool) {
 			}
 			err = cmp.Or(fetched.Err, errors.New("the fetch returns nothing"))
 		}
-		if p.readErr == nil {
-			p.readErr, p.unreadFrom = fmt.Errorf("offset %d: %w", next, err), next
+		p.readErr = cmp.Or(p.readErr, fmt.Errorf("offset %d: %w", next, err))
+		if errors.Is(err, kerr.KafkaStorageError) && next < p.localStart {
+			p.damaged[next] = true
+			next++
+			continue
+		}
+		if p.unreadTo == 0 {
+			p.unreadFrom = next
 		}
 		if next >= p.localStart {
 			p.unreadTo = unknownEnd

@@ -6,6 +6,8 @@ import (
 	"io"
 	"maps"
 	"os"
+	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -22,6 +24,13 @@ var (
 	familyFlag = flag.String("operator.family", "", "links for sequences that all use a cluster link")
 	logFlag    = flag.Bool("operator.log", false, "print each step and the nodes' logs")
 )
+
+func TestMain(m *testing.M) {
+	// One thread makes a sequence cheaper, and more nearly repeatable.
+	runtime.GOMAXPROCS(1)
+	debug.SetGCPercent(400)
+	os.Exit(m.Run())
+}
 
 func TestOperator(t *testing.T) {
 	var sequences []sequence
@@ -64,8 +73,10 @@ func TestOperator(t *testing.T) {
 			t.Errorf("%s: %s\n\n%s\n\nTo repeat this: make operator REPLAY=%v", result.property, result.text, strings.Join(result.transcript, "\n"), s)
 		})
 	}
-	for _, path := range slices.Sorted(maps.Keys(counts)) {
-		t.Logf("%-28s %5d succeeded %5d failed", path, counts[path][cli.ExitOK], counts[path][cli.ExitFailure])
+	if testing.Verbose() {
+		for _, path := range slices.Sorted(maps.Keys(counts)) {
+			t.Logf("%-28s %5d succeeded %5d failed", path, counts[path][cli.ExitOK], counts[path][cli.ExitFailure])
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -70,5 +71,36 @@ func TestColdRestoreAdoptsObjectsOfLaterEpochs(t *testing.T) {
 		}
 		w.pass(4 * time.Second)
 		w.restoreCold()
+	})
+}
+
+func TestMoveKeepsTheLocalCopiesOfACorruptObject(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must(strings.Replace(tieredOrders, "local.retention.ms=1000", "local.retention.ms=3600000", 1))
+		w.startNodes(w.site.nodes[3])
+		w.pass(5 * time.Second)
+		orders := w.seen.topics["orders"]
+		w.damageObject(orders, w.objects(fmt.Sprintf("%x", orders.id))[0], true)
+		w.must("cluster move orders 0 --to 4,2,3", "cluster leaders --rebalance")
+		w.pass(3 * time.Second)
+	})
+}
+
+func TestLoweredDefaultLeavesATieredTopicValid(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must(strings.Replace(tieredOrders, "local.retention.ms=1000", "local.retention.ms=3600000", 1),
+			"cluster config --set log.retention.ms=600000", "topic config orders --set segment.ms=2000")
+	})
+}
+
+func TestObserverWithoutAQuorumIsNotSafeToRestart(t *testing.T) {
+	regression(t, func(w *world) {
+		observer := w.site.nodes[3]
+		w.startNodes(observer)
+		var info struct{ Controller int32 }
+		w.queryJSON(&info, "cluster info")
+		w.stopNodes(false, w.site.selectNodes(func(n *node) bool { return n != observer && n.id != info.Controller })...)
+		w.settle()
+		w.stopIfSafe(observer, "")
 	})
 }

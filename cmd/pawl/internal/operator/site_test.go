@@ -53,6 +53,7 @@ type node struct {
 	id       int32
 	settings []string // its own defaults
 	member   bool     // it has been started, and the operator has not retired it
+	lost     bool     // its machine is gone for good
 	broker   *standalone.Broker
 	servers  *admin.Servers
 }
@@ -63,8 +64,19 @@ func newSite(host *memnet.Host, dir string, basePort, voters, spares int, log io
 		s.nodes = append(s.nodes, &node{id: int32(i + 1)})
 	}
 	must(os.MkdirAll(s.storeDir(), 0o755))
+	s.mountStore()
 	return s
 }
+
+// mountStore gives each node a link to the store, so that it can lose the store alone.
+func (s *site) mountStore() {
+	for _, n := range s.nodes {
+		must(os.RemoveAll(s.mountPoint(n.id)))
+		must(os.Symlink(s.storeDir(), s.mountPoint(n.id)))
+	}
+}
+
+func (s *site) mountPoint(id int32) string { return fmt.Sprint(s.storeDir(), id) }
 
 func (s *site) addr(port int, id int32) string {
 	return fmt.Sprint("127.0.0.1:", s.basePort+port+int(id))
@@ -107,6 +119,9 @@ func (s *site) selectNodes(keep func(*node) bool) []*node {
 }
 
 func (s *site) running() []*node { return s.selectNodes(func(n *node) bool { return n.broker != nil }) }
+func (s *site) spares() []*node {
+	return s.selectNodes(func(n *node) bool { return !n.member && !n.lost })
+}
 func (s *site) stopped() []*node {
 	return s.selectNodes(func(n *node) bool { return n.member && n.broker == nil })
 }
@@ -126,7 +141,7 @@ func (s *site) start(n *node) error {
 	loader.Register(flags)
 	for _, setting := range slices.Concat(commonSettings, s.settings, n.settings, []string{listeners,
 		fmt.Sprint("node.id=", n.id), "pawl.peer.listen=" + s.addr(peerPort, n.id), "controller.quorum.voters=" + strings.Join(voters, ","),
-		"log.dirs=" + strings.Join(s.dataDirs(n.id), ","), "pawl.remote.url=file://" + s.storeDir(),
+		"log.dirs=" + strings.Join(s.dataDirs(n.id), ","), "pawl.remote.url=file://" + s.mountPoint(n.id),
 	}) {
 		must(flags.Set("set", setting))
 	}

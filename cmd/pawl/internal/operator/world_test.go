@@ -63,7 +63,9 @@ type world struct {
 	cold    *coldCopy
 
 	faulted      bool // a fault may still be changing what is readable
+	storeDamaged bool // an object is lost or corrupt
 	storeAway    bool
+	rebalances   bool // the controller may plan moves by itself
 	throttled    bool
 	trashIsShort bool // a topic may have passed through the trash between two observations
 
@@ -199,7 +201,7 @@ func (w *world) evaluate(o *observation) violation {
 		return violation{announced, err.Error()}
 	}
 	for _, t := range o.userTopics() {
-		if !o.health.Healthy || o.health.mentions(t.name) {
+		if !o.health.Healthy || o.health.affects(t.name) {
 			continue
 		}
 		for _, p := range t.partitions {
