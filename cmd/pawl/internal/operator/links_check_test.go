@@ -283,9 +283,9 @@ func (w *world) findLostRecords(earlier *sourceState, original, mirror *topic) e
 		}
 	}
 	// The mirror's present settings may delete records, and so does any compaction.
-	a.releaseByPolicy(mirror, true)
+	a.releaseByPolicy(mirror)
 	if original.name == sourceTable || ran("cleanup.policy=compact") {
-		a.releaseByPolicy(&topic{partitions: mirror.partitions, settings: []settings{{"cleanup.policy": "compact"}}}, true)
+		a.releaseByPolicy(&topic{partitions: mirror.partitions, settings: []settings{{"cleanup.policy": "compact"}}})
 	}
 	count, e := a.find(func(e entry) bool {
 		return int(e.partition) >= len(mirror.partitions) || mirror.partitions[e.partition].lacks(e)

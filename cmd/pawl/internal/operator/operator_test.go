@@ -20,6 +20,7 @@ import (
 var (
 	seedsFlag  = flag.String("operator.seeds", "1-40", "the sequences to run, as FIRST-LAST")
 	replayFlag = flag.String("operator.replay", "", "run this sequence, as a failure prints it, instead")
+	withFlag   = flag.String("operator.with", "", "run only the sequences that have these steps, such as damage_object,cluster_move")
 	shrinkFlag = flag.Bool("operator.shrink", true, "shrink a sequence that fails")
 	familyFlag = flag.String("operator.family", "", "links for sequences that all use a cluster link")
 	logFlag    = flag.Bool("operator.log", false, "print each step and the nodes' logs")
@@ -53,7 +54,10 @@ func TestOperator(t *testing.T) {
 			t.Fatalf("-operator.family %s: want links", *familyFlag)
 		}
 		for seed := first; seed <= last; seed++ {
-			sequences = append(sequences, generate(seed))
+			s := generate(seed)
+			if !slices.ContainsFunc(strings.Split(*withFlag, ","), func(name string) bool { return !strings.Contains(s.String(), name) }) {
+				sequences = append(sequences, s)
+			}
 		}
 	}
 	var log io.Writer
