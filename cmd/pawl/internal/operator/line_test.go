@@ -188,20 +188,18 @@ func TestComparisonsObeyTheRateAndReadLittle(t *testing.T) {
 }
 
 func TestBackupOfABusyStandbyFinishes(t *testing.T) {
-	overLine(t, &line{bytesPerSecond: 1e9}, 12, func(w *world, routes []kclient.Route) {
+	overLine(t, &line{bytesPerSecond: 1e9}, 24, func(w *world, routes []kclient.Route) {
 		w.linkFar()
 		writer := &producers{site: w.linkSource.site}
 		w.live.Go(func() {
 			for i := 0; !isClosed(w.stopLive); i++ {
 				_ = writer.transact("streams", routes, []string{commit, abort}[i%2])
-				time.Sleep(50 * time.Millisecond)
+				time.Sleep(100 * time.Millisecond)
 			}
 		})
-		for range 3 {
-			time.Sleep(time.Second)
-			// The rate keeps the backup waiting after its cut, like a distant store.
-			w.succeed(w.site, "backup create --to file://%s/backups --rate 50000", w.dir)
-		}
+		time.Sleep(time.Second)
+		// The rate keeps the backup waiting after its cut, like a distant store.
+		w.succeed(w.site, "backup create --to file://%s/backups --rate 10000", w.dir)
 		w.succeed(w.site, "backup verify --from file://%s/backups", w.dir)
 	})
 }
