@@ -115,7 +115,20 @@ func openDirectory(root string, fsys vfs.FS, node metadata.NodeID, clusterID, de
 		lock.Close()
 		return nil, directoryError(root, err)
 	}
+	restrictMetadataLog(root)
 	return d, nil
+}
+
+// restrictMetadataLog hides the credentials in the files that earlier releases left readable. Some file systems have no
+// modes, so errors are ignored.
+func restrictMetadataLog(root string) {
+	dir := filepath.Join(root, "quorum")
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o077 != 0 {
+			_ = os.Chmod(filepath.Join(dir, e.Name()), 0o600)
+		}
+	}
 }
 
 // directoryError names the directory in an error, with a remedy if there is one.

@@ -61,6 +61,9 @@ type Counts struct {
 // Counted is implemented by the FS that OS returns.
 type Counted interface{ Counts() Counts }
 
+// fileMode admits only the owner, since the metadata log has credentials, and so may records.
+const fileMode = 0o600
+
 type osFS struct {
 	root   string
 	syncer // the I/O totals and the first sync error, which all files share

@@ -17,7 +17,7 @@ const errQuota = syscall.EDQUOT
 // file can be polled.
 func openFile(path string, flag int, dir string) (*os.File, error) {
 	for {
-		fd, err := unix.Open(path, flag|unix.O_CLOEXEC, 0o644)
+		fd, err := unix.Open(path, flag|unix.O_CLOEXEC, fileMode)
 		switch err {
 		case nil:
 			return os.NewFile(uintptr(fd), dir), nil

@@ -9,7 +9,7 @@ import (
 
 // openFile opens a file. The third argument is used only on Linux.
 func openFile(path string, flag int, _ string) (*os.File, error) {
-	return os.OpenFile(path, flag, 0o644)
+	return os.OpenFile(path, flag, fileMode)
 }
 
 func nameOf(f *os.File) string { return f.Name() }
