@@ -14,7 +14,7 @@ var hostPrefixes = []string{
 	"delegation.token.", "errors.deadletterqueue.", "group.share.", "group.streams.", "internal.metadata.", "java.security.", "kafka.metrics.",
 	"leader.imbalance.", "listener.name.", "metadata.log.", "metadata.max.", "metrics.", "password.encoder.", "remote.fetch.", "remote.list.", "remote.log.",
 	"rlmm.config.", "rsm.config.", "sasl.", "security.", "share.coordinator.", "share.fetch.", "ssl.", "telemetry.", "zookeeper.",
-	"pawl.authentication.", "pawl.checkpoint.", "pawl.http.", "pawl.memory.", "pawl.peer.", "pawl.proxy.", "pawl.record.", "pawl.registry.listen",
+	"pawl.authentication.", "pawl.checkpoint.", "pawl.http.", "pawl.link.", "pawl.memory.", "pawl.peer.", "pawl.proxy.", "pawl.record.", "pawl.registry.listen",
 }
 
 func isHostConfig(name string) bool {

@@ -23,10 +23,23 @@ type userPassword struct{ user, password string }
 // Client reads the Java client's keys, librdkafka's keys for passwords and PEM files, and
 // sasl.oauthbearer.token for a literal token. It ignores all others.
 func Client(props Properties) (cfg *tls.Config, mechanism sasl.Mechanism, err error) {
-	return newClient(settings{props: props})
+	return Host{}.Client(props)
 }
 
-func newClient(s settings) (cfg *tls.Config, mechanism sasl.Mechanism, err error) {
+// Host is what a client may take from the machine on which it runs.
+type Host struct {
+	// SecretsDir has the files that packed properties can refer to. Empty allows none.
+	SecretsDir string
+	// AWSKeys returns the credentials for a login with AWS_MSK_IAM. Nil rejects that mechanism.
+	AWSKeys func(context.Context) (id, secret, sessionToken string, err error)
+}
+
+// Client is the function Client with the host's AWS credentials.
+func (h Host) Client(props Properties) (*tls.Config, sasl.Mechanism, error) {
+	return h.newClient(settings{props: props})
+}
+
+func (h Host) newClient(s settings) (cfg *tls.Config, mechanism sasl.Mechanism, err error) {
 	log := slog.New(slog.DiscardHandler)
 	protocol := Protocol(strings.ToUpper(cmp.Or(s.get("security.protocol"), string(Plaintext))))
 	if err := oneOf(protocols...)(string(protocol)); err != nil {
@@ -41,7 +54,11 @@ func newClient(s settings) (cfg *tls.Config, mechanism sasl.Mechanism, err error
 	}
 	if protocol.SASL() {
 		s.mechanism = strings.ToUpper(cmp.Or(s.get("sasl.mechanism"), s.get("sasl.mechanisms")))
-		mechanism, _, err = newClientMechanism(s, "sasl.mechanism", log)
+		if s.mechanism == AWSMechanism {
+			mechanism, err = h.newAWSMechanism(s)
+		} else {
+			mechanism, _, err = newClientMechanism(s, "sasl.mechanism", log)
+		}
 	}
 	return cfg, mechanism, err
 }
@@ -70,10 +87,14 @@ func newClientMechanism(s settings, key string, log *slog.Logger) (sasl.Mechanis
 		return nil, userPassword{}, err
 	}
 	if s.mechanism == oauthMechanism {
+		extensions, err := saslExtensions(s, options)
+		if err != nil {
+			return nil, userPassword{}, err
+		}
 		source, err := newTokenSource(s, options, log)
 		mechanism := oauth.Oauth(func(ctx context.Context) (oauth.Auth, error) {
 			token, err := source.token(ctx)
-			return oauth.Auth{Token: token}, err
+			return oauth.Auth{Token: token, Extensions: extensions}, err
 		})
 		return mechanism, userPassword{}, err
 	}

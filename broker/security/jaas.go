@@ -22,6 +22,8 @@ func moduleClass(mechanism string) string {
 	switch mechanism {
 	case plainMechanism:
 		return kafkaPackage + "plain.PlainLoginModule"
+	case AWSMechanism:
+		return "software.amazon.msk.auth.iam.IAMLoginModule"
 	case oauthMechanism:
 		return kafkaPackage + "oauthbearer.OAuthBearerLoginModule"
 	}

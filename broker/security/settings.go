@@ -115,7 +115,11 @@ func readFileOrPipe(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	data, err := readDocument(f)
+	return readStoreOrText(f)
+}
+
+func readStoreOrText(r io.Reader) ([]byte, error) {
+	data, err := readDocument(r)
 	isBinaryStore := bytes.HasPrefix(data, jksMagic) || bytes.HasPrefix(data, jceksMagic) || bytes.HasPrefix(data, asn1Sequence)
 	if err != nil || isBinaryStore {
 		return data, err

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/internal/link"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
+	"github.com/pawlbroker/pawl/internal/objstore/backend"
 )
 
 const (
@@ -32,19 +34,24 @@ const (
 
 // linkHost runs the engine of the cluster links on goroutines.
 type linkHost struct {
-	broker *Broker
-	engine *link.Engine
-	ctx    context.Context
-	cancel context.CancelFunc
-	tasks  sync.WaitGroup
+	broker  *Broker
+	engine  *link.Engine
+	offered security.Host // to the logins of all links
+	ctx     context.Context
+	cancel  context.CancelFunc
+	tasks   sync.WaitGroup
 	// image is set before the node responds to the request that has changed it, unlike observedNode.image.
 	image     atomic.Pointer[metadata.Image]
 	firstLink sync.Once // closes hasLink
 	hasLink   chan struct{}
 }
 
-func newLinkHost(b *Broker) *linkHost {
+func newLinkHost(b *Broker, settings map[string]string) *linkHost {
 	h := &linkHost{broker: b, hasLink: make(chan struct{})}
+	h.offered.SecretsDir = strings.TrimSpace(settings[security.LinkSecretsKey])
+	if strings.EqualFold(strings.TrimSpace(settings[security.LinkAWSKey]), "true") {
+		h.offered.AWSKeys = backend.AWSKeys()
+	}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	h.image.Store(new(metadata.Image))
 	runtime := linkRuntime{franz.NewRuntime(h.ctx), b.log}
@@ -106,7 +113,7 @@ func (h *linkHost) connect() (link.Conn, error) {
 }
 
 func (h *linkHost) dial(bootstrap []string, secret []byte) (link.Conn, error) {
-	tlsConfig, mechanism, err := security.PackedClient(secret)
+	tlsConfig, mechanism, err := h.offered.PackedClient(secret)
 	if err != nil {
 		return nil, err
 	}

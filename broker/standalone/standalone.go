@@ -200,7 +200,7 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 			return err
 		}
 	}
-	b.links = newLinkHost(b)
+	b.links = newLinkHost(b, cfg.Security)
 	b.host = host.Start(hostCfg, func(env broker.Env) host.Node {
 		env.Monitored = func(out *health.Output) { b.monitor.publish(out, b.node.Forecasts()) }
 		env.Applied, env.LinkCall = b.links.applied, b.links.call

@@ -20,6 +20,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/properties"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
+	"github.com/pawlbroker/pawl/internal/objstore/backend"
 )
 
 // clientPropertyKeys are the properties that have an effect, in the spellings of the Java client and of
@@ -27,7 +28,7 @@ import (
 var clientPropertyKeys = strings.Fields(`bootstrap.servers client.id security.protocol
 	sasl.mechanism sasl.jaas.config sasl.username sasl.password
 	sasl.oauthbearer.token sasl.oauthbearer.token.endpoint.url sasl.oauthbearer.scope sasl.oauthbearer.header.urlencode
-	sasl.oauthbearer.client.id sasl.oauthbearer.client.secret
+	sasl.oauthbearer.client.id sasl.oauthbearer.client.secret sasl.oauthbearer.extensions
 	sasl.oauthbearer.client.credentials.client.id sasl.oauthbearer.client.credentials.client.secret
 	ssl.ca.location ssl.certificate.location ssl.key.location ssl.key.password
 	ssl.keystore.location ssl.keystore.password ssl.keystore.type ssl.keystore.key ssl.keystore.certificate.chain
@@ -106,7 +107,7 @@ func (c clientConfig) bootstrapServers() (addrs []string) {
 func (c clientConfig) credentials() (*tls.Config, sasl.Mechanism, error) {
 	props := security.Properties{"sasl.mechanism": "PLAIN"}
 	maps.Copy(props, c)
-	tlsConfig, mechanism, err := security.Client(props)
+	tlsConfig, mechanism, err := security.Host{AWSKeys: backend.AWSKeys()}.Client(props)
 	// An invalid property is a usage error, except for the ssl keys: an unusable key store or trust store is
 	// a failure rather than a mistake in the command line.
 	if keyErr, ok := errors.AsType[*security.KeyError](err); ok && !strings.HasPrefix(keyErr.Key, "ssl.") {
@@ -134,7 +135,7 @@ func (a *App) Principal(ctx context.Context) string {
 		return ""
 	case mechanism == nil && (tlsConfig == nil || len(tlsConfig.Certificates) == 0 && tlsConfig.GetClientCertificate == nil):
 		return "User:ANONYMOUS"
-	case mechanism == nil || mechanism.Name() == "OAUTHBEARER":
+	case mechanism == nil || mechanism.Name() == "OAUTHBEARER" || mechanism.Name() == security.AWSMechanism:
 		return ""
 	}
 	// The first SASL message has the name, whichever property it came from. Nothing is sent.

@@ -57,6 +57,24 @@ func (c *credentialCache) get(retrieve func() (credentials.Value, error)) (keys 
 	return c.keys, nil
 }
 
+// AWSKeys returns a source of the credentials that an S3 store would use, for requests to another service of AWS.
+func AWSKeys() func(context.Context) (id, secret, sessionToken string, err error) {
+	cache := new(credentialCache)
+	return func(ctx context.Context) (string, string, string, error) {
+		keys, err := cache.get(func() (credentials.Value, error) {
+			ctx, cancel := context.WithTimeout(ctx, credentialsTimeout)
+			defer cancel()
+			return retrieveCredentials(&credentials.CredContext{Client: http.DefaultClient, Context: ctx})
+		})
+		if errors.Is(err, errNoCredentials) {
+			err = fmt.Errorf("AWS: %w; %s", err, credentialsAdvice)
+		}
+		return keys.AccessKeyID, keys.SecretAccessKey, keys.SessionToken, err
+	}
+}
+
+const credentialsAdvice = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, write ~/.aws/credentials, or assign a role"
+
 // currentCredentials returns the credentials for a request. The failure of their source is an outage, but the lack of
 // one needs an operator.
 func (s s3Store) currentCredentials() (credentials.Value, error) {
@@ -69,8 +87,7 @@ func (s s3Store) currentCredentials() (credentials.Value, error) {
 	case s.ctx.Err() != nil:
 		return keys, fmt.Errorf("%w: %v", objstore.ErrUnavailable, s.ctx.Err())
 	case errors.Is(err, errNoCredentials):
-		return keys, fmt.Errorf("%w: bucket %s: %v; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, write ~/.aws/credentials, or assign a role",
-			objstore.ErrDenied, s.bucket, err)
+		return keys, fmt.Errorf("%w: bucket %s: %v; %s", objstore.ErrDenied, s.bucket, err, credentialsAdvice)
 	case err != nil:
 		return keys, fmt.Errorf("%w: bucket %s: %v", objstore.ErrUnavailable, s.bucket, err)
 	}
