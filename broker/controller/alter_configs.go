@@ -153,10 +153,11 @@ func (d *draft) alterTopic(name string, ops []configOp, replaceAll bool) error {
 	if found {
 		before, mirror = t.Configs, t.Mirror
 	}
-	after, err := applyConfigOps(keptConfigs(before, replaceAll, mirror), ops, metadata.TopicConfigs())
+	requested, err := applyConfigOps(keptConfigs(before, replaceAll, mirror), ops, metadata.TopicConfigs())
 	if err != nil {
 		return err
 	}
+	after := d.keepCleanup(mirror, before, requested)
 	if name == "" {
 		return fmt.Errorf("%w: the topic name is empty; set defaults for topics in the cluster-wide broker config",
 			metadata.ErrInvalidRequest)
@@ -179,7 +180,7 @@ func (d *draft) alterTopic(name string, ops []configOp, replaceAll bool) error {
 	if err := d.checkTieringDisabled(t, after); err != nil {
 		return err
 	}
-	records, err := d.localSettingRecords(t, ops, after)
+	records, err := d.localSettingRecords(t, ops, requested)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/access/quota"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
 // The administration of client quotas (KIP-546).
@@ -142,6 +143,9 @@ func (v *View) describeClientQuotas(req *kmsg.DescribeClientQuotasRequest) *kmsg
 		}
 		e := &resp.Entries[len(resp.Entries)-1]
 		e.Values = append(e.Values, kmsg.DescribeClientQuotasResponseEntryValue{Key: q.Key, Value: math.Float64frombits(q.ValueBits)})
+		if linkwire.HasOwned(&req.UnknownTags) {
+			v.markOwned(&e.Values[len(e.Values)-1].UnknownTags, q)
+		}
 	}
 	return resp
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/authorizer"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
 func init() { handleView((*View).DescribeACLs) }
@@ -50,6 +51,9 @@ func (v *View) DescribeACLs(req *kmsg.DescribeACLsRequest) *kmsg.DescribeACLsRes
 			Operation:      acl.Operation,
 			PermissionType: acl.Permission,
 		})
+		if linkwire.HasOwned(&req.UnknownTags) {
+			v.markOwned(&r.ACLs[len(r.ACLs)-1].UnknownTags, &metadata.ACLChange{ACL: *acl})
+		}
 	}
 	return resp
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
 // DescribeConfigs
@@ -49,6 +50,9 @@ func (v *View) DescribeConfigs(req *kmsg.DescribeConfigsRequest) *kmsg.DescribeC
 			if len(r.ConfigNames) == 0 || slices.Contains(r.ConfigNames, value.Def.Name) {
 				result.Configs = append(result.Configs, describeConfigValue(&value, req))
 			}
+		}
+		if linkwire.HasOwned(&req.UnknownTags) {
+			v.markOwnedConfigs(&result)
 		}
 		resp.Resources = append(resp.Resources, result)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
 // Metadata
@@ -168,6 +169,9 @@ func (v *View) metadataTopic(t *metadata.Topic, operations int32, req *kmsg.Meta
 	topic.Topic, topic.TopicID = &t.Name, t.ID
 	topic.IsInternal = metadata.IsInternal(t.Name)
 	topic.AuthorizedOperations = operations
+	if t.Mirror.ReadOnly() && linkwire.HasOwned(&req.UnknownTags) {
+		linkwire.SetOwned(&topic.UnknownTags)
+	}
 	topic.Partitions = make([]kmsg.MetadataResponseTopicPartition, 0, t.Partitions)
 	for p := range v.Image.Partitions(t.ID) {
 		partition := kmsg.NewMetadataResponseTopicPartition()

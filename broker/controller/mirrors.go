@@ -110,3 +110,39 @@ func (d *draft) fenceDeletedMirror(before metadata.Image, t *metadata.Topic) []m
 	}
 	return nil
 }
+
+// markOwned marks the description of an ACL, a quota or a group setting if a link still follows its source for it.
+func (v *View) markOwned(tags *kmsg.Tags, entry metadata.Record) {
+	if l, ok := v.Image.LinkByID(v.Image.Owner(entry)); ok && l.State != metadata.LinkStopped {
+		linkwire.SetOwned(tags)
+	}
+}
+
+// markOwnedConfigs marks the settings of a mirror or a group that are a link's to change.
+func (v *View) markOwnedConfigs(r *kmsg.DescribeConfigsResponseResource) {
+	t, exists := v.Image.Topic(r.ResourceName)
+	isMirror := r.ResourceType == kmsg.ConfigResourceTypeTopic && exists && t.Mirror.ReadOnly()
+	for i := range r.Configs {
+		if c := &r.Configs[i]; isMirror && !slices.Contains(t.Mirror.Local, c.Name) {
+			linkwire.SetOwned(&c.UnknownTags)
+		} else if r.ResourceType == kmsg.ConfigResourceTypeGroupConfig {
+			v.markOwned(&c.UnknownTags, &metadata.ConfigureGroup{Group: r.ResourceName, Name: c.Name})
+		}
+	}
+}
+
+// keepCleanup adds the cleanup settings that a user removes from an active mirror to the requested overrides. The link
+// replaces them with the source's, and until then this cluster's defaults could delete records.
+func (d *draft) keepCleanup(mirror *metadata.Mirror, before, requested []metadata.Config) []metadata.Config {
+	if d.fromLink() || mirror == nil || mirror.State != metadata.MirrorActive {
+		return requested
+	}
+	after := slices.Clone(requested)
+	for _, c := range before {
+		i, found := slices.BinarySearchFunc(after, c.Name, compareConfigName)
+		if !found && slices.Contains([]string{"cleanup.policy", "retention.bytes", "retention.ms"}, c.Name) {
+			after = slices.Insert(after, i, c)
+		}
+	}
+	return after
+}

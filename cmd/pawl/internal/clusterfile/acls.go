@@ -20,7 +20,7 @@ func (p *plan) planACLs() {
 	}
 	var added, removed, after []acl
 	for _, a := range keys(p.have.acls, p.want.acls) {
-		if !has(p.want.acls, a) && p.prunes(p.aclChange(remove, a)) {
+		if !has(p.want.acls, a) && !p.have.linkedACLs[a] && p.prunes(p.aclChange(remove, a)) {
 			removed = append(removed, a)
 			continue
 		}

@@ -70,7 +70,7 @@ func (c *command) connect(cmd *cobra.Command, f func(*cluster) error) (result er
 	err := c.app.WithController(ctx, "", func(_ context.Context, client *kgo.Client) error {
 		transport := franz.Transport{Context: ctx, Client: client, Timeout: c.timeout}
 		result = f(&cluster{
-			Admin:         kclient.Admin{Client: &kclient.Client{Runtime: franz.NewRuntime(ctx), Transport: transport}, Node: kclient.AnyNode},
+			Admin:         kclient.Admin{Client: &kclient.Client{Runtime: franz.NewRuntime(ctx), Transport: askForOwners{transport}}, Node: kclient.AnyNode},
 			timeoutMillis: c.app.BrokerTimeoutMillis(),
 			login: func(m kadm.ScramMechanism, user, password string) error {
 				ctx, cancel := context.WithTimeout(ctx, c.timeout)

@@ -107,7 +107,7 @@ func (p *parser) settings(section field) settings {
 		for _, n := range p.oneOrMany(f.value) {
 			items = append(items, p.text(n))
 		}
-		return setting{strings.Join(items, ","), f.key.Line}
+		return setting{value: strings.Join(items, ","), line: f.key.Line}
 	})
 }
 
@@ -177,7 +177,7 @@ func (p *parser) quotas(section *yaml.Node) map[entity]settings {
 			if i := slices.Index(entityTypes[:], f.name); i >= 0 {
 				e[i] = p.name(f.value)
 			} else if rate, err := strconv.ParseFloat(p.text(f.value), 64); err == nil && rate > 0 && !math.IsInf(rate, 0) {
-				rates[f.name] = setting{formatRate(rate), f.key.Line}
+				rates[f.name] = setting{value: formatRate(rate), line: f.key.Line}
 			} else {
 				p.fail(f.key, "%s: want a positive number", f.name)
 			}

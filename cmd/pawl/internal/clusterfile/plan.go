@@ -142,7 +142,7 @@ func (p *plan) compare(resource string, have, want settings) (changes []change, 
 		c := change{Resource: resource, line: want[name].line}
 		switch kind := p.have.types[name]; {
 		case !has(want, name):
-			if c.Action, c.Detail = remove, name+"="+from; !p.prunes(c) {
+			if c.Action, c.Detail = remove, name+"="+from; have[name].linked || !p.prunes(c) {
 				continue
 			}
 			delete(after, name)

@@ -16,11 +16,14 @@ import (
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
 // cluster sends all requests to one broker, so that its view of the metadata never goes back.
 type cluster struct {
 	kclient.Admin
+	// controller gets the changes of topics and users instead, which with ZooKeeper no other broker accepts.
+	controller    kclient.Admin
 	timeoutMillis int32
 	// login tries a password on a new connection.
 	login func(m kadm.ScramMechanism, user, password string) error
@@ -28,6 +31,27 @@ type cluster struct {
 
 func send[Resp kmsg.Response](c *cluster, req kmsg.Request) (Resp, error) {
 	return kclient.Send[Resp](c.Client, c.Node, req)
+}
+
+func sendToController[Resp kmsg.Response](c *cluster, req kmsg.Request) (Resp, error) {
+	return kclient.Send[Resp](c.Client, c.controller.Node, req)
+}
+
+// askForOwners makes a pawl broker mark what its cluster links own.
+type askForOwners struct{ kclient.Transport }
+
+func (t askForOwners) Request(node int32, req kmsg.Request) (kmsg.Response, error) {
+	switch r := req.(type) {
+	case *kmsg.MetadataRequest:
+		linkwire.SetOwned(&r.UnknownTags)
+	case *kmsg.DescribeConfigsRequest:
+		linkwire.SetOwned(&r.UnknownTags)
+	case *kmsg.DescribeACLsRequest:
+		linkwire.SetOwned(&r.UnknownTags)
+	case *kmsg.DescribeClientQuotasRequest:
+		linkwire.SetOwned(&r.UnknownTags)
+	}
+	return t.Transport.Request(node, req)
 }
 
 type configEntry = kmsg.DescribeConfigsResponseResourceConfig
@@ -40,6 +64,9 @@ type snapshot struct {
 	brokers    []map[string]configEntry       // the settings of each; empty if the caller may not read them
 	types      map[string]metadata.ConfigType // of every setting that was described
 	scramKeys  map[credential]backupwire.Keys // only pawl reveals them
+	// What a cluster link owns is never an extra. A setting has its own mark.
+	mirrors    map[string]bool
+	linkedACLs map[acl]bool
 	warnings   []string
 }
 
@@ -62,7 +89,7 @@ func needs(permission string, err error) error {
 
 // read returns the sections that want has. With whole, it fails if the caller sees only a part of them.
 func (c *cluster) read(want spec, whole bool) (*snapshot, error) {
-	s := &snapshot{types: map[string]metadata.ConfigType{}}
+	s := &snapshot{types: map[string]metadata.ConfigType{}, mirrors: map[string]bool{}, linkedACLs: map[acl]bool{}}
 	// A cluster-wide setting affects every topic.
 	whole = whole || want.settings != nil
 	err := c.readBrokers(s, whole)
@@ -95,7 +122,7 @@ func (c *cluster) readSettings(s *snapshot, kind kmsg.ConfigResourceType, source
 		for _, e := range r.Configs {
 			s.types[e.Name] = metadata.ConfigType(e.ConfigType)
 			if metadata.ConfigSource(e.Source) == source && e.Value != nil && !isSecret(e.Name) && clustermeta.IsPortable(e.Name) {
-				all[r.ResourceName][e.Name] = setting{value: *e.Value}
+				all[r.ResourceName][e.Name] = setting{value: *e.Value, linked: linkwire.HasOwned(&e.UnknownTags)}
 			}
 		}
 	}
@@ -116,6 +143,10 @@ func (c *cluster) readBrokers(s *snapshot, required bool) error {
 		// Successive commands choose the same broker.
 		c.Node = slices.MinFunc(resp.Brokers, func(a, b kmsg.DescribeClusterResponseBroker) int { return cmp.Compare(a.NodeID, b.NodeID) }).NodeID
 	}
+	c.controller = c.Admin
+	if slices.ContainsFunc(resp.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return b.NodeID == resp.ControllerID }) {
+		c.controller.Node = resp.ControllerID
+	}
 	s.operations = resp.ClusterAuthorizedOperations
 	if !required && !allows(s.operations, kmsg.ACLOperationDescribeConfigs) {
 		return nil
@@ -131,6 +162,9 @@ func (c *cluster) readBrokers(s *snapshot, required bool) error {
 			configs[e.Name] = e
 		}
 		s.brokers = append(s.brokers, configs)
+	}
+	if s.isPawl() {
+		c.controller = c.Admin // which shows a change as soon as it has responded
 	}
 	if s.isPawl() && allows(s.operations, kmsg.ACLOperationAlterConfigs) {
 		// A pawl broker responds to an empty change once its metadata has caught up.
@@ -171,7 +205,7 @@ func (c *cluster) readTopics(s *snapshot, wanted []string, all bool) error {
 		if t.Err != nil {
 			return fmt.Errorf("topic %s: %w", t.Name, t.Err)
 		}
-		s.topicInfo[t.Name] = entry
+		s.topicInfo[t.Name], s.mirrors[t.Name] = entry, linkwire.HasOwned(&entry.UnknownTags)
 		if all || slices.Contains(wanted, t.Name) {
 			existing = append(existing, t.Name)
 		}
@@ -229,7 +263,7 @@ func (c *cluster) readQuotas(s *snapshot) error {
 		}
 		s.quotas[e] = settings{}
 		for _, v := range entry.Values {
-			s.quotas[e][v.Key] = setting{value: formatRate(v.Value)}
+			s.quotas[e][v.Key] = setting{value: formatRate(v.Value), linked: linkwire.HasOwned(&v.UnknownTags)}
 		}
 	}
 	return kclient.BrokerError(resp.ErrorCode, resp.ErrorMessage)
@@ -270,7 +304,8 @@ func (c *cluster) readACLs(s *snapshot) error {
 	s.acls = map[acl]int{}
 	for _, r := range resources {
 		for _, a := range r.ACLs {
-			s.acls[acl{a.Principal, a.Host, r.ResourceName, r.ResourceType, r.ResourcePatternType, a.Operation, a.PermissionType}] = 0
+			entry := acl{a.Principal, a.Host, r.ResourceName, r.ResourceType, r.ResourcePatternType, a.Operation, a.PermissionType}
+			s.acls[entry], s.linkedACLs[entry] = 0, linkwire.HasOwned(&a.UnknownTags)
 		}
 	}
 	return err

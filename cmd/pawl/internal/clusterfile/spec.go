@@ -29,8 +29,9 @@ type spec struct {
 type settings map[string]setting
 
 type setting struct {
-	value string
-	line  int
+	value  string
+	line   int
+	linked bool // a cluster link has copied it
 }
 
 type topic struct {

@@ -34,7 +34,7 @@ func (p *plan) planSettingsAndTopics() {
 	for _, name := range keys(p.have.topics) {
 		have, want := p.have.topics[name], p.want.topics[name]
 		if !has(p.want.topics, name) {
-			if p.prune && p.want.topics != nil {
+			if p.prune && p.want.topics != nil && !p.have.mirrors[name] {
 				continue // it is deleted
 			}
 			want = have
@@ -113,7 +113,7 @@ func (p *plan) createStep(name string, want topic) step {
 		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: new(want.settings[name].value)})
 	}
 	return step{changes, "Create and DescribeConfigs on " + resource, func(validateOnly bool) error {
-		resp, err := send[*kmsg.CreateTopicsResponse](p.cluster, &kmsg.CreateTopicsRequest{
+		resp, err := sendToController[*kmsg.CreateTopicsResponse](p.cluster, &kmsg.CreateTopicsRequest{
 			Topics: []kmsg.CreateTopicsRequestTopic{t}, TimeoutMillis: p.cluster.timeoutMillis, ValidateOnly: validateOnly,
 		})
 		if err != nil || len(resp.Topics) != 1 {
@@ -138,7 +138,7 @@ func (p *plan) resizeStep(name string, have, want topic) step {
 	detail := fmt.Sprintf("partitions %d -> %d (keys will map to other partitions)", have.partitions, want.partitions)
 	c := change{Action: alter, Resource: "topic " + name, Detail: detail, line: want.line}
 	return step{[]change{c}, "Alter on " + c.Resource, func(validateOnly bool) error {
-		resp, err := send[*kmsg.CreatePartitionsResponse](p.cluster, &kmsg.CreatePartitionsRequest{
+		resp, err := sendToController[*kmsg.CreatePartitionsResponse](p.cluster, &kmsg.CreatePartitionsRequest{
 			Topics:        []kmsg.CreatePartitionsRequestTopic{{Topic: name, Count: int32(want.partitions)}},
 			TimeoutMillis: p.cluster.timeoutMillis, ValidateOnly: validateOnly,
 		})
@@ -154,7 +154,7 @@ func (p *plan) planTopicDeletions() {
 		info := p.have.topicInfo[name]
 		// The id makes the plan differ if the topic is re-created before the confirmation.
 		c := change{Action: remove, Resource: "topic " + name, Detail: "id " + base64.RawURLEncoding.EncodeToString(info.TopicID[:])}
-		if p.want.topics == nil || has(p.want.topics, name) || !p.prunes(c) {
+		if p.want.topics == nil || has(p.want.topics, name) || p.have.mirrors[name] || !p.prunes(c) {
 			continue
 		}
 		c.DeletesRecords = "all of them"
@@ -168,8 +168,12 @@ func (p *plan) planTopicDeletions() {
 			case validateOnly:
 				return nil
 			}
-			resp, err := send[*kmsg.DeleteTopicsResponse](p.cluster, &kmsg.DeleteTopicsRequest{
-				Topics: []kmsg.DeleteTopicsRequestTopic{{TopicID: info.TopicID}}, TimeoutMillis: p.cluster.timeoutMillis,
+			target := kmsg.DeleteTopicsRequestTopic{TopicID: info.TopicID}
+			if target.TopicID == [16]byte{} { // with an inter.broker.protocol.version before 2.8
+				target.Topic = &name
+			}
+			resp, err := sendToController[*kmsg.DeleteTopicsResponse](p.cluster, &kmsg.DeleteTopicsRequest{
+				Topics: []kmsg.DeleteTopicsRequestTopic{target}, TimeoutMillis: p.cluster.timeoutMillis,
 			})
 			if err != nil || len(resp.Topics) != 1 {
 				return cmp.Or(err, kclient.ErrIncomplete)

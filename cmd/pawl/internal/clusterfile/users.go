@@ -147,7 +147,7 @@ func (p *plan) planUser(name string) {
 				p.reject(0, "--prune would remove the %s credential of %s, as whom you are logged in: add it to the file", m, name)
 			}
 			req := &kmsg.AlterUserSCRAMCredentialsRequest{Deletions: []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: name, Mechanism: int8(m)}}}
-			p.addAccessStep(c, func() error { return p.cluster.AlterCredential(req) })
+			p.addAccessStep(c, func() error { return p.cluster.controller.AlterCredential(req) })
 			continue
 		case !has(have, m):
 			c.Action = add
@@ -172,7 +172,7 @@ func (c *cluster) setPassword(of credential, password string, iterations int) er
 	if err != nil {
 		return err
 	}
-	return c.AlterCredential(&kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
+	return c.controller.AlterCredential(&kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
 		{Name: of.user, Mechanism: int8(of.mechanism), Iterations: int32(iterations), Salt: salt, SaltedPassword: salted},
 	}})
 }
