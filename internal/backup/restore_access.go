@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -153,10 +152,8 @@ func (p *accessPlan) confine(change impact.AccessChange, existing, restored []im
 }
 
 func (a ACL) matches(r impact.Resource) bool {
-	if a.PatternType == kmsg.ACLResourcePatternTypePrefixed {
-		return a.ResourceType == r.Type && strings.HasPrefix(r.Name, string(a.Resource))
-	}
-	return a.ResourceType == r.Type && (a.Resource == "*" || string(a.Resource) == r.Name)
+	pattern := metadata.ResourcePattern{Pattern: a.PatternType, Name: string(a.Resource)}
+	return a.ResourceType == r.Type && len(impact.Matching(pattern, []string{r.Name})) > 0
 }
 
 // without returns the distinct ACLs of list that others lacks.

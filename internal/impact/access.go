@@ -29,6 +29,20 @@ func (r Resource) String() string {
 	return strings.ToLower(r.Type.String()) + " " + r.Name
 }
 
+// Matching returns the part of sorted names to which a pattern applies.
+func Matching(p metadata.ResourcePattern, sorted []string) []string {
+	isPrefix := p.Pattern == kmsg.ACLResourcePatternTypePrefixed
+	if !isPrefix && p.Name == "*" {
+		return sorted
+	}
+	from, _ := slices.BinarySearch(sorted, p.Name)
+	to := from
+	for to < len(sorted) && (sorted[to] == p.Name || isPrefix && strings.HasPrefix(sorted[to], p.Name)) {
+		to++
+	}
+	return sorted[from:to]
+}
+
 // AccessChange is a change of a cluster's ACLs and users.
 type AccessChange struct {
 	// Settings has a broker's settings by name. Only those of the authorizer matter.

@@ -47,6 +47,7 @@ type topicNamer interface {
 type Topic struct {
 	Name        string
 	ID          [16]byte
+	Internal    bool
 	Replication int16
 	Leaders     []int32 // by partition
 	Err         error
@@ -54,7 +55,7 @@ type Topic struct {
 
 // NewTopic converts an entry of a Metadata response, whose partitions may be in any order.
 func NewTopic(entry kmsg.MetadataResponseTopic) *Topic {
-	t := &Topic{Name: orEmpty(entry.Topic), ID: entry.TopicID, Err: kerr.ErrorForCode(entry.ErrorCode)}
+	t := &Topic{Name: orEmpty(entry.Topic), ID: entry.TopicID, Internal: entry.IsInternal, Err: kerr.ErrorForCode(entry.ErrorCode)}
 	byIndex := func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) }
 	for i, p := range slices.SortedStableFunc(slices.Values(entry.Partitions), byIndex) {
 		t.Leaders = append(t.Leaders, p.Leader)

@@ -2,6 +2,7 @@ package link
 
 import (
 	"cmp"
+	"context" //pawl:allow sync contexts are only passed on to Send and Backoff
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,7 +10,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/registry"
+	"github.com/pawlbroker/pawl/internal/registry/registrywire"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -24,6 +30,7 @@ func (s *syncer) checkExternalRegistry() error {
 	if s.mode != finalSync {
 		if s.source.topics[externalRegistryTopic] != nil {
 			s.note(partSchemas, "promotion needs those of the separate registry in topic %s: %s", externalRegistryTopic, advice)
+			return s.followExternalIDs()
 		}
 		return nil
 	}
@@ -46,7 +53,7 @@ func (s *syncer) checkExternalRegistry() error {
 			diff.local[int32(schema.ID)] = schema.Text
 		}
 	}
-	switch err := s.readPartition(topic.Route(0), diff.replay); {
+	switch err := s.readPartition(topic.Route(0), new(record.Offset), diff.replay); {
 	case isDenied(err):
 		s.block(partSchemas, "missing permission Read on topic %s: grant it on the source, or use --skip schemas", externalRegistryTopic)
 	case err != nil && !errors.Is(err, errTooManyMissing):
@@ -55,13 +62,44 @@ func (s *syncer) checkExternalRegistry() error {
 		first := sortedKeys(diff.missing)[0]
 		s.block(partSchemas, "some in topic %s are missing or different here, such as id %d of %s: %s", externalRegistryTopic, diff.missing[first], first, advice)
 	}
-	return nil
+	return s.reserveID(diff.highest)
+}
+
+// followExternalIDs reserves the ids in the new records of a separate registry, since a failover has no last round.
+func (s *syncer) followExternalIDs() error {
+	if s.mode == dryRun {
+		return nil
+	}
+	diff, next := schemaDiff{missing: map[string]int32{}}, s.memory.externalSchemas
+	err := s.readPartition(s.source.topics[externalRegistryTopic].Route(0), &next, func(key, value []byte) error {
+		clear(diff.missing)
+		return diff.replay(key, value)
+	})
+	if isDenied(err) { // the promotion reports it
+		return nil
+	}
+	if err := s.reserveID(diff.highest); err != nil {
+		return err
+	}
+	s.memory.externalSchemas = next
+	return err
+}
+
+// reserveID makes the registry issue only higher ids. Records may have an id even if its schema was permanently deleted.
+func (s *syncer) reserveID(id int32) error {
+	if id <= 0 || s.image.FeatureLevel() < metadata.LevelGuards { // older brokers would reject the import of that id
+		return nil
+	}
+	reserved := registry.Snapshot{Entries: registrywire.Entries{Schemas: []registrywire.Schema{{ID: schema.ID(id)}}}}
+	const validateOnly = false
+	return clustermeta.UseRegistry(s.dest, func(ctx context.Context, r *registry.Client) error { return r.Restore(ctx, reserved, validateOnly) })
 }
 
 // schemaDiff compares the log of a separate registry with this cluster's schemas.
 type schemaDiff struct {
 	local   map[int32]string // texts by id
 	missing map[string]int32 // ids by subject and version
+	highest int32            // of all ids in the log
 }
 
 const maxMissingSchemas = 100_000
@@ -69,7 +107,7 @@ const maxMissingSchemas = 100_000
 var errTooManyMissing = errors.New("too many schemas are missing")
 
 // replay applies a record of the log. A soft-deleted version counts, since records may still have its id.
-func (d schemaDiff) replay(key, value []byte) error {
+func (d *schemaDiff) replay(key, value []byte) error {
 	var k struct {
 		KeyType, Subject string
 		Version          int32
@@ -82,6 +120,7 @@ func (d schemaDiff) replay(key, value []byte) error {
 		Schema string
 	}
 	err := json.Unmarshal(value, &v)
+	d.highest = max(d.highest, v.ID)
 	name := fmt.Sprintf("subject %.500s version %d", k.Subject, k.Version)
 	switch text, exists := d.local[v.ID]; {
 	case len(value) == 0, err == nil && exists && withoutSpace(text) == withoutSpace(v.Schema):
@@ -97,8 +136,8 @@ func (d schemaDiff) replay(key, value []byte) error {
 // withoutSpace allows for a registry that serves a schema in another layout than it stores.
 func withoutSpace(text string) string { return strings.Join(strings.Fields(text), "") }
 
-// readPartition visits the committed records of a partition of the source.
-func (s *syncer) readPartition(route kclient.Route, visit func(key, value []byte) error) error {
+// readPartition visits the committed records of a partition of the source from *resume on, and advances that.
+func (s *syncer) readPartition(route kclient.Route, resume *record.Offset, visit func(key, value []byte) error) error {
 	starts, startErr := s.source.ListOffsets([]kclient.Route{route}, queryStart)
 	ends, endErr := s.source.ListOffsets([]kclient.Route{route}, queryStable)
 	if err := cmp.Or(startErr, endErr, checkOffset(starts[0].Offset), checkOffset(ends[0].Offset)); err != nil {
@@ -106,7 +145,7 @@ func (s *syncer) readPartition(route kclient.Route, visit func(key, value []byte
 	}
 	options := s.env.Tuning.fetchOptions(s.env.Tuning.FetchBytes)
 	options.MinBytes = 1
-	for offset := record.Offset(starts[0].Offset); offset < record.Offset(ends[0].Offset); {
+	for offset := max(*resume, record.Offset(starts[0].Offset)); offset < record.Offset(ends[0].Offset); *resume = offset {
 		fetched, err := s.env.reader(s.link, s.spec).Read(s.source.Client, options, endpoint{route, record.NoEpoch}.at(offset), s.env.Tuning.SyncInterval)
 		if err != nil {
 			return err

@@ -53,7 +53,7 @@ func (s *syncer) findHiddenTopics() error {
 		}
 	}
 	names = slices.DeleteFunc(names, func(name string) bool {
-		return s.source.topics[name] != nil || isInternal(name) || !s.selectsTopic(name) ||
+		return s.source.topics[name] != nil || !s.wantsTopic(name) ||
 			s.image.Released(s.link.ID, name) || metadata.ValidateTopicName(name) != nil
 	})
 	if len(names) == 0 {

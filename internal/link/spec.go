@@ -23,6 +23,8 @@ type Spec struct {
 	ExcludeGroups []string `json:"exclude_groups,omitempty"`
 	// Skip lists the optional parts that are not copied.
 	Skip []string `json:"skip,omitempty"`
+	// AllAccess copies ACLs as they are, although they may then apply to this cluster's own topics and groups.
+	AllAccess bool `json:"all_access,omitempty"`
 	// Settings replace those of the source's topics.
 	Settings map[string]string `json:"settings,omitempty"`
 	// Replication is that of new mirrors. 0 selects the source's, up to the number of brokers.

@@ -12,6 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // Note is something that a link does not copy, or that pawl treats differently.
@@ -48,6 +49,8 @@ type syncMemory struct {
 	// offsets has the groups' offsets on the source, each with the time when it was first read.
 	offsets    map[groupPartition]offsetSince
 	lostStarts map[startCheck]bool
+	// externalSchemas is the offset in a separate registry's log below which all ids are reserved.
+	externalSchemas record.Offset
 }
 
 // syncer is one round of copying everything but records: it compares the source with the node's metadata, and changes
@@ -144,7 +147,7 @@ func (s *syncer) begin() (err error) {
 	case s.link.SourceCluster != "" && id != s.link.SourceCluster:
 		return fmt.Errorf("the source is now cluster %s, but the link mirrors cluster %s", id, s.link.SourceCluster)
 	}
-	names := []string{authorizerSetting, allowEveryoneSetting}
+	names := []string{authorizerSetting, allowEveryoneSetting, "super.users"}
 	for _, name := range clustermeta.RecordSettings {
 		names = append(names, clustermeta.BrokerDefaults(name)[0].Name)
 	}

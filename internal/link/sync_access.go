@@ -1,17 +1,18 @@
 package link
 
+// This file copies ACLs. A prefix or a wildcard would also cover this cluster's own topics and groups, including future
+// ones, so it becomes a literal ACL on each mirrored name that it matches.
+
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
-	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/impact"
 )
 
 const (
@@ -33,169 +34,135 @@ func (s *syncer) syncACLs() error {
 	case s.destSettings[allowEveryoneSetting] == "true":
 		s.note(partACLs, "this cluster has %s=true: every client may read a mirror without ACLs", allowEveryoneSetting)
 	}
-	onSource := map[metadata.ACL]bool{}
+	scope := s.topicScope()
+	groupsErr := s.addGroups(&scope, acls) // a revocation must not wait for a coordinator
+	onSource, wanted := map[metadata.ACL]bool{}, map[metadata.ACL]bool{}
 	added, removed := map[kmsg.ACLPermissionType][]metadata.ACL{}, map[kmsg.ACLPermissionType][]metadata.ACL{}
 	for _, a := range acls {
 		onSource[a] = true
-		if !s.image.ACLs().Contains(a) && s.mayCopy(a) {
-			added[a.Permission] = append(added[a.Permission], a)
-			s.plan.ACLs++
+		for _, c := range s.copiesOf(a, scope) {
+			if !wanted[c] && !s.image.ACLs().Contains(c) {
+				added[c.Permission] = append(added[c.Permission], c)
+				s.plan.ACLs++
+			}
+			wanted[c] = true
 		}
 	}
+	const allow, deny = kmsg.ACLPermissionTypeAllow, kmsg.ACLPermissionTypeDeny
 	for a := range s.image.ACLs().All() {
-		if !onSource[*a] && s.isCopy(&metadata.ACLChange{ACL: *a}) && !s.isOfReleasedTopic(*a) {
+		switch {
+		case wanted[*a] || s.isOfReleasedTopic(*a):
+		case s.isCopy(&metadata.ACLChange{ACL: *a}):
 			removed[a.Permission] = append(removed[a.Permission], *a)
+		case a.Permission == kmsg.ACLPermissionTypeAllow && !onSource[*a]:
+			s.noteLocalGrant(*a, scope)
 		}
 	}
 	if s.mode == dryRun {
-		return nil
+		return cmp.Or(groupsErr, s.noteEffects(slices.Concat(added[allow], added[deny]), scope))
 	}
-	const allow, deny = kmsg.ACLPermissionTypeAllow, kmsg.ACLPermissionTypeDeny
 	err = clustermeta.CreateACLs(s.dest, added[deny])
 	if s.lacksDenials = err != nil; !s.lacksDenials {
 		err = clustermeta.CreateACLs(s.dest, added[allow])
 	}
-	// A revocation must not wait for an ACL that this cluster rejects.
+	// Nor must it wait for an ACL that this cluster rejects.
 	if err = cmp.Or(clustermeta.DeleteACLs(s.dest, removed[allow]), err); err == nil {
 		err = clustermeta.DeleteACLs(s.dest, removed[deny])
 	}
 	if isRejected(err) {
 		return fmt.Errorf("%w; remove that ACL on the source, or use --skip acls", err)
 	}
-	return err
+	return cmp.Or(err, groupsErr)
+}
+
+func isLiteral(a metadata.ACL) bool {
+	return a.Pattern == kmsg.ACLResourcePatternTypeLiteral && a.Name != "*"
 }
 
 func (s *syncer) isOfReleasedTopic(a metadata.ACL) bool {
-	return a.Resource == kmsg.ACLResourceTypeTopic && a.Pattern == kmsg.ACLResourcePatternTypeLiteral && s.image.Released(s.link.ID, a.Name)
+	return a.Resource == kmsg.ACLResourceTypeTopic && isLiteral(a) && s.image.Released(s.link.ID, a.Name)
 }
 
-// mayCopy reports whether the link should create an ACL. The source's administrators get no say over this cluster
-// itself, and cannot open its own topics.
-func (s *syncer) mayCopy(a metadata.ACL) bool {
-	subject := fmt.Sprintf("acl %s %s %s on %s %s", a.Principal, a.Permission, a.Operation, a.Resource, a.Name)
-	isPrefix := a.Pattern == kmsg.ACLResourcePatternTypePrefixed
-	isWildcard := !isPrefix && a.Name == "*"
+func aclSubject(a metadata.ACL) string {
+	if a.Pattern == kmsg.ACLResourcePatternTypePrefixed {
+		a.Name += "*"
+	}
+	return fmt.Sprintf("acl %s %s %s on %s %s", a.Principal, a.Permission, a.Operation, a.Resource, a.Name)
+}
+
+const accessAdvice = "add those that you need with pawl acl create, or use --all-access"
+
+// copiesOf returns the ACLs that stand for one of the source's. Its administrators get no say over this cluster itself.
+func (s *syncer) copiesOf(a metadata.ACL, scope accessScope) (copies []metadata.ACL) {
+	isCopied := s.image.ACLs().Contains(a) && s.isCopy(&metadata.ACLChange{ACL: a})
 	switch {
 	case a.Resource == kmsg.ACLResourceTypeCluster:
-		s.note(subject, "ACLs on the cluster are not copied: add those that you need with pawl acl create")
-		return false
+		if !s.image.ACLs().Contains(a) {
+			s.note(aclSubject(a), "ACLs on the cluster are not copied: add those that you need with pawl acl create")
+		}
+		return nil
 	case a.Resource == kmsg.ACLResourceTypeDelegationToken || a.Resource == kmsg.ACLResourceTypeUser:
-		s.note(subject, "not copied, since pawl has no delegation tokens")
-		return false
-	case a.Permission == kmsg.ACLPermissionTypeDeny || a.Resource == kmsg.ACLResourceTypeTransactionalId:
-		return true
-	case a.Resource == kmsg.ACLResourceTypeGroup:
-		return isPrefix || isWildcard || s.selectsGroup(a.Name)
-	case !isPrefix && !isWildcard && (!s.selectsTopic(a.Name) || s.isOfReleasedTopic(a)):
-		return false
+		s.note(aclSubject(a), "not copied, since pawl has no delegation tokens")
+		return nil
+	case s.isOfReleasedTopic(a):
+		return nil
+	case s.spec.AllAccess:
+		return []metadata.ACL{a}
+	// Without topics of its own, the cluster has no producer to fence. One that has moved here keeps its access.
+	case a.Resource == kmsg.ACLResourceTypeTransactionalId && (len(scope.ownTopics) == 0 || isCopied && len(scope.released) > 0):
+		return []metadata.ACL{a}
 	}
-	for t := range s.image.Topics() {
-		if !s.owns(t) && !isInternal(t.Name) && (isWildcard || t.Name == a.Name || isPrefix && strings.HasPrefix(t.Name, a.Name)) {
-			s.note(subject, "not copied, since it would apply to topic %s, which is not this link's", t.Name)
-			return false
-		}
+	names := impact.Matching(a.ResourcePattern, scope.mirrored[a.Resource])
+	if isCopied && a.Resource == kmsg.ACLResourceTypeTopic { // the pattern is about to be removed
+		names = slices.Concat(names, impact.Matching(a.ResourcePattern, scope.released))
 	}
-	return true
+	for _, name := range names {
+		literal := a
+		literal.Pattern, literal.Name = kmsg.ACLResourcePatternTypeLiteral, name
+		copies = append(copies, literal)
+	}
+	isSelected := a.Resource == kmsg.ACLResourceTypeTopic && s.selectsTopic(a.Name) || a.Resource == kmsg.ACLResourceTypeGroup && s.selectsGroup(a.Name)
+	switch {
+	case s.image.ACLs().Contains(a) && !isCopied:
+	case a.Resource == kmsg.ACLResourceTypeTransactionalId:
+		s.note(aclSubject(a), "not copied, since it could apply to the producers of this cluster's own topics: %s", accessAdvice)
+	case !isLiteral(a):
+		s.note(aclSubject(a), "copied only for the mirrored topics and groups, and not for those that clients create here: %s", accessAdvice)
+	case len(copies) == 0 && isSelected:
+		s.note(aclSubject(a), "not copied, since the link does not mirror that name: %s", accessAdvice)
+	}
+	return copies
 }
 
-// syncQuotas follows the quotas of users and client ids.
-func (s *syncer) syncQuotas() error {
-	if !s.source.supports(kmsg.DescribeClientQuotas) {
-		s.note(partQuotas, "not copied, since the source cannot list them")
+// noteLocalGrant reports a grant that the source lacks, if it opens something that the link copies. The source may have
+// revoked it since an earlier link.
+func (s *syncer) noteLocalGrant(a metadata.ACL, scope accessScope) {
+	opens := len(impact.Matching(a.ResourcePattern, scope.mirrored[a.Resource])) > 0
+	if opens || a.Resource == kmsg.ACLResourceTypeTransactionalId && len(scope.ownTopics) == 0 {
+		s.note(aclSubject(a), "is granted only here, and not on the source: unless you want that, use pawl acl delete")
+	}
+}
+
+// noteEffects says whose access to this cluster's own topics and groups changes with Spec.AllAccess.
+func (s *syncer) noteEffects(added []metadata.ACL, scope accessScope) error {
+	if !s.spec.AllAccess {
 		return nil
 	}
-	quotas, err := s.sourceQuotas()
-	if err != nil {
-		return err
+	change := impact.AccessChange{Settings: s.destSettings}
+	for a := range s.image.ACLs().All() {
+		change.Before = append(change.Before, *a)
 	}
-	s.plan.Quotas = len(quotas)
-	var changes []metadata.ClientQuota
-	onSource := map[metadata.ClientQuota]bool{} // without values
-	for _, q := range quotas {
-		onSource[metadata.ClientQuota{Entity: q.Entity, Key: q.Key}] = true
-		switch old, exists := s.image.Quotas().Get(q.Entity, q.Key); {
-		case exists && *old == q:
-		case exists && !s.isCopy(old):
-			s.note(quotaSubject(q), "not copied, since it was set here")
-		default:
-			changes = append(changes, q)
-		}
+	change.After = slices.Concat(change.Before, added)
+	var own []impact.Resource
+	for _, name := range append(scope.ownTopics, metadata.ConsumerOffsets) {
+		own = append(own, impact.Resource{Type: kmsg.ACLResourceTypeTopic, Name: name})
 	}
-	for q := range s.image.Quotas().All() {
-		if removal := (metadata.ClientQuota{Entity: q.Entity, Key: q.Key}); !onSource[removal] && s.isCopy(q) {
-			changes = append(changes, removal)
-		}
+	for _, name := range sortedKeys(scope.ownGroups) {
+		own = append(own, impact.Resource{Type: kmsg.ACLResourceTypeGroup, Name: name})
 	}
-	for _, q := range changes {
-		if err := s.dest.AlterQuota(quotaEntry(q), s.mode == dryRun); isRejected(err) {
-			s.note(quotaSubject(q), "not copied: %v", err)
-		} else if err != nil {
-			return err
-		}
+	effects, err := change.Effects(own)
+	for _, e := range effects {
+		s.note("--all-access", "%s", e)
 	}
-	return nil
-}
-
-func (s *syncer) sourceQuotas() (quotas []metadata.ClientQuota, err error) {
-	resp, err := kclient.Send[*kmsg.DescribeClientQuotasResponse](s.source.Client, s.source.Node, kmsg.NewPtrDescribeClientQuotasRequest())
-	if err != nil {
-		return nil, err
-	}
-	for _, entry := range resp.Entries {
-		var entity metadata.QuotaEntity
-		for _, part := range entry.Entity {
-			switch name := (metadata.QuotaName{Present: true, Default: part.Name == nil, Name: *cmp.Or(part.Name, new(string))}); part.Type {
-			case "user":
-				entity.User = name
-			case "client-id":
-				entity.ClientID = name
-			default:
-				s.note(fmt.Sprintf("quota of %s %s", part.Type, name), "not copied, since pawl has quotas only for users and client ids")
-				entry.Values = nil
-			}
-		}
-		for _, v := range entry.Values {
-			quotas = append(quotas, metadata.ClientQuota{Entity: entity, Key: v.Key, ValueBits: math.Float64bits(v.Value)})
-		}
-	}
-	return quotas, kclient.BrokerError(resp.ErrorCode, resp.ErrorMessage)
-}
-
-func quotaSubject(q metadata.ClientQuota) string {
-	return fmt.Sprintf("quota %s of user %s, client id %s", q.Key, q.Entity.User, q.Entity.ClientID)
-}
-
-func quotaEntry(q metadata.ClientQuota) (entry kmsg.AlterClientQuotasRequestEntry) {
-	add := func(kind string, name metadata.QuotaName) {
-		if name.Default {
-			entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: kind})
-		} else if name.Present {
-			entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: kind, Name: &name.Name})
-		}
-	}
-	add("user", q.Entity.User)
-	add("client-id", q.Entity.ClientID)
-	entry.Ops = []kmsg.AlterClientQuotasRequestEntryOp{{Key: q.Key, Value: math.Float64frombits(q.ValueBits), Remove: q.ValueBits == 0}}
-	return entry
-}
-
-// noteUsers lists the source's SCRAM users who cannot log in here. Read permissions do not reveal their keys.
-func (s *syncer) noteUsers() error {
-	if !s.source.mayDescribe || !s.source.supports(kmsg.DescribeUserSCRAMCredentials) {
-		return nil
-	}
-	resp, err := kclient.Send[*kmsg.DescribeUserSCRAMCredentialsResponse](s.source.Client, s.source.Node, kmsg.NewPtrDescribeUserSCRAMCredentialsRequest())
-	if err != nil {
-		return err
-	}
-	for _, user := range resp.Results {
-		exists := slices.ContainsFunc(user.CredentialInfos, func(info kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo) bool {
-			_, ok := s.image.SCRAMCredential(user.User, metadata.SCRAMMechanism(info.Mechanism))
-			return ok
-		})
-		if !exists {
-			s.note("user "+user.User, "passwords cannot be copied: add those that you need with pawl user create")
-		}
-	}
-	return nil
+	return err
 }

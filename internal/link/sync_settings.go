@@ -46,6 +46,24 @@ func (s *syncer) mirrorSettings(topic string, source sourceSettings) map[string]
 	return wanted
 }
 
+// translateTimestampLimit replaces Kafka's single limit on timestamps by the two that Kafka 3.6 has added. Until 4.0, the
+// old limit applies in place of each that is unlimited (KIP-937).
+func translateTimestampLimit(r kmsg.DescribeConfigsResponseResource, own, inherited map[string]string) {
+	const old, unlimited = "message.timestamp.difference.max.ms", "9223372036854775807"
+	i := slices.IndexFunc(r.Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool { return c.Name == old && c.Value != nil })
+	if i < 0 {
+		return
+	}
+	delete(own, old)
+	for _, name := range []string{"message.timestamp.after.max.ms", "message.timestamp.before.max.ms"} {
+		if own[name] == unlimited {
+			own[name] = *r.Configs[i].Value
+		} else if cmp.Or(inherited[name], unlimited) == unlimited && own[name] == "" {
+			inherited[name] = *r.Configs[i].Value
+		}
+	}
+}
+
 // settingText omits the value from a note of the status, which clients may read without DescribeConfigs.
 func (s *syncer) settingText(name, value string) string {
 	if s.mode == periodicSync {

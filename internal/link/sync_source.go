@@ -121,6 +121,7 @@ func (v *sourceView) settings(kind kmsg.ConfigResourceType, names []string) (map
 		}
 		for _, r := range resp.Resources {
 			own, inherited := clustermeta.SplitSettings[string](r)
+			translateTimestampLimit(r, own, inherited)
 			all[r.ResourceName] = sourceSettings{own, inherited, kclient.BrokerError(r.ErrorCode, r.ErrorMessage)}
 		}
 	}

@@ -56,7 +56,7 @@ func TestAMissingDenialHoldsBackGrantsAndMirrors(t *testing.T) {
 	var requested []kmsg.ACLPermissionType
 	s := scriptedSyncer(func(_ int32, _ kmsg.Request, resp kmsg.Response) {
 		resp.(*kmsg.DescribeACLsResponse).Resources = []kmsg.DescribeACLsResponseResource{{
-			ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "t",
+			ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "t", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
 			ACLs: []kmsg.DescribeACLsResponseResourceACL{{PermissionType: kmsg.ACLPermissionTypeAllow}, {PermissionType: kmsg.ACLPermissionTypeDeny}},
 		}}
 	}, func(_ int32, req kmsg.Request, resp kmsg.Response) {
@@ -102,14 +102,14 @@ func TestMirrorSettings(t *testing.T) {
 	got := s.mirrorSettings("t", sourceSettings{
 		own: map[string]string{
 			"segment.ms": "3", "retention.bytes": "4", tieringSetting: "true", "local.retention.ms": "5", "leader.replication.throttled.replicas": "*",
-			"vendor.placement": "x", "message.timestamp.difference.max.ms": "6",
+			"vendor.placement": "x",
 		},
 		inherited: map[string]string{"retention.ms": "1", "max.message.bytes": "2", "compression.type": "lz4", "segment.bytes": "1000"},
 	})
 	if want := (map[string]string{"segment.ms": "3", "retention.bytes": "7", "retention.ms": "1", "compression.type": "lz4"}); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	for _, text := range []string{"is tiered", "vendor.placement is not copied", "message.timestamp.difference.max.ms"} {
+	for _, text := range []string{"is tiered", "vendor.placement is not copied"} {
 		if !strings.Contains(fmt.Sprint(s.plan.Notes), text) {
 			t.Errorf("the notes lack %q: %v", text, s.plan.Notes)
 		}
@@ -123,5 +123,43 @@ func TestMirrorDoesNotGetTheSettingsOfARecreatedTopic(t *testing.T) {
 	mirror := &metadata.Topic{Name: "t", Mirror: &metadata.Mirror{Source: metadata.TopicID{1}}}
 	if err := s.syncMirrorSettings(mirror, map[string]string{"retention.ms": "1"}); !kclient.Retriable(err) {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestOlderTimestampLimitIsTranslated(t *testing.T) {
+	const unlimited = "9223372036854775807"
+	for _, c := range []struct{ difference, ownAfter, before, wantAfter, wantBefore string }{
+		{difference: unlimited, wantAfter: unlimited, wantBefore: unlimited}, // before Kafka 3.6
+		{difference: "5", wantAfter: "5", wantBefore: "5"},
+		{difference: "5", ownAfter: "6", before: unlimited, wantAfter: "6", wantBefore: "5"},
+		{difference: "5", ownAfter: unlimited, before: "7", wantAfter: "5", wantBefore: "7"},
+	} {
+		s := scriptedSyncer(func(_ int32, _ kmsg.Request, resp kmsg.Response) {
+			configs := slices.DeleteFunc([]kmsg.DescribeConfigsResponseResourceConfig{
+				{Name: "message.timestamp.difference.max.ms", Value: &c.difference, Source: kmsg.ConfigSourceDynamicTopicConfig},
+				{Name: "message.timestamp.after.max.ms", Value: &c.ownAfter, Source: kmsg.ConfigSourceDynamicTopicConfig},
+				{Name: "message.timestamp.before.max.ms", Value: &c.before, Source: kmsg.ConfigSourceDefaultConfig},
+			}, func(c kmsg.DescribeConfigsResponseResourceConfig) bool { return *c.Value == "" })
+			resp.(*kmsg.DescribeConfigsResponse).Resources = []kmsg.DescribeConfigsResponseResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t", Configs: configs}}
+		}, nil)
+		settings, err := s.source.settings(kmsg.ConfigResourceTypeTopic, []string{"t"})
+		got := s.mirrorSettings("t", settings["t"])
+		want := map[string]string{"message.timestamp.after.max.ms": c.wantAfter, "message.timestamp.before.max.ms": c.wantBefore}
+		if err != nil || !maps.Equal(got, want) || len(s.plan.Notes) > 0 {
+			t.Errorf("%+v: got %v, with %v and %v", c, got, s.plan.Notes, err)
+		}
+	}
+}
+
+func TestVendorsTopicsNeedTheirExactNames(t *testing.T) {
+	s := scriptedSyncer(nil, nil)
+	for name, flagged := range map[string]bool{"__amazon_msk_canary": false, "__debezium-heartbeat": false, "flagged": true} {
+		s.source.topics[name] = kclient.NewTopic(kmsg.MetadataResponseTopic{Topic: &name, IsInternal: flagged})
+	}
+	if got := s.newTopics(); !slices.Equal(got, []string{"__debezium-heartbeat", "t"}) || len(s.plan.Notes) != 2 {
+		t.Errorf("mirrors %v, with %v", got, s.plan.Notes)
+	}
+	if s.spec.Topics = []string{".*", "flagged"}; !slices.Contains(s.newTopics(), "flagged") {
+		t.Error("--topic flagged does not select it")
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -21,6 +22,17 @@ const controllerTimeoutMillis = 5000
 // "__" too, as Debezium does.
 func isInternal(topic string) bool {
 	return metadata.IsInternal(topic) || topic == "__remote_log_metadata" || topic == "__cluster_metadata"
+}
+
+// vendorTopic matches the topics that hosted Kafkas and other distributions write themselves, and do not flag as internal.
+var vendorTopic = regexp.MustCompile(`^(__amazon_msk_canary.*|_redpanda[._].*|__redpanda\..*|_confluent(-telemetry)?-metrics|_confluent_balancer_.*|_confluent-(tier-state|link-metadata))$`)
+
+// wantsTopic reports whether the link selects a topic. One of the source's vendor must be selected by its exact name,
+// since it never stops growing, which would prevent the promotion.
+func (s *syncer) wantsTopic(name string) bool {
+	t := s.source.topics[name]
+	isVendors := t != nil && t.Internal || vendorTopic.MatchString(name)
+	return !isInternal(name) && s.selectsTopic(name) && (!isVendors || slices.Contains(s.spec.Topics, name))
 }
 
 // syncTopics creates mirrors, and follows their partitions and settings.
@@ -61,6 +73,8 @@ func (s *syncer) newTopics() (names []string) {
 		}
 		switch t, exists := s.image.Topic(name); {
 		case exists && s.owns(t):
+		case !s.wantsTopic(name):
+			s.note("topic "+name, "is not mirrored, since it belongs to the source's brokers: to copy it, name it with --topic")
 		case s.image.Released(s.link.ID, name):
 			s.note("topic "+name, "was deleted here after its promotion or failover: only a new link copies it again")
 		case !exists:

@@ -61,8 +61,14 @@ func (s Schema) Retire() Schema {
 	return Schema{ID: s.ID, GUID: s.GUID, Content: Content{Text: checksum}}
 }
 
+// Reserved reports whether the schema has only an id, which another registry has issued. An import may fill it in.
+func (s Schema) Reserved() bool { return s.Retired() && s.Text == "" && s.GUID == schema.GUID{} }
+
 // SameAs reports whether two schemas have, or had, the same content. A retired one may lack its checksum.
 func (s Schema) SameAs(other Schema) bool {
+	if s.Reserved() || other.Reserved() {
+		return true
+	}
 	if !s.Retired() && !other.Retired() {
 		return s.Equal(other.Content)
 	}

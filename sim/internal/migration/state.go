@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/sim/internal/checker/links"
 )
@@ -81,8 +82,11 @@ func (c client) readGroups(state links.State) error {
 
 func (c client) readAccess(state links.State) {
 	for acl := range c.image().ACLs().All() {
-		if acl.Resource != kmsg.ACLResourceTypeCluster {
-			state[fmt.Sprint("the ACL ", *acl)] = 1
+		for t := range c.image().Topics() { // a link narrows a wildcard to its mirrors
+			if onTopic := *acl; acl.Resource == kmsg.ACLResourceTypeTopic && !metadata.IsInternal(t.Name) && (acl.Name == "*" || acl.Name == t.Name) {
+				onTopic.Name = t.Name
+				state[fmt.Sprint("the ACL ", onTopic)] = 1
+			}
 		}
 	}
 	for quota := range c.image().Quotas().All() {

@@ -69,7 +69,11 @@ func (w *watcher) ImageChanged(*cluster.Machine) {
 		w.mirrors[name] = *t.Mirror
 	}
 	for user := range w.load.aclChanges {
-		if grant, denial := guardedACLs(user); image.ACLs().Contains(grant) && !image.ACLs().Contains(denial) {
+		grant, denial := guardedACLs(user)
+		if image.ACLs().Contains(grant) {
+			violate(links.CheckAccess, "a grant is not confined to the mirrors: %s may write to every topic", grant.Principal)
+		}
+		if grant.Name = denial.Name; image.ACLs().Contains(grant) && !image.ACLs().Contains(denial) {
 			violate(links.CheckAccess, "a grant lacks its denial: %s may write to %s", grant.Principal, denial.Name)
 		}
 	}

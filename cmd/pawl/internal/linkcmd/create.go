@@ -73,6 +73,7 @@ func (p *proposer) attach(a *cli.App, cmd *cobra.Command) *cobra.Command {
 	p.flags.StringArrayVar(&p.Spec.Groups, "group", nil, "copy the groups that match `PATTERN`; may be repeated (default all)")
 	p.flags.StringArrayVar(&p.Spec.ExcludeGroups, "exclude-group", nil, "leave out the groups that match `PATTERN`; may be repeated")
 	p.flags.StringArrayVar(&p.Spec.Skip, "skip", nil, "leave out any of groups,acls,quotas,schemas")
+	p.flags.BoolVar(&p.Spec.AllAccess, "all-access", false, "copy ACLs as they are, so that they also apply to topics and groups that are not mirrored")
 	p.flags.StringArrayVar(&p.settings, "set", nil, "topic setting as key=value, which replaces the source's in every mirror; may be repeated")
 	p.flags.Int16Var(&p.Spec.Replication, "replication", 0, "replication factor of new mirrors (default the source's, at most the number of brokers)")
 	p.flags.Int64Var(&p.Spec.BytesPerSecond, "rate", 0, "limit in bytes of records per second, for each broker (default none)")
@@ -141,6 +142,7 @@ func (p *proposer) inherit(in invocation) error {
 	keep(p.flags, "group", &p.Spec.Groups, old.Groups)
 	p.extend(&p.Spec.ExcludeGroups, old.ExcludeGroups)
 	p.extend(&p.Spec.Skip, old.Skip)
+	keep(p.flags, "all-access", &p.Spec.AllAccess, old.AllAccess)
 	keep(p.flags, "replication", &p.Spec.Replication, old.Replication)
 	keep(p.flags, "rate", &p.Spec.BytesPerSecond, old.BytesPerSecond)
 	// Settings are merged, since dropping one such as retention.ms=-1 unasked would delete records.

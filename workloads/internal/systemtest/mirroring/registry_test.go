@@ -1,6 +1,7 @@
 package mirroring
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -27,4 +28,28 @@ func TestPromotionNeedsTheSchemasOfASeparateRegistry(t *testing.T) {
 
 	write(`{"keytype":"SCHEMA","subject":"b","version":1,"magic":1}`, `{"subject":"b","version":1,"id":2,"schema":"\"long\"","deleted":false}`)
 	dest.run("link update old --skip schemas", "link promote old")
+}
+
+func TestIDsOfASeparateRegistryAreNotIssuedAgain(t *testing.T) {
+	t.Parallel()
+	source, dest, registry, dir := start(t, 1), start(t, 1), start(t, 1), t.TempDir()
+	source.run("topic create orders", "topic create _schemas --partitions 1")
+	client := source.Client()
+	defer client.Close()
+	write := func(subject string, value []byte) {
+		key := fmt.Appendf(nil, `{"keytype":"SCHEMA","subject":%q,"version":1,"magic":1}`, subject)
+		must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "_schemas", Key: key, Value: value}).FirstErr())
+	}
+	registry.run("schema register a --file " + writeFile(t, dir, "a.avsc", `"int"`) + registry.registry)
+	write("a", []byte(`{"id":1,"schema":"\"int\""}`))
+
+	// The import fills in an id that the link has reserved.
+	dest.run("link create old --from " + source.Nodes[0].Addr)
+	dest.await(1, "link promote old --timeout 1s", "id 1 of subject a")
+	dest.run("schema import --yes" + strings.Replace(registry.registry, "--registry", "--from", 1) + dest.registry)
+
+	write("deleted", []byte(`{"id":7,"schema":"\"long\""}`))
+	write("deleted", nil)
+	dest.run("link promote old")
+	dest.expect(0, "schema register b --json --file "+writeFile(t, dir, "b.avsc", `"string"`)+dest.registry, `"id":8\b`)
 }

@@ -82,7 +82,7 @@ func TestLocalChangesWin(t *testing.T) {
 	source.produce("orders", 10)
 	source.run("group seek moved --topic orders --to 2", "group seek workers --share --topic orders --to 2")
 	dest.run("topic create private", "quota set --user alice consumer_byte_rate=2000000", "acl create --principal local --operation read --topic orders")
-	dest.expect(0, "link create old --from "+source.Nodes[0].Addr, "mallory.*would apply to topic private", "alice.*set here")
+	dest.expect(0, "link create old --from "+source.Nodes[0].Addr, "mallory.*copied only for the mirrored topics", "alice.*set here")
 	dest.awaitCopy(source, "orders")
 	dest.run("group seek moved --topic orders --to 9", "group seek workers --share --topic orders --to 9", "topic config orders --set retention.ms=-1")
 	source.run("topic config orders --set retention.ms=7000000 --set segment.ms=5000000", "group seek running --topic orders --to 1")
@@ -98,7 +98,7 @@ func TestLocalChangesWin(t *testing.T) {
 	dest.expect(0, "group describe workers", `orders +0 +9 `)
 	dest.expect(0, "group describe running", `orders +0 +1 `)
 	dest.expect(0, "topic config orders", `retention.ms +-1`, "5000000")
-	dest.expect(0, "acl list", "local", "!mallory")
+	dest.expect(0, "acl list", "local", "mallory.*orders|orders.*mallory", "!private")
 	dest.expect(0, "quota list", "2000000")
 }
 

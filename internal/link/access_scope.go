@@ -1,0 +1,108 @@
+package link
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/clustermeta"
+	"github.com/pawlbroker/pawl/internal/kclient"
+)
+
+// accessScope tells the names to which the source's ACLs apply from this cluster's own. Its lists are sorted.
+type accessScope struct {
+	// mirrored has the link's topics and groups, including those that the round is about to create.
+	mirrored map[kmsg.ACLResourceType][]string
+	// released has the topics that were promoted or failed over, whose ACLs no longer follow the source.
+	released  []string
+	ownTopics []string
+	ownGroups map[string]bool // those with an offset in one of ownTopics
+}
+
+func (s *syncer) topicScope() (scope accessScope) {
+	topics := slices.DeleteFunc(sortedKeys(s.source.topics), func(name string) bool {
+		_, exists := s.image.Topic(name)
+		return exists || !s.wantsTopic(name) || s.image.Released(s.link.ID, name)
+	})
+	for t := range s.image.Topics() {
+		switch {
+		case s.owns(t) && t.Mirror.ReadOnly():
+			topics = append(topics, t.Name)
+		case s.owns(t):
+			scope.released = append(scope.released, t.Name)
+		case !isInternal(t.Name):
+			scope.ownTopics = append(scope.ownTopics, t.Name)
+		}
+	}
+	slices.Sort(topics)
+	slices.Sort(scope.released)
+	slices.Sort(scope.ownTopics)
+	scope.mirrored = map[kmsg.ACLResourceType][]string{kmsg.ACLResourceTypeTopic: topics}
+	return scope
+}
+
+// addGroups adds the selected groups that the source has, or names in an ACL, unless they are this cluster's own. A group
+// that has copied ACLs stays while it exists here, since the source forgets one that has moved. After an error it stays too.
+func (s *syncer) addGroups(scope *accessScope, acls []metadata.ACL) error {
+	isOnGroups := func(a metadata.ACL) bool { return a.Resource == kmsg.ACLResourceTypeGroup }
+	if !slices.ContainsFunc(acls, isOnGroups) {
+		return nil
+	}
+	existing, localErr := s.findOwnGroups(scope)
+	listed := make([][]*kclient.Group, len(s.source.brokers))
+	err := kclient.ForEach(s.env, len(listed), kclient.MaxInFlight, func(i int) (err error) {
+		listed[i], err = clustermeta.ListGroups(s.source.Client, s.source.brokers[i], clustermeta.AllShards)
+		return err
+	})
+	var names []string
+	if localErr == nil || len(scope.ownTopics) == 0 { // otherwise any group may be this cluster's own
+		for _, g := range slices.Concat(listed...) {
+			names = append(names, g.ID)
+		}
+		for _, a := range acls {
+			if isOnGroups(a) && isLiteral(a) {
+				names = append(names, a.Name)
+			}
+		}
+	}
+	err = cmp.Or(err, localErr)
+	for a := range s.image.ACLs().All() {
+		if isOnGroups(*a) && (err != nil || existing[a.Name]) && s.isCopy(&metadata.ACLChange{ACL: *a}) && isLiteral(*a) {
+			names = append(names, a.Name)
+		}
+	}
+	slices.Sort(names)
+	scope.mirrored[kmsg.ACLResourceTypeGroup] = slices.DeleteFunc(slices.Compact(names), func(name string) bool {
+		return name == "" || name == "*" || scope.ownGroups[name] || !s.selectsGroup(name) // a group may have the wildcard's name
+	})
+	return err
+}
+
+// findOwnGroups sets scope.ownGroups, and returns all of this cluster's groups.
+func (s *syncer) findOwnGroups(scope *accessScope) (existing map[string]bool, err error) {
+	reader := groupReader{client: s.dest.Client, selects: func(string) bool { return true }, topics: map[[16]byte]string{}, names: map[string]bool{}}
+	for _, name := range scope.ownTopics {
+		t, _ := s.image.Topic(name)
+		reader.topics[t.ID], reader.names[name] = name, true
+	}
+	var coordinators []int32
+	if t, ok := s.image.Topic(metadata.ConsumerOffsets); ok {
+		for p := range s.image.Partitions(t.ID) {
+			coordinators = append(coordinators, int32(p.Leader))
+		}
+	}
+	slices.Sort(coordinators)
+	groups, err := reader.read(slices.Compact(coordinators))
+	existing, scope.ownGroups = map[string]bool{}, map[string]bool{}
+	for _, g := range groups {
+		if existing[g.ID] = true; len(g.Offsets.Offsets) > 0 {
+			scope.ownGroups[g.ID] = true
+		}
+		if kclient.Retriable(g.Offsets.Err) {
+			err = cmp.Or(err, g.Offsets.Err)
+		}
+	}
+	return existing, err
+}

@@ -1,0 +1,65 @@
+package mirroring
+
+import "testing"
+
+func startWithACLs(t *testing.T) cluster {
+	return start(t, 1, authorizer, "super.users=User:ANONYMOUS")
+}
+
+func TestACLsApplyOnlyToWhatIsMirrored(t *testing.T) {
+	t.Parallel()
+	source, dest := startWithACLs(t), startWithACLs(t)
+	source.run("topic create orders", "topic create payroll", "group seek app --topic orders --to 0", "group seek shared --topic orders --to 0",
+		"acl create --principal reader --operation Read --topic * --group *", "acl create --principal snoop --operation Read --topic __ --pattern prefixed",
+		"acl create --principal clerk --operation Read --topic payroll --deny", "acl create --principal shop --operation Write --transactional-id *")
+	dest.expect(0, "link create old --topic orders.* --from "+source.Nodes[0].Addr, `reader ALLOW READ on TOPIC \*.*copied only for the mirrored`)
+	dest.await(0, "acl list", "reader.*orders|orders.*reader", `\bapp\b`, "shared", "shop", "!snoop", "!clerk")
+	dest.expect(0, "acl list --principal reader --json", `!"resource_name":"\*"`)
+
+	// The cluster gets a topic of its own, with a group and perhaps producers.
+	dest.run("topic create payroll", "group seek shared --topic payroll --to 0", "group seek local --topic payroll --to 0")
+	source.run("topic create orders2")
+	dest.await(0, "acl list", "orders2", `\bapp\b`, "!payroll", "!shared", "!local", "!shop")
+	dest.await(0, "link status old", "shop.*producers of this cluster's own topics.*--all-access")
+
+	dest.expect(0, "link update old --all-access", "User:reader gains .*READ.* on topic payroll.*group local", "User:snoop gains .*__consumer_offsets")
+	dest.await(0, "acl list", "snoop", "clerk", "shop", "!orders")
+
+	// A promoted topic keeps its access when the patterns are narrowed again.
+	dest.run("link promote old --topic orders2", "link update old --all-access=false")
+	dest.await(0, "acl list", "orders2", `orders\b`, "!snoop", "!clerk")
+}
+
+func TestGrantsThatExistOnlyHereAreReported(t *testing.T) {
+	t.Parallel()
+	source, dest := startWithACLs(t), startWithACLs(t)
+	source.run("topic create orders", "acl create --principal kept --operation Read --topic *")
+	dest.run("acl create --principal kept --principal revoked --operation Read --topic orders", "acl create --principal other --operation Read --topic payroll")
+	dest.expect(0, "link create old --from "+source.Nodes[0].Addr, "note: acl User:revoked ALLOW READ on TOPIC orders: is granted only here", "!other")
+	dest.await(0, "link status old", "revoked.*only here")
+	dest.run("acl delete --principal revoked --operation Read --topic orders")
+	dest.await(0, "link status old", "!only here")
+}
+
+func TestPruneLeavesWhatALinkOwns(t *testing.T) {
+	t.Parallel()
+	source, dest := startWithACLs(t), startWithACLs(t)
+	source.run("topic create listed --config cleanup.policy=compact", "topic create unlisted", "acl create --principal alice --operation Read --topic listed",
+		"quota set --user alice consumer_byte_rate=1000000", "group config workers --set share.record.lock.duration.ms=20000")
+	dest.run("topic create extra", "link create old --from "+source.Nodes[0].Addr)
+	dest.await(0, "cluster export", "unlisted", "User:alice", "1000000", "20000")
+	dest.run("link pause old", "topic config listed --set segment.ms=5000000")
+
+	file := " --file " + writeFile(t, t.TempDir(), "cluster.yaml", "topics: {listed: {}}\ngroups: {}\nquotas: []\nacls: []\nend: true\n")
+	dest.expect(0, "cluster apply --prune --yes"+file, "topic extra", "segment.ms", "!unlisted", "!cleanup.policy", "!alice", "!workers")
+	dest.run("cluster diff" + file)
+
+	// Nor does another tool expose the mirror to this cluster's defaults.
+	dest.run("topic config listed --set cleanup.policy=compact,delete", "topic config listed --delete cleanup.policy")
+	dest.expect(0, "topic config listed", "cleanup.policy +compact,delete")
+	dest.run("link resume old")
+	dest.await(0, "topic config listed", `cleanup.policy +compact\s`)
+
+	dest.run("link promote old")
+	dest.expect(1, "cluster diff"+file, "unlisted", "cleanup.policy", "acl .*alice", "quota .*alice", "workers")
+}
