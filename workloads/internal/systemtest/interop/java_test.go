@@ -28,11 +28,13 @@ func maven(t *testing.T, dir string, args ...string) {
 	}.output(t)
 }
 
+const copyDependencies = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
+
 // fetchJars fetches the dependencies of a Maven project and returns their class path.
 func fetchJars(t *testing.T, project string) string {
 	t.Helper()
 	dir := t.TempDir()
-	maven(t, project, "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies", "-DoutputDirectory="+dir)
+	maven(t, project, copyDependencies, "-DoutputDirectory="+dir)
 	return filepath.Join(dir, "*")
 }
 

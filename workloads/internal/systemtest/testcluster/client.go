@@ -12,6 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 // Client returns a client that is closed when the test ends. By default it
@@ -159,7 +162,7 @@ func (c *Cluster) readPartition(client *kgo.Client, id kadm.TopicID, p kadm.Part
 			req.IsolationLevel = 1
 			opts.IsolationLevel = kgo.ReadCommitted()
 		}
-		resp, err := req.RequestWith(c.t.Context(), client.Broker(int(p.Leader)))
+		resp, err := kclient.Send[*kmsg.FetchResponse](franz.New(c.t.Context(), client), p.Leader, req)
 		if err == nil {
 			err = kerr.ErrorForCode(resp.ErrorCode)
 		}
