@@ -108,7 +108,7 @@ func (s *syncer) watchPromoted() error {
 		return err
 	}
 	for _, name := range sortedKeys(s.source.topics) {
-		if t, exists := s.image.Topic(name); !(exists && s.owns(t)) && !s.image.Released(s.link.ID, name) && !isInternal(name) && s.selectsTopic(name) {
+		if t, exists := s.image.Topic(name); !(exists && s.owns(t)) && !s.image.Released(s.link.ID, name) && s.wantsTopic(name) {
 			s.block("topic "+name, "has appeared on the source since the promotion, and is not copied: a new link with --topic can do that")
 		}
 	}
