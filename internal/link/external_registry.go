@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -25,15 +26,33 @@ const externalRegistryTopic = "_schemas"
 const importAdvice = "copy them with pawl schema import, or keep that registry and run pawl link update %s --skip %s"
 
 // checkExternalRegistry blocks a promotion until this cluster has every schema of a separate registry under its id.
+// Periodic rounds check that too whenever either registry has changed, since a failover has no last round.
 func (s *syncer) checkExternalRegistry() error {
 	advice := fmt.Sprintf(importAdvice, s.link.Name, strings.Join(append([]string{partSchemas}, s.spec.Skip...), ","))
-	if s.mode != finalSync {
-		if s.source.topics[externalRegistryTopic] != nil {
-			s.note(partSchemas, "promotion needs those of the separate registry in topic %s: %s", externalRegistryTopic, advice)
-			return s.followExternalIDs()
+	switch {
+	case s.mode == finalSync:
+		return s.compareExternalRegistry(advice)
+	case s.source.topics[externalRegistryTopic] == nil:
+		return nil
+	case s.mode == dryRun:
+		s.note(partSchemas, "promotion needs those of the separate registry in topic %s: %s", externalRegistryTopic, advice)
+		return nil
+	}
+	ends, first := s.readRegistryEnds(externalRegistryTopic), len(s.plan.Notes)
+	if ends == s.memory.externalSchemas && ends[0] > 0 {
+		for _, n := range s.memory.externalNotes {
+			s.addNote(n)
 		}
 		return nil
 	}
+	err := s.compareExternalRegistry(advice)
+	if err == nil {
+		s.memory.externalSchemas, s.memory.externalNotes = ends, slices.Clone(s.plan.Notes[first:])
+	}
+	return err
+}
+
+func (s *syncer) compareExternalRegistry(advice string) error {
 	topics, err := s.source.topicsAt(s.source.Node, externalRegistryTopic)
 	topic := topics[externalRegistryTopic]
 	switch {
@@ -53,7 +72,7 @@ func (s *syncer) checkExternalRegistry() error {
 			diff.local[int32(schema.ID)] = schema.Text
 		}
 	}
-	switch err := s.readPartition(topic.Route(0), new(record.Offset), diff.replay); {
+	switch err := s.readPartition(topic.Route(0), diff.replay); {
 	case isDenied(err):
 		s.block(partSchemas, "missing permission Read on topic %s: grant it on the source, or use --skip schemas", externalRegistryTopic)
 	case err != nil && !errors.Is(err, errTooManyMissing):
@@ -63,26 +82,6 @@ func (s *syncer) checkExternalRegistry() error {
 		s.block(partSchemas, "some in topic %s are missing or different here, such as id %d of %s: %s", externalRegistryTopic, diff.missing[first], first, advice)
 	}
 	return s.reserveID(diff.highest)
-}
-
-// followExternalIDs reserves the ids in the new records of a separate registry, since a failover has no last round.
-func (s *syncer) followExternalIDs() error {
-	if s.mode == dryRun {
-		return nil
-	}
-	diff, next := schemaDiff{missing: map[string]int32{}}, s.memory.externalSchemas
-	err := s.readPartition(s.source.topics[externalRegistryTopic].Route(0), &next, func(key, value []byte) error {
-		clear(diff.missing)
-		return diff.replay(key, value)
-	})
-	if isDenied(err) { // the promotion reports it
-		return nil
-	}
-	if err := s.reserveID(diff.highest); err != nil {
-		return err
-	}
-	s.memory.externalSchemas = next
-	return err
 }
 
 // reserveID makes the registry issue only higher ids. Records may have an id even if its schema was permanently deleted.
@@ -136,8 +135,8 @@ func (d *schemaDiff) replay(key, value []byte) error {
 // withoutSpace allows for a registry that serves a schema in another layout than it stores.
 func withoutSpace(text string) string { return strings.Join(strings.Fields(text), "") }
 
-// readPartition visits the committed records of a partition of the source from *resume on, and advances that.
-func (s *syncer) readPartition(route kclient.Route, resume *record.Offset, visit func(key, value []byte) error) error {
+// readPartition visits the committed records of a partition of the source.
+func (s *syncer) readPartition(route kclient.Route, visit func(key, value []byte) error) error {
 	starts, startErr := s.source.ListOffsets([]kclient.Route{route}, queryStart)
 	ends, endErr := s.source.ListOffsets([]kclient.Route{route}, queryStable)
 	if err := cmp.Or(startErr, endErr, checkOffset(starts[0].Offset), checkOffset(ends[0].Offset)); err != nil {
@@ -145,7 +144,7 @@ func (s *syncer) readPartition(route kclient.Route, resume *record.Offset, visit
 	}
 	options := s.env.Tuning.fetchOptions(s.env.Tuning.FetchBytes)
 	options.MinBytes = 1
-	for offset := max(*resume, record.Offset(starts[0].Offset)); offset < record.Offset(ends[0].Offset); *resume = offset {
+	for offset := record.Offset(starts[0].Offset); offset < record.Offset(ends[0].Offset); {
 		fetched, err := s.env.reader(s.link, s.spec).Read(s.source.Client, options, endpoint{route, record.NoEpoch}.at(offset), s.env.Tuning.SyncInterval)
 		if err != nil {
 			return err

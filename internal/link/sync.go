@@ -12,7 +12,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
-	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // Note is something that a link does not copy, or that pawl treats differently.
@@ -49,8 +48,9 @@ type syncMemory struct {
 	// offsets has the groups' offsets on the source, each with the time when it was first read.
 	offsets    map[groupPartition]offsetSince
 	lostStarts map[startCheck]bool
-	// externalSchemas is the offset in a separate registry's log below which all ids are reserved.
-	externalSchemas record.Offset
+	// externalNotes is the result of comparing with a separate registry at externalSchemas.
+	externalSchemas registryEnds
+	externalNotes   []Note
 }
 
 // syncer is one round of copying everything but records: it compares the source with the node's metadata, and changes

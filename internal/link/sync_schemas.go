@@ -20,6 +20,15 @@ import (
 // registryEnds has the high watermarks of the source's and the destination's registries.
 type registryEnds [2]int64
 
+func (s *syncer) readRegistryEnds(sourceTopic string) (ends registryEnds) {
+	for i, c := range []*kclient.Client{s.source.Client, s.dest.Client} {
+		log := kclient.TopicPartition{Topic: []string{sourceTopic, metadata.Schemas}[i]}
+		offsets, _ := c.Offsets([]kclient.TopicPartition{log}, kclient.OffsetQuery{Timestamp: kclient.Latest})
+		ends[i] = offsets[log] // 0 after an error
+	}
+	return ends
+}
+
 // syncSchemas adds what the registry lacks of a pawl source's. It deletes and changes nothing.
 func (s *syncer) syncSchemas() error {
 	if s.source.Level < metadata.LevelSchemas {
@@ -37,12 +46,7 @@ func (s *syncer) syncSchemas() error {
 	case s.source.topics[externalRegistryTopic] != nil:
 		s.note(partSchemas, "the link follows the source's built-in registry, and not the one in topic %s", externalRegistryTopic)
 	}
-	var ends registryEnds
-	for i, c := range []*kclient.Client{s.source.Client, s.dest.Client} {
-		log := kclient.TopicPartition{Topic: metadata.Schemas}
-		offsets, _ := c.Offsets([]kclient.TopicPartition{log}, kclient.OffsetQuery{Timestamp: kclient.Latest})
-		ends[i] = offsets[log] // 0 after an error
-	}
+	ends := s.readRegistryEnds(metadata.Schemas)
 	if s.mode == periodicSync && ends == s.memory.schemas && min(ends[0], ends[1]) > 0 {
 		return nil
 	}

@@ -23,8 +23,10 @@ func TestPromotionNeedsTheSchemasOfASeparateRegistry(t *testing.T) {
 	write(`{"keytype":"SCHEMA","subject":"a","version":1,"magic":1}`, `{"subject":"a","version":1,"id":1,"schema":"\"int\"","deleted":false}`)
 
 	dest.expect(0, "link create old --from "+source.Nodes[0].Addr, "pawl schema import")
+	dest.await(0, "link status old", "problem: schemas: .*id 1 of subject a version 1")
 	dest.await(1, "link promote old --timeout 1s", "id 1 of subject a version 1", "pawl schema import", "pawl link update old --skip schemas")
 	dest.run("schema import --yes"+strings.Replace(registry.registry, "--registry", "--from", 1)+dest.registry, "link promote old --topic orders")
+	dest.await(0, "link status old", "!problem")
 
 	write(`{"keytype":"SCHEMA","subject":"b","version":1,"magic":1}`, `{"subject":"b","version":1,"id":2,"schema":"\"long\"","deleted":false}`)
 	dest.run("link update old --skip schemas", "link promote old")
