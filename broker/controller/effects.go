@@ -49,11 +49,12 @@ func reassignmentEffects(image metadata.Image, p *metadata.Partition, target []m
 // below the factor that AutoBalance would restore.
 func (d *draft) checkFactor(t *metadata.Topic, from, to int) error {
 	minFactor, reason := d.image.MinISR(t), "its min.insync.replicas"
+	advice := fmt.Sprintf("; first run pawl topic config %s --set min.insync.replicas=%d", t.Name, to)
 	if metadata.IsInternal(t.Name) {
-		minFactor, reason = internalReplicationFactor(d.image, d.brokerConfig(), t.Name), "the factor that it would grow back to"
+		minFactor, reason, advice = internalReplicationFactor(d.image, d.brokerConfig(), t.Name), "the factor that it would grow back to", ""
 	}
 	if to < min(minFactor, from) {
-		return fmt.Errorf("%w: %d for %s is below %s, %d", metadata.ErrInvalidReplicationFactor, to, t.Name, reason, minFactor)
+		return fmt.Errorf("%w: %d for %s is below %s, %d%s", metadata.ErrInvalidReplicationFactor, to, t.Name, reason, minFactor, advice)
 	}
 	return nil
 }

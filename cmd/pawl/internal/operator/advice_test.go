@@ -120,7 +120,11 @@ func (w *world) follow(advice []command, about health.Resource, depth int) {
 			w.noteHealth()
 			w.fail(adviceWorks, "the advised pawl %s fails: %s", c.line, j.errorText())
 		}
-		w.follow(pick(w, choices...), about, depth+1)
+		further := pick(w, choices...)
+		if strings.Contains(j.errorText(), "first run") {
+			further = append(further, c)
+		}
+		w.follow(further, about, depth+1)
 	}
 }
 

@@ -153,7 +153,7 @@ func (w *world) damageObject(t *topic, path string, corrupt bool) {
 	a.release(func(e entry) bool {
 		return e.partition == 0 && (a.offloads || p.readErr != nil || e.offset < p.localStart)
 	})
-	w.storeDamaged = true
+	a.inDamagedObject, w.storeDamaged = p.records, true
 	w.settle()
 }
 

@@ -17,6 +17,7 @@ type ledger map[topicID]*account
 type account struct {
 	name     string
 	owed     map[entry]bool  // false once the record may go
+	inDamagedObject map[entry]bool // possibly
 	floors   map[int32]int64 // by partition, the offset below which records may go
 	last     *topic          // its last observation, or nil
 	expires  time.Time       // when it may leave the trash; zero unless it is there
@@ -203,6 +204,9 @@ func (w *world) checkTopic(a *account, t *topic, o *observation, said announceme
 		}
 	}
 	a.releaseByPolicy(t)
+	if a.offloads || t.dropsLocalRecords() { // a local retention lists the objects, but does not read them
+		a.release(func(e entry) bool { return a.inDamagedObject[e] })
+	}
 	for _, p := range t.partitions {
 		for e := range p.records {
 			if strings.HasPrefix(e.value, abortedPrefix) {
@@ -218,7 +222,7 @@ func (w *world) checkTopic(a *account, t *topic, o *observation, said announceme
 		return fmt.Errorf("%s has lost %d records, the first in partition %d at offset %d", t.name, count, e.partition, e.offset)
 	}
 	// With a local retention, records become unreadable as they leave the disks and the caches.
-	if w.faulted || (w.storeAway || w.storeDamaged) && a.offloads || said.unreadable || a.last == nil || !a.expires.IsZero() {
+	if w.faulted || (w.storeAway || w.storeDamaged) && (a.offloads || t.dropsLocalRecords()) || said.unreadable || a.last == nil || !a.expires.IsZero() {
 		return nil
 	}
 	// During an outage of the store, a record in it is readable only as long as a cache has it.
@@ -244,10 +248,10 @@ func (w *world) checkDeleted(a *account, id metadata.TopicID, o, before *observa
 	case count == 0:
 	case a.expires.IsZero() && !said.deleted:
 		return fmt.Errorf("topic %s has disappeared with %d records", a.name, count)
-	case inTrash || said.final:
+	case inTrash || said.final || o.health.reports("trash-evicted", a.name):
 	case a.expires.IsZero() && trashWasOn && !w.trashIsShort:
 		return fmt.Errorf("topic %s was erased with %d records, although the trash was on", a.name, count)
-	case time.Now().Before(a.expires) && !o.health.mentions(a.name):
+	case time.Now().Before(a.expires):
 		return fmt.Errorf("topic %s has left the trash early with %d records, and health does not say so", a.name, count)
 	}
 	return nil

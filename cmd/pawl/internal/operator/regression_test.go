@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pawlbroker/pawl/broker/health"
 )
 
 // regression runs a shrunk sequence as code, so that it outlives changes to the generators. Its cluster has one data
@@ -102,5 +104,15 @@ func TestObserverWithoutAQuorumIsNotSafeToRestart(t *testing.T) {
 		w.stopNodes(false, w.site.selectNodes(func(n *node) bool { return n != observer && n.id != info.Controller })...)
 		w.settle()
 		w.stopIfSafe(observer, "")
+	})
+}
+
+func TestAdviceLeadsToFewerReplicas(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("topic create orders --replication 3")
+		w.follow([]command{{line: "topic replicas orders 1"}}, health.Resource{Topic: "orders"}, 0)
+		if replicas := w.seen.topics["orders"].partitions[0].replicas; len(replicas) != 1 {
+			w.fail(adviceWorks, "the replicas are %v", replicas)
+		}
 	})
 }
