@@ -81,10 +81,13 @@ func hasPartitions(t *topic, count int) condition {
 	})
 }
 
-func (w *world) createTopic(name string) command {
-	const tiered = "remote.storage.enable=true"
-	settings := pick(w, "", "", "cleanup.policy=compact min.cleanable.dirty.ratio=0.01", tiered, tiered+" local.retention.ms=1000",
-		tiered+" local.retention.ms=3600000")
+var (
+	tieredKinds = []string{"remote.storage.enable=true", "remote.storage.enable=true local.retention.ms=1000", "remote.storage.enable=true local.retention.ms=3600000"}
+	topicKinds  = append([]string{"", "", "cleanup.policy=compact min.cleanable.dirty.ratio=0.01"}, tieredKinds...)
+)
+
+func (w *world) createTopic(name string, kinds []string) command {
+	settings := pick(w, kinds...)
 	settings += " segment.ms=2000" + w.option(4, fmt.Sprint("min.insync.replicas=", pick(w, 1, 3)))
 	exists := func(o *observation, _ string) error { return expect(o.topics[name] != nil, "the topic does not exist") }
 	c := pawl(exists, "topic create %s --partitions %d --replication %d --config %s", name, pick(w, 1, 1, 2), pick(w, 1, 2, 2, 3, 3),
@@ -97,9 +100,9 @@ func (w *world) createTopic(name string) command {
 var topicGenerators = []generator{
 	{name: "topic create", weight: 2, draw: func(w *world) command {
 		if len(w.history) == 0 {
-			return w.createTopic(w.focus)
+			return w.createTopic(w.focus, topicKinds)
 		}
-		return w.createTopic(pick(w, topicNames...))
+		return w.createTopic(pick(w, topicNames...), topicKinds)
 	}},
 	{name: "topic delete", weight: 4, draw: func(w *world) command {
 		t := w.topic()

@@ -87,6 +87,7 @@ var nodeGenerators = []generator{
 }
 
 var storeGenerators = []generator{
+	{name: "tiered topic", weight: 1, draw: func(w *world) command { return w.createTopic(w.focus, tieredKinds) }},
 	{name: "store outage", weight: 4, do: func(w *world) {
 		if w.storeAway {
 			w.mountStore()

@@ -15,14 +15,14 @@ import (
 type ledger map[topicID]*account
 
 type account struct {
-	name     string
-	owed     map[entry]bool  // false once the record may go
-	inDamagedObject map[entry]bool // possibly
-	floors   map[int32]int64 // by partition, the offset below which records may go
-	last     *topic          // its last observation, or nil
-	expires  time.Time       // when it may leave the trash; zero unless it is there
-	offloads bool            // its records may leave the disks, by its policy now or earlier, or for lack of space
-	restored bool            // a restore has created it, and may still be filling it
+	name            string
+	owed            map[entry]bool  // false once the record may go
+	inDamagedObject map[entry]bool  // possibly
+	floors          map[int32]int64 // by partition, the offset below which records may go
+	last            *topic          // its last observation, or nil
+	expires         time.Time       // when it may leave the trash; zero unless it is there
+	offloads        bool            // its records may leave the disks, by its policy now or earlier, or for lack of space
+	restored        bool            // a restore has created it, and may still be filling it
 }
 
 func (l ledger) account(id topicID, name string) *account {
@@ -196,7 +196,8 @@ func (w *world) checkRecords(o, before *observation) error {
 }
 
 func (w *world) checkTopic(a *account, t *topic, o *observation, said announcement) error {
-	if a.last != nil && a.expires.IsZero() && !w.faulted && !said.policy && len(a.last.settings) > 0 && len(t.settings) > 0 {
+	followsSource := strings.HasPrefix(t.name, sourceTopic)
+	if a.last != nil && a.expires.IsZero() && !w.faulted && !followsSource && !said.policy && len(a.last.settings) > 0 && len(t.settings) > 0 {
 		for _, name := range []string{"retention.ms", "retention.bytes", "cleanup.policy"} {
 			if was := a.last.setting(name); was != t.setting(name) {
 				return fmt.Errorf("%s of %s has changed from %s to %s, although no command has said so", name, t.name, was, t.setting(name))

@@ -46,7 +46,9 @@ func (r report) mentions(word string) bool {
 
 // reports tells whether a notice of a kind names the topic.
 func (r report) reports(kind health.Kind, topic string) bool {
-	return slices.ContainsFunc(r.Notices, func(p health.Problem) bool { return p.Kind == kind && report{Notices: []health.Problem{p}}.mentions(topic) })
+	return slices.ContainsFunc(r.Notices, func(p health.Problem) bool {
+		return p.Kind == kind && report{Notices: []health.Problem{p}}.mentions(topic)
+	})
 }
 
 // affects reports whether a notice says that the requests of a topic's clients fail.

@@ -98,7 +98,11 @@ func generate(seed uint64) sequence {
 	}
 	// These steps change the state in ways that all others must cope with.
 	background := []string{"topic create", "topic config", "topic delete", "cluster config", "cluster move", "sleep"}
-	add("topic create")
+	if slices.Contains(enabled, "store outage") || slices.Contains(enabled, "damage object") {
+		add("tiered topic", "sleep", "sleep")
+	} else {
+		add("topic create")
+	}
 	for _, name := range []string{"add node", "producer", "sleep"} {
 		if r.IntN(2) == 0 {
 			add(name)
