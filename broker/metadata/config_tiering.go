@@ -16,9 +16,9 @@ const sameAsTotalRetention = -2
 
 // tieringBrokerConfigs are the broker settings of tiered topics, apart from those of the object store.
 var tieringBrokerConfigs = []*ConfigDef{
-	{Name: "follower.fetch.last.tiered.offset.enable", Type: BooleanConfig, Default: "true",
+	{Name: "follower.fetch.last.tiered.offset.enable", Type: BooleanConfig, Default: "false",
 		Doc: "Whether the empty followers of this leader skip the uploaded records of topics with a local retention, if it finds their objects. " +
-			"Otherwise they copy its whole local log."},
+			"A move is then faster, but leaves the objects as the only copy. Otherwise they copy its whole local log."},
 	{Name: "log.local.retention.bytes", Type: LongConfig, Default: "-2", Check: atLeast(-2), Doc: "Default of the topic setting local.retention.bytes."},
 	{Name: "log.local.retention.ms", Type: LongConfig, Default: "-2", Check: atLeast(-2), Doc: "Default of the topic setting local.retention.ms."},
 	{Name: "log.remote.copy.lag.bytes", Type: LongConfig, Default: "-1", Check: atLeast(-1), Doc: "Default of the topic setting remote.copy.lag.bytes."},

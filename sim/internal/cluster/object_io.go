@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"strconv"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker"
@@ -18,6 +19,7 @@ func (c *Cluster) AddObjectStore() *simstore.Store {
 	c.Objects.OnFault = func(name string) { c.Count("object store: " + name) }
 	c.Settings = append(c.Settings,
 		metadata.Config{Name: "remote.log.storage.system.enable", Value: "true"},
+		metadata.Config{Name: "follower.fetch.last.tiered.offset.enable", Value: strconv.FormatBool(c.Config.Tiering.FullCopies == 0)},
 		metadata.Config{Name: "pawl.remote.url", Value: "s3://simulated"})
 	return c.Objects
 }

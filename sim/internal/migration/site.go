@@ -86,7 +86,7 @@ func (s *site) addObjectStore() {
 	store := s.AddObjectStore()
 	store.MaxLatency = time.Millisecond
 	store.OnPut, store.OnDelete, s.Check.Host.ReadObject = s.Check.ObjectWritten, s.Check.ObjectDeleted, store.Peek
-	s.Check.Host.FollowersSkipUploaded = true
+	s.Check.Host.FollowersSkipUploaded = s.Config.Tiering.FullCopies == 0
 	s.Settings = append(s.Settings, cluster.Setting("remote.log.manager.task.interval.ms", taskMillis))
 }
 

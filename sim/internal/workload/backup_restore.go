@@ -92,7 +92,7 @@ func (t *restoreTarget) addObjectStore() {
 	store.MaxLatency = time.Millisecond
 	store.OnPut, store.OnDelete = t.Check.ObjectWritten, t.Check.ObjectDeleted
 	t.Check.Host.ReadObject = store.Peek
-	t.Check.Host.FollowersSkipUploaded = true
+	t.Check.Host.FollowersSkipUploaded = t.Config.Tiering.FullCopies == 0
 	t.Settings = append(t.Settings, cluster.Setting("remote.log.manager.task.interval.ms", tierInterval.Milliseconds()))
 }
 

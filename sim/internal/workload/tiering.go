@@ -2,7 +2,6 @@ package workload
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -80,7 +79,6 @@ func (w *tieringWorkload) settings() []metadata.Config {
 		cluster.Setting("remote.log.manager.task.interval.ms", cmp.Or(w.set.Config.Cleanup.CheckMillis, 200)),
 		cluster.Setting("pawl.remote.sweep.interval.ms", 4000),
 		cluster.Setting("remote.list.offsets.request.timeout.ms", 1000),
-		{Name: keyed.SkipUploadedSetting, Value: fmt.Sprint(cfg.FullCopies == 0)},
 	}
 	add := func(name string, value, minimum int64) {
 		if value > 0 {

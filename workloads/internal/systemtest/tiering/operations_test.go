@@ -168,7 +168,7 @@ func expectDamageReports(t *testing.T, s store) {
 // At the rate that it is given, the drain would take half an hour if it copied the uploaded records.
 func TestDrainCopiesOnlyWhatIsNotUploaded(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, newDirStore(t).url, "pawl.rebalance.rate=4096")
+	c := newCluster(t, 3, newDirStore(t).url, "pawl.rebalance.rate=4096", "follower.fetch.last.tiered.offset.enable=true")
 	c.Start()
 	topic := traffic.Topic{Name: "events", Partitions: 1, ValueBytes: 16 << 10}
 	c.run("topic create events --replication 2 --config remote.storage.enable=true --config retention.ms=-1 --config segment.bytes=65536" +

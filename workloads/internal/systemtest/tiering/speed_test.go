@@ -74,7 +74,7 @@ func newBenchmark(t *testing.T) benchmark {
 	// With 10 GiB, the segments have their default size. The active one is half full, as it is on average.
 	segmentBytes := *partitionMiB * mib / 10
 	url := s3URL(t)
-	c := newDefaultCluster(t, 3, url, "log.segment.delete.delay.ms=200")
+	c := newDefaultCluster(t, 3, url, "log.segment.delete.delay.ms=200", "follower.fetch.last.tiered.offset.enable=true")
 	c.Start()
 	c.CreateTopic(traffic.ProbeTopic, 3)
 	c.CreateTopic(benchTopic, 1, "min.insync.replicas=1", "retention.ms=-1", fmt.Sprint("segment.bytes=", segmentBytes))
