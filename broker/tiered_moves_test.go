@@ -27,13 +27,18 @@ const longLocalRetention = "local.retention.bytes=1000000"
 // tieredCluster has five nodes. Nodes 1 to 3 have all records of the tiered topic "t", most of which are uploaded.
 type tieredCluster struct{ *testCluster }
 
+// newTieredCluster returns a cluster that lets new replicas skip uploaded records.
 func newTieredCluster(t *testing.T, settings ...string) tieredCluster {
+	return newTieredClusterWith(t, []metadata.Config{{Name: "follower.fetch.last.tiered.offset.enable", Value: "true"}}, settings...)
+}
+
+func newTieredClusterWith(t *testing.T, static []metadata.Config, settings ...string) tieredCluster {
 	w := tieredCluster{newTestCluster(t, 3, 5, func(cfg *broker.Config) {
 		var err error
-		if cfg.Broker, err = metadata.NewBrokerConfig([]metadata.Config{
+		if cfg.Broker, err = metadata.NewBrokerConfig(append([]metadata.Config{
 			{Name: "min.insync.replicas", Value: "2"}, {Name: "log.retention.check.interval.ms", Value: "500"},
 			{Name: "remote.log.storage.system.enable", Value: "true"}, {Name: "pawl.remote.url", Value: "file:///unused"},
-		}); err != nil {
+		}, static...)); err != nil {
 			t.Fatal(err)
 		}
 	})}
@@ -133,6 +138,44 @@ func (w tieredCluster) replaceDisk(node metadata.NodeID) {
 	elapse(w.testCluster, 20*time.Second)
 	w.nodes[node].start()
 	w.ready()
+	w.awaitSettled()
+}
+
+// A listing does not show that an object is corrupt, so the copies on disk may be the only good ones.
+func TestNewReplicasKeepTheLocalRetentionByDefault(t *testing.T) {
+	w := newTieredClusterWith(t, nil, longLocalRetention)
+	w.move(4, 2, 3)
+	w.wantComplete(2, 3, 4)
+	w.replaceDisk(2)
+	w.lead(2, 3, 4)
+	w.wantComplete(2, 3, 4)
+}
+
+func TestMoveWaitsUntilATargetCanUseTheStore(t *testing.T) {
+	w := newTieredClusterWith(t, nil, "local.retention.bytes=0", "min.insync.replicas=1")
+	withStore := w.options
+	restart := func(options ...func(*broker.Config)) {
+		w.nodes[4].kill()
+		w.options = options
+		w.nodes[4].start()
+		w.ready()
+	}
+	wantWaiting := func() {
+		t.Helper()
+		w.reassign(4)
+		elapse(w.testCluster, 30*time.Second)
+		if p := w.partition(); p.Leader == 4 || !strings.Contains(planner.BlockedReason(w.image(), p, p.Replicas[:1]), "node 4 cannot use the object store") {
+			t.Fatalf("%v does not wait for the store", p)
+		}
+	}
+	restart()
+	w.until("node 4 reports that it has no store", func() bool { return w.image().LacksStore(w.partition(), 4) })
+	wantWaiting()
+	w.move() // cancels
+	wantWaiting()
+	w.move(4, 5)
+	wantWaiting()
+	restart(withStore...)
 	w.awaitSettled()
 }
 

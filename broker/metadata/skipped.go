@@ -47,14 +47,14 @@ func (m Image) SkippedBy(p *Partition, nodes ...NodeID) (skippers []NodeID, belo
 	return skippers, r.Skipped.Below
 }
 
-// AwaitsObjects reports whether the reassignment of p would be complete, but for this: it removes replicas, a remaining
-// one has skipped records, and the leader has yet to see their objects.
+// AwaitsObjects reports whether the reassignment of p would be complete, but for this: it removes replicas, and either
+// a remaining one has skipped records whose objects the leader has yet to see, or none can read objects; see LosesStore.
 func (m Image) AwaitsObjects(p *Partition) bool {
 	if len(p.Removing) == 0 {
 		return false
 	}
 	target := slices.DeleteFunc(slices.Clone(p.Replicas), func(n NodeID) bool { return slices.Contains(p.Removing, n) })
 	skippers, _ := m.SkippedBy(p, target...)
-	return len(skippers) > 0 && m.RemoteLog(p.Topic, p.Index).Skipped.SeenIn != p.Epoch &&
-		!slices.ContainsFunc(target, func(n NodeID) bool { return !slices.Contains(p.ISR, n) })
+	unseen := len(skippers) > 0 && m.RemoteLog(p.Topic, p.Index).Skipped.SeenIn != p.Epoch
+	return (unseen || m.LosesStore(p, target)) && !slices.ContainsFunc(target, func(n NodeID) bool { return !slices.Contains(p.ISR, n) })
 }

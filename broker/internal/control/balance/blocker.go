@@ -26,6 +26,10 @@ func BlockedReason(image metadata.Image, p *metadata.Partition, target []metadat
 			return fmt.Sprintf("disk full on node %d", n)
 		}
 	}
+	if image.LosesStore(p, target) {
+		return fmt.Sprintf("node %d cannot use the object store, so no target replica could serve the uploaded records; "+
+			"correct its store, or choose other nodes", target[0])
+	}
 	if image.AwaitsObjects(p) {
 		return "waiting for the object store, which must have the records that a remaining replica has skipped"
 	}

@@ -31,11 +31,11 @@ func TestOneNodeHasAnotherStore(t *testing.T) {
 	c.Start()
 	p, _ := c.fillStore()
 	n := c.Nodes[2]
+	c.run("topic config events --set min.insync.replicas=1")
+	c.run("cluster move events 0 --to 3")
 	n.Stop()
 	setStore(n, wrong)
 	n.Start()
-	c.run("topic config events --set min.insync.replicas=1")
-	c.run("cluster move events 0 --to 3")
 	c.AwaitPartition("events", 0, func(d kadm.PartitionDetail) bool { return d.Leader == n.ID })
 
 	before := c.awaitOffsets("events", func(o offsets) bool { return o.End > 0 })
@@ -51,6 +51,8 @@ func TestOneNodeHasAnotherStore(t *testing.T) {
 	c.run("cluster move events 0 --to 3,1,2")
 	c.AwaitPartition("events", 0, func(d kadm.PartitionDetail) bool { return d.Leader != n.ID && len(d.ISR) == 3 })
 	c.expectFailure("cannot use the object store", "cluster elect events 0")
+	c.run("cluster move events 0 --to 3 --no-wait")
+	c.AwaitOutput("node 3 cannot use the object store", "cluster", "moves")
 	p.Verify(traffic.Cleanup{})
 
 	c.StopAndCheck()
