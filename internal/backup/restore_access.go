@@ -14,12 +14,14 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/impact"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // accessPlan divides the users, ACLs and quotas of a backup that the cluster lacks.
 type accessPlan struct {
 	added, omitted accessEntries
 	effects        []impact.AccessEffect
+	unknown        error // why effects could not be computed, if the restore can do without them
 }
 
 type accessEntries struct {
@@ -39,6 +41,11 @@ func (r *restoration) hasAccess() bool {
 }
 
 func (r *restoration) planAccess(topo *topology) (p accessPlan, err error) {
+	if r.options.Prefix != "" {
+		if p.effects, p.unknown = r.prefixEffects(); kclient.Retriable(p.unknown) {
+			return p, p.unknown
+		}
+	}
 	if !r.hasAccess() {
 		return p, nil
 	}
@@ -73,6 +80,24 @@ func (r *restoration) planAccess(topo *topology) (p accessPlan, err error) {
 	change.After, change.AddedUsers = slices.Concat(change.Before, toMetadata(p.added.acls)), userNames(p.added.users)
 	p.effects, err = change.Effects(slices.Concat(existing, restored))
 	return p, err
+}
+
+// prefixEffects compares the access to the restored topics with that to their names in the backup.
+func (r *restoration) prefixEffects() ([]impact.AccessEffect, error) {
+	acls, enforced, err := r.client.describeACLs()
+	if err != nil || !enforced {
+		return nil, err
+	}
+	change := impact.AccessChange{Before: toMetadata(acls), After: toMetadata(acls), FormerNames: map[impact.Resource]string{}}
+	if change.Settings, err = r.client.nodeSettings(); err != nil {
+		return nil, err
+	}
+	var topics []impact.Resource
+	for _, t := range r.topics {
+		topic := impact.Resource{Type: kmsg.ACLResourceTypeTopic, Name: t.Name}
+		topics, change.FormerNames[topic] = append(topics, topic), t.source.Name
+	}
+	return change.Effects(topics)
 }
 
 // listResources returns the topics and groups that the restore creates, and the cluster with all its others. existing is
@@ -181,6 +206,9 @@ func userNames(users []User) (names []string) {
 
 // warnings names each entry that is left out.
 func (p accessPlan) warnings() (warnings []string) {
+	if p.unknown != nil {
+		return []string{"cannot tell whose access changes with the prefix: " + p.unknown.Error()}
+	}
 	if p.omitted.isEmpty() {
 		return nil
 	}

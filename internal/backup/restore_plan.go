@@ -72,6 +72,7 @@ type RestorePlan struct {
 	ACLs     int `json:"acls"`
 	Quotas   int `json:"quotas"`
 	// Access says who gains or loses access. For a new cluster it covers only the cluster itself and the open topics.
+	// With a prefix, it compares each topic with its name in the backup.
 	Access []impact.AccessEffect `json:"access,omitempty"`
 	// Warnings describe what the restored cluster will lack.
 	Warnings []string `json:"warnings"`
@@ -117,11 +118,12 @@ func PlanRestore(env *Env, options RestoreOptions) (*RestorePlan, error) {
 		Groups:      len(r.selectGroups()),
 		Warnings:    r.warnings(),
 		Schemas:     countSchemas(r.schemas),
+		Access:      r.access.effects,
 		restoration: r,
 	}
 	if options.isWhole() {
 		omitted := r.access.omitted
-		plan.Settings, plan.Access = len(m.Settings)-len(r.brokerSettings.skipped), r.access.effects
+		plan.Settings = len(m.Settings) - len(r.brokerSettings.skipped)
 		plan.Users, plan.ACLs, plan.Quotas = len(m.Users)-len(omitted.users), len(m.ACLs)-len(omitted.acls), len(m.Quotas)-len(omitted.quotas)
 	}
 	return plan, nil

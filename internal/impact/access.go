@@ -1,6 +1,7 @@
 package impact
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -43,7 +44,7 @@ func Matching(p metadata.ResourcePattern, sorted []string) []string {
 	return sorted[from:to]
 }
 
-// AccessChange is a change of a cluster's ACLs and users.
+// AccessChange is a change of a cluster's ACLs and users, or of the names of its resources.
 type AccessChange struct {
 	// Settings has a broker's settings by name. Only those of the authorizer matter.
 	Settings map[string]string
@@ -51,6 +52,10 @@ type AccessChange struct {
 	Before, After []metadata.ACL
 	// AddedUsers and RemovedUsers are the names of those who can log in only after, or only before, the change.
 	AddedUsers, RemovedUsers []string
+	// FormerNames has the name that a resource had before the change, if that was another.
+	FormerNames map[Resource]string
+	// Principals get effects of their own even if no ACL names them.
+	Principals []string
 }
 
 // AccessEffect says that a principal gains or loses operations on resources.
@@ -114,11 +119,15 @@ func (c AccessChange) Effects(resources []Resource) ([]AccessEffect, error) {
 	}
 	for _, r := range resources {
 		hosts := map[string][]string{anyPrincipal: nil} // by principal
-		before.addClients(hosts, r)
+		for _, principal := range c.Principals {
+			hosts[principal] = nil
+		}
+		former := Resource{r.Type, cmp.Or(c.FormerNames[r], r.Name)}
+		before.addClients(hosts, former)
 		after.addClients(hosts, r)
 		for principal, own := range hosts { //pawl:unordered each has its own effects, which are sorted below
 			for _, host := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(own, hosts[anyPrincipal], []string{anyHost})))) {
-				had, has := before.operations(principal, host, r), after.operations(principal, host, r)
+				had, has := before.operations(principal, host, former), after.operations(principal, host, r)
 				add(AccessEffect{Principal: principal, Host: host, Gains: true}, has&^had, r)
 				add(AccessEffect{Principal: principal, Host: host}, had&^has, r)
 			}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,8 @@ import (
 
 const filterPatternHelp = "literal, prefixed, any, or match for every ACL that applies to the name (default any)"
 
+const forceACLsHelp = "proceed even if you lose the permission to change ACLs"
+
 func aclCommand(a *App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "acl", Short: "Manage access control lists",
@@ -30,6 +33,7 @@ func aclCommand(a *App) *cobra.Command {
 
 func aclCreate(a *App) *cobra.Command {
 	var f aclFlags
+	var force bool
 	cmd := &cobra.Command{
 		Use: "create", Short: "Create ACLs", Args: Positional(),
 		Long: `Create an ACL for each combination of principal, host, resource and operation. By default it allows
@@ -42,9 +46,17 @@ the operation from every host. An ACL that denies overrides all that allow.`,
 			if err != nil {
 				return err
 			}
-			return runACLs(cmd.Context(), a, createACLs, acls)
+			return runACLs(cmd.Context(), a, func(ctx context.Context, client *kgo.Client, acls []acl) ([]acl, error) {
+				if !force {
+					if err := a.checkLockout(ctx, client, acls, nil); err != nil {
+						return nil, err
+					}
+				}
+				return createACLs(ctx, client, acls)
+			}, acls)
 		},
 	}
+	cmd.Flags().BoolVar(&force, "force", false, forceACLsHelp)
 	f.register(cmd.Flags(), "literal or prefixed (default literal)")
 	return cmd
 }
@@ -69,7 +81,7 @@ func aclList(a *App) *cobra.Command {
 
 func aclDelete(a *App) *cobra.Command {
 	var f aclFlags
-	var all bool
+	var all, force bool
 	cmd := &cobra.Command{
 		Use: "delete", Short: "Delete the ACLs that match the flags", Args: Positional(),
 		Long:    "Delete and print the ACLs that pawl acl list shows for the same flags. Exits with 1 if there are none.",
@@ -83,9 +95,18 @@ func aclDelete(a *App) *cobra.Command {
 			if !all && filters[0].Principal == "" && filters[0].Name == "" {
 				return Usage("name a principal or a resource, or give --all")
 			}
-			return runACLs(cmd.Context(), a, deleteACLs, filters)
+			return runACLs(cmd.Context(), a, func(ctx context.Context, client *kgo.Client, filters []acl) ([]acl, error) {
+				if !force {
+					removed, err := describeACLs(ctx, client, filters)
+					if err = cmp.Or(err, a.checkLockout(ctx, client, nil, removed)); err != nil {
+						return nil, err
+					}
+				}
+				return deleteACLs(ctx, client, filters)
+			}, filters)
 		},
 	}
+	cmd.Flags().BoolVar(&force, "force", false, forceACLsHelp)
 	f.register(cmd.Flags(), filterPatternHelp)
 	cmd.Flags().BoolVar(&all, "all", false, "allow a filter without a principal or resource")
 	return cmd

@@ -16,7 +16,7 @@ import (
 
 // startWithACLs starts a node that enforces ACLs. The commands of admin are anonymous, which is the super user, and
 // those of users go to a SASL listener.
-func startWithACLs(t *testing.T) (admin, users pawl) {
+func startWithACLs(t *testing.T, settings ...string) (admin, users pawl) {
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -26,13 +26,13 @@ func startWithACLs(t *testing.T) (admin, users pawl) {
 	var loader config.Flags
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	loader.Register(flags)
-	for _, setting := range []string{
+	for _, setting := range append([]string{
 		"log.dirs=" + t.TempDir(), "listeners=ADMIN://127.0.0.1:0,USERS://127.0.0.1:0", "inter.broker.listener.name=ADMIN",
-		"listener.security.protocol.map=ADMIN:PLAINTEXT,USERS:SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN",
+		"listener.security.protocol.map=ADMIN:PLAINTEXT,USERS:SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256",
 		"listener.name.users.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_worker=secret user_operator=secret;",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS",
 		"offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1",
-	} {
+	}, settings...) {
 		must(flags.Set("set", setting))
 	}
 	loaded, err := loader.Load(nil)

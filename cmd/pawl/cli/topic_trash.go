@@ -43,11 +43,18 @@ one by its name in the trash, which pawl topic list --deleted shows.`,
 				} else if err != nil {
 					return err
 				}
+				if as != t.Topic {
+					effects, err := renameEffects(ctx, client, t.Topic, as)
+					if err != nil {
+						effects = []string{"cannot tell whose access changes with the name: " + err.Error()}
+					}
+					a.PrintEffects(effects)
+				}
 				return a.Print(topicOutcome{as, "undeleted"}, func(w io.Writer) { fmt.Fprintf(w, "undeleted topic %s\n", terminal.Quote(as)) })
 			})
 		},
 	}
-	cmd.Flags().StringVar(&as, "as", "", "a new name for the topic, whose ACLs then apply to its records")
+	cmd.Flags().StringVar(&as, "as", "", "a new name for the topic, whose ACLs then apply to its records; the command says whose access changes")
 	return cmd
 }
 

@@ -223,6 +223,7 @@ func userList(a *App) *cobra.Command {
 
 func userDelete(a *App) *cobra.Command {
 	var mechanism string
+	var force bool
 	cmd := &cobra.Command{
 		Use: "delete NAME", Short: "Delete a user's credentials", Args: Positional("NAME"),
 		Long: `Delete a user's credentials and print them. The user's ACLs and quotas remain, and open connections
@@ -242,6 +243,9 @@ last until they must re-authenticate. To revoke access at once, delete the ACLs 
 				if len(credentials) == 0 {
 					return fmt.Errorf("user %q has no %s credential: see pawl user list", args[0], cmp.Or(mechanism, "SCRAM"))
 				}
+				if err := a.checkOwnCredential(ctx, credentials); err != nil && !force {
+					return err
+				}
 				for _, c := range credentials {
 					if err := alterCredential(ctx, admin, c, ""); err != nil {
 						return err
@@ -252,5 +256,6 @@ last until they must re-authenticate. To revoke access at once, delete the ACLs 
 		},
 	}
 	cmd.Flags().StringVar(&mechanism, "mechanism", "", "delete only the credential for SCRAM-SHA-256 or SCRAM-SHA-512")
+	cmd.Flags().BoolVar(&force, "force", false, "delete even the credential with which you are logged in")
 	return cmd
 }

@@ -85,6 +85,20 @@ func TestRestoreKeepsAccessToExistingResources(t *testing.T) {
 	c.expect(0, "quota list"+admin, "producer_byte_rate")
 }
 
+func TestRestoreWithAPrefixSaysWhoseAccessChanges(t *testing.T) {
+	t.Parallel()
+	url, admin := "file://"+t.TempDir(), loginFlags("admin")
+	c := startSecure(t)
+	for _, line := range []string{
+		"topic create secret", "acl create --principal bob --topic * --operation Read", "acl create --principal bob --deny --topic secret --operation All",
+		"acl create --principal app --topic secret --operation Write", "backup create --to " + url,
+	} {
+		c.expect(0, line+admin)
+	}
+	c.expect(0, "backup restore --yes --prefix old. --from "+url+admin,
+		"User:bob gains READ, DESCRIBE on topic old.secret", "User:app loses WRITE, DESCRIBE on topic old.secret")
+}
+
 func TestProducerOutlivesColdRestore(t *testing.T) {
 	t.Parallel()
 	c := startSingle(t)
