@@ -144,6 +144,15 @@ func TestManualExample(t *testing.T) {
 	other.run(0, "cluster export", "", exported)
 }
 
+func TestQuotaNamedLikeTheDefault(t *testing.T) {
+	from, to := start(t), start(t)
+	for i, entity := range []string{"--default-client-id", "--client-id <default>", `--client-id \<default>`} {
+		from.run(0, "quota set "+entity+" producer_byte_rate="+strings.Repeat("1", i+1), "")
+	}
+	to.run(0, applyLine, from.export())
+	to.run(0, "quota list --json", "", from.run(0, "quota list --json", ""))
+}
+
 func TestOnlyPruneRemoves(t *testing.T) {
 	n := start(t)
 	n.run(0, "topic create __private", "")

@@ -179,6 +179,9 @@ func (p *plan) planQuota(e entity) {
 		if name == defaultEntity {
 			entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: entityTypes[i]})
 		} else if name != "" {
+			if needsEscape(name) {
+				name = name[1:]
+			}
 			entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: entityTypes[i], Name: &name})
 		}
 	}

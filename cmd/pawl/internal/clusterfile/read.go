@@ -256,10 +256,13 @@ func (c *cluster) readQuotas(s *snapshot) error {
 		var e entity
 		for _, part := range entry.Entity {
 			i := slices.Index(entityTypes[:], part.Type)
-			if i < 0 || part.Name != nil && (*part.Name == "" || *part.Name == defaultEntity) {
+			if i < 0 || part.Name != nil && *part.Name == "" {
 				return fmt.Errorf("the file cannot express the %s of one of the quotas: see pawl quota list", part.Type)
 			}
 			e[i] = *cmp.Or(part.Name, new(defaultEntity))
+			if part.Name != nil && needsEscape(e[i]) {
+				e[i] = `\` + e[i]
+			}
 		}
 		s.quotas[e] = settings{}
 		for _, v := range entry.Values {

@@ -52,7 +52,11 @@ type entity [len(entityTypes)]string
 
 var entityTypes = [...]string{"user", "client-id", "ip"}
 
+// defaultEntity stands for the default of an entity type. An entity that really has this name, after any number of
+// backslashes, is written with one more.
 const defaultEntity = "<default>"
+
+func needsEscape(name string) bool { return strings.TrimLeft(name, `\`) == defaultEntity }
 
 func (e entity) String() string {
 	var parts []string
