@@ -87,6 +87,8 @@ func (o *Office) proposeVoterChange(c *controller.VoterChange) error {
 		return fmt.Errorf("%w: node %d", metadata.ErrVoterNotFound, c.Node)
 	case errors.Is(err, quorum.ErrNotLeader):
 		return metadata.ErrNotQuorumLeader
+	case errors.Is(err, quorum.ErrTooFewVoters): // Kafka would attempt the change, and time out
+		return fmt.Errorf("%w: %w; first start or remove the voters that are down, or add one", wire.ErrTimedOut, err)
 	case err != nil:
 		return fmt.Errorf("%w: %w", wire.ErrTimedOut, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	raft "github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 )
 
@@ -162,6 +165,9 @@ func removeVoterCommand(a *cli.App) *cobra.Command {
 					return err
 				case errNotVoter != nil && resp.ErrorCode == kerr.VoterNotFound.Code:
 					return errNotVoter
+				case resp.ErrorMessage != nil && strings.Contains(*resp.ErrorMessage, raft.ErrTooFewVoters.Error()):
+					// The code is REQUEST_TIMED_OUT, but trying again does not help.
+					return errors.New(strings.TrimPrefix(*resp.ErrorMessage, wire.ErrTimedOut.Error()+": "))
 				}
 				return responseError(resp.ErrorCode, resp.ErrorMessage)
 			})

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
 // heldRetentions reports each topic whose lowered retention is not in effect yet.
@@ -23,12 +24,18 @@ func heldRetentions(d *diagnosis) {
 		if t.Trash.Since != 0 {
 			left -= min(max(d.WallMillis-int64(t.Trash.Since), 0), left)
 		}
-		d.add(health.Problem{
+		problem := health.Problem{
 			Kind:     health.RetentionHeld,
 			Resource: health.Resource{Topic: t.Name},
 			Text:     fmt.Sprintf("a lower retention takes effect in %v", time.Duration(left/1000)*time.Second),
 			Cause:    fmt.Sprintf("until then the trash keeps retention.ms=%d and retention.bytes=%d", t.Trash.Held.Millis, t.Trash.Held.Bytes),
 			NextStep: fmt.Sprintf("set the retention back to keep the records, or apply it with pawl topic config %s --now", t.Name),
-		})
+		}
+		if t.Trash.Held == (metadata.Retention{Millis: -1, Bytes: -1}) { // a recovery leaves the same entry as a lowered retention
+			problem.Text = fmt.Sprintf("retention is suspended, and resumes in %v", time.Duration(left/1000)*time.Second)
+			problem.Cause = "pawl recover quorum has run, or the retention was lowered from unlimited"
+			problem.NextStep = fmt.Sprintf("raise the retention if it would delete records that you need, or apply it with pawl topic config %s --now", t.Name)
+		}
+		d.add(problem)
 	}
 }

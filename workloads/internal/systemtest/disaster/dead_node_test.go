@@ -62,6 +62,16 @@ func TestDeadNodeIsReplacedByANewID(t *testing.T) {
 	expectValues(t, c, "orders", values)
 }
 
+func TestLiveVoterIsRemovedAfterTheDeadOne(t *testing.T) {
+	t.Parallel()
+	c, _, _ := withDeadNode(t)
+	if out := (commands{c, t}).expect(1, "cluster voters remove 2", "remove the voters that are down"); strings.Contains(out, "try again") {
+		t.Error(out)
+	}
+	c.MustRun("cluster", "voters", "remove", "3")
+	c.MustRun("cluster", "voters", "remove", "2")
+}
+
 func TestDeadNodeIsUnregisteredFirst(t *testing.T) {
 	t.Parallel()
 	for _, move := range []string{"rebalance --wait", "drain 3"} {

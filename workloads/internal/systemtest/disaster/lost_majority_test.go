@@ -348,7 +348,7 @@ func TestRecoveredQuorumHoldsRetention(t *testing.T) {
 
 	old := &kgo.Record{Topic: "orders", Value: []byte("old"), Timestamp: time.Now().Add(-2 * time.Hour)}
 	must(t, c.Client().ProduceSync(t.Context(), old, &kgo.Record{Topic: "expiring", Timestamp: old.Timestamp}).FirstErr())
-	c.AwaitOutput("retention-held", "cluster", "health")
+	c.AwaitOutput("raise the retention if it would delete", "cluster", "health")
 	c.expect(0, "topic config expiring --now")
 	c.AwaitOutput(`"start":1`, "topic", "describe", "expiring", "--json")
 	expectValues(t, c.Cluster, "orders", []string{"old"})
