@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
 	"github.com/pawlbroker/pawl/cmd/pawl/pawltest"
 )
 
@@ -150,7 +151,7 @@ func TestRemedyForAValidatedDeadLetterTopic(t *testing.T) {
 	p.ok("a", "produce", "jobs")
 	p.line("consume jobs --group workers --share --ack reject --count 1")
 	const remedy = "topic config dlq.jobs --set confluent.key.schema.validation=false --set confluent.value.schema.validation=false"
-	app := &App{timeout: timeoutFlag{Duration: time.Minute}}
+	app := &App{timeout: timeoutFlag{Duration: time.Minute}, dialer: dialer.New(dialer.Network(t.Context()), time.Minute)}
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
 		report := app.FetchHealthReports(t.Context(), []string{p.brokers})[0]
 		if status, _ := json.Marshal(report.Status); strings.Contains(string(status), remedy) {
