@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	raft "github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 )
@@ -165,7 +164,7 @@ func removeVoterCommand(a *cli.App) *cobra.Command {
 					return err
 				case errNotVoter != nil && resp.ErrorCode == kerr.VoterNotFound.Code:
 					return errNotVoter
-				case resp.ErrorMessage != nil && strings.Contains(*resp.ErrorMessage, raft.ErrTooFewVoters.Error()):
+				case resp.ErrorMessage != nil && strings.Contains(*resp.ErrorMessage, "too few voters"):
 					// The code is REQUEST_TIMED_OUT, but trying again does not help.
 					return errors.New(strings.TrimPrefix(*resp.ErrorMessage, wire.ErrTimedOut.Error()+": "))
 				}
