@@ -22,7 +22,12 @@ var clientGenerators = []generator{
 				committed <= o.topicByID(p.TopicID).partitions[p.Partition].start, "the offset is %d", committed)
 		}, "group seek %s --topic %s --partition %d --to %d", group, p.Topic, p.Partition, offset)
 	}},
-	{name: "group delete", needs: "group seek", weight: 1, draw: func(w *world) command { return pawl(w.shows("group list", group, false), "group delete %s", group) }},
+	{name: "group delete", needs: "group seek", weight: 1, draw: func(w *world) command {
+		if w.linkSource != nil && w.linkSource.status.State != "stopped" { // the link copies the group again
+			return pawl(nil, "group delete %s", group)
+		}
+		return pawl(w.shows("group list", group, false), "group delete %s", group)
+	}},
 	{name: "group config", weight: 1, draw: func(w *world) command {
 		return pawl(w.shows("group config workers", "earliest", true), "group config workers --set share.auto.offset.reset=earliest")
 	}},
