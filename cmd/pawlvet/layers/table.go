@@ -158,6 +158,7 @@ var importTable = map[string]string{
 	"workloads/internal/bench":  "internal/ports workloads/load",
 
 	"workloads/internal/systemtest/testcluster":        "internal/kclient internal/kclient/franz internal/ports workloads/internal/process",
+	"workloads/internal/systemtest/traffic":            "workloads/internal/systemtest/testcluster",
 	"workloads/internal/systemtest/conformance/suites": "storage/codec storage/record",
 
 	// The simulator: a host without real time, sockets or files.
