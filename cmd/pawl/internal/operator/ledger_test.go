@@ -196,7 +196,7 @@ func (w *world) checkRecords(o, before *observation) error {
 }
 
 func (w *world) checkTopic(a *account, t *topic, o *observation, said announcement) error {
-	followsSource := strings.HasPrefix(t.name, sourceTopic)
+	followsSource := strings.HasPrefix(t.name, sourceTopic) || w.linkSource != nil && w.linkSource.stateOf(t.name) != ""
 	if a.last != nil && a.expires.IsZero() && !w.faulted && !followsSource && !said.policy && len(a.last.settings) > 0 && len(t.settings) > 0 {
 		for _, name := range []string{"retention.ms", "retention.bytes", "cleanup.policy"} {
 			if was := a.last.setting(name); was != t.setting(name) {
