@@ -27,6 +27,9 @@ var fileGenerators = []generator{
 			files[0] = w.truncate(files[0])
 		}
 		return pawl(func(*observation, string) error {
+			if w.linkSource != nil && w.linkSource.status.State == "active" { // it may have changed its mirrors since
+				return nil
+			}
 			for _, file := range files {
 				if j := w.query(w.site, "cluster diff --ignore-extras --file %s", file); strings.Contains(j.output(), "differs from") {
 					return fmt.Errorf("the cluster differs from %s:\n%s", file, j.output())
