@@ -116,6 +116,9 @@ func (w *world) follow(advice []command, about health.Resource, depth int) {
 			return
 		}
 		choices := w.parseAdvice(j.errorText(), about)
+		if _, names, ok := strings.Cut(j.errorText(), "name one of "); ok {
+			choices = [][]command{{{line: strings.Replace(c.line, about.Topic, strings.Split(names, ",")[0], 1)}}}
+		}
 		if len(choices) == 0 || depth == maxDepth {
 			w.noteHealth()
 			w.fail(adviceWorks, "the advised pawl %s fails: %s", c.line, j.errorText())
