@@ -21,7 +21,7 @@ func newClock() wallClock { return wallClock{start: time.Now()} }
 func (c *wallClock) refresh() clock.Instant {
 	t := time.Now()
 	// Many deadlines use 0 for none. In fake time a node can get that far before its clock has advanced.
-	c.now = clock.Instant(t.Sub(c.start)) + 1 // monotonic
+	c.now = max(clock.Instant(t.Sub(c.start)), 1) // monotonic
 	c.wall = record.Timestamp(t.UnixMilli())
 	return c.now
 }
