@@ -55,7 +55,7 @@ func (n *Node) moveReplica(path, topic string, index int32) error {
 	if to < 0 {
 		return wire.ErrLogDirNotFound
 	}
-	t, ok := n.Image().Topic(topic)
+	t, ok := n.Image().AnyTopic(topic)
 	if !ok {
 		return metadata.ErrUnknownTopic
 	}

@@ -18,6 +18,7 @@ import (
 //   - A replica that is moving, or waits to move, is also a future replica in its target. Its lag
 //     there is the offsets that are not copied yet.
 //   - A null topic list requests all replicas. Unknown partitions are omitted.
+//   - A client gets a topic in the trash only by its name there, or with wire.TagTrashReplicas.
 //
 // Versions: 2 is flexible, 3 adds an error for the whole, 4 the size of the
 // volume (KIP-827), or -1 if it is unknown. The usable bytes exclude the reserve
@@ -55,8 +56,10 @@ func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, first LogDir, 
 			moves[p] = m
 		}
 	}
+	_, withTrash := wire.GetTag(&body.UnknownTags, wire.TagTrashReplicas)
+	withTrash = withTrash || body.Topics != nil || req.Peer != wire.NoPeer
 	for _, p := range t.catalog.SortedPartitions() {
-		if body.Topics != nil && !requested[p.Topic.Name][p.Index] || p.Topic.InTrash && req.Peer == wire.NoPeer {
+		if body.Topics != nil && !requested[p.Topic.Name][p.Index] || p.Topic.InTrash && !withTrash {
 			continue
 		}
 		r := &p.Replica

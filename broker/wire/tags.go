@@ -55,6 +55,8 @@ const (
 	TagTrashEvict = FirstTag + 130
 	// TagTrashSkip of a resource in an IncrementalAlterConfigs request is 1 to apply its lowered retention at once.
 	TagTrashSkip = FirstTag + 130
+	// TagTrashReplicas of a DescribeLogDirs request is 1 to include the replicas of the topics in the trash.
+	TagTrashReplicas = FirstTag + 130
 	// TagTrashNotice of a result of DeleteTopics or IncrementalAlterConfigs is a text that says what the trash has kept.
 	TagTrashNotice = FirstTag + 131
 

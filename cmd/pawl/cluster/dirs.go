@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
@@ -46,7 +47,7 @@ func dirsCommand(a *cli.App) *cobra.Command {
 		Use: "dirs", Short: "List the nodes' data directories", Args: cli.Positional(),
 		Long: `List the data directories of the nodes that serve clients, with their state, free space, replicas and the moves to them. A
 directory is online, full or offline. The replicas of an offline directory are not listed. A metadata.log.dir that is not one
-of log.dirs is listed only while it still has replicas, and is marked "metadata only".`,
+of log.dirs is listed only while it still has replicas, and is marked "metadata only". A topic in the trash is listed as NAME@ID.`,
 		Example: `  pawl cluster dirs
   pawl cluster dirs --node 2 --replicas
   pawl cluster dirs move orders 0 --node 2 --to /mnt/disk2/pawl`,
@@ -83,7 +84,11 @@ of log.dirs is listed only while it still has replicas, and is marked "metadata 
 // topics is nil, it lists all replicas.
 func describeDirs(ctx context.Context, client *kgo.Client, nodes []int32, topics []kmsg.DescribeLogDirsRequestTopic) (rows []dirRow, err error) {
 	rows = []dirRow{}
-	request := func() kmsg.Request { return &kmsg.DescribeLogDirsRequest{Topics: topics} }
+	request := func() kmsg.Request {
+		req := &kmsg.DescribeLogDirsRequest{Topics: topics}
+		wire.SetTag(&req.UnknownTags, wire.TagTrashReplicas, 1)
+		return req
+	}
 	for _, r := range probe.RequestEach[*kmsg.DescribeLogDirsResponse](ctx, client, nodes, request) {
 		if r.Err == nil {
 			r.Err = kerr.ErrorForCode(r.Response.ErrorCode)

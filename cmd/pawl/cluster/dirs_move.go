@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 )
 
@@ -85,12 +86,10 @@ func (m *dirMove) name() string { return partitionName(m.Topic, m.Partition) }
 // start fills in the node and the present directory, and asks the node for the move. An empty m.To means
 // --cancel, which is requested as a move to the directory that the replica is already in.
 func (m *dirMove) start(ctx context.Context, client *kgo.Client) error {
-	if err := m.findNode(ctx, kadm.NewClient(client)); err != nil {
+	if err := m.findNode(ctx, client); err != nil {
 		return err
 	}
-	// rows has every directory of the node, but only this partition's replicas.
-	topics := []kmsg.DescribeLogDirsRequestTopic{{Topic: m.Topic, Partitions: []int32{m.Partition}}}
-	rows, err := describeDirs(ctx, client, []int32{m.Node}, topics)
+	rows, err := m.describe(ctx, client, m.Node)
 	if err != nil {
 		return err
 	}
@@ -132,6 +131,11 @@ func (m *dirMove) start(ctx context.Context, client *kgo.Client) error {
 	return nil
 }
 
+// describe returns every directory of the nodes, but only this partition's replicas.
+func (m *dirMove) describe(ctx context.Context, client *kgo.Client, nodes ...int32) ([]dirRow, error) {
+	return describeDirs(ctx, client, nodes, []kmsg.DescribeLogDirsRequestTopic{{Topic: m.Topic, Partitions: []int32{m.Partition}}})
+}
+
 // errNotInLogDirs returns the error for a target that cannot take replicas.
 func (m *dirMove) errNotInLogDirs(rows []dirRow) error {
 	var paths []string
@@ -144,8 +148,11 @@ func (m *dirMove) errNotInLogDirs(rows []dirRow) error {
 }
 
 // findNode checks that the node has a replica, or chooses the node of the only one.
-func (m *dirMove) findNode(ctx context.Context, admin *kadm.Client) error {
-	topics, err := admin.ListTopicsWithInternal(ctx, m.Topic)
+func (m *dirMove) findNode(ctx context.Context, client *kgo.Client) error {
+	if metadata.IsTrashName(m.Topic) {
+		return m.findTrashedNode(ctx, client)
+	}
+	topics, err := kadm.NewClient(client).ListTopicsWithInternal(ctx, m.Topic)
 	if err == nil {
 		err = topics.Error()
 	}
@@ -153,15 +160,41 @@ func (m *dirMove) findNode(ctx context.Context, admin *kadm.Client) error {
 		return err
 	}
 	p, ok := topics[m.Topic].Partitions[m.Partition]
-	switch {
-	case !ok:
+	if !ok {
 		return fmt.Errorf("%s: no such partition: the topic has %d", m.name(), len(topics[m.Topic].Partitions))
-	case m.Node < 0 && len(p.Replicas) == 1:
-		m.Node = p.Replicas[0]
+	}
+	return m.chooseNode(p.Replicas)
+}
+
+// findTrashedNode asks the nodes for their replicas, since a Metadata response omits the trash.
+func (m *dirMove) findTrashedNode(ctx context.Context, client *kgo.Client) error {
+	s := &clusterState{}
+	if err := s.fetchBrokers(ctx, client); err != nil {
+		return err
+	}
+	rows, err := m.describe(ctx, client, s.unfencedBrokers()...)
+	var replicas []int32
+	for _, row := range rows {
+		if len(row.Replicas) > 0 {
+			replicas = append(replicas, row.Node)
+		}
+	}
+	if err != nil && !slices.Contains(replicas, m.Node) {
+		return err
+	} else if len(replicas) == 0 {
+		return fmt.Errorf("%s has no online replica; see pawl cluster dirs --replicas", m.name())
+	}
+	return m.chooseNode(replicas)
+}
+
+func (m *dirMove) chooseNode(replicas []int32) error {
+	switch {
+	case m.Node < 0 && len(replicas) == 1:
+		m.Node = replicas[0]
 	case m.Node < 0:
-		return fmt.Errorf("%s has replicas on nodes %s; choose one with --node", m.name(), formatIDs(p.Replicas))
-	case !slices.Contains(p.Replicas, m.Node):
-		return fmt.Errorf("%s has no replica on node %d, only on %s", m.name(), m.Node, formatIDs(p.Replicas))
+		return fmt.Errorf("%s has replicas on nodes %s; choose one with --node", m.name(), formatIDs(replicas))
+	case !slices.Contains(replicas, m.Node):
+		return fmt.Errorf("%s has no replica on node %d, only on %s", m.name(), m.Node, formatIDs(replicas))
 	}
 	return nil
 }

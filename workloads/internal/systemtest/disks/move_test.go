@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/pawlbroker/pawl/broker/recording"
 )
@@ -61,6 +64,35 @@ func TestAddAndRemoveADirectory(t *testing.T) {
 	n.Start()
 	c.produce(0, 20, 30)
 	c.wantRecords(30)
+	c.StopAndCheck()
+}
+
+func TestReplicaInTheTrashIsListedAndMoved(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1, "pawl.trash.retention.ms=3600000")
+	n := c.Nodes[0]
+	c.Start()
+	c.CreateTopic(topic, 1)
+	c.produce(0, 0, 10)
+	c.move(n, 0, n.MoreDirs[0])
+	c.MustRun("topic", "delete", topic)
+	name := regexp.MustCompile(topic + `@\S+`).FindString(c.MustRun("topic", "list", "--deleted"))
+	wantText(t, c.MustRun("cluster", "dirs", "--replicas"), name)
+	described, err := kadm.NewClient(c.Client()).DescribeAllLogDirs(t.Context(), nil)
+	must(t, err)
+	described.Each(func(d kadm.DescribedLogDir) {
+		if len(d.Topics[name]) > 0 {
+			t.Errorf("a Kafka client sees %s", name)
+		}
+	})
+	wantText(t, c.mustFail("cluster", "dirs", "move", name, "1", "--to", n.Dir), "no online replica")
+	c.MustRun("cluster", "dirs", "move", name, "0", "--to", n.Dir)
+	n.Stop()
+
+	n.MoreDirs = nil
+	n.Start()
+	c.MustRun("topic", "undelete", topic)
+	c.wantRecords(10)
 	c.StopAndCheck()
 }
 
