@@ -37,9 +37,9 @@ func (c *client) describeUsers() (users []User, err error) {
 	return users, wrapf(kclient.BrokerError(resp.ErrorCode, resp.ErrorMessage), "read the users")
 }
 
-// missingUsers returns the credentials that the cluster lacks. It skips a user who has a credential that the backup
-// lacks, because the password may have been changed after a leak.
-func (c *client) missingUsers(users []User) ([]User, error) {
+// missingUsers returns the credentials that the cluster lacks. It skips those of a user who has a credential that the
+// backup lacks, because the password may have been changed after a leak.
+func (c *client) missingUsers(users []User) (missing, skipped []User, err error) {
 	existing, err := c.describeUsers()
 	inBackup := map[string]bool{} // by fingerprint
 	for _, u := range users {
@@ -53,7 +53,9 @@ func (c *client) missingUsers(users []User) ([]User, error) {
 			changed[u.Name] = true
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(users), func(u User) bool { return present[u.fingerprint()] || changed[u.Name] }), err
+	absent := slices.DeleteFunc(slices.Clone(users), func(u User) bool { return present[u.fingerprint()] })
+	skipped, missing = split(absent, func(u User) bool { return changed[u.Name] })
+	return missing, skipped, err
 }
 
 func (c *client) addUsers(users []User) error {

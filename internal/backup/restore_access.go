@@ -20,6 +20,7 @@ import (
 // accessPlan divides the users, ACLs and quotas of a backup that the cluster lacks.
 type accessPlan struct {
 	added, omitted accessEntries
+	conflicting    []User // left out even with AllAccess, since the user has another credential
 	effects        []impact.AccessEffect
 	unknown        error // why effects could not be computed, if the restore can do without them
 }
@@ -50,9 +51,9 @@ func (r *restoration) planAccess(topo *topology) (p accessPlan, err error) {
 		return p, nil
 	}
 	current, enforced, aclErr := r.client.describeACLs()
-	users, userErr := r.client.missingUsers(r.manifest.Users)
+	users, conflicting, userErr := r.client.missingUsers(r.manifest.Users)
 	quotas, quotaErr := r.client.missingQuotas(r.manifest.Quotas)
-	p.added = accessEntries{users: users, quotas: quotas}
+	p.added, p.conflicting = accessEntries{users: users, quotas: quotas}, conflicting
 	if enforced {
 		p.added.acls = without(r.manifest.ACLs, current)
 	}
@@ -209,11 +210,15 @@ func (p accessPlan) warnings() (warnings []string) {
 	if p.unknown != nil {
 		return []string{"cannot tell whose access changes with the prefix: " + p.unknown.Error()}
 	}
-	if p.omitted.isEmpty() {
-		return nil
+	for _, name := range userNames(p.conflicting) {
+		warnings = append(warnings, fmt.Sprintf("not restored: the credentials of user %q, who has others here; "+
+			"the password here stays, and the user's restored ACLs apply to whoever knows it", name))
 	}
-	warnings = []string{"the cluster is in use, so only access to the restored topics and groups comes back; " +
-		"to restore the rest too, review the plan of --all-access --dry-run, and add --all-access"}
+	if p.omitted.isEmpty() {
+		return warnings
+	}
+	warnings = append(warnings, "the cluster is in use, so only access to the restored topics and groups comes back; "+
+		"to restore the rest too, review the plan of --all-access --dry-run, and add --all-access")
 	for _, name := range userNames(p.omitted.users) {
 		warnings = append(warnings, fmt.Sprintf("not restored: user %q", name))
 	}

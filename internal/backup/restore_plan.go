@@ -125,6 +125,7 @@ func PlanRestore(env *Env, options RestoreOptions) (*RestorePlan, error) {
 		omitted := r.access.omitted
 		plan.Settings = len(m.Settings) - len(r.brokerSettings.skipped)
 		plan.Users, plan.ACLs, plan.Quotas = len(m.Users)-len(omitted.users), len(m.ACLs)-len(omitted.acls), len(m.Quotas)-len(omitted.quotas)
+		plan.Users -= len(r.access.conflicting)
 	}
 	return plan, nil
 }

@@ -85,6 +85,13 @@ func TestRestoreKeepsAccessToExistingResources(t *testing.T) {
 	c.expect(0, "quota list"+admin, "producer_byte_rate")
 }
 
+func TestRestoreNamesTheCredentialsThatItSkips(t *testing.T) {
+	t.Parallel()
+	url, admin := "file://"+t.TempDir(), loginFlags("admin")
+	startSecure(t, "app").expect(0, "backup create --to "+url+admin)
+	startSecure(t, "app").expect(0, "backup restore --yes --from "+url+admin, `not restored: the credentials of user "app"`, " 0 credentials")
+}
+
 func TestRestoreWithAPrefixSaysWhoseAccessChanges(t *testing.T) {
 	t.Parallel()
 	url, admin := "file://"+t.TempDir(), loginFlags("admin")
