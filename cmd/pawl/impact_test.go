@@ -1,6 +1,8 @@
 package main
 
 import (
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -106,4 +108,18 @@ func TestRepeatedTargetIsRejected(t *testing.T) {
 			t.Errorf("pawl %s: %v: %s", line, err, errs)
 		}
 	}
+}
+
+func TestApplySaysWhoseAccessToTheTrashChanges(t *testing.T) {
+	d := develop(t, 1, "--set", "pawl.trash.retention.ms=3600000", "--set", "super.users=User:ANONYMOUS",
+		"--set", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+	d.expect(true, "topic create secret")
+	d.expect(true, "acl create --principal bob --operation read --topic *")
+	file := filepath.Join(t.TempDir(), "cluster.yaml")
+	if err := os.WriteFile(file, []byte(d.ok("", "cluster", "export")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	d.expect(true, "acl create --principal bob --deny --operation read --topic secret")
+	d.expect(true, "topic delete secret")
+	d.expect(true, "cluster apply --prune --yes --file "+file, "User:bob gains READ on topic secret")
 }

@@ -1,6 +1,8 @@
 package clusterfile
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -23,8 +25,12 @@ func (p *plan) planAccess(after []acl) error {
 	if err != nil {
 		return err
 	}
+	for _, t := range p.listTrash().Topics { // an undelete brings it back under this name
+		topics = append(topics, t.Topic)
+	}
+	slices.Sort(topics)
 	resources := []impact.Resource{impact.Cluster}
-	for _, name := range topics {
+	for _, name := range slices.Compact(topics) {
 		resources = append(resources, impact.Resource{Type: kmsg.ACLResourceTypeTopic, Name: name})
 	}
 	p.access, err = change.Effects(resources)
