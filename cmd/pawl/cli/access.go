@@ -3,10 +3,13 @@ package cli
 // This file works out how a command changes who may do what.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -14,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/impact"
 )
 
@@ -67,6 +71,71 @@ func renameEffects(ctx context.Context, client *kgo.Client, from, to string) (se
 		sentences = append(sentences, e.String())
 	}
 	return sentences, err
+}
+
+// withAccessNotes runs alter, says who gains or loses access by it, and returns the ACLs that it has added or removed.
+// It reads the cluster first, since the change may take that permission away.
+func (a *App) withAccessNotes(ctx context.Context, client *kgo.Client, alter func() (added, removed []acl, err error)) ([]acl, error) {
+	settings, unknown := authorizerSettings(ctx, client)
+	// Only pawl reveals the authorizer's settings.
+	isPawl := slices.ContainsFunc(slices.Collect(maps.Keys(settings)), func(name string) bool { return strings.HasPrefix(name, "pawl.") })
+	var before []acl
+	var topics []string
+	if isPawl {
+		var aclErr, topicErr error
+		before, aclErr = describeACLs(ctx, client, everyACL)
+		topics, topicErr = a.topicsWithTrash(ctx, client)
+		unknown = cmp.Or(unknown, aclErr, topicErr)
+	}
+	added, removed, err := alter()
+	changed := slices.Concat(added, removed)
+	if err != nil || !isPawl && unknown == nil {
+		return changed, err
+	}
+	after := slices.DeleteFunc(slices.Concat(before, added), func(e acl) bool { return slices.Contains(removed, e) })
+	change := impact.AccessChange{Settings: settings, Before: toMetadata(before), After: toMetadata(after)}
+	effects, err := change.Effects(resourcesOf(changed, topics))
+	if err = cmp.Or(unknown, err); err != nil {
+		a.printNote("cannot tell whose access changes: " + err.Error())
+		return changed, nil
+	}
+	for _, e := range effects {
+		a.printNote(e.String())
+	}
+	return changed, nil
+}
+
+// topicsWithTrash returns the sorted names of the topics, and those to which an undelete would bring one back.
+func (a *App) topicsWithTrash(ctx context.Context, client *kgo.Client) ([]string, error) {
+	topics, err := kadm.NewClient(client).ListTopicsWithInternal(ctx)
+	trash, _ := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashList}) // an older release has none
+	names := topics.Names()
+	for _, t := range trash.Topics {
+		names = append(names, t.Topic)
+	}
+	slices.Sort(names)
+	return names, err
+}
+
+// resourcesOf returns the resources that ACLs name, and those of the sorted topics that their prefixes and wildcards match.
+func resourcesOf(acls []acl, topics []string) (resources []impact.Resource) {
+	for _, e := range toMetadata(acls) {
+		var names []string
+		if e.Resource == kmsg.ACLResourceTypeCluster {
+			names = impact.Matching(e.ResourcePattern, []string{impact.Cluster.Name})
+		} else if e.Pattern == kmsg.ACLResourcePatternTypeLiteral && e.Name != "*" {
+			names = []string{e.Name}
+		} else if e.Resource == kmsg.ACLResourceTypeTopic {
+			names = impact.Matching(e.ResourcePattern, topics)
+		}
+		for _, name := range names {
+			resources = append(resources, impact.Resource{Type: e.Resource, Name: name})
+		}
+	}
+	slices.SortFunc(resources, func(a, b impact.Resource) int {
+		return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.Name, b.Name))
+	})
+	return slices.Compact(resources)
 }
 
 // checkLockout rejects adding and removing ACLs if the caller could not undo that. If only the broker knows the

@@ -52,7 +52,10 @@ the operation from every host. An ACL that denies overrides all that allow.`,
 						return nil, err
 					}
 				}
-				return createACLs(ctx, client, acls)
+				return a.withAccessNotes(ctx, client, func() (added, removed []acl, err error) {
+					added, err = createACLs(ctx, client, acls)
+					return added, nil, err
+				})
 			}, acls)
 		},
 	}
@@ -102,7 +105,10 @@ func aclDelete(a *App) *cobra.Command {
 						return nil, err
 					}
 				}
-				return deleteACLs(ctx, client, filters)
+				return a.withAccessNotes(ctx, client, func() (added, removed []acl, err error) {
+					removed, err = deleteACLs(ctx, client, filters)
+					return nil, removed, err
+				})
 			}, filters)
 		},
 	}

@@ -47,7 +47,7 @@ func (p pawl) run(in string, args ...string) (code int, out, err string) {
 	return code, stdout.String(), stderr.String()
 }
 
-var effectLine = regexp.MustCompile(`note: .* (unreadable|less durable|irreversible): .*\n`)
+var effectLine = regexp.MustCompile(`note: (.* (unreadable|less durable|irreversible):|.* (gains|loses) .* on|cannot tell whose access changes:) .*\n`)
 
 // ok returns what a command printed that must succeed, and say nothing else but its effects.
 func (p pawl) ok(in string, args ...string) string {

@@ -27,6 +27,7 @@ func TestProduceDescribesConfigsOnlyIfNeededAndAllowed(t *testing.T) {
 	}
 	many := strings.Repeat("a line\n", 1000)
 	run("admin", "", "acl create --principal User:writer --producer --topic t")
+	describes.Store(0)
 	run("admin", "a\n", "produce t")
 	run("writer", many, "produce t")
 	if n := describes.Load(); n != 0 {

@@ -12,12 +12,14 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/impact"
 )
 
 func (a *App) topicUndelete() *cobra.Command {
@@ -49,6 +51,7 @@ one by its name in the trash, which pawl topic list --deleted shows.`,
 						effects = []string{"cannot tell whose access changes with the name: " + err.Error()}
 					}
 					a.PrintEffects(effects)
+					a.noteNewSubjects(ctx, as)
 				}
 				return a.Print(topicOutcome{as, "undeleted"}, func(w io.Writer) { fmt.Fprintf(w, "undeleted topic %s\n", terminal.Quote(as)) })
 			})
@@ -56,6 +59,24 @@ one by its name in the trash, which pawl topic list --deleted shows.`,
 	}
 	cmd.Flags().StringVar(&as, "as", "", "a new name for the topic, whose ACLs then apply to its records; the command says whose access changes")
 	return cmd
+}
+
+// noteNewSubjects says which subjects a renamed topic needs, if the caller may read its settings.
+func (a *App) noteNewSubjects(ctx context.Context, topic string) {
+	var config kadm.ResourceConfig
+	_ = a.Watch(ctx, topic, func(ctx context.Context, admin *kadm.Client) (bool, error) {
+		described, err := admin.DescribeTopicConfigs(ctx, topic)
+		config, _ = described.On(topic, nil)
+		return !errors.Is(config.Err, kerr.UnknownTopicOrPartition), err // a broker may not know the name yet
+	})
+	for _, c := range config.Configs {
+		for _, part := range []string{"key", "value"} {
+			if c.Key == "confluent."+part+".schema.validation" && strings.EqualFold(c.MaybeValue(), "true") {
+				reason := fmt.Sprintf("schema validation rejects records until their schema is registered under subject %s-%s", topic, part)
+				a.printNote(impact.Effect{Kind: impact.Unwritable, Subject: topic, Reason: reason}.String())
+			}
+		}
+	}
 }
 
 func (a *App) topicPurge() *cobra.Command {
