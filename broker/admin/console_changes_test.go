@@ -149,7 +149,7 @@ func TestTopicChanges(t *testing.T) {
 		`"retention.ms":null`:                     `retention.ms from \"-1\" to \"604800000\" deletes older records`,
 		`"retention.ms":" 5 "`:                    "deletes older records",
 		`"retention.bytes":"0"`:                   "deletes the oldest records",
-		`"cleanup.policy":"compact"`:              "all but the latest record",
+		`"cleanup.policy":"compact"`:              "and all records without a key",
 		`"unclean.leader.election.enable":"TRUE"`: "can lose committed records",
 		`"pawl.flush":"os"`:                       "power failure",
 	} {

@@ -61,7 +61,7 @@ var settingRules = []struct {
 	consequence string
 }{
 	{"cleanup.policy", "", gains("delete"), Unreadable, true, "deletes the records that are beyond retention"},
-	{"cleanup.policy", "", gains("compact"), Unreadable, false, "deletes all but the latest record of each key"},
+	{"cleanup.policy", "", gains("compact"), Unreadable, false, "deletes all but the latest record of each key, and all records without a key"},
 	{"retention.ms", "delete", lowered, Unreadable, true, "deletes older records"},
 	{"retention.bytes", "delete", lowered, Unreadable, true, "deletes the oldest records of larger partitions"},
 	{"delete.retention.ms", "compact", lowered, Unreadable, false, "deletes tombstones sooner"},
