@@ -19,7 +19,7 @@ func TestASlowDiskExcusesOnlyItsLastSync(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, extra := range []time.Duration{0, 5 * time.Second} {
-		p := plan.Of(1, baseline(t, "num.partitions=1"))
+		p := plan.Of(2, baseline(t, "num.partitions=1")) // a seed in which the slower disk holds up a node
 		p.Decided, p.Config.Nodes, p.Config.Voters = true, 3, 3
 		c := cluster.New(p.Seed, p.Config)
 		c.UseScenario(s)
