@@ -62,14 +62,15 @@ func (s *syncer) addGroups(scope *accessScope, acls []metadata.ACL) error {
 			names = append(names, g.ID)
 		}
 		for _, a := range acls {
-			if isOnGroups(a) && isLiteral(a) {
+			// A group that only this cluster has may be reading its own topics, and not have committed yet.
+			if g := existing[a.Name]; isOnGroups(a) && isLiteral(a) && (g == nil || g.State == "Empty" || len(scope.ownTopics) == 0) {
 				names = append(names, a.Name)
 			}
 		}
 	}
 	err = cmp.Or(err, localErr)
 	for a := range s.image.ACLs().All() {
-		if isOnGroups(*a) && (err != nil || existing[a.Name]) && s.isCopy(&metadata.ACLChange{ACL: *a}) && isLiteral(*a) {
+		if isOnGroups(*a) && (err != nil || existing[a.Name] != nil) && s.isCopy(&metadata.ACLChange{ACL: *a}) && isLiteral(*a) {
 			names = append(names, a.Name)
 		}
 	}
@@ -81,7 +82,7 @@ func (s *syncer) addGroups(scope *accessScope, acls []metadata.ACL) error {
 }
 
 // findOwnGroups sets scope.ownGroups, and returns all of this cluster's groups.
-func (s *syncer) findOwnGroups(scope *accessScope) (existing map[string]bool, err error) {
+func (s *syncer) findOwnGroups(scope *accessScope) (existing map[string]*kclient.Group, err error) {
 	reader := groupReader{client: s.dest.Client, selects: func(string) bool { return true }, topics: map[[16]byte]string{}, names: map[string]bool{}}
 	for _, name := range scope.ownTopics {
 		t, _ := s.image.Topic(name)
@@ -95,9 +96,9 @@ func (s *syncer) findOwnGroups(scope *accessScope) (existing map[string]bool, er
 	}
 	slices.Sort(coordinators)
 	groups, err := reader.read(slices.Compact(coordinators))
-	existing, scope.ownGroups = map[string]bool{}, map[string]bool{}
+	existing, scope.ownGroups = map[string]*kclient.Group{}, map[string]bool{}
 	for _, g := range groups {
-		if existing[g.ID] = true; len(g.Offsets.Offsets) > 0 {
+		if existing[g.ID] = g; len(g.Offsets.Offsets) > 0 {
 			scope.ownGroups[g.ID] = true
 		}
 		if kclient.Retriable(g.Offsets.Err) {

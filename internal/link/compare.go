@@ -92,6 +92,7 @@ type comparison struct {
 	Unmatched map[uint64]unmatched `json:",omitempty"`
 
 	maxBytes int32 // limits the next read, unless it is 0
+	strict   bool  // only the mirror's present cleanup policy excuses a record that it lacks
 }
 
 type unmatched struct {
@@ -147,7 +148,7 @@ func (s *session) compareNext(pairs []*pair, comparisons map[*pair]*comparison) 
 		c.maxBytes = 0
 		if p.err == nil && originals[p] != nil && copies[p] != nil {
 			state, _ := logcopy.CompactionOf(copies[p])
-			p.fail(c.advance(newRecordReader(originals[p]), newRecordReader(copies[p]), state.Clean > from || s.config(p).Compact))
+			p.fail(c.advance(newRecordReader(originals[p]), newRecordReader(copies[p]), state.Clean > from && !c.strict || s.config(p).Compact))
 		}
 		progress = progress || c.Next > from || p.err != nil
 	}

@@ -82,10 +82,12 @@ func (s *syncer) watchPromoted() error {
 	defer func() { s.watching = false }()
 	var topics []*metadata.Topic
 	var routes []kclient.Route
+	var unlisted []string
 	states := map[kclient.TopicPartition]*finalState{}
 	for _, t := range promoted {
 		switch source := s.source.topics[t.Name]; {
-		case source == nil || source.Err != nil: // deleting it is no loss
+		case source == nil || source.Err != nil:
+			unlisted = append(unlisted, t.Name)
 		case t.Mirror.Source != metadata.TopicID{} && t.Mirror.Source != source.ID:
 			s.block("topic "+t.Name, "has been created again on the source since the promotion, perhaps by a client that still uses it")
 		case finalStateOf(s.image, t, 0) != nil:
@@ -103,7 +105,7 @@ func (s *syncer) watchPromoted() error {
 				"and read what is missing there with pawl consume %s --partition %d --from %d", r.Topic, r.Partition, end)
 		}
 	}
-	err = cmp.Or(err, s.optional(partGroups, "Describe on the groups", func() error { return s.watchGroups(topics, states) }))
+	err = cmp.Or(err, s.watchHidden(unlisted), s.optional(partGroups, "Describe on the groups", func() error { return s.watchGroups(topics, states) }))
 	if s.link.State != metadata.LinkStopped { // otherwise the link still copies topics and schemas
 		return err
 	}
@@ -118,6 +120,20 @@ func (s *syncer) watchPromoted() error {
 	return cmp.Or(err, s.optional(partSchemas, "Read on topic "+metadata.Schemas, s.syncSchemas))
 }
 
+// watchHidden tells the topics that the source's ACLs hide from those that it has deleted, which is no loss.
+func (s *syncer) watchHidden(unlisted []string) error {
+	if len(unlisted) == 0 {
+		return nil
+	}
+	topics, err := s.source.topicsAt(s.source.Node, unlisted...)
+	for _, name := range sortedKeys(topics) {
+		if isDenied(topics[name].Err) {
+			s.block("topic "+name, "missing permission Read, so the link cannot notice late writes: grant it on the source")
+		}
+	}
+	return err
+}
+
 func (s *syncer) watchGroups(topics []*metadata.Topic, states map[kclient.TopicPartition]*finalState) error {
 	groups, err := s.sourceGroups(topics)
 	for _, g := range groups {
@@ -127,7 +143,7 @@ func (s *syncer) watchGroups(topics []*metadata.Topic, states map[kclient.TopicP
 		for _, o := range g.Offsets.Offsets {
 			if state := states[o.TopicPartition]; o.Err == nil && state != nil && !state.Offsets.has(s.positionOf(g, o, int64(state.End))) {
 				s.block("group "+g.ID, "has committed offsets of %s on the source since the promotion: stop its consumers there, "+
-					"and correct its offsets here with pawl group seek", o.Topic)
+					"and correct its offsets here with pawl group seek; this problem remains listed until the link is deleted, which needs --force", o.Topic)
 			}
 		}
 	}

@@ -80,13 +80,9 @@ type startCheck struct {
 	retentionMillis, retentionBytes int64
 }
 
-// findLostStarts runs checkStarts in a periodic round, which remembers the results, since they may take a fetch.
-func (s *syncer) findLostStarts() (err error) {
-	if s.mode != periodicSync {
-		return nil
-	}
-	both := &session{env: s.env, link: s.link, spec: s.spec, source: s.source.Client, dest: s.dest.Client}
-	var pairs []*pair
+// followedPairs returns the partitions of the followed mirrors, and a session on the round's connections.
+func (s *syncer) followedPairs() (both *session, pairs []*pair) {
+	both = &session{env: s.env, link: s.link, spec: s.spec, source: s.source.Client, dest: s.dest.Client}
 	for _, t := range s.followed {
 		for partition := range s.image.Partitions(t.ID) {
 			p := newPair(t, partition)
@@ -94,6 +90,15 @@ func (s *syncer) findLostStarts() (err error) {
 			pairs = append(pairs, p)
 		}
 	}
+	return both, pairs
+}
+
+// findLostStarts runs checkStarts in a periodic round, which remembers the results, since they may take a fetch.
+func (s *syncer) findLostStarts() (err error) {
+	if s.mode != periodicSync {
+		return nil
+	}
+	both, pairs := s.followedPairs()
 	both.loadStarts(pairs)
 	checks, known := map[*pair]startCheck{}, s.memory.lostStarts
 	s.memory.lostStarts = map[startCheck]bool{}

@@ -46,8 +46,9 @@ type syncMemory struct {
 	failures int
 	schemas  registryEnds // when the registries were last found equal
 	// offsets has the groups' offsets on the source, each with the time when it was first read.
-	offsets    map[groupPartition]offsetSince
-	lostStarts map[startCheck]bool
+	offsets     map[groupPartition]offsetSince
+	lostStarts  map[startCheck]bool
+	compactions map[replicaVersion]*pastCompaction
 	// externalNotes is the result of comparing with a separate registry at externalSchemas.
 	externalSchemas registryEnds
 	externalNotes   []Note
@@ -101,6 +102,7 @@ func (s *syncer) round() ([]Note, error) {
 			s.optional(partQuotas, "DescribeConfigs on the cluster", s.syncQuotas),
 			s.noteUsers(),
 			s.findLostStarts(),
+			s.findCompacted(),
 			s.watchPromoted(),
 		)
 		if err == nil && s.only == nil {

@@ -49,11 +49,31 @@ func (s *syncer) syncGroups() error {
 		}
 		return nil
 	})
+	if listErr == nil {
+		s.noteLocalOffsets(groups, local)
+	}
 	s.plan.Groups = len(groups)
 	if err = cmp.Or(err, endsErr, listErr, settingsErr); err != nil || s.mode != finalSync {
 		return err
 	}
 	return s.checkGroupsIdle(groups, ends)
+}
+
+// noteLocalOffsets reports the offsets in mirrors that the source lacks. They do not block, since an application may
+// have begun here, and the source lets the offsets of one that has moved expire.
+func (s *syncer) noteLocalOffsets(groups []*kclient.Group, local map[string]offsetTable) {
+	onSource, unread := offsetsByGroup(groups), map[string]bool{}
+	for _, g := range groups {
+		unread[g.ID] = g.Offsets.FirstErr() != nil
+	}
+	for group, offsets := range local { //pawl:unordered mergeNotes sorts the notes
+		for p := range offsets { //pawl:unordered mergeNotes sorts the notes
+			if _, ok := onSource[group][p]; !ok && !unread[group] {
+				s.note("group "+group, "has offsets of %s only here, and continues from them: if they are from a trial read, "+
+					"or were deleted on the source, run pawl group delete %s", p.Topic, group)
+			}
+		}
+	}
 }
 
 // mirrorEnd is the high watermark of a mirror's partition.
@@ -160,6 +180,9 @@ func (s *syncer) copyOffsets(g *kclient.Group, local offsetTable, ends map[kclie
 		}
 		if o.Offset > end.offset {
 			o.Metadata = ""
+			if s.mode == finalSync {
+				s.note("group "+g.ID, "is at offset %d of %v on the source, which is beyond the end, and continues at %d here", o.Offset, o.TopicPartition, end.offset)
+			}
 		}
 		o.Offset = s.positionOf(g, o, end.offset).offset
 		if g.Type == kclient.Share && s.mode == finalSync && o.ShareLag >= 0 && o.ShareLag < end.offset-o.Offset {

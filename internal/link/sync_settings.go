@@ -46,6 +46,20 @@ func (s *syncer) mirrorSettings(topic string, source sourceSettings) map[string]
 	return wanted
 }
 
+// noteCompaction reports a mirror that removes overwritten records which the source keeps.
+func (s *syncer) noteCompaction(topic string, source sourceSettings, wanted map[string]string) {
+	const setting = "cleanup.policy"
+	policy := wanted[setting]
+	if t, exists := s.image.Topic(topic); exists && s.owns(t) && slices.Contains(t.Mirror.Local, setting) {
+		if i := slices.IndexFunc(t.Configs, func(c metadata.Config) bool { return c.Name == setting }); i >= 0 {
+			policy = t.Configs[i].Value
+		}
+	}
+	if strings.Contains(policy, "compact") && !strings.Contains(cmp.Or(source.own[setting], source.inherited[setting]), "compact") {
+		s.note("topic "+topic, "is compacted here, but not on the source, so it keeps only the last record of each key")
+	}
+}
+
 // translateTimestampLimit replaces Kafka's single limit on timestamps by the two that Kafka 3.6 has added. Until 4.0, the
 // old limit applies in place of each that is unlimited (KIP-937).
 func translateTimestampLimit(r kmsg.DescribeConfigsResponseResource, own, inherited map[string]string) {

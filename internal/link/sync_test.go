@@ -163,3 +163,14 @@ func TestVendorsTopicsNeedTheirExactNames(t *testing.T) {
 		t.Error("--topic flagged does not select it")
 	}
 }
+
+func TestHiddenTopicIsNotTakenForADeletedOne(t *testing.T) {
+	s := scriptedSyncer(func(_ int32, _ kmsg.Request, resp kmsg.Response) {
+		resp.(*kmsg.MetadataResponse).Topics = []kmsg.MetadataResponseTopic{
+			{Topic: new("deleted"), ErrorCode: kerr.UnknownTopicOrPartition.Code}, {Topic: new("hidden"), ErrorCode: kerr.TopicAuthorizationFailed.Code},
+		}
+	}, nil)
+	if err := s.watchHidden([]string{"deleted", "hidden"}); err != nil || len(s.plan.Notes) != 1 || s.plan.Notes[0].Subject != "topic hidden" {
+		t.Errorf("notes %v: %v", s.plan.Notes, err)
+	}
+}

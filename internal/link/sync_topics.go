@@ -157,6 +157,7 @@ func (s *syncer) syncTopic(source *kclient.Topic, settings sourceSettings) error
 	}
 	wanted := s.mirrorSettings(source.Name, settings)
 	mirror, exists := s.image.Topic(source.Name)
+	s.noteCompaction(source.Name, settings, wanted)
 	complete := exists && int(mirror.Partitions) == len(source.Leaders)
 	if !complete && s.mode == finalSync {
 		s.block("topic "+source.Name, "has new partitions on the source, which are not copied yet")

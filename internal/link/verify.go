@@ -202,6 +202,7 @@ func (s *session) verifyPairs(pairs []*pair, cursors []verifyCursor) {
 			c.Expired = p.deletedHere()
 			c.Pending = int64(max(p.sourceEnd-max(c.Comparison.To, p.sourceStart), 0))
 		}
+		c.Comparison.strict = p.topic.Mirror.ReadOnly()
 		comparisons[p] = &c.Comparison
 	}
 	s.compare(pairs, comparisons, s.env.Now().Add(verifyCallTime))

@@ -270,10 +270,7 @@ func (w *world) wasReleased(name string) bool {
 }
 
 func (w *world) findLostRecords(earlier *sourceState, original, mirror *topic) error {
-	ran := func(text string) bool {
-		return slices.ContainsFunc(w.history, func(c command) bool { return strings.Contains(c.line, text) })
-	}
-	if ran("recover ") { // announces its losses
+	if slices.ContainsFunc(w.history, func(c command) bool { return strings.Contains(c.line, "recover ") }) { // announces its losses
 		return nil
 	}
 	a := ledger{}.account(original.id, original.name)
@@ -282,9 +279,9 @@ func (w *world) findLostRecords(earlier *sourceState, original, mirror *topic) e
 			a.add(r.entry)
 		}
 	}
-	// The mirror's present settings may delete records, and so does any compaction.
+	// The mirror's present settings may delete records, and so may the source's compaction.
 	a.releaseByPolicy(mirror)
-	if original.name == sourceTable || ran("cleanup.policy=compact") {
+	if original.name == sourceTable {
 		a.releaseByPolicy(&topic{partitions: mirror.partitions, settings: []settings{{"cleanup.policy": "compact"}}})
 	}
 	count, e := a.find(func(e entry) bool {

@@ -82,6 +82,8 @@ func TestLateMetadataBlocksTheDeletion(t *testing.T) {
 				change(w)
 				w.exits(1, "link delete old", want)
 				w.awaitAlert(health.MirrorIncomplete, want)
+				w.must("link delete old --force")
+				w.awaitAlert("", "")
 			})
 		})
 	}
@@ -145,5 +147,40 @@ func TestMirrorThatHasLostItsOldRecordsRaisesAnAlert(t *testing.T) {
 		w.exits(1, "link verify old", "the mirror starts at offset 8")
 		w.must("topic delete mirrored-table", "link promote old")
 		w.awaitAlert("", "")
+	})
+}
+
+func TestMirrorThatWasCompactedForAWhileBlocksThePromotion(t *testing.T) {
+	linkRegression(t, func(w *world, _ *source) {
+		w.compactMirror(sourceTopic)
+		w.exits(0, "link promote old --dry-run", "topic mirrored: is compacted here, but not on the source")
+		w.must("topic config mirrored --delete cleanup.policy --delete max.compaction.lag.ms")
+		w.awaitAlert(health.MirrorIncomplete, "mirrored-0: was compacted here.* offset 0.* delete the topic here")
+		w.exits(1, "link verify old", "offset 0: the mirror lacks the record")
+		w.exits(1, "link promote old --timeout 12s", "mirrored-0: was compacted here")
+		w.must("topic delete mirrored", "link promote old")
+		w.awaitAlert("", "")
+	})
+}
+
+func TestPromotionNamesOffsetsThatTheSourceLacks(t *testing.T) {
+	linkRegression(t, func(w *world, _ *source) {
+		w.runOnSource("group delete billing")
+		w.must("consume mirrored --group billing-batch --from start --count 3")
+		w.exits(0, "link promote old --dry-run", "(?s)group billing: has offsets of mirrored only here.*group billing-batch: has offsets of mirrored only here")
+		w.must("group delete billing", "group delete billing-batch")
+		if j := w.run(command{line: "link promote old"}); j.status != 0 || strings.Contains(j.output(), "only here") {
+			w.fail(done, "the advice has not helped:\n%s", j.output())
+		}
+	})
+}
+
+func TestPromotionNamesAnOffsetBeyondTheEnd(t *testing.T) {
+	linkRegression(t, func(w *world, s *source) {
+		route := s.route(kclient.TopicPartition{Topic: sourceTopic})
+		must(s.client().Commit(1, kclient.Committer{Group: batchGroup, Generation: -1},
+			[]kclient.GroupOffset{{TopicPartition: route.TopicPartition, TopicID: route.TopicID, Offset: 500}}))
+		w.exits(0, "link promote old --dry-run", "billing-batch: is at offset 500 of mirrored-0 on the source.* continues at 8")
+		w.runOnSource("group delete %s", batchGroup)
 	})
 }

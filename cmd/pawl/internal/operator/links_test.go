@@ -78,6 +78,12 @@ var linkGenerators = []generator{
 			w.run(pawl(nil, "topic config %s --delete retention.ms --delete cleanup.policy", name))
 		}
 	}},
+	{name: "mirror compaction", needs: "link create", weight: 3, do: func(w *world) {
+		name := w.onSource().name
+		if w.compactMirror(name); !w.chance(4) {
+			w.run(pawl(nil, "topic config %s --delete cleanup.policy --delete max.compaction.lag.ms", name))
+		}
+	}},
 	{name: "source write", needs: "link create", weight: 4, do: func(w *world) { w.fillSource(w.onSource().name, 0, pick(w, 1, 8)) }},
 	{name: "source producer", needs: "link create", weight: 1, do: func(w *world) {
 		route, period := pick(w, w.onSource().partitions...).Route, pick(w, time.Second, 15*time.Second)
@@ -175,6 +181,16 @@ func generateLinks(seed uint64) sequence {
 	}
 	add("heal")
 	return s
+}
+
+// compactMirror makes a mirror remove overwritten records, whatever the source's policy is.
+func (w *world) compactMirror(name string) {
+	w.run(pawl(nil, "topic config %s --set cleanup.policy=compact --set max.compaction.lag.ms=1000 --now", name))
+	for range 2 {
+		w.fillSource(name, 0, 8)
+		w.sleep(4 * time.Second)
+	}
+	w.check()
 }
 
 func (w *world) changeLink(args, word string, listed bool) command {

@@ -1,6 +1,10 @@
 package mirroring
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
 
 func startWithACLs(t *testing.T) cluster {
 	return start(t, 1, authorizer, "super.users=User:ANONYMOUS")
@@ -62,4 +66,30 @@ func TestPruneLeavesWhatALinkOwns(t *testing.T) {
 
 	dest.run("link promote old")
 	dest.expect(1, "cluster diff"+file, "unlisted", "cleanup.policy", "acl .*alice", "quota .*alice", "workers")
+}
+
+func TestDenialSparesALocalGroupThatHasNotCommitted(t *testing.T) {
+	t.Parallel()
+	source, dest := startWithACLs(t), startWithACLs(t)
+	source.run("topic create orders", "acl create --principal bob --deny --operation Read --group local --group unused")
+	dest.run("topic create own")
+	member := dest.Client(kgo.ConsumerGroup("local"), kgo.ConsumeTopics("own"), kgo.DisableAutoCommit())
+	defer member.Close()
+	dest.await(0, "group describe local", "Stable")
+	dest.run("link create old --from " + source.Nodes[0].Addr)
+	dest.await(0, "acl list", "unused", "!local")
+}
+
+func TestRevokedGrantIsReportedAfterThePromotion(t *testing.T) {
+	t.Parallel()
+	source, addr := startSecureSource(t)
+	dest := start(t, 1)
+	const grant = " --principal link --topic orders --operation Read,DescribeConfigs"
+	source.run("topic create orders", "acl create"+grant, "acl create --principal link --cluster --group * --operation Describe,DescribeConfigs")
+	dest.run("link create old --topic orders --skip schemas --from "+addr+" --from-config "+writeFile(t, t.TempDir(), "link.properties", login("link", "s3cr3t")),
+		"link promote old")
+	source.run("acl delete" + grant)
+	dest.await(0, "link status old", "lag unknown", "problem: topic orders: missing permission Read")
+	source.run("acl create" + grant)
+	dest.await(0, "link status old", "!problem")
 }
