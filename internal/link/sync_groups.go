@@ -67,7 +67,7 @@ func (s *syncer) noteLocalOffsets(groups []*kclient.Group, local map[string]offs
 		unread[g.ID] = g.Offsets.FirstErr() != nil
 	}
 	for group, offsets := range local { //pawl:unordered mergeNotes sorts the notes
-		for p := range offsets { //pawl:unordered mergeNotes sorts the notes
+		for p := range offsets {
 			if _, ok := onSource[group][p]; !ok && !unread[group] {
 				s.note("group "+group, "has offsets of %s only here, and continues from them: if they are from a trial read, "+
 					"or were deleted on the source, run pawl group delete %s", p.Topic, group)
