@@ -35,6 +35,8 @@ import (
 //     empty the ISR with INVALID_REPLICA_ASSIGNMENT.
 //   - A leader that is being removed stays a replica until another replica leads and its
 //     own lease has expired.
+//   - Unlike in Kafka, a new replica whose node has a shorter default retention of its own is
+//     INVALID_REPLICA_ASSIGNMENT.
 //   - For pawl's commands (wire.AskForEffects), fewer replicas than min.insync.replicas are
 //     INVALID_REPLICATION_FACTOR, and a cancellation makes the leader the preferred one.
 //
@@ -69,6 +71,7 @@ func (c *Controller) AlterPartitionReassignments(image metadata.Image, req *kmsg
 	accepted := map[partitionName][]metadata.NodeID{}
 	keepFactor := req.Version >= 1 && !req.AllowReplicationFactorChange
 	b := c.newBatch(image)
+	var retention retentionGuard
 	for i := range req.Topics {
 		t := kmsg.NewAlterPartitionAssignmentsResponseTopic()
 		t.Topic = req.Topics[i].Topic
@@ -82,6 +85,9 @@ func (c *Controller) AlterPartitionReassignments(image metadata.Image, req *kmsg
 			} else if fromCommand {
 				topic, _ := image.TopicByID(partition.Topic)
 				err = b.checkFactor(topic, len(originalReplicas(partition)), len(target))
+			}
+			if err == nil {
+				err = retention.check(b.draft, partition, target)
 			}
 			earlier, repeated := accepted[name]
 			switch {

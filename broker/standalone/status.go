@@ -155,6 +155,10 @@ func restartEffects(self metadata.NodeID, status Status, image metadata.Image, v
 			effects = append(effects, impact.StopReplica(impact.Partition{
 				Topic: t.Name, Index: p.Index, Replicas: len(p.Replicas) - len(p.Adding), InSync: len(p.ISR), MinISR: image.MinISR(t),
 			})...)
+			othersLackStore := !slices.ContainsFunc(p.ISR, func(n metadata.NodeID) bool { return n != self && !image.LacksStore(p, n) })
+			if len(p.ISR) > 1 && othersLackStore && !image.LacksStore(p, self) {
+				effects = append(effects, impact.StopStoreReader(t.Name, p.Index))
+			}
 		}
 	}
 	for _, e := range effects {

@@ -29,6 +29,11 @@ func StopReplica(p Partition) (effects []Effect) {
 	return effects
 }
 
+// StopStoreReader returns the effect of stopping the only in-sync replica of a tiered partition that can use the object store.
+func StopStoreReader(topic string, index int32) Effect {
+	return Partition{Topic: topic, Index: index}.effect(Unreadable, true, "no other in-sync replica can use the object store")
+}
+
 // RaiseMinISR returns the effects of raising the min.insync.replicas of p.
 func RaiseMinISR(p Partition, minISR int) []Effect {
 	if p.InSync >= min(minISR, p.Replicas) {

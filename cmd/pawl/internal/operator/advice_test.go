@@ -19,7 +19,7 @@ var (
 	alternatives = regexp.MustCompile(`[;,] (or|otherwise|to [a-z]+) |; `)
 	commandText  = regexp.MustCompile(`pawl( [\w@./=:+-]*[\w/=-])+`)
 	// argument matches the names and numbers that a sequence uses, and so tells a command from the sentence around it.
-	argument    = regexp.MustCompile(`^(\d|old$|` + strings.Join(append(topicNames, restoredPrefix, sourceTopic, fillerTopic, group, "__"), "|") + `)`)
+	argument    = regexp.MustCompile(`^(\d|old$|log\.|` + strings.Join(append(topicNames, restoredPrefix, sourceTopic, fillerTopic, group, "__"), "|") + `)`)
 	placeholder = regexp.MustCompile(`^[A-Z][A-Z.-]*$`)
 )
 

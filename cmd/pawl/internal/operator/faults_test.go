@@ -52,6 +52,14 @@ func (w *world) fill(name string, age time.Duration, count, valueBytes int) {
 
 var nodeGenerators = []generator{
 	{name: "add node", weight: 4, do: (*world).addNode},
+	{name: "node with own retention", weight: 2, do: func(w *world) {
+		n := pick(w, w.site.spares()...)
+		w.startNodes(n)
+		w.check()
+		require(!w.rebalances && len(w.jobs) == 0)
+		w.hasNodeRetention = true
+		w.run(pawl(nil, "cluster config --node %d --set %s=2000 --now", n.id, defaultRetention))
+	}},
 	{name: "start", needs: "kill", weight: 3, do: func(w *world) {
 		w.startNodes(pick(w, w.site.stopped()...))
 	}},

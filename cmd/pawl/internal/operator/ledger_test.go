@@ -21,8 +21,10 @@ type account struct {
 	floors          map[int32]int64 // by partition, the offset below which records may go
 	last            *topic          // its last observation, or nil
 	expires         time.Time       // when it may leave the trash; zero unless it is there
-	offloads        bool            // its records may leave the disks, by its policy now or earlier, or for lack of space
-	restored        bool            // a restore has created it, and may still be filling it
+	// anyNode means that one node's retention suffices to release its records, since no move need have brought it there.
+	anyNode  bool
+	offloads bool // its records may leave the disks, by its policy now or earlier, or for lack of space
+	restored bool // a restore has created it, and may still be filling it
 }
 
 func (l ledger) account(id topicID, name string) *account {
@@ -103,7 +105,7 @@ func (a *account) releaseByPolicy(t *topic) {
 				agreeing++
 			}
 		}
-		return agreeing > 0 && agreeing == len(t.settings)
+		return agreeing > 0 && (a.anyNode || agreeing == len(t.settings))
 	})
 }
 
@@ -178,6 +180,10 @@ func (w *world) checkRecords(o, before *observation) error {
 		var said announcement
 		for _, j := range w.jobs {
 			a.announce(j, &said)
+		}
+		if t := o.topicByID(id); w.hasNodeRetention {
+			hasOwn := t != nil && !slices.ContainsFunc(t.settings, func(s settings) bool { return s["retention.ms"] != t.setting("retention.ms") })
+			a.anyNode = a.anyNode || a.last == nil || hasOwn || w.faulted
 		}
 		if a.last != nil {
 			a.releaseByPolicy(a.last)

@@ -2,6 +2,7 @@ package operator
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -114,5 +115,35 @@ func TestAdviceLeadsToFewerReplicas(t *testing.T) {
 		if replicas := w.seen.topics["orders"].partitions[0].replicas; len(replicas) != 1 {
 			w.fail(adviceWorks, "the replicas are %v", replicas)
 		}
+	})
+}
+
+func TestMoveToANodeWithItsOwnRetentionIsRejected(t *testing.T) {
+	for _, line := range []string{"cluster move orders 0 --to 4", "topic replicas orders 4"} {
+		regression(t, func(w *world) {
+			w.must("topic create orders --replication 1 --config min.insync.replicas=1 --config segment.ms=1000")
+			w.startNodes(w.site.nodes[3])
+			w.must("cluster config --node 4 --set log.retention.ms=2000 --now")
+			j := w.run(command{line: line})
+			w.pass(5 * time.Second)
+			if !strings.Contains(j.errorText(), "records of orders become unreadable") {
+				w.fail(announced, "pawl %s is not rejected", line)
+			}
+			w.follow([]command{j.command}, health.Resource{Topic: "orders"}, 0)
+			w.must("topic replicas orders 3")
+		})
+	}
+}
+
+func TestOnlyNodeWithTheStoreIsNotSafeToRestart(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must(tieredOrders)
+		w.pass(4 * time.Second)
+		must(os.Remove(w.site.mountPoint(2)))
+		must(os.Remove(w.site.mountPoint(3)))
+		w.faulted = true
+		w.sleep(20 * time.Second)
+		w.stopIfSafe(w.site.nodes[0], "")
+		w.mountStore()
 	})
 }

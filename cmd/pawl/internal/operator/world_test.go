@@ -62,12 +62,13 @@ type world struct {
 	backups map[string]ledger // by id, what each must have
 	cold    *coldCopy
 
-	faulted      bool // a fault may still be changing what is readable
-	storeDamaged bool // an object is lost or corrupt
-	storeAway    bool
-	rebalances   bool // the controller may plan moves by itself
-	throttled    bool
-	trashIsShort bool // a topic may have passed through the trash between two observations
+	faulted          bool // a fault may still be changing what is readable
+	storeDamaged     bool // an object is lost or corrupt
+	storeAway        bool
+	rebalances       bool // the controller may plan moves by itself
+	hasNodeRetention bool // a node has a short default retention of its own
+	throttled        bool
+	trashIsShort     bool // a topic may have passed through the trash between two observations
 
 	transcript []string
 	statistics statistics

@@ -1,0 +1,52 @@
+package controller
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/impact"
+)
+
+// retentionGuard rejects moves to a node whose own dynamic defaults would delete records that the partition keeps now.
+// Once that node leads, its followers would delete them too. The zero value is ready for use, with one image.
+type retentionGuard struct {
+	nodes map[metadata.NodeID]nodeSettings
+}
+
+type nodeSettings struct {
+	config   metadata.BrokerConfig
+	defaults string // config.DataDefaults()
+}
+
+func (g *retentionGuard) settings(d *draft, n metadata.NodeID) nodeSettings {
+	if g.nodes == nil {
+		g.nodes = map[metadata.NodeID]nodeSettings{}
+	}
+	if _, ok := g.nodes[n]; !ok {
+		config := d.cfg.Broker.WithDynamic(d.image, n)
+		g.nodes[n] = nodeSettings{config, config.DataDefaults()}
+	}
+	return g.nodes[n]
+}
+
+func (g *retentionGuard) check(d *draft, p *metadata.Partition, target []metadata.NodeID) error {
+	t, _ := d.image.TopicByID(p.Topic)
+	values := func(s nodeSettings) impact.Settings {
+		return func(name string) string { return s.config.TopicValue(t.Configs, name) }
+	}
+	for _, n := range without(target, p.Replicas) {
+		from, to := g.settings(d, originalReplicas(p)[0]), g.settings(d, n)
+		if from.defaults == to.defaults {
+			continue
+		}
+		for _, e := range impact.Configure(t.Name, values(from), values(to), impact.NoTrash) {
+			_, isOwn := d.image.BrokerConfig(n, "log."+e.Setting)
+			if isOwn && slices.Contains([]string{"retention.ms", "retention.bytes", "cleanup.policy"}, e.Setting) {
+				return fmt.Errorf("%w: on node %d, %v; first run pawl cluster config --node %[2]d --delete log.%[4]s",
+					metadata.ErrInvalidReplicaAssignment, n, e, e.Setting)
+			}
+		}
+	}
+	return nil
+}
