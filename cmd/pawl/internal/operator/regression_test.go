@@ -139,11 +139,19 @@ func TestOnlyNodeWithTheStoreIsNotSafeToRestart(t *testing.T) {
 	regression(t, func(w *world) {
 		w.must(tieredOrders)
 		w.pass(4 * time.Second)
-		must(os.Remove(w.site.mountPoint(2)))
-		must(os.Remove(w.site.mountPoint(3)))
-		w.faulted = true
-		w.sleep(20 * time.Second)
-		w.stopIfSafe(w.site.nodes[0], "")
+		// A node notices the failure only when it uses the store. The first two replicas lead in turn, and so do.
+		replicas := w.seen.topics["orders"].partitions[0].replicas
+		must(os.Remove(w.site.mountPoint(replicas[0])))
+		must(os.Remove(w.site.mountPoint(replicas[1])))
+		w.storeAway, w.faulted = true, true
+		last := w.site.nodes[replicas[2]-1]
+		w.checkWith(done, func(o *observation) error {
+			return expect(o.complete && o.topics["orders"].partitions[0].Leader == last.id, "the node with the store does not lead")
+		})
+		w.pass(3 * time.Second)
+		if reasons := last.broker.UnsafeToRestart(1); len(reasons) == 0 || !strings.Contains(reasons[0], "object store") {
+			w.fail(done, "the reasons not to stop node %d are %q", last.id, reasons)
+		}
 		w.mountStore()
 	})
 }
