@@ -212,7 +212,7 @@ func (p accessPlan) warnings() (warnings []string) {
 	}
 	for _, name := range userNames(p.conflicting) {
 		warnings = append(warnings, fmt.Sprintf("not restored: the credentials of user %q, who has others here; "+
-			"the password here stays, and the user's restored ACLs apply to whoever knows it", name))
+			"the password here stays, and the user's restored ACLs apply to any client that logs in with it", name))
 	}
 	if p.omitted.isEmpty() {
 		return warnings

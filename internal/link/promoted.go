@@ -169,7 +169,7 @@ func (s *syncer) watchSchemas(source, local registry.Snapshot) {
 	}
 }
 
-// CheckSource returns what a link's source has accepted since the promotion of its topics. It reads the source anew.
+// CheckSource returns what a link's source has accepted since the promotion of its topics. It queries the source on each call.
 func CheckSource(c *kclient.Client, s Status) ([]Note, error) {
 	plan, err := Check(c, Proposal{Name: s.Name, Spec: s.Spec, Update: true})
 	if err != nil {
