@@ -12,6 +12,7 @@ CI_NODES ?= 0
 CI_REQUESTS ?= 3000
 CI_ZOO   ?= G06,G11,L-delete,M07,M16,R01,R24,S08b,T05,X06
 BUG      ?= R24
+BASE     ?= HEAD
 FUZZTIME ?= 20s
 CHECKS   ?= 20000
 COUNT    ?= 6
@@ -194,7 +195,7 @@ apidiff: ## the exported Go API must be compatible with each of RELEASES, or wit
 	@$(call each-release,$(GO) run ./cmd/pawlvet/internal/apicheck "$$RELEASE_SOURCE" .)
 
 ##@ Simulation
-.PHONY: demo sim operator exhaust determinism zoo mutate maelstrom
+.PHONY: demo sim operator exhaust determinism compare zoo mutate maelstrom
 
 demo: bin/pawlsim ## plant a bug in a copy of the broker, catch it, shrink the failure and write its report
 	bin/pawlsim zoo --id $(BUG) --shrink 300 --out bin
@@ -215,6 +216,13 @@ exhaust: build ## inject a fault at each call of a short run, then a second powe
 determinism: SEEDS = 1-1000
 determinism: ## compare trace hashes across six builds, including WebAssembly under Node.js (SEEDS=1-1000)
 	@$(call again,.ci/determinism $(SEEDS))
+
+compare: bin/pawlsim ## measure the working tree beside a commit, seed by seed (BASE=HEAD COMPARE="--checks promises")
+	@base=bin/pawlsim-$$(git rev-parse --short --verify '$(BASE)^{commit}') && \
+	if [ ! -x $$base ]; then \
+		tree=$$(mktemp -d) && trap 'rm -rf "$$tree"' EXIT && git archive '$(BASE)' | tar -x -C "$$tree" && \
+		CGO_ENABLED=0 $(GO) build -C "$$tree" -o "$(CURDIR)/$$base" ./cmd/pawlsim; \
+	fi && bin/pawlsim compare --build '$(BASE)'=$$base --build tree=bin/pawlsim $(COMPARE)
 
 zoo: build ## apply each known-bug mutant; the simulator must kill it within its seed budget
 	@$(call again,bin/pawlsim zoo)

@@ -8,6 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
+	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
 	"github.com/pawlbroker/pawl/sim/internal/measure"
@@ -21,6 +22,9 @@ const (
 	Violation = "violation"
 	Stuck     = "stuck" // the cluster did not recover in bounded time after the faults
 )
+
+// livenessCheck is the check that a run with the verdict Stuck has failed.
+const livenessCheck = "operations complete"
 
 // Result is the outcome of a run.
 type Result struct {
@@ -140,9 +144,12 @@ func (w *World) result() Result {
 	switch {
 	case violation != nil:
 		r.Verdict, r.Violation = Violation, violation
+	case c.LivenessFailure != "" && checks.IsOff(livenessCheck):
+		c.Exempt.Skip(checks.EndedEarly)
+		r.Unchecked = c.Exempt.Unchecked()
 	case c.LivenessFailure != "" && !c.Aborted:
 		c.TraceState()
-		r.Verdict, r.Violation = Stuck, &replication.Violation{Check: "operations complete", Text: c.LivenessFailure}
+		r.Verdict, r.Violation = Stuck, &replication.Violation{Check: livenessCheck, Text: c.LivenessFailure}
 	}
 	return r
 }

@@ -30,6 +30,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/internal/checker/observer"
 	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
+	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/coverage"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
@@ -120,6 +121,10 @@ func (w *World) run(opts Options) (Result, error) {
 		c.Recorder.Reached(point)
 	})
 	defer assert.CountReached(nil)
+	checks.Use(w.plan.Checks)
+	defer checks.Use(checks.Selection{})
+	assert.Ignore(func(what string) bool { return checks.IsOff(checks.Assertion) || checks.IsOff(what) })
+	defer assert.Ignore(nil)
 	defer w.load.Close()
 
 	var measurements *Measurements

@@ -4,7 +4,8 @@
 //     random (drawn) configuration. A sweep runs a range of seeds.
 //   - A plan describes a run: its seed and configuration, and optionally each fault and client operation. A
 //     bundle is a file from which a run can be repeated.
-//   - A checker verifies a property of a run, and a failed check is a violation.
+//   - A checker verifies a property of a run, and a failed check is a violation. A check is a promise to clients and
+//     operators, or part of pawl's design.
 //   - A mutant is a small change that puts a bug into the broker, to test the checkers. It is killed if a run
 //     detects the bug. The zoo (sim/zoo) holds mutants that are kept as patches; pawlsim mutate generates others.
 //   - The baseline configuration is a fixed one that replaces the drawn one in measurements (pawlsim compare).
@@ -52,7 +53,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	root.AddCommand(
 		runCommand(), sweepCommand(), searchCommand(), workCommand(), replayCommand(), reportCommand(), shrinkCommand(), exhaustCommand(),
 		tryCommand(), zooCommand(), mutateCommand(), probeCommand(), predictCommand(), scaleCommand(),
-		compareCommand(),
+		compareCommand(), checksCommand(),
 	)
 
 	nameProgram(root)

@@ -1,10 +1,11 @@
 package cli
 
-// This file implements pawlsim compare, which measures the same load and faults under several settings. Each
-// combination of settings is a variant. For each, the command runs a sweep that starts from the fixed baseline
+// This file implements pawlsim compare, which measures the same load and faults under several builds and settings. Each
+// combination of them is a variant. For each, the command runs a sweep that starts from the fixed baseline
 // configuration (--baseline). Package comparison summarizes the measurements in the runs' reports.
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/cli/internal/comparison"
+	"github.com/pawlbroker/pawl/sim/internal/checks"
 )
 
 // faultsKey is the key of --vary that varies --faults.
@@ -32,6 +34,7 @@ const sharedRateNote = "The faults of a variant share one rate, a fault every 2 
 type compareFlags struct {
 	runOptions
 	vary   []string
+	builds []string
 	seeds  string
 	jobs   int
 	asJSON bool
@@ -44,14 +47,15 @@ func compareCommand() *cobra.Command {
 	c := compareFlags{runOptions: runOptions{baseline: true}}
 	cmd := &cobra.Command{
 		Use:   "compare",
-		Short: "Measure the same load and faults under several settings",
-		Long: "Run the same seeds, offered load and faults under several settings, and compare\n" +
-			"availability, latency, recovery time, and lost and duplicated records. Every run starts\n" +
-			"from a fixed baseline: one controller, three brokers and 50 records per second.\n" +
-			"Loss that a setting permits is measured; any other fails the command.\n\n" + sharedRateNote,
+		Short: "Measure the same load and faults under several settings or builds",
+		Long: "Run the same seeds, offered load and faults under several settings or builds, and compare\n" +
+			"violations, availability, latency, recovery time, lost and duplicated records, and cost. Every\n" +
+			"run starts from a fixed baseline: one controller, three brokers and 50 records per second.\n" +
+			"Loss that a setting permits is no violation. The exit status is 1 if any run has one.\n\n" + sharedRateNote,
 		Example: "  pawlsim compare --vary acks=1,all --vary min.insync.replicas=1,2 --out acks.html\n" +
 			"  pawlsim compare --vary faults=kill,blackout --set pawl.flush=os --seeds 1-20 --json\n" +
-			"  pawlsim compare --scenario remote-zone.yaml --vary acks=1,all",
+			"  pawlsim compare --scenario remote-zone.yaml --vary acks=1,all\n" +
+			"  pawlsim compare --build before=bin/pawlsim-old --build after=bin/pawlsim --checks promises",
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c.faultsGiven = cmd.Flags().Changed("faults")
@@ -60,7 +64,9 @@ func compareCommand() *cobra.Command {
 	}
 	c.addCommonFlags(cmd)
 	c.addScenarioFlag(cmd)
+	c.checks.addFlags(cmd)
 	f := cmd.Flags()
+	f.StringArrayVar(&c.builds, "build", nil, "NAME=PATH: a pawlsim binary that gets rows of its own; repeat the flag to compare builds")
 	f.StringArrayVar(&c.vary, "vary", nil, "KEY=A,B,C: a setting of --set, or faults, and its values; "+
 		"+ joins a further setting to a value, or a further fault, which shares the fault rate; "+
 		"repeat the flag to compare all combinations")
@@ -79,20 +85,24 @@ func compareCommand() *cobra.Command {
 	return cmd
 }
 
-// variant is one combination of the values of --vary.
+// variant is one combination of a build and the values of --vary.
 type variant struct {
 	runOptions
 	values []string
+	binary string // empty without --build; otherwise values begins with the build's name
 }
 
-// variants validates --vary, and returns its keys and all combinations of their values.
+// variants validates --build and --vary, and returns their keys and all combinations of their values.
 func (c *compareFlags) variants() (keys []string, variants []variant, err error) {
-	if len(c.vary) == 0 && c.scenario == "" {
-		return nil, nil, fmt.Errorf("%w: compare needs --vary KEY=A,B, such as --vary acks=1,all", errUsage)
-	}
 	variants = []variant{{runOptions: c.runOptions}}
-	if len(c.vary) == 0 { // only the seeds vary
-		keys, variants[0].values = []string{"scenario"}, []string{filepath.Base(c.scenario)}
+	switch {
+	case len(c.builds) > 0:
+		keys = []string{"build"}
+		if variants, err = c.buildVariants(); err != nil {
+			return nil, nil, err
+		}
+	case len(c.vary) == 0: // only the seeds vary
+		keys, variants[0].values = []string{"scenario"}, []string{filepath.Base(cmp.Or(c.scenario, "baseline"))}
 	}
 	for _, text := range c.vary {
 		key, list, _ := strings.Cut(text, "=")
@@ -131,7 +141,10 @@ func (v variant) with(key, value string) variant {
 
 // prepare validates every variant before any is run. It returns a result to which measure adds the runs.
 func (c *compareFlags) prepare(keys []string, variants []variant) (*comparison.Result, error) {
-	result := &comparison.Result{Keys: keys, Command: c.command()}
+	result := &comparison.Result{Keys: keys, Command: c.command(), ChecksOff: c.checks.Selection}
+	if !c.checks.IsZero() {
+		result.Notes = append(result.Notes, "checks that were off: "+c.checks.String())
+	}
 	joinsFaults := func(text string) bool { return strings.HasPrefix(text, faultsKey+"=") && strings.Contains(text, "+") }
 	if slices.ContainsFunc(c.vary, joinsFaults) {
 		result.Notes = append(result.Notes, strings.ReplaceAll(sharedRateNote, "\n", " "))
@@ -142,7 +155,7 @@ func (c *compareFlags) prepare(keys []string, variants []variant) (*comparison.R
 			return nil, err
 		}
 		for _, other := range result.Variants {
-			if other.Config == p.Config.String() {
+			if other.Config == p.Config.String() && (v.binary == "" || other.Values[0] == v.values[0]) {
 				return nil, fmt.Errorf("%w: --vary: %s and %s are the same configuration",
 					errUsage, strings.Join(other.Values, "/"), strings.Join(v.values, "/"))
 			}
@@ -154,7 +167,11 @@ func (c *compareFlags) prepare(keys []string, variants []variant) (*comparison.R
 
 // command returns the command line that repeats the comparison.
 func (c *compareFlags) command() string {
-	s := strings.Join(append([]string{program() + " compare"}, c.vary...), " --vary ") + " --seeds " + c.seeds
+	s := program() + " compare"
+	for _, build := range c.builds {
+		s += " --build " + shellQuote(build)
+	}
+	s = strings.Join(append([]string{s}, c.vary...), " --vary ") + " --seeds " + c.seeds
 	if c.scenario != "" {
 		return s + c.args()
 	}
@@ -218,24 +235,40 @@ func (c *compareFlags) measure(result *comparison.Result, variants []variant, se
 	progress := newProgress(stderr)
 	defer progress.clear()
 	var gaps faultGaps // counts the runs that lacked a fault that --faults names
-	runs := 0
+	runs, pairs := 0, pairing{}
+	note := func(text string) {
+		if !slices.Contains(result.Notes, text) {
+			result.Notes = append(result.Notes, text)
+		}
+	}
 	for i, v := range variants {
-		err := c.sweep(v, seeds, stderr, func(rep *runReport) {
+		row := result.Variants[i]
+		err := c.sweep(v, seeds, stderr, func(rep *runReport) error {
 			runs++
+			row.Total++
 			progress.show("%d of %d runs", runs, uint64(len(variants))*(seeds.to-seeds.from+1))
 			gaps.add(rep)
 			for _, adjustment := range rep.Adjusted {
-				if note := "adjusted where needed: " + adjustment; !slices.Contains(result.Notes, note) {
-					result.Notes = append(result.Notes, note)
+				note("adjusted where needed: " + adjustment)
+			}
+			if rep.Measurements != nil {
+				row.Runs[rep.Seed] = rep.Measurements
+			}
+			if f := rep.Violation; f != nil {
+				row.Violations++
+				kind := checks.KindOf(f.Check) // an older build does not report it
+				result.Failures = append(result.Failures, comparison.Failure{
+					Check: f.Check, Text: f.Text, Repro: rep.Repro, Kind: kind, Variant: strings.Join(v.values, " / "),
+				})
+				if kind == checks.Design {
+					note(designAdvice(f.Check, f.Text))
 				}
 			}
-			if rep.Verdict == sim.OK {
-				result.Variants[i].Runs[rep.Seed] = rep.Measurements
-			} else {
-				result.Failures = append(result.Failures, comparison.Failure{Check: rep.Violation.Check, Text: rep.Violation.Text, Repro: rep.Repro})
-			}
+			return pairs.add(v, rep)
 		})
-		if err != nil {
+		if err != nil && v.binary != "" {
+			return fmt.Errorf("%w: --build %s=%s cannot be paired: %w", errUsage, v.values[0], v.binary, err)
+		} else if err != nil {
 			return err
 		}
 	}
@@ -245,8 +278,8 @@ func (c *compareFlags) measure(result *comparison.Result, variants []variant, se
 
 // sweep runs the seeds of one variant, and passes their reports to add in order. Worker processes take the seeds in
 // rotation. Each seed runs once, without the second run that checks determinism.
-func (c *compareFlags) sweep(v variant, seeds seedRange, stderr io.Writer, add func(*runReport)) error {
-	s := sweepFlags{runOptions: v.runOptions, seeds: c.seeds, once: true, keepGoing: true, cpuLimit: defaultCPULimit}
+func (c *compareFlags) sweep(v variant, seeds seedRange, stderr io.Writer, add func(*runReport) error) error {
+	s := sweepFlags{runOptions: v.runOptions, seeds: c.seeds, once: true, keepGoing: true, cpuLimit: defaultCPULimit, binary: v.binary}
 	workers := make([]worker, min(uint64(max(c.jobs, 1)), seeds.to-seeds.from+1))
 	for i := range workers {
 		var err error
@@ -260,7 +293,12 @@ func (c *compareFlags) sweep(v variant, seeds seedRange, stderr io.Writer, add f
 		if err != nil {
 			return err
 		}
-		add(&rep)
+		if rep.Seed != seeds.from+i || rep.Verdict == "" {
+			return fmt.Errorf("it printed no result of seed %d", seeds.from+i)
+		}
+		if err := add(&rep); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -88,8 +88,8 @@ func TestCompareWritesATableAndAPage(t *testing.T) {
 	if status != 0 || err != nil || !strings.Contains(out, "over 2 seeds") {
 		t.Fatalf("status %d, %v: %s%s", status, err, out, errs)
 	}
-	// Six metrics, two variants and two seeds.
-	if n := strings.Count(string(page), `class="sample"`); n != 24 || strings.Contains(string(page), "NaN") || strings.Contains(string(page), "http") {
+	// Nine metrics, two variants and two seeds.
+	if n := strings.Count(string(page), `class="sample"`); n != 36 || strings.Contains(string(page), "NaN") || strings.Contains(string(page), "http") {
 		t.Errorf("%d samples in %s", n, page)
 	}
 }
@@ -109,16 +109,21 @@ func TestAFailedRunFailsCompareAndCanBeRepeated(t *testing.T) {
 
 func TestCompareRejectsBadInput(t *testing.T) {
 	for flags, want := range map[string]string{
-		"":                                    "--vary acks=1,all",
-		"--vary acks=1":                       "two or more",
-		"--vary acks=1,2":                     "all | -1 | 1 | 0",
-		"--vary acks=all,-1":                  "same configuration",
-		"--vary ack=1,all":                    "the nearest are acks",
-		"--vary faults=kill,plague":           "blackout",
-		"--vary acks=1,all --set acks=0":      "another flag",
-		"--vary acks=1,all --seeds 1":         "two seeds",
-		"--vary acks=1,all --workload access": "appendlog, groups",
-		"--vary acks=1,all --faults respite":  "cannot have",
+		"--build a":                                "want NAME=PATH",
+		"--build a=no/such/file":                   "a=no/such/file",
+		"--build a=/bin/true":                      "a=/bin/true cannot be paired",
+		"--build a=/bin/true --build a=/bin/false": "a name of its own",
+		"--skip-check logs":                        `unknown check "logs"`,
+		"--checks some":                            "want all or promises",
+		"--vary acks=1":                            "two or more",
+		"--vary acks=1,2":                          "all | -1 | 1 | 0",
+		"--vary acks=all,-1":                       "same configuration",
+		"--vary ack=1,all":                         "the nearest are acks",
+		"--vary faults=kill,plague":                "blackout",
+		"--vary acks=1,all --set acks=0":           "another flag",
+		"--vary acks=1,all --seeds 1":              "two seeds",
+		"--vary acks=1,all --workload access":      "appendlog, groups",
+		"--vary acks=1,all --faults respite":       "cannot have",
 
 		"--vary min.insync.replicas=1,2 --faults wipe": "cannot judge",
 	} {

@@ -53,7 +53,7 @@ const endlessCheck = "the run ends"
 func endlessReport(p plan.Plan, o *runOptions, limit time.Duration) runReport {
 	rep := newRunReport(&sim.Result{Plan: p, Verdict: sim.Stuck}, o, limit)
 	rep.CPUMS = limit.Milliseconds()
-	rep.Violation = &violation{endlessCheck, fmt.Sprintf("still running after %v of CPU time", limit), "?"}
+	rep.Violation = newViolation(endlessCheck, fmt.Sprintf("still running after %v of CPU time", limit), "?")
 	return rep
 }
 

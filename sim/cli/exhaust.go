@@ -103,7 +103,7 @@ func (e *exhaustFlags) run(stdout, stderr io.Writer) error {
 	jobs := max(e.jobs, 1)
 	var readers []func(any) error // for each unfinished worker, the function that reads its next result
 	for i := range jobs {
-		read, stop, err := spawn(e.workerArgs(i, jobs), stderr)
+		read, stop, err := spawn("", e.workerArgs(i, jobs), stderr)
 		if err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,6 +24,7 @@ type runOptions struct {
 	verbatim    bool
 	baseline    bool
 	scenario    string // a file, which replaces all of the above but set
+	checks      checkFlags
 }
 
 func (o *runOptions) addFlags(cmd *cobra.Command) {
@@ -87,12 +89,12 @@ func (o *runOptions) config(seed uint64) (swarm.Config, error) {
 // flags returns all the options as arguments for the worker processes among which a command divides its runs.
 func (o *runOptions) flags() []string {
 	if o.scenario != "" {
-		return []string{"--scenario", o.scenario, "--set", o.set}
+		return append([]string{"--scenario", o.scenario, "--set", o.set}, o.checks.flags()...)
 	}
 	args := []string{
 		"--nodes", fmt.Sprint(o.nodes), "--workload", o.workload, "--duration", o.duration.String(), "--faults", o.faults, "--set", o.set,
 	}
-	return append(args, o.switches()...)
+	return slices.Concat(args, o.switches(), o.checks.flags())
 }
 
 // switches returns the flags that are set, of those that only some commands have.
@@ -115,7 +117,7 @@ func (o *runOptions) switches() (args []string) {
 // args formats the options for a command line with which the user can repeat the run. It leaves out defaults.
 func (o *runOptions) args() string {
 	if o.scenario != "" {
-		rest := runOptions{faults: "all", set: o.set}
+		rest := runOptions{faults: "all", set: o.set, checks: o.checks}
 		return " --scenario " + shellQuote(o.scenario) + rest.args()
 	}
 	s := ""
@@ -137,7 +139,7 @@ func (o *runOptions) args() string {
 	for _, flag := range o.switches() {
 		s += " " + flag
 	}
-	return s
+	return s + o.checks.args()
 }
 
 // settingsFlag collects the values of a flag that may be repeated.

@@ -47,7 +47,7 @@ func reportCommand() *cobra.Command {
 			}
 			f.Run.Command = fmt.Sprintf("%s run --seed %d%s", program(), p.Seed, o.args())
 			if from.bundle != "" {
-				f.Run.Command = program() + " replay --bundle " + shellQuote(from.bundle)
+				f.Run.Command = program() + " replay --bundle " + shellQuote(from.bundle) + o.checks.args()
 			}
 			if out == "" {
 				return pages.Text(cmd.OutOrStdout(), &f)

@@ -16,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/textfile"
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/cli/internal/comparison"
+	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/plan"
 	pages "github.com/pawlbroker/pawl/sim/report"
 	"github.com/pawlbroker/pawl/sim/swarm"
@@ -39,6 +40,7 @@ type runReport struct {
 	Repro       string           `json:"repro"`           // the command that repeats the run
 	Waived      bool             `json:"liveness_waived"` // some liveness checks were skipped
 
+	ChecksOff  plan.Checks                   `json:"checks_off,omitzero"`
 	Size       swarm.Size                    `json:"size,omitempty"`
 	Unchecked  []string                      `json:"unchecked,omitempty"` // why parts of the run were not checked
 	Exemptions map[string]sim.ExemptionCount `json:"exemptions,omitempty"`
@@ -51,9 +53,14 @@ type runReport struct {
 }
 
 type violation struct {
-	Check string `json:"check"`
-	Text  string `json:"text"`
-	At    string `json:"at"` // simulated time
+	Check string      `json:"check"`
+	Text  string      `json:"text"`
+	At    string      `json:"at"` // simulated time
+	Kind  checks.Kind `json:"kind"`
+}
+
+func newViolation(check, text, at string) *violation {
+	return &violation{check, text, at, checks.KindOf(check)}
 }
 
 type operationCounts struct {
@@ -68,7 +75,7 @@ func newRunReport(r *sim.Result, o *runOptions, wall time.Duration) runReport {
 		SimulatedMS: r.Simulated.Milliseconds(), HealedMS: r.AfterHealing.Milliseconds(), WallMS: wall.Milliseconds(), Events: r.Events,
 		Ops: operationCounts{r.OK, r.Failed, r.Unknown}, Faults: r.Faults, Reached: r.Reached, Waived: r.LivenessWaived,
 		Repro: fmt.Sprintf("%s run --seed %d%s", program(), r.Plan.Seed, o.args()),
-		Size:  o.options().SizeOf(r.Plan.Seed), Unchecked: r.Unchecked, Exemptions: r.Exemptions,
+		Size:  o.options().SizeOf(r.Plan.Seed), Unchecked: r.Unchecked, Exemptions: r.Exemptions, ChecksOff: r.Plan.Checks,
 	}
 	// A run with --baseline records no history. Each record that its producer was given counts as an operation.
 	if m := r.Measurements; m != nil {
@@ -85,7 +92,7 @@ func newRunReport(r *sim.Result, o *runOptions, wall time.Duration) runReport {
 		out.Unchecked = append(out.Unchecked, "the cluster's state did not suit the chosen scenario")
 	}
 	if v := r.Violation; v != nil {
-		out.Violation = &violation{v.Check, v.Text, time.Duration(r.At).String()}
+		out.Violation = newViolation(v.Check, v.Text, time.Duration(r.At).String())
 	}
 	return out
 }
@@ -98,6 +105,12 @@ func (r *runReport) print(w io.Writer) {
 	}
 	fmt.Fprintf(w, "\n  hash %s, %d ms simulated, %d events, operations: %d ok, %d failed, %d unknown\n  reproduce: %s\n",
 		r.TraceHash, r.SimulatedMS, r.Events, r.Ops.OK, r.Ops.Failed, r.Ops.Unknown, r.Repro)
+	if v := r.Violation; v != nil && v.Kind == checks.Design {
+		fmt.Fprintln(w, " ", designAdvice(v.Check, v.Text))
+	}
+	if !r.ChecksOff.IsZero() {
+		fmt.Fprintln(w, "  checks that were off:", r.ChecksOff)
+	}
 	if len(r.Unchecked) > 0 {
 		fmt.Fprintln(w, "  not fully checked:", strings.Join(r.Unchecked, "; "))
 	}
@@ -144,6 +157,7 @@ func runCommand() *cobra.Command {
 	}
 	o.addFlags(cmd)
 	o.addScenarioFlag(cmd)
+	o.checks.addFlags(cmd)
 	f := cmd.Flags()
 	f.Uint64Var(&seed, "seed", 1, "random seed")
 	trace.addFlags(cmd, "")
@@ -257,7 +271,7 @@ func replayCommand() *cobra.Command {
 			}
 			rep := newRunReport(&r, &o, time.Since(start))
 			if from.bundle != "" {
-				rep.Repro = program() + " replay --bundle " + shellQuote(from.bundle)
+				rep.Repro = program() + " replay --bundle " + shellQuote(from.bundle) + o.checks.args()
 			}
 			if wantHash != "" && wantHash != rep.TraceHash {
 				return fmt.Errorf("seed %d: trace hash is %s, was %s: the code has changed or is not deterministic", p.Seed, rep.TraceHash, wantHash)
@@ -286,6 +300,7 @@ func (s *runSource) addFlags(cmd *cobra.Command, o *runOptions) {
 	f.Uint64Var(&s.seed, "seed", 1, "random seed")
 	var runFlags []*pflag.Flag
 	f.VisitAll(func(flag *pflag.Flag) { runFlags = append(runFlags, flag) })
+	o.checks.addFlags(cmd)
 	f.StringVar(&s.bundle, "bundle", "", "file written by run --json or shrink; it replaces --seed and the other flags that configure a run")
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		for _, flag := range runFlags {
@@ -319,11 +334,20 @@ func (s *runSource) loadPlan(o *runOptions) (p plan.Plan, hash string, err error
 	} else if rep.Scenario != "" {
 		err = fmt.Errorf("%w: the result of a scenario is not a bundle; repeat it with %s", errUsage, rep.Repro)
 	} else {
-		p.Seed = rep.Seed
+		p.Seed, p.Checks = rep.Seed, rep.ChecksOff
 		p.Config, err = swarm.Parse(rep.Config)
+		err = cmp.Or(err, p.Checks.Validate())
 	}
 	if err != nil {
 		return p, "", fmt.Errorf("--bundle %s: %w", s.bundle, err)
 	}
+	// Other checks may end the run at another time, and so with another hash.
+	if o.checks.given || len(o.checks.Skip) > 0 {
+		rep.TraceHash = ""
+	}
+	if o.checks.given {
+		p.Checks.PromisesOnly = o.checks.PromisesOnly
+	}
+	p.Checks.Skip = append(p.Checks.Skip, o.checks.Skip...)
 	return p, rep.TraceHash, nil
 }

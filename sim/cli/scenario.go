@@ -36,7 +36,7 @@ func (o *runOptions) addScenarioFlag(cmd *cobra.Command) {
 func (o *runOptions) plan(seed uint64) (plan.Plan, error) {
 	if o.scenario == "" {
 		cfg, err := o.config(seed)
-		return plan.Of(seed, cfg), err
+		return plan.Plan{Seed: seed, Config: cfg, Checks: o.checks.Selection}, err
 	}
 	s, err := readScenario(o.scenario)
 	if err != nil {
@@ -49,7 +49,7 @@ func (o *runOptions) plan(seed uint64) (plan.Plan, error) {
 		}
 	}
 	cfg, err := scenarioConfig(s)
-	return plan.Plan{Seed: seed, Config: cfg, Scenario: s}, err
+	return plan.Plan{Seed: seed, Config: cfg, Scenario: s, Checks: o.checks.Selection}, err
 }
 
 func readScenario(name string) (*scenariofile.Scenario, error) {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/pawlbroker/pawl/sim"
+	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
@@ -46,6 +48,7 @@ type sweepFlags struct {
 	details         bool
 	requireCoverage bool // --require-marks
 	cpuLimit        time.Duration
+	binary          string // of the workers; empty for this program
 }
 
 func (s *sweepFlags) addFlags(cmd *cobra.Command) {
@@ -67,6 +70,7 @@ func sweepCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return s.run(cmd.OutOrStdout(), cmd.ErrOrStderr()) },
 	}
 	s.addFlags(cmd)
+	s.checks.addFlags(cmd)
 	f := cmd.Flags()
 	f.IntVar(&s.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
 	f.BoolVar(&s.keepGoing, "keep-going", false, "continue after a failing seed")
@@ -98,6 +102,16 @@ func (s *sweepFlags) runSeed(seed uint64, abandon func(runReport)) (rep runRepor
 		return runReport{}, err
 	}
 	rep = newRunReport(&r, &s.runOptions, time.Since(start))
+	// A violation ends a run. To measure the run all the same, repeat it without checks.
+	if r.Verdict == sim.Violation && p.Config.Measured() {
+		unchecked := p
+		unchecked.Checks = checks.None()
+		whole, err := simulateWithin(s.cpuLimit, beforeExit, unchecked, sim.Options{})
+		if err != nil {
+			return runReport{}, err
+		}
+		rep.Measurements = whole.Measurements
+	}
 	if s.once {
 		return rep, nil
 	}
@@ -107,7 +121,7 @@ func (s *sweepFlags) runSeed(seed uint64, abandon func(runReport)) (rep runRepor
 	}
 	if again.Hash != r.Hash {
 		rep.Verdict = sim.Violation
-		rep.Violation = &violation{determinismCheck, fmt.Sprintf("trace hash %016x, then %016x", r.Hash, again.Hash), "?"}
+		rep.Violation = newViolation(determinismCheck, fmt.Sprintf("trace hash %016x, then %016x", r.Hash, again.Hash), "?")
 	}
 	return rep, nil
 }
@@ -138,6 +152,7 @@ func workCommand() *cobra.Command {
 		},
 	}
 	s.addFlags(cmd)
+	s.checks.addFlags(cmd)
 	s.addScenarioFlag(cmd)
 	cmd.Flags().Uint64Var(&first, "first", 0, "")
 	cmd.Flags().Uint64Var(&step, "step", 1, "")
@@ -166,14 +181,14 @@ func (s *sweepFlags) startWorker(index uint64, n int, r seedRange, stderr io.Wri
 		return worker{next: runNext, stop: func() {}}, nil
 	}
 
-	read, stop, err := spawn(s.workerArgs(index, n), stderr)
+	read, stop, err := spawn(s.binary, s.workerArgs(index, n), stderr)
 	// A child exits after it has reported a run that does not end. index is kept at the position of the
 	// worker's next seed, so that a new child can continue from there.
 	exited := false
 	readNext := func() (rep runReport, err error) {
 		if exited {
 			stop()
-			newRead, newStop, err := spawn(s.workerArgs(index, n), stderr)
+			newRead, newStop, err := spawn(s.binary, s.workerArgs(index, n), stderr)
 			if err != nil {
 				return rep, err
 			}
@@ -197,15 +212,17 @@ func (s *sweepFlags) workerArgs(first uint64, step int) []string {
 	return args
 }
 
-// spawn starts another process of this program, which prints JSON values. next decodes the next one
+// spawn starts a process of a binary, by default this program, which prints JSON values. next decodes the next one
 // into its argument, and stop kills the process.
-func spawn(args []string, stderr io.Writer) (next func(any) error, stop func(), err error) {
-	self, err := os.Executable()
-	if err != nil {
-		return nil, nil, err
+func spawn(binary string, args []string, stderr io.Writer) (next func(any) error, stop func(), err error) {
+	name := cmp.Or(binary, os.Args[0]) // so that the child's reports name the program as the user invoked it
+	if binary == "" {
+		if binary, err = os.Executable(); err != nil {
+			return nil, nil, err
+		}
 	}
-	cmd := exec.Command(self, args...)
-	cmd.Args[0] = os.Args[0] // so that the child's reports name the program as the user invoked it
+	cmd := exec.Command(binary, args...)
+	cmd.Args[0] = name
 	cmd.Stderr = stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -231,7 +248,10 @@ func spawn(args []string, stderr io.Writer) (next func(any) error, stop func(), 
 		if value, ok := <-values; ok {
 			return json.Unmarshal(value, v)
 		}
-		return fmt.Errorf("%s %s: %w", self, strings.Join(args, " "), errors.Join(readErr, cmd.Wait()))
+		if !errors.Is(readErr, io.EOF) { // the process may go on printing
+			_ = cmd.Process.Kill()
+		}
+		return fmt.Errorf("%s %s: %w", binary, strings.Join(args, " "), errors.Join(readErr, cmd.Wait()))
 	}
 	return next, func() {
 		_ = cmd.Process.Kill()
@@ -274,6 +294,7 @@ func (s *sweepFlags) run(stdout, stderr io.Writer) error {
 // prints their summary.
 func (s *sweepFlags) collect(workers []worker, r seedRange, stdout, stderr io.Writer) error {
 	sum := newSweepSummary()
+	sum.ChecksOff = s.checks.Selection
 	enabled := map[swarm.Fault]bool{} // the faults that some run has enabled
 	start := time.Now()
 	enc := json.NewEncoder(stdout)
@@ -320,6 +341,9 @@ func (s *sweepFlags) collect(workers []worker, r seedRange, stdout, stderr io.Wr
 			sum.printDetails(stdout)
 		}
 		sum.print(stdout)
+		if !sum.ChecksOff.IsZero() {
+			fmt.Fprintln(stdout, "checks that were off:", sum.ChecksOff)
+		}
 	}
 	if sum.Failed > 0 || len(sum.Missing) > 0 {
 		return errRunFailed

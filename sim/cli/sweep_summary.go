@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/sim"
+	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
@@ -28,6 +29,7 @@ type sweepSummary struct {
 	faultGaps
 	Missing []string `json:"missing,omitempty"` // what --require-marks has not seen
 
+	ChecksOff         plan.Checks        `json:"checks_off,omitzero"`
 	Sizes             map[swarm.Size]int `json:"sizes"`              // runs by size
 	PartlyChecked     int                `json:"partly_checked"`     // runs
 	Unchecked         map[string]int64   `json:"unchecked"`          // runs by reason

@@ -244,7 +244,7 @@ func (t *trialRunner) run(faults ...plan.Fault) (sim.Result, error) {
 		out.Plan = p.String()
 	}
 	if v := r.Violation; v != nil {
-		out.Violation = &violation{v.Check, v.Text, time.Duration(r.At).String()}
+		out.Violation = newViolation(v.Check, v.Text, time.Duration(r.At).String())
 	}
 	return r, errors.Join(err, t.enc.Encode(out))
 }

@@ -59,6 +59,7 @@ type zooFlags struct {
 	out        string
 	save       bool
 	asJSON     bool
+	checks     checkFlags
 
 	// swarmBudget is the CPU time per mutant with --swarm, which runs ordinary random configurations in place of
 	// the mutant's own (see zoo_swarm.go).
@@ -80,7 +81,9 @@ func zooCommand() *cobra.Command {
 			"more mutants also fail together if they need three times their baselines, as a\n" +
 			"geometric mean.\n\n" +
 			"With --swarm, each mutant's own faults, settings and checkers are ignored. Any failure\n" +
-			"of the default swarm counts as a kill, and survivors do not affect the exit status.",
+			"of the default swarm counts as a kill, and survivors do not affect the exit status.\n\n" +
+			"With --checks promises or --skip-check, a failure of any remaining check is a kill, and\n" +
+			"each mutant gets all of --seeds.",
 		Example: "  pawlsim zoo --id S01,S02 --seeds 500\n  pawlsim zoo --swarm 60s --sample 20",
 		Args:    noArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return z.run(cmd.OutOrStdout()) },
@@ -98,6 +101,7 @@ func zooCommand() *cobra.Command {
 	f.Var((*settingsFlag)(&z.set), "set", "with --swarm, name=value pairs that override every seed's settings")
 	f.IntVar(&z.sample, "sample", 0, "run a random sample of this many mutants")
 	f.Uint64Var(&z.sampleSeed, "sample-seed", 1, "random seed of --sample")
+	z.checks.addFlags(cmd)
 	f.BoolVar(&z.asJSON, "json", false, "print one JSON object for each mutant")
 	return cmd
 }
@@ -112,6 +116,8 @@ func (z *zooFlags) validate() error {
 		return fmt.Errorf("%w: --from needs --swarm or --overlay", errUsage)
 	case z.out != "" && (z.shrinkRuns <= 0 || z.overlay != ""):
 		return fmt.Errorf("%w: --out needs --shrink, and excludes --overlay", errUsage)
+	case !z.checks.IsZero() && (z.swarmBudget > 0 || z.save || z.overlay != ""):
+		return fmt.Errorf("%w: --checks and --skip-check exclude --swarm, --save and --overlay", errUsage)
 	case z.swarmBudget == 0 && z.set != "":
 		return fmt.Errorf("%w: --set needs --swarm", errUsage)
 	}
@@ -203,12 +209,13 @@ func (z *zooFlags) runDirected(stdout io.Writer, mutants []zoo.Mutant, builder *
 	for _, m := range mutants {
 		maxSeeds := z.seeds
 		baseline, hasBaseline := baselines[m.ID]
+		hasBaseline = hasBaseline && z.checks.IsZero() // baselines are measured with all checks
 		if hasBaseline && !z.save {
 			maxSeeds = min(maxSeeds, seedBudget(baseline))
 		}
 		result := z.tryToKill(m, builder, maxSeeds)
 		if result.Killed {
-			result.retractIfUnrelated(m, builder.unmutated())
+			z.retractIfUnrelated(&result, m, builder.unmutated())
 		}
 		// A mutant that no expected checker detected counts with all the seeds that it was allowed.
 		if hasBaseline {
@@ -278,14 +285,14 @@ func (z *zooFlags) tryToKill(m zoo.Mutant, builder *mutantBuilder, maxSeeds int)
 }
 
 // mutantCommand returns a simulator command with the mutant's run settings.
-func mutantCommand(binary string, m zoo.Mutant, args ...string) *exec.Cmd {
-	args = append(args, "--size", m.Size, "--workload", m.Workload)
+func (z *zooFlags) mutantCommand(binary string, m zoo.Mutant, args ...string) *exec.Cmd {
+	args = slices.Concat(args, z.checks.flags(), []string{"--size", m.Size, "--workload", m.Workload})
 	return exec.Command(binary, append(args, "--json", "--nodes", m.Nodes, "--duration", m.Duration, "--faults", m.Faults, "--set", m.Set, "--verbatim")...)
 }
 
 // mutantSweepCommand returns the command that runs a range of seeds.
-func mutantSweepCommand(binary string, m zoo.Mutant, seeds string) *exec.Cmd {
-	return mutantCommand(binary, m, "sweep", "--once", "--keep-going", "--seeds", seeds)
+func (z *zooFlags) mutantSweepCommand(binary string, m zoo.Mutant, seeds string) *exec.Cmd {
+	return z.mutantCommand(binary, m, "sweep", "--once", "--keep-going", "--seeds", seeds)
 }
 
 // shrinkFailure shrinks the expected failure with the mutant's binary, and writes the files of --out.
@@ -296,7 +303,7 @@ func (z *zooFlags) shrinkFailure(binary string, m zoo.Mutant, k *killResult) err
 		return err
 	}
 	plan := filepath.Join(dir, m.ID+".plan")
-	out, err := mutantCommand(binary, m, "shrink", "--seed", fmt.Sprint(seed), "--runs", fmt.Sprint(z.shrinkRuns), "--out", plan).Output()
+	out, err := z.mutantCommand(binary, m, "shrink", "--seed", fmt.Sprint(seed), "--runs", fmt.Sprint(z.shrinkRuns), "--out", plan).Output()
 	if err != nil {
 		return fmt.Errorf("shrink seed %d: %w", seed, err)
 	}
@@ -317,8 +324,8 @@ func (z *zooFlags) shrinkFailure(binary string, m zoo.Mutant, k *killResult) err
 
 // retractIfUnrelated retracts a kill if its seed also fails without the mutant, since the checker
 // then detected a different bug.
-func (k *killResult) retractIfUnrelated(m zoo.Mutant, unmutated string) {
-	out, err := mutantSweepCommand(unmutated, m, fmt.Sprintf("%d-%[1]d", k.ExpectedFailure.Seed)).Output()
+func (z *zooFlags) retractIfUnrelated(k *killResult, m zoo.Mutant, unmutated string) {
+	out, err := z.mutantSweepCommand(unmutated, m, fmt.Sprintf("%d-%[1]d", k.ExpectedFailure.Seed)).Output()
 	if err != nil {
 		k.Killed = false
 		k.Error = fmt.Sprintf("seed %d also fails without the mutant: %v: %.300s", k.ExpectedFailure.Seed, err, out)
@@ -338,7 +345,7 @@ func (z *zooFlags) buildAndSweep(m zoo.Mutant, builder *mutantBuilder, maxSeeds 
 	var seeds int // the reports that were read
 	var simulatedMS int64
 	var stderr strings.Builder
-	cmd := mutantSweepCommand(binary, m, fmt.Sprintf("1-%d", maxSeeds))
+	cmd := z.mutantSweepCommand(binary, m, fmt.Sprintf("1-%d", maxSeeds))
 	cmd.Stderr = &stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -370,8 +377,8 @@ func (z *zooFlags) buildAndSweep(m zoo.Mutant, builder *mutantBuilder, maxSeeds 
 		}
 		failure := &detection{rep.Violation.Check, rep.Seed, seeds, simulatedMS, time.Since(start).Milliseconds()}
 		k.FirstFailure = cmp.Or(k.FirstFailure, failure)
-		expected := m.Expected(failure.Check)
-		if !expected && (k.WithoutAssertions || !zoo.IsInternalCheck(failure.Check)) {
+		expected := m.Expected(failure.Check) || !z.checks.IsZero() && !zoo.IsInternalCheck(failure.Check)
+		if !expected && (k.WithoutAssertions || z.checks.PromisesOnly || !zoo.IsInternalCheck(failure.Check)) {
 			continue
 		}
 		_ = cmd.Process.Kill()

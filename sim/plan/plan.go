@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
@@ -28,7 +29,12 @@ type Plan struct {
 	Turns   []Turn  // in order of execution
 	// Scenario, if not nil, gives a measured run its layout, topics and events. The text form does not include it.
 	Scenario *scenariofile.Scenario
+	// Checks says which checks are off.
+	Checks Checks
 }
+
+// Checks says which checks of a run are off: those of pawl's design if PromisesOnly is set, and those that Skip names.
+type Checks = checks.Selection
 
 // Fault is one injection of a fault.
 type Fault struct {
@@ -76,6 +82,9 @@ func (p *Plan) Validate() error {
 		if f.On < 0 || f.On > p.Config.Nodes {
 			return fmt.Errorf("%w: %s targets n%d, but there are %d nodes", ErrPlan, f.Kind, f.On, p.Config.Nodes)
 		}
+	}
+	if err := p.Checks.Validate(); err != nil {
+		return fmt.Errorf("%w: %w", ErrPlan, err)
 	}
 	return p.Config.Validate()
 }

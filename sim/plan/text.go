@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -31,9 +32,16 @@ const (
 //	fault kill 0 at 1s on n2 for 500ms
 //
 // The "decisions" line is present if the plan is Decided, which means that the run has no other faults or turns.
+// The lines "checks promises" and "skip-check NAME" are present if checks are off.
 func (p *Plan) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\nseed %d\nconfig %s\n", header, p.Seed, p.Config)
+	if p.Checks.PromisesOnly {
+		b.WriteString("checks promises\n")
+	}
+	for _, name := range p.Checks.Skip {
+		fmt.Fprintln(&b, "skip-check", name)
+	}
 	if p.Decided {
 		fmt.Fprintf(&b, "decisions %d\n", len(p.Faults)+len(p.Turns))
 	}
@@ -116,6 +124,12 @@ func (p *Plan) parseLine(words []string, decisions *int) (err error) {
 		p.Seed, err = strconv.ParseUint(strings.Join(rest, " "), 10, 64)
 	case "config":
 		p.Config, err = swarm.Parse(strings.Join(rest, " "))
+	case "checks":
+		if p.Checks.PromisesOnly = slices.Equal(rest, []string{"promises"}); !p.Checks.PromisesOnly && !slices.Equal(rest, []string{"all"}) {
+			err = fmt.Errorf("%q: want checks all or checks promises", words)
+		}
+	case "skip-check":
+		p.Checks.Skip = append(p.Checks.Skip, strings.Join(rest, " "))
 	case "decisions":
 		p.Decided = true
 		*decisions, err = strconv.Atoi(strings.Join(rest, " "))

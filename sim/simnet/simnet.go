@@ -131,15 +131,16 @@ type host struct {
 
 // path is the one-way link from one host to another.
 type path struct {
-	to           *host
-	blocked      int              // number of active faults that block it
-	blackHoles   int              // number of active faults that drop its large packets
-	baseLatency  time.Duration    // added to every delay, even after Heal
-	extraLatency time.Duration    // added to every delay
-	timePerKB    time.Duration    // transmission time of 1,000 bytes
-	conns        []*conn          // connections that use it, oldest first; some may have ended
-	pruneAt      int              // as in host
-	dials        [numPorts]uint64 // connection attempts so far; keys each connection's random stream
+	to               *host
+	blocked          int              // number of active faults that block it
+	blackHoles       int              // number of active faults that drop its large packets
+	baseLatency      time.Duration    // added to every delay, even after Heal
+	extraLatency     time.Duration    // added to every delay
+	timePerKB        time.Duration    // transmission time of 1,000 bytes
+	conns            []*conn          // connections that use it, oldest first; some may have ended
+	pruneAt          int              // as in host
+	dials            [numPorts]uint64 // connection attempts so far; keys each connection's random stream
+	sends, sentBytes int64            // see Net.Traffic
 
 	disturbedUntil clock.Instant // end of the latest abnormal delay, refusal or reset; see Net.DisturbedUntil
 }
@@ -314,6 +315,8 @@ func (n *Net) Send(id ConnID, from Side, p []byte) {
 	if c == nil || c.peers[from] == nil || len(p) == 0 {
 		return
 	}
+	c.streams[from].path.sends++
+	c.streams[from].path.sentBytes += int64(len(p))
 	if n.Watch != nil {
 		n.Watch.Sent(id, from, p)
 	}
@@ -337,6 +340,14 @@ func (n *Net) Send(id ConnID, from Side, p []byte) {
 		}
 	}
 	n.enqueue(c, from, packet{kind: data, data: p})
+}
+
+// Traffic returns the number of sends from one host to another so far, and their bytes.
+func (n *Net) Traffic(from, to Host) (sends, bytes int64) {
+	if p := n.paths[[2]Host{from, to}]; p != nil {
+		return p.sends, p.sentBytes
+	}
+	return 0, 0
 }
 
 // Close closes one end of a connection. The other end receives the data that was already

@@ -13,6 +13,19 @@ func (f *Failure) Error() string { return "assertion failed: " + f.What }
 // to evaluate: a constant, not a Sprintf.
 func That(ok bool, what string) {
 	if !ok {
+		fail(what)
+	}
+}
+
+func fail(what string) {
+	if isIgnored == nil || !isIgnored(what) {
 		panic(&Failure{what})
 	}
 }
+
+// isIgnored is the callback of Ignore, or nil.
+var isIgnored func(what string) bool
+
+// Ignore makes That return after a failed assertion for which f is true. The simulator uses it to show what a changed
+// protocol does to clients. Production does not call it.
+func Ignore(f func(what string) bool) { isIgnored = f }

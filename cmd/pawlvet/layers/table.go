@@ -165,7 +165,7 @@ var importTable = map[string]string{
 	"sim/digest":    "",
 	"sim/kernel":    "broker/clock sim/digest",
 	"sim/swarm":     "sim/kernel",
-	"sim/plan":      "sim/swarm internal/scenariofile",
+	"sim/plan":      "sim/swarm sim/internal/checks internal/scenariofile",
 	"sim/simdisk":   "sim/digest storage/vfs",
 	"sim/simnet":    "broker/clock sim/kernel",
 	"sim/film":      "broker broker/clock broker/metadata broker/partition broker/quorum broker/wire linearizability linearizability/anomaly linearizability/history sim/kernel sim/simnet storage storage/job storage/record workloads",

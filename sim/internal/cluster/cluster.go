@@ -108,7 +108,9 @@ type Cluster struct {
 	LivenessFailure string
 	// Running is the machine whose production code is executing, or nil.
 	Running *Machine
-	// Aborted says that OnPowerCut ended the run.
+	// Syncs counts the syncs of all disks.
+	Syncs int64
+	// Aborted says that the run has ended without a violation, as when OnPowerCut ends it.
 	Aborted bool
 	// Counts counts events by name.
 	Counts map[string]int64

@@ -280,8 +280,9 @@ func (d *diskIO) runStorageCode(event string, dir job.Dir, lane job.Lane, jobs i
 	syncsBefore := disk.Stats().Syncs
 	m.runCatchingPanics(f)
 	m.checkQueuedBytes(disk) // f must not have overwritten bytes that sendfile has queued on a socket
+	syncs := disk.Stats().Syncs - syncsBefore
+	c.Syncs += syncs
 	if lane != job.Reads {
-		syncs := disk.Stats().Syncs - syncsBefore
 		d.queue(queueID(dir, lane)).syncTime += time.Duration(syncs*c.Config.Load.SyncMicros) * time.Microsecond
 	}
 	// After the first failed sync, the node must stop using the disk soon, which Machine.afterStep checks.

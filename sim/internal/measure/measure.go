@@ -60,6 +60,7 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 	}
 	faults.Start(&scheduled)
 	duration := cluster.Millis(c.Config.DurationMillis)
+	costBefore := r.costSince(Cost{})
 	r.producer.start(duration)
 	r.group.startRestarts(duration)
 	if c.Scenario != nil {
@@ -72,6 +73,7 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 		r.group.sample()
 		return false
 	})
+	cost := r.costSince(costBefore)
 	faults.Stop()
 	if c.Scenario != nil {
 		for _, m := range c.Machines {
@@ -96,7 +98,9 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 	if r.Failed() {
 		return nil
 	}
-	return r.measurements(copies, faults.Injected)
+	m := r.measurements(copies, faults.Injected)
+	m.Cost = &cost
+	return m
 }
 
 // await runs the simulation until done, and reports whether that happened in time.

@@ -32,10 +32,34 @@ type Measurements struct {
 	Faults       int           `json:"faults"`
 	MeanRecovery time.Duration `json:"recovery_mean_ns"`
 	MaxRecovery  time.Duration `json:"recovery_max_ns"`
+	// Cost is what the nodes spent during the load. It is nil in the results of releases that did not measure it.
+	Cost *Cost `json:"cost,omitempty"`
 	// Group is nil without consumers.
 	Group *GroupMeasurements `json:"group,omitempty"`
 	// Scenario is nil without a scenario, whose events do not count as Faults.
 	Scenario *Outcome `json:"scenario,omitempty"`
+}
+
+// Cost counts the work of all nodes, including heartbeats and metadata. Traffic with clients is not counted.
+type Cost struct {
+	Messages  int64 `json:"messages"`   // requests and responses between nodes
+	Syncs     int64 `json:"syncs"`      // of files and directories
+	ZoneBytes int64 `json:"zone_bytes"` // sent between nodes in different zones
+}
+
+// costSince returns the cost of the run so far, less an earlier result.
+func (r *run) costSince(earlier Cost) Cost {
+	c := Cost{-earlier.Messages, r.Syncs - earlier.Syncs, -earlier.ZoneBytes}
+	for _, from := range r.Machines {
+		for _, to := range r.Machines {
+			sends, bytes := r.Net.Traffic(from.Host(), to.Host())
+			c.Messages += sends
+			if r.Zone(from.Host()) != r.Zone(to.Host()) {
+				c.ZoneBytes += bytes
+			}
+		}
+	}
+	return c
 }
 
 // GroupMeasurements describes the rebalances of a run.

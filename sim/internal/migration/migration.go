@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/sim/internal/checker/links"
+	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/internal/client/coroutine"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/kernel"
@@ -65,6 +66,9 @@ func Run(run *cluster.Cluster, attachCheckers func(*cluster.Cluster) (finish fun
 	m.ended = true
 	m.process.Close()
 	m.engines.close()
+	if m.dest.Aborted {
+		run.Exempt.Skip(checks.EndedEarly)
+	}
 	for _, s := range []*site{m.source, m.dest} {
 		if completed && !s.Ended() {
 			s.finish()
@@ -115,6 +119,7 @@ func (m *migration) report(f *links.Failure) {
 func (m *migration) require(ok bool, check, format string, args ...any) {
 	if !ok {
 		m.dest.Check.Violate(check, format, args...)
+		m.dest.Aborted = m.dest.Check.First() == nil // the check is off, but the migration cannot go on
 		panic(aborted{})
 	}
 }

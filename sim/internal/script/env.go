@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/sim/internal/checker/decision"
+	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/simnet"
@@ -92,9 +93,11 @@ func (e *env) connect() *kafka.Cluster {
 // require ends the script unless ok holds and no checker has failed.
 func (e *env) require(ok bool, format string, args ...any) {
 	if !ok {
-		e.Check.Violate(e.check, format, args...)
+		if e.Check.Violate(e.check, format, args...); !e.Ended() {
+			e.run.Exempt.Skip(checks.EndedEarly)
+		}
 	}
-	if e.Ended() {
+	if !ok || e.Ended() {
 		panic(ended{})
 	}
 }

@@ -4,41 +4,50 @@
 package comparison
 
 import (
+	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pawlbroker/pawl/sim"
+	"github.com/pawlbroker/pawl/sim/internal/checks"
 )
 
 // Result is a whole comparison. The JSON names are a stable interface.
 type Result struct {
 	Command string   `json:"command"`
-	Seeds   []uint64 `json:"seeds"` // those that every variant has passed
+	Seeds   []uint64 `json:"seeds"` // those on which the estimates are based
 	Keys    []string `json:"keys"`  // the varied settings
 	Metrics []Metric `json:"metrics"`
 	// Variants has one entry for each combination of values. The last key varies fastest.
 	Variants []*Variant `json:"variants"`
 	// Notes says what the runs lacked, and which settings were adjusted.
-	Notes    []string  `json:"notes,omitempty"`
-	Failures []Failure `json:"failures,omitempty"`
+	Notes     []string         `json:"notes,omitempty"`
+	Failures  []Failure        `json:"failures,omitempty"`
+	ChecksOff checks.Selection `json:"checks_off,omitzero"`
 }
 
 // Variant is one combination of settings.
 type Variant struct {
 	Values []string `json:"values"` // by Result.Keys
 	Config string   `json:"config"` // all settings, as in pawlsim run --json
-	// Estimates is keyed by the metric's name.
+	// Estimates is keyed by the metric's name. It lacks those that the variant's runs have not measured.
 	Estimates map[string]*Estimate `json:"estimates"`
-	// Runs has the measurements of the passing runs, by seed.
+	// Runs has the measurements, by seed. A run that got stuck has none.
 	Runs map[uint64]*sim.Measurements `json:"runs"`
+	// Violations counts the failed runs, of Total.
+	Violations int `json:"violations"`
+	Total      int `json:"total"`
 }
 
 // Failure is a run that broke a guarantee or did not recover.
 type Failure struct {
-	Check string `json:"check"`
-	Text  string `json:"text"`
-	Repro string `json:"repro"`
+	Check   string      `json:"check"`
+	Text    string      `json:"text"`
+	Repro   string      `json:"repro"`
+	Kind    checks.Kind `json:"kind"`
+	Variant string      `json:"variant"`
 }
 
 // Metric is a number that is derived from each run.
@@ -48,7 +57,7 @@ type Metric struct {
 	Unit        string `json:"unit"`
 	Description string `json:"description"`
 
-	// of computes the metric for one run.
+	// of computes the metric for one run, or returns NaN if the run has not measured it.
 	of func(*sim.Measurements) float64
 	// shown reports whether the metric says anything about a run. If it is nil, it always does.
 	shown func(*sim.Measurements) bool
@@ -57,6 +66,7 @@ type Metric struct {
 func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
 func hasFaults(m *sim.Measurements) bool   { return m.Faults > 0 }
+func hasCost(m *sim.Measurements) bool     { return m.Cost != nil && m.Acknowledged > 0 }
 func hasScenario(m *sim.Measurements) bool { return m.Scenario != nil }
 func hasGroup(m *sim.Measurements) bool    { return m.Group != nil && m.Group.Changes > 0 }
 
@@ -105,7 +115,25 @@ var metrics = []Metric{
 	}, {
 		Name: "stopped", Title: "all stopped", Unit: "ms", Description: "Time in which no partition has an owner when a member joins or leaves.",
 		of: perChange(func(m *sim.Measurements) float64 { return millis(m.Group.Stopped) }), shown: hasGroup,
+	}, {
+		Name: "messages", Title: "messages", Unit: "/record", Description: "Requests and responses between nodes, per acknowledged record.",
+		of: perRecord(func(m *sim.Measurements) int64 { return m.Cost.Messages }), shown: hasCost,
+	}, {
+		Name: "syncs", Title: "syncs", Unit: "/record", Description: "Syncs on all nodes, per acknowledged record.",
+		of: perRecord(func(m *sim.Measurements) int64 { return m.Cost.Syncs }), shown: hasCost,
+	}, {
+		Name: "zone_bytes", Title: "cross-zone", Unit: "B/record", Description: "Bytes between nodes in different zones, per acknowledged record.",
+		of: perRecord(func(m *sim.Measurements) int64 { return m.Cost.ZoneBytes }), shown: hasCost,
 	},
+}
+
+func perRecord(total func(*sim.Measurements) int64) func(*sim.Measurements) float64 {
+	return func(m *sim.Measurements) float64 {
+		if !hasCost(m) {
+			return math.NaN()
+		}
+		return float64(total(m)) / float64(m.Acknowledged)
+	}
 }
 
 // perChange divides a total by the number of times that a member joined or left the consumer group.
@@ -118,39 +146,44 @@ func perChange(total func(*sim.Measurements) float64) func(*sim.Measurements) fl
 	}
 }
 
-// Summarize derives Seeds, Metrics and the estimates from the variants' runs. It leaves out of all variants
-// a seed that has failed in any, so that they are compared under the same faults.
+// Summarize derives Seeds, Metrics and the estimates from the variants' runs. The variants are compared under the same
+// faults, on the seeds that all of them have measured. A variant that would leave fewer than two gets no estimates.
 func (r *Result) Summarize() {
 	r.Seeds = []uint64{}
-	for seed := range r.Variants[0].Runs {
-		if !slices.ContainsFunc(r.Variants, func(v *Variant) bool { return v.Runs[seed] == nil }) {
-			r.Seeds = append(r.Seeds, seed)
-		}
-	}
-	slices.Sort(r.Seeds)
+	var measured []*Variant
 	for _, v := range r.Variants {
 		v.Estimates = map[string]*Estimate{}
+		seeds := slices.Sorted(maps.Keys(v.Runs))
+		if len(measured) > 0 {
+			seeds = slices.DeleteFunc(seeds, func(seed uint64) bool { return !slices.Contains(r.Seeds, seed) })
+		}
+		if len(seeds) >= 2 {
+			r.Seeds, measured = seeds, append(measured, v)
+		}
 	}
 	for _, m := range metrics {
-		if !r.shows(m) {
+		if !r.shows(m, measured) {
 			continue
 		}
 		r.Metrics = append(r.Metrics, m)
-		for i, v := range r.Variants {
+		for i, v := range measured {
 			var samples []float64
 			for _, seed := range r.Seeds {
 				samples = append(samples, m.of(v.Runs[seed]))
 			}
+			if slices.ContainsFunc(samples, math.IsNaN) {
+				continue
+			}
 			v.Estimates[m.Name] = estimate(samples, m.Unit == "%")
-			if i > 0 {
-				v.Estimates[m.Name].compareWith(r.Variants[0].Estimates[m.Name])
+			if first := r.Variants[0].Estimates[m.Name]; i > 0 && first != nil {
+				v.Estimates[m.Name].compareWith(first)
 			}
 		}
 	}
 }
 
-func (r *Result) shows(m Metric) bool {
-	for _, v := range r.Variants {
+func (r *Result) shows(m Metric, variants []*Variant) bool {
+	for _, v := range variants {
 		for _, seed := range r.Seeds {
 			if m.shown == nil || m.shown(v.Runs[seed]) {
 				return true
@@ -165,7 +198,7 @@ func Describe(run *sim.Measurements) string {
 	var parts []string
 	for _, m := range metrics {
 		if m.shown == nil || m.shown(run) {
-			parts = append(parts, m.Title+" "+format(m.of(run))+" "+m.Unit)
+			parts = append(parts, strings.Replace(m.Title+" "+format(m.of(run))+" "+m.Unit, " /", "/", 1))
 		}
 	}
 	return strings.Join(parts, ", ")

@@ -49,6 +49,9 @@ func (e *Estimate) differs() bool {
 
 // String formats the mean and half the width of its interval, with a star if it differs from the first variant.
 func (e *Estimate) String() string {
+	if e == nil {
+		return "-"
+	}
 	s := format(e.Mean)
 	if e.halfWidth > 0 {
 		s += " ±" + format(e.halfWidth)

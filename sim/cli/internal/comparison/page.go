@@ -45,15 +45,17 @@ func (r *Result) WriteHTML(w io.Writer) error {
 	}
 	cells := r.cells()
 	return page.Execute(w, map[string]any{
-		"Result": r, "Legend": r.legend(), "Heading": cells[0], "Rows": cells[1:], "Plots": plots, "Keys": strings.Join(r.Keys, " / "),
+		"Result": r, "Legend": r.legend(), "Heading": cells[0], "Rows": cells[1:], "Plots": plots, "Failures": r.distinctFailures(),
+		"Keys": strings.Join(r.Keys, " / "),
 	})
 }
 
 func (r *Result) plot(m Metric) plot {
 	largest := 0.0
 	for _, v := range r.Variants {
-		e := v.Estimates[m.Name]
-		largest = max(largest, e.High, slices.Max(e.Samples))
+		if e := v.Estimates[m.Name]; e != nil {
+			largest = max(largest, e.High, slices.Max(e.Samples))
+		}
 	}
 	step := tickStep(largest)
 	steps := max(1, math.Ceil(largest/step))
@@ -66,6 +68,9 @@ func (r *Result) plot(m Metric) plot {
 	}
 	for _, v := range r.Variants {
 		e := v.Estimates[m.Name]
+		if e == nil {
+			continue
+		}
 		row := plotRow{Label: strings.Join(v.Values, " / "), Text: e.String(), Mean: position(e.Mean), Low: position(e.Low), High: position(e.High)}
 		for _, x := range e.Samples {
 			row.Samples = append(row.Samples, position(x))

@@ -11,20 +11,20 @@ import (
 // legend explains the numbers of a table.
 func (r *Result) legend() string {
 	if len(r.Seeds) < 2 {
-		return "Fewer than two seeds passed under every variant, so there are no confidence intervals."
+		return "Fewer than two runs of each variant came to their end, so there are no estimates."
 	}
 	return fmt.Sprintf("Means per run over %d seeds, ± their 95%% confidence intervals. * differs from the first row, paired by seed.", len(r.Seeds))
 }
 
 // cells returns the table of the result, with its heading as the first row.
 func (r *Result) cells() [][]string {
-	heading := slices.Clone(r.Keys)
+	heading := append(slices.Clone(r.Keys), "violations")
 	for _, m := range r.Metrics {
-		heading = append(heading, strings.TrimSuffix(m.Title+" "+m.Unit, " records"))
+		heading = append(heading, strings.Replace(strings.TrimSuffix(m.Title+" "+m.Unit, " records"), " /", "/", 1))
 	}
 	rows := [][]string{heading}
 	for _, v := range r.Variants {
-		row := slices.Clone(v.Values)
+		row := append(slices.Clone(v.Values), fmt.Sprintf("%d of %d", v.Violations, v.Total))
 		for _, m := range r.Metrics {
 			row = append(row, v.Estimates[m.Name].String())
 		}
@@ -43,8 +43,30 @@ func (r *Result) WriteTable(w io.Writer) error {
 	for _, note := range r.Notes {
 		fmt.Fprintln(table, note)
 	}
-	for _, f := range r.Failures {
-		fmt.Fprintf(table, "failed: %s\n  found: %s\n  reproduce: %s\n", f.Check, f.Text, f.Repro)
+	for _, f := range r.distinctFailures() {
+		fmt.Fprintf(table, "%s\n  found: %s\n  reproduce: %s\n", f.Title(), f.Text, f.Repro)
 	}
 	return table.Flush()
+}
+
+// failureGroup is the first of the runs in which a variant has failed one check.
+type failureGroup struct {
+	Failure
+	runs int
+}
+
+// Title names the check, its kind and the variant.
+func (g failureGroup) Title() string {
+	return fmt.Sprintf("failed: %s (%s), in %d runs of %s", g.Check, g.Kind, g.runs, g.Variant)
+}
+
+func (r *Result) distinctFailures() (groups []failureGroup) {
+	for _, f := range r.Failures {
+		i := slices.IndexFunc(groups, func(g failureGroup) bool { return g.Check == f.Check && g.Variant == f.Variant })
+		if i < 0 {
+			i, groups = len(groups), append(groups, failureGroup{Failure: f})
+		}
+		groups[i].runs++
+	}
+	return groups
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/pawlbroker/pawl/sim/internal/checks"
 )
 
 // Violation is a broken invariant.
@@ -31,10 +33,9 @@ func (v *Violation) Class() string {
 // violations keeps the first violation of a run.
 type violations struct{ firstViolation *Violation }
 
-// Violate records a violation, unless one is already recorded or a mutation test has disabled the check by
-// changing isBlind.
+// Violate records a violation, unless one is already recorded or the check is off.
 func (c *violations) Violate(check, format string, args ...any) {
-	if c.firstViolation == nil && !isBlind(check) {
+	if c.firstViolation == nil && !checks.IsOff(check) && !isBlind(check) {
 		c.firstViolation = &Violation{Check: check, Text: fmt.Sprintf(format, args...), About: args}
 	}
 }
