@@ -2,6 +2,8 @@ package controller
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -79,7 +81,11 @@ func (c *Controller) DeleteTopics(image metadata.Image, req *kmsg.DeleteTopicsRe
 		default:
 			t.Topic, t.TopicID = &topic.Name, topic.ID
 			record, notice := c.deletionRecord(image, topic)
-			if err = d.addWithQuota(int(topic.Partitions), append(d.fenceDeletedMirror(image, topic), record)...); err == nil {
+			acls := d.dropDeletedACLs(topic, record)
+			if err = d.addWithQuota(int(topic.Partitions), slices.Concat(d.fenceDeletedMirror(image, topic), []metadata.Record{record}, acls)...); err == nil {
+				if len(acls) > 0 {
+					notice = strings.TrimSuffix("the grants that the link had copied for the mirror are removed, until it mirrors the topic again; "+notice, "; ")
+				}
 				setTrashNotice(&t.UnknownTags, notice)
 				if wire.AsksForEffects(&entries[i].UnknownTags) {
 					setEffects(&t.UnknownTags, impact.DeleteTopic(topic.Name, c.trashFor(image, topic)))

@@ -20,7 +20,7 @@ func (d *draft) fromLink() bool { return d.fence.Link != 0 }
 func (d *draft) withMirror(records []metadata.Record, t *metadata.Topic, tags *kmsg.Tags) ([]metadata.Record, error) {
 	switch {
 	case !d.fromLink():
-		return records, nil
+		return append(records, d.dropTrashedDenials(t.Name)...), nil
 	case metadata.IsInternal(t.Name):
 		return nil, fmt.Errorf("%w: the internal topic %s cannot be mirrored", metadata.ErrPolicyViolation, t.Name)
 	case d.image.Released(d.fence.Link, t.Name):
@@ -109,6 +109,45 @@ func (d *draft) fenceDeletedMirror(before metadata.Image, t *metadata.Topic) []m
 		}
 	}
 	return nil
+}
+
+// dropCopiedACLs returns the records that remove what a mirror's link has granted or denied on its name.
+func (d *draft) dropCopiedACLs(t *metadata.Topic, permission kmsg.ACLPermissionType) (records []metadata.Record) {
+	if !t.Mirror.ReadOnly() {
+		return nil
+	}
+	name := metadata.ResourcePattern{Resource: kmsg.ACLResourceTypeTopic, Pattern: kmsg.ACLResourcePatternTypeLiteral, Name: t.OriginalName()}
+	for a := range d.image.ACLs().All() {
+		if a.ResourcePattern != name || a.Permission != permission {
+			continue
+		}
+		if r := (&metadata.ACLChange{ACL: *a, Remove: true}); d.image.Owner(r) == t.Mirror.Link {
+			records = append(records, r)
+		}
+	}
+	return records
+}
+
+// dropDeletedACLs keeps a deleted mirror's ACLs from applying to the next topic of its name. Its denials stay while it
+// can be undeleted, until dropTrashedDenials.
+func (d *draft) dropDeletedACLs(t *metadata.Topic, deletion metadata.Record) []metadata.Record {
+	records := d.dropCopiedACLs(t, kmsg.ACLPermissionTypeAllow)
+	if _, isFinal := deletion.(*metadata.RemoveTopic); isFinal {
+		records = append(records, d.dropCopiedACLs(t, kmsg.ACLPermissionTypeDeny)...)
+	}
+	return records
+}
+
+// dropTrashedDenials returns the records that let a topic of this cluster take the name of a mirror in the trash.
+func (d *draft) dropTrashedDenials(name string) (records []metadata.Record) {
+	done := map[metadata.LinkID]bool{}
+	for t := range d.image.TrashedAs(name) {
+		if t.Mirror.ReadOnly() && !done[t.Mirror.Link] {
+			done[t.Mirror.Link] = true
+			records = append(records, d.dropCopiedACLs(t, kmsg.ACLPermissionTypeDeny)...)
+		}
+	}
+	return records
 }
 
 // markOwned marks the description of an ACL, a quota or a group setting if a link still follows its source for it.

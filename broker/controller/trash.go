@@ -81,11 +81,15 @@ func (c *Controller) undelete(d *draft, t *metadata.Topic, name string) error {
 		r.Trash = t.Trash
 		r.Trash.Deletion, r.Trash.Since = 0, c.ClusterTime
 	}
+	records := []metadata.Record{r}
+	if t.Mirror == nil || name != t.OriginalName() {
+		records = append(records, d.dropTrashedDenials(name)...)
+	}
 	// Under another name, a mirror has no source.
 	if t.Mirror != nil && (name != t.OriginalName() || d.image.Released(t.Mirror.Link, name)) {
-		return d.add(r, &metadata.Mirror{Topic: t.ID})
+		records = append(records, &metadata.Mirror{Topic: t.ID})
 	}
-	return d.add(r)
+	return d.add(records...)
 }
 
 func (c *Controller) listTrash(image metadata.Image) (l wire.TrashListing) {
