@@ -19,6 +19,8 @@ type accessScope struct {
 	released  []string
 	ownTopics []string
 	ownGroups map[string]bool // those with an offset in one of ownTopics
+	// sharedGroups has the selected ones of ownGroups that the source has too.
+	sharedGroups []string
 }
 
 func (s *syncer) topicScope() (scope accessScope) {
@@ -60,7 +62,11 @@ func (s *syncer) addGroups(scope *accessScope, acls []metadata.ACL) error {
 	if localErr == nil || len(scope.ownTopics) == 0 { // otherwise any group may be this cluster's own
 		for _, g := range slices.Concat(listed...) {
 			names = append(names, g.ID)
+			if scope.ownGroups[g.ID] && s.selectsGroup(g.ID) {
+				scope.sharedGroups = append(scope.sharedGroups, g.ID)
+			}
 		}
+		slices.Sort(scope.sharedGroups)
 		for _, a := range acls {
 			// A group that only this cluster has may be reading its own topics, and not have committed yet.
 			if g := existing[a.Name]; isOnGroups(a) && isLiteral(a) && (g == nil || g.State == "Empty" || len(scope.ownTopics) == 0) {

@@ -88,14 +88,16 @@ func TestCopyQueuesCommittedBatchesAndGaps(t *testing.T) {
 		want    string // each batch's count of records, and its range
 		lost    int64
 	}{
-		"transactions":            {pair{}, parseLog("0:a=1 1:| 2:!b=1,c=1 4:| 5:d=1 6:|"), "1[0,1) 0[1,5) 1[5,6) 0[6,7)", 0},
-		"compaction":              {pair{}, parseLog("2:a=1,, 7:, 9:b"), "0[0,2) 1[2,5) 0[5,9) 1[9,10)", 0},
-		"start within a batch":    {pair{sourceStart: 5}, parseLog("4:a=1,b=1"), "0[0,4) 2[4,6)", 0},
-		"no batch yet":            {pair{sourceStart: 5}, &logcopy.Fetched{HighWatermark: 6, LastStableOffset: 5}, "", 0},
-		"empty source":            {pair{sourceStart: 5}, &logcopy.Fetched{HighWatermark: 5, LastStableOffset: 5}, "0[0,5)", 0},
-		"end within a source gap": {pair{version: 1, end: 1}, parseLog("0:,, 3:a=1"), "0[1,3) 1[3,4)", 0},
-		"overtaken":               {pair{version: 1, end: 2, sourceStart: 5}, parseLog("5:a=1"), "0[2,5) 1[5,6)", 3},
-		"overtaken again":         {pair{version: 2, end: 2, sourceStart: 6, checkpoint: checkpoint{SkipFrom: 2, SkipTo: 5, Lost: 3}}, parseLog("6:a=1"), "0[2,6) 1[6,7)", 4},
+		"transactions":             {pair{}, parseLog("0:a=1 1:| 2:!b=1,c=1 4:| 5:d=1 6:|"), "1[0,1) 0[1,5) 1[5,6) 0[6,7)", 0},
+		"compaction":               {pair{}, parseLog("2:a=1,, 7:, 9:b"), "0[0,2) 1[2,5) 0[5,9) 1[9,10)", 0},
+		"start within a batch":     {pair{sourceStart: 5}, parseLog("4:a=1,b=1"), "0[0,4) 1[4,6)", 0},
+		"trim within a batch":      {pair{version: 1, end: 2, sourceStart: 5}, parseLog("3:a=1,b=1,c=1 6:d=1"), "0[2,3) 1[3,6) 1[6,7)", 3},
+		"trim of all that is left": {pair{version: 1, end: 2, sourceStart: 5}, parseLog("3:a=1,b=1, 6:d=1"), "0[2,6) 1[6,7)", 3},
+		"no batch yet":             {pair{sourceStart: 5}, &logcopy.Fetched{HighWatermark: 6, LastStableOffset: 5}, "", 0},
+		"empty source":             {pair{sourceStart: 5}, &logcopy.Fetched{HighWatermark: 5, LastStableOffset: 5}, "0[0,5)", 0},
+		"end within a source gap":  {pair{version: 1, end: 1}, parseLog("0:,, 3:a=1"), "0[1,3) 1[3,4)", 0},
+		"overtaken":                {pair{version: 1, end: 2, sourceStart: 5}, parseLog("5:a=1"), "0[2,5) 1[5,6)", 3},
+		"overtaken again":          {pair{version: 2, end: 2, sourceStart: 6, checkpoint: checkpoint{SkipFrom: 2, SkipTo: 5, Lost: 3}}, parseLog("6:a=1"), "0[2,6) 1[6,7)", 4},
 	} {
 		c := beginCopy(test.pair)
 		err := c.add(test.fetched, 1000)

@@ -17,6 +17,8 @@ import (
 const (
 	probeWorkers = 8
 	maxProbeTime = 30 * time.Second
+	// maxThrottledProbeTime is shorter, since a low rate would otherwise delay every change of the link by that much.
+	maxThrottledProbeTime = 5 * time.Second
 )
 
 // clientVisibleSettings are the broker settings on which applications commonly rely.
@@ -87,8 +89,8 @@ func (s *syncer) inspectBrokers() error {
 	return cmp.Or(err, localErr)
 }
 
-// inspectRecords fetches the oldest batch of each partition, for as long as time allows. That finds a missing permission
-// and an old message format.
+// inspectRecords fetches the oldest batch of each partition, for as long as time and the rate allow. That finds a missing
+// permission and an old message format.
 func (s *syncer) inspectRecords() error {
 	var routes []kclient.Route
 	for _, t := range s.plan.Topics {
@@ -98,13 +100,20 @@ func (s *syncer) inspectRecords() error {
 	}
 	slices.SortStableFunc(routes, func(a, b kclient.Route) int { return cmp.Compare(a.Partition, b.Partition) }) // every topic early
 	starts, _ := s.source.ListOffsets(routes, kclient.OffsetQuery{Timestamp: kclient.Earliest})                  // each result has its error
-	began := s.env.Now()
-	return kclient.ForEach(s.env, len(routes), probeWorkers, func(i int) error {
-		if s.env.Now().Sub(began) > maxProbeTime {
-			s.note("topics", "not every partition's message format was checked within %v", maxProbeTime)
+	began, workers, limit := s.env.Now(), probeWorkers, maxProbeTime
+	if s.spec.BytesPerSecond > 0 {
+		workers, limit = 1, maxThrottledProbeTime
+	}
+	var throttle logcopy.Throttle
+	return kclient.ForEach(s.env, len(routes), workers, func(i int) error {
+		wait := throttle.Add(s.env.Now(), 0, s.spec.BytesPerSecond) // with several workers it has no rate, and so no state
+		if s.env.Now().Add(wait).Sub(began) > limit || wait > 0 && s.env.Sleep(wait) != nil {
+			s.note("topics", "not every partition's message format was checked within %v", limit)
 			return nil
 		}
-		switch subject, err := "topic "+routes[i].Topic, s.probe(routes[i], starts[i]); {
+		size, err := s.probe(routes[i], starts[i])
+		throttle.Add(s.env.Now(), int64(size), s.spec.BytesPerSecond)
+		switch subject := "topic " + routes[i].Topic; {
 		case isDenied(err):
 			s.block(subject, missingRead)
 		case errors.Is(err, record.ErrMagic):
@@ -116,18 +125,16 @@ func (s *syncer) inspectRecords() error {
 	})
 }
 
-func (s *syncer) probe(r kclient.Route, start kclient.ListedOffset) error {
+func (s *syncer) probe(r kclient.Route, start kclient.ListedOffset) (bytes int, _ error) {
 	if start.Err != nil {
-		return start.Err
+		return 0, start.Err
 	}
 	fetched, err := s.source.Fetch(r, start.Offset, kclient.FetchOptions{MaxBytes: 1})
 	if err != nil {
-		return err
+		return 0, err
 	}
-	for _, err := range logcopy.Batches(fetched) {
-		if err != nil {
-			return err
-		}
+	for _, failure := range logcopy.Batches(fetched) {
+		err = failure
 	}
-	return nil
+	return len(fetched.RecordBatches), err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/kclient/aborted"
 	"github.com/pawlbroker/pawl/internal/logcopy"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -111,13 +112,36 @@ func (c *partitionCopy) addBatches(p *logcopy.Fetched) (next record.Offset, hasH
 		case !skip && b.BaseOffset() < c.queue.Next:
 			return next, hasHoles, &divergence{b.BaseOffset(), "a batch of the source spans the end of the mirror"}
 		case !skip:
-			logcopy.ClearDeleteHorizon(b) // the mirror may still have the values that the source has removed
-			c.queue.Add(b)
+			if err := c.enqueue(b); err != nil {
+				return next, hasHoles, fmt.Errorf("offset %d: %w", next, err)
+			}
 		}
 		hasHoles = hasHoles || b.BaseOffset() > next || b.Count() <= b.LastOffsetDelta()
 		next, c.checkpoint.Epoch = b.NextOffset(), max(c.checkpoint.Epoch, b.LeaderEpoch())
 	}
 	return next, hasHoles, nil
+}
+
+// enqueue adds a batch without the records that the source has deleted, which it still serves as part of that batch.
+func (c *partitionCopy) enqueue(b record.Batch) (err error) {
+	logcopy.ClearDeleteHorizon(b) // the mirror may still have the values that the source has removed
+	if start := c.checkpoint.SkipTo; b.BaseOffset() < start {
+		var rest record.Rewriter
+		rest.Reset(b, record.NoTimestamp)
+		for entry, err := range codec.Records(b, maxDecompressedBytes) {
+			if err != nil {
+				return err
+			}
+			if entry.Offset >= start {
+				rest.Add(&entry.Record)
+			}
+		}
+		if b, err = rest.Finish(codec.Compress); err != nil || b.Count() == 0 {
+			return err
+		}
+	}
+	c.queue.Add(b)
+	return nil
 }
 
 // trackTombstones notes whether the batches from an offset on may lack a tombstone for a value that the mirror has.

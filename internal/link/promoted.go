@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -102,7 +103,7 @@ func (s *syncer) watchPromoted() error {
 	for i, r := range routes {
 		if end := states[r.TopicPartition].End; ends[i].Offset > int64(end) {
 			s.block(fmt.Sprint("partition ", r.TopicPartition), "has been written on the source since the promotion: stop its producers, "+
-				"and read what is missing there with pawl consume %s --partition %d --from %d", r.Topic, r.Partition, end)
+				"and read what is missing there with pawl consume %s --partition %d --from %d --brokers %s", r.Topic, r.Partition, end, strings.Join(s.spec.Bootstrap, ","))
 		}
 	}
 	err = cmp.Or(err, s.watchHidden(unlisted), s.optional(partGroups, "Describe on the groups", func() error { return s.watchGroups(topics, states) }))

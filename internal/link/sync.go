@@ -179,6 +179,15 @@ func (s *syncer) block(subject, format string, args ...any) {
 	s.addNote(Note{Subject: subject, Text: fmt.Sprintf(format, args...), Blocking: true})
 }
 
+// blockPromotion is block for what does not prevent the link's creation.
+func (s *syncer) blockPromotion(subject, format string, args ...any) {
+	if s.mode == dryRun {
+		s.note(subject, "blocks the promotion: "+format, args...)
+	} else {
+		s.block(subject, format, args...)
+	}
+}
+
 func (s *syncer) addNote(n Note) {
 	n.Subject, n.Text = fmt.Sprintf("%.500s", n.Subject), fmt.Sprintf("%.1000s", n.Text)
 	n.Late = n.Blocking && s.watching

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/authorizer"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/impact"
 )
@@ -29,7 +30,9 @@ func (s *syncer) syncACLs() error {
 	case err != nil || !enforced:
 		return err
 	case s.destSettings[authorizerSetting] == "":
-		s.note(partACLs, "not copied, since this cluster has no %s: every client may read the mirrors", authorizerSetting)
+		if len(acls) > 0 {
+			s.blockPromotion(partACLs, "not copied, since this cluster has no %s, so every client may read the mirrors: set that, or use --skip acls", authorizerSetting)
+		}
 		return nil
 	case s.destSettings[allowEveryoneSetting] == "true":
 		s.note(partACLs, "this cluster has %s=true: every client may read a mirror without ACLs", allowEveryoneSetting)
@@ -41,6 +44,12 @@ func (s *syncer) syncACLs() error {
 	for _, a := range acls {
 		onSource[a] = true
 		for _, c := range s.copiesOf(a, scope) {
+			if err := authorizer.Validate(c); err != nil {
+				s.blockPromotion(aclSubject(a), "not copied, since this cluster rejects it (%v): remove it on the source, or use --skip acls", err)
+				if c.Permission == kmsg.ACLPermissionTypeAllow { // a denial's failure must hold back the grants
+					continue
+				}
+			}
 			if !wanted[c] && !s.image.ACLs().Contains(c) {
 				added[c.Permission] = append(added[c.Permission], c)
 				s.plan.ACLs++
@@ -90,7 +99,20 @@ func aclSubject(a metadata.ACL) string {
 	return fmt.Sprintf("acl %s %s %s on %s %s", a.Principal, a.Permission, a.Operation, a.Resource, a.Name)
 }
 
-const accessAdvice = "add those that you need with pawl acl create, or use --all-access"
+const (
+	accessAdvice        = "add those that you need with pawl acl create, or use --all-access"
+	blockedAccessAdvice = "add it with pawl acl create, or use --all-access; to do without it, use --skip acls, which keeps the ACLs that are copied so far"
+)
+
+func onName(a metadata.ACL, name string) metadata.ACL {
+	a.Pattern, a.Name = kmsg.ACLResourcePatternTypeLiteral, name
+	return a
+}
+
+// isLocal reports whether this cluster has an ACL that is not the link's.
+func (s *syncer) isLocal(a metadata.ACL) bool {
+	return s.image.ACLs().Contains(a) && !s.isCopy(&metadata.ACLChange{ACL: a})
+}
 
 // copiesOf returns the ACLs that stand for one of the source's. Its administrators get no say over this cluster itself.
 func (s *syncer) copiesOf(a metadata.ACL, scope accessScope) (copies []metadata.ACL) {
@@ -117,15 +139,19 @@ func (s *syncer) copiesOf(a metadata.ACL, scope accessScope) (copies []metadata.
 		names = slices.Concat(names, impact.Matching(a.ResourcePattern, scope.released))
 	}
 	for _, name := range names {
-		literal := a
-		literal.Pattern, literal.Name = kmsg.ACLResourcePatternTypeLiteral, name
-		copies = append(copies, literal)
+		copies = append(copies, onName(a, name))
+	}
+	var lacking []string
+	if a.Resource == kmsg.ACLResourceTypeGroup {
+		lacking = where(impact.Matching(a.ResourcePattern, scope.sharedGroups), func(name string) bool { return !s.isLocal(onName(a, name)) })
 	}
 	isSelected := a.Resource == kmsg.ACLResourceTypeTopic && s.selectsTopic(a.Name) || a.Resource == kmsg.ACLResourceTypeGroup && s.selectsGroup(a.Name)
 	switch {
-	case s.image.ACLs().Contains(a) && !isCopied:
+	case s.isLocal(a):
 	case a.Resource == kmsg.ACLResourceTypeTransactionalId:
-		s.note(aclSubject(a), "not copied, since it could apply to the producers of this cluster's own topics: %s", accessAdvice)
+		s.blockPromotion(aclSubject(a), "not copied, since it could apply to the producers of this cluster's own topics: %s", blockedAccessAdvice)
+	case len(lacking) > 0:
+		s.blockPromotion(aclSubject(a), "not copied for group %s, which also reads this cluster's own topics: %s", lacking[0], blockedAccessAdvice)
 	case !isLiteral(a):
 		s.note(aclSubject(a), "copied only for the mirrored topics and groups, and not for those that clients create here: %s", accessAdvice)
 	case len(copies) == 0 && isSelected:

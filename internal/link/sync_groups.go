@@ -32,7 +32,8 @@ func (s *syncer) syncGroups() error {
 		_, _ = s.dest.FindCoordinator(s.dest.Node, groups[0].ID) // creates the topic early, so that the first commit succeeds
 	}
 	settingsErr := s.syncGroupSettings(groups)
-	local := s.localOffsets()
+	localGroups, localErr := s.localGroups()
+	local := offsetsByGroup(localGroups)
 	err := kclient.ForEach(s.env, len(groups), kclient.MaxInFlight, func(i int) error {
 		g := groups[i]
 		switch err := g.Offsets.FirstErr(); {
@@ -50,27 +51,32 @@ func (s *syncer) syncGroups() error {
 		return nil
 	})
 	if listErr == nil {
-		s.noteLocalOffsets(groups, local)
+		s.noteLocalOffsets(groups, localGroups)
 	}
 	s.plan.Groups = len(groups)
 	if err = cmp.Or(err, endsErr, listErr, settingsErr); err != nil || s.mode != finalSync {
 		return err
 	}
-	return s.checkGroupsIdle(groups, ends)
+	return cmp.Or(s.checkGroupsIdle(groups, ends), localErr)
 }
 
-// noteLocalOffsets reports the offsets in mirrors that the source lacks. They do not block, since an application may
-// have begun here, and the source lets the offsets of one that has moved expire.
-func (s *syncer) noteLocalOffsets(groups []*kclient.Group, local map[string]offsetTable) {
+// noteLocalOffsets reports the offsets in mirrors that the source lacks. Without members, the group may be from a trial
+// read, and would skip records. That prevents a promotion, but raises no alert, since a standby may have readers of its own.
+func (s *syncer) noteLocalOffsets(groups, local []*kclient.Group) {
 	onSource, unread := offsetsByGroup(groups), map[string]bool{}
 	for _, g := range groups {
 		unread[g.ID] = g.Offsets.FirstErr() != nil
 	}
-	for group, offsets := range local { //pawl:unordered mergeNotes sorts the notes
-		for p := range offsets {
-			if _, ok := onSource[group][p]; !ok && !unread[group] {
-				s.note("group "+group, "has offsets of %s only here, and continues from them: if they are from a trial read, "+
-					"or were deleted on the source, run pawl group delete %s", p.Topic, group)
+	for _, g := range local {
+		for _, o := range g.Offsets.Offsets {
+			switch _, ok := onSource[g.ID][o.TopicPartition]; {
+			case ok || o.Err != nil || unread[g.ID]:
+			case g.State != "Empty":
+				s.note("group "+g.ID, "has members, and offsets of %s only here", o.Topic)
+			default:
+				s.addNote(Note{Subject: "group " + g.ID, Blocking: s.mode == finalSync, Text: fmt.Sprintf("has offsets of %s only here, which prevents the promotion: "+
+					"to continue from them, run pawl link update %s --exclude-group %s; if they are from a trial read, or were deleted on the source, run pawl group delete %[3]s",
+					o.Topic, s.link.Name, g.ID)})
 			}
 		}
 	}
@@ -149,8 +155,8 @@ func (s *syncer) localReader() groupReader {
 	return reader
 }
 
-// localOffsets returns the offsets on the destination. A missing one is only written again, so errors do not matter.
-func (s *syncer) localOffsets() map[string]offsetTable {
+// localGroups returns the groups on the destination. A missing offset is only written again, so only a promotion needs all.
+func (s *syncer) localGroups() ([]*kclient.Group, error) {
 	var coordinators []int32
 	if t, ok := s.image.Topic(metadata.ConsumerOffsets); ok && s.mode != dryRun {
 		for p := range s.image.Partitions(t.ID) {
@@ -158,8 +164,7 @@ func (s *syncer) localOffsets() map[string]offsetTable {
 		}
 	}
 	slices.Sort(coordinators)
-	groups, _ := s.localReader().read(slices.Compact(coordinators))
-	return offsetsByGroup(groups)
+	return s.localReader().read(slices.Compact(coordinators))
 }
 
 // positionOf returns where a group of the source continues in a mirror with the given end.

@@ -174,3 +174,35 @@ func TestHiddenTopicIsNotTakenForADeletedOne(t *testing.T) {
 		t.Errorf("notes %v: %v", s.plan.Notes, err)
 	}
 }
+
+func TestDryRunNamesAnACLThatThisClusterRejects(t *testing.T) {
+	for mode, blocks := range map[syncMode]bool{dryRun: false, periodicSync: true} {
+		s := scriptedSyncer(func(_ int32, _ kmsg.Request, resp kmsg.Response) {
+			resp.(*kmsg.DescribeACLsResponse).Resources = []kmsg.DescribeACLsResponseResource{{
+				ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "t", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+				ACLs: []kmsg.DescribeACLsResponseResourceACL{{Principal: "untyped", Host: "*", Operation: kmsg.ACLOperationRead, PermissionType: kmsg.ACLPermissionTypeAllow}},
+			}}
+		}, func(int32, kmsg.Request, kmsg.Response) {})
+		s.mode, s.destSettings = mode, map[string]string{authorizerSetting: "StandardAuthorizer"}
+		if err := s.syncACLs(); err != nil || !strings.Contains(fmt.Sprint(s.plan.Notes), "acl untyped") || s.plan.Notes[0].Blocking != blocks {
+			t.Errorf("mode %d: notes %v: %v", mode, s.plan.Notes, err)
+		}
+	}
+}
+
+func TestDryRunObeysTheRate(t *testing.T) {
+	fetches := 0
+	s := scriptedSyncer(func(_ int32, _ kmsg.Request, resp kmsg.Response) {
+		switch resp := resp.(type) {
+		case *kmsg.ListOffsetsResponse:
+			resp.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsResponseTopicPartition{{}, {Partition: 1}}}}
+		case *kmsg.FetchResponse:
+			fetches++
+			resp.Topics = []kmsg.FetchResponseTopic{{Topic: "t", Partitions: []kmsg.FetchResponseTopicPartition{*parseLog("0:a=1")}}}
+		}
+	}, nil)
+	s.source.topics["t"].Leaders, s.plan.Topics, s.spec.BytesPerSecond = []int32{1, 1}, []PlannedTopic{{Name: "t", Partitions: 2}}, 1
+	if err := s.inspectRecords(); err != nil || fetches != 1 || !strings.Contains(fmt.Sprint(s.plan.Notes), "not every partition") {
+		t.Errorf("%d fetches, notes %v: %v", fetches, s.plan.Notes, err)
+	}
+}

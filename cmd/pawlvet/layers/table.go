@@ -213,7 +213,7 @@ var importTable = map[string]string{
 	"internal/clustermeta":       "broker/health broker/metadata internal/backup/backupwire internal/kclient internal/registry",
 	"internal/logcopy":           "broker/clock internal/backup/backupwire internal/kclient storage storage/record",
 
-	"internal/link":          "internal/impact internal/registry/schema broker/clock broker/metadata internal/backup/backupwire internal/kclient internal/kclient/aborted internal/link/linkwire internal/logcopy storage storage/assert storage/codec storage/record broker/wire internal/clustermeta internal/registry internal/registry/registrywire",
+	"internal/link":          "internal/authorizer internal/impact internal/registry/schema broker/clock broker/metadata internal/backup/backupwire internal/kclient internal/kclient/aborted internal/link/linkwire internal/logcopy storage storage/assert storage/codec storage/record broker/wire internal/clustermeta internal/registry internal/registry/registrywire",
 	"internal/link/linkwire": "broker/metadata storage/record",
 
 	// Schema formats and the schema registry, which the broker, the commands and the simulator share.

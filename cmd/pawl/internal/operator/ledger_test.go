@@ -101,7 +101,7 @@ func (a *account) releaseByPolicy(t *topic) {
 			retention := s.number("retention.ms")
 			expired := retention >= 0 && e.millis+retention <= time.Now().UnixMilli() || s.number("retention.bytes") >= 0
 			if expired && strings.Contains(s["cleanup.policy"], "delete") ||
-				newest[key{e.partition, e.key}] > e.offset && strings.Contains(s["cleanup.policy"], "compact") {
+				(newest[key{e.partition, e.key}] > e.offset || strings.HasPrefix(e.key, deletedPrefix)) && strings.Contains(s["cleanup.policy"], "compact") {
 				agreeing++
 			}
 		}

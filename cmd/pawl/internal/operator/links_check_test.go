@@ -278,6 +278,9 @@ func (w *world) findLostRecords(earlier *sourceState, original, mirror *topic) e
 		if r.TopicID == original.id && !original.partitions[r.partition].lacks(r.entry) {
 			a.add(r.entry)
 		}
+		if r.TopicID == original.id && r.value == "" && mirror.partitions[r.partition].hasLiveKey(r.entry) {
+			return fmt.Errorf("%s has the key %s, which the source has deleted at offset %d", mirror.name, r.key, r.offset)
+		}
 	}
 	// The mirror's present settings may delete records, and so may the source's compaction.
 	a.releaseByPolicy(mirror)
@@ -288,6 +291,11 @@ func (w *world) findLostRecords(earlier *sourceState, original, mirror *topic) e
 		return int(e.partition) >= len(mirror.partitions) || mirror.partitions[e.partition].lacks(e)
 	})
 	return expect(count == 0, "%s lacks %d records, the first in partition %d at offset %d", mirror.name, count, e.partition, e.offset)
+}
+
+// hasLiveKey reports whether the partition lacks a tombstone, but has a value of its key.
+func (p *partition) hasLiveKey(tombstone entry) bool {
+	return p.lacks(tombstone) && slices.ContainsFunc(slices.Collect(maps.Keys(p.records)), func(e entry) bool { return e.key == tombstone.key })
 }
 
 // findLate returns what the source has accepted since a state of each promotion. With o, it omits the topics that are gone here.

@@ -163,12 +163,12 @@ func TestMirrorThatWasCompactedForAWhileBlocksThePromotion(t *testing.T) {
 	})
 }
 
-func TestPromotionNamesOffsetsThatTheSourceLacks(t *testing.T) {
+func TestOffsetsThatTheSourceLacksBlockThePromotion(t *testing.T) {
 	linkRegression(t, func(w *world, _ *source) {
 		w.runOnSource("group delete billing")
 		w.must("consume mirrored --group billing-batch --from start --count 3")
-		w.exits(0, "link promote old --dry-run", "(?s)group billing: has offsets of mirrored only here.*group billing-batch: has offsets of mirrored only here")
-		w.must("group delete billing", "group delete billing-batch")
+		w.exits(1, "link promote old --timeout 12s", "(?s)group billing: has offsets of mirrored only here.*group billing-batch: has offsets of mirrored only here")
+		w.must("group delete billing", "link update old --exclude-group billing-batch")
 		if j := w.run(command{line: "link promote old"}); j.status != 0 || strings.Contains(j.output(), "only here") {
 			w.fail(done, "the advice has not helped:\n%s", j.output())
 		}
@@ -182,5 +182,14 @@ func TestPromotionNamesAnOffsetBeyondTheEnd(t *testing.T) {
 			[]kclient.GroupOffset{{TopicPartition: route.TopicPartition, TopicID: route.TopicID, Offset: 500}}))
 		w.exits(0, "link promote old --dry-run", "billing-batch: is at offset 500 of mirrored-0 on the source.* continues at 8")
 		w.runOnSource("group delete %s", batchGroup)
+	})
+}
+
+func TestPurgedTombstoneBlocksThePromotion(t *testing.T) {
+	linkRegression(t, func(w *world, _ *source) {
+		w.deleteKeyOnSource(true, true)
+		w.awaitAlert(health.MirrorIncomplete, "mirrored-table-0")
+		w.exits(1, "link promote old --timeout 12s", "mirrored-table-0 may have keys whose tombstones")
+		w.must("topic delete mirrored-table", "link promote old")
 	})
 }

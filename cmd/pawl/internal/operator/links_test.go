@@ -85,6 +85,10 @@ var linkGenerators = []generator{
 		}
 	}},
 	{name: "source write", needs: "link create", weight: 4, do: func(w *world) { w.fillSource(w.onSource().name, 0, pick(w, 1, 8)) }},
+	{name: "source tombstone", needs: "link create", weight: 3, do: func(w *world) {
+		w.onSource()
+		w.deleteKeyOnSource(w.chance(2), w.chance(2))
+	}},
 	{name: "source producer", needs: "link create", weight: 1, do: func(w *world) {
 		route, period := pick(w, w.onSource().partitions...).Route, pick(w, time.Second, 15*time.Second)
 		w.note("source: a producer writes to %v every %v", route.TopicPartition, period)
@@ -248,6 +252,35 @@ func (w *world) fillSource(name string, age time.Duration, count int) {
 		written++
 	}
 	w.note("source: %s gets %d records that are %d days old", name, written, age/(24*time.Hour))
+}
+
+// deleteKeyOnSource writes a new key to the table, and then its tombstone. The link may be paused in between, and the source
+// may purge the tombstone.
+func (w *world) deleteKeyOnSource(pause, purge bool) {
+	s := w.linkSource
+	value := s.writer.newRecord(s.route(kclient.TopicPartition{Topic: sourceTable}), time.Now())
+	value.key = deletedPrefix + value.value
+	tombstone := value
+	tombstone.value = ""
+	require(s.writer.send(&value, record.Options{}, nil) == nil)
+	w.sleep(2 * time.Second)
+	if pause {
+		w.run(pawl(nil, "link pause old"))
+	}
+	if s.writer.send(&tombstone, record.Options{}, nil) == nil {
+		s.writer.acknowledge(tombstone)
+		w.note("source: %s gets the key %s at offset %d, and its tombstone", sourceTable, value.key, value.offset)
+	}
+	if purge {
+		w.runOnSource("topic config %s --set delete.retention.ms=1000", sourceTable)
+		for range 3 {
+			w.sleep(4 * time.Second)
+			w.fillSource(sourceTable, 0, 2)
+		}
+	}
+	if w.check(); pause {
+		w.run(pawl(nil, "link resume old"))
+	}
 }
 
 func (w *world) registerOnSource(subject string) {

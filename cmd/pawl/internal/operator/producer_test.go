@@ -53,7 +53,8 @@ func (p *producers) newRecord(to kclient.Route, at time.Time) ack {
 
 // send makes one attempt with acks=all, and sets the record's offset.
 func (p *producers) send(r *ack, options record.Options, transactionalID *string) error {
-	batch := record.NewBuilder().Append(record.Timestamp(r.millis), []byte(r.key), []byte(r.value)).Build(options)
+	var value []byte // an empty one stands for a tombstone
+	batch := record.NewBuilder().Append(record.Timestamp(r.millis), []byte(r.key), append(value, r.value...)).Build(options)
 	resp, err := kclient.Send[*kmsg.ProduceResponse](p.site.client(), r.Leader, &kmsg.ProduceRequest{
 		Acks: -1, TimeoutMillis: int32(requestTimeout.Milliseconds() / 2), TransactionID: transactionalID,
 		Topics: []kmsg.ProduceRequestTopic{{TopicID: r.TopicID, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: r.Partition, Records: batch}}}},
@@ -190,4 +191,7 @@ func (p *producers) transact(id string, routes []kclient.Route, end string) erro
 	})
 }
 
-const abortedPrefix = "aborted-"
+const (
+	abortedPrefix = "aborted-"
+	deletedPrefix = "deleted-" // of a key that gets a tombstone, which may come and go between two observations
+)

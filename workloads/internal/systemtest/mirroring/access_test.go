@@ -86,10 +86,47 @@ func TestRevokedGrantIsReportedAfterThePromotion(t *testing.T) {
 	dest := start(t, 1)
 	const grant = " --principal link --topic orders --operation Read,DescribeConfigs"
 	source.run("topic create orders", "acl create"+grant, "acl create --principal link --cluster --group * --operation Describe,DescribeConfigs")
-	dest.run("link create old --topic orders --skip schemas --from "+addr+" --from-config "+writeFile(t, t.TempDir(), "link.properties", login("link", "s3cr3t")),
+	dest.run("link create old --topic orders --skip acls,schemas --from "+addr+" --from-config "+writeFile(t, t.TempDir(), "link.properties", login("link", "s3cr3t")),
 		"link promote old")
 	source.run("acl delete" + grant)
 	dest.await(0, "link status old", "lag unknown", "problem: topic orders: missing permission Read")
 	source.run("acl create" + grant)
 	dest.await(0, "link status old", "!problem")
+}
+
+func TestDeletedMirrorLeavesNoACLsToItsSuccessor(t *testing.T) {
+	t.Parallel()
+	source, dest := startWithACLs(t), startWithACLs(t)
+	source.run("topic create erased", "topic create trashed", "acl create --principal alice --operation Read --topic *",
+		"acl create --principal bob --deny --operation Read --topic *")
+	dest.run("acl create --principal carol --operation Read --topic erased", "link create old --from "+source.Nodes[0].Addr)
+	dest.await(0, "topic list", "erased", "trashed")
+	dest.run("link pause old")
+	dest.expect(0, "topic delete erased", "grants that the link had copied")
+	dest.expect(0, "acl list --topic erased", "carol", "!alice", "!bob")
+
+	dest.run("cluster config --set pawl.trash.retention.ms=3600000", "topic delete trashed", "topic undelete trashed")
+	dest.expect(0, "acl list --topic trashed", "bob", "!alice")
+	dest.run("link resume old")
+	dest.await(0, "acl list --topic trashed", "alice")
+	dest.run("link pause old", "topic delete trashed", "topic create trashed")
+	dest.expect(0, "acl list --topic trashed", "!alice", "!bob")
+}
+
+func TestACLsThatAreNotCopiedBlockThePromotion(t *testing.T) {
+	t.Parallel()
+	source, dest, open := startWithACLs(t), startWithACLs(t), start(t, 1)
+	const transactions = "acl create --principal shop --operation Write --transactional-id tx"
+	source.run("topic create orders", "group seek shared --topic orders --to 0", transactions, "acl create --principal shop --operation Read --group *")
+	create := "link create old --from " + source.Nodes[0].Addr
+
+	open.expect(0, create, "acls: blocks the promotion: .*no authorizer")
+	open.await(0, "cluster health", "differs from its source in acls")
+	open.await(1, "link promote old --timeout 1s", "problem: acls: not copied.*--skip acls")
+	open.run("link update old --skip acls", "link promote old")
+
+	dest.run("topic create own", "group seek shared --topic own --to 0")
+	dest.expect(0, create, "tx: blocks the promotion", "blocks the promotion: not copied for group shared")
+	dest.await(1, "link promote old --timeout 1s", "problem: acl .* tx: not copied", "problem: acl .*not copied for group shared")
+	dest.run(transactions, "acl create --principal shop --operation Read --group shared", "link promote old")
 }
