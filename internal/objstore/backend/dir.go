@@ -94,10 +94,11 @@ func (d dirStore) put(key string, body io.Reader) error {
 	}
 }
 
-// writeFile creates a durable file. Only its owner and group may read it, since it has user records.
+// writeFile creates a durable file. Only its owner may read it, since it may have records or SCRAM keys, unless the root
+// is shared.
 func (d dirStore) writeFile(name string, body io.Reader) error {
 	const stepBytes = 4 << 20 // between checks of ctx
-	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o640)
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}

@@ -111,3 +111,19 @@ func TestListingReadsADirectoryOnce(t *testing.T) {
 		t.Errorf("%d abandoned cursors are kept", n)
 	}
 }
+
+func TestOnlyASharedRootLetsTheGroupReadFiles(t *testing.T) {
+	for mode, want := range map[os.FileMode]os.FileMode{os.ModeSetgid | 0o770: 0o640, os.ModeSetgid | 0o750: 0o600, 0o777: 0o600} {
+		s := dirStore{ctx: t.Context(), root: t.TempDir()}
+		if err := errors.Join(os.Chmod(s.root, mode), objstore.PutBytes(s, "a/b", nil)); err != nil {
+			t.Fatal(err)
+		}
+		info, err := os.Stat(s.path("a/b"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if info.Mode() != want {
+			t.Errorf("below a root with mode %v a file has %v, want %v", mode, info.Mode(), want)
+		}
+	}
+}
