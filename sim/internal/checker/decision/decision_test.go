@@ -117,6 +117,55 @@ func TestOnlyATargetThatHasSkippedRecordsExcusesAnIncompleteReassignment(t *test
 	}
 }
 
+func TestACancellationKeepsTheOrderOrPutsTheLeaderFirst(t *testing.T) {
+	old := &metadata.Partition{Replicas: nodes{1, 2, 4, 3}, ISR: nodes{1, 2, 3}, Adding: nodes{4}, Removing: nodes{3}, Leader: 2}
+	for _, test := range []struct {
+		replicas nodes
+		want     string
+	}{
+		{nodes{1, 2, 3}, ""},
+		{nodes{2, 1, 3}, ""},
+		{nodes{2, 3, 1}, "every reassignment has a cause"},
+		{nodes{3, 1, 2}, "every reassignment has a cause"},
+	} {
+		got := ""
+		e := &entry{requests: newRequests(), violate: func(check, _ string, _ ...any) { got = check }}
+		change{e, &metadata.Topic{}, old, &metadata.Partition{Replicas: test.replicas, ISR: old.ISR, Leader: 2}}.checkReassignment()
+		if got != test.want {
+			t.Errorf("a cancellation to %v violates %q, want %q", test.replicas, got, test.want)
+		}
+	}
+}
+
+// Leader 1 fails, and node 2 has skipped uploaded records.
+func TestSkippedRecordsDemoteOnlyAReplicaWithoutTheStore(t *testing.T) {
+	old := &metadata.Partition{Topic: metadata.TopicID{1}, Replicas: nodes{1, 2, 3}, ISR: nodes{1, 2, 3}, Leader: 1}
+	for best, withoutStore := range map[metadata.NodeID]nodes{2: nil, 3: {2, 3}} {
+		records := []metadata.Record{
+			&metadata.SetFeatureLevel{Level: metadata.LevelGuards},
+			&metadata.AddTopic{ID: old.Topic, Name: "t", Configs: []metadata.Config{{Name: "remote.storage.enable", Value: "true"}}}, old,
+			&metadata.RemoteLog{Topic: old.Topic, Version: 1, Skipped: metadata.Skipped{Nodes: nodes{2}, Below: 5}},
+			&metadata.RegisterBroker{Node: 2, Epoch: 2}, &metadata.RegisterBroker{Node: 3, Epoch: 3},
+		}
+		for _, node := range withoutStore {
+			records = append(records, &metadata.ConfigureBroker{Node: metadata.ControllerStaticConfig, Name: metadata.NoStoreConfig(node)})
+		}
+		image, _, err := metadata.Apply(metadata.Image{}, 1, records)
+		if err != nil {
+			t.Fatal(err)
+		}
+		topic, _ := image.Topic("t")
+		for _, elected := range (nodes{2, 3}) {
+			violated := false
+			next := &metadata.Partition{Topic: old.Topic, Replicas: old.Replicas, ISR: nodes{2, 3}, Leader: elected, LeaderEpoch: 1}
+			e := &entry{before: image, after: image, requests: newRequests(), violate: func(string, string, ...any) { violated = true }}
+			if (change{e, topic, old, next}).checkElection(); violated == (elected == best) {
+				t.Errorf("nodes %v lack the store, and %d is elected: violation %t", withoutStore, elected, violated)
+			}
+		}
+	}
+}
+
 func TestALongGapLengthensTheSessionTimeout(t *testing.T) {
 	at := func(millis time.Duration) clock.Instant { return clock.Instant(0).Add(millis * time.Millisecond) }
 	s := session{minTimeout: 1200 * time.Millisecond, maxTimeout: 9 * time.Second}

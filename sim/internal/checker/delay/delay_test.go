@@ -247,3 +247,27 @@ func TestMarkersFollowOnlyTheirOwnTopicByID(t *testing.T) {
 		}
 	}
 }
+
+func TestAReassignmentAwaitsObjectsOnlyBriefly(t *testing.T) {
+	f := newFixture(t)
+	f.Net.Heal()
+	f.RunFor(3 * listingInterval)
+	p := *f.partition()
+	p.Removing = []metadata.NodeID{f.follower.NodeID()}
+	image, _, err := metadata.Apply(f.Check.Newest(), f.Check.Newest().Offset()+1, []metadata.Record{
+		&metadata.RemoteLog{Topic: p.Topic, Version: 1, Skipped: metadata.Skipped{Nodes: []metadata.NodeID{p.Leader}, Below: 5}},
+	})
+	if err != nil || !image.AwaitsObjects(&p) {
+		t.Fatalf("the reassignment does not await objects: %v", err)
+	}
+	for _, waited := range []time.Duration{listingInterval, 2 * listingInterval} {
+		f.checkReassigning(image, &p)
+		for _, w := range f.waits {
+			w.since = f.now().Add(-waited)
+		}
+		f.checkReassigning(image, &p)
+		if v := f.Check.First(); (v != nil && v.Check == "the controller is not delayed") != (waited > listingInterval) {
+			t.Errorf("after %v: got %v", waited, v)
+		}
+	}
+}

@@ -33,7 +33,7 @@ func (c *checker) checkMetadata() {
 		c.checkLeaderless(p)
 	}
 	for p := range image.Reassigning() {
-		c.checkReassigning(p)
+		c.checkReassigning(image, p)
 	}
 }
 
@@ -79,13 +79,16 @@ func (c *checker) checkLeaderless(p *metadata.Partition) {
 	c.waiting(key, c.twoHeartbeats(), quiet)
 }
 
-// checkReassigning bounds the time in which a reassignment completes once its target replicas are in sync, and it
-// needs no listing of the object store.
-func (c *checker) checkReassigning(p *metadata.Partition) {
+// checkReassigning bounds the time in which a reassignment completes once its target replicas are in sync.
+func (c *checker) checkReassigning(image metadata.Image, p *metadata.Partition) {
 	isBehind := func(node metadata.NodeID) bool {
 		return !slices.Contains(p.Removing, node) && !slices.Contains(p.ISR, node)
 	}
-	if slices.ContainsFunc(p.Replicas, isBehind) || c.Check.Newest().AwaitsObjects(p) {
+	if slices.ContainsFunc(p.Replicas, isBehind) {
+		return
+	}
+	if image.AwaitsObjects(p) {
+		c.checkAwaitingObjects(p)
 		return
 	}
 	key := controllerWait("a reassignment with all its replicas in sync is not complete", p.Leader)

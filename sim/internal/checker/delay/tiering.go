@@ -21,6 +21,8 @@ const (
 	// rescueWait is how long a follower waits for a store that does not respond, and rescueBackoff how much longer its
 	// fetches may pause.
 	rescueWait, rescueBackoff = 5 * time.Second, time.Second
+	// listingInterval is how long a leader waits before it lists a reassignment's objects again.
+	listingInterval = 5 * time.Second
 )
 
 // addTieringWaits adds what a request may wait for because topics are tiered. A Produce never waits for the store.
@@ -77,6 +79,21 @@ func (d *disturbances) logStartQuiet(p *metadata.Partition, follower metadata.No
 		return max(d.partitionQuiet(p), d.quorumQuiet(follower))
 	}
 	return d.partitionQuiet(p)
+}
+
+// checkAwaitingObjects bounds the time in which a leader lists the objects that a reassignment waits for. A fault of the
+// store may have destroyed one, and the reassignment must then wait for good.
+func (c *checker) checkAwaitingObjects(p *metadata.Partition) {
+	limit := withDrift(listingInterval) + 2*c.roundTrip()
+	if c.Objects != nil {
+		if c.Objects.DisturbedUntil() > 0 {
+			return
+		}
+		limit += storeRequests * c.Objects.MaxLatency
+	}
+	key := controllerWait("a reassignment waits for objects of a working store", p.Leader)
+	key.log = logOf(p)
+	c.waiting(key, limit, func() clock.Instant { return max(c.quorumQuiet(p.Leader), c.partitionQuiet(p)) })
 }
 
 // replicaID identifies a node's replica of a partition.

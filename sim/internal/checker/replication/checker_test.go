@@ -117,6 +117,27 @@ func TestEachCheckerFails(t *testing.T) {
 			f.checkLocalRetention(f.leader, job.RaiseStart{Log: id, Start: 1}, config)
 		}
 	}
+	removeFromTrash := func(deletion int64, diskWasFull bool) func(fixture) {
+		return func(f fixture) {
+			image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
+				&metadata.SetFeatureLevel{Level: metadata.LevelGuards}, &metadata.AddTopic{ID: id.Topic, Name: "log"},
+				&metadata.SetTrash{Topic: id.Topic, Name: "log", Trash: metadata.Trash{Deletion: deletion}},
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			config := metadata.TopicConfig{RetentionMillis: 1000, RetentionBytes: 1000}
+			config.Tiering.Enabled, config.Tiering.LocalRetentionMillis, config.Tiering.LocalRetentionBytes = true, 1000, 1000
+			f.Host.Image = func(int) metadata.Image { return image }
+			f.Host.TopicConfig = func(int, metadata.TopicID) metadata.TopicConfig { return config }
+			f.Host.View = func(int, storage.LogID) storage.View { return storage.View{} }
+			if diskWasFull {
+				f.Exempt.Grant(exempt.TrashEviction, f.leader.scope())
+			}
+			f.tierChecker.remotes[id] = &remoteModel{uploadedEnd: 1}
+			f.checkLocalRemoval(f.leader, job.RaiseStart{Log: id, Start: 1})
+		}
+	}
 	// Node 2 is assigned at metadata offset 5. It copies an uploaded record with its metadata at each of the offsets.
 	copyUploadedAt := func(offsets ...metadata.Offset) func(fixture) {
 		return func(f fixture) {
@@ -215,6 +236,9 @@ func TestEachCheckerFails(t *testing.T) {
 		{"tierChecker", checkNameFirstCopy, copyUploadedAt(4, 6)},
 		{"tierChecker", "", removeEarly(2)},
 		{"tierChecker", checkNameLocalRetention, removeEarly(3)},
+		{"tierChecker", "", removeFromTrash(1, true)},
+		{"tierChecker", checkNameLocalRetention, removeFromTrash(1, false)},
+		{"tierChecker", checkNameLocalRetention, removeFromTrash(0, true)},
 		{"tierChecker", checkNameLocalRemoval, func(f fixture) {
 			f.tierChecker.remotes[id] = &remoteModel{log: &metadata.RemoteLog{}}
 			f.checkLocalRemoval(f.leader, job.RaiseStart{Log: id, Start: 1})
