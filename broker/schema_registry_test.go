@@ -116,7 +116,12 @@ func TestSchemaIDsSkipAheadOnceForEachUncleanElection(t *testing.T) {
 	register("long", true)
 	register("float", false)
 	h.restart()
-	register("double", false)
+	// A restart skips by the clock, and leaves no second gap, which would end with a retired id.
+	last, _ = registerType(h.registry(), "double")
+	if s, err := h.registry().Dump(t.Context()); err != nil || len(s.Schemas) != 5 {
+		t.Fatalf("four schemas and one gap have the ids %+v: %v", s.Schemas, err)
+	}
+	register("string", false)
 	h.want(h.call(elect))
 	h.restart()
 	register("bytes", true)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/internal/storeclaim"
 )
@@ -78,8 +77,6 @@ func (p *storePlan) describe(w io.Writer) {
 		fmt.Fprintf(w, "Another copy of the cluster last used %s at %s.\n", p.URL, at.Format(time.RFC3339))
 	}
 	fmt.Fprintln(w, "This cluster will delete the objects of the offsets and topics that it has deleted, even if another copy needs them.")
-	fmt.Fprintf(w, "warning: stored records may use schema ids that only another copy has issued; before clients register schemas, skip those ids: "+
-		"run pawl cluster elect %s 0 --unclean --replica NODE with its leader, after creating that topic if it is missing\n", metadata.Schemas)
 	if len(p.Absent) > 0 {
 		fmt.Fprintf(w, "warning: another copy had topics that this cluster lacks: %s\n", strings.Join(p.Absent, ", "))
 		fmt.Fprintln(w, "Deleted ones that --give-up names lose all their objects. The objects of the others are kept.")

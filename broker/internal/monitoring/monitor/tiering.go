@@ -63,9 +63,7 @@ func otherHistories(v *view) (problems []health.Problem) {
 		problems = append(problems, localProblem(v, health.StoreShared,
 			"another copy of this cluster has used the object store, so no object is deleted",
 			"the cluster was cloned, restored or rebuilt; the other copy has written "+key,
-			"give a clone its own copy of the prefix; once the other copy will never use this one again, run pawl recover store; "+
-				"after a restore, and before clients register schemas, skip the ids that stored records may use: run pawl cluster elect "+
-				metadata.Schemas+" 0 --unclean --replica NODE with its leader, after creating that topic if it is missing"))
+			"give a clone its own copy of the prefix; once the other copy will never use this one again, run pawl recover store"))
 	}
 	if unknown := v.Tiering.Unknown; unknown.Objects > 0 {
 		problems = append(problems, localProblem(v, health.ObjectsKept,

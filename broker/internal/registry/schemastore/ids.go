@@ -5,6 +5,9 @@ package schemastore
 // A new id is one above the highest. But an unclean election may have lost the highest ids, which records and clients
 // still use, so the first new id after it leaves a gap. The gap ends with a retired id whose GUID stands for that
 // election, which tells later coordinators that it has been left.
+//
+// A cold restore loses ids too, and looks like a restart. So once any node has restarted, the first new id
+// of each coordinator follows the clock; see skipByClock.
 
 import (
 	"crypto/md5"
@@ -14,6 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
 	"github.com/pawlbroker/pawl/internal/registry/schema"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // The size of a gap depends on the election's epoch, in case a later election loses the gap itself.
@@ -45,6 +49,22 @@ func (s *store) noteElection(image metadata.Image) {
 	}
 }
 
+// resumption is the state of the skip that follows a load.
+type resumption struct {
+	skips   bool      // the log may be from an older copy of the cluster
+	firstID schema.ID // the latest id that a skip has led to, whose registration may have failed
+	wall    record.Timestamp
+}
+
+// skipByClock returns how many ids to skip after highest. Ids have too few bits to be times, so the next id equals the
+// time modulo a period. Two histories of a cluster thus continue at different ids if they resume within one period, and
+// otherwise unless they meet by chance. The period shrinks so that the skips never use up the ids.
+func skipByClock(highest schema.ID, wall record.Timestamp) schema.ID {
+	const millisPerID, maxPeriod = 10, 1 << 20 // about three hours
+	period := min(maxPeriod, int64(math.MaxInt32-highest)>>10+1)
+	return schema.ID(((int64(wall)/millisPerID-int64(highest))%period + period) % period)
+}
+
 // newID returns the id of a new schema, and writes the end of a pending gap.
 func (s *store) newID(res *result) (schema.ID, error) {
 	var highest schema.ID
@@ -54,9 +74,14 @@ func (s *store) newID(res *result) (schema.ID, error) {
 	if highest == math.MaxInt32 {
 		return 0, rw.Errorf(rw.NotPermitted, "The registry has used the highest schema id")
 	}
+	resumes := s.resume.skips && (s.resume.firstID == 0 || highest < s.resume.firstID)
 	if skipped := min(s.gap.pending, int64(math.MaxInt32-highest)/2); skipped > 0 {
 		highest += schema.ID(skipped)
 		res.write(schemaRecord(rw.Schema{ID: highest, GUID: s.gap.guid}))
+	}
+	if resumes {
+		highest += skipByClock(highest, s.resume.wall)
+		s.resume.firstID = highest + 1
 	}
 	return highest + 1, nil
 }

@@ -59,7 +59,8 @@ func (s *shard) Replay(e coordination.Entry) error {
 }
 
 // Handle implements coordination.Shard.
-func (s *shard) Handle(caller wire.Caller, r *wire.Request, _ coordination.Moment, fx *coordination.Effects) {
+func (s *shard) Handle(caller wire.Caller, r *wire.Request, at coordination.Moment, fx *coordination.Effects) {
+	s.store.resume.wall = at.Wall
 	resp, records := s.store.serve(r.Body.(*kmsg.DescribeClusterRequest))
 	if len(records) > 0 {
 		fx.Writes = append(fx.Writes, coordination.Write{Records: records})
@@ -69,6 +70,7 @@ func (s *shard) Handle(caller wire.Caller, r *wire.Request, _ coordination.Momen
 
 // Start implements coordination.Shard.
 func (s *shard) Start(image metadata.Image, _ coordination.Moment, _ *coordination.Effects) {
+	s.store.resume.skips = !image.NeverRestarted()
 	s.store.noteElection(image)
 }
 
@@ -90,7 +92,7 @@ type result struct {
 
 func (r *result) write(record coordination.Record) { r.records = append(r.records, record) }
 
-// serve decides a request. It changes only the users' shares, which are not stored.
+// serve decides a request. It changes only the users' shares and the resumption, which are not stored.
 func (s *store) serve(carrier *kmsg.DescribeClusterRequest) (kmsg.Response, []coordination.Record) {
 	var res result
 	req, err := rw.RequestOf(carrier)

@@ -34,6 +34,7 @@ type store struct {
 	referrers table[rw.Version] // a row per reference: Subject and Version are its target, and ID is the referrer
 
 	gap       idGap
+	resume    resumption
 	subjects  subjectSizes
 	users     userShares
 	sizeBytes int

@@ -231,8 +231,6 @@ func cloneHarmsNothing(t *testing.T, newStore func(*testing.T) store) {
 	clone.awaitOffsets("events", func(o offsets) bool { return o.Start == 11 })
 	clone.DeleteTopic("events")
 	clone.awaitAlert("store-shared", "claims/")
-	clone.run("topic create __pawl_schemas")
-	clone.follow("cluster elect __pawl_schemas 0 --unclean --replica", "1")
 	clone.expectFailure("is running", "recover store --yes")
 
 	c.Nodes[0].Stop()
