@@ -48,6 +48,9 @@ func (r *restoration) steps() (steps []func(*topology) error) {
 	if r.options.isWhole() {
 		steps = append(steps, r.restoreBrokerSettings)
 	}
+	if r.hasAccess() {
+		steps = append(steps, r.restoreRestrictions)
+	}
 	steps = append(steps, r.createTopics, r.appendRecords, r.restoreOffsets, r.restoreGroupSettings, r.openTopics)
 	if r.hasAccess() {
 		steps = append(steps, r.restoreAccess)
@@ -55,9 +58,9 @@ func (r *restoration) steps() (steps []func(*topology) error) {
 	return steps
 }
 
-// Apply carries out the plan. Schemas come first, so that no record is readable without its schema. The topics open to
-// producers only when all have their records and offsets. Quotas and ACLs come last, since they may apply to the
-// restore itself.
+// Apply carries out the plan. Schemas come first, so that no record is readable without its schema, and so do the ACLs
+// that restrict access. The topics open to producers only when all have their records and offsets. Users, quotas and
+// the other ACLs come last, since they may admit clients or apply to the restore itself.
 func (p *RestorePlan) Apply() error {
 	r := p.restoration
 	for _, step := range r.steps() {

@@ -21,6 +21,8 @@ import (
 type accessPlan struct {
 	added, omitted accessEntries
 	conflicting    []User // left out even with AllAccess, since the user has another credential
+	restrictions   restrictions
+	uncopied       []ACL // of the selected topics and groups, if the restore is not whole
 	effects        []impact.AccessEffect
 	unknown        error // why effects could not be computed, if the restore can do without them
 }
@@ -42,8 +44,8 @@ func (r *restoration) hasAccess() bool {
 }
 
 func (r *restoration) planAccess(topo *topology) (p accessPlan, err error) {
-	if r.options.Prefix != "" {
-		if p.effects, p.unknown = r.prefixEffects(); kclient.Retriable(p.unknown) {
+	if !r.options.isWhole() && len(r.topics) > 0 && (r.options.Prefix != "" || len(r.manifest.ACLs) > 0) {
+		if p.effects, p.uncopied, p.unknown = r.selectionEffects(); kclient.Retriable(p.unknown) {
 			return p, p.unknown
 		}
 	}
@@ -74,6 +76,9 @@ func (r *restoration) planAccess(topo *topology) (p accessPlan, err error) {
 			return p, err
 		}
 	}
+	if p.restrictions, err = r.planRestrictions(change, p.added.acls, restored); err != nil {
+		return p, err
+	}
 	if len(existing) == 0 { // a new cluster's plan would list every ACL, so it names only the topics that may have clients
 		existing = []impact.Resource{impact.Cluster}
 		restored = slices.DeleteFunc(restored, func(t impact.Resource) bool { return t.Type != kmsg.ACLResourceTypeTopic || !r.wasOpen[t.Name] })
@@ -83,22 +88,35 @@ func (r *restoration) planAccess(topo *topology) (p accessPlan, err error) {
 	return p, err
 }
 
-// prefixEffects compares the access to the restored topics with that to their names in the backup.
-func (r *restoration) prefixEffects() ([]impact.AccessEffect, error) {
+// selectionEffects is for a restore that adds no ACLs. It compares the access to the restored topics and groups with
+// that to their names in the backup, and returns the backup's ACLs on those names that the cluster lacks.
+func (r *restoration) selectionEffects() (effects []impact.AccessEffect, uncopied []ACL, err error) {
 	acls, enforced, err := r.client.describeACLs()
 	if err != nil || !enforced {
-		return nil, err
+		return nil, nil, err
+	}
+	var originals []impact.Resource
+	for _, t := range r.topics {
+		originals = append(originals, impact.Resource{Type: kmsg.ACLResourceTypeTopic, Name: t.source.Name})
+	}
+	for _, g := range r.selectGroups() {
+		originals = append(originals, impact.Resource{Type: kmsg.ACLResourceTypeGroup, Name: string(g.ID)[len(r.options.Prefix):]})
+	}
+	uncopied, _ = split(without(r.manifest.ACLs, acls), func(a ACL) bool { return slices.ContainsFunc(originals, a.matches) })
+	if r.options.Prefix == "" {
+		return nil, uncopied, nil
 	}
 	change := impact.AccessChange{Before: toMetadata(acls), After: toMetadata(acls), FormerNames: map[impact.Resource]string{}}
 	if change.Settings, err = r.client.nodeSettings(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	var topics []impact.Resource
-	for _, t := range r.topics {
-		topic := impact.Resource{Type: kmsg.ACLResourceTypeTopic, Name: t.Name}
-		topics, change.FormerNames[topic] = append(topics, topic), t.source.Name
+	var restored []impact.Resource
+	for _, original := range originals {
+		renamed := impact.Resource{Type: original.Type, Name: r.options.Prefix + original.Name}
+		restored, change.FormerNames[renamed] = append(restored, renamed), original.Name
 	}
-	return change.Effects(topics)
+	effects, err = change.Effects(restored)
+	return effects, uncopied, err
 }
 
 // listResources returns the topics and groups that the restore creates, and the cluster with all its others. existing is
@@ -182,6 +200,10 @@ func (a ACL) matches(r impact.Resource) bool {
 	return a.ResourceType == r.Type && len(impact.Matching(pattern, []string{r.Name})) > 0
 }
 
+func (a ACL) describe() string {
+	return fmt.Sprintf("ACL %s %s %s from %s on %s %s %q", a.Principal, a.Permission, a.Operation, a.Host, a.PatternType, a.ResourceType, a.Resource)
+}
+
 // without returns the distinct ACLs of list that others lacks.
 func without(list, others []ACL) (rest []ACL) {
 	seen := map[ACL]bool{}
@@ -208,8 +230,12 @@ func userNames(users []User) (names []string) {
 // warnings names each entry that is left out.
 func (p accessPlan) warnings() (warnings []string) {
 	if p.unknown != nil {
-		return []string{"cannot tell whose access changes with the prefix: " + p.unknown.Error()}
+		return []string{"cannot tell whose access changes: " + p.unknown.Error()}
 	}
+	for _, a := range p.uncopied {
+		warnings = append(warnings, "not restored with --topic or --prefix: "+a.describe())
+	}
+	warnings = append(warnings, p.restrictions.warnings()...)
 	for _, name := range userNames(p.conflicting) {
 		warnings = append(warnings, fmt.Sprintf("not restored: the credentials of user %q, who has others here; "+
 			"the password here stays, and the user's restored ACLs apply to any client that logs in with it", name))
@@ -223,8 +249,7 @@ func (p accessPlan) warnings() (warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("not restored: user %q", name))
 	}
 	for _, a := range p.omitted.acls {
-		warnings = append(warnings, fmt.Sprintf("not restored: ACL %s %s %s from %s on %s %s %q",
-			a.Principal, a.Permission, a.Operation, a.Host, a.PatternType, a.ResourceType, a.Resource))
+		warnings = append(warnings, "not restored: "+a.describe())
 	}
 	for _, q := range p.omitted.quotas {
 		warnings = append(warnings, "not restored: quota "+q.name())
@@ -238,6 +263,7 @@ func (r *restoration) restoreAccess(topo *topology) error {
 	if err != nil {
 		return err
 	}
+	p.restrictions = r.access.restrictions // the plan has warned of those
 	if warnings := p.warnings(); !slices.Equal(warnings, r.access.warnings()) {
 		for _, text := range warnings {
 			r.env.Warn(text)

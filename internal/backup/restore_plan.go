@@ -38,6 +38,8 @@ type RestoreOptions struct {
 	SkipSchemas, OnlySchemas bool
 	// AllAccess restores all users, ACLs and quotas, even into a cluster that is in use.
 	AllAccess bool
+	// Principal is that of the restore's own requests, such as "User:admin", or empty if only the brokers know it.
+	Principal string
 	// RequestBytes is the size of a Produce request, unless a batch is larger.
 	RequestBytes int
 }
@@ -72,7 +74,7 @@ type RestorePlan struct {
 	ACLs     int `json:"acls"`
 	Quotas   int `json:"quotas"`
 	// Access says who gains or loses access. For a new cluster it covers only the cluster itself and the open topics.
-	// With a prefix, it compares each topic with its name in the backup.
+	// With a prefix, it compares each topic and group with its name in the backup.
 	Access []impact.AccessEffect `json:"access,omitempty"`
 	// Warnings describe what the restored cluster will lack.
 	Warnings []string `json:"warnings"`

@@ -101,6 +101,7 @@ func (r *restorer) parseFlags() error {
 }
 
 func (r *restorer) run(ctx context.Context, env *backup.Env) error {
+	r.options.Principal = r.app.Principal(ctx)
 	plan, err := backup.PlanRestore(env, r.options)
 	if err != nil {
 		return err

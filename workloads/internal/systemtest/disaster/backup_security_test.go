@@ -26,8 +26,11 @@ func loginFlags(user string) string {
 }
 
 // startSecure starts a node with an authorizer, the super user admin, and further users.
-func startSecure(t *testing.T, users ...string) commands {
-	c := newCluster(t, 1, "share.coordinator.state.topic.num.partitions=1", "transaction.state.log.num.partitions=1",
+func startSecure(t *testing.T, users ...string) commands { return startAuthorizing(t, false, users...) }
+
+// startAuthorizing is startSecure with a value for allow.everyone.if.no.acl.found.
+func startAuthorizing(t *testing.T, allowEveryone bool, users ...string) commands {
+	c := newCluster(t, 1, fmt.Sprint("allow.everyone.if.no.acl.found=", allowEveryone), "share.coordinator.state.topic.num.partitions=1", "transaction.state.log.num.partitions=1",
 		"listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT", "sasl.enabled.mechanisms=SCRAM-SHA-256",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
 		"pawl.bootstrap.scram.users=SCRAM-SHA-256=[name=admin,password=admin]")

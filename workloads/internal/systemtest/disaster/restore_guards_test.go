@@ -2,6 +2,7 @@ package disaster
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -98,12 +99,43 @@ func TestRestoreWithAPrefixSaysWhoseAccessChanges(t *testing.T) {
 	c := startSecure(t)
 	for _, line := range []string{
 		"topic create secret", "acl create --principal bob --topic * --operation Read", "acl create --principal bob --deny --topic secret --operation All",
-		"acl create --principal app --topic secret --operation Write", "backup create --to " + url,
+		"acl create --principal app --topic secret --operation Write", "acl create --principal gone --deny --topic secret --operation Read",
+		"group seek g --topic secret --to 0", "acl create --principal bob --group * --operation Read", "acl create --principal bob --deny --group g --operation All",
+		"backup create --to " + url, "acl delete --principal gone --deny --topic secret --operation Read",
 	} {
 		c.expect(0, line+admin)
 	}
 	c.expect(0, "backup restore --yes --prefix old. --from "+url+admin,
-		"User:bob gains READ, DESCRIBE on topic old.secret", "User:app loses WRITE, DESCRIBE on topic old.secret")
+		"User:bob gains READ, DESCRIBE on topic old.secret, group old.g", "User:app loses WRITE, DESCRIBE on topic old.secret")
+	c.DeleteTopic("secret")
+	c.expect(0, "backup restore --yes --topic secret --from "+url+admin, "not restored with --topic or --prefix: ACL User:gone DENY READ")
+}
+
+func TestInterruptedRestoreHasTheACLsThatRestrict(t *testing.T) {
+	t.Parallel()
+	dir, admin := t.TempDir(), loginFlags("admin")
+	restore := "backup restore --yes --from file://" + dir
+	source := startSecure(t)
+	source.CreateTopic("secret", 1)
+	produceValues(t, source.Cluster, "secret", "value", 10)
+	source.expect(0, "acl create --principal app --topic secret --operation Read"+admin)
+	source.expect(0, "acl create --principal bob --deny --topic * --operation All"+admin)
+	source.expect(0, "backup create --to file://"+dir+admin)
+
+	// The ACLs would stop a caller who is no super user, so for that caller they come last.
+	open := startAuthorizing(t, true, "other")
+	open.expect(0, restore+loginFlags("other"), "clients can use topic secret without the backup's ACLs", "restored 1 topic")
+
+	chunk := awaitFiles(t, dir+"/data/*/*", 1)[0]
+	data, err := os.ReadFile(chunk)
+	must(t, err)
+	must(t, os.WriteFile(chunk, make([]byte, len(data)), 0o600))
+	for excluded, allowEveryone := range map[string]bool{"bob": false, "other": true} {
+		c := startAuthorizing(t, allowEveryone, excluded)
+		c.expect(0, "acl create --principal bob --topic * --operation Read"+admin)
+		c.expect(1, restore+admin, "is damaged")
+		c.expect(1, "topic describe secret"+loginFlags(excluded), "AUTHORIZATION_FAILED")
+	}
 }
 
 func TestProducerOutlivesColdRestore(t *testing.T) {
@@ -128,6 +160,59 @@ func TestProducerOutlivesColdRestore(t *testing.T) {
 	produce(old, "old 1")
 	produce(fresh, "new 3")
 	expectValues(t, c.Cluster, "orders", []string{"new 1", "new 2", "old 1", "new 3"})
+}
+
+// The producer's transactional id is missing from the copy, or has an older epoch there.
+func TestColdRestoreFencesANewerTransactionalProducer(t *testing.T) {
+	t.Parallel()
+	c := startSingle(t)
+	n := c.Nodes[0]
+	c.CreateTopic("first", 1)
+	c.CreateTopic("second", 1)
+	_, _, err := c.Client(kgo.TransactionalID("known")).ProducerID(t.Context())
+	must(t, err)
+	n.Stop()
+	cold := copyDir(t, n)
+	n.Start()
+	produce := func(client *kgo.Client, topic string) error {
+		return client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Value: []byte("part")}).FirstErr()
+	}
+	producers := []*kgo.Client{c.Client(kgo.TransactionalID("known")), c.Client(kgo.TransactionalID("new"))}
+	for _, p := range producers {
+		must(t, p.BeginTransaction())
+		must(t, produce(p, "first"))
+	}
+	n.Stop()
+	restoreDir(t, n, cold)
+	n.Start()
+	for i, p := range producers {
+		if produce(p, "second") == nil || p.EndTransaction(t.Context(), kgo.TryCommit) == nil {
+			t.Errorf("producer %d continues a transaction whose first record is undone", i)
+		}
+	}
+}
+
+func TestColdRestoreRepeatsNoSchemaID(t *testing.T) {
+	t.Parallel()
+	c := startSingle(t)
+	n := c.Nodes[0]
+	c.CreateTopic("orders", 1)
+	n.Stop()
+	issued := map[string]bool{}
+	for range 2 { // the first copy has no registry
+		cold := copyDir(t, n)
+		for range 2 {
+			restoreDir(t, n, cold)
+			n.Start()
+			name := fmt.Sprint("s", len(issued))
+			id := fmt.Sprint(registerAvro(t, c.Cluster, name, `{"type":"fixed","size":1,"name":"`+name+`"}`))
+			if issued[id] {
+				t.Fatalf("id %s is issued again", id)
+			}
+			issued[id] = true
+			n.Stop()
+		}
+	}
 }
 
 func TestReplicationFactorDuringMove(t *testing.T) {
