@@ -153,7 +153,11 @@ func Create(env *Env, options CreateOptions) (*Created, error) {
 // beginCreation prepares a backup and saves its progress. From then on, no older command deletes chunks.
 func beginCreation(env *Env, options CreateOptions) (*creation, error) {
 	c := newCreation(env, options)
-	if _, err := c.prepare(); err != nil {
+	plan, err := c.prepare()
+	if err != nil {
+		return nil, err
+	}
+	if err := c.verifySuccessor(plan.Delete); err != nil {
 		return nil, err
 	}
 	if err := c.saveProgress(); err != nil {
@@ -274,6 +278,9 @@ func (c *creation) copyCut(cut *cut) (*Manifest, error) {
 		return nil, err
 	}
 
+	if err := c.client.inheritFromLeaders(cut.topo.topics, settings); err != nil {
+		return nil, err
+	}
 	m := c.snapshot()
 	m.TimeMillis, m.Brokers, m.Foreign = int64(cut.at), cut.topo.brokers, c.ancestry.foreign
 	m.TopicDefaults = Settings{}

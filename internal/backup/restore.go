@@ -17,6 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/logcopy"
 	"github.com/pawlbroker/pawl/internal/registry"
+	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
@@ -32,6 +33,7 @@ type restoration struct {
 	manifest       *Manifest
 	topics         []TopicPlan
 	schemas        registry.Snapshot
+	stayDeleted    []registrywire.Version // live in schemas, but soft-deleted in the cluster
 	brokerSettings brokerSettingsPlan
 	access         accessPlan
 	hasAuthorizer  bool

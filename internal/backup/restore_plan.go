@@ -119,7 +119,7 @@ func PlanRestore(env *Env, options RestoreOptions) (*RestorePlan, error) {
 		Topics:      slices.Clone(r.topics),
 		Groups:      len(r.selectGroups()),
 		Warnings:    r.warnings(),
-		Schemas:     countSchemas(r.schemas),
+		Schemas:     r.countRestoredSchemas(),
 		Access:      r.access.effects,
 		restoration: r,
 	}
@@ -315,13 +315,17 @@ func (r *restoration) warnings() []string {
 	if r.options.isWhole() && len(r.manifest.ACLs) > 0 && !r.hasAuthorizer {
 		warnings = append(warnings, "the ACLs are not restored, because the cluster has no authorizer; set authorizer.class.name and repeat the command")
 	}
-	return append(warnings, r.access.warnings()...)
+	return append(warnings, slices.Concat(r.schemaWarnings(), r.access.warnings())...)
 }
 
-// retentionWarnings says which records retention may delete as soon as the restore ends.
+// retentionWarnings says which records retention or a new compaction may delete as soon as the restore ends.
 func (t *TopicPlan) retentionWarnings(now record.Timestamp) (warnings []string) {
+	original := resourceSettings{t.source.Settings, t.source.Inherited}
+	if t.settings.hasPolicy("compact") && original.value("cleanup.policy") == "delete" && t.Bytes > 0 {
+		warnings = append(warnings, fmt.Sprintf("topic %s: it was not compacted, and compaction will delete its records without a key and all but the last of each key", t.Name))
+	}
 	if !t.settings.hasPolicy("delete") {
-		return nil
+		return warnings
 	}
 	maxAgeMillis, _ := strconv.ParseInt(t.settings.value("retention.ms"), 10, 64)
 	maxBytes, _ := strconv.ParseInt(t.settings.value("retention.bytes"), 10, 64)

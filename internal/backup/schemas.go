@@ -166,7 +166,40 @@ func (r *restoration) checkSchemas() error {
 		return err
 	}
 	const validateOnly = true
-	return r.writeSchemas(validateOnly)
+	if err := r.writeSchemas(validateOnly); err != nil {
+		return err
+	}
+	return r.client.readRegistry(func(ctx context.Context, c *registry.Client) error {
+		current, err := c.ListVersions(ctx, "")
+		r.stayDeleted, _ = split(registrywire.Live(r.schemas.Versions), func(v registrywire.Version) bool {
+			i, found := slices.BinarySearchFunc(current, v, registrywire.CompareVersions)
+			return found && current[i].Deleted
+		})
+		return err
+	})
+}
+
+// countRestoredSchemas leaves out the schemas that only versions in r.stayDeleted have.
+func (r *restoration) countRestoredSchemas() int {
+	versions := map[schema.ID]int{}
+	for _, v := range registrywire.Live(r.schemas.Versions) {
+		versions[v.ID]++
+	}
+	n := countSchemas(r.schemas)
+	for _, v := range r.stayDeleted {
+		if versions[v.ID]--; versions[v.ID] == 0 {
+			n--
+		}
+	}
+	return n
+}
+
+func (r *restoration) schemaWarnings() (warnings []string) {
+	for _, v := range r.stayDeleted {
+		warnings = append(warnings, fmt.Sprintf("not restored: version %d of subject %q, which is soft-deleted here; "+
+			"to bring it back, run pawl schema delete %[2]q --version %[1]d --permanent, and repeat the restore", v.Version, v.Subject))
+	}
+	return warnings
 }
 
 func (r *restoration) restoreSchemas(*topology) error {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -83,6 +84,45 @@ func (c *client) describeTopicSettings(topics []*kclient.Topic) (map[string]reso
 		names = append(names, t.Name)
 	}
 	return c.describeSettings(kmsg.ConfigResourceTypeTopic, names)
+}
+
+// inheritFromLeaders replaces the inherited settings of topics by those of their leaders, since a node may have defaults
+// of its own. Of different retention limits it takes the one that keeps the most.
+func (c *client) inheritFromLeaders(topics []*kclient.Topic, settings map[string]resourceSettings) error {
+	led := map[int32][]string{}
+	for _, t := range topics {
+		for _, node := range slices.Compact(slices.Sorted(slices.Values(t.Leaders))) {
+			if node >= 0 {
+				led[node] = append(led[node], t.Name)
+			}
+		}
+	}
+	replaced := map[string]bool{}
+	for _, node := range slices.Sorted(maps.Keys(led)) {
+		const synonyms = false
+		resources, err := kclient.Admin{Client: c.Client, Node: node}.DescribeConfigs(kmsg.ConfigResourceTypeTopic, led[node], synonyms)
+		if err != nil {
+			return err
+		}
+		for _, r := range resources {
+			_, onLeader := clustermeta.SplitSettings[Text](r)
+			inherited := settings[r.ResourceName].inherited
+			for _, name := range inherited.names() {
+				isLimit := name == "retention.ms" || name == "retention.bytes"
+				if value, ok := onLeader[name]; ok && (!replaced[r.ResourceName] || isLimit && keepsMore(value, inherited[name])) {
+					inherited[name] = value
+				}
+			}
+			replaced[r.ResourceName] = true
+		}
+	}
+	return nil
+}
+
+func keepsMore(limit, other Text) bool {
+	a, _ := strconv.ParseInt(string(limit), 10, 64)
+	b, _ := strconv.ParseInt(string(other), 10, 64)
+	return uint64(a) > uint64(b) // -1 is the highest
 }
 
 // settingChange sets a setting, or deletes it if Value is nil.
