@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 	"github.com/pawlbroker/pawl/internal/kclient"
@@ -216,6 +217,11 @@ func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group string,
 	kind := "committed offset"
 	if g.Type == kclient.Share {
 		kind = "start offset"
+	}
+	// Brokers do not list the offsets in those topics. Kafka has no trash, and the caller may be unable to list it.
+	if trash, _ := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashList}); len(trash.Topics) > 0 {
+		a.printNote(fmt.Sprintf("the count omits any offsets in the %s in the trash, such as %s; they are deleted with the group, and an undelete does not bring them back",
+			plural.Count(len(trash.Topics), "topic"), terminal.Quote(trash.Topics[0].Topic)))
 	}
 	return a.Print(result, func(w io.Writer) {
 		fmt.Fprintf(w, "%s group %s and its %s\n", outcome, terminal.Quote(group), plural.Count(result.Offsets, kind))

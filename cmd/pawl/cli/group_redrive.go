@@ -106,6 +106,7 @@ type redriver struct {
 	// letter, which must not lead the command to other topics.
 	consumed kclient.GroupOffsets
 	sent     map[recordAddress]bool
+	sources  sourceTopics
 	// lastRead is the last fetch from a source partition, which often has the record of the next dead letter too.
 	lastRead fetchedRange
 	trash    *wire.TrashListing // nil until a dead letter names a deleted topic
@@ -189,6 +190,9 @@ func (r *redriver) loadGroup(ctx context.Context) (err error) {
 		return err
 	}
 	r.consumed = d.Offsets
+	if r.sources, err = describeSources(ctx, r.client, d.Offsets); err != nil {
+		return err
+	}
 	if r.result.Topic != "" { // from --topic
 		return nil
 	}
@@ -315,10 +319,16 @@ func (r *redriver) redriveLetter(ctx context.Context, letter *kgo.Record) error 
 	if err != nil {
 		return unusableLetterError{err}
 	}
-	if r.sent[source] {
+	named := source
+	if r.sent[named] {
 		return nil
 	}
+	source, isRestored := r.sources.follow(named)
 	record, err := r.findRecord(ctx, letter, source)
+	// The letter may be from a namesake of the restored topic, or the offset may have been used again since the backup.
+	if isRestored && record != nil && record.Timestamp.After(letter.Timestamp) {
+		return unusableLetterError{fmt.Errorf("its topic was restored, and the record at %v is newer than the dead letter, so it may be another", source)}
+	}
 	topicDeleted := errors.Is(err, errTopicDeleted)
 	if topicDeleted || errors.As(err, &unusableLetterError{}) {
 		if err := r.checkTrash(ctx, source); err != nil {
@@ -331,7 +341,7 @@ func (r *redriver) redriveLetter(ctx context.Context, letter *kgo.Record) error 
 	if len(r.sent) == maxRemembered {
 		clear(r.sent)
 	}
-	r.sent[source] = true
+	r.sent[named] = true
 	if record == nil {
 		r.result.Missing++
 		fate := "was deleted or aborted"

@@ -228,6 +228,7 @@ func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f pr
 		return fmt.Errorf("%s acknowledged before the error: %w", plural.Count(p.result.acknowledged(), "record"), err)
 	}
 	lines.printWarnings(a.Err)
+	a.warnOfRetention(ctx, p.admin, topic, p.oldest)
 	err = a.Print(&p.result, func(w io.Writer) {
 		fmt.Fprintf(w, "produced %s, %s, to topic %s\n", plural.Count(p.result.Records, "record"), plural.Count(p.result.Bytes, "byte"), topic)
 	})

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -102,8 +103,8 @@ type producer struct {
 	// maxMessageBytes is the topic's max.message.bytes, or its default until limitLoaded.
 	maxMessageBytes int
 	limitLoaded     bool
-	sentBytes       int  // total sent before limitLoaded, and so a bound on any batch so far
-	sawTimestamp    bool // some record of the input had an explicit timestamp
+	sentBytes       int       // total sent before limitLoaded, and so a bound on any batch so far
+	oldest          time.Time // the earliest explicit timestamp in the input, if there was one
 	result          produceResult
 }
 
@@ -225,13 +226,13 @@ func (p *producer) send(ctx context.Context, r *kgo.Record) error {
 
 	// Once one record has had a timestamp, later ones stay in sendTimestamped, since each change of client waits
 	// for a flush.
-	if !r.Timestamp.IsZero() {
-		p.sawTimestamp = true
+	if !r.Timestamp.IsZero() && (p.oldest.IsZero() || r.Timestamp.Before(p.oldest)) {
+		p.oldest = r.Timestamp
 	}
 	mode := sendPlain
 	if singleBatchBytes(r) > p.batchBytes() {
 		mode = sendOversized
-	} else if p.sawTimestamp {
+	} else if !p.oldest.IsZero() {
 		mode = sendTimestamped
 	}
 	client, err := p.client(ctx, mode)

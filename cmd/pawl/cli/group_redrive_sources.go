@@ -1,0 +1,50 @@
+package cli
+
+// This file finds the source of a dead letter whose topic has since got another name or another id.
+
+import (
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
+)
+
+// sourceTopics describes the topics that a share group consumes.
+type sourceTopics struct {
+	names    map[string]string // by topic id
+	restored map[string]bool   // by name; a restore keeps the offsets, but not the id
+}
+
+func describeSources(ctx context.Context, client *kgo.Client, consumed kclient.GroupOffsets) (sourceTopics, error) {
+	s := sourceTopics{names: map[string]string{}, restored: map[string]bool{}}
+	for _, o := range consumed.Offsets {
+		if _, done := s.restored[o.Topic]; done {
+			continue
+		}
+		topic, err := findLeaders(ctx, client, o.Topic)
+		var settings map[string]string
+		if err == nil {
+			s.names[formatTopicID(topic.ID)] = o.Topic
+			settings, err = topicSettings(ctx, client, o.Topic)
+		}
+		if err != nil && !errors.Is(err, kerr.TopicAuthorizationFailed) && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+			return s, err
+		}
+		s.restored[o.Topic] = settings[metadata.RestoreIDConfig] != ""
+	}
+	return s, nil
+}
+
+// follow returns the present address of a dead letter's record, and whether that is in a restored copy of its topic.
+func (s sourceTopics) follow(a recordAddress) (present recordAddress, isRestored bool) {
+	if name, ok := s.names[a.topicID]; ok {
+		a.topic = name
+	} else if a.topicID != "" && s.restored[a.topic] {
+		a.topicID, isRestored = "", true
+	}
+	return a, isRestored
+}
