@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
@@ -23,18 +24,17 @@ import (
 // externalRegistryTopic is where Confluent's registry and its substitutes keep their schemas, in partition 0.
 const externalRegistryTopic = "_schemas"
 
-const importAdvice = "copy them with pawl schema import, or keep that registry and run pawl link update %s --skip %s"
-
-// checkExternalRegistry blocks a promotion until this cluster has every schema of a separate registry under its id.
+// checkExternalRegistry blocks a promotion until this cluster has every version of a separate registry, with its id.
 // Periodic rounds check that too whenever either registry has changed, since a failover has no last round.
 func (s *syncer) checkExternalRegistry() error {
-	advice := fmt.Sprintf(importAdvice, s.link.Name, strings.Join(append([]string{partSchemas}, s.spec.Skip...), ","))
+	advice := "copy them with pawl schema import"
+	if !s.watching {
+		advice += fmt.Sprintf(", or keep that registry and run pawl link update %s --skip %s", s.link.Name, strings.Join(append([]string{partSchemas}, s.spec.Skip...), ","))
+	}
 	switch {
-	case s.mode == finalSync:
+	case s.mode == finalSync, s.source.topics[externalRegistryTopic] == nil: // the topic may only be hidden
 		return s.compareExternalRegistry(advice)
-	case s.source.topics[externalRegistryTopic] == nil:
-		return nil
-	case s.mode == dryRun:
+	case s.mode == dryRun && !s.watching:
 		s.note(partSchemas, "promotion needs those of the separate registry in topic %s: %s", externalRegistryTopic, advice)
 		return nil
 	}
@@ -59,19 +59,18 @@ func (s *syncer) compareExternalRegistry(advice string) error {
 	case err != nil || errors.Is(topic.Err, kerr.UnknownTopicOrPartition):
 		return err
 	case isDenied(topic.Err): // whether or not the topic exists
-		s.note(partSchemas, "not checked, since the link may not describe topic %s, where a separate registry would keep them", externalRegistryTopic)
+		if names, err := s.source.ListResources(kmsg.ConfigResourceTypeTopic); err != nil && !isUnavailable(err) || err == nil && !slices.Contains(names, externalRegistryTopic) {
+			return err
+		}
+		s.blockPromotion(partSchemas, "missing permission Read on topic %s, where a separate registry would keep them: grant it on the source, or use --skip schemas", externalRegistryTopic)
 		return nil
 	}
 	local, err := dumpRegistry(s.dest)
 	if err != nil {
 		return err
 	}
-	diff := schemaDiff{local: map[int32]string{}, missing: map[string]int32{}}
-	for _, schema := range local.Schemas {
-		if !schema.Retired() {
-			diff.local[int32(schema.ID)] = schema.Text
-		}
-	}
+	diff := newSchemaDiff(local.Entries)
+	diff.mayDelete = s.watching
 	switch err := s.readPartition(topic.Route(0), diff.replay); {
 	case isDenied(err):
 		s.block(partSchemas, "missing permission Read on topic %s: grant it on the source, or use --skip schemas", externalRegistryTopic)
@@ -79,14 +78,18 @@ func (s *syncer) compareExternalRegistry(advice string) error {
 		return fmt.Errorf("read topic %s: %w", externalRegistryTopic, err)
 	case len(diff.missing) > 0:
 		first := sortedKeys(diff.missing)[0]
-		s.block(partSchemas, "some in topic %s are missing or different here, such as id %d of %s: %s", externalRegistryTopic, diff.missing[first], first, advice)
+		state := "are missing or different here"
+		if s.watching {
+			state = "have been registered on the source since the promotion"
+		}
+		s.block(partSchemas, "some in topic %s %s, such as id %d of %s: %s", externalRegistryTopic, state, diff.missing[first], first, advice)
 	}
 	return s.reserveID(diff.highest)
 }
 
 // reserveID makes the registry issue only higher ids. Records may have an id even if its schema was permanently deleted.
 func (s *syncer) reserveID(id int32) error {
-	if id <= 0 || s.image.FeatureLevel() < metadata.LevelGuards { // older brokers would reject the import of that id
+	if id <= 0 || s.mode == dryRun || s.image.FeatureLevel() < metadata.LevelGuards { // older brokers would reject the import of that id
 		return nil
 	}
 	reserved := registry.Snapshot{Entries: registrywire.Entries{Schemas: []registrywire.Schema{{ID: schema.ID(id)}}}}
@@ -96,9 +99,36 @@ func (s *syncer) reserveID(id int32) error {
 
 // schemaDiff compares the log of a separate registry with this cluster's schemas.
 type schemaDiff struct {
-	local   map[int32]string // texts by id
-	missing map[string]int32 // ids by subject and version
-	highest int32            // of all ids in the log
+	schemas   map[schema.ID]registrywire.Schema
+	versions  []registrywire.Version // sorted
+	mayDelete bool                   // a schema that was deleted permanently here is not missing
+	missing   map[string]int32       // ids by subject and version
+	highest   int32                  // of all ids in the log
+}
+
+func newSchemaDiff(local registrywire.Entries) *schemaDiff {
+	d := &schemaDiff{schemas: map[schema.ID]registrywire.Schema{}, versions: local.Versions, missing: map[string]int32{}}
+	for _, s := range local.Schemas {
+		d.schemas[s.ID] = s
+	}
+	return d
+}
+
+// externalVersion is the value of a record in the log.
+type externalVersion struct {
+	ID                 int32
+	Schema, SchemaType string
+	References         []registrywire.Reference
+}
+
+func (d *schemaDiff) has(subject string, version int32, v externalVersion) bool {
+	own, issued := d.schemas[schema.ID(v.ID)]
+	if own.Retired() {
+		return d.mayDelete && issued && !own.Reserved()
+	}
+	i, exists := slices.BinarySearchFunc(d.versions, registrywire.Version{Subject: subject, Version: version}, registrywire.CompareVersions)
+	return exists && d.versions[i].ID == own.ID && string(own.Format) == cmp.Or(v.SchemaType, string(schema.Avro)) &&
+		withoutSpace(own.Text) == withoutSpace(v.Schema) && slices.Equal(own.References, v.References)
 }
 
 const maxMissingSchemas = 100_000
@@ -114,15 +144,12 @@ func (d *schemaDiff) replay(key, value []byte) error {
 	if json.Unmarshal(key, &k) != nil || k.KeyType != "SCHEMA" {
 		return nil
 	}
-	var v struct {
-		ID     int32
-		Schema string
-	}
+	var v externalVersion
 	err := json.Unmarshal(value, &v)
 	d.highest = max(d.highest, v.ID)
 	name := fmt.Sprintf("subject %.500s version %d", k.Subject, k.Version)
-	switch text, exists := d.local[v.ID]; {
-	case len(value) == 0, err == nil && exists && withoutSpace(text) == withoutSpace(v.Schema):
+	switch {
+	case len(value) == 0, err == nil && d.has(k.Subject, k.Version, v):
 		delete(d.missing, name)
 	case len(d.missing) == maxMissingSchemas:
 		return errTooManyMissing

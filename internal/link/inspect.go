@@ -3,6 +3,7 @@ package link
 import (
 	"cmp"
 	"errors"
+	"regexp"
 	"slices"
 	"time"
 
@@ -48,6 +49,12 @@ func (s *syncer) findHiddenTopics() error {
 	if err != nil && !isUnavailable(err) {
 		return err
 	}
+	if err != nil {
+		if err := s.probeVisibility(); err != nil {
+			return err
+		}
+		names = slices.Compact(slices.Sorted(slices.Values(s.topicsInACLs)))
+	}
 	for _, pattern := range s.spec.Topics {
 		if !slices.ContainsFunc(visible, compilePatterns(pattern).match) {
 			s.note("pattern "+pattern, "matches no topic that the link can see on the source")
@@ -68,6 +75,34 @@ func (s *syncer) findHiddenTopics() error {
 		}
 	}
 	return err
+}
+
+// probeVisibility blocks unless the link may describe a made-up name within each pattern. The source otherwise omits
+// topics that match it, without an error.
+func (s *syncer) probeVisibility() error {
+	patterns := s.spec.Topics
+	if len(patterns) == 0 {
+		patterns = []string{".*"}
+	}
+	for _, pattern := range patterns {
+		if metadata.ValidateTopicName(pattern) == nil { // findHiddenTopics asks for that name
+			continue
+		}
+		prefix := ""
+		if re, err := regexp.Compile(pattern); err == nil {
+			prefix, _ = re.LiteralPrefix()
+		}
+		name := prefix + "-pawl-link-probe"
+		topics, err := s.source.topicsAt(s.source.Node, name)
+		if err != nil {
+			return err
+		}
+		if isDenied(topics[name].Err) {
+			s.blockPromotion("pattern "+pattern, "may match topics that the source hides from the link: grant Describe there on all topics that begin with %q, "+
+				"or give the exact names with pawl link update %s --topic", prefix, s.link.Name)
+		}
+	}
+	return nil
 }
 
 const missingRead = "missing permission Read: grant it on the source, or use --exclude-topic"

@@ -73,7 +73,7 @@ func promotedTopics(image metadata.Image, link metadata.LinkID) []*metadata.Topi
 	return where(slices.Collect(image.Mirrors(link)), func(t *metadata.Topic) bool { return t.Mirror.State == metadata.MirrorPromoted })
 }
 
-// watchPromoted notes what the source has accepted since a promotion. It changes nothing.
+// watchPromoted notes what the source has accepted since a promotion. It changes nothing, but reserves schema ids.
 func (s *syncer) watchPromoted() error {
 	promoted := promotedTopics(s.image, s.link.ID)
 	if len(promoted) == 0 || s.only != nil {
@@ -114,9 +114,6 @@ func (s *syncer) watchPromoted() error {
 		if t, exists := s.image.Topic(name); !(exists && s.owns(t)) && !s.image.Released(s.link.ID, name) && s.wantsTopic(name) {
 			s.block("topic "+name, "has appeared on the source since the promotion, and is not copied: a new link with --topic can do that")
 		}
-	}
-	if s.source.Level < metadata.LevelSchemas { // a separate registry's topic is among the promoted ones
-		return err
 	}
 	return cmp.Or(err, s.optional(partSchemas, "Read on topic "+metadata.Schemas, s.syncSchemas))
 }

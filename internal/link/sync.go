@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
@@ -47,6 +48,7 @@ type syncMemory struct {
 	schemas  registryEnds // when the registries were last found equal
 	// offsets has the groups' offsets on the source, each with the time when it was first read.
 	offsets     map[groupPartition]offsetSince
+	renewAt     clock.Instant // when the copied offsets must be written again, so that they do not expire
 	lostStarts  map[startCheck]bool
 	compactions map[replicaVersion]*pastCompaction
 	// externalNotes is the result of comparing with a separate registry at externalSchemas.
@@ -72,6 +74,8 @@ type syncer struct {
 	destSettings               map[string]string // of this broker
 	// lacksDenials keeps the round from creating mirrors, which the source's denials might have to protect.
 	lacksDenials bool
+	topicsInACLs []string // the names in the source's literal ACLs
+	renews       bool     // the round writes unchanged offsets too
 	// followed has the mirrors whose topics the round has found on the source.
 	followed []*metadata.Topic
 	// positions has the groups' offsets at the end of a final round.
@@ -149,7 +153,7 @@ func (s *syncer) begin() (err error) {
 	case s.link.SourceCluster != "" && id != s.link.SourceCluster:
 		return fmt.Errorf("the source is now cluster %s, but the link mirrors cluster %s", id, s.link.SourceCluster)
 	}
-	names := []string{authorizerSetting, allowEveryoneSetting, "super.users"}
+	names := []string{authorizerSetting, allowEveryoneSetting, "super.users", offsetRetentionSetting}
 	for _, name := range clustermeta.RecordSettings {
 		names = append(names, clustermeta.BrokerDefaults(name)[0].Name)
 	}

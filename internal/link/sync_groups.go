@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -13,6 +15,8 @@ import (
 	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
+
+const offsetRetentionSetting = "offsets.retention.minutes"
 
 // syncGroups copies the groups' settings, and their offsets in the followed mirrors.
 func (s *syncer) syncGroups() error {
@@ -34,6 +38,7 @@ func (s *syncer) syncGroups() error {
 	settingsErr := s.syncGroupSettings(groups)
 	localGroups, localErr := s.localGroups()
 	local := offsetsByGroup(localGroups)
+	s.renews = s.mode == periodicSync && s.env.Now() >= s.memory.renewAt
 	err := kclient.ForEach(s.env, len(groups), kclient.MaxInFlight, func(i int) error {
 		g := groups[i]
 		switch err := g.Offsets.FirstErr(); {
@@ -50,6 +55,11 @@ func (s *syncer) syncGroups() error {
 		}
 		return nil
 	})
+	if s.renews && cmp.Or(err, endsErr, listErr) == nil {
+		const renewalsPerRetention = 10
+		minutes, _ := strconv.Atoi(s.destSettings[offsetRetentionSetting])
+		s.memory.renewAt = s.env.Now().Add(time.Duration(min(minutes, 24*60)) * time.Minute / renewalsPerRetention)
+	}
 	if listErr == nil {
 		s.noteLocalOffsets(groups, localGroups)
 	}
@@ -175,7 +185,8 @@ func (s *syncer) positionOf(g *kclient.Group, o kclient.GroupOffset, end int64) 
 	return position{g.ID, min(o.Offset, end)} // a consumer would reset an offset beyond the end
 }
 
-// copyOffsets writes the offsets that differ. The final round writes all, which fences delayed commits.
+// copyOffsets writes the offsets that differ. The final round writes all, which fences delayed commits. So does one
+// that renews them: the group has no members here, so they would expire while its members keep them on the source.
 func (s *syncer) copyOffsets(g *kclient.Group, local offsetTable, ends map[kclient.TopicPartition]mirrorEnd) error {
 	var changed []kclient.GroupOffset
 	for _, o := range g.Offsets.Offsets {
@@ -194,7 +205,7 @@ func (s *syncer) copyOffsets(g *kclient.Group, local offsetTable, ends map[kclie
 			s.note("group "+g.ID, "may get finished records of %s again, since only its start offset is copied", o.Topic)
 		}
 		o.TopicID = end.topic
-		if old, ok := local[o.TopicPartition]; !ok || old.Offset != o.Offset || old.Metadata != o.Metadata || s.mode == finalSync {
+		if old, ok := local[o.TopicPartition]; !ok || old.Offset != o.Offset || old.Metadata != o.Metadata || s.mode == finalSync || s.renews && g.Type != kclient.Share {
 			changed = append(changed, o)
 		}
 	}

@@ -39,9 +39,6 @@ func (s *syncer) syncSchemas() error {
 	case err != nil:
 		return err
 	case errors.Is(topics[metadata.Schemas].Err, kerr.UnknownTopicOrPartition):
-		if s.watching {
-			return nil
-		}
 		return s.checkExternalRegistry()
 	case s.source.topics[externalRegistryTopic] != nil:
 		s.note(partSchemas, "the link follows the source's built-in registry, and not the one in topic %s", externalRegistryTopic)

@@ -193,3 +193,7 @@ func TestPurgedTombstoneBlocksThePromotion(t *testing.T) {
 		w.must("topic delete mirrored-table", "link promote old")
 	})
 }
+
+func TestCopiedOffsetsDoNotExpire(t *testing.T) {
+	linkRegression(t, func(w *world, _ *source) { w.ageOffsets() })
+}

@@ -144,6 +144,7 @@ var linkGenerators = []generator{
 			_ = s.site.stop(s.nodes[0], w.chance(2))
 		}
 	}},
+	{name: "offsets age", needs: "link create", weight: 1, do: (*world).ageOffsets},
 	{name: "link settles", needs: "link create", weight: 2, do: func(w *world) { w.sleep(copyDelay) }},
 }
 
@@ -195,6 +196,36 @@ func (w *world) compactMirror(name string) {
 		w.sleep(4 * time.Second)
 	}
 	w.check()
+}
+
+// ageOffsets lets more than this cluster's retention of offsets pass. A failover must find the copied ones at any moment.
+func (w *world) ageOffsets() {
+	s := w.linkSource
+	require(s != nil && len(s.serving()) > 0 && len(w.site.stopped()) == 0 && s.status.State == "active" && s.movedUntil == nil)
+	require(!slices.ContainsFunc(w.history, func(c command) bool { return strings.Contains(c.line, "group") })) // may have committed here
+	restart := func(settings ...string) {
+		nodes := w.site.running()
+		w.stopNodes(true, nodes...)
+		w.site.settings = settings
+		w.startNodes(nodes...)
+		w.sleep(copyDelay)
+	}
+	normal := w.site.settings
+	w.note("offsets expire here after a minute")
+	restart(slices.Concat(normal, []string{"offsets.retention.minutes=1", "offsets.retention.check.interval.ms=500"})...)
+	w.check()
+	copied, _ := w.site.allOffsets()
+	for range 65 {
+		time.Sleep(time.Second)
+		here, err := w.site.allOffsets()
+		for key := range copied {
+			_, onSource := s.newest().offsets[key]
+			if _, ok := here[key]; !ok && err == nil && onSource && s.stateOf(key.Topic) == "mirroring" {
+				w.fail(green, "the offset of group %s in %v has expired here, but not on the source", key.group, key.TopicPartition)
+			}
+		}
+	}
+	restart(normal...)
 }
 
 func (w *world) changeLink(args, word string, listed bool) command {

@@ -130,3 +130,20 @@ func TestACLsThatAreNotCopiedBlockThePromotion(t *testing.T) {
 	dest.await(1, "link promote old --timeout 1s", "problem: acl .* tx: not copied", "problem: acl .*not copied for group shared")
 	dest.run(transactions, "acl create --principal shop --operation Read --group shared", "link promote old")
 }
+
+func TestWhatTheSourceMayHideBlocksThePromotion(t *testing.T) {
+	t.Parallel()
+	source, addr := startSecureSource(t)
+	dest := startWithACLs(t)
+	const grant = "acl create --principal link --operation Read,DescribeConfigs --topic "
+	source.run("topic create orders-a", "topic create orders-b", "topic create orders-denied", grant+"orders-a", grant+"__pawl_schemas",
+		"acl create --principal link --cluster --group * --operation Describe")
+	login := writeFile(t, t.TempDir(), "link.properties", login("link", "s3cr3t"))
+	dest.expect(0, "link create old --topic orders.* --skip quotas --from "+addr+" --from-config "+login, `pattern orders.\*: blocks the promotion`, "schemas: blocks the promotion")
+	dest.await(1, "link promote old --timeout 1s", `problem: pattern .*begin with "orders"`, "problem: schemas: missing permission Read on topic _schemas")
+
+	source.run(grant+"orders --pattern prefixed", grant+"_schemas", "acl create --principal link --deny --operation All --topic orders-denied")
+	dest.await(0, "link status old", "problem: topic orders-denied: missing permission", "!problem: pattern", "!problem: schemas")
+	dest.run("link update old --exclude-topic orders-denied")
+	dest.expect(0, "link promote old", "promoted 2 topics")
+}

@@ -55,3 +55,28 @@ func TestIDsOfASeparateRegistryAreNotIssuedAgain(t *testing.T) {
 	dest.run("link promote old")
 	dest.expect(0, "schema register b --json --file "+writeFile(t, dir, "b.avsc", `"string"`)+dest.registry, `"id":8\b`)
 }
+
+func TestNewSubjectsAndLateSchemasOfASeparateRegistry(t *testing.T) {
+	t.Parallel()
+	source, dest, registry, dir := start(t, 1), start(t, 1), start(t, 1), t.TempDir()
+	source.run("topic create orders", "topic create _schemas --partitions 1")
+	client := source.Client()
+	defer client.Close()
+	register := func(subject, text string, id int) {
+		registry.run("schema register " + subject + " --file " + writeFile(t, dir, "s.avsc", text) + registry.registry)
+		key := fmt.Appendf(nil, `{"keytype":"SCHEMA","subject":%q,"version":1,"magic":1}`, subject)
+		must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "_schemas", Key: key, Value: fmt.Appendf(nil, `{"id":%d,"schema":%q}`, id, text)}).FirstErr())
+	}
+	copyAll := "schema import --yes" + strings.Replace(registry.registry, "--registry", "--from", 1) + dest.registry
+	register("a", `"int"`, 1)
+	dest.run(copyAll, "link create old --topic orders --from "+source.Nodes[0].Addr)
+	register("b", `"int"`, 1)
+	dest.await(0, "link status old", "problem: schemas: .*id 1 of subject b")
+	dest.run(copyAll, "link promote old")
+
+	register("c", `"long"`, 2)
+	dest.expect(1, "link delete old", "since the promotion, such as id 2 of subject c.*pawl schema import")
+	dest.await(0, "link status old", "problem: schemas: .*id 2 of subject c")
+	dest.expect(0, "schema register d --json --file "+writeFile(t, dir, "d.avsc", `"string"`)+dest.registry, `"id":3\b`)
+	dest.run(copyAll, "link delete old")
+}
