@@ -144,8 +144,7 @@ func (w *World) run(opts Options) (Result, error) {
 	r := w.result()
 	r.Measurements = measurements
 	if c.Recorder != nil {
-		v := cmp.Or(r.Violation, &replication.Violation{})
-		c.Recorder.End(r.Verdict, v.Check, v.Text, v.About...)
+		c.EndTimeline(r.Verdict, cmp.Or(r.Violation, &replication.Violation{}))
 		opts.Film.Run = w.describe(&r)
 	}
 	return r, c.Kernel.Trace.Flush()
@@ -154,10 +153,15 @@ func (w *World) run(opts Options) (Result, error) {
 // describe returns what a timeline says about the whole run.
 func (w *World) describe(r *Result) film.Run {
 	cfg := &r.Plan.Config
-	return film.Run{
+	run := film.Run{
 		Settings: cfg.String(), Voters: int(cfg.Voters), Replication: int(cfg.Replication), MinISR: int(cfg.MinISR),
 		Clients: r.Plan.Clients(), LoadStart: w.cluster.LoadStart, LoadEnd: w.cluster.LoadEnd, LivenessWaived: r.LivenessWaived,
+		DesignCheck: r.Violation != nil && checks.KindOf(r.Violation.Check) == checks.Design,
 	}
+	if !r.Plan.Checks.IsZero() {
+		run.ChecksOff = r.Plan.Checks.String()
+	}
+	return run
 }
 
 func (w *World) observe(opts Options) {
@@ -170,14 +174,6 @@ func (w *World) observe(opts Options) {
 		c.Check.Say = func(what string) { c.Kernel.Trace.Line("image", what) }
 	}
 	if opts.Film != nil {
-		maxDelay := time.Duration(c.Config.NetMicros) * time.Microsecond
-		if c.Scenario != nil {
-			maxDelay += c.Scenario.MaxRoundTrip() / 2
-		}
-		c.Recorder = film.New(opts.Film, c.Kernel, film.Config{
-			Nodes: len(c.Machines), Clients: w.load.ClientHosts(), Host: c.TimelineRow,
-			MaxDelay: maxDelay,
-		})
-		c.Net.Watch = c.Recorder
+		c.Record(opts.Film, w.load.ClientHosts())
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/cli/internal/comparison"
 	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/plan"
 	pages "github.com/pawlbroker/pawl/sim/report"
 )
 
@@ -24,8 +25,8 @@ func reportCommand() *cobra.Command {
 		Use:   "report",
 		Short: "Run a seed and show its timeline as text or HTML",
 		Long: "Run a seed and print its timeline. With --out, write a self-contained HTML page that\n" +
-			"shows nodes, messages, faults, leaders, logs, disks and clients over time, and the\n" +
-			"events that caused a violation.",
+			"shows nodes, messages, faults, leaders, logs, disks and clients over time. The report\n" +
+			"of a failure begins with a table of the steps that led to it.",
 		Example: "  pawlsim report --seed 42 --nodes 3 --out run.html\n  pawlsim report --scenario zone-outage.yaml --out zone.html",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -67,6 +68,25 @@ func reportCommand() *cobra.Command {
 	o.addScenarioFlag(cmd)
 	cmd.Flags().StringVar(&out, "out", "", "write an HTML report to this file")
 	return cmd
+}
+
+// maxStoryEvents limits the runs that failureStory repeats, because a timeline takes memory for every event.
+const maxStoryEvents = 1_000_000
+
+// failureStory returns the steps that led to the failure r of a plan, after an empty line, or "" if the run passed.
+// It repeats the run to record them, so that runs that pass need no timeline.
+func failureStory(p plan.Plan, r *sim.Result) string {
+	if r.Verdict == sim.OK {
+		return ""
+	}
+	if r.Events > maxStoryEvents {
+		return "\nThe run is too long for a table of its steps. Shrink it, or use the report command.\n"
+	}
+	var f film.Film
+	if again, err := simulate(p, sim.Options{Film: &f}); err != nil || again.Verdict != r.Verdict {
+		return "\nThe run did not fail again, so there is no table of its steps.\n"
+	}
+	return "\n" + pages.Failure(&f)
 }
 
 // addMeasurements adds a measured run's clients and results to its timeline, and selects the partition to show first.

@@ -50,6 +50,8 @@ type runReport struct {
 	WithoutEffect []string          `json:"faults_without_effect,omitempty"` // named and enabled, and never took effect
 	Measurements  *sim.Measurements `json:"measurements,omitempty"`          // of a run with --baseline or --scenario
 	Scenario      string            `json:"scenario,omitempty"`              // the file
+
+	story string // see failureStory
 }
 
 type violation struct {
@@ -124,6 +126,7 @@ func (r *runReport) print(w io.Writer) {
 			fmt.Fprintf(w, "\n%s.\n%s", describeOutcome(r.Measurements), pages.FormatTables(outcomeTables(outcome)))
 		}
 	}
+	fmt.Fprint(w, r.story)
 }
 
 func runCommand() *cobra.Command {
@@ -152,7 +155,11 @@ func runCommand() *cobra.Command {
 					return err
 				}
 			}
-			return printReport(cmd.OutOrStdout(), newRunReport(&r, &o, time.Since(start)), asJSON)
+			rep := newRunReport(&r, &o, time.Since(start))
+			if !asJSON {
+				rep.story = failureStory(p, &r)
+			}
+			return printReport(cmd.OutOrStdout(), rep, asJSON)
 		},
 	}
 	o.addFlags(cmd)
@@ -277,6 +284,7 @@ func replayCommand() *cobra.Command {
 				return fmt.Errorf("seed %d: trace hash is %s, was %s: the code has changed or is not deterministic", p.Seed, rep.TraceHash, wantHash)
 			}
 			const asJSON = false
+			rep.story = failureStory(p, &r)
 			return printReport(cmd.OutOrStdout(), rep, asJSON)
 		},
 	}

@@ -85,6 +85,13 @@ func shrinkCommand() *cobra.Command {
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(s)
 			}
+			// After a plan the story is a comment, so that the output is still a plan.
+			for line := range strings.Lines(failureStory(r.Plan, &r)) {
+				if out == "" {
+					line = strings.TrimSpace("# "+line) + "\n"
+				}
+				text += line
+			}
 			_, err = io.WriteString(cmd.OutOrStdout(), text)
 			return err
 		},

@@ -9,6 +9,7 @@ package film
 
 import (
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/storage"
 )
 
 // Film is the timeline of one run. Entries refer to each other by their indexes in these
@@ -34,10 +35,14 @@ type Film struct {
 	Lines      []Line          `json:"lines"`
 	Verdict    Verdict         `json:"verdict"`
 	Run        Run             `json:"run,omitzero"`
+	// Separate is the timeline of another cluster of the run, such as a script's, if the run failed there.
+	Separate *Film `json:"-"`
 }
 
 // Run describes the configuration and the phases of a run. It is set when the run has ended.
 type Run struct {
+	// Cluster says which cluster a Film.Separate shows, as in "a script's cluster".
+	Cluster string `json:"cluster,omitempty"`
 	// Settings is the text form of the run's configuration, of which the next three fields are a part.
 	Settings    string `json:"settings"`
 	Voters      int    `json:"voters"`
@@ -49,6 +54,10 @@ type Run struct {
 	LoadStart      clock.Instant `json:"loadStart"`
 	LoadEnd        clock.Instant `json:"loadEnd"`
 	LivenessWaived bool          `json:"livenessWaived"` // faults destroyed so much that progress was not required
+	// ChecksOff describes the checks that were off, if any. DesignCheck says that the check that failed is part of
+	// pawl's design, and not a promise to clients.
+	ChecksOff   string `json:"checksOff,omitempty"`
+	DesignCheck bool   `json:"designCheck,omitempty"`
 	// Command repeats the run. The caller of the simulator sets it, if there is one.
 	Command string `json:"command"`
 	// The caller also sets the results of a measured run. Outcome is a scenario's, in one sentence.
@@ -97,6 +106,13 @@ type Metadata struct {
 	Epoch     int64         `json:"epoch"`
 	Replicas  []int         `json:"replicas"` // host indexes; empty once the partition is deleted
 	ISR       []int         `json:"isr"`
+	MinISR    int           `json:"minISR,omitempty"`
+	Configs   []string      `json:"-"` // those that the topic overrides, as name=value
+	ELR       []int         `json:"elr,omitempty"`
+	Restarted []int         `json:"restarted,omitempty"` // members of the ELR that have restarted
+	// Adding and Removing are the replicas that a reassignment adds and removes.
+	Adding   []int `json:"adding,omitempty"`
+	Removing []int `json:"removing,omitempty"`
 }
 
 // Replica is a node's own view of its replica of a partition, from At until the next such
@@ -115,6 +131,12 @@ type Replica struct {
 	LogEnd        int64  `json:"logEnd"`
 	Damage        string `json:"damage,omitempty"` // the error that took the log offline
 	Cause         Cause  `json:"cause,omitempty"`
+	// LastEpochs ends with the log's latest leader epochs. Unused entries are zero.
+	LastEpochs [4]storage.EpochStart `json:"-"`
+	// For the metadata log, Vote is the id of the node that got the vote of this term, or 0, and LastIndex
+	// the index of the last Raft entry.
+	Vote      int   `json:"-"`
+	LastIndex int64 `json:"-"`
 }
 
 // Disk is a node's disk usage in bytes from At on. Pending bytes are only in the page
@@ -197,7 +219,13 @@ type Operation struct {
 	Point clock.Instant `json:"point,omitempty"`
 }
 
-// Line is a log line or a coverage point.
+// The values of Line.Level besides those of a node's log.
+const (
+	LevelAction = "action" // of a script, a scenario or a simulated operator
+	LevelBroker = "broker" // the host's store is opened, or its registration changes
+)
+
+// Line is a log line, a coverage point or a note of the simulator.
 type Line struct {
 	Host  int           `json:"host"` // -1 for the simulator itself
 	At    clock.Instant `json:"at"`
@@ -215,5 +243,6 @@ type Verdict struct {
 	Partition  int           `json:"partition"` // the most relevant one
 	Hosts      []int         `json:"hosts,omitempty"`
 	Operations []int         `json:"operations,omitempty"`
+	Offsets    []int64       `json:"offsets,omitempty"` // those of Partition that the check names
 	Cause      Cause         `json:"cause,omitempty"`
 }

@@ -112,6 +112,15 @@ func (c *Recorder) jobCause(n *nodeState, result *job.Result) Cause {
 	if j, ok := result.Job.(job.Read); ok && result.Region.Len > 0 {
 		c.setLog(entry, result.Region.Log, fmt.Sprintf("[%d,%d)", j.From, j.Limit)) // the job's view does not identify its log
 	}
+	if found := result.Recovered; found != nil {
+		state := "reports an unclean shutdown"
+		if found.Missing {
+			state = "is empty"
+		} else if found.Clean {
+			state = "reports a clean shutdown"
+		}
+		c.Log(entry.Node, LevelBroker, "starts, and its store "+state)
+	}
 	if result.Err != nil {
 		entry.Error = result.Err.Error()
 	}

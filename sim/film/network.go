@@ -1,6 +1,7 @@
 package film
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -43,6 +44,9 @@ type exchange struct {
 // Dialed implements simnet.Watcher. It records a new connection.
 func (c *Recorder) Dialed(id simnet.ConnID, from, to simnet.Host, _ simnet.Port) {
 	c.conns[id] = &conn{hosts: [2]int{c.cfg.Host(from), c.cfg.Host(to)}}
+	for f := c.film; len(f.Hosts) <= c.cfg.Host(from); {
+		f.Hosts = append(f.Hosts, fmt.Sprintf("c%d", len(f.Hosts)-f.Nodes))
+	}
 }
 
 // Sent implements simnet.Watcher. It records a message; p must be exactly one frame. The side that dialed
@@ -121,7 +125,7 @@ func (c *Recorder) Arrived(id simnet.ConnID, from simnet.Side, bytes int) {
 		if m.Until.Sub(m.At) > c.cfg.MaxDelay {
 			m.Fate = Late
 		}
-		c.lastCause = Cause(first.message + 1)
+		c.lastCause, c.lastCauseAt = Cause(first.message+1), m.Until
 		*queue = (*queue)[1:]
 	}
 }
@@ -146,6 +150,9 @@ func (c *Recorder) requestCause(r broker.Request) Cause {
 		return 0 // a report from the node's own runtime, not from a peer
 	}
 	conn := c.conns[simnet.ConnID(r.Caller.Conn)]
+	if conn == nil {
+		return 0
+	}
 	i := slices.IndexFunc(conn.requests, func(e exchange) bool { return e.correlation == r.Correlation })
 	if i < 0 {
 		return 0
@@ -166,6 +173,9 @@ func (c *Recorder) Reply(to broker.Caller) {
 		return
 	}
 	conn := c.conns[simnet.ConnID(to.Conn)]
+	if conn == nil {
+		return
+	}
 	for i := range conn.requests {
 		if e := &conn.requests[i]; e.seq == to.Seq && e.delivered {
 			e.replyCause = c.cause

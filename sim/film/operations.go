@@ -218,7 +218,11 @@ func (c *Recorder) applyFinding(verdict *Verdict, f anomaly.Finding) {
 	verdict.Partition = c.Partition(f.Partition.String())
 	verdict.Cause, verdict.At = 0, 0
 	if f.Group != "" {
-		verdict.Partition = c.groupPartition(f.Group)
+		verdict.Partition = max(c.groupPartition(f.Group), metadataLog)
+	} else {
+		for _, offset := range f.Offsets {
+			verdict.Offsets = append(verdict.Offsets, int64(offset))
+		}
 	}
 	for _, id := range c.inTimeline(f.Operations) {
 		index := c.operationByID[id]
@@ -226,6 +230,9 @@ func (c *Recorder) applyFinding(verdict *Verdict, f anomaly.Finding) {
 		verdict.Operations = append(verdict.Operations, index)
 		verdict.At = max(verdict.At, o.At, o.Until)
 		o.Place = -1
+		if o.Partition < 0 { // an operation on a topic
+			verdict.Partition = metadataLog
+		}
 	}
 }
 

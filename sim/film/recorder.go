@@ -2,6 +2,7 @@ package film
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -10,8 +11,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/quorum"
-	"github.com/pawlbroker/pawl/linearizability/anomaly"
-	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
@@ -36,6 +35,7 @@ type Recorder struct {
 	cause          Cause // the event that steppingNode is handling
 	nextReplyCause Cause // the message behind the next PeerReply; see ReceivePeerReply
 	lastCause      Cause // the latest event on any host
+	lastCauseAt    clock.Instant
 
 	operationIndex map[operationKey]int // index in film.Operations
 	operationByID  []int                // the same, by history ID; set by RecordLinearization
@@ -46,6 +46,8 @@ type Config struct {
 	Nodes, Clients int                   // numbers of broker hosts and client hosts
 	Host           func(simnet.Host) int // returns a host's index in Film.Hosts
 	MaxDelay       time.Duration         // maximum message delay without faults
+	// MinISR, if not nil, returns the min.insync.replicas of a topic.
+	MinISR func(metadata.Image, *metadata.Topic) int
 }
 
 // nodeState is what was last recorded for a node, so that only changes are appended.
@@ -143,6 +145,9 @@ func (c *Recorder) Log(i int, level, text string) {
 	}
 }
 
+// Action records what a script, a scenario or a simulated operator does outside the Kafka protocol.
+func (c *Recorder) Action(text string) { c.Log(-1, LevelAction, text) }
+
 // Reached records a coverage point for the node that is handling an event.
 func (c *Recorder) Reached(point string) {
 	if c != nil {
@@ -166,7 +171,7 @@ func (c *Recorder) Step(i int, ev broker.Event) {
 	case broker.PeerReply:
 		c.cause, c.nextReplyCause = c.nextReplyCause, 0
 	}
-	c.lastCause = c.cause
+	c.lastCause, c.lastCauseAt = c.cause, c.kernel.Now()
 }
 
 // Stepped records the changes in node i's state after it has handled an event.
@@ -191,6 +196,8 @@ func (c *Recorder) Stepped(i int, node NodeView) {
 			Partition: c.Partition(fmt.Sprintf("%s-%d", status.Topic, status.Log.Partition)), Leads: status.Leads, Epoch: int64(status.LeaderEpoch),
 			LogStart: int64(status.LogStart), HighWatermark: int64(status.HighWatermark), OnDisk: int64(status.OnDisk), LogEnd: int64(status.LogEnd),
 		}
+		epochs := status.Epochs[max(0, len(status.Epochs)-len(r.LastEpochs)):]
+		copy(r.LastEpochs[len(r.LastEpochs)-len(epochs):], epochs)
 		if status.Damage != nil {
 			r.Damage = status.Damage.Error()
 		}
@@ -208,6 +215,10 @@ func (c *Recorder) recordQuorum(i int, node NodeView) {
 	}
 	applied := int64(node.Image().Offset())
 	r := Replica{Partition: metadataLog, Leads: q.Leading(), Epoch: int64(q.Leader().Term), HighWatermark: applied, OnDisk: applied, LogEnd: applied}
+	r.LastIndex = int64(q.LastIndex())
+	if slices.ContainsFunc(q.Members(), func(m quorum.Member) bool { return m.Voter && int(m.Node) == i+1 }) {
+		r.Vote = int(max(q.Vote(), 0))
+	}
 	// The replica is recorded on every node, but the Metadata only when the leader's replica has changed.
 	// The voters stand in for the replicas and the ISR.
 	changed := c.recordReplica(i, r)
@@ -247,6 +258,7 @@ func (c *Recorder) recordImage(image metadata.Image) {
 		return
 	}
 	c.image = image
+	c.recordBrokers(before, image)
 	// A partition of a deleted topic gets a last entry without a leader and replicas.
 	for t := range before.Topics() {
 		if _, ok := image.TopicByID(t.ID); !ok {
@@ -257,14 +269,46 @@ func (c *Recorder) recordImage(image metadata.Image) {
 	}
 	for t := range image.Topics() {
 		c.topics[t.ID] = t.Name
+		minISR := c.minISR(image, t.ID)
+		oldTopic, _ := before.TopicByID(t.ID)
+		sameConfig := oldTopic == t && minISR == c.minISR(before, t.ID)
+		var configs []string
+		for _, config := range t.Configs {
+			configs = append(configs, config.Name+"="+config.Value)
+		}
 		for p := range image.Partitions(t.ID) {
-			if old, ok := before.Partition(t.ID, p.Index); ok && old == p {
+			if old, ok := before.Partition(t.ID, p.Index); ok && old == p && sameConfig {
 				continue // images share unchanged partitions
 			}
 			c.recordMetadata(Metadata{
 				Partition: c.Partition(fmt.Sprintf("%s-%d", t.Name, p.Index)), At: c.kernel.Now(),
 				Leader: int(max(p.Leader, 0)) - 1, Epoch: int64(p.LeaderEpoch), Replicas: hostIndexes(p.Replicas), ISR: hostIndexes(p.ISR),
+				MinISR: minISR, Configs: configs,
+				ELR: hostIndexes(p.ELR), Restarted: hostIndexes(p.Restarted), Adding: hostIndexes(p.Adding), Removing: hostIndexes(p.Removing),
 			})
+		}
+	}
+}
+
+// minISR returns a topic's min.insync.replicas, or 0 if that is unknown.
+func (c *Recorder) minISR(image metadata.Image, id metadata.TopicID) int {
+	if t, ok := image.TopicByID(id); ok && c.cfg.MinISR != nil {
+		return c.cfg.MinISR(image, t)
+	}
+	return 0
+}
+
+// recordBrokers records the changes of the brokers' registrations.
+func (c *Recorder) recordBrokers(before, after metadata.Image) {
+	for b := range after.Brokers() {
+		i := int(b.Node) - 1
+		switch old, ok := before.Broker(b.Node); {
+		case !ok || old.Epoch != b.Epoch:
+			c.Log(i, LevelBroker, fmt.Sprintf("is registered with broker epoch %d", b.Epoch))
+		case b.Fenced && !old.Fenced:
+			c.Log(i, LevelBroker, "is fenced")
+		case !b.Fenced && old.Fenced:
+			c.Log(i, LevelBroker, "is unfenced")
 		}
 	}
 }
@@ -274,8 +318,7 @@ func (c *Recorder) recordMetadata(m Metadata) {
 	list := c.film.Metadata
 	for i := len(list) - 1; i >= 0; i-- {
 		if previous := list[i]; previous.Partition == m.Partition {
-			sameLeader := previous.Leader == m.Leader && previous.Epoch == m.Epoch
-			if sameLeader && slices.Equal(previous.Replicas, m.Replicas) && slices.Equal(previous.ISR, m.ISR) {
+			if previous.At = m.At; reflect.DeepEqual(previous, m) {
 				return
 			}
 			break
@@ -336,60 +379,4 @@ func (c *Recorder) EndFaults() {
 		f.Until = min(f.Until, c.kernel.Now())
 	}
 	c.Log(-1, "info", "faults end")
-}
-
-// End records the verdict of the run and, for a failure, the check and its message. Values
-// in about locate the failure if they are a history.Partition, a metadata.NodeID or an
-// anomaly.Finding; others are ignored.
-func (c *Recorder) End(verdict, check, text string, about ...any) {
-	if c == nil {
-		return
-	}
-	// Operations that never returned have not been linked to their messages yet.
-	for i := range c.film.Operations {
-		if o := &c.film.Operations[i]; o.Until == 0 {
-			c.linkMessages(o)
-		}
-	}
-	// The verdict's partition is the best available guess: one that about names, else for a failure the
-	// first one of the latest event, else the busiest.
-	v := Verdict{Verdict: verdict, At: c.kernel.Now(), Check: check, Text: text, Partition: c.busiestPartition(), Cause: c.lastCause}
-	if partitions := c.partitionsOf(c.lastCause); check != "" && len(partitions) > 0 {
-		v.Partition = partitions[0]
-	}
-	for _, about := range about {
-		switch about := about.(type) {
-		case history.Partition:
-			v.Partition = c.Partition(about.String())
-		case metadata.NodeID:
-			v.Hosts = append(v.Hosts, int(about)-1)
-		case anomaly.Finding:
-			c.applyFinding(&v, about)
-		}
-	}
-	c.film.Verdict = v
-}
-
-// partitionsOf returns the partitions that an event concerns. A positive Cause numbers a message, a negative one a
-// disk job, and 0 stands for any other event, such as a timer.
-func (c *Recorder) partitionsOf(cause Cause) []int {
-	switch {
-	case cause > 0:
-		return c.film.Messages[cause-1].Partitions
-	case cause < 0:
-		return c.film.Jobs[-cause-1].Partitions
-	}
-	return nil
-}
-
-// busiestPartition returns the partition with the most client appends and reads.
-func (c *Recorder) busiestPartition() int {
-	counts := make([]int, len(c.film.Partitions))
-	for i := range c.film.Operations {
-		o := &c.film.Operations[i]
-		if o.Kind == history.Append.String() || o.Kind == history.Read.String() {
-			counts[o.Partition]++
-		}
-	}
-	return slices.Index(counts, slices.Max(counts))
 }

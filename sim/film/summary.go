@@ -79,9 +79,11 @@ func readResponse(req kmsg.Request, frame []byte) kmsg.Response {
 // summary. Negative numbers and MaxInt64 mean "none" and are omitted.
 var fieldFormats = map[string]string{
 	"Group": "group %s", "MemberID": "member %s", "Generation": "generation %d", "MemberEpoch": "member epoch %d",
-	"FetchOffset": "from %d", "Offset": "at %d", "BaseOffset": "at %d", "HighWatermark": "high watermark %d", "Durable": "synced to %d",
-	"Leader": "leader n%d", "LeaderID": "leader n%d", "LeaderEpoch": "in epoch %d", "EndOffset": "diverges at %d",
+	"FetchOffset": "from %d", "Offset": "offset %d", "BaseOffset": "acknowledged at offset %d", "HighWatermark": "high watermark %d", "Durable": "synced to %d",
+	"Leader": "leader n%d", "LeaderID": "leader n%d", "LeaderEpoch": "in epoch %d",
 	"CurrentMetadataOffset": "metadata offset %d", "IsFenced": "fenced", "WantShutdown": "shutting down", "Refused": "rejected: %s",
+	"LastFetchedEpoch": "after epoch %d", "CurrentLeaderEpoch": "in epoch %d", "PreviousBrokerEpoch": "after a clean shutdown in broker epoch %d",
+	"ValidateOnly": "validate only", "Reply": "reply", "ResourceName": "%s", "Name": "%s", "Value": "= %s", "LowWatermark": "log start %d",
 }
 
 // summary builds a one-line description of a request or response, as a list of phrases such as "from 7".
@@ -96,7 +98,7 @@ type summary struct {
 }
 
 // maxPhrases limits a summary's length. Messages about many partitions are repetitive.
-const maxPhrases = 24
+const maxPhrases = 48
 
 func (s *summary) addf(format string, args ...any) {
 	if len(s.phrases) < maxPhrases {
@@ -106,6 +108,9 @@ func (s *summary) addf(format string, args ...any) {
 
 func (s *summary) String() string {
 	text := strings.Join(s.phrases, " ")
+	if len(s.partitions) == 0 && s.topic != "" {
+		text = strings.TrimSpace("topic " + s.topic + " " + text)
+	}
 	if len(s.phrases) == maxPhrases {
 		text += " …"
 	}
@@ -139,6 +144,9 @@ func (s *summary) addValue(name string, v reflect.Value) {
 			s.addValue(name, v.Elem())
 		}
 	case reflect.Struct:
+		if d, ok := v.Interface().(kmsg.FetchResponseTopicPartitionDivergingEpoch); ok && d.EndOffset >= 0 {
+			s.addf("diverging epoch %d ends at %d", d.Epoch, d.EndOffset)
+		}
 		for i := range v.NumField() {
 			if f := v.Type().Field(i); f.IsExported() && f.Name != "UnknownTags" {
 				s.addValue(f.Name, v.Field(i))
@@ -172,6 +180,8 @@ func (s *summary) addNumber(name string, n int64) {
 		s.addPartition(int32(n))
 	case name == "ErrorCode" && n != 0:
 		s.addf("(%v)", wire.ErrorOf(int16(n)))
+	case name == "Acks":
+		s.addf("acks=%s", strings.Replace(fmt.Sprint(n), "-1", "all", 1))
 	case name == "Timestamp" && s.isListOffsets:
 		s.addf("%s", map[int64]string{-1: "latest", -2: "earliest", -3: "max timestamp"}[n])
 	case strings.HasPrefix(name, "Leader") && n == 0 && name != "LeaderEpoch": // unset; the response has an error
@@ -190,7 +200,7 @@ func (s *summary) addList(name string, v reflect.Value) {
 		s.setTopicByID(list)
 	case []byte:
 		if name == "Records" || name == "RecordBatches" {
-			s.addRecords(list)
+			s.addRecords(list, name == "Records")
 		}
 	case []int32:
 		switch {
@@ -198,15 +208,16 @@ func (s *summary) addList(name string, v reflect.Value) {
 			for _, index := range list {
 				s.addPartition(index)
 			}
-		case name == "ISR" && len(list) > 0:
-			s.addf("ISR %v", list)
+		case (name == "ISR" || name == "Replicas") && len(list) > 0:
+			s.addf("%s %v", name, list)
 		}
+	case []kmsg.CreateTopicsResponseTopicConfig: // every default
 	case []kmsg.AlterPartitionRequestTopicPartitionNewEpochISR:
-		var isr []int32
+		var isr, epochs []int64
 		for _, r := range list {
-			isr = append(isr, r.BrokerID)
+			isr, epochs = append(isr, int64(r.BrokerID)), append(epochs, r.BrokerEpoch)
 		}
-		s.addf("ISR %v", isr)
+		s.addf("ISR %v with broker epochs %v", isr, epochs)
 	default:
 		for i := range v.Len() {
 			s.addValue(name, v.Index(i))
@@ -222,7 +233,7 @@ func (s *summary) setTopicByID(topic metadata.TopicID) {
 
 // addRecords describes concatenated record batches by their offset range. It stops at the first batch
 // that is incomplete or corrupt.
-func (s *summary) addRecords(rest []byte) {
+func (s *summary) addRecords(rest []byte, isProduce bool) {
 	count, from, next := int32(0), record.Offset(-1), record.Offset(0)
 	for len(rest) > 0 {
 		b, after, err := record.Cut(rest)
@@ -238,10 +249,12 @@ func (s *summary) addRecords(rest []byte) {
 	}
 	switch {
 	// Batches in a Produce request have no offsets yet, so show only the count.
-	case from == 0 && next == record.Offset(count):
-		s.addf("%d records", count)
+	case isProduce && count == 1:
+		s.addf("with 1 record")
+	case isProduce:
+		s.addf("with %d records", count)
 	case count > 0:
-		s.addf("records [%d,%d)", from, next)
+		s.addf("with offsets [%d,%d)", from, next)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/sim/film"
+	"github.com/pawlbroker/pawl/sim/internal/statetable"
 )
 
 //go:embed page.html page.css *.js
@@ -24,7 +25,7 @@ var scripts = []string{"film.js", "labels.js", "overview.js", "frame.js", "lanes
 
 // HTML writes a timeline as a self-contained HTML page.
 func HTML(w io.Writer, f *film.Film) error {
-	packed, err := encodeTimeline(f)
+	packed, err := encodeTimeline(shown(f))
 	if err != nil {
 		return err
 	}
@@ -34,7 +35,7 @@ func HTML(w io.Writer, f *film.Film) error {
 	}
 	page := strings.NewReplacer(
 		"{title}", fmt.Sprintf("pawl: seed %d", f.Seed),
-		"{style}", readEmbedded("page.css"),
+		"{style}", readEmbedded("page.css")+statetable.Style,
 		"{film}", packed,
 		"{scripts}", code.String(),
 	)

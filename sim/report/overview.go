@@ -9,6 +9,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/sim/film"
+	"github.com/pawlbroker/pawl/sim/internal/statetable"
 )
 
 // overview is the opening of a report: what was run, and what happened. overview.js reads its JSON form.
@@ -21,6 +22,9 @@ type overview struct {
 	// Neutral says that the headline is a scenario's outcome, and not a verdict.
 	Neutral bool         `json:"neutral"`
 	Tables  []film.Table `json:"tables,omitempty"`
+	States  string       `json:"states,omitempty"` // states in HTML
+
+	states *statetable.Table // the steps that led to a failure, or nil
 }
 
 // fact is one row of a run's configuration.
@@ -31,6 +35,18 @@ type fact struct {
 
 // healPeriod is the name under which Film.Faults lists a pause in the faults. Such an entry is not counted as one.
 const healPeriod = "respite"
+
+// shown returns the timeline that a report draws: that of the cluster that failed.
+func shown(f *film.Film) *film.Film {
+	if f.Separate == nil {
+		return f
+	}
+	separate := *f.Separate
+	separate.Run = f.Run
+	separate.Run.Cluster, separate.Run.Voters = f.Separate.Run.Cluster, f.Separate.Run.Voters
+	separate.Run.Replication, separate.Run.Clients, separate.Run.LoadStart, separate.Run.LoadEnd = 0, nil, 0, 0
+	return &separate
+}
 
 func newOverview(f *film.Film) overview {
 	var faults []string
@@ -58,7 +74,19 @@ func newOverview(f *film.Film) overview {
 		o.Headline = fmt.Sprintf("Seed %d failed the check “%s”", f.Seed, v.Check)
 		o.Summary = []string{fmt.Sprintf("At %s: %s.", roundedSeconds(v.At), v.Text)}
 	}
-	o.Summary = slices.Concat(o.Summary, describePhases(f, len(faults)), describeOperations(f))
+	if o.Failed {
+		s := newStory(f)
+		o.Summary, o.states = append(o.Summary, s.sentences()...), s.table()
+		o.States = o.states.HTML()
+	} else {
+		o.Summary = slices.Concat(o.Summary, describePhases(f, len(faults)), describeOperations(f))
+	}
+	if run.DesignCheck {
+		o.Summary = append(o.Summary, "This check is part of pawl's design, not a promise to clients; --checks promises turns it off.")
+	}
+	if run.ChecksOff != "" {
+		o.Summary = append(o.Summary, "Checks that were off: "+run.ChecksOff+".")
+	}
 	if run.LivenessWaived {
 		o.Summary = append(o.Summary, "Faults may have destroyed every copy of some data, so some checks of progress were skipped.")
 	}
@@ -66,10 +94,9 @@ func newOverview(f *film.Film) overview {
 	if run.Replication > 0 {
 		cluster += fmt.Sprintf(", replication factor %d, min.insync.replicas %d", run.Replication, run.MinISR)
 	}
-	o.Facts = []fact{
-		{"Cluster", cluster},
-		{"Clients", tally(clientRoles(run.Clients))},
-		{"Faults", tally(faults)},
+	o.Facts = []fact{{"Cluster", cluster}}
+	if run.Cluster == "" {
+		o.Facts = append(o.Facts, fact{"Clients", tally(clientRoles(run.Clients))}, fact{"Faults", tally(faults)})
 	}
 	if run.Measured != "" {
 		o.Facts = append(o.Facts, fact{"Measured", run.Measured})

@@ -11,6 +11,7 @@
  * @property {string} settings
  * @property {boolean} neutral
  * @property {Table[]} [tables]
+ * @property {string} [states] HTML
  */
 
 /** @typedef {{title: string, heading: string[], rows: string[][]}} Table */
@@ -46,17 +47,20 @@ function tableSection({ title, heading, rows }) {
 }
 
 /**
- * Returns the opening of a report: its verdict, summary and configuration.
+ * Returns the opening of a report: its verdict, summary and configuration, and the steps that led to a failure.
  * @param {Overview} overview
  */
-function overviewHeader({ failed, headline, summary, facts, settings, neutral, tables }) {
-  const rows = facts.flatMap(({ name, value }) => [element("dt", {}, name), element("dd", {}, value)]);
+function overviewHeader({ failed, headline, summary, facts, settings, neutral, tables, states }) {
+  // The name of a program or a plan may give the cause of a failure away, so the command is folded.
+  const folded = (/** @type {string} */ text) => element("details", {}, element("summary", {}, "command"), element("code", {}, text));
+  const rows = facts.flatMap(({ name, value }) => [element("dt", {}, name), element("dd", {}, failed && name === "Reproduce" ? folded(value) : value)]);
   const allSettings = element("details", {},
     element("summary", {}, "those that differ from the simplest run"),
     element("code", {}, settings || "none"));
   return element("header", { className: failed ? "overview failed" : "overview" },
     element("div", {}, element("h1", { className: neutral ? "neutral" : "" }, headline), element("p", {}, summary.join(" "))),
     element("dl", {}, ...rows, element("dt", {}, "Settings"), element("dd", {}, allSettings)),
+    element("div", { className: "steps", hidden: !states, innerHTML: states ?? "" }),
     element("div", { className: "tables", hidden: !tables }, ...(tables ?? []).map(tableSection)));
 }
 

@@ -54,12 +54,17 @@ class Page {
       const first = beginning([...this.picture.past].map((x) => x.at));
       const from = first < v.at ? first : 0;
       if (from === 0) this.picture.past = null;
-      this.picture.go(from - (v.at - from) * 0.05, v.at + (v.at - from) * 0.04);
+      this.span(from, v.at);
       return;
     }
     this.choose(null);
     this.show(v?.partition ?? METADATA);
     this.picture.go(0, this.film.end * 1.02);
+  }
+
+  // span shows the time between two instants, with margins.
+  span(from, until) {
+    this.picture.go(from - (until - from) * 0.05, until + (until - from) * 0.04);
   }
 
   // show makes a partition the one of which everything is shown; -1 is all of them.

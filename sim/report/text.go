@@ -15,6 +15,7 @@ import (
 // Text writes a run's verdict, summary, configuration and main events (see Story) as plain text.
 func Text(w io.Writer, f *film.Film) error {
 	b := bufio.NewWriter(w)
+	f = shown(f)
 	v := &f.Verdict
 	fmt.Fprintf(b, "seed %d: %s after %s s\n", f.Seed, v.Verdict, seconds(v.At))
 	if v.Check != "" {
@@ -28,18 +29,29 @@ func Text(w io.Writer, f *film.Film) error {
 	for _, sentence := range o.Summary {
 		fmt.Fprintf(b, "  %s\n", sentence)
 	}
+	chapters := Story(f)
+	if o.Failed {
+		fmt.Fprint(b, "\n", o.states.Text())
+		chapters = chapters[1:] // the table has the same steps
+	}
 	fmt.Fprint(b, "\nConfiguration\n")
 	for _, row := range o.Facts {
 		fmt.Fprintf(b, "  %-10s %s\n", row.Name, row.Value)
 	}
 	b.WriteString(FormatTables(o.Tables))
-	for _, c := range Story(f) {
+	for _, c := range chapters {
 		fmt.Fprintf(b, "\n%s\n", c.Title)
 		for _, l := range c.Lines {
 			fmt.Fprintf(b, "%12s  %s\n", seconds(l.At), l.Text)
 		}
 	}
 	return b.Flush()
+}
+
+// Failure returns a few sentences and a table of the steps that led to a run's failure, as plain text.
+func Failure(f *film.Film) string {
+	s := newStory(shown(f))
+	return strings.Join(append(s.sentences(), "", s.table().Text()), "\n")
 }
 
 // FormatTables returns tables as plain text, each after an empty line.

@@ -26,7 +26,12 @@ func (n *Net) Hits(f Fault) int64 { return n.hits[f] }
 
 // Block blocks the link from one host to another. Its packets wait until every Block is
 // undone by Unblock.
-func (n *Net) Block(from, to Host) { n.path(from, to).blocked++ }
+func (n *Net) Block(from, to Host) {
+	n.path(from, to).blocked++
+	if n.OnBlock != nil {
+		n.OnBlock(from, to, true)
+	}
+}
 
 // Blocked reports whether a Block of the link is in force.
 func (n *Net) Blocked(from, to Host) bool {
@@ -39,6 +44,9 @@ func (n *Net) Unblock(from, to Host) {
 	p := n.path(from, to)
 	if p.blocked > 0 {
 		p.blocked--
+		if n.OnBlock != nil {
+			n.OnBlock(from, to, false)
+		}
 		n.resume(p)
 	}
 }

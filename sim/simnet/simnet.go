@@ -103,6 +103,8 @@ type Watcher interface {
 // Net is the network. It is driven by the kernel.
 type Net struct {
 	Watch Watcher // may be nil
+	// OnBlock, if not nil, is called for each Block (true) and Unblock (false).
+	OnBlock func(from, to Host, blocked bool)
 
 	kernel       *kernel.Kernel
 	cfg          Config

@@ -118,6 +118,8 @@ type Cluster struct {
 	Reached   map[string]int64
 	PowerCuts []PowerCut
 
+	timeline          *film.Film            // where Recorder records
+	separate          []*Cluster            // the recorded results of NewSeparate
 	brokerConfig      metadata.BrokerConfig // the same on every node
 	steps             int64                 // of all nodes
 	fullCheckInterval int64                 // steps between a node's full checks; 0 without CheckIncrementally

@@ -102,6 +102,7 @@ func (d *drill) note(step string, details ...any) {
 	}
 	d.steps = append(d.steps, step)
 	d.Kernel.Trace.Line("admin", step)
+	d.Recorder.Action("operator: " + step)
 }
 
 func (d *drill) newStore() *simstore.Store {

@@ -40,7 +40,7 @@ func (d *drill) newSite(nodes int64, store *simstore.Store) *site {
 	cfg.Nodes, cfg.Voters, cfg.Replication, cfg.MinISR = nodes, nodes, nodes, min(nodes, pick[int64](d.rng, 1, 2))
 	cfg.NetMicros, cfg.DiskMicros, cfg.JournalFileBytes, cfg.CheckpointBytes = 500, 500, 8<<10, 8<<10
 	cfg.SessionMillis, cfg.LagMillis, cfg.Timing.RecoveryWaitMillis = sessionTimeout.Milliseconds(), 1000, recoveryWait.Milliseconds()
-	s := &site{Cluster: cluster.New(d.rng.Uint64(), cfg)}
+	s := &site{Cluster: d.run.NewSeparate("a cluster in which an operator makes mistakes", d.rng.Uint64(), cfg)}
 	s.Unmodelled = true
 	s.Kernel.Trace.PrintWith(&d.run.Kernel.Trace)
 	s.AddObjectStore()

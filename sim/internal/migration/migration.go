@@ -161,6 +161,8 @@ func (m *migration) note(event string) {
 	if !m.ended {
 		m.run.Count("link: " + event)
 		m.dest.Kernel.Trace.Line("admin", event)
+		m.source.Recorder.Action("link: " + event)
+		m.dest.Recorder.Action("link: " + event)
 	}
 }
 

@@ -61,7 +61,7 @@ func newSite(m *migration, name string, nodes int64, unclean bool) *site {
 		cfg.SetIntervalMillis(pick(rng, possible...), pick[int64](rng, 700, 1500, 2500))
 	}
 
-	s := &site{Cluster: cluster.New(rng.Uint64(), cfg), migration: m, name: name}
+	s := &site{Cluster: m.run.NewSeparate("the "+name+" of a cluster link", rng.Uint64(), cfg), migration: m, name: name}
 	s.ID = name[:4] + s.ID[4:]
 	s.Kernel.Trace.PrintWith(&m.run.Kernel.Trace)
 	for _, machine := range s.Machines {

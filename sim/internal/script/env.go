@@ -49,7 +49,7 @@ func (e *env) boot(nodes, voters int64, settings ...metadata.Config) {
 	e.config.Nodes, e.config.Voters, e.config.Replication = nodes, min(voters, nodes), nodes
 	e.config.NetMicros, e.config.DiskMicros, e.config.JournalFileBytes = 300, 300, 8<<10
 	e.config.SnapshotEntries = pick[int64](e.rng, 2, 5, 10_000)
-	e.Cluster = cluster.New(e.rng.Uint64(), e.config)
+	e.Cluster = e.run.NewSeparate("a script's cluster", e.rng.Uint64(), e.config)
 	e.Kernel.Trace.PrintWith(&e.run.Kernel.Trace)
 	e.Settings, e.Unmodelled = settings, e.unmodelled
 	if e.hasObjectStore {

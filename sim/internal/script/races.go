@@ -24,6 +24,7 @@ func cutPowerAtCommit(e *env) {
 	old := e.Controller()
 	for _, n := range without(e.NodeIDs(), old.NodeID()) {
 		e.Machine(n).DiskHungUntil = e.Kernel.Now().Add(commitTime)
+		e.Recorder.Action(fmt.Sprintf("the disk of n%d hangs for %v", n, commitTime))
 	}
 	hasTopic := func() bool {
 		_, ok := e.image().Topic(topic)

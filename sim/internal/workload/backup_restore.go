@@ -68,7 +68,7 @@ func (w *backupWorkload) newRestoreTarget(rng *rand.Rand) *restoreTarget {
 	cfg.Nodes = []int64{1, 1, 2, 3}[rng.IntN(4)]
 	cfg.Voters, cfg.Replication, cfg.MinISR = cfg.Nodes, cfg.Nodes, min(cfg.Nodes, 2)
 	cfg.NetMicros, cfg.DiskMicros = 200, 500
-	t := &restoreTarget{Cluster: cluster.New(rng.Uint64(), cfg), workload: w}
+	t := &restoreTarget{Cluster: w.set.NewSeparate("a cluster that is restored from a backup", rng.Uint64(), cfg), workload: w}
 	t.Settings = append(t.Settings, cluster.Setting("share.coordinator.state.topic.num.partitions", 2))
 	if cfg.Nodes == 1 {
 		t.Settings = append(t.Settings, cluster.Setting("offsets.topic.num.partitions", cluster.OffsetsPartitions))
