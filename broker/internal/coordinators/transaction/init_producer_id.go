@@ -79,15 +79,30 @@ func (s *shard) assignNextProducer(id string, claimed Producer, timeoutMillis in
 			st.current = noProducer
 		}
 		st.lossEpoch = s.lossEpoch
+		if claimed == noProducer && st.current != noProducer && !s.initialized[id] && !s.image.NeverRestarted() {
+			st.current.Epoch = s.skipEpochs(st.current.Epoch, at.Wall)
+		}
 		if st.current, err = s.nextProducer(st.current); err != nil {
 			return noProducer, err
 		}
 		// For a new instance this stores noProducer, so that the old instance cannot pass as a retry.
 		st.previous = claimed
 	}
+	if claimed == noProducer && !s.image.NeverRestarted() {
+		s.initialized[id] = true
+	}
 	st.status = empty
 	st.timeoutMillis = timeoutMillis
 	st.startedAt = record.NoTimestamp
 	writeState(id, st, nil, at, fx)
 	return st.current, nil
+}
+
+// skipEpochs advances the epoch of an id whose state may be from a cold restore, which looks like a restart. The next
+// epochs may then belong to an instance that is still running. A new instance with the same epoch would not fence it,
+// and their batches would be taken for each other's duplicates. The step follows the clock, so it differs between histories.
+func (s *shard) skipEpochs(epoch record.ProducerEpoch, wall record.Timestamp) record.ProducerEpoch {
+	const millisPerEpoch, skipsPerID = 10, 32
+	step := uint64(wall) / millisPerEpoch % (uint64(s.Config.MaxEpoch)/skipsPerID + 1)
+	return record.ProducerEpoch(min(uint64(epoch)+step, uint64(s.Config.MaxEpoch)))
 }

@@ -25,6 +25,7 @@ type shard struct {
 	lossEpoch record.LeaderEpoch
 
 	entries     map[string]*entry
+	initialized map[string]bool          // the ids of entries that have got a new instance since the load; see skipEpochs
 	deadlines   map[string]clock.Instant // when the transaction of each id in the Ongoing state times out
 	completions map[string]*completion   // the progress of the markers of each id in a Prepare state
 
@@ -56,7 +57,8 @@ func (c *Coordinator) newShard(index int32, epoch record.LeaderEpoch, image meta
 	}
 	return &shard{
 		Coordinator: c, epoch: epoch, image: image, lossEpoch: lossEpoch,
-		entries: map[string]*entry{}, deadlines: map[string]clock.Instant{}, completions: map[string]*completion{},
+		entries: map[string]*entry{}, initialized: map[string]bool{},
+		deadlines: map[string]clock.Instant{}, completions: map[string]*completion{},
 		nextExpiryScan: clock.Never, nextTimeoutScan: clock.Never, nextCompletionScan: clock.Never,
 	}
 }
@@ -73,6 +75,7 @@ func (s *shard) Replay(e coordination.Entry) error {
 	}
 	if e.Value == nil {
 		delete(s.entries, id)
+		delete(s.initialized, id)
 		return nil
 	}
 	st, err := decodeState(e.Value)

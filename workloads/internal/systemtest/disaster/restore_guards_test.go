@@ -162,22 +162,26 @@ func TestProducerOutlivesColdRestore(t *testing.T) {
 	expectValues(t, c.Cluster, "orders", []string{"new 1", "new 2", "old 1", "new 3"})
 }
 
-// The producer's transactional id is missing from the copy, or has an older epoch there.
+// The producer's transactional id is missing from the copy, or has an older epoch there and may get a new instance.
 func TestColdRestoreFencesANewerTransactionalProducer(t *testing.T) {
 	t.Parallel()
 	c := startSingle(t)
 	n := c.Nodes[0]
 	c.CreateTopic("first", 1)
 	c.CreateTopic("second", 1)
-	_, _, err := c.Client(kgo.TransactionalID("known")).ProducerID(t.Context())
-	must(t, err)
+	initialize := func(id string) {
+		_, _, err := c.Client(kgo.TransactionalID(id)).ProducerID(t.Context())
+		must(t, err)
+	}
+	initialize("known")
+	initialize("replaced")
 	n.Stop()
 	cold := copyDir(t, n)
 	n.Start()
 	produce := func(client *kgo.Client, topic string) error {
 		return client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Value: []byte("part")}).FirstErr()
 	}
-	producers := []*kgo.Client{c.Client(kgo.TransactionalID("known")), c.Client(kgo.TransactionalID("new"))}
+	producers := []*kgo.Client{c.Client(kgo.TransactionalID("known")), c.Client(kgo.TransactionalID("new")), c.Client(kgo.TransactionalID("replaced"))}
 	for _, p := range producers {
 		must(t, p.BeginTransaction())
 		must(t, produce(p, "first"))
@@ -185,6 +189,7 @@ func TestColdRestoreFencesANewerTransactionalProducer(t *testing.T) {
 	n.Stop()
 	restoreDir(t, n, cold)
 	n.Start()
+	initialize("replaced")
 	for i, p := range producers {
 		if produce(p, "second") == nil || p.EndTransaction(t.Context(), kgo.TryCommit) == nil {
 			t.Errorf("producer %d continues a transaction whose first record is undone", i)
