@@ -64,13 +64,16 @@ func (*presenceTask) MemoryBytes() int64    { return 1 << 20 }
 func (t *presenceTask) String() string      { return fmt.Sprintf("check from=%d %v", t.from, t.log) }
 
 func (t *presenceTask) Run(s objstore.Store) (objstore.Output, error) {
-	p := remotelog.Partition(logID(t.log))
-	stored, err := p.List(s, p.RangePrefix(t.from+1, t.log.End()))
-	if err != nil {
-		return objstore.Output{}, err
-	}
-	leaves, _, err := stored.Expand(t.log.Objects, t.from)
+	stored, leaves, err := t.list(s)
 	return encodeResult(firstMissing(stored, leaves)), err
+}
+
+func (t *presenceTask) list(s objstore.Store) (stored *remotelog.Listing, leaves []remotelog.Object, err error) {
+	p := remotelog.Partition(logID(t.log))
+	if stored, err = p.List(s, p.RangePrefix(t.from+1, t.log.End())); err == nil {
+		leaves, _, err = stored.Expand(t.log.Objects, t.from)
+	}
+	return stored, leaves, err
 }
 
 func (t *presenceTask) done(m *Manager, output objstore.Output, err error) {

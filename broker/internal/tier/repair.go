@@ -19,6 +19,8 @@ const recheckIntervals = 4
 // Range is the offsets [From, To).
 type Range struct{ From, To record.Offset }
 
+func (r Range) overlaps(from, to record.Offset) bool { return from < r.To && to > r.From }
+
 func (r Range) attrs() []slog.Attr {
 	return []slog.Attr{slog.Int64("from_offset", int64(r.From)), slog.Int64("to_offset", int64(r.To))}
 }
@@ -46,6 +48,7 @@ type repair struct {
 	objects  []remotelog.Object
 	proposed bool // leader.proposal has objects
 	lost     []LostError
+	verify   Range // where a sighting has last found an object unreadable
 	// skip is the range in which the operator has given up lost records. skipDone says that a repair has finished with
 	// it, and skipFound that it had any.
 	skip                Range
@@ -95,7 +98,7 @@ func (l *leader) startRepair(local LocalLog) {
 	}
 	r.at, r.running = clock.Never, true
 	task := &repairTask{leader: l, repairPlan: m.newRepairPlan(l.remote, l.epoch, local)}
-	task.suspect = l.corruption.object
+	task.suspect, task.verify = l.corruption.object, r.verify
 	if !r.skipDone {
 		task.skip = r.skip
 	}

@@ -20,6 +20,7 @@ type repairPlan struct {
 	// upload describes the local records, [upload.from, upload.limit). Its nonce seeds those of all new objects.
 	upload  uploadTask
 	suspect remotelog.ID // an object that a read has found corrupt
+	verify  Range        // where all objects are read, because the copies on disk are about to go
 	skip    Range        // where lost records are replaced by gaps
 	// dataOnly is for a follower, which writes no manifests because it cannot commit them.
 	dataOnly bool
@@ -185,7 +186,7 @@ func (r *repairRun) restoreData(o remotelog.Object) (restored []remotelog.Object
 
 // check returns why a data object cannot be read, or nil.
 func (r *repairRun) check(o remotelog.Object) error {
-	inDoubt := o.ID == r.suspect || o.Base < r.skip.To && o.Next > r.skip.From
+	inDoubt := o.ID == r.suspect || r.skip.overlaps(o.Base, o.Next) || r.verify.overlaps(o.Base, o.Next)
 	followsLost := len(r.Lost) > 0 && r.Lost[len(r.Lost)-1].To == o.Base
 	switch {
 	case o.Nonce == 0:

@@ -10,7 +10,8 @@ import (
 
 // A leader checks the store before it deletes local records, and its followers rely on that. A replica that was away,
 // or whose new leader never had the records, cannot. Before it drops them it runs a rescue: it checks the store itself,
-// and uploads the records of the missing objects. The leader's repair finds those by their keys.
+// and uploads the records of the missing objects, and of the corrupt ones if a replica has skipped them.
+// The leader's repair finds those by their keys.
 
 // Rescue starts a rescue of a replica's committed records. Out.Rescued reports its end. A failure of the store ends it
 // too, since replication must go on, and is reported in Out.Unseen. It reports false if there is nothing to wait for.
@@ -21,6 +22,9 @@ func (m *Manager) Rescue(log *metadata.RemoteLog, epoch record.LeaderEpoch, loca
 	}
 	plan := m.newRepairPlan(log, epoch, local)
 	plan.dataOnly = true
+	if from < log.Skipped.Below { // no retention has asked for the removal of these records
+		plan.verify = Range{from, log.Skipped.Below}
+	}
 	check := &rescueCheck{presenceTask: presenceTask{log: log, from: from}, plan: plan}
 	m.newRescues, m.hasWork = append(m.newRescues, check), true
 	return true
@@ -75,7 +79,7 @@ func (t *rescueCheck) done(m *Manager, output objstore.Output, err error) {
 		m.overdueRescues--
 	case err != nil:
 		m.failRescue(t)
-	case decodeResult[record.Offset](output) < t.plan.upload.limit:
+	case decodeResult[record.Offset](output) < t.plan.upload.limit, t.plan.verify != Range{}:
 		m.submit(&rescueUpload{t.plan})
 	default:
 		m.out.Rescued = append(m.out.Rescued, logID(t.log))

@@ -2,7 +2,7 @@ package tier
 
 // An empty follower may skip the uploaded records, but only those whose objects its leader has just listed. The leader
 // first commits that as metadata.Skipped. While that is set, the controller keeps tiering enabled, and completes a
-// reassignment that removes replicas only after another listing.
+// reassignment that removes replicas only after the leader has read those objects.
 
 import (
 	"slices"
@@ -55,7 +55,7 @@ func (m *Manager) FollowerStart(id storage.LogID, follower metadata.NodeID, from
 	s, start := &l.skips, from
 	if seen := &s.forFollowers; m.settings.followersSkipUploaded && local.Config.LimitsLocalRetention() && from < l.remote.End() {
 		if !seen.running && now >= seen.until {
-			l.look(seen, max(local.Start, l.remote.Start), now)
+			l.look(seen, max(local.Start, l.remote.Start), 0, now)
 		}
 		if seen.running && now < seen.until {
 			return 0, ErrPending
@@ -121,24 +121,29 @@ func (l *leader) lowestStart(local LocalLog) record.Offset {
 	return max(lowest, l.remote.Start)
 }
 
-// sawForReassignment reports whether the objects of the skipped records were listed in a partition epoch. Otherwise it
-// has them listed.
+// sawForReassignment reports whether the objects of the skipped records were read in a partition epoch. Otherwise it
+// has them read.
 func (l *leader) sawForReassignment(epoch metadata.PartitionEpoch, from record.Offset) bool {
-	s, now := &l.skips.forReassignment, l.m.at.Now
+	s, now, below := &l.skips.forReassignment, l.m.at.Now, l.remote.Skipped.Below
+	if slices.ContainsFunc(l.repair.lost, func(e LostError) bool { return e.overlaps(from, below) }) {
+		return false // the repair keeps checking these
+	}
 	if !s.running && (s.epoch != epoch || now >= s.until) {
 		s.epoch = epoch
-		l.look(s, from, now)
+		l.look(s, from, below, now)
 	}
-	l.wake(s.until)
-	return l.seenBelow(s) >= l.remote.Skipped.Below
+	if !s.running {
+		l.wake(s.until)
+	}
+	return l.seenBelow(s) >= below
 }
 
-// look begins a sighting of the objects from an offset on.
-func (l *leader) look(s *sighting, from record.Offset, now clock.Instant) {
+// look begins a sighting of the objects from an offset on. It also reads those below readBelow.
+func (l *leader) look(s *sighting, from, readBelow record.Offset, now clock.Instant) {
 	s.missing, s.until = 0, now.Add(storeWait)
 	if l.m.settings.hasStore && from < l.remote.End() {
 		s.running, l.m.hasWork = true, true
-		l.m.submit(&sightingTask{presenceTask{leader: l, log: l.remote, from: from}, s})
+		l.m.submit(&sightingTask{presenceTask{leader: l, log: l.remote, from: from}, s, readBelow, l.m.settings.objectBytes})
 	}
 }
 
@@ -152,7 +157,36 @@ func (l *leader) seenBelow(s *sighting) record.Offset {
 
 type sightingTask struct {
 	presenceTask
-	sighting *sighting // only for done
+	sighting    *sighting // only for done
+	readBelow   record.Offset
+	objectBytes int64
+}
+
+func (t *sightingTask) MemoryBytes() int64 {
+	if t.readBelow > t.from {
+		return t.objectBytes
+	}
+	return t.presenceTask.MemoryBytes()
+}
+
+// Run counts a corrupt object as missing.
+func (t *sightingTask) Run(s objstore.Store) (objstore.Output, error) {
+	stored, leaves, err := t.list(s)
+	if err != nil {
+		return objstore.Output{}, err
+	}
+	missing := firstMissing(stored, leaves)
+	for _, o := range leaves {
+		if o.Base >= min(missing, t.readBelow) {
+			break
+		}
+		if _, err := stored.Read(o.ID); objstore.StoreFailed(err) {
+			return objstore.Output{}, err
+		} else if err != nil {
+			missing = o.Base
+		}
+	}
+	return encodeResult(missing), nil
 }
 
 func (t *sightingTask) done(m *Manager, output objstore.Output, err error) {
@@ -164,7 +198,9 @@ func (t *sightingTask) done(m *Manager, output objstore.Output, err error) {
 		return
 	}
 	if missing, ok := t.result(output); ok {
-		s.missing = missing
+		if s.missing = missing; missing < t.readBelow {
+			l.repair.verify = Range{missing, missing + 1}
+		}
 	} else {
 		s.until = 0
 	}
