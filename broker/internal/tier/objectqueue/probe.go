@@ -11,6 +11,9 @@ import (
 const (
 	// probeInterval is the time between two probes of a store that works.
 	probeInterval = time.Minute
+	// usedProbeInterval replaces it once the store has objects. A follower sends no other request, and elections and
+	// /safe-to-restart depend on whether it could serve them.
+	usedProbeInterval = 5 * time.Second
 	// A class of tasks, such as uploads, counts as failing until one of its tasks succeeds. If none is submitted within
 	// retryGrace after its backoff, a successful probe ends the failure instead.
 	retryGrace = 5 * time.Second
@@ -37,6 +40,8 @@ func (q *Queue) RequireStore(id objstore.StoreID) {
 	p.task.want = id
 	if id != 0 && id != p.task.seen {
 		p.owned, p.due = false, 0
+	} else if id != 0 && !p.backoff.failing() {
+		p.due = 0 // begins the shorter interval
 	}
 }
 
@@ -74,6 +79,9 @@ func (q *Queue) probeDone(r runningTask, res objstore.Result, now clock.Instant,
 	p.task.seen = store
 	p.backoff = backoff{}
 	p.due = now.Add(probeInterval)
+	if p.task.want != 0 {
+		p.due = now.Add(usedProbeInterval)
+	}
 	for class := range q.classes {
 		if c := &q.classes[class]; c.abandonedAt() <= now {
 			c.backoff = backoff{}
