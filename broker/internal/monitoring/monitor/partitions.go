@@ -118,6 +118,7 @@ func explainNoLeader(d *diagnosis, problem *health.Problem, t *metadata.Topic, p
 	absent := slices.DeleteFunc(slices.Clone(p.ELR), func(n metadata.NodeID) bool { return !unavailable(n) })
 	present := slices.DeleteFunc(slices.Clone(p.Restarted), unavailable)
 	eligible := slices.Concat(p.ISR, p.ELR)
+	allFenced := !slices.ContainsFunc(p.Replicas, func(n metadata.NodeID) bool { return !d.isFenced(n) })
 
 	switch {
 	case len(present) == 1 && len(absent) > 0:
@@ -138,6 +139,9 @@ func explainNoLeader(d *diagnosis, problem *health.Problem, t *metadata.Topic, p
 		// such a replica.
 		problem.Cause = fmt.Sprintf("every replica with all committed records (%s) is unavailable", formatNodes(eligible))
 		problem.NextStep = "restore one of those nodes, or " + electAdvice
+		if allFenced {
+			problem.NextStep = "restore one of those nodes" + startEmptyAdvice(d, t, p)
+		}
 		if i := slices.IndexFunc(eligible, offline); i >= 0 {
 			where := d.describeOfflineDir(eligible[i], p)
 			if len(eligible) == 1 {
@@ -148,11 +152,26 @@ func explainNoLeader(d *diagnosis, problem *health.Problem, t *metadata.Topic, p
 			problem.NextStep = fmt.Sprintf("restore that directory and restart node %d, or %s, which elects another replica or else starts the partition empty",
 				eligible[i], electAdvice)
 		}
+	case allFenced:
+		problem.NextStep = "start one of those nodes" + startEmptyAdvice(d, t, p)
 	case fault.kind == "":
 		// No replica is known to be complete, and none has a fault that the caller has already described.
 		problem.Cause = "the replicas are running, but each may have lost committed records, as when its disk was replaced"
 		problem.NextStep = electAdvice
 	}
+}
+
+// startEmptyAdvice returns the alternative for a partition without a replica to elect, or "" if it cannot be moved.
+func startEmptyAdvice(d *diagnosis, t *metadata.Topic, p *metadata.Partition) string {
+	for b := range d.Image.Brokers() {
+		if b.Active() && d.Image.AcceptsReplicas(b.Node) && !t.InTrash() {
+			target := slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return slices.Contains(p.Adding, n) })
+			target[0] = b.Node
+			return fmt.Sprintf(", or give up all its records with pawl cluster move %s %d --to %s --no-wait and pawl cluster elect %[1]s %[2]d --unclean",
+				t.Name, p.Index, formatNodes(target))
+		}
+	}
+	return ""
 }
 
 // replicaFault returns what keeps a replica out of the ISR, or the zero nodeFault if that is not known.
