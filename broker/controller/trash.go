@@ -12,6 +12,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/impact"
 )
 
 // trashRetention returns how long the trash keeps what enters it now. If that is 0 against the setting, blocked says why.
@@ -52,20 +53,27 @@ func (c *Controller) trashRequest(image metadata.Image, req kmsg.Request, r *wir
 	}
 	d := c.newDraft(image)
 	var err error
+	var effects []impact.Effect
 	switch t, ok := image.AnyTopic(r.Topic); {
 	case !ok || !t.InTrash():
 		err = fmt.Errorf("%w: %s is not in the trash", metadata.ErrInvalidRequest, r.Topic)
 	case r.Action == wire.TrashPurge:
 		err = d.add(&metadata.RemoveTopic{ID: t.ID})
+		effects = impact.Purge(t.OriginalName())
 	case r.Action == wire.TrashUndelete:
 		err = c.undelete(d, t, r.As)
+		for p := range image.Partitions(t.ID) {
+			if p.Leader == metadata.NoNode && len(effects) < maxEffects {
+				effects = append(effects, impact.UndeleteOffline(r.As, p.Index))
+			}
+		}
 	default:
 		err = fmt.Errorf("%w: unknown action %q", metadata.ErrInvalidRequest, r.Action)
 	}
 	if err != nil {
 		return Result{Response: wire.ErrorResponse(req, err)}
 	}
-	return Result{Records: d.records, Response: wire.TrashListing{}.Response(req)}
+	return Result{Records: d.records, Response: wire.TrashListing{Effects: impact.Sentences(effects)}.Response(req)}
 }
 
 func (c *Controller) undelete(d *draft, t *metadata.Topic, name string) error {

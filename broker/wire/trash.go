@@ -30,10 +30,12 @@ type TrashRequest struct {
 	As    string `json:"as,omitempty"` // the name after an undelete
 }
 
-// TrashListing is the response to a TrashRequest. Only that to TrashList has contents.
+// TrashListing is the response to a TrashRequest. Only that to TrashList has Off and Topics.
 type TrashListing struct {
 	Off    string         `json:"off,omitempty"` // why deletions are final, if they are
 	Topics []TrashedTopic `json:"topics"`        // sorted by name, and then from the first deleted to the last
+	// Effects are the sentences of package impact about a purge or an undelete.
+	Effects []string `json:"effects,omitempty"`
 }
 
 // TrashedTopic is a topic in the trash. Its times are in milliseconds since 1970, or 0 if they are not known yet.

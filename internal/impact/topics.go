@@ -37,6 +37,22 @@ func DeleteTopic(topic string, trash Trash) []Effect {
 	return []Effect{e}
 }
 
+// Purge returns the effects of erasing a topic from the trash.
+func Purge(topic string) []Effect {
+	return []Effect{{Kind: Irreversible, Subject: topic, Reason: "the deleted topic is erased with all its records"}}
+}
+
+// UndeleteOffline returns the effect of bringing back a partition that has no leader.
+func UndeleteOffline(topic string, index int32) Effect {
+	return Partition{Topic: topic, Index: index}.effect(Unreadable, true, "it is back, but has no leader; see pawl cluster health")
+}
+
+// Trim returns the effects of deleting the records of a partition below an offset, which bypasses the trash.
+func Trim(topic string, index int32, before int64) []Effect {
+	e := Partition{Topic: topic, Index: index}.effect(Irreversible, false, "its records below offset %d are deleted, and the trash does not keep them", before)
+	return []Effect{e}
+}
+
 // ChangeTrash returns the effects of changing the period of the trash. What is in the trash keeps its period.
 func ChangeTrash(before, after Trash) []Effect {
 	if after >= before {

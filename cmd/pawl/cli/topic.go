@@ -23,6 +23,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 )
@@ -570,6 +571,9 @@ func (a *App) trimPartition(ctx context.Context, admin *kadm.Client, topic strin
 	}
 	if r.Err != nil {
 		return fmt.Errorf("partition %d before offset %d: %w", partition, before, r.Err)
+	}
+	if before > 0 {
+		a.PrintEffects(impact.Sentences(impact.Trim(topic, partition, before)))
 	}
 
 	result := struct {

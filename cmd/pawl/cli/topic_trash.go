@@ -179,6 +179,7 @@ func (a *App) requestTrash(ctx context.Context, client *kgo.Client, r wire.Trash
 	if !ok {
 		return listing, errNoTrash
 	}
+	a.PrintEffects(listing.Effects)
 	return listing, nil
 }
 

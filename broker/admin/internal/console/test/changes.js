@@ -39,6 +39,7 @@ pageTest("a topic is created, configured and deleted", "topics", async (page) =>
   await see(page, /^retention\.ms.*604800000.*default/, "tr");
 
   await click(page, "Delete topic");
+  await see(page, "the trash does not keep these records", "dialog");
   await page.getByLabel("Type invoices").fill("invoice");
   assert(await page.getByRole("button", { name: "Delete", exact: true }).isDisabled());
   await page.getByLabel("Type invoices").fill("invoices");

@@ -17,7 +17,6 @@ const toastMs = 8000;
  * @property {string} label of the submit button
  * @property {(confirm?: string) => Promise<"stay" | void>} submit the dialog closes unless it fails or returns "stay"
  * @property {string} [name] what the user must type to confirm a destructive change
- * @property {string} [warning] asks for that confirmation from the start
  */
 
 /**
@@ -26,7 +25,7 @@ const toastMs = 8000;
  * @param {Action} action
  * @returns {HTMLButtonElement} the submit button
  */
-export function openDialog(view, { title, fields, label, submit, name, warning }) {
+export function openDialog(view, { title, fields, label, submit, name }) {
   const inputs = h("fieldset", "stack", fields);
   const confirmation = h("div", "stack");
   const failure = h("p", { className: "notice critical", role: "alert" });
@@ -73,7 +72,6 @@ export function openDialog(view, { title, fields, label, submit, name, warning }
   };
   document.body.append(dialog);
   dialog.showModal();
-  if (warning) askForName(warning);
   return submitButton;
 }
 

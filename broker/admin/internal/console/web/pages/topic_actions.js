@@ -32,17 +32,17 @@ export function createTopic(view) {
 
 /** @type {(view: View, name: string) => void} */
 export function deleteTopic(view, name) {
+  // The first request has no confirmation, so the API responds with the consequences.
   openDialog(view, {
     title: "Delete this topic",
     label: "Delete",
     fields: [],
     name,
-    warning: `This deletes ${name} with all its records, and cannot be undone unless the trash is on.`,
     async submit(confirm) {
       await send("DELETE", topicPath(name), { confirm });
       location.hash = "#/topics";
     },
-  });
+  }).click();
 }
 
 /** @type {(view: View, name: string, config: API.Config) => void} */
