@@ -42,7 +42,7 @@ func newPlanBuilder(s *sequence, usage balance.Usage, task *PlanTask) *planBuild
 	for b := range image.Brokers() {
 		n := pl.nodeEntry(b.Node)
 		disk, reported := usage[b.Node]
-		n.Rack, n.FreeBytes = b.Rack, disk.FreeBytes
+		n.Rack, n.FreeBytes, n.NoStore = b.Rack, disk.FreeBytes, hasNoStore(image, b.Node)
 		switch {
 		case !b.Active() || !reported:
 			n.State = balance.Down
@@ -69,6 +69,7 @@ func newPlanBuilder(s *sequence, usage balance.Usage, task *PlanTask) *planBuild
 				ReplicationFactor: len(target),
 				Bytes:             size,
 				Offline:           p.Leader == metadata.NoNode,
+				Tiered:            t.Tiered(),
 			})
 		}
 	}

@@ -52,6 +52,7 @@ type Node struct {
 	Rack      string
 	State     State
 	FreeBytes int64
+	NoStore   bool // it cannot use the object store
 }
 
 // Partition is the current placement of a partition.
@@ -62,6 +63,7 @@ type Partition struct {
 	ReplicationFactor int               // the number of replicas wanted, at least 1
 	Bytes             int64             // of one replica
 	Offline           bool              // there is no leader to copy from
+	Tiered            bool
 }
 
 // Options select the goals of a plan.

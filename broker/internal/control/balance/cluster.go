@@ -145,11 +145,15 @@ func (p *partition) replicasInRackOf(n *node) (count int) {
 	return count
 }
 
+// lacksStore is 1 if a replica on n could not serve the uploaded records, and otherwise 0.
+func (p *partition) lacksStore(n *node) int { return boolToInt(p.Tiered && n.NoStore) }
+
 // canMove reports whether p's replica may move between two nodes. The destination must have space, and no
 // replica of p yet. The move must not crowd p into fewer racks: it either stays within a rack, or goes to a
-// rack with fewer of p's replicas.
+// rack with fewer of p's replicas. Nor may it cost a replica the object store.
 func (p *partition) canMove(from, to *node) bool {
-	return !p.hasReplicaOn(to) && p.fitsOn(to) && (from.rack == to.rack || p.replicasInRackOf(to) < p.replicasInRackOf(from))
+	return !p.hasReplicaOn(to) && p.fitsOn(to) && p.lacksStore(to) <= p.lacksStore(from) &&
+		(from.rack == to.rack || p.replicasInRackOf(to) < p.replicasInRackOf(from))
 }
 
 // chooseLeader puts the replicas in order. The first is the preferred leader, and is counted in its node's

@@ -103,7 +103,9 @@ func (p *Planner) Result() ([][]metadata.NodeID, error) {
 // Matches reports whether the planner began with this input. Sizes and free space are not
 // compared: they are estimates, and change whenever a replica catches up.
 func (p *Planner) Matches(nodes []Node, partitions []Partition, opts Options) bool {
-	sameNode := func(a, b Node) bool { return a.ID == b.ID && a.Rack == b.Rack && a.State == b.State }
+	sameNode := func(a, b Node) bool {
+		return a.ID == b.ID && a.Rack == b.Rack && a.State == b.State && a.NoStore == b.NoStore
+	}
 	samePartition := func(a, b Partition) bool {
 		return a.Topic == b.Topic && a.Index == b.Index && a.ReplicationFactor == b.ReplicationFactor && a.Offline == b.Offline &&
 			slices.Equal(a.Replicas, b.Replicas)

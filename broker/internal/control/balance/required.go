@@ -77,14 +77,15 @@ func (c *cluster) resize(p *partition, opts Options) error {
 }
 
 // chooseDestination returns the best node for another replica, or nil. It prefers the rack with the fewest
-// replicas of p, then the node with the fewest replicas, then the one with the fewest bytes.
+// replicas of p, then a node with the object store, then the one with the fewest replicas, and then with the fewest bytes.
 func (c *cluster) chooseDestination(p *partition) (best *node) {
 	c.steps += len(c.eligible)
 	for _, n := range c.eligible {
 		if p.hasReplicaOn(n) || !p.fitsOn(n) {
 			continue
 		}
-		if best == nil || cmp.Or(p.replicasInRackOf(n)-p.replicasInRackOf(best), n.replicas-best.replicas, cmp.Compare(n.bytes, best.bytes)) < 0 {
+		if best == nil || cmp.Or(p.replicasInRackOf(n)-p.replicasInRackOf(best), p.lacksStore(n)-p.lacksStore(best),
+			n.replicas-best.replicas, cmp.Compare(n.bytes, best.bytes)) < 0 {
 			best = n
 		}
 	}
@@ -92,13 +93,14 @@ func (c *cluster) chooseDestination(p *partition) (best *node) {
 }
 
 // replicaToDrop returns the replica to drop when there are too many. It prefers one on a down or cordoned
-// node, then one in a crowded rack, then one that is not the preferred leader, then one on the fullest
-// node.
+// node, then one without the object store, then one in a crowded rack, then one that is not the preferred
+// leader, then one on the fullest node.
 func (p *partition) replicaToDrop() *node {
 	leader := p.original[0]
 	return slices.MaxFunc(p.replicas, func(a, b *node) int {
 		return cmp.Or(
 			cmp.Compare(a.State, b.State),
+			p.lacksStore(a)-p.lacksStore(b),
 			p.replicasInRackOf(a)-p.replicasInRackOf(b),
 			boolToInt(a != leader)-boolToInt(b != leader),
 			a.replicas-b.replicas,
