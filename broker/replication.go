@@ -47,6 +47,10 @@ func (n *Node) flushReplication() bool {
 		c.membership.Damaged(out.Damaged, n.env.Clock.Now(), &c.membershipOut)
 		out.Damaged = nil
 	}
+	if out.VerifiedLogs != nil {
+		c.membership.SetVerifiedLogs(out.VerifiedLogs)
+		out.VerifiedLogs = nil
+	}
 	if out.Candidacies != nil {
 		busy = true
 		c.membership.ReportCandidateLogs(out.Candidacies, n.env.Clock.Now(), &c.membershipOut)

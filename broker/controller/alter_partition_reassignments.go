@@ -21,7 +21,8 @@ import (
 //     INVALID_REPLICA_ASSIGNMENT. Their number may change. They may be fenced, in which
 //     case the reassignment waits for them.
 //   - A reassignment completes once all target replicas are in sync, which may be
-//     immediately.
+//     immediately. If it only removes replicas, the first target replica must also have
+//     verified its log, unlike in Kafka.
 //   - It replaces the partition's planned move, if there is one.
 //   - A new reassignment replaces one in progress. The original replicas stay until it
 //     completes. Replicas that were being added and are not in the new target are

@@ -137,8 +137,8 @@ func (d *draft) nextReplicasAndISR(p *metadata.Partition, to metadata.Partition)
 	leaving = metadata.NoNode
 	to.ISR = d.withoutOffline(p, to.ISR)
 	// If all target replicas are in sync, the reassignment completes now, provided that it removes no
-	// unfenced ISR member.
-	if completed, ok := completeReassignment(to); ok && !d.image.AwaitsObjects(&to) {
+	// unfenced ISR member, and waits for no verification.
+	if completed, ok := completeReassignment(to); ok && !d.image.AwaitsObjects(&to) && d.image.Verifier(&to) == metadata.NoNode {
 		removesUnfenced := slices.ContainsFunc(without(to.ISR, completed.ISR), d.isUnfenced)
 		switch {
 		case !removesUnfenced:

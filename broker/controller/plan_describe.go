@@ -13,7 +13,7 @@ import (
 
 // describePlan builds the response to a rebalance request: the planned replica moves that are
 // unfinished, in order of topic name, and each broker's load before and after them. It includes
-// the manual reassignments that req asks for, and those that involve its nodes.
+// the manual reassignments that req asks for, and those that involve its topic or nodes.
 func describePlan(s *sequence, usage balance.Usage, req *wire.BalanceRequest) wire.BalancePlan {
 	image := s.image
 	plan := wire.BalancePlan{Moves: []wire.BalanceMove{}, Nodes: []wire.BalanceNode{}}
@@ -26,7 +26,7 @@ func describePlan(s *sequence, usage balance.Usage, req *wire.BalanceRequest) wi
 			leader := p.Leader
 			before.add(from, leader, size)
 			move, planned := image.PlannedMove(p.Topic, p.Index)
-			if planned || p.Reassigning() && (req.Manual || len(intersect(p.Replicas, req.Nodes)) > 0) {
+			if planned || p.Reassigning() && (req.Manual || t.Name == req.Topic || len(intersect(p.Replicas, req.Nodes)) > 0) {
 				added := without(to, from)
 				described := wire.BalanceMove{
 					Topic: t.Name, Partition: p.Index, From: toInt32s(from), To: toInt32s(to), Copies: len(added),
@@ -56,7 +56,7 @@ func describePlan(s *sequence, usage balance.Usage, req *wire.BalanceRequest) wi
 	return plan
 }
 
-// copyLimit returns what slows the new replicas of a reassignment, or "".
+// copyLimit returns what slows a reassignment, or "".
 func (s *sequence) copyLimit(t *metadata.Topic, p *metadata.Partition, planned bool) string {
 	var limits []string
 	throttle := func(side string, n metadata.NodeID) {
@@ -78,6 +78,9 @@ func (s *sequence) copyLimit(t *metadata.Topic, p *metadata.Partition, planned b
 		if planned {
 			limits = append(limits, "pawl.rebalance.rate="+s.brokerConfig().Text("pawl.rebalance.rate"))
 		}
+	}
+	if n := s.image.Verifier(p); n != metadata.NoNode {
+		limits = append(limits, fmt.Sprintf("the verification of the log on node %d, at pawl.rebalance.rate=%s", n, s.brokerConfig().Text("pawl.rebalance.rate")))
 	}
 	return strings.Join(limits, " and ")
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
@@ -93,6 +94,9 @@ type Sessions struct {
 	preferredElectionAt clock.Instant
 	handoverAt          clock.Instant
 	handovers           map[partitionID]handover // as of the last call of ReadyHandovers
+
+	// verified has the logs that each broker has reported as intact in its last heartbeat.
+	verified map[metadata.NodeID]map[wire.VerifiedLog]bool
 }
 
 // session is the heartbeat state of one unfenced broker.
@@ -149,6 +153,7 @@ func (s *Sessions) Activate(image metadata.Image, now clock.Instant) {
 		preferredElectionAt: clock.Never,
 		handoverAt:          now.Add(s.cfg.Grace),
 		handovers:           make(map[partitionID]handover),
+		verified:            make(map[metadata.NodeID]map[wire.VerifiedLog]bool),
 	}
 	if s.cfg.RebalanceEvery > 0 {
 		s.preferredElectionAt = now.Add(s.cfg.RebalanceEvery)
@@ -201,6 +206,10 @@ func (s *Sessions) ObserveRequest(req kmsg.Request, now clock.Instant) {
 		s.Suspect(metadata.NodeID(req.BrokerID), now)
 	case *kmsg.BrokerHeartbeatRequest:
 		n, epoch := metadata.NodeID(req.BrokerID), metadata.BrokerEpoch(req.BrokerEpoch)
+		delete(s.verified, n)
+		if logs, ok := wire.GetTagBytes(&req.UnknownTags, wire.TagVerified); ok && s.active {
+			s.verified[n] = wire.DecodeVerified(logs)
+		}
 		if !s.active || n == s.cfg.Node {
 			return
 		}
@@ -323,6 +332,9 @@ func (s *Sessions) ReadyHandovers(image metadata.Image, now clock.Instant) []*me
 		if _, ok := afterHandover(image, p); !ok {
 			continue
 		}
+		if n := image.Verifier(p); n != metadata.NoNode && !s.verified[n][wire.VerifiedLog{Topic: p.Topic, Index: p.Index}] {
+			continue
+		}
 		id := partitionID{p.Topic, p.Index}
 		h, seen := s.handovers[id]
 		// Start the wait, or start it again because the leader epoch has changed.
@@ -350,7 +362,7 @@ func (s *Sessions) NextWake() clock.Instant {
 	for _, sess := range s.byNode { //pawl:unordered takes the minimum
 		at = min(at, max(s.fenceAt(sess), earliest))
 	}
-	if len(s.byNode) > 0 {
+	if len(s.byNode)+len(s.verified) > 0 {
 		at = min(at, s.handoverAt)
 	}
 	return at

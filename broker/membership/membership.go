@@ -185,6 +185,7 @@ type Member struct {
 	dirReport          []byte // see ReportDirs
 	dirReportPending   bool
 	trashToEvict       []byte
+	verifiedLogs       []byte // the value of wire.TagVerified
 	hasTrash           bool
 	degraded           bool
 	diskFull           bool
@@ -286,6 +287,9 @@ func (m *Member) SetDegraded(degraded bool) { m.degraded = degraded }
 
 // SetTrashToEvict sets the value of wire.TagTrashEvict in heartbeats, or nil for none.
 func (m *Member) SetTrashToEvict(ids []byte) { m.trashToEvict = ids }
+
+// SetVerifiedLogs sets the value of wire.TagVerified in heartbeats.
+func (m *Member) SetVerifiedLogs(logs []byte) { m.verifiedLogs = logs }
 
 // SetNoStore sets whether heartbeats report that the node cannot use the object store of the tiered topics.
 func (m *Member) SetNoStore(noStore bool) { m.noStore = noStore }
@@ -562,6 +566,9 @@ func (m *Member) sendHeartbeat(now clock.Instant, out *Out) {
 	}
 	if m.trashToEvict != nil {
 		wire.SetTagBytes(&req.UnknownTags, wire.TagTrashEvict, m.trashToEvict)
+	}
+	if len(m.verifiedLogs) > 0 {
+		wire.SetTagBytes(&req.UnknownTags, wire.TagVerified, m.verifiedLogs)
 	}
 	if m.noStore {
 		wire.SetTag(&req.UnknownTags, wire.TagNoStore, 1)

@@ -44,7 +44,8 @@ const (
 	LevelSafeguards FeatureLevel = 13
 	// LevelLinks enables cluster links.
 	LevelLinks FeatureLevel = 14
-	// LevelGuards records which replicas of a tiered partition have skipped uploaded records.
+	// LevelGuards records which replicas of a tiered partition have skipped uploaded records, and makes a
+	// reassignment wait for its Verifier.
 	LevelGuards FeatureLevel = 15
 )
 

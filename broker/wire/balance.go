@@ -34,7 +34,7 @@ type BalanceRequest struct {
 	FewerRacks bool              `json:"fewerRacks,omitempty"` // a drain may leave partitions in fewer racks
 	Topic      string            `json:"topic,omitempty"`
 	Factor     int16             `json:"factor,omitempty"`
-	// Manual asks for all manual reassignments too. Those with a replica on one of Nodes are always listed.
+	// Manual asks for all manual reassignments too. Those of Topic, or with a replica on one of Nodes, are always listed.
 	Manual bool `json:"manual,omitempty"`
 }
 

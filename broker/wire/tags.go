@@ -64,6 +64,8 @@ const (
 	tagEffects = FirstTag + 170
 	// TagDefaults of a registration or a heartbeat is the DataDefaults of the node's static configuration.
 	TagDefaults = FirstTag + 171
+	// TagVerified of a heartbeat lists the logs that the broker has found intact, for the reassignments that wait for that.
+	TagVerified = FirstTag + 175
 
 	// TagReplica of an unclean ElectLeaders request is the replica to elect.
 	TagReplica = FirstTag + 71

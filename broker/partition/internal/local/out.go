@@ -41,6 +41,8 @@ type Out struct {
 	// Candidacies, if not nil, describes this broker's logs of partitions that have no leader, so that the
 	// controller can elect one. It is encoded as the value of the tagged field candidate.TagLogs.
 	Candidacies []byte
+	// VerifiedLogs, if not nil, is the new value of wire.TagVerified.
+	VerifiedLogs []byte
 }
 
 // Unavailable names a partition in Out.Unavailable.

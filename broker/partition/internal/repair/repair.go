@@ -45,6 +45,7 @@ type Repairer struct {
 	*local.Catalog
 	host      Host
 	source    source
+	verifier  verifier
 	refetches refetchTable
 
 	logs    map[*local.Partition]*corruption // its keys have Rare.Repairing set
@@ -53,12 +54,14 @@ type Repairer struct {
 	wakeAt  clock.Instant
 }
 
-// New registers a repairer and its scrubber.
+// New registers a repairer, its scrubber and its verifier.
 func New(c *local.Catalog, host Host) *Repairer {
 	r := &Repairer{Catalog: c, host: host, logs: map[*local.Partition]*corruption{}, wakeAt: clock.Never}
 	r.source = source{Catalog: c, repairer: r}
 	scrub := &scrubber{Catalog: c, repairer: r}
 	c.Events.Register(local.Component{NextWake: scrub.nextWake, Wake: scrub.wake, Background: true, Configure: scrub.configure})
+	r.verifier = verifier{Catalog: c, scrubber: scrub, bytesPerSecond: 1, logs: map[*local.Partition]*verification{}, wakeAt: clock.Never}
+	c.Events.Register(local.Component{NextWake: r.verifier.nextWake, Wake: r.verifier.wake, Background: true, Configure: r.verifier.configure})
 	c.Events.Register(local.Component{
 		NextWake: func() clock.Instant { return r.wakeAt }, Wake: r.wake, Background: true,
 		Jobs: []job.Job{job.Patch{}, job.Rewrite{}, job.SwapRewrite{}, job.StopRewrite{}},

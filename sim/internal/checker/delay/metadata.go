@@ -84,7 +84,8 @@ func (c *checker) checkReassigning(image metadata.Image, p *metadata.Partition) 
 	isBehind := func(node metadata.NodeID) bool {
 		return !slices.Contains(p.Removing, node) && !slices.Contains(p.ISR, node)
 	}
-	if slices.ContainsFunc(p.Replicas, isBehind) {
+	// A verification takes as long as its log requires. The liveness check requires that it ends.
+	if slices.ContainsFunc(p.Replicas, isBehind) || image.Verifier(p) != metadata.NoNode {
 		return
 	}
 	if image.AwaitsObjects(p) {
