@@ -101,7 +101,7 @@ func runReassignments(ctx context.Context, a *cli.App, moves []reassignment, noW
 		// Only a controller that reports effects also reports the progress of manual reassignments.
 		err = rebalance.ErrUnsupported
 		if len(submitted) > 0 {
-			err = rebalance.AwaitManual(ctx, a, submitted)
+			err = rebalance.AwaitManual(ctx, a, commonTopic(moves), submitted)
 		}
 		if errors.Is(err, rebalance.ErrUnsupported) {
 			if err = awaitReassignments(ctx, a, moves); err != nil {

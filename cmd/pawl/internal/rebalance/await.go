@@ -23,8 +23,9 @@ const (
 )
 
 // awaitMoves shows progress until the controller's plan has no moves left, and then verifies that the given moves
-// took effect. poll fetches the unfinished moves. Its errors are tolerated for outageLimit.
-func awaitMoves(ctx context.Context, a *cli.App, moves []wire.BalanceMove, poll func() (wire.BalancePlan, error)) error {
+// took effect, and that the topic which the command names, if any, still exists. poll fetches the unfinished moves.
+// Its errors are tolerated for outageLimit.
+func awaitMoves(ctx context.Context, a *cli.App, topic string, moves []wire.BalanceMove, poll func() (wire.BalancePlan, error)) error {
 	defer a.Progress("")
 	lastResponse := time.Now()
 	notices := BlockedNotices{App: a}
@@ -33,7 +34,7 @@ func awaitMoves(ctx context.Context, a *cli.App, moves []wire.BalanceMove, poll 
 		status, err := poll()
 		switch {
 		case err == nil && len(status.Moves) == 0:
-			return verifyMoves(ctx, a, moves)
+			return verifyMoves(ctx, a, topic, moves)
 		case err == nil:
 			lastResponse = time.Now()
 			for _, m := range status.Moves {
@@ -52,8 +53,8 @@ func awaitMoves(ctx context.Context, a *cli.App, moves []wire.BalanceMove, poll 
 }
 
 // AwaitManual shows progress until the manual reassignments have ended, and then verifies that they took effect.
-func AwaitManual(ctx context.Context, a *cli.App, moves []wire.BalanceMove) error {
-	return awaitMoves(ctx, a, moves, func() (wire.BalancePlan, error) {
+func AwaitManual(ctx context.Context, a *cli.App, topic string, moves []wire.BalanceMove) error {
+	return awaitMoves(ctx, a, topic, moves, func() (wire.BalancePlan, error) {
 		all, err := Unfinished(ctx, a)
 		return wire.BalancePlan{Moves: slices.DeleteFunc(all, func(other wire.BalanceMove) bool {
 			return !slices.ContainsFunc(moves, func(m wire.BalanceMove) bool { return m.Topic == other.Topic && m.Partition == other.Partition })
@@ -73,12 +74,18 @@ func progressText(total int, remaining []wire.BalanceMove) string {
 
 // verifyMoves fails if a move has left the plan without taking effect, so that a cancelled drain does not pass
 // for a finished one. Because a broker's metadata may be stale, it retries for staleLimit first.
-func verifyMoves(ctx context.Context, a *cli.App, moves []wire.BalanceMove) error {
+func verifyMoves(ctx context.Context, a *cli.App, topic string, moves []wire.BalanceMove) error {
 	start := time.Now()
 	return a.Watch(ctx, "", func(ctx context.Context, admin *kadm.Client) (bool, error) {
 		topics, err := admin.ListTopicsWithInternal(ctx)
 		if err != nil {
 			return false, err
+		}
+		if topic != "" && !topics.Has(topic) {
+			if time.Since(start) > staleLimit {
+				return false, fmt.Errorf("topic %s was deleted meanwhile; if it is in the trash, its unfinished moves continue there", topic)
+			}
+			return false, nil
 		}
 		// Find a move that has not taken effect: the partition has the wrong number of replicas, or still
 		// has one that the move was to remove. The new replicas of a planned move are not compared, because a later

@@ -20,7 +20,7 @@ func TestAwaitSaysOnceWhatBlocksMovesWithoutATerminal(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	polls := 0
-	err := awaitMoves(ctx, app, moves, func() (wire.BalancePlan, error) {
+	err := awaitMoves(ctx, app, "", moves, func() (wire.BalancePlan, error) {
 		if polls++; polls > 2 {
 			interrupt()
 		}

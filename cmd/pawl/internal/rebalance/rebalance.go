@@ -58,10 +58,10 @@ func Run(ctx context.Context, a *cli.App, req wire.BalanceRequest, wait bool) er
 	case wait:
 		var last wire.BalancePlan
 		poll := func() (_ wire.BalancePlan, err error) {
-			last, err = requestPlan(ctx, a, wire.BalanceRequest{Action: wire.BalanceStatus, Nodes: req.Nodes})
+			last, err = requestPlan(ctx, a, wire.BalanceRequest{Action: wire.BalanceStatus, Nodes: req.Nodes, Topic: req.Topic})
 			return last, err
 		}
-		if err := cmp.Or(awaitMoves(ctx, a, plan.Moves, poll), checkDrained(last, req.Nodes)); err != nil {
+		if err := cmp.Or(awaitMoves(ctx, a, req.Topic, plan.Moves, poll), checkDrained(last, req.Nodes)); err != nil {
 			return err
 		}
 		result.Done, outcome = true, "done"
