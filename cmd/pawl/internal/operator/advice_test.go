@@ -17,7 +17,7 @@ import (
 
 var (
 	alternatives = regexp.MustCompile(`[;,] (or|otherwise|to [a-z]+) |; `)
-	commandText  = regexp.MustCompile(`pawl( [\w@./=:+-]*[\w/=-])+`)
+	commandText  = regexp.MustCompile(`pawl( [\w@./=:+,-]*[\w/=-])+`)
 	// argument matches the names and numbers that a sequence uses, and so tells a command from the sentence around it.
 	argument    = regexp.MustCompile(`^(\d|old$|log\.|` + strings.Join(append(topicNames, restoredPrefix, sourceTopic, fillerTopic, group, "__"), "|") + `)`)
 	placeholder = regexp.MustCompile(`^[A-Z][A-Z.-]*$`)
@@ -118,6 +118,9 @@ func (w *world) follow(advice []command, about health.Resource, depth int) {
 		choices := w.parseAdvice(j.errorText(), about)
 		if _, names, ok := strings.Cut(j.errorText(), "name one of "); ok {
 			choices = [][]command{{{line: strings.Replace(c.line, about.Topic, strings.Split(names, ",")[0], 1)}}}
+		}
+		if j.is("backup restore") && strings.Contains(j.errorText(), "no backup has the id") { // it has expired, so the advised alternative remains
+			choices = [][]command{{{line: "topic delete " + about.Topic}}}
 		}
 		if len(choices) == 0 || depth == maxDepth {
 			w.noteHealth()

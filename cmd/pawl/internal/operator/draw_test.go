@@ -34,6 +34,10 @@ func (w *world) node() *node {
 
 // assignment returns up to three nodes, most often as many as p has.
 func (w *world) assignment(p *partition) (ids []int32) {
+	if len(p.replicas) > 1 && w.chance(5) { // only drop one
+		i := w.rand.IntN(len(p.replicas))
+		return slices.Delete(slices.Clone(p.replicas), i, i+1)
+	}
 	members := w.members()
 	for _, i := range w.rand.Perm(len(members)) {
 		ids = append(ids, members[i].id)

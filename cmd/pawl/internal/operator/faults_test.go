@@ -18,6 +18,7 @@ import (
 const (
 	smallDiskBytes = 8 << 20
 	fillerTopic    = "filler"
+	skipUploaded   = "cluster config --set follower.fetch.last.tiered.offset.enable=true"
 	awaySuffix     = ".away" // of a directory that is not mounted
 )
 
@@ -78,6 +79,11 @@ var nodeGenerators = []generator{
 		n.member, n.lost = false, true
 		w.settle()
 	}},
+	{name: "corrupt followers", weight: 3, do: func(w *world) {
+		w.requireRedundancy()
+		t := w.topic()
+		w.corruptFollowers(t, pick(w, t.partitions...))
+	}},
 	{name: "unmount disk", weight: 1, do: func(w *world) {
 		require(w.site.dirCount > 1)
 		n := pick(w, w.site.running()...)
@@ -96,6 +102,7 @@ var nodeGenerators = []generator{
 
 var storeGenerators = []generator{
 	{name: "tiered topic", weight: 1, draw: func(w *world) command { return w.createTopic(w.focus, tieredKinds) }},
+	{name: "skip uploaded", weight: 1, draw: func(*world) command { return pawl(nil, skipUploaded) }},
 	{name: "store outage", weight: 4, do: func(w *world) {
 		if w.storeAway {
 			w.mountStore()
@@ -164,6 +171,30 @@ func (w *world) damageObject(t *topic, path string, corrupt bool) {
 	})
 	a.inDamagedObject, w.storeDamaged = p.records, true
 	w.settle()
+}
+
+// corruptFollowers flips a bit in the oldest segment of each follower, which no client reads. The leader's copy stays
+// intact, so no record is released.
+func (w *world) corruptFollowers(t *topic, p *partition) {
+	require(!w.corrupted && len(p.isr) > 1 && len(p.isr) == len(p.replicas))
+	for _, id := range p.isr {
+		segments, err := filepath.Glob(filepath.Join(w.site.nodeDir(id), "*", "logs", fmt.Sprintf("%x-%d.*.log", t.id, p.Partition)))
+		must(err)
+		if id == p.Leader || len(segments) == 0 {
+			continue
+		}
+		f, err := os.OpenFile(segments[0], os.O_RDWR, 0)
+		require(err == nil)
+		defer f.Close()
+		var b [1]byte
+		const firstRecord = 61
+		if _, err := f.ReadAt(b[:], firstRecord); err == nil {
+			w.note("the first record of %s gets corrupted", segments[0])
+			_, err = f.WriteAt([]byte{b[0] ^ 1}, firstRecord)
+			must(err)
+			w.corrupted = true
+		}
+	}
 }
 
 func (w *world) mountStore() {
@@ -235,7 +266,7 @@ func (w *world) stopIfSafe(n *node, query string) {
 	resp.Body.Close()
 	w.print("curl %s", url)
 	w.note("  %d %q", resp.StatusCode, body)
-	if resp.StatusCode != http.StatusOK || len(w.jobs) > 0 {
+	if resp.StatusCode != http.StatusOK || len(w.jobs) > 0 || w.corrupted {
 		return
 	}
 	before := w.seen
@@ -274,7 +305,7 @@ func (w *world) requireRedundancy() (voters []int32) {
 // destroy kills nodes, and releases the records of each partition that is in sync on no other node.
 func (w *world) destroy(nodes ...*node) {
 	now := &observation{topics: map[string]*topic{}}
-	require(w.site.observeTopics(now) == nil)
+	require(!w.corrupted && w.site.observeTopics(now) == nil)
 	w.stopNodes(false, nodes...)
 	time.Sleep(10 * time.Millisecond) // for the acknowledgements in flight
 	w.collectAcks()
@@ -286,7 +317,7 @@ func (w *world) destroy(nodes ...*node) {
 				return a.last == nil || int(e.partition) >= len(a.last.partitions) || len(a.last.partitions[e.partition].isr) <= len(nodes) ||
 					len(a.last.partitions[e.partition].isr) < len(a.last.partitions[e.partition].replicas)
 			}
-			return !slices.ContainsFunc(t.partitions[e.partition].isr, survives)
+			return a.inDamagedObject[e] || !slices.ContainsFunc(t.partitions[e.partition].isr, survives) // a survivor may have skipped it
 		})
 	}
 }

@@ -151,7 +151,8 @@ func (a *account) announce(j *job, said *announcement) {
 				a.release(func(e entry) bool { return e.partition == p.Partition })
 			}
 		}
-	case j.overlapped && (j.is("topic config") && named || j.is("cluster config")) && strings.Contains(j.line, "retention"):
+	case j.overlapped && (j.is("topic config") && named || j.is("cluster config")) &&
+		(strings.Contains(j.line, "retention") || strings.Contains(j.line, "cleanup.policy=compact")):
 		a.releaseAll() // no observation may have seen the value
 	}
 	said.final = said.final || j.is("cluster config") && hasWord(j.line, trashSetting) && j.overlapped
@@ -162,7 +163,7 @@ func (a *account) announce(j *job, said *announcement) {
 			continue
 		}
 		said.unreadable = said.unreadable || strings.Contains(line, "unreadable")
-		said.final = said.final || strings.Contains(line, "irreversible")
+		said.final = said.final || strings.Contains(line, "irreversible") && !j.is("topic trim")
 		switch {
 		case !j.is("cluster apply"): // only a plan can be declined, so only a plan releases records
 		case strings.HasPrefix(line, "delete") || strings.HasPrefix(line, "remove"):

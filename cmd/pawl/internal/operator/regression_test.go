@@ -78,15 +78,27 @@ func TestColdRestoreAdoptsObjectsOfLaterEpochs(t *testing.T) {
 }
 
 func TestMoveKeepsTheLocalCopiesOfACorruptObject(t *testing.T) {
-	regression(t, func(w *world) {
-		w.must(strings.Replace(tieredOrders, "local.retention.ms=1000", "local.retention.ms=3600000", 1))
-		w.startNodes(w.site.nodes[3])
-		w.pass(5 * time.Second)
-		orders := w.seen.topics["orders"]
-		w.damageObject(orders, w.objects(fmt.Sprintf("%x", orders.id))[0], true)
-		w.must("cluster move orders 0 --to 4,2,3", "cluster leaders --rebalance")
-		w.pass(3 * time.Second)
-	})
+	for _, c := range []struct {
+		skip, keepsAll bool
+	}{{false, false}, {true, false}, {true, true}} {
+		regression(t, func(w *world) {
+			w.must(strings.NewReplacer("retention.ms=1000", "retention.ms=3600000", "--replication 3", "--replication 2 --config min.insync.replicas=1").Replace(tieredOrders))
+			if c.skip {
+				w.must(skipUploaded)
+			}
+			w.startNodes(w.site.nodes[3])
+			w.pass(5 * time.Second)
+			orders := w.seen.topics["orders"]
+			w.damageObject(orders, w.objects(fmt.Sprintf("%x", orders.id))[0], true)
+			w.check()
+			to := "4"
+			if c.keepsAll {
+				to += "," + joinIDs(orders.partitions[0].replicas)
+			}
+			w.must("cluster move orders 0 --to "+to, "cluster leaders --rebalance")
+			w.pass(3 * time.Second)
+		})
+	}
 }
 
 func TestLoweredDefaultLeavesATieredTopicValid(t *testing.T) {
@@ -135,23 +147,104 @@ func TestMoveToANodeWithItsOwnRetentionIsRejected(t *testing.T) {
 	}
 }
 
+func TestFewerReplicasKeepTheOnlyIntactCopy(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("topic create orders --replication 2 --config min.insync.replicas=1 --config segment.ms=1000")
+		w.pass(3 * time.Second)
+		orders := w.seen.topics["orders"]
+		p := orders.partitions[0]
+		if w.corruptFollowers(orders, p); !w.corrupted {
+			w.fail(done, "the follower has no segment")
+		}
+		w.must(fmt.Sprint("cluster move orders 0 --to ", p.replicas[1]))
+		w.pass(3 * time.Second)
+	})
+}
+
+func TestAdviceRevivesAPartitionWithoutALiveReplica(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("topic create orders --replication 1 --config min.insync.replicas=1")
+		n := w.leader("orders")
+		w.destroy(n)
+		n.member, n.lost = false, true
+		w.settle()
+	})
+}
+
 func TestOnlyNodeWithTheStoreIsNotSafeToRestart(t *testing.T) {
 	regression(t, func(w *world) {
 		w.must(tieredOrders)
 		w.pass(4 * time.Second)
-		// A node notices the failure only when it uses the store. The first two replicas lead in turn, and so do.
-		replicas := w.seen.topics["orders"].partitions[0].replicas
-		must(os.Remove(w.site.mountPoint(replicas[0])))
-		must(os.Remove(w.site.mountPoint(replicas[1])))
+		leader := w.leader("orders")
+		for _, n := range w.site.selectNodes(func(n *node) bool { return n != leader }) {
+			must(os.Remove(w.site.mountPoint(n.id)))
+		}
 		w.storeAway, w.faulted = true, true
-		last := w.site.nodes[replicas[2]-1]
-		w.checkWith(done, func(o *observation) error {
-			return expect(o.complete && o.topics["orders"].partitions[0].Leader == last.id, "the node with the store does not lead")
-		})
-		w.pass(3 * time.Second)
-		if reasons := last.broker.UnsafeToRestart(1); len(reasons) == 0 || !strings.Contains(reasons[0], "object store") {
-			w.fail(done, "the reasons not to stop node %d are %q", last.id, reasons)
+		w.pass(10 * time.Second)
+		if reasons := leader.broker.UnsafeToRestart(1); len(reasons) == 0 || !strings.Contains(reasons[0], "object store") {
+			w.fail(done, "the reasons not to stop node %d are %q", leader.id, reasons)
 		}
 		w.mountStore()
+	})
+}
+
+func TestDrainAvoidsANodeWithoutTheStore(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must(strings.Replace(tieredOrders, "--replication 3", "--replication 1 --config min.insync.replicas=1", 1))
+		w.pass(4 * time.Second)
+		others := w.site.selectNodes(func(n *node) bool { return n.member && n != w.leader("orders") })
+		must(os.Remove(w.site.mountPoint(others[0].id)))
+		w.storeAway, w.faulted = true, true
+		w.pass(10 * time.Second)
+		w.must(fmt.Sprint("cluster drain ", w.leader("orders").id))
+		if n := w.leader("orders"); n != others[1] {
+			w.fail(done, "the replica is on node %d", n.id)
+		}
+	})
+}
+
+func TestReplicasWaitsForAManualMove(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("topic create orders --replication 3")
+		w.startNodes(w.site.nodes[3])
+		w.must("cluster move orders 0 --to 2,3,4 --no-wait", "topic replicas orders 3")
+		if replicas := w.seen.topics["orders"].partitions[0].replicas; len(replicas) != 3 {
+			w.fail(done, "the replicas are %v", replicas)
+		}
+	})
+}
+
+func TestCommandsStateTheirEffects(t *testing.T) {
+	regression(t, func(w *world) {
+		says := func(line, text string) {
+			if j := w.run(command{line: line}); j.status != 0 || !strings.Contains(j.output(), text) {
+				w.fail(announced, "pawl %s does not say %q", line, text)
+			}
+			w.check()
+		}
+		w.must("cluster config --set "+trashSetting+"=86400000", "topic create orders --replication 1 --config min.insync.replicas=1")
+		says("topic trim orders --partition 0 --before 1", "orders/0 is irreversible")
+		n := w.leader("orders")
+		w.must("topic delete orders")
+		w.stopNodes(true, n)
+		w.settle()
+		says("topic undelete orders", "orders/0 becomes unreadable")
+		w.startNodes(n)
+		w.must("topic delete orders")
+		says("topic purge orders", "orders is irreversible")
+	})
+}
+
+func TestMoveFailsIfItsTopicIsDeleted(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("cluster config --set "+trashSetting+"=86400000", "topic create orders --replication 3")
+		w.startNodes(w.site.nodes[3])
+		w.stopNodes(true, w.site.nodes[3])
+		move := w.start(command{line: "cluster move orders 0 --to 2,3,4"})
+		w.sleep(time.Second)
+		w.must("topic delete orders")
+		if !move.wait(time.Minute) || !strings.Contains(move.errorText(), "deleted") {
+			w.fail(done, "the move does not fail")
+		}
 	})
 }

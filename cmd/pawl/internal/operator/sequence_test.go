@@ -100,6 +100,9 @@ func generate(seed uint64) sequence {
 	background := []string{"topic create", "topic config", "topic delete", "cluster config", "cluster move", "sleep"}
 	if slices.Contains(enabled, "store outage") || slices.Contains(enabled, "damage object") {
 		add("tiered topic", "sleep", "sleep")
+		if r.IntN(2) == 0 {
+			add("skip uploaded")
+		}
 	} else {
 		add("topic create")
 	}
@@ -118,6 +121,9 @@ func generate(seed uint64) sequence {
 			add(background[r.IntN(len(background))])
 		}
 		add(name)
+		if name == "corrupt followers" || name == "damage object" { // which matter only once the intact copy goes
+			add([]string{"topic replicas", "cluster move", "AlterPartitionReassignments", "cluster drain"}[r.IntN(4)])
+		}
 	}
 	add("heal")
 	if r.IntN(3) == 0 {

@@ -64,6 +64,7 @@ type world struct {
 
 	faulted          bool // a fault may still be changing what is readable
 	storeDamaged     bool // an object is lost or corrupt
+	corrupted        bool // a follower may have corruption that nothing has found yet
 	storeAway        bool
 	rebalances       bool // the controller may plan moves by itself
 	hasNodeRetention bool // a node has a short default retention of its own
