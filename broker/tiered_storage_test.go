@@ -161,6 +161,7 @@ func TestTieredTopicReadsLikeALocalOne(t *testing.T) {
 				t.Errorf("no record is only in the object store: %v", h.remote())
 			}
 			h.objects.store.Faults = simstore.Faults{}
+			m.endTransactions() // an open one would keep a failed upload from being repeated
 			h.advance(12 * time.Second)
 			h.wantOnlyLiveObjects()
 		})
