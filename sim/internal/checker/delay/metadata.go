@@ -84,7 +84,7 @@ func (c *checker) checkReassigning(image metadata.Image, p *metadata.Partition) 
 	isBehind := func(node metadata.NodeID) bool {
 		return !slices.Contains(p.Removing, node) && !slices.Contains(p.ISR, node)
 	}
-	// A verification takes as long as its log requires. The liveness check requires that it ends.
+	// A verification takes as long as its log requires.
 	if slices.ContainsFunc(p.Replicas, isBehind) || image.Verifier(p) != metadata.NoNode {
 		return
 	}

@@ -81,7 +81,7 @@ func (d *disturbances) logStartQuiet(p *metadata.Partition, follower metadata.No
 	return d.partitionQuiet(p)
 }
 
-// checkAwaitingObjects bounds the time in which a leader lists the objects that a reassignment waits for. A fault of the
+// checkAwaitingObjects bounds the time in which a leader reads the objects that a reassignment waits for. A fault of the
 // store may have destroyed one, and the reassignment must then wait for good.
 func (c *checker) checkAwaitingObjects(p *metadata.Partition) {
 	limit := withDrift(listingInterval) + 2*c.roundTrip()
@@ -90,6 +90,9 @@ func (c *checker) checkAwaitingObjects(p *metadata.Partition) {
 			return
 		}
 		limit += storeRequests * c.Objects.MaxLatency
+		if remote := c.Check.Newest().RemoteLog(p.Topic, p.Index); remote != nil { // at most one object for each skipped offset
+			limit += time.Duration(max(0, remote.Skipped.Below-remote.Start)) * c.Objects.MaxLatency
+		}
 	}
 	key := controllerWait("a reassignment waits for objects of a working store", p.Leader)
 	key.log = logOf(p)
