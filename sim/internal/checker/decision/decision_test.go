@@ -99,7 +99,7 @@ func TestWrongDecisionsViolateTheirCheck(t *testing.T) {
 }
 
 func TestOnlyATargetThatHasSkippedRecordsExcusesAnIncompleteReassignment(t *testing.T) {
-	p := &metadata.Partition{Topic: metadata.TopicID{1}, Replicas: nodes{1, 2, 3}, ISR: nodes{1, 2}, Removing: nodes{3}, Leader: 1, Epoch: 1}
+	p := &metadata.Partition{Topic: metadata.TopicID{1}, Replicas: nodes{1, 2, 3}, ISR: nodes{1, 2}, Adding: nodes{2}, Removing: nodes{3}, Leader: 1, Epoch: 1}
 	for skipper, excused := range map[metadata.NodeID]bool{2: true, 3: false} {
 		image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
 			&metadata.SetFeatureLevel{Level: metadata.LevelGuards}, &metadata.AddTopic{ID: p.Topic, Name: "t"}, p,

@@ -253,7 +253,7 @@ func TestAReassignmentAwaitsObjectsOnlyBriefly(t *testing.T) {
 	f.Net.Heal()
 	f.RunFor(3 * listingInterval)
 	p := *f.partition()
-	p.Removing = []metadata.NodeID{f.follower.NodeID()}
+	p.Adding, p.Removing = []metadata.NodeID{p.Leader}, []metadata.NodeID{f.follower.NodeID()}
 	image, _, err := metadata.Apply(f.Check.Newest(), f.Check.Newest().Offset()+1, []metadata.Record{
 		&metadata.RemoteLog{Topic: p.Topic, Version: 1, Skipped: metadata.Skipped{Nodes: []metadata.NodeID{p.Leader}, Below: 5}},
 	})
