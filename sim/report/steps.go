@@ -124,7 +124,15 @@ func (s *story) addViolation() {
 		return
 	}
 	found, _, _ := strings.Cut(v.Text, "\n")
-	s.add(v.At, harm, statetable.Violation, "%s: %s", v.Check, abridge(found))
+	event := ""
+	if v.Cause < 0 {
+		j := &s.Jobs[-v.Cause-1]
+		event = fmt.Sprintf("found as %s completes the disk job %s %s", s.Hosts[j.Node], j.Kind, j.Text)
+	} else if v.Cause > 0 && s.Messages[v.Cause-1].To < s.Nodes {
+		m := &s.Messages[v.Cause-1]
+		event = fmt.Sprintf("found as %s handles %s from %s", s.Hosts[m.To], s.content(m), s.Hosts[m.From])
+	}
+	s.add(v.At, harm, statetable.Violation, "%s: %s%s", v.Check, abridge(found), parenthesize(abridge(event)))
 }
 
 func (s *story) involves(node int) bool { return slices.Contains(s.nodes, node) }

@@ -63,6 +63,14 @@ func TestTextFollowsTheRecordFromItsWriteToItsLoss(t *testing.T) {
 	}
 }
 
+func TestViolationNamesTheEventThatANodeWasHandling(t *testing.T) {
+	f := lostWrite()
+	f.Verdict.Cause = 3
+	if steps := newStory(f).steps; !strings.HasSuffix(steps[len(steps)-1].text, "(found as n2 handles Fetch (from 0) from c0)") {
+		t.Errorf("got %q", steps[len(steps)-1].text)
+	}
+}
+
 func TestManyFaultsDoNotDisplaceTheRecord(t *testing.T) {
 	f := lostWrite()
 	for i := range 100 {
