@@ -23,9 +23,6 @@ const (
 	Stuck     = "stuck" // the cluster did not recover in bounded time after the faults
 )
 
-// livenessCheck is the check that a run with the verdict Stuck has failed.
-const livenessCheck = "operations complete"
-
 // Result is the outcome of a run.
 type Result struct {
 	// Plan holds every decision of the run. Running it again reproduces the run.
@@ -144,12 +141,12 @@ func (w *World) result() Result {
 	switch {
 	case violation != nil:
 		r.Verdict, r.Violation = Violation, violation
-	case c.LivenessFailure != "" && checks.IsOff(livenessCheck):
+	case c.LivenessFailure != "" && checks.IsOff(checks.Liveness):
 		c.Exempt.Skip(checks.EndedEarly)
 		r.Unchecked = c.Exempt.Unchecked()
 	case c.LivenessFailure != "" && !c.Aborted:
 		c.TraceState()
-		r.Verdict, r.Violation = Stuck, &replication.Violation{Check: livenessCheck, Text: c.LivenessFailure}
+		r.Verdict, r.Violation = Stuck, &replication.Violation{Check: checks.Liveness, Text: c.LivenessFailure}
 	}
 	return r
 }

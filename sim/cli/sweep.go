@@ -102,8 +102,8 @@ func (s *sweepFlags) runSeed(seed uint64, abandon func(runReport)) (rep runRepor
 		return runReport{}, err
 	}
 	rep = newRunReport(&r, &s.runOptions, time.Since(start))
-	// A violation ends a run. To measure the run all the same, repeat it without checks.
-	if r.Verdict == sim.Violation && p.Config.Measured() {
+	// A failure ends a run. To measure the run all the same, repeat it without checks.
+	if r.Verdict != sim.OK && p.Config.Measured() {
 		unchecked := p
 		unchecked.Checks = checks.None()
 		whole, err := simulateWithin(s.cpuLimit, beforeExit, unchecked, sim.Options{})

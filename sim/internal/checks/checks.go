@@ -28,6 +28,9 @@ const (
 // Assertion is the check that fails when any assertion does. An assertion can also be skipped by its own message.
 const Assertion = "assertion"
 
+// Liveness is the check that a stuck run has failed.
+const Liveness = "operations complete"
+
 // EndedEarly is the reason why a run was not fully checked, if a part of it could not go on after a check that is off.
 const EndedEarly = "a part of the run ended at a check that is off"
 

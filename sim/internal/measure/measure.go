@@ -15,6 +15,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
@@ -82,13 +83,14 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 	}
 	faults.StartRepairs()
 
-	if !r.await("records are still unacknowledged after the faults", r.producer.idle) {
-		return nil
-	}
+	r.await("records are still unacknowledged after the faults", r.producer.idle)
 	// A request that the producer has given up must not commit during the final read. A run with a consumer
 	// group skips this wait.
 	r.await("nodes still have requests in progress after the producer is idle", func() bool { return r.group != nil || r.Quiescent() })
 	r.AwaitConvergence()
+	if checks.IsOff(checks.Liveness) { // a cluster that does not recover may still be readable
+		r.LivenessFailure = ""
+	}
 	copies, ok := r.readTopic()
 	if !ok {
 		return nil

@@ -34,7 +34,7 @@ type Variant struct {
 	Config string   `json:"config"` // all settings, as in pawlsim run --json
 	// Estimates is keyed by the metric's name. It lacks those that the variant's runs have not measured.
 	Estimates map[string]*Estimate `json:"estimates"`
-	// Runs has the measurements, by seed. A run that got stuck has none.
+	// Runs has the measurements, by seed. A run whose topic cannot be read in the end has none.
 	Runs map[uint64]*sim.Measurements `json:"runs"`
 	// Violations counts the failed runs, of Total.
 	Violations int `json:"violations"`
