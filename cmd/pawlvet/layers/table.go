@@ -173,6 +173,7 @@ var importTable = map[string]string{
 	"sim/client":    "broker/clock broker/metadata linearizability/history sim/kernel sim/plan sim/simnet sim/internal/checker/ownership storage/assert storage/codec storage/record workloads",
 	"sim":           "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/survivor broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/internal/checker/replication sim/client sim/digest sim/film sim/kernel sim/internal/checker/liveness sim/plan sim/simdisk sim/simnet sim/swarm sim/internal/checker/ownership storage storage/assert storage/codec storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets broker/telemetry broker/health broker/predict broker/gate internal/objstore internal/objstore/simstore internal/remotelog internal/remotetopic internal/backup internal/registry internal/registry/registrywire internal/registry/schema internal/registry/schema/avro internal/storeclaim internal/kclient internal/scenariofile internal/link internal/link/linkwire",
 	"sim/extension": "broker/metadata internal/kclient linearizability/history sim/kernel sim/swarm",
+	"sim/lab":       "",
 	"sim/zoo":       "broker/textfile",
 	"sim/shrink":    "sim/plan sim/swarm",
 	"sim/mutate":    "sim/mutate/lever",

@@ -141,7 +141,9 @@ func (s Selection) String() string {
 var current Selection
 
 // Use applies a selection until the next call.
-func Use(s Selection) { current = s }
+func Use(s Selection) {
+	current = s //pawl:allow global every run sets it, and resets it at its end
+}
 
 // IsOff reports whether the current selection drops a check.
 func IsOff(name string) bool {
