@@ -11,6 +11,8 @@ CI_SEEDS ?= 1-500
 CI_NODES ?= 0
 CI_REQUESTS ?= 3000
 CI_ZOO   ?= G06,G11,L-delete,M07,M16,R01,R24,S08b,T05,X06
+# Mutants that lose, duplicate, reorder, serve stale data and stall. The promises alone must kill them.
+CI_HARM  ?= R-ack,T02b,T01,R14b,L12
 BUG      ?= R24
 BASE     ?= HEAD
 FUZZTIME ?= 20s
@@ -163,6 +165,7 @@ test-seeds: bin/pawlsim ## run seeds twice and compare their trace hashes (CI_SE
 
 test-mutants: build ## a sample of make zoo (CI_ZOO) and of make mutate
 	@$(call again,bin/pawlsim zoo --id $(CI_ZOO))
+	@$(call again,bin/pawlsim zoo --checks promises --id $(CI_HARM))
 	@$(call again,bin/pawlsim mutate --changes 40 --least 40)
 
 check: vet staticcheck ## all static checks of the Go module

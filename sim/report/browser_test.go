@@ -28,7 +28,7 @@ var stableLeader = extension.Checker{Name: "stable-leader", OptIn: true, New: fu
 	}}
 }}
 
-// With -artifacts the screenshots are kept. docs/images/report.png is readme-1280.png.
+// With -artifacts the screenshots are kept.
 func TestReportsInABrowser(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name string, args ...string) {

@@ -22,6 +22,12 @@ type followedRecord struct {
 // in reports whether the record is in a half-open range of offsets.
 func (r *followedRecord) in(from, to int64) bool { return from <= r.offset && r.offset < to }
 
+// isReplacedIn reports whether a replica has a record of another leader epoch at the record's offset.
+func (r *followedRecord) isReplacedIn(replica film.Replica) bool {
+	epoch := epochAt(replica, r.offset)
+	return r.written != nil && epoch >= 0 && epoch != r.written.Epoch
+}
+
 // isMissing reports whether a replica lacks the record at an instant after it was written.
 func (r *followedRecord) isMissing(replica film.Replica, at clock.Instant) bool {
 	return r.offset >= replica.LogEnd && at > r.writtenAt
@@ -138,7 +144,7 @@ func (s *story) copies(at clock.Instant) string {
 		switch epoch := epochAt(r, s.record.offset); {
 		case !s.record.in(r.LogStart, r.LogEnd):
 			state = "lacked it"
-		case epoch >= 0 && epoch != s.record.written.Epoch:
+		case s.record.isReplacedIn(r):
 			state = fmt.Sprintf("had another record there, of epoch %d", epoch)
 		case r.OnDisk <= s.record.offset:
 			state = "had it but had not synced it"

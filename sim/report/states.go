@@ -21,7 +21,7 @@ func (s *story) table() *statetable.Table {
 		t.Legend += "A node's cell is its own view: role, leader epoch (e2), high watermark (HW), and log (3–5:e2 is offsets 3 to 5, written in epoch 2)."
 	}
 	if s.record.offset >= 0 {
-		t.Legend += fmt.Sprintf(" ● marks a log that has offset %d.", s.record.offset)
+		t.Legend += fmt.Sprintf(" ● marks a log that has offset %d, and ○ another record there.", s.record.offset)
 	}
 	for _, node := range s.nodes {
 		t.Columns = append(t.Columns, s.Hosts[node])
@@ -139,6 +139,8 @@ func (s *story) describeLog(r film.Replica) string {
 		log = fmt.Sprintf(" empty at %d", r.LogStart)
 	case log == "":
 		log = " empty"
+	case s.record.isReplacedIn(r):
+		log += " ○"
 	case s.record.in(r.LogStart, r.LogEnd):
 		log += " ●"
 	}

@@ -121,6 +121,7 @@ func (in *Injector) Start(p *plan.Plan) {
 		return
 	}
 	in.sequencer.start(in)
+	in.exploitIgnoredChecks()
 	for kind := range swarm.Faults() {
 		in.schedule(kind)
 	}

@@ -168,8 +168,12 @@ func replaceLeader(e *env) {
 	e.await("the follower leads", func() bool { return e.replica(3).Leads })
 	e.produce(1, message{})
 	stayed := e.await("the former leader leaves the ISR", func() bool { return !e.inSync(2) })
-	e.require(stayed >= leaseGrace-commitTime, "it left after %v", stayed)
+	// The client's view comes first, so that it is checked even if the script's own check is off.
+	scriptCheck := e.check
+	e.check = "a former leader rejects reads"
 	deadline := e.Kernel.Now().Add(2*confirmTimeout + commitTime)
 	e.request(2, kafka.ListOffsetsRequest(history.Partition{Topic: topic}, kafka.LatestTimestamp, -1), kerr.NotLeaderForPartition)
 	e.require(e.Kernel.Now() <= deadline, "it rejected a read after more than pawl.read.confirm.timeout.ms")
+	e.check = scriptCheck
+	e.require(stayed >= leaseGrace-commitTime, "it left after %v", stayed)
 }

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -48,6 +49,16 @@ type batchID struct {
 	crc      uint32 // without compression
 	count    int32
 	control  bool // a transaction marker
+}
+
+func (b batchID) String() string {
+	switch {
+	case b.control:
+		return fmt.Sprintf("marker %08x of producer %d/%d", b.crc, b.producer, b.epoch)
+	case b.producer >= 0:
+		return fmt.Sprintf("batch %08x (count %d, end %d, producer %d/%d, sequence %d)", b.crc, b.count, b.next, b.producer, b.epoch, b.sequence)
+	}
+	return fmt.Sprintf("batch %08x (count %d, end %d)", b.crc, b.count, b.next)
 }
 
 // batchIDOf returns the id that b has when it is stored at base.

@@ -31,11 +31,19 @@ func (v *Violation) Class() string {
 }
 
 // violations keeps the first violation of a run.
-type violations struct{ firstViolation *Violation }
+type violations struct {
+	firstViolation *Violation
+	// OnIgnored, if set, gets the arguments of each violation of a check that is off.
+	OnIgnored func(about []any)
+}
 
 // Violate records a violation, unless one is already recorded or the check is off.
 func (c *violations) Violate(check, format string, args ...any) {
-	if c.firstViolation == nil && !checks.IsOff(check) && !isBlind(check) {
+	if checks.IsOff(check) {
+		if c.OnIgnored != nil {
+			c.OnIgnored(args)
+		}
+	} else if c.firstViolation == nil && !isBlind(check) {
 		c.firstViolation = &Violation{Check: check, Text: fmt.Sprintf(format, args...), About: args}
 	}
 }
