@@ -148,6 +148,14 @@ func (n *Node) assignChangedPartitions(delta metadata.Delta) {
 	if delta.FeatureLevel != 0 || slices.Contains(delta.LogDirs, n.cfg.ID) {
 		n.assignWaiting()
 	}
+	// It may also give a verifier to a reassignment that is under way.
+	if delta.FeatureLevel != 0 {
+		for p := range c.image().Reassigning() {
+			if c.image().Verifier(p) == n.cfg.ID {
+				n.assignPartition(p)
+			}
+		}
+	}
 }
 
 // reconfigureTopics passes changed topic configs to the table. Broker configs supply the defaults, so a change of

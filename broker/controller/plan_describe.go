@@ -80,7 +80,8 @@ func (s *sequence) copyLimit(t *metadata.Topic, p *metadata.Partition, planned b
 		}
 	}
 	if n := s.image.Verifier(p); n != metadata.NoNode {
-		limits = append(limits, fmt.Sprintf("the verification of the log on node %d, at pawl.rebalance.rate=%s", n, s.brokerConfig().Text("pawl.rebalance.rate")))
+		limits = append(limits, fmt.Sprintf("the verification of the log on node %d (at pawl.rebalance.rate=%s, after the repair of any corruption that health reports)",
+			n, s.brokerConfig().Text("pawl.rebalance.rate")))
 	}
 	return strings.Join(limits, " and ")
 }

@@ -2,6 +2,7 @@ package repair
 
 import (
 	"errors"
+	"log/slog"
 	"slices"
 	"syscall"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -31,6 +33,7 @@ type verifier struct {
 type verification struct {
 	partition *local.Partition
 	next, end record.Offset
+	warned    bool // a failure has been logged
 }
 
 func (v *verification) usable() bool { return scrubbable(v.partition) && !v.partition.IsRepairing() }
@@ -99,5 +102,8 @@ func (v *verifier) jobDone(l *verification, res job.Result, at local.Moment, out
 		v.wakeAt = at.Now.Add(min(time.Duration(res.Bytes)*time.Second/time.Duration(v.bytesPerSecond), time.Second))
 	case IsCorruption(res.Err), errors.Is(res.Err, syscall.EIO):
 		v.scrubber.reportCorruption(p, scrubRange{p.LogID(), max(l.next, p.View.Start()), res.Next}, res.Err, at, out)
+	case !errors.Is(res.Err, storage.ErrGone) && !l.warned:
+		l.warned = true
+		p.Log(out, slog.LevelWarn, "cannot verify a log for its reassignment; retrying", slog.String("err", res.Err.Error()))
 	}
 }
