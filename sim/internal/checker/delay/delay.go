@@ -46,6 +46,8 @@ type checker struct {
 	// The broker settings, in simulated time on the slowest clock. They are the same on every node.
 	heartbeatInterval, electionTimeout, minSessionTimeout, sessionTimeout time.Duration
 
+	brokerConfig metadata.BrokerConfig // the static settings
+
 	nextSample  clock.Instant
 	samples     int64
 	logsActive  bool          // a log may have changed since inspectedAt
@@ -69,6 +71,7 @@ type wait struct {
 	target     int64           // the offset that must be reached, if any
 	sample     int64           // the number of the latest sample at which the condition held
 	partitions []partitionName // of a transaction
+	limit      time.Duration   // of a verification, the highest so far
 }
 
 // Attach adds the checker to a cluster that has not booted.
@@ -84,6 +87,7 @@ func Attach(c *cluster.Cluster) {
 // Starting implements cluster.Observer.
 func (c *checker) Starting(m *cluster.Machine, cfg *broker.Config) {
 	setting := func(name string) time.Duration { return withDrift(cluster.Millis(cfg.Broker.Int(name))) }
+	c.brokerConfig = cfg.Broker
 	c.heartbeatInterval = setting("broker.heartbeat.interval.ms")
 	c.electionTimeout = setting("controller.quorum.election.timeout.ms")
 	c.minSessionTimeout = setting("pawl.session.min.timeout.ms")

@@ -271,3 +271,24 @@ func TestAReassignmentAwaitsObjectsOnlyBriefly(t *testing.T) {
 		}
 	}
 }
+
+func TestAReassignmentAwaitsItsVerificationOnlyBriefly(t *testing.T) {
+	const tooLong = 10 * time.Second
+	f := newFixture(t)
+	f.Net.Heal()
+	f.RunFor(2 * tooLong)
+	image, p := f.Check.Newest(), *f.partition()
+	if p.Removing = p.Replicas[2:]; image.Verifier(&p) == metadata.NoNode {
+		t.Fatal("the reassignment has no verifier")
+	}
+	for _, waited := range []time.Duration{verifierPause + 2*leaseGrace, tooLong} {
+		f.checkReassigning(image, &p)
+		for _, w := range f.waits {
+			w.since = f.now().Add(-waited)
+		}
+		f.checkReassigning(image, &p)
+		if v := f.Check.First(); (v != nil && v.Check == "the controller is not delayed") != (waited == tooLong) {
+			t.Errorf("after %v: got %v", waited, v)
+		}
+	}
+}

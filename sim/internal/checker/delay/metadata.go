@@ -13,8 +13,12 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// leaseGrace is how long the controller waits for a lease to expire.
-const leaseGrace = 550 * time.Millisecond
+const (
+	// leaseGrace is how long the controller waits for a lease to expire.
+	leaseGrace = 550 * time.Millisecond
+	// verifierPause is the longest pause between two steps of a log's verification.
+	verifierPause = time.Second
+)
 
 // checkMetadata bounds how long the controller takes to be elected and to act, and the nodes to learn of its changes.
 func (c *checker) checkMetadata() {
@@ -84,12 +88,15 @@ func (c *checker) checkReassigning(image metadata.Image, p *metadata.Partition) 
 	isBehind := func(node metadata.NodeID) bool {
 		return !slices.Contains(p.Removing, node) && !slices.Contains(p.ISR, node)
 	}
-	// A verification takes as long as its log requires.
-	if slices.ContainsFunc(p.Replicas, isBehind) || image.Verifier(p) != metadata.NoNode {
+	if slices.ContainsFunc(p.Replicas, isBehind) {
 		return
 	}
 	if image.AwaitsObjects(p) {
 		c.checkAwaitingObjects(p)
+		return
+	}
+	if image.Verifier(p) != metadata.NoNode {
+		c.checkVerifying(image, p)
 		return
 	}
 	key := controllerWait("a reassignment with all its replicas in sync is not complete", p.Leader)
@@ -97,6 +104,41 @@ func (c *checker) checkReassigning(image metadata.Image, p *metadata.Partition) 
 	quiet := func() clock.Instant { return max(c.quorumQuiet(), c.partitions[key.log]) }
 	// The controller looks for such reassignments once per leaseGrace, and then waits for a lease to expire.
 	c.waiting(key, withDrift(2*leaseGrace)+c.roundTrip(), quiet)
+}
+
+// checkVerifying bounds the time in which a reassignment completes that waits only for the verification of a log. The
+// time starts again after a repair of that log.
+func (c *checker) checkVerifying(image metadata.Image, p *metadata.Partition) {
+	m := c.Machine(image.Verifier(p))
+	if m.Node == nil {
+		return
+	}
+	if log, open := m.Node.Table().Glance(logOf(p)); open && log.Repairing {
+		return
+	}
+	key := controllerWait("a reassignment waits for the verification of an intact log", m.NodeID())
+	key.log = logOf(p)
+	limit := withDrift(verifierPause+2*leaseGrace) + c.twoHeartbeats() + c.verificationTime(image, m)
+	if w := c.waits[key]; w != nil { // the rate may have been lower, or other logs ahead of this one
+		limit = max(limit, w.limit)
+	}
+	c.waiting(key, limit, func() clock.Instant { return max(c.quorumQuiet(m.NodeID()), c.partitions[key.log]) })
+	c.waits[key].limit = limit
+}
+
+// verificationTime bounds the time in which a node reads all logs that it must verify, one after the other.
+func (c *checker) verificationTime(image metadata.Image, m *cluster.Machine) (total time.Duration) {
+	bytesPerSecond := c.brokerConfig.WithDynamic(m.Node.Image(), m.NodeID()).Int("pawl.rebalance.rate")
+	stepBytes := max(1, min(bytesPerSecond/8, 1<<20))
+	for p := range image.Reassigning() {
+		if log, open := m.Node.Table().Glance(logOf(p)); open && image.Verifier(p) == m.NodeID() {
+			for segment := range log.View.Segments() {
+				steps := 2*segment.Bytes/stepBytes + 1 // a step reads whole batches
+				total += time.Duration(steps)*c.roundTrip() + withDrift(time.Duration(segment.Bytes)*time.Second/time.Duration(bytesPerSecond))
+			}
+		}
+	}
+	return total
 }
 
 // appliedOffset returns how much of the metadata log a node has applied. Its image has a lower offset if the last
