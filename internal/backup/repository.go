@@ -188,10 +188,24 @@ func (r repository) find(id string) (manifestObject, error) {
 			return o, nil
 		}
 	}
-	return manifestObject{}, fmt.Errorf("no backup has the id %q; see pawl backup list", id)
+	return manifestObject{}, fmt.Errorf("%w %q; see pawl backup list", errUnknownID, id)
 }
 
-var errNoBackup = errors.New("no complete backup found; check the URL")
+var (
+	errNoBackup  = errors.New("no complete backup found; check the URL")
+	errUnknownID = errors.New("no backup has the id")
+)
+
+// isDeleted reports whether the store no longer lists a backup. Pruning deletes a manifest before its chunks, so this
+// tells an expired backup from a damaged one.
+func (r repository) isDeleted(id string) bool {
+	_, err := r.find(id)
+	return errors.Is(err, errUnknownID)
+}
+
+func deletedError(id string) error {
+	return fmt.Errorf("backup %s was deleted while it was being read, as pawl backup create --keep does with an old one", id)
+}
 
 // getChunk returns the verified bytes of a chunk.
 func (r repository) getChunk(c Chunk) (verified []byte, err error) {

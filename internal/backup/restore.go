@@ -65,17 +65,40 @@ func (r *restoration) steps() (steps []func(*topology) error) {
 // the other ACLs come last, since they may admit clients or apply to the restore itself.
 func (p *RestorePlan) Apply() error {
 	r := p.restoration
+	store, id := repository{r.env}, r.manifest.ID
+	if store.isDeleted(id) { // the plan may have waited for its confirmation
+		return fmt.Errorf("%w; nothing was changed, so choose another from pawl backup list", deletedError(id))
+	}
 	for _, step := range r.steps() {
 		err := r.runStep(step)
+		if isDamage(err) && store.isDeleted(id) {
+			return fmt.Errorf("%w; %s", deletedError(id), abandonAdvice(r.unfinishedNames()))
+		}
 		if isDamage(err) {
 			return fmt.Errorf("backup %s is damaged, so the restore cannot finish: %w; find an intact backup with pawl backup verify, "+
-				"delete the unfinished topics, and restore that backup with --id; or finish only the undamaged topics with --topic", r.manifest.ID, err)
+				"delete the unfinished topics, and restore that backup with --id; or finish only the undamaged topics with --topic", id, err)
 		}
 		if err != nil {
 			return fmt.Errorf("the restore is unfinished, and continues if it is repeated: %w", err)
 		}
 	}
 	return nil
+}
+
+func (r *restoration) unfinishedNames() (names []string) {
+	for _, t := range r.topicsIn(TopicPartial) {
+		names = append(names, t.Name)
+	}
+	return names
+}
+
+// abandonAdvice says what to do with the unfinished topics of a backup that is gone.
+func abandonAdvice(topics []string) string {
+	if len(topics) == 0 {
+		return "restore another backup"
+	}
+	return fmt.Sprintf("the restore cannot finish: remove each incomplete topic (%s), as with pawl topic delete %s, and restore another backup",
+		strings.Join(topics, ", "), topics[0])
 }
 
 // errRepeat means that a step has made progress, and must be run again with new metadata.

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -101,6 +102,11 @@ type TopicPlan struct {
 // PlanRestore checks that a backup can be restored, and changes nothing.
 func PlanRestore(env *Env, options RestoreOptions) (*RestorePlan, error) {
 	m, err := Load(env, options.ID)
+	if errors.Is(err, errUnknownID) {
+		if topics := unfinishedFrom(newClient(env), options.ID); len(topics) > 0 {
+			err = fmt.Errorf("%w; unless the URL is wrong, %s", err, abandonAdvice(topics))
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -130,6 +136,21 @@ func PlanRestore(env *Env, options RestoreOptions) (*RestorePlan, error) {
 		plan.Users -= len(r.access.conflicting)
 	}
 	return plan, nil
+}
+
+// unfinishedFrom returns the topics that are partly restored from a backup, or none if the cluster does not tell.
+func unfinishedFrom(c *client, id string) (names []string) {
+	topo, err := c.connect()
+	if err != nil {
+		return nil
+	}
+	settings, _ := c.describeTopicSettings(topo.topics)
+	for _, t := range topo.topics {
+		if s := settings[t.Name]; s.restorePending() && strings.HasPrefix(s.value(metadata.RestoreIDConfig), id+"/") {
+			names = append(names, t.Name)
+		}
+	}
+	return names
 }
 
 // checkCluster checks that the cluster would accept the restore. It sets r.hasAuthorizer, r.access, and the state and

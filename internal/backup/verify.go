@@ -96,6 +96,12 @@ func Verify(env *Env, id string) ([]Verified, error) {
 		if err != nil {
 			return nil, err
 		}
+		if len(result.Problems) > 0 && r.isDeleted(o.id) {
+			if id != "" || o.id == selected.id {
+				return nil, deletedError(o.id)
+			}
+			continue
+		}
 		results = append(results, result)
 	}
 	return results, nil
