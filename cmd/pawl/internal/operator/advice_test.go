@@ -119,9 +119,6 @@ func (w *world) follow(advice []command, about health.Resource, depth int) {
 		if _, names, ok := strings.Cut(j.errorText(), "name one of "); ok {
 			choices = [][]command{{{line: strings.Replace(c.line, about.Topic, strings.Split(names, ",")[0], 1)}}}
 		}
-		if j.is("backup restore") && strings.Contains(j.errorText(), "no backup has the id") { // it has expired, so the advised alternative remains
-			choices = [][]command{{{line: "topic delete " + about.Topic}}}
-		}
 		if len(choices) == 0 || depth == maxDepth {
 			w.noteHealth()
 			w.fail(adviceWorks, "the advised pawl %s fails: %s", c.line, j.errorText())

@@ -109,6 +109,22 @@ func (a *account) releaseByPolicy(t *topic) {
 	})
 }
 
+// withDefaults returns t with the retention that it inherits in o. That applies in the trash too, where no request
+// describes it.
+func (t *topic) withDefaults(o *observation) *topic {
+	if !t.inheritsRetention || len(t.settings) == 0 {
+		return t
+	}
+	now := *t
+	now.settings = nil
+	for _, retention := range o.defaultRetentions {
+		s := maps.Clone(t.settings[0])
+		s["retention.ms"] = retention
+		now.settings = append(now.settings, s)
+	}
+	return &now
+}
+
 // announcement is what the recent commands have requested for one topic, or said in their plans.
 type announcement struct {
 	deleted    bool // it may go to the trash
@@ -144,7 +160,7 @@ func (a *account) announce(j *job, said *announcement) {
 		a.release(func(e entry) bool {
 			return e.partition == partitionOf(args[3]) && e.offset >= first && e.offset <= last
 		})
-	case named && strings.Contains(j.line, "remote.log.delete.on.disable=true") && a.last != nil && a.last.tiered():
+	case named && strings.Contains(j.line, deleteOnDisable) && a.last != nil && a.last.tiered():
 		// The request gives up the records that are not on disk, and a local retention keeps adding to those.
 		for _, p := range a.last.partitions {
 			if a.releaseBelow(p.Partition, p.localStart); p.readErr != nil && p.localStart < 0 || a.offloads {
@@ -188,6 +204,10 @@ func (w *world) checkRecords(o, before *observation) error {
 		}
 		if a.last != nil {
 			a.releaseByPolicy(a.last)
+			if o.trashed(metadata.TopicID(id)) != nil {
+				a.last = a.last.withDefaults(o)
+				a.releaseByPolicy(a.last)
+			}
 		}
 		var err error
 		if t := o.topicByID(id); t != nil {

@@ -2,6 +2,7 @@ package operator
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
@@ -30,6 +32,8 @@ type observation struct {
 	trashOn  []bool                      // by the settings of each node
 	access   map[string]map[string]int32 // the operations of each user that can log in, by topic
 	health   report
+
+	defaultRetentions []string // the log.retention.ms of each node
 }
 
 type report struct {
@@ -63,6 +67,8 @@ type topic struct {
 	id         topicID
 	settings   []settings // as each node describes them
 	partitions []*partition
+
+	inheritsRetention bool // it has no retention.ms of its own
 }
 
 type settings map[string]string
@@ -193,7 +199,7 @@ func (s *site) observeMetadata(o *observation) error {
 	o.trash = listing.Topics
 	for _, id := range s.serving() {
 		req := &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{
-			{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(id), ConfigNames: []string{trashSetting}}}}
+			{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(id), ConfigNames: []string{trashSetting, defaultRetention}}}}
 		for _, t := range o.userTopics() {
 			req.Resources = append(req.Resources,
 				kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.name, ConfigNames: observedSettings})
@@ -205,12 +211,18 @@ func (s *site) observeMetadata(o *observation) error {
 		for _, r := range resp.Resources {
 			values := settings{}
 			for _, config := range r.Configs {
-				values[config.Name] = *config.Value
+				if config.Value != nil {
+					values[config.Name] = *config.Value
+				}
+				if config.Name == "retention.ms" {
+					o.topics[r.ResourceName].inheritsRetention = config.Source != kmsg.ConfigSourceDynamicTopicConfig
+				}
 			}
 			switch {
 			case r.ErrorCode != 0: // the node is behind
 			case r.ResourceType == kmsg.ConfigResourceTypeBroker:
 				o.trashOn = append(o.trashOn, values.number(trashSetting) > 0)
+				o.defaultRetentions = append(o.defaultRetentions, cmp.Or(values[defaultRetention], "604800000"))
 			default:
 				o.topics[r.ResourceName].settings = append(o.topics[r.ResourceName].settings, values)
 			}
@@ -263,6 +275,34 @@ func (p *partition) read(c *kclient.Client, tiered bool) {
 			return
 		}
 		next, p.unreadTo = p.localStart, p.localStart
+	}
+}
+
+// refreshLocalStarts updates the local starts of the last observation. They rise without a policy once a replica that
+// has skipped records leads. A start stays as it was while a follower has more on disk than its leader.
+func (w *world) refreshLocalStarts() {
+	now := &observation{topics: map[string]*topic{}}
+	if w.site.observeTopics(now) != nil {
+		return
+	}
+	var replicas []telemetry.Partition
+	for _, n := range w.site.selectNodes(func(n *node) bool { return n.broker != nil }) {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		sample, _ := n.broker.Sample(ctx, telemetry.WithPartitions)
+		cancel()
+		replicas = append(replicas, sample.Partitions...)
+	}
+	for _, leader := range replicas {
+		before, t := w.seen.topicByID(topicID(leader.TopicID)), now.topicByID(topicID(leader.TopicID))
+		hasMore := func(r telemetry.Partition) bool {
+			return r.TopicID == leader.TopicID && r.Index == leader.Index && r.SizeBytes > leader.SizeBytes
+		}
+		if !leader.Leader || t == nil || before == nil || !before.tiered() || int(leader.Index) >= len(before.partitions) || slices.ContainsFunc(replicas, hasMore) {
+			continue
+		}
+		p := before.partitions[leader.Index]
+		listed, _ := w.site.client().ListOffsets([]kclient.Route{t.partitions[leader.Index].Route}, kclient.OffsetQuery{Timestamp: kclient.EarliestLocal})
+		p.localStart = max(p.localStart, listed[0].Offset)
 	}
 }
 

@@ -3,11 +3,13 @@ package operator
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/internal/objstore"
 )
 
 // regression runs a shrunk sequence as code, so that it outlives changes to the generators. Its cluster has one data
@@ -247,4 +249,55 @@ func TestMoveFailsIfItsTopicIsDeleted(t *testing.T) {
 			w.fail(done, "the move does not fail")
 		}
 	})
+}
+
+func TestDefaultRetentionAppliesInTheTrash(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("cluster config --set "+trashSetting+"=86400000", "topic create orders --replication 3 --config segment.ms=1000")
+		w.pass(3 * time.Second)
+		w.must("topic delete orders")
+		if j := w.run(command{line: "cluster config --set log.retention.ms=2000 --now"}); !strings.Contains(j.output(), "records of orders@") {
+			w.fail(announced, "the command does not name the topic in the trash")
+		}
+		w.pass(15 * time.Second)
+		w.must("cluster config --set log.retention.ms=-1", "topic undelete orders")
+	})
+}
+
+func TestRestoreOfAPrunedBackupSaysSo(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("topic create orders --replication 3 --partitions 12") // more than a restore reads at a time
+		id := backupID(w.run(pawl(nil, "backup create --to %s", w.backupURL())).output())
+		restore := pawl(nil, "backup restore --from %s --id %s --yes --topic orders --prefix %s --rate 100", w.backupURL(), id, restoredPrefix)
+		first := w.start(restore)
+		w.sleep(300 * time.Millisecond)
+		for _, pattern := range []string{objstore.BackupPrefix + id, "data/*"} { // as the --keep of another cluster does
+			paths, _ := filepath.Glob(filepath.Join(w.dir, "backups", pattern))
+			for _, path := range paths {
+				w.remove(path)
+			}
+		}
+		first.wait(time.Minute)
+		if w.check(); !strings.Contains(first.errorText(), "was deleted") || !w.health.affects(restoredPrefix+"orders") {
+			w.fail(done, "the restore does not report the deletion")
+		}
+		w.follow([]command{restore}, health.Resource{}, 0)
+		if w.seen.topics[restoredPrefix+"orders"] != nil {
+			w.fail(adviceWorks, "the incomplete topic remains")
+		}
+	})
+}
+
+func TestDisablingTieringAfterAMoveKeepsWhatIsOnDisk(t *testing.T) {
+	for _, wait := range []time.Duration{500, 1500} {
+		regression(t, func(w *world) {
+			w.must(strings.NewReplacer("retention.ms=1000", "retention.ms=3600000", "--replication 3", "--replication 2").Replace(tieredOrders), skipUploaded)
+			w.startNodes(w.site.nodes[3])
+			w.pass(5 * time.Second)
+			w.must(fmt.Sprint("cluster move orders 0 --no-wait --to 4,", w.seen.topics["orders"].partitions[0].replicas[1]))
+			w.sleep(wait * time.Millisecond)
+			w.run(command{line: "topic config orders --set remote.storage.enable=false --set remote.log.delete.on.disable=true"})
+			w.pass(2 * time.Second)
+		})
+	}
 }

@@ -99,6 +99,9 @@ func (w *world) query(s *site, format string, args ...any) *job {
 
 // start begins a command of the operator.
 func (w *world) start(c command) *job {
+	if strings.Contains(c.line, deleteOnDisable) {
+		w.refreshLocalStarts()
+	}
 	j := w.spawn(w.site, c)
 	for _, other := range w.jobs {
 		other.overlapped = true
