@@ -168,11 +168,18 @@ func (t *Topic) PrepareObjects(to objstore.Store, rng *rand.Rand) error {
 	return nil
 }
 
-// copyObjects copies the objects that the destination lacks.
+const corruptAdvice = "restore the object, or move it out of the store"
+
+// copyObjects copies the objects that the destination lacks. It verifies those with the log's records, since nothing
+// replaces a copy once the topic exists.
 func (p *Partition) copyObjects(to objstore.Store) error {
 	present, err := p.stored.List(to, p.stored.Prefix())
 	if err != nil {
 		return err
+	}
+	needed := map[remotelog.ID]bool{}
+	for _, o := range p.leaves {
+		needed[o.ID] = true
 	}
 	for _, id := range p.stored.IDs {
 		size := p.stored.Size(id)
@@ -182,6 +189,11 @@ func (p *Partition) copyObjects(to objstore.Store) error {
 		data, err := objstore.GetExact(p.stored.Store, p.stored.Key(id), 0, size)
 		if errors.Is(err, objstore.ErrArchived) && p.Missing == 0 { // the log does not need it, as after a repair
 			continue
+		}
+		if err == nil && needed[id] {
+			if _, err = remotelog.Parse(data); err != nil {
+				err = fmt.Errorf("%w: %s: %v; %s", objstore.ErrCorrupt, p.stored.Key(id), err, corruptAdvice)
+			}
 		}
 		if err == nil {
 			err = objstore.PutBytes(to, p.stored.Key(id), data)
@@ -208,7 +220,7 @@ func (p *Partition) dropProducers(to objstore.Store, rng *rand.Rand) error {
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil
 	} else if err != nil {
-		return fmt.Errorf("%w; restore the object, or move it out of the store", err)
+		return fmt.Errorf("%w; %s", err, corruptAdvice)
 	}
 	const chunkBytes = 4 << 20
 	o, parts := remotelog.EncodeData(c.Partition, p.newID(rng), remotelog.Data{Batches: c.Batches, Aborted: c.Index.Aborted, AppendTime: last.Newest}, chunkBytes)

@@ -74,3 +74,31 @@ func TestOnlyANeededArchivedObjectStopsTheCopy(t *testing.T) {
 		}
 	}
 }
+
+func TestACorruptObjectStopsTheCopyUntilItIsRestored(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 1))
+	now := func() time.Duration { return 0 }
+	source, to := simstore.New(rng, now), simstore.New(rng, now)
+	var objects []remotelog.Object
+	for base := range record.Offset(2) {
+		o, parts := remotelog.EncodeData(remotelog.Partition{}, remotelog.ID{Nonce: 1}, remotelog.Data{Batches: []record.Batch{record.Gap(base, base+1, 0)}}, 100)
+		source.Set(remotelog.Partition{}.Key(o.ID), slices.Concat(parts...))
+		objects = append(objects, o)
+	}
+	key := remotelog.Partition{}.Key(objects[0].ID)
+	intact, _ := source.Peek(key)
+	for _, want := range []error{objstore.ErrCorrupt, nil} {
+		data := slices.Clone(intact)
+		if want != nil {
+			data[objects[0].IndexPos()-1] ^= 1
+		}
+		source.Set(key, data)
+		topic, err := Survey(source, storeclaim.Topic{Partitions: []storeclaim.Partition{{Objects: remotelog.AppendList(nil, objects)}}})
+		if err == nil {
+			err = topic.PrepareObjects(to, rng)
+		}
+		if copied, _ := to.Peek(key); !errors.Is(err, want) || slices.Equal(copied, intact) != (want == nil) {
+			t.Errorf("got %v and %d bytes, want %v", err, len(copied), want)
+		}
+	}
+}

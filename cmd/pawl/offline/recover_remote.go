@@ -193,7 +193,7 @@ func (p *remotePlan) describe(w io.Writer) {
 	}
 	if p.InPlace {
 		fmt.Fprintln(w, "This cluster takes over the prefix, and deletes the objects that are beyond these retention settings.")
-	} else {
+	} else if len(p.Topics) > 0 {
 		fmt.Fprintf(w, "The objects are copied to %s.\n", p.To)
 	}
 	fmt.Fprintln(w, "Records that were not uploaded are lost, and their offsets will be reused. Group offsets, ACLs and schemas are not recovered.")
@@ -218,6 +218,9 @@ func (p *remotePlan) apply() (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("topic %s: %w", t.Name, err)
 		}
+	}
+	if len(p.Topics)+len(p.Omitted) == 0 && !p.InPlace {
+		return "No topic is left to recover. The objects of those in this cluster were neither copied nor checked.", nil
 	}
 	if len(p.Omitted) > 0 {
 		return fmt.Sprintf("The planned topics are recovered. Restart their producers and consumers. Keep %s: it may have the only copy of the omitted records.", p.From), nil
