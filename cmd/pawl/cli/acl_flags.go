@@ -178,7 +178,8 @@ func (f aclFlags) aclsToCreate() ([]acl, error) {
 			return nil, Usage("name the operations with --operation, --producer or --consumer")
 		}
 		creation := kmsg.CreateACLsRequestCreation{
-			ResourceType: entry.ResourceType, ResourceName: entry.Name, ResourcePatternType: entry.Pattern, Host: entry.Host, Operation: entry.Operation,
+			ResourceType: entry.ResourceType, ResourceName: entry.Name, ResourcePatternType: entry.Pattern,
+			Principal: entry.Principal, Host: entry.Host, Operation: entry.Operation,
 		}
 		if err := aclcheck.Check(creation, "--"); err != nil {
 			return nil, Usage("%v", err)

@@ -72,6 +72,7 @@ func TestSecurityCommandUsage(t *testing.T) {
 		"acl create --principal a --operation read":                     "name a resource",
 		"acl create --principal a --topic t":                            "name the operations",
 		"acl create --principal a --group g --operation write":          "does not apply",
+		"acl create --principal user:a --topic t --producer":            "such as User:alice",
 		"acl create --principal a --topic t* --producer":                "matches no topic",
 		"acl create --principal a --topic t --producer --host h":        "want an IP address",
 		"acl create --principal a --topic t --producer --pattern match": "want literal or prefixed",

@@ -2,6 +2,7 @@
 package aclcheck
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -29,7 +30,10 @@ func Check(a kmsg.CreateACLsRequestCreation, prefix string) error {
 	_, rangeErr := netip.ParsePrefix(a.Host)
 	// No topic name contains '*', and it is a wildcard only as the whole name of a literal pattern.
 	isWildcard := a.ResourceName == "*" && a.ResourcePatternType != kmsg.ACLResourcePatternTypePrefixed
+	kind, name, _ := strings.Cut(a.Principal, ":")
 	switch {
+	case kind == "" || name == "" || kind != "User" && strings.EqualFold(kind, "User"):
+		return errors.New("want a principal such as User:alice")
 	case !slices.Contains(valid, Name(a.Operation)):
 		return fmt.Errorf("%v does not apply to a %v: want one of %s", a.Operation, a.ResourceType, strings.Join(valid, ", "))
 	case a.ResourcePatternType != kmsg.ACLResourcePatternTypeLiteral && a.ResourcePatternType != kmsg.ACLResourcePatternTypePrefixed:

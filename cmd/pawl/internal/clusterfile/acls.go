@@ -60,13 +60,10 @@ func (p *plan) aclChange(action string, a acl) change {
 
 // check applies only to new ACLs, so that any export can be applied to its own cluster.
 func (a acl) check() error {
-	kind, name, _ := strings.Cut(a.principal, ":")
 	hosts, _ := netip.ParsePrefix(a.host)
 	switch {
 	case hosts.Addr().Is4In6() || strings.Contains(a.host, "%"):
 		return errors.New("want a host without a zone, and an IPv4 range in IPv4 notation")
-	case kind == "" || name == "" || kind != "User" && strings.EqualFold(kind, "User"):
-		return errors.New("want a principal such as User:alice")
 	case a.kind == kmsg.ACLResourceTypeCluster && a.name != clusterResource:
 		return errors.New(`want "cluster: true"`)
 	case a.kind == kmsg.ACLResourceTypeDelegationToken || a.kind == kmsg.ACLResourceTypeUser:
