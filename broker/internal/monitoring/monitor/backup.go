@@ -2,9 +2,12 @@ package monitor
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
 // oldBackup reports that the last backup is too old. A cluster that was never backed up has no such problem.
@@ -25,9 +28,14 @@ func oldBackup(v *view) []health.Problem {
 // unfinishedRestore reports the topics that are being restored, as one problem.
 func unfinishedRestore(v *view) []health.Problem {
 	var names []string
+	nextStep := "if it has stopped, repeat pawl backup restore, or delete the topic"
 	for t := range v.Image.Topics() {
-		if t.Restoring() {
-			names = append(names, t.Name)
+		if !t.Restoring() {
+			continue
+		}
+		if names = append(names, t.Name); len(names) == 1 && isRenamedRestore(t) {
+			nextStep = fmt.Sprintf("no restore continues a topic under another name: delete it, or keep the part that it has with "+
+				"pawl topic config %s --delete %s --delete %s", t.Name, metadata.RestoreIDConfig, metadata.RestorePendingConfig)
 		}
 	}
 	if len(names) == 0 {
@@ -41,7 +49,15 @@ func unfinishedRestore(v *view) []health.Problem {
 		Kind:           health.RestoreUnfinished,
 		Text:           text,
 		Cause:          "pawl backup restore is running, or has stopped before its end",
-		NextStep:       "if it has stopped, repeat pawl backup restore, or delete the topic",
+		NextStep:       nextStep,
 		AffectsClients: true,
 	}}
+}
+
+// isRenamedRestore reports whether no prefix turns the name that a topic has in its backup into its present one.
+func isRenamedRestore(t *metadata.Topic) bool {
+	return slices.ContainsFunc(t.Configs, func(c metadata.Config) bool {
+		parts := strings.Split(c.Value, "/") // the backup, the topic and the state
+		return c.Name == metadata.RestoreIDConfig && len(parts) > 1 && !strings.HasSuffix(t.Name, parts[1])
+	})
 }
