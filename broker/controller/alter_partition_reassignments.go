@@ -27,8 +27,9 @@ import (
 //   - A new reassignment replaces one in progress. The original replicas stay until it
 //     completes. Replicas that were being added and are not in the new target are
 //     abandoned, whereas Kafka keeps them. An abandoned replica is removed at once unless
-//     it is in sync. Then it stays until any read lease that it held has expired, and
-//     until min.insync.replicas other replicas have all committed records.
+//     it is in sync. Then it stays until any read lease that it held has expired, until
+//     min.insync.replicas other replicas have all committed records, and until one of
+//     those has verified its log.
 //   - Null replicas cancel the reassignment and restore the original replicas. Without a
 //     reassignment the error is NO_REASSIGNMENT_IN_PROGRESS. The partition is listed as
 //     reassigning until its abandoned replicas are removed, and cancelling again changes

@@ -11,8 +11,8 @@ import (
 // copies (KIP-455). While it is in progress, Replicas holds the target replicas in the
 // requested order, followed by Removing. Once all target replicas are in sync, Removing
 // is dropped from Replicas, and Adding and Removing are cleared. A tiered partition may also wait for
-// its objects; see metadata.Image.AwaitsObjects. A reassignment that only removes replicas waits for its
-// metadata.Image.Verifier.
+// its objects; see metadata.Image.AwaitsObjects. A reassignment that only removes replicas, or abandons one that is in
+// sync, waits for its metadata.Image.Verifier.
 //
 // A replica that is in both Adding and Removing is abandoned: it was being added by a
 // reassignment that has been cancelled or replaced. It stays for a while because it may

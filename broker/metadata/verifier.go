@@ -2,13 +2,38 @@ package metadata
 
 import "slices"
 
-// Verifier returns the replica that must verify its log before the reassignment of p completes, or NoNode. That is the
-// first target replica, if original replicas are removed and none is added. An added replica has just checked each batch.
+// Verifier returns the replica that must verify its log before the reassignment of p removes a copy, or NoNode. None
+// must if a new target replica has copied the log or will do so first, since that checks each batch.
+//
+// The removed copy is an original replica, or an abandoned one that is in sync: one that a cancelled or replaced
+// reassignment has added. The verifier is the first other replica that is in sync, so a target replica if possible.
 func (m Image) Verifier(p *Partition) NodeID {
-	removes := slices.ContainsFunc(p.Removing, func(n NodeID) bool { return !slices.Contains(p.Adding, n) })
-	adds := slices.ContainsFunc(p.Adding, func(n NodeID) bool { return !slices.Contains(p.Removing, n) })
-	if !removes || adds || m.FeatureLevel() < LevelGuards {
+	if len(p.Removing) == 0 || m.FeatureLevel() < LevelGuards {
 		return NoNode
 	}
-	return p.Replicas[0]
+	verifier := NoNode
+	var removesOriginal, abandonsCopy, adds bool
+	for _, n := range p.Replicas {
+		added, removed, inSync := slices.Contains(p.Adding, n), slices.Contains(p.Removing, n), slices.Contains(p.ISR, n)
+		switch {
+		case added && removed:
+			abandonsCopy = abandonsCopy || inSync
+		case added && inSync:
+			return NoNode
+		case added:
+			adds = true
+		default:
+			removesOriginal = removesOriginal || removed
+			if inSync && verifier == NoNode {
+				verifier = n
+			}
+		}
+	}
+	if !abandonsCopy && (!removesOriginal || adds) {
+		return NoNode
+	}
+	if verifier == NoNode {
+		return p.Replicas[0]
+	}
+	return verifier
 }

@@ -82,7 +82,19 @@ var nodeGenerators = []generator{
 	{name: "corrupt followers", weight: 3, do: func(w *world) {
 		w.requireRedundancy()
 		t := w.topic()
-		w.corruptFollowers(t, pick(w, t.partitions...))
+		p := pick(w, t.partitions...)
+		require(len(p.isr) == len(p.replicas))
+		w.corruptFollowers(t, p)
+	}},
+	{name: "stalled move", weight: 1, do: func(w *world) {
+		w.requireRedundancy()
+		t := w.topic()
+		p := w.stallMove(t, pick(w, t.partitions...))
+		if !w.chance(3) {
+			w.corruptFollowers(t, p)
+		}
+		w.run(pawl(nil, "cluster move %s %d %s", t.name, p.Partition, pick(w, "--cancel", "--cancel", "--no-wait --to "+joinIDs(w.assignment(p)))))
+		w.sleep(3 * time.Second)
 	}},
 	{name: "unmount disk", weight: 1, do: func(w *world) {
 		require(w.site.dirCount > 1)
@@ -176,7 +188,7 @@ func (w *world) damageObject(t *topic, path string, corrupt bool) {
 // corruptFollowers flips a bit in the oldest segment of each follower, which no client reads. The leader's copy stays
 // intact, so no record is released.
 func (w *world) corruptFollowers(t *topic, p *partition) {
-	require(!w.corrupted && len(p.isr) > 1 && len(p.isr) == len(p.replicas))
+	require(!w.corrupted && len(p.isr) > 1)
 	for _, id := range p.isr {
 		segments, err := filepath.Glob(filepath.Join(w.site.nodeDir(id), "*", "logs", fmt.Sprintf("%x-%d.*.log", t.id, p.Partition)))
 		must(err)
@@ -195,6 +207,26 @@ func (w *world) corruptFollowers(t *topic, p *partition) {
 			w.corrupted = true
 		}
 	}
+}
+
+// stallMove moves a partition to two other nodes, of which one is stopped. It returns the partition once the other leads.
+func (w *world) stallMove(t *topic, p *partition) *partition {
+	others := func() []*node {
+		return slices.DeleteFunc(w.members(), func(n *node) bool { return slices.Contains(p.replicas, n.id) })
+	}
+	for len(others()) < 2 {
+		w.startNodes(pick(w, w.site.spares()...))
+	}
+	to := others()
+	w.stopNodes(true, to[1])
+	w.settle()
+	w.run(pawl(nil, "cluster move %s %d --no-wait --to %d,%d", t.name, p.Partition, to[0].id, to[1].id))
+	w.sleep(2 * time.Second)
+	w.run(pawl(nil, "cluster leaders --rebalance"))
+	w.check()
+	t = w.seen.topicByID(t.id)
+	require(t != nil && t.partitions[p.Partition].Leader == to[0].id)
+	return t.partitions[p.Partition]
 }
 
 func (w *world) mountStore() {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -268,14 +269,12 @@ func TestRestoreOfAPrunedBackupSaysSo(t *testing.T) {
 	regression(t, func(w *world) {
 		w.must("topic create orders --replication 3 --partitions 12") // more than a restore reads at a time
 		id := backupID(w.run(pawl(nil, "backup create --to %s", w.backupURL())).output())
+		w.must("backup create --full --to " + w.backupURL())
 		restore := pawl(nil, "backup restore --from %s --id %s --yes --topic orders --prefix %s --rate 100", w.backupURL(), id, restoredPrefix)
 		first := w.start(restore)
 		w.sleep(300 * time.Millisecond)
-		for _, pattern := range []string{objstore.BackupPrefix + id, "data/*"} { // as the --keep of another cluster does
-			paths, _ := filepath.Glob(filepath.Join(w.dir, "backups", pattern))
-			for _, path := range paths {
-				w.remove(path)
-			}
+		for _, key := range []string{objstore.BackupPrefix + id, "data/" + id} { // as the --keep of another cluster does
+			w.remove(filepath.Join(w.dir, "backups", key))
 		}
 		first.wait(time.Minute)
 		if w.check(); !strings.Contains(first.errorText(), "was deleted") || !w.health.affects(restoredPrefix+"orders") {
@@ -300,4 +299,36 @@ func TestDisablingTieringAfterAMoveKeepsWhatIsOnDisk(t *testing.T) {
 			w.pass(2 * time.Second)
 		})
 	}
+}
+
+func TestAbandonedMoveKeepsTheOnlyIntactCopy(t *testing.T) {
+	for _, flags := range []string{"--cancel", "--to 4"} {
+		regression(t, func(w *world) {
+			w.must("topic create orders --replication 1 --config min.insync.replicas=1 --config segment.ms=1000")
+			w.startNodes(w.site.nodes[3])
+			w.pass(3 * time.Second)
+			orders := w.seen.topics["orders"]
+			p := w.stallMove(orders, orders.partitions[0])
+			w.stopNodes(true, w.site.nodes[3])
+			w.corruptFollowers(orders, p)
+			w.must("cluster move orders 0 --no-wait " + flags)
+			w.pass(5 * time.Second)
+		})
+	}
+}
+
+func TestAdviceForARenamedUnfinishedRestore(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("cluster config --set "+trashSetting+"=86400000", "topic create orders --replication 3", "backup create --to "+w.backupURL())
+		restore := w.start(pawl(nil, "backup restore --from %s --yes --topic orders --prefix %s --rate 10", w.backupURL(), restoredPrefix))
+		w.sleep(time.Second)
+		w.interrupt(restore)
+		w.must("topic delete restored.orders", "topic undelete restored.orders --as audit")
+		w.pass(3 * time.Second)
+		const keep = "topic config audit --delete pawl.restore.id --delete pawl.restore.pending"
+		if !slices.ContainsFunc(w.findings(), func(p health.Problem) bool { return strings.Contains(p.NextStep, keep) }) {
+			w.fail(adviceWorks, "health advises %v", w.findings())
+		}
+		w.must(keep)
+	})
 }

@@ -31,7 +31,7 @@ func (c change) checkReassignment() {
 	// wait while a departing replica is in the ISR, since that may serve reads until its lease expires. It may also
 	// wait after an election from the ELR, where the old ISR is empty. Package delay bounds both waits. A tiered
 	// partition also waits for the objects of the records that a target replica has skipped, and for a target replica
-	// that can use the store. A reassignment that only removes replicas waits for a verification.
+	// that can use the store. A reassignment that removes a copy and makes none waits for a verification.
 	waits := c.after.AwaitsObjects(next) || c.after.Verifier(next) != metadata.NoNode
 	if next.Reassigning() && len(old.ISR) > 0 && !waits && isSubset(target(next), next.ISR) && isSubset(next.ISR, target(next)) {
 		c.fail("a reassignment completes once it can", "the ISR consists of the target replicas", next.Leader)
