@@ -226,6 +226,7 @@ func (pr *reader) checkFollower(
 	if e.Offset < r.LogStart() {
 		return storage.ErrOutOfRange
 	}
+	r.HandleFetch(params.peer, e.Offset)
 	// A follower may read beyond the high watermark, including records that are not synced yet.
 	res.limit = r.VisibleEnd()
 	// Respond at once if the high watermark or log start offset has changed since the last response

@@ -116,6 +116,9 @@ type followerProgress struct {
 	brokerEpoch metadata.BrokerEpoch
 	// corrupt is true if its log is corrupt, so that it counts as having no records.
 	corrupt bool
+	// A report that was sent before the follower discarded a corrupt log may arrive afterwards. Such a report is at most
+	// discardedEnd. It is ignored if it is above refetchedEnd, the offset from which the follower has fetched since.
+	discardedEnd, refetchedEnd record.Offset
 	// tiered is that of its last report.
 	tiered bool
 	// durable is the follower's synced offset: its log is on disk and matches the leader's up to there. It is
@@ -282,6 +285,9 @@ func (r *Replica) HandleProgress(report Report, n *Node, now clock.Instant, out 
 	if !ok || f.isStaleEpoch(report.BrokerEpoch, n) {
 		return false
 	}
+	if report.BrokerEpoch == f.brokerEpoch && f.refetchedEnd < report.Durable && report.Durable <= f.discardedEnd {
+		return false
+	}
 
 	// On the first report of a process, forget the progress of its predecessor.
 	if report.BrokerEpoch > f.brokerEpoch {
@@ -346,6 +352,7 @@ func (f *followerProgress) isStaleEpoch(epoch metadata.BrokerEpoch, n *Node) boo
 func (f *followerProgress) resetProgress(epoch metadata.BrokerEpoch) {
 	f.brokerEpoch = epoch
 	f.durable, f.syncedAtReport = -1, -1
+	f.discardedEnd, f.refetchedEnd = 0, 0
 	f.logStart = 0
 	f.holdsBackHW = false
 }
@@ -353,15 +360,27 @@ func (f *followerProgress) resetProgress(epoch metadata.BrokerEpoch) {
 // HandleCorruptFollower handles a follower's report that its log is corrupt, and proposes its removal from
 // the ISR. It returns whether the follower may discard the log: it is in neither the ISR nor the ELR, and no
 // proposal of this leader can still add it. node must be a follower of this leader (see IsCurrentFollower).
+// The follower's reports count again as far as HandleFetch shows that it has the records.
 func (r *Replica) HandleCorruptFollower(node metadata.NodeID, brokerEpoch metadata.BrokerEpoch, n *Node, now clock.Instant, out *Out) bool {
 	f, ok := r.leaderState.follower(node)
 	assert.That(ok, "replica: lost log reported by a node that is not a follower")
 	f.resetProgress(brokerEpoch)
 	f.corrupt = true
+	f.discardedEnd = r.visible
 	f.caughtUpAt = neverCaughtUp
 	r.maybeProposeISR(n, now, out)
 	r.checkInvariants()
 	return !f.inSync && !f.proposedAdd && !f.inELR
+}
+
+// HandleFetch notes that a follower fetches from offset, and that its log matches the leader's up to there.
+func (r *Replica) HandleFetch(node metadata.NodeID, offset record.Offset) {
+	if r.leaderState == nil {
+		return
+	}
+	if f, ok := r.leaderState.follower(node); ok && f.refetchedEnd < f.discardedEnd {
+		f.refetchedEnd = min(offset, f.discardedEnd)
+	}
 }
 
 // Wake runs the timers that are due, and acts on changes of Node.Brokers. On a follower it ends an expired

@@ -463,6 +463,7 @@ func (w *world) judge(s *modelNode, from metadata.NodeID, m fetchRequest) {
 		return
 	}
 	if j == LogMatches {
+		s.r.HandleFetch(from, m.offset)
 		most := record.Offset(3)
 		if !w.healing {
 			most = record.Offset(rapid.IntRange(0, 3).Draw(w.t, "batches"))

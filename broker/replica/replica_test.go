@@ -133,6 +133,11 @@ func (s *script) replication(d *datadriven.TestData, out *Out) {
 		if !counts {
 			fmt.Fprintf(&s.sb, "does not count\n")
 		}
+	case "corrupt":
+		from := s.num(d, "from", 2)
+		fmt.Fprintf(&s.sb, "may discard=%t\n", r.HandleCorruptFollower(metadata.NodeID(from), metadata.BrokerEpoch(from+10), &s.node, s.now, out))
+	case "fetch":
+		r.HandleFetch(metadata.NodeID(s.num(d, "from", 2)), record.Offset(s.num(d, "offset", 0)))
 	case "decided":
 		what := map[string]ProposalOutcome{"refused": ProposalRejected, "outdated": ProposalSuperseded, "unanswered": ProposalUnanswered}
 		r.HandleProposalOutcome(s.asked, what[d.CmdArgs[0].Key], &s.node, s.now, out)
