@@ -1,0 +1,3 @@
+package replica
+
+const ElectionGrace = electionGrace
