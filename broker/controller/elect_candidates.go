@@ -11,6 +11,14 @@ import (
 // and there are several eligible leader replicas (ELR), a marked one is not elected until package
 // candidate has compared its log with the others.
 
+// The types with which a caller obtains the argument of ElectCandidates.
+type (
+	// CandidateLog is a broker's description of its log of a leaderless partition.
+	CandidateLog = candidate.Log
+	// CandidateReports collects such descriptions and compares them.
+	CandidateReports = candidate.Reports
+)
+
 // ElectCandidates elects for each partition one of the restarted replicas that won the
 // comparison of logs. The other candidates stay in the ELR, and are compared again if the
 // new leader restarts.

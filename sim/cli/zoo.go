@@ -67,6 +67,8 @@ type zooFlags struct {
 	set         string
 	sample      int
 	sampleSeed  uint64
+
+	exploreBudget time.Duration // the CPU time for each search with --explore (see zoo_explore.go)
 }
 
 func zooCommand() *cobra.Command {
@@ -82,6 +84,8 @@ func zooCommand() *cobra.Command {
 			"geometric mean.\n\n" +
 			"With --swarm, each mutant's own faults, settings and checkers are ignored. Any failure\n" +
 			"of the default swarm counts as a kill, and survivors do not affect the exit status.\n\n" +
+			"With --explore, the mutants are those in sim/zoo/explore.txt unless --id or --from is\n" +
+			"given. Each meets searches of growing bounds, and survives if none has a counterexample.\n\n" +
 			"With --checks promises or --skip-check, a failure of any remaining check is a kill, and\n" +
 			"each mutant gets all of --seeds.",
 		Example: "  pawlsim zoo --id S01,S02 --seeds 500\n  pawlsim zoo --swarm 60s --sample 20",
@@ -98,6 +102,7 @@ func zooCommand() *cobra.Command {
 	f.IntVar(&z.shrinkRuns, "shrink", 0, "shrink each failing run with up to this many attempts")
 	f.StringVar(&z.out, "out", "", "with --shrink, write each shrunk run's plan, HTML report and mutated simulator to this directory")
 	f.DurationVar(&z.swarmBudget, "swarm", 0, "run the default swarm for this much CPU time per mutant")
+	f.DurationVar(&z.exploreBudget, "explore", 0, "run pawlsim explore instead of seeds, for up to this much CPU time per search")
 	f.Var((*settingsFlag)(&z.set), "set", "with --swarm, name=value pairs that override every seed's settings")
 	f.IntVar(&z.sample, "sample", 0, "run a random sample of this many mutants")
 	f.Uint64Var(&z.sampleSeed, "sample-seed", 1, "random seed of --sample")
@@ -110,10 +115,14 @@ func (z *zooFlags) validate() error {
 	switch {
 	case z.swarmBudget < 0 || z.sample < 0:
 		return fmt.Errorf("%w: --swarm and --sample must not be negative", errUsage)
+	case z.exploreBudget < 0:
+		return fmt.Errorf("%w: --explore must not be negative", errUsage)
+	case z.exploreBudget > 0 && (z.swarmBudget > 0 || z.save || z.shrinkRuns > 0 || z.overlay != ""):
+		return fmt.Errorf("%w: --explore excludes --swarm, --save, --shrink and --overlay", errUsage)
 	case z.swarmBudget > 0 && (z.save || z.shrinkRuns > 0):
 		return fmt.Errorf("%w: --swarm excludes --save and --shrink", errUsage)
-	case z.swarmBudget == 0 && z.overlay == "" && z.from != filepath.Join("sim", "zoo"):
-		return fmt.Errorf("%w: --from needs --swarm or --overlay", errUsage)
+	case z.swarmBudget == 0 && z.exploreBudget == 0 && z.overlay == "" && z.from != filepath.Join("sim", "zoo"):
+		return fmt.Errorf("%w: --from needs --swarm, --explore or --overlay", errUsage)
 	case z.out != "" && (z.shrinkRuns <= 0 || z.overlay != ""):
 		return fmt.Errorf("%w: --out needs --shrink, and excludes --overlay", errUsage)
 	case !z.checks.IsZero() && (z.swarmBudget > 0 || z.save || z.overlay != ""):
@@ -138,6 +147,9 @@ func (z *zooFlags) run(stdout io.Writer) error {
 	mutants, err := z.selectMutants(root)
 	if err != nil {
 		return err
+	}
+	if z.exploreBudget > 0 {
+		return z.runExplore(stdout, root, mutants)
 	}
 	if z.overlay != "" {
 		return z.writeOverlays(root, mutants)

@@ -177,13 +177,14 @@ var importTable = map[string]string{
 	"sim/zoo":       "broker/textfile",
 	"sim/shrink":    "sim/plan sim/swarm",
 	"sim/mutate":    "sim/mutate/lever",
-	"sim/cli":       "internal/samefile broker/clock broker/recording sim sim/film sim/kernel sim/mutate sim/mutate/lever sim/plan sim/report sim/shrink sim/swarm sim/zoo broker/predict broker/textfile internal/scenariofile",
+	"sim/cli":       "sim/internal/explore storage/assert internal/samefile broker/clock broker/recording sim sim/film sim/kernel sim/mutate sim/mutate/lever sim/plan sim/report sim/shrink sim/swarm sim/zoo broker/predict broker/textfile internal/scenariofile",
 
 	"sim/mutate/lever": "",
 
 	// Checkers that may import less than the rest of the simulator, and their deprecated aliases.
 	"sim/internal/checker/replication": "broker broker/coordinator broker/group broker/metadata broker/partition broker/quorum internal/remotelog linearizability/history sim/digest storage storage/assert storage/codec storage/job storage/record",
 	"sim/internal/checker/liveness":    "broker/metadata linearizability/history sim/client sim/kernel storage/record",
+	"sim/internal/explore":             "broker/clock broker/controller broker/membership broker/metadata broker/replica broker/wire storage storage/assert storage/record",
 	"sim/internal/checker/ownership":   "broker/clock",
 	"sim/check":                        "sim/internal/checker/replication",
 	"sim/owed":                         "sim/internal/checker/liveness",
