@@ -27,6 +27,8 @@ type offsetCleanup struct {
 	deletedTopics map[string]struct{} // names of deleted topics that may still have offsets
 	scanAll       bool                // check all topics, since any may have been deleted before the load
 
+	copyHolds map[metadata.TopicID]copyHold // of the topics with copied offsets
+
 	moveBlocked bool // an offset of a renamed topic waits for a transaction
 	moveDue     bool // a timer will call moveOffsets
 }
@@ -137,6 +139,7 @@ func (check expiryCheck) Fire(at shard.Moment, out *shard.Out) {
 	if s.shard.PostponeIfClockUnverified(expiryCheck{s}, at) {
 		return
 	}
+	s.holdCopies(at.Time())
 	deleted, done := s.tombstoneOffsets(out, func(id string, offsets *groupOffsets, remove offsetVisitor) {
 		// The group became empty while the wall time was unverified, so its retention starts now.
 		if offsets.emptySince == neverExpires {
@@ -209,6 +212,9 @@ func (s *Store) eachExpiry(id string, offsets *groupOffsets, yield func(block *o
 			retentionStart := offset.commitTime
 			if !hasMembers {
 				retentionStart = max(retentionStart, offsets.emptySince)
+			}
+			if offset.expireTime == copiedByLink {
+				retentionStart = max(retentionStart, s.cleanup.copyHolds[offset.topicID].since)
 			}
 			expires := addDuration(retentionStart, s.shard.Config.Retention)
 			if offset.expireTime != record.NoTimestamp && offset.expireTime != copiedByLink {

@@ -8,7 +8,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// copiedByLink is the expireTime of an offset that a cluster link has committed. It expires like one with NoTimestamp.
+// copiedByLink is the expireTime of an offset that a cluster link has committed. It expires like one with NoTimestamp,
+// except for holdCopies.
 const copiedByLink record.Timestamp = -2
 
 var errLocalCommit = fmt.Errorf("%w: a client of this cluster has committed the offset", metadata.ErrPolicyViolation)
@@ -23,4 +24,36 @@ func (s *Store) checkLinkCommit(fence linkwire.Fence, group string, t *metadata.
 		return errLocalCommit
 	}
 	return nil
+}
+
+// copyHold delays the expiry of the offsets that a link has copied for one topic.
+type copyHold struct {
+	since    record.Timestamp // their retention starts no earlier
+	writable bool             // the topic was not a read-only mirror at the last expiry check
+}
+
+// holdCopies restarts the retention of a mirror's copied offsets if its link has stopped renewing them, as when the source
+// is lost. They then last a whole period after a failover. The holds are transient, so after a load every topic gets one.
+func (s *Store) holdCopies(now record.Timestamp) {
+	renewed := map[metadata.TopicID]record.Timestamp{}
+	for _, o := range s.byGroup { //pawl:unordered takes a maximum
+		for i := range o.blocks {
+			for j := range o.blocks[i].partitions {
+				if c := &o.blocks[i].partitions[j]; c.expireTime == copiedByLink {
+					renewed[c.topicID] = max(renewed[c.topicID], c.commitTime)
+				}
+			}
+		}
+	}
+	holds := make(map[metadata.TopicID]copyHold, len(renewed))
+	for id, at := range renewed { //pawl:unordered each entry is independent
+		hold := s.cleanup.copyHolds[id]
+		if !hold.writable && addDuration(at, s.shard.Config.Retention/2) <= now {
+			hold.since = now
+		}
+		t, exists := s.shard.Image.TopicByID(id)
+		hold.writable = !exists || !t.Mirror.ReadOnly()
+		holds[id] = hold
+	}
+	s.cleanup.copyHolds = holds
 }
