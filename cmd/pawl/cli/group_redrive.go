@@ -335,6 +335,10 @@ func (r *redriver) redriveLetter(ctx context.Context, letter *kgo.Record) error 
 			return err
 		}
 	}
+	if topicDeleted {
+		record, err = r.readMirrored(ctx, letter, source)
+		topicDeleted = errors.Is(err, errTopicDeleted)
+	}
 	if err != nil && !topicDeleted {
 		return err
 	}

@@ -3,6 +3,7 @@ package cli
 // This file finds the source of a dead letter whose topic has since got another name or another id.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -47,4 +48,30 @@ func (s sourceTopics) follow(a recordAddress) (present recordAddress, isRestored
 		a.topicID, isRestored = "", true
 	}
 	return a, isRestored
+}
+
+// readMirrored returns the record of a dead letter from a topic with the same name and another id, or errTopicDeleted.
+// A link keeps offsets and timestamps, and leaves no trace once it is deleted. A topic that was created again has only
+// records that are newer than the letter, unless they were imported.
+func (r *redriver) readMirrored(ctx context.Context, letter *kgo.Record, source recordAddress) (*kgo.Record, error) {
+	if _, ok := r.consumed.Lookup(source.topic, source.partition); !ok {
+		return nil, errTopicDeleted
+	}
+	source.topicID = ""
+	var ends map[int32]int64
+	err := r.call(ctx, source.topic, func(ctx context.Context) error {
+		topic, err := r.topicOf(ctx, source)
+		if err == nil {
+			ends, err = partitionSet{client: r.client, topic: topic, partitions: []int32{source.partition}}.listOffsets(ctx, kclient.Latest, kclient.ReadUncommitted)
+		}
+		return err
+	})
+	if err != nil || source.offset >= ends[source.partition] {
+		return nil, cmp.Or(err, errTopicDeleted)
+	}
+	record, err := r.readSource(ctx, source)
+	if err == nil && (record == nil || record.Timestamp.After(letter.Timestamp)) {
+		return nil, errTopicDeleted
+	}
+	return record, err
 }

@@ -134,3 +134,19 @@ func TestSchemasKeepTheirIDs(t *testing.T) {
 	dest.expect(1, create, "problem: schemas", "--skip schemas")
 	dest.expect(0, create+" --skip schemas")
 }
+
+func TestRedriveAfterAFailover(t *testing.T) {
+	t.Parallel()
+	source, dest := start(t, 1), start(t, 1)
+	source.run("topic create jobs", "topic create dlq.jobs --config errors.deadletterqueue.group.enable=true")
+	source.produce("jobs", 2)
+	source.run("group config w --set errors.deadletterqueue.topic.name=dlq.jobs", "group seek w --share --topic jobs --to start",
+		"consume jobs --group w --share --ack reject --count 2")
+	source.await(0, "group describe w", "lag 0")
+	dest.run("link create old --from " + source.Nodes[0].Addr)
+	dest.awaitCopy(source, "jobs")
+	dest.awaitCopy(source, "dlq.jobs")
+	dest.await(0, "group describe w", "jobs +0 +2")
+	dest.run("link failover old --yes", "link delete old")
+	dest.expect(0, "group redrive w", "sent 2 records back to topic jobs")
+}
