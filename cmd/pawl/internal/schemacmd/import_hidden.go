@@ -2,7 +2,9 @@ package schemacmd
 
 import (
 	"context"
+	"maps"
 	"net/http"
+	"slices"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
 	"github.com/pawlbroker/pawl/internal/registry/schema"
@@ -12,7 +14,7 @@ import (
 const maxProbedIDs = 1000
 
 // findHidden returns ids that a registry denies to its client. Lists silently omit what ACLs hide, so it requests
-// the highest ids that the snapshot lacks. An empty result does not prove that nothing is hidden.
+// ids that the snapshot lacks. An empty result does not prove that nothing is hidden.
 func findHidden(ctx context.Context, registry *registryclient.Client, s *snapshot) ([]schema.ID, error) {
 	listed, highest := map[schema.ID]bool{}, schema.ID(1)
 	for _, v := range s.versions {
@@ -26,12 +28,7 @@ func findHidden(ctx context.Context, registry *registryclient.Client, s *snapsho
 		}
 		highest = max(highest, issued)
 	}
-	var unlisted []schema.ID
-	for id := highest; id > 0 && len(unlisted) < maxProbedIDs; id-- {
-		if !listed[id] {
-			unlisted = append(unlisted, id)
-		}
-	}
+	unlisted := nearestUnlisted(listed, highest)
 	denied, err := fetchAll(ctx, unlisted, func(ctx context.Context, id schema.ID) (bool, error) {
 		_, err := registry.SchemaByID(ctx, id)
 		if isUnreadable(err) {
@@ -49,6 +46,26 @@ func findHidden(ctx context.Context, registry *registryclient.Client, s *snapsho
 		}
 	}
 	return hidden, nil
+}
+
+// nearestUnlisted returns the unlisted ids up to highest that are nearest to a listed one or to either end, since a
+// registry may have skipped long ranges.
+func nearestUnlisted(listed map[schema.ID]bool, highest schema.ID) (ids []schema.ID) {
+	seen := maps.Clone(listed)
+	queue := slices.Sorted(maps.Keys(listed))
+	slices.Reverse(queue)
+	visit := func(id schema.ID) {
+		if id > 0 && id <= highest && !seen[id] && len(ids) < maxProbedIDs {
+			seen[id], ids, queue = true, append(ids, id), append(queue, id)
+		}
+	}
+	visit(highest)
+	visit(1)
+	for i := 0; i < len(queue); i++ {
+		visit(queue[i] + 1)
+		visit(queue[i] - 1)
+	}
+	return ids
 }
 
 // isUnreadable reports whether a registry lacks an id or a route, or denies it.
