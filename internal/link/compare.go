@@ -124,7 +124,7 @@ func (s *session) compare(pairs []*pair, comparisons map[*pair]*comparison, dead
 		// A leader returns no records while it loads them from tiered storage, or if they are not committed yet.
 		if idle++; idle >= maxIdleRounds || s.env.Sleep(s.env.Tuning.Poll) != nil {
 			for _, p := range round {
-				p.fail(retriablef("the source or the mirror returns no committed records at offset %d", comparisons[p].Next))
+				p.fail(retriablef("the source or the mirror returns no committed records at offset %d; if they are tiered, check the object store", comparisons[p].Next))
 			}
 		}
 	}

@@ -3,11 +3,8 @@ package link
 import (
 	"cmp"
 	"errors"
-	"regexp"
 	"slices"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/kclient"
@@ -39,70 +36,6 @@ func (s *syncer) inspect() error {
 		s.note("transactions", "only committed records are copied: producers must finish their transactions on the source, and restart here")
 	}
 	return cmp.Or(s.inspectBrokers(), s.inspectRecords())
-}
-
-// findHiddenTopics reports the selected topics that the link may not describe, and patterns without a match.
-func (s *syncer) findHiddenTopics() error {
-	visible := slices.DeleteFunc(sortedKeys(s.source.topics), isInternal)
-	// Only this list has the topics that ACLs hide.
-	names, err := s.source.ListResources(kmsg.ConfigResourceTypeTopic)
-	if err != nil && !isUnavailable(err) {
-		return err
-	}
-	if err != nil {
-		if err := s.probeVisibility(); err != nil {
-			return err
-		}
-		names = slices.Compact(slices.Sorted(slices.Values(s.topicsInACLs)))
-	}
-	for _, pattern := range s.spec.Topics {
-		if !slices.ContainsFunc(visible, compilePatterns(pattern).match) {
-			s.note("pattern "+pattern, "matches no topic that the link can see on the source")
-			names = append(names, pattern)
-		}
-	}
-	names = slices.DeleteFunc(names, func(name string) bool {
-		return s.source.topics[name] != nil || !s.wantsTopic(name) ||
-			s.image.Released(s.link.ID, name) || metadata.ValidateTopicName(name) != nil
-	})
-	if len(names) == 0 {
-		return nil
-	}
-	topics, err := s.source.topicsAt(s.source.Node, names...)
-	for _, name := range sortedKeys(topics) {
-		if isDenied(topics[name].Err) {
-			s.block("topic "+name, missingRead)
-		}
-	}
-	return err
-}
-
-// probeVisibility blocks unless the link may describe a made-up name within each pattern. The source otherwise omits
-// topics that match it, without an error.
-func (s *syncer) probeVisibility() error {
-	patterns := s.spec.Topics
-	if len(patterns) == 0 {
-		patterns = []string{".*"}
-	}
-	for _, pattern := range patterns {
-		if metadata.ValidateTopicName(pattern) == nil { // findHiddenTopics asks for that name
-			continue
-		}
-		prefix := ""
-		if re, err := regexp.Compile(pattern); err == nil {
-			prefix, _ = re.LiteralPrefix()
-		}
-		name := prefix + "-pawl-link-probe"
-		topics, err := s.source.topicsAt(s.source.Node, name)
-		if err != nil {
-			return err
-		}
-		if isDenied(topics[name].Err) {
-			s.blockPromotion("pattern "+pattern, "may match topics that the source hides from the link: grant Describe there on all topics that begin with %q, "+
-				"or give the exact names with pawl link update %s --topic", prefix, s.link.Name)
-		}
-	}
-	return nil
 }
 
 const missingRead = "missing permission Read: grant it on the source, or use --exclude-topic"

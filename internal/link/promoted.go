@@ -115,7 +115,7 @@ func (s *syncer) watchPromoted() error {
 			s.block("topic "+name, "has appeared on the source since the promotion, and is not copied: a new link with --topic can do that")
 		}
 	}
-	return cmp.Or(err, s.optional(partSchemas, "Read on topic "+metadata.Schemas, s.syncSchemas))
+	return cmp.Or(err, s.findHiddenTopics(), s.optional(partSchemas, "Read on topic "+metadata.Schemas, s.syncSchemas))
 }
 
 // watchHidden tells the topics that the source's ACLs hide from those that it has deleted, which is no loss.
@@ -145,7 +145,7 @@ func (s *syncer) watchGroups(topics []*metadata.Topic, states map[kclient.TopicP
 			}
 		}
 	}
-	return err
+	return cmp.Or(err, s.findHiddenGroups())
 }
 
 // watchSchemas compares the registries after a promotion, when both may have given out the same ids and versions.

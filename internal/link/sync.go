@@ -74,8 +74,7 @@ type syncer struct {
 	destSettings               map[string]string // of this broker
 	// lacksDenials keeps the round from creating mirrors, which the source's denials might have to protect.
 	lacksDenials bool
-	topicsInACLs []string // the names in the source's literal ACLs
-	renews       bool     // the round writes unchanged offsets too
+	renews       bool // the round writes unchanged offsets too
 	// followed has the mirrors whose topics the round has found on the source.
 	followed []*metadata.Topic
 	// positions has the groups' offsets at the end of a final round.
@@ -185,7 +184,7 @@ func (s *syncer) block(subject, format string, args ...any) {
 
 // blockPromotion is block for what does not prevent the link's creation.
 func (s *syncer) blockPromotion(subject, format string, args ...any) {
-	if s.mode == dryRun {
+	if s.mode == dryRun && !s.watching {
 		s.note(subject, "blocks the promotion: "+format, args...)
 	} else {
 		s.block(subject, format, args...)

@@ -26,11 +26,6 @@ const (
 func (s *syncer) syncACLs() error {
 	acls, enforced, err := clustermeta.ReadACLs(s.source.Admin)
 	s.lacksDenials = err != nil && s.mode != dryRun
-	for _, a := range acls {
-		if a.Resource == kmsg.ACLResourceTypeTopic && isLiteral(a) {
-			s.topicsInACLs = append(s.topicsInACLs, a.Name)
-		}
-	}
 	switch {
 	case err != nil || !enforced:
 		return err

@@ -29,9 +29,7 @@ func (s *syncer) syncGroups() error {
 			return err
 		}
 	}
-	if !s.source.mayDescribe {
-		s.note(partGroups, "without Describe on the source cluster, the link sees only the groups that it may describe")
-	}
+	listErr = cmp.Or(listErr, s.findHiddenGroups())
 	if _, ok := s.image.Topic(metadata.ConsumerOffsets); !ok && len(groups) > 0 && s.mode != dryRun {
 		_, _ = s.dest.FindCoordinator(s.dest.Node, groups[0].ID) // creates the topic early, so that the first commit succeeds
 	}

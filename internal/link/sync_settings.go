@@ -39,7 +39,7 @@ func (s *syncer) mirrorSettings(topic string, source sourceSettings) map[string]
 	maps.DeleteFunc(wanted, func(name, _ string) bool { return isTiering(name) || !clustermeta.IsPortable(name) })
 	maps.Copy(wanted, s.spec.Settings)
 	if strings.Contains(wanted["cleanup.policy"], "compact") && strings.EqualFold(wanted[tieringSetting], "true") {
-		s.note("topic "+topic, "is compacted, so its mirror is not tiered")
+		s.note("topic "+topic, "is compacted, so its mirror cannot be tiered")
 		maps.DeleteFunc(wanted, func(name, _ string) bool { return isTiering(name) })
 	}
 	s.dropUnsupported("topic "+topic, metadata.TopicConfigs(), wanted)

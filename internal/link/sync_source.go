@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -104,6 +106,7 @@ func topicsOf(resp *kmsg.MetadataResponse) map[string]*kclient.Topic {
 type sourceSettings struct {
 	own, inherited map[string]string
 	err            error
+	lacksLeader    bool // inherited may not be what one of the topic's leaders applies
 }
 
 // settings returns an entry for each name. Resources fail independently.
@@ -122,10 +125,62 @@ func (v *sourceView) settings(kind kmsg.ConfigResourceType, names []string) (map
 		for _, r := range resp.Resources {
 			own, inherited := clustermeta.SplitSettings[string](r)
 			translateTimestampLimit(r, own, inherited)
-			all[r.ResourceName] = sourceSettings{own, inherited, kclient.BrokerError(r.ErrorCode, r.ErrorMessage)}
+			all[r.ResourceName] = sourceSettings{own: own, inherited: inherited, err: kclient.BrokerError(r.ErrorCode, r.ErrorMessage)}
 		}
 	}
 	return all, nil
+}
+
+// topicSettings is settings with the defaults of the topics' leaders, since a broker may have its own. Of different
+// retention limits it takes the one that keeps the most.
+func (v *sourceView) topicSettings(names []string) (map[string]sourceSettings, error) {
+	all, err := v.settings(kmsg.ConfigResourceTypeTopic, names)
+	if err != nil {
+		return nil, err
+	}
+	led := map[int32][]string{}
+	for _, name := range names {
+		for _, node := range slices.Compact(slices.Sorted(slices.Values(v.topics[name].Leaders))) {
+			led[node] = append(led[node], name)
+		}
+	}
+	byLeader := map[string][]sourceSettings{}
+	for _, node := range slices.Sorted(maps.Keys(led)) {
+		onNode := all
+		if node < 0 {
+			onNode = nil
+		} else if node != v.Node {
+			leader := sourceView{Admin: kclient.Admin{Client: v.Client, Node: node}}
+			onNode, _ = leader.settings(kmsg.ConfigResourceTypeTopic, led[node]) // the fetchers report a leader that is away
+		}
+		for _, name := range led[node] {
+			byLeader[name] = append(byLeader[name], onNode[name])
+		}
+	}
+	for _, name := range names {
+		all[name] = all[name].withDefaultsOf(byLeader[name])
+	}
+	return all, nil
+}
+
+func (s sourceSettings) withDefaultsOf(leaders []sourceSettings) sourceSettings {
+	known := where(leaders, func(l sourceSettings) bool { return l.inherited != nil && l.err == nil })
+	s.lacksLeader, s.inherited = len(known) < len(leaders), maps.Clone(s.inherited)
+	for _, name := range sortedKeys(s.inherited) {
+		isLimit := name == "retention.ms" || name == "retention.bytes"
+		for i, l := range known {
+			if value, ok := l.inherited[name]; ok && (i == 0 || isLimit && keepsMore(value, s.inherited[name])) {
+				s.inherited[name] = value
+			}
+		}
+	}
+	return s
+}
+
+func keepsMore(limit, other string) bool {
+	a, _ := strconv.ParseInt(limit, 10, 64)
+	b, _ := strconv.ParseInt(other, 10, 64)
+	return uint64(a) > uint64(b) // -1 is the highest
 }
 
 // entriesPerRequest bounds the topics or groups of a request.

@@ -126,6 +126,37 @@ func TestMirrorDoesNotGetTheSettingsOfARecreatedTopic(t *testing.T) {
 	}
 }
 
+func TestMirrorHasTheRetentionOfTheLeaders(t *testing.T) {
+	for want, leaders := range map[string][]int32{"1000": {1}, "2000": {2}, "3000": {3, 1, 2}, "-1": {2, -1}} {
+		s := scriptedSyncer(func(node int32, _ kmsg.Request, resp kmsg.Response) {
+			resp.(*kmsg.DescribeConfigsResponse).Resources = []kmsg.DescribeConfigsResponseResource{{
+				ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t",
+				Configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: "retention.ms", Value: new(fmt.Sprint(1000 * node)), Source: kmsg.ConfigSourceStaticBrokerConfig}},
+			}}
+		}, func(_ int32, req kmsg.Request, resp kmsg.Response) {
+			if got := *req.(*kmsg.CreateTopicsRequest).Topics[0].Configs[0].Value; got != want {
+				t.Errorf("leaders %v: retention.ms is %s, want %s", leaders, got, want)
+			}
+			resp.(*kmsg.CreateTopicsResponse).Topics = []kmsg.CreateTopicsResponseTopic{{}}
+		})
+		s.source.Node, s.source.topics["t"].Leaders = 1, leaders
+		if err := s.syncTopics(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestTieredMirrorOfACompactedTopicHasARemedy(t *testing.T) {
+	for _, local := range [][]string{nil, {"cleanup.policy", "retention.ms"}} { // before and after the remedy
+		s := scriptedSyncer(nil, nil)
+		mirror := &metadata.Topic{Name: "t", Configs: []metadata.Config{{Name: tieringSetting, Value: "true"}}, Mirror: &metadata.Mirror{Local: local}}
+		err := s.syncMirrorSettings(mirror, map[string]string{"cleanup.policy": "compact", "retention.ms": "1"})
+		if err != nil || s.plan.Notes[0].Blocking != (local == nil) {
+			t.Errorf("local settings %v: notes %v: %v", local, s.plan.Notes, err)
+		}
+	}
+}
+
 func TestOlderTimestampLimitIsTranslated(t *testing.T) {
 	const unlimited = "9223372036854775807"
 	for _, c := range []struct{ difference, ownAfter, before, wantAfter, wantBefore string }{

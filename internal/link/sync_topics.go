@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -39,7 +40,7 @@ func (s *syncer) wantsTopic(name string) bool {
 func (s *syncer) syncTopics() error {
 	failure := s.matchMirrors()
 	names := append(s.newTopics(), namesOf(s.followed)...)
-	settings, err := s.source.settings(kmsg.ConfigResourceTypeTopic, names)
+	settings, err := s.source.topicSettings(names)
 	if err != nil {
 		return err
 	}
@@ -155,8 +156,11 @@ func (s *syncer) syncTopic(source *kclient.Topic, settings sourceSettings) error
 	if err := cmp.Or(source.Err, settings.err); err != nil {
 		return err
 	}
-	wanted := s.mirrorSettings(source.Name, settings)
 	mirror, exists := s.image.Topic(source.Name)
+	if settings.lacksLeader {
+		keepRetention(mirror, settings.inherited)
+	}
+	wanted := s.mirrorSettings(source.Name, settings)
 	s.noteCompaction(source.Name, settings, wanted)
 	complete := exists && int(mirror.Partitions) == len(source.Leaders)
 	if !complete && s.mode == finalSync {
@@ -173,8 +177,31 @@ func (s *syncer) syncTopic(source *kclient.Topic, settings sourceSettings) error
 	return s.syncMirrorSettings(mirror, wanted)
 }
 
+// keepRetention keeps another broker's defaults from deleting records while those of a leader are unknown. mirror may be nil.
+func keepRetention(mirror *metadata.Topic, inherited map[string]string) {
+	for _, name := range clustermeta.CleanupSettings {
+		if _, ok := inherited[name]; ok && name != "cleanup.policy" {
+			inherited[name] = "-1"
+		}
+	}
+	if mirror == nil {
+		return
+	}
+	for _, c := range mirror.Configs {
+		if _, ok := inherited[c.Name]; ok && slices.Contains(clustermeta.CleanupSettings, c.Name) && !slices.Contains(mirror.Mirror.Local, c.Name) {
+			inherited[c.Name] = c.Value
+		}
+	}
+}
+
 func (s *syncer) syncMirrorSettings(mirror *metadata.Topic, wanted map[string]string) error {
 	isLocal := func(name string) bool { return slices.Contains(mirror.Mirror.Local, name) }
+	const policy = "cleanup.policy"
+	if strings.Contains(wanted[policy], "compact") && !isLocal(policy) && slices.Contains(mirror.Configs, metadata.Config{Name: tieringSetting, Value: "true"}) {
+		s.block("topic "+mirror.Name, "has become compacted on the source, but is tiered here: to keep all its records, run pawl topic config %s --set cleanup.policy=delete --set retention.ms=-1 --set retention.bytes=-1; "+
+			"to copy it again without tiering, delete it here", mirror.Name)
+		return nil // the source's retention may be one that its policy ignores
+	}
 	changes := s.settingChanges("topic "+mirror.Name, mirror.Configs, wanted, isLocal)
 	// Without its tiering settings, a mirror would delete its uploaded records.
 	changes = slices.DeleteFunc(changes, func(c settingChange) bool {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -65,6 +66,8 @@ func connected(a *cli.App, run func(invocation) error) func(*cobra.Command, []st
 			return nil
 		})
 		switch {
+		case result != nil && in.ctx.Err() != nil && slices.Contains([]string{"list", "status", "verify"}, cmd.Name()):
+			return errors.New("interrupted")
 		case result != nil && in.ctx.Err() != nil:
 			return errors.New("interrupted; a change may still take effect, so see pawl link list")
 		case errors.Is(result, kerr.ClusterAuthorizationFailed):

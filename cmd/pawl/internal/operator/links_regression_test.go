@@ -195,5 +195,8 @@ func TestPurgedTombstoneBlocksThePromotion(t *testing.T) {
 }
 
 func TestCopiedOffsetsDoNotExpire(t *testing.T) {
-	linkRegression(t, func(w *world, _ *source) { w.ageOffsets() })
+	linkRegression(t, func(w *world, _ *source) {
+		w.ageOffsets(false)
+		w.ageOffsets(true)
+	})
 }

@@ -28,6 +28,7 @@ type source struct {
 	subjects  []string
 	consumers []*manualConsumer
 	stop      chan struct{} // ends the present clients
+	guarded   bool          // it has ACLs, and the link logs in
 	busy      bool          // it has clients, or an open transaction
 	// movedUntil ends the members that the group has on the destination. It is nil without any.
 	movedUntil chan struct{}
@@ -36,7 +37,7 @@ type source struct {
 
 var linkGenerators = []generator{
 	{name: "link create", weight: 2, draw: func(w *world) command {
-		c := pawl(w.shows("link list", "old", true), "link create old --from %s%s%s", w.source().addr(clientPort, 1),
+		c := pawl(w.shows("link list", "old", true), "link create old %s%s%s", w.source().linkFlags(),
 			w.option(4, "--skip schemas"), w.option(8, "--set retention.ms=-1"))
 		c.succeeded = func(string) { w.focus = pick(w, sourceTopic, sourceTopic, sourceTable) }
 		return c
@@ -144,7 +145,12 @@ var linkGenerators = []generator{
 			_ = s.site.stop(s.nodes[0], w.chance(2))
 		}
 	}},
-	{name: "offsets age", needs: "link create", weight: 1, do: (*world).ageOffsets},
+	{name: "source acls", do: func(w *world) { w.guardSource(pick(w, linkViews...)) }},
+	{name: "source hides", needs: "link create", do: func(w *world) {
+		w.onSource()
+		w.showToLink(pick(w, linkViews...))
+	}},
+	{name: "offsets age", needs: "link create", weight: 1, do: func(w *world) { w.ageOffsets(w.chance(2)) }},
 	{name: "link settles", needs: "link create", weight: 2, do: func(w *world) { w.sleep(copyDelay) }},
 }
 
@@ -173,6 +179,10 @@ func generateLinks(seed uint64) sequence {
 			add(name)
 		}
 	}
+	if seed%4 == 0 {
+		add("source acls")
+		enabled = append(enabled, "source hides", "source hides", "source hides", "source topic", "source commit")
+	}
 	add("link create")
 	addSome(3 + r.IntN(4))
 	add([]string{"link settles", "source idle", "sleep"}[r.IntN(3)])
@@ -198,10 +208,11 @@ func (w *world) compactMirror(name string) {
 	w.check()
 }
 
-// ageOffsets lets more than this cluster's retention of offsets pass. A failover must find the copied ones at any moment.
-func (w *world) ageOffsets() {
+// ageOffsets lets more than this cluster's retention of offsets pass. A failover must find the copied ones at any moment,
+// even if the link is paused.
+func (w *world) ageOffsets(pause bool) {
 	s := w.linkSource
-	require(s != nil && len(s.serving()) > 0 && len(w.site.stopped()) == 0 && s.status.State == "active" && s.movedUntil == nil)
+	require(s != nil && len(s.serving()) > 0 && len(w.site.stopped()) == 0 && s.status.State == "active" && s.movedUntil == nil && !s.guarded)
 	require(!slices.ContainsFunc(w.history, func(c command) bool { return strings.Contains(c.line, "group") })) // may have committed here
 	restart := func(settings ...string) {
 		nodes := w.site.running()
@@ -215,6 +226,9 @@ func (w *world) ageOffsets() {
 	restart(slices.Concat(normal, []string{"offsets.retention.minutes=1", "offsets.retention.check.interval.ms=500"})...)
 	w.check()
 	copied, _ := w.site.allOffsets()
+	if pause {
+		w.run(pawl(nil, "link pause old"))
+	}
 	for range 65 {
 		time.Sleep(time.Second)
 		here, err := w.site.allOffsets()
@@ -225,7 +239,9 @@ func (w *world) ageOffsets() {
 			}
 		}
 	}
-	restart(normal...)
+	if restart(normal...); pause {
+		w.run(pawl(nil, "link resume old"))
+	}
 }
 
 func (w *world) changeLink(args, word string, listed bool) command {
@@ -235,11 +251,16 @@ func (w *world) changeLink(args, word string, listed bool) command {
 
 // source starts the source if there is none, with month-old records, offsets and a schema.
 func (w *world) source() *source {
-	if w.linkSource != nil {
-		return w.linkSource
+	if w.linkSource == nil {
+		w.newSource()
+		w.registerOnSource("invoice")
 	}
+	return w.linkSource
+}
+
+func (w *world) newSource(settings ...string) *source {
 	s := &source{site: newSite(w.site.host, filepath.Join(w.dir, "source"), 280, 1, 0, w.site.log), stop: make(chan struct{})}
-	s.settings = []string{defaultRetention + "=-1"}
+	s.settings = append([]string{defaultRetention + "=-1"}, settings...)
 	s.writer = &producers{site: s.site, issued: map[record.ProducerID]bool{}, transactionMillis: 600_000}
 	w.linkSource, w.others = s, append(w.others, s.site)
 	w.note("source: it starts at %s", s.addr(clientPort, 1))
@@ -250,7 +271,6 @@ func (w *world) source() *source {
 		w.fillSource(name, 30*24*time.Hour, 8)
 	}
 	w.runOnSource("group seek %s --topic %s --to 2", group, sourceTopic)
-	w.registerOnSource("invoice")
 	return s
 }
 
@@ -316,7 +336,11 @@ func (w *world) deleteKeyOnSource(pause, purge bool) {
 
 func (w *world) registerOnSource(subject string) {
 	s := w.linkSource
-	j := w.spawn(s.site, command{line: "schema register " + subject + " --format avro --file -",
+	login := ""
+	if s.guarded {
+		login = " -X basic.auth.user.info=admin:admin"
+	}
+	j := w.spawn(s.site, command{line: "schema register " + subject + " --format avro --file -" + login,
 		input: fmt.Sprintf(`{"type":"fixed","name":"f","size":%d}`, len(s.subjects)+1)})
 	if <-j.done; j.status == 0 {
 		s.subjects = append(s.subjects, subject)
