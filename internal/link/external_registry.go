@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -84,6 +85,11 @@ func (s *syncer) compareExternalRegistry(advice string) error {
 		}
 		s.block(partSchemas, "some in topic %s %s, such as id %d of %s: %s", externalRegistryTopic, state, diff.missing[first], first, advice)
 	}
+	for _, subject := range sortedKeys(diff.deleted) {
+		for _, version := range slices.Sorted(maps.Keys(diff.deleted[subject])) {
+			s.compareDeletion(subject, version, diff.deleted[subject][version], "repeat pawl schema import")
+		}
+	}
 	return s.reserveID(diff.highest)
 }
 
@@ -103,11 +109,14 @@ type schemaDiff struct {
 	versions  []registrywire.Version // sorted
 	mayDelete bool                   // a schema that was deleted permanently here is not missing
 	missing   map[string]int32       // ids by subject and version
-	highest   int32                  // of all ids in the log
+	// deleted has the state of the versions that both sides have had, by subject.
+	deleted map[string]map[int32]deletion
+	highest int32 // of all ids in the log
 }
 
 func newSchemaDiff(local registrywire.Entries) *schemaDiff {
-	d := &schemaDiff{schemas: map[schema.ID]registrywire.Schema{}, versions: local.Versions, missing: map[string]int32{}}
+	d := &schemaDiff{schemas: map[schema.ID]registrywire.Schema{}, versions: local.Versions, missing: map[string]int32{},
+		deleted: map[string]map[int32]deletion{}}
 	for _, s := range local.Schemas {
 		d.schemas[s.ID] = s
 	}
@@ -116,7 +125,8 @@ func newSchemaDiff(local registrywire.Entries) *schemaDiff {
 
 // externalVersion is the value of a record in the log.
 type externalVersion struct {
-	ID                 int32
+	ID, Version        int32
+	Deleted            bool
 	Schema, SchemaType string
 	References         []registrywire.Reference
 }
@@ -141,11 +151,21 @@ func (d *schemaDiff) replay(key, value []byte) error {
 		KeyType, Subject string
 		Version          int32
 	}
-	if json.Unmarshal(key, &k) != nil || k.KeyType != "SCHEMA" {
+	if json.Unmarshal(key, &k) != nil {
 		return nil
 	}
 	var v externalVersion
 	err := json.Unmarshal(value, &v)
+	if k.KeyType == "DELETE_SUBJECT" { // of all versions up to one
+		i, _ := slices.BinarySearchFunc(d.versions, registrywire.Version{Subject: k.Subject}, registrywire.CompareVersions)
+		for ; i < len(d.versions) && d.versions[i].Subject == k.Subject && d.versions[i].Version <= v.Version; i++ {
+			d.setDeleted(k.Subject, d.versions[i].Version, true)
+		}
+	}
+	if k.KeyType != "SCHEMA" {
+		return nil
+	}
+	d.setDeleted(k.Subject, k.Version, v.Deleted || len(value) == 0)
 	d.highest = max(d.highest, v.ID)
 	name := fmt.Sprintf("subject %.500s version %d", k.Subject, k.Version)
 	switch {
@@ -157,6 +177,17 @@ func (d *schemaDiff) replay(key, value []byte) error {
 		d.missing[name] = v.ID
 	}
 	return nil
+}
+
+func (d *schemaDiff) setDeleted(subject string, version int32, onSource bool) {
+	i, exists := slices.BinarySearchFunc(d.versions, registrywire.Version{Subject: subject, Version: version}, registrywire.CompareVersions)
+	if !exists {
+		return
+	}
+	if d.deleted[subject] == nil {
+		d.deleted[subject] = map[int32]deletion{}
+	}
+	d.deleted[subject][version] = deletion{onSource, d.versions[i].Deleted}
 }
 
 // withoutSpace allows for a registry that serves a schema in another layout than it stores.

@@ -30,3 +30,16 @@ func FuzzSchemaDiff(f *testing.F) {
 		}
 	})
 }
+
+func TestSchemaDiffFollowsSoftDeletions(t *testing.T) {
+	const version, subject = `{"keytype":"SCHEMA","subject":"a","version":1}`, `{"keytype":"DELETE_SUBJECT","subject":"a"}`
+	d := newSchemaDiff(registrywire.Entries{Versions: []registrywire.Version{{Subject: "a", Version: 1, ID: 1, Deleted: true}}})
+	for _, step := range []struct {
+		key, value string
+		onSource   bool
+	}{{version, `{"id":1}`, false}, {subject, `{"version":1}`, true}, {version, `{"id":1}`, false}, {version, `{"id":1,"deleted":true}`, true}} {
+		if err := d.replay([]byte(step.key), []byte(step.value)); err != nil || d.deleted["a"][1] != (deletion{step.onSource, true}) {
+			t.Errorf("after %+v: %v: %v", step, d.deleted, err)
+		}
+	}
+}

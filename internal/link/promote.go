@@ -142,6 +142,9 @@ func (p *promoter) choose(image metadata.Image, names []string) error {
 		case state == metadata.MirrorFailedOver:
 			if !p.whole || p.link.State == metadata.LinkStopped {
 				p.block("topic %s has already failed over", t.Name)
+			} else {
+				p.result.Notes = append(p.result.Notes, Note{Subject: "topic " + t.Name,
+					Text: "has failed over, so it is not checked and may lack records of the source: see pawl link verify " + p.link.Name})
 			}
 		case state == metadata.MirrorPromoted:
 			p.result.Topics = append(p.result.Topics, t.Name)
@@ -217,6 +220,10 @@ func (p *promoter) run(r *runner) error {
 		}
 		if skipTo := pair.checkpoint.SkipTo; pair.sourceStart < skipTo {
 			pair.fail(fmt.Errorf("the source has records below offset %d again, which it had deleted; %s", skipTo, recopyAdvice))
+		}
+		if pair.start < pair.sourceStart {
+			p.result.Notes = append(p.result.Notes, Note{Subject: fmt.Sprint("partition ", pair.mirror.TopicPartition),
+				Text: "still has offsets that the source has deleted: to delete them here too, use pawl topic trim after the promotion"})
 		}
 	}
 	p.checkStarts(p.pairs, func(pair *pair, lost bool) {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -39,12 +41,39 @@ func (s *session) checkStarts(pairs []*pair, report func(p *pair, lost bool)) {
 		for i, p := range pairs {
 			s.onSource().fail(p, listed[i].Err)
 			first := record.Offset(listed[i].Offset)
-			lost := first >= 0 && !(config.Delete && config.RetentionBytes >= 0) && s.lacksRecord(p, first, retained.Timestamp)
+			lost := first >= 0 && first < p.start && !s.mayBeFull(p, config) && s.lacksRecord(p, first, retained.Timestamp)
 			if p.err == nil {
 				report(p, lost)
 			}
 		}
 	}
+}
+
+// mayBeFull reports whether a mirror's retention.bytes can explain a deletion, which leaves about that many.
+func (s *session) mayBeFull(p *pair, config metadata.TopicConfig) bool {
+	if !config.Delete || config.RetentionBytes < 0 {
+		return false
+	}
+	if config.Tiering.Enabled { // only the local size is known
+		isLocal := false
+		s.onMirror().list([]*pair{p}, kclient.OffsetQuery{Timestamp: kclient.EarliestLocal}, func(p *pair, o record.Offset) { isLocal = o <= p.start })
+		if !isLocal {
+			return true
+		}
+	}
+	resp, err := kclient.Send[*kmsg.DescribeLogDirsResponse](s.dest, p.mirror.Leader, &kmsg.DescribeLogDirsRequest{
+		Topics: []kmsg.DescribeLogDirsRequestTopic{{Topic: p.topic.Name, Partitions: []int32{p.mirror.Partition}}},
+	})
+	if s.onMirror().fail(p, err) {
+		return true
+	}
+	for _, dir := range resp.Dirs {
+		if len(dir.Topics) > 0 && len(dir.Topics[0].Partitions) > 0 && !dir.Topics[0].Partitions[0].IsFuture {
+			size := dir.Topics[0].Partitions[0].Size
+			return size >= config.RetentionBytes/2 || config.Compact && size > 0 // compaction may have shrunk it since
+		}
+	}
+	return s.onMirror().fail(p, kclient.ErrIncomplete)
 }
 
 // lacksRecord reports whether the source's next committed record is below the mirror's start, and no older than

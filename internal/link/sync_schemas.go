@@ -73,8 +73,8 @@ func (s *syncer) copySchemas() error {
 		switch subject := fmt.Sprintf("subject %s version %d", v.Subject, v.Version); {
 		case exists && local.Versions[i].ID != v.ID:
 			s.block(subject, "has id %d on the source and %d here: delete it here permanently, or use --skip schemas", v.ID, local.Versions[i].ID)
-		case exists && v.Deleted && !local.Versions[i].Deleted:
-			s.note(subject, "was deleted on the source, which the link does not follow")
+		case exists:
+			s.compareDeletion(v.Subject, v.Version, deletion{v.Deleted, local.Versions[i].Deleted}, "the link copies it again")
 		}
 		return exists
 	})
@@ -93,6 +93,21 @@ func (s *syncer) copySchemas() error {
 		return nil
 	}
 	return err
+}
+
+// deletion says on which sides a version of a subject is deleted.
+type deletion struct{ onSource, here bool }
+
+// compareDeletion reports a version that only one side has deleted. recopy says how it comes back.
+func (s *syncer) compareDeletion(name string, version int32, d deletion, recopy string) {
+	switch subject := fmt.Sprintf("subject %s version %d", name, version); {
+	case s.watching || d.onSource == d.here:
+	case d.onSource:
+		s.note(subject, "was deleted on the source, which the link does not follow")
+	default:
+		s.blockPromotion(subject, "is soft-deleted here, but not on the source, so producers cannot look it up: "+
+			"run pawl schema delete %s --version %d --permanent, and %s; or use --skip schemas", name, version, recopy)
+	}
 }
 
 func dumpRegistry(a kclient.Admin) (snapshot registry.Snapshot, err error) {

@@ -186,6 +186,7 @@ func deleteCommand(a *cli.App) *cobra.Command {
 		Use: "delete NAME", Short: "Delete a link and its credentials, and keep what it has copied", Args: cli.Positional("NAME"),
 		Long: `Delete a link and its credentials, and keep what it has copied. Its mirrors must have been promoted or failed over.
 It first checks that the source has received no records, offsets, topics or schemas since the promotion.
+Topics that were failed over are not checked.
 On a terminal it asks for confirmation.`,
 		Example: "  pawl link delete old",
 		RunE:    connected(a, c.delete),

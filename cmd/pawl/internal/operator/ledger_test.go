@@ -78,6 +78,9 @@ func (a *account) find(matches func(entry) bool) (count int, first entry) {
 	return count, first
 }
 
+// neverFullBytes is a retention.bytes that no sequence reaches.
+const neverFullBytes = 1_000_000_000
+
 // releaseByPolicy releases what a topic's settings let go. If the nodes describe different settings, it needs the word
 // of all.
 func (a *account) releaseByPolicy(t *topic) {
@@ -98,8 +101,8 @@ func (a *account) releaseByPolicy(t *topic) {
 	a.release(func(e entry) bool {
 		agreeing := 0
 		for _, s := range t.settings {
-			retention := s.number("retention.ms")
-			expired := retention >= 0 && e.millis+retention <= time.Now().UnixMilli() || s.number("retention.bytes") >= 0
+			retention, limit := s.number("retention.ms"), s.number("retention.bytes")
+			expired := retention >= 0 && e.millis+retention <= time.Now().UnixMilli() || limit >= 0 && limit < neverFullBytes
 			if expired && strings.Contains(s["cleanup.policy"], "delete") ||
 				(newest[key{e.partition, e.key}] > e.offset || strings.HasPrefix(e.key, deletedPrefix)) && strings.Contains(s["cleanup.policy"], "compact") {
 				agreeing++

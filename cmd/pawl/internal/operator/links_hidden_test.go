@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
 // This file has a source whose ACLs hide topics, groups or schemas from the link. Listings omit them without an error.
@@ -15,7 +16,7 @@ const (
 	prefixedTopics = "--topic " + sourceTopic + " --pattern prefixed --operation Read,DescribeConfigs"
 	allGroups      = "--group * --operation Describe,DescribeConfigs"
 	oneGroup       = "--group " + group + " --operation Describe,DescribeConfigs"
-	registryTopic  = "--topic __schemas --operation Read"
+	registryTopic  = "--topic " + metadata.Schemas + " --operation Read"
 	seesCluster    = "--cluster --operation Describe"
 	listsAllTopics = "--cluster --operation Describe,DescribeConfigs"
 )
@@ -29,8 +30,9 @@ var (
 	denialView   = linkView{"--topic audit --operation Describe --deny", allTopics, allGroups, seesCluster}
 	prefixView   = linkView{prefixedTopics, registryTopic, allGroups, seesCluster}
 	oneGroupView = linkView{allTopics, oneGroup}
-	linkViews    = []linkView{wholeView, wholeView, oneTopicView, denialView, oneGroupView, {allTopics, allGroups},
-		prefixView, {prefixedTopics, allGroups, listsAllTopics}, {allTopics, oneGroup, listsAllTopics}}
+	// The source begins with one of firstViews, with which a link can be created.
+	firstViews = []linkView{wholeView, oneTopicView, prefixView, oneGroupView, {allTopics, allGroups}}
+	linkViews  = append([]linkView{wholeView, denialView, {prefixedTopics, allGroups, listsAllTopics}, {allTopics, oneGroup, listsAllTopics}}, firstViews...)
 )
 
 // guardSource starts a source with ACLs, and a user for the link.

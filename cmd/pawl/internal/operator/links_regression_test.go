@@ -200,3 +200,43 @@ func TestCopiedOffsetsDoNotExpire(t *testing.T) {
 		w.ageOffsets(true)
 	})
 }
+
+func TestUnreachedSizeLimitExplainsNoDeletion(t *testing.T) {
+	linkRegression(t, func(w *world, _ *source) {
+		w.runOnSource("topic config mirrored --set retention.bytes=%d", neverFullBytes)
+		w.must("topic config mirrored --set retention.ms=3600000 --now")
+		w.sleep(copyDelay)
+		w.must("topic config mirrored --delete retention.ms")
+		w.sleep(copyDelay)
+		w.exits(1, "link promote old --timeout 8s", "mirrored-0 starts at offset 8 here")
+		w.must("topic delete mirrored", "link promote old")
+	})
+}
+
+func TestFullMirrorDoesNotBlockThePromotion(t *testing.T) {
+	linkRegression(t, func(w *world, _ *source) {
+		w.must("topic config mirrored --set retention.bytes=300 --now")
+		for range 3 {
+			w.fillSource(sourceTopic, 0, 8)
+			w.sleep(3 * time.Second)
+		}
+		w.exits(0, "link promote old", "mirrored-0 starts at offset .* because of the mirror's retention")
+	})
+}
+
+func TestSoftDeletedSchemaBlocksThePromotion(t *testing.T) {
+	linkRegression(t, func(w *world, _ *source) {
+		const advice = "schema delete invoice --version 1 --permanent"
+		w.must("schema delete invoice --yes")
+		w.exits(1, "link promote old --timeout 8s", "is soft-deleted here.* pawl "+advice)
+		w.must(advice+" --yes", "link promote old", "schema get invoice")
+	})
+}
+
+func TestPromotionNamesWhatDiffers(t *testing.T) {
+	linkRegression(t, func(w *world, _ *source) {
+		w.must("link failover old --yes --topic " + sourceTable)
+		w.runOnSource("topic trim %s --partition 0 --before 2", sourceTopic)
+		w.exits(0, "link promote old", "(?s)mirrored-0: still has offsets that the source has deleted.*mirrored-table: has failed over")
+	})
+}

@@ -73,6 +73,9 @@ var linkGenerators = []generator{
 	}},
 	{name: "mirror retention", needs: "link create", weight: 2, do: func(w *world) {
 		name := w.onSource().name
+		if w.chance(2) {
+			w.runOnSource("topic config %s --set retention.bytes=%d", name, neverFullBytes)
+		}
 		w.run(pawl(nil, "topic config %s --set retention.ms=3600000 --set cleanup.policy=delete --now", name))
 		w.sleep(3 * time.Second)
 		if w.check(); !w.chance(3) {
@@ -145,7 +148,7 @@ var linkGenerators = []generator{
 			_ = s.site.stop(s.nodes[0], w.chance(2))
 		}
 	}},
-	{name: "source acls", do: func(w *world) { w.guardSource(pick(w, linkViews...)) }},
+	{name: "source acls", do: func(w *world) { w.guardSource(pick(w, firstViews...)) }},
 	{name: "source hides", needs: "link create", do: func(w *world) {
 		w.onSource()
 		w.showToLink(pick(w, linkViews...))
