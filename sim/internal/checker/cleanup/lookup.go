@@ -12,11 +12,11 @@ type LookupResult struct {
 }
 
 // isBetterThan reports whether r is a better result than the given one for a lookup of target. For
-// MaxTimestamp the best is the first record with the greatest timestamp. Otherwise it is the first record
-// whose timestamp is at least target.
+// MaxTimestamp the best is the first record with the greatest timestamp, even if no record has one, as in
+// Kafka. Otherwise it is the first record whose timestamp is at least target.
 func (r *Record) isBetterThan(result LookupResult, target record.Timestamp) bool {
 	if target == MaxTimestamp {
-		return r.Timestamp > result.Timestamp || r.Timestamp == result.Timestamp && r.Offset < result.Offset
+		return result.Offset < 0 || r.Timestamp > result.Timestamp || r.Timestamp == result.Timestamp && r.Offset < result.Offset
 	}
 	return r.Timestamp >= target && (result.Offset < 0 || r.Offset < result.Offset)
 }
