@@ -12,7 +12,8 @@ CI_NODES ?= 0
 CI_REQUESTS ?= 3000
 CI_ZOO   ?= G06,G11,L-delete,M07,M16,R01,R24,S08b,T05,X06
 # Mutants that lose, duplicate, reorder, serve stale data and stall. The promises alone must kill them.
-CI_HARM  ?= R-ack,T02b,T01,R14b,L12
+CI_HARM  ?= R-ack,T02b,T-gap,R14b,L12
+SECOND_SIM ?= bin/pawlsim-invariants
 BUG      ?= R24
 BASE     ?= HEAD
 FUZZTIME ?= 20s
@@ -101,7 +102,7 @@ endef
 MAIN_TARGETS = run build install test check test-long demo sim maelstrom bench dist help-all
 
 ##@ Build and run
-.PHONY: help help-all build bin/pawl bin/pawlsim run install dist playground
+.PHONY: help help-all build bin/pawl bin/pawlsim bin/pawlsim-invariants run install dist playground
 
 help: ## list the main targets
 	@for target in $(MAIN_TARGETS); do printf '  make %-10s %s\n' $$target "$$(sed -n "s/^$$target:.*## //p" Makefile)"; done
@@ -114,6 +115,10 @@ build: ## build all binaries into ./bin
 
 bin/pawl bin/pawlsim:
 	CGO_ENABLED=0 $(GO) build -o $@ ./cmd/$(@F)
+
+# The simulator with the assertions that assert.Slow guards.
+bin/pawlsim-invariants:
+	CGO_ENABLED=0 $(GO) build -tags invariants -o $@ ./cmd/pawlsim
 
 run: bin/pawl ## run a single node on 127.0.0.1:9092 with data in ./pawl-data
 	./bin/pawl serve --listen 127.0.0.1:9092 --data-dir ./pawl-data
@@ -131,7 +136,7 @@ playground: build ## build the browser playground, a static site, into docs/play
 .PHONY: test test-long test-short test-smoke test-slow test-unit test-processes test-sim test-seeds test-mutants check vet staticcheck check-plot check-packaging test-examples console-check apidiff
 
 test: ## short tests of every package, a cluster of real brokers and 20 simulation seeds
-	@MAKE="$(MAKE)" .ci/steps test-short test-smoke "test-seeds CI_SEEDS=1-20"
+	@MAKE="$(MAKE)" .ci/steps test-short test-smoke "test-seeds CI_SEEDS=1-20 SECOND_SIM=bin/pawlsim"
 
 # The first list mostly waits for timers, and the second only computes.
 test-long: build ## the rest of CI, which needs the packages that .ci/run installs
@@ -160,8 +165,8 @@ test-processes: ## the Go tests that start brokers as processes, except those of
 test-sim: ## the Go tests that run whole simulations
 	@$(call again,$(GOTEST) -timeout 1h $(SIM_TESTS))
 
-test-seeds: bin/pawlsim ## run seeds twice and compare their trace hashes (CI_SEEDS=1-500)
-	@for nodes in $(CI_NODES); do .ci/seeds $(CI_SEEDS) $$nodes; done
+test-seeds: bin/pawlsim $(SECOND_SIM) ## run seeds twice, the second time with the slow assertions, and compare their trace hashes (CI_SEEDS=1-500)
+	@for nodes in $(CI_NODES); do .ci/seeds $(CI_SEEDS) $$nodes $(SECOND_SIM); done
 
 test-mutants: build ## a sample of make zoo (CI_ZOO) and of make mutate
 	@$(call again,bin/pawlsim zoo --id $(CI_ZOO))
@@ -204,8 +209,8 @@ demo: bin/pawlsim ## plant a bug in a copy of the broker, catch it, shrink the f
 	bin/pawlsim zoo --id $(BUG) --shrink 300 --out bin
 	@test -s bin/$(BUG).html
 
-sim: build ## simulate single nodes and clusters; 10,000 or more seeds must hit every fault and coverage point (SEEDS=1-20000)
-	@$(call again,bin/pawlsim sweep --require-marks --seeds $(SEEDS))
+sim: build bin/pawlsim-invariants ## simulate single nodes and clusters; 10,000 or more seeds must hit every fault and coverage point (SEEDS=1-20000)
+	@$(call again,bin/pawlsim-invariants sweep --require-marks --seeds $(SEEDS))
 	@$(call again,bin/pawlsim sweep --once --faults $(BEYOND) --seeds $(SEEDS))
 
 operator: SEEDS = 1-5000
