@@ -226,7 +226,7 @@ determinism: ## compare trace hashes across six builds, including WebAssembly un
 	@$(call again,.ci/determinism $(SEEDS))
 
 compare: bin/pawlsim ## measure the working tree beside a commit, seed by seed (BASE=HEAD COMPARE="--checks promises")
-	@base=bin/pawlsim-$$(git rev-parse --short --verify '$(BASE)^{commit}') && \
+	@base=bin/pawlsim-$$(git rev-parse --quiet --short --verify '$(BASE)^{commit}') || { echo 'BASE=$(BASE) is not a commit' >&2; exit 2; }; \
 	if [ ! -x $$base ]; then \
 		tree=$$(mktemp -d) && trap 'rm -rf "$$tree"' EXIT && git archive '$(BASE)' | tar -x -C "$$tree" && \
 		CGO_ENABLED=0 $(GO) build -C "$$tree" -o "$(CURDIR)/$$base" ./cmd/pawlsim; \

@@ -256,6 +256,9 @@ func (c *compareFlags) measure(result *comparison.Result, variants []variant, se
 			}
 			if f := rep.Violation; f != nil {
 				row.Violations++
+				if arguments, ok := strings.CutPrefix(rep.Repro, stockProgram+" "); ok && v.binary != "" {
+					rep.Repro = shellQuote(v.binary) + " " + arguments
+				}
 				kind := checks.KindOf(f.Check) // an older build does not report it
 				result.Failures = append(result.Failures, comparison.Failure{
 					Check: f.Check, Text: f.Text, Repro: rep.Repro, Kind: kind, Variant: strings.Join(v.values, " / "),
@@ -267,7 +270,8 @@ func (c *compareFlags) measure(result *comparison.Result, variants []variant, se
 			return pairs.add(v, rep)
 		})
 		if err != nil && v.binary != "" {
-			return fmt.Errorf("%w: --build %s=%s cannot be paired: %w", errUsage, v.values[0], v.binary, err)
+			return fmt.Errorf("%w: --build %s=%s cannot be paired; it must be a pawlsim that accepts these flags and runs the same experiment: %w",
+				errUsage, v.values[0], v.binary, err)
 		} else if err != nil {
 			return err
 		}

@@ -30,6 +30,7 @@ func TestCompareBuilds(t *testing.T) {
 		editedBuild(t, "failing", `s/"verdict":"ok"/"verdict":"violation","violation":{"check":"logs match"}/`))
 	for _, want := range []string{
 		`(?m)^new +0 of 2 .*\d$`, `(?m)^old +0 of 2 .*- +- +-$`, `(?m)^failing +2 of 2 .*\d$`, `--skip-check 'logs match'`,
+		`reproduce: /\S+/failing run `,
 	} {
 		if status != 1 || !regexp.MustCompile(want).MatchString(out) {
 			t.Errorf("status %d, want 1 and %s: %s%s", status, want, out, errs)

@@ -114,6 +114,9 @@ func (s Selection) Validate() error {
 		all := All()
 		switch i := slices.IndexFunc(all, func(c Check) bool { return c.Name == name }); {
 		case i < 0:
+			if i = slices.IndexFunc(all, func(c Check) bool { return name != "" && strings.Contains(c.Name, name) }); i >= 0 {
+				return fmt.Errorf("unknown check %q; pawlsim checks lists them, such as %q", name, all[i].Name)
+			}
 			return fmt.Errorf("unknown check %q; pawlsim checks lists them", name)
 		case all[i].Kind == Required:
 			return fmt.Errorf("the check %q cannot be skipped, because a run cannot go on without it", name)

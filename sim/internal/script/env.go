@@ -102,6 +102,14 @@ func (e *env) require(ok bool, format string, args ...any) {
 	}
 }
 
+// under makes the failures of f violations of another check than the script's own.
+func (e *env) under(check string, f func()) {
+	own := e.check
+	e.check = check
+	f()
+	e.check = own
+}
+
 // requireEqual requires that two values print the same.
 func (e *env) requireEqual(what string, got, want any) {
 	e.require(fmt.Sprint(got) == fmt.Sprint(want), "%s: got %v, want %v", what, got, want)

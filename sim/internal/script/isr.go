@@ -169,11 +169,10 @@ func replaceLeader(e *env) {
 	e.produce(1, message{})
 	stayed := e.await("the former leader leaves the ISR", func() bool { return !e.inSync(2) })
 	// The client's view comes first, so that it is checked even if the script's own check is off.
-	scriptCheck := e.check
-	e.check = "a former leader rejects reads"
-	deadline := e.Kernel.Now().Add(2*confirmTimeout + commitTime)
-	e.request(2, kafka.ListOffsetsRequest(history.Partition{Topic: topic}, kafka.LatestTimestamp, -1), kerr.NotLeaderForPartition)
-	e.require(e.Kernel.Now() <= deadline, "it rejected a read after more than pawl.read.confirm.timeout.ms")
-	e.check = scriptCheck
+	e.under("a former leader rejects reads", func() {
+		deadline := e.Kernel.Now().Add(2*confirmTimeout + commitTime)
+		e.request(2, kafka.ListOffsetsRequest(history.Partition{Topic: topic}, kafka.LatestTimestamp, -1), kerr.NotLeaderForPartition)
+		e.require(e.Kernel.Now() <= deadline, "it rejected a read after more than pawl.read.confirm.timeout.ms")
+	})
 	e.require(stayed >= leaseGrace-commitTime, "it left after %v", stayed)
 }

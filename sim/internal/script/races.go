@@ -168,7 +168,11 @@ func (e *env) hold(conn simnet.ConnID) {
 
 // elect reorders the replicas, and waits until the first leads.
 func (e *env) elect(replicas ...node) {
-	e.request(1, reassignment(replicas...))
-	e.request(1, election(preferred))
-	e.await("the preferred replica leads", func() bool { return e.replica(replicas[0]).Leads })
+	// Another protocol may have removed the replica from the ISR by now, which breaks no promise.
+	const check = "a script can move the leadership"
+	e.under(check, func() {
+		e.request(1, reassignment(replicas...))
+		e.request(1, election(preferred))
+		e.await("the preferred replica leads", func() bool { return e.replica(replicas[0]).Leads })
+	})
 }
