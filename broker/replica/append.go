@@ -78,6 +78,7 @@ func (r *Replica) AppendFetched(batches []record.Batch) error {
 	for _, b := range batches[1:] {
 		r.recordEpoch(b)
 	}
+	r.holdFetchAfterReset()
 	r.checkInvariants()
 	return nil
 }
@@ -112,6 +113,9 @@ func (r *Replica) AppendSynced(now clock.Instant, out *Out) {
 	r.synced = r.appends[0].next
 	r.visible = max(r.visible, r.synced)
 	r.popAppend()
+	if f := r.followerState; f != nil && f.awaitsSync && r.synced == r.logEnd {
+		f.awaitsSync, f.pausedUntil = false, max(f.pausedUntil, now) // Wake then reports the end of the pause
+	}
 	r.advanceHighWatermark(out)
 	r.checkInvariants()
 }
@@ -135,6 +139,9 @@ func (r *Replica) AppendFailed(err error, retryAt clock.Instant, out *Out) recor
 		r.rollBackTo(r.synced)
 		r.failPending(r.logEnd, err, out)
 		r.Pause(retryAt)
+		if r.followerState != nil {
+			r.followerState.awaitsSync = false
+		}
 	}
 	r.popAppend()
 	r.checkInvariants()

@@ -182,6 +182,7 @@ func (r *Replica) TruncateFailed(retryAt clock.Instant, out *Out) {
 // result with Truncated or TruncateFailed.
 func (r *Replica) Reset() {
 	assert.That(r.Resettable(), "replica: reset of a log that is in use")
+	r.followerState.discardedEnd = max(r.followerState.discardedEnd, r.synced)
 	r.truncating, r.followerState.matched = true, false
 }
 

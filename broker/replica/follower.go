@@ -30,6 +30,10 @@ type followerState struct {
 	resendAt clock.Instant
 	// pausedUntil is the time before which the follower does not fetch, or 0.
 	pausedUntil clock.Instant
+	// discardedEnd was the synced offset when the log was last reset in this epoch, or is 0.
+	discardedEnd record.Offset
+	// awaitsSync is true while the follower does not fetch until its appends are synced; see holdFetchAfterReset.
+	awaitsSync bool
 }
 
 const nothingReported record.Offset = -2
@@ -67,8 +71,16 @@ func (r *Replica) Position(now clock.Instant) Position {
 	f := r.followerState
 	return Position{
 		Offset: r.logEnd, Last: r.lastEpoch(), LogStart: r.logStart,
-		HighWatermark: max(f.leaderHW, r.highWatermark), Paused: r.truncating || now < f.pausedUntil,
+		HighWatermark: max(f.leaderHW, r.highWatermark), Paused: r.truncating || f.awaitsSync || now < f.pausedUntil,
 	}
+}
+
+// holdFetchAfterReset suspends fetching until the appends are synced, if they replace discarded records and reach the
+// leader's high watermark. The next fetch lets a delayed report about the discarded log count (see HandleFetch), which
+// may then bring this follower into the ISR.
+func (r *Replica) holdFetchAfterReset() {
+	f := r.followerState
+	f.awaitsSync = r.synced < f.discardedEnd && r.logEnd >= f.leaderHW
 }
 
 // FetchesFrom reports whether the replica is fetching from this leader in this epoch. If not,

@@ -35,7 +35,7 @@ func TestRestoredDisk(t *testing.T) {
 }
 
 func TestReportFromBeforeADiscardedLog(t *testing.T) {
-	expectOK(t, Options{Replicas: 3, Records: 2, Faults: 2, FaultKinds: []string{faultCorrupt, faultLate, faultSlow}})
+	expectOK(t, Options{Replicas: 3, Records: 2, Faults: 2, AlwaysSlow: true, FaultKinds: []string{faultCorrupt, faultLate}})
 }
 
 // TestMutantHasAShortestCounterexample runs TestRestoredDisk on a controller that does not compare logs.

@@ -141,6 +141,9 @@ func (p *process) produce(value uint8) {
 func (p *process) completeWrite() {
 	if p.truncateTo < 0 || p.replica.InFlight() > 1 {
 		p.replica.AppendSynced(now, &p.out)
+		if p.replica.Following() {
+			p.replica.Wake(p.shared(), now, &p.out) // it ends a pause that waited for the sync
+		}
 		return
 	}
 	end := p.truncateTo
