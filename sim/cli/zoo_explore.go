@@ -21,6 +21,7 @@ var exploreLadder = []string{
 	"--faults 2 --records 1",
 	"--faults 3 --records 1 --elections 0 --fault-kinds fence,restart,wipe,slow",
 	"--faults 2",
+	"--faults 3 --fault-kinds fence,preferred,late",
 }
 
 // exploreKill is the outcome of the searches for one mutant.
