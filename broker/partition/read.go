@@ -239,7 +239,7 @@ func (pr *reader) checkFollower(
 // it to discard the log, so the fetch waits until the follower has left the ISR and ELR.
 func (pr *reader) handleCorruptFollower(p *local.Partition, params *fetchParams, res *readResult, at Moment, out *Out) error {
 	var replicaOut replica.Out
-	mayDiscardLog := p.Replica.HandleCorruptFollower(params.peer, params.brokerEpoch, pr.NodeFor(p), at.Now, &replicaOut)
+	mayDiscardLog := p.Replica.HandleCorruptLog(params.peer, params.brokerEpoch, pr.NodeFor(p), at.Now, &replicaOut)
 	if replicaOut.Propose != nil {
 		pr.table.isr.propose(p, replicaOut.Propose, out)
 	}

@@ -84,7 +84,7 @@ func (r *Replica) Lags(visit func(FollowerStatus)) { r.EachFollower(visit) }
 // Deprecated: Use IsActiveLeader.
 func (r *Replica) Leads() bool { return r.IsActiveLeader() }
 
-// Deprecated: Use HandleCorruptFollower.
+// Deprecated: Use HandleCorruptLog and HandleFetch.
 func (r *Replica) Lost(node metadata.NodeID, brokerEpoch metadata.BrokerEpoch, n *Node, now clock.Instant, out *Out) bool {
 	return r.HandleCorruptFollower(node, brokerEpoch, n, now, out)
 }
@@ -126,3 +126,12 @@ func (r *Replica) Shown() record.Offset { return r.VisibleEnd() }
 
 // Deprecated: Use AppendSynced.
 func (r *Replica) Written(now clock.Instant, out *Out) { r.AppendSynced(now, out) }
+
+// HandleCorruptFollower is HandleCorruptLog for a caller that does not call HandleFetch. It accepts the follower's next
+// report, which the caller must therefore not deliver late.
+//
+// Deprecated: Use HandleCorruptLog and HandleFetch.
+func (r *Replica) HandleCorruptFollower(node metadata.NodeID, brokerEpoch metadata.BrokerEpoch, n *Node, now clock.Instant, out *Out) bool {
+	defer r.HandleFetch(node, r.visible)
+	return r.HandleCorruptLog(node, brokerEpoch, n, now, out)
+}

@@ -357,11 +357,11 @@ func (f *followerProgress) resetProgress(epoch metadata.BrokerEpoch) {
 	f.holdsBackHW = false
 }
 
-// HandleCorruptFollower handles a follower's report that its log is corrupt, and proposes its removal from
+// HandleCorruptLog handles a follower's report that its log is corrupt, and proposes its removal from
 // the ISR. It returns whether the follower may discard the log: it is in neither the ISR nor the ELR, and no
 // proposal of this leader can still add it. node must be a follower of this leader (see IsCurrentFollower).
 // The follower's reports count again as far as HandleFetch shows that it has the records.
-func (r *Replica) HandleCorruptFollower(node metadata.NodeID, brokerEpoch metadata.BrokerEpoch, n *Node, now clock.Instant, out *Out) bool {
+func (r *Replica) HandleCorruptLog(node metadata.NodeID, brokerEpoch metadata.BrokerEpoch, n *Node, now clock.Instant, out *Out) bool {
 	f, ok := r.leaderState.follower(node)
 	assert.That(ok, "replica: lost log reported by a node that is not a follower")
 	f.resetProgress(brokerEpoch)

@@ -434,7 +434,7 @@ func (w *world) deliver(i int) {
 	case fetchResponse:
 		w.answered(s, p.from, m, &out)
 	case lost:
-		if !s.corrupt && s.r.CheckLeader(m.epoch) == nil && s.r.IsCurrentFollower(p.from, m.process, &s.node) && s.r.HandleCorruptFollower(p.from, m.process, &s.node, w.now, &out) {
+		if !s.corrupt && s.r.CheckLeader(m.epoch) == nil && s.r.IsCurrentFollower(p.from, m.process, &s.node) && s.r.HandleCorruptLog(p.from, m.process, &s.node, w.now, &out) {
 			w.net = append(w.net, packet{p.from, p.to, discardAllowed{m.epoch}})
 		}
 	case discardAllowed:

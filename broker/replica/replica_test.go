@@ -135,7 +135,7 @@ func (s *script) replication(d *datadriven.TestData, out *Out) {
 		}
 	case "corrupt":
 		from := s.num(d, "from", 2)
-		fmt.Fprintf(&s.sb, "may discard=%t\n", r.HandleCorruptFollower(metadata.NodeID(from), metadata.BrokerEpoch(from+10), &s.node, s.now, out))
+		fmt.Fprintf(&s.sb, "may discard=%t\n", r.HandleCorruptLog(metadata.NodeID(from), metadata.BrokerEpoch(from+10), &s.node, s.now, out))
 	case "fetch":
 		r.HandleFetch(metadata.NodeID(s.num(d, "from", 2)), record.Offset(s.num(d, "offset", 0)))
 	case "decided":

@@ -244,7 +244,7 @@ func (p *process) serveFetch(m *message) bool {
 	reply := *m
 	reply.from, reply.to = p.id, m.from
 	if m.offset == corruptOffset {
-		if r.HandleCorruptFollower(m.from, m.brokerEpoch, p.shared(), now, &p.out) {
+		if r.HandleCorruptLog(m.from, m.brokerEpoch, p.shared(), now, &p.out) {
 			p.reply, p.reply.kind = reply, mayDiscardLog
 		}
 		return true
