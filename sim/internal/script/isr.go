@@ -159,10 +159,11 @@ func replaceLeader(e *env) {
 	bootWithShortLag(e)
 	e.Machine(2).SetDrift(driftPPM)
 	e.block(2, 1, 3)
-	if e.oneIn(2) {
-		e.request(1, reassignment(3))
-	} else {
-		e.request(1, reassignment(3, 2))
+	// A reassignment that removes the leader elects its successor at a tick of the controller's timer, unless a
+	// request does so between two ticks.
+	replicas := pick(e.rng, []node{3}, []node{3, 2})
+	e.request(1, reassignment(replicas...))
+	if len(replicas) > 1 || e.oneIn(2) {
 		e.request(1, election(preferred))
 	}
 	e.await("the follower leads", func() bool { return e.replica(3).Leads })
