@@ -102,7 +102,7 @@ func newCluster(t *testing.T, size int, security map[string]string, settings ...
 	for _, n := range c.nodes {
 		await(t, "a node to be ready", func() bool { return n.NotReady() == "" })
 	}
-	c.caller = caller{t: t, http: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}, url: "http://" + c.nodes[0].servers.Proxy}
+	c.caller = caller{t: t, http: &http.Client{Transport: &http.Transport{ExpectContinueTimeout: time.Minute, DisableKeepAlives: true}}, url: "http://" + c.nodes[0].servers.Proxy}
 	c.client = c.newClient()
 	c.admin = kadm.NewClient(c.client)
 	return c
@@ -191,6 +191,11 @@ func (c caller) send(method, url, body string) (*http.Response, []byte) {
 	req.Header.Set("Content-Type", "application/vnd.kafka.v2+json")
 	for _, h := range c.headers {
 		req.Header.Set(h[0], h[1])
+	}
+	// The proxy rejects an oversized body unread and closes the connection, which can reset a client that is still
+	// sending. So ask first, as curl does.
+	if len(body) > 256<<10 {
+		req.Header.Set("Expect", "100-continue")
 	}
 	req.Host = req.Header.Get("Host")
 	resp, err := c.http.Do(req)
