@@ -5,7 +5,8 @@ package partition
 //
 //   - kafkajs and kafka-go ask for the same offset again at once. So an old fetch that has found only such gaps waits for
 //     records, and gets the gaps when its time is up.
-//   - kafka-python 2.0 fails. So its version of the request never gets one.
+//   - kafka-python 2.0 fails, as it does at the empty batches of Kafka's cleaner. A mirror also has gaps where its source
+//     has transaction markers, which that client can read. So its version of the request never gets a mirror's final gap.
 
 import (
 	"github.com/pawlbroker/pawl/broker/session"
@@ -13,7 +14,7 @@ import (
 )
 
 const (
-	finalGapVersion       = 5  // first version that is sent a final gap
+	finalGapVersion       = 5  // first version that is sent the final gap of a mirror
 	promptFinalGapVersion = 12 // first version whose clients all advance past one
 )
 
@@ -35,7 +36,8 @@ func (h *fetchHandler) holdFinalGaps(f *pendingFetch, at Moment, out *Out) bool 
 			f.finalGaps = map[*session.Entry]record.Offset{}
 		}
 		f.finalGaps[part.entry], foundGap = part.limit, true
-		if f.version < finalGapVersion {
+		// A promoted mirror counts too, since it ends in its gap until the first producer has moved.
+		if topic, ok := h.Image.TopicByID(part.partition.Topic.ID); ok && topic.Mirror != nil && f.version < finalGapVersion {
 			part.region.Len = 0
 		}
 	}
