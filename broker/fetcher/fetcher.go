@@ -103,6 +103,9 @@ type Follow struct {
 	LogStart         record.Offset
 	HighWatermark    record.Offset
 	Paused           bool // do not fetch until the next Follow
+	// Throttled asks the leader for its offsets, but for records only if commits wait for this follower. The request
+	// says so by the bitwise complement of the partition's size limit, which needs metadata.LevelGuards.
+	Throttled bool
 }
 
 // Out is the output of a call. The caller acts on it and resets it.

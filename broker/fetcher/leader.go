@@ -238,6 +238,9 @@ func (b *requestBuilder) add(ps *partitionState) {
 	p.LastFetchedEpoch = int32(ps.wantedPosition.lastFetchedEpoch)
 	p.LogStartOffset = int64(ps.wantedPosition.logStart)
 	p.PartitionMaxBytes = b.partitionMaxBytes
+	if ps.wantedPosition.throttled {
+		p.PartitionMaxBytes = ^b.partitionMaxBytes
+	}
 	b.req.Topics[i].Partitions = append(b.req.Topics[i].Partitions, p)
 	b.listed++
 }

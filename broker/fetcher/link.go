@@ -17,16 +17,17 @@ type fetchPosition struct {
 	logStart         record.Offset
 	leaderEpoch      record.LeaderEpoch
 	lastFetchedEpoch record.LeaderEpoch // of the record before offset
+	throttled        bool
 }
 
 func positionOf(p Follow) fetchPosition {
-	return fetchPosition{p.Offset, p.LogStart, p.LeaderEpoch, p.LastFetchedEpoch}
+	return fetchPosition{p.Offset, p.LogStart, p.LeaderEpoch, p.LastFetchedEpoch, p.Throttled}
 }
 
-// equivalent reports whether data fetched at p is valid at q. The log start offset does not
+// equivalent reports whether data fetched at p is valid at q. The log start offset and the throttle do not
 // matter for that.
 func (p fetchPosition) equivalent(q fetchPosition) bool {
-	p.logStart = q.logStart
+	p.logStart, p.throttled = q.logStart, q.throttled
 	return p == q
 }
 

@@ -438,7 +438,7 @@ func (w *world) agree() error {
 		n := 0
 		for e := range v.waiting.session.Entries() {
 			k := l.partitions[storage.LogID{Topic: e.Topic().ID, Partition: e.Index()}]
-			if k == nil || !k.inSession || k.sentPosition != (fetchPosition{e.Offset, e.LogStart, e.LeaderEpoch, e.LastFetchedEpoch}) {
+			if k == nil || !k.inSession || k.sentPosition != (fetchPosition{e.Offset, e.LogStart, e.LeaderEpoch, e.LastFetchedEpoch, false}) {
 				return fmt.Errorf("node %d has %v-%d at %d, the follower %+v", l.node, e.Topic().ID, e.Index(), e.Offset, k)
 			}
 			n++

@@ -20,7 +20,8 @@ import (
 //
 //   - updatePosition outputs a Follow, which tells the fetcher from which leader and offset to fetch.
 //   - Table.Received takes the leader's response, and appends to the log, truncates it or discards it.
-//   - If the position has changed, resume outputs the next Follow. It slows a partition down by withholding that.
+//   - If the position has changed, resume outputs the next Follow. It slows a partition down by withholding that,
+//     or by marking it as throttled.
 //
 // The next fetch does not wait for the append to reach the disk, unless more than FollowMaxBytes are pending.
 
@@ -35,6 +36,9 @@ type follower struct {
 // followerBackoff is how long a follower waits after a failure, such as that of an append, before it fetches
 // again.
 const followerBackoff = time.Second
+
+// minCorruptBackoff is the pause after the first corrupt response.
+const minCorruptBackoff = 20 * time.Millisecond
 
 // corruptLogOffset is the fetch offset of a follower whose log is corrupt. The leader
 // responds with OFFSET_OUT_OF_RANGE once the replica is in neither the ISR nor the
@@ -67,6 +71,7 @@ func (f *follower) updatePosition(p *local.Partition, at Moment, out *Out) {
 	out.Follow = append(out.Follow, Follow{
 		Log: p.LogID(), Leader: r.Leader(), LeaderEpoch: r.Epoch(), Offset: pos.Offset, LastFetchedEpoch: pos.Last,
 		LogStart: pos.LogStart, HighWatermark: pos.HighWatermark, Paused: pos.Paused,
+		Throttled: p.Rare != nil && p.Rare.Throttled && p.OutsideISRAndELR,
 	})
 }
 
@@ -126,6 +131,17 @@ func (f *follower) backOff(p *local.Partition, at Moment) {
 	f.table.isr.schedule(p) // the ISR manager also keeps the timers of followers
 }
 
+// backOffCorrupt is backOff after a corrupt response. The leader usually repairs its log within milliseconds, and does
+// not announce that. So the pause is only as long as the follower has been receiving corruption at this offset.
+func (f *follower) backOffCorrupt(p *local.Partition, at Moment) {
+	rare := p.EnsureRare()
+	if rare.CorruptSince == 0 || rare.CorruptAt != p.Replica.LogEnd() {
+		rare.CorruptSince, rare.CorruptAt = at.Now, p.Replica.LogEnd()
+	}
+	p.Replica.Pause(at.Now.Add(min(max(at.Now.Sub(rare.CorruptSince), minCorruptBackoff), followerBackoff)))
+	f.table.isr.schedule(p)
+}
+
 // endBackoff ends a pause early, once its cause is gone.
 func (f *follower) endBackoff(p *local.Partition, at Moment) {
 	if p.Replica.Following() && p.Replica.Position(at.Now).Paused {
@@ -136,9 +152,15 @@ func (f *follower) endBackoff(p *local.Partition, at Moment) {
 
 // resume lets a partition fetch again. Whatever delays that queues the partition, and resumes it later.
 func (f *follower) resume(p *local.Partition, at Moment, out *Out) {
-	switch {
-	case f.table.throttles.delaysFetch(p, at.Now):
+	isThrottled := f.table.throttles.delaysFetch(p, at.Now)
+	if isThrottled {
 		assert.Reached("partition: follower is throttled")
+		p.EnsureRare().Throttled = f.table.throttles.marksFetches()
+	} else if p.Rare != nil {
+		p.Rare.Throttled = false
+	}
+	switch {
+	case isThrottled && !p.Rare.Throttled:
 	case f.table.copies.delaysFetch(p, at.Now):
 	case f.pendingBytes > f.table.cfg.FollowMaxBytes:
 		f.waitForDisk(p)
@@ -193,7 +215,7 @@ func (f *follower) appendFetched(p *local.Partition, resp *wire.FetchedPartition
 	}
 	if corruptErr != nil {
 		assert.Reached("partition: fetched batches rejected")
-		f.backOff(p, at)
+		f.backOffCorrupt(p, at)
 		f.reportCorrupt(p, from, resp.Batches, out)
 		p.Log(out, slog.LevelWarn, "received corrupt batches from the leader; refetching",
 			slog.Int("leader", int(p.Replica.Leader())),

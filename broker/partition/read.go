@@ -149,7 +149,7 @@ func (pr *reader) read(e *session.Entry, params *fetchParams, maxBytes int64, at
 		return res
 	}
 	if params.peer != wire.NoPeer {
-		if pr.table.throttles.delaysSend(p, params.peer, at.Now) ||
+		if pr.table.throttles.delaysSend(p, params.peer, &e.Ask, at.Now) ||
 			pr.table.copies.delays(p, params.peer, e.Offset, res.highWatermark, at.Now) {
 			return res
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/access/quota"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
+	"github.com/pawlbroker/pawl/broker/session"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
 )
@@ -15,6 +16,10 @@ import (
 // throttles limits the replication traffic of replicas that are catching up (KIP-73). The traffic of a
 // throttled replica that is in sync counts towards the limit, but is never delayed. Only a replica that is in
 // neither the ISR nor the ELR may be delayed, and not while it is about to join the ISR.
+//
+// A follower that waits for its own limit stays in the fetch session, marked as throttled. So it still learns the log
+// start offset, for which DeleteRecords waits, and the leader sends it records as soon as commits wait for it. Below
+// metadata.LevelGuards it does not fetch at all, and estimates when commits wait; see local.CatchUp.
 //
 // A third limit applies to planned moves, the reassignments that the controller's rebalancing starts. It
 // covers only the new replica's backlog: the records that were committed when it began to fetch.
@@ -79,7 +84,7 @@ func (t *throttle) enqueueIfExceeded(p *local.Partition) bool {
 func (t *throttle) charge(bytes int64, inSync bool) {
 	if inSync {
 		t.ChargeExempt(bytes)
-	} else {
+	} else if bytes > 0 {
 		t.Charge(bytes)
 		t.turnBytes = bytes
 	}
@@ -131,7 +136,10 @@ func (t *throttles) release(force bool, at Moment, out *Out) {
 }
 
 // delaysSend reports whether the leader must withhold records from a follower. If so, p waits for wake.
-func (t *throttles) delaysSend(p *local.Partition, to metadata.NodeID, now clock.Instant) bool {
+func (t *throttles) delaysSend(p *local.Partition, to metadata.NodeID, ask *session.Ask, now clock.Instant) bool {
+	if ask.Throttled {
+		return !p.Replica.MayAwait(to)
+	}
 	if !p.Topic.LeaderThrottled.Has(p.Index) {
 		return false
 	}
@@ -155,7 +163,13 @@ func (t *throttles) recordSent(p *local.Partition, to metadata.NodeID, bytes int
 
 // observeProgress serves a throttled follower whose report has made commits wait for it.
 func (t *throttles) observeProgress(p *local.Partition, from metadata.NodeID, at Moment, out *Out) {
-	if t.leader.isWaiting[p] && p.Replica.MayAwait(from) {
+	isThrottled := t.leader.isWaiting[p]
+	if p.Replica.UnderReplicated() {
+		p.Watch.Followers(func(node metadata.NodeID, ask *session.Ask) {
+			isThrottled = isThrottled || node == from && ask.Throttled
+		})
+	}
+	if isThrottled && p.Replica.MayAwait(from) {
 		const followersOnly = true
 		t.fetches.notify(p, followersOnly, at, out)
 	}
@@ -167,7 +181,7 @@ func (t *throttles) recordReceived(p *local.Partition, resp *wire.FetchedPartiti
 	if p.Topic.FollowerThrottled.Has(p.Index) {
 		t.follower.Refill(now)
 		t.follower.charge(bytes, !p.OutsideISRAndELR)
-		if n := len(resp.Batches); n > 0 && p.OutsideISRAndELR {
+		if n := len(resp.Batches); n > 0 && p.OutsideISRAndELR && !t.marksFetches() {
 			p.EnsureRare().CatchUp.Observe(resp.Batches[n-1], resp.HighWatermark, p.Replica.Epoch(), t.Node.MaxLag, now)
 		}
 	}
@@ -181,6 +195,9 @@ func (t *throttles) recordReceived(p *local.Partition, resp *wire.FetchedPartiti
 		t.rebalance.charge(bytes, inSync)
 	}
 }
+
+// marksFetches reports whether every leader understands a fetch that is marked as throttled.
+func (t *throttles) marksFetches() bool { return t.Image.FeatureLevel() >= metadata.LevelGuards }
 
 // delaysFetch reports whether a follower must wait before its next fetch, because the follower limit or the
 // rebalance limit applies to it, and is exceeded or gives another partition its turn. If so, p waits for wake.

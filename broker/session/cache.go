@@ -166,20 +166,24 @@ func (s *Session) addUncached(req *kmsg.FetchRequest) {
 		t := &req.Topics[i]
 		topics[i].topicKey = keyOf(req.Version, t.TopicID, t.Topic)
 		for j := range t.Partitions {
-			s.add(&entries[0], &topics[i], t.Partitions[j].Partition, fetchParamsOf(&t.Partitions[j]))
+			s.add(&entries[0], &topics[i], t.Partitions[j].Partition, s.fetchParamsOf(&t.Partitions[j]))
 			entries = entries[1:]
 		}
 	}
 }
 
 // fetchParamsOf returns the fetch parameters of a requested partition.
-func fetchParamsOf(p *kmsg.FetchRequestTopicPartition) Ask {
-	return Ask{
+func (s *Session) fetchParamsOf(p *kmsg.FetchRequestTopicPartition) Ask {
+	ask := Ask{
 		Offset: record.Offset(p.FetchOffset), LogStart: record.Offset(p.LogStartOffset), MaxBytes: p.PartitionMaxBytes,
 		// As in Kafka, any negative epoch means none.
 		LeaderEpoch:      max(record.LeaderEpoch(p.CurrentLeaderEpoch), record.NoEpoch),
 		LastFetchedEpoch: max(record.LeaderEpoch(p.LastFetchedEpoch), record.NoEpoch),
 	}
+	if s.peer != wire.NoPeer && ask.MaxBytes < 0 {
+		ask.Throttled, ask.MaxBytes = true, ^ask.MaxBytes
+	}
+	return ask
 }
 
 // create adds a session to the cache. The caller has ensured that it fits.
@@ -251,7 +255,7 @@ func (c *Cache) update(s *Session, req *kmsg.FetchRequest) {
 		}
 		topic := s.topic(keyOf(req.Version, t.TopicID, t.Topic), len(t.Partitions))
 		for j := range t.Partitions {
-			index, params := t.Partitions[j].Partition, fetchParamsOf(&t.Partitions[j])
+			index, params := t.Partitions[j].Partition, s.fetchParamsOf(&t.Partitions[j])
 			if e := topic.entries[index]; e != nil {
 				e.update(params)
 				continue

@@ -33,6 +33,7 @@ type Ask struct {
 	MaxBytes         int32
 	LeaderEpoch      record.LeaderEpoch // the current leader epoch as the fetcher knows it, or NoEpoch
 	LastFetchedEpoch record.LeaderEpoch // of the record before Offset, or NoEpoch
+	Throttled        bool               // the follower wants records only if commits wait for it; see fetcher.Follow
 }
 
 // capacity returns the limit on record bytes. It is at least 1, because the first batch is

@@ -126,6 +126,7 @@ type Follow struct {
 	LogStart         record.Offset
 	HighWatermark    record.Offset
 	Paused           bool // until the next Follow
+	Throttled        bool // see fetcher.Follow
 }
 
 // ProgressTo is a follower's progress in one partition, to be sent to its leader, To. Durable is the offset

@@ -23,6 +23,11 @@ type RareState struct {
 	BacklogEnd        record.Offset        // a rebalance throttles this new replica below this offset
 	Copies            []*ReplicaCopy       // transfers to the replicas that a reassignment adds
 	CatchUp           CatchUp              // the progress of a throttled follower outside the ISR
+	Throttled         bool                 // the follower waits for a throttle, and marks its fetches accordingly
+
+	// The follower has been receiving corrupt batches at this offset since this time, unless that is 0.
+	CorruptAt    record.Offset
+	CorruptSince clock.Instant
 
 	// These fields serve tiered storage.
 	Remote               *metadata.RemoteLog // the list of uploaded objects, or nil
@@ -102,7 +107,8 @@ type LeaderHold struct {
 	Held, Chosen bool
 }
 
-// CatchUp tells a follower when commits may be waiting for it. Before a follower joins the ISR, the leader holds back
+// CatchUp tells a follower below metadata.LevelGuards when commits may be waiting for it.
+// Before a follower joins the ISR, the leader holds back
 // the high watermark once that follower has reached a recent log end. The follower knows only the high watermarks,
 // which are no greater, so it compares its log with those.
 type CatchUp struct {
