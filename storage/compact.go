@@ -24,6 +24,8 @@ type CompactionPlan struct {
 	// DeleteRetentionMillis is how long a tombstone stays after the first pass that finds it. Kafka:
 	// delete.retention.ms.
 	DeleteRetentionMillis int64
+	// MinTombstoneAgeMillis, unless it is 0, is how long a tombstone stays after its batch's greatest timestamp.
+	MinTombstoneAgeMillis int64
 	// KeepHeaders lists, in ascending order, the base offsets of batches whose
 	// header must stay because producer state is rebuilt from it.
 	KeepHeaders []record.Offset
@@ -164,6 +166,7 @@ func (cp *compactor) newPass(plan CompactionPlan) *compactionPass {
 		PurgeLimit:    min(plan.PurgeLimit, dirty),
 		Now:           plan.Now,
 		Horizon:       horizon,
+		MinAgeMillis:  min(plan.MinTombstoneAgeMillis, maxHorizonMillis),
 		KeepHeaders:   plan.KeepHeaders,
 		MaxBytes:      plan.MemoryBytes,
 		MaxBatchBytes: maxBatchBytes,

@@ -33,6 +33,8 @@ type Options struct {
 	// Now is compared with delete horizons. Horizon is given to tombstones that
 	// have none yet.
 	Now, Horizon record.Timestamp
+	// MinAgeMillis, unless it is 0, postpones a new horizon until its batch is that old.
+	MinAgeMillis int64
 	// KeepHeaders lists, in ascending order, the base offsets of batches whose
 	// header must stay because producer state is rebuilt from it.
 	KeepHeaders []record.Offset
@@ -41,6 +43,9 @@ type Options struct {
 	// MaxBatchBytes bounds the decompressed size of a batch.
 	MaxBatchBytes int
 }
+
+// maxDatedTimestamp bounds the timestamps that are taken for milliseconds. It is in the year 2248.
+const maxDatedTimestamp = 1 << 43
 
 // A Cleaner runs one pass at a time and reuses its memory between passes.
 type Cleaner struct {
@@ -273,6 +278,9 @@ func (c *Cleaner) rewrite(b record.Batch, payload []byte) (record.Batch, error) 
 		horizon = b.BaseTimestamp()
 	case strongest == keepTombstone && b.NextOffset() <= c.end:
 		horizon = c.opts.Horizon
+		if c.opts.MinAgeMillis > 0 && b.MaxTimestamp() < maxDatedTimestamp {
+			horizon = max(horizon, b.MaxTimestamp()+record.Timestamp(c.opts.MinAgeMillis))
+		}
 	}
 	// Nothing changes if every record stays and the batch neither gains nor loses a horizon.
 	if !slices.Contains(c.actions, remove) && b.DeleteHorizon() == (horizon != record.NoTimestamp) {

@@ -318,6 +318,11 @@ func (c *Cleaner) startPass(p *local.Partition, limit record.Offset, at local.Mo
 		SegmentBytes:          cfg.SegmentBytes, MergeMillis: math.MaxInt64,
 		MemoryBytes: c.memoryBytes, BufferBytes: c.bufferBytes,
 	}
+	// A process that has started with a clock that is behind has no peak to go by, but the tombstones' timestamps
+	// remain. They count unless producers may date records far ahead.
+	if cfg.TimestampAfterMax <= time.Hour.Milliseconds() {
+		plan.MinTombstoneAgeMillis = cfg.DeleteRetentionMillis
+	}
 	if cfg.Delete && cfg.RetentionMillis >= 0 {
 		// Old records would never expire if they kept being merged with new ones.
 		plan.MergeMillis = min(cfg.SegmentMillis, cfg.RetentionMillis)

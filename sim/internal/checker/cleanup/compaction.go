@@ -61,10 +61,16 @@ func (l *Log) BeginPass(config metadata.TopicConfig) {
 }
 
 // Backdate lets the retention of the committed tombstones count from now. It is for a pass by a process that has
-// started with a clock that was behind, and so has never seen the time at which they were committed.
-func (l *Log) Backdate(now record.Timestamp) {
+// started with a clock that was behind, and so has never seen the time at which they were committed. It still
+// has their timestamps, which count if the topic accepts none that is over an hour ahead.
+func (l *Log) Backdate(now record.Timestamp, config metadata.TopicConfig) {
+	const hourMillis = 3_600_000
 	for _, r := range l.committed {
-		r.committedAt = min(r.committedAt, now)
+		if config.TimestampAfterMax <= hourMillis {
+			r.committedAt = min(r.committedAt, max(now, r.Timestamp))
+		} else {
+			r.committedAt = min(r.committedAt, now)
+		}
 	}
 }
 

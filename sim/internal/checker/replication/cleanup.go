@@ -200,7 +200,7 @@ func (c *cleanupChecker) checkCompaction(replica *replicaState, j job.Job) {
 		model.BeginPass(config)
 		if c.Host.StartClock != nil {
 			if now, behind := c.Host.StartClock(node.index()); behind {
-				model.Backdate(now)
+				model.Backdate(now, config)
 			}
 		}
 		partition := c.partitionModel(id)
