@@ -162,7 +162,7 @@ func (n *Node) assignChangedPartitions(delta metadata.Delta) {
 // those affects all topics.
 func (n *Node) reconfigureTopics(delta metadata.Delta, at partition.Moment) {
 	configured := slices.Values(delta.Configured)
-	if len(delta.BrokerConfigs) > 0 {
+	if len(delta.BrokerConfigs) > 0 || delta.FeatureLevel >= metadata.LevelQuorumCommit { // a static pawl.commit now applies
 		configured = n.Image().AllTopics()
 	}
 	for t := range configured {

@@ -269,10 +269,11 @@ func (d *draft) addConfigRecords(records []metadata.Record, consequences func(ne
 
 // clearELRs returns records that clear the eligible leader replicas (ELR) of each partition of the topic
 // whose ISR meets the minimum size in image. Such a partition can commit records that its ELR members lack.
+// Under quorum commit, only the leader's declaration clears the ELR.
 func clearELRs(image metadata.Image, topic metadata.TopicID) []metadata.Record {
 	var records []metadata.Record
 	for p := range image.Partitions(topic) {
-		if len(p.ELR) > 0 && len(p.ISR) >= image.EffectiveMinISR(p) {
+		if len(p.ELR) > 0 && len(p.ISR) >= image.EffectiveMinISR(p) && !p.Quorum.Active() {
 			next := *p
 			next.ELR, next.Restarted, next.LastKnownELR = nil, nil, nil
 			next.Epoch++

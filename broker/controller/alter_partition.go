@@ -30,7 +30,8 @@ import (
 //     leader's earlier requests, which may still be in flight.
 //   - If the change completes a reassignment that removes the leader, it is applied and
 //     the error is NEW_LEADER_ELECTED. The same holds if a leader with a full disk adds a
-//     replica that has space.
+//     replica that has space, and if a handover under quorum commit completes.
+//   - wire.TagMaxBehind is a declaration for quorum commit. It is INVALID_REQUEST for an ISR below the minimum.
 //
 // Versions:
 //   - v2 identifies topics by id. It adds INELIGIBLE_REPLICA, formerly
@@ -123,8 +124,15 @@ func (s *sequence) alterISR(p *metadata.Partition, change *isrRequest) (*metadat
 	to := *p
 	to.ISR, _ = change.requestedISR()
 	to.Recovering = change.entry.LeaderRecoveryState == leaderRecoveryStateRecovering
+	var dropped []incompleteReplica
+	if maxBehind, ok := wire.GetTag(&change.entry.UnknownTags, wire.TagMaxBehind); ok {
+		var err error
+		if dropped, err = s.applyDeclaration(&to, maxBehind); err != nil {
+			return nil, err
+		}
+	}
 	// This also completes a finished reassignment and runs an election, in which the leader normally stays.
-	next := s.buildPartitionChange(p, to, electionOnline)
+	next := s.buildPartitionChange(p, to, electionOnline, dropped...)
 	if next == nil { // only the partition epoch changes
 		unchanged := *p
 		unchanged.Epoch++

@@ -32,6 +32,9 @@ func (c *Controller) ElectCandidates(image metadata.Image, elections []candidate
 			return slices.ContainsFunc(e.Best, func(c candidate.Candidate) bool { return c.Node == n })
 		}
 		to.Restarted = slices.DeleteFunc(slices.Clone(to.Restarted), isWinner)
+		if to.Quorum.Active() {
+			to.ISR = slices.DeleteFunc(slices.Clone(to.Replicas), func(n metadata.NodeID) bool { return !isWinner(n) })
+		}
 		s.addChange(e.Partition, to, electionOnline)
 	}
 	return s.result(nil)

@@ -20,7 +20,8 @@ import (
 //     without the partitions that need no election.
 //   - A preferred election makes the first replica the leader. If it already leads, the
 //     error is ELECTION_NOT_NEEDED. If it is out of sync, or its broker is fenced or
-//     shutting down, the error is PREFERRED_LEADER_NOT_AVAILABLE.
+//     shutting down, the error is PREFERRED_LEADER_NOT_AVAILABLE. Under quorum commit the
+//     response waits for the handover, and has that error if the replica does not catch up.
 //   - An unclean election gives a leaderless partition a leader that may lack committed
 //     records: an ELR member or the last leader if possible, otherwise the first active
 //     replica. The other replicas truncate to match it. If the partition has a leader,
@@ -146,7 +147,11 @@ func (b *batch) electPreferred(_ *metadata.Topic, p *metadata.Partition) error {
 			metadata.ErrPreferredLeaderNotAvailable, first)
 	}
 	next := b.buildPartitionChange(p, *p, electionPreferred)
-	if next == nil || next.Leader != first {
+	handsOver := func(p *metadata.Partition) bool { return p.Quorum.HandingOver() && p.Quorum.NextLeader == first }
+	if next == nil && handsOver(p) {
+		return nil
+	}
+	if next == nil || next.Leader != first && !handsOver(next) {
 		return fmt.Errorf("%w: replica %d is not in sync, or its broker is fenced or shutting down",
 			metadata.ErrPreferredLeaderNotAvailable, first)
 	}
@@ -161,6 +166,9 @@ func (b *batch) electLeaderlessUnclean(_ *metadata.Topic, p *metadata.Partition)
 	}
 	next := b.buildPartitionChange(p, *p, electionUnclean)
 	if next == nil || next.Leader == metadata.NoNode {
+		if slices.ContainsFunc(p.Replicas, func(n metadata.NodeID) bool { return canLead(b.image, p, n) }) {
+			return fmt.Errorf("%w: the controller is comparing the logs of %v, and loses no record that way", metadata.ErrElectionNotNeeded, p.ELR)
+		}
 		// As a last resort, elect a replica whose broker is up but whose data directory is offline.
 		for _, n := range p.Replicas {
 			if isActive(b.image, n) && b.image.Offline(n, p) {
@@ -193,6 +201,7 @@ func (b *batch) electReplica(p *metadata.Partition, node metadata.NodeID) error 
 		next.Leader = node
 		next.ISR = []metadata.NodeID{node}
 		next.Recovering = true
+		next.Quorum = metadata.QuorumCommit{}
 		next.ELR, next.Restarted, next.LastKnownELR = nil, nil, nil
 	}
 	if b.image.Offline(node, p) {

@@ -127,8 +127,8 @@ func (s *sequence) removeLostReplicas(n metadata.NodeID, logs []wire.DamagedLog)
 		}
 		removed := []metadata.NodeID{n}
 		isr, elr := without(p.ISR, removed), without(p.ELR, removed)
-		// Keep the broker if no other replica is in the ISR or ELR, unless an unclean election can replace it.
-		if len(isr) == 0 && len(elr) == 0 && !s.mayReplaceUncleanLeader(p, n) {
+		// Keep the broker if it may have the only copy of a record, unless an unclean election can replace it.
+		if !p.CanSpare(n) && !s.mayReplaceUncleanLeader(p, n) {
 			continue
 		}
 		assert.Reached("controller: live broker reports a lost log")
@@ -158,15 +158,17 @@ func (s *sequence) continueControlledShutdown(b *metadata.Broker, caughtUp bool)
 	change := &metadata.BrokerChange{Node: b.Node, Epoch: b.Epoch, InShutdown: true}
 	// Let the elections see the broker as shutting down, so that they choose other leaders.
 	s.applyToImage(change)
+	handingOver := false
 	for p := range s.image.PartitionsOf(b.Node) {
 		if p.Leader == b.Node {
 			s.addChange(p, *p, electionOnline)
+			handingOver = handingOver || p.Quorum.HandingOver()
 		}
 	}
 	// An earlier heartbeat has marked the broker, and no more leaderships can move. It only has to replay
-	// the changes.
+	// the changes, and complete its handovers under quorum commit.
 	if b.InShutdown && len(s.records) == 0 {
-		return !caughtUp
+		return !caughtUp || handingOver
 	}
 	// The record also moves ChangedAt, so that the broker counts as caught up only once
 	// it has replayed the leader changes.

@@ -69,7 +69,7 @@ func nodesWithLostLogs(replicas []incompleteReplica) (nodeIDs []metadata.NodeID)
 // completes a finished reassignment, updates the ELR without the incomplete replicas,
 // elects a leader and bumps the epochs. It returns nil if nothing changes.
 //
-// The result satisfies these invariants:
+// The result satisfies these invariants, except where elect_quorum.go differs:
 //
 //   - The leader is in the ISR. Unless the election was unclean, it came from the ISR or,
 //     if that was empty, from the ELR. An ELR member that has restarted is elected only
@@ -95,19 +95,24 @@ func (d *draft) buildPartitionChange(
 
 	// Elect a leader, and adjust the ISR and ELR to the result.
 	to.ELR = candidateELR(p, &to, incompleteNodes(incomplete))
-	leader, wasUnclean := d.electLeader(p, &to, mode, leaving)
+	elect := d.electLeader
+	if to.Quorum.Active() {
+		elect = d.electUnderQuorum
+	}
+	leader, wasUnclean := elect(p, &to, mode, leaving)
 	switch {
 	case leader == metadata.NoNode:
 	case wasUnclean:
 		to.ISR = []metadata.NodeID{leader}
 		to.ELR = nil
 		to.Recovering = true
+		to.Quorum = metadata.QuorumCommit{}
 	case !slices.Contains(to.ISR, leader): // elected from the ELR
 		assert.That(len(to.ISR) == 0, "controller: election bypassed the ISR")
 		to.ISR = []metadata.NodeID{leader}
 		to.ELR = without(to.ELR, to.ISR)
 	}
-	if len(to.ISR) >= d.image.EffectiveMinISR(&to) {
+	if len(to.ISR) >= d.image.EffectiveMinISR(&to) && !to.Quorum.Active() {
 		to.ELR = nil
 	}
 	to.Restarted = intersect(to.ELR, to.Restarted) // only ELR members are marked as restarted
@@ -218,6 +223,9 @@ func (d *draft) electLeader(p, to *metadata.Partition, mode electionMode, leavin
 	if mode == electionPreferred && healthy(to.Replicas[0]) {
 		return to.Replicas[0], false
 	}
+	if p.Quorum.HandingOver() && healthy(p.Quorum.NextLeader) {
+		return p.Quorum.NextLeader, false
+	}
 	if hasSpace(p.Leader) {
 		return p.Leader, false
 	}
@@ -274,7 +282,7 @@ func (d *draft) electUnclean(p, to *metadata.Partition, mode electionMode) (meta
 
 	// A topic with pawl.flush=os (cfg.PageCache) acknowledges writes before they are synced. It accepts that a
 	// power failure loses records, so its last leader is elected anyway. Kafka does this for all topics.
-	noCompleteReplica := len(to.ISR) == 0 && len(to.ELR) == 0
+	noCompleteReplica := len(to.ISR)+len(to.ELR) <= int(to.Quorum.MaxBehind)
 	lastLeaderAllowed := allowed || (cfg.PageCache && noCompleteReplica)
 	for _, n := range p.LastKnownELR {
 		if lastLeaderAllowed && canLead(d.image, p, n) && slices.Contains(to.Replicas, n) {
@@ -345,6 +353,7 @@ func intersect(replicas, list []metadata.NodeID) []metadata.NodeID {
 func sameState(a, b *metadata.Partition) bool {
 	return a.Leader == b.Leader &&
 		a.Recovering == b.Recovering &&
+		a.Quorum == b.Quorum &&
 		slices.Equal(a.Replicas, b.Replicas) &&
 		slices.Equal(intersect(a.Replicas, a.ISR), intersect(b.Replicas, b.ISR)) &&
 		slices.Equal(intersect(a.Replicas, a.ELR), intersect(b.Replicas, b.ELR)) &&

@@ -42,6 +42,9 @@ func completeReassignment(p metadata.Partition) (metadata.Partition, bool) {
 	if !p.Reassigning() || len(target) == 0 || len(without(target, p.ISR)) > 0 {
 		return p, false
 	}
+	if p.Quorum.Active() && len(p.Removing) > 0 { // the leader first lets the target replicas catch up
+		return p, false
+	}
 	p.ISR = without(p.ISR, p.Removing)
 	p.ELR = without(p.ELR, p.Removing)
 	p.LastKnownELR = without(p.LastKnownELR, p.Removing)
@@ -68,8 +71,12 @@ func dropAbandoned(image metadata.Image, p metadata.Partition) (metadata.Partiti
 }
 
 // belowMinISRWithout reports whether, without the removed nodes, the ISR and ELR of p
-// together are smaller than min.insync.replicas, capped at the size of target.
+// together are smaller than min.insync.replicas, capped at the size of target. Under quorum
+// commit, no member can be spared.
 func belowMinISRWithout(image metadata.Image, p *metadata.Partition, removed, target []metadata.NodeID) bool {
+	if p.Quorum.Active() && len(intersect(removed, slices.Concat(p.ISR, p.ELR))) > 0 {
+		return true
+	}
 	t, ok := image.TopicByID(p.Topic)
 	assert.That(ok, "controller: partition without a topic")
 	return len(without(slices.Concat(p.ISR, p.ELR), removed)) < min(image.MinISR(t), len(target))

@@ -52,7 +52,8 @@ func (s *sequence) removeFromISRs(nodes ...metadata.NodeID) {
 			}
 			to := *p
 			to.ISR = without(p.ISR, nodes)
-			if len(to.ISR) < len(p.ISR) {
+			// If too few replicas remain for a comparison, the topic may allow an unclean election.
+			if len(to.ISR) < len(p.ISR) || p.Leader == metadata.NoNode && p.Quorum.Active() {
 				s.addChange(p, to, electionOnline)
 			}
 		}

@@ -58,9 +58,7 @@ func (s *sequence) unregister(node metadata.NodeID) error {
 	for p := range s.image.PartitionsOf(node) {
 		to := *p
 		to.ISR, to.ELR = without(p.ISR, removed), without(p.ELR, removed)
-		completeBefore := len(p.ISR) + len(p.ELR)
-		completeAfter := len(to.ISR) + len(to.ELR)
-		if completeBefore > 0 && completeAfter == 0 {
+		if isMember := len(to.ISR)+len(to.ELR) < len(p.ISR)+len(p.ELR); isMember && !p.CanSpare(node) {
 			const onlyComplete = true
 			return fmt.Errorf("%w: %s", metadata.ErrInvalidRequest, impact.RemoveReplica(impactOf(s.image, p), int32(node), onlyComplete)[0])
 		}

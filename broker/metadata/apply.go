@@ -8,6 +8,7 @@ package metadata
 // new state.
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -292,7 +293,7 @@ func (m *Image) addTombstone(id TopicID) {
 // setPartition replaces an existing partition with a newer state, or adds a partition, which must have the
 // topic's next index.
 func (m *Image) setPartition(r *Partition) error {
-	if err := r.validate(); err != nil {
+	if err := cmp.Or(r.validate(), m.checkQuorumCommit(r)); err != nil {
 		return err
 	}
 	t, ok := m.TopicByID(r.Topic)

@@ -111,16 +111,19 @@ func (d *decoder) record(k recordKind) Record {
 		return &LinkOwner{Key: d.string(), Link: LinkID(d.int64())}
 	case kindPartition:
 		return d.partition()
-	case kindPartitionWithELR, kindPartitionWithRestarted:
+	case kindPartitionWithELR, kindPartitionWithRestarted, kindPartitionWithQuorum:
 		p := d.partition()
 		p.ELR = d.nodes()
 		p.LastKnownELR = d.nodes()
 		p.Adding = d.nodes()
 		p.Removing = d.nodes()
 		p.Recovering = d.bool()
-		if k == kindPartitionWithRestarted {
+		if k != kindPartitionWithELR {
 			p.Restarted = d.nodes()
 			p.UncleanEpoch = record.LeaderEpoch(d.int32())
+		}
+		if k == kindPartitionWithQuorum {
+			p.Quorum = QuorumCommit{d.int32(), record.LeaderEpoch(d.int32()), NodeID(d.int32()), NodeID(d.int32())}
 		}
 		d.requireKind(k, p)
 		return p
@@ -238,7 +241,13 @@ func (r *Partition) encode(b []byte) []byte {
 		return b
 	}
 	b = appendNodes(b, r.Restarted)
-	return binary.AppendVarint(b, int64(r.UncleanEpoch))
+	b = binary.AppendVarint(b, int64(r.UncleanEpoch))
+	if q := r.Quorum; r.kind() == kindPartitionWithQuorum {
+		for _, n := range [...]int32{q.MaxBehind, int32(q.Epoch), int32(q.Leader), int32(q.NextLeader)} {
+			b = binary.AppendVarint(b, int64(n))
+		}
+	}
+	return b
 }
 
 func (r *ConfigureTopic) encode(b []byte) []byte {

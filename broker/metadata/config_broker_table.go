@@ -220,6 +220,8 @@ var effectiveBrokerConfigs = []*ConfigDef{
 		Doc: "Time of the last backup, in milliseconds since 1970, as written by pawl backup create. 0 means none, and ends the alert backup-old."},
 	{Name: "pawl.bootstrap.scram.users", Type: SecretConfig, Null: true, Sensitive: true, ReadOnly: true,
 		Doc: "Users that the active controller creates if the cluster has never had a SCRAM credential, separated by semicolons: SCRAM-SHA-256=[name=admin,password=secret]. The fields are those of kafka-storage --add-scram."},
+	{Name: CommitConfig, Type: StringConfig, Default: "isr", Check: oneOf("isr", "quorum"), Level: LevelQuorumCommit,
+		Doc: "Default for the topic setting of the same name, also for the internal topics."},
 	{Name: "pawl.demotion.enable", Type: BooleanConfig, Default: "false",
 		Doc: "Whether the controller moves leadership off a broker that is predicted to fail."},
 	{Name: "pawl.demotion.interval.ms", Type: IntConfig, Default: "5000", Check: atLeast(100), ReadOnly: true,

@@ -95,6 +95,8 @@ var topicConfigs = []*ConfigDef{
 		Doc: "Minimum age of a record before it is compacted, in milliseconds."},
 	{Name: "min.insync.replicas", Type: IntConfig, Default: "1", Check: atLeast(1), Inherits: inheritsFrom("min.insync.replicas"),
 		Doc: "Minimum ISR size for a produce with acks=all, capped at the replication factor."},
+	{Name: CommitConfig, Type: StringConfig, Default: "isr", Check: oneOf("isr", "quorum"), Inherits: inheritsFrom(CommitConfig), Level: LevelQuorumCommit,
+		Doc: "Which replicas must have a record before it commits: the whole ISR, as in Kafka (isr), or a majority of the replicas, and at least min.insync.replicas (quorum). With quorum, one slow follower of two does not slow writes."},
 	{Name: "pawl.flush", Type: StringConfig, Default: "fsync", Check: oneOf("fsync", "os"), Inherits: inheritsFrom("pawl.flush"),
 		Doc: "When a replica acknowledges a write: after fsync (fsync), or once it is in the page cache, as in Kafka (os). With os, a power failure can lose acknowledged records."},
 	{Name: RestoreIDConfig, Type: StringConfig, Hidden: true, Level: LevelObjectStorage,
@@ -204,6 +206,7 @@ type TopicConfig struct {
 	RetentionBytes       int64  // -1 for no limit
 	RetentionMillis      int64  // -1 for no limit
 	PageCache            bool   // pawl.flush=os: a write is acknowledged before it is synced
+	QuorumCommit         bool   // pawl.commit=quorum
 	UncleanLeaderAllowed bool
 	Restoring            bool // only a restore may append
 	Mirrored             bool // only a cluster link may append
@@ -263,6 +266,7 @@ func TypedTopicConfig(configs []Config, b BrokerConfig) TopicConfig {
 		RetentionBytes:       max(topicConfigInt(configs, b, "retention.bytes"), -1),
 		RetentionMillis:      max(topicConfigInt(configs, b, "retention.ms"), -1),
 		PageCache:            topicConfigText(configs, b, "pawl.flush") == "os",
+		QuorumCommit:         topicConfigText(configs, b, CommitConfig) == "quorum",
 		UncleanLeaderAllowed: strings.EqualFold(topicConfigText(configs, b, "unclean.leader.election.enable"), "true"),
 
 		SegmentMillis:          topicConfigInt(configs, b, "segment.ms"),

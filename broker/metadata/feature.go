@@ -47,11 +47,13 @@ const (
 	// LevelGuards records which replicas of a tiered partition have skipped uploaded records, and makes a
 	// reassignment wait for its Verifier.
 	LevelGuards FeatureLevel = 15
+	// LevelQuorumCommit enables pawl.commit=quorum.
+	LevelQuorumCommit FeatureLevel = 16
 )
 
 // NewestLevel is the highest level that this build supports. Its value grows
 // with every release that adds a level.
-const NewestLevel = LevelGuards
+const NewestLevel = LevelQuorumCommit
 
 // FeatureLevel returns the cluster's finalized level.
 func (m Image) FeatureLevel() FeatureLevel { return cmp.Or(m.featureLevel, LevelBase) }

@@ -120,6 +120,9 @@ type (
 		// Restarted are the members of ELR whose process has restarted since they were in
 		// sync, so that their files may have lost records. It needs LevelRecovery.
 		Restarted []NodeID
+		// Quorum is set while members of ISR and ELR may lack committed records. ELR then
+		// also has the replicas that have left the ISR since the leader's last declaration.
+		Quorum QuorumCommit
 	}
 
 	// ConfigureTopic sets one config of a topic, or removes it if Unset is true.
@@ -200,6 +203,7 @@ const (
 	kindLinkOwner               recordKind = 34
 	kindLinkEpoch               recordKind = 35
 	kindRemoteLogWithSkipped    recordKind = 40 // a RemoteLog that needs more fields than kind 26 has
+	kindPartitionWithQuorum     recordKind = 50
 )
 
 // kind returns the oldest kind that can represent the record, so that older releases can read it unless it
@@ -214,6 +218,9 @@ func (r *RegisterBroker) kind() recordKind {
 	return kindRegisterWithPeerAddress
 }
 func (r *Partition) kind() recordKind {
+	if r.Quorum != (QuorumCommit{}) {
+		return kindPartitionWithQuorum
+	}
 	if len(r.Restarted) > 0 || r.UncleanEpoch != 0 {
 		return kindPartitionWithRestarted
 	}
@@ -290,6 +297,9 @@ func (r *Partition) String() string {
 	}
 	if r.UncleanEpoch != 0 {
 		fmt.Fprintf(&b, " unclean_epoch=%d", r.UncleanEpoch)
+	}
+	if q := r.Quorum; q != (QuorumCommit{}) {
+		fmt.Fprintf(&b, " max_behind=%d declared_in=%d last_leader=%d next_leader=%d", q.MaxBehind, q.Epoch, q.Leader, q.NextLeader)
 	}
 	return b.String()
 }

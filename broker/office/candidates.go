@@ -13,7 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// electByLogComparison elects leaders for leaderless partitions whose eligible replicas have restarted. It stores
+// electByLogComparison elects leaders for leaderless partitions whose eligible replicas may lack records. It stores
 // the log positions that a heartbeat reports, and elects the replica with the most advanced log once
 // enough have reported.
 func (o *Office) electByLogComparison(req *kmsg.BrokerHeartbeatRequest, now clock.Instant, out *Out) {
@@ -26,7 +26,6 @@ func (o *Office) electByLogComparison(req *kmsg.BrokerHeartbeatRequest, now cloc
 		o.candidates.Put(node, metadata.BrokerEpoch(req.BrokerEpoch), logs)
 	}
 	image := o.log.ProposedImage()
-	// An election needs the logs of two replicas, or of one that has waited for recoveryWait.
 	elections := o.candidates.ReadyElections(image, node, o.recoveryWait)
 	if len(elections) == 0 {
 		return
@@ -46,7 +45,7 @@ func logElection(image metadata.Image, election candidate.Election, out *Out) {
 	}
 	// Best has the replicas with the most advanced log, and Behind the others that reported.
 	best := election.Best[0]
-	if len(election.Best)+len(election.Behind) == 1 {
+	if election.Unverified {
 		assert.Reached("office: a restarted replica is elected without a comparison")
 		warn("electing a restarted replica without comparing its log: no other eligible replica returned within pawl.recovery.wait.ms",
 			slog.Int("node", int(best.Node)), slog.Duration("elapsed", best.LeaderlessFor.Round(time.Second)))

@@ -116,8 +116,9 @@ type Office struct {
 	// pending holds the responses that wait for the log, by the id of their proposal or read.
 	pending         map[metalog.OperationID]pendingResponse
 	lastOperationID metalog.OperationID
-	nextExpiryAt    clock.Instant // at or before the earliest deadline in pending
-	lastWake        clock.Instant // when Wake last ran; a long gap shows that the process was paused
+	handovers       []metalog.OperationID // the entries of pending that wait for a handover
+	nextExpiryAt    clock.Instant         // at or before the earliest deadline in pending
+	lastWake        clock.Instant         // when Wake last ran; a long gap shows that the process was paused
 
 	// previousLeader is the active controller before this one. If its silence caused the election, the session of
 	// its broker is timed from its last message, so that the broker is fenced sooner.
@@ -431,6 +432,9 @@ func (o *Office) drainLogOutput(now clock.Instant, out *Out) {
 		for _, id := range output.Broken {
 			o.failOperation(id, out)
 		}
+		if len(output.Deltas) > 0 {
+			o.completeHandovers(out)
+		}
 		if len(output.Kept) == 0 { // only completeOperation can have produced more output
 			o.completeVoterChange(out)
 			return
@@ -510,6 +514,9 @@ func (o *Office) completeOperation(completion metalog.Completion, now clock.Inst
 		o.lastOperationID++
 		o.pending[o.lastOperationID] = p
 		o.log.Read(o.lastOperationID, &o.logOut)
+		return
+	}
+	if o.holdForHandover(operationID, p) {
 		return
 	}
 	if isHeartbeat {

@@ -51,6 +51,9 @@ func (a *ISRChanges) NewRequest(
 			b.BrokerID, b.BrokerEpoch = int32(m.Node), int64(m.Epoch)
 			reqPartition.NewEpochISR = append(reqPartition.NewEpochISR, b)
 		}
+		if p.Declares {
+			wire.SetTag(&reqPartition.UnknownTags, wire.TagMaxBehind, int64(p.MaxBehind))
+		}
 		req.Topics[i].Partitions = append(req.Topics[i].Partitions, reqPartition)
 	}
 	return a.lastSeq, req

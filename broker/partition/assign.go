@@ -115,6 +115,7 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 	var replicaOut replica.Out
 	p.Replica.Assigned(&replica.PartitionState{
 		Leader: state.Leader, LeaderEpoch: state.LeaderEpoch, Epoch: state.Epoch, Replicas: state.Replicas, ISR: state.ISR, ELR: state.ELR,
+		Adding: state.Adding, Removing: state.Removing, Quorum: state.Quorum, QuorumCommit: t.catalog.WantsQuorumCommit(p.Topic),
 		MinISR: minISR, Recovering: state.Recovering,
 	}, t.catalog.NodeFor(p), at.Now, &replicaOut)
 	if p.OfflineErr != nil && !p.OutsideISRAndELR {
@@ -189,6 +190,7 @@ func (t *Table) Configure(name string, cfg metadata.TopicConfig, at Moment, out 
 			before := observeState(p)
 			var replicaOut replica.Out
 			p.Replica.SetMinISR(max(1, t.catalog.Image.EffectiveMinISR(state)), t.catalog.NodeFor(p), at.Now, &replicaOut)
+			p.Replica.SetQuorumCommit(t.catalog.WantsQuorumCommit(tp), t.catalog.NodeFor(p), at.Now, &replicaOut)
 			t.applyReplicaOutput(p, before, &replicaOut, at, out)
 		}
 	}

@@ -18,13 +18,15 @@ const (
 	// plus reportIntervalPerLog for each log in the report.
 	reportInterval       = 250 * time.Millisecond
 	reportIntervalPerLog = 50 * time.Microsecond
+	// busyReportInterval replaces reportInterval while writes in flight keep a log out of the report.
+	busyReportInterval = 10 * time.Millisecond
 	// candidacyWarnAfter is how long a partition waits for a leader before a warning is logged. It is longer
 	// than the nodes of a cluster usually take to restart together.
 	candidacyWarnAfter = 3 * time.Second
 )
 
 // candidacies reports this broker's logs to the controller for an election. It covers the partitions that
-// have no leader and for which this broker is an eligible leader replica (ELR) that has restarted. The
+// have no leader and for which this broker is an eligible leader replica (ELR) that may lack records. The
 // controller compares the reported logs to choose the leader; see package candidate.
 type candidacies struct {
 	*local.Catalog
@@ -44,7 +46,7 @@ type candidacy struct {
 // replica applies that state.
 func (c *candidacies) onAssign(p *local.Partition, next *metadata.Partition, now clock.Instant) {
 	becomesLeaderless := next.Leader == metadata.NoNode && next.LeaderEpoch > p.Replica.Epoch()
-	if becomesLeaderless && slices.Contains(next.Restarted, c.Node.Self) {
+	if becomesLeaderless && slices.Contains(candidate.Nodes(next), c.Node.Self) {
 		c.pending = append(c.pending, candidacy{p, next, now})
 		c.reportAt = now
 	}
@@ -57,9 +59,12 @@ func (c *candidacies) report(at Moment, out *Out) {
 		return !cand.partition.IsOpen() || cand.partition.Replica.Epoch() != cand.state.LeaderEpoch
 	})
 	logs := make([]candidate.Log, 0, len(c.pending))
+	interval := reportInterval
 	for _, cand := range c.pending {
 		if p := cand.partition; p.OfflineErr == nil && p.Replica.InFlight() == 0 {
 			logs = append(logs, cand.describeLog(at.Now))
+		} else if p.OfflineErr == nil {
+			interval = busyReportInterval
 		}
 	}
 	out.Candidacies = candidate.Encode(logs) // an empty report lets the controller forget the last
@@ -69,7 +74,7 @@ func (c *candidacies) report(at Moment, out *Out) {
 		c.warned = false
 		return
 	}
-	c.reportAt = at.Now.Add(reportInterval + time.Duration(len(logs))*reportIntervalPerLog)
+	c.reportAt = at.Now.Add(interval + time.Duration(len(logs))*reportIntervalPerLog)
 	if first := c.pending[0]; !c.warned && at.Now.Sub(first.since) >= candidacyWarnAfter {
 		c.warned = true
 		first.partition.Log(out, slog.LevelWarn,

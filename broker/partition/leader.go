@@ -86,6 +86,8 @@ func (im *isrManager) propose(p *local.Partition, proposal *replica.Proposal, ou
 		LeaderEpoch:    proposal.LeaderEpoch,
 		PartitionEpoch: proposal.Epoch,
 		ISR:            isr,
+		Declares:       proposal.Declares,
+		MaxBehind:      proposal.MaxBehind,
 	})
 }
 

@@ -178,6 +178,8 @@ func (r *Replica) advanceHighWatermark(out *Out) {
 		// Synced records may be about to be truncated.
 	case r.role == leading && r.leaderState == nil: // it has no followers
 		committed = r.synced
+	case r.role == leading && r.leaderState.quorum.inUse():
+		committed = r.leaderState.quorumHighWatermark(r.synced, r.highWatermark)
 	case r.role == leading:
 		committed = r.leaderState.highWatermark(r.synced, r.highWatermark)
 	case r.role == following && r.followerState.matched: // its log is a prefix of the leader's

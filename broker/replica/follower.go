@@ -34,6 +34,8 @@ type followerState struct {
 	discardedEnd record.Offset
 	// awaitsSync is true while the follower does not fetch until its appends are synced; see holdFetchAfterReset.
 	awaitsSync bool
+	// mayTrail is true under quorum commit, where the high watermark can rise without this follower's report.
+	mayTrail bool
 }
 
 const nothingReported record.Offset = -2
@@ -121,8 +123,9 @@ func (r *Replica) Pause(until clock.Instant) {
 // the leader has received one: the follower is in the ISR, and the leader's high watermark covers the synced
 // offset and has risen in this epoch.
 //
-// On an idle partition the high watermark never rises, so that proof never comes. There the follower repeats
-// its report at growing intervals, and stops when the interval reaches Node.MaxLag.
+// On an idle partition the high watermark never rises, so that proof never comes, and under quorum commit a rise
+// proves nothing. There the follower repeats its report at growing intervals, and stops when the interval reaches
+// Node.MaxLag.
 func (r *Replica) Progress(n *Node, now clock.Instant) (durable record.Offset, ok bool) {
 	f := r.followerState
 	if f == nil || !f.matched || r.truncating {
@@ -142,7 +145,7 @@ func (r *Replica) Progress(n *Node, now clock.Instant) (durable record.Offset, o
 	}
 
 	if !isNewOffset {
-		leaderHasReport := f.leaderHW > f.firstLeaderHW
+		leaderHasReport := f.leaderHW > f.firstLeaderHW && !f.mayTrail
 		if allCommitted && (leaderHasReport || wait >= n.MaxLag) {
 			f.resendAt = clock.Never
 			return 0, false

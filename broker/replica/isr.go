@@ -32,6 +32,10 @@ type Proposal struct {
 	LeaderEpoch record.LeaderEpoch
 	Epoch       metadata.PartitionEpoch // the partition epoch that the proposal is based on
 	ISR         []Member                // in assignment order
+	// Declares is true if the proposal also declares that at most MaxBehind members of ISR lack any committed record,
+	// so that no other replica need be consulted in an election.
+	Declares  bool
+	MaxBehind int
 }
 
 // ProposalOutcome is the outcome of a Proposal.
@@ -61,11 +65,15 @@ func (r *Replica) maybeProposeISR(n *Node, now clock.Instant, out *Out) {
 	// If an earlier proposal may have been accepted, propose even an unchanged ISR. Any accepted proposal
 	// raises the partition epoch, which ends the uncertainty.
 	needsProposal := ls.outcomeUnknown
+	declared := r.nextDeclaration(n, now)
+	belongs := func(f *followerProgress) bool {
+		return r.belongsInISR(f, n, now) || declared.admitsTrailing && r.canJoinTrailing(f)
+	}
 	for i := range ls.followers {
 		f := &ls.followers[i]
-		needsProposal = needsProposal || r.belongsInISR(f, n, now) != f.inSync
+		needsProposal = needsProposal || belongs(f) != f.inSync
 	}
-	if !needsProposal {
+	if !needsProposal && !declared.replaces(ls) {
 		return
 	}
 
@@ -80,7 +88,7 @@ func (r *Replica) maybeProposeISR(n *Node, now clock.Instant, out *Out) {
 			proposal.ISR = append(proposal.ISR, self)
 			selfAdded = true
 		}
-		if !r.belongsInISR(f, n, now) {
+		if !belongs(f) {
 			continue
 		}
 		f.proposedAdd = f.proposedAdd || !f.inSync // the high watermark waits for it from now on
@@ -89,6 +97,7 @@ func (r *Replica) maybeProposeISR(n *Node, now clock.Instant, out *Out) {
 	if !selfAdded {
 		proposal.ISR = append(proposal.ISR, self)
 	}
+	ls.declare(declared, proposal)
 	ls.proposalInFlight = true
 	out.Propose = proposal
 }
@@ -126,6 +135,9 @@ func (r *Replica) removeAt(f *followerProgress, n *Node) clock.Instant {
 	graceEnd := ls.electedAt.Add(electionGrace)
 	if f.corrupt || ls.excludedForFullDisk(f, n) {
 		return graceEnd
+	}
+	if r.delaysTransition(f) {
+		return max(f.caughtUpAt, ls.electedAt).Add(electionGrace)
 	}
 	lagLimit := max(f.caughtUpAt, ls.electedAt).Add(n.MaxLag)
 	return max(lagLimit, graceEnd)
@@ -167,6 +179,7 @@ func (r *Replica) HandleProposalOutcome(proposal *Proposal, outcome ProposalOutc
 		assert.Reached("replica: ISR change rejected")
 		for i := range ls.followers {
 			ls.followers[i].proposedAdd = ls.followers[i].proposedAdd && ls.outcomeUnknown
+			ls.followers[i].proposed = ls.followers[i].proposed && ls.outcomeUnknown
 		}
 		ls.retryAt = now.Add(n.Retry)
 	case ProposalSuperseded: // wait longer, since the newer state should arrive and make a retry needless
@@ -203,6 +216,9 @@ func (r *Replica) leaderNextWake(n *Node) clock.Instant {
 		if !f.inSync && !ls.proposalInFlight && ls.retryAt > 0 && r.canJoin(f, n, ls.retryAt) {
 			at = min(at, ls.retryAt)
 		}
+	}
+	if ls.quorum.inUse() && !ls.proposalInFlight && ls.retryAt > 0 { // a declaration may be due
+		at = min(at, ls.retryAt)
 	}
 	// A proposal whose outcome is unknown is followed by another.
 	if ls.outcomeUnknown && !ls.proposalInFlight {

@@ -44,6 +44,7 @@ type Broker struct {
 	Active bool // neither fenced nor shutting down, so it may join an ISR
 	// DiskFull means that the broker has reached its disk reserve.
 	DiskFull bool
+	Rack     string
 }
 
 // isActive reports whether a broker is active and registered with the given epoch.
@@ -90,6 +91,8 @@ type leaderState struct {
 	outcomeUnknown bool
 	// retryAt is the time before which no proposal is made, or 0.
 	retryAt clock.Instant
+
+	quorum quorumState
 }
 
 // followerProgress is the leader's view of one follower.
@@ -109,6 +112,12 @@ type followerProgress struct {
 	// holdsBackHW is true if the follower keeps up, so that the high watermark waits for it even while it is
 	// outside the ISR.
 	holdsBackHW bool
+	// proposed is true if the declaration of a proposal that may have been accepted counts it.
+	proposed bool
+	// inOtherRack is true if its rack is not the leader's.
+	inOtherRack bool
+	// dispensable is true if it may be removed from the ISR early; see delaysTransition.
+	dispensable bool
 
 	// brokerEpoch is the broker epoch of the follower's last report in this leader epoch, or
 	// noBrokerEpoch. The fields below describe only that process, because a restart may
@@ -178,6 +187,7 @@ func (r *Replica) updateLeaderState(state *PartitionState, n *Node, now clock.In
 	}
 	ls.followers = followers
 	ls.isrSize, ls.minISR = len(state.ISR), state.MinISR
+	ls.updateQuorumState(state, n)
 	// The new partition epoch settles all earlier proposals: the controller rejects any that it has not
 	// applied yet.
 	ls.proposalInFlight, ls.outcomeUnknown = false, false

@@ -3,8 +3,8 @@
 // follower truncates. It does no I/O and reads no clock: methods take values and add the
 // resulting actions to an Out.
 //
-// Leader state is in leader.go and isr.go, follower state in follower.go, and divergence
-// detection in epochs.go.
+// Leader state is in leader.go, isr.go and quorum.go, follower state in follower.go, and
+// divergence detection in epochs.go.
 //
 // Sources: KIP-101, KIP-279, KIP-320 and KIP-595 (leader epochs and truncation), KIP-497
 // and KIP-903 (ISR changes), KIP-966 (the high watermark does not advance below min ISR),
@@ -71,6 +71,11 @@ type PartitionState struct {
 	ELR         []metadata.NodeID // eligible leader replicas
 	MinISR      int               // from 1 to len(Replicas)
 	Recovering  bool              // the leader won an unclean election
+
+	// Adding and Removing are the replicas that a reassignment adds and removes.
+	Adding, Removing []metadata.NodeID
+	Quorum           metadata.QuorumCommit
+	QuorumCommit     bool // the topic has pawl.commit=quorum
 }
 
 // Replica is one broker's replica of one partition.
@@ -200,6 +205,12 @@ func (r *Replica) Assigned(state *PartitionState, n *Node, now clock.Instant, ou
 	// Send that report now, because an in-sync follower repeats it only after a long backoff.
 	if wasInSync && !r.inSync {
 		r.ResendProgress()
+	}
+	// Under quorum commit, the leader's next declaration needs the report too.
+	if f := r.followerState; f != nil {
+		if f.mayTrail = state.Quorum.Active(); f.mayTrail {
+			r.ResendProgress()
+		}
 	}
 	if r.role == leading {
 		r.updateLeaderState(state, n, now, out)

@@ -112,7 +112,7 @@ func (d *Directory) preferOwnReplica(p metadata.Partition) metadata.Partition {
 		p.LastKnownELR = onlySurvivor
 	}
 	if d.HasAllCommitted(&p) {
-		p.ELR = onlySurvivor
+		p.ELR, p.Quorum = onlySurvivor, metadata.QuorumCommit{}
 		p.Restarted = nil // the ELR members that may have lost records
 	}
 	return p

@@ -6,7 +6,6 @@ package survivor
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
@@ -73,8 +72,7 @@ func (d *Directory) CheckRecoverable() error {
 
 // HasAllCommitted reports whether the node has all committed records of p, as far as it knows.
 func (d *Directory) HasAllCommitted(p *metadata.Partition) bool {
-	eligible := slices.Contains(p.ISR, d.Node()) || slices.Contains(p.ELR, d.Node())
-	return eligible && !d.Image.Offline(d.Node(), p)
+	return p.IsComplete(d.Node()) && !d.Image.Offline(d.Node(), p)
 }
 
 // Recover makes the node the only voter of a new quorum, which supersedes the old one and

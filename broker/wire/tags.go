@@ -67,6 +67,9 @@ const (
 	// TagVerified of a heartbeat lists the logs that the broker has found intact, for the reassignments that wait for that.
 	TagVerified = FirstTag + 175
 
+	// TagMaxBehind of a partition in an AlterPartition request is how many members of the new ISR may lack a committed record.
+	TagMaxBehind = FirstTag + 180
+
 	// TagReplica of an unclean ElectLeaders request is the replica to elect.
 	TagReplica = FirstTag + 71
 

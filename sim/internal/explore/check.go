@@ -83,9 +83,11 @@ func (c *cluster) proofOfLeadership(s *state, i int) string {
 	return proof
 }
 
-// checkDesign checks that logs match, and that all electable replicas have the committed records.
+// checkDesign checks that logs match, and that the electable replicas have the committed records, except as many as
+// may be behind.
 func (c *cluster) checkDesign(s *state) {
 	committed, v := s.committedLog(), c.metadata(s)
+	behind := int32(0)
 	for i, id := range s.nodes[:c.Replicas] {
 		n := c.facts[id].node
 		for _, other := range s.nodes[:i] {
@@ -103,7 +105,9 @@ func (c *cluster) checkDesign(s *state) {
 		if s.restored && n.id == metadata.NodeID(s.damaged) && slices.Contains(v.partition.Restarted, n.id) {
 			continue
 		}
-		c.failf("ISR and ELR have all committed records", "broker %d is electable, but has not synced [%s]", n.id, formatLog(committed))
+		if behind++; behind > v.partition.Quorum.MaxBehind || v.partition.IsComplete(n.id) {
+			c.failf("ISR and ELR have all committed records", "broker %d is electable, but has not synced [%s]", n.id, formatLog(committed))
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package explore
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/statetable"
@@ -32,7 +33,7 @@ type cluster struct {
 	Options
 	start state
 	// The faults that may occur.
-	fences, powerFailures, preferredElections, slowFollowers, restarts, timeouts, lateCopies, restores, wipes, corruptions bool
+	fences, powerFailures, preferredElections, slowFollowers, restarts, timeouts, lateCopies, restores, wipes, corruptions, switches bool
 
 	from  *state // the state whose successors are being listed
 	steps []step[state]
@@ -49,6 +50,8 @@ func newCluster(o Options) (*cluster, error) {
 	has := func(kind string) bool { return slices.Contains(o.FaultKinds, kind) }
 	c.fences, c.restarts, c.timeouts, c.lateCopies = has(faultFence), has(faultRestart), has(faultTimeout), has(faultLate)
 	c.powerFailures, c.preferredElections, c.slowFollowers = has(faultPower), has(faultPreferred), has(faultSlow)
+	// The default search is of the ISR protocol alone, unless the topic mentions the setting.
+	c.switches = has(faultSwitch) && slices.ContainsFunc(o.Topic, func(s string) bool { return strings.HasPrefix(s, metadata.CommitConfig+"=") })
 	if v.minISR > 1 { // otherwise one disk may hold the only copy
 		c.restores, c.wipes, c.corruptions = has(faultRestore), has(faultWipe), has(faultCorrupt)
 	}
@@ -67,6 +70,14 @@ func newCluster(o Options) (*cluster, error) {
 		c.input(i, inReceive, uint32(reply))
 		c.deliver(c.facts[s.nodes[i]].sentID)
 		c.input(i, inSend, 0)
+	}
+	if leader := c.facts[s.nodes[0]]; leader.sentID != 0 { // and the leader's first declaration is in force
+		c.input(0, inSend, 0)
+		c.deliver(leader.sentID)
+		for i := range o.Replicas {
+			c.applyNext(i)
+			c.input(i, inSend, 0)
+		}
 	}
 	c.start = *s
 	return c, nil

@@ -29,6 +29,8 @@ type view struct {
 	partition *metadata.Partition
 	brokers   []replica.Broker // by id, from 1
 	minISR    int
+	// quorumCommit is true if the topic has pawl.commit=quorum.
+	quorumCommit bool
 }
 
 func (v *view) isElectable(id metadata.NodeID) bool {
@@ -42,7 +44,7 @@ func (v *view) onlyUnfences(old *view) bool {
 			return false
 		}
 	}
-	return v.partition.Epoch == old.partition.Epoch
+	return v.partition.Epoch == old.partition.Epoch && v.quorumCommit == old.quorumCommit
 }
 
 func (v *view) String() string {
@@ -54,6 +56,11 @@ func (v *view) String() string {
 	}
 	if len(p.Restarted) > 0 {
 		text += fmt.Sprint("\nrestarted ", p.Restarted)
+	}
+	if q := p.Quorum; q.HandingOver() {
+		text += fmt.Sprintf("\n%d behind, next %d", q.MaxBehind, q.NextLeader)
+	} else if q.Active() {
+		text += fmt.Sprintf("\n%d behind", q.MaxBehind)
 	}
 	return text
 }
@@ -72,6 +79,8 @@ func (vs *views) intern(image metadata.Image) *view {
 	v := &view{id: viewID(len(vs.all)), image: image}
 	for p := range image.PartitionsOf(1) {
 		v.partition, v.minISR = p, image.EffectiveMinISR(p)
+		t, _ := image.TopicByID(p.Topic)
+		v.quorumCommit = t.Config(metadata.BrokerConfig{}).QuorumCommit
 	}
 	for b := range image.Brokers() {
 		v.brokers = append(v.brokers, replica.Broker{ID: b.Node, Epoch: b.Epoch, Active: b.Active()})
@@ -195,6 +204,9 @@ func (d *decision) alterPartition(m *message, p *metadata.Partition) (rejected b
 	for _, member := range m.isr {
 		change.NewEpochISR = append(change.NewEpochISR,
 			kmsg.AlterPartitionRequestTopicPartitionNewEpochISR{BrokerID: int32(member.Node), BrokerEpoch: int64(member.Epoch)})
+	}
+	if m.declares {
+		wire.SetTag(&change.UnknownTags, wire.TagMaxBehind, int64(m.maxBehind))
 	}
 	resp := d.commit(d.AlterPartition(d.image, &kmsg.AlterPartitionRequest{
 		Version: 3, BrokerID: int32(m.from), BrokerEpoch: int64(m.brokerEpoch),

@@ -50,11 +50,12 @@ const (
 	faultRestore   = "restore"   // a broker restarts with an older or truncated log
 	faultWipe      = "wipe"      // a broker restarts with a new disk
 	faultCorrupt   = "corrupt"   // a follower finds its log corrupt
+	faultSwitch    = "switch"    // pawl.commit changes
 )
 
 // FaultKinds returns the names of all kinds of faults.
 func FaultKinds() []string {
-	return []string{faultFence, faultPower, faultRestart, faultPreferred, faultSlow, faultTimeout, faultLate, faultRestore, faultWipe, faultCorrupt}
+	return []string{faultFence, faultPower, faultRestart, faultPreferred, faultSlow, faultTimeout, faultLate, faultRestore, faultWipe, faultCorrupt, faultSwitch}
 }
 
 // Abstractions returns what the search replaces or leaves out.
@@ -66,7 +67,7 @@ func Abstractions() []string {
 		"Raft is one committed log that each broker applies in order; a follower lags only while its former leader does",
 		"a fenced broker returns with current metadata; at most one disk is damaged; a lone candidate waits forever",
 		"a timeout expires all of a leader's timers; the pacing of reports is ignored; leases have a search of their own",
-		"not run: reassignments, controlled shutdowns, changes of settings, deletion, full disks and acks=1",
+		"not run: reassignments, controlled shutdowns, changes of other settings than pawl.commit, racks, deletion, full disks and acks=1",
 	}
 }
 

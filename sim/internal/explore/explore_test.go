@@ -30,6 +30,13 @@ func TestOneFault(t *testing.T) {
 	expectOK(t, Options{Replicas: 3, Records: 2, Elections: 2, Faults: 1, FaultKinds: FaultKinds()})
 }
 
+func TestQuorumCommit(t *testing.T) {
+	quorum := []string{"pawl.commit=quorum"}
+	expectOK(t, Options{Replicas: 3, Records: 2, Elections: 2, Faults: 1, FaultKinds: FaultKinds(), Topic: quorum})
+	expectOK(t, Options{Replicas: 3, Records: 1, Elections: 1, Faults: 2, FaultKinds: []string{faultFence, faultRestore}, Topic: quorum})
+	expectOK(t, Options{Replicas: 3, Records: 1, Elections: 1, Faults: 2, FaultKinds: []string{faultFence, faultSwitch}, Topic: []string{"pawl.commit=isr"}})
+}
+
 func TestRestoredDisk(t *testing.T) {
 	expectOK(t, Options{Replicas: 3, Records: 1, Elections: 1, Faults: 2, FaultKinds: []string{faultPower, faultRestore}})
 }
@@ -67,8 +74,8 @@ func TestALimitIsNoPass(t *testing.T) {
 // TestGlueKnowsEveryField fails when a type that the search fills or reads in place of broker/partition gains a field.
 func TestGlueKnowsEveryField(t *testing.T) {
 	for value, fields := range map[any]int{
-		new(replica.PartitionState): 8, new(replica.Node): 5, new(replica.Broker): 4, new(replica.Report): 6,
-		new(replica.Proposal): 3, new(replica.Out): 2, new(replica.Position): 5, new(controller.CandidateLog): 8,
+		new(replica.PartitionState): 12, new(replica.Node): 5, new(replica.Broker): 5, new(replica.Report): 6,
+		new(replica.Proposal): 5, new(replica.Out): 2, new(replica.Position): 5, new(controller.CandidateLog): 8,
 	} {
 		if typ := reflect.TypeOf(value).Elem(); typ.NumField() != fields {
 			t.Errorf("%v has %d fields, not %d: handle the change in node.go and control.go, then here", typ, typ.NumField(), fields)

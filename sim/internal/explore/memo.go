@@ -44,6 +44,7 @@ const (
 	inFence     // arg is a broker, or 0 for all
 	inUnfence   // arg is a broker
 	inPreferred // an election of the preferred leader
+	inSwitch    // pawl.commit changes
 	inRegister  // arg is a broker, plus the flags below
 )
 
@@ -238,6 +239,12 @@ func (c *components) runControl(state *control, in input) (rejectionID messageID
 	case inPreferred:
 		result, _ := d.ElectPreferredLeaders(d.image)
 		d.commit(result)
+	case inSwitch:
+		change := &metadata.ConfigureTopic{Topic: v.partition.Topic, Name: metadata.CommitConfig, Value: "quorum"}
+		if v.quorumCommit {
+			change.Value = "isr"
+		}
+		d.commit(controller.Result{Records: []metadata.Record{change}})
 	case inRegister:
 		if in.arg&registerHost != 0 {
 			d = newDecision(v.image, id)

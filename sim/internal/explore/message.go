@@ -69,6 +69,8 @@ type message struct {
 	records        []entry
 	divergence     replica.Divergence
 	isr            []replica.Member
+	declares       bool
+	maxBehind      int
 }
 
 func (m *message) String() string {
@@ -85,6 +87,9 @@ func (m *message) String() string {
 		var isr []metadata.NodeID
 		for _, member := range m.isr {
 			isr = append(isr, member.Node)
+		}
+		if m.declares {
+			return fmt.Sprintf("broker %d's proposal of ISR %v with %d behind", m.from, isr, m.maxBehind)
 		}
 		return fmt.Sprintf("broker %d's proposal of ISR %v", m.from, isr)
 	case damageReport:

@@ -77,6 +77,7 @@ func (p *process) finish(before record.Offset) {
 	}
 	if proposed := p.out.Propose; proposed != nil {
 		p.sent = message{kind: proposal, from: p.id, brokerEpoch: shared.Epoch, leaderEpoch: proposed.LeaderEpoch, partitionEpoch: proposed.Epoch, isr: proposed.ISR}
+		p.sent.declares, p.sent.maxBehind = proposed.Declares, proposed.MaxBehind
 	}
 	if durable, ok := r.Progress(shared, now); ok {
 		p.sent = message{kind: progressReport, from: p.id, to: r.Leader(), brokerEpoch: shared.Epoch, leaderEpoch: r.Epoch(), offset: durable}
@@ -110,7 +111,7 @@ func epochsOf(log []entry) (epochs []replica.EpochStart) {
 // syncedLog returns the records that survive a crash.
 func (n *node) syncedLog() []entry { return n.log[:min(int(n.replica.OnDisk()), len(n.log))] }
 
-// apply follows Table.SetBrokers and Table.Assign.
+// apply follows Table.SetBrokers, Table.Assign and Table.Configure.
 func (p *process) apply(v *view) {
 	r, state := &p.replica, v.partition
 	p.view, p.env = v.id, v
@@ -122,8 +123,9 @@ func (p *process) apply(v *view) {
 	}
 	r.Assigned(&replica.PartitionState{
 		Leader: state.Leader, LeaderEpoch: state.LeaderEpoch, Epoch: state.Epoch, Replicas: state.Replicas, ISR: state.ISR, ELR: state.ELR,
-		MinISR: v.minISR, Recovering: state.Recovering,
+		MinISR: v.minISR, Recovering: state.Recovering, Quorum: state.Quorum, QuorumCommit: v.quorumCommit,
 	}, p.shared(), now, &p.out)
+	r.SetQuorumCommit(v.quorumCommit, p.shared(), now, &p.out)
 }
 
 func newBatch() record.Batch { return record.NewBuilder().Append(0, nil, nil).Build(record.Options{}) }

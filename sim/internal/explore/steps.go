@@ -19,6 +19,9 @@ func (c *cluster) successors(s *state, steps []step[state]) []step[state] {
 		c.beginFault("the controller elects the preferred leader", -1, 0) && c.decide(inPreferred, 0) {
 		c.end()
 	}
+	if c.switches && c.beginFault("pawl.commit changes", -1, 0) && c.decide(inSwitch, 0) {
+		c.end()
+	}
 	if c.powerFailures && int(s.faults) < c.Faults {
 		c.powerFailure("all brokers crash and restart", -1, disk{})
 		for i := range c.Replicas {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // Reports holds what brokers have said in their heartbeats about their logs of leaderless partitions. The active
@@ -22,7 +23,15 @@ type report struct {
 	evaluated bool                  // ReadyElections has evaluated this report
 }
 
-// Candidate is an eligible leader replica that has restarted, with the log that it has reported.
+// Nodes returns the replicas of a leaderless partition whose logs are compared.
+func Nodes(p *metadata.Partition) []metadata.NodeID {
+	if p.Quorum.Active() {
+		return p.ELR
+	}
+	return p.Restarted
+}
+
+// Candidate is one of those replicas, with the log that it has reported.
 type Candidate struct {
 	Node metadata.NodeID
 	Log
@@ -33,9 +42,10 @@ type Election struct {
 	Partition *metadata.Partition
 	// Best has the most advanced logs, which are equal, in the order of the replicas.
 	Best []Candidate
-	// Behind has the other logs. If Best and Behind hold only one candidate together, it is elected
-	// because the wait for a second one has expired.
+	// Behind has the other logs.
 	Behind []Candidate
+	// Unverified means that a restarted replica is trusted because the wait for one more candidate has expired.
+	Unverified bool
 }
 
 // Put replaces a broker's report.
@@ -55,8 +65,8 @@ func (rs *Reports) Put(node metadata.NodeID, epoch metadata.BrokerEpoch, logs []
 }
 
 // ReadyElections returns the elections that a broker's latest report makes possible. Each report is evaluated
-// once, at the first call while its broker is active. An election needs two candidates, or one that has
-// waited for at least wait. A negative wait means that one candidate is never enough.
+// once, at the first call while its broker is active. A restarted candidate is trusted once it has
+// waited for at least wait, and never if that is negative.
 func (rs *Reports) ReadyElections(image metadata.Image, node metadata.NodeID, wait time.Duration) (elections []Election) {
 	r := rs.currentReport(image, node)
 	if r == nil || r.evaluated {
@@ -71,12 +81,26 @@ func (rs *Reports) ReadyElections(image metadata.Image, node metadata.NodeID, wa
 			continue
 		}
 		candidates := rs.candidates(image, p)
-		waitExpired := len(candidates) == 1 && wait >= 0 && candidates[0].LeaderlessFor >= wait
-		if len(candidates) > 1 || waitExpired {
-			elections = append(elections, rankCandidates(p, candidates))
+		waitExpired := wait >= 0 && !slices.ContainsFunc(candidates, func(c Candidate) bool { return c.LeaderlessFor < wait })
+		if verified := includeComplete(p, candidates); verified || len(candidates) > int(p.Quorum.MaxBehind) && waitExpired {
+			e := rankCandidates(p, candidates)
+			e.Unverified = !verified
+			elections = append(elections, e)
 		}
 	}
 	return elections
+}
+
+// includeComplete reports whether one of the candidates has every committed record, even if the files of one restarted
+// replica were damaged. That takes one more than may be behind, without counting one that has restarted, unless no other
+// replica is left to ask.
+func includeComplete(p *metadata.Partition, candidates []Candidate) bool {
+	trusted := len(candidates)
+	isRestarted := func(c Candidate) bool { return slices.Contains(p.Restarted, c.Node) }
+	if slices.ContainsFunc(candidates, isRestarted) && (len(candidates) < len(p.ELR) || !p.Quorum.Active()) {
+		trusted--
+	}
+	return trusted > int(p.Quorum.MaxBehind)
 }
 
 // currentReport returns the report of a broker that may lead, unless an earlier process sent it.
@@ -89,10 +113,10 @@ func (rs *Reports) currentReport(image metadata.Image, node metadata.NodeID) *re
 	return nil
 }
 
-// candidates returns the restarted eligible leader replicas of p whose brokers are active, and have
+// candidates returns the Nodes of p whose brokers are active, and have
 // reported their log in the partition's current leader epoch.
 func (rs *Reports) candidates(image metadata.Image, p *metadata.Partition) (found []Candidate) {
-	for _, node := range p.Restarted {
+	for _, node := range Nodes(p) {
 		r := rs.currentReport(image, node)
 		if r == nil {
 			continue
@@ -107,13 +131,24 @@ func (rs *Reports) candidates(image metadata.Image, p *metadata.Partition) (foun
 
 // rankCandidates divides the candidates into those with the most advanced log and the rest.
 func rankCandidates(p *metadata.Partition, candidates []Candidate) Election {
+	e := Election{Partition: p}
+	// A replica that has kept running has the committed records from before the leader's declaration. A restored log that
+	// ends earlier adds nothing to those, and could outrank them with records that were never committed.
+	if slices.ContainsFunc(candidates, func(c Candidate) bool { return !slices.Contains(p.Restarted, c.Node) }) {
+		candidates = slices.DeleteFunc(candidates, func(c Candidate) bool {
+			isOld := slices.Contains(p.Restarted, c.Node) && c.LastEpoch != record.NoEpoch && c.LastEpoch < p.Quorum.Epoch
+			if isOld {
+				e.Behind = append(e.Behind, c)
+			}
+			return isOld
+		})
+	}
 	best := candidates[0]
 	for _, c := range candidates[1:] {
 		if best.isBehind(c.Log, p.UncleanEpoch) {
 			best = c
 		}
 	}
-	e := Election{Partition: p}
 	for _, c := range candidates {
 		tied := !c.isBehind(best.Log, p.UncleanEpoch) && !best.isBehind(c.Log, p.UncleanEpoch)
 		if c.Node == best.Node || tied {
@@ -125,8 +160,11 @@ func rankCandidates(p *metadata.Partition, candidates []Candidate) Election {
 	return e
 }
 
-// Incomplete returns the candidates that provably lack committed records.
+// Incomplete returns the candidates that provably have lost committed records.
 func (e Election) Incomplete() []Candidate {
+	if e.Partition.Quorum.Active() { // they may never have had them
+		return nil
+	}
 	committed := e.Best[0].HighWatermark
 	return slices.DeleteFunc(slices.Clone(e.Behind), func(c Candidate) bool { return c.End >= committed })
 }

@@ -71,7 +71,7 @@ func moveLeaders(image metadata.Image, reports Reports, from metadata.NodeID, ma
 	counts := leaderCounts{image: image, byNode: map[metadata.NodeID]int{}}
 	for p := range image.PartitionsOf(from) {
 		reassigning := len(p.Adding)+len(p.Removing) > 0
-		if p.Leader != from || len(p.ISR) < image.EffectiveMinISR(p) || reassigning {
+		if p.Leader != from || len(p.ISR) < image.EffectiveMinISR(p) || reassigning || p.Quorum.HandingOver() {
 			continue
 		}
 		// A new leader must be another active broker that is not degraded and has disk space for the
@@ -85,10 +85,15 @@ func moveLeaders(image metadata.Image, reports Reports, from metadata.NodeID, ma
 		}
 		assert.Reached("demotion: leadership moved")
 		next := *p
-		next.Leader = slices.MinFunc(healthy, func(a, b metadata.NodeID) int { return counts.get(a) - counts.get(b) })
-		next.LeaderEpoch++
+		leader := slices.MinFunc(healthy, func(a, b metadata.NodeID) int { return counts.get(a) - counts.get(b) })
+		if p.Quorum.Active() {
+			next.Quorum.NextLeader = leader // it must catch up first
+		} else {
+			next.Leader = leader
+			next.LeaderEpoch++
+		}
 		next.Epoch++
-		counts.byNode[next.Leader] = counts.get(next.Leader) + 1
+		counts.byNode[leader] = counts.get(leader) + 1
 		records = append(records, &next)
 		if len(records) == maxMoves {
 			break

@@ -8,7 +8,6 @@ package dirreport
 
 import (
 	"encoding/binary"
-	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -114,5 +113,5 @@ func Decode(b []byte) (*Report, bool) {
 // CanRestoreFromOtherReplica reports whether a node's offline replica may be replaced by an empty one, which needs
 // another replica that is known to have all committed records.
 func CanRestoreFromOtherReplica(p *metadata.Partition, node metadata.NodeID) bool {
-	return len(p.ISR) > 0 || slices.ContainsFunc(p.ELR, func(other metadata.NodeID) bool { return other != node })
+	return p.CanSpare(node)
 }

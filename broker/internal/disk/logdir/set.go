@@ -302,10 +302,9 @@ func (s *Set) MarkMissingLogs(image metadata.Image) {
 	}
 }
 
-// hasOnlyCopy reports whether node is the only replica that is known to have all committed records.
+// hasOnlyCopy reports whether node may have the only copy of a committed record.
 func hasOnlyCopy(p *metadata.Partition, node metadata.NodeID) bool {
-	complete := slices.Concat(p.ISR, p.ELR)
-	return len(p.Replicas) == 1 || len(complete) == 1 && complete[0] == node
+	return len(p.Replicas) == 1 || slices.Contains(slices.Concat(p.ISR, p.ELR), node) && !p.CanSpare(node)
 }
 
 func sortedIDs[V any](m map[storage.LogID]V) []storage.LogID {

@@ -73,7 +73,7 @@ func (c *Catalog) SetBrokers(self metadata.NodeID, epoch metadata.BrokerEpoch, b
 	c.Node.Brokers = make([]replica.Broker, len(brokers))
 	for i := range brokers {
 		b := &brokers[i]
-		c.Node.Brokers[i] = replica.Broker{ID: b.Node, Epoch: b.Epoch, Active: b.Active, DiskFull: b.DiskFull}
+		c.Node.Brokers[i] = replica.Broker{ID: b.Node, Epoch: b.Epoch, Active: b.Active, DiskFull: b.DiskFull, Rack: b.Rack}
 		c.anyDirFault = c.anyDirFault || b.DirFull || b.DirOffline
 		if b.DiskFull || b.DirFull {
 			c.FullBrokers++
@@ -226,6 +226,12 @@ func (c *Catalog) HasLease(at Moment) bool { return at.Now < c.LeaseEnd }
 // MetadataRecent reports whether the lease is valid, or ended recently enough for background work.
 func (c *Catalog) MetadataRecent(now clock.Instant) bool {
 	return c.LeaseEnd > 0 && now.Add(-c.ConfirmTimeout) < c.LeaseEnd
+}
+
+// WantsQuorumCommit reports whether a topic has pawl.commit=quorum, and the cluster's feature level allows it. A static
+// default can ask for it below that level.
+func (c *Catalog) WantsQuorumCommit(t *Topic) bool {
+	return t.Config.QuorumCommit && c.Image.FeatureLevel() >= metadata.LevelQuorumCommit
 }
 
 // CleanupEnabled reports whether the cluster's feature level allows retention,

@@ -107,6 +107,9 @@ type ISRProposal struct {
 	LeaderEpoch    record.LeaderEpoch
 	PartitionEpoch metadata.PartitionEpoch // of the state that is to be changed
 	ISR            []BrokerState           // in the order of the replicas
+	// Declares and MaxBehind are those of replica.Proposal.
+	Declares  bool
+	MaxBehind int
 }
 
 // BrokerState is an ISR member with its broker epoch (KIP-903).

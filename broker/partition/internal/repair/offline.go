@@ -139,7 +139,7 @@ func (r *Repairer) mustGoOffline(p *local.Partition, now clock.Instant) bool {
 		return mayBeIntact(n) && b != nil && b.Active
 	}
 	hasELRReplacement := p.Replica.Leading() && corrupted.stalled && slices.ContainsFunc(state.ELR, canTakeOver)
-	if !hasISRReplacement && !hasELRReplacement {
+	if !hasISRReplacement && !hasELRReplacement || !state.CanSpare(r.Node.Self) {
 		return false
 	}
 	if p.Replica.Leading() {
@@ -163,7 +163,7 @@ func (r *Repairer) awaitsHandover(p *local.Partition) bool {
 		return false
 	}
 	state, ok := r.Image.Partition(p.Topic.ID, p.Index)
-	return !ok || state.Epoch != epoch || len(state.ISR)+len(state.ELR) > 1
+	return !ok || state.Epoch != epoch || state.CanSpare(r.Node.Self)
 }
 
 // MayDiscard reports whether a corrupt log may be discarded, because the leader has verified its own copy.

@@ -1,0 +1,216 @@
+package replica
+
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// This file has the leader's side of quorum commit. The leader declares to the controller how many members of the ISR
+// may lack a committed record. An election then compares that many logs, plus one. The leader honours the declaration
+// in its metadata and all that it has proposed since, so the election is safe whichever of them the controller has.
+
+// quorumState is the part of leaderState for quorum commit.
+type quorumState struct {
+	// enabled is true if the topic has pawl.commit=quorum.
+	enabled bool
+	// suspended is true while a handover or the end of a reassignment needs every member to have every committed record.
+	suspended bool
+	// inherited is true while the declaration in the metadata is that of an earlier leader epoch.
+	inherited bool
+	// hasELR is true while the declaration counts replicas outside the ISR.
+	hasELR bool
+	// majority is a majority of the replicas, without those that a reassignment is adding.
+	majority int
+	// maxBehind is the declaration in the metadata, or 0.
+	maxBehind int
+	// proposedMaxBehind is the lowest declaration of the proposals that may have been accepted. It applies to the
+	// followers that have proposed set.
+	proposedMaxBehind int
+}
+
+// inUse reports whether the rules of this file apply.
+func (q *quorumState) inUse() bool { return q.enabled || q.maxBehind > 0 }
+
+// SetQuorumCommit applies a change of pawl.commit.
+func (r *Replica) SetQuorumCommit(enabled bool, n *Node, now clock.Instant, out *Out) {
+	if ls := r.leaderState; ls != nil && ls.quorum.enabled != enabled {
+		ls.quorum.enabled = enabled
+		r.isrChanged(n, now, out)
+	}
+}
+
+// updateQuorumState applies a partition state. ls.followers must be up to date.
+func (ls *leaderState) updateQuorumState(state *PartitionState, n *Node) {
+	awaited := func(id metadata.NodeID) bool {
+		return !slices.Contains(state.ISR, id) && !slices.Contains(state.Removing, id)
+	}
+	abandoned := func(id metadata.NodeID) bool { return slices.Contains(state.Adding, id) }
+	removalDue := len(state.Removing) > 0 && !slices.ContainsFunc(state.Replicas, awaited) || slices.ContainsFunc(state.Removing, abandoned)
+	q := quorumState{
+		enabled:   state.QuorumCommit,
+		suspended: state.Quorum.HandingOver() || removalDue,
+		inherited: state.Quorum.Active() && state.Quorum.Epoch != state.LeaderEpoch,
+		hasELR:    state.Quorum.Active() && len(state.ELR) > 0,
+		majority:  (len(state.Replicas)-len(state.Adding))/2 + 1,
+		maxBehind: int(state.Quorum.MaxBehind),
+	}
+	self, _ := n.broker(n.Self)
+	for i := range ls.followers {
+		f := &ls.followers[i]
+		b, _ := n.broker(f.node)
+		f.proposed, f.inOtherRack = false, b.Rack != self.Rack
+		f.dispensable = q.maxBehind > 0 && (q.inherited || state.Quorum.HandingOver() || removalDue && slices.Contains(state.Removing, f.node))
+	}
+	ls.quorum = q
+}
+
+// writeQuorum returns the number of copies that a commit needs, if the ISR has that many members.
+func (ls *leaderState) writeQuorum() int { return max(ls.quorum.majority, ls.minISR) }
+
+// wantedMaxBehind returns how many members of an ISR of the given size a commit need not wait for.
+func (ls *leaderState) wantedMaxBehind(isrSize int) int {
+	if !ls.quorum.enabled || ls.quorum.suspended {
+		return 0
+	}
+	return max(0, isrSize-ls.writeQuorum())
+}
+
+// isMember reports whether the declaration in the metadata counts a follower.
+func (ls *leaderState) isMember(f *followerProgress) bool {
+	return f.inSync || f.inELR && ls.quorum.maxBehind > 0
+}
+
+// quorumHighWatermark is highWatermark for quorum commit.
+func (ls *leaderState) quorumHighWatermark(synced, highWatermark record.Offset) record.Offset {
+	q := &ls.quorum
+	if ls.isrSize < ls.minISR || q.inherited {
+		return highWatermark
+	}
+	// A follower that can join without having caught up need not hold commits back.
+	awaitsJoiners := ls.wantedMaxBehind(ls.isrSize+1) == 0
+	inSync := func(f *followerProgress) bool { return f.inSync || f.holdsBackHW && awaitsJoiners }
+	return min(
+		synced,
+		ls.syncedOnAllBut(ls.wantedMaxBehind(ls.isrSize), inSync),
+		ls.syncedOnAllBut(q.maxBehind, ls.isMember),
+		ls.syncedOnAllBut(q.proposedMaxBehind, func(f *followerProgress) bool { return f.proposed }),
+		ls.syncedInOtherRack(),
+	)
+}
+
+// unlimited is above every offset.
+const unlimited = record.Offset(1<<63 - 1)
+
+// syncedOnAllBut returns the highest offset that all but skip of the selected followers have synced.
+func (ls *leaderState) syncedOnAllBut(skip int, selected func(*followerProgress) bool) record.Offset {
+	ends := make([]record.Offset, 0, 8)
+	for i := range ls.followers {
+		if f := &ls.followers[i]; selected(f) {
+			ends = append(ends, f.durable)
+		}
+	}
+	if skip >= len(ends) {
+		return unlimited
+	}
+	slices.Sort(ends)
+	return ends[skip]
+}
+
+// syncedInOtherRack returns the highest offset that an in-sync follower outside the leader's rack has synced. It is
+// unlimited if there is no such follower.
+func (ls *leaderState) syncedInOtherRack() record.Offset {
+	end, found := record.Offset(-1), false
+	for i := range ls.followers {
+		if f := &ls.followers[i]; f.inSync && f.inOtherRack {
+			end, found = max(end, f.durable), true
+		}
+	}
+	if !found {
+		return unlimited
+	}
+	return end
+}
+
+// A declaration is what a proposal made now can declare about its ISR.
+type declaration struct {
+	// holds is true if the ISR meets the minimum, all its members have reached epochStartOffset in this epoch, and at most
+	// maxBehind of them lack a committed record.
+	holds     bool
+	maxBehind int
+	// admitsTrailing is true if the ISR includes the followers that satisfy canJoinTrailing.
+	admitsTrailing bool
+}
+
+// nextDeclaration returns the declaration for a proposal made now.
+func (r *Replica) nextDeclaration(n *Node, now clock.Instant) declaration {
+	ls := r.leaderState
+	if !ls.quorum.inUse() {
+		return declaration{}
+	}
+	size, behind, trailing := 1, 0, 0
+	for i := range ls.followers {
+		switch f := &ls.followers[i]; {
+		case !r.belongsInISR(f, n, now):
+			if r.canJoinTrailing(f) {
+				trailing++
+			}
+		case f.durable < r.epochStartOffset:
+			return declaration{}
+		case f.durable < r.highWatermark:
+			size, behind = size+1, behind+1
+		default:
+			size++
+		}
+	}
+	if size < ls.minISR || behind > ls.wantedMaxBehind(size) {
+		return declaration{}
+	}
+	if ls.wantedMaxBehind(size+1) == 0 {
+		return declaration{holds: true}
+	}
+	return declaration{holds: true, maxBehind: ls.wantedMaxBehind(size + trailing), admitsTrailing: true}
+}
+
+// canJoinTrailing reports whether a follower may join the ISR as one of the members that commits do not wait for. It must
+// keep up, but need not have reached the high watermark.
+func (r *Replica) canJoinTrailing(f *followerProgress) bool {
+	return !f.inSync && f.holdsBackHW && f.durable >= r.epochStartOffset && (f.logStart >= r.logStart || f.tiered)
+}
+
+// replaces reports whether d changes the state in the metadata, even if the ISR stays.
+func (d declaration) replaces(ls *leaderState) bool {
+	return d.holds && (d.maxBehind != ls.quorum.maxBehind || ls.quorum.inherited || ls.quorum.hasELR)
+}
+
+// declare adds d to a proposal, if it holds and is needed, and binds the leader to what the proposal would put in the metadata.
+func (ls *leaderState) declare(d declaration, proposal *Proposal) {
+	q := &ls.quorum
+	maxBehind := q.maxBehind
+	if d.holds && d.maxBehind+q.maxBehind > 0 {
+		proposal.Declares, proposal.MaxBehind, maxBehind = true, d.maxBehind, d.maxBehind
+	}
+	if ls.outcomeUnknown {
+		maxBehind = min(maxBehind, q.proposedMaxBehind)
+	}
+	q.proposedMaxBehind = maxBehind
+	for i := range ls.followers {
+		f := &ls.followers[i]
+		inISR := slices.ContainsFunc(proposal.ISR, func(m Member) bool { return m.Node == f.node })
+		// Without a declaration, a follower that leaves the ISR moves to the ELR.
+		f.proposed = f.proposed || inISR || !proposal.Declares && ls.isMember(f)
+	}
+}
+
+// delaysTransition reports whether a follower is the reason why a handover, a reassignment or a new leader waits, although
+// a write quorum has caught up without it.
+func (r *Replica) delaysTransition(f *followerProgress) bool {
+	ls, end := r.leaderState, max(r.highWatermark, r.epochStartOffset)
+	if !f.dispensable || f.durable >= end {
+		return false
+	}
+	spare := ls.isrSize - ls.writeQuorum()
+	return spare > 0 && ls.syncedOnAllBut(spare, func(f *followerProgress) bool { return f.inSync }) >= end
+}
