@@ -223,7 +223,7 @@ func (n *Node) assignPartition(p *metadata.Partition) {
 	}
 
 	minISR := image.EffectiveMinISR(p)
-	if len(p.ELR) > 0 {
+	if len(p.ELR) > 0 && !p.Quorum.Active() {
 		// The eligible leader replicas (ELR) are outside the ISR but must have all committed records, so a
 		// partition that has any must not commit. That normally follows from its ISR being below
 		// min.insync.replicas. But when several deltas are applied together, the image may be newer than p

@@ -31,9 +31,10 @@ func (c *Controller) ElectCandidates(image metadata.Image, elections []candidate
 		isWinner := func(n metadata.NodeID) bool {
 			return slices.ContainsFunc(e.Best, func(c candidate.Candidate) bool { return c.Node == n })
 		}
-		to.Restarted = slices.DeleteFunc(slices.Clone(to.Restarted), isWinner)
-		if to.Quorum.Active() {
+		if to.Quorum.Active() { // see electUnderQuorum
 			to.ISR = slices.DeleteFunc(slices.Clone(to.Replicas), func(n metadata.NodeID) bool { return !isWinner(n) })
+		} else {
+			to.Restarted = slices.DeleteFunc(slices.Clone(to.Restarted), isWinner)
 		}
 		s.addChange(e.Partition, to, electionOnline)
 	}

@@ -51,6 +51,12 @@ func (d *draft) electUnderQuorum(p, to *metadata.Partition, mode electionMode, l
 		return d.electUnclean(p, to, mode)
 	}
 	leader, _ = d.electLeader(p, to, electionOnline, metadata.NoNode)
+	if q.LostUnsynced && !p.IsComplete(q.Leader) && len(without(p.ELR, p.Restarted)) <= int(q.MaxBehind) {
+		return leader, true // it has the best log, but a whole write quorum may have lost a record
+	}
+	// Other restarted winners rejoin by fetching, as without quorum commit.
+	waiting := without(intersect(to.ISR, to.Restarted), []metadata.NodeID{leader})
+	to.ISR, to.ELR = without(to.ISR, waiting), intersect(to.Replicas, slices.Concat(to.ELR, waiting))
 	trailing := without(running, to.ISR)
 	if len(trailing) == 0 && len(to.ISR) >= d.image.EffectiveMinISR(to) {
 		*q = metadata.QuorumCommit{} // the whole ISR is complete

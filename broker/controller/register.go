@@ -238,6 +238,11 @@ func (s *sequence) changesForRestart(reg *registration, old *metadata.Broker) []
 		}
 		to := *p
 		to.ISR = without(p.ISR, restarted)
+		// Under quorum commit, no other replica is known to be complete either, so the logs are compared.
+		isMember := slices.Contains(p.ISR, reg.Node) || slices.Contains(p.ELR, reg.Node)
+		if p.Quorum.Active() && mayLackUnsynced && !logLost && isMember {
+			incomplete, to.Quorum.LostUnsynced = false, true
+		}
 		if s.image.FeatureLevel() >= metadata.LevelRecovery {
 			// Mark the replica, so that its log is compared with the others in the ELR before it is
 			// elected.

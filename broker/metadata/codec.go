@@ -123,7 +123,7 @@ func (d *decoder) record(k recordKind) Record {
 			p.UncleanEpoch = record.LeaderEpoch(d.int32())
 		}
 		if k == kindPartitionWithQuorum {
-			p.Quorum = QuorumCommit{d.int32(), record.LeaderEpoch(d.int32()), NodeID(d.int32()), NodeID(d.int32())}
+			p.Quorum = QuorumCommit{d.int32(), record.LeaderEpoch(d.int32()), NodeID(d.int32()), NodeID(d.int32()), d.bool()}
 		}
 		d.requireKind(k, p)
 		return p
@@ -246,6 +246,7 @@ func (r *Partition) encode(b []byte) []byte {
 		for _, n := range [...]int32{q.MaxBehind, int32(q.Epoch), int32(q.Leader), int32(q.NextLeader)} {
 			b = binary.AppendVarint(b, int64(n))
 		}
+		b = appendBool(b, q.LostUnsynced)
 	}
 	return b
 }

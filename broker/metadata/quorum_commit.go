@@ -23,6 +23,8 @@ type QuorumCommit struct {
 	Leader NodeID
 	// NextLeader differs from Leader during a handover. It is elected once all members have caught up.
 	NextLeader NodeID
+	// LostUnsynced means that a member has crashed with pawl.flush=os, so any number of the restarted ones may lack records.
+	LostUnsynced bool
 }
 
 // Active reports whether members of the ISR may lack committed records.
@@ -34,7 +36,7 @@ func (q QuorumCommit) HandingOver() bool { return q.NextLeader != q.Leader }
 // IsComplete reports whether the metadata shows that a replica has every committed record, unless its files were damaged.
 func (p *Partition) IsComplete(n NodeID) bool {
 	isMember := slices.Contains(p.ISR, n) || slices.Contains(p.ELR, n)
-	return isMember && (!p.Quorum.Active() || n == p.Quorum.Leader)
+	return isMember && (!p.Quorum.Active() || n == p.Quorum.Leader && !(p.Quorum.LostUnsynced && slices.Contains(p.Restarted, n)))
 }
 
 // CanSpare reports whether the other members of the ISR and ELR have every committed record between them.

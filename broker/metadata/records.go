@@ -301,6 +301,9 @@ func (r *Partition) String() string {
 	if q := r.Quorum; q != (QuorumCommit{}) {
 		fmt.Fprintf(&b, " max_behind=%d declared_in=%d last_leader=%d next_leader=%d", q.MaxBehind, q.Epoch, q.Leader, q.NextLeader)
 	}
+	if r.Quorum.LostUnsynced {
+		b.WriteString(" lost_unsynced")
+	}
 	return b.String()
 }
 func (r *ConfigureTopic) String() string {

@@ -11,7 +11,7 @@ import (
 
 // missedTombstones reports whether the leader's compaction may have removed tombstones that this follower has
 // not fetched. The follower would then keep the old values of deleted keys for ever. That needs a log that
-// lacks committed records, so it never happens to an in-sync replica.
+// lacks committed records, so the replicas that made the write quorum have all that this one discards.
 func missedTombstones(p *local.Partition, resp *wire.FetchedPartition) bool {
 	return !p.Replica.Empty() && expectedCompaction(p).MissesTombstones(resp.Compaction, p.Replica.LogEnd())
 }

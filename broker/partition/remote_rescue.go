@@ -52,12 +52,13 @@ func (r *rescues) keeps(p *local.Partition, leaderStart record.Offset) bool {
 // failure of the store only if the partition can do without it, since new records have no copy in the store.
 func (r *rescues) delays(p *local.Partition, resp *wire.FetchedPartition) bool {
 	outOfRange, diverges := errors.Is(resp.Err, storage.ErrOutOfRange), resp.Err == nil && resp.Diverging.Epoch != record.NoEpoch
-	if !outOfRange && !diverges || !p.OutsideISRAndELR || !r.keeps(p, resp.LogStart) {
+	// Under quorum commit, a member of the ISR can fall behind the leader's log start too.
+	if !outOfRange && !(diverges && p.OutsideISRAndELR) || !r.keeps(p, resp.LogStart) {
 		return false
 	}
 	image := r.table.catalog.Image
 	state, ok := image.Partition(p.Topic.ID, p.Index)
-	dispensable := ok && len(state.ISR) >= max(2, image.EffectiveMinISR(state))
+	dispensable := ok && !p.Replica.InSync() && len(state.ISR) >= max(2, image.EffectiveMinISR(state))
 	return !p.Rare.Unseen || dispensable && (outOfRange || resp.Diverging.End < resp.LogStart)
 }
 

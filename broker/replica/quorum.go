@@ -22,7 +22,7 @@ type quorumState struct {
 	inherited bool
 	// hasELR is true while the declaration counts replicas outside the ISR.
 	hasELR bool
-	// majority is a majority of the replicas, without those that a reassignment is adding.
+	// majority is a majority of the replicas before or after a reassignment, whichever is more.
 	majority int
 	// maxBehind is the declaration in the metadata, or 0.
 	maxBehind int
@@ -54,7 +54,7 @@ func (ls *leaderState) updateQuorumState(state *PartitionState, n *Node) {
 		suspended: state.Quorum.HandingOver() || removalDue,
 		inherited: state.Quorum.Active() && state.Quorum.Epoch != state.LeaderEpoch,
 		hasELR:    state.Quorum.Active() && len(state.ELR) > 0,
-		majority:  (len(state.Replicas)-len(state.Adding))/2 + 1,
+		majority:  (len(state.Replicas)-min(len(state.Adding), len(state.Removing)))/2 + 1,
 		maxBehind: int(state.Quorum.MaxBehind),
 	}
 	self, _ := n.broker(n.Self)

@@ -95,12 +95,16 @@ func (rs *Reports) ReadyElections(image metadata.Image, node metadata.NodeID, wa
 // replica were damaged. That takes one more than may be behind, without counting one that has restarted, unless no other
 // replica is left to ask.
 func includeComplete(p *metadata.Partition, candidates []Candidate) bool {
-	trusted := len(candidates)
-	isRestarted := func(c Candidate) bool { return slices.Contains(p.Restarted, c.Node) }
-	if slices.ContainsFunc(candidates, isRestarted) && (len(candidates) < len(p.ELR) || !p.Quorum.Active()) {
-		trusted--
+	suspect := 0
+	for _, c := range candidates {
+		if slices.Contains(p.Restarted, c.Node) && (suspect == 0 || p.Quorum.LostUnsynced) {
+			suspect++
+		}
 	}
-	return trusted > int(p.Quorum.MaxBehind)
+	if p.Quorum.Active() && len(candidates) == len(p.ELR) {
+		suspect = 0
+	}
+	return len(candidates)-suspect > int(p.Quorum.MaxBehind)
 }
 
 // currentReport returns the report of a broker that may lead, unless an earlier process sent it.
