@@ -117,6 +117,28 @@ func TestOnlyATargetThatHasSkippedRecordsExcusesAnIncompleteReassignment(t *test
 	}
 }
 
+func TestOnlyAReassignmentWithoutANewCopyMayAwaitAVerification(t *testing.T) {
+	for _, test := range []struct {
+		level   metadata.FeatureLevel
+		adding  nodes
+		excused bool
+	}{{metadata.LevelGuards, nil, true}, {metadata.LevelLinks, nil, false}, {metadata.LevelGuards, nodes{2}, false}, {metadata.LevelGuards, nodes{3}, false}} {
+		p := &metadata.Partition{Topic: metadata.TopicID{1}, Replicas: nodes{1, 2, 3}, ISR: nodes{1, 2}, Adding: test.adding, Removing: nodes{3}, Leader: 1}
+		image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
+			&metadata.SetFeatureLevel{Level: test.level}, &metadata.AddTopic{ID: p.Topic, Name: "t"}, p,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		topic, _ := image.Topic("t")
+		violated := false
+		change{&entry{after: image, violate: func(string, string, ...any) { violated = true }}, topic, p, p}.checkReassignment()
+		if violated == test.excused {
+			t.Errorf("%+v: violation %t", test, violated)
+		}
+	}
+}
+
 func TestACancellationKeepsTheOrderOrPutsTheLeaderFirst(t *testing.T) {
 	old := &metadata.Partition{Replicas: nodes{1, 2, 4, 3}, ISR: nodes{1, 2, 3}, Adding: nodes{4}, Removing: nodes{3}, Leader: 2}
 	for _, test := range []struct {

@@ -17,6 +17,11 @@ func target(p *metadata.Partition) nodes { return minus(p.Replicas, p.Removing) 
 // original returns the replicas that a partition had before its reassignment, if any.
 func original(p *metadata.Partition) nodes { return minus(p.Replicas, p.Adding) }
 
+// onlyRemovesCopies reports whether a reassignment removes an original replica, and has no new one among its targets.
+func onlyRemovesCopies(p *metadata.Partition) bool {
+	return isSubset(target(p), original(p)) && !isSubset(original(p), target(p))
+}
+
 // checkReassignment checks the cause and the steps of a change of replicas.
 func (c change) checkReassignment() {
 	old, next := c.old, c.next
@@ -32,7 +37,7 @@ func (c change) checkReassignment() {
 	// wait after an election from the ELR, where the old ISR is empty. Package delay bounds both waits. A tiered
 	// partition also waits for the objects of the records that a target replica has skipped, and for a target replica
 	// that can use the store. A reassignment that removes a copy and makes none waits for a verification.
-	waits := c.after.AwaitsObjects(next) || c.after.Verifier(next) != metadata.NoNode
+	waits := c.after.AwaitsObjects(next) || c.after.FeatureLevel() >= metadata.LevelGuards && onlyRemovesCopies(next)
 	if next.Reassigning() && len(old.ISR) > 0 && !waits && isSubset(target(next), next.ISR) && isSubset(next.ISR, target(next)) {
 		c.fail("a reassignment completes once it can", "the ISR consists of the target replicas", next.Leader)
 	}
