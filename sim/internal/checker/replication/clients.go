@@ -48,6 +48,10 @@ func (c *clientChecker) observedPartitions() []history.Partition {
 	return slices.SortedFunc(maps.Keys(c.clientLogs), history.Partition.Compare) //pawl:total-order keys of a map are unique
 }
 
+// misledConsumer is why a run is not fully checked once a batch was served with a corrupt base offset or leader epoch. A
+// real client would accept that batch and lose its position. The simulated one drops it, so that the run can go on.
+const misledConsumer = "a real consumer would have accepted a corrupt batch header"
+
 // Served checks a batch that a client fetched, and reports whether the client may use it.
 // It implements kafka.Watcher, as do the other client callbacks.
 func (c *clientChecker) Served(p history.Partition, b record.Batch) bool {
@@ -57,6 +61,7 @@ func (c *clientChecker) Served(p history.Partition, b record.Batch) bool {
 	base := b.BaseOffset()
 	if c.hasCorruptBaseOffset(p, base, batchIDOf(b, base)) {
 		assert.Reached("checker: batch served with a corrupt base offset")
+		c.Exempt.Skip(misledConsumer)
 		return false
 	}
 	c.checkObserved("served", p, base, batchIDOf(b, base))
@@ -66,7 +71,9 @@ func (c *clientChecker) Served(p history.Partition, b record.Batch) bool {
 func (c *clientChecker) checkServedAgainstModel(p history.Partition, b record.Batch) bool {
 	stored, failure := c.cleanup.Model(p).Verify(b)
 	if failure != nil {
-		if !c.cleanup.isMisplaced(c.logIDs[p], p, b) {
+		if c.cleanup.isMisplaced(c.logIDs[p], p, b) {
+			c.Exempt.Skip(misledConsumer)
+		} else {
 			c.Violate(failure.Check, "%s; %s as served", failure.Text, p)
 		}
 		return false
