@@ -46,6 +46,7 @@ func TestNeitherDeleteRecordsNorCommitsWaitForAThrottle(t *testing.T) {
 
 func TestFollowerFetchesSoonAfterItsLeadersRepair(t *testing.T) {
 	v := play(script{"a check", func(e *env) {
+		e.config.LargeAppend = 1 // so that appends are synced in their segments, where a bit can flip
 		e.boot(3, 1)
 		e.create(topic, 1, 2, 1, 3)
 		e.settle()
@@ -53,9 +54,10 @@ func TestFollowerFetchesSoonAfterItsLeadersRepair(t *testing.T) {
 		e.produce(1, message{valueBytes: 100}) // ends the fetch that waits
 		e.RunFor(20 * time.Millisecond)
 		e.produce(1, message{valueBytes: 100})
-		e.await("one follower has the records", func() bool { return e.replica(1).OnDisk == 2 })
+		e.await("one follower has the records", func() bool { return e.replica(1).OnDisk == 2 && e.replica(2).OnDisk == 2 })
 		leader, view := e.Machine(2), e.replica(2).View
 		leader.Corrupted = leader.Disk.FlipBit(view.Files()[0], view.Size()-10, 0)
+		e.require(leader.Corrupted, "no bit has flipped")
 		e.Check.FileCorrupted(leader.Index, view.Files()[0])
 		unblock()
 		took := e.await("the follower catches up", func() bool { return e.replica(3).LogEnd == 2 })
