@@ -25,6 +25,19 @@ const (
 	CorruptHeader Name = "corrupt-header"
 	// CorruptResponse says that a node may have served bytes that changed after it had verified them.
 	CorruptResponse Name = "corrupt-response"
+	// DelayAlteredFiles says that a run's faults alter the files of stopped nodes, so a replica may wait before it copies
+	// its leader's log. Like the other Delay exemptions, it is granted for one wait that has exceeded its bound.
+	DelayAlteredFiles Name = "delay-altered-files"
+	// DelayCorruptFetch says that a follower has fetched corrupt batches, and pauses for as long as that has lasted.
+	DelayCorruptFetch Name = "delay-corrupt-fetch"
+	// DelayRescue says that a follower must check a faulty object store before it copies its leader's log.
+	DelayRescue Name = "delay-rescue"
+	// DelayStoreFault says that the object store has had a fault, after which nodes back off.
+	DelayStoreFault Name = "delay-store-fault"
+	// DelayStoreLimits says that reads of the object store wait for each other, because of a quota or a small cache.
+	DelayStoreLimits Name = "delay-store-limits"
+	// DelayThrottle says that a replica outside the ISR may be waiting for a throttle.
+	DelayThrottle Name = "delay-throttle"
 	// LastCopyLost says that simultaneous faults have destroyed every electable copy of a partition. The partition may
 	// stay unavailable, but must not serve anything wrong.
 	LastCopyLost Name = "last-copy-lost"
@@ -42,8 +55,9 @@ const (
 // Names lists all exemptions in alphabetical order.
 func Names() []Name {
 	return []Name{
-		AlteredFiles, ClockDrift, CorruptFile, CorruptHeader, CorruptResponse, LastCopyLost, LowSpace,
-		ProducerExpiry, ReadError, TrashEviction,
+		AlteredFiles, ClockDrift, CorruptFile, CorruptHeader, CorruptResponse,
+		DelayAlteredFiles, DelayCorruptFetch, DelayRescue, DelayStoreFault, DelayStoreLimits, DelayThrottle,
+		LastCopyLost, LowSpace, ProducerExpiry, ReadError, TrashEviction,
 	}
 }
 

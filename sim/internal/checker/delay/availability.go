@@ -2,12 +2,12 @@ package delay
 
 // This file checks that a healthy partition commits, whatever happens elsewhere. A commit may depend only on:
 //   - the leader, and the ISR as the leader knows it, which must have its minimum size;
-//   - those followers' links to the leader, and their knowing the leader epoch and that they are in sync;
-//   - a follower that is joining, because it has reported its progress since it left the ISR;
-//   - the metadata quorum only if nodes have several disks, since it records the directory of each replica.
+//   - a follower that is joining, because it has reported its progress since it left the ISR, but not its throttle;
+//   - those followers' links to the leader, and their knowing the leader epoch and whether they are in sync;
+//   - the metadata quorum only if one of these nodes moves logs between its disks, since the quorum commits each move.
 //
 // After a disturbance of these, the first commit of a later record proves that no backoff remains. The bound applies
-// from then on, and otherwise after the longest backoff.
+// from then on, and otherwise after the longest backoff. A leader that waits for no follower has none.
 
 import (
 	"time"
@@ -48,6 +48,11 @@ type leadership struct {
 	armedAt      clock.Instant // the bound applies from then on
 }
 
+// awaited returns the followers that a commit may wait for.
+func (l *leadership) awaited() nodeSet {
+	return (setOf(l.state.ISR...) | l.reported) &^ setOf(l.state.Leader)
+}
+
 // trackLeaders records that a machine has applied a metadata change.
 func (c *checker) trackLeaders(m *cluster.Machine, delta metadata.Delta) {
 	c.logsActive = true
@@ -70,6 +75,9 @@ func (c *checker) observeProgress(m *cluster.Machine, req *broker.Request) {
 	if progress, ok := req.Body.(*wire.Progress); ok {
 		for _, p := range progress.Partitions {
 			if l := c.leaders[m.Index][storage.LogID{Topic: p.Topic, Partition: p.Index}]; l != nil {
+				if l.awaited()&setOf(progress.Node) == 0 {
+					l.inspectedAt = 0 // its earlier disturbances count from now on
+				}
 				l.reported |= setOf(progress.Node)
 			}
 		}
@@ -77,7 +85,7 @@ func (c *checker) observeProgress(m *cluster.Machine, req *broker.Request) {
 }
 
 // checkAvailability bounds the time in which a healthy partition commits, and reports whether the bound applies now.
-// following has the intact replicas that take themselves to be in sync with this leader.
+// following has the intact replicas that follow this leader and, if they are in its ISR, know that.
 func (c *checker) checkAvailability(m *cluster.Machine, leader *partition.Glance, following nodeSet) bool {
 	l, now := c.leaders[m.Index][leader.Log], c.now()
 	if l == nil || !leader.Leads || leader.PartitionEpoch != l.state.Epoch {
@@ -88,7 +96,7 @@ func (c *checker) checkAvailability(m *cluster.Machine, leader *partition.Glance
 	case disturbedUntil >= now:
 		return false
 	case disturbedUntil >= l.healthySince || l.inspectedAt != c.inspectedAt:
-		l.healthySince, l.logEnd, l.armedAt = now, leader.LogEnd, now.Add(longestBackoff)
+		l.healthySince, l.logEnd, l.armedAt = now, leader.LogEnd, c.backoffsEnd(l, disturbedUntil)
 	case leader.HighWatermark > l.logEnd:
 		l.armedAt = min(l.armedAt, now)
 	}
@@ -98,25 +106,36 @@ func (c *checker) checkAvailability(m *cluster.Machine, leader *partition.Glance
 	return l.armedAt <= now
 }
 
+// backoffsEnd returns when the followers of a partition that has just become healthy have stopped backing off.
+func (c *checker) backoffsEnd(l *leadership, disturbedUntil clock.Instant) clock.Instant {
+	if l.awaited() == 0 {
+		return c.now()
+	}
+	end := max(c.now(), c.partitions[logOf(l.state)])
+	if disturbedUntil > 0 {
+		end = max(end, disturbedUntil.Add(longestBackoff))
+	}
+	return end
+}
+
 // commitDisturbedUntil returns the end of the latest disturbance of what a commit may depend on.
 func (c *checker) commitDisturbedUntil(leader *cluster.Machine, l *leadership, following nodeSet) (until clock.Instant) {
-	followers := setOf(l.state.ISR...) &^ setOf(leader.NodeID())
-	isJoining := l.reported&^followers != 0
+	awaited := l.awaited()
 	isUnderMinISR := len(l.state.ISR) < len(l.state.Replicas) && len(l.state.ISR) < leader.Node.Image().EffectiveMinISR(l.state)
-	if isJoining || isUnderMinISR || followers&^following != 0 {
+	if isUnderMinISR || awaited&^following != 0 {
 		return clock.Never
 	}
-	until = c.machines[leader.Index].sendFailedAt
-	for _, node := range l.state.ISR {
+	until = max(c.machines[leader.Index].sendFailedAt, c.corruptFetches[logOf(l.state)].pausedUntil)
+	for _, node := range l.state.Replicas {
 		m := c.Machine(node)
-		if m.Corrupted {
-			return clock.Never
+		if m != leader && awaited&setOf(node) == 0 {
+			continue
 		}
 		until = max(until, c.machines[m.Index].disturbedUntil)
 		if m != leader {
 			until = max(until, c.linkDisturbedUntil(leader, m))
 		}
-		if m.DiskCount() > 1 {
+		if c.machines[m.Index].movesLogs {
 			until = max(until, c.controllerQuiet(m))
 		}
 	}

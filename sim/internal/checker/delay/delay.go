@@ -13,7 +13,8 @@
 //   - bound, for a wait whose start is known.
 //
 // Each takes a time limit and a function, quietSince, that gives the instant from which all that the wait involves is
-// quiet.
+// quiet. That function may also call allow, for a longer wait that pawl's design needs. Such an allowance is a named
+// exemption, so sweeps count its uses.
 package delay
 
 import (
@@ -25,6 +26,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 )
 
@@ -41,6 +43,7 @@ type checker struct {
 	disturbances
 	requests   requests
 	heartbeats heartbeats
+	throttles  throttles
 	leaders    []map[storage.LogID]*leadership // by machine
 
 	// The broker settings, in simulated time on the slowest clock. They are the same on every node.
@@ -77,11 +80,12 @@ type wait struct {
 // Attach adds the checker to a cluster that has not booted.
 func Attach(c *cluster.Cluster) {
 	k := &checker{Cluster: c, disturbances: newDisturbances(c), waits: map[waitKey]*wait{}}
+	k.throttles = throttles{rates: map[metadata.NodeID]int64{}, bytesPerSecond: maxRate}
 	k.requests.pending = make([][]request, len(c.Machines))
 	k.leaders = make([]map[storage.LogID]*leadership, len(c.Machines))
 	c.Observers = append(c.Observers, k)
 	c.Taps = append(c.Taps, k)
-	c.OnApplied = append(c.OnApplied, k.applied, k.trackLeaders)
+	c.OnApplied = append(c.OnApplied, k.applied, k.trackLeaders, k.trackRates)
 }
 
 // Starting implements cluster.Observer.
@@ -94,6 +98,7 @@ func (c *checker) Starting(m *cluster.Machine, cfg *broker.Config) {
 	c.sessionTimeout = setting("broker.session.timeout.ms")
 	c.requests.pending[m.Index] = nil
 	c.leaders[m.Index] = map[storage.LogID]*leadership{}
+	c.machines[m.Index].movesLogs = false
 	c.disturb(m)
 }
 
@@ -124,6 +129,7 @@ func (c *checker) Stepping(m *cluster.Machine, ev broker.Event) {
 // sample inspects the cluster, and forgets the waits that it no longer finds.
 func (c *checker) sample() {
 	c.samples++
+	c.allowances = c.allowances[:0]
 	c.sampleDisturbances()
 	if c.samples%2 != 0 {
 		return
@@ -179,7 +185,19 @@ func (c *checker) bound(key waitKey, since clock.Instant, limit time.Duration, q
 	if now.Sub(since) <= limit {
 		return
 	}
-	if quiet := quietSince(); now.Sub(quiet) > limit && !c.Exempt.ExcusesStale() {
+	c.allowances = c.allowances[:0]
+	quiet := quietSince()
+	if now.Sub(quiet) <= limit {
+		return
+	}
+	for _, a := range c.allowances {
+		c.Exempt.Grant(a.name, exempt.Anywhere())
+		if now.Sub(a.until) <= limit && c.Exempt.Excuses(exempt.Anywhere(), a.name) {
+			return
+		}
+		quiet = max(quiet, a.until)
+	}
+	if !c.Exempt.ExcusesStale() {
 		c.Check.Violate(key.check, "%s; %s for %v, of which %v without a disturbance, with a bound of %v",
 			key.what, c.describe(key), now.Sub(since), now.Sub(max(since, quiet)), limit)
 	}

@@ -1,6 +1,7 @@
 package delay
 
 import (
+	"maps"
 	"testing"
 	"time"
 
@@ -12,9 +13,11 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/internal/workload"
 	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/swarm"
+	"github.com/pawlbroker/pawl/storage"
 )
 
 // fixture is a cluster under load, in which an isolated follower has left the ISR and is not fenced yet.
@@ -171,19 +174,47 @@ func TestRequestFollowsATopicThatLosesItsName(t *testing.T) {
 	}
 }
 
-func TestThrottleExcusesOnlyDeleteRecords(t *testing.T) {
+// excusedBy checks a wait that began long ago, and returns the exemption that it has used, or the check that it violates.
+func (f *fixture) excusedBy(allow func()) string {
+	before := maps.Clone(f.Exempt.Counts())
+	f.bound(waitKey{check: "a check", node: 1}, 0, time.Millisecond, func() clock.Instant { allow(); return 0 })
+	for _, name := range exempt.Names() {
+		if f.Exempt.Counts()[string(name)].Used > before[string(name)].Used {
+			return string(name)
+		}
+	}
+	return f.Check.First().Check
+}
+
+func TestThrottleExcusesAWaitOnlyUntilItsDebtIsPaid(t *testing.T) {
+	f := newFixture(t)
+	throttled := &metadata.Topic{Configs: []metadata.Config{{Name: "follower.replication.throttled.replicas", Value: "*"}}}
+	f.throttles = throttles{bytesPerSecond: 1000}
+	response := &wire.FetchResponse{Topics: []wire.FetchTopic{{Partitions: []wire.FetchPartition{{Records: storage.Region{Len: 10}}}}}}
+	for _, test := range []struct {
+		ago  time.Duration
+		want string
+	}{{0, "delay-throttle"}, {time.Second, "a check"}} {
+		f.throttles.paidAt = 0
+		f.throttles.charge(response, f.now().Add(-test.ago))
+		if got := f.excusedBy(func() { f.allowThrottle(throttled, f.partition()) }); got != test.want {
+			t.Errorf("%v after a response: got %q, want %q", test.ago, got, test.want)
+		}
+	}
+}
+
+func TestThrottleExcusesDeleteRecordsOnlyAtOldFeatureLevels(t *testing.T) {
 	f := newFixture(t)
 	image, catchingUp := f.Check.Newest(), f.partition()
 	plain, _ := image.TopicByID(catchingUp.Topic)
-	throttled := &metadata.Topic{Configs: []metadata.Config{{Name: "follower.replication.throttled.replicas", Value: "*"}}}
 	inSync := &metadata.Partition{Replicas: catchingUp.ISR, ISR: catchingUp.ISR}
 	deletion := request{key: kmsg.DeleteRecords.Int16(), since: f.now(), limit: f.roundTrip()}
 	produce := request{key: kmsg.Produce.Int16()}
-	if !deletion.waitsForThrottle(image, throttled, catchingUp) {
+	var old metadata.Image
+	if !deletion.waitsForThrottle(old, catchingUp) {
 		t.Error("a throttled replica outside the ISR does not excuse DeleteRecords")
 	}
-	if deletion.waitsForThrottle(image, throttled, inSync) || deletion.waitsForThrottle(image, plain, catchingUp) ||
-		produce.waitsForThrottle(image, throttled, catchingUp) {
+	if deletion.waitsForThrottle(image, catchingUp) || deletion.waitsForThrottle(old, inSync) || produce.waitsForThrottle(old, catchingUp) {
 		t.Error("a request is excused although no throttle delays it")
 	}
 	deletion.add("", plain.ID, 0)
@@ -200,13 +231,12 @@ func TestCorruptionReportExcusesOnlyACorruptedLeader(t *testing.T) {
 	leader, log := f.Machine(f.partition().Leader), logOf(f.partition())
 	var req broker.Request
 	req.Body = &wire.Repair{Kind: wire.RepairReport, Log: log}
-	before := f.partitions[log]
-	if f.observeCorruptionReport(leader, &req); f.partitions[log] != before {
+	if f.observeCorruptionReport(leader, &req); len(f.corruptFetches) > 0 {
 		t.Error("a report excuses a partition although no fault has corrupted it")
 	}
 	leader.Corrupted = true
-	if f.observeCorruptionReport(leader, &req); f.partitions[log] != f.now().Add(faultRecovery) {
-		t.Errorf("the partition is disturbed until %v, want %v from now", f.partitions[log], faultRecovery)
+	if f.observeCorruptionReport(leader, &req); f.corruptFetches[log].pausedUntil != f.now().Add(changeRecovery) {
+		t.Errorf("got %+v, want a pause of %v from now", f.corruptFetches[log], changeRecovery)
 	}
 	// The excuse ends, so a request that never completes is still a violation.
 	req.Body = &kmsg.ProduceRequest{Topics: []kmsg.ProduceRequestTopic{
@@ -251,7 +281,9 @@ func TestMarkersFollowOnlyTheirOwnTopicByID(t *testing.T) {
 func TestAReassignmentAwaitsObjectsOnlyBriefly(t *testing.T) {
 	f := newFixture(t)
 	f.Net.Heal()
-	f.RunFor(3 * listingInterval)
+	f.RunFor(4 * listingInterval)
+	f.AddObjectStore().Faults.OutageUntil = time.Second // an old fault excuses nothing
+	f.Objects.MaxLatency = 0
 	p := *f.partition()
 	p.Adding, p.Removing = []metadata.NodeID{p.Leader}, []metadata.NodeID{f.follower.NodeID()}
 	image, _, err := metadata.Apply(f.Check.Newest(), f.Check.Newest().Offset()+1, []metadata.Record{

@@ -8,6 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage"
 )
@@ -24,21 +25,37 @@ const (
 // the plan. The methods whose names end in Quiet return the instant from which something is quiet, which may be in the
 // future.
 type disturbances struct {
-	cluster    *cluster.Cluster
-	machines   []machineState
-	partitions map[storage.LogID]clock.Instant // when each is quiet, apart from its nodes
-	rescues    map[replicaID]clock.Instant     // see sampleRescue
-	controller *cluster.Machine                // or nil
-	term       quorum.Term
-	electedAt  clock.Instant
+	cluster        *cluster.Cluster
+	machines       []machineState
+	partitions     map[storage.LogID]clock.Instant // when each is quiet, apart from its nodes
+	rescues        map[replicaID]clock.Instant     // see sampleRescue
+	corruptFetches map[storage.LogID]corruptFetches
+	allowances     []allowance      // of the wait that is being checked
+	controller     *cluster.Machine // or nil
+	term           quorum.Term
+	electedAt      clock.Instant
 	// voterRequestAt is when a request to change the voters last arrived, or 0.
 	voterRequestAt clock.Instant
 }
+
+// An allowance lets the bound of a wait count from a later instant than its disturbances do.
+type allowance struct {
+	name  exempt.Name
+	until clock.Instant
+}
+
+func (d *disturbances) allow(name exempt.Name, until clock.Instant) {
+	d.allowances = append(d.allowances, allowance{name, until})
+}
+
+// corruptFetches says when a partition's followers first reported corrupt batches, and until when they may pause.
+type corruptFetches struct{ since, pausedUntil clock.Instant }
 
 type machineState struct {
 	disturbedUntil clock.Instant // or 0
 	bootingUntil   clock.Instant // when the first process was last seen starting, which counts as a change
 	sendFailedAt   clock.Instant // when a response could not be read from its file, which closes the connection
+	movesLogs      bool          // the process has been asked to move a log to another disk
 	hasServed      bool
 	sampledAt      clock.Instant
 	wasDisturbed   bool  // at the last sample
@@ -52,6 +69,7 @@ func newDisturbances(c *cluster.Cluster) disturbances {
 	return disturbances{
 		cluster: c, machines: make([]machineState, len(c.Machines)),
 		partitions: map[storage.LogID]clock.Instant{}, rescues: map[replicaID]clock.Instant{},
+		corruptFetches: map[storage.LogID]corruptFetches{},
 	}
 }
 
@@ -226,6 +244,9 @@ func (d *disturbances) replicasQuiet(p *metadata.Partition) clock.Instant {
 		if known, ok := m.Node.Image().Partition(p.Topic, p.Index); !ok || known.Epoch != p.Epoch {
 			return d.notQuiet()
 		}
+	}
+	if until := d.corruptFetches[logOf(p)].pausedUntil; until > 0 {
+		d.allow(exempt.DelayCorruptFetch, until)
 	}
 	quiet := max(d.partitions[logOf(p)], d.nodesQuiet(replicas...))
 	if len(p.ISR) < len(p.Replicas) || d.cluster.Machines[0].DiskCount() > 1 {

@@ -1,8 +1,8 @@
 package delay
 
 import (
+	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker"
@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 )
 
 // checkReplication bounds the time in which each partition commits, and its followers learn of that or catch up.
@@ -52,19 +53,20 @@ func (c *checker) status(node metadata.NodeID, p *metadata.Partition) (status pa
 	return status, true
 }
 
-// observeCorruptionReport records a disturbance if a follower has fetched batches that a fault has corrupted. The follower
-// backs off for a second, while the leader's repair may be too short for status to see it.
+// observeCorruptionReport notes that a follower has fetched batches that a fault has corrupted. The leader's repair may
+// be too short for status to see it. The follower pauses for as long as it has been fetching such batches.
 func (c *checker) observeCorruptionReport(m *cluster.Machine, req *broker.Request) {
-	if report, ok := req.Body.(*wire.Repair); ok && report.Kind == wire.RepairReport && m.Corrupted {
-		if p, exists := c.Check.Newest().Partition(report.Log.Topic, report.Log.Partition); exists {
-			c.disturbPartition(p, faultRecovery)
-		}
+	report, ok := req.Body.(*wire.Repair)
+	if !ok || report.Kind != wire.RepairReport || !m.Corrupted {
+		return
 	}
+	since, now := cmp.Or(c.corruptFetches[report.Log].since, c.now()), c.now()
+	pause := min(changeRecovery+withDrift(now.Sub(since)), faultRecovery)
+	c.corruptFetches[report.Log] = corruptFetches{since: since, pausedUntil: now.Add(pause)}
 }
 
 // checkPartition checks that the leader commits its records, and that the ISR learns its high watermark and log start
-// offset. The other replicas must catch up, unless they may be throttled or the run's faults alter the files of stopped
-// nodes. It reports whether checkAvailability applies.
+// offset. The other replicas must catch up. It reports whether checkAvailability applies.
 func (c *checker) checkPartition(topic *metadata.Topic, p *metadata.Partition) (isArmed bool) {
 	leader, ok := c.status(p.Leader, p)
 	if !ok {
@@ -82,7 +84,7 @@ func (c *checker) checkPartition(topic *metadata.Topic, p *metadata.Partition) (
 			continue
 		}
 		follower, ok := c.status(node, p)
-		if ok && follower.InSync && follower.LeaderEpoch == leader.LeaderEpoch {
+		if ok && (follower.InSync || !slices.Contains(p.ISR, node)) && follower.LeaderEpoch == leader.LeaderEpoch {
 			following |= setOf(node)
 		}
 		switch {
@@ -91,18 +93,26 @@ func (c *checker) checkPartition(topic *metadata.Topic, p *metadata.Partition) (
 			c.advancing(key("a follower lacks the high watermark", node), int64(follower.HighWatermark), int64(leader.HighWatermark), limit, quiet)
 			startKey := key("a follower lacks the log start offset", node)
 			c.advancing(startKey, int64(follower.LogStart), int64(leader.LogStart), limit, func() clock.Instant { return c.logStartQuiet(p, node) })
-		case !isThrottled(c.Check.Newest(), topic, p) && !c.Config.AltersFiles():
-			c.checkCatchUp(key("a follower does not catch up", node), p, &follower, &leader)
+		default:
+			c.checkCatchUp(key("a follower does not catch up", node), topic, p, &follower, &leader)
 		}
 	}
 	return c.checkAvailability(c.Machine(p.Leader), &leader, following)
 }
 
 // checkCatchUp checks that a replica outside the ISR keeps copying, and then joins the ISR.
-func (c *checker) checkCatchUp(key waitKey, p *metadata.Partition, follower, leader *partition.Glance) {
+func (c *checker) checkCatchUp(key waitKey, topic *metadata.Topic, p *metadata.Partition, follower, leader *partition.Glance) {
 	waitedUntil := c.sampleRescue(p, key.node)
 	quiet := func() clock.Instant {
-		return afterRescue(max(c.replicasQuiet(p), c.quorumQuiet(p.Leader, key.node), c.nodesQuiet(p.Leader, key.node)), waitedUntil)
+		quiet := max(c.replicasQuiet(p), c.quorumQuiet(p.Leader, key.node), c.nodesQuiet(p.Leader, key.node))
+		if waitedUntil > 0 {
+			c.allow(exempt.DelayRescue, afterRescue(quiet, waitedUntil))
+		}
+		c.allowThrottle(topic, p)
+		if c.Config.AltersFiles() {
+			c.allow(exempt.DelayAlteredFiles, c.notQuiet())
+		}
+		return quiet
 	}
 	if follower.LogEnd < leader.HighWatermark {
 		// Any progress is enough, so the goal is one more offset.
@@ -115,9 +125,3 @@ func (c *checker) checkCatchUp(key waitKey, p *metadata.Partition, follower, lea
 
 // fetchWait is the default of replica.fetch.wait.max.ms.
 const fetchWait = 500 * time.Millisecond
-
-// isThrottled reports whether a throttle may slow the replicas of a partition that are catching up.
-func isThrottled(image metadata.Image, topic *metadata.Topic, p *metadata.Partition) bool {
-	_, planned := image.PlannedMove(p.Topic, p.Index)
-	return planned || slices.ContainsFunc(topic.Configs, func(c metadata.Config) bool { return strings.HasSuffix(c.Name, ".throttled.replicas") })
-}

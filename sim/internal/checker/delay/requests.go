@@ -48,7 +48,8 @@ type request struct {
 	partitions []partitionName
 	// partitionsQuiet is the time from which the partitions and the links to their leaders are quiet. It is kept
 	// between checks, so that a partition's disturbance still counts after the partition is deleted.
-	partitionsQuiet clock.Instant
+	partitionsQuiet  clock.Instant
+	mayAwaitThrottle bool // waitsForThrottle has held at some check
 }
 
 // partitionName has the topic's name or else its id.
@@ -67,6 +68,9 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 	r := request{caller: req.Caller, key: req.Body.Key(), since: c.Kernel.Now(), limit: c.roundTrip(), scope: needsQuorum}
 	if q := m.Node.Quorum(); q != nil && m.Node.Connected() {
 		r.term = q.Leader().Term
+	}
+	if r.key == kmsg.AlterReplicaLogDirs.Int16() {
+		c.machines[m.Index].movesLogs = true
 	}
 	c.addAPIWaits(&r, req)
 	c.addShareWaits(&r, req.Body)
@@ -198,7 +202,10 @@ func (c *checker) confirmation() time.Duration {
 }
 
 // Replied implements cluster.Tap.
-func (c *checker) Replied(m *cluster.Machine, caller broker.Caller, _ wire.Response) {
+func (c *checker) Replied(m *cluster.Machine, caller broker.Caller, resp wire.Response) {
+	if fetched, ok := resp.Body.(*wire.FetchResponse); ok {
+		c.throttles.charge(fetched, c.now())
+	}
 	pending := c.requests.pending[m.Index]
 	if i := slices.IndexFunc(pending, func(r request) bool { return r.caller == caller }); i >= 0 {
 		c.checkRequest(m, &pending[i])
@@ -247,7 +254,7 @@ func (c *checker) requestQuiet(node metadata.NodeID, r *request) clock.Instant {
 		quiet = max(quiet, c.topicQuiet(metadata.ShareGroupState, node))
 	}
 	if r.scope&needsStore != 0 {
-		quiet = max(quiet, c.storeQuiet())
+		c.allowStore()
 	}
 	if r.scope&needsEverything != 0 {
 		quiet = max(quiet, c.nodesQuiet(c.NodeIDs()...))
@@ -259,8 +266,9 @@ func (c *checker) requestQuiet(node metadata.NodeID, r *request) clock.Instant {
 		p, exists := c.resolve(name)
 		if exists {
 			r.partitionsQuiet = max(r.partitionsQuiet, c.reachQuiet(p, node))
-			if topic, _ := image.TopicByID(p.Topic); r.waitsForThrottle(image, topic, p) {
-				r.partitionsQuiet = max(r.partitionsQuiet, c.notQuiet())
+			r.mayAwaitThrottle = r.mayAwaitThrottle || r.waitsForThrottle(image, p)
+			if topic, _ := image.TopicByID(p.Topic); r.mayAwaitThrottle {
+				c.allowThrottle(topic, p)
 			}
 		}
 		quiet = max(quiet, r.partitionsQuiet)
@@ -275,9 +283,9 @@ func (c *checker) requestQuiet(node metadata.NodeID, r *request) clock.Instant {
 }
 
 // waitsForThrottle reports whether r may wait for a throttled replica of p. DeleteRecords waits for the replicas outside
-// the ISR too (KIP-107), and those learn the log start offset only when the throttle lets them fetch.
-func (r *request) waitsForThrottle(image metadata.Image, topic *metadata.Topic, p *metadata.Partition) bool {
-	return r.key == kmsg.DeleteRecords.Int16() && len(p.ISR) < len(p.Replicas) && isThrottled(image, topic, p)
+// the ISR too (KIP-107). Below LevelGuards, those learn the log start offset only when their throttle lets them fetch.
+func (r *request) waitsForThrottle(image metadata.Image, p *metadata.Partition) bool {
+	return r.key == kmsg.DeleteRecords.Int16() && len(p.ISR) < len(p.Replicas) && image.FeatureLevel() < metadata.LevelGuards
 }
 
 // planningTime is what the planner of replica moves may take. Some simulated nodes give it only a few steps in each

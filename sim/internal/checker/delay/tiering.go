@@ -9,6 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 )
 
@@ -60,16 +61,15 @@ func (c *checker) hasRemoteLog(name partitionName) bool {
 	return ok && (topic.Tiered() || image.RemoteLog(topic.ID, name.index) != nil)
 }
 
-// storeQuiet returns the time from which the object store is quiet, or 0 if it was never disturbed. If a quota or a
-// small cache makes reads wait for each other, their time has no bound, so the store never counts as quiet.
-func (d *disturbances) storeQuiet() clock.Instant {
-	if cfg := d.cluster.Config.Tiering; cfg.BytesPerSecond > 0 || cfg.CacheBytes > 0 {
-		return d.notQuiet()
-	}
+// allowStore allows for the object store's faults. If a quota or a small cache makes reads wait for each other, their
+// time has no bound.
+func (d *disturbances) allowStore() {
 	if until := d.cluster.Objects.DisturbedUntil(); until > 0 {
-		return clock.Instant(until).Add(withDrift(storeBackoff))
+		d.allow(exempt.DelayStoreFault, clock.Instant(until).Add(withDrift(storeBackoff)))
 	}
-	return 0
+	if cfg := d.cluster.Config.Tiering; cfg.BytesPerSecond > 0 || cfg.CacheBytes > 0 {
+		d.allow(exempt.DelayStoreLimits, d.notQuiet())
+	}
 }
 
 // logStartQuiet returns the time from which no disturbance explains an outdated log start offset on a follower. A
@@ -81,14 +81,11 @@ func (d *disturbances) logStartQuiet(p *metadata.Partition, follower metadata.No
 	return d.partitionQuiet(p)
 }
 
-// checkAwaitingObjects bounds the time in which a leader reads the objects that a reassignment waits for. A fault of the
-// store may have destroyed one, and the reassignment must then wait for good.
+// checkAwaitingObjects bounds the time in which a leader reads the objects that a reassignment waits for. No fault of the
+// store destroys one, but it may hide one, and the leader then looks for it again before its next listing.
 func (c *checker) checkAwaitingObjects(p *metadata.Partition) {
 	limit := withDrift(listingInterval) + 2*c.roundTrip()
 	if c.Objects != nil {
-		if c.Objects.DisturbedUntil() > 0 {
-			return
-		}
 		limit += storeRequests * c.Objects.MaxLatency
 		if remote := c.Check.Newest().RemoteLog(p.Topic, p.Index); remote != nil { // at most one object for each skipped offset
 			limit += time.Duration(max(0, remote.Skipped.Below-remote.Start)) * c.Objects.MaxLatency
@@ -96,7 +93,12 @@ func (c *checker) checkAwaitingObjects(p *metadata.Partition) {
 	}
 	key := controllerWait("a reassignment waits for objects of a working store", p.Leader)
 	key.log = logOf(p)
-	c.waiting(key, limit, func() clock.Instant { return max(c.quorumQuiet(p.Leader), c.partitionQuiet(p)) })
+	c.waiting(key, limit, func() clock.Instant {
+		if c.Objects != nil && c.Objects.DisturbedUntil() > 0 {
+			c.allow(exempt.DelayStoreFault, clock.Instant(c.Objects.DisturbedUntil()).Add(withDrift(storeBackoff+listingInterval)))
+		}
+		return max(c.quorumQuiet(p.Leader), c.partitionQuiet(p))
+	})
 }
 
 // replicaID identifies a node's replica of a partition.
@@ -122,9 +124,6 @@ func (d *disturbances) sampleRescue(p *metadata.Partition, follower metadata.Nod
 
 // afterRescue postpones quiet by a follower's wait for the store, up to the limit of that wait.
 func afterRescue(quiet, waitedUntil clock.Instant) clock.Instant {
-	if waitedUntil == 0 {
-		return quiet
-	}
 	ended := min(waitedUntil, quiet.Add(withDrift(rescueWait)))
 	return max(quiet, ended.Add(withDrift(rescueBackoff)))
 }
