@@ -31,3 +31,31 @@ func (d *draft) cannotReadSkipped(p *metadata.Partition, n metadata.NodeID) bool
 	skippers, _ := d.image.SkippedBy(p, n)
 	return len(skippers) > 0 && hasNoStore(d.image, n)
 }
+
+// LosingObjects returns the partitions whose objects the records delete by disabling tiering. Their leaders must first
+// verify their logs, which may have corruption that only the objects can make up for.
+func LosingObjects(image metadata.Image, records []metadata.Record) (partitions []*metadata.Partition) {
+	for _, r := range records {
+		change, ok := r.(*metadata.ConfigureTopic)
+		if !ok || !change.DisablesTiering() || image.FeatureLevel() < metadata.LevelGuards {
+			continue
+		}
+		for p := range image.Partitions(change.Topic) {
+			if log := image.RemoteLog(p.Topic, p.Index); log != nil && len(log.Objects) > 0 {
+				partitions = append(partitions, p)
+			}
+		}
+	}
+	return partitions
+}
+
+// UnverifiedError rejects a request because one of its LosingObjects is not verified yet.
+func UnverifiedError(image metadata.Image, p *metadata.Partition) error {
+	t, _ := image.TopicByID(p.Topic)
+	cause := fmt.Sprintf("node %d has not verified %s-%d yet; it goes on at pawl.rebalance.rate", p.Leader, t.Name, p.Index)
+	if p.Leader == metadata.NoNode {
+		cause = fmt.Sprintf("%s-%d has no leader to verify it", t.Name, p.Index)
+	}
+	return fmt.Errorf("%w: tiering stays on until the local logs are known to be intact, and %s; repeat the request later, "+
+		"and see pawl cluster health for corruption, of which the objects may have the only intact copy", metadata.ErrInvalidConfig, cause)
+}

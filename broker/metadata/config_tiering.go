@@ -79,6 +79,11 @@ func (c *TopicConfig) LimitsLocalRetention() bool {
 // Tiered reports whether the topic has remote.storage.enable=true.
 func (t *Topic) Tiered() bool { return isTrue(t.Configs, tieredConfig) }
 
+// DisablesTiering reports whether the record leaves a topic without remote.storage.enable=true.
+func (r *ConfigureTopic) DisablesTiering() bool {
+	return r.Name == tieredConfig && (r.Unset || !isTrue([]Config{{Name: r.Name, Value: r.Value}}, tieredConfig))
+}
+
 // isTrue reports whether a boolean setting without a broker default is set to true.
 func isTrue(configs []Config, name string) bool {
 	value, _ := findValue(configs, name)

@@ -119,6 +119,7 @@ type Office struct {
 	handovers       []metalog.OperationID // the entries of pending that wait for a handover
 	nextExpiryAt    clock.Instant         // at or before the earliest deadline in pending
 	lastWake        clock.Instant         // when Wake last ran; a long gap shows that the process was paused
+	held            []heldRequest         // requests that wait for a verification
 
 	// previousLeader is the active controller before this one. If its silence caused the election, the session of
 	// its broker is timed from its last message, so that the broker is fenced sooner.
@@ -183,6 +184,9 @@ func (o *Office) NextWake() clock.Instant {
 	if o.voterChange != nil {
 		at = min(at, o.voterChange.deadline)
 	}
+	if len(o.held) > 0 {
+		at = min(at, o.held[0].retryAt)
+	}
 	for _, u := range o.upgrades {
 		at = min(at, u.decideAt)
 	}
@@ -213,6 +217,7 @@ func (o *Office) Wake(now clock.Instant, out *Out) {
 	o.removeUnregistered()
 	o.drainLogOutput(now, out)
 	o.decideUpgrades(now, out)
+	o.retryHeld(now, out)
 	o.balancer.wake(now, out)
 	o.demoter.wake(now, out)
 	o.expireVoterChange(now, out)

@@ -22,6 +22,11 @@ var handlers api.Registry[func(o *Office, p pendingResponse, view controller.Vie
 // from which read-only requests are served. The request is rejected with NOT_CONTROLLER if this node is not the active
 // controller, or if it would change the metadata during a leadership transfer.
 func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.View, now clock.Instant, wall record.Timestamp, out *Out) {
+	o.decide(heldRequest{caller: caller, request: r, view: view, wall: wall}, now, out)
+}
+
+func (o *Office) decide(h heldRequest, now clock.Instant, out *Out) {
+	caller, r, view, wall := h.caller, h.request, h.view, h.wall
 	// After a restart of the whole cluster, the controller must fence all dead processes together
 	// (controller/cold_start.go). So it also rejects its own broker's registration, which the broker retries, until the
 	// other brokers have been heard from or have timed out.
@@ -52,7 +57,9 @@ func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.Vi
 	c.ClusterTime, c.Wall = view.ClusterTime, wall
 	c.FromClient = r.Forwarded
 	if res, ok := c.Decide(o.log.ProposedImage(), r.Body, o.rand); ok {
-		o.proposeResult(p, res, now, out)
+		if !o.holdUnverified(h, res.Records, now, out) {
+			o.proposeResult(p, res, now, out)
+		}
 		return
 	}
 	view.Quorum = o.quorumView(now, wall)

@@ -27,7 +27,7 @@ type usageSurvey struct {
 	usage    balance.Usage              // nil unless a survey is running
 	pending  map[uint64]metadata.NodeID // by Call.Seq
 	deadline clock.Instant
-	lastSeq  uint64
+	lastSeq  uint64 // of any Call
 }
 
 // start begins a survey unless one is running.
@@ -68,6 +68,9 @@ func (s *usageSurvey) takeResult() balance.Usage {
 // HandleResponse takes the response to a Call, or nil if the call failed, and stores the broker's disk usage in
 // the running survey.
 func (o *Office) HandleResponse(seq uint64, resp any) {
+	if r, ok := resp.(*kmsg.DescribeLogDirsResponse); ok {
+		o.noteVerified(r)
+	}
 	s := &o.balancer.survey
 	node, isPending := s.pending[seq]
 	delete(s.pending, seq)

@@ -19,6 +19,7 @@ import (
 //     there is the offsets that are not copied yet.
 //   - A null topic list requests all replicas. Unknown partitions are omitted.
 //   - A client gets a topic in the trash only by its name there, or with wire.TagTrashReplicas.
+//   - With wire.TagVerified, the controller has logs verified.
 //
 // Versions: 2 is flexible, 3 adds an error for the whole, 4 the size of the
 // volume (KIP-827), or -1 if it is unknown. The usable bytes exclude the reserve
@@ -75,6 +76,9 @@ func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, first LogDir, 
 	}
 	resp := kmsg.NewPtrDescribeLogDirsResponse()
 	resp.Version, resp.Dirs = body.Version, dirs
+	if logs, ok := wire.GetTagBytes(&body.UnknownTags, wire.TagVerified); ok && req.Peer != wire.NoPeer {
+		wire.SetTagBytes(&resp.UnknownTags, wire.TagVerified, t.repairer.Verify(wire.DecodeVerified(logs)))
+	}
 	sendReply(c, wire.Response{Body: resp}, out)
 }
 

@@ -65,6 +65,7 @@ const (
 	// TagDefaults of a registration or a heartbeat is the DataDefaults of the node's static configuration.
 	TagDefaults = FirstTag + 171
 	// TagVerified of a heartbeat lists the logs that the broker has found intact, for the reassignments that wait for that.
+	// In the controller's DescribeLogDirs it lists logs to verify, and in the response those of them that are intact.
 	TagVerified = FirstTag + 175
 
 	// TagMaxBehind of a partition in an AlterPartition request is how many members of the new ISR may lack a committed record.

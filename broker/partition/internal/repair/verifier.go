@@ -18,6 +18,7 @@ import (
 
 // verifier scrubs the logs for which this broker is the metadata.Image.Verifier, one job at a time, and reports the
 // intact ones to the controller. Corruption is thus repaired while the replicas that a reassignment removes still exist.
+// It also scrubs those that the controller asks for before it disables tiering.
 type verifier struct {
 	*local.Catalog
 	scrubber       *scrubber
@@ -34,7 +35,14 @@ type verification struct {
 	partition *local.Partition
 	next, end record.Offset
 	warned    bool // a failure has been logged
+
+	// requested means that it is for Verify, and not for a reassignment. It is then dropped at expiresAt.
+	requested bool
+	expiresAt clock.Instant
 }
+
+// verifiedLifetime is how long a requested verification counts, so that an operator can repeat the request.
+const verifiedLifetime = time.Hour
 
 func (v *verification) usable() bool { return scrubbable(v.partition) && !v.partition.IsRepairing() }
 
@@ -44,15 +52,35 @@ func (v *verification) complete() bool { return v.next >= min(v.end, v.partition
 func (r *Repairer) Assigned(p *local.Partition, state *metadata.Partition, now clock.Instant) {
 	v := &r.verifier
 	switch wanted := r.Image.Verifier(state) == r.Node.Self; {
-	case wanted == (v.logs[p] != nil):
+	case wanted == (v.logs[p] != nil && !v.logs[p].requested):
 		return
 	case wanted:
-		v.logs[p] = &verification{partition: p, end: p.View.End()}
-		v.order = append(v.order, v.logs[p])
+		v.begin(p)
 	default:
 		delete(v.logs, p)
 	}
 	v.wakeAt = min(v.wakeAt, now)
+}
+
+func (v *verifier) begin(p *local.Partition) *verification {
+	v.logs[p] = &verification{partition: p, end: p.View.End()}
+	v.order = append(v.order, v.logs[p])
+	return v.logs[p]
+}
+
+// Verify begins to verify those of the logs for which it has not yet, and returns the intact ones as a wire.TagVerified.
+func (r *Repairer) Verify(logs map[wire.VerifiedLog]bool) (intact []byte) {
+	v := &r.verifier
+	for _, p := range v.SortedPartitions() {
+		switch id, l := (wire.VerifiedLog{Topic: p.Topic.ID, Index: p.Index}), v.logs[p]; {
+		case !logs[id] || !p.IsOpen():
+		case l == nil:
+			v.begin(p).requested, v.wakeAt = true, 0
+		case l.usable() && l.complete():
+			intact = wire.AppendVerified(intact, id)
+		}
+	}
+	return intact
 }
 
 func (v *verifier) configure(cfg metadata.BrokerConfig, _ clock.Instant) {
@@ -69,7 +97,11 @@ func (v *verifier) nextWake() clock.Instant {
 // wake reports the verified logs, and submits the next step.
 func (v *verifier) wake(at local.Moment, out *local.Out) {
 	v.order = slices.DeleteFunc(v.order, func(l *verification) bool {
-		if !l.partition.IsOpen() {
+		if l.expiresAt == 0 || !l.complete() {
+			l.expiresAt = at.Now.Add(verifiedLifetime)
+		}
+		obsolete := l.requested && v.logs[l.partition] == l && (at.Now >= l.expiresAt || !l.partition.IsTiered())
+		if obsolete || !l.partition.IsOpen() {
 			delete(v.logs, l.partition)
 		}
 		return v.logs[l.partition] != l
@@ -80,6 +112,7 @@ func (v *verifier) wake(at local.Moment, out *local.Out) {
 		v.wakeAt = at.Now.Add(checkInterval)
 		switch p := l.partition; {
 		case !l.usable():
+		case l.complete() && l.requested:
 		case l.complete():
 			out.VerifiedLogs = wire.AppendVerified(out.VerifiedLogs, wire.VerifiedLog{Topic: p.Topic.ID, Index: p.Index})
 		case !v.reading:
@@ -104,6 +137,6 @@ func (v *verifier) jobDone(l *verification, res job.Result, at local.Moment, out
 		v.scrubber.reportCorruption(p, scrubRange{p.LogID(), max(l.next, p.View.Start()), res.Next}, res.Err, at, out)
 	case !errors.Is(res.Err, storage.ErrGone) && !l.warned:
 		l.warned = true
-		p.Log(out, slog.LevelWarn, "cannot verify a log for its reassignment; retrying", slog.String("err", res.Err.Error()))
+		p.Log(out, slog.LevelWarn, "cannot verify a log; retrying", slog.String("err", res.Err.Error()))
 	}
 }
