@@ -227,6 +227,8 @@ func TestFollowersKeepRecordsThatTheirLeaderLacksDuringAnOutage(t *testing.T) {
 	w.nodes[2].start()
 	w.ready()
 	w.awaitSettled()
+	configure(w.testCluster, "t", "local.retention.bytes=0")
+	elapse(w.testCluster, 10*time.Second)
 	w.wantComplete(1, 2)
 	w.store.Faults = simstore.Faults{}
 	elapse(w.testCluster, 10*time.Second)

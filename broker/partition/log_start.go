@@ -59,7 +59,7 @@ func (dm *deletionManager) deleteBelow(p *local.Partition, start record.Offset, 
 // followLeaderStart makes a follower adopt its leader's log start offset. It goes no further than the follower's
 // own high watermark, so that the log start offset never exceeds that.
 func (dm *deletionManager) followLeaderStart(p *local.Partition, out *Out) {
-	if r := &p.Replica; r.Following() && dm.table.rescues.keeps(p, p.LeaderLogStart) {
+	if r := &p.Replica; r.Following() && (dm.table.rescues.keeps(p, p.LeaderLogStart) || dm.table.rescues.retains(p)) {
 		dm.advanceStart(p, min(p.LeaderLogStart, r.HighWatermark(), p.RemoteLog().Start), out)
 	} else if r.Following() {
 		dm.advanceStart(p, min(p.LeaderLogStart, r.HighWatermark()), out)

@@ -60,6 +60,9 @@ func (t *Table) RemoteLogChanged(id storage.LogID, at Moment, out *Out) {
 	}
 	t.loadRemoteLog(p)
 	t.leaderResets.recheck(p, at, out)
+	if p.Rare != nil { // a follower that retains records learns of a deletion only here
+		t.rescues.followLeaderStart(p, out)
+	}
 	t.fetches.notifyAll(p, at, out)
 	t.remoteLookups.resume(p, at, out)
 }
@@ -93,9 +96,14 @@ func (t *Table) localLog(id storage.LogID, epoch record.LeaderEpoch, now clock.I
 		log.Replicas = append(log.Replicas, tier.Replica{Node: f.Node, InSync: f.InSync, Start: startOf(f)})
 	})
 	log.Settled = p.Replica.HighWatermarkCurrent()
-	log.SpaceLow = t.catalog.SpaceOf(p).Low() || t.partialRetention.hasFullFollower(p) || p.Topic.InTrash && t.trash[p.Dir].evictor.Short
+	log.SpaceLow = t.isShortOfSpace(p) || t.partialRetention.hasFullFollower(p)
 	log.MetadataRecent = t.catalog.MetadataRecent(now)
 	return log, true
+}
+
+// isShortOfSpace reports whether a replica should give up its uploaded records early.
+func (t *Table) isShortOfSpace(p *local.Partition) bool {
+	return t.catalog.SpaceOf(p).Low() || p.Topic.InTrash && t.trash[p.Dir].evictor.Short
 }
 
 // replicaLog describes the records of any replica.

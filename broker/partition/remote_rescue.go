@@ -2,8 +2,10 @@ package partition
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/tier"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
@@ -46,6 +48,30 @@ func (r *rescues) keeps(p *local.Partition, leaderStart record.Offset) bool {
 		return leaderStart <= max(p.Rare.RescueBelow, p.RemoteLog().Start)
 	}
 	return running
+}
+
+// retains reports whether a follower keeps records because its leader has only skipped them, and no retention has
+// deleted them.
+func (r *rescues) retains(p *local.Partition) bool {
+	if !p.HasObjects() || r.table.isShortOfSpace(p) {
+		return false
+	}
+	skipped := &p.RemoteLog().Skipped
+	return slices.Contains(skipped.Nodes, p.Replica.Leader()) && max(p.Rare.ExpiredBelow, p.Replica.LogStart()) < min(p.LeaderLogStart, skipped.Below)
+}
+
+// expire lets a follower drop the records that it retains, after another rescue, once its local retention has passed all.
+func (r *rescues) expire(p *local.Partition, at Moment, out *Out) {
+	if !p.Replica.Following() || !p.HasObjects() {
+		return
+	}
+	if r.retains(p) {
+		p.Rare.ExpiredBelow = tier.LocalRetention(r.table.replicaLog(p)).ExpiredBelow(at.Cluster)
+		if in := p.Rare.RescuedIn; !r.retains(p) && !p.Rare.Rescuing && in != nil && *in == p.Replica.Epoch() {
+			r.begin(p)
+		}
+	}
+	r.followLeaderStart(p, out)
 }
 
 // delays reports whether a follower must not yet act on a response after which it may discard its log. It waits out a

@@ -27,6 +27,7 @@ func (m *maintenance) enforceRetention(at Moment, out *Out) {
 	for _, p := range m.SortedPartitions() {
 		if p.IsTiered() {
 			m.table.tier.Check(p.LogID())
+			m.table.rescues.expire(p, at, out)
 		} else if p.Replica.IsActiveLeader() {
 			expiredBelow := p.CleanupLog().ExpiredBelow(at.Cluster)
 			m.table.deletions.advanceStart(p, max(expiredBelow, maxFollowerLogStart(p)), out)

@@ -30,6 +30,8 @@ type presence struct {
 	settings metadata.Tiering // a change of these ends it too
 	failures int64            // and so does a change of Manager.storeFailures
 	checking bool             // a presenceTask is running
+	// readBelow is the end of the objects that must also be read, since a user has changed the local retention.
+	readBelow record.Offset
 }
 
 // presentBelow returns how far towards wanted the local records from start on are known to be in the store. If that is
@@ -47,25 +49,51 @@ func (l *leader) presentBelow(start, wanted record.Offset) record.Offset {
 	}
 	if !p.checking && m.settings.hasStore {
 		p.checking = true
-		m.submit(&presenceTask{leader: l, log: l.remote, from: start})
+		m.submit(l.newPresenceTask(start, p.readBelow))
 	}
 	return start
 }
 
-// A presenceTask finds the first offset, from a given one on, whose object is not in the store.
+// A presenceTask finds the first offset, from a given one on, whose object is not in the store. It reads the objects
+// below readBelow, and counts a corrupt one as missing.
 type presenceTask struct {
-	leader *leader // only for done
-	log    *metadata.RemoteLog
-	from   record.Offset
+	leader          *leader // only for done
+	log             *metadata.RemoteLog
+	from, readBelow record.Offset
+	objectBytes     int64
+}
+
+func (l *leader) newPresenceTask(from, readBelow record.Offset) *presenceTask {
+	return &presenceTask{l, l.remote, from, readBelow, l.m.settings.objectBytes}
 }
 
 func (*presenceTask) Class() objstore.Class { return objstore.Cleanup }
-func (*presenceTask) MemoryBytes() int64    { return 1 << 20 }
 func (t *presenceTask) String() string      { return fmt.Sprintf("check from=%d %v", t.from, t.log) }
+
+func (t *presenceTask) MemoryBytes() int64 {
+	if t.readBelow > t.from {
+		return t.objectBytes
+	}
+	return 1 << 20
+}
 
 func (t *presenceTask) Run(s objstore.Store) (objstore.Output, error) {
 	stored, leaves, err := t.list(s)
-	return encodeResult(firstMissing(stored, leaves)), err
+	if err != nil {
+		return objstore.Output{}, err
+	}
+	missing := firstMissing(stored, leaves)
+	for _, o := range leaves {
+		if t.readBelow <= t.from || o.Base >= min(missing, t.readBelow) {
+			break
+		}
+		if _, err := stored.Read(o.ID); objstore.StoreFailed(err) {
+			return objstore.Output{}, err
+		} else if err != nil {
+			missing = o.Base
+		}
+	}
+	return encodeResult(missing), nil
 }
 
 func (t *presenceTask) list(s objstore.Store) (stored *remotelog.Listing, leaves []remotelog.Object, err error) {
@@ -83,8 +111,11 @@ func (t *presenceTask) done(m *Manager, output objstore.Output, err error) {
 		return
 	}
 	l.touch()
-	if missing, ok := t.result(output); ok {
-		p := &l.presence
+	p := &l.presence
+	if missing, ok := t.result(output); ok && t.readBelow >= p.readBelow {
+		if missing >= p.readBelow {
+			p.readBelow = 0
+		}
 		p.from, p.to, p.until, p.failures = t.from, missing, m.after(presenceIntervals), m.storeFailures
 	}
 }
@@ -96,6 +127,9 @@ func (t *presenceTask) result(output objstore.Output) (missing record.Offset, ok
 	missing = decodeResult[record.Offset](output)
 	if !l.accepts(t.log.Generation) || missing != noOffset && l.remote.Start > max(missing, t.log.Start) { // it may have expired
 		return 0, false
+	}
+	if missing < t.readBelow {
+		l.repair.verify = Range{missing, missing + 1}
 	}
 	if missing != noOffset {
 		l.repair.request(l.m.at.Now)

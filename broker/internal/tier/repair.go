@@ -48,7 +48,7 @@ type repair struct {
 	objects  []remotelog.Object
 	proposed bool // leader.proposal has objects
 	lost     []LostError
-	verify   Range // where a sighting has last found an object unreadable
+	verify   Range // where a presenceTask has last found an object unreadable
 	// skip is the range in which the operator has given up lost records. skipDone says that a repair has finished with
 	// it, and skipFound that it had any.
 	skip                Range

@@ -108,8 +108,8 @@ func (l *leader) expiringChildren(o remotelog.Object) ([]remotelog.Object, error
 	return children, nil
 }
 
-// localRetention returns the local log with the local retention as its policy.
-func localRetention(local LocalLog) LocalLog {
+// LocalRetention returns the local log with the local retention as its policy.
+func LocalRetention(local LocalLog) LocalLog {
 	cfg := metadata.TopicConfig{Delete: true}
 	cfg.RetentionMillis, cfg.RetentionBytes = local.Config.LocalRetention()
 	local.Config = &cfg
@@ -127,12 +127,18 @@ func (l *leader) deleteLocal(local LocalLog) {
 	case local.SpaceLow:
 		start = max(start, uploaded)
 	default:
-		deletable := localRetention(local)
+		deletable := LocalRetention(local)
 		deletable.HighWatermark = uploaded // retention stops at the high watermark
 		start = max(start, deletable.ExpiredBelow(l.m.at.Cluster))
 	}
-	if tiering := local.Config.Tiering; tiering != l.presence.settings { // a new limit may free much at once
+	if old, tiering := l.presence.settings, local.Config.Tiering; tiering != old { // a new limit may free much at once
 		l.presence.settings, l.presence.until = tiering, 0
+		if old.Enabled && (tiering.LocalRetentionMillis != old.LocalRetentionMillis || tiering.LocalRetentionBytes != old.LocalRetentionBytes) {
+			l.presence.readBelow = l.remote.End()
+		}
+	}
+	if local.SpaceLow { // new records have no copy in the store, so the disk comes first
+		l.presence.readBelow = 0
 	}
 	start = l.presentBelow(max(local.Start, l.remote.Start), start)
 	if start = min(start, local.HighWatermark); start > local.Start {

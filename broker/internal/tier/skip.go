@@ -143,7 +143,7 @@ func (l *leader) look(s *sighting, from, readBelow record.Offset, now clock.Inst
 	s.missing, s.until = 0, now.Add(storeWait)
 	if l.m.settings.hasStore && from < l.remote.End() {
 		s.running, l.m.hasWork = true, true
-		l.m.submit(&sightingTask{presenceTask{leader: l, log: l.remote, from: from}, s, readBelow, l.m.settings.objectBytes})
+		l.m.submit(&sightingTask{*l.newPresenceTask(from, readBelow), s})
 	}
 }
 
@@ -157,36 +157,7 @@ func (l *leader) seenBelow(s *sighting) record.Offset {
 
 type sightingTask struct {
 	presenceTask
-	sighting    *sighting // only for done
-	readBelow   record.Offset
-	objectBytes int64
-}
-
-func (t *sightingTask) MemoryBytes() int64 {
-	if t.readBelow > t.from {
-		return t.objectBytes
-	}
-	return t.presenceTask.MemoryBytes()
-}
-
-// Run counts a corrupt object as missing.
-func (t *sightingTask) Run(s objstore.Store) (objstore.Output, error) {
-	stored, leaves, err := t.list(s)
-	if err != nil {
-		return objstore.Output{}, err
-	}
-	missing := firstMissing(stored, leaves)
-	for _, o := range leaves {
-		if o.Base >= min(missing, t.readBelow) {
-			break
-		}
-		if _, err := stored.Read(o.ID); objstore.StoreFailed(err) {
-			return objstore.Output{}, err
-		} else if err != nil {
-			missing = o.Base
-		}
-	}
-	return encodeResult(missing), nil
+	sighting *sighting // only for done
 }
 
 func (t *sightingTask) done(m *Manager, output objstore.Output, err error) {
@@ -198,9 +169,7 @@ func (t *sightingTask) done(m *Manager, output objstore.Output, err error) {
 		return
 	}
 	if missing, ok := t.result(output); ok {
-		if s.missing = missing; missing < t.readBelow {
-			l.repair.verify = Range{missing, missing + 1}
-		}
+		s.missing = missing
 	} else {
 		s.until = 0
 	}

@@ -119,7 +119,7 @@ func (l *leader) mayUpload(next upload, newerBytes int64, local LocalLog) bool {
 	case next.limit < s.Next: // the last stable offset has not passed the segment
 		return false
 	case s.Active: // it would otherwise stay on disk beyond the local retention
-		return localRetention(local).ExpiredBelow(now) >= s.Next
+		return LocalRetention(local).ExpiredBelow(now) >= s.Next
 	}
 	return copyLagReached(s, newerBytes, local, now)
 }

@@ -38,6 +38,7 @@ type RareState struct {
 	Rescuing             bool                // that rescue is running
 	RescueBelow          record.Offset       // the offset below which it is to drop its records
 	Unseen               bool                // the last rescue could not check the store
+	ExpiredBelow         record.Offset       // up to which a follower's own local retention has passed the records that its leader has skipped
 	TierCheckBytes       int64               // AppendedBytes at which the tier manager next checks the partition
 
 	Repairing   bool // set by package repair
