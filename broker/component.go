@@ -70,7 +70,7 @@ func (n *Node) initComponents() {
 	n.coordinators, hooks[coordinatorsID] = hosting.New(n.viewFor(coordinatorsID))
 	n.groups = groupnode.New(&n.shared, n.coordinators, &n.admission.ACLs, n.env.Rand)
 	n.transactions, hooks[transactionsID] = txnnode.New(n.viewFor(transactionsID), txnnode.Config{
-		Coordinators: n.coordinators, Groups: n.groups.Hosted, MaxEpoch: n.cfg.MaxProducerEpoch,
+		Coordinators: n.coordinators, Groups: n.groups.Hosted, MaxEpoch: n.cfg.MaxProducerEpoch, CopiedAt: n.cfg.CopiedAt,
 		Stopping: func() bool { return n.phase >= stopping },
 	})
 	n.shares, hooks[sharesID] = sharenode.New(n.viewFor(sharesID), n.coordinators, &n.admission.ACLs, n.cfg.Partition.FetchMaxBytes)

@@ -110,7 +110,7 @@ func (s *shard) verifyPartitions(id string, owner Producer, partitions []Partiti
 // error, while the markers of the previous transaction are still being written.
 func (s *shard) addPartitions(id string, owner Producer, partitions []Partition, version int16, at moment, fx *effects) error {
 	st, err := s.stateAfterMarkers(id)
-	if err := cmp.Or(err, st.checkOwner(owner), s.checkNoPendingMarkers(id)); err != nil {
+	if err := cmp.Or(err, st.checkOwner(owner), s.checkNotRestored(id, owner), s.checkNoPendingMarkers(id)); err != nil {
 		return err
 	}
 	isNew := func(p Partition) bool { return !st.hasPartition(p) }

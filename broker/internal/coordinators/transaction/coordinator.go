@@ -41,6 +41,8 @@ type Config struct {
 	// MaxEpoch is the last epoch that a producer id is used with. It must not exceed the constant
 	// MaxEpoch.
 	MaxEpoch record.ProducerEpoch
+	// CopiedAt is when the node's data directory was copied, or 0. Older states may have been rolled back.
+	CopiedAt record.Timestamp
 }
 
 // MaxEpoch is the highest epoch given to a producer. It leaves one for the markers that

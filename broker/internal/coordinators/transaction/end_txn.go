@@ -1,6 +1,8 @@
 package transaction
 
 import (
+	"cmp"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
@@ -58,7 +60,7 @@ func (s *shard) endTransaction(id string, owner Producer, commit bool, version i
 	outcome := prepareAbort
 	if commit {
 		// A backup pauses commits while it chooses the offsets up to which it copies.
-		if err := s.checkNotPaused(at); err != nil {
+		if err := cmp.Or(s.checkNotRestored(id, owner), s.checkNotPaused(at)); err != nil {
 			return noProducer, err
 		}
 		outcome = prepareCommit

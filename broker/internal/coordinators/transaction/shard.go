@@ -26,6 +26,7 @@ type shard struct {
 
 	entries     map[string]*entry
 	initialized map[string]bool          // the ids of entries that have got a new instance since the load; see skipEpochs
+	restored    map[string]Producer      // the owners of the loaded entries that are older than Config.CopiedAt
 	deadlines   map[string]clock.Instant // when the transaction of each id in the Ongoing state times out
 	completions map[string]*completion   // the progress of the markers of each id in a Prepare state
 
@@ -57,7 +58,7 @@ func (c *Coordinator) newShard(index int32, epoch record.LeaderEpoch, image meta
 	}
 	return &shard{
 		Coordinator: c, epoch: epoch, image: image, lossEpoch: lossEpoch,
-		entries: map[string]*entry{}, initialized: map[string]bool{},
+		entries: map[string]*entry{}, initialized: map[string]bool{}, restored: map[string]Producer{},
 		deadlines: map[string]clock.Instant{}, completions: map[string]*completion{},
 		nextExpiryScan: clock.Never, nextTimeoutScan: clock.Never, nextCompletionScan: clock.Never,
 	}
@@ -76,6 +77,7 @@ func (s *shard) Replay(e coordination.Entry) error {
 	if e.Value == nil {
 		delete(s.entries, id)
 		delete(s.initialized, id)
+		delete(s.restored, id)
 		return nil
 	}
 	st, err := decodeState(e.Value)
@@ -101,6 +103,9 @@ func (s *shard) Start(image metadata.Image, at moment, fx *effects) {
 	s.image = image
 	s.commitPosition = s.replayedEnd // compaction may have removed the last decision
 	s.nextExpiryScan = at.Now.Add(min(s.Config.ExpiryCheckInterval, maxFirstExpiryDelay))
+	for _, id := range keysWhere(s.entries, func(e *entry) bool { return s.Config.CopiedAt > 0 && e.updatedAt < s.Config.CopiedAt }) {
+		s.restored[id] = s.entries[id].afterMarkers().current
+	}
 	for _, id := range keysWhere(s.entries, func(e *entry) bool { return !e.isIdle() }) {
 		if e := s.entries[id]; e.isPrepared() {
 			assert.Reached("transaction: markers resumed after a load")
@@ -151,6 +156,15 @@ func (s *shard) stateAfterMarkers(id string) (state, error) {
 		return e.afterMarkers(), nil
 	}
 	return state{}, wire.ErrProducerIDMapping
+}
+
+// checkNotRestored fences a producer that may have outlived a cold restore, and so may be in a transaction whose first
+// records are undone. It can still abort, and its next epoch is not fenced.
+func (s *shard) checkNotRestored(id string, p Producer) error {
+	if owner, ok := s.restored[id]; ok && owner == p {
+		return wire.ErrProducerFenced
+	}
+	return nil
 }
 
 // checkNoPendingMarkers returns a markersPendingError while the id's markers are outstanding.

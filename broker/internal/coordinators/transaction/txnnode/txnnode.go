@@ -25,7 +25,8 @@ type Config struct {
 	Coordinators *hosting.Set
 	Groups       *hosting.Coordinator
 	MaxEpoch     record.ProducerEpoch // zero means transaction.MaxEpoch
-	Stopping     func() bool          // the node rejects new requests
+	CopiedAt     record.Timestamp
+	Stopping     func() bool // the node rejects new requests
 }
 
 // Component holds the transactions of one node.
@@ -49,6 +50,7 @@ func New(n *wiring.Node, cfg Config) (*Component, wiring.Hooks) {
 		IDExpiration:         n.Duration("transactional.id.expiration.ms"),
 		ExpiryCheckInterval:  n.Duration("transaction.remove.expired.transaction.cleanup.interval.ms"),
 		MaxEpoch:             cmp.Or(cfg.MaxEpoch, transaction.MaxEpoch),
+		CopiedAt:             cfg.CopiedAt,
 	}
 	c.hosted = cfg.Coordinators.Add(api.TransactionCoordinator, c.coordinator.Definition(),
 		5*time.Second, n.Config.Int("transaction.state.log.load.buffer.size"))
