@@ -3,6 +3,7 @@ package link
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -54,13 +55,6 @@ func (s *session) mayBeFull(p *pair, config metadata.TopicConfig) bool {
 	if !config.Delete || config.RetentionBytes < 0 {
 		return false
 	}
-	if config.Tiering.Enabled { // only the local size is known
-		isLocal := false
-		s.onMirror().list([]*pair{p}, kclient.OffsetQuery{Timestamp: kclient.EarliestLocal}, func(p *pair, o record.Offset) { isLocal = o <= p.start })
-		if !isLocal {
-			return true
-		}
-	}
 	resp, err := kclient.Send[*kmsg.DescribeLogDirsResponse](s.dest, p.mirror.Leader, &kmsg.DescribeLogDirsRequest{
 		Topics: []kmsg.DescribeLogDirsRequestTopic{{Topic: p.topic.Name, Partitions: []int32{p.mirror.Partition}}},
 	})
@@ -70,7 +64,14 @@ func (s *session) mayBeFull(p *pair, config metadata.TopicConfig) bool {
 	for _, dir := range resp.Dirs {
 		if len(dir.Topics) > 0 && len(dir.Topics[0].Partitions) > 0 && !dir.Topics[0].Partitions[0].IsFuture {
 			size := dir.Topics[0].Partitions[0].Size
-			return size >= config.RetentionBytes/2 || config.Compact && size > 0 // compaction may have shrunk it since
+			if remote := s.env.Image().RemoteLog(p.topic.ID, p.mirror.Partition); remote != nil {
+				size = max(size, remote.SizeBytes()) // the two overlap, and the larger has at least half
+			}
+			// Compaction may have shrunk it since. That excuses only a limit which was chosen here, and which a new copy
+			// would therefore reach again.
+			const setting = "retention.bytes"
+			isOwn := s.spec.Settings[setting] != "" || slices.Contains(p.topic.Mirror.Local, setting)
+			return size >= config.RetentionBytes/2 || config.Compact && isOwn && size > 0
 		}
 	}
 	return s.onMirror().fail(p, kclient.ErrIncomplete)
