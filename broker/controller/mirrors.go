@@ -129,11 +129,36 @@ func (d *draft) dropCopiedACLs(t *metadata.Topic, permission kmsg.ACLPermissionT
 }
 
 // dropDeletedACLs keeps a deleted mirror's ACLs from applying to the next topic of its name. Its denials stay while it
-// can be undeleted, until dropTrashedDenials.
+// can be undeleted, until dropTrashedDenials or WithOrphanedDenials.
 func (d *draft) dropDeletedACLs(t *metadata.Topic, deletion metadata.Record) []metadata.Record {
 	records := d.dropCopiedACLs(t, kmsg.ACLPermissionTypeAllow)
 	if _, isFinal := deletion.(*metadata.RemoveTopic); isFinal {
 		records = append(records, d.dropCopiedACLs(t, kmsg.ACLPermissionTypeDeny)...)
+	}
+	return records
+}
+
+// WithOrphanedDenials appends to records the removal of the denials that were kept only for the mirrors that they purge.
+func (c *Controller) WithOrphanedDenials(image metadata.Image, records ...metadata.Record) []metadata.Record {
+	d := c.newDraft(image)
+	for _, r := range records {
+		removal, ok := r.(*metadata.RemoveTopic)
+		if !ok {
+			continue
+		}
+		t, _ := image.TopicByID(removal.ID)
+		if !t.Mirror.ReadOnly() || d.add(r) != nil {
+			continue
+		}
+		namesakes := slices.Collect(d.image.TrashedAs(t.OriginalName()))
+		if live, ok := d.image.Topic(t.OriginalName()); ok {
+			namesakes = append(namesakes, live)
+		}
+		if !slices.ContainsFunc(namesakes, func(n *metadata.Topic) bool { return n.Mirror != nil && n.Mirror.Link == t.Mirror.Link }) {
+			if denials := d.dropCopiedACLs(t, kmsg.ACLPermissionTypeDeny); d.add(denials...) == nil {
+				records = append(records, denials...)
+			}
+		}
 	}
 	return records
 }

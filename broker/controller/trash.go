@@ -58,7 +58,7 @@ func (c *Controller) trashRequest(image metadata.Image, req kmsg.Request, r *wir
 	case !ok || !t.InTrash():
 		err = fmt.Errorf("%w: %s is not in the trash", metadata.ErrInvalidRequest, r.Topic)
 	case r.Action == wire.TrashPurge:
-		err = d.add(&metadata.RemoveTopic{ID: t.ID})
+		err = d.add(c.WithOrphanedDenials(image, &metadata.RemoveTopic{ID: t.ID})...)
 		effects = impact.Purge(t.OriginalName())
 	case r.Action == wire.TrashUndelete:
 		err = c.undelete(d, t, r.As)
@@ -79,6 +79,15 @@ func (c *Controller) trashRequest(image metadata.Image, req kmsg.Request, r *wir
 func (c *Controller) undelete(d *draft, t *metadata.Topic, name string) error {
 	if metadata.IsInternal(name) {
 		return fmt.Errorf("%w: the topic name %s is reserved", metadata.ErrInvalidRequest, name)
+	}
+	if other, ok := d.image.Topic(name); ok {
+		steps := fmt.Sprintf("pawl topic delete %s, then pawl topic undelete %s --as %[1]s", name, t.Name)
+		for l := range d.image.Links() {
+			if other.Mirror.ReadOnly() && other.Mirror.Link == l.ID && l.State == metadata.LinkActive { // it would take the name again
+				steps = fmt.Sprintf("pawl link pause %s, then %s, then pawl link resume %[1]s", l.Name, steps)
+			}
+		}
+		return fmt.Errorf("%w: the name %s is in use: choose another with --as, or run %s", metadata.ErrTopicExists, name, steps)
 	}
 	if err := d.checkNameAvailable(name); err != nil {
 		return err

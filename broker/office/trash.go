@@ -35,6 +35,6 @@ func (o *Office) sweepTrash(req *kmsg.BrokerHeartbeatRequest, now clock.Instant,
 		if n := len(d.Evicted); n > 0 {
 			o.evictions = Evictions{o.evictions.Count + int64(n), d.Evicted[n-1].String()}
 		}
-		o.propose([][]metadata.Record{d.Records}, pendingResponse{}, now, out)
+		o.propose([][]metadata.Record{o.controller.WithOrphanedDenials(image, d.Records...)}, pendingResponse{}, now, out)
 	}
 }

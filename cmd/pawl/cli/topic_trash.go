@@ -3,6 +3,7 @@ package cli
 // This file has the commands and flags of the trash.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 	"github.com/pawlbroker/pawl/internal/impact"
@@ -39,9 +41,9 @@ one by its name in the trash, which pawl topic list --deleted shows.`,
 					as = t.Topic
 				}
 				_, err := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashUndelete, Topic: t.TrashName, As: as})
-				if errors.Is(err, kerr.TopicAlreadyExists) {
-					return fmt.Errorf("the name %s is in use: choose another with --as, or delete that topic and run pawl topic undelete %s; "+
-						"if it is a mirror, pause its link first", as, t.TrashName)
+				if errors.Is(err, kerr.TopicAlreadyExists) { // the controller's advice replaces that for a creation
+					_, text, _ := strings.Cut(strings.TrimSuffix(err.Error(), ")"), metadata.ErrTopicExists.Error()+": ")
+					return errors.New(cmp.Or(text, err.Error()))
 				} else if err != nil {
 					return err
 				}

@@ -113,6 +113,21 @@ func TestDeletedMirrorLeavesNoACLsToItsSuccessor(t *testing.T) {
 	dest.expect(0, "acl list --topic trashed", "!alice", "!bob")
 }
 
+func TestDenialsEndWithTheLastMirrorOfTheirName(t *testing.T) {
+	t.Parallel()
+	source, dest := startWithACLs(t), startWithACLs(t)
+	source.run("topic create purged", "topic create expired", "topic create retaken", "acl create --principal bob --deny --operation Read --topic *")
+	dest.run("cluster config --set pawl.trash.retention.ms=3600000", "link create old --from "+source.Nodes[0].Addr)
+	dest.await(0, "topic list", "purged", "expired", "retaken")
+	dest.run("topic delete retaken")
+	dest.await(0, "topic list", "retaken")
+	dest.run("link pause old", "topic purge retaken", "topic delete purged", "topic purge purged")
+	dest.expect(0, "acl list --topic retaken", "bob")
+	dest.expect(0, "acl list --topic purged", "!bob")
+	dest.run("cluster config --set pawl.trash.retention.ms=1000", "topic delete expired")
+	dest.await(0, "acl list --topic expired", "!bob")
+}
+
 func TestACLsThatAreNotCopiedBlockThePromotion(t *testing.T) {
 	t.Parallel()
 	source, dest, open := startWithACLs(t), startWithACLs(t), start(t, 1)
