@@ -26,10 +26,9 @@ import (
 //   - It replaces the partition's planned move, if there is one.
 //   - A new reassignment replaces one in progress. The original replicas stay until it
 //     completes. Replicas that were being added and are not in the new target are
-//     abandoned, whereas Kafka keeps them. An abandoned replica is removed at once unless
-//     it is in sync. Then it stays until any read lease that it held has expired, until
-//     min.insync.replicas other replicas have all committed records, and until one of
-//     those has verified its log.
+//     abandoned, whereas Kafka keeps them. An abandoned replica stays until another one has
+//     verified its log. If it is in sync, it also stays until any read lease that it held
+//     has expired, and until min.insync.replicas other replicas have all committed records.
 //   - Null replicas cancel the reassignment and restore the original replicas. Without a
 //     reassignment the error is NO_REASSIGNMENT_IN_PROGRESS. The partition is listed as
 //     reassigning until its abandoned replicas are removed, and cancelling again changes
@@ -160,8 +159,8 @@ func (b *batch) reassignTo(p *metadata.Partition, target []metadata.NodeID) erro
 // buildPartitionChange.
 //
 // If p is already being reassigned, a replica that it was adding and that is not in target is abandoned. An
-// abandoned replica is normally removed at once. It is kept for now, and listed in both Adding and Removing,
-// in two cases:
+// abandoned replica is kept for now, and listed in both Adding and Removing, so that it outlasts the verification
+// of another one. Below metadata.LevelGuards it is removed at once, except in two cases:
 //
 //   - It is in the ISR and unfenced, so it may have led recently and may still serve reads.
 //   - It is in the ISR or the ELR, and without the abandoned replicas fewer than min.insync.replicas would
@@ -175,6 +174,9 @@ func (d *draft) withReassignment(p *metadata.Partition, target []metadata.NodeID
 	kept := slices.DeleteFunc(intersect(abandoned, p.ISR), func(n metadata.NodeID) bool { return !d.isUnfenced(n) })
 	if belowMinISRWithout(d.image, p, abandoned, target) {
 		kept = intersect(abandoned, slices.Concat(p.ISR, p.ELR))
+	}
+	if d.image.FeatureLevel() >= metadata.LevelGuards {
+		kept = abandoned
 	}
 	dropped := without(abandoned, kept)
 

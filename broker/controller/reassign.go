@@ -11,13 +11,13 @@ import (
 // copies (KIP-455). While it is in progress, Replicas holds the target replicas in the
 // requested order, followed by Removing. Once all target replicas are in sync, Removing
 // is dropped from Replicas, and Adding and Removing are cleared. A tiered partition may also wait for
-// its objects; see metadata.Image.AwaitsObjects. A reassignment that only removes replicas, or abandons one that is in
-// sync, waits for its metadata.Image.Verifier.
+// its objects; see metadata.Image.AwaitsObjects. A reassignment that only removes replicas, or abandons one,
+// waits for its metadata.Image.Verifier.
 //
 // A replica that is in both Adding and Removing is abandoned: it was being added by a
 // reassignment that has been cancelled or replaced. It stays for a while because it may
-// have been the leader recently, or because too few other replicas have all committed
-// records. It belongs to neither the original nor the target replicas, so a later
+// have been the leader recently, may have the only intact copy of a batch, or because too few
+// other replicas have all committed records. It belongs to neither the original nor the target replicas, so a later
 // cancellation still restores the original ones.
 
 // targetReplicas returns the replicas that a partition has after its reassignment, if
@@ -58,7 +58,8 @@ func completeReassignment(p metadata.Partition) (metadata.Partition, bool) {
 // epochs.
 func dropAbandoned(image metadata.Image, p metadata.Partition) (metadata.Partition, bool) {
 	abandoned := intersect(p.Adding, p.Removing)
-	if len(abandoned) == 0 || belowMinISRWithout(image, &p, abandoned, targetReplicas(&p)) {
+	complete := intersect(abandoned, slices.Concat(p.ISR, p.ELR))
+	if len(abandoned) == 0 || len(complete) > 0 && belowMinISRWithout(image, &p, abandoned, targetReplicas(&p)) {
 		return p, false
 	}
 	p.Replicas = without(p.Replicas, abandoned)

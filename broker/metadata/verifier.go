@@ -5,8 +5,9 @@ import "slices"
 // Verifier returns the replica that must verify its log before the reassignment of p removes a copy, or NoNode. None
 // must if a new target replica has copied the log or will do so first, since that checks each batch.
 //
-// The removed copy is an original replica, or an abandoned one that is in sync: one that a cancelled or replaced
-// reassignment has added. The verifier is the first other replica that is in sync, so a target replica if possible.
+// The removed copy is an original replica, or an abandoned one: one that a cancelled or replaced reassignment has
+// added, and that may have copied a batch before it became corrupt elsewhere. The verifier is the first other
+// replica that is in sync, so a target replica if possible.
 func (m Image) Verifier(p *Partition) NodeID {
 	if len(p.Removing) == 0 || m.FeatureLevel() < LevelGuards {
 		return NoNode
@@ -17,7 +18,7 @@ func (m Image) Verifier(p *Partition) NodeID {
 		added, removed, inSync := slices.Contains(p.Adding, n), slices.Contains(p.Removing, n), slices.Contains(p.ISR, n)
 		switch {
 		case added && removed:
-			abandonsCopy = abandonsCopy || inSync
+			abandonsCopy = true
 		case added && inSync:
 			return NoNode
 		case added:
