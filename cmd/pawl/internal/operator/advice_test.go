@@ -26,10 +26,6 @@ var (
 // parseAdvice returns the alternatives of an advice that an operator can type: each a list of commands that change
 // something. about fills in the words that stand for a topic or a partition.
 func (w *world) parseAdvice(text string, about health.Resource) (choices [][]command) {
-	if s := w.linkSource; s != nil && s.status.State == "active" && strings.Contains(text, "pause its link first") {
-		text = strings.ReplaceAll(text, "delete that topic and", "pawl link pause old, and delete that topic and")
-	}
-	text = strings.ReplaceAll(text, "delete that topic and", "pawl topic delete TOPIC, and")
 	text = strings.ReplaceAll(text, " TOPIC", " "+about.Topic)
 	if about.Partition != nil {
 		text = strings.ReplaceAll(text, " PARTITION", fmt.Sprint(" ", *about.Partition))

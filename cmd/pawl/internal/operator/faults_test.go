@@ -3,6 +3,7 @@ package operator
 import (
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -190,22 +191,27 @@ func (w *world) damageObject(t *topic, path string, corrupt bool) {
 func (w *world) corruptFollowers(t *topic, p *partition) {
 	require(!w.corrupted && len(p.isr) > 1)
 	for _, id := range p.isr {
-		segments, err := filepath.Glob(filepath.Join(w.site.nodeDir(id), "*", "logs", fmt.Sprintf("%x-%d.*.log", t.id, p.Partition)))
+		if id != p.Leader {
+			w.corruptLog(t, p, id)
+		}
+	}
+}
+
+func (w *world) corruptLog(t *topic, p *partition, id int32) {
+	segments, err := filepath.Glob(filepath.Join(w.site.nodeDir(id), "*", "logs", fmt.Sprintf("%x-%d.*.log", t.id, p.Partition)))
+	if must(err); len(segments) == 0 {
+		return
+	}
+	f, err := os.OpenFile(segments[0], os.O_RDWR, 0)
+	require(err == nil)
+	defer f.Close()
+	var b [1]byte
+	const firstRecord = 61
+	if _, err := f.ReadAt(b[:], firstRecord); err == nil {
+		w.note("the first record of %s gets corrupted", segments[0])
+		_, err = f.WriteAt([]byte{b[0] ^ 1}, firstRecord)
 		must(err)
-		if id == p.Leader || len(segments) == 0 {
-			continue
-		}
-		f, err := os.OpenFile(segments[0], os.O_RDWR, 0)
-		require(err == nil)
-		defer f.Close()
-		var b [1]byte
-		const firstRecord = 61
-		if _, err := f.ReadAt(b[:], firstRecord); err == nil {
-			w.note("the first record of %s gets corrupted", segments[0])
-			_, err = f.WriteAt([]byte{b[0] ^ 1}, firstRecord)
-			must(err)
-			w.corrupted = true
-		}
+		w.corrupted = true
 	}
 }
 
@@ -436,5 +442,11 @@ func (w *world) restoreCold() {
 func (w *world) replaceDir(name, by string) {
 	w.remove(filepath.Join(w.dir, name))
 	w.print("cp -a $DIR/%s $DIR/%s", by, name)
-	must(os.CopyFS(filepath.Join(w.dir, name), os.DirFS(filepath.Join(w.dir, by))))
+	to, from := filepath.Join(w.dir, name), os.DirFS(filepath.Join(w.dir, by))
+	must(os.CopyFS(to, from))
+	must(fs.WalkDir(from, ".", func(path string, _ fs.DirEntry, _ error) error {
+		info, err := fs.Stat(from, path)
+		must(err)
+		return os.Chtimes(filepath.Join(to, path), time.Time{}, info.ModTime())
+	}))
 }

@@ -133,6 +133,7 @@ type announcement struct {
 	deleted    bool // it may go to the trash
 	final      bool // it may bypass or leave the trash
 	unreadable bool
+	compacted  bool // it may have been compacted between two observations
 	policy     bool // its retention or cleanup policy may change
 }
 
@@ -170,9 +171,11 @@ func (a *account) announce(j *job, said *announcement) {
 				a.release(func(e entry) bool { return e.partition == p.Partition })
 			}
 		}
-	case j.overlapped && (j.is("topic config") && named || j.is("cluster config")) &&
-		(strings.Contains(j.line, "retention") || strings.Contains(j.line, "cleanup.policy=compact")):
-		a.releaseAll() // no observation may have seen the value
+	case !j.overlapped || !(j.is("topic config") && named || j.is("cluster config")):
+	case strings.Contains(j.line, "retention"): // no observation may have seen the value
+		a.releaseAll()
+	case strings.Contains(j.line, "cleanup.policy=compact"):
+		said.compacted = true
 	}
 	said.final = said.final || j.is("cluster config") && hasWord(j.line, trashSetting) && j.overlapped
 	text := j.line + j.output()
@@ -211,6 +214,13 @@ func (w *world) checkRecords(o, before *observation) error {
 				a.last = a.last.withDefaults(o)
 				a.releaseByPolicy(a.last)
 			}
+		}
+		if said.compacted {
+			compacted := topic{settings: []settings{{"cleanup.policy": "compact"}}}
+			if t := o.topicByID(id); t != nil {
+				compacted.partitions = t.partitions
+			}
+			a.releaseByPolicy(&compacted)
 		}
 		var err error
 		if t := o.topicByID(id); t != nil {

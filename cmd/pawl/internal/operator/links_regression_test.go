@@ -240,3 +240,42 @@ func TestPromotionNamesWhatDiffers(t *testing.T) {
 		w.exits(0, "link promote old", "(?s)mirrored-0: still has offsets that the source has deleted.*mirrored-table: has failed over")
 	})
 }
+
+func TestUnreachedSizeLimitExplainsNoDeletionInATieredOrCompactedMirror(t *testing.T) {
+	for _, tiered := range []bool{true, false} {
+		linkRegression(t, func(w *world, _ *source) {
+			name := sourceTable
+			if tiered {
+				name = sourceTopic
+				w.must("topic config mirrored --set remote.storage.enable=true --set local.retention.ms=1000")
+			} else {
+				w.runOnSource("topic config %s --set cleanup.policy=compact,delete --set min.compaction.lag.ms=9000000000", name)
+			}
+			w.runOnSource("topic config %s --set retention.bytes=%d", name, neverFullBytes)
+			w.sleep(copyDelay)
+			w.must("topic config " + name + " --set retention.ms=3600000 --now")
+			w.sleep(copyDelay)
+			w.fillSource(name, 0, 3)
+			w.sleep(3 * time.Second)
+			w.fillSource(name, 0, 1)
+			w.must("topic config " + name + " --delete retention.ms")
+			w.sleep(copyDelay)
+			w.awaitAlert(health.MirrorIncomplete, name+"-0: starts at offset 8 here")
+			w.must("topic delete "+name, "link promote old")
+		})
+	}
+}
+
+func TestAdviceUndeletesAMirrorWhoseNameIsTaken(t *testing.T) {
+	linkRegression(t, func(w *world, _ *source) {
+		w.must("cluster config --set " + trashSetting + "=86400000")
+		id := w.seen.topics[sourceTopic].id
+		w.must("topic delete mirrored")
+		w.sleep(copyDelay)
+		w.follow([]command{{line: "topic undelete mirrored"}}, health.Resource{}, 0)
+		if w.seen.topicByID(id) == nil {
+			w.fail(adviceWorks, "the topic is not back")
+		}
+		w.exits(0, "link status old", ": active")
+	})
+}

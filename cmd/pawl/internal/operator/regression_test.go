@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,8 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // regression runs a shrunk sequence as code, so that it outlives changes to the generators. Its cluster has one data
@@ -295,7 +301,7 @@ func TestDisablingTieringAfterAMoveKeepsWhatIsOnDisk(t *testing.T) {
 			w.pass(5 * time.Second)
 			w.must(fmt.Sprint("cluster move orders 0 --no-wait --to 4,", w.seen.topics["orders"].partitions[0].replicas[1]))
 			w.sleep(wait * time.Millisecond)
-			w.run(command{line: "topic config orders --set remote.storage.enable=false --set remote.log.delete.on.disable=true"})
+			w.run(command{line: disableTiering})
 			w.pass(2 * time.Second)
 		})
 	}
@@ -330,5 +336,149 @@ func TestAdviceForARenamedUnfinishedRestore(t *testing.T) {
 			w.fail(adviceWorks, "health advises %v", w.findings())
 		}
 		w.must(keep)
+	})
+}
+
+const disableTiering = "topic config orders --set remote.storage.enable=false --set " + deleteOnDisable
+
+func TestDisablingTieringKeepsTheObjectsOfACorruptLog(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must(strings.NewReplacer("retention.ms=1000", "retention.ms=3600000", "--replication 3", "--replication 1 --config min.insync.replicas=1").Replace(tieredOrders))
+		w.pass(5 * time.Second)
+		orders := w.seen.topics["orders"]
+		p := orders.partitions[0]
+		w.corruptLog(orders, p, p.Leader)
+		j := w.run(command{line: disableTiering})
+		if w.sleep(2 * time.Second); !strings.Contains(j.errorText(), "has not verified orders-0") || len(w.objects("*")) == 0 {
+			w.fail(announced, "the objects are given up")
+		}
+		w.faulted = true
+		w.must(fmt.Sprint("topic trim orders --partition 0 --before ", p.end-1))
+		w.pass(15 * time.Second)
+		w.must(disableTiering)
+	})
+}
+
+func TestDisablingTieringWaitsForASlowVerification(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must(strings.Replace(tieredOrders, "retention.ms=1000", "retention.ms=3600000", 1), "cluster config --set pawl.rebalance.rate=1024")
+		w.fill("orders", 0, 10, 2048)
+		w.pass(3 * time.Second)
+		w.exits(1, disableTiering, "repeat the request")
+		w.sleep(20 * time.Second)
+		w.must(disableTiering)
+	})
+}
+
+func TestFollowersKeepWhatTheirLeaderHasSkipped(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must(strings.Replace(tieredOrders, "retention.ms=1000", "retention.ms=3600000", 1), skipUploaded)
+		w.startNodes(w.site.nodes[3])
+		w.pass(5 * time.Second)
+		before := w.seen
+		w.must("cluster move orders 0 --to 4,1,2", "cluster leaders --rebalance")
+		w.pass(5 * time.Second)
+		if w.seen.topics["orders"].partitions[0].localStart == 0 {
+			w.fail(done, "the leader has skipped nothing")
+		}
+		w.seen = before
+		if w.refreshLocalStarts(); before.topics["orders"].partitions[0].localStart != 0 {
+			w.fail(announced, "the followers have deleted the skipped records")
+		}
+		w.exits(1, disableTiering, "node 4 lacks those")
+		w.must("topic config orders --set local.retention.ms=1000")
+		w.pass(8 * time.Second)
+		w.must(disableTiering)
+	})
+}
+
+func TestCancellationKeepsAnIntactCopyThatIsOutOfSync(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("topic create orders --replication 1 --config min.insync.replicas=1 --config segment.ms=1000")
+		w.startNodes(w.site.nodes[3])
+		w.pass(3 * time.Second)
+		orders := w.seen.topics["orders"]
+		p := w.stallMove(orders, orders.partitions[0])
+		leader := w.leader("orders")
+		w.corruptFollowers(orders, p)
+		// The quorum needs the stopped target, which must not complete the move.
+		stopped := w.site.stopped()
+		w.run(pawl(nil, "cluster move orders 0 --no-wait --to %d,4", leader.id))
+		w.stopNodes(true, w.site.nodes[3])
+		w.startNodes(stopped...)
+		w.stopNodes(true, leader)
+		w.settle()
+		if w.run(command{line: "cluster move orders 0 --no-wait --cancel"}).status != 0 {
+			w.fail(done, "the cancellation fails")
+		}
+		w.startNodes(leader)
+		w.pass(5 * time.Second)
+	})
+}
+
+func TestColdRestoreFencesAnOlderTransactionalProducer(t *testing.T) {
+	for _, restores := range []bool{false, true} {
+		regression(t, func(w *world) {
+			const transactionCoordinator = 1
+			id := "older"
+			w.must("topic create orders --replication 3", "topic create events --replication 3")
+			retry := func(f func(coordinator int32) error) (err error) {
+				for range 10 {
+					if err = w.site.client().At(kclient.CoordinatorKey{Type: transactionCoordinator, Name: id}, f); err == nil {
+						break
+					}
+					time.Sleep(500 * time.Millisecond)
+				}
+				return err
+			}
+			var producer *record.Producer
+			initialize := func(coordinator int32) (err error) {
+				producer, err = w.producers.initProducer(coordinator, &id)
+				return err
+			}
+			write := func(topic string) error {
+				return retry(func(int32) error {
+					r := w.producers.newRecord(w.site.client().Routes(kclient.TopicPartition{Topic: topic})[0], time.Now())
+					return w.producers.send(&r, record.Options{Producer: producer, Transactional: true}, &id)
+				})
+			}
+			commit := func(coordinator int32) error {
+				resp, err := kclient.Send[*kmsg.EndTxnResponse](w.site.client(), coordinator,
+					&kmsg.EndTxnRequest{TransactionalID: id, ProducerID: int64(producer.ID), ProducerEpoch: int16(producer.Epoch), Commit: true})
+				if err != nil {
+					return err
+				}
+				return kerr.ErrorForCode(resp.ErrorCode)
+			}
+			w.producers.transactionMillis = 600_000
+			must(retry(initialize))
+			w.copyCold()
+			must(write("orders"))
+			if restores {
+				w.restoreCold()
+			} else {
+				w.stopNodes(false, w.members()...)
+				w.startNodes(w.members()...)
+			}
+			w.check()
+			if err := errors.Join(write("events"), retry(commit)); (err != nil) != restores {
+				w.fail(announced, "with restore %t, the transaction ends with %v", restores, err)
+			}
+			must(errors.Join(retry(initialize), write("events"), retry(commit)))
+		})
+	}
+}
+
+func TestLoweredLocalRetentionKeepsTheRecordsOfACorruptObject(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must(strings.Replace(tieredOrders, "retention.ms=1000", "retention.ms=3600000", 1))
+		w.pass(5 * time.Second)
+		orders := w.seen.topics["orders"]
+		w.damageObject(orders, w.objects(fmt.Sprintf("%x", orders.id))[0], true)
+		w.must("topic config orders --set local.retention.ms=1000")
+		w.pass(10 * time.Second)
+		if p := w.seen.topics["orders"].partitions[0]; p.readErr != nil || p.localStart < orders.partitions[0].end {
+			w.fail(announced, "the local start is %d, and reading gives %v", p.localStart, p.readErr)
+		}
 	})
 }
