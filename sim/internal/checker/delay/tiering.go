@@ -24,6 +24,8 @@ const (
 	rescueWait, rescueBackoff = 5 * time.Second, time.Second
 	// listingInterval is how long a leader waits before it lists a reassignment's objects again.
 	listingInterval = 5 * time.Second
+	// verificationWait is how long the controller holds a request that disables tiering, including its last poll.
+	verificationWait = 5100 * time.Millisecond
 )
 
 // addTieringWaits adds what a request may wait for because topics are tiered. A Produce never waits for the store.
@@ -39,6 +41,10 @@ func (c *checker) addTieringWaits(r *request, req kmsg.Request) {
 		if slices.ContainsFunc(r.partitions, c.hasRemoteLog) {
 			r.scope, r.limit = needsEverything, r.limit+2*c.roundTrip()
 		}
+	case *kmsg.IncrementalAlterConfigsRequest:
+		if disablesTiering(body) {
+			r.limit += withDrift(verificationWait)
+		}
 	case *kmsg.ShareFetchRequest, *kmsg.ShareAcknowledgeRequest: // for start offsets by time, and dead letters
 		readsStore = true
 	}
@@ -46,6 +52,17 @@ func (c *checker) addTieringWaits(r *request, req kmsg.Request) {
 		r.scope |= needsStore
 		r.limit += storeRequests * c.Objects.MaxLatency
 	}
+}
+
+func disablesTiering(req *kmsg.IncrementalAlterConfigsRequest) bool {
+	for _, resource := range req.Resources {
+		for _, c := range resource.Configs {
+			if c.Name == "remote.storage.enable" && (c.Value == nil || *c.Value != "true") {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // needsRecords reports whether a lookup depends on the timestamps or leader epochs of records.
