@@ -16,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // A componentID names a component. Components get each event in this order.
@@ -70,7 +71,7 @@ func (n *Node) initComponents() {
 	n.coordinators, hooks[coordinatorsID] = hosting.New(n.viewFor(coordinatorsID))
 	n.groups = groupnode.New(&n.shared, n.coordinators, &n.admission.ACLs, n.env.Rand)
 	n.transactions, hooks[transactionsID] = txnnode.New(n.viewFor(transactionsID), txnnode.Config{
-		Coordinators: n.coordinators, Groups: n.groups.Hosted, MaxEpoch: n.cfg.MaxProducerEpoch, CopiedAt: n.cfg.CopiedAt,
+		Coordinators: n.coordinators, Groups: n.groups.Hosted, MaxEpoch: n.cfg.MaxProducerEpoch, CopiedAt: record.Timestamp(n.cfg.CopiedAtMillis),
 		Stopping: func() bool { return n.phase >= stopping },
 	})
 	n.shares, hooks[sharesID] = sharenode.New(n.viewFor(sharesID), n.coordinators, &n.admission.ACLs, n.cfg.Partition.FetchMaxBytes)

@@ -40,8 +40,8 @@ type Config struct {
 	DataDir string
 	// DataDirID identifies that directory. It must be set if the node has MoreDirs, or had any in an earlier run.
 	DataDirID metadata.DirID
-	// CopiedAt is when files in DataDir were last copied from elsewhere, as by a cold restore, or 0 if that is not known.
-	CopiedAt record.Timestamp
+	// CopiedAtMillis is when files in DataDir were last copied from elsewhere, as by a cold restore, or 0 if that is not known.
+	CopiedAtMillis int64
 	// MetadataOnly keeps new replicas out of DataDir. It needs MoreDirs.
 	MetadataOnly bool
 	// MoreDirs are the other data directories. Disk jobs know DataDir as job.Dir 0, and these as 1 and up.

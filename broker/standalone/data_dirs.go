@@ -31,7 +31,7 @@ func (c *Config) dirPaths() []string { return append([]string{c.DataDir}, c.More
 // openDirs opens the data directories, and sets their paths, ids and failures and the cluster id in c.Node.
 // observeSync receives the duration of every sync.
 func (c *Config) openDirs(observeSync func(time.Duration)) (*dataDirs, error) {
-	c.Node.CopiedAt = copiedAt(c.DataDir)
+	c.Node.CopiedAtMillis = copiedAtMillis(c.DataDir)
 	opened, err := c.openDirectories()
 	if err != nil {
 		return nil, err
