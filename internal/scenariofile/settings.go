@@ -15,10 +15,11 @@ const (
 	MinISR            = "min.insync.replicas"
 	UncleanElection   = "unclean.leader.election.enable"
 	Flush             = "pawl.flush"
+	Commit            = "pawl.commit"
 )
 
 var (
-	topicSettings    = []string{ReplicationFactor, MinISR, UncleanElection, Flush}
+	topicSettings    = []string{ReplicationFactor, MinISR, UncleanElection, Flush, Commit}
 	producerSettings = []string{"acks", "enable.idempotence", "request.timeout.ms", "delivery.timeout.ms"}
 	clusterSettings  = []string{
 		"broker.session.timeout.ms", "pawl.session.min.timeout.ms", "controller.quorum.election.timeout.ms",
@@ -53,6 +54,7 @@ func (list Settings) find(name string) Setting {
 type TopicConfig struct {
 	Replication, MinISR int
 	Unclean, Unsynced   bool
+	QuorumCommit        bool
 }
 
 // TopicConfig resolves a topic's settings. The zero Topic has the scenario's defaults.
@@ -65,10 +67,11 @@ func (s *Scenario) TopicConfig(t Topic) TopicConfig {
 		replication = len(t.Replicas[0])
 	}
 	return TopicConfig{
-		Replication: cmp.Or(replication, min(3, s.brokers())),
-		MinISR:      cmp.Or(minISR, 1),
-		Unclean:     settings.find(UncleanElection).Value == "true",
-		Unsynced:    settings.find(Flush).Value == "os",
+		Replication:  cmp.Or(replication, min(3, s.brokers())),
+		MinISR:       cmp.Or(minISR, 1),
+		Unclean:      settings.find(UncleanElection).Value == "true",
+		Unsynced:     settings.find(Flush).Value == "os",
+		QuorumCommit: settings.find(Commit).Value == "quorum",
 	}
 }
 
@@ -114,6 +117,8 @@ func (s *Scenario) checkValue(name, value string) (err error) {
 		err = checkChoice(value, "true", "false")
 	case Flush:
 		err = checkChoice(value, "fsync", "os")
+	case Commit:
+		err = checkChoice(value, "isr", "quorum")
 	case ReplicationFactor:
 		_, err = parseNumber(value, 1, s.brokers())
 	case MinISR:

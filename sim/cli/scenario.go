@@ -82,6 +82,9 @@ func scenarioConfig(s *scenariofile.Scenario) (swarm.Config, error) {
 	if defaults.Unclean {
 		cfg.Load.Unclean = 1
 	}
+	if defaults.QuorumCommit {
+		cfg.Commit = swarm.QuorumByDefault
+	}
 	if defaults.Unsynced {
 		cfg.Load.Unsynced = 1
 	}

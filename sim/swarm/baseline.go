@@ -86,7 +86,7 @@ func Baseline(nodes int, duration time.Duration, faults []Fault) Config {
 func (f Fault) schedulable() bool { return f != HealPeriod && f != Absence }
 
 // baselineSettings are the settings that a measured run uses, besides those of Load and the faults' intervals.
-var baselineSettings = strings.Fields(`duration_ms voters replication min_isr partitions acks max_record patience_ms
+var baselineSettings = strings.Fields(`duration_ms voters replication min_isr commit partitions acks max_record patience_ms
 	lag_ms session_ms rebalance_s lease_ms heartbeat_ms min_session_ms confirm_ms election_ms recovery_wait_ms
 	member_kind member_session_ms member_rebalance_ms member_delay_ms flush_ms flush_messages compression segment_bytes
 	large_append journal_file_bytes journal_grow_bytes index_interval_bytes checkpoint_bytes snapshot_entries

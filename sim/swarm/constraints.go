@@ -130,6 +130,9 @@ func (b *builder) constrainWorkloads() {
 		b.unsupported("only a group with group.protocol=consumer subscribes to further topics",
 			zero(&b.MemberTopics), set(&b.MemberKind, int64(ConsumerProtocol)))
 	}
+	if b.Measured() && b.Commit > QuorumByDefault {
+		b.invalid("the baseline has no client that changes pawl.commit", func() { b.Commit = QuorumByDefault })
+	}
 	if b.Load.Idempotent > 0 && b.Acks != -1 {
 		b.invalid("an idempotent producer needs acks=all", zero(&b.Load.Idempotent))
 	}

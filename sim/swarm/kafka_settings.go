@@ -51,6 +51,7 @@ var kafkaSettings = []kafkaSetting{
 		{value: "os", words: "lax=3", loadWords: "load_unsynced=1"},
 		{value: "fsync", loadWords: "load_unsynced=0", undo: replaceLax(Unsynced)},
 	}},
+	{name: "pawl.commit", values: enumerate("commit", "isr", "quorum", "per-topic", "switching")},
 	{name: "flush.ms", setting: "flush_ms", zeroIsDefault: true},
 	{name: "flush.messages", setting: "flush_messages", zeroIsDefault: true},
 	{name: "segment.bytes", setting: "segment_bytes"},

@@ -261,7 +261,7 @@ func nearestSettings(name string) []string {
 var authorizerSettings = strings.Fields("authorizer.class.name super.users")
 
 // clusterSettings are the settings that a single node does not use.
-var clusterSettings = strings.Fields(`lag_ms session_ms rebalance_s expiry_ms lax_replicas condition lease_ms heartbeat_ms
+var clusterSettings = strings.Fields(`commit lag_ms session_ms rebalance_s expiry_ms lax_replicas condition lease_ms heartbeat_ms
 	min_session_ms confirm_ms election_ms recovery_wait_ms stage_ms`)
 
 // groupSettings are the settings that a measured run uses only if it has consumers.

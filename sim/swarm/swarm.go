@@ -43,6 +43,8 @@ type Config struct {
 	Nodes, Voters int64
 	// Replication is the replication factor, and MinISR is min.insync.replicas.
 	Replication, MinISR int64
+	// Commit says which topics have pawl.commit=quorum, and when.
+	Commit CommitMode
 	// LagMillis is replica.lag.time.max.ms.
 	LagMillis int64
 	// SessionMillis is broker.session.timeout.ms.
@@ -222,6 +224,7 @@ func (c *Config) fields() []field {
 		{"voters", &c.Voters, 1, MaxNodes},
 		{"replication", &c.Replication, 1, MaxNodes},
 		{"min_isr", &c.MinISR, 1, MaxNodes},
+		{"commit", (*int64)(&c.Commit), 0, int64(SwitchingCommit)},
 		{"lag_ms", &c.LagMillis, 1000, 1 << 30},
 		{"session_ms", &c.SessionMillis, 1, 1 << 30},
 		{"rebalance_s", &c.RebalanceSeconds, 1, 1 << 20},
@@ -442,6 +445,7 @@ func (o Options) draw(seed uint64, faults []Fault) Config {
 		b.Config = o.drawFocused(seed, faults)
 	}
 	_ = b.constrain() // only choices can be in the way
+	b.drawCommit(seed)
 	if o.drawsLink(seed) {
 		b.enableLink()
 	}

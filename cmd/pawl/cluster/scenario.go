@@ -121,7 +121,7 @@ func (l *layout) fetchReplicas(c *kclient.Client, topics []string) error {
 }
 
 func (l *layout) fetchSettings(c *kclient.Client) error {
-	defaults := map[string]string{scenariofile.MinISR: "1", scenariofile.UncleanElection: "false", scenariofile.Flush: "fsync"}
+	defaults := map[string]string{scenariofile.MinISR: "1", scenariofile.UncleanElection: "false", scenariofile.Flush: "fsync", scenariofile.Commit: "isr"}
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for name := range l.replicas {
 		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name})

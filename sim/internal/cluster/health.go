@@ -141,7 +141,9 @@ func (m *Machine) HoldsLastCopy() bool {
 			_, hasDisk := c.Machine(n).AssignedDir(c.Check.Newest(), log)
 			return n != m.NodeID() && hasDisk && !c.Machine(n).logOffline(log)
 		}
-		if !slices.ContainsFunc(p.ISR, isIntactCopy) && !slices.ContainsFunc(p.ELR, isIntactCopy) {
+		// Under quorum commit, any MaxBehind members may lack records, except the last leader.
+		intact := slices.DeleteFunc(slices.Concat(p.ISR, p.ELR), func(n metadata.NodeID) bool { return !isIntactCopy(n) })
+		if len(intact) <= int(p.Quorum.MaxBehind) && !slices.Contains(intact, p.Quorum.Leader) {
 			return true
 		}
 	}

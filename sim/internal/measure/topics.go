@@ -9,6 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 // topic is a topic under load, with its effective settings.
@@ -38,7 +39,9 @@ func topicsOf(c *cluster.Cluster) (topics []topic) {
 			t.Replicas[p] = append(t.Replicas[p], c.Machine(brokerID(cfg, p+replica)).Index)
 		}
 	}
-	return []topic{{t, scenariofile.TopicConfig{MinISR: int(cfg.MinISR), Unclean: cfg.Load.Unclean > 0, Unsynced: cfg.Load.Unsynced > 0}}}
+	return []topic{{t, scenariofile.TopicConfig{
+		MinISR: int(cfg.MinISR), Unclean: cfg.Load.Unclean > 0, Unsynced: cfg.Load.Unsynced > 0, QuorumCommit: cfg.Commit != swarm.ISRCommit,
+	}}}
 }
 
 func partitionsOf(c *cluster.Cluster) (partitions []partition) {
@@ -62,6 +65,11 @@ func (r *run) createTopic(t topic) {
 	}
 	if t.Unsynced {
 		created.Configs["pawl.flush"] = "os"
+	}
+	if t.QuorumCommit {
+		created.Configs[scenariofile.Commit] = "quorum"
+	} else if cfg.Commit != swarm.ISRCommit {
+		created.Configs[scenariofile.Commit] = "isr"
 	}
 	if cfg.Cleanup.FlushMillis > 0 {
 		created.Configs["flush.ms"] = fmt.Sprint(cfg.Cleanup.FlushMillis)

@@ -36,6 +36,7 @@ const (
 	trashConnections       = 8800
 	backupConnections      = 8900
 	reconfigureConnections = 9000
+	commitConnections      = 9100
 	proberConnections      = 9400
 	diskMoveConnections    = 10000
 )

@@ -34,6 +34,8 @@ func rebalancerSettings() map[SettingKey][]string {
 func TestEveryDynamicSettingIsChanged(t *testing.T) {
 	run, values := swarm.Base(), rebalancerSettings()
 	values[demotionSwitch.SettingKey] = []string{"true", "false"}
+	values[commitSwitch.SettingKey] = []string{"isr", "quorum"}
+	values[SettingKey{kmsg.ConfigResourceTypeTopic, metadata.CommitConfig}] = []string{"isr", "quorum"}
 	values[SettingKey{kmsg.ConfigResourceTypeTopic, sharegroup.DeadLetterEnable}] = []string{"true", "false"}
 	values[SettingKey{kmsg.ConfigResourceTypeBroker, metadata.TrashRetentionConfig}] = []string{"0"}
 	// The backup workload changes these through pawl backup.

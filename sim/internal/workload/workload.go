@@ -141,13 +141,14 @@ func New(c *cluster.Cluster) *Set {
 		s.Shared = append(s.Shared, s.connect(i, i, s.requestTimeout()))
 	}
 	s.Probe = s.connect(s.probeHost(), probeConnections, liveness.ClientTimeout)
-	for _, newWorkload := range registry {
+	for _, newWorkload := range append(registry, commitMode) { // a setting selects that one, whichever others run
 		h := newWorkload(s)
 		s.hooks = append(s.hooks, h)
 		c.Settings = append(c.Settings, h.settings...)
 	}
 	for _, t := range s.Topics() {
 		s.withTiering(t) // may add tiering settings to the map t.Configs, in place
+		s.withCommitMode(t)
 	}
 	s.attachExternal()
 	return s

@@ -25,6 +25,8 @@ type entry struct {
 	defaults metadata.BrokerConfig
 	// rebalanceDue says that a controller has been active for leader.imbalance.check.interval.seconds.
 	rebalanceDue bool
+	// quorumCommit says that the run may have topics with pawl.commit=quorum.
+	quorumCommit bool
 	// mayBeCorrupt reports whether a fault may have made a node report one of its logs as lost.
 	mayBeCorrupt func(metadata.NodeID) bool
 	violate      func(check, format string, args ...any)
@@ -52,7 +54,12 @@ func (e *entry) check() {
 			c.checkRestarts()
 			if !reflect.DeepEqual(old, next) { // a snapshot replaces unchanged partitions too
 				c.checkEpochs()
-				c.checkElection()
+				if (mayTrail(old) || mayTrail(next)) && !c.isUnclean() {
+					c.checkQuorumElection()
+				} else {
+					c.checkElection()
+				}
+				c.checkDeclaration()
 				c.checkISR()
 				c.checkELR()
 				c.checkReassignment()

@@ -19,13 +19,17 @@ func (c change) checkISR() {
 	}
 	for _, node := range minus(next.ISR, old.ISR) {
 		// Only the leader, which stays in the ISR, can tell that a follower has caught up.
-		isElected := node == next.Leader && slices.Contains(old.ELR, node)
+		// After an election under quorum commit, the other members join with the leader.
+		isElected := (node == next.Leader || mayTrail(old) && old.Leader == metadata.NoNode) && slices.Contains(old.ELR, node)
 		if !isAvailable(c.after, next, node) || !isElected && !slices.Contains(next.ISR, old.Leader) {
 			c.fail("only a working replica joins the ISR", "it is unavailable, or no leader has proposed it", node)
 		}
 	}
 	for _, node := range minus(old.ISR, next.ISR) {
 		if isFenced(c.after, node) || c.after.Offline(node, next) || c.restarted(node) || c.mayReportLostLog(node) {
+			continue
+		}
+		if mayTrail(old) && node != old.Leader && next.Leader == metadata.NoNode { // its log is compared
 			continue
 		}
 		// The replica works. A leader may serve reads under its lease, and a follower is removed only by

@@ -66,6 +66,9 @@ func trustedELR(p *metadata.Partition) nodes {
 
 // missedLeader returns a replica that must replace the partition's leader, or NoNode.
 func missedLeader(image metadata.Image, p *metadata.Partition) metadata.NodeID {
+	if mayTrail(p) {
+		return missedQuorumLeader(image, p)
+	}
 	candidates := p.ISR
 	if len(candidates) == 0 {
 		candidates = trustedELR(p)

@@ -179,6 +179,7 @@ func (o *observer) applied(m *cluster.Machine, delta metadata.Delta) {
 	e := entry{
 		before: before, after: after, delta: delta, requests: o.requests, defaults: o.static.WithDynamic(before, metadata.EveryBroker),
 		rebalanceDue: o.rebalanceDue(m), mayBeCorrupt: o.mayBeCorrupt, violate: o.Check.Violate,
+		quorumCommit: o.Config.Commit != swarm.ISRCommit || o.Scenario != nil,
 	}
 	e.check()
 	for _, node := range delta.Brokers {

@@ -36,8 +36,10 @@ func (c change) checkReassignment() {
 	// wait while a departing replica is in the ISR, since that may serve reads until its lease expires. It may also
 	// wait after an election from the ELR, where the old ISR is empty. Package delay bounds both waits. A tiered
 	// partition also waits for the objects of the records that a target replica has skipped, and for a target replica
-	// that can use the store. A reassignment that removes a copy and makes none waits for a verification.
-	waits := c.after.AwaitsObjects(next) || c.after.FeatureLevel() >= metadata.LevelGuards && onlyRemovesCopies(next)
+	// that can use the store. A reassignment that removes a copy and makes none waits for a verification. Under quorum
+	// commit, a removal waits for the leader to declare that no member is behind.
+	waits := c.after.AwaitsObjects(next) || c.after.FeatureLevel() >= metadata.LevelGuards && onlyRemovesCopies(next) ||
+		mayTrail(next) && len(next.Removing) > 0
 	if next.Reassigning() && len(old.ISR) > 0 && !waits && isSubset(target(next), next.ISR) && isSubset(next.ISR, target(next)) {
 		c.fail("a reassignment completes once it can", "the ISR consists of the target replicas", next.Leader)
 	}
@@ -141,7 +143,7 @@ func (c change) checkEndedMove(move *metadata.PlannedMove) {
 		return
 	}
 	preferred := next.Replicas[0]
-	if next.Leader != preferred && slices.Contains(next.ISR, preferred) && fitnessOf(c.after, next, preferred) == healthy {
+	if IntendedLeader(next) != preferred && slices.Contains(next.ISR, preferred) && fitnessOf(c.after, next, preferred) == healthy {
 		c.fail("planned moves complete", "the preferred leader was not elected", preferred)
 	}
 }

@@ -32,7 +32,7 @@ func (c *Checker) checkPartitionState(image metadata.Image, name history.Partiti
 		c.host.Violate("ISR and ELR are disjoint", "%s: %v", name, p)
 	case p.Leader != metadata.NoNode && !slices.Contains(p.ISR, p.Leader):
 		c.host.Violate("leaders are in sync", "%s: %v", name, p)
-	case len(p.ISR) >= image.EffectiveMinISR(p) && len(p.ELR) > 0:
+	case len(p.ISR) >= image.EffectiveMinISR(p) && len(p.ELR) > 0 && p.Quorum.MaxBehind == 0:
 		c.host.Violate("ELR is empty at min ISR", "%s: %v, want %d in sync", name, p, image.EffectiveMinISR(p))
 	}
 	if slices.ContainsFunc(p.ISR, func(id metadata.NodeID) bool { return image.Offline(id, p) }) {

@@ -6,6 +6,7 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/checker/decision"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
@@ -58,19 +59,20 @@ func (c *demotionChecker) checkDecision(before, after metadata.Image, node metad
 	moves := int64(0)
 	for p := range after.PartitionsOf(node) {
 		old, ok := before.Partition(p.Topic, p.Index)
-		if !ok || old.Leader == p.Leader {
+		if !ok || old.Leader == decision.IntendedLeader(p) || decision.IntendedLeader(old) == decision.IntendedLeader(p) {
 			continue
 		}
+		leader := decision.IntendedLeader(p) // under quorum commit, the decision is the start of a handover
 		if b, ok := after.Broker(node); ok && !b.DiskFull && old.Leader == node && after.DirState(node, p.Topic, p.Index).Full {
 			c.Count("demotion: leader left a full directory")
 		}
 		if !couldKeepLeader(after, old, p) {
 			continue
 		}
-		if p.Leader == node {
+		if leader == node {
 			c.Check.Violate("a demoted node displaces no leader", "%v became %v", old, p)
 		}
-		if old.Leader != node || p.Leader == p.Replicas[0] { // that may be a preferred election
+		if old.Leader != node || leader == p.Replicas[0] { // that may be a preferred election
 			continue
 		}
 		c.Count("demotion: leader moved")

@@ -47,6 +47,7 @@ func (c *commitChecker) checkLogMatching(replica *replicaState, first int) {
 				replica.name(), replica.node.id, e.base, e.epoch)
 		}
 		model.chainHashes[key] = e.chain
+		model.syncedOn[key] |= 1 << replica.node.id
 	}
 }
 
@@ -149,6 +150,7 @@ func (c *commitChecker) advanceCommitted(replica *replicaState) {
 		return
 	}
 	c.checkElectable(id, p)
+	c.checkWriteQuorum(replica, era.committed[len(era.committed)-1])
 }
 
 // checkNewLeader checks a node that becomes leader: it must be the only leader of its epoch, and
@@ -173,7 +175,8 @@ func (c *commitChecker) checkNewLeader(replica *replicaState) {
 	}
 }
 
-// checkElectable checks that every ISR and ELR member has all committed records.
+// checkElectable checks that every ISR and ELR member has all committed records. Under quorum commit, as many as the
+// leader has declared may lack some, but not the last leader.
 func (c *commitChecker) checkElectable(id storage.LogID, p history.Partition) {
 	if c.isSingleNode() {
 		return
@@ -188,6 +191,7 @@ func (c *commitChecker) checkElectable(id storage.LogID, p history.Partition) {
 		return
 	}
 	c.checkElectableStarts(id, p)
+	behind := int32(0)
 	for _, member := range slices.Concat(part.ISR, part.ELR) {
 		node := c.nodes[member-1]
 		if !c.mustBeComplete(node, part) {
@@ -197,7 +201,13 @@ func (c *commitChecker) checkElectable(id storage.LogID, p history.Partition) {
 		if node.tailLost && replica.loss.tailLost {
 			continue // a power cut took the unsynced tail, and the controller does not know of the restart yet
 		}
-		if !replica.hasCommitted(era, era.highWatermark) {
+		if replica.loss.tailLost && part.Quorum.LostUnsynced && slices.Contains(part.Restarted, member) {
+			continue // it stays only for the comparison of logs, whose outcome beginEra checks
+		}
+		if replica.hasCommitted(era, era.highWatermark) {
+			continue
+		}
+		if behind++; behind > part.Quorum.MaxBehind || member == part.Quorum.Leader {
 			c.Violate("ISR and ELR have all committed records", "%s: node %d is electable with log end %d, below the committed offset %d; %v",
 				p, member, replica.log.end(), era.highWatermark, part)
 		}

@@ -27,7 +27,11 @@ func (c *commitChecker) checkElection(id storage.LogID, old, p *metadata.Partiti
 		}
 		return
 	}
-	c.addEra(id, &era{firstEpoch: p.LeaderEpoch, electedLeader: p.Leader, alternatives: c.cleanCandidates(old, p)})
+	lostTail := func(member metadata.NodeID) bool { return c.nodes[member-1].replica(id).loss.tailLost }
+	c.addEra(id, &era{
+		firstEpoch: p.LeaderEpoch, electedLeader: p.Leader, alternatives: c.cleanCandidates(old, p),
+		quorumLostTail: old.Quorum.MaxBehind > 0 && slices.ContainsFunc(slices.Concat(old.ISR, old.ELR), lostTail),
+	})
 	*c.stats.unclean++
 	if !c.uncleanAllowed[name] && !c.unsyncedAllowed[name] {
 		c.Violate("no unrequested unclean election", "%s: from %v to %v", name, old, p)
@@ -63,14 +67,21 @@ func (c *commitChecker) leaderIsAlteredOnlyCopy(name history.Partition, p *metad
 }
 
 // cleanCandidates returns the ISR and ELR members that could have been elected instead of next.Leader. It
-// excludes those that restarted after a crash or were unregistered, since they may have lost records. It
-// returns nil if it cannot tell: old is not the state directly before next.
+// excludes those that restarted after a crash or were unregistered, since they may have lost records, and under
+// quorum commit those that trail or were absent for pawl.recovery.wait.ms. It returns nil if it cannot tell:
+// old is not the state directly before next.
 func (c *commitChecker) cleanCandidates(old, next *metadata.Partition) (nodes []metadata.NodeID) {
 	if next.Epoch != old.Epoch+1 {
 		return nil
 	}
+	log := storage.LogID{Topic: old.Topic, Partition: old.Index}
+	committed := c.partitionModel(log).newestEra()
 	for _, id := range slices.Concat(old.ISR, old.ELR) {
-		if _, ok := c.meta.Newest().Broker(id); ok && id != next.Leader && !c.nodes[id-1].uncleanStart {
+		b, ok := c.meta.Newest().Broker(id)
+		if ok && old.Quorum.MaxBehind > 0 {
+			ok = b.Active() && c.nodes[id-1].replica(log).hasCommitted(committed, committed.highWatermark)
+		}
+		if ok && id != next.Leader && !c.nodes[id-1].uncleanStart {
 			nodes = append(nodes, id)
 		}
 	}
@@ -119,7 +130,7 @@ func (c *commitChecker) beginEra(model *partitionModel, i int, leader *replicaSt
 	}
 	*c.stats.forgone++
 	isIntact := func(node metadata.NodeID) bool { return !c.excusesFaultyDisk(node) }
-	if !leader.loss.tailLost || slices.ContainsFunc(newEra.alternatives, isIntact) {
+	if !leader.loss.tailLost && !newEra.quorumLostTail || slices.ContainsFunc(newEra.alternatives, isIntact) {
 		c.Violate("unsynced records survive while a replica has them",
 			"%s: node %d leads epoch %d with log end %d, below the committed offset %d; tail lost in a power cut: %t; other candidates: %v",
 			p, newEra.electedLeader, newEra.firstEpoch, newEra.highWatermark, previousHighWatermark, leader.loss.tailLost, newEra.alternatives)

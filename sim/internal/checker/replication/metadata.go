@@ -61,7 +61,8 @@ func (c *Checker) Applied(delta metadata.Delta) {
 // CheckImage checks a node's metadata image, and reports whether its offset has changed since the last call.
 // If no node has had so new an image, it also checks the changes since the previous newest one.
 func (c *Checker) CheckImage(nodeIndex int, image metadata.Image) (advanced bool) {
-	if image.Offset() == c.meta.Offset(nodeIndex) {
+	advanced = image.Offset() != c.meta.Offset(nodeIndex)
+	if c.nodes[nodeIndex].imageChanged = advanced; !advanced {
 		return false
 	}
 	if previous := c.Newest(); c.meta.CheckImage(nodeIndex, image) {

@@ -40,6 +40,7 @@ func (c *clusterModel) partitionModel(id storage.LogID) *partitionModel {
 			eras:           []*era{{begun: true}},
 			leaders:        map[record.LeaderEpoch]metadata.NodeID{},
 			chainHashes:    map[batchKey]uint64{},
+			syncedOn:       map[batchKey]uint64{},
 			written:        map[batchKey]writtenBatch{},
 			producerHashes: map[uint64]uint64{},
 		}

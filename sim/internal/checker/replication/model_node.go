@@ -31,6 +31,8 @@ type nodeState struct {
 	uncleanStart bool
 	// recovering says that a process has exited, and its successor has not recovered any directory yet.
 	recovering bool
+	// imageChanged says that its latest step has changed its image.
+	imageChanged bool
 	// tailLost means that a power loss dropped the tail of some log. The cluster does not
 	// know that until a process serves.
 	tailLost bool

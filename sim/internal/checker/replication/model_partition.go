@@ -20,6 +20,7 @@ type partitionModel struct {
 	eras           []*era // sorted by firstEpoch; never empty
 	leaders        map[record.LeaderEpoch]metadata.NodeID
 	chainHashes    map[batchKey]uint64       // chain hash of every batch that was ever durable on a replica
+	syncedOn       map[batchKey]uint64       // for the same batches, a bit for each node id that has had it
 	written        map[batchKey]writtenBatch // every batch that any replica has submitted to its disk
 	producerHashes map[uint64]uint64         // hash of the producer state, by the log's chain hash plus its origin
 	state          *metadata.Partition       // the latest that any node has applied
@@ -78,6 +79,7 @@ type era struct {
 	begun            bool               // a node has acted as leader in this era; always true of the first
 	alternatives     []metadata.NodeID  // ISR and ELR members that could have been elected without loss
 	leaderWasAltered bool               // the election looked clean, but the leader's files were altered
+	quorumLostTail   bool               // under quorum commit, a power cut had taken a member's tail, so the leader may merely have trailed
 	// highWatermark is the highest that any replica has had in this era.
 	highWatermark record.Offset
 	committed     []batchEntry  // all batches below highWatermark, from the replica that first committed them
