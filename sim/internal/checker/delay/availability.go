@@ -91,7 +91,7 @@ func (c *checker) checkAvailability(m *cluster.Machine, leader *partition.Glance
 	if l == nil || !leader.Leads || leader.PartitionEpoch != l.state.Epoch {
 		return false
 	}
-	disturbedUntil := c.commitDisturbedUntil(m, l, following)
+	disturbedUntil := min(c.commitDisturbedUntil(m, l, following), c.quorumDisturbedUntil(m, l, following))
 	switch {
 	case disturbedUntil >= now:
 		return false
