@@ -380,6 +380,12 @@ func (m *Member) SetImage(image metadata.Image, applied metadata.Offset, now clo
 	m.Wake(now, out)
 }
 
+// isPredecessor reports whether a registration comes from an earlier process of this node. Only one process can have
+// the data directory and the address.
+func (m *Member) isPredecessor(b *metadata.Broker) bool {
+	return b.Directory == m.cfg.Directory && b.Directory != [16]byte{} && b.Host == m.cfg.Host && b.Port == m.cfg.Port
+}
+
 // observeRegistration reads this node's registration from the image.
 func (m *Member) observeRegistration(image metadata.Image, now clock.Instant, out *Out) {
 	b, ok := image.Broker(m.cfg.Node)
@@ -397,10 +403,10 @@ func (m *Member) observeRegistration(image metadata.Image, now clock.Instant, ou
 			m.joined, out.Joined = true, true
 			m.nextSendAt = now
 		}
-	case ok && m.joined:
+	case ok && m.joined && !m.isPredecessor(b):
 		// Another process has replaced this one's registration.
 		out.Err = fmt.Errorf("%w: node %d, at %s:%d", ErrReplaced, m.cfg.Node, b.Host, b.Port)
-	case m.joined: // it was unregistered while running, so it registers again
+	case m.joined: // it was unregistered while running, or a predecessor's request was late, so it registers again
 		m.joined = false
 		m.epoch = -1
 		m.registerSeq = 0

@@ -215,6 +215,28 @@ func TestANodeReplacedByAnotherProcessStops(t *testing.T) {
 	}
 }
 
+// A dead process's registration may reach the controller after its successor's.
+func TestLateRegistrationOfAPredecessorIsReplaced(t *testing.T) {
+	own := metadata.RegisterBroker{Node: 1, Incarnation: metadata.IncarnationID{2}, Epoch: 6, Directory: [16]byte{7}, Host: "a", Port: 1}
+	otherDisk, otherHost, otherPort := own, own, own
+	otherDisk.Directory[0], otherHost.Host, otherPort.Port = 8, "b", 2
+	for _, b := range []*metadata.RegisterBroker{&own, &otherDisk, &otherHost, &otherPort} {
+		m, _ := joinedMember(t)
+		m.cfg.Directory, m.cfg.Host, m.cfg.Port = own.Directory, own.Host, own.Port
+		replaced, _, err := metadata.Apply(metadata.Image{}, 20, []metadata.Record{b})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var out Out
+		m.SetImage(replaced, 20, ms, &out)
+		if stops := errors.Is(out.Err, ErrReplaced); stops != (b != &own) {
+			t.Fatalf("%v: err %v", b, out.Err)
+		} else if !stops && one(t, &out).Req.Key() != int16(kmsg.BrokerRegistration) {
+			t.Errorf("%v: the node does not register again", b)
+		}
+	}
+}
+
 func TestRegistrationIsTriedAgain(t *testing.T) {
 	var out Out
 	m := New(testConfig())
