@@ -17,9 +17,10 @@ func target(p *metadata.Partition) nodes { return minus(p.Replicas, p.Removing) 
 // original returns the replicas that a partition had before its reassignment, if any.
 func original(p *metadata.Partition) nodes { return minus(p.Replicas, p.Adding) }
 
-// onlyRemovesCopies reports whether a reassignment removes an original replica, and has no new one among its targets.
+// onlyRemovesCopies reports whether a reassignment removes a replica, even one that it has added, and has no new one
+// among its targets.
 func onlyRemovesCopies(p *metadata.Partition) bool {
-	return isSubset(target(p), original(p)) && !isSubset(original(p), target(p))
+	return isSubset(target(p), original(p)) && len(p.Removing) > 0
 }
 
 // checkReassignment checks the cause and the steps of a change of replicas.
