@@ -30,12 +30,17 @@ func (c *Controller) AdvancePlan(image metadata.Image, maxDisruptive int) (res R
 		switch {
 		case len(s.records) >= maxChangesPerRound:
 			return s.result(nil), disruptiveStarted
-		case moveStarted(p, move) && p.Reassigning(): // still copying
+		case moveStarted(p, move) && (p.Reassigning() || p.Quorum.HandingOver()): // still copying, or changing its leader
 		case moveStarted(p, move):
 			assert.Reached("controller: planned move completed")
 			// The reassignment is done. Elect the preferred leader, and remove the move from the plan.
-			s.addChange(p, *p, electionPreferred)
-			s.records = append(s.records, removeMoveRecord(p))
+			next := s.buildPartitionChange(p, *p, electionPreferred)
+			if next != nil {
+				s.records = append(s.records, next)
+			}
+			if next == nil || !next.Quorum.HandingOver() {
+				s.records = append(s.records, removeMoveRecord(p))
+			}
 		case slices.ContainsFunc(added, excluded): // a target no longer accepts replicas: drop the move
 			s.records = append(s.records, removeMoveRecord(p))
 		case isDisruptive && disruptiveStarted >= maxDisruptive: // left for a later call

@@ -81,12 +81,22 @@ func (d *demoter) wake(now clock.Instant, out *Out) {
 	case len(records) > 0:
 		o.propose([][]metadata.Record{records}, pendingResponse{}, now, out)
 		logDemotion(image.Demoted(), o.log.ProposedImage().Demoted(), out)
-	case image.Demoted() == o.cfg.Controller.Node && !d.resigned:
+	case image.Demoted() == o.cfg.Controller.Node && !d.resigned && !isHandingOver(image, image.Demoted()):
 		// This node is the demoted one and has no more partitions to hand over, so it gives up the
 		// controller role too.
 		d.resigned = true
 		o.Resign(now, out)
 	}
+}
+
+// isHandingOver reports whether a node leads a partition whose handover under quorum commit has not ended.
+func isHandingOver(image metadata.Image, node metadata.NodeID) bool {
+	for p := range image.PartitionsOf(node) {
+		if p.Leader == node && p.Quorum.HandingOver() {
+			return true
+		}
+	}
+	return false
 }
 
 func logDemotion(before, after metadata.NodeID, out *Out) {
