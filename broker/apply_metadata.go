@@ -59,6 +59,10 @@ func (n *Node) openPartitions() {
 		n.log(slog.LevelWarn, "the trash is off, and deletions are final, until the feature level is raised; run pawl cluster upgrade",
 			slog.Int("needed", int(metadata.LevelSafeguards)))
 	}
+	if level < metadata.LevelQuorumCommit && !isNew && c.brokerConfig.Text(metadata.CommitConfig) == "quorum" {
+		n.log(slog.LevelWarn, "pawl.commit=quorum has no effect until the feature level is raised; run pawl cluster upgrade",
+			slog.Int("needed", int(metadata.LevelQuorumCommit)))
+	}
 
 	for _, hooks := range &n.components {
 		if hooks.Start != nil {

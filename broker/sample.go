@@ -88,7 +88,7 @@ func (p meteredPeers) Call(to metadata.NodeID, id CallID, req kmsg.Request) {
 func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
 	m, now := n.meters, n.env.Clock.Now()
 	s := telemetry.Sample{
-		Node: n.cfg.ID, Uptime: now.Sub(m.startedAt), WallMillis: int64(n.env.Clock.Wall()), Phase: n.phase.String(), Image: n.Image(),
+		Node: n.cfg.ID, Now: now, Uptime: now.Sub(m.startedAt), WallMillis: int64(n.env.Clock.Wall()), Phase: n.phase.String(), Image: n.Image(),
 		Lease:  telemetry.Lease{Held: n.Leased(), Connected: n.Connected(), Expirations: m.lease.Expirations(now)},
 		Config: n.cluster.brokerConfig,
 	}

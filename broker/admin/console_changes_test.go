@@ -151,6 +151,7 @@ func TestTopicChanges(t *testing.T) {
 		`"retention.bytes":"0"`:                   "deletes the oldest records",
 		`"cleanup.policy":"compact"`:              "and all records without a key",
 		`"unclean.leader.election.enable":"TRUE"`: "can lose committed records",
+		`"pawl.commit":"quorum"`:                  "a majority of the replicas",
 		`"pawl.flush":"os"`:                       "power failure",
 	} {
 		f.expectChange(configure, `{"configs":{`+configs+`}}`, 428, consequence)

@@ -50,6 +50,8 @@ const (
 	BackupOld          Kind = "backup-old"
 	RetentionHeld      Kind = "retention-held"
 	DefaultsDiffer     Kind = "defaults-differ"
+	ReplicaTrailing    Kind = "replica-trailing"
+	SettingInactive    Kind = "setting-inactive"
 	TrashEvicted       Kind = "trash-evicted"
 	RestoreUnfinished  Kind = "restore-unfinished"
 	MirrorFailed       Kind = "mirror-failed"
@@ -114,6 +116,7 @@ func DefaultRules() []Rule {
 		{Kind: CorruptionRepaired, Notice: true, Doc: "a node found corruption in the last 10 minutes, and has none left"},
 		{Kind: StoreShared, Notice: true, Doc: "another copy of the cluster has used the object store, so no object is deleted"},
 		{Kind: ObjectsKept, Notice: true, Doc: "the object store has records of another history of the cluster"},
+		{Kind: ReplicaTrailing, Notice: true, ForMs: 5 * minute, Doc: "under quorum commit, a replica in the ISR has lacked committed records for 500 ms"},
 		{Kind: DiskLow, Notice: true, ForMs: minute, Threshold: 15, Unit: "percent", Doc: "free disk space is below the threshold"},
 		{Kind: StrayLog, Notice: true, Doc: "a node keeps a log that the metadata does not assign to it"},
 		{Kind: DiskSlow, Notice: true, Threshold: 800, Unit: "percent of expected", Doc: "a disk is many times slower than usual"},
@@ -131,6 +134,7 @@ func DefaultRules() []Rule {
 		{Kind: RetentionHeld, Notice: true, ForMs: minute, Doc: "a lowered retention will delete records when pawl.trash.retention.ms has passed"},
 		// A notice, so that a rolling restart that changes a setting can wait for health after each node.
 		{Kind: DefaultsDiffer, Notice: true, ForMs: 15 * minute, Doc: "a static setting that affects stored data differs between nodes"},
+		{Kind: SettingInactive, Notice: true, ForMs: 60 * minute, Doc: "a static setting has no effect until the feature level is raised"},
 		{Kind: DiskFilling, Notice: true, Threshold: 90, Unit: "windows", Doc: "a disk is predicted to fill up"},
 		{Kind: RetentionLoss, Notice: true, Threshold: 120, Unit: "windows", Doc: "a group is predicted to lose unread records to retention"},
 		{Kind: DiskDegrading, Notice: true, Threshold: 275, Unit: "percent of expected", Doc: "a disk is getting slower"},

@@ -38,6 +38,7 @@ var dataDefaults = []dataDefault{
 	{"log.retention.bytes", "retention.bytes", ControllerRole, longerLimit, true},
 	{"log.retention.ms", "retention.ms", ControllerRole, longerLimit, true},
 	{minISRConfig, minISRConfig, BrokerRole, longerLimit, false},
+	{CommitConfig, CommitConfig, ControllerRole, preferring("isr"), false},
 	{"pawl.flush", "pawl.flush", ControllerRole, preferring("fsync"), false},
 	{TrashRetentionConfig, "", "", longerLimit, true},
 	{"unclean.leader.election.enable", "unclean.leader.election.enable", BrokerRole, preferring("false"), true},

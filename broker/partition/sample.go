@@ -1,8 +1,11 @@
 package partition
 
 import (
+	"time"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/replica"
@@ -108,7 +111,9 @@ func (t *Table) Sample(s *telemetry.Sample, detail telemetry.Detail) {
 	for _, tp := range t.catalog.Topics { //pawl:unordered sums and a maximum
 		for _, p := range tp.Partitions {
 			if p != nil {
-				summarize(p, &s.Replicas)
+				summarize(p, s.Now, &s.Replicas)
+				state, ok := t.catalog.Image.Partition(tp.ID, p.Index)
+				countIf(&s.Replicas.QuorumCommit, ok && state.Quorum.Active())
 				t.summarizeRemote(p, &s.Tiering)
 				s.Dirs[p.Dir].SizeBytes += p.View.Size()
 			}
@@ -133,7 +138,7 @@ func (t *Table) samplePartitions(s *telemetry.Sample) {
 		topicSample := telemetry.Topic{Name: tp.Name, Traffic: tp.Traffic}
 		for _, p := range tp.Partitions {
 			if p != nil {
-				part := samplePartition(p)
+				part := samplePartition(p, s.Now)
 				part.Remote = t.sampleRemote(p)
 				if p.IsRepairing() {
 					part.Offline = p.OfflineErr != nil
@@ -159,7 +164,7 @@ func sampleDir(d *local.Directory) telemetry.Dir {
 }
 
 // summarize adds the partition to the totals of the broker's replicas.
-func summarize(p *local.Partition, sum *telemetry.Replicas) {
+func summarize(p *local.Partition, now clock.Instant, sum *telemetry.Replicas) {
 	r := &p.Replica
 	sum.Count++
 	sum.SizeBytes += p.View.Size()
@@ -169,7 +174,19 @@ func summarize(p *local.Partition, sum *telemetry.Replicas) {
 	countIf(&sum.Leaders, r.Leading())
 	countIf(&sum.AtMinISR, r.AtMinISR())
 	countIf(&sum.UnderMinISR, r.UnderMinISR())
-	r.EachFollower(func(f replica.FollowerStatus) { sum.MaxFollowerLag = max(sum.MaxFollowerLag, followerLag(p, f)) })
+	var furthest time.Duration
+	r.EachFollower(func(f replica.FollowerStatus) {
+		sum.MaxFollowerLag = max(sum.MaxFollowerLag, followerLag(p, f))
+		furthest = max(furthest, trailsBy(f, now))
+	})
+	countIf(&sum.Trailing, furthest >= telemetry.FarBehind)
+}
+
+func trailsBy(f replica.FollowerStatus, now clock.Instant) time.Duration {
+	if !f.Trails {
+		return 0
+	}
+	return now.Sub(f.CaughtUpAt)
 }
 
 func countIf(n *int, condition bool) {
@@ -182,14 +199,14 @@ func countIf(n *int, condition bool) {
 // that has not reported yet is assumed to have the committed records if it is in sync, and otherwise none.
 func followerLag(p *local.Partition, f replica.FollowerStatus) int64 {
 	synced := max(f.Durable, p.Replica.LogStart())
-	if f.InSync {
+	if f.InSync && f.Durable < 0 {
 		synced = max(synced, p.Replica.HighWatermark())
 	}
 	return int64(max(0, p.Replica.LogEnd()-synced))
 }
 
 // samplePartition returns the metrics of one partition. A retention of -1 means that there is no limit.
-func samplePartition(p *local.Partition) telemetry.Partition {
+func samplePartition(p *local.Partition, now clock.Instant) telemetry.Partition {
 	r, cfg := &p.Replica, &p.Topic.Config
 	s := telemetry.Partition{
 		Topic: p.Topic.Name, TopicID: p.Topic.ID, Index: p.Index, Dir: int(p.Dir), Leader: r.Leading(),
@@ -212,7 +229,7 @@ func samplePartition(p *local.Partition) telemetry.Partition {
 		s.NewestMillis = max(s.NewestMillis, int64(maxTimestamp))
 	}
 	r.EachFollower(func(f replica.FollowerStatus) {
-		s.Followers = append(s.Followers, telemetry.Follower{Node: f.Node, InSync: f.InSync, Lag: followerLag(p, f)})
+		s.Followers = append(s.Followers, telemetry.Follower{Node: f.Node, InSync: f.InSync, Lag: followerLag(p, f), TrailsBy: trailsBy(f, now)})
 	})
 	return s
 }

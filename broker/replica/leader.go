@@ -432,6 +432,9 @@ type FollowerStatus struct {
 	MayLead  bool          // it is in the maximal ISR or in the ELR
 	Durable  record.Offset // its synced offset, or -1 if unknown
 	LogStart record.Offset // a lower bound of its log start offset
+	// Trails is true if it is in the ISR and is not known to have every committed record, as quorum commit allows.
+	Trails     bool
+	CaughtUpAt clock.Instant // when it last had all of the leader's synced records, or else when the leader was elected
 }
 
 // EachFollower calls visit for each follower. It does nothing unless the replica is the leader.
@@ -442,7 +445,11 @@ func (r *Replica) EachFollower(visit func(FollowerStatus)) {
 	for i := range r.leaderState.followers {
 		f := &r.leaderState.followers[i]
 		mayLead := f.inSync || f.proposedAdd || f.inELR
-		visit(FollowerStatus{Node: f.node, InSync: f.inSync, MayLead: mayLead, Durable: f.durable, LogStart: f.logStart})
+		visit(FollowerStatus{
+			Node: f.node, InSync: f.inSync, MayLead: mayLead, Durable: f.durable, LogStart: f.logStart,
+			Trails:     f.inSync && r.leaderState.quorum.maxBehind > 0 && max(f.durable, r.logStart) < r.highWatermark,
+			CaughtUpAt: max(f.caughtUpAt, r.leaderState.electedAt),
+		})
 	}
 }
 

@@ -130,10 +130,10 @@ func (b *Broker) UnsafeToRestart(limit int) []string {
 // RestartEffects returns all the reasons of UnsafeToRestart, and the outages that a restart causes however long one waits.
 func (b *Broker) RestartEffects() (reasons, unavoidable []string) {
 	status, image, voters := b.node.snapshot()
-	return restartEffects(b.node.self, status, image, voters)
+	return restartEffects(b.node.self, status, image, voters, b.trailingNodes())
 }
 
-func restartEffects(self metadata.NodeID, status Status, image metadata.Image, voters []metadata.NodeID) (reasons, unavoidable []string) {
+func restartEffects(self metadata.NodeID, status Status, image metadata.Image, voters, trailing []metadata.NodeID) (reasons, unavoidable []string) {
 	if !status.Ready {
 		reasons = append(reasons, "this node is "+status.Phase+", not serving")
 	} else if status.Leader == metadata.NoNode || !status.Leased && !status.Connected {
@@ -151,10 +151,16 @@ func restartEffects(self metadata.NodeID, status Status, image metadata.Image, v
 		}
 	}
 	for p := range image.PartitionsOf(self) {
-		if t, _ := image.TopicByID(p.Topic); slices.Contains(p.ISR, self) {
-			effects = append(effects, impact.StopReplica(impact.Partition{
-				Topic: t.Name, Index: p.Index, Replicas: len(p.Replicas) - len(p.Adding), InSync: len(p.ISR), MinISR: image.MinISR(t),
-			})...)
+		t, _ := image.TopicByID(p.Topic)
+		state := impact.Partition{Topic: t.Name, Index: p.Index, Replicas: len(p.Replicas) - len(p.Adding), InSync: len(p.ISR), MinISR: image.MinISR(t)}
+		if p.Leader == metadata.NoNode && p.Quorum.Active() && slices.Contains(p.ELR, self) && !slices.Contains(p.Restarted, self) ||
+			slices.Contains(p.ISR, self) && awaitsDeclaration(p) {
+			effects = append(effects, impact.StopUndeclared(state))
+		}
+		if slices.Contains(p.ISR, self) {
+			effects = append(effects, impact.StopReplica(state)...)
+			othersTrailing := slices.DeleteFunc(trailingFollowers(p, trailing), func(n metadata.NodeID) bool { return n == self })
+			effects = append(effects, impact.StopAheadOfTrailing(state, len(othersTrailing))...)
 			othersLackStore := !slices.ContainsFunc(p.ISR, func(n metadata.NodeID) bool { return n != self && !image.LacksStore(p, n) })
 			if len(p.ISR) > 1 && othersLackStore && !image.LacksStore(p, self) {
 				effects = append(effects, impact.StopStoreReader(t.Name, p.Index))

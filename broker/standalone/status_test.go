@@ -50,7 +50,7 @@ func TestWhatStandsAgainstARestart(t *testing.T) {
 		"it does not serve": {Status{Phase: "joining"}, clusterOf(t, nil, nodes(2, 3)), nodes(1, 2, 3),
 			[]string{"this node is joining, not serving"}},
 	} {
-		if got, _ := restartEffects(1, x.status, x.image, x.voters); fmt.Sprint(got) != fmt.Sprint(x.want) {
+		if got, _ := restartEffects(1, x.status, x.image, x.voters, nil); fmt.Sprint(got) != fmt.Sprint(x.want) {
 			t.Errorf("%s: %q, want %q", name, got, x.want)
 		}
 	}

@@ -6,6 +6,7 @@ package telemetry
 import (
 	"time"
 
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -26,6 +27,7 @@ const (
 // cumulative since the node started. A Sample shares no mutable memory with the node.
 type Sample struct {
 	Node       metadata.NodeID
+	Now        clock.Instant
 	Uptime     time.Duration // monotonic
 	WallMillis int64
 	Phase      string // "serving" once the node is ready
@@ -100,8 +102,10 @@ type Traffic struct {
 // Replicas summarizes the local replicas.
 type Replicas struct {
 	Count, Leaders, Offline int
+	QuorumCommit            int // their partitions commit without some members of the ISR
 	// These count only partitions that the node leads.
 	UnderReplicated, AtMinISR, UnderMinISR int
+	Trailing                               int // with a follower whose TrailsBy is at least FarBehind
 
 	Corrupt        int // see Partition.Corruption
 	Diverged       int // see Partition.Diverged
@@ -264,7 +268,12 @@ type Follower struct {
 	Node   metadata.NodeID
 	InSync bool
 	Lag    int64 // records of the leader's log that it is not known to have synced
+	// TrailsBy is how long ago it was caught up, if it is in the ISR and lacks committed records. Otherwise it is 0.
+	TrailsBy time.Duration
 }
+
+// FarBehind is the TrailsBy from which a follower is reported. A handover removes it from the ISR a little later.
+const FarBehind = 500 * time.Millisecond
 
 // Group describes a group of any type.
 type Group struct {

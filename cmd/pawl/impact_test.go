@@ -27,6 +27,7 @@ func TestCommandsStateTheirEffects(t *testing.T) {
 	const tooFew = "below its min.insync.replicas"
 	d.expect(false, "topic replicas orders 1", tooFew)
 	d.expect(false, "cluster move orders 0 --to 3", tooFew)
+	d.expect(true, "cluster config --set pawl.commit=quorum", "orders becomes less durable", "a majority of the replicas")
 	d.expect(true, "topic replicas orders 2 --dry-run", "orders/0 becomes less durable")
 	d.expect(true, "topic config orders --set min.insync.replicas=1", "orders becomes less durable")
 	d.expect(true, "cluster move orders 0 --to 3", "orders/0 becomes less durable")

@@ -29,6 +29,22 @@ func StopReplica(p Partition) (effects []Effect) {
 	return effects
 }
 
+// StopAheadOfTrailing returns the effect of stopping a member of the ISR of p, while this many of the others trail under
+// quorum commit.
+func StopAheadOfTrailing(p Partition, trailing int) []Effect {
+	left, required := p.InSync-1, max(p.Replicas/2+1, p.MinISR)
+	if trailing == 0 || left-trailing >= required {
+		return nil
+	}
+	return []Effect{p.effect(Unwritable, true, "without this node its writes wait for a replica that trails; see pawl cluster health")}
+}
+
+// StopUndeclared returns the effect of stopping a replica of p in the middle of a change of its leader or ISR under
+// quorum commit.
+func StopUndeclared(p Partition) Effect {
+	return p.effect(Unwritable, true, "its replicas are still catching up after a change of the leader or the ISR")
+}
+
 // StopStoreReader returns the effect of stopping the only in-sync replica of a tiered partition that can use the object store.
 func StopStoreReader(topic string, index int32) Effect {
 	return Partition{Topic: topic, Index: index}.effect(Unreadable, true, "no other in-sync replica can use the object store")

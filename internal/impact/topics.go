@@ -87,6 +87,7 @@ var settingRules = []struct {
 	{"pawl.restore.pending", "", loses("true"), Unreadable, false, "starts retention and compaction in a topic that is being restored"},
 	{"unclean.leader.election.enable", "", gains("true"), LessDurable, false, "can lose committed records in an election"},
 	{"min.insync.replicas", "", lowered, LessDurable, false, "can lose acknowledged records when fewer nodes fail"},
+	{"pawl.commit", "", gains("quorum"), LessDurable, false, "can lose acknowledged records when a majority of the replicas lose their disks, instead of all"},
 	{"pawl.flush", "", gains("os"), LessDurable, false, "can lose acknowledged records in a power failure"},
 }
 

@@ -72,6 +72,10 @@ type offlinePartition struct {
 	HasReplica bool `json:"hasReplica"`
 	// CompleteOn are the nodes that had all committed records.
 	CompleteOn []metadata.NodeID `json:"completeOn"`
+	// Compared are the replicas that may have trailed under quorum commit, and Needed of them had all committed records
+	// between them.
+	Compared []metadata.NodeID `json:"compared,omitempty"`
+	Needed   int               `json:"needed,omitempty"`
 }
 
 // newQuorumPlan classifies every partition by whether the stopped node, whose data directory is dir, has all
@@ -84,11 +88,13 @@ func newQuorumPlan(dir string, node *survivor.Directory, running *runningNodes) 
 				plan.Complete++
 				continue
 			}
-			// The in-sync replicas and the eligible leader replicas (KIP-966) have all committed records.
-			completeOn := append([]metadata.NodeID{}, slices.Sorted(slices.Values(slices.Concat(p.ISR, p.ELR)))...)
-			plan.Offline = append(plan.Offline, offlinePartition{
-				Topic: t.Name, Partition: p.Index, HasReplica: slices.Contains(p.Replicas, node.Node()), CompleteOn: completeOn,
-			})
+			members := slices.Sorted(slices.Values(slices.Concat(p.ISR, p.ELR)))
+			o := offlinePartition{Topic: t.Name, Partition: p.Index, HasReplica: slices.Contains(p.Replicas, node.Node())}
+			o.CompleteOn = slices.DeleteFunc(append([]metadata.NodeID{}, members...), func(n metadata.NodeID) bool { return !p.IsComplete(n) })
+			if p.Quorum.Active() {
+				o.Compared, o.Needed = members, int(p.Quorum.MaxBehind)+1
+			}
+			plan.Offline = append(plan.Offline, o)
 		}
 	}
 	return plan
@@ -125,9 +131,20 @@ pawl cluster elect TOPIC PARTITION --unclean brings one online with the loss sho
 		if o.HasReplica {
 			loss = "the latest records: this node's replica is not in sync"
 		}
-		cli.Row(table, o.Topic, o.Partition, o.CompleteOn, loss)
+		if o.Needed == 0 {
+			cli.Row(table, o.Topic, o.Partition, o.CompleteOn, loss)
+			continue
+		}
+		if slices.Contains(o.Compared, metadata.NodeID(p.Node)) {
+			loss = "the latest records, if this node's replica was trailing"
+		}
+		cli.Row(table, o.Topic, o.Partition, fmt.Sprintf("any %d of %v", o.Needed, o.Compared), loss)
 	}
 	table.Flush()
+	if slices.ContainsFunc(p.Offline, func(o offlinePartition) bool { return o.Needed > 0 }) {
+		fmt.Fprint(w, "\nA partition with quorum commit needs that many of its replicas, to compare their logs. Unless all of them return, "+
+			"it also waits for pawl.recovery.wait.ms.\n")
+	}
 	if slices.ContainsFunc(p.Offline, func(o offlinePartition) bool { return o.Topic == metadata.Schemas }) {
 		fmt.Fprintf(w, "\nAfter an unclean election of %s, schemas may be missing; before clients register any, "+
 			"run pawl backup restore --from URL --only-schemas.\n", metadata.Schemas)

@@ -65,7 +65,7 @@ var importTable = map[string]string{
 	"broker/forward":        "storage/assert broker/clock broker/metadata broker/wire",
 
 	// Shared by the broker, the simulator and the commands.
-	"broker/telemetry": "broker/health broker/metadata broker/wire",
+	"broker/telemetry": "broker/clock broker/health broker/metadata broker/wire",
 	"broker/predict":   "broker/metadata broker/telemetry",
 
 	// The admission rules of every port, for the real host and the simulator.

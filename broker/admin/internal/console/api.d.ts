@@ -75,6 +75,8 @@ declare namespace API {
     replicationFactor: number;
     underReplicated: number;
     offline: number;
+    /** The fewest copies with which a record commits. Only a topic under quorum commit has it. */
+    writeQuorum?: number;
     /** The span of the offsets, which includes transaction markers and compacted records. */
     records: number | null;
     /** Of the leaders' replicas. */

@@ -18,6 +18,8 @@ type topicSummary struct {
 	ReplicationFactor int    `json:"replicationFactor"`
 	UnderReplicated   int    `json:"underReplicated"`
 	Offline           int    `json:"offline"`
+	// WriteQuorum is the fewest copies with which a partition commits. It is 0 if all wait for their whole ISR.
+	WriteQuorum int `json:"writeQuorum,omitempty"`
 	// Records is the span of the offsets, which includes markers and compacted records.
 	Records     *int64 `json:"records"`
 	SizeBytes   *int64 `json:"sizeBytes"`             // of the leaders' replicas
@@ -98,6 +100,9 @@ func topicSummarizer(r *request, topics ...*metadata.Topic) func(*metadata.Topic
 			}
 			factor := len(p.Replicas) - len(p.Adding) // without the replicas that a reassignment is adding
 			s.ReplicationFactor = max(s.ReplicationFactor, factor)
+			if copies := len(p.ISR) - int(p.Quorum.MaxBehind); p.Quorum.Active() && len(p.ELR) == 0 && (s.WriteQuorum == 0 || copies < s.WriteQuorum) {
+				s.WriteQuorum = copies
+			}
 			if p.Leader == metadata.NoNode {
 				s.Offline++
 			} else if len(p.ISR) < factor {

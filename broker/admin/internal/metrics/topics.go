@@ -3,6 +3,7 @@ package metrics
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/telemetry"
@@ -71,10 +72,10 @@ func writePartitions(w *writer, s *telemetry.Sample, limit *seriesLimit) {
 	local.write(w.gauge("kafka_log_log_size", "Size of a replica in bytes."), func(p replica) int64 { return p.SizeBytes })
 	led.write(w.gauge("kafka_topic_partition_current_offset", "High watermark."), func(p replica) int64 { return p.HighWatermark })
 	led.write(w.gauge("kafka_topic_partition_oldest_offset", "Log start offset."), func(p replica) int64 { return p.LogStart })
-	w.gauge("pawl_partition_follower_lag_records", "Records that a follower outside the ISR has not synced.")
+	w.gauge("pawl_partition_follower_lag_records", "Records that a follower has not synced, if it is outside the ISR or trails far.")
 	for _, p := range led {
 		for _, f := range p.item.Followers {
-			if !f.InSync {
+			if !f.InSync || f.TrailsBy >= telemetry.FarBehind {
 				w.writeInt(intLabel("follower", f.Node).and(p.labels), f.Lag)
 			}
 		}
@@ -87,15 +88,20 @@ func writePartitions(w *writer, s *telemetry.Sample, limit *seriesLimit) {
 // writeFollowerLag writes each follower's total lag over all led partitions, including those beyond the
 // limit.
 func writeFollowerLag(w *writer, partitions []telemetry.Partition) {
-	lag := map[metadata.NodeID]int64{}
+	lag, trailsBy := map[metadata.NodeID]int64{}, map[metadata.NodeID]time.Duration{}
 	for i := range partitions {
 		for _, f := range partitions[i].Followers {
 			lag[f.Node] += f.Lag
+			trailsBy[f.Node] = max(trailsBy[f.Node], f.TrailsBy)
 		}
 	}
 	w.gauge("pawl_follower_lag_records", "Records of all led partitions that a follower has not synced.")
 	for _, node := range slices.Sorted(maps.Keys(lag)) {
 		w.writeInt(intLabel("follower", node), lag[node])
+	}
+	w.gauge("pawl_follower_trailing_seconds", "Longest time for which a follower in the ISR has not been caught up, if it lacks committed records.")
+	for _, node := range slices.Sorted(maps.Keys(lag)) {
+		w.writeFloat(intLabel("follower", node), trailsBy[node].Seconds())
 	}
 }
 

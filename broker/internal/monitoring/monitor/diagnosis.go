@@ -102,6 +102,9 @@ func (d *diagnosis) add(problems ...health.Problem) {
 		}
 		if p.Node != nil {
 			node := metadata.NodeID(*p.Node)
+			if p.Kind == health.ReplicaTrailing && d.isFenced(node) { // it has left the ISR since the leader's report
+				continue
+			}
 			d.nodeFaults[nodeFault{p.Kind, node}] = true
 			if p.Kind == health.Corruption && p.Partition != nil {
 				d.corrupt[replicaID{node, p.Topic, *p.Partition}] = true

@@ -76,6 +76,8 @@ func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 	}
 
 	problems = append(problems, strayLogs(v)...)
+	problems = append(problems, trailingReplicas(v)...)
+	problems = append(problems, inactiveQuorumCommit(v)...)
 	problems = append(problems, expiringCertificates(v, host.Certificates)...)
 	problems = append(problems, nearLimits(v, slices.Concat(v.Limits, host.Limits))...)
 	problems = append(problems, linkProblems(v, host.Links)...)
@@ -169,7 +171,7 @@ func corruptReplicas(v *view) (problems []health.Problem) {
 		if replica.Offline {
 			p.Text = "the replica is corrupt and offline"
 		}
-		lastEligibleLeader := ok && replica.Leader && len(state.ISR)+len(state.ELR) == 1
+		lastEligibleLeader := ok && replica.Leader && !state.CanSpare(v.Node)
 		switch {
 		case onlyReplica && replica.Offline:
 			p.NextStep = "there is no other replica: stop the node and run pawl recover logs on its data directory"

@@ -238,9 +238,9 @@ func (m *Monitor) buildLocalReport(v *view, in Input, commits []groupCommits) {
 	for _, p := range m.peers.withRecentReport(in.Now) {
 		commits = append(commits, p.report.Commits...)
 	}
-	// Sampling every replica is expensive. Do it only to measure lag or traffic, to name corrupt or diverged
+	// Sampling every replica is expensive. Do it only to measure lag or traffic, to name corrupt, diverged or trailing
 	// replicas and failing remote logs, or when the failure predictor needs its next input.
-	failing := v.Replicas.Corrupt + v.Replicas.Diverged + v.Tiering.FailingLogs + v.Tiering.KeptObjects
+	failing := v.Replicas.Corrupt + v.Replicas.Diverged + v.Replicas.Trailing + v.Tiering.FailingLogs + v.Tiering.KeptObjects
 	if len(commits) > 0 || m.traffic.changed(&v.Sample) || failing > 0 || m.predictions.windowEnded(v.Uptime) {
 		detailed := in.Sample(telemetry.WithPartitions)
 		v.Topics, v.Partitions = detailed.Topics, detailed.Partitions

@@ -42,7 +42,14 @@ func diagnosePartitions(d *diagnosis) {
 	for _, t := range topics {
 		minISR := d.Image.MinISR(t)
 		for _, p := range unhealthy[t.ID] {
-			if p.Leader == metadata.NoNode {
+			if d.failingOver && awaitsComparison(d.Image, p) {
+				// Describe the state that the election is about to produce.
+				elected := *p
+				elected.ISR = runningCandidates(d.Image, p)
+				if p = &elected; len(p.ISR) >= len(p.Replicas)-len(p.Adding) {
+					continue
+				}
+			} else if p.Leader == metadata.NoNode {
 				addPartitionProblem(d, health.NoLeader, t, p)
 				continue
 			}
@@ -121,6 +128,8 @@ func explainNoLeader(d *diagnosis, problem *health.Problem, t *metadata.Topic, p
 	allFenced := !slices.ContainsFunc(p.Replicas, func(n metadata.NodeID) bool { return !d.isFenced(n) })
 
 	switch {
+	case p.Quorum.Active() && len(p.ELR) > 0:
+		explainNoLeaderUnderQuorum(d, problem, t, p, slices.DeleteFunc(slices.Clone(p.ELR), unavailable), absent)
 	case len(present) == 1 && len(absent) > 0:
 		// The controller waits for a second log to compare.
 		problem.Cause = fmt.Sprintf("node %d has restarted, and its log must be compared with that of another eligible replica (%s)",

@@ -89,6 +89,9 @@ func forecastProblem(v *view, kind health.Kind, f predict.Forecast) health.Probl
 	for _, e := range f.Evidence {
 		problem.Evidence = append(problem.Evidence, e.Name+": "+e.Value)
 	}
+	if f.Kind == predict.SlowDisk || f.Kind == predict.SlowLink {
+		problem.NextStep += quorumCommitAdvice(v)
+	}
 	// The controller may have demoted this node, that is, moved leadership off it. Mention that with every
 	// kind of forecast that can lead to a demotion.
 	if f.Kind != predict.DiskFull && f.Kind != predict.RetentionLoss && v.Image.Demoted() == v.Node {

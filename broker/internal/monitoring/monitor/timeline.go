@@ -20,6 +20,8 @@ type timeline struct {
 	controller metadata.NodeID
 	events     []health.Event
 	counts     []kindCount
+	// comparisonAt is when a partition last lost its leader and began to compare logs.
+	comparisonAt int64
 }
 
 type kindCount struct {
@@ -164,8 +166,14 @@ func (t *timeline) recordPartitionChange(image metadata.Image, id metadata.Topic
 	}
 	topic, _ := image.TopicByID(id)
 	r := health.Resource{Topic: topic.Name, Partition: &index}
+	compares := p.Leader != old.Leader && awaitsComparison(image, p)
+	if compares {
+		t.comparisonAt = wall
+	}
 	if p.Leader != old.Leader && t.countEvent("leader") {
 		switch {
+		case compares:
+			t.record(wall, "leader", r, "comparing logs to replace node %d", old.Leader)
 		case p.Leader == metadata.NoNode:
 			t.record(wall, "leader", r, "offline; the last leader was node %d", old.Leader)
 		case p.Recovering: // the leader came from neither the ISR nor the ELR (KIP-704)

@@ -30,6 +30,8 @@ type view struct {
 	silences    []health.Silence // that have not expired
 	// lastBackupMillis is the time of the last backup, or 0.
 	lastBackupMillis int64
+	// failingOver is true if a failover under quorum commit has only just begun.
+	failingOver bool
 }
 
 // view samples the node and returns its current view. It also updates m.peers to the registered brokers.
@@ -37,6 +39,7 @@ func (m *Monitor) view(in Input, detail telemetry.Detail) *view {
 	v := &view{Sample: in.Sample(detail), now: in.Now, members: in.Quorum.Members, localReport: &m.localReport, peers: &m.peers}
 	v.abstention = abstentionOf(v.Node, in.Quorum, in.Now)
 	v.quorumID = in.QuorumID
+	v.failingOver = m.timeline.comparisonAt <= v.WallMillis && v.WallMillis < m.timeline.comparisonAt+comparisonGraceMillis
 	v.quorumLoss, v.logLost = in.Loss, in.Quorum.LogLost
 	m.peers.update(v.Image, v.Node, in.Now)
 

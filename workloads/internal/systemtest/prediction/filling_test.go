@@ -16,9 +16,9 @@ import (
 var shortWindows = []string{"pawl.monitor.interval.ms=100", "pawl.predict.window.ms=100"}
 
 type alert struct {
-	Kind, State, Cause string
-	Node               int32
-	Evidence           []string
+	Kind, State, Cause, NextStep string
+	Node                         int32
+	Evidence                     []string
 }
 
 // firing returns a node's firing alert of a kind, or nil.

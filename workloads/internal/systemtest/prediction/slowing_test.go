@@ -6,8 +6,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"os/exec"
+	"regexp"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -104,5 +108,70 @@ func TestSlowingDisk(t *testing.T) {
 	if read := len(testcluster.Values(c.Read("events")...)); read != written {
 		t.Errorf("read %d of %d records", read, written)
 	}
+	c.StopAndCheck()
+}
+
+// TestSlowFollower follows the warning's advice, after which records commit without the follower, and health says so.
+func TestSlowFollower(t *testing.T) {
+	c := testcluster.New(t, testcluster.Build(t, "."), 3, append(shortWindows,
+		"pawl.session.min.timeout.ms=9000", "pawl.alert.rules=link-degrading.threshold=1000000")...)
+	for _, n := range c.Nodes {
+		n.HTTP = testcluster.FreeAddress(t)
+	}
+	c.Start()
+	c.CreateTopic("events", 1)
+	c.AwaitInSync("events")
+	leader, produce, pace := c.Leader("events", 0), producer(t, c, "events"), time.Tick(100*time.Millisecond)
+	follower := c.Nodes[leader.ID%3]
+	write := func(records int) {
+		for range records {
+			<-pace
+			produce(1)
+		}
+	}
+	await := func(n *testcluster.Node, path, pattern string) {
+		t.Helper()
+		testcluster.Await(t, func() error {
+			write(1)
+			resp, err := http.Get("http://" + n.HTTP + path)
+			if err != nil {
+				return err
+			}
+			defer resp.Body.Close()
+			if body, _ := io.ReadAll(resp.Body); !regexp.MustCompile(pattern).Match(body) {
+				return fmt.Errorf("%s of node %d lacks %s: %.500s", path, n.ID, pattern, body)
+			}
+			return nil
+		})
+	}
+
+	write(30)
+	var warning *alert
+	var delay time.Duration
+	heal := func() {}
+	testcluster.Await(t, func() error {
+		heal()
+		delay += 20 * time.Millisecond
+		heal = delaySyncs(t, follower, delay)
+		write(10)
+		if warning = firing(t, c, follower, "disk-degrading"); warning == nil {
+			return errors.New("no warning")
+		}
+		return nil
+	})
+	advice := regexp.MustCompile("`pawl ([^`]*pawl.commit[^`]*)`").FindStringSubmatch(warning.NextStep)
+	if advice == nil {
+		t.Fatalf("the next step is %q", warning.NextStep)
+	}
+	c.MustRun(strings.Fields(advice[1])...)
+
+	heal()
+	heal = delaySyncs(t, follower, time.Second)
+	await(leader, "/metrics", `pawl_trailing_partitions 1`)
+	await(leader, "/api/v1/health", `"topic":"events"[^}]*depend on 2 copies`)
+	await(leader, "/api/v1/topics/events", `"writeQuorum":2`)
+	await(c.Nodes[follower.ID%3], "/safe-to-restart", "events/0 becomes unwritable: .* a replica that trails")
+	heal()
+	await(leader, "/safe-to-restart", "^safe")
 	c.StopAndCheck()
 }

@@ -20,7 +20,8 @@ export function topicsPage(view) {
       const page = await get("topics", view.params);
       const ifEmpty = view.params.search ? "No topics match." : ["No topics. Create one with ", h("code", {}, "pawl topic create NAME"), "."];
       return card("", table(page.items, ifEmpty, [
-        ["Name", (t) => inline(clip(topicLink(t.name)), t.internal && badge("internal"), t.remoteBytes !== undefined && badge("tiered"))],
+        ["Name", (t) => inline(clip(topicLink(t.name)), t.internal && badge("internal"), t.remoteBytes !== undefined && badge("tiered"),
+          t.writeQuorum !== undefined && badge(`commits on ${t.writeQuorum}`))],
         ["Status", replicationBadge],
         ["Partitions", (t) => count(t.partitions), "number"],
         ["Replicas", (t) => t.replicationFactor, "number"],
@@ -45,7 +46,7 @@ export function topicPage(view) {
       return stats(
         ["Status", replicationBadge(topic)],
         ["Partitions", count(topic.partitions)],
-        ["Replication factor", topic.replicationFactor],
+        ["Replication factor", topic.writeQuorum ? `${topic.replicationFactor}, commits on ${topic.writeQuorum}` : topic.replicationFactor],
         ["Records (estimate)", count(topic.records)],
         ["Size", topic.remoteBytes === undefined ? bytes(topic.sizeBytes) : `${bytes(topic.sizeBytes)} local, ${bytes(topic.remoteBytes)} remote`],
       );

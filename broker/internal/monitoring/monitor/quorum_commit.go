@@ -1,0 +1,142 @@
+package monitor
+
+// This file has the problems and the advice that are particular to quorum commit, under which members of the ISR may
+// lack committed records.
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/telemetry"
+)
+
+// comparisonGraceMillis is how long a failover may compare logs before its partitions count as offline.
+const comparisonGraceMillis = 3000
+
+// trailingReplicas reports, for each topic, the followers that trail far in partitions that this node leads.
+func trailingReplicas(v *view) (problems []health.Problem) {
+	type trailing struct {
+		node               metadata.NodeID
+		partitions, copies int
+		by                 time.Duration
+	}
+	var found []trailing // in the current topic
+	for i := range v.Partitions {
+		p := &v.Partitions[i]
+		isComplete := func(f telemetry.Follower) bool { return f.InSync && f.TrailsBy < telemetry.FarBehind }
+		for _, f := range p.Followers {
+			if f.TrailsBy < telemetry.FarBehind {
+				continue
+			}
+			copies := 1 + count(p.Followers, isComplete)
+			j := slices.IndexFunc(found, func(t trailing) bool { return t.node == f.Node })
+			if j < 0 {
+				j, found = len(found), append(found, trailing{node: f.Node, copies: copies})
+			}
+			t := &found[j]
+			t.partitions, t.copies, t.by = t.partitions+1, min(t.copies, copies), max(t.by, f.TrailsBy)
+		}
+		if i+1 < len(v.Partitions) && v.Partitions[i+1].Topic == p.Topic {
+			continue
+		}
+		for _, t := range found {
+			problems = append(problems, health.Problem{
+				Kind: health.ReplicaTrailing, Resource: health.Resource{Node: new(int32(t.node)), Topic: p.Topic},
+				Text: fmt.Sprintf("the latest records depend on %d copies: the replica trails node %d by up to %v (partitions: %d)",
+					t.copies, v.Node, t.by.Round(100*time.Millisecond), t.partitions),
+				Cause:    fmt.Sprintf("node %d cannot keep up, and with pawl.commit=quorum writes do not wait for it", t.node),
+				NextStep: "check its disk, its network and its load, and restart no other node until it has caught up",
+			})
+		}
+		found = found[:0]
+	}
+	return problems
+}
+
+func count[T any](list []T, matches func(T) bool) (n int) {
+	for _, item := range list {
+		if matches(item) {
+			n++
+		}
+	}
+	return n
+}
+
+// inactiveQuorumCommit reports a static pawl.commit=quorum that the feature level does not allow.
+func inactiveQuorumCommit(v *view) []health.Problem {
+	if v.Image.CheckBrokerConfigLevel(metadata.CommitConfig) == nil || v.Config.Text(metadata.CommitConfig) != "quorum" {
+		return nil
+	}
+	return []health.Problem{localProblem(v, health.SettingInactive, "pawl.commit=quorum has no effect yet, so writes wait for the whole ISR",
+		fmt.Sprintf("it needs %s %d", metadata.FeatureName, metadata.LevelQuorumCommit), "run pawl cluster upgrade, which puts it into effect")}
+}
+
+// quorumCommitAdvice returns an addition to the next step for a slow disk or link of this node, or "" if quorum commit
+// would not help any of its partitions.
+func quorumCommitAdvice(v *view) string {
+	for p := range v.Image.PartitionsOf(v.Node) {
+		writeQuorum := max(len(p.Replicas)/2+1, v.Image.EffectiveMinISR(p))
+		if !p.Quorum.Active() && len(p.ISR) > writeQuorum && v.Image.FeatureLevel() >= metadata.LevelQuorumCommit {
+			return "; to keep a slow follower from delaying writes, at the price of a copy, run `pawl cluster config --set pawl.commit=quorum`"
+		}
+	}
+	return ""
+}
+
+// awaitsComparison reports whether p has lost its leader, and has enough running replicas to elect another at once.
+func awaitsComparison(image metadata.Image, p *metadata.Partition) bool {
+	return p.Leader == metadata.NoNode && p.Quorum.Active() && len(runningCandidates(image, p)) > int(p.Quorum.MaxBehind)
+}
+
+// runningCandidates returns the available members of the ELR that have not restarted.
+func runningCandidates(image metadata.Image, p *metadata.Partition) []metadata.NodeID {
+	return slices.DeleteFunc(slices.Clone(p.ELR), func(n metadata.NodeID) bool {
+		b, ok := image.Broker(n)
+		return !ok || b.Fenced || image.Offline(n, p) || slices.Contains(p.Restarted, n)
+	})
+}
+
+// explainNoLeaderUnderQuorum is explainNoLeader for quorum commit, where an election compares MaxBehind+1 logs. present
+// and absent divide the ELR by whether the replica is available.
+func explainNoLeaderUnderQuorum(d *diagnosis, problem *health.Problem, t *metadata.Topic, p *metadata.Partition, present, absent []metadata.NodeID) {
+	needed := int(p.Quorum.MaxBehind) + 1
+	restore := fmt.Sprintf("restore %d of the nodes %s", max(1, needed-len(present)), formatNodes(absent))
+	if len(absent) <= needed-len(present) || len(absent) == 1 {
+		restore = "restore node " + strings.ReplaceAll(formatNodes(absent), ",", " and node ")
+	}
+	switch {
+	case len(present) > needed && !p.Quorum.LostUnsynced, len(present) >= needed && len(absent) == 0, awaitsComparison(d.Image, p):
+		problem.Cause = fmt.Sprintf("the controller is comparing the logs of the replicas %s", formatNodes(present))
+		problem.NextStep = "if this lasts, check their disks"
+		return
+	case len(present) >= needed:
+		problem.Cause = fmt.Sprintf("of the replicas %s, one or more have restarted, so an election needs one more log to compare", formatNodes(present))
+		problem.NextStep = restore + "; otherwise the most advanced log is elected after pawl.recovery.wait.ms"
+		return
+	}
+	problem.Cause = fmt.Sprintf("with quorum commit an election compares the logs of %d of the replicas %s, and %d are available",
+		needed, formatNodes(p.ELR), len(present))
+	unclean := fmt.Sprintf("pawl cluster elect %s %d --unclean", t.Name, p.Index)
+	switch {
+	case slices.ContainsFunc(present, p.IsComplete):
+		unclean = fmt.Sprintf("trust the files of the last leader, which had every committed record, with %s --replica %d", unclean, p.Quorum.Leader)
+	case len(present) == 1:
+		unclean = fmt.Sprintf("give up the latest records, if node %d was trailing, with %s --replica %[1]d", present[0], unclean)
+	case len(present) > 1:
+		unclean = fmt.Sprintf("give up the latest records, if the nodes %s were trailing, with %s --replica NODE, "+
+			"naming the one with the largest replica in pawl cluster dirs --replicas", formatNodes(present), unclean)
+	case slices.ContainsFunc(p.Replicas, func(n metadata.NodeID) bool { return !d.isFenced(n) }):
+		unclean = "accept data loss with " + unclean
+	default:
+		problem.NextStep = restore + startEmptyAdvice(d, t, p)
+		return
+	}
+	problem.NextStep = restore + ", or " + unclean
+	if len(p.ELR) < needed { // the others have lost their logs, so no return helps
+		problem.NextStep = unclean
+	}
+}
