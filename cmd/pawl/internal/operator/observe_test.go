@@ -78,7 +78,7 @@ func (s settings) number(name string) int64 {
 	return n
 }
 
-var observedSettings = strings.Fields(`retention.ms retention.bytes cleanup.policy local.retention.ms remote.storage.enable min.insync.replicas`)
+var observedSettings = strings.Fields(`retention.ms retention.bytes cleanup.policy local.retention.ms remote.storage.enable min.insync.replicas pawl.commit`)
 
 func (t *topic) internal() bool { return strings.HasPrefix(t.name, "__") }
 

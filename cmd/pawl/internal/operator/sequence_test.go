@@ -19,7 +19,8 @@ import (
 func families() [][]generator {
 	return [][]generator{topicGenerators, clusterGenerators, nodeGenerators, loadGenerators, fileGenerators, backupGenerators, storeGenerators,
 		kafkaGenerators, accessGenerators, disasterGenerators, clientGenerators, schemaGenerators, linkGenerators,
-		{{name: "repeat", weight: 2, draw: (*world).repeat}, {name: "heal", weight: 1, do: (*world).heal}, {name: "round trip", weight: 1, do: (*world).roundTrip}}}
+		{{name: "repeat", weight: 2, draw: (*world).repeat}, {name: "heal", weight: 1, do: (*world).heal}, {name: "round trip", weight: 1, do: (*world).roundTrip},
+			{name: "switch commit", draw: (*world).switchCommit}}}
 }
 
 func findGenerator(name string) *generator {
@@ -37,6 +38,16 @@ func (w *world) repeat() command {
 	require(!strings.Contains(c.line, "--data-dir") && !strings.HasPrefix(c.line, "backup create"))
 	c.holds, c.succeeded = nil, nil
 	return c
+}
+
+// switchCommit sets pawl.commit for the cluster or for one topic.
+func (w *world) switchCommit() command {
+	change := "pawl.commit=" + pick(w, "isr", "quorum")
+	if w.chance(2) {
+		return pawl(nil, "cluster config --set %s", change)
+	}
+	t := w.topic()
+	return pawl(hasSettings(t, []string{change}), "topic config %s --set %s", t.name, change)
 }
 
 type step struct {
@@ -119,6 +130,9 @@ func generate(seed uint64) sequence {
 		}
 		for r.IntN(3) == 0 {
 			add(background[r.IntN(len(background))])
+		}
+		if seed%3 == 2 && len(s.steps)%2 == 0 { // half of the clusters that start with quorum commit
+			s.steps = append(s.steps, step{"switch commit", uint64(len(s.steps)) + seed%1000})
 		}
 		add(name)
 		if name == "corrupt followers" || name == "damage object" { // which matter only once the intact copy goes

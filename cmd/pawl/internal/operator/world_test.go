@@ -85,6 +85,9 @@ func newWorld(dir string, seed uint64, log io.Writer, statistics statistics) *wo
 	w.focus = pick(w, topicNames...)
 	w.site.dirCount = pick(w, 1, 1, 2)
 	w.site.settings = []string{"default.replication.factor=3", "min.insync.replicas=2"}
+	if seed%3 != 0 {
+		w.site.settings = append(w.site.settings, "pawl.commit=quorum")
+	}
 	if w.secured = w.chance(4); w.secured {
 		w.site.settings = append(w.site.settings, securedSettings...)
 	}
