@@ -19,6 +19,7 @@ type cluster struct {
 	self             member
 	nodes            []member      // sorted by id
 	latencyAllowance time.Duration // added to timeouts to allow for network delay: allowancePerLatency times Config.Latency
+	commit           string        // Config.Commit
 }
 
 // member is one node, with its Maelstrom name and its broker id.
@@ -115,8 +116,13 @@ func (c cluster) brokerConfig(clusterID string) (broker.Config, error) {
 	cfg := broker.DefaultConfig(c.self.id, clusterID)
 	replicas := c.replicationFactor()
 	timeout := brokerTimeout + c.latencyAllowance
+	commit := "isr"
+	if c.commit == "quorum" {
+		commit = c.commit
+	}
 	var err error
 	cfg.Broker, err = metadata.NewBrokerConfig([]metadata.Config{
+		{Name: metadata.CommitConfig, Value: commit},
 		{Name: "default.replication.factor", Value: strconv.Itoa(replicas)},
 		{Name: "min.insync.replicas", Value: strconv.Itoa(min(2, replicas))},
 		{Name: "offsets.topic.replication.factor", Value: strconv.Itoa(replicas)},

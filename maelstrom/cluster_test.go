@@ -23,7 +23,8 @@ type inProcessRun struct {
 	harness.Config
 	acks              int16
 	configuredLatency time.Duration // the latency that the nodes are configured for
-	wiped             []string      // nodes that always start with an empty disk
+	commit            string
+	wiped             []string // nodes that always start with an empty disk
 }
 
 // faultyRun returns a run with the given faults, repeated throughout.
@@ -43,7 +44,7 @@ func (c inProcessRun) run(t *testing.T) (result harness.Result, dir string) {
 		if slices.Contains(c.wiped, name) {
 			at = filepath.Join(dir, fmt.Sprint("life", starts.Add(1)))
 		}
-		err := serve(Config{Dir: at, Latency: c.configuredLatency}, c.acks, in, out, slog.New(slog.DiscardHandler))
+		err := serve(Config{Dir: at, Latency: c.configuredLatency, Commit: c.commit}, c.acks, in, out, slog.New(slog.DiscardHandler))
 		if err != nil && !errors.Is(err, io.ErrClosedPipe) { // the result of being killed
 			t.Errorf("%s: %v", name, err)
 		}
@@ -62,7 +63,10 @@ func (c inProcessRun) run(t *testing.T) (result harness.Result, dir string) {
 func TestClusterInVirtualTime(t *testing.T) {
 	dies, wiped := faultyRun(5, harness.Partition), faultyRun(3, harness.Kill)
 	dies.Deaths, wiped.wiped = 1, []string{"n2"}
+	quorum, switching := faultyRun(5, harness.Partition, harness.OneWay, harness.Kill), faultyRun(3, harness.Partition, harness.Kill)
+	quorum.commit, switching.commit = "quorum", commitSwitch
 	for name, c := range map[string]inProcessRun{
+		"five nodes with quorum commit": quorum, "three nodes that switch the commit": switching,
 		"two nodes": faultyRun(2, harness.Partition), "three nodes": faultyRun(3, harness.Partition, harness.OneWay),
 		"three nodes that are restarted": faultyRun(3, harness.Partition, harness.Kill),
 		"three nodes, one forgets":       wiped, "five nodes, and soon four": dies,

@@ -18,10 +18,14 @@ type Config struct {
 	Sync bool
 	// Latency is the network's mean one-way delay, for which timeouts are extended.
 	Latency time.Duration
+	// Commit is pawl.commit, or "switch" to alternate between its values. Empty means "isr".
+	Commit string
 }
 
+const commitSwitch = "switch"
+
 // ErrUsage means that an argument is invalid.
-var ErrUsage = errors.New("usage: pawlmaelstrom [dir=PATH] [sync=true|false] [latency=DURATION]")
+var ErrUsage = errors.New("usage: pawlmaelstrom [dir=PATH] [sync=true|false] [latency=DURATION] [commit=isr|quorum|switch]")
 
 // ParseConfig parses arguments of the form name=value. dir is the default for Dir.
 func ParseConfig(args []string, dir string) (Config, error) {
@@ -43,6 +47,11 @@ func ParseConfig(args []string, dir string) (Config, error) {
 				return Config{}, fmt.Errorf("%w: latency is a duration of at most 1s, such as 300ms, not %q", ErrUsage, value)
 			}
 			cfg.Latency = latency
+		case "commit":
+			if value != "isr" && value != "quorum" && value != commitSwitch {
+				return Config{}, fmt.Errorf("%w: commit is isr, quorum or switch, not %q", ErrUsage, value)
+			}
+			cfg.Commit = value
 		default:
 			return Config{}, fmt.Errorf("%w: unknown argument %q", ErrUsage, arg)
 		}

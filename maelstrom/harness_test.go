@@ -108,6 +108,7 @@ func TestNodeUnderFaults(t *testing.T) {
 		{"kill -9 and restart", shortRun(1, harness.Kill), nil},
 		{"kill -9 and pauses", shortRun(1, harness.Kill, harness.Pause), []string{"sync=false"}},
 		{"three nodes, partitions, kill -9 and pauses", shortRun(3, harness.Partition, harness.Kill, harness.KillAll, harness.Pause), []string{"sync=false"}},
+		{"quorum commit, partitions, kill -9 and pauses", shortRun(3, harness.Partition, harness.Kill, harness.KillAll, harness.Pause), []string{"sync=false", "commit=quorum"}},
 		{"five nodes, and soon four", withFirstNodeKilled(shortRun(5, harness.Partition, harness.OneWay, harness.Kill, harness.Pause)), []string{"sync=false"}},
 	} {
 		t.Run(run.name, func(t *testing.T) {

@@ -341,6 +341,8 @@ func TestParseConfig(t *testing.T) {
 		{nil, "/data", Config{Dir: "/data", Sync: true}, nil},
 		{[]string{"dir=/mine", "sync=false"}, "/data", Config{Dir: "/mine"}, nil},
 		{[]string{"latency=1s"}, "", Config{Sync: true, Latency: time.Second}, nil},
+		{[]string{"commit=switch"}, "", Config{Sync: true, Commit: "switch"}, nil},
+		{[]string{"commit=all"}, "", Config{}, ErrUsage},
 		{[]string{"latency=300"}, "", Config{}, ErrUsage},
 		{[]string{"sync=maybe"}, "", Config{}, ErrUsage},
 		{[]string{"--dir", "x"}, "", Config{}, ErrUsage},

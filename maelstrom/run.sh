@@ -34,4 +34,7 @@ run --node-count 1 --concurrency 4n --rate 200 --availability 0.95
 run --node-count 3 --concurrency 2n --rate 100 --nemesis partition --nemesis-interval 5 --availability 0.9
 run --node-count 5 --concurrency 2n --rate 100 --latency 10 --latency-dist exponential \
 	--nemesis partition --nemesis-interval 10 --availability 0.9
+for commit in quorum switch; do
+	run --node-count 3 --concurrency 2n --rate 100 --nemesis partition --nemesis-interval 5 --availability 0.9 commit=$commit
+done
 echo "Passed under Jepsen's Maelstrom. Results: $work/store/kafka"

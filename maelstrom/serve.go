@@ -194,6 +194,7 @@ func (s *server) init(jepsen.Message) error {
 	defer cancel()
 	c, err := newCluster(s.node.ID(), s.node.NodeIDs())
 	c.latencyAllowance = allowancePerLatency * s.cfg.Latency // extends the timeouts on a slow network
+	c.commit = s.cfg.Commit
 	var broker *instance
 	if err == nil {
 		broker, err = startInstance(s.cfg, c, newBatcher(s.peerSender(c.self.name)).add, s.logger)

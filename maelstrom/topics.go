@@ -28,7 +28,22 @@ func (s *service) findLeaders(ctx context.Context, topics []string) (map[string]
 		if err := s.createTopics(ctx, missing, s.assignReplicas(resp)); err != nil {
 			return nil, err
 		}
+		if s.cluster.commit == commitSwitch {
+			s.switchCommit(ctx, missing[0])
+		}
 	}
+}
+
+// switchCommit sets the pawl.commit of all topics, to a value that alternates as Maelstrom's numbered keys are created.
+// A failure only postpones the switch.
+func (s *service) switchCommit(ctx context.Context, newTopic string) {
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	value := []string{"quorum", "isr"}[newTopic[len(newTopic)-1]%2]
+	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeBroker,
+		Configs:      []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: metadata.CommitConfig, Value: &value}},
+	}}
+	sendRequest[*kmsg.IncrementalAlterConfigsResponse](ctx, s, anyBroker, req)
 }
 
 // findLeader is like findLeaders for one topic, which must have a leader.

@@ -1,7 +1,7 @@
 // Command pawlmaelstrom is a pawl node for Maelstrom's kafka workload: JSON
 // lines on standard input and output, text on standard error.
 //
-//	pawlmaelstrom [dir=PATH] [sync=true|false] [latency=DURATION]
+//	pawlmaelstrom [dir=PATH] [sync=true|false] [latency=DURATION] [commit=isr|quorum|switch]
 //
 // The nodes that Maelstrom starts form one cluster, with up to five replicas of
 // each partition.
@@ -27,6 +27,7 @@ const help = `A pawl node for Maelstrom's kafka workload. It takes no flags, onl
   dir=PATH          where its data goes; or PAWL_DIR (default: a fresh temporary folder)
   sync=true|false   false skips fsync (default: true)
   latency=DURATION  mean network latency to allow for in timeouts (default: 0)
+  commit=MODE       pawl.commit: isr, quorum, or switch to alternate (default: isr)
 
 Example:
   maelstrom test -w kafka --bin bin/pawlmaelstrom --node-count 3 --concurrency 2n --time-limit 20 --nemesis partition --availability 0.9
