@@ -22,6 +22,7 @@ COUNT    ?= 6
 TIME     ?= 30s
 SEED     ?= 1
 KILLS    ?= 50
+COMMIT   ?= isr quorum switch
 DAMAGES  ?= -1
 SOAK     ?=
 AVAIL    ?=
@@ -298,8 +299,8 @@ bin/seaweedfs/bin/weed:
 conformance: ## compare responses with Apache Kafka's, with and without an authorizer (needs a JDK and Maven; REQUESTS=100000 in each, SEED=1; CONFORMANCE holds test flags)
 	@$(call again,$(GO) -C workloads/internal/systemtest/interop test -vet=off -count=1 -v -timeout 2h -tags interop -run ^TestConformance$$ -conformance.requests $(REQUESTS) -conformance.seed $(SEED) $(CONFORMANCE))
 
-kill9: ## kill -9 real brokers under load, and damage each kind of file of one; nothing acknowledged may be lost (KILLS=50 DAMAGES=-1, which is all)
-	@$(call again,$(GO) test -count=1 -timeout 1h -v ./workloads/internal/systemtest/kill9 -args -kills $(KILLS) -txn-kills $(KILLS) -damages $(DAMAGES) -seed $(SEED))
+kill9: ## kill -9 real brokers under load, and damage each kind of file of one; nothing acknowledged may be lost (KILLS=50 DAMAGES=-1, which is all; COMMIT="isr quorum switch")
+	@$(foreach mode,$(COMMIT),$(call again,$(GO) test -count=1 -timeout 1h -v ./workloads/internal/systemtest/kill9 -args -kills $(KILLS) -txn-kills $(KILLS) -damages $(DAMAGES) -seed $(SEED) -commit $(mode));)
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -run ^TestNodeUnderFaults$$/kill ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
 
 upgrade: ## upgrade a three-node cluster of each of RELEASES, or of RELEASE, node by node under load (needs the git history)
@@ -358,7 +359,7 @@ test-arm64: bin/pawlsim ## run the arm64 broker and simulator under emulation (L
 	@$(call again,$(GO) -C workloads/internal/systemtest/packaging test -vet=off -count=1 -v -timeout 30m -tags qemu -run ^TestArm64)
 
 ##@ Benchmarks
-.PHONY: bench bench-plot bench-txn bench-link bench-tls bench-s3 microbench scale-sim scale-connections scale-tenfold scale
+.PHONY: bench bench-plot bench-txn bench-link bench-quorum bench-tls bench-s3 microbench scale-sim scale-connections scale-tenfold scale
 
 bench: bin/bench $(if $(KAFKA),bin/kafka) $(if $(BASELINE),bin/pawl-$(BASELINE)) ## pawl beside the null broker, Apache Kafka (KAFKA=1; needs a JDK and Maven) and a commit (BASELINE=); Linux only; BENCH holds flags
 	bin/bench --out bin/bench.jsonl $(if $(KAFKA),--kafka 'bin/kafka/*') $(if $(BASELINE),--baseline bin/pawl-$(BASELINE)) $(BENCH)
@@ -386,6 +387,10 @@ bench-txn: ## transactions of pawl beside Apache Kafka (needs a JDK and Maven; B
 
 bench-link: ## a cluster link beside MirrorMaker 2, its lag, and the promotion of 1,000 partitions (needs a JDK, Maven and 4 times MB=1500 on disk)
 	@$(call again,$(GO) test -vet=off -count=1 -v -timeout 1h -tags interop -run TestLinkSpeed ./workloads/internal/systemtest/interop -bench-link $(or $(MB),1500))
+
+bench-quorum: ## make bench with pawl.commit=quorum as pawl and isr as the baseline: a stalling follower, killed nodes and throughput (KAFKA=1; BENCH holds flags)
+	@$(MAKE) --no-print-directory bench BENCH="--pawl-set pawl.commit=quorum --baseline bin/pawl --disk=false --modes defaults --rounds 3 --duration 2s \
+		--rows 'steady-r3,stall-r3,kill-*,bulk-r3' $(BENCH)"
 
 bench-tls: ## the TLS rows of make bench, with their plaintext counterparts, beside Apache Kafka
 	@$(MAKE) --no-print-directory bench KAFKA=1 BENCH="--rows 'raw-1m,fetch-1m,tls-*' --modes synced $(BENCH)"

@@ -63,12 +63,14 @@ func TestSuite(t *testing.T) {
 	pawl := testcluster.Build(t, ".")
 
 	t.Run("every driver measures", func(t *testing.T) {
-		o := tiny(t, pawl, "--rows=*,-partitions-*,-*-1m,-*-r3,-latency-256,-restart-1000,raw-1m,restart-1m,single-r3,reassign-r3", "--modes=defaults")
+		o := tiny(t, pawl, "--rows=*,-partitions-*,-*-1m,-*-r3,-latency-256,-restart-1000,raw-1m,restart-1m,single-r3,reassign-r3,stall-r3,kill-leader-r3", "--modes=defaults")
 		set := mustRun(t, o)
 		for _, r := range o.rows {
 			metrics := []results.Metric{cmp.Or(r.Throughput, results.P999), results.PeakMiB}
 			if strings.HasPrefix(r.Name, "restart-") {
 				metrics = []results.Metric{results.RestartSeconds}
+			} else if strings.HasPrefix(r.Name, "kill-") {
+				metrics = []results.Metric{results.WritePause}
 			}
 			for _, c := range r.contenders(o.systems) {
 				for _, m := range metrics {

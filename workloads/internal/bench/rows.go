@@ -44,6 +44,8 @@ type row struct {
 	slow      bool // it has --slow-rounds and no warm-up round
 	needsJava bool // it runs one of Kafka's tools
 	tls       bool
+	// hasVictim is set if a node stalls or is killed. With victimFollows, that node leads no partition.
+	hasVictim, victimFollows bool
 }
 
 // keepsTopic reports whether all rounds share a topic, because it is slow to prepare.
@@ -74,6 +76,8 @@ func withNull(r *row)       { r.withNull = true }
 func slow(r *row)           { r.slow = true }
 func javaTool(r *row)       { r.slow, r.needsJava = true, true }
 func overTLS(r *row)        { r.tls = true }
+func leaderFault(r *row)    { r.hasVictim = true }
+func followerFault(r *row)  { r.hasVictim, r.victimFollows = true, true }
 func noThroughput(r *row)   { r.Throughput = "" }
 func inRecords(r *row)      { r.Throughput = results.RecordsPerSecond }
 func inTransactions(r *row) { r.Throughput = results.TransactionsPerSecond }
@@ -201,11 +205,18 @@ func allRows() []row {
 		newRow("restart-1000", "kill -9 after the load of partitions-1000",
 			restartAfter(spreadLoad), slow, allModes, noThroughput, partitions(1000)),
 
+		newRow("steady", "franz-go producer and consumer, 1 KiB records at --rate over 64 partitions, of which one node leads none",
+			endToEndLatency(1, 6), noThroughput, followerFault, partitions(64)).replicated(),
+		newRow("stall", "steady, while that node is stopped for 100 ms in every 200",
+			whileStalling(endToEndLatency(1, 6)), noThroughput, followerFault, partitions(64)).replicated(),
+		newRow("kill-follower", "kill -9 of a follower of 8 partitions", killVictim, noThroughput, followerFault).replicated(),
+		newRow("kill-leader", "kill -9 of the leader of a third of 9 partitions", killVictim, noThroughput, leaderFault, partitions(9)).replicated(),
 		bulk.replicated(), single.replicated(), latency.replicated(), sustained.replicated(), pipelined.replicated(),
 		keyed16k.replicated(), keyed1m.replicated(),
 		newRow("reassign", "the copy of 8 partitions to a new replica at 32 MiB/s, beside live traffic",
 			throttledReassignment).replicated(),
 		newRow("reassign-unthrottled", "reassign without a throttle", reassignment).replicated(),
 		partitionsRow(1).replicated(), partitionsRow(1000).replicated(),
+		newRow("kill-leader-10000", "kill-leader with 10,000 partitions", killVictim, slow, noThroughput, leaderFault, partitions(10000)).replicated(),
 	}
 }

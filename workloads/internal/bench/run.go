@@ -274,7 +274,7 @@ func summarize(r row, cell results.Cell) string {
 	}
 	var parts []string
 	metrics := []results.Metric{
-		r.Throughput, results.P50, results.P99, results.P99Alone, results.RestartSeconds, results.MeanRoundTrip,
+		r.Throughput, results.P50, results.P99, results.P999, results.P99Alone, results.RestartSeconds, results.WritePause, results.MeanRoundTrip,
 		results.CPUSecondsPerGB, results.PeakMiB, results.WrittenPerByte,
 	}
 	for _, m := range metrics {

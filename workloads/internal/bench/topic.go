@@ -26,6 +26,7 @@ type topic struct {
 	name           string
 	partitions     int
 	tls            bool
+	victim         int32          // the node that a row with faults stalls or kills
 	synced         bool           // writes are synced before they are acknowledged
 	measureOptions measureOptions // of the next measurement
 
@@ -47,7 +48,17 @@ func (d *deployment) createTopic(ctx context.Context, r row) (t *topic, err erro
 	}
 	t.admin = kadm.NewClient(t.client)
 	d.topics = append(d.topics, t)
-	if err := load.CreateTopic(ctx, t.loadConfig()); err != nil {
+	if r.hasVictim {
+		if t.victim, err = t.chooseVictim(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if r.victimFollows {
+		err = t.createWithVictimFollowing(ctx)
+	} else {
+		err = load.CreateTopic(ctx, t.loadConfig())
+	}
+	if err != nil {
 		return nil, err
 	}
 	// Kafka names a partition's leader before the leader has opened the log.

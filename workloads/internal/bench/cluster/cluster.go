@@ -86,10 +86,17 @@ func (c *Cluster) launch(ctx context.Context, launcher Launcher, i int) error {
 	if n.args, err = launcher(ctx, c.Nodes, i); err != nil {
 		return err
 	}
-	return n.start()
+	return n.Start()
 }
 
-func (n *Node) start() error {
+// Signal sends a signal to the node's process.
+func (n *Node) Signal(sig os.Signal) error { return n.process.Signal(sig) }
+
+// Kill ends the node's process, and waits for that.
+func (n *Node) Kill() { n.process.Kill() }
+
+// Start starts the node's process, which must not be running.
+func (n *Node) Start() error {
 	p, err := process.Start(exec.Command(n.args[0], n.args[1:]...), filepath.Join(n.dir, "output"))
 	if err == nil {
 		n.process = p
@@ -105,7 +112,7 @@ func (c *Cluster) Restart() (started time.Time, err error) {
 	}
 	started = time.Now()
 	for _, n := range c.Nodes {
-		err = errors.Join(err, n.start())
+		err = errors.Join(err, n.Start())
 	}
 	return started, err
 }

@@ -37,6 +37,7 @@ func (s *Set) Markdown() string {
 			return ratio(s.Figure(r.Name, c, P99), s.Figure(r.Name, c, P99Alone))
 		}),
 		s.costTable("Restart after kill -9, seconds", RestartSeconds),
+		s.costTable("Pause of writes after kill -9 of one node, ms", WritePause),
 		s.costTable("Broker CPU, seconds per GB", CPUSecondsPerGB),
 		s.costTable("Peak resident memory of all nodes, MiB", PeakMiB),
 		s.costTable("Bytes written to disk per payload byte and replica", WrittenPerByte),

@@ -80,6 +80,7 @@ const (
 	P999                  Metric = "p99.9_ms"
 	P99Alone              Metric = "p99_alone_ms"    // without the background work
 	RestartSeconds        Metric = "restart_seconds" // from the start of a process to its first acknowledgement
+	WritePause            Metric = "write_pause_ms"  // from the kill of one node until all partitions have acknowledged a record
 	MeanRoundTrip         Metric = "mean_round_trip_ms"
 )
 

@@ -73,7 +73,7 @@ func newCluster(ctx context.Context, t *testing.T, size int) *cluster {
 	for i, n := range c.nodes {
 		n.broker = newBroker(t, binary, "--node-id", fmt.Sprint(i+1), "--controllers", strings.Join(controllers, ","),
 			"--peer-listen", n.proxy.target, "--peer-advertise", n.proxy.listener.Addr().String(),
-			"--set", "min.insync.replicas=2", "--set", "default.replication.factor=3",
+			"--set", commitSetting(), "--set", "min.insync.replicas=2", "--set", "default.replication.factor=3",
 			"--set", "offsets.topic.num.partitions=4", "--set", "group.initial.rebalance.delay.ms=0", "--set", "group.consumer.heartbeat.interval.ms=500")
 	}
 	var ready []func()
@@ -83,6 +83,7 @@ func newCluster(ctx context.Context, t *testing.T, size int) *cluster {
 	for _, wait := range ready {
 		wait()
 	}
+	switchCommit(t, c.addrs())
 	return c
 }
 

@@ -4,6 +4,8 @@ package upgrade
 
 import (
 	"fmt"
+	"io"
+	"net/http"
 	"regexp"
 	"strings"
 	"testing"
@@ -41,6 +43,10 @@ func TestRollingUpgrade(t *testing.T) {
 	t.Log("upgrade node by node")
 	for _, n := range c.Nodes {
 		r.expectBlocked(n)
+		if n == c.Nodes[2] { // it keeps the new binary
+			n.Settings = append(n.Settings, "pawl.commit=quorum", "pawl.http.metrics.public=true")
+			n.HTTP = testcluster.FreeAddress(t)
+		}
 		r.restart(n, stop, current)
 	}
 	t.Log("take a node back, after a clean stop and after a crash")
@@ -61,9 +67,11 @@ func TestRollingUpgrade(t *testing.T) {
 		}
 	}
 	r.verify(c.hasCleanup())
+	r.expectQuorumCommitBlocked()
 
 	c.upgrade()
 	r.awaitCleanup()
+	r.expectQuorumCommit()
 	if out, _ := c.Run("cluster", "health"); strings.Contains(out, "upgrade pending") {
 		t.Errorf("after the upgrade:\n%s", out)
 	}
@@ -194,6 +202,42 @@ func (r *rollout) expectBlocked(by *testcluster.Node) {
 			r.t.Errorf("links must wait for the upgrade: %v\n%s", err, out)
 		}
 	}
+}
+
+// expectQuorumCommitBlocked checks that the dynamic setting is rejected, and that node 3 reports its static one.
+func (r *rollout) expectQuorumCommitBlocked() {
+	if r.c.level >= metadata.LevelQuorumCommit {
+		return
+	}
+	for _, command := range []string{"topic config unlimited", "cluster config"} {
+		out, err := r.c.Run(strings.Fields(command + " --set pawl.commit=quorum")...)
+		if err == nil || !strings.Contains(out, fmt.Sprint("pawl.commit needs ", metadata.FeatureName, " ", metadata.LevelQuorumCommit)) {
+			r.t.Errorf("%s must wait for the upgrade: %v\n%s", command, err, out)
+		}
+	}
+	const inactive = "pawl.commit=quorum has no effect"
+	if !strings.Contains(r.c.Nodes[2].Log(), inactive) {
+		r.t.Errorf("the log does not say that %s", inactive)
+	}
+	if r.c.level >= metadata.LevelOperations {
+		r.c.AwaitOutput(inactive, "cluster", "health")
+	}
+}
+
+// expectQuorumCommit turns quorum commit on, for the rest of the test.
+func (r *rollout) expectQuorumCommit() {
+	r.c.MustRun("cluster", "config", "--set", "pawl.commit=quorum")
+	testcluster.Await(r.t, func() error {
+		resp, err := http.Get("http://" + r.c.Nodes[2].HTTP + "/metrics")
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		if body, _ := io.ReadAll(resp.Body); !regexp.MustCompile(`\npawl_quorum_commit_partitions [1-9]`).Match(body) {
+			return fmt.Errorf("no partition has quorum commit: %.200s", body)
+		}
+		return nil
+	})
 }
 
 func (r *rollout) dryRun() {
