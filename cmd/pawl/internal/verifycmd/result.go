@@ -28,6 +28,7 @@ type result struct {
 	Violations []violation    `json:"violations,omitempty"`
 	Unchecked  []string       `json:"unchecked,omitempty"`
 	Errors     map[string]int `json:"errors,omitempty"` // of the operations
+	Outage     *outage        `json:"longest_outage,omitempty"`
 }
 
 type violation struct {
@@ -58,6 +59,7 @@ func check(h *history.History, model string) result {
 		Porcupine: map[string]int{"operations": v.Searched, "windows": v.Windows, "undecided": v.Undecided},
 		Unchecked: append(v.Unjudged, untested(h)...),
 		Errors:    map[string]int{},
+		Outage:    longestOutage(h),
 	}
 	for i := range h.Operations {
 		if o := &h.Operations[i]; isError(o) {
@@ -205,6 +207,9 @@ func (res result) notes() (text string) {
 	}
 	if len(causes) > 0 {
 		text += "Most frequent errors: " + strings.Join(causes, "; ") + "\n"
+	}
+	if res.Outage != nil {
+		text += res.Outage.String() + "\n"
 	}
 	return text
 }
