@@ -6,6 +6,19 @@ RUN go mod download
 COPY . .
 RUN CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -ldflags=-s -o /out/pawl ./cmd/pawl && mkdir /out/volume
 
+# The variant for Testcontainers' Kafka modules, which run shell scripts and edit those in /etc/confluent/docker.
+FROM debian:stable-slim AS testcontainers
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
+COPY --from=build /out/pawl /usr/bin/pawl
+COPY --from=build --chown=65532:65532 /out/volume /var/lib/pawl
+COPY deploy/container.properties /etc/pawl/server.properties
+COPY deploy/testcontainers/bin /usr/local/bin
+COPY --chown=65532:65532 deploy/testcontainers/confluent /etc/confluent/docker
+COPY deploy/testcontainers/confluent/run /etc/kafka/docker/run
+USER 65532:65532
+WORKDIR /tmp
+CMD ["/etc/kafka/docker/run"]
+
 FROM scratch
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY --from=build /out/pawl /usr/bin/pawl

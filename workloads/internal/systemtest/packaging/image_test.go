@@ -12,7 +12,9 @@ import (
 )
 
 func TestContainers(t *testing.T) {
-	img := buildImage(t)
+	stages := buildStages(t)
+	img := stages[""]
+	t.Run("testcontainers", func(t *testing.T) { testTestcontainers(t, stages["testcontainers"]) })
 	t.Run("single", func(t *testing.T) {
 		c := newContainer(t, img, img.volume)
 		c.start(t, nil)
@@ -24,7 +26,7 @@ func TestContainers(t *testing.T) {
 	t.Run("statefulset", func(t *testing.T) { testStatefulSet(t, img) })
 }
 
-// image is the last stage of the Dockerfile.
+// image is a stage of the Dockerfile.
 type image struct {
 	files           map[string]string // path in the image to path on this machine
 	entrypoint, cmd []string
@@ -34,12 +36,19 @@ type image struct {
 
 func (img image) pawl() string { return img.files[img.entrypoint[0]] }
 
-// buildImage runs the Dockerfile's commands in the repository.
-func buildImage(t *testing.T) (img image) {
+// buildImage returns the last stage.
+func buildImage(t *testing.T) image { return buildStages(t)[""] }
+
+// buildStages runs the Dockerfile's commands in the repository, and returns its stages by name.
+func buildStages(t *testing.T) map[string]image {
+	stages := map[string]image{}
+	var name string
+	var img image
 	dockerfile := strings.ReplaceAll(read(t, repository+"/Dockerfile"), "/out/", t.TempDir()+"/")
 	for line := range strings.Lines(dockerfile) {
 		switch instruction, rest, _ := strings.Cut(strings.TrimSpace(line), " "); instruction {
 		case "FROM":
+			_, name, _ = strings.Cut(rest, " AS ")
 			img = image{files: map[string]string{}}
 		case "RUN":
 			run(t, repository, "env", "TARGETARCH="+runtime.GOARCH, "sh", "-c", rest)
@@ -64,8 +73,9 @@ func buildImage(t *testing.T) (img image) {
 		default:
 			t.Fatalf("this test cannot interpret %s", line)
 		}
+		stages[name] = img
 	}
-	return img
+	return stages
 }
 
 // container is a process in place of a container. Only its volume outlasts a restart.
