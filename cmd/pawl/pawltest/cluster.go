@@ -36,6 +36,9 @@ import (
 // transaction timeout.
 const applicationTimeout = 5 * time.Minute
 
+// maxInputGap is how long the clients may be idle before the faults no longer wait for the application.
+const maxInputGap = 10 * time.Second
+
 // TB is the part of testing.TB that a cluster uses.
 type TB interface {
 	Cleanup(func())
@@ -89,7 +92,8 @@ func Start(t TB, opts ...Option) *Cluster {
 		c.nodes = append(c.nodes, &Node{c, n})
 	}
 	if o.inMemory {
-		c.injector = &faults.Injector{Cluster: c.local, Relay: c.memory.relay, Seed: c.timeline.seed, Logf: c.timeline.add}
+		c.injector = &faults.Injector{Cluster: c.local, Relay: c.memory.relay, Seed: c.timeline.seed, Logf: c.timeline.add,
+			Outage: o.outage, HasInput: func() bool { return c.memory.relay.Idle() < maxInputGap }}
 	}
 	c.Restart() // no node is running yet, so this is their first start
 	return c

@@ -13,5 +13,6 @@ type Difference = compare.Difference
 
 // Compare compares an application's output with its input. If the application transforms records, pass the
 // expected output as input. Order counts only among records with the same key, and not for duplicates. Equal
-// records in the input are matched in order, so unique values give the most exact result.
+// records in the input are matched in order. AtLeastOnce returns an error for them, since a duplicate of one
+// could hide the loss of another.
 func Compare(input, output []Record) (d Difference) { return compare.Records(input, output) }

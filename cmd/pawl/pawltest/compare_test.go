@@ -23,7 +23,8 @@ func TestCompare(t *testing.T) {
 	}{
 		{"", "", "<nil>", true},
 		{"a1 b1 a2", "b1 a1 a2", "<nil>", true},
-		{"a1 a2 a1", "a1 a2 a1", "<nil>", true},
+		{"a1 a2 a1", "a1 a2 a1", "<nil>", false},
+		{"a1 a1", "a1 a1 a1", `duplicated records: [{"a" "1"}]`, false},
 		{"a1 a2 a3", "a1 a2 a1 a2 a3", `duplicated records: [{"a" "1"} {"a" "2"}]`, true},
 		{"a1 a1", "a1", `lost records: [{"a" "1"}]`, false},
 		{"a1 a2 a3", "a3 a1 a2", `reordered records: [{"a" "1"} {"a" "2"}]`, false},

@@ -8,7 +8,8 @@ import (
 )
 
 // Instance is one instance of the application under test. The fault "crash" kills and restarts it. The fault
-// "fencing" starts a replacement while the old process is still running.
+// "fencing" starts a replacement while the old process is still running. The fault "graceful-restart" ends its
+// context, and gives it 10 s to return.
 type Instance struct {
 	cluster    *Cluster
 	supervised *faults.Instance

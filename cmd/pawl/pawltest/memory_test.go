@@ -175,7 +175,7 @@ func TestMistakesInMemoryFailTheTest(t *testing.T) {
 		return pawltest.Start(t, append(opts, pawltest.InMemory())...)
 	}
 	for want, mistake := range map[string]func(pawltest.TB){
-		`"kill", want one of crash, crash-after-commit, duplicate-delivery, failover, fencing, held-produce, lost-ack, partition, power-failure, rebalance`: func(t pawltest.TB) {
+		`"kill", want one of crash, crash-after-commit, duplicate-delivery, failover, fencing, graceful-restart, held-produce, leader-loss, lost-ack, outage, partition`: func(t pawltest.TB) {
 			start(t).InjectFaults(time.Minute, "kill")
 		},
 		"crash needs an instance":          func(t pawltest.TB) { start(t).InjectFaults(time.Minute, "crash") },

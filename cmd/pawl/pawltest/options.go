@@ -1,6 +1,8 @@
 package pawltest
 
 import (
+	"time"
+
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
 )
 
@@ -30,7 +32,11 @@ func InMemory() Option { return func(o *options) { o.inMemory = true } }
 // PAWLTEST_SEED overrides both.
 func Seed(seed uint64) Option { return func(o *options) { o.seed = &seed } }
 
+// Outage sets the length of the fault "outage". The default is 45 s, or the duration of a shorter InjectFaults.
+func Outage(length time.Duration) Option { return func(o *options) { o.outage = max(length, 0) } }
+
 type options struct {
+	outage   time.Duration
 	inMemory bool
 	seed     *uint64 // or nil
 	localcluster.Config

@@ -19,14 +19,17 @@ import (
 )
 
 const help = `Test a Kafka application in any language. pawl chaos starts a cluster and a schema registry, runs instances of
-PROGRAM, and feeds the input topic while it injects faults. It then heals the cluster, waits for PROGRAM to catch up,
-stops it, and compares the output topic with the input. An instance that exits is restarted.
+PROGRAM, and feeds the input topics while it injects faults. It then heals the cluster, waits for PROGRAM to catch up,
+stops it, and compares the output topics with the input. An instance that exits is restarted.
 
-PROGRAM, --setup and --check get these environment variables:
+With an empty --input, PROGRAM appends each acknowledged value as a line to $CHAOS_DIR/acknowledged, and those are
+expected in the output.
+
+PROGRAM, --setup, --filter and --check get these environment variables:
 
   KAFKA_BOOTSTRAP_SERVERS, PAWL_BROKERS   the cluster, which is PLAINTEXT on 127.0.0.1
   SCHEMA_REGISTRY_URL, PAWL_REGISTRY      the schema registry
-  CHAOS_INPUT, CHAOS_OUTPUT               the topics
+  CHAOS_INPUT, CHAOS_OUTPUT               the topics, separated by commas
   CHAOS_DIR                               a new directory for each run; --check finds the input there, in input.jsonl
   CHAOS_INSTANCE                          1, 2, ... for PROGRAM; a restart keeps it, so it suits a transactional.id
 
@@ -42,6 +45,7 @@ func Command(a *cli.App) *cobra.Command {
 		Long:  help + "\n\nFaults: " + strings.Join(faults.Names(), ", ") + ".",
 		Example: `  pawl chaos -- python3 relay.py
   pawl chaos --input orders --output invoices --match json:id --expect exactly-once -- java -jar billing.jar
+  pawl chaos --input eu,us --output large --file orders.jsonl --filter 'grep large' -- ./filter.sh
   pawl chaos --seeds 1-5 --check 'node check.js' --junit chaos.xml --out chaos.html -- node sink.js`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || cmd.ArgsLenAtDash() != 0 {

@@ -111,6 +111,43 @@ func TestVerdicts(t *testing.T) {
 		"zombie repeats a batch": func(t *testing.T, dir string) {
 			wantExit(t, dir, short+"--seeds 1-9 --faults fencing --expect exactly-once -- pawl program correct", 1, `violation: \d+ duplicated`, `fault fencing`)
 		},
+		"shutdown commits": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--seeds 1-3 --faults graceful-restart -- sh -c 'pawl program buffer; exit'", 1, `violation: \d+ lost`, `committed during a shutdown`)
+		},
+		"wrapper script": func(t *testing.T, dir string) {
+			detach := map[string]string{"linux": "setsid"}[runtime.GOOS]
+			wantExit(t, dir, short+`--faults lost-ack --output out --check 'test -e $CHAOS_DIR/stopped' -- sh -c '`+detach+` pawl program slow-stop; exit'`, 0)
+		},
+		"ignored rejection": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults rejected-produce -- pawl program careless", 1, `violation: \d+ lost`, `Produce output/.*INVALID_RECORD`, "result of every send")
+		},
+		"acks=1": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--nodes 3 --seeds 1-5 --faults leader-loss -- pawl program weak", 1,
+				`violation: \d+ lost`, `Produce .*acknowledged with acks=1`, `output/\d@\d+ was truncated`, "Set acks=all")
+		},
+		"several topics": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults crash --input a,b --output c --output d -- pawl program correct", 0, "in one of the outputs")
+		},
+		"filter": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults crash -- pawl program filter", 1, `violation: \d+ lost`, "select the others with --filter")
+		},
+		"filter with --filter": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+`--faults crash --filter "grep -v '[7]}'" -- pawl program filter`, 0, `records in, \d+ selected`)
+		},
+		"bad --filter": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults crash --filter 'echo yes' -- pawl program filter", 2, "error: --filter: it must print whole lines")
+		},
+		"stalled program": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults crash --timeout 20s --json -- pawl program stall", 1, `"lost":0`, `"unprocessed":[1-9]`)
+		},
+		"producer": func(t *testing.T, dir string) {
+			wantExit(t, dir, strings.Replace(short, "--settle 0", "--input=", 1)+"--duration 6s -- pawl program producer", 0,
+				`ok: \d+ records in`, `achieved nothing:\n  crash-after-commit: `)
+		},
+		"careless producer": func(t *testing.T, dir string) {
+			wantExit(t, dir, strings.Replace(short, "--settle 0", "--input=", 1)+"--faults rejected-produce -- pawl program careless-producer", 1,
+				`violation: \d+ lost`, "INVALID_RECORD", "schedule: .* --input='' ")
+		},
 		"share group": func(t *testing.T, dir string) {
 			wantExit(t, dir, short+"--faults crash-after-commit --setup 'pawl group config g --set share.auto.offset.reset=earliest' -- pawl program share", 1,
 				`violation: .*\n\d+ records? lost`, `ShareFetch input/`, `Share.*the response was lost`)
@@ -181,32 +218,42 @@ func TestNoProcessIsLeft(t *testing.T) {
 
 func TestBadCommandLines(t *testing.T) {
 	t.Chdir(t.TempDir())
-	if err := errors.Join(os.WriteFile("plain", []byte("\na"), 0o600), os.WriteFile("long", bytes.Repeat([]byte("a"), maxLineBytes+1), 0o600)); err != nil {
+	const keys = `{"pawl_record":1,"key":"a","value":"1"}` + "\n\n" + `{"pawl_record":1,"key":"a","value":"2"}`
+	if err := errors.Join(os.WriteFile("keys", []byte(keys), 0o600), os.WriteFile("plain", []byte("\na"), 0o600), os.WriteFile("long", bytes.Repeat([]byte("a"), maxLineBytes+1), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	for line, want := range map[string]string{
-		"sh":                                  "after --",
-		"-- ./absent":                         "no such file",
-		"--faults kill -- sh":                 "want one of crash, ",
-		"--faults partition --nodes 1 -- sh":  "several nodes",
-		"--duration 1s -- sh":                 "at least 4s",
-		"--seeds 3-1 -- sh":                   "want a range",
-		"--seed 1 --seeds 1-2 -- sh":          "not both",
-		"--instances 0 -- sh":                 "want 1 to 32",
-		"--expect once -- sh":                 "want at-least-once or",
-		"--check true --ordered -- sh":        "need --output",
-		"--input output -- sh":                "must differ",
-		"--input= -- sh":                      "needs --check",
-		"--match id -- sh":                    "want key, value",
-		"--match json:other -- sh":            "give --file",
-		"--file plain --match header:h -- sh": "plain:2: the record has no header:h",
-		"--file plain --ordered -- sh":        "plain:2: --ordered needs",
-		"--file long -- sh":                   "long:1: the line is longer",
-		"--file /dev/null -- sh":              "has no records",
-		"--set num.partition=1 -- sh":         "did you mean",
-		"--file plain --out ./plain -- sh":    "different files",
-		"--junit r --out r -- sh":             "different files",
-		"--junit absent/j.xml -- sh":          "no such file",
+		"sh":                                                  "after --",
+		"-- ./absent":                                         "no such file",
+		"--faults kill -- sh":                                 "want one of crash, ",
+		"--faults partition --nodes 1 -- sh":                  "several nodes",
+		"--duration 1s -- sh":                                 "at least 4s",
+		"--seeds 3-1 -- sh":                                   "want a range",
+		"--seed 1 --seeds 1-2 -- sh":                          "not both",
+		"--instances 0 -- sh":                                 "want 1 to 32",
+		"--expect once -- sh":                                 "want at-least-once or",
+		"--check true --ordered -- sh":                        "need --output",
+		"--input output -- sh":                                "must differ",
+		"--input= --rate 1 -- sh":                             "an empty --input excludes",
+		"--input a,b --output c,a -- sh":                      "must differ",
+		"--input a,,b -- sh":                                  "empty name",
+		"--fan-out -- sh":                                     "needs several topics",
+		"--check true --filter cat -- sh":                     "need --output",
+		"--outage 0 -- sh":                                    "at least 1s",
+		"--faults leader-loss --nodes 2 -- sh":                "at least 3",
+		"--file plain --match json:id -- sh":                  "plain:2: the value is not JSON",
+		"--file keys --match key -- sh":                       "keys:1 and keys:3 have the same key",
+		"--file keys --match key --expect exactly-once -- sh": "keys:1 and keys:3 have the same key",
+		"--match id -- sh":                                    "want key, value",
+		"--match json:other -- sh":                            "give --file",
+		"--file plain --match header:h -- sh":                 "plain:2: the record has no header:h",
+		"--file plain --ordered -- sh":                        "plain:2: --ordered needs",
+		"--file long -- sh":                                   "long:1: the line is longer",
+		"--file /dev/null -- sh":                              "has no records",
+		"--set num.partition=1 -- sh":                         "did you mean",
+		"--file plain --out ./plain -- sh":                    "different files",
+		"--junit r --out r -- sh":                             "different files",
+		"--junit absent/j.xml -- sh":                          "no such file",
 	} {
 		var stderr strings.Builder
 		app := cli.New(nil, io.Discard, &stderr, os.Getenv)

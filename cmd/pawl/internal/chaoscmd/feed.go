@@ -4,11 +4,14 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"math"
 	"os"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -35,8 +38,8 @@ func generate(position int) *kgo.Record {
 	return r
 }
 
-// readRecords reads the input from a file. It skips blank lines.
-func readRecords(path string, check func(*kgo.Record) error) (records []*kgo.Record, err error) {
+// readRecords reads records from a file. It skips blank lines.
+func readRecords(path string, check func(r *kgo.Record, place string) error) (records []*kgo.Record, err error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -55,9 +58,12 @@ func readRecords(path string, check func(*kgo.Record) error) (records []*kgo.Rec
 			if r, err = recordjson.Parse(r.Value); err != nil {
 				return nil, fmt.Errorf("%s:%d: %w", path, number, err)
 			}
+			var origin recordjson.Record
+			json.Unmarshal(lines.Bytes(), &origin) // Parse has checked it
+			r.Topic = origin.Topic
 		}
-		if err := check(r); err != nil {
-			return nil, fmt.Errorf("%s:%d: %w", path, number, err)
+		if err := check(r, fmt.Sprint(path, ":", number)); err != nil {
+			return nil, err
 		}
 		records = append(records, r)
 	}
@@ -68,8 +74,6 @@ func readRecords(path string, check func(*kgo.Record) error) (records []*kgo.Rec
 		return nil, fmt.Errorf("%s:%d: the line is longer than %d bytes", path, number, maxLineBytes)
 	case err != nil:
 		return nil, fmt.Errorf("%s:%d: %w", path, number, err)
-	case len(records) == 0:
-		return nil, fmt.Errorf("%s has no records", path)
 	}
 	return records, nil
 }
@@ -77,7 +81,7 @@ func readRecords(path string, check func(*kgo.Record) error) (records []*kgo.Rec
 // feed produces the input until stop is closed or the file ends. It bypasses the relay.
 func (r *run) feed(ctx context.Context, stop <-chan struct{}) error {
 	const backoff = 250 * time.Millisecond
-	client, err := kgo.NewClient(kgo.WithContext(ctx), kgo.SeedBrokers(r.cluster.Addrs()...), kgo.DefaultProduceTopic(r.input),
+	client, err := kgo.NewClient(kgo.WithContext(ctx), kgo.SeedBrokers(r.cluster.Addrs()...),
 		kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)), kgo.ProducerBatchMaxBytes(1<<20),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), // some clients have no codecs
 		kgo.UnknownTopicRetries(-1), kgo.AlwaysRetryEOF(), kgo.DisableClientMetrics(),
@@ -97,8 +101,17 @@ func (r *run) feed(ctx context.Context, stop <-chan struct{}) error {
 			})
 		}
 	}
+	var due float64
 	for start, stopped := time.Now(), false; !stopped && (r.records == nil || sent < len(r.records)); {
-		produceUpTo(r.recordsDue(time.Since(start) + feedInterval))
+		if r.records == nil {
+			due = (time.Since(start) + feedInterval).Seconds() * float64(r.rate)
+		} else {
+			// The rest of the file is spread over the rest of the schedule, so some is left however long that stops.
+			left := max(r.duration-r.injector.Elapsed(), feedInterval)
+			total := float64(len(r.records))
+			due = min(due+(total-due)*feedInterval.Seconds()/left.Seconds(), total)
+		}
+		produceUpTo(int(math.Ceil(due)))
 		select {
 		case <-stop:
 			stopped = true
@@ -113,17 +126,19 @@ func (r *run) feed(ctx context.Context, stop <-chan struct{}) error {
 	return *failure.Load()
 }
 
-// recordsDue returns the length of the input after some time.
-func (o *options) recordsDue(elapsed time.Duration) int {
-	if o.records == nil {
-		return int(elapsed.Seconds() * float64(o.rate))
-	}
-	return int(math.Ceil(min(elapsed.Seconds()/o.duration.Seconds(), 1) * float64(len(o.records))))
-}
-
+// record returns the record at a position of the input. The topics take turns, unless the file names one of them.
+// With --ordered a key stays in one topic, since there is no order between topics.
 func (o *options) record(position int) *kgo.Record {
+	var r *kgo.Record
 	if o.records == nil {
-		return generate(position)
+		r = generate(position)
+	} else {
+		r = new(*o.records[position]) // the producer changes it
 	}
-	return new(*o.records[position]) // the producer changes it
+	if o.ordered {
+		r.Topic = o.inputs[crc32.ChecksumIEEE(r.Key)%uint32(len(o.inputs))]
+	} else if !slices.Contains(o.inputs, r.Topic) {
+		r.Topic = o.inputs[position%len(o.inputs)]
+	}
+	return r
 }

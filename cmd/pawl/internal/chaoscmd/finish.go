@@ -1,54 +1,69 @@
 package chaoscmd
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordjson"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
 )
 
 // findings is what the program has achieved at some time after the faults.
 type findings struct {
-	topics       compare.Topics
-	difference   compare.Difference
-	problems     []compare.Problem // the differences that the options forbid
-	checkFailure string            // the exit status and the output of --check, if it failed
-	stall        string            // why the program was stopped before it had caught up
+	input, output []*kgo.Record
+	expected      []*kgo.Record // the input that must be output
+	comparison
+	checkFailure string // the exit status and the output of --check, if it failed
+	stall        string // why the program was stopped before it had caught up
 }
 
 func (f *findings) passed() bool { return len(f.problems) == 0 && f.checkFailure == "" }
 
 // finish lets the program catch up, stops it, and checks its results.
 func (r *run) finish(ctx context.Context) (f findings, err error) {
-	f.topics.Identify = r.identify
-	if r.input != "" {
-		if f.topics.Input, _, err = r.cluster.Read(r.input, r.timeout); err != nil {
+	if len(r.inputs) > 0 {
+		if err := r.readInput(ctx, &f); err != nil {
 			return f, err
 		}
-		r.logf("waiting for %s to process %s", r.program[0], plural.Count(len(f.topics.Input), "record"))
+		r.logf("waiting for %s to process %s", r.program[0], plural.Count(len(f.input), "record"))
 		if err := r.awaitProgram(ctx, &f); err != nil {
 			return f, err
 		}
 	}
 	r.stopProgram(ctx)
-	if _, err = r.compareOutput(&f); err == nil {
-		err = r.runCheck(ctx, &f)
+	if len(r.inputs) == 0 && len(r.outputs) > 0 {
+		if err := r.readAcknowledged(&f); err != nil {
+			return f, err
+		}
 	}
-	return f, err
+	open, err := r.compareOutput(&f, 0)
+	// An open transaction hides the records behind it, which matters unless only their presence was in question.
+	if open != nil && f.stall == "" && (r.expect == exactlyOnce || f.missing() > 0) {
+		open, err = r.compareOutput(&f, r.timeout)
+	}
+	if err != nil {
+		return f, err
+	}
+	if open != nil && f.passed() && r.expect == exactlyOnce {
+		return f, fmt.Errorf("%w, and may hide duplicates; lower transaction.timeout.ms or raise --timeout", open)
+	}
+	if f.missing() > 0 {
+		isProcessed, err := r.injector.Processed()
+		if err != nil {
+			return f, err
+		}
+		f.comparison = r.compare(f.expected, f.output, isProcessed)
+	}
+	return f, r.runCheck(ctx, &f)
 }
 
 // awaitProgram waits until the verdict can no longer change: the program has committed all its input, or its
@@ -57,16 +72,18 @@ func (r *run) awaitProgram(ctx context.Context, f *findings) error {
 	var lastProgress int64
 	for progressed := time.Now(); ctx.Err() == nil; time.Sleep(time.Second) {
 		r.injector.ExpireSessions()
-		pending := r.checkCommitted(f.topics.Input)
-		complete, err := r.compareOutput(f)
+		pending := r.checkCommitted(f.input)
+		open, err := r.compareOutput(f, 0)
 		if err != nil {
 			return err
 		}
-		if !complete {
-			pending = fmt.Errorf("a transaction is open in %s", r.output)
+		pending = cmp.Or(open, pending)
+		progress := -int64(f.missing())
+		for _, topic := range r.inputs {
+			_, own := r.injector.Relay.Progress(topic)
+			progress += own
 		}
-		_, progress := r.injector.Relay.Progress(r.input)
-		if progress -= int64(len(f.difference.Lost)); progress != lastProgress {
+		if progress != lastProgress {
 			lastProgress, progressed = progress, time.Now()
 		}
 		switch idle := time.Since(progressed); {
@@ -76,8 +93,9 @@ func (r *run) awaitProgram(ctx context.Context, f *findings) error {
 		case idle > r.timeout:
 			f.stall = fmt.Sprintf("The program made no progress for %v (--timeout): %v.\n", r.timeout, pending)
 			return nil
-		// With exactly-once, input that a group has yet to commit may still become duplicates.
-		case len(f.difference.Lost) == 0 && (r.expect == atLeastOnce || errors.Is(pending, errNoCommits)):
+		// With exactly-once, input that a group has yet to commit may still become duplicates. With a filter, it may
+		// still be output by mistake.
+		case f.missing() == 0 && (r.expect == atLeastOnce && r.filter == "" || errors.Is(pending, errNoCommits)):
 			if err := r.runCheck(ctx, f); err != nil || f.checkFailure == "" {
 				return err
 			}
@@ -86,54 +104,61 @@ func (r *run) awaitProgram(ctx context.Context, f *findings) error {
 	return ctx.Err()
 }
 
-var errNoCommits = errors.New("it has committed no offsets of the input")
+var errNoCommits = errors.New("it has committed no offsets")
 
 // checkCommitted returns an error unless the program's groups have committed all records of their topics, which
 // include those between the stages of a pipeline.
 func (r *run) checkCommitted(input []*kgo.Record) error {
-	pending := errNoCommits
-	for _, s := range r.injector.Relay.Subscriptions() {
-		records := input
-		if s.Topic == r.input {
-			pending = nil
-		} else if read, complete, err := r.cluster.Read(s.Topic, 0); complete {
-			records = read
-		} else {
-			return cmp.Or(err, fmt.Errorf("a transaction is open in %s", s.Topic))
+	subscriptions := r.injector.Relay.Subscriptions()
+	for _, s := range subscriptions {
+		records := slices.DeleteFunc(slices.Clone(input), func(record *kgo.Record) bool { return record.Topic != s.Topic })
+		if !slices.Contains(r.inputs, s.Topic) {
+			var open, err error
+			if records, open, err = r.read([]string{s.Topic}, 0); cmp.Or(err, open) != nil {
+				return cmp.Or(err, open)
+			}
 		}
 		if err := r.cluster.CheckCommitted(s.Group, s.Share, records); err != nil {
 			return err
 		}
 	}
-	return pending
+	for _, record := range input {
+		if !slices.ContainsFunc(subscriptions, func(s relay.Subscription) bool { return s.Topic == record.Topic }) {
+			return fmt.Errorf("%w of %s", errNoCommits, record.Topic)
+		}
+	}
+	return nil
 }
 
-// compareOutput updates f from the output topic. That is complete unless a transaction is open.
-func (r *run) compareOutput(f *findings) (complete bool, err error) {
-	if r.output == "" {
-		return true, nil
+// read returns the committed records of topics. open names a topic in which a transaction outlasted patience.
+func (r *run) read(topics []string, patience time.Duration) (records []*kgo.Record, open, err error) {
+	for _, topic := range topics {
+		read, complete, err := r.cluster.Read(topic, patience)
+		if err != nil {
+			return nil, nil, err
+		}
+		if records = append(records, read...); !complete {
+			open = fmt.Errorf("a transaction is open in %s", topic)
+		}
 	}
-	if f.topics.Output, complete, err = r.cluster.Read(r.output, 0); err != nil {
-		return false, err
+	return records, open, nil
+}
+
+// compareOutput updates f from the output topics. It counts all missing records as lost.
+func (r *run) compareOutput(f *findings, patience time.Duration) (open, err error) {
+	if len(r.outputs) == 0 {
+		return nil, nil
 	}
-	f.difference = f.topics.Compare()
-	f.problems = f.topics.Problems(r.forbidden(f.difference))
-	return complete, nil
+	if f.output, open, err = r.read(r.outputs, patience); err == nil {
+		f.comparison = r.compare(f.expected, f.output, func(*kgo.Record) bool { return true })
+	}
+	return open, err
 }
 
 // runCheck updates f from --check. It returns an error if the command could not run.
 func (r *run) runCheck(ctx context.Context, f *findings) error {
 	if r.check == "" {
 		return nil
-	}
-	var input bytes.Buffer
-	for _, record := range f.topics.Input {
-		if err := json.NewEncoder(&input).Encode(recordjson.From(record)); err != nil {
-			return err
-		}
-	}
-	if err := os.WriteFile(filepath.Join(r.dir, "input.jsonl"), input.Bytes(), 0o600); err != nil {
-		return err
 	}
 	var printed localcluster.LogTail
 	err := r.shell(ctx, r.check, func(line string) { fmt.Fprintf(&printed, "  %s\n", line) })

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -20,7 +21,8 @@ const exitCannotRun, exitNotFound, exitSignalBase = 126, 127, 128
 
 // GuardCommand is the hidden command through which pawl chaos runs every program. The guard kills the program and
 // its descendants when the program exits or the guard's standard input ends, which happens even if pawl chaos is
-// killed. A byte on standard input sends SIGTERM. The guard exits with the program's code.
+// killed. A byte on standard input sends SIGTERM to all of them. From then on the guard waits for all, because a
+// wrapper script exits before the program that it runs. The guard exits with the program's code.
 func GuardCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: guardName, Hidden: true, DisableFlagParsing: true, Args: cobra.MinimumNArgs(1),
@@ -36,7 +38,10 @@ func guard(ctx context.Context, args []string) (exitCode int) {
 		fmt.Fprintln(os.Stderr, err)
 		return exitCannotRun
 	}
+	var terminating atomic.Bool
+	killed, markKilled := context.WithCancel(context.Background())
 	kill := func() {
+		defer markKilled()
 		syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 		cmd.Process.Kill() // in case it has left its group
 	}
@@ -47,10 +52,14 @@ func guard(ctx context.Context, args []string) (exitCode int) {
 			if _, err := os.Stdin.Read(make([]byte, 1)); err != nil {
 				return
 			}
-			syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM)
+			terminating.Store(true)
+			terminate(cmd.Process.Pid)
 		}
 	}()
 	cmd.Wait() // the result is in ProcessState
+	for terminating.Load() && killed.Err() == nil && hasDescendants(cmd.Process.Pid) {
+		time.Sleep(10 * time.Millisecond)
+	}
 	kill()
 	killOrphans()
 	if status := cmd.ProcessState.Sys().(syscall.WaitStatus); status.Signaled() {

@@ -1,6 +1,8 @@
 package chaoscmd
 
 import (
+	"bytes"
+	"fmt"
 	"os"
 	"strconv"
 
@@ -9,6 +11,37 @@ import (
 
 // adoptOrphans makes this process the parent of every descendant that loses its own, such as a daemon.
 func adoptOrphans() { unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) }
+
+// terminate sends SIGTERM to a process group, and to the descendants of this process that have left it.
+func terminate(group int) {
+	unix.Kill(-group, unix.SIGTERM)
+	type process struct{ pid, group int }
+	byParent := map[int][]process{}
+	entries, _ := os.ReadDir("/proc")
+	for _, entry := range entries {
+		if pid, err := strconv.Atoi(entry.Name()); err == nil {
+			stat, _ := os.ReadFile("/proc/" + entry.Name() + "/stat")
+			var state string
+			var parent, group int
+			fmt.Sscan(string(stat[bytes.LastIndexByte(stat, ')')+1:]), &state, &parent, &group)
+			byParent[parent] = append(byParent[parent], process{pid, group})
+		}
+	}
+	for queue := byParent[os.Getpid()]; len(queue) > 0; queue = append(queue[1:], byParent[queue[0].pid]...) {
+		if queue[0].group != group {
+			unix.Kill(queue[0].pid, unix.SIGTERM)
+		}
+	}
+}
+
+// hasDescendants reaps the children that have exited, and reports whether any is left.
+func hasDescendants(int) bool {
+	for {
+		if pid, err := unix.Wait4(-1, nil, unix.WNOHANG, nil); pid <= 0 {
+			return err != unix.ECHILD
+		}
+	}
+}
 
 // killOrphans kills and reaps the children of this process, and then theirs, until there is none that it may kill.
 func killOrphans() {

@@ -2,8 +2,14 @@
 
 package chaoscmd
 
+import "syscall"
+
 // Other systems give orphans to init, so a guard reaches only the program's process group.
 
 func adoptOrphans() {}
 
 func killOrphans() {}
+
+func terminate(group int) { syscall.Kill(-group, syscall.SIGTERM) }
+
+func hasDescendants(group int) bool { return syscall.Kill(-group, 0) == nil }

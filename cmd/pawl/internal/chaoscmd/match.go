@@ -2,9 +2,10 @@ package chaoscmd
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -41,16 +42,7 @@ func lastHeader(r *kgo.Record, name string) (string, bool) {
 
 // jsonField returns the field at a path with dots. A number equals the string of its digits.
 func jsonField(document []byte, path string) (string, bool) {
-	const schemaPrefixBytes = 5 // of Confluent's wire format
-	if len(document) > schemaPrefixBytes && document[0] == 0 {
-		document = document[schemaPrefixBytes:]
-	}
-	decoder := json.NewDecoder(bytes.NewReader(document))
-	decoder.UseNumber()
-	var value any
-	if decoder.Decode(&value) != nil {
-		return "", false
-	}
+	value, _ := decodeJSON(document)
 	for name := range strings.SplitSeq(path, ".") {
 		object, _ := value.(map[string]any)
 		value = object[name]
@@ -58,9 +50,20 @@ func jsonField(document []byte, path string) (string, bool) {
 	return fmt.Sprint(value), value != nil
 }
 
+func decodeJSON(document []byte) (value any, err error) {
+	const schemaPrefixBytes = 5 // of Confluent's wire format
+	if len(document) > schemaPrefixBytes && document[0] == 0 {
+		document = document[schemaPrefixBytes:]
+	}
+	decoder := json.NewDecoder(bytes.NewReader(document))
+	decoder.UseNumber()
+	err = decoder.Decode(&value)
+	return value, err
+}
+
 // identify returns the parts of a record that the program must preserve.
 func (o *options) identify(r *kgo.Record) (id compare.Record) {
-	if o.match == "" || o.ordered {
+	if o.match == "" && len(o.inputs) > 0 || o.ordered {
 		id.Key = string(r.Key)
 	}
 	var ok bool
@@ -70,31 +73,40 @@ func (o *options) identify(r *kgo.Record) (id compare.Record) {
 	return id
 }
 
-// recordChecker returns a function that rejects the input records that could not be matched.
-func (o *options) recordChecker() func(*kgo.Record) error {
-	seen := map[compare.Record]bool{}
-	return func(r *kgo.Record) error {
-		if _, ok := o.matcher(r); !ok {
-			return fmt.Errorf("the record has no %s for --match", o.match)
+// recordChecker returns a function that rejects input with which no output could prove the expectation. Its argument
+// place names the record.
+func (o *options) recordChecker() func(r *kgo.Record, place string) error {
+	type occurrence struct {
+		record *kgo.Record
+		place  string
+	}
+	seen := map[compare.Record]occurrence{}
+	return func(r *kgo.Record, place string) error {
+		if len(o.outputs) == 0 {
+			return nil
 		}
-		if o.ordered {
-			id := o.identify(r)
-			if id.Key == "" || seen[id] {
-				return errors.New("--ordered needs distinct records with keys")
+		if _, ok := o.matcher(r); !ok {
+			if _, err := decodeJSON(r.Value); err != nil && strings.HasPrefix(o.match, "json:") {
+				return fmt.Errorf("%s: the value is not JSON, which --match %s needs: %w", place, o.match, err)
 			}
-			seen[id] = true
+			return fmt.Errorf("%s: the record has no %s for --match", place, o.match)
+		}
+		id := o.identify(r)
+		earlier, repeated := seen[id]
+		switch {
+		case o.ordered && id.Key == "":
+			return fmt.Errorf("%s: --ordered needs records with keys", place)
+		case !repeated:
+			seen[id] = occurrence{r, place}
+		// Exactly-once counts equal records, and it does not matter which of them were output.
+		case o.expect == atLeastOnce || o.ordered || !isEqual(earlier.record, r):
+			return fmt.Errorf("%s and %s have the same %s, so a duplicate of one could hide the loss of the other; "+
+				"make the records distinct, or --match a unique field", earlier.place, place, cmp.Or(o.match, "key and value"))
 		}
 		return nil
 	}
 }
 
-// forbidden removes from d what the options allow.
-func (o *options) forbidden(d compare.Difference) compare.Difference {
-	if o.expect == atLeastOnce {
-		d.Duplicated = nil
-	}
-	if !o.ordered {
-		d.Reordered = nil
-	}
-	return d
+func isEqual(a, b *kgo.Record) bool {
+	return bytes.Equal(a.Key, b.Key) && bytes.Equal(a.Value, b.Value) && reflect.DeepEqual(a.Headers, b.Headers)
 }

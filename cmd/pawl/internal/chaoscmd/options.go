@@ -27,24 +27,24 @@ type options struct {
 	flags   *pflag.FlagSet
 	program []string
 
-	seed, lastSeed uint64
-	seeds          string
-	duration       time.Duration
-	faults         []string
-	brokers        localcluster.Config
-	instances      int
+	seed, lastSeed   uint64
+	seeds            string
+	duration, outage time.Duration
+	faults           []string
+	brokers          localcluster.Config
+	instances        int
 
-	input, output string // topics, or "" for none
-	partitions    int
-	rate          int
-	file          string
-	records       []*kgo.Record // of file
+	inputs, outputs []string // topics
+	partitions      int
+	rate            int
+	file            string
+	records         []*kgo.Record // of file
 
-	expect, match   string
-	matcher         matcher
-	ordered         bool
-	setup, check    string
-	settle, timeout time.Duration
+	expect, match        string
+	matcher              matcher
+	ordered, fanOut      bool
+	setup, check, filter string
+	settle, timeout      time.Duration
 
 	junit, html   string
 	json, verbose bool
@@ -54,19 +54,22 @@ func (o *options) register(f *pflag.FlagSet) {
 	o.flags = f
 	f.Uint64Var(&o.seed, "seed", 0, "seed of the fault schedule (default random)")
 	f.StringVar(&o.seeds, "seeds", "", "run the seeds `A-B` in turn, until one fails")
-	f.DurationVar(&o.duration, "duration", time.Minute, "length of the fault schedule, without waits for a slow program")
+	f.DurationVar(&o.duration, "duration", time.Minute, "length of the fault schedule, without the outage and the waits for the program")
+	f.DurationVar(&o.outage, "outage", 0, "length of the fault outage (default 45s, or a shorter --duration)")
 	f.StringSliceVar(&o.faults, "faults", nil, "faults to inject (default all)")
 	f.IntVar(&o.brokers.Nodes, "nodes", 3, "number of brokers")
 	f.StringArrayVar(&o.brokers.Settings, "set", nil, "set a server.properties key on every broker, key=value; may be repeated")
 	f.IntVar(&o.instances, "instances", 2, "number of instances of the program")
-	f.StringVar(&o.input, "input", "input", "`topic` to feed; empty for a program that only produces")
-	f.StringVar(&o.output, "output", "", "`topic` to compare with the input (default \"output\", or none with --check)")
-	f.IntVar(&o.partitions, "partitions", 3, "partitions of both topics")
+	f.StringSliceVar(&o.inputs, "input", []string{"input"}, "`topics` among which the input is divided; empty for a program that only produces")
+	f.StringSliceVar(&o.outputs, "output", nil, "`topics` to compare with the input (default \"output\", or none with --check)")
+	f.BoolVar(&o.fanOut, "fan-out", false, "require each record in every output instead of in one (default: if over a quarter are in several)")
+	f.IntVar(&o.partitions, "partitions", 3, "partitions of each topic")
 	f.IntVar(&o.rate, "rate", 20, "generated records per second, with the value {\"id\":N} and the header id")
 	f.StringVar(&o.file, "file", "", "feed this file instead, spread over the duration: a value per line, or the output of pawl consume --json")
 	f.StringVar(&o.expect, "expect", atLeastOnce, "at-least-once or exactly-once")
 	f.StringVar(&o.match, "match", "", "match records by key, value, header:NAME or json:FIELD.FIELD (default key and value)")
 	f.BoolVar(&o.ordered, "ordered", false, "also require that records keep their keys, and their order within a key")
+	f.StringVar(&o.filter, "filter", "", "shell `command` that reads input.jsonl and prints the lines that must be output")
 	f.StringVar(&o.setup, "setup", "", "shell `command` to run before the program starts")
 	f.StringVar(&o.check, "check", "", "shell `command` that exits with 0 if the program's results are right; it may run several times")
 	f.DurationVar(&o.settle, "settle", 3*time.Second, "how long a program that has caught up must be idle before it is stopped")
@@ -80,7 +83,7 @@ func (o *options) register(f *pflag.FlagSet) {
 // complete checks the flags and derives the other fields.
 func (o *options) complete() (err error) {
 	if !o.flags.Changed("output") && o.check == "" {
-		o.output = "output"
+		o.outputs = []string{"output"}
 	}
 	_, faultsErr := faults.Select(o.duration, o.faults, o.brokers.Nodes, o.instances)
 	_, programErr := exec.LookPath(o.program[0])
@@ -92,27 +95,36 @@ func (o *options) complete() (err error) {
 		return err
 	}
 	if o.file != "" {
-		o.records, err = readRecords(o.file, o.recordChecker())
+		if o.records, err = readRecords(o.file, o.recordChecker()); err == nil && len(o.records) == 0 {
+			return fmt.Errorf("%s has no records", o.file)
+		}
 		return err
 	}
-	if _, ok := o.matcher(generate(0)); !ok || o.match == "key" {
+	if _, ok := o.matcher(generate(0)); len(o.inputs) > 0 && (!ok || o.match == "key") {
 		return fmt.Errorf("--match %s does not identify the generated records; use value, header:id or json:id, or give --file", o.match)
 	}
 	return nil
 }
 
 func (o *options) checkCombinations() error {
+	topics := slices.Sorted(slices.Values(slices.Concat(o.inputs, o.outputs)))
 	switch given := o.flags.Changed; {
 	case o.expect != atLeastOnce && o.expect != exactlyOnce:
 		return fmt.Errorf("--expect %s: want %s or %s", o.expect, atLeastOnce, exactlyOnce)
-	case o.output == "" && o.check == "":
+	case len(o.outputs) == 0 && o.check == "":
 		return errors.New("nothing to check: give --output or --check")
-	case o.output == "" && (given("expect") || given("match") || o.ordered):
-		return errors.New("--expect, --match and --ordered need --output")
-	case o.input == "" && (o.output != "" || o.file != "" || given("rate") || given("partitions") || given("settle")):
-		return errors.New("an empty --input needs --check, and excludes --output, --file, --rate, --partitions and --settle")
-	case o.input != "" && o.input == o.output:
-		return errors.New("--input and --output must differ")
+	case len(o.outputs) == 0 && (given("expect") || given("match") || o.ordered || o.filter != ""):
+		return errors.New("--expect, --match, --ordered and --filter need --output")
+	case given("fan-out") && len(o.outputs) < 2:
+		return errors.New("--fan-out needs several topics in --output")
+	case len(o.inputs) == 0 && (o.file != "" || o.filter != "" || given("rate") || given("settle")):
+		return errors.New("an empty --input excludes --file, --filter, --rate and --settle")
+	case len(topics) > 0 && topics[0] == "":
+		return errors.New("--input or --output has an empty name in its list")
+	case len(slices.Compact(slices.Clone(topics))) < len(topics):
+		return errors.New("the topics of --input and --output must differ")
+	case given("outage") && o.outage < time.Second:
+		return fmt.Errorf("--outage %v: want at least 1s", o.outage)
 	case o.file != "" && given("rate"):
 		return errors.New("give --file or --rate, not both")
 	case samefile.Is(o.file, o.html) || samefile.Is(o.file, o.junit) || samefile.Is(o.html, o.junit):
@@ -158,7 +170,9 @@ func (o *options) repeatCommand(seed uint64) string {
 			return
 		}
 		values := []string{f.Value.String()}
-		if list, ok := f.Value.(pflag.SliceValue); ok {
+		if list, ok := f.Value.(pflag.SliceValue); ok && len(list.GetSlice()) == 0 {
+			values = []string{""}
+		} else if ok {
 			values = list.GetSlice()
 		}
 		for _, value := range values {

@@ -2,12 +2,14 @@ package chaoscmd
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/http"
 	"os"
 	"os/signal"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -34,27 +36,60 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// program copies the input to the output. The modes early and async commit too soon, and the mode manual never.
-// The mode share acknowledges too soon.
+// program copies the input to the outputs in turn. Its modes are:
+//
+//	correct, slow-stop   no bug; the latter takes a second to stop, and then creates a file
+//	early, async, share  commits or acknowledges too soon
+//	manual               has no group
+//	buffer               collects records, and commits without writing them when it is stopped
+//	careless             ignores the result of a send
+//	weak                 uses acks=1
+//	filter               drops the ids that end with 7
+//	stall                stops after its first batch
+//	producer             has no input, and with the prefix careless- reports records that have failed
 func program(mode string) error {
 	resp, err := http.Get(os.Getenv("SCHEMA_REGISTRY_URL") + "/subjects")
 	if err != nil || resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("registry: %v, %v", resp, err)
 	}
+	dir, outputs := os.Getenv("CHAOS_DIR"), strings.Split(os.Getenv("CHAOS_OUTPUT"), ",")
 	opts := []kgo.Opt{kgo.SeedBrokers(strings.Split(os.Getenv("KAFKA_BOOTSTRAP_SERVERS"), ",")...),
-		kgo.ConsumeTopics(os.Getenv("CHAOS_INPUT")), kgo.DefaultProduceTopic(os.Getenv("CHAOS_OUTPUT")),
 		kgo.MetadataMinAge(250 * time.Millisecond), kgo.FetchMaxWait(500 * time.Millisecond)}
+	if strings.HasSuffix(mode, "producer") {
+		return produceAlone(append(opts, kgo.DefaultProduceTopic(outputs[0])), dir, mode != "producer")
+	}
+	opts = append(opts, kgo.ConsumeTopics(strings.Split(os.Getenv("CHAOS_INPUT"), ",")...))
 	if mode == "share" {
 		opts = append(opts, kgo.ShareGroup("g"))
 	} else if mode != "manual" {
 		opts = append(opts, kgo.ConsumerGroup("g"), kgo.DisableAutoCommit(), kgo.HeartbeatInterval(500*time.Millisecond))
 	}
+	ctx := context.Background()
+	running := ctx
+	switch mode {
+	case "weak":
+		opts = append(opts, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
+	case "buffer", "slow-stop":
+		running, _ = signal.NotifyContext(ctx, syscall.SIGTERM)
+	}
 	client, err := kgo.NewClient(opts...)
-	for ctx := context.Background(); err == nil; {
-		input := client.PollFetches(ctx).Records()
+	for err == nil {
+		input := client.PollFetches(running).Records()
+		if mode == "buffer" {
+			select {
+			case <-time.After(time.Second):
+			case <-running.Done():
+				return client.CommitRecords(ctx, input...)
+			}
+		} else if running.Err() != nil {
+			time.Sleep(time.Second)
+			return os.WriteFile(dir+"/stopped", nil, 0o600)
+		}
 		var output []*kgo.Record
 		for _, r := range input {
-			output = append(output, &kgo.Record{Key: r.Key, Value: r.Value})
+			if mode != "filter" || !strings.HasSuffix(string(r.Value), "7}") {
+				output = append(output, &kgo.Record{Topic: outputs[int(r.Offset)%len(outputs)], Key: r.Key, Value: r.Value})
+			}
 		}
 		switch mode {
 		case "early":
@@ -67,10 +102,33 @@ func program(mode string) error {
 				client.Produce(ctx, r, nil)
 			}
 			err = client.CommitRecords(ctx, input...)
+		case "careless":
+			client.ProduceSync(ctx, output...)
+			err = client.CommitRecords(ctx, input...)
+		case "stall":
+			if len(input) > 0 && input[0].Offset > 0 {
+				time.Sleep(time.Hour)
+			}
+			fallthrough
 		default:
 			if err = client.ProduceSync(ctx, output...).FirstErr(); err == nil && mode != "manual" {
 				err = client.CommitRecords(ctx, input...)
 			}
+		}
+	}
+	return err
+}
+
+func produceAlone(opts []kgo.Opt, dir string, careless bool) error {
+	client, err := kgo.NewClient(opts...)
+	if err != nil {
+		return err
+	}
+	report, err := os.OpenFile(dir+"/acknowledged", os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	for ; err == nil; time.Sleep(100 * time.Millisecond) {
+		value := rand.Text()
+		if err = client.ProduceSync(context.Background(), kgo.StringRecord(value)).FirstErr(); err == nil || careless {
+			_, err = fmt.Fprintln(report, value)
 		}
 	}
 	return err

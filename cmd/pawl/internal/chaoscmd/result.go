@@ -11,6 +11,7 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/timeline"
@@ -20,24 +21,30 @@ const verdictOK, verdictViolation, verdictError = "ok", "violation", "error"
 
 // result is the outcome of a run, as --json prints it.
 type result struct {
-	Seed        uint64         `json:"seed"`
-	Verdict     string         `json:"verdict"`
-	Summary     string         `json:"summary"`
-	Explanation string         `json:"explanation,omitempty"`
-	Records     map[string]int `json:"records"` // input, output, lost, duplicated and unexpected
-	Faults      map[string]int `json:"faults"`
-	WallMillis  int64          `json:"wall_ms"`
-	Repro       string         `json:"repro"`
+	Seed        uint64            `json:"seed"`
+	Verdict     string            `json:"verdict"`
+	Summary     string            `json:"summary"`
+	Explanation string            `json:"explanation,omitempty"`
+	Records     map[string]int    `json:"records"` // input, output, lost, unprocessed, duplicated and unexpected
+	Faults      map[string]int    `json:"faults"`
+	Missed      map[string]string `json:"missed_faults,omitempty"` // the aimed faults that achieved nothing, and why
+	WallMillis  int64             `json:"wall_ms"`
+	Repro       string            `json:"repro"`
 
 	sections []timeline.Section
 }
 
 // newResult describes a run that has ended, with err if it has no verdict. It returns an error unless the run passed.
 func (r *run) newResult(f findings, err error) (result, error) {
-	in, d := r.injector, f.difference
+	in := r.injector
 	res := result{Seed: in.Seed, Faults: map[string]int{}, WallMillis: in.Relay.Now().Milliseconds(), Repro: r.repeatCommand(in.Seed)}
-	res.Records = map[string]int{"input": len(f.topics.Input), "output": len(f.topics.Output),
-		"lost": len(d.Lost), "duplicated": len(d.Duplicated), "unexpected": len(d.Unexpected)}
+	res.Records = map[string]int{"input": len(f.input), "output": len(f.output)}
+	for _, kind := range []string{compare.Lost, compare.Unprocessed, compare.Duplicated, compare.Unexpected} {
+		res.Records[kind] = f.counts[kind]
+	}
+	if err == nil {
+		res.Missed = in.Missed
+	}
 	var faultLog string
 	for _, fault := range in.Injected {
 		res.Faults[fault.Name]++
@@ -50,6 +57,7 @@ func (r *run) newResult(f findings, err error) (result, error) {
 		err = cli.Usage("%v", err) // for its exit code
 	case f.passed():
 		res.Verdict, res.Summary = verdictOK, r.summary(f)
+		res.Explanation = f.stall + f.note + in.DescribeMissed()
 	default:
 		res.Verdict, res.Summary = verdictViolation, r.summary(f)
 		res.Explanation, evidence = r.explain(f)
@@ -65,24 +73,33 @@ func (r *run) newResult(f findings, err error) (result, error) {
 func (r *run) summary(f findings) string {
 	var parts []string
 	for _, p := range f.problems {
-		parts = append(parts, fmt.Sprint(len(p.Records), " ", p.Kind))
+		parts = append(parts, fmt.Sprint(len(p.Records), " ", p.Label()))
 	}
 	if f.checkFailure != "" {
 		parts = append(parts, "--check failed")
 	}
-	parts = append(parts, plural.Count(len(f.topics.Input), "record")+" in")
-	if r.output != "" {
-		parts = append(parts, fmt.Sprint(len(f.topics.Output), " out"))
+	parts = append(parts, plural.Count(len(f.input), "record")+" in")
+	if r.filter != "" {
+		parts = append(parts, fmt.Sprint(len(f.expected), " selected"))
+	}
+	if len(r.outputs) > 0 {
+		parts = append(parts, fmt.Sprint(len(f.output), " out"))
 	}
 	return strings.Join(append(parts, plural.Count(len(r.injector.Injected), "fault")), ", ")
 }
 
 func (r *run) explain(f findings) (text string, evidence []relay.Request) {
 	text, evidence = r.injector.Explain(append(f.problems, namedByCheck(f)...))
-	if len(f.difference.Lost) > 0 && len(f.difference.Lost) == len(f.topics.Input) {
-		text += fmt.Sprintf("No record of the topic %q matches the input. Check --output, and give --match if the program changes records.\n", r.output)
+	for _, p := range f.problems {
+		if p.Kind == compare.Lost && len(p.Records) == len(f.expected) {
+			text += fmt.Sprintf("No record of the topic %q matches the input. Check --output, and give --match if the program changes records.\n",
+				strings.Join(p.Topics.OutputNames, ","))
+		}
 	}
-	return f.stall + f.checkFailure + text, evidence
+	if strings.Contains(text, faults.NeverProduced) && r.filter == "" {
+		text += "If the program drops records on purpose, select the others with --filter, or judge the results with --check.\n"
+	}
+	return f.stall + f.checkFailure + text + f.note, evidence
 }
 
 var recordAddress = regexp.MustCompile(`[\w.-]+/\d+@\d+`)
@@ -90,8 +107,8 @@ var recordAddress = regexp.MustCompile(`[\w.-]+/\d+@\d+`)
 // namedByCheck returns the input records that --check has printed as TOPIC/PARTITION@OFFSET.
 func namedByCheck(f findings) []compare.Problem {
 	addresses := recordAddress.FindAllString(f.checkFailure, -1)
-	p := compare.Problem{Kind: "named by --check"}
-	for _, r := range f.topics.Input {
+	p := compare.Problem{Kind: "named by --check", Topics: compare.Topics{Identify: compare.ByKeyAndValue}}
+	for _, r := range f.input {
 		if slices.Contains(addresses, compare.Address(r)) {
 			p.Records, p.Input = append(p.Records, compare.ByKeyAndValue(r)), append(p.Input, r)
 		}

@@ -21,12 +21,8 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
 )
 
-const (
-	// maxEarlyExits is how often, per instance, the program may exit before the faults begin.
-	maxEarlyExits = 3
-	// stopTimeout is the time from SIGTERM to SIGKILL at the end of a run.
-	stopTimeout = 10 * time.Second
-)
+// maxEarlyExits is how often, per instance, the program may exit before the faults begin.
+const maxEarlyExits = 3
 
 // run is one run.
 type run struct {
@@ -47,7 +43,8 @@ type run struct {
 // runSeed returns an error unless the verdict is ok.
 func runSeed(ctx context.Context, o *options, seed uint64, progress io.Writer) (result, error) {
 	r := &run{options: o, progress: progress}
-	r.injector = &faults.Injector{Relay: relay.New(), Seed: seed, Logf: r.logf, HasInput: func() bool { return !r.inputEnded.Load() }}
+	r.injector = &faults.Injector{Relay: relay.New(), Seed: seed, Logf: r.logf, Outage: o.outage,
+		HasInput: func() bool { return !r.inputEnded.Load() }}
 	r.logf("seed %d", seed)
 	found, err := r.execute(ctx)
 	if ctx.Err() != nil {
@@ -129,10 +126,7 @@ func startCluster(ctx context.Context, cfg localcluster.Config, dir string) (*lo
 
 // prepare creates the topics and runs --setup.
 func (r *run) prepare(ctx context.Context) error {
-	for _, topic := range []string{r.input, r.output} {
-		if topic == "" {
-			continue
-		}
+	for _, topic := range slices.Concat(r.inputs, r.outputs) {
 		// The records of a file may have old timestamps.
 		if err := r.cluster.CreateTopic(topic, int32(r.partitions), "retention.ms=-1"); err != nil {
 			return err
@@ -159,15 +153,18 @@ func (r *run) startProgram(ctx context.Context) error {
 	for start := time.Now(); ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
 		r.injector.ExpireSessions()
 		connected := len(slices.DeleteFunc(r.injector.Relay.Clients(), func(c *relay.Client) bool { return !c.HasConnected() }))
-		fetched, _ := r.injector.Relay.Progress(r.input)
+		unfetched := slices.IndexFunc(r.inputs, func(topic string) bool {
+			fetched, _ := r.injector.Relay.Progress(topic)
+			return int(fetched) < r.partitions
+		})
 		var missing string
 		switch {
 		case connected == 0:
 			missing = "connecting to the brokers in KAFKA_BOOTSTRAP_SERVERS"
 		case connected < r.instances:
 			missing = fmt.Sprintf("connecting from each of its %d instances (--instances)", r.instances)
-		case r.input != "" && int(fetched) < r.partitions:
-			missing = fmt.Sprintf("fetching every partition of the topic %q (--input)", r.input)
+		case unfetched >= 0:
+			missing = fmt.Sprintf("fetching every partition of the topic %q (--input)", r.inputs[unfetched])
 		default:
 			return nil
 		}
@@ -200,7 +197,7 @@ func (r *run) runProcess(ctx context.Context, client *relay.Client, instance int
 	return err
 }
 
-// stopProgram sends SIGTERM to all instances, and kills those that outlast stopTimeout or ctx.
+// stopProgram sends SIGTERM to all instances, and kills those that outlast the grace period or ctx.
 func (r *run) stopProgram(ctx context.Context) {
 	defer context.AfterFunc(ctx, func() {
 		for _, client := range r.injector.Relay.Clients() {
@@ -210,7 +207,7 @@ func (r *run) stopProgram(ctx context.Context) {
 	var stopping sync.WaitGroup
 	for _, i := range r.running {
 		stopping.Go(func() {
-			i.Stop(stopTimeout) // an error only means that it had to be killed
+			i.Stop(faults.GracePeriod) // an error only means that it had to be killed
 			i.Wait()
 		})
 	}
@@ -218,7 +215,7 @@ func (r *run) stopProgram(ctx context.Context) {
 }
 
 func (r *run) feedAndInject(ctx context.Context) error {
-	if r.input == "" {
+	if len(r.inputs) == 0 {
 		return r.inject(ctx)
 	}
 	feedCtx, cancel := context.WithCancel(ctx)
@@ -229,7 +226,7 @@ func (r *run) feedAndInject(ctx context.Context) error {
 	close(stop)
 	defer time.AfterFunc(max(r.timeout, time.Minute), cancel).Stop()
 	if feedErr := <-fed; feedErr != nil && (err == nil || errors.Is(err, faults.ErrNoEffect)) {
-		return fmt.Errorf("feed the topic %s: %w", r.input, feedErr)
+		return fmt.Errorf("feed %s: %w", strings.Join(r.inputs, ", "), feedErr)
 	}
 	return err
 }
@@ -255,7 +252,7 @@ func (r *run) environment(brokers []string) []string {
 	return []string{
 		"KAFKA_BOOTSTRAP_SERVERS=" + list, "PAWL_BROKERS=" + list,
 		"SCHEMA_REGISTRY_URL=" + r.registryURL, "PAWL_REGISTRY=" + r.registryURL,
-		"CHAOS_INPUT=" + r.input, "CHAOS_OUTPUT=" + r.output, "CHAOS_DIR=" + r.dir,
+		"CHAOS_INPUT=" + strings.Join(r.inputs, ","), "CHAOS_OUTPUT=" + strings.Join(r.outputs, ","), "CHAOS_DIR=" + r.dir,
 		"PAWL_COMMAND_CONFIG=", // the user's is for another cluster
 	}
 }

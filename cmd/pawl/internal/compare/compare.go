@@ -15,6 +15,8 @@ type Difference struct {
 	Duplicated []Record // each copy beyond those in the input
 	Reordered  []Record // first output after a later record of the same key
 	Unexpected []Record // not in the input
+
+	repeated error // the input has equal records, so a duplicate of one could hide the loss of another
 }
 
 // Records compares output with input. Order counts only among records with the same key, and not for duplicates.
@@ -22,6 +24,9 @@ type Difference struct {
 func Records(input, output []Record) (d Difference) {
 	unmatched := map[Record][]int{} // positions in input
 	for position, r := range input {
+		if earlier := unmatched[r]; len(earlier) > 0 && d.repeated == nil {
+			d.repeated = fmt.Errorf("input[%d] and input[%d] are both %q, so a duplicate could hide a loss; make the records distinct", earlier[0], position, r)
+		}
 		unmatched[r] = append(unmatched[r], position)
 	}
 	matched := make([]bool, len(input))
@@ -51,14 +56,17 @@ func Records(input, output []Record) (d Difference) {
 	return d
 }
 
-// AtLeastOnce returns an error if any record is lost, reordered or unexpected.
-func (d Difference) AtLeastOnce() error {
+// AtLeastOnce returns an error if any record is lost, reordered or unexpected. It also does if the input has equal
+// records, for which no output can prove at-least-once delivery.
+func (d Difference) AtLeastOnce() error { return errors.Join(d.repeated, d.notDelivered()) }
+
+func (d Difference) notDelivered() error {
 	return errors.Join(recordsError("lost", d.Lost), recordsError("reordered", d.Reordered), recordsError("unexpected", d.Unexpected))
 }
 
-// ExactlyOnce is like AtLeastOnce, but also rejects duplicates.
+// ExactlyOnce returns an error for any difference. Equal records of the input must be output as many times.
 func (d Difference) ExactlyOnce() error {
-	return errors.Join(d.AtLeastOnce(), recordsError("duplicated", d.Duplicated))
+	return errors.Join(d.notDelivered(), recordsError("duplicated", d.Duplicated))
 }
 
 func recordsError(problem string, records []Record) error {

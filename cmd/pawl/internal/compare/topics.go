@@ -10,6 +10,8 @@ import (
 // Topics is the records of an application's input and output topics.
 type Topics struct {
 	Input, Output []*kgo.Record
+	OutputNames   []string // the topics of Output
+	OtherOutputs  []string // the topics with copies of their own, which are compared separately
 	// Identify returns the parts of a record that the application preserves.
 	Identify func(*kgo.Record) Record
 }
@@ -30,25 +32,44 @@ func (t Topics) identifyAll(records []*kgo.Record) (ids []Record) {
 	return ids
 }
 
+// The kinds of problem. An unprocessed record is missing from the output, but the application would still receive it.
+const Lost, Unprocessed, Duplicated, Reordered, Unexpected = "lost", "unprocessed", "duplicated", "reordered", "unexpected"
+
 // Problem is one kind of difference.
 type Problem struct {
-	Kind    string // lost, duplicated, reordered or unexpected
+	Kind    string
 	Records []Record
 	// Input and Output are the occurrences of the first record in the topics.
 	Input, Output []*kgo.Record
+	Topics        Topics
 }
 
-// Problems returns the kinds of difference that d has.
-func (t Topics) Problems(d Difference) (problems []Problem) {
+// Label returns the kind, with the topic if there are other outputs.
+func (p Problem) Label() string {
+	if len(p.Topics.OtherOutputs) == 0 {
+		return p.Kind
+	}
+	return p.Kind + " in " + p.Topics.OutputNames[0]
+}
+
+// Problems returns the kinds of difference that d has. isProcessed tells lost input records from unprocessed ones.
+func (t Topics) Problems(d Difference, isProcessed func(*kgo.Record) bool) (problems []Problem) {
 	add := func(kind string, records []Record) {
 		if len(records) > 0 {
-			problems = append(problems, Problem{kind, records, t.find(t.Input, records[0]), t.find(t.Output, records[0])})
+			problems = append(problems, Problem{kind, records, t.find(t.Input, records[0]), t.find(t.Output, records[0]), t})
 		}
 	}
-	add("lost", d.Lost)
-	add("duplicated", d.Duplicated)
-	add("reordered", d.Reordered)
-	add("unexpected", d.Unexpected)
+	pending := map[Record]bool{}
+	for _, r := range t.Input {
+		if !isProcessed(r) {
+			pending[t.Identify(r)] = true
+		}
+	}
+	add(Lost, slices.DeleteFunc(slices.Clone(d.Lost), func(r Record) bool { return pending[r] }))
+	add(Unprocessed, slices.DeleteFunc(slices.Clone(d.Lost), func(r Record) bool { return !pending[r] }))
+	add(Duplicated, d.Duplicated)
+	add(Reordered, d.Reordered)
+	add(Unexpected, d.Unexpected)
 	return problems
 }
 

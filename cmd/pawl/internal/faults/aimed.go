@@ -8,11 +8,13 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
 )
 
+const noProcess, noProduce = "no instance was running", "no process sent a Produce request"
+
 // process is the target of a fault.
 type process struct {
 	instance *Instance
 	client   *relay.Client
-	request  string // the API at which it was caught
+	request  relay.Request // at which it was caught
 }
 
 func (p *process) owns(m relay.Member) bool { return m.Client == p.client }
@@ -27,7 +29,8 @@ func (j *injection) chooseProcess() *process {
 }
 
 // aim returns the first process that has a matching request in the given state, and holds all its traffic from that
-// frame on, until the rule changes. It returns nil if the first half of the step has no such request.
+// frame on, until the rule changes. It waits for a request that the application has sent before, and
+// otherwise returns nil if the first half of the step has none.
 func (j *injection) aim(state relay.State, match func(*relay.Request) bool) *process {
 	running := map[*supervisor]*Instance{}
 	for _, i := range j.runningInstances() {
@@ -40,22 +43,27 @@ func (j *injection) aim(state relay.State, match func(*relay.Request) bool) *pro
 	j.Relay.SetRule(func(r *relay.Request) relay.Action {
 		for s, i := range running {
 			if s.client.Load() == r.Client && r.State == state && match(r) {
-				caught.CompareAndSwap(nil, &process{i, r.Client, r.Key.Name()})
+				caught.CompareAndSwap(nil, &process{i, r.Client, *r})
 			}
 		}
 		p := caught.Load()
 		return holdIf(p != nil && p.client == r.Client)
 	})
 	isCaught := func() bool { return caught.Load() != nil }
-	j.await((j.start+j.end)/2, isCaught)
-	if j.Relay.HasSeen(match) {
+	if j.hasSent(match) {
 		j.delayUntil(isCaught)
 	}
+	j.await((j.start+j.end)/2, isCaught)
 	p := caught.Load()
 	if p == nil {
 		j.Relay.SetRule(nil)
 	}
 	return p
+}
+
+// hasSent reports whether the history has a matching request of an instance.
+func (j *injection) hasSent(match func(*relay.Request) bool) bool {
+	return j.Relay.HasSeen(func(r *relay.Request) bool { return j.instanceOf(r.Client) != nil && match(r) })
 }
 
 func holdIf(condition bool) relay.Action {
@@ -79,32 +87,10 @@ func hasCommitted(r *relay.Request) bool {
 func crashAfterCommit(j *injection) (string, error) {
 	p := j.aim(relay.Applied, hasCommitted)
 	if p == nil {
-		return "", nil
+		return j.miss("no process committed a new offset")
 	}
 	j.crash(p)
-	return fmt.Sprintf("crashed %s once its %s was applied", p.client.Name, p.request), nil
-}
-
-// holdProduce loses the output of a process that commits without waiting for its producer.
-func holdProduce(j *injection) (string, error) {
-	p := j.aim(relay.Received, isProduce)
-	if p == nil {
-		return "", nil
-	}
-	var committed atomic.Bool
-	start := j.Relay.Now() // an earlier commit may be for earlier records
-	j.Relay.SetRule(func(r *relay.Request) relay.Action {
-		if r.Client == p.client && r.Time > start && hasCommitted(r) {
-			committed.Store(true)
-		}
-		return holdIf(r.Client == p.client && r.State == relay.Received && isProduce(r))
-	})
-	j.await(j.end, committed.Load)
-	j.crash(p)
-	if committed.Load() {
-		return fmt.Sprintf("held the Produce requests of %s while its commit passed, and crashed it", p.client.Name), nil
-	}
-	return fmt.Sprintf("held the Produce requests of %s, and crashed it", p.client.Name), nil
+	return fmt.Sprintf("crashed %s once its %s was applied", p.client.Name, p.request.Key.Name()), nil
 }
 
 // rebalance takes a process's partitions away in the middle of a batch, and delays its writes until others may have
@@ -115,7 +101,7 @@ func rebalance(j *injection) (string, error) {
 	if p != nil && j.removeMembers(p.owns) > 0 {
 		j.Relay.SetRule(func(r *relay.Request) relay.Action { return holdIf(r.Client == p.client && r.IsWrite()) })
 		j.sleepUntil(j.end)
-		return fmt.Sprintf("removed %s from its group while its %s was held", p.client.Name, p.request), nil
+		return fmt.Sprintf("removed %s from its group while its %s was held", p.client.Name, p.request.Key.Name()), nil
 	}
 	j.Relay.SetRule(nil)
 	members := j.Relay.Members()
@@ -125,7 +111,7 @@ func rebalance(j *injection) (string, error) {
 			return fmt.Sprintf("removed member %s from group %s", m.ID, m.Group), nil
 		}
 	}
-	return "", nil
+	return j.miss("no process was a member of a group")
 }
 
 // wakeZombie cuts a process off, if possible in the middle of a batch, replaces it, and lets it reach the cluster again.
@@ -134,7 +120,7 @@ func wakeZombie(j *injection) (string, error) {
 	const zombieTime = minPause * 9 / 10
 	p := cmp.Or(j.aim(relay.Received, isMidBatch), j.chooseProcess())
 	if p == nil {
-		return "", nil
+		return j.miss(noProcess)
 	}
 	zombie := p.instance.current
 	defer zombie.kill()
@@ -147,6 +133,9 @@ func wakeZombie(j *injection) (string, error) {
 	j.sleepUntil(j.end)
 	j.Relay.SetRule(nil)
 	j.sleepUntil(j.now() + zombieTime)
-	return fmt.Sprintf("stalled %s at its %s, started %s, and let the old process continue",
-		p.client.Name, cmp.Or(p.request, "next request"), replacement.Name), nil
+	at := "next request"
+	if p.request.Client != nil {
+		at = p.request.Key.Name()
+	}
+	return fmt.Sprintf("stalled %s at its %s, started %s, and let the old process continue", p.client.Name, at, replacement.Name), nil
 }

@@ -8,7 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
@@ -28,7 +32,7 @@ func (in *Injector) Explain(problems []compare.Problem) (text string, evidence [
 	var out strings.Builder
 	history := in.Relay.History()
 	for _, p := range problems {
-		fmt.Fprintf(&out, "%s %s:\n", plural.Count(len(p.Records), "record"), p.Kind)
+		fmt.Fprintf(&out, "%s %s:\n", plural.Count(len(p.Records), "record"), p.Label())
 		for _, r := range p.Records[:min(len(p.Records), maxListedRecords)] {
 			fmt.Fprintf(&out, "  %s\n", strings.TrimSpace(fmt.Sprintf("%.60s %.120s", terminal.Quote(r.Key), terminal.Quote(r.Value))))
 		}
@@ -37,23 +41,26 @@ func (in *Injector) Explain(problems []compare.Problem) (text string, evidence [
 		}
 		var places []string
 		for _, r := range slices.Concat(p.Input, p.Output) {
-			places = append(places, compare.Address(r))
+			if r.Topic != "" { // a producer's input is in no topic
+				places = append(places, compare.Address(r))
+			}
 		}
 		if len(places) > 0 {
 			fmt.Fprintf(&out, "The first is at %s:\n", strings.Join(places[:min(len(places), maxListedRecords)], ", "))
 		}
 		requests := trace(history, p)
-		if len(p.Input) > 0 && !slices.ContainsFunc(requests, func(r relay.Request) bool { return r.Kind == relay.Fetch }) {
-			out.WriteString("No recorded fetch returned it. A group without offsets skips records unless auto.offset.reset is earliest.\n")
+		in.narrate(&out, requests, truncations(history, requests, p))
+		if cause := in.diagnose(p, requests); cause != "" {
+			fmt.Fprintln(&out, cause)
 		}
-		in.narrate(&out, requests)
 		evidence = append(evidence, requests...)
 	}
 	return out.String(), evidence
 }
 
 // trace selects the requests that fetched or produced the first record of p, and the attempts to commit it up to
-// the first success. For a record without output, it adds the failed Produce requests that may have carried it.
+// the first success. For a record without output, it adds the Produce requests that carried it. If none is known
+// to, it adds the failed ones that may have.
 func trace(history []relay.Request, p compare.Problem) (requests []relay.Request) {
 	type outcome struct {
 		kind      relay.Kind
@@ -64,7 +71,13 @@ func trace(history []relay.Request, p compare.Problem) (requests []relay.Request
 	inTransaction := map[*relay.Client]bool{} // the process's open transaction has the record's offset
 	committed := false
 	var pendingUntil time.Duration // the time of the commit, once there is one
-	for _, r := range history {
+	carriers := map[int]bool{}     // by position in the history
+	for i := range history {
+		if len(p.Output) == 0 && p.Kind != compare.Unprocessed && carried(&history[i], p) != nil {
+			carriers[i] = true
+		}
+	}
+	for i, r := range history {
 		if !committed {
 			pendingUntil = r.Time
 		}
@@ -75,8 +88,8 @@ func trace(history []relay.Request, p compare.Problem) (requests []relay.Request
 				reader = r.Client
 			}
 		case relay.Produce:
-			mayHaveCarried := r.Client == reader && !r.Succeeded() && r.Time < pendingUntil+maxLinger
-			relevant = slices.ContainsFunc(p.Output, r.Covers) || len(p.Output) == 0 && mayHaveCarried
+			mayHaveCarried := len(carriers) == 0 && r.Client == reader && !r.Succeeded() && r.Time < pendingUntil+maxLinger
+			relevant = slices.ContainsFunc(p.Output, r.Covers) || carriers[i] || len(p.Output) == 0 && mayHaveCarried
 		case relay.Commit:
 			relevant = relevant && !committed
 			committed = committed || relevant && r.Succeeded()
@@ -96,14 +109,59 @@ func trace(history []relay.Request, p compare.Problem) (requests []relay.Request
 	return requests
 }
 
-// narrate writes requests in the order of time, with the faults during them, or else the next fault.
-func (in *Injector) narrate(w io.Writer, requests []relay.Request) {
+// carried returns the first record of p as a Produce request had it, or nil.
+func carried(r *relay.Request, p compare.Problem) *kgo.Record {
+	for i, batch := range r.Batches {
+		g := r.Ranges[i]
+		isOtherOutput := slices.Contains(p.Topics.OtherOutputs, g.Topic)
+		if isOtherOutput || len(p.Input) > 0 && g.Topic == p.Input[0].Topic {
+			continue
+		}
+		opts := kgo.ProcessFetchPartitionOpts{Topic: g.Topic, Partition: g.Index}
+		decoded, _ := kgo.ProcessFetchPartition(opts, &kmsg.FetchResponseTopicPartition{Partition: g.Index, RecordBatches: batch}, localcluster.Decompressor(), nil)
+		for position, record := range decoded.Records {
+			if p.Topics.Identify(record) == p.Records[0] {
+				record.Offset = g.Start + int64(position)
+				return record
+			}
+		}
+	}
+	return nil
+}
+
+// line is an event of an explanation.
+type line struct {
+	at   time.Duration
+	text string
+}
+
+// truncations describes the writes of a lost record that were acknowledged with acks=1. Each is dated by the write
+// that took its offset, if there is one.
+func truncations(history, requests []relay.Request, p compare.Problem) (lines []line) {
+	for _, r := range requests {
+		if p.Kind != compare.Lost || len(p.Output) > 0 || !r.IsWeaklyAcknowledged() || !r.Succeeded() {
+			continue
+		}
+		record := carried(&r, p)
+		if record == nil || !slices.Contains(p.Topics.OutputNames, record.Topic) {
+			continue
+		}
+		l := line{r.End, compare.Address(record) + " was truncated after this acknowledgement"}
+		if i := slices.IndexFunc(history, func(later relay.Request) bool {
+			return isProduce(&later) && later.End > r.End && later.Covers(record)
+		}); i >= 0 {
+			l = line{history[i].End, compare.Address(record) + " was truncated: a new leader gave its offset to another record"}
+		}
+		lines = append(lines, l)
+	}
+	return lines
+}
+
+// narrate writes requests and other events in the order of time, with the faults during the requests, or else the
+// next fault.
+func (in *Injector) narrate(w io.Writer, requests []relay.Request, events []line) {
 	if len(requests) == 0 {
 		return
-	}
-	type line struct {
-		at   time.Duration
-		text string
 	}
 	var lines []line
 	first, last := requests[0].Time, time.Duration(0)
@@ -121,6 +179,7 @@ func (in *Injector) narrate(w io.Writer, requests []relay.Request) {
 	for _, r := range requests {
 		lines = append(lines, line{r.Time, r.Client.Name + " " + r.String()})
 	}
+	lines = append(lines, events...)
 	slices.SortStableFunc(lines, func(a, b line) int { return cmp.Compare(a.at, b.at) })
 	for _, l := range lines {
 		fmt.Fprintf(w, "%8.3fs  %s\n", l.at.Seconds(), l.text)

@@ -16,18 +16,23 @@ import (
 // kind is one kind of fault.
 type kind struct {
 	// inject applies the fault and undoes it at the end of the step. The caller removes the relay's rule.
-	// It returns what it did, or "" if it found no target.
+	// It returns what it did, or "" if it found no target. An aimed fault that achieves nothing calls miss or retry.
 	inject            func(*injection) (effect string, err error)
-	shortest, longest time.Duration
+	shortest, longest time.Duration // in the schedule, which stops while a fault waits for the application
 	aimed             bool
+	once              bool // it is only in the first round
 	needsInstance     bool
-	needsPeers        bool
+	minNodes          int
 }
 
 var kinds = map[string]kind{
-	"crash-after-commit": {inject: crashAfterCommit, shortest: 2 * time.Second, longest: 3 * time.Second, aimed: true, needsInstance: true},
-	"fencing":            {inject: wakeZombie, shortest: 2 * time.Second, longest: 6 * time.Second, aimed: true, needsInstance: true},
-	"rebalance":          {inject: rebalance, shortest: 2 * time.Second, longest: 4 * time.Second, aimed: true},
+	"crash-after-commit": {inject: crashAfterCommit, shortest: time.Second, longest: 2 * time.Second, aimed: true, needsInstance: true},
+	"fencing":            {inject: wakeZombie, shortest: 2 * time.Second, longest: 3 * time.Second, aimed: true, needsInstance: true},
+	"graceful-restart":   {inject: restartGracefully, shortest: time.Second, longest: time.Second, aimed: true, needsInstance: true},
+	"leader-loss":        {inject: loseLeader, shortest: time.Second, longest: 2 * time.Second, aimed: true, needsInstance: true, minNodes: 3},
+	"outage":             {inject: causeOutage, shortest: time.Second, longest: time.Second, aimed: true, once: true, needsInstance: true},
+	"rebalance":          {inject: rebalance, shortest: 2 * time.Second, longest: 3 * time.Second, aimed: true},
+	"rejected-produce":   {inject: rejectProduce, shortest: 2 * time.Second, longest: 2 * time.Second, aimed: true, needsInstance: true},
 	// It outlasts the default auto.commit.interval.ms.
 	"held-produce": {inject: holdProduce, shortest: 6 * time.Second, longest: 6 * time.Second, aimed: true, needsInstance: true},
 
@@ -35,7 +40,7 @@ var kinds = map[string]kind{
 	"duplicate-delivery": {inject: loseCommits, shortest: time.Second, longest: 4 * time.Second},
 	"failover":           {inject: killLeader, shortest: time.Second, longest: 4 * time.Second},
 	"lost-ack":           {inject: loseAcks, shortest: time.Second, longest: 3 * time.Second},
-	"partition":          {inject: isolateLeader, shortest: 2 * time.Second, longest: 6 * time.Second, needsPeers: true},
+	"partition":          {inject: isolateLeader, shortest: 2 * time.Second, longest: 6 * time.Second, minNodes: 2},
 	"power-failure":      {inject: cutPower, shortest: time.Second, longest: 2 * time.Second},
 }
 

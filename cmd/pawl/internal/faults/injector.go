@@ -12,6 +12,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -25,6 +26,8 @@ const (
 	expiryInterval = 500 * time.Millisecond
 	// maxDelay bounds each wait for a slow application.
 	maxDelay = 30 * time.Second
+	// maxAttempts bounds the attempts of an aimed fault in one step.
+	maxAttempts = 3
 )
 
 // ErrNoEffect means that a schedule ran to its end, but a fault that was selected by name never found a target.
@@ -37,13 +40,17 @@ type Injector struct {
 	Seed    uint64
 	// Logf logs faults and the exits of processes. Any goroutine may call it.
 	Logf func(format string, args ...any)
-	// HasInput, if set, makes the schedule wait for a slow machine: before each fault until the cluster is healthy,
-	// and in an aimed fault until the request comes, provided that the application still has input.
+	// HasInput reports whether the application is still being fed. Only then does the schedule wait for it.
 	HasInput func() bool
+	// Outage is the length of that fault. The default is defaultOutage, or the duration of a shorter schedule.
+	Outage time.Duration
 
 	// Injected lists the faults that have found a target.
 	Injected []Fault
+	// Missed says, for each aimed fault of the last schedule that achieved nothing, why not.
+	Missed map[string]string
 
+	elapsed    atomic.Int64 // of the schedule
 	instances  []*Instance
 	schedules  uint64 // calls of Inject, so that each draws a different schedule from the seed
 	nextExpiry time.Duration
@@ -69,8 +76,8 @@ func Select(duration time.Duration, names []string, nodes, instances int) ([]str
 			return fmt.Errorf("unknown fault %q, want one of %s", name, strings.Join(Names(), ", "))
 		case k.needsInstance && instances == 0:
 			return fmt.Errorf("the fault %s needs an instance of the application; start one with Cluster.Run", name)
-		case k.needsPeers && nodes == 1:
-			return fmt.Errorf("the fault %s needs several nodes", name)
+		case nodes < k.minNodes:
+			return fmt.Errorf("the fault %s needs several nodes, at least %d", name, k.minNodes)
 		}
 		return nil
 	}
@@ -99,7 +106,13 @@ func (in *Injector) Inject(ctx context.Context, duration time.Duration, names []
 	in.Logf("injecting for %v: %s", duration, strings.Join(selected, ", "))
 
 	earlier := len(in.Injected)
-	j := &injection{Injector: in, ctx: ctx, origin: in.Relay.Now()}
+	j := &injection{Injector: in, ctx: ctx, duration: duration, origin: in.Relay.Now(), achieved: map[string]bool{}}
+	in.Missed = map[string]string{}
+	for _, name := range selected {
+		if kinds[name].aimed {
+			in.Missed[name] = "the duration is too short for it"
+		}
+	}
 	j.delayUntil(in.isWorking)
 	for _, j.step = range steps {
 		if err := j.runStep(); err != nil {
@@ -107,6 +120,7 @@ func (in *Injector) Inject(ctx context.Context, duration time.Duration, names []
 		}
 	}
 	j.sleepUntil(duration)
+	maps.DeleteFunc(in.Missed, func(name, _ string) bool { return j.achieved[name] })
 	if err := in.Cluster.AwaitHealthy(); err != nil {
 		return err
 	}
@@ -114,10 +128,21 @@ func (in *Injector) Inject(ctx context.Context, duration time.Duration, names []
 		return slices.ContainsFunc(in.Injected[earlier:], func(f Fault) bool { return f.Name == name })
 	})
 	if len(missing) > 0 {
-		return fmt.Errorf("%s %w in %v; keep the application busy throughout, inject for longer, or leave it out",
-			strings.Join(missing, ", "), ErrNoEffect, duration)
+		return fmt.Errorf("%s %w in %v: %s; keep the application busy throughout, inject for longer, or leave it out",
+			strings.Join(missing, ", "), ErrNoEffect, duration, cmp.Or(in.Missed[missing[0]], "it found no target"))
 	}
 	return nil
+}
+
+// Elapsed returns how much of the schedule has passed. Any goroutine may call it.
+func (in *Injector) Elapsed() time.Duration { return time.Duration(in.elapsed.Load()) }
+
+// DescribeMissed lists Missed, and returns "" if that is empty.
+func (in *Injector) DescribeMissed() (text string) {
+	for _, name := range slices.Sorted(maps.Keys(in.Missed)) {
+		text = cmp.Or(text, "Aimed faults that achieved nothing:\n") + fmt.Sprintf("  %s: %s\n", name, in.Missed[name])
+	}
+	return text
 }
 
 // isWorking reports whether the application has shown which requests an aimed fault can wait for: it has committed,
@@ -158,20 +183,44 @@ func (in *Injector) removeMember(m relay.Member) bool {
 type injection struct {
 	*Injector
 	step
-	ctx    context.Context
-	origin time.Duration // the start of the schedule on the relay's clock, plus all delays
+	ctx      context.Context
+	duration time.Duration
+	origin   time.Duration   // the start of the schedule on the relay's clock, plus all delays
+	achieved map[string]bool // the faults that have met their situation
+
+	missed    string // why the current attempt has achieved nothing
+	retriable bool
 }
 
+// runStep repeats an aimed fault whose situation has passed too soon.
 func (j *injection) runStep() error {
 	j.sleepUntil(j.start)
-	if j.HasInput != nil {
-		if err := j.Cluster.AwaitHealthy(); err != nil {
+	for attempt := 1; ; attempt++ {
+		if err := j.attempt(); err != nil {
 			return err
 		}
-		j.origin = j.Relay.Now() - j.start
+		if j.missed == "" {
+			j.achieved[j.fault] = true
+			return nil
+		}
+		j.Missed[j.fault] = j.missed
+		j.Logf("  achieved nothing: %s", j.missed)
+		if !j.retriable || attempt == maxAttempts || !j.HasInput() {
+			return nil
+		}
 	}
-	j.Logf("%s for %v", j.fault, j.end-j.start)
+}
+
+func (j *injection) attempt() error {
+	if err := j.Cluster.AwaitHealthy(); err != nil {
+		return err
+	}
+	if kinds[j.fault].aimed {
+		j.delayUntil(j.isStable)
+	}
 	start := j.Relay.Now()
+	j.origin, j.missed, j.retriable = start-j.start, "", false
+	j.Logf("%s for %v", j.fault, j.end-j.start)
 	effect, err := kinds[j.fault].inject(j)
 	j.Relay.SetRule(nil)
 	if err := cmp.Or(j.ctx.Err(), err); err != nil {
@@ -182,6 +231,18 @@ func (j *injection) runStep() error {
 	}
 	j.Logf("  %s", cmp.Or(effect, "found no target"))
 	return nil
+}
+
+// miss notes that an aimed fault has not found its situation. It returns the results of such a fault.
+func (j *injection) miss(reason string) (effect string, err error) {
+	j.missed = reason
+	return "", nil
+}
+
+// retry is like miss, for a situation that may come again.
+func (j *injection) retry(reason string) (effect string, err error) {
+	j.retriable = true
+	return j.miss(reason)
 }
 
 // now returns the time in the schedule.
@@ -195,13 +256,23 @@ func (j *injection) await(deadline time.Duration, done func() bool) {
 	}
 }
 
-func (j *injection) sleepUntil(t time.Duration) { j.await(t, func() bool { return false }) }
+func (j *injection) sleepUntil(t time.Duration) {
+	j.await(t, func() bool {
+		j.elapsed.Store(int64(j.now()))
+		return false
+	})
+}
 
-// delayUntil stops the schedule until done, if it may wait for the application.
+// delay stops the schedule until done, or at most for limit.
+func (j *injection) delay(limit time.Duration, done func() bool) {
+	start := j.now()
+	j.await(start+limit, done)
+	j.origin += j.now() - start
+}
+
+func never() bool { return false }
+
+// delayUntil stops the schedule for a slow application, as long as that has input.
 func (j *injection) delayUntil(done func() bool) {
-	if j.HasInput != nil {
-		start := j.now()
-		j.await(start+maxDelay, func() bool { return done() || !j.HasInput() })
-		j.origin += j.now() - start
-	}
+	j.delay(maxDelay, func() bool { return done() || !j.HasInput() })
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,8 +12,12 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
 )
 
-// restartDelay is how long an instance stays down after a process has failed.
-const restartDelay = time.Second
+const (
+	// restartDelay is how long an instance stays down after a process has failed.
+	restartDelay = time.Second
+	// GracePeriod is how long a process may take to stop before it is killed.
+	GracePeriod = 10 * time.Second
+)
 
 // Main runs one process, which connects through client, until ctx ends. In a crash, client is closed first. If Main
 // returns before ctx ends, the instance restarts after an error and has finished otherwise.
@@ -34,6 +39,7 @@ type supervisor struct {
 	cancel   context.CancelFunc
 	client   atomic.Pointer[relay.Client] // of the latest process
 	finished atomic.Bool                  // the latest process is the last one
+	returned atomic.Bool                  // and it has ended
 }
 
 // Run starts an instance. Its processes are named NAME#1, NAME#2 and so on.
@@ -84,11 +90,26 @@ func (i *Instance) start() {
 	s := &supervisor{cancel: cancel}
 	s.client.Store(i.newClient())
 	i.current = s
-	i.running.Go(func() { i.supervise(ctx, s) })
+	i.running.Go(func() {
+		i.supervise(ctx, s)
+		s.returned.Store(true)
+	})
 }
 
 func (i *Instance) newClient() *relay.Client {
 	return i.injector.Relay.NewClient(fmt.Sprintf("%s#%d", i.name, i.processes.Add(1)))
+}
+
+func (i *Instance) owns(c *relay.Client) bool { return strings.HasPrefix(c.Name, i.name+"#") }
+
+// instanceOf returns nil for a client of the test itself. A relay's rule may call it.
+func (in *Injector) instanceOf(c *relay.Client) *Instance {
+	for _, i := range in.instances {
+		if i.owns(c) {
+			return i
+		}
+	}
+	return nil
 }
 
 func (i *Instance) supervise(ctx context.Context, s *supervisor) {
@@ -125,4 +146,21 @@ func (s *supervisor) kill() {
 
 func (in *Injector) runningInstances() []*Instance {
 	return slices.DeleteFunc(slices.Clone(in.instances), func(i *Instance) bool { return i.current == nil || i.current.finished.Load() })
+}
+
+// isSettled reports whether the current process has come as far as the earlier ones: it has connected, and it has its
+// assignment from a group.
+func (i *Instance) isSettled() bool {
+	current := i.current.client.Load()
+	joined, rebalancing := current.GroupState()
+	return !rebalancing && !current.IsClosed() && !slices.ContainsFunc(i.injector.Relay.Clients(), func(c *relay.Client) bool {
+		hasJoined, _ := c.GroupState()
+		return i.owns(c) && (c.HasConnected() && !current.HasConnected() || hasJoined && !joined)
+	})
+}
+
+// isStable reports whether no process is starting and no group is rebalancing.
+func (in *Injector) isStable() bool {
+	return !slices.ContainsFunc(in.runningInstances(), func(i *Instance) bool { return !i.isSettled() }) &&
+		!slices.ContainsFunc(in.Relay.Members(), func(m relay.Member) bool { return m.Client.IsClosed() })
 }

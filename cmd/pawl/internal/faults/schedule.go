@@ -8,7 +8,7 @@ import (
 
 const (
 	// Each fault follows a pause from minPause to maxPause.
-	minPause, maxPause = time.Second, 2 * time.Second
+	minPause, maxPause = time.Second, 1250 * time.Millisecond
 	// minFault is the least to which the end of a schedule shortens a fault.
 	minFault = time.Second
 	// minDuration always has room for one fault.
@@ -45,8 +45,9 @@ func newSchedule(seed, index uint64, duration time.Duration, names []string) (st
 			now = min(start+between(kinds[name].shortest, kinds[name].longest), duration)
 			steps = append(steps, step{name, start, now, rng.Uint64()})
 		}
+		round = slices.DeleteFunc(round, func(name string) bool { return kinds[name].once })
 	}
-	return nil
+	return steps
 }
 
 func aimedFirst(names []string) []string {

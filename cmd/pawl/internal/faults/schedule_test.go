@@ -45,3 +45,9 @@ func TestHalfAMinuteHasEveryAimedFaultAndAMinuteEveryFault(t *testing.T) {
 		}
 	}
 }
+
+func TestOutageComesOnce(t *testing.T) {
+	if steps := newSchedule(1, 0, time.Minute, []string{"outage"}); len(steps) != 1 {
+		t.Errorf("got %+v", steps)
+	}
+}

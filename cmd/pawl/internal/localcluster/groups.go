@@ -19,15 +19,9 @@ func (c *Cluster) CheckCommitted(group string, share bool, records []*kgo.Record
 	if len(records) == 0 {
 		return nil
 	}
-	topics, err := c.Topics()
+	committed, err := c.Committed(group, share, records[0].Topic)
 	if err != nil {
 		return err
-	}
-	committed := map[int32]int64{}
-	if topics["__consumer_offsets"] > 0 { // the first consumer creates it
-		if err := c.atCoordinator(func(n *Node) error { return n.readOffsets(group, share, records[0].Topic, committed) }); err != nil {
-			return fmt.Errorf("offsets of group %s: %w", group, err)
-		}
 	}
 	for _, r := range slices.Backward(records) {
 		if committed[r.Partition] <= r.Offset {
@@ -35,6 +29,19 @@ func (c *Cluster) CheckCommitted(group string, share bool, records []*kgo.Record
 		}
 	}
 	return nil
+}
+
+// Committed returns a group's offsets in a topic, by partition.
+func (c *Cluster) Committed(group string, share bool, topic string) (map[int32]int64, error) {
+	committed := map[int32]int64{}
+	topics, err := c.Topics()
+	if err != nil || topics["__consumer_offsets"] == 0 { // the first consumer creates it
+		return committed, err
+	}
+	if err := c.atCoordinator(func(n *Node) error { return n.readOffsets(group, share, topic, committed) }); err != nil {
+		return nil, fmt.Errorf("offsets of group %s: %w", group, err)
+	}
+	return committed, nil
 }
 
 // atCoordinator calls send with the nodes in turn, until one is the coordinator.

@@ -133,6 +133,22 @@ func (n *Node) leaderOf(topic string, partition int32) (*Node, error) {
 	return nil, fmt.Errorf("%s/%d does not exist or has no leader", topic, partition)
 }
 
+// CanFailOver reports whether a node leads a partition that has another in-sync replica.
+func (n *Node) CanFailOver(topic string, partition int32) (bool, error) {
+	metadata, err := n.metadata()
+	if err != nil {
+		return false, err
+	}
+	for _, t := range metadata.Topics {
+		for _, p := range t.Partitions {
+			if *t.Topic == topic && p.Partition == partition {
+				return int(p.Leader) == n.ID && len(p.ISR) > 1, nil
+			}
+		}
+	}
+	return false, nil
+}
+
 // Topics returns the number of partitions of each topic, including the internal ones.
 func (c *Cluster) Topics() (map[string]int32, error) {
 	topics := map[string]int32{}

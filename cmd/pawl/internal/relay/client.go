@@ -11,12 +11,13 @@ import (
 type Client struct {
 	Name string
 
-	relay      *Relay
-	ctx        context.Context // ends at Close
-	cancel     context.CancelFunc
-	connected  atomic.Bool
-	inGroup    bool          // guarded by Relay.mu
-	start, end time.Duration // end is guarded by Relay.mu
+	relay       *Relay
+	ctx         context.Context // ends at Close
+	cancel      context.CancelFunc
+	connected   atomic.Bool
+	inGroup     bool          // guarded by Relay.mu
+	rebalancing bool          // it is waiting for an assignment, or must rejoin; guarded by Relay.mu
+	start, end  time.Duration // end is guarded by Relay.mu
 }
 
 // NewClient adds a client.
@@ -46,6 +47,12 @@ func (c *Client) IsClosed() bool { return c.ctx.Err() != nil }
 
 // HasConnected reports whether the client has sent a request.
 func (c *Client) HasConnected() bool { return c.connected.Load() }
+
+// GroupState reports whether the client has ever joined a group, and whether it is taking part in a rebalance.
+func (c *Client) GroupState() (joined, rebalancing bool) {
+	defer c.relay.lock()()
+	return c.inGroup, c.rebalancing
+}
 
 // Lifetime returns the times of NewClient and Close. The latter is 0 for an open client.
 func (c *Client) Lifetime() (start, end time.Duration) {

@@ -24,6 +24,7 @@ type link struct {
 	ackDelay   time.Duration
 	turn       chan struct{} // held while a Heartbeat or OffsetCommit awaits its response; see groupConn
 
+	broker  string // its address
 	opened  time.Duration
 	open    context.Context // ends with the connection
 	end     context.CancelFunc
@@ -33,7 +34,7 @@ type link struct {
 // start relays between conn and broker in the background. It closes both when either of them or ctx ends.
 func (l *link) start(ctx context.Context, conn, broker net.Conn) {
 	r := l.client.relay
-	l.opened, l.pending = r.Now(), map[int32]*Request{}
+	l.broker, l.opened, l.pending = broker.RemoteAddr().String(), r.Now(), map[int32]*Request{}
 	l.open, l.end = context.WithCancel(context.Background())
 	closeBoth := func() {
 		if l.client.IsClosed() {
@@ -58,11 +59,11 @@ func (l *link) start(ctx context.Context, conn, broker net.Conn) {
 // passRequest returns the frame to forward, or nil to drop it.
 func (l *link) passRequest(frame []byte) []byte {
 	reader := kbin.Reader{Src: frame[prefixBytes:]}
-	req := &Request{Client: l.client, Connected: l.opened, Key: kmsg.Key(reader.Int16()), version: reader.Int16()}
+	req := &Request{Client: l.client, Broker: l.broker, Connected: l.opened, Key: kmsg.Key(reader.Int16()), version: reader.Int16()}
 	id := reader.Int32()
 	reader.NullableString() // client id
 	body := req.Key.Request()
-	_, valid := decode(body, req.version, reader)
+	bodyBytes, valid := decode(body, req.version, reader)
 
 	r := l.client.relay
 	defer r.lock()()
@@ -74,11 +75,14 @@ func (l *link) passRequest(frame []byte) []byte {
 	if req.IsWrite() {
 		r.record(req)
 	}
-	if !r.admit(req) {
+	switch r.admit(req) {
+	case Drop:
 		return nil
+	case Reject:
+		frame = replaceBody(frame, bodyBytes, req.reject(body.(*kmsg.ProduceRequest)))
 	}
 	req.State = Forwarded
-	if produce, ok := body.(*kmsg.ProduceRequest); !ok || produce.Acks != 0 {
+	if req.Kind != Produce || req.Producer.Acks != 0 {
 		l.pending[id] = req
 	}
 	return frame
@@ -99,9 +103,8 @@ func (l *link) passResponse(frame []byte) []byte {
 	}
 	body := req.Key.Response()
 	bodyBytes, valid := decode(body, req.version, reader)
-	if valid && l.advertised != nil && replacePorts(body, l.advertised) {
-		frame = body.AppendTo(slices.Clone(frame[:len(frame)-bodyBytes]))
-		binary.BigEndian.PutUint32(frame, uint32(len(frame)-prefixBytes))
+	if valid && (req.addRejections(body) || l.advertised != nil && replacePorts(body, l.advertised)) {
+		frame = replaceBody(frame, bodyBytes, body)
 	}
 
 	r := l.client.relay
@@ -111,7 +114,7 @@ func (l *link) passResponse(frame []byte) []byte {
 	if valid {
 		fetched = r.observeResponse(req, body)
 	}
-	if !r.admit(req) {
+	if r.admit(req) == Drop {
 		return nil
 	}
 	req.State = Completed
@@ -126,21 +129,21 @@ func (l *link) takePending(id int32) *Request {
 	return req
 }
 
-// admit waits while the rule holds a frame, and reports whether it passes. The caller holds mu.
-func (r *Relay) admit(req *Request) bool {
+// admit waits while the rule holds a frame, and returns what happens to it then. The caller holds mu.
+func (r *Relay) admit(req *Request) Action {
 	defer func() { req.End = r.Now() }()
 	for !req.Client.IsClosed() {
 		if r.rule == nil {
-			return true
+			return Pass
 		}
 		if action := r.rule(req); action != Hold {
-			return action == Pass
+			return action
 		}
 		start := r.Now()
 		r.changed.Wait()
 		req.Held += r.Now() - start
 	}
-	return false
+	return Drop
 }
 
 // message is a kmsg.Request or a kmsg.Response.
@@ -150,6 +153,14 @@ type message interface {
 	SetVersion(int16)
 	IsFlexible() bool
 	ReadFrom([]byte) error
+	AppendTo([]byte) []byte
+}
+
+// replaceBody returns a copy of a frame with body in place of its last bodyBytes.
+func replaceBody(frame []byte, bodyBytes int, body message) []byte {
+	frame = body.AppendTo(slices.Clone(frame[:len(frame)-bodyBytes]))
+	binary.BigEndian.PutUint32(frame, uint32(len(frame)-prefixBytes))
+	return frame
 }
 
 // decode reads the tagged fields of a header and then body, which is nil for an unknown API. It leaves out

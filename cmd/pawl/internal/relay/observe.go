@@ -28,6 +28,7 @@ func (r *Relay) observeRequest(req *Request, body kmsg.Request) {
 	}
 	switch body := body.(type) {
 	case *kmsg.JoinGroupRequest:
+		req.Client.rebalancing = true
 		member(kmsg.Heartbeat, body.Group, body.MemberID)
 	case *kmsg.SyncGroupRequest:
 		member(kmsg.Heartbeat, body.Group, body.MemberID)
@@ -44,11 +45,18 @@ func (r *Relay) observeRequest(req *Request, body kmsg.Request) {
 			}
 		}
 	case *kmsg.ProduceRequest:
-		req.Kind = Produce
+		req.Kind, req.Producer = Produce, Producer{Acks: body.Acks, Transactional: body.TransactionID != nil}
+		keepsBatches := r.batchBytes < maxBatchBytes
 		for _, t := range body.Topics {
 			for _, p := range t.Partitions {
 				start, end := batchOffsets(p.Records)
 				req.Ranges = append(req.Ranges, Range{r.partition(t.Topic, t.TopicID, p.Partition), start - end, 0})
+				var batch kmsg.RecordBatch
+				req.Producer.Idempotent = batch.ReadFrom(p.Records) == nil && batch.ProducerID >= 0
+				if keepsBatches {
+					req.Batches = append(req.Batches, slices.Clone(p.Records))
+					r.batchBytes += len(p.Records)
+				}
 			}
 		}
 	case *kmsg.OffsetCommitRequest:
@@ -99,6 +107,16 @@ func (r *Relay) observeResponse(req *Request, body kmsg.Response) (fetched []Ran
 				r.topics[t.TopicID] = *t.Topic
 			}
 		}
+	case *kmsg.SyncGroupResponse:
+		req.Client.rebalancing = body.ErrorCode != 0
+	case *kmsg.HeartbeatResponse:
+		req.Client.rebalancing = body.ErrorCode != 0
+	case *kmsg.ConsumerGroupHeartbeatResponse:
+		req.Client.rebalancing = body.ErrorCode != 0 || body.Assignment != nil
+	case *kmsg.ShareGroupHeartbeatResponse:
+		req.Client.rebalancing = body.ErrorCode != 0
+	case *kmsg.StreamsGroupHeartbeatResponse:
+		req.Client.rebalancing = body.ErrorCode != 0
 	case *kmsg.FetchResponse:
 		for _, t := range body.Topics {
 			for _, p := range t.Partitions {
@@ -154,6 +172,7 @@ func (r *Relay) observeResponse(req *Request, body kmsg.Response) (fetched []Ran
 	if req.group != "" && req.Succeeded() {
 		r.noteCommitted(req)
 	}
+	req.Delivers = len(fetched) > 0
 	return fetched
 }
 
@@ -179,7 +198,7 @@ func (r *Relay) recordFetch(req *Request, fetched []Range) {
 		r.noteFetched(g.Partition, g.End)
 	}
 	if len(fetched) > 0 {
-		r.record(&Request{Client: req.Client, Key: req.Key, Kind: Fetch, State: Completed, Time: req.End, End: req.End, Ranges: fetched})
+		r.record(&Request{Client: req.Client, Key: req.Key, Kind: Fetch, State: Completed, Delivers: true, Time: req.End, End: req.End, Ranges: fetched})
 	}
 }
 

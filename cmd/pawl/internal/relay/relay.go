@@ -1,5 +1,5 @@
 // Package relay forwards Kafka frames between an application and its brokers. It records the requests that move
-// records or offsets, and holds or drops the frames that a rule selects. It does so as TCP can: a held frame delays
+// records or offsets, and holds, drops or rejects the frames that a rule selects. As with TCP, a held frame delays
 // those behind it, a dropped one takes its connection with it, and none is repeated.
 //
 // A relay may run in the fake time of testing/synctest, which advances only while all goroutines are blocked, and
@@ -16,17 +16,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxHistory bounds the recorded requests. The oldest are discarded.
-const maxHistory = 200_000
+const (
+	// maxHistory bounds the recorded requests. The oldest are discarded.
+	maxHistory = 200_000
+	// maxBatchBytes bounds the produced records in the history. Later ones are not kept.
+	maxBatchBytes = 128 << 20
+)
 
 // Action is what happens to a frame.
 type Action int
 
-// A held frame is submitted to each new rule, until one passes or drops it.
+// A held frame is submitted to each new rule, until one decides otherwise. Reject applies to a Produce in the
+// state Received: the broker gets none of its records, and the client gets the error Rejection.
 const (
 	Pass Action = iota
 	Hold
 	Drop
+	Reject
 )
 
 // Rule decides on a request, in the state Received, and then on its response, in the state Applied. It runs under
@@ -38,15 +44,16 @@ type Relay struct {
 	start   time.Time
 	workers sync.WaitGroup
 
-	mu        sync.Mutex
-	changed   sync.Cond // the rule was replaced or a client was closed
-	rule      Rule      // or nil
-	clients   []*Client
-	history   []*Request
-	topics    map[[16]byte]string // names by id, from Metadata responses
-	members   map[Member]bool
-	fetched   map[Partition]int64              // for each requested partition, the end of the records that were fetched
-	committed map[Subscription]map[int32]int64 // by partition, the highest offset that a broker accepted
+	mu         sync.Mutex
+	changed    sync.Cond // the rule was replaced or a client was closed
+	rule       Rule      // or nil
+	clients    []*Client
+	history    []*Request
+	batchBytes int                 // of the history
+	topics     map[[16]byte]string // names by id, from Metadata responses
+	members    map[Member]bool
+	fetched    map[Partition]int64              // for each requested partition, the end of the records that were fetched
+	committed  map[Subscription]map[int32]int64 // by partition, the highest offset that a broker accepted
 }
 
 // Subscription is a topic for which a group has committed offsets.
@@ -115,6 +122,21 @@ func (r *Relay) HasSeen(match func(*Request) bool) bool {
 	return slices.ContainsFunc(r.history, match)
 }
 
+// Idle returns the time since a client last wrote, or fetched records.
+func (r *Relay) Idle() time.Duration {
+	defer r.lock()()
+	if len(r.history) == 0 {
+		return r.Now()
+	}
+	return r.Now() - r.history[len(r.history)-1].Time
+}
+
+// Fetched returns the end of the records that clients have fetched from a partition.
+func (r *Relay) Fetched(p Partition) int64 {
+	defer r.lock()()
+	return r.fetched[p]
+}
+
 func (r *Relay) record(req *Request) {
 	r.history = append(r.history, req)
 	if len(r.history) > maxHistory {
@@ -134,6 +156,7 @@ func (r *Relay) Members() []Member {
 func (r *Relay) Forget(m Member) {
 	defer r.lock()()
 	delete(r.members, m)
+	m.Client.rebalancing = true
 }
 
 // Subscriptions returns the subscriptions in no particular order.

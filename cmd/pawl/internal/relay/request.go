@@ -44,6 +44,7 @@ type Request struct {
 	Key       kmsg.Key
 	Kind      Kind
 	State     State
+	Broker    string        // the address that it was sent to
 	Connected time.Duration // when its connection was opened
 	Time      time.Duration // when it was received, or for a Fetch its response
 	End       time.Duration // when the relay last passed or dropped one of its frames
@@ -53,9 +54,22 @@ type Request struct {
 	InGroup   bool  // its client had joined a group
 	Advances  bool  // it commits a transaction, or an offset that its group had not committed
 	ErrorCode int16 // the first one in the response to a write
+	Delivers  bool  // its response has records
 
-	version int16
-	group   string
+	// Producer and Batches describe a Produce. Batches has the records of each range, or is nil once the history is
+	// too large.
+	Producer Producer
+	Batches  [][]byte
+
+	version  int16
+	rejected *kmsg.ProduceRequest // its partitions, if a rule has rejected it
+	group    string
+}
+
+// Producer is the settings of a producer, as far as a request shows them.
+type Producer struct {
+	Acks                      int16
+	Idempotent, Transactional bool
 }
 
 // Partition names a partition.
@@ -75,6 +89,11 @@ func (r *Request) IsWrite() bool { return r.Kind >= Produce }
 
 // Succeeded reports whether the broker has responded without an error.
 func (r *Request) Succeeded() bool { return r.State >= Applied && r.ErrorCode == 0 }
+
+// IsWeaklyAcknowledged reports whether a producer takes the request for written before it has been replicated.
+func (r *Request) IsWeaklyAcknowledged() bool {
+	return r.Kind == Produce && (r.Producer.Acks == 0 && r.State == Forwarded || r.Producer.Acks == 1 && r.State == Completed && r.ErrorCode == 0)
+}
 
 // Covers reports whether a record is in one of the request's ranges.
 func (r *Request) Covers(record *kgo.Record) bool {
@@ -108,6 +127,9 @@ func (r *Request) String() string {
 	text += strings.Join(parts, ", ") + ": "
 	if r.Held > 0 {
 		text += fmt.Sprintf("held %v, ", r.Held.Round(time.Millisecond))
+	}
+	if r.IsWeaklyAcknowledged() {
+		return text + [...]string{"sent with acks=0", "acknowledged with acks=1"}[r.Producer.Acks]
 	}
 	if r.ErrorCode != 0 {
 		return text + kerr.TypedErrorForCode(r.ErrorCode).Message

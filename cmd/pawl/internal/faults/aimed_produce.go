@@ -1,0 +1,158 @@
+package faults
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
+)
+
+// This file has the aimed faults that keep an application's output from being written.
+
+// defaultOutage outlasts the default request timeouts of the common clients, which are up to 40 s.
+const defaultOutage = 45 * time.Second
+
+// hasCommittedSince reports whether a process has sent a commit after some time, and the commit has passed.
+func (j *injection) hasCommittedSince(c *relay.Client, start time.Duration) bool {
+	return j.Relay.HasSeen(func(r *relay.Request) bool { return r.Client == c && r.Time > start && hasCommitted(r) })
+}
+
+// holdProduce loses the output of a process that commits without waiting for its producer.
+func holdProduce(j *injection) (string, error) {
+	p := j.aim(relay.Received, isProduce)
+	if p == nil {
+		return j.miss(noProduce)
+	}
+	j.Relay.SetRule(func(r *relay.Request) relay.Action {
+		return holdIf(r.Client == p.client && r.State == relay.Received && isProduce(r))
+	})
+	disturbed := false
+	j.await(j.end, func() bool {
+		_, rebalancing := p.client.GroupState()
+		disturbed = disturbed || rebalancing
+		return false
+	})
+	j.crash(p)
+	if j.hasCommittedSince(p.client, p.request.Time) {
+		return fmt.Sprintf("held the Produce requests of %s while its commit passed, and crashed it", p.client.Name), nil
+	}
+	if disturbed {
+		j.retry("the group was rebalancing, so no commit could pass")
+	}
+	return fmt.Sprintf("held the Produce requests of %s, and crashed it", p.client.Name), nil
+}
+
+// rejectProduce loses the output of a process that ignores the result of a send.
+func rejectProduce(j *injection) (string, error) {
+	p := j.aim(relay.Received, isProduce)
+	if p == nil {
+		return j.miss(noProduce)
+	}
+	var rejected atomic.Int64
+	j.Relay.SetRule(func(r *relay.Request) relay.Action {
+		if r.Client != p.client || r.State != relay.Received || !isProduce(r) {
+			return relay.Pass
+		}
+		rejected.Add(1)
+		return relay.Reject
+	})
+	j.sleepUntil(j.end)
+	if rejected.Load() == 0 {
+		return j.retry("the process ended before its Produce was rejected")
+	}
+	return fmt.Sprintf("rejected the Produce requests of %s with %s", p.client.Name, relay.Rejection.Message), nil
+}
+
+// causeOutage lets the timeouts of all processes expire. It holds their Produce requests, or every request of an
+// application that does not produce, and then drops them. A process that has committed meanwhile may have records
+// only in its producer's buffer, so it crashes.
+func causeOutage(j *injection) (string, error) {
+	affects, what := isProduce, "the Produce requests"
+	if !j.hasSent(isProduce) {
+		affects, what = func(*relay.Request) bool { return true }, "all requests"
+	}
+	p := j.aim(relay.Received, affects)
+	if p == nil {
+		return j.miss("no process sent a request that it could hold")
+	}
+	isAffected := func(r *relay.Request) bool {
+		return r.State == relay.Received && affects(r) && j.instanceOf(r.Client) != nil
+	}
+	j.Relay.SetRule(func(r *relay.Request) relay.Action { return holdIf(isAffected(r)) })
+	length := cmp.Or(j.Outage, min(defaultOutage, j.duration))
+	j.delay(length, never)
+
+	effect := fmt.Sprintf("held %s of every process for %v", what, length)
+	var crashed []string
+	for _, i := range j.runningInstances() {
+		// A commit early in the outage may be for records that were written before it.
+		if client := i.current.client.Load(); j.hasCommittedSince(client, p.request.Time+time.Second) {
+			i.Crash()
+			defer i.start()
+			crashed = append(crashed, client.Name)
+		}
+	}
+	if len(crashed) > 0 {
+		effect += fmt.Sprintf(", and crashed %s, whose commits had passed", strings.Join(crashed, " and "))
+	}
+	end := j.Relay.Now()
+	j.drop(func(r *relay.Request) bool { return isAffected(r) && r.Time <= end })
+	j.sleepUntil(j.end)
+	return effect, nil
+}
+
+// loseLeader loses the output of a producer that does not wait for replication. It isolates the leader to which a
+// Produce is on its way, and kills it once that request could have been acknowledged.
+func loseLeader(j *injection) (string, error) {
+	const acknowledgeTime = time.Second
+	// If the coordinator failed too, the group might return to its last offsets and repeat the lost records.
+	coordinator := j.lastCoordinator()
+	preferUntil := j.Relay.Now() + 2*time.Second
+	p := j.aim(relay.Received, func(r *relay.Request) bool {
+		return isProduce(r) && len(r.Ranges) > 0 && (r.Broker != coordinator || r.Time > preferUntil || r.State != relay.Received)
+	})
+	if p == nil {
+		return j.miss(noProduce)
+	}
+	target := p.request.Ranges[0].Partition
+	leader := j.Cluster.Nodes[slices.IndexFunc(j.Cluster.Nodes, func(n *localcluster.Node) bool { return n.Addr == p.request.Broker })]
+	if ok, err := leader.CanFailOver(target.Topic, target.Index); err != nil {
+		return "", err
+	} else if !ok {
+		return j.retry("the Produce was not for a leader with an in-sync follower")
+	}
+	j.Cluster.Partition(leader.ID)
+	isolated := j.Relay.Now()
+	j.Relay.SetRule(nil)
+	j.delay(acknowledgeTime, never)
+	acknowledged := j.hasSent(func(r *relay.Request) bool {
+		return r.Broker == leader.Addr && r.End >= isolated && r.IsWeaklyAcknowledged()
+	})
+	if !acknowledged && p.request.Producer.Acks != -1 {
+		j.retry("the isolated leader acknowledged nothing")
+	}
+	if err := leader.Kill(); err != nil {
+		return "", err
+	}
+	_, err := j.Cluster.Leader(target.Topic, target.Index) // so that the old one does not resume
+	j.Cluster.Partition()
+	effect := fmt.Sprintf("isolated node %d, the leader of %s/%d, before a Produce of %s, and then killed it", leader.ID, target.Topic, target.Index, p.client.Name)
+	j.sleepUntil(j.end)
+	return effect, errors.Join(err, leader.Start())
+}
+
+// lastCoordinator returns the address of the broker that accepted the last offset commit, or "".
+func (j *injection) lastCoordinator() string {
+	for _, r := range slices.Backward(j.Relay.History()) {
+		if r.Kind == relay.Commit && r.Succeeded() {
+			return r.Broker
+		}
+	}
+	return ""
+}
