@@ -70,7 +70,9 @@ func (r *run) finish(ctx context.Context) (f findings, err error) {
 // results are already right. A slow program gets as long as it keeps making progress. The input bounds that progress.
 func (r *run) awaitProgram(ctx context.Context, f *findings) error {
 	var lastProgress int64
-	for progressed := time.Now(); ctx.Err() == nil; time.Sleep(time.Second) {
+	var pause time.Duration
+	for progressed := time.Now(); ctx.Err() == nil; time.Sleep(pause) {
+		start := time.Now()
 		r.injector.ExpireSessions()
 		pending := r.checkCommitted(f.input)
 		open, err := r.compareOutput(f, 0)
@@ -78,6 +80,7 @@ func (r *run) awaitProgram(ctx context.Context, f *findings) error {
 			return err
 		}
 		pending = cmp.Or(open, pending)
+		pause = min(max(3*time.Since(start), time.Second), 10*time.Second) // reading the topics must not starve the program
 		progress := -int64(f.missing())
 		for _, topic := range r.inputs {
 			_, own := r.injector.Relay.Progress(topic)

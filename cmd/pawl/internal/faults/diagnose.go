@@ -49,7 +49,11 @@ func (in *Injector) diagnose(p compare.Problem, trace []relay.Request) string {
 		}
 		return nil
 	}
-	produce, commit := find(isProduce), find(hasCommitted)
+	commit, fetch := find(hasCommitted), find(func(r *relay.Request) bool { return r.Kind == relay.Fetch })
+	if p.Kind == compare.Lost && commit != nil { // the other processes left the record to be processed again
+		trace = slices.DeleteFunc(slices.Clone(trace), func(r relay.Request) bool { return r.Client != commit.Client })
+	}
+	produce := find(isProduce)
 	switch {
 	case p.Kind == compare.Unprocessed:
 		return "It is not lost: the application has stopped short of it. Look for a consumer that has stalled, or that does not commit."
@@ -69,7 +73,7 @@ func (in *Injector) diagnose(p compare.Problem, trace []relay.Request) string {
 		return isProduce(r) && r.ErrorCode != 0 && !kerr.TypedErrorForCode(r.ErrorCode).Retriable
 	}) != nil:
 		return "The application went on although the Produce was rejected. Check the result of every send."
-	case len(p.Input) > 0 && p.Input[0].Topic != "" && find(func(r *relay.Request) bool { return r.Kind == relay.Fetch }) == nil:
+	case len(p.Input) > 0 && p.Input[0].Topic != "" && fetch == nil:
 		return "No recorded fetch returned it. A group without offsets skips records unless auto.offset.reset is earliest."
 	case commit == nil || p.Kind != compare.Lost || find(func(r *relay.Request) bool { return isProduce(r) && r.Succeeded() }) != nil:
 		return ""

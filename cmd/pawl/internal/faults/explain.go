@@ -20,7 +20,7 @@ import (
 
 const (
 	maxListedRecords = 5
-	// maxRepeats bounds the requests of one kind and outcome in an explanation, since clients retry.
+	// maxRepeats bounds the requests of one process, kind and outcome in an explanation, since clients retry.
 	maxRepeats = 3
 	// maxLinger is how long after its commit a record is assumed to leave a producer at the latest.
 	maxLinger = time.Second
@@ -63,6 +63,7 @@ func (in *Injector) Explain(problems []compare.Problem) (text string, evidence [
 // to, it adds the failed ones that may have.
 func trace(history []relay.Request, p compare.Problem) (requests []relay.Request) {
 	type outcome struct {
+		client    *relay.Client
 		kind      relay.Kind
 		succeeded bool
 	}
@@ -101,7 +102,7 @@ func trace(history []relay.Request, p compare.Problem) (requests []relay.Request
 			inTransaction[r.Client] = relevant && !r.Succeeded()
 			committed = committed || relevant && hasCommitted(&r)
 		}
-		if o := (outcome{r.Kind, r.Succeeded()}); relevant && repeats[o] < maxRepeats {
+		if o := (outcome{r.Client, r.Kind, r.Succeeded()}); relevant && repeats[o] < maxRepeats {
 			repeats[o]++
 			requests = append(requests, r)
 		}
