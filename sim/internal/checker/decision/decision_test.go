@@ -122,7 +122,7 @@ func TestOnlyAReassignmentWithoutANewCopyMayAwaitAVerification(t *testing.T) {
 		level   metadata.FeatureLevel
 		adding  nodes
 		excused bool
-	}{{metadata.LevelGuards, nil, true}, {metadata.LevelLinks, nil, false}, {metadata.LevelGuards, nodes{2}, false}, {metadata.LevelGuards, nodes{3}, false}} {
+	}{{metadata.LevelGuards, nil, true}, {metadata.LevelLinks, nil, false}, {metadata.LevelGuards, nodes{2}, false}, {metadata.LevelGuards, nodes{3}, true}} {
 		p := &metadata.Partition{Topic: metadata.TopicID{1}, Replicas: nodes{1, 2, 3}, ISR: nodes{1, 2}, Adding: test.adding, Removing: nodes{3}, Leader: 1}
 		image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
 			&metadata.SetFeatureLevel{Level: test.level}, &metadata.AddTopic{ID: p.Topic, Name: "t"}, p,
