@@ -14,3 +14,9 @@ func (n *Net) DisturbedUntil(from, to Host) clock.Instant {
 	}
 	return p.disturbedUntil
 }
+
+// MarkDisturbed extends DisturbedUntil for a message that the caller loses or delays outside the network.
+func (n *Net) MarkDisturbed(from, to Host, until clock.Instant) {
+	p := n.path(from, to)
+	p.disturbedUntil = max(p.disturbedUntil, until)
+}

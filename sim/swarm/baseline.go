@@ -82,8 +82,8 @@ func Baseline(nodes int, duration time.Duration, faults []Fault) Config {
 }
 
 // schedulable reports whether a fault can follow a schedule that is fixed in advance. HealPeriod and Absence
-// cannot, because they suspend all faults until the cluster has recovered.
-func (f Fault) schedulable() bool { return f != HealPeriod && f != Absence }
+// cannot, because they suspend all faults until the cluster has recovered, and perturbation points react to its messages.
+func (f Fault) schedulable() bool { return f != HealPeriod && f != Absence && !perturbs(f) }
 
 // baselineSettings are the settings that a measured run uses, besides those of Load and the faults' intervals.
 var baselineSettings = strings.Fields(`duration_ms voters replication min_isr commit partitions acks max_record patience_ms

@@ -46,8 +46,17 @@ func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
 	rng := kernel.Stream(seed, "swarm focus")
 	nodes := cmp.Or(int64(o.Nodes), pick(rng, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5))
 	features := strings.Split(o.Workloads, ",")
+	points, changes := drawPerturbation(seed, nodes, allowed)
+	if o.ForceFaults {
+		points = nil // they are among the allowed faults
+	} else {
+		allowed = slices.DeleteFunc(slices.Clone(allowed), perturbs)
+	}
 	if o.Workloads == "" || o.Workloads == "all" {
 		features = drawFeatures(seed, nodes)
+		if len(points) > 0 {
+			features = append(features[:3], changes...) // appendlog, tail and one other
+		}
 	}
 	faults := allowed
 	divergenceFaults := drawDivergenceFaults(seed, o.SizeOf(seed), nodes, allowed)
@@ -57,11 +66,14 @@ func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
 	} else if !o.ForceFaults {
 		faults = drawFaults(seed, nodes, allowed, slices.Contains(features, "tiering") || slices.ContainsFunc(o.NamedFaults(), needsStore))
 	}
+	if len(points) > 0 && !diverges && kernel.Stream(seed, "swarm points alone").IntN(2) == 0 {
+		faults = nil // a crash would repair most of what the points cause
+	}
 	needsSpareNode := slices.Contains(features, "voter-churn") && slices.ContainsFunc(faults, Fault.Destroys)
 	if needsSpareNode && o.Nodes == 0 {
 		nodes = max(nodes, StableVoters+1)
 	}
-	c := drawCommon(seed, int(nodes), faults, forcedInterval)
+	c := drawCommon(seed, int(nodes), slices.Concat(faults, points), forcedInterval)
 	if nodes > 1 {
 		c.drawSearch(seed)
 		c.drawDegradation(seed)
@@ -71,6 +83,9 @@ func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
 	c.runOnly(features, drawnWorkloads)
 	if o.SizeOf(seed) == Small {
 		c.makeSmall(rng)
+		if len(points) > 0 {
+			c.favourPerturbation()
+		}
 	} else {
 		c.makeLong(rng)
 	}

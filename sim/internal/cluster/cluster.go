@@ -89,6 +89,8 @@ type Cluster struct {
 	CleanupTopics map[string]bool
 	// BeforePeerSend is called before a node sends a request to another.
 	BeforePeerSend func(simnet.ConnID, kmsg.Request)
+	// Intercept, if set, reports whether it takes a request between nodes from its link.
+	Intercept func(PeerRequest) bool
 	// Objects is the object store of all nodes, or nil; see AddObjectStore.
 	Objects *simstore.Store
 	// OnObjectTask, if set, is called when a node starts a task on the object store.
@@ -123,6 +125,7 @@ type Cluster struct {
 	brokerConfig      metadata.BrokerConfig // the same on every node
 	steps             int64                 // of all nodes
 	fullCheckInterval int64                 // steps between a node's full checks; 0 without CheckIncrementally
+	lateConns         simnet.ConnID         // how many connections have carried a late request
 	quorumRecovered   bool                  // Machine.RecoverQuorum was called
 	lastCopyWiped     bool                  // a replaced disk held the only copy of a partition
 }

@@ -274,7 +274,11 @@ func (m *Machine) afterStep() {
 	}
 	// NextWake is a reading of the node's own clock, which must be converted to simulated time.
 	if at := m.Node.NextWake(); at != clock.Never {
-		if due := max(m.clock.simulatedTimeOf(at), c.Kernel.Now()); due < m.wakeAt {
+		due := max(m.clock.simulatedTimeOf(at), c.Kernel.Now())
+		if due < m.TimersLateUntil {
+			due = min(due.Add(m.TimerDelay), m.TimersLateUntil)
+		}
+		if due < m.wakeAt {
 			m.wakeAt = due
 			c.Kernel.At(due, m, timerWake, m.Generation)
 		}

@@ -63,6 +63,8 @@ type Machine struct {
 	DiskBusyUntil                clock.Instant // jobs that began on a hung disk last until then, although it was healed
 	DiskDelayedUntil             clock.Instant // the end of the last operation that began on a slow or hung disk
 	CommitDelay                  time.Duration // added to the sync of each commit group
+	TimerDelay                   time.Duration // by which the node is woken late
+	TimersLateUntil              clock.Instant // when TimerDelay ends
 	MinDowntime                  time.Duration // after the next exit
 	CrashVariant                 uint64        // selects what a power cut leaves on the disk
 	DiskWasFull                  bool          // a fault has limited the disk's space at some time
@@ -182,6 +184,10 @@ func (m *Machine) Heal() {
 	m.DiskSlowUntil, m.DiskHungUntil = 0, 0
 	m.CommitDelay = 0
 	m.wallOffsetMillis = 0
+	if now := m.cluster.Kernel.Now(); m.TimersLateUntil > now {
+		m.TimersLateUntil = now
+		m.afterStep() // sets the timer again
+	}
 	if m.driftPPM != 0 {
 		m.SetDrift(0)
 	}

@@ -100,6 +100,9 @@ func (p *peerLinks) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request)
 		}
 	}
 	if l := p.find(to, wire.LinkOf(req)); l != nil {
+		if l.intercepted(id, req) {
+			return
+		}
 		failedReply := l.Call(id, req, p.machine.cluster.Kernel.Now())
 		if failedReply != nil {
 			p.post(failedReply)

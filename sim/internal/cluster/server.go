@@ -222,10 +222,10 @@ func (s *server) Reply(caller broker.Caller, resp wire.Response) {
 		m.cluster.Check.Violate("one response per request", "response to %v, which is not pending", caller)
 		return
 	}
-	// A Fetch response is late if it comes after its deadline, after the last pause and after the last disk
-	// read. All three are compared on the node's clock, with a microsecond of slack for rounding.
+	// A Fetch response is late if it comes after its deadline, after the last pause or late timer, and after the
+	// last disk read. All are compared on the node's clock, with a microsecond of slack for rounding.
 	now := m.Now().Add(-time.Microsecond)
-	excusedUntil := m.clock.readingAt(max(m.PausedUntil, m.readUntil))
+	excusedUntil := m.clock.readingAt(max(m.PausedUntil, m.readUntil, m.TimersLateUntil))
 	if now > max(request.due, excusedUntil) {
 		m.cluster.Check.Violate("fetch respects max wait", "%s responds %v late", m.Name, now.Sub(request.due))
 	}

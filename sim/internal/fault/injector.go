@@ -44,6 +44,8 @@ type Clients interface {
 	DescribePending() string
 	// Repair takes the operator actions that the workloads' topics need to be available.
 	Repair()
+	// IdleUntil makes a share of the clients begin no operation before an instant.
+	IdleUntil(end clock.Instant, percent int)
 }
 
 // Injector schedules the faults of a run. Each occurrence has its own random stream, so
@@ -63,11 +65,12 @@ type Injector struct {
 	undos       []pendingUndo          // the pending ends of lasting faults
 	healCount   int                    // calls of heal, each of which cancels the repeating faults
 
-	sequencer  sequencer      // unused in a replay
-	rolling    rollingRestart // the rolling restart in progress
-	delayer    messageDelayer // delays single messages between nodes
-	healPeriod healPeriod     // the latest pause in the faults
-	operator   operator       // makes the manual repairs
+	sequencer     sequencer      // unused in a replay
+	rolling       rollingRestart // the rolling restart in progress
+	delayer       messageDelayer // delays single messages between nodes
+	healPeriod    healPeriod     // the latest pause in the faults
+	perturbations perturbations  // the perturbation points in progress
+	operator      operator       // makes the manual repairs
 }
 
 // pendingUndo undoes a fault at an instant.
@@ -82,6 +85,7 @@ func NewInjector(c *cluster.Cluster, clients Clients) *Injector {
 	in.delayer.cluster = c
 	in.operator = operator{cluster: c, clients: clients}
 	c.BeforePeerSend = in.delayer.beforeSend
+	in.perturbations.attach(c)
 	return in
 }
 
@@ -170,6 +174,9 @@ func (in *Injector) schedule(kind swarm.Fault) {
 		return
 	}
 	delay := kernel.Between(in.stream(kind, in.occurrences[kind]), 0, 2*meanInterval)
+	if kindOf(kind).isPoint { // points with the same interval begin almost together, so that their effects combine
+		delay = kernel.Between(in.cluster.Kernel.Stream("points", in.occurrences[kind]), 0, 2*meanInterval) + delay/64
+	}
 	if in.cluster.Kernel.Now().Add(delay) > loadEnd(in.cluster) {
 		return
 	}
@@ -279,6 +286,7 @@ func (in *Injector) heal() {
 	in.undos = nil
 	in.rolling.active = false
 	in.delayer.delay = 0
+	in.perturbations.heal(c)
 	in.healCount++
 	in.sequencer.endsAt = c.Kernel.Now()
 	c.Kernel.Trace.Event("world", "healed", 0, 0, 0)

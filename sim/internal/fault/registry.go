@@ -31,6 +31,8 @@ type kind struct {
 	oneVictim bool
 	// unpaced says that the fault cannot make partitions unavailable. The sequencer never holds it back.
 	unpaced bool
+	// isPoint says that the fault is a perturbation point.
+	isPoint bool
 }
 
 // scope is a set of nodes, relative to a fault's target.

@@ -38,6 +38,8 @@ type Spec struct {
 	AltersFiles bool
 	// OfLinks says that the fault affects links between hosts rather than a machine.
 	OfLinks bool
+	// Perturbs says that the fault is a perturbation point. Small and long runs draw those in addition to their few faults.
+	Perturbs bool
 }
 
 // Named is a registered fault.

@@ -182,3 +182,6 @@ func (s *Set) DescribePending() string {
 	}
 	return nodes + "; the final reads did not complete"
 }
+
+// IdleUntil implements fault.Clients.
+func (s *Set) IdleUntil(end clock.Instant, percent int) { s.schedule.IdleUntil(end, percent) }

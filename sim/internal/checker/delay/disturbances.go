@@ -116,7 +116,7 @@ func (d *disturbances) sampleMachine(m *cluster.Machine) {
 		}
 	}
 	diskIsImpaired := m.CommitDelay > 0 || d.cluster.SyncDelay > 0 || diskErrors != s.diskErrors
-	isDisturbed := !m.Serving() || m.Stopping || m.Paused() || diskIsImpaired || m.Node.Table().Disk().Full
+	isDisturbed := !m.Serving() || m.Stopping || m.Paused() || m.TimersLateUntil > d.now() || diskIsImpaired || m.Node.Table().Disk().Full
 	if isDisturbed || s.wasDisturbed {
 		d.disturb(m)
 	}

@@ -44,6 +44,8 @@ func Attach(c *cluster.Cluster) []Checker {
 		newCompressionChecker(b),
 		linearizabilityChecker{b},
 		newSalvageChecker(b),
+		newQuorumChecker(b),
+		newStaleNodeChecker(b),
 	}
 	for _, checker := range all {
 		c.Observers = append(c.Observers, checker)

@@ -105,6 +105,7 @@ func (c *remoteChecker) updateRemote(id storage.LogID, r *remoteModel, image met
 	}
 	if next.Version != r.log.Version {
 		c.checkRemoteChange(id, r, next, t.Tiered())
+		c.checkUploader(id, r, next, p)
 		r.log = next
 		r.ends = append(r.ends, next.End())
 		r.uploadedEnd = max(r.uploadedEnd, next.End())
@@ -135,6 +136,17 @@ func (c *remoteChecker) checkRemoteChange(id storage.LogID, r *remoteModel, next
 		c.checkRemoteStart(id, r, next.Start)
 		r.earlierConfigs = r.configs
 		r.configs = []metadata.TopicConfig{r.configs[len(r.configs)-1]}
+	}
+}
+
+// checkUploader checks that the object which next appends to r.log comes from the current leader. A leader adopts the
+// objects of others only for records that it lacks.
+func (c *remoteChecker) checkUploader(id storage.LogID, r *remoteModel, next *metadata.RemoteLog, p *metadata.Partition) {
+	if len(next.Objects) == 0 || next.End() <= r.log.End() || p.Leader == metadata.NoNode || c.meta.HasLostQuorum() {
+		return
+	}
+	if o := next.Last(); o.Epoch < p.LeaderEpoch && o.Base >= c.nodes[p.Leader-1].replica(id).log.start {
+		c.Violate("a former leader commits no upload", "%s: an object of epoch %d in epoch %d", r.name, o.Epoch, p.LeaderEpoch)
 	}
 }
 

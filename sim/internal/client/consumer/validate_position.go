@@ -13,12 +13,9 @@ type lastBatch struct {
 }
 
 // validatePosition checks the position with OffsetForLeaderEpoch, as consumers do after a leader
-// change (KIP-320).
+// change (KIP-320). Before the first batch, the position is offset 0 of epoch 0, which even an empty replica must accept.
 func (t *Tail) validatePosition(i int) {
 	last := t.lastBatches[i]
-	if last.nextOffset == 0 {
-		return
-	}
 	part := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
 	part.Partition = int32(i)
 	part.CurrentLeaderEpoch = t.cluster.LeaderEpoch(t.partition(i))

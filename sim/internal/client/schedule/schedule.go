@@ -24,6 +24,8 @@ type Schedule struct {
 	loadStart, loadEnd clock.Instant
 	plan               *plan.Plan
 	closers            []func()
+	idleUntil          clock.Instant
+	idlePercent        int
 
 	// Taken lists the turns of the load in which a client acted. It also has each client's last turn even
 	// if that was idle, because the last turns determine the order in which the clients act after the load.
@@ -41,6 +43,11 @@ func (s *Schedule) Close() {
 	for _, f := range s.closers {
 		f()
 	}
+}
+
+// IdleUntil postpones the turns of a random share of the clients until an instant.
+func (s *Schedule) IdleUntil(end clock.Instant, percent int) {
+	s.idleUntil, s.idlePercent = end, percent
 }
 
 // ForClient returns the turns of a client.
@@ -96,7 +103,27 @@ func (t *Turns) Schedule(pause time.Duration, handler kernel.Handler, arg uint64
 		}
 		at = min(at, s.loadEnd+1) // at the latest, just after the load
 	}
-	s.k.At(at, handler, TurnEvent, arg)
+	s.k.At(at, &dueTurn{t, pause, handler}, TurnEvent, arg)
+}
+
+// dueTurn is the timer of a turn.
+type dueTurn struct {
+	turns   *Turns
+	pause   time.Duration
+	handler kernel.Handler
+}
+
+// Happen implements kernel.Handler. It begins the turn, unless the client is idle. A plan's turns already reflect that.
+// So that a replay orders it the same way, a postponed turn gets an instant of its own within the load.
+func (d *dueTurn) Happen(what kernel.EventType, arg uint64) {
+	if s := d.turns.schedule; s.k.Now() < s.idleUntil && !s.plan.Decided {
+		rng := s.k.Stream("idle "+d.turns.client, uint64(s.idleUntil))
+		if at := s.idleUntil.Add(d.pause + kernel.Between(rng, 0, time.Millisecond)); at < s.loadEnd && kernel.Percent(rng, s.idlePercent) {
+			s.k.At(at, d, what, arg)
+			return
+		}
+	}
+	d.handler.Happen(what, arg)
 }
 
 // Begin starts a turn and returns its random stream. During the load it also adds the turn to
