@@ -7,6 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // DescribeDivergence describes a way in which the nodes have not converged, or returns "". Converged
@@ -35,6 +36,13 @@ func (c *clusterModel) DivergentPartition(isExcused func(history.Partition) bool
 	return ""
 }
 
+// leaderSkipped reports whether the leader of a tiered partition never copied an offset. A follower keeps such records
+// for its own local retention.
+func (c *clusterModel) leaderSkipped(p *metadata.Partition, offset record.Offset) bool {
+	remote := c.meta.Newest().RemoteLog(p.Topic, p.Index)
+	return remote != nil && slices.Contains(remote.Skipped.Nodes, p.Leader) && remote.Start <= offset && offset < remote.Skipped.Below
+}
+
 func (c *clusterModel) partitionDivergence(name history.Partition, id storage.LogID, p *metadata.Partition) string {
 	if p.Leader == metadata.NoNode || len(p.ISR) != len(p.Replicas) || len(p.Adding) > 0 {
 		return fmt.Sprintf("%s: %v", name, p)
@@ -44,7 +52,7 @@ func (c *clusterModel) partitionDivergence(name history.Partition, id storage.Lo
 	committed, leaderStart := currentEra.highWatermark, c.nodes[p.Leader-1].replica(id).log.start
 	for _, replicaID := range p.Replicas {
 		replica := c.nodes[replicaID-1].replica(id)
-		if replica.log.start < leaderStart {
+		if replica.log.start < leaderStart && !c.leaderSkipped(p, replica.log.start) {
 			return fmt.Sprintf("%s begins at %d on node %d, at %d on the leader %d", name, replica.log.start, replicaID, leaderStart, p.Leader)
 		}
 		if replica.log.end() != committed || !replica.hasCommitted(currentEra, committed) || replica.last.highWatermark != committed {
