@@ -87,7 +87,7 @@ func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
 			c.favourPerturbation()
 		}
 	} else {
-		c.makeLong(rng)
+		c.makeLong(rng, kernel.Stream(seed, "swarm idle").IntN(4) == 0)
 	}
 	c.DurationMillis = cmp.Or(o.Duration.Milliseconds(), c.DurationMillis)
 	c.makeFaultsDue()
@@ -221,7 +221,7 @@ func (c *Config) makeSmall(rng *rand.Rand) {
 }
 
 // makeLong thins the load and the faults, so that the run can outlast the long timeouts.
-func (c *Config) makeLong(rng *rand.Rand) {
+func (c *Config) makeLong(rng *rand.Rand, idle bool) {
 	c.DurationMillis = pick(rng, 30_000, 30_000, 40_000)
 	c.ThinkMicros = pick(rng, 300_000, 600_000)
 	c.Clients.Slowdown = 12
@@ -230,6 +230,10 @@ func (c *Config) makeLong(rng *rand.Rand) {
 	interval := pick(rng, 2500, 5000)
 	if c.Nodes > 1 && rng.IntN(2) == 0 {
 		c.Search.StageMillis, interval = pick(rng, 2000, 3000, 4000), c.DurationMillis
+	}
+	if idle { // most partitions and groups see no request for many seconds
+		c.DurationMillis, c.ThinkMicros, c.Clients.Slowdown = 150_000, 5_000_000, 100
+		c.Search.StageMillis, c.Cleanup.CheckMillis, interval = 0, 5000, 20_000
 	}
 	for f := range Faults() {
 		if c.IntervalMillis(f) > 0 {

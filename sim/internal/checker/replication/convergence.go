@@ -36,11 +36,10 @@ func (c *clusterModel) DivergentPartition(isExcused func(history.Partition) bool
 	return ""
 }
 
-// leaderSkipped reports whether the leader of a tiered partition never copied an offset. A follower keeps such records
-// for its own local retention.
-func (c *clusterModel) leaderSkipped(p *metadata.Partition, offset record.Offset) bool {
-	remote := c.meta.Newest().RemoteLog(p.Topic, p.Index)
-	return remote != nil && slices.Contains(remote.Skipped.Nodes, p.Leader) && remote.Start <= offset && offset < remote.Skipped.Below
+// hasSkipped reports whether a replica of a tiered partition never copied an offset. If it leads, a follower keeps such
+// records for its own local retention.
+func hasSkipped(remote *metadata.RemoteLog, node metadata.NodeID, offset record.Offset) bool {
+	return remote != nil && slices.Contains(remote.Skipped.Nodes, node) && remote.Start <= offset && offset < remote.Skipped.Below
 }
 
 func (c *clusterModel) partitionDivergence(name history.Partition, id storage.LogID, p *metadata.Partition) string {
@@ -52,7 +51,7 @@ func (c *clusterModel) partitionDivergence(name history.Partition, id storage.Lo
 	committed, leaderStart := currentEra.highWatermark, c.nodes[p.Leader-1].replica(id).log.start
 	for _, replicaID := range p.Replicas {
 		replica := c.nodes[replicaID-1].replica(id)
-		if replica.log.start < leaderStart && !c.leaderSkipped(p, replica.log.start) {
+		if replica.log.start < leaderStart && !hasSkipped(c.meta.Newest().RemoteLog(p.Topic, p.Index), p.Leader, replica.log.start) {
 			return fmt.Sprintf("%s begins at %d on node %d, at %d on the leader %d", name, replica.log.start, replicaID, leaderStart, p.Leader)
 		}
 		if replica.log.end() != committed || !replica.hasCommitted(currentEra, committed) || replica.last.highWatermark != committed {
