@@ -174,6 +174,20 @@ func TestRequestFollowsATopicThatLosesItsName(t *testing.T) {
 	}
 }
 
+func TestAHandoverDelaysAnElectionOnlyBriefly(t *testing.T) {
+	f := newFixture(t)
+	f.Config.Commit = swarm.QuorumByDefault
+	var req broker.Request
+	req.Body = &kmsg.ElectLeadersRequest{}
+	f.beginRequest(f.Machine(f.partition().Leader), &req) // no node has it, so it stays pending
+	f.follower.Heal()
+	f.Net.Heal()
+	f.RunFor(cluster.HealLimit)
+	if v := f.Check.First(); v == nil || v.Check != "requests are not delayed" {
+		t.Errorf("got %v, want a delayed request", v)
+	}
+}
+
 // excusedBy checks a wait that began long ago, and returns the exemption that it has used, or the check that it violates.
 func (f *fixture) excusedBy(allow func()) string {
 	before := maps.Clone(f.Exempt.Counts())

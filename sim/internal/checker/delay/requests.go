@@ -15,6 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 	"github.com/pawlbroker/pawl/sim/internal/client/schemaclient"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 // requests holds the requests, of clients and of other nodes, that have no response yet.
@@ -156,6 +157,10 @@ func (c *checker) addAPIWaits(r *request, req *broker.Request) {
 	case *kmsg.DescribeClusterRequest:
 		if _, isRegistry := registrywire.OpOf(body); isRegistry { // it may ask the controller, and then the coordinator
 			r.scope, r.limit = needsEverything, 3*r.limit+c.confirmation()
+		}
+	case *kmsg.ElectLeadersRequest:
+		if c.Config.Commit != swarm.ISRCommit { // a handover waits for the ISR, and takes a second metadata change
+			r.scope, r.limit = needsEverything, 3*r.limit
 		}
 	case *kmsg.UpdateFeaturesRequest: // it waits for a new heartbeat from every node
 		r.scope, r.limit = needsEverything, r.limit+2*c.heartbeatInterval
