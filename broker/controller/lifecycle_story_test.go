@@ -32,7 +32,7 @@ func (s *adminStory) tellLifecycle(lines []string) (records []metadata.Record, o
 		each(s.heartbeat)
 	case "fence": // all brokers that are silent, on one line
 		records = s.result(s.c.Fence(s.m, nodeList(strings.ReplaceAll(lines[0], " ", "/"))))
-	case "isr": // a leader asks for an ISR: topic index from=1 isr=1/2 [epochs=0/1] [leader-epoch=0] [epoch=0] [broker-epoch=0] [recovering]
+	case "isr": // a leader asks for an ISR: topic index from=1 isr=1/2 [epochs=0/1] [leader-epoch=0] [epoch=0] [broker-epoch=0] [recovering] [behind=1]
 		each(s.askISR)
 	case "update-features": // one request a line: feature level [support=2/1/0, of nodes 1, 2, 3] [type=1] [twice] [validate-only]
 		each(s.updateFeatures)
@@ -207,6 +207,9 @@ func (s *adminStory) askISR(words []string) []metadata.Record {
 	}
 	if _, ok := o["recovering"]; ok {
 		p.LeaderRecoveryState = leaderRecoveryStateRecovering
+	}
+	if behind, ok := o["behind"]; ok {
+		wire.SetTag(&p.UnknownTags, wire.TagMaxBehind, int64(nodeList(behind)[0]))
 	}
 	epochs := nodeList(o["epochs"])
 	for i, n := range nodeList(o["isr"]) {

@@ -273,8 +273,9 @@ func (d *draft) electUnclean(p, to *metadata.Partition, mode electionMode) (meta
 	allowed := mode == electionUnclean || (mode == electionOnline && cfg.UncleanLeaderAllowed)
 
 	// An ELR member that electLeader has passed over normally just awaits the comparison of logs, so it is
-	// the best choice, above all if it was the last leader.
-	for _, n := range slices.Concat(intersect(p.LastKnownELR, to.ELR), to.ELR) {
+	// the best choice, above all if it was the last leader. Under quorum commit, one that was in the ISR until now is
+	// next, and then one that has kept running.
+	for _, n := range slices.Concat(intersect(p.LastKnownELR, to.ELR), intersect(p.ISR, to.ELR), without(to.ELR, to.Restarted), to.ELR) {
 		if allowed && canLead(d.image, p, n) {
 			return n, true
 		}

@@ -173,10 +173,18 @@ func (dm *deletionManager) lowWatermark(p *local.Partition) record.Offset {
 			return
 		}
 		// A follower states its log start offset both in its progress reports and in its fetches.
-		start := f.LogStart
+		// An empty log that trails may restart lower, at the base offset of its first batch (resetToBatch). That matters
+		// under quorum commit, where such a replica may be elected.
+		settled := func(start, end record.Offset) record.Offset {
+			if f.MayLead && end <= start && end < p.Replica.HighWatermark() {
+				return 0
+			}
+			return start
+		}
+		start := settled(f.LogStart, f.Durable)
 		p.Watch.Followers(func(node metadata.NodeID, params *session.Ask) {
 			if node == f.Node && params.LeaderEpoch == p.Replica.Epoch() {
-				start = max(start, params.LogStart)
+				start = max(start, settled(params.LogStart, params.Offset))
 			}
 		})
 		low = min(low, start)

@@ -175,9 +175,9 @@ func (r *Replica) nextDeclaration(n *Node, now clock.Instant) declaration {
 }
 
 // canJoinTrailing reports whether a follower may join the ISR as one of the members that commits do not wait for. It must
-// keep up, but need not have reached the high watermark.
+// keep up, but need not have reached the high watermark. Its log must not be empty, since that may yet restart below the log start offset.
 func (r *Replica) canJoinTrailing(f *followerProgress) bool {
-	return !f.inSync && f.holdsBackHW && f.durable >= r.epochStartOffset && (f.logStart >= r.logStart || f.tiered)
+	return !f.inSync && f.holdsBackHW && f.durable >= r.epochStartOffset && f.durable > f.logStart && (f.logStart >= r.logStart || f.tiered)
 }
 
 // replaces reports whether d changes the state in the metadata, even if the ISR stays.

@@ -46,6 +46,9 @@ func TestStories(t *testing.T) {
 			}
 			if p := out.Propose; p != nil {
 				fmt.Fprintf(&s.sb, "propose isr=%v at epoch %d of leader epoch %d\n", p.ISR, p.Epoch, p.LeaderEpoch)
+				if p.Declares {
+					fmt.Fprintf(&s.sb, "declare behind=%d\n", p.MaxBehind)
+				}
 				s.asked = p
 			}
 			fmt.Fprintf(&s.sb, "hw=%d disk=%d ", s.r.highWatermark, s.r.synced)
@@ -72,12 +75,24 @@ func (s *script) command(d *datadriven.TestData, out *Out) {
 			Replicas: s.nodes(d, "replicas", "1,2,3"), Recovering: d.HasArg("recovering"),
 		}
 		t.ISR = s.nodes(d, "isr", "1,2,3")
+		if t.QuorumCommit = d.HasArg("quorum"); d.HasArg("elr") {
+			t.ELR = s.nodes(d, "elr", "")
+		}
+		if d.HasArg("behind") {
+			t.Quorum = metadata.QuorumCommit{
+				MaxBehind: int32(s.num(d, "behind", 0)), Epoch: record.LeaderEpoch(s.num(d, "declared", int64(t.LeaderEpoch))),
+				Leader: t.Leader, NextLeader: metadata.NodeID(s.num(d, "next", int64(t.Leader))),
+			}
+		}
 		r.Assigned(t, &s.node, s.now, out)
 		s.progress()
 	case "broker":
 		b := &s.node.Brokers[s.num(d, "id", 0)-1]
 		b.Epoch, b.Active = metadata.BrokerEpoch(s.num(d, "epoch", int64(b.Epoch))), !d.HasArg("fenced")
+		d.MaybeScanArgs(s.t, "rack", &b.Rack)
 		r.Wake(&s.node, s.now, out)
+	case "commit":
+		r.SetQuorumCommit(d.HasArg("quorum"), &s.node, s.now, out)
 	case "resign":
 		r.Resign(ErrNotLeader, out)
 	case "produce":
