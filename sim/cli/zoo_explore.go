@@ -100,7 +100,8 @@ func (z *zooFlags) runExplore(stdout io.Writer, root string, mutants []zoo.Mutan
 	return failure
 }
 
-// exploreMutant climbs the ladder until a check fails. Assertions are off, and a panic is no kill.
+// exploreMutant climbs the ladder until a check fails. Assertions are off, and a panic is no kill. A mutant whose runs set
+// commit is searched under quorum commit.
 func (z *zooFlags) exploreMutant(m zoo.Mutant, builder *mutantBuilder) (exploreKill, error) {
 	k := exploreKill{ID: m.ID, Title: m.Title}
 	binary, err := builder.build(m.WithoutAssertions())
@@ -110,6 +111,9 @@ func (z *zooFlags) exploreMutant(m zoo.Mutant, builder *mutantBuilder) (exploreK
 	defer os.Remove(binary)
 	for _, bounds := range exploreLadder {
 		args := slices.Concat([]string{"explore", "--json", "--cpu-limit", z.exploreBudget.String()}, strings.Fields(bounds), z.checks.flags())
+		if strings.Contains(" "+m.Set, " commit=") {
+			args = append(args, "--set", "pawl.commit=quorum")
+		}
 		out, runErr := exec.Command(binary, args...).Output() // the status is 1 unless the verdict is ok
 		var report exploreReport
 		if err := json.Unmarshal(out, &report); err != nil {

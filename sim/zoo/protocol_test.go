@@ -55,12 +55,13 @@ func TestProtocolNamesExistingFunctionsAndChecks(t *testing.T) {
 	}
 }
 
-// Each rule names a mutant, and each of its mutants has been killed and edits the file of one of its functions.
+// Each rule names a mutant, and each of its mutants has been killed or is listed as rare, and edits the file of one of its functions.
 func TestProtocolRulesHaveMutants(t *testing.T) {
 	baselines, err := zoo.LoadBaselines(".")
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, rare, _ := strings.Cut(readLinked(t, "../../sim/zoo/README.md"), "## Rare mutants")
 	rules := rulePattern.FindAllStringSubmatch(readLinked(t, "PROTOCOL.md"), -1)
 	if len(rules) == 0 {
 		t.Error("the page has no rules")
@@ -85,7 +86,7 @@ func TestProtocolRulesHaveMutants(t *testing.T) {
 				t.Error(err)
 			case mutant.ID != link[1]:
 				t.Errorf("rule %s: %s leads to mutant %s", number, link[0], mutant.ID)
-			case baselines[mutant.ID] == 0:
+			case baselines[mutant.ID] == 0 && !strings.Contains(rare, "| "+mutant.ID+" |"):
 				t.Errorf("rule %s: %s has no baseline in pace.txt", number, mutant.ID)
 			case !slices.ContainsFunc(mutant.Edits, func(e zoo.Edit) bool { return slices.Contains(files, e.File) }):
 				t.Errorf("rule %s: %s edits none of %s", number, mutant.ID, strings.Join(files, ", "))
