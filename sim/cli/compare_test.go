@@ -143,3 +143,14 @@ func TestJoinedFaultsShareTheRateUnlessItIsSet(t *testing.T) {
 		}
 	}
 }
+
+func TestQuorumCommitDoesNotWaitForASlowDisk(t *testing.T) {
+	const scenario = "../../docs/simulation/scenarios/commit/2-slow-disk.yaml"
+	status, out, errs := pawlsim("compare", "--scenario", scenario, "--vary", "pawl.commit=isr,quorum", "--seeds", "1-2", "--json")
+	var result comparison.Result
+	if err := json.Unmarshal([]byte(out), &result); err != nil || status != 0 {
+		t.Fatalf("status %d: %s%v", status, errs, result.Failures)
+	}
+	wantLess(t, "p99 with isr", 100, result.Variants[0].Estimates["latency_p99"].Mean)
+	wantLess(t, "p99 with quorum", result.Variants[1].Estimates["latency_p99"].Mean, 15)
+}

@@ -1,0 +1,11 @@
+# A follower's syncs take 100 ms longer. Compare pawl.commit=isr with quorum.
+zones: {a: [1, 4], b: [2, 5], c: [3, 6]}
+voters: [4, 5, 6]
+controller-only: [4, 5, 6]
+latency:
+  - rtt: 2ms
+topics:
+  orders: {replicas: [[1, 2, 3]], min.insync.replicas: 2}
+load: {duration: 12s, rate: 50}
+events:
+  - {at: 0s, action: slow-disk, nodes: [3], delay: 100ms}

@@ -1,0 +1,11 @@
+# The zone of the leader and the active controller loses power. Compare pawl.commit=isr with quorum.
+zones: {a: [1, 4], b: [2, 5], c: [3, 6]}
+voters: [4, 5, 6]
+controller-only: [4, 5, 6]
+latency:
+  - rtt: 2ms
+topics:
+  orders: {replicas: [[1, 2, 3]], min.insync.replicas: 2}
+load: {duration: 12s, rate: 50}
+events:
+  - {at: 3s, action: power-off, zone: a}
