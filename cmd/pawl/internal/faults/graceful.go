@@ -12,11 +12,11 @@ import (
 )
 
 // restartGracefully asks processes to stop in the middle of a batch, as a deployment does. It exposes a shutdown
-// that commits records which it has not finished, or that does not wait for its producer. One process is stopped as
-// it receives a batch, and another once it has had time to begin the output.
+// that commits records which it has not finished, or that does not wait for its producer. The request races with
+// the work on the batch, so it is made three times: as a batch arrives, just after, and once the output has begun.
 func restartGracefully(j *injection) (string, error) {
 	var stopped []string
-	for _, headStart := range []time.Duration{10 * time.Millisecond, 300 * time.Millisecond} {
+	for _, headStart := range []time.Duration{0, 20 * time.Millisecond, 300 * time.Millisecond} {
 		j.delayUntil(j.isStable)
 		if name := j.stopMidBatch(headStart); name != "" {
 			stopped = append(stopped, name)
