@@ -49,7 +49,9 @@ func (c change) checkDeclaration() {
 			c.fail(check, "no leader may have declared this", old.Leader)
 		}
 	}
-	if !mayTrail(old) || c.mayBeDeclaration() || !mayTrail(next) && c.mayBeComparison() {
+	// The last leader is complete, and needs no other member if the minimum is 1.
+	lastLeaderSuffices := old.Leader == metadata.NoNode && slices.Equal(next.ISR, nodes{old.Quorum.Leader}) && c.after.EffectiveMinISR(next) == 1
+	if !mayTrail(old) || c.mayBeDeclaration() || !mayTrail(next) && (c.mayBeComparison() || lastLeaderSuffices) {
 		return
 	}
 	for _, node := range minus(members(old), members(next)) {

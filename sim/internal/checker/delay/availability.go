@@ -126,6 +126,9 @@ func (c *checker) commitDisturbedUntil(leader *cluster.Machine, l *leadership, f
 		return clock.Never
 	}
 	until = max(c.machines[leader.Index].sendFailedAt, c.corruptFetches[logOf(l.state)].pausedUntil)
+	if awaitsDeclaration(l.state) {
+		until = max(until, c.controllerQuiet(leader))
+	}
 	for _, node := range l.state.Replicas {
 		m := c.Machine(node)
 		if m != leader && awaited&setOf(node) == 0 {

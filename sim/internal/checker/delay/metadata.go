@@ -74,7 +74,8 @@ func (c *checker) twoHeartbeats() time.Duration {
 // checkLeaderless bounds the time of an election among the eligible leader replicas, which report their logs in heartbeats.
 func (c *checker) checkLeaderless(p *metadata.Partition) {
 	isOffline := func(node metadata.NodeID) bool { return c.Check.Newest().Offline(node, p) }
-	if len(p.ISR) > 0 || len(p.ELR) == 0 || slices.ContainsFunc(p.ELR, isOffline) {
+	// Under quorum commit, lost logs may leave too few replicas for a comparison.
+	if len(p.ISR) > 0 || len(p.ELR) <= int(p.Quorum.MaxBehind) || slices.ContainsFunc(p.ELR, isOffline) {
 		return
 	}
 	key := controllerWait("a partition has no leader although its eligible replicas run", metadata.NoNode)

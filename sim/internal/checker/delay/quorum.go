@@ -49,3 +49,10 @@ func (c *checker) commitsOnQuorum(leader *cluster.Machine, p *metadata.Partition
 	writeQuorum := max(len(p.Replicas)/2+1, image.EffectiveMinISR(p))
 	return image.FeatureLevel() >= metadata.LevelQuorumCommit && len(p.ISR)-int(p.Quorum.MaxBehind) >= writeQuorum
 }
+
+// awaitsDeclaration reports whether a leader needs the controller before it can commit: the declaration is an earlier
+// leader's, or more members have left the ISR than may be behind.
+func awaitsDeclaration(p *metadata.Partition) bool {
+	q := p.Quorum
+	return q.MaxBehind > 0 && (q.Epoch != p.LeaderEpoch || len(p.ELR) > int(q.MaxBehind))
+}
