@@ -217,6 +217,9 @@ func (r *Replica) leaderNextWake(n *Node) clock.Instant {
 			at = min(at, ls.retryAt)
 		}
 	}
+	if ls.quorum.enabled && !ls.quorum.removalDeferred {
+		at = min(at, r.deferRemovalAt())
+	}
 	if ls.quorum.inUse() && !ls.proposalInFlight && ls.retryAt > 0 { // a declaration may be due
 		at = min(at, ls.retryAt)
 	}

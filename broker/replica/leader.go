@@ -188,6 +188,7 @@ func (r *Replica) updateLeaderState(state *PartitionState, n *Node, now clock.In
 	ls.followers = followers
 	ls.isrSize, ls.minISR = len(state.ISR), state.MinISR
 	ls.updateQuorumState(state, n)
+	r.reviewRemoval(now)
 	// The new partition epoch settles all earlier proposals: the controller rejects any that it has not
 	// applied yet.
 	ls.proposalInFlight, ls.outcomeUnknown = false, false
@@ -312,6 +313,7 @@ func (r *Replica) HandleProgress(report Report, n *Node, now clock.Instant, out 
 	f.corrupt, f.removedFromISR = false, false
 
 	r.recordReport(f, report, n, now)
+	r.reviewRemoval(now)
 	r.advanceHighWatermark(out)
 	r.maybeProposeISR(n, now, out)
 	r.checkInvariants()
@@ -414,6 +416,7 @@ func (r *Replica) Wake(n *Node, now clock.Instant, out *Out) (resumed bool) {
 		recentlyCaughtUp := f.durable >= r.synced || now < f.caughtUpAt.Add(n.MaxLag)
 		f.holdsBackHW = f.holdsBackHW && !n.diskFull(f.node) && n.isActive(f.node, f.brokerEpoch) && recentlyCaughtUp
 	}
+	r.reviewRemoval(now)
 	r.advanceHighWatermark(out)
 	r.maybeProposeISR(n, now, out)
 	r.checkInvariants()

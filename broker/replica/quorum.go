@@ -16,8 +16,10 @@ import (
 type quorumState struct {
 	// enabled is true if the topic has pawl.commit=quorum.
 	enabled bool
-	// suspended is true while a handover or the end of a reassignment needs every member to have every committed record.
-	suspended bool
+	// A handover, and a reassignment that is ready to remove replicas, need every member to have every committed record.
+	handingOver, removalDue bool
+	// removalDeferred is true while that reassignment waits for a member that is far behind, so that writes need not.
+	removalDeferred bool
 	// inherited is true while the declaration in the metadata is that of an earlier leader epoch.
 	inherited bool
 	// hasELR is true while the declaration counts replicas outside the ISR.
@@ -50,12 +52,13 @@ func (ls *leaderState) updateQuorumState(state *PartitionState, n *Node) {
 	abandoned := func(id metadata.NodeID) bool { return slices.Contains(state.Adding, id) }
 	removalDue := len(state.Removing) > 0 && !slices.ContainsFunc(state.Replicas, awaited) || slices.ContainsFunc(state.Removing, abandoned)
 	q := quorumState{
-		enabled:   state.QuorumCommit,
-		suspended: state.Quorum.HandingOver() || removalDue,
-		inherited: state.Quorum.Active() && state.Quorum.Epoch != state.LeaderEpoch,
-		hasELR:    state.Quorum.Active() && len(state.ELR) > 0,
-		majority:  (len(state.Replicas)-min(len(state.Adding), len(state.Removing)))/2 + 1,
-		maxBehind: int(state.Quorum.MaxBehind),
+		enabled:     state.QuorumCommit,
+		handingOver: state.Quorum.HandingOver(),
+		removalDue:  removalDue,
+		inherited:   state.Quorum.Active() && state.Quorum.Epoch != state.LeaderEpoch,
+		hasELR:      state.Quorum.Active() && len(state.ELR) > 0,
+		majority:    (len(state.Replicas)-min(len(state.Adding), len(state.Removing)))/2 + 1,
+		maxBehind:   int(state.Quorum.MaxBehind),
 	}
 	self, _ := n.broker(n.Self)
 	for i := range ls.followers {
@@ -72,7 +75,7 @@ func (ls *leaderState) writeQuorum() int { return max(ls.quorum.majority, ls.min
 
 // wantedMaxBehind returns how many members of an ISR of the given size a commit need not wait for.
 func (ls *leaderState) wantedMaxBehind(isrSize int) int {
-	if !ls.quorum.enabled || ls.quorum.suspended {
+	if q := &ls.quorum; !q.enabled || q.handingOver || q.removalDue && !q.removalDeferred {
 		return 0
 	}
 	return max(0, isrSize-ls.writeQuorum())
@@ -213,4 +216,19 @@ func (r *Replica) delaysTransition(f *followerProgress) bool {
 	}
 	spare := ls.isrSize - ls.writeQuorum()
 	return spare > 0 && ls.syncedOnAllBut(spare, func(f *followerProgress) bool { return f.inSync }) >= end
+}
+
+// deferRemovalAt returns when a reassignment stops holding commits back for a member that it keeps, or clock.Never.
+func (r *Replica) deferRemovalAt() clock.Instant {
+	ls, at := r.leaderState, clock.Never
+	for i := 0; ls.quorum.removalDue && i < len(ls.followers); i++ {
+		if f := &ls.followers[i]; f.inSync && !f.dispensable && f.durable < r.synced {
+			at = min(at, max(f.caughtUpAt, ls.electedAt).Add(electionGrace))
+		}
+	}
+	return at
+}
+
+func (r *Replica) reviewRemoval(now clock.Instant) {
+	r.leaderState.quorum.removalDeferred = now >= r.deferRemovalAt()
 }

@@ -78,6 +78,9 @@ func (s *script) command(d *datadriven.TestData, out *Out) {
 		if t.QuorumCommit = d.HasArg("quorum"); d.HasArg("elr") {
 			t.ELR = s.nodes(d, "elr", "")
 		}
+		if d.HasArg("removing") {
+			t.Removing = s.nodes(d, "removing", "")
+		}
 		if d.HasArg("behind") {
 			t.Quorum = metadata.QuorumCommit{
 				MaxBehind: int32(s.num(d, "behind", 0)), Epoch: record.LeaderEpoch(s.num(d, "declared", int64(t.LeaderEpoch))),

@@ -48,7 +48,7 @@ func trailingReplicas(v *view) (problems []health.Problem) {
 				Kind: health.ReplicaTrailing, Resource: health.Resource{Node: new(int32(t.node)), Topic: p.Topic},
 				Text: fmt.Sprintf("the latest records depend on %d copies: the replica trails node %d by up to %v (partitions: %d)",
 					t.copies, v.Node, t.by.Round(100*time.Millisecond), t.partitions),
-				Cause:    fmt.Sprintf("node %d cannot keep up, and with pawl.commit=quorum writes do not wait for it", t.node),
+				Cause:    fmt.Sprintf("node %d cannot keep up, and pawl.commit=quorum has let writes commit without it", t.node),
 				NextStep: "check its disk, its network and its load, and restart no other node until it has caught up",
 			})
 		}
