@@ -17,6 +17,7 @@ func TestOnlyTheLastLeaderMayDoWithoutTheOtherMembers(t *testing.T) {
 		next := &metadata.Partition{Topic: old.Topic, Replicas: old.Replicas, ISR: nodes{test.elected}, Leader: test.elected, LeaderEpoch: 1, Epoch: 1}
 		image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
 			&metadata.SetFeatureLevel{Level: metadata.LevelQuorumCommit},
+			&metadata.RegisterBroker{Node: 1, Epoch: 0}, &metadata.RegisterBroker{Node: 2, Epoch: 1, Fenced: true}, &metadata.RegisterBroker{Node: 3, Epoch: 2, Fenced: true},
 			&metadata.AddTopic{ID: old.Topic, Name: "t", Configs: []metadata.Config{{Name: "min.insync.replicas", Value: test.minISR}}}, old,
 		})
 		if err != nil {
@@ -25,6 +26,7 @@ func TestOnlyTheLastLeaderMayDoWithoutTheOtherMembers(t *testing.T) {
 		topic, _ := image.Topic("t")
 		violated := false
 		e := &entry{before: image, after: image, requests: newRequests(), violate: func(string, string, ...any) { violated = true }}
+		e.mayBeCorrupt = func(metadata.NodeID) bool { return false }
 		if (change{e, topic, old, next}).checkDeclaration(); violated == test.allowed {
 			t.Errorf("node %d is elected with a minimum of %s: violation %t", test.elected, test.minISR, violated)
 		}

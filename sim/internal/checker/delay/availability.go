@@ -97,7 +97,7 @@ func (c *checker) checkAvailability(m *cluster.Machine, leader *partition.Glance
 		return false
 	case disturbedUntil >= l.healthySince || l.inspectedAt != c.inspectedAt:
 		l.healthySince, l.logEnd, l.armedAt = now, leader.LogEnd, c.backoffsEnd(l, disturbedUntil)
-	case leader.HighWatermark > l.logEnd:
+	case leader.HighWatermark > l.logEnd && l.state.Quorum.MaxBehind == 0: // so no follower is backing off
 		l.armedAt = min(l.armedAt, now)
 	}
 	l.inspectedAt = now

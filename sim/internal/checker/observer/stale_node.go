@@ -39,6 +39,7 @@ type staleNodeChecker struct {
 	term    quorum.Term  // of the latest controller
 	// unanswerable has the term of a superseded controller for each request that it has read.
 	unanswerable map[nodeCaller]quorum.Term
+	stepping     nodeCaller // the request of the current step, if any
 }
 
 type commit struct {
@@ -85,10 +86,12 @@ func (c *staleNodeChecker) Stepped(m *cluster.Machine, _ broker.Event) {
 
 // Stepping implements cluster.Tap.
 func (c *staleNodeChecker) Stepping(m *cluster.Machine, ev broker.Event) {
+	c.stepping = nodeCaller{}
 	if req, ok := ev.(broker.Request); ok && slices.Contains(controllerAPIs, kmsg.Key(req.Body.Key())) {
 		if term := controllerTerm(m); term != 0 && term < c.term && !c.Check.HasLostQuorum() {
 			c.Count("request to a superseded controller")
-			c.unanswerable[nodeCaller{m, req.Caller}] = term
+			c.stepping = nodeCaller{m, req.Caller}
+			c.unanswerable[c.stepping] = term
 		}
 	}
 }
@@ -107,5 +110,10 @@ func (c *staleNodeChecker) Replied(m *cluster.Machine, caller broker.Caller, res
 	}
 }
 
-// Logged implements cluster.Tap.
-func (*staleNodeChecker) Logged(*cluster.Machine, []slog.Attr) {}
+// Logged implements cluster.Tap. A denied request does not reach the controller. As in Kafka, the broker then says from
+// its own metadata whether the topic exists.
+func (c *staleNodeChecker) Logged(_ *cluster.Machine, attrs []slog.Attr) {
+	if slices.ContainsFunc(attrs, func(a slog.Attr) bool { return a.Key == "audit" && a.Value.String() == "denial" }) {
+		delete(c.unanswerable, c.stepping)
+	}
+}
