@@ -9,6 +9,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
 )
 
 // ISRChanges tracks the AlterPartition requests that await the controller's response
@@ -28,6 +29,12 @@ func (a *ISRChanges) NewRequest(
 	if a.inFlight == nil {
 		a.inFlight = make(map[uint64][]ISRProposal)
 	}
+	// A partition whose state has changed twice has two proposals. The controller would reject the later as a duplicate.
+	latest := make(map[storage.LogID]ISRProposal, len(proposals))
+	for _, p := range proposals {
+		latest[p.Log] = p
+	}
+	proposals = slices.DeleteFunc(slices.Clone(proposals), func(p ISRProposal) bool { return p.PartitionEpoch != latest[p.Log].PartitionEpoch })
 	a.lastSeq++
 	a.inFlight[a.lastSeq] = proposals
 	req := kmsg.NewPtrAlterPartitionRequest()
