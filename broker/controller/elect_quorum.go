@@ -19,7 +19,7 @@ import (
 func (d *draft) electUnderQuorum(p, to *metadata.Partition, mode electionMode, leaving metadata.NodeID) (leader metadata.NodeID, wasUnclean bool) {
 	q := &to.Quorum
 	if to.IsComplete(q.Leader) {
-		q.MaxBehind = min(q.MaxBehind, int32(len(to.ISR)+len(to.ELR)-1))
+		q.MaxBehind = min(q.MaxBehind, int16(len(to.ISR)+len(to.ELR)-1))
 	}
 	switch {
 	case !q.Active(): // the last leader is the only member
@@ -77,7 +77,7 @@ func (d *draft) applyDeclaration(to *metadata.Partition, maxBehind int64) (dropp
 	}
 	to.Quorum = metadata.QuorumCommit{}
 	if maxBehind > 0 {
-		to.Quorum = metadata.QuorumCommit{MaxBehind: int32(maxBehind), Epoch: to.LeaderEpoch, Leader: to.Leader, NextLeader: to.Leader}
+		to.Quorum = metadata.QuorumCommit{MaxBehind: int16(maxBehind), Epoch: to.LeaderEpoch, Leader: to.Leader, NextLeader: to.Leader}
 	}
 	for _, n := range without(to.Replicas, to.ISR) {
 		dropped = append(dropped, incompleteReplica{node: n})

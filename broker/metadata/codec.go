@@ -3,6 +3,7 @@ package metadata
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -123,7 +124,13 @@ func (d *decoder) record(k recordKind) Record {
 			p.UncleanEpoch = record.LeaderEpoch(d.int32())
 		}
 		if k == kindPartitionWithQuorum {
-			p.Quorum = QuorumCommit{d.int32(), record.LeaderEpoch(d.int32()), NodeID(d.int32()), NodeID(d.int32()), d.bool()}
+			maxBehind := d.int32()
+			if maxBehind != int32(int16(maxBehind)) {
+				d.fail()
+			}
+			p.Quorum = QuorumCommit{
+				MaxBehind: int16(maxBehind), Epoch: record.LeaderEpoch(d.int32()), Leader: NodeID(d.int32()), NextLeader: NodeID(d.int32()), LostUnsynced: d.bool(),
+			}
 		}
 		d.requireKind(k, p)
 		return p
@@ -170,8 +177,12 @@ func (d *decoder) registerBroker() *RegisterBroker {
 }
 
 func (d *decoder) partition() *Partition {
-	return &Partition{Topic: d.id(), Index: d.int32(), Replicas: d.nodes(), ISR: d.nodes(), Leader: NodeID(d.int32()),
+	p := &Partition{Topic: d.id(), Index: d.int32(), Replicas: d.nodes(), ISR: d.nodes(), Leader: NodeID(d.int32()),
 		LeaderEpoch: record.LeaderEpoch(d.int32()), Epoch: PartitionEpoch(d.int32())}
+	if slices.Equal(p.ISR, p.Replicas) { // records are immutable, so this saves memory
+		p.ISR = p.Replicas
+	}
+	return p
 }
 
 // requireKind fails the decoding unless k is the kind that r would be encoded as. This
@@ -243,7 +254,7 @@ func (r *Partition) encode(b []byte) []byte {
 	b = appendNodes(b, r.Restarted)
 	b = binary.AppendVarint(b, int64(r.UncleanEpoch))
 	if q := r.Quorum; r.kind() == kindPartitionWithQuorum {
-		for _, n := range [...]int32{q.MaxBehind, int32(q.Epoch), int32(q.Leader), int32(q.NextLeader)} {
+		for _, n := range [...]int32{int32(q.MaxBehind), int32(q.Epoch), int32(q.Leader), int32(q.NextLeader)} {
 			b = binary.AppendVarint(b, int64(n))
 		}
 		b = appendBool(b, q.LostUnsynced)

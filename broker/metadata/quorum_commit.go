@@ -15,7 +15,9 @@ const CommitConfig = "pawl.commit"
 // broker/replica/PROTOCOL.md has the rules.
 type QuorumCommit struct {
 	// MaxBehind is how many members of the ISR and ELR may lack a committed record. It is positive.
-	MaxBehind int32
+	MaxBehind int16
+	// LostUnsynced means that a member has crashed with pawl.flush=os, so any number of the restarted ones may lack records.
+	LostUnsynced bool
 	// Epoch is the leader epoch in which the leader declared MaxBehind. Every member has the committed records of
 	// earlier epochs. The leader of a later epoch commits nothing until it has made its own declaration.
 	Epoch record.LeaderEpoch
@@ -23,8 +25,6 @@ type QuorumCommit struct {
 	Leader NodeID
 	// NextLeader differs from Leader during a handover. It is elected once all members have caught up.
 	NextLeader NodeID
-	// LostUnsynced means that a member has crashed with pawl.flush=os, so any number of the restarted ones may lack records.
-	LostUnsynced bool
 }
 
 // Active reports whether members of the ISR may lack committed records.

@@ -73,6 +73,9 @@ func (r *Replica) completePending(out *Out) {
 		moved := copy(r.pending[kept:], r.pending[i:])
 		r.pending = r.pending[:kept+moved]
 	}
+	if len(r.pending) == 0 && cap(r.pending) == 1 { // as in popAppend, the partition is probably mostly idle
+		r.pending = nil
+	}
 }
 
 // failPending fails every pending produce that has records at or above from.

@@ -83,7 +83,7 @@ func (s *script) command(d *datadriven.TestData, out *Out) {
 		}
 		if d.HasArg("behind") {
 			t.Quorum = metadata.QuorumCommit{
-				MaxBehind: int32(s.num(d, "behind", 0)), Epoch: record.LeaderEpoch(s.num(d, "declared", int64(t.LeaderEpoch))),
+				MaxBehind: int16(s.num(d, "behind", 0)), Epoch: record.LeaderEpoch(s.num(d, "declared", int64(t.LeaderEpoch))),
 				Leader: t.Leader, NextLeader: metadata.NodeID(s.num(d, "next", int64(t.Leader))),
 			}
 		}

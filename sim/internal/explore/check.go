@@ -87,7 +87,7 @@ func (c *cluster) proofOfLeadership(s *state, i int) string {
 // may be behind.
 func (c *cluster) checkDesign(s *state) {
 	committed, v := s.committedLog(), c.metadata(s)
-	behind := int32(0)
+	behind := int16(0)
 	for i, id := range s.nodes[:c.Replicas] {
 		n := c.facts[id].node
 		for _, other := range s.nodes[:i] {

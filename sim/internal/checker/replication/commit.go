@@ -191,7 +191,7 @@ func (c *commitChecker) checkElectable(id storage.LogID, p history.Partition) {
 		return
 	}
 	c.checkElectableStarts(id, p)
-	behind := int32(0)
+	behind := int16(0)
 	for _, member := range slices.Concat(part.ISR, part.ELR) {
 		node := c.nodes[member-1]
 		if !c.mustBeComplete(node, part) {
