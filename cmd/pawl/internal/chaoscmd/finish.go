@@ -56,6 +56,9 @@ func (r *run) finish(ctx context.Context) (f findings, err error) {
 	if open != nil && f.passed() && r.expect == exactlyOnce {
 		return f, fmt.Errorf("%w, and may hide duplicates; lower transaction.timeout.ms or raise --timeout", open)
 	}
+	if f.passed() && f.ambiguous != nil {
+		return f, f.ambiguous
+	}
 	if f.missing() > 0 {
 		isProcessed, err := r.injector.Processed()
 		if err != nil {
@@ -100,6 +103,9 @@ func (r *run) awaitProgram(ctx context.Context, f *findings) error {
 		// still be output by mistake.
 		case f.missing() == 0 && (r.expect == atLeastOnce && r.filter == "" || errors.Is(pending, errNoCommits)):
 			if err := r.runCheck(ctx, f); err != nil || f.checkFailure == "" {
+				if len(r.outputs) == 0 {
+					f.note = fmt.Sprintf("Only --check shows that the program has processed its input: %v.\n", pending)
+				}
 				return err
 			}
 		}

@@ -68,7 +68,7 @@ func (o *options) register(f *pflag.FlagSet) {
 	f.StringVar(&o.file, "file", "", "feed this file instead, spread over the duration: a value per line, or the output of pawl consume --json")
 	f.StringVar(&o.expect, "expect", atLeastOnce, "at-least-once or exactly-once")
 	f.StringVar(&o.match, "match", "", "match records by key, value, header:NAME or json:FIELD.FIELD (default key and value)")
-	f.BoolVar(&o.ordered, "ordered", false, "also require that records keep their keys, and their order within a key")
+	f.BoolVar(&o.ordered, "ordered", false, "also require that records keep their keys, and their order within a key and an output")
 	f.StringVar(&o.filter, "filter", "", "shell `command` that reads input.jsonl and prints the lines that must be output")
 	f.StringVar(&o.setup, "setup", "", "shell `command` to run before the program starts")
 	f.StringVar(&o.check, "check", "", "shell `command` that exits with 0 if the program's results are right; it may run several times")

@@ -3,6 +3,7 @@ package chaoscmd
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -41,6 +42,9 @@ func (r *run) newResult(f findings, err error) (result, error) {
 	res.Records = map[string]int{"input": len(f.input), "output": len(f.output)}
 	for _, kind := range []string{compare.Lost, compare.Unprocessed, compare.Duplicated, compare.Unexpected} {
 		res.Records[kind] = f.counts[kind]
+	}
+	if unsupported := in.Relay.Unsupported(); unsupported != nil && len(f.output) == 0 && (err != nil || f.stall != "") {
+		err = errors.Join(err, unsupported)
 	}
 	if err == nil {
 		res.Missed = in.Missed

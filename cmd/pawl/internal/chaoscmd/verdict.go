@@ -1,6 +1,7 @@
 package chaoscmd
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -14,6 +15,8 @@ type comparison struct {
 	counts   map[string]int    // by kind of problem, including those that the options allow
 	problems []compare.Problem // the differences that the options forbid
 	note     string            // how several outputs were compared
+	// ambiguous is set if the outputs could as well be those of a fan-out that loses records.
+	ambiguous error
 }
 
 // missing returns the number of expected records that are not in the output.
@@ -35,6 +38,12 @@ func (o *options) compare(expected, output []*kgo.Record, isProcessed func(*kgo.
 		c.note = "Each record was expected in every output. If one is enough, give --fan-out=false.\n"
 	} else if len(o.outputs) > 1 {
 		c.note = fmt.Sprintf("Each record was expected in one of the outputs; %d are in several. To require it in all, give --fan-out.\n", shared)
+		isEmpty := func(name string) bool {
+			return !slices.ContainsFunc(output, func(r *kgo.Record) bool { return r.Topic == name })
+		}
+		if !o.flags.Changed("fan-out") && (shared > 0 || slices.ContainsFunc(o.outputs, isEmpty)) {
+			c.ambiguous = errors.New("the outputs could be those of a fan-out that loses records; give --fan-out, or --fan-out=false if one output is enough")
+		}
 	}
 	for _, part := range parts {
 		d := part.Compare()

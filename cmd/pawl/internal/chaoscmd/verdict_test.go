@@ -81,3 +81,42 @@ func TestVerdictOfGeneratedPrograms(t *testing.T) {
 		}
 	})
 }
+
+func TestVerdictOfSeveralOutputs(t *testing.T) {
+	const records = 8
+	for name, test := range map[string]struct {
+		flag, a, b          string // a and b list positions of the input
+		violates, ambiguous bool
+	}{
+		"a router":                    {"--ordered", "1357", "0246", false, false},
+		"a router that reorders":      {"--ordered", "1375", "0246", true, false},
+		"a fan-out that loses most":   {"--ordered", "01234567", "0", false, true},
+		"a fan-out that loses all":    {"--ordered", "01234567", "", false, true},
+		"the same, as advised":        {"--fan-out", "01234567", "0", true, false},
+		"a router that says it is so": {"--fan-out=false", "01234567", "0", false, false},
+	} {
+		var o options
+		o.register(pflag.NewFlagSet("", pflag.ContinueOnError))
+		if err := o.flags.Parse([]string{"--output", "a,b", test.flag}); err != nil {
+			t.Fatal(err)
+		}
+		o.matcher, _ = parseMatcher("")
+		record := func(topic string, position byte) *kgo.Record {
+			return &kgo.Record{Topic: topic, Key: []byte("k"), Value: []byte{position}}
+		}
+		var input, output []*kgo.Record
+		for i := range byte(records) {
+			input = append(input, record("in", '0'+i))
+		}
+		for _, position := range []byte(test.a) {
+			output = append(output, record("a", position))
+		}
+		for _, position := range []byte(test.b) {
+			output = append(output, record("b", position))
+		}
+		c := o.compare(input, output, func(*kgo.Record) bool { return true })
+		if len(c.problems) > 0 != test.violates || c.ambiguous != nil != test.ambiguous {
+			t.Errorf("%s: problems %v, error %v", name, c.problems, c.ambiguous)
+		}
+	}
+}

@@ -22,8 +22,28 @@ func ByKeyAndValue(r *kgo.Record) Record { return Record{string(r.Key), string(r
 // Address returns TOPIC/PARTITION@OFFSET.
 func Address(r *kgo.Record) string { return fmt.Sprintf("%s/%d@%d", r.Topic, r.Partition, r.Offset) }
 
-// Compare compares the output with the input.
-func (t Topics) Compare() Difference { return Records(t.identifyAll(t.Input), t.identifyAll(t.Output)) }
+// Compare compares the output with the input. Order counts only within an output topic, and a record that is in
+// several has none.
+func (t Topics) Compare() Difference {
+	input, output := t.identifyAll(t.Input), t.identifyAll(t.Output)
+	d := Records(input, output)
+	topicOf := map[Record]string{}
+	for i, id := range output {
+		if topic, seen := topicOf[id]; !seen || topic == t.Output[i].Topic {
+			topicOf[id] = t.Output[i].Topic
+		} else {
+			topicOf[id] = ""
+		}
+	}
+	if len(t.OutputNames) > 1 {
+		d.Reordered = nil
+		for _, name := range t.OutputNames {
+			isElsewhere := func(id Record) bool { return topicOf[id] != name }
+			d.Reordered = append(d.Reordered, Records(input, slices.DeleteFunc(slices.Clone(output), isElsewhere)).Reordered...)
+		}
+	}
+	return d
+}
 
 func (t Topics) identifyAll(records []*kgo.Record) (ids []Record) {
 	for _, r := range records {

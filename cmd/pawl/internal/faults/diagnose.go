@@ -78,7 +78,7 @@ func (in *Injector) diagnose(p compare.Problem, trace []relay.Request) string {
 	case commit == nil || p.Kind != compare.Lost || find(func(r *relay.Request) bool { return isProduce(r) && r.Succeeded() }) != nil:
 		return ""
 	}
-	cause := "Its offset was committed without an acknowledged output. Set enable.auto.commit=false, and commit only after a flush that leaves nothing unsent."
+	cause := "Its offset was committed without an acknowledged output. Commit only after a flush that leaves nothing unsent, and check that enable.auto.commit is false."
 	if in.isDuring("graceful-restart", commit) {
 		cause = "Its offset was committed during a shutdown. Finish the batch and flush first, and set enable.auto.commit=false, or closing the consumer commits."
 	}

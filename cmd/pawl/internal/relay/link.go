@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -12,6 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/wire"
 )
 
 // A request begins with its size, key, version and correlation id, and a response with its size and correlation id.
@@ -71,6 +74,10 @@ func (l *link) passRequest(frame []byte) []byte {
 	req.Time, req.InGroup = r.Now(), l.client.inGroup
 	if valid { // the broker rejects the others
 		r.observeRequest(req, body)
+	}
+	if served, ok := wire.Served(req.Key.Int16()); ok && req.version < served.Min && r.unsupported == nil {
+		r.unsupported = fmt.Errorf("the program's client sends %s v%d, but like Kafka 4, pawl needs v%d or later; upgrade the client",
+			req.Key.Name(), req.version, served.Min)
 	}
 	if req.IsWrite() {
 		r.record(req)

@@ -44,16 +44,17 @@ type Relay struct {
 	start   time.Time
 	workers sync.WaitGroup
 
-	mu         sync.Mutex
-	changed    sync.Cond // the rule was replaced or a client was closed
-	rule       Rule      // or nil
-	clients    []*Client
-	history    []*Request
-	batchBytes int                 // of the history
-	topics     map[[16]byte]string // names by id, from Metadata responses
-	members    map[Member]bool
-	fetched    map[Partition]int64              // for each requested partition, the end of the records that were fetched
-	committed  map[Subscription]map[int32]int64 // by partition, the highest offset that a broker accepted
+	mu          sync.Mutex
+	changed     sync.Cond // the rule was replaced or a client was closed
+	rule        Rule      // or nil
+	clients     []*Client
+	history     []*Request
+	unsupported error
+	batchBytes  int                 // of the history
+	topics      map[[16]byte]string // names by id, from Metadata responses
+	members     map[Member]bool
+	fetched     map[Partition]int64              // for each requested partition, the end of the records that were fetched
+	committed   map[Subscription]map[int32]int64 // by partition, the highest offset that a broker accepted
 }
 
 // Subscription is a topic for which a group has committed offsets.
@@ -114,6 +115,12 @@ func (r *Relay) History() []Request {
 		history[i] = *req
 	}
 	return history
+}
+
+// Unsupported returns an error that names the first request whose version was too old, or nil.
+func (r *Relay) Unsupported() error {
+	defer r.lock()()
+	return r.unsupported
 }
 
 // HasSeen reports whether a request of the history matches. The limits of a Rule apply to match.
