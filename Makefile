@@ -389,7 +389,7 @@ bench-link: ## a cluster link beside MirrorMaker 2, its lag, and the promotion o
 	@$(call again,$(GO) test -vet=off -count=1 -v -timeout 1h -tags interop -run TestLinkSpeed ./workloads/internal/systemtest/interop -bench-link $(or $(MB),1500))
 
 bench-quorum: ## make bench with pawl.commit=quorum as pawl and isr as the baseline: a stalling follower, killed nodes and throughput (KAFKA=1; BENCH holds flags)
-	@$(MAKE) --no-print-directory bench BENCH="--pawl-set pawl.commit=quorum --baseline bin/pawl --disk=false --modes defaults --rounds 3 --duration 2s \
+	@$(MAKE) --no-print-directory bench BENCH="--pawl-set pawl.commit=quorum --baseline bin/pawl --disk=false --modes defaults --rounds 3 --duration 4s --rate 1000 \
 		--rows 'steady-r3,stall-r3,kill-*,bulk-r3' $(BENCH)"
 
 bench-tls: ## the TLS rows of make bench, with their plaintext counterparts, beside Apache Kafka
