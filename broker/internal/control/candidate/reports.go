@@ -127,7 +127,13 @@ func (rs *Reports) candidates(image metadata.Image, p *metadata.Partition) (foun
 		}
 		i, ok := r.index[storage.LogID{Topic: p.Topic, Partition: p.Index}]
 		if ok && r.logs[i].LeaderEpoch == p.LeaderEpoch {
-			found = append(found, Candidate{node, r.logs[i]})
+			log := r.logs[i]
+			// A member that trailed may have restarted its log after the uploaded records, and not know their producers
+			// yet. It must lose a tie. The start of a tiered partition is in the metadata, so no deletion depends on this.
+			if p.Quorum.Active() && log.LastEpoch == record.NoEpoch && image.RemoteLog(p.Topic, p.Index) != nil {
+				log.Start = -1
+			}
+			found = append(found, Candidate{node, log})
 		}
 	}
 	return found
