@@ -64,7 +64,7 @@ func TestDrainWaitsForAManualMove(t *testing.T) {
 	d.expect(true, "cluster config --set leader.replication.throttled.rate=0")
 	d.expect(true, "cluster move orders 0 --to 2,3 --no-wait")
 	d.expect(true, "cluster move orders 0 --cancel")
-	d.expect(true, "topic describe orders --json", `"replicas":[1,2]`)
+	d.until(`"replicas":[1,2]`, "topic", "describe", "orders", "--json") // the abandoned replica stays until a verification
 }
 
 func TestNodeWithOtherDefaultsDeletesNothing(t *testing.T) {
