@@ -200,6 +200,10 @@ func TestFullDirectory(t *testing.T) {
 	if !errors.Is(err, kerr.KafkaStorageError) {
 		t.Fatalf("filling the directory: got %v, want KAFKA_STORAGE_ERROR", err)
 	}
+	// The rejection follows an estimate, and the next measurement may find room for one more write.
+	c.awaitDirs(n, "a full second directory", func(dirs []dir) bool {
+		return errors.Is(write(topic, 1), kerr.KafkaStorageError) && dirs[1].State == "full"
+	})
 	c.awaitStates(n, "online", "full")
 	must(t, write("other", 0))
 	wantText(t, c.mustFail("cluster", "dirs", "move", "other", "0", "--to", second), "0.0 MiB free")

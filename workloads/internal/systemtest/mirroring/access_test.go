@@ -160,5 +160,5 @@ func TestWhatTheSourceMayHideBlocksThePromotion(t *testing.T) {
 	source.run(grant+"orders --pattern prefixed", grant+"_schemas", "acl create --principal link --deny --operation All --topic orders-denied")
 	dest.await(0, "link status old", "problem: topic orders-denied: missing permission", "!problem: pattern", "!problem: schemas")
 	dest.run("link update old --exclude-topic orders-denied")
-	dest.expect(0, "link promote old", "promoted 2 topics")
+	dest.await(0, "link promote old", "promoted 2 topics") // the link reports the excluded topic until it has applied the update
 }
