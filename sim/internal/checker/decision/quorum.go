@@ -99,7 +99,8 @@ func missedQuorumLeader(image metadata.Image, p *metadata.Partition) metadata.No
 		return best
 	}
 	// A handover ends in a new election. Below the minimum, the leader cannot declare that the ISR has caught up.
-	if IntendedLeader(p) != p.Leader || len(p.ISR) < image.EffectiveMinISR(p) {
+	// A new leader's first declaration is followed by an election too.
+	if IntendedLeader(p) != p.Leader || p.Quorum.Epoch != p.LeaderEpoch || len(p.ISR) < image.EffectiveMinISR(p) {
 		return metadata.NoNode
 	}
 	caughtUp := *p

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 func TestOnlyTheLastLeaderMayDoWithoutTheOtherMembers(t *testing.T) {
@@ -29,6 +30,24 @@ func TestOnlyTheLastLeaderMayDoWithoutTheOtherMembers(t *testing.T) {
 		e.mayBeCorrupt = func(metadata.NodeID) bool { return false }
 		if (change{e, topic, old, next}).checkDeclaration(); violated == test.allowed {
 			t.Errorf("node %d is elected with a minimum of %s: violation %t", test.elected, test.minISR, violated)
+		}
+	}
+}
+
+func TestOnlyALeaderWithoutADeclarationMayDeferItsHandover(t *testing.T) {
+	p := &metadata.Partition{Topic: metadata.TopicID{1}, Replicas: nodes{1, 2, 3}, ISR: nodes{1, 2, 3}, Leader: 1, LeaderEpoch: 2}
+	image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
+		&metadata.SetFeatureLevel{Level: metadata.LevelQuorumCommit}, &metadata.AddTopic{ID: p.Topic, Name: "t"}, p,
+		&metadata.RegisterBroker{Node: 1, Epoch: 0, DiskFull: true}, &metadata.RegisterBroker{Node: 2, Epoch: 1},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for declaredIn, want := range map[record.LeaderEpoch]metadata.NodeID{1: metadata.NoNode, 2: 2} {
+		declared := *p
+		declared.Quorum = metadata.QuorumCommit{MaxBehind: 1, Epoch: declaredIn, Leader: 1, NextLeader: 1}
+		if got := missedQuorumLeader(image, &declared); got != want {
+			t.Errorf("with a declaration of epoch %d, the missed leader is %d, want %d", declaredIn, got, want)
 		}
 	}
 }
