@@ -46,6 +46,8 @@ func init() {
 func (o *Office) handleVoterChange(p pendingResponse, view controller.View, now clock.Instant, out *Out) {
 	resp, change, _ := view.ChangeVoters(p.request.Body)
 	if change != nil {
+		// The quorum judges who is active by the time of its last event, which is old if the timers are late.
+		o.log.Wake(now, &o.logOut)
 		if err := o.proposeVoterChange(change); err != nil {
 			resp, change = wire.ErrorResponse(p.request.Body, err), nil
 		}

@@ -194,6 +194,24 @@ func TestVoterScripts(t *testing.T) {
 	})
 }
 
+func TestLateTimersDoNotMakeASilentVoterActive(t *testing.T) {
+	g := newTestCluster(t, 3)
+	g.advance(time.Minute, func() bool { return g.leader() != 0 })
+	g.advance(2*time.Second, nil)
+	leader := g.leader()
+	silent, removed := leader%3+1, (leader+1)%3+1
+	g.isolated = []quorum.NodeID{silent}
+	g.now = g.now.Add(time.Minute) // no timer fires
+	req := kmsg.NewPtrRemoveRaftVoterRequest()
+	req.VoterID, req.VoterDirectoryID = int32(removed), g.directory(removed)
+	g.ask(leader, 1, req)
+	for _, m := range g.nodes[leader-1].log.Quorum().Status(g.now).Members {
+		if !m.Voter {
+			t.Errorf("node %d is no longer a voter, although node %d is silent", m.Node, silent)
+		}
+	}
+}
+
 // A controller defers its own proposals during a leadership transfer. The transfer may fail,
 // and a rejected proposal would never be repeated.
 func TestDueWorkRunsAfterAFailedTransfer(t *testing.T) {
