@@ -56,7 +56,7 @@ func TestEachFaultExposesItsMistake(t *testing.T) {
 	for _, c := range []struct{ fault, mistake, explanation string }{
 		{"graceful-restart", "commits at shutdown", "committed during a shutdown"},
 		{"rejected-produce", "ignores errors", "Check the result of every send"},
-		{"outage", "ignores a timeout", "commit only after a flush"},
+		{"outage", "ignores a timeout", "Commit only after a flush"},
 		{"leader-loss", "acks=1", "was truncated: a new leader"},
 	} {
 		explain := func(t *testing.T, cluster *pawltest.Cluster, mistake string) string {
