@@ -32,6 +32,10 @@ var importTable = map[string]string{
 	// Loopback ports, for local clusters and tests.
 	"internal/ports": "",
 
+	// Child processes, for benchmarks and tests.
+	"internal/process":  "",
+	"internal/procstat": "",
+
 	// The limit on open files.
 	"internal/descriptors": "",
 
@@ -145,7 +149,7 @@ var importTable = map[string]string{
 	"linearizability/anomaly":   "linearizability/history",
 	"linearizability/model":     "linearizability/history",
 	"linearizability":           "linearizability/anomaly linearizability/history linearizability/model",
-	"workloads":                 "internal/ports linearizability/history",
+	"workloads":                 "internal/ports internal/process internal/procstat linearizability/history",
 	"workloads/admin":           "linearizability/history workloads",
 	"workloads/appendlog":       "linearizability/history workloads",
 	"workloads/offsets":         "linearizability/history workloads",
@@ -153,11 +157,11 @@ var importTable = map[string]string{
 	"workloads/interop":         "",
 	"workloads/kafkaclient":     "internal/kclient/franz linearizability/history workloads",
 	"workloads/load":            "",
-	"workloads/load/contest":    "internal/ports workloads/load",
+	"workloads/load/contest":    "internal/ports internal/process internal/procstat workloads/load",
 	"workloads/load/nullbroker": "",
-	"workloads/internal/bench":  "internal/ports workloads/load",
+	"workloads/internal/bench":  "internal/ports internal/process internal/procstat workloads/load",
 
-	"workloads/internal/systemtest/testcluster":        "internal/kclient internal/kclient/franz internal/ports workloads/internal/process",
+	"workloads/internal/systemtest/testcluster":        "internal/kclient internal/kclient/franz internal/ports internal/process",
 	"workloads/internal/systemtest/traffic":            "workloads/internal/systemtest/testcluster",
 	"workloads/internal/systemtest/conformance/suites": "storage/codec storage/record",
 

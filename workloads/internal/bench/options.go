@@ -14,8 +14,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/pawlbroker/pawl/internal/procstat"
 	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
-	"github.com/pawlbroker/pawl/workloads/internal/procstat"
 )
 
 // The flags use these terms. A system is a broker under test: pawl, Kafka, the baseline (another build of pawl) or the

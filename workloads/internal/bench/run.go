@@ -21,10 +21,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/pawlbroker/pawl/internal/procstat"
 	"github.com/pawlbroker/pawl/workloads/internal/bench/cluster"
 	"github.com/pawlbroker/pawl/workloads/internal/bench/disk"
 	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
-	"github.com/pawlbroker/pawl/workloads/internal/procstat"
 )
 
 // suite runs the selected rows, which are workloads. It measures each for every contender (a system with one

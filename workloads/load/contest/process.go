@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/internal/ports"
-	"github.com/pawlbroker/pawl/workloads/internal/process"
-	"github.com/pawlbroker/pawl/workloads/internal/procstat"
+	"github.com/pawlbroker/pawl/internal/process"
+	"github.com/pawlbroker/pawl/internal/procstat"
 	"github.com/pawlbroker/pawl/workloads/load"
 )
 

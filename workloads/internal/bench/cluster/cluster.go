@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pawlbroker/pawl/internal/ports"
-	"github.com/pawlbroker/pawl/workloads/internal/process"
-	"github.com/pawlbroker/pawl/workloads/internal/procstat"
+	"github.com/pawlbroker/pawl/internal/process"
+	"github.com/pawlbroker/pawl/internal/procstat"
 )
 
 // Launcher prepares node i of a cluster and returns its command line.

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/workloads/internal/procstat"
+	"github.com/pawlbroker/pawl/internal/procstat"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 

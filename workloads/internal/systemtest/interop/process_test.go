@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pawlbroker/pawl/workloads/internal/process"
+	"github.com/pawlbroker/pawl/internal/process"
 )
 
 // child is a process whose methods fail the test on errors.

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/workloads/internal/process"
+	"github.com/pawlbroker/pawl/internal/process"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 

@@ -23,11 +23,11 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/pawlbroker/pawl/broker/recording"
+	"github.com/pawlbroker/pawl/internal/process"
 	"github.com/pawlbroker/pawl/linearizability"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/workloads"
 	"github.com/pawlbroker/pawl/workloads/appendlog"
-	"github.com/pawlbroker/pawl/workloads/internal/process"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 	"github.com/pawlbroker/pawl/workloads/kafkaclient"
 )

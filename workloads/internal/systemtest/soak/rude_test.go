@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pawlbroker/pawl/internal/procstat"
 	"github.com/pawlbroker/pawl/internal/rudehttp"
-	"github.com/pawlbroker/pawl/workloads/internal/procstat"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/traffic"
 )

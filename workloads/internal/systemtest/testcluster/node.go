@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pawlbroker/pawl/workloads/internal/process"
+	"github.com/pawlbroker/pawl/internal/process"
 )
 
 // Node is one `pawl serve`, which keeps its address and directory across restarts.

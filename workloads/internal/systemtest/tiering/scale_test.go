@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pawlbroker/pawl/workloads/internal/procstat"
+	"github.com/pawlbroker/pawl/internal/procstat"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 	"github.com/pawlbroker/pawl/workloads/load"
 )

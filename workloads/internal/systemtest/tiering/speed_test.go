@@ -22,7 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/internal/objstore"
-	"github.com/pawlbroker/pawl/workloads/internal/procstat"
+	"github.com/pawlbroker/pawl/internal/procstat"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/traffic"
 	"github.com/pawlbroker/pawl/workloads/load"
