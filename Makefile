@@ -47,9 +47,8 @@ RELEASES ?= 11fe048 f139664 a4a9106 5a5e9b84
 # Build tags of the tests that `go test ./...` leaves out.
 TAGS = availability,interop,monitoring,s3,scale,soak,upgrade
 
-# The packages whose tests start processes, longest first, or run whole simulations. make test runs only SMOKE_TESTS of them.
-PROCESS_TESTS = ./cmd/pawl $(addprefix ./workloads/internal/systemtest/,disaster kill9 alerting mirroring) ./maelstrom \
-	./workloads/internal/bench $(addprefix ./workloads/internal/systemtest/,upgrade limits disks tiering scale prediction zones)
+# The packages of this module whose tests start processes, or run whole simulations. make test runs only SMOKE_TESTS of them.
+PROCESS_TESTS = ./cmd/pawl ./maelstrom
 SIM_TESTS = ./sim
 SMOKE_TESTS = TestClusterOutlivesItsController|TestGreatestCommittedOffsetSurvivesRestart|TestTheCatalogueOfMarksIsThatOfTheSource|TestEveryFaultIsInFaultsMD
 
@@ -65,6 +64,10 @@ HARNESS_TESTS = ^(TestNodeUnderFaults|TestClusterInVirtualTime|TestSlowNetworkIn
 
 # make vet covers this module, so go test need not analyze it and its dependencies again.
 GOTEST = $(GO) test -vet=off
+
+# The system tests and the benchmarks are a nested module. Its workspace, which the pattern `work` names, includes this one.
+SYSTEM_TEST = $(GO) -C workloads/internal test -vet=off
+IN_WORKSPACE = GOWORK="$(CURDIR)/workloads/internal/go.work"
 
 # Source files are found without git, so that a source archive works too.
 SOURCES = broker cmd internal linearizability maelstrom sim storage workloads
@@ -152,6 +155,7 @@ test-short: ## test-unit with fewer generated cases, and without SLOW_TESTS
 
 test-smoke: ## a few tests of test-processes and test-sim
 	@$(call again,$(GOTEST) -count=1 -run "^($(SMOKE_TESTS))$$" ./cmd/pawl ./maelstrom ./sim)
+	@$(call again,$(SYSTEM_TEST) ./systemtest/links)
 
 test-slow: ## test-unit for the packages in which test-short does less
 	@$(call unit-tests,,-e $$(grep -rlE --include='*_test.go' 'testing.Short|pgregory.net/rapid|^func ($(SLOW_TESTS))' $(SOURCES:%=./%) | xargs -n1 dirname | sort -u))
@@ -159,9 +163,10 @@ test-slow: ## test-unit for the packages in which test-short does less
 test-unit: ## the Go tests, except those of test-processes and test-sim
 	@$(call unit-tests,,./...)
 
-# Go's test cache does not notice changes to a binary that a test builds, hence -count=1.
-test-processes: ## the Go tests that start brokers as processes, except those of make maelstrom
-	@$(call again,$(GOTEST) -count=1 -p 3 -timeout 30m $(if $(MAELSTROM),,-skip "$(HARNESS_TESTS)") $(PROCESS_TESTS))
+# Go's test cache does not notice changes to a binary that a test builds, hence -count=1. The longest packages start first.
+test-processes: ## the nested module of system tests, and the other Go tests that start brokers as processes, except those of make maelstrom
+	@$(call again,$(SYSTEM_TEST) -count=1 -p 3 -timeout 30m $(if $(MAELSTROM),,-skip "$(HARNESS_TESTS)") \
+		$(PROCESS_TESTS:./%=../../%) $(addprefix ./systemtest/,disaster disks mirroring kill9 tiering upgrade) ./...)
 
 test-sim: ## the Go tests that run whole simulations
 	@$(call again,$(GOTEST) -timeout 1h $(SIM_TESTS))
@@ -174,16 +179,16 @@ test-mutants: build ## a sample of make zoo (CI_ZOO) and of make mutate
 	@$(call again,bin/pawlsim zoo --checks promises --id $(CI_HARM))
 	@$(call again,bin/pawlsim mutate --changes 40 --least 40)
 
-check: vet staticcheck ## all static checks of the Go module
+check: vet staticcheck ## all static checks of the product and the system tests
 
 vet: ## gofmt, go vet and pawlvet
 	@unformatted=$$(gofmt -l $(SOURCES)); if [ -n "$$unformatted" ]; then \
 		printf 'not formatted:\n%s\nTo fix this: gofmt -w %s\n' "$$unformatted" "$$(echo $$unformatted)" >&2; exit 1; fi
-	@$(call again,$(GO) vet -tags $(TAGS) ./...)
-	@$(call again,$(GO) run ./cmd/pawlvet ./...)
+	@$(call again,$(IN_WORKSPACE) $(GO) vet -tags $(TAGS) work)
+	@$(call again,$(IN_WORKSPACE) $(GO) run ./cmd/pawlvet work)
 
 staticcheck: ## Staticcheck, which takes minutes the first time
-	@$(call again,$(GO) tool staticcheck -tags $(TAGS) ./...)
+	@$(call again,$(IN_WORKSPACE) $(GO) tool staticcheck -tags $(TAGS) work)
 
 check-plot: ## vet and staticcheck for the benchmark plot, which is a module of its own
 	@$(call check-module,workloads/internal/bench/plot)
@@ -252,7 +257,7 @@ endif
 .PHONY: race race-hosts fuzz rapid
 
 race: ## all tests with the race detector and the expensive assertions
-	@$(call again,CGO_ENABLED=1 $(GO) test -race ./...)
+	@$(call again,CGO_ENABLED=1 $(GO) -C workloads/internal test -race work)
 
 race-hosts: ## the race detector on the packages of pawl that may use goroutines or are not simulated, with fewer generated cases (needs a C compiler)
 	@$(call again,packages=$$($(GO) run ./cmd/pawlvet/internal/racelist) && CGO_ENABLED=1 $(GOTEST) -race -short -timeout 30m $$packages)
@@ -260,14 +265,14 @@ race-hosts: ## the race detector on the packages of pawl that may use goroutines
 fuzz: ## every fuzz target in turn (FUZZTIME=20s each)
 	@for file in $$(grep -rlE --include='*_test.go' '^func Fuzz' $(SOURCES) | sort); do \
 		for target in $$(sed -nE 's/^func (Fuzz[A-Za-z0-9_]*)\(.*/\1/p' $$file); do \
-			cmd="$(GO) test -run ^$$ -fuzz ^$$target\$$ -fuzztime $(FUZZTIME) ./$$(dirname $$file)"; \
+			cmd="$(GO) -C $$(dirname $$file) test -run ^$$ -fuzz ^$$target\$$ -fuzztime $(FUZZTIME)"; \
 			echo "$$cmd"; $$cmd || { printf '\nTo repeat this: %s\n' "$$cmd" >&2; exit 1; }; \
 		done; \
 	done
 
 rapid: ## all property tests with a random seed, and more cases than the default 100 (CHECKS=20000)
 	@for dir in $$(grep -rl --include='*_test.go' '"pgregory.net/rapid"' $(SOURCES) | xargs -n1 dirname | sort -u); do \
-		cmd="$(GO) test ./$$dir -count=1 -timeout 60m -rapid.seed=0 -rapid.checks=$(CHECKS)"; \
+		cmd="$(GO) -C $$dir test -count=1 -timeout 60m -rapid.seed=0 -rapid.checks=$(CHECKS)"; \
 		echo "$$cmd"; $$cmd || { printf '\nTo repeat this: %s\n' "$$cmd" >&2; exit 1; }; \
 	done
 
@@ -275,7 +280,7 @@ rapid: ## all property tests with a random seed, and more cases than the default
 .PHONY: interop test-chaos avro-oracle test-s3 test-s3-short conformance kill9 upgrade fixtures monitoring availability soak soak-clients test-packaging test-deb test-helm test-kubernetes manifest test-arm64
 
 interop: ## test third-party Kafka clients against a real broker (over an hour on two slow cores)
-	@$(call again,$(GO) test -count=1 -v -timeout 3h -tags interop ./workloads/internal/systemtest/interop)
+	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 3h -tags interop ./systemtest/interop)
 
 test-chaos: build ## lint and run the examples of pawl chaos from a copy outside the checkout (needs Python 3.10, a JDK, Maven and npm; EXAMPLES="lint python java javascript")
 	@copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && cp -R workloads/examples/{pom.xml,chaos} "$$copy" && \
@@ -286,11 +291,11 @@ avro-oracle: ## compare Avro's compatibility verdicts for 10,000 generated pairs
 
 test-s3: $(WEED) bin/kafka ## tiered topics and backups on SeaweedFS, which this installs with micromamba unless WEED names it (needs a JDK and Maven; S3="-budget-mib 32 -budgets 20")
 	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 ./internal/objstore)
-	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 -v -timeout 1h -tags s3 -run S3 ./workloads/internal/systemtest/tiering $(S3))
-	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 -tags s3 -run S3 ./workloads/internal/systemtest/disaster)
+	@$(call again,.ci/with-s3 $(WEED) $(SYSTEM_TEST) -count=1 -v -timeout 1h -tags s3 -run S3 ./systemtest/tiering $(S3))
+	@$(call again,.ci/with-s3 $(WEED) $(SYSTEM_TEST) -count=1 -tags s3 -run S3 ./systemtest/disaster)
 
 test-s3-short: $(WEED) bin/kafka ## the tiered topics of make test-s3, with one round of faults
-	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 -timeout 30m -tags s3 -run S3 ./workloads/internal/systemtest/tiering -budgets 1)
+	@$(call again,.ci/with-s3 $(WEED) $(SYSTEM_TEST) -count=1 -timeout 30m -tags s3 -run S3 ./systemtest/tiering -budgets 1)
 
 bin/seaweedfs/bin/weed:
 	@command -v micromamba >/dev/null || { echo "install micromamba, or name SeaweedFS's program with WEED=/path/to/weed" >&2; exit 1; }
@@ -300,30 +305,30 @@ conformance: ## compare responses with Apache Kafka's, with and without an autho
 	@$(call again,$(GO) -C workloads/internal/systemtest/interop test -vet=off -count=1 -v -timeout 2h -tags interop -run ^TestConformance$$ -conformance.requests $(REQUESTS) -conformance.seed $(SEED) $(CONFORMANCE))
 
 kill9: ## kill -9 real brokers under load, and damage each kind of file of one; nothing acknowledged may be lost (KILLS=50 DAMAGES=-1, which is all; COMMIT="isr quorum switch")
-	@$(foreach mode,$(COMMIT),$(call again,$(GO) test -count=1 -timeout 1h -v ./workloads/internal/systemtest/kill9 -args -kills $(KILLS) -txn-kills $(KILLS) -damages $(DAMAGES) -seed $(SEED) -commit $(mode));)
+	@$(foreach mode,$(COMMIT),$(call again,$(SYSTEM_TEST) -count=1 -timeout 1h -v ./systemtest/kill9 -args -kills $(KILLS) -txn-kills $(KILLS) -damages $(DAMAGES) -seed $(SEED) -commit $(mode));)
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -run ^TestNodeUnderFaults$$/kill ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
 
 upgrade: ## upgrade a three-node cluster of each of RELEASES, or of RELEASE, node by node under load (needs the git history)
-	@$(call each-release,$(GOTEST) -count=1 -v -timeout 30m -tags upgrade -run ^TestRollingUpgrade ./workloads/internal/systemtest/upgrade)
+	@$(call each-release,$(SYSTEM_TEST) -count=1 -v -timeout 30m -tags upgrade -run ^TestRollingUpgrade ./systemtest/upgrade)
 
 fixtures: ## write the data directories of RELEASE that the tests open (once per release)
 	$(if $(RELEASE),,$(error name the release: make fixtures RELEASE=commit))
-	.ci/with-release $(RELEASE) '$(GO) test -count=1 -tags upgrade -run ^TestWriteFixtures ./workloads/internal/systemtest/upgrade -fixtures $(RELEASE)'
+	.ci/with-release $(RELEASE) '$(SYSTEM_TEST) -count=1 -tags upgrade -run ^TestWriteFixtures ./systemtest/upgrade -fixtures $(RELEASE)'
 
 monitoring: console-check ## metrics, alerts and the console against Prometheus, Alertmanager and Chromium (.ci/run names the packages)
 	@files=$$(grep -rlE --include='*_test.go' '^//go:build monitoring' $(SOURCES)); \
 	tests=$$(sed -nE 's/^func (Test[A-Za-z0-9_]*)\(.*/\1/p' $$files | paste -sd '|' -); \
-	dirs=$$(printf './%s\n' $$files | xargs -n1 dirname | sort -u); \
-	set -x; $(GOTEST) -count=1 -timeout 30m -tags monitoring -run "^($$tests)\$$" $$dirs
+	dirs=$$(printf '../../%s\n' $$files | xargs -n1 dirname | sort -u); \
+	set -x; $(SYSTEM_TEST) -count=1 -timeout 30m -tags monitoring -run "^($$tests)\$$" $$dirs
 
 availability: build ## real processes with slow links, SIGSTOP, no quorum and busy cores (AVAIL="-rtt 600ms -rounds 5 -busy 10m -burners 4")
-	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags availability ./workloads/internal/systemtest/availability -pawl $(CURDIR)/bin/pawl $(AVAIL))
+	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags availability ./systemtest/availability -pawl $(CURDIR)/bin/pawl $(AVAIL))
 
 soak: ## three nodes on small disks under load, topic churn and kill -9; Linux only (SOAK="-partitions 1000 -budget-mib 128 -rounds 20 -round 15s")
-	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags soak -run TestSoak ./workloads/internal/systemtest/soak $(SOAK))
+	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags soak -run TestSoak ./systemtest/soak $(SOAK))
 
 soak-clients: ## three nodes beside rude and memory-hungry clients, with their peak memory; Linux only (SOAK="-duration 10m")
-	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags soak -run TestRudeClients ./workloads/internal/systemtest/soak $(SOAK))
+	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags soak -run TestRudeClients ./systemtest/soak $(SOAK))
 
 test-packaging: ## test the archive, make install, and the container files as plain processes (Linux)
 	@$(call again,$(GO) -C workloads/internal/systemtest/packaging test -count=1 -v -timeout 30m)
@@ -369,7 +374,7 @@ bench-plot: ## draw the last make bench KAFKA=1 into bin/latency.svg and bin/thr
 	$(GO) -C workloads/internal/bench/plot run . -throughput -o $(CURDIR)/bin/throughput.svg $(CURDIR)/bin/bench.jsonl
 
 bin/bench: build
-	$(GO) build -o $@ ./workloads/internal/bench
+	$(GO) -C workloads/internal build -o ../../$@ ./bench
 
 bin/kafka: workloads/internal/systemtest/interop/testdata/kafka/pom.xml
 	rm -rf $@ $@.partial
@@ -383,10 +388,10 @@ bin/pawl-$(BASELINE):
 endif
 
 bench-txn: ## transactions of pawl beside Apache Kafka (needs a JDK and Maven; BENCH_TXN holds flags for pawl bench txn)
-	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop -run TestTransactionSpeed ./workloads/internal/systemtest/interop -bench-txn "$(BENCH_TXN)")
+	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 1h -tags interop -run TestTransactionSpeed ./systemtest/interop -bench-txn "$(BENCH_TXN)")
 
 bench-link: ## a cluster link beside MirrorMaker 2, its lag, and the promotion of 1,000 partitions (needs a JDK, Maven and 4 times MB=1500 on disk)
-	@$(call again,$(GO) test -vet=off -count=1 -v -timeout 1h -tags interop -run TestLinkSpeed ./workloads/internal/systemtest/interop -bench-link $(or $(MB),1500))
+	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 1h -tags interop -run TestLinkSpeed ./systemtest/interop -bench-link $(or $(MB),1500))
 
 bench-quorum: ## make bench with pawl.commit=quorum as pawl and isr as the baseline: a stalling follower, killed nodes and throughput (KAFKA=1; BENCH holds flags)
 	@$(MAKE) --no-print-directory bench BENCH="--pawl-set pawl.commit=quorum --baseline bin/pawl --disk=false --modes defaults --rounds 3 --duration 4s --rate 1000 \
@@ -396,11 +401,11 @@ bench-tls: ## the TLS rows of make bench, with their plaintext counterparts, bes
 	@$(MAKE) --no-print-directory bench KAFKA=1 BENCH="--rows 'raw-1m,fetch-1m,tls-*' --modes synced $(BENCH)"
 
 bench-s3: $(WEED) ## uploads, remote reads, produce p99 and replica moves of a tiered topic on SeaweedFS; needs 2.2 times the partition's size on disk and 1.7 times in /dev/shm (S3="-partition-mib 1024")
-	@$(call again,env S3_NICE=19 S3_TMPDIR=$(or $(S3_TMPDIR),$(wildcard /dev/shm)) .ci/with-s3 $(WEED) $(GOTEST) -count=1 -v -timeout 2h -tags s3 -run ^TestSpeed$$ ./workloads/internal/systemtest/tiering $(S3))
+	@$(call again,env S3_NICE=19 S3_TMPDIR=$(or $(S3_TMPDIR),$(wildcard /dev/shm)) .ci/with-s3 $(WEED) $(SYSTEM_TEST) -count=1 -v -timeout 2h -tags s3 -run ^TestSpeed$$ ./systemtest/tiering $(S3))
 
 .PHONY: scale-objects
 scale-objects: ## start, failover, memory and idle CPU with 3,000 and 30,000 objects of a tiered partition; Linux
-	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags scale -run ManyObjects ./workloads/internal/systemtest/tiering $(SCALE))
+	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 1h -tags scale -run ManyObjects ./systemtest/tiering $(SCALE))
 
 microbench: ## Go benchmarks, written to bin/bench.txt for benchstat (COUNT=6)
 	@mkdir -p bin
@@ -410,10 +415,10 @@ scale-sim: build ## cost of each phase of a large simulated cluster beside a ten
 	@$(call again,bin/pawlsim scale --sizes $(SIZES) --memory-mib $(MEMORY_MIB))
 
 scale-connections: build ## CPU and memory of a real broker with 1,000 and 10,000 connections; Linux, ulimit -n 20000
-	@$(call again,$(GO) test -count=1 -v -timeout 30m -tags scale ./workloads/internal/systemtest/connections -pawl $(CURDIR)/bin/pawl)
+	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 30m -tags scale ./systemtest/connections -pawl $(CURDIR)/bin/pawl)
 
 scale-tenfold: ## start, failover, memory and idle CPU of three real nodes with 1,000 and 10,000 partitions, and as many groups; Linux (SCALE="-size 1000")
-	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags scale -run TestTenfold ./workloads/internal/systemtest/scale $(SCALE))
+	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 1h -tags scale -run TestTenfold ./systemtest/scale $(SCALE))
 
 scale: ## three nodes grown to six and back under load: moves against the minimum, and produce p99
-	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags scale -skip TestTenfold ./workloads/internal/systemtest/scale $(SCALE))
+	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 1h -tags scale -skip TestTenfold ./systemtest/scale $(SCALE))

@@ -46,6 +46,9 @@ func TestLoadTellsTestsFromTheRest(t *testing.T) {
 		"broker/tcp/conn.go":       "package tcp\n",
 		"workloads/other/go.mod":   "module other\n",
 		"workloads/other/main.go":  "package main\n",
+
+		"workloads/internal/go.mod":        "module " + Module + "/workloads/internal",
+		"workloads/internal/bench/main.go": "package main\n",
 	} {
 		file := filepath.Join(root, name)
 		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
@@ -59,7 +62,7 @@ func TestLoadTellsTestsFromTheRest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const want = "[{broker/tcp [] []} {storage [fmt os] [testing]}]"
+	const want = "[{broker/tcp [] []} {storage [fmt os] [testing]} {workloads/internal/bench [] []}]"
 	for i := range pkgs {
 		pkgs[i].Path = Name(pkgs[i].Path)
 	}

@@ -13,6 +13,9 @@ import (
 	"strings"
 )
 
+// systemTests is the one nested module that the rules cover. Its import paths are those of a folder of Module.
+const systemTests = "workloads/internal"
+
 // Load reads the imports of every package of the module whose root directory
 // it is given, whatever platform a file is for.
 func Load(root string) ([]Package, error) {
@@ -22,7 +25,7 @@ func Load(root string) ([]Package, error) {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && name != "." && isModule(filepath.Join(root, name)):
+		case d.IsDir() && name != "." && name != systemTests && isModule(filepath.Join(root, name)):
 			return fs.SkipDir
 		case d.IsDir() && name != "." && (base == "testdata" || base == "vendor" || base[0] == '.' || base[0] == '_'):
 			return fs.SkipDir

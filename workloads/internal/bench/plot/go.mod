@@ -3,7 +3,7 @@ module github.com/pawlbroker/pawl/workloads/internal/bench/plot
 go 1.26.0
 
 require (
-	github.com/pawlbroker/pawl v0.0.0
+	github.com/pawlbroker/pawl/workloads/internal v0.0.0
 	gonum.org/v1/plot v0.17.0
 )
 
@@ -18,4 +18,4 @@ require (
 	golang.org/x/text v0.43.0 // indirect
 )
 
-replace github.com/pawlbroker/pawl => ../../../..
+replace github.com/pawlbroker/pawl/workloads/internal => ../..

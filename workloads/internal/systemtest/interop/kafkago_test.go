@@ -84,7 +84,7 @@ func TestKafkaGoOwnTests(t *testing.T) {
 // copyKafkaGo returns a copy of the module with other ports, since its tests and its
 // defaults have them as literals.
 func copyKafkaGo(t *testing.T, ports *strings.Replacer) (dir string) {
-	module := strings.TrimSpace(command{dir: "clients", args: []string{"go", "list", "-m", "-f", "{{.Dir}}", "github.com/segmentio/kafka-go"}}.output(t))
+	module := strings.TrimSpace(command{dir: "clients", env: []string{"GOWORK=off"}, args: []string{"go", "list", "-m", "-f", "{{.Dir}}", "github.com/segmentio/kafka-go"}}.output(t))
 	dir = t.TempDir()
 	check(t, os.CopyFS(dir, os.DirFS(module)))
 	files, err := filepath.Glob(filepath.Join(dir, "*.go"))

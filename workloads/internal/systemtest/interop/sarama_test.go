@@ -44,7 +44,7 @@ func TestSaramaOwnTests(t *testing.T) {
 	}))
 	t.Cleanup(proxy.Close)
 
-	module := strings.TrimSpace(command{dir: "clients", args: []string{"go", "list", "-m", "-f", "{{.Dir}}", "github.com/IBM/sarama"}}.output(t))
+	module := strings.TrimSpace(command{dir: "clients", env: []string{"GOWORK=off"}, args: []string{"go", "list", "-m", "-f", "{{.Dir}}", "github.com/IBM/sarama"}}.output(t))
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS(module)); err != nil {
 		t.Fatal(err)

@@ -38,7 +38,7 @@ func TestArchive(t *testing.T) {
 	run(t, dir, "tar", "--strip-components=1", "-xzf", "pawl_1.2.3_linux_"+runtime.GOARCH+".tar.gz")
 	testBinary(t, dir+"/pawl")
 	run(t, dir, "sh", "-c", "./pawl version | grep -F 'pawl v1.2.3 '")
-	run(t, repository, "go", "test", "-count=1", "./workloads/internal/systemtest/links", "-root", dir)
+	run(t, repository, "go", "-C", "workloads/internal", "test", "-count=1", "./systemtest/links", "-root", dir)
 	run(t, dir, "ls", "LICENSE", "CHANGELOG.md", "docs/monitoring/rules.yml", "docs/monitoring/dashboard.json")
 }
 
