@@ -1,7 +1,6 @@
 package codec
 
 import (
-	"bytes"
 	"encoding/binary"
 	"slices"
 	"sync"
@@ -24,71 +23,86 @@ const (
 	lz4LastMatch    = 12 // no match starts closer to the end of the output buffer
 )
 
+// The bits of a frame header that have only one portable value.
+const (
+	fixedFlagBits       = 0b1100_0011 // the version, a reserved bit and the dictionary bit
+	fixedDescriptorBits = 0b1100_1111 // the reserved bits, and the top bit of the block size code
+	validDescriptor     = 0b0100_0000 // no reserved bit, and a code of 4 to 7
+)
+
+// lz4BlockBytes returns a frame's block size. The codes 4 to 7 stand for 64 KiB, 256 KiB, 1 MiB and 4 MiB.
+func lz4BlockBytes(descriptor byte) int { return 1 << (8 + 2*(descriptor>>4&7)) }
+
 // lz4LongLength in a field of a token means that the length continues in further bytes.
 const lz4LongLength = 15
 
-// lz4CommonHeader is the frame header that the Java producer and librdkafka write:
-// independent blocks of lz4CommonBlockBytes, without checksums.
-const (
-	lz4CommonHeader     = "\x04\x22\x4d\x18\x60\x40\x82"
-	lz4CommonBlockBytes = 64 << 10
-)
+// lz4MinBlockBytes is the smallest block size that a frame can declare, and the one of the Java producer and librdkafka.
+const lz4MinBlockBytes = 64 << 10
 
-var lz4Blocks = sync.Pool{New: func() any { return new([lz4CommonBlockBytes]byte) }}
+var lz4Blocks = sync.Pool{New: func() any { return new([]byte) }}
 
-// decompressCommonLZ4 is a fast path that does the work of decompressLZ4 and lz4Violation
-// in one pass, for a frame with lz4CommonHeader. It reports false for any other frame, and
-// for one that may be invalid or too large. The caller then falls back to those two
-// functions.
+// decompressCommonLZ4 is a fast path that does the work of decompressLZ4 and lz4Violation in one pass, for a frame of
+// independent blocks whose only option is a checksum of the content. It reports false for any other frame, and for one
+// that may be invalid or too large. The caller then falls back to those two functions.
 func decompressCommonLZ4(dst, src []byte, maxBytes int) (out []byte, ok bool) {
-	src, ok = bytes.CutPrefix(src, []byte(lz4CommonHeader))
-	out = dst[:0]
-	// Each block starts with its length in four bytes. A zero is the end mark, which nothing may follow.
+	if len(src) < lz4HeaderBytes || binary.LittleEndian.Uint32(src) != lz4Magic {
+		return nil, false
+	}
+	flags, descriptor := src[lz4FlagsAt], src[lz4DescriptorAt]
+	ok = flags&^lz4ContentChecksumBit == lz4Version|lz4IndependentBit && descriptor&fixedDescriptorBits == validDescriptor &&
+		src[lz4HeaderBytes-1] == byte(xxHash32(src[lz4FlagsAt:lz4HeaderBytes-1])>>8)
+	blockBytes := lz4BlockBytes(descriptor)
+	out, src = dst[:0], src[lz4HeaderBytes:]
+	// Each block starts with its length in four bytes. A zero is the end mark, which only the checksum may follow.
 	for ok && len(src) >= 4 {
 		header := binary.LittleEndian.Uint32(src)
 		n := int(header &^ lz4StoredBit)
 		src = src[4:]
-		if header == 0 {
+		if header == 0 && flags&lz4ContentChecksumBit != 0 {
+			return out, len(src) == 4 && binary.LittleEndian.Uint32(src) == xxHash32(out)
+		} else if header == 0 {
 			return out, len(src) == 0
 		}
-		// Give up on a block that is empty, truncated or too large, or that could take the output beyond
-		// maxBytes.
-		if n == 0 || n > min(len(src), lz4CommonBlockBytes) || len(out) > maxBytes-lz4CommonBlockBytes {
+		// Give up on a block that is empty, truncated or too large.
+		if n == 0 || n > min(len(src), blockBytes, maxBytes-len(out)) {
 			break
 		}
 		if header&lz4StoredBit != 0 {
 			out = append(out, src[:n]...)
 		} else {
-			out, ok = appendPortableBlock(out, src[:n])
+			// Most large blocks are far from full. If this room is too little, the fallback enlarges the caller's buffer.
+			room := min(max(cap(out)-len(out), lz4MinBlockBytes, 4*n), blockBytes, maxBytes-len(out))
+			out, ok = appendPortableBlock(out, src[:n], room, blockBytes)
 		}
 		src = src[n:]
 	}
 	return nil, false
 }
 
-// appendPortableBlock decompresses a block and appends it to dst if lz4BlockSize would
-// accept the block. It can usually avoid calling lz4BlockSize, which is a second pass.
+// appendPortableBlock decompresses a block to at most room bytes, and appends it to dst if lz4BlockSize would accept
+// the block. It can usually avoid calling lz4BlockSize, which is a second pass.
 //
 // To check that the block ends in five literals, it decodes a copy whose last five bytes
 // are zero. If they are literals, only the last five bytes of the output differ, and are
 // restored. Otherwise the decoder finds an offset of zero or runs out of input, and fails.
-func appendPortableBlock(dst, block []byte) ([]byte, bool) {
-	if len(block) <= lz4LastLiterals {
+func appendPortableBlock(dst, block []byte, room, blockBytes int) ([]byte, bool) {
+	tail := len(block) - lz4LastLiterals
+	if tail <= 0 {
 		return nil, false
 	}
-	scratch := lz4Blocks.Get().(*[lz4CommonBlockBytes]byte)
+	scratch := lz4Blocks.Get().(*[]byte)
 	defer lz4Blocks.Put(scratch)
-	tail := copy(scratch[:], block[:len(block)-lz4LastLiterals])
-	clear(scratch[tail:len(block)])
-	dst = slices.Grow(dst, lz4CommonBlockBytes)
-	out := dst[len(dst):][:lz4CommonBlockBytes]
-	size, err := lz4.UncompressBlock(scratch[:len(block)], out)
+	*scratch = append((*scratch)[:0], block...)
+	clear((*scratch)[tail:])
+	dst = slices.Grow(dst, room)
+	out := dst[len(dst):][:room]
+	size, err := lz4.UncompressBlock(*scratch, out)
 	if err != nil || size < lz4LastLiterals {
 		return nil, false
 	}
 	// The position of the last match is the one rule left. Only if it is in doubt does lz4BlockSize check
 	// it.
-	if mayMatchLate(block, out[:size]) && lz4BlockSize(block, lz4CommonBlockBytes) < 0 {
+	if mayMatchLate(block, out[:size], blockBytes) && lz4BlockSize(block, blockBytes) < 0 {
 		return nil, false
 	}
 	copy(out[size-lz4LastLiterals:], block[tail:])
@@ -99,10 +113,10 @@ func appendPortableBlock(dst, block []byte) ([]byte, bool) {
 // of the output buffer. out is the block's output. That takes a nearly full block that ends in a short match and
 // few literals. For each such pair of lengths, it checks whether the end of the block could encode them. It may
 // therefore report false positives.
-func mayMatchLate(block, out []byte) bool {
+func mayMatchLate(block, out []byte, blockBytes int) bool {
 	// A block ends with: token | literals | match offset | last token | last literals.
 	const offsetBytes = 2
-	const lastStart = lz4CommonBlockBytes - lz4LastMatch // the last position in out at which a match may start
+	lastStart := blockBytes - lz4LastMatch // the last position in out at which a match may start
 	for literals := lz4LastLiterals; len(out)-literals-lz4MinMatch > lastStart; literals++ {
 		tokenAt := len(block) - literals - 1
 		if int(block[tokenAt]>>4) != literals {
@@ -139,19 +153,13 @@ func mayPrecedeMatch(block, out []byte, match int) bool {
 // librdkafka fails on them.
 func lz4Violation(src []byte, size int) string {
 	flags, descriptor := src[lz4FlagsAt], src[lz4DescriptorAt]
-	const (
-		fixedFlagBits       = 0b1100_0011 // the version, a reserved bit and the dictionary bit
-		fixedDescriptorBits = 0b1100_1111 // the reserved bits, and the top bit of the block size code
-		validDescriptor     = 0b0100_0000 // no reserved bit, and a code of 4 to 7
-	)
 	switch {
 	case flags&lz4IndependentBit == 0:
 		return "linked blocks"
 	case flags&fixedFlagBits != lz4Version || descriptor&fixedDescriptorBits != validDescriptor:
 		return "a dictionary, a reserved bit or an unknown version in the frame header"
 	}
-	// The codes 4 to 7 stand for 64 KiB, 256 KiB, 1 MiB and 4 MiB.
-	maxBlockBytes := 1 << (8 + 2*(descriptor>>4))
+	maxBlockBytes := lz4BlockBytes(descriptor)
 	pos := lz4HeaderBytes + 8*flagBit(flags, lz4SizeBit)
 	// Walk the blocks, each of which starts with its length in four bytes. size counts down the output that
 	// they have not yet accounted for.

@@ -4,10 +4,19 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 
+	"github.com/pierrec/lz4/v4"
+
 	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// lz4CommonHeader is the frame header of the Java producer and librdkafka.
+const (
+	lz4CommonHeader     = "\x04\x22\x4d\x18\x60\x40\x82"
+	lz4CommonBlockBytes = lz4MinBlockBytes
 )
 
 // commonFrame wraps one compressed block.
@@ -77,12 +86,42 @@ func TestOnePassLZ4FindsALateMatchAfterAnyLiterals(t *testing.T) {
 	}
 }
 
+// Go's library writes blocks of 4 MiB and a checksum by default.
+func TestOnePassLZ4TakesEveryBlockSizeAndChecksTheContent(t *testing.T) {
+	for _, blockSize := range []lz4.BlockSize{lz4.Block64Kb, lz4.Block256Kb, lz4.Block1Mb, lz4.Block4Mb} {
+		for _, size := range []int{1, 3, 4, 15, 16, 17, 35, 1000, 256 << 10, 300_001} {
+			var plain []byte
+			for i := 0; len(plain) < size; i++ {
+				plain = fmt.Appendf(plain, "record %d,", i*7919)
+			}
+			var frame bytes.Buffer
+			w := lz4.NewWriter(&frame)
+			applyErr := w.Apply(lz4.BlockSizeOption(blockSize))
+			_, err := w.Write(plain[:size])
+			if err := errors.Join(applyErr, err, w.Close()); err != nil {
+				t.Fatal(err)
+			}
+			if onePass, _ := checkOnePass(t, frame.Bytes()); !onePass {
+				t.Errorf("%d bytes in blocks of %d take two passes", size, blockSize)
+			}
+			for _, pos := range []int{lz4HeaderBytes - 1, frame.Len() / 2, frame.Len() - 1} {
+				corrupt := bytes.Clone(frame.Bytes())
+				corrupt[pos] ^= 1
+				checkOnePass(t, corrupt)
+			}
+		}
+	}
+}
+
 func FuzzOnePassLZ4(f *testing.F) {
 	f.Add([]byte("\x14a\x01\x00\x50bcdef"), uint8(13))
 	f.Add([]byte("\x00\x01\x00\x70bcdefgh"), uint8(11))
 	f.Fuzz(func(t *testing.T, data []byte, freeBytes uint8) {
 		checkOnePass(t, append([]byte(lz4CommonHeader), data...))
 		checkOnePass(t, commonFrame(data))
+		checkOnePass(t, append([]byte("\x04\x22\x4d\x18\x64\x70\xb9"), data...)) // the header of Go's library
+		full := commonFrame(append(runOfBytes(256<<10-int(freeBytes)), data...))
+		checkOnePass(t, append([]byte("\x04\x22\x4d\x18\x60\x50\xfb"), full[lz4HeaderBytes:]...)) // blocks of 256 KiB
 		checkOnePass(t, commonFrame(append(runOfBytes(lz4CommonBlockBytes-int(freeBytes)), data...)))
 	})
 }
