@@ -70,7 +70,7 @@ func (n *Node) openPartitions() {
 		}
 	}
 	n.monitorApplied(nil) // gives the health monitor the image, without deltas
-	n.admission.ACLs.Apply(metadata.Delta{})
+	n.admission.Apply(metadata.Delta{})
 }
 
 // applyDelta applies a committed metadata change to the components. Until the partitions are
@@ -108,7 +108,7 @@ func (n *Node) applyDelta(delta metadata.Delta) {
 			hooks.Apply(delta)
 		}
 	}
-	n.admission.ACLs.Apply(delta)
+	n.admission.Apply(delta)
 }
 
 func (n *Node) dropDeletedTopics(delta metadata.Delta, at partition.Moment) {

@@ -47,7 +47,7 @@ func (n *Node) initComponents() {
 		Now: n.env.Clock.Now, Moment: n.moment, Image: c.image, Submit: n.env.Disk.Submit, CallController: n.callController,
 		Handlers:    new(api.Registry[func(wiring.Request)]),
 		BrokerEpoch: func() metadata.BrokerEpoch { return c.membership.Epoch() },
-		Retry:       func(r wiring.Request) { n.handleRequest(Request{Caller: r.Caller, Request: *r.Request}) },
+		Retry:       func(r wiring.Request) { n.handleRequest(&Request{Caller: r.Caller, Request: *r.Request}) },
 	}
 	n.admission = admission.New(&n.shared, admission.Config{
 		Started: func() bool { return n.phase >= serving },
@@ -77,6 +77,11 @@ func (n *Node) initComponents() {
 	n.shares, hooks[sharesID] = sharenode.New(n.viewFor(sharesID), n.coordinators, &n.admission.ACLs, n.cfg.Partition.FetchMaxBytes)
 	n.schemas, hooks[schemaRouterID] = schemanode.NewRouter(n.viewFor(schemaRouterID), n.coordinators, &n.admission.Auditor)
 	hooks[schemaLookupsID] = schemanode.Lookups(n.viewFor(schemaLookupsID))
+	for _, h := range hooks {
+		if h.HasWork != nil {
+			n.workChecks = append(n.workChecks, h.HasWork)
+		}
+	}
 }
 
 // viewFor returns a view of the node whose calls return their responses to the given component.
@@ -122,7 +127,7 @@ func (n *Node) call(from componentID, to metadata.NodeID, seq uint64, r wire.Req
 		r.Peer = n.cfg.ID
 		// An automatic topic creation carries the identity of the client that caused it in tagged fields.
 		r.SetContext(wire.AttachedContext(r.Body)) // no effect on a forwarded request
-		n.handleRequest(Request{Caller: Caller{Conn: localConn, Seq: id}, Request: r})
+		n.handleRequest(&Request{Caller: Caller{Conn: localConn, Seq: id}, Request: r})
 	case n.env.Peers == nil:
 		n.handlePeerReply(PeerReply{From: to, Call: CallID(id), Err: wire.ErrPeerGone})
 	default:

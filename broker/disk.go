@@ -45,12 +45,12 @@ func (n *Node) submitJobs(jobs []job.Job) {
 // jobDone passes a job's result to its directory and to the component that submitted the job. An
 // error that leaves the state of a disk unknown takes its directory offline: a failed sync is never
 // retried.
-func (n *Node) jobDone(res job.Result) {
+func (n *Node) jobDone(res *job.Result) {
 	d := n.dirs.All[res.Dir]
-	d.JobDone(&res)
+	d.JobDone(res)
 	if res.Fatal() && d.Online() {
 		// If the error reports corruption, add how the operator can recover from it.
-		err := adviseMetadataLoss(adviseSalvage(res, d.Path))
+		err := adviseMetadataLoss(adviseSalvage(*res, d.Path))
 		n.failDir(d, fmt.Errorf("%v: %w", res.Job, err))
 		if n.phase == stopped {
 			return
@@ -65,10 +65,10 @@ func (n *Node) jobDone(res job.Result) {
 		}
 	case job.Load:
 		if n.phase < closing { // a shard that became active now could not write its records
-			n.coordinators.LoadDone(res)
+			n.coordinators.LoadDone(*res)
 		}
 	case job.ListBatches, job.CopyRecords:
-		n.shares.Manager.JobDone(res, n.moment())
+		n.shares.Manager.JobDone(*res, n.moment())
 	case job.SaveQuorum:
 		// A write to the metadata log, whose result normally goes to the quorum. The exception is the write
 		// with which the node gives up its quorum to join a recovered one. After that write the node stops
@@ -84,9 +84,9 @@ func (n *Node) jobDone(res job.Result) {
 			n.stop(nil)
 		}
 	case job.Space:
-		n.spaceMeasured(d, res)
+		n.spaceMeasured(d, *res)
 	default:
-		n.partitionTable.Done(res, n.moment(), &n.out)
+		n.partitionTable.Done(*res, n.moment(), &n.out)
 	}
 }
 
@@ -155,8 +155,9 @@ func (n *Node) beginCheckpoints() {
 // observeFeatureLevel passes the cluster's feature level to the directories, which write a checkpoint when it
 // rises.
 func (n *Node) observeFeatureLevel() {
+	n.observedLevel = n.Image().FeatureLevel()
 	for _, d := range n.dirs.All {
-		d.ObserveLevel(n.Image().FeatureLevel())
+		d.ObserveLevel(n.observedLevel)
 	}
 }
 

@@ -30,6 +30,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/share/sharenode"
 	"github.com/pawlbroker/pawl/broker/internal/tier/tiernode"
 	"github.com/pawlbroker/pawl/broker/internal/wiring"
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -74,9 +75,14 @@ type Node struct {
 	pendingDirs []job.Dir
 	// deferredRequests holds the client requests that wait for the serving phase, in arrival order.
 	deferredRequests []Request
+	// produce holds a Produce request during its Step, which saves an allocation. Other handlers may keep their request.
+	produce Request
+	// observedLevel is a feature level that the cluster has reached. The image may have a higher one.
+	observedLevel metadata.FeatureLevel
 
 	components [numComponents]wiring.Hooks
-	shared     wiring.Node // what the components see of the node, without Call
+	workChecks []func() bool // the components' HasWork hooks
+	shared     wiring.Node   // what the components see of the node, without Call
 	cluster    cluster
 	dirs       *logdir.Set
 	meters     *meters
@@ -111,65 +117,74 @@ func New(cfg Config, env Env) *Node {
 // Step handles one event. It returns without blocking.
 func (n *Node) Step(ev Event) {
 	assert.That(n.phase != stopped, "broker: event after the node stopped")
-	n.meters.recordEvent(ev)
+	// onlyPartitions means that the event reaches the components only through the output of the partition table.
+	onlyPartitions := false
+	now := n.env.Clock.Now()
 	switch ev := ev.(type) {
 	case Request:
-		n.handleRequest(ev)
+		n.meters.requests.Received(ev.Caller, &ev.Request, now)
+		if _, onlyPartitions = ev.Body.(*kmsg.ProduceRequest); onlyPartitions {
+			n.produce = ev
+			n.handleRequest(&n.produce)
+			n.produce = Request{}
+		} else {
+			n.meters.peers.Received(ev.Caller, &ev.Request, now)
+			n.handleRequest(new(ev))
+		}
 	case JobDone:
-		n.jobDone(ev.Result)
+		n.meters.disk.JobDone(&ev.Result, now)
+		_, isAppend := ev.Job.(job.Append)
+		onlyPartitions = isAppend && ev.Err == nil
+		n.jobDone(&ev.Result)
 	case ObjectDone:
 		n.tiering.TaskDone(ev.Result)
 	case Wake:
 		n.wake()
 	case ConnClosed:
-		n.partitionTable.ConnClosed(ev.Conn, &n.out)
-		n.shares.Manager.ConnClosed(ev.Conn)
-		n.rejectDeferredShareFetches(ev.Conn)
+		n.connClosed(ev.Conn)
 	case PeerReply:
+		n.meters.peers.CallDone(ev.From, uint64(ev.Call), ev.Err, now)
 		n.handlePeerReply(ev)
 	case PeerDown:
 		n.handlePeerDown(ev.Peer)
 	case ReadFailed:
+		n.meters.disk.CountError(ev.RegionError)
 		n.partitionTable.ReadFailed(ev.Region.Log, ev.RegionError, n.moment(), &n.out)
 	case Shutdown:
 		n.shutdown()
 	}
-	if n.phase == serving && concernsOnlyPartitions(ev) {
+	if n.phase == serving && onlyPartitions {
 		n.flushAfterProduce()
 	} else {
 		n.flush()
 	}
 }
 
-// flushAfterProduce is a cheaper flush for the events that concernsOnlyPartitions accepts. flush polls every component
-// for output. This method drains only the partition table, and calls flush if the event has left work for a component.
-// It may thus miss that a component's timer is due, but the next Wake handles that.
+func (n *Node) connClosed(conn uint64) {
+	n.meters.requests.ConnectionClosed(conn)
+	n.partitionTable.ConnClosed(conn, &n.out)
+	for i := range n.components {
+		if closed := n.components[i].ConnClosed; closed != nil {
+			closed(conn)
+		}
+	}
+	n.rejectDeferredShareFetches(conn)
+}
+
+// flushAfterProduce is a cheaper flush for a Produce request and the success of an append, of which polling every
+// component for output would be a quarter of the work. It drains only the partition table, and calls flush if the event
+// has left work for a component. It may thus miss that a component's timer is due, but the next Wake handles that.
 func (n *Node) flushAfterProduce() {
 	// Verify has requests to transaction coordinators, which a component must send.
-	busy := len(n.out.Verify) > 0
-	if !busy {
-		busy = n.flushPartitions()
+	busy := len(n.out.Verify) > 0 || n.flushPartitions() || n.dirs.Changed()
+	for _, hasWork := range n.workChecks {
+		busy = busy || hasWork()
 	}
-	if busy || n.dirs.Changed() || n.shares.Manager.HasWork() || n.partitionTable.Tier().HasWork() {
+	if busy {
 		n.flush()
 	} else {
 		n.beginCheckpoints()
 	}
-}
-
-// concernsOnlyPartitions reports whether an event reaches the components only through the output of the partition
-// table. It accepts a Produce request and the success of an append. For those, polling the components would be a
-// quarter of the work.
-func concernsOnlyPartitions(ev Event) bool {
-	switch ev := ev.(type) {
-	case Request:
-		_, isProduce := ev.Body.(*kmsg.ProduceRequest)
-		return isProduce
-	case JobDone:
-		_, isAppend := ev.Result.Job.(job.Append)
-		return isAppend && ev.Result.Err == nil
-	}
-	return false
 }
 
 // NextWake returns when the host must deliver the next Wake event, or clock.Never.

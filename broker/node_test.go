@@ -122,8 +122,8 @@ func batchOf(n int) record.Batch {
 }
 
 // BenchmarkProduce measures what one produce costs the event loop: the request, its share of a
-// commit group of 16, and the response. It excludes the disk and the sockets. The goal is at
-// most 2 microseconds and 4 allocations.
+// commit group of 16, and the response. It excludes the disk and the sockets. Two of its allocations are the
+// events, which a host allocates off the loop.
 func BenchmarkProduce(b *testing.B) {
 	n := newSingleNode(b, simdisk.New())
 	const partitions = 1000

@@ -121,13 +121,17 @@ func (n *Node) fetcherHooks() wiring.Hooks {
 func (n *Node) flushFetcher() bool {
 	c := &n.cluster
 	out := c.fetcherOut
+	if len(out.Calls)+len(out.Received)+len(out.Lines) == 0 {
+		return false
+	}
 	c.fetcherOut = fetcher.Out{}
 	for _, call := range out.Calls {
 		n.call(fetcherID, call.To, call.Seq, wire.Request{Body: call.Req})
 	}
-	for _, r := range out.Received {
+	for i := range out.Received {
+		r := &out.Received[i]
 		n.partitionTable.Received(r.From, r.LeaderEpoch, &r.FetchedPartition, n.moment(), &n.out)
 	}
 	n.out.Lines = append(n.out.Lines, out.Lines...)
-	return len(out.Calls)+len(out.Received)+len(out.Lines) > 0
+	return true
 }

@@ -26,31 +26,34 @@ func registerHandler[R kmsg.Request](h func(*Node, *Request, R)) {
 
 // handleRequest dispatches a request if the node's phase and the cluster's feature level allow it. An API with
 // AnyPhase set is also served while the node starts and stops.
-func (n *Node) handleRequest(r Request) {
+func (n *Node) handleRequest(r *Request) {
 	a := api.Lookup(r.Body.Key())
 	fromClient := r.Peer == wire.NoPeer
 	if !a.AnyPhase {
 		// A client's request waits until the node serves. The exception is a health request to a node that
 		// cannot finish starting because there is no controller.
-		if fromClient && n.phase < serving && !n.mayServeBeforeJoin(&r) {
-			n.deferredRequests = append(n.deferredRequests, r)
+		if fromClient && n.phase < serving && !n.mayServeBeforeJoin(r) {
+			n.deferredRequests = append(n.deferredRequests, *r)
 			return
 		}
 		// Another node's request is rejected during recovery, and every request once the node is stopping.
 		if n.phase == recovering || n.phase >= stopping {
-			n.reject(&r)
+			n.reject(r)
 			return
 		}
 	}
-	// A version that needs a higher feature level than the cluster has is rejected, like any other version
-	// that was not advertised.
-	if fromClient && a.IsGated(r.Body.GetVersion(), n.Image().FeatureLevel()) {
-		n.reject(&r)
-		return
-	}
-	if fromClient && n.Image().FeatureLevel() < a.Level {
-		n.reply(r.Caller, wire.ErrorResponse(r.Body, belowLevelError(a)))
-		return
+	if fromClient && n.observedLevel < metadata.NewestLevel {
+		level := n.Image().FeatureLevel()
+		// A version that needs a higher feature level than the cluster has is rejected, like any other version
+		// that was not advertised.
+		if a.IsGated(r.Body.GetVersion(), level) {
+			n.reject(r)
+			return
+		}
+		if level < a.Level {
+			n.reply(r.Caller, wire.ErrorResponse(r.Body, belowLevelError(a)))
+			return
+		}
 	}
 	if !n.admission.Admit(a, r.ref()) {
 		return
@@ -60,9 +63,9 @@ func (n *Node) handleRequest(r Request) {
 		n.shared.Fail(r.ref(), fmt.Errorf("%w: %w", wire.ErrTimedOut, err))
 		return
 	}
-	if handled := n.dispatch(a.RouteOf(r.Body), &r); !handled {
+	if handled := n.dispatch(a.RouteOf(r.Body), r); !handled {
 		n.log(slog.LevelError, "request without a handler", slog.Int("api_key", int(r.Body.Key())))
-		n.reject(&r)
+		n.reject(r)
 	}
 }
 
@@ -133,7 +136,7 @@ func (n *Node) retryDeferredRequests() {
 	deferred := n.deferredRequests
 	n.deferredRequests = nil
 	for _, r := range deferred {
-		n.handleRequest(r)
+		n.handleRequest(&r)
 	}
 }
 

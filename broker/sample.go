@@ -33,24 +33,6 @@ func newMeters(env *Env) *meters {
 	return m
 }
 
-// recordEvent measures an event, before the node handles it.
-func (m *meters) recordEvent(ev Event) {
-	now := m.clock.Now()
-	switch ev := ev.(type) {
-	case Request:
-		m.requests.Received(ev.Caller, &ev.Request, now)
-		m.peers.Received(ev.Caller, &ev.Request, now)
-	case JobDone:
-		m.disk.JobDone(&ev.Result, now)
-	case PeerReply:
-		m.peers.CallDone(ev.From, uint64(ev.Call), ev.Err, now)
-	case ConnClosed:
-		m.requests.ConnectionClosed(ev.Conn)
-	case ReadFailed:
-		m.disk.CountError(ev.RegionError)
-	}
-}
-
 // recordReply measures a response as it leaves the node.
 func (m *meters) recordReply(to Caller, body wire.Body) {
 	now := m.clock.Now()

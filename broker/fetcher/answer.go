@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -83,6 +84,7 @@ func (l *leaderState) handleResponse(f *Fetcher, seq uint64, resp *wire.Fetched,
 		l.sessionEpoch++
 	}
 	f.Stats.Answered += int64(len(resp.Partitions))
+	out.Received = slices.Grow(out.Received, len(resp.Partitions))
 	for i := range resp.Partitions {
 		p := &resp.Partitions[i]
 		l.partitions[storage.LogID{Topic: p.Topic, Partition: p.Index}].handleResponse(f, p, now, out)

@@ -19,6 +19,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -202,24 +204,41 @@ func (h *Host) loop(newNode func(broker.Env) Node) {
 
 // stepAll passes events to the node until it stops. It clears each element, so that the reused slice retains no memory.
 func (h *Host) stepAll(node Node, events []broker.Event) {
-	afterResult := false
+	shared := 0 // how many more quick events may share the last reading of the clock
 	for i, ev := range events {
 		if h.stopped {
 			return
 		}
 		events[i] = nil
-		// The results of a commit group arrive together, and share one reading of the clock.
-		_, isResult := ev.(broker.JobDone)
-		if !isResult || !afterResult {
-			h.clock.refresh()
+		if quick := isQuick(ev); quick && shared > 0 {
+			shared--
+		} else if h.clock.refresh(); quick {
+			shared = maxSharedReadings
+		} else {
+			shared = 0
 		}
-		afterResult = isResult
 		if inspect, ok := ev.(inspection); ok { // posted by Inspect or Pause, and not for the node
 			inspect.run()
 		} else {
 			node.Step(ev)
 		}
 	}
+}
+
+// maxSharedReadings bounds how many quick events follow one reading of the clock. That reading is still later than
+// the arrival of each.
+const maxSharedReadings = 256
+
+// isQuick reports whether an event is a job's result or a Produce request, which take about a microsecond.
+func isQuick(ev broker.Event) bool {
+	switch ev := ev.(type) {
+	case broker.Request:
+		_, isProduce := ev.Body.(*kmsg.ProduceRequest)
+		return isProduce
+	case broker.JobDone:
+		return true
+	}
+	return false
 }
 
 // waitForEvents returns the queued events, reusing the memory of spare. If there are none, it waits for one

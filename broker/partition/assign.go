@@ -48,7 +48,7 @@ func Brokers(image metadata.Image) []BrokerInfo {
 
 // SetImage sets the cluster metadata.
 func (t *Table) SetImage(image metadata.Image) {
-	t.catalog.Image = image
+	t.catalog.Image, t.writer.level = image, image.FeatureLevel()
 	if t.produces.firstSequences.deletedTopics == nil {
 		t.produces.firstSequences.reset(image)
 	}

@@ -92,7 +92,6 @@ func (t *Table) components(resolver *schemacheck.Resolver) []local.Component {
 		{NextWake: t.rescues.retries.Next, Wake: t.rescues.wake},
 		{NextWake: t.maintenance.nextWake, Wake: t.maintenance.wake, Background: true},
 		{Jobs: []job.Job{job.Recompress{}, job.FindInvalid{}, job.CheckSchemas{}}, Done: t.batchJobs.jobDone, Drain: t.batchJobs.drain},
-		{Jobs: []job.Job{job.Append{}}, Done: t.writer.jobDone},
 		{Jobs: []job.Job{job.Truncate{}, job.Reset{}}, Done: t.follower.truncationDone},
 		{Jobs: []job.Job{job.Space{}}, Done: t.disk.measurementDone}, // before the cleaner acts on the measurement
 	}

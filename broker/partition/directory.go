@@ -16,7 +16,7 @@ import (
 func (t *Table) SetDirs(dirs []*logdir.Dir) {
 	t.catalog.Dirs = nil
 	t.trash = make([]dirTrash, len(dirs))
-	t.writer.pins = make([][]batchPin, len(dirs))
+	t.writer.pins = make([]pinQueue, len(dirs))
 	for _, d := range dirs {
 		dir := &local.Directory{Dir: d, StaleResults: map[storage.LogID]int{}}
 		d.Logs = dirLogs{dir, t}

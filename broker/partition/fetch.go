@@ -30,6 +30,7 @@ package partition
 // only Kafka's controllers use (KIP-853, KIP-1166).
 
 import (
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -48,15 +49,16 @@ import (
 // fetchHandler holds the fetch sessions and the pending Fetch requests.
 type fetchHandler struct {
 	*local.Catalog
-	table     *Table
-	sessions  *session.Cache
-	bySession map[*session.Session]*pendingFetch // the pending fetch of each session
-	byPeer    map[metadata.NodeID]*pendingFetch  // the latest of each follower
-	byConn    map[uint64][]*pendingFetch         // delayed fetches only
-	reads     map[job.Ticket]fetchRead           // outstanding read jobs
-	onRead    local.ResultFunc                   // readDone, bound once so that a read allocates no closure
-	deadlines clock.Deadlines[*deadlineEntry]    // of the delayed fetches
-	woken     []*session.Entry                   // scratch space for notify
+	table           *Table
+	sessions        *session.Cache
+	bySession       map[*session.Session]*pendingFetch // the pending fetch of each session
+	byPeer          map[metadata.NodeID]*pendingFetch  // the latest of each follower
+	byConn          map[uint64][]*pendingFetch         // delayed fetches only
+	reads           map[job.Ticket]fetchRead           // outstanding read jobs
+	sparePartitions []responsePartition                // an empty slice for the next pendingFetch.partitions
+	onRead          local.ResultFunc                   // readDone, bound once so that a read allocates no closure
+	deadlines       clock.Deadlines[*deadlineEntry]    // of the delayed fetches
+	woken           []*session.Entry                   // scratch space for notify
 
 	// awaitingLease has the fetches that wait until this broker's leadership is confirmed.
 	awaitingLease []*pendingFetch // may include completed fetches
@@ -296,7 +298,10 @@ func (h *fetchHandler) collect(
 	full := f.session.Full()
 	bytesLeft := f.maxBytes
 	hasRecords := false
-	f.partitions = f.partitions[:0]
+	if f.partitions == nil {
+		f.partitions, h.sparePartitions = h.sparePartitions, nil
+	}
+	f.partitions = slices.Delete(f.partitions, 0, len(f.partitions))
 	for e := range f.session.Ready() {
 		result := h.table.reader.read(e, &f.fetchParams, bytesLeft, at, out)
 		e.Found = result.availableBytes() // the entry's share of f.availableBytes

@@ -21,8 +21,7 @@ type deadlineEntry struct{ fetch *pendingFetch }
 
 // delay makes a fetch wait for changes to its partitions.
 func (h *fetchHandler) delay(f *pendingFetch) {
-	clear(f.partitions)
-	f.partitions = f.partitions[:0]
+	h.releasePartitions(f)
 	f.session.SetDelayed(true)
 	if f.tracked { // it was delayed before
 		return

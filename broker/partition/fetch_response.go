@@ -56,7 +56,18 @@ func (h *fetchHandler) reject(f *pendingFetch, err error, out *Out) {
 func (h *fetchHandler) finish(f *pendingFetch) {
 	f.state = fetchCompleted
 	h.untrack(f)
-	f.session, f.partitions = nil, nil
+	h.releasePartitions(f)
+	f.session = nil
+}
+
+// releasePartitions empties f.partitions, and keeps its memory for the next fetch unless it is large.
+func (h *fetchHandler) releasePartitions(f *pendingFetch) {
+	const maxSparePartitions = 1024
+	if n := cap(f.partitions); n > cap(h.sparePartitions) && n <= maxSparePartitions {
+		clear(f.partitions)
+		h.sparePartitions = f.partitions[:0]
+	}
+	f.partitions = nil
 }
 
 // responseBuilder groups the partitions of a response by topic.
@@ -66,7 +77,8 @@ type responseBuilder struct {
 	bytesLeft  int64 // bytes of records that still fit
 	hasRecords bool
 	topics     []wire.FetchTopic
-	topicIndex map[*session.Topic]int // in topics
+	first      *session.Topic         // that of topics[0]
+	topicIndex map[*session.Topic]int // of the others in topics
 	leaders    []metadata.NodeID      // named in errors; the response gives their addresses (KIP-951)
 }
 
@@ -98,7 +110,7 @@ func (b *responseBuilder) add(result *responsePartition) {
 	// A backup gets it too with records from an object, whose markers may be lost.
 	backsUpObject := b.fetch.forBackup && hasRecords && result.remote != nil
 	if wasReadCommitted || unknownOrUnauthorized || backsUpObject {
-		part.Aborted = &result.aborted
+		part.Aborted = new(result.aborted)
 	}
 	if hasRecords {
 		part.Records, part.Compaction = result.region, result.compaction
@@ -110,6 +122,9 @@ func (b *responseBuilder) add(result *responsePartition) {
 		b.leaders = append(b.leaders, result.more.Leader)
 	}
 	topic := b.topic(e.Topic())
+	if topic.Partitions == nil && len(b.topics) == 1 { // often the only topic
+		topic.Partitions = make([]wire.FetchPartition, 0, len(b.fetch.partitions))
+	}
 	topic.Partitions = append(topic.Partitions, part)
 
 	// After an error, the next response includes the partition again. Otherwise it does so only if there are records or
@@ -138,13 +153,20 @@ func (b *responseBuilder) countBytes(p *local.Partition, bytes int64) {
 
 // topic returns the response's entry for a topic, adding it if necessary.
 func (b *responseBuilder) topic(t *session.Topic) *wire.FetchTopic {
+	if t == b.first {
+		return &b.topics[0]
+	}
 	if i, ok := b.topicIndex[t]; ok {
 		return &b.topics[i]
 	}
-	if b.topicIndex == nil {
-		b.topicIndex = make(map[*session.Topic]int, 1)
+	switch len(b.topics) {
+	case 0:
+		b.first = t
+	case 1:
+		b.topicIndex = map[*session.Topic]int{t: 1}
+	default:
+		b.topicIndex[t] = len(b.topics)
 	}
-	b.topicIndex[t] = len(b.topics)
 	b.topics = append(b.topics, wire.FetchTopic{Topic: t.Name, TopicID: t.ID})
 	return &b.topics[len(b.topics)-1]
 }

@@ -63,7 +63,7 @@ func (h *produceHandler) checkSequence(p *local.Partition, r *pendingProduce, b 
 	isTransactionV2 := b.Transactional && r.resp.Version >= implicitAddVersion
 	mustStartAtZero := h.firstSequences.mustStartAtZero(p, b.ID) || isTransactionV2
 	base, next, err = p.Producers.Check(b, mustStartAtZero)
-	if err == nil && !b.Transactional && p.Producers.Status(b.ID).Open {
+	if err == nil && !b.Transactional && b.ID != record.NoProducer && p.Producers.Status(b.ID).Open {
 		err = fmt.Errorf("%w: non-transactional batch of producer %d during its transaction", wire.ErrInvalidTxnState, b.ID)
 	}
 	return base, next, err

@@ -63,7 +63,13 @@ type Table struct {
 }
 
 // Done takes the result of a job that the table submitted, and passes it to the component that waits for it.
-func (t *Table) Done(res job.Result, at Moment, out *Out) { t.catalog.Events.Done(res, at, out) }
+func (t *Table) Done(res job.Result, at Moment, out *Out) {
+	if j, ok := res.Job.(job.Append); ok { // by far the most frequent, and each call of a component copies the result
+		t.writer.jobDone(&j, &res, at, out)
+	} else {
+		t.catalog.Events.Done(res, at, out)
+	}
+}
 
 // NextWake returns when Wake must be called, or clock.Never.
 func (t *Table) NextWake() clock.Instant { return t.catalog.Events.NextWake() }
@@ -162,7 +168,8 @@ func (t *Table) submitPinned(p *local.Partition, j job.Job, pin batchPin, out *O
 	if a, ok := j.(job.Append); ok {
 		t.catalog.SpaceOf(p).WriteSubmitted(local.DiskCost(a.Batches))
 		if !a.Fetched {
-			t.writer.pins[p.Dir] = append(t.writer.pins[p.Dir], pin)
+			q := &t.writer.pins[p.Dir]
+			q.pins = append(q.pins, pin)
 		}
 	}
 	out.Jobs = append(out.Jobs, job.In(p.Dir, j))

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/pawlbroker/pawl/broker/internal/disk/cleanup"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -30,8 +31,9 @@ type writer struct {
 	waiters []appendWaiter   // by ticket
 	free    []replica.Ticket // unused indexes of waiters
 	// pins has, by directory, the pin of each outstanding append of a leader, in order. A coordinator's is zero.
-	pins      [][]batchPin
-	spareDone []replica.Done // an empty slice for the next append result to fill
+	pins      []pinQueue
+	level     metadata.FeatureLevel // that of Image, which a method call would copy
+	spareDone []replica.Done        // an empty slice for the next append result to fill
 }
 
 // An appendWaiter awaits an append: a partition of a Produce request, or a coordinator's LocalAppend.
@@ -93,19 +95,32 @@ func (pw *writer) submit(p *local.Partition, write storage.Write, w appendWaiter
 }
 
 // unpinRequest releases the pin of a completed append.
-func (pw *writer) unpinRequest(dir job.Dir, j job.Append, out *Out) {
+func (pw *writer) unpinRequest(dir job.Dir, j *job.Append, out *Out) {
 	if j.Fetched {
 		return
 	}
-	pin := pw.pins[dir][0]
-	pw.pins[dir][0] = batchPin{}
-	pw.pins[dir] = pw.pins[dir][1:]
-	if pin.request != nil { // a coordinator's append has no request
+	if pin := pw.pins[dir].pop(); pin.request != nil { // a coordinator's append has no request
 		pw.table.produces.unpin(pin, out)
 	}
-	if len(pw.pins[dir]) == 0 {
-		pw.pins[dir] = nil // frees the array of a burst
+}
+
+// pinQueue is a FIFO queue that reuses its memory, unless a burst has made that large.
+type pinQueue struct {
+	pins []batchPin
+	head int
+}
+
+func (q *pinQueue) pop() batchPin {
+	const maxIdlePins = 256
+	pin := q.pins[q.head]
+	q.pins[q.head] = batchPin{}
+	if q.head++; q.head > len(q.pins)/2 {
+		q.pins, q.head = slices.Delete(q.pins, 0, q.head), 0
 	}
+	if len(q.pins) == 0 && cap(q.pins) > maxIdlePins {
+		q.pins = nil
+	}
+	return pin
 }
 
 // awaitOriginal acknowledges a duplicate together with the batch at [base, next).
@@ -135,8 +150,7 @@ func (pw *writer) acknowledge(done []replica.Done, out *Out) {
 	}
 }
 
-func (pw *writer) jobDone(res job.Result, at Moment, out *Out) {
-	j := res.Job.(job.Append)
+func (pw *writer) jobDone(j *job.Append, res *job.Result, at Moment, out *Out) {
 	if res.Early {
 		pw.appendVisible(j, res, at, out)
 		return
@@ -147,7 +161,7 @@ func (pw *writer) jobDone(res job.Result, at Moment, out *Out) {
 
 // appendVisible takes the early result of an append, which followers may read before it is
 // synced.
-func (pw *writer) appendVisible(j job.Append, res job.Result, at Moment, out *Out) {
+func (pw *writer) appendVisible(j *job.Append, res *job.Result, at Moment, out *Out) {
 	// The append belongs to a replica that has been dropped since. Its final result lowers this count.
 	if pw.Dirs[res.Dir].StaleResults[j.Log] > 0 {
 		assert.Reached("partition: early append result for a removed replica")
@@ -160,7 +174,7 @@ func (pw *writer) appendVisible(j job.Append, res job.Result, at Moment, out *Ou
 	pw.table.applyReplicaOutput(p, before, &replica.Out{}, at, out)
 }
 
-func (pw *writer) appendDone(j job.Append, res job.Result, at Moment, out *Out) {
+func (pw *writer) appendDone(j *job.Append, res *job.Result, at Moment, out *Out) {
 	// Whatever the outcome, the batches no longer wait for the disk, so paused followers may fetch again.
 	if j.Fetched {
 		pw.table.follower.pendingBytes -= local.BatchBytes(j.Batches)
@@ -231,8 +245,8 @@ func (pw *writer) newWrite(p *local.Partition, batches []record.Batch, source st
 	}
 	// An append that is acknowledged from the page cache need not be copied to the store's journal. That
 	// requires a feature level, because older releases cannot read a journal that omits the batches.
-	w.SkipJournal = w.PageCache && pw.Image.FeatureLevel() >= metadata.LevelCompatibility
-	if pw.CleanupEnabled() { // segment.ms needs the feature level of retention
+	w.SkipJournal = w.PageCache && pw.level >= metadata.LevelCompatibility
+	if pw.level >= metadata.LevelCleanup { // segment.ms needs the feature level of retention
 		w.SegmentMillis, w.JitterMillis = cleanup.SegmentMillis(cfg), cfg.SegmentJitterMillis
 	}
 	return w

@@ -26,10 +26,15 @@ type Hooks struct {
 	Wake     func(now clock.Instant)
 	Flush    func() (busy bool) // drains the state machine's output, and reports whether there was any
 
-	Response func(Response)       // takes the result of the component's Node.Call
-	Start    func()               // runs once, when the local replicas are open
-	Apply    func(metadata.Delta) // runs for each later change; Node.Image may be newer
-	SetLease func(until clock.Instant)
+	// HasWork reports whether Flush is due. A Produce request or a successful append leads to a Flush only if some
+	// HasWork is true, so a component that gets work from those, as through Table.LogChanged, must set it.
+	HasWork func() bool
+
+	ConnClosed func(conn uint64)    // runs in every phase
+	Response   func(Response)       // takes the result of the component's Node.Call
+	Start      func()               // runs once, when the local replicas are open
+	Apply      func(metadata.Delta) // runs for each later change; Node.Image may be newer
+	SetLease   func(until clock.Instant)
 	// Sample adds to a sample that the partition table has filled in.
 	Sample func(*telemetry.Sample, telemetry.Detail)
 }

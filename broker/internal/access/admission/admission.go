@@ -44,6 +44,12 @@ func (p *Pipeline) Admit(a *api.API, r wiring.Request) bool {
 	return !p.ACLs.enabled || p.ACLs.admit(a, r)
 }
 
+// Apply must be called after each metadata change.
+func (p *Pipeline) Apply(d metadata.Delta) {
+	p.Quotas.unused = p.Quotas.node.Image().Quotas().Len() == 0
+	p.ACLs.Apply(d)
+}
+
 // Finish completes a response before it leaves the node.
 func (p *Pipeline) Finish(r *wire.Reply) {
 	p.ACLs.finish(r)

@@ -41,6 +41,7 @@ type Quotas struct {
 	// quota by reconnecting whenever its connection is muted.
 	maxFetchDebt time.Duration
 	pending      map[wire.Caller]meteredRequest
+	unused       bool // the last image that Pipeline.Apply saw had no quotas
 	throttled    [quota.NumKinds]telemetry.Throttle
 }
 
@@ -84,7 +85,7 @@ func (q *Quotas) accounts(client quota.Client) [quota.NumKinds]*quota.Account {
 // charge meters a request when it arrives, whether or not it is authorized. If the client has a quota, it
 // adds the request to pending, so that finish throttles the response.
 func (q *Quotas) charge(r wiring.Request) {
-	if q.node.Image().Quotas().Len() == 0 {
+	if q.unused || q.node.Image().Quotas().Len() == 0 {
 		return
 	}
 	ctx, fromClient := ClientOf(r)

@@ -210,6 +210,9 @@ func (s *Set) AppendMarker(topic string, index int32, marker record.Batch, done 
 // DeliverResults passes the partition table's results (reads, appends, leadership confirmations and
 // unavailable partitions) to the coordinators, and reports whether there were any.
 func (s *Set) DeliverResults(out *partition.Out) bool {
+	if len(out.Reads)+len(out.Appended)+len(out.Confirmed)+len(out.Unavailable) == 0 {
+		return false
+	}
 	reads, appended := out.Reads, out.Appended
 	out.Reads, out.Appended = nil, nil
 	confirmed, unavailable := out.Confirmed, out.Unavailable
@@ -235,7 +238,7 @@ func (s *Set) DeliverResults(out *partition.Out) bool {
 		delete(s.appends, a.ID)
 		done(a.Err)
 	}
-	return len(unavailable)+len(confirmed)+len(reads)+len(appended) > 0
+	return true
 }
 
 // LoadDone passes the result of a job.Load to the coordinator that asked for it. If the log was

@@ -176,6 +176,7 @@ func (d *Dir) JobDone(res *job.Result) {
 		d.set.changed = true
 	case job.Append:
 		d.updateOutOfSpace(res.Err)
+		return
 	case job.Delete:
 		if errors.Is(res.Err, storage.ErrNoSpace) {
 			d.updateOutOfSpace(res.Err)
@@ -204,7 +205,7 @@ func (d *Dir) JobDone(res *job.Result) {
 // success clears it. Any other error leaves it unchanged.
 func (d *Dir) updateOutOfSpace(err error) {
 	switch {
-	case errors.Is(err, storage.ErrNoSpace) && !d.outOfSpace:
+	case err != nil && !d.outOfSpace && errors.Is(err, storage.ErrNoSpace):
 		d.outOfSpace = true
 		d.env.Log(slog.LevelError, "disk full; writes fail until space is freed", d.LogAttr())
 	case err == nil && d.outOfSpace:

@@ -15,8 +15,9 @@ import (
 
 // Requests measures the requests that a node serves.
 type Requests struct {
-	apis  []*apiMeter // sorted by apiMeter.sortKey
-	conns map[uint64]*connection
+	apis    []*apiMeter // sorted by apiMeter.sortKey
+	lastAPI *apiMeter   // the latest result of api
+	conns   map[uint64]*connection
 }
 
 // apiMeter has the counters of one API, either for clients or for other nodes.
@@ -64,12 +65,16 @@ func (m *Requests) api(req kmsg.Request, fromPeer bool) *apiMeter {
 	if fromPeer {
 		sortKey++
 	}
+	if m.lastAPI != nil && m.lastAPI.sortKey == sortKey {
+		return m.lastAPI
+	}
 	i, ok := slices.BinarySearchFunc(m.apis, sortKey, func(a *apiMeter, key int) int { return cmp.Compare(a.sortKey, key) })
 	if !ok {
 		counters := telemetry.Request{Key: req.Key(), FromPeer: fromPeer}
 		m.apis = slices.Insert(m.apis, i, &apiMeter{Request: counters, sortKey: sortKey, oneWay: wire.OneWay(req)})
 	}
-	return m.apis[i]
+	m.lastAPI = m.apis[i]
+	return m.lastAPI
 }
 
 // Replied records the latency and the errors of a response. Its body may be nil.

@@ -116,21 +116,35 @@ type ACL struct {
 	Public bool
 }
 
-var byKey = func() map[int16]*API {
-	m := make(map[int16]*API, len(table))
+// byKey has the rows of the table at the positions that position gives their keys, and nil elsewhere.
+var byKey = func() (rows [2 * keysPerRange]*API) {
 	for _, a := range table {
-		m[a.Key.Int16()] = a
+		rows[position(a.Key.Int16())] = a
 	}
-	return m
+	return rows
 }()
+
+// Kafka's keys count from 0 and pawl's own from PeerHello. Each range has room for keysPerRange keys.
+const keysPerRange = 128
+
+// position numbers the keys of both ranges densely, so that a lookup needs no hashing. It returns -1 for any other key.
+func position(key int16) int {
+	switch own := int(key) - int(PeerHello); {
+	case key >= 0 && key < keysPerRange:
+		return int(key)
+	case own >= 0 && own < keysPerRange:
+		return keysPerRange + own
+	}
+	return -1
+}
 
 // All returns the rows in key order. They must not be modified.
 func All() iter.Seq[*API] { return slices.Values(table) }
 
 // Lookup returns the row of a key. The row of an unknown key is empty.
 func Lookup(key int16) *API {
-	if a, ok := byKey[key]; ok {
-		return a
+	if i := position(key); i >= 0 && byKey[i] != nil {
+		return byKey[i]
 	}
 	return &API{Key: kmsg.Key(key)}
 }

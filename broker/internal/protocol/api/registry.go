@@ -8,24 +8,22 @@ import (
 
 // Registry maps API keys to the handlers of one package. The API table cannot hold the handlers itself,
 // because of an import cycle: they import the decoder, which imports the table. The zero value is empty.
-type Registry[H any] struct{ byKey map[int16]H }
+type Registry[H any] struct{ byKey [2 * keysPerRange]*H }
 
 // Register adds the handler of an API. Only init functions may call it on a global Registry.
 func (r *Registry[H]) Register(key kmsg.Key, handler H) {
-	_, listed := byKey[key.Int16()]
-	assert.That(listed, "api: handler for an API that is not in the table")
-	_, duplicate := r.byKey[key.Int16()]
-	assert.That(!duplicate, "api: two handlers for one API")
-	if r.byKey == nil {
-		r.byKey = map[int16]H{}
-	}
-	r.byKey[key.Int16()] = handler
+	i := position(key.Int16())
+	assert.That(i >= 0 && byKey[i] != nil, "api: handler for an API that is not in the table")
+	assert.That(r.byKey[i] == nil, "api: two handlers for one API")
+	r.byKey[i] = &handler
 }
 
 // Lookup returns the handler of a request.
-func (r Registry[H]) Lookup(req kmsg.Request) (H, bool) {
-	h, ok := r.byKey[req.Key()]
-	return h, ok
+func (r *Registry[H]) Lookup(req kmsg.Request) (handler H, ok bool) {
+	if i := position(req.Key()); i >= 0 && r.byKey[i] != nil {
+		return *r.byKey[i], true
+	}
+	return handler, false
 }
 
 // KeyOf returns the key of a request type. R is a pointer type whose Key method must accept a nil receiver.

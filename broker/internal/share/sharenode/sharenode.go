@@ -52,7 +52,7 @@ func New(n *wiring.Node, coordinators *hosting.Set, acls *admission.ACLs, fetchM
 	n.Handlers.Register(kmsg.ShareFetch, handle)
 	n.Handlers.Register(kmsg.ShareAcknowledge, handle)
 	return c, wiring.Hooks{
-		NextWake: m.NextWake, Wake: m.Wake, Flush: c.flush, SetLease: m.SetLeaseEnd, Sample: c.sample,
+		NextWake: m.NextWake, Wake: m.Wake, Flush: c.flush, HasWork: m.HasWork, ConnClosed: m.ConnClosed, SetLease: m.SetLeaseEnd, Sample: c.sample,
 		Response: func(r wiring.Response) { m.HandleResponse(r.Seq, r.Message(), r.Err, n.Moment()) },
 		Start:    func() { m.Start(n.Image(), *n.Config) },
 		Apply:    func(d metadata.Delta) { m.SetImage(n.Image(), d, *n.Config) },

@@ -57,7 +57,7 @@ func New(n *wiring.Node, cfg Config) (*Component, wiring.Hooks) {
 		newStoreID := objstore.StoreID(cfg.Rand.Int64() | 1) // never 0, which means no store
 		c.queue, c.usable = objectqueue.New(cfg.ClusterID, newStoreID), true
 	}
-	return c, wiring.Hooks{NextWake: c.nextWake, Flush: c.flush, Start: c.start, Apply: c.apply, Sample: c.sample}
+	return c, wiring.Hooks{NextWake: c.nextWake, Flush: c.flush, HasWork: c.manager.HasWork, Start: c.start, Apply: c.apply, Sample: c.sample}
 }
 
 func (c *Component) active() bool { return c.queue != nil && c.cfg.Active() }
