@@ -42,7 +42,8 @@ SIZES      ?= 50x10000,50x100000
 MEMORY_MIB ?= 12000
 
 # The releases whose API, data directories and clusters must keep working. RELEASE=commit picks one.
-RELEASES ?= 11fe048 f139664 a4a9106 5a5e9b84
+LATEST_RELEASE = 5a5e9b84
+RELEASES ?= 11fe048 f139664 a4a9106 $(LATEST_RELEASE)
 
 # Build tags of the tests that `go test ./...` leaves out.
 TAGS = availability,interop,monitoring,s3,scale,soak,upgrade
@@ -137,7 +138,7 @@ playground: build ## build the browser playground, a static site, into docs/play
 	@$(call again,.ci/playground docs/playground)
 
 ##@ Checks before a commit, and in CI
-.PHONY: test test-long test-short test-smoke test-slow test-unit test-processes test-sim test-seeds test-mutants check vet staticcheck check-plot check-packaging test-examples console-check apidiff
+.PHONY: test test-long test-short test-smoke test-slow test-unit test-processes test-sim test-seeds test-mutants check vet staticcheck check-plot check-packaging test-examples console-check apidiff api-additions
 
 test: ## short tests of every package, a cluster of real brokers and 20 simulation seeds
 	@MAKE="$(MAKE)" .ci/steps test-short test-smoke "test-seeds CI_SEEDS=1-20 SECOND_SIM=bin/pawlsim"
@@ -205,8 +206,14 @@ console-check: ## ESLint and type checks of the JavaScript of the console and th
 	@$(call again,cd broker/admin/internal/console && npm ci --ignore-scripts --no-audit --no-fund && npm run --silent lint)
 	@$(call again,cd sim/report && PATH="$(CURDIR)/broker/admin/internal/console/node_modules/.bin:$$PATH" && eslint -c test/eslint.config.mjs labels.js overview.js test && tsc -p test)
 
-apidiff: ## the exported Go API must be compatible with each of RELEASES, or with RELEASE (needs the git history)
-	@$(call each-release,$(GO) run ./cmd/pawlvet/internal/apicheck "$$RELEASE_SOURCE" .)
+APICHECK = $(GO) run ./cmd/pawlvet/internal/apicheck
+API_ADDITIONS = -additions cmd/pawlvet/internal/apicheck/additions.txt
+
+apidiff: ## the exported Go API must be compatible with each of RELEASES, or with RELEASE, and add only what api-additions listed (needs the git history)
+	@$(call each-release,$(APICHECK) $$([[ $$RELEASE_COMMIT != $(LATEST_RELEASE)* ]] || echo $(API_ADDITIONS)) "$$RELEASE_SOURCE" .)
+
+api-additions: ## list the Go names that were exported since the latest release, so that apidiff allows them
+	.ci/with-release $(LATEST_RELEASE) '$(APICHECK) $(API_ADDITIONS) -rewrite "$$RELEASE_SOURCE" .'
 
 ##@ Simulation
 .PHONY: demo sim operator exhaust determinism compare zoo mutate maelstrom

@@ -36,7 +36,7 @@ func TestOnlyIncompatiblePublicChangesAreReported(t *testing.T) {
 		"func F(string) {}":           "./p.F: changed from func(int) to func(string)",
 		"":                            "./p.F: removed",
 	} {
-		changes, err := incompatibleChanges(released, module(t, source{p: public}), nil)
+		changes, _, err := compare(released, module(t, source{p: public}), nil)
 		if got := strings.Join(changes, "\n"); got != want || err != nil {
 			t.Errorf("%q: got %q, %v, want %q", public, got, err, want)
 		}
@@ -45,7 +45,7 @@ func TestOnlyIncompatiblePublicChangesAreReported(t *testing.T) {
 
 func TestUnusableBaselineIsAnError(t *testing.T) {
 	for _, released := range []string{t.TempDir(), module(t, source{p: "func ("})} {
-		if _, err := incompatibleChanges(released, module(t, source{}), nil); err == nil {
+		if _, _, err := compare(released, module(t, source{}), nil); err == nil {
 			t.Errorf("%s: no error", released)
 		}
 	}
@@ -94,7 +94,7 @@ func TestMovesAndCounts(t *testing.T) {
 			"./p.Totals: changed from [3]int to [3]bool"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			changes, err := incompatibleChanges(module(t, c.released), module(t, c.current), []string{"p.Kinds", "p.Newest"})
+			changes, _, err := compare(module(t, c.released), module(t, c.current), []string{"p.Kinds", "p.Newest"})
 			if got := strings.Join(changes, "\n"); got != c.want || err != nil {
 				t.Errorf("got %q, %v, want %q", got, err, c.want)
 			}
