@@ -1,5 +1,5 @@
-// Package layers enforces the module's import rules. A package may import only the
-// packages that its entry in table.go lists.
+// Package layers enforces the module's import rules. A package may import only from its
+// own layer and from lower ones. table.go has the layers, and the stricter rules of some packages.
 //
 // The core (the storage and broker trees) may also use only a few third-party packages.
 // The hosts, which are the packages that run the core with real I/O, are exempt from that.
@@ -7,6 +7,7 @@ package layers
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -24,36 +25,70 @@ type Package struct {
 // Name returns a package's path below the module.
 func Name(path string) string { return strings.TrimPrefix(strings.TrimPrefix(path, Module), "/") }
 
-// Check returns a finding for every import that the table does not allow, every package
-// that it does not list, and every entry without a package.
-func Check(pkgs []Package) []string {
-	var findings []string
-	found := map[string]bool{}
+const tableFile = "cmd/pawlvet/layers/table.go"
+
+// Check returns a finding for every import that the rules do not allow, every package
+// without a layer, and every pattern without a package.
+func Check(pkgs []Package) (findings []string) {
+	var names []string
 	for _, p := range pkgs {
 		name := Name(p.Path)
-		found[name] = true
-		entry, ok := allowedImports(name)
-		if !ok {
-			findings = append(findings, fmt.Sprintf(
-				"%s: not in the import table: add the line %q to cmd/pawlvet/layers/table.go, or put the code in a listed package",
-				name, name+": "+strings.Join(moduleImports(p.Imports), " ")))
-		} else if entry != anyImport {
-			allowed := strings.Fields(entry)
-			for _, imp := range moduleImports(p.Imports) {
-				if !slices.Contains(allowed, imp) && !isInternalTo(imp, name) {
-					findings = append(findings, fmt.Sprintf(
-						"%s imports %s: not allowed by the import table; move the shared code to a lower layer, use an interface, or (if the design changes) edit cmd/pawlvet/layers/table.go",
-						name, imp))
-				}
-			}
-		}
-		findings = append(findings, checkForbidden(name, p)...)
+		names = append(names, name)
+		findings = slices.Concat(findings, checkLayer(name, p), checkChecker(name, p), checkForbidden(name, p), checkThirdParty(name, p))
 	}
-	return append(findings, checkUnusedEntries(found)...)
+	return append(findings, checkUnusedPatterns(names)...)
 }
 
-// checkForbidden applies the rules that override the table: those in forbiddenImports, some of which also apply to
-// tests, and the limit on third-party imports of the core (coreTrees, except for hostPackages).
+// layerOf returns the index of a package's layer, or -1.
+func layerOf(name string) int {
+	index, longest := -1, 0
+	for i, l := range layers {
+		for pattern := range strings.FieldsSeq(l.patterns) {
+			if pattern == name {
+				return i
+			}
+			if matches(pattern, name) && len(pattern) > longest {
+				index, longest = i, len(pattern)
+			}
+		}
+	}
+	return index
+}
+
+func matches(pattern, name string) bool {
+	tree, isTree := strings.CutSuffix(pattern, "/...")
+	return pattern == name || isTree && within(name, tree)
+}
+
+func checkLayer(name string, p Package) (findings []string) {
+	own := layerOf(name)
+	if own < 0 {
+		return []string{fmt.Sprintf("%s: in no layer: add it to %s", name, tableFile)}
+	}
+	for _, imp := range moduleImports(p.Imports) {
+		if other := layerOf(imp); other > own {
+			findings = append(findings, fmt.Sprintf(
+				"%s imports %s: not allowed, since layer %q is below %q; move the shared code down, use an interface, or (if the design changes) edit %s",
+				name, imp, layers[own].name, layers[other].name, tableFile))
+		}
+	}
+	return findings
+}
+
+func checkChecker(name string, p Package) (findings []string) {
+	allowed, ok := checkerImports[name]
+	if !ok {
+		return nil
+	}
+	for _, imp := range moduleImports(p.Imports) {
+		_, isChecker := checkerImports[imp]
+		if !slices.Contains(strings.Fields(allowed), imp) && (isChecker || !within(imp, "sim/internal")) {
+			findings = append(findings, fmt.Sprintf("%s imports %s: not allowed by the checker's list in %s", name, imp, tableFile))
+		}
+	}
+	return findings
+}
+
 func checkForbidden(name string, p Package) (findings []string) {
 	for _, r := range forbiddenImports {
 		if !within(name, r.tree) {
@@ -70,32 +105,36 @@ func checkForbidden(name string, p Package) (findings []string) {
 			}
 		}
 	}
-	for _, tree := range coreTrees {
-		if !within(name, tree) || slices.ContainsFunc(hostPackages, func(host string) bool { return within(name, host) }) {
-			continue
-		}
-		for _, imp := range p.Imports {
-			if isThirdParty(imp) && !slices.ContainsFunc(coreDependencies, func(d string) bool { return within(imp, d) }) {
-				findings = append(findings, fmt.Sprintf(
-					"%s imports %s: not a dependency of the core; use it in a host, in workloads or in cmd", name, imp))
-			}
+	return findings
+}
+
+func checkThirdParty(name string, p Package) (findings []string) {
+	hosts := slices.IndexFunc(layers, func(l layer) bool { return l.name == hostLayer })
+	if !withinAny(name, coreTrees) || layerOf(name) >= hosts {
+		return nil
+	}
+	for _, imp := range p.Imports {
+		if isThirdParty(imp) && !withinAny(imp, coreDependencies) {
+			findings = append(findings, fmt.Sprintf("%s imports %s: not a dependency of the core; use it in a host, in workloads or in cmd", name, imp))
 		}
 	}
 	return findings
 }
 
-// checkUnusedEntries reports table entries for packages that no longer exist. It does nothing unless
-// the whole module was loaded.
-func checkUnusedEntries(found map[string]bool) (findings []string) {
-	if !found["broker"] || !found["storage"] || !found["sim"] {
+// checkUnusedPatterns reports entries for packages that no longer exist. It does nothing unless the whole module was loaded.
+func checkUnusedPatterns(names []string) (findings []string) {
+	if !slices.Contains(names, "broker") || !slices.Contains(names, "storage") || !slices.Contains(names, "sim") {
 		return nil
 	}
-	for name := range importTable {
-		if !found[name] {
-			findings = append(findings, fmt.Sprintf("%s: in the import table, but not in the module: remove its line from cmd/pawlvet/layers/table.go", name))
+	patterns := slices.Sorted(maps.Keys(checkerImports))
+	for _, l := range layers {
+		patterns = append(patterns, strings.Fields(l.patterns)...)
+	}
+	for _, pattern := range patterns {
+		if !slices.ContainsFunc(names, func(name string) bool { return matches(pattern, name) }) {
+			findings = append(findings, fmt.Sprintf("%s: matches no package: remove it from %s", pattern, tableFile))
 		}
 	}
-	slices.Sort(findings)
 	return findings
 }
 
@@ -118,3 +157,7 @@ func isThirdParty(imp string) bool {
 
 // within reports whether a path is tree or below it.
 func within(path, tree string) bool { return path == tree || strings.HasPrefix(path, tree+"/") }
+
+func withinAny(path string, trees []string) bool {
+	return slices.ContainsFunc(trees, func(tree string) bool { return within(path, tree) })
+}

@@ -101,7 +101,19 @@ func TestPlantedViolationsAreFound(t *testing.T) {
 		{"a simulator with real time", pkg("sim", "broker/host"), "sim imports broker/host: forbidden"},
 		{"a judge who knows the accused", judge, "a test of linearizability/porcupinemodels imports storage/record: forbidden"},
 		{"a core that knows the simulator", pkg("broker", "sim"), "broker imports sim: forbidden"},
-		{"a package missing from the table", pkg("broker/util", "storage"), `broker/util: not in the import table: add the line "broker/util: storage"`},
+		{"a package in a new tree", pkg("util", "storage"), "util: in no layer"},
+		{"a new state machine that imports the node", pkg("broker/internal/new", "broker"), `layer "state machines" is below "node"`},
+		{"a core with a real object store", pkg("broker/internal/tier", "internal/objstore/backend"), "not allowed"},
+		{"a core with a Kafka client", pkg("broker", "internal/kclient"), "not allowed"},
+		{"a core with TLS", pkg("broker/transport", "broker/security"), "not allowed"},
+		{"a core that knows its checkers", pkg("broker/group", "linearizability/model"), "not allowed"},
+		{"a partition that calls the controller", pkg("broker/partition/internal/move", "broker/controller"), "forbidden"},
+		{"a simulated client with sockets", pkg("internal/backup", "internal/kclient/franz"), "not allowed"},
+		{"a simulator with the real server", pkg("sim/internal/cluster", "broker/standalone"), "not allowed"},
+		{"a simulated disk that knows brokers", pkg("sim/simdisk", "broker/metadata"), "not allowed"},
+		{"a server that links the HTTP routes", pkg("broker/standalone", "broker/admin"), "not allowed"},
+		{"a checker that uses what it checks", pkg("sim/internal/checker/replication", "broker/replica"), "not allowed by the checker's list"},
+		{"a checker that uses another", pkg("sim/internal/checker/ownership", "sim/internal/checker/liveness"), "not allowed by the checker's list"},
 		{"a dependency the core may not have", pkg("broker/wire", "github.com/spf13/cobra"), "not a dependency of the core"},
 	} {
 		findings := strings.Join(Check([]Package{c.pkg}), "\n")
@@ -116,6 +128,9 @@ func TestAllowedArrowsAreNotReported(t *testing.T) {
 		pkg("broker/replica", "storage/record", "storage/assert", "fmt"),
 		pkg("broker/partition", "broker/replica", "broker/wire", "github.com/twmb/franz-go/pkg/kmsg"),
 		pkg("broker/tcp", "broker/wire", "golang.org/x/sys/unix"),
+		pkg("broker/host/internal/new", "broker", "github.com/spf13/cobra"),
+		pkg("storage/internal/new", "storage/vfs"),
+		pkg("sim/internal/checker/ownership", "broker/clock", "sim/internal/checks"),
 	} {
 		if findings := Check([]Package{p}); len(findings) > 0 {
 			t.Errorf("%s: %q", Name(p.Path), findings)
@@ -123,11 +138,11 @@ func TestAllowedArrowsAreNotReported(t *testing.T) {
 	}
 }
 
-func TestAWholeModuleShowsStaleLines(t *testing.T) {
+func TestAWholeModuleShowsUnusedPatterns(t *testing.T) {
 	findings := Check([]Package{pkg("broker"), pkg("storage"), pkg("sim")})
 	if !slices.ContainsFunc(findings, func(f string) bool {
-		return strings.HasPrefix(f, "storage/record: in the import table, but not in the module")
+		return strings.HasPrefix(f, "storage/record: matches no package")
 	}) {
-		t.Errorf("a line without a package was not found in %q", findings)
+		t.Errorf("a pattern without a package was not found in %q", findings)
 	}
 }

@@ -21,7 +21,7 @@ var heavyTrees = map[string][]string{
 
 func heavyTreeOf(pkg string) string {
 	for name, trees := range heavyTrees {
-		if slices.ContainsFunc(trees, func(tree string) bool { return within(Name(pkg), tree) }) {
+		if withinAny(Name(pkg), trees) {
 			return name
 		}
 	}
