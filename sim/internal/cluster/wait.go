@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -33,19 +34,17 @@ func (c *Cluster) RunUntil(limit time.Duration, done func() bool) bool {
 // RunFor processes events for a time.
 func (c *Cluster) RunFor(d time.Duration) { c.RunUntil(d, c.Ended) }
 
-// Poll runs until pending, which describes what is still awaited, returns "". After the limit it returns that
-// description. It returns "" early if liveness is waived: the run has failed, or faults have destroyed more than the
-// cluster can repair.
-func (c *Cluster) Poll(limit time.Duration, pending func() string) string {
-	deadline := c.Kernel.Now().Add(limit)
-	for !c.LivenessWaived() {
-		remaining := pending()
-		if remaining == "" || c.Kernel.Now() > deadline {
-			return remaining
-		}
-		c.RunFor(100 * time.Millisecond)
+// RequireLive reports an error as a liveness failure, unless the run has failed already. It returns whether there is neither.
+func (c *Cluster) RequireLive(err error) bool {
+	if err != nil && !c.Failed() {
+		c.LivenessFailure = err.Error()
 	}
-	return ""
+	return !c.Failed()
+}
+
+// Await requires that done returns true within HealLimit. Its result is that of RequireLive.
+func (c *Cluster) Await(failure string, done func() bool) bool {
+	return !c.Failed() && (c.RunUntil(HealLimit, done) || c.RequireLive(errors.New(failure)))
 }
 
 // RateLimited wraps a costly condition so that RunUntil evaluates it every 10 ms rather

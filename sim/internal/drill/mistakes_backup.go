@@ -5,14 +5,11 @@ package drill
 import (
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/internal/backup"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/sim/internal/checker/backups"
 	"github.com/pawlbroker/pawl/sim/internal/checker/lastcopy"
-	"github.com/pawlbroker/pawl/sim/internal/client/coroutine"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -140,21 +137,5 @@ func (s *site) mustSucceed(command string, err error) {
 }
 
 func (s *site) backupEnv(store objstore.Store) *backup.Env {
-	return &backup.Env{Runtime: sequential{s}, Cluster: s, Store: store, RetryFor: startLimit, Progress: func(backup.Progress) {}, Warn: func(string) {}}
-}
-
-// sequential is a kclient.Runtime with one worker, which advances the simulation while it sleeps.
-type sequential struct{ site *site }
-
-func (r sequential) Now() clock.Instant          { return r.site.Kernel.Now() }
-func (r sequential) Wall() record.Timestamp      { return r.site.Clocks.Now() }
-func (sequential) Parallel(_ int, worker func()) { worker() }
-func (sequential) Lock()                         {}
-func (sequential) Unlock()                       {}
-
-func (r sequential) Sleep(d time.Duration) error {
-	if r.site.RunFor(d); r.site.Ended() {
-		return coroutine.ErrKilled
-	}
-	return nil
+	return &backup.Env{Runtime: s.client.Runtime, Cluster: s, Store: store, RetryFor: startLimit, Progress: func(backup.Progress) {}, Warn: func(string) {}}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -15,6 +16,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checker/lastcopy"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -26,48 +29,32 @@ const (
 )
 
 // Request implements kclient.Transport.
-func (s *site) Request(node int32, req kmsg.Request) (resp kmsg.Response, err error) {
-	for _, m := range s.Machines {
-		if node == kclient.AnyNode && m.Serving() {
-			node = int32(m.NodeID())
-		}
+func (s *site) Request(node int32, req kmsg.Request) (kmsg.Response, error) {
+	if node == kclient.AnyNode {
+		node = int32(s.nodeFor(anyNode))
 	}
-	done := false
-	err = kafka.ErrNoResponse
-	s.conns.SendWithTopicIDs(max(int(node)-1, 0), req, func(r kmsg.Response, e error) { resp, err, done = r, e, true })
-	s.RunUntil(4*requestTimeout, func() bool { return done })
-	return resp, err
+	return s.client.Request(node, req)
 }
 
-func (s *site) sendOnce(topic string, req kmsg.Request) (kmsg.Response, error) {
-	node := int32(kclient.AnyNode)
+// nodeFor returns a topic's leader or, for anyNode, preferably a node that serves.
+func (s *site) nodeFor(topic string) kclient.Node {
+	if topic == anyNode {
+		return kclient.Node(max(slices.IndexFunc(s.Machines, (*cluster.Machine).Serving), 0) + 1)
+	}
 	if p := s.partition(topic); p != nil && p.Leader > 0 {
-		node = int32(p.Leader)
-	} else if topic != anyNode {
-		return nil, kerr.LeaderNotAvailable
+		return kclient.Node(p.Leader)
 	}
-	resp, err := s.Request(node, req)
-	if err != nil {
-		return nil, err
-	}
-	if codes := kafka.ErrorCodes(resp); len(codes) > 0 {
-		return nil, kerr.ErrorForCode(codes[0])
-	}
-	return resp, nil
+	return kclient.NoLeader
 }
 
 func (s *site) retry(attempt func() error) error {
-	for deadline := s.Kernel.Now().Add(retryFor); ; s.RunFor(retryFor / 10) {
-		if err := attempt(); err == nil || s.Ended() || s.Kernel.Now() > deadline {
-			return err
-		}
-	}
+	return driver.Retry{For: retryFor, Pause: retryFor / 10}.Do(s.client.Runtime, attempt)
 }
 
 // send sends a request to a topic's leader, and retries it for a while. An error code counts as an error.
 func (s *site) send(topic string, req kmsg.Request) (resp kmsg.Response, err error) {
 	err = s.retry(func() error {
-		resp, err = s.sendOnce(topic, req)
+		resp, err = s.client.Send(s.nodeFor(topic), req)
 		return err
 	})
 	return resp, err
@@ -77,7 +64,7 @@ func (s *site) send(topic string, req kmsg.Request) (resp kmsg.Response, err err
 func (s *site) command(topic string, req kmsg.Request) {
 	var err error
 	for range startLimit / retryFor {
-		if _, err = s.send(topic, req); err == nil || errors.Is(err, kerr.ElectionNotNeeded) || errors.Is(err, kerr.TopicAlreadyExists) {
+		if _, err = s.send(topic, req); driver.Ignore(err, kerr.ElectionNotNeeded, kerr.TopicAlreadyExists) == nil {
 			return
 		}
 	}
@@ -113,7 +100,7 @@ func (s *site) consumeBelow(name string, limit record.Offset) (lastcopy.Copies, 
 		req := t.FetchRequest(next, 1<<20).(*kmsg.FetchRequest)
 		req.MinBytes, req.MaxWaitMillis = 1, 50
 		err := s.retry(func() error {
-			resp, err := s.sendOnce(name, req)
+			resp, err := s.client.Send(s.nodeFor(name), req)
 			if err != nil {
 				return err
 			}

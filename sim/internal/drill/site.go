@@ -7,11 +7,10 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 	"github.com/pawlbroker/pawl/sim/internal/checker/lastcopy"
-	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simdisk"
-	"github.com/pawlbroker/pawl/sim/simnet"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -31,7 +30,7 @@ const (
 // A site is a cluster with a kernel and a network of its own, and the operator's connections to it.
 type site struct {
 	*cluster.Cluster
-	conns *kafka.Cluster
+	client driver.Client
 }
 
 // newSite returns a cluster whose nodes are stopped. All sites have the same cluster id.
@@ -55,16 +54,13 @@ func (d *drill) newSite(nodes int64, store *simstore.Store) *site {
 		cluster.Setting("transaction.state.log.num.partitions", 1),
 		cluster.Setting("transaction.state.log.min.isr", cfg.MinISR),
 		cluster.Setting("transaction.abort.timed.out.transaction.cleanup.interval.ms", 1000))
-	var hosts []simnet.Host
 	for _, m := range s.Machines {
 		m.HeldDown = true
-		hosts = append(hosts, m.Host())
 	}
-	violate := func(what string) { s.Check.Violate("protocol conformance", "%s", what) }
-	s.conns = kafka.NewCluster(s.Kernel, s.Net, 0, cluster.ClientHost(0), hosts, requestTimeout, violate)
-	s.conns.UseNewestVersions()
-	s.conns.DisableChecks()
-	s.conns.FailFast()
+	s.client = driver.New(s.Cluster, driver.Connect(s.Cluster, 0, cluster.ClientHost(0), requestTimeout))
+	s.client.Conns.UseNewestVersions()
+	s.client.Conns.DisableChecks()
+	s.client.Conns.FailFast()
 	return s
 }
 

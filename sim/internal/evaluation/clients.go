@@ -8,8 +8,8 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/kernel"
-	"github.com/pawlbroker/pawl/sim/simnet"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -38,14 +38,9 @@ type clients struct {
 }
 
 func newClients(c *cluster.Cluster, s *Scenario) *clients {
-	var hosts []simnet.Host
-	for _, m := range c.Machines {
-		hosts = append(hosts, m.Host())
-	}
-	violate := func(what string) { c.Check.Violate("protocol conformance", "%s", what) }
 	return &clients{
 		cluster: c, scenario: s, meanRecords: logUniform(kernel.Stream(s.seed, "rate"), 8, 32),
-		conns: kafka.NewCluster(c.Kernel, c.Net, 0, cluster.ClientHost(0), hosts, 5*ClusterMinute, violate),
+		conns: driver.Connect(c, 0, cluster.ClientHost(0), 5*ClusterMinute),
 	}
 }
 

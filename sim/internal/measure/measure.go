@@ -9,19 +9,18 @@
 package measure
 
 import (
+	"fmt"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/plan"
-	"github.com/pawlbroker/pawl/sim/simnet"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
@@ -37,7 +36,7 @@ const (
 type run struct {
 	*cluster.Cluster
 	partitions []partition
-	admin      *kafka.Cluster
+	admin      driver.Client
 	leaders    *leaderHistory
 	producer   *producer
 	group      *group // nil without consumers
@@ -65,7 +64,7 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 	r.producer.start(duration)
 	r.group.startRestarts(duration)
 	if c.Scenario != nil {
-		r.events, r.obstacles = startEvents(c, r.admin), watchObstacles(r.producer)
+		r.events, r.obstacles = startEvents(c, r.admin.Conns), watchObstacles(r.producer)
 	}
 	r.RunUntil(duration, func() bool {
 		if visit != nil {
@@ -83,10 +82,10 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 	}
 	faults.StartRepairs()
 
-	r.await("records are still unacknowledged after the faults", r.producer.idle)
+	r.Await("records are still unacknowledged after the faults", r.producer.idle)
 	// A request that the producer has given up must not commit during the final read. A run with a consumer
 	// group skips this wait.
-	r.await("nodes still have requests in progress after the producer is idle", func() bool { return r.group != nil || r.Quiescent() })
+	r.Await("nodes still have requests in progress after the producer is idle", func() bool { return r.group != nil || r.Quiescent() })
 	r.AwaitConvergence()
 	if checks.IsOff(checks.Liveness) { // a cluster that does not recover may still be readable
 		r.LivenessFailure = ""
@@ -103,14 +102,6 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 	m := r.measurements(copies, faults.Injected)
 	m.Cost = &cost
 	return m
-}
-
-// await runs the simulation until done, and reports whether that happened in time.
-func (r *run) await(failure string, done func() bool) bool {
-	if !r.Failed() && !r.RunUntil(cluster.HealLimit, done) && !r.Ended() {
-		r.LivenessFailure = failure
-	}
-	return !r.Failed()
 }
 
 // setUp boots the cluster, creates the topic and lets the clients connect, and reports whether that succeeded.
@@ -130,49 +121,38 @@ func (r *run) setUp() bool {
 		r.Settings = append(r.Settings, groupSettings(&r.Config)...)
 	}
 	r.Boot()
-	if !r.await("the cluster did not form in time", r.AllServing) {
+	if !r.Await("the cluster did not form in time", r.AllServing) {
 		return false
 	}
-	r.admin = r.connect(adminConnections, 5*time.Second)
+	r.admin = driver.New(r.Cluster, r.connect(adminConnections, 5*time.Second))
 	for _, t := range topicsOf(r.Cluster) {
 		r.createTopic(t)
 	}
 	r.AwaitConvergence()
 	r.producer = newProducer(r)
-	if !r.await("the producer did not start in time", r.producer.ready) {
+	if !r.Await("the producer did not start in time", r.producer.ready) {
 		return false
 	}
 	if load.Consumers > 0 {
 		r.group = newGroup(r)
-		r.await("the group did not become stable in time", r.group.stable)
+		r.Await("the group did not become stable in time", r.group.stable)
 	}
 	return !r.Failed()
 }
 
 // connect returns new connections to every node.
 func (r *run) connect(number int, timeout time.Duration) *kafka.Cluster {
-	var nodes []simnet.Host
-	for _, m := range r.Machines {
-		nodes = append(nodes, m.Host())
-	}
-	violate := func(what string) { r.Check.Violate("protocol conformance", "%s", what) }
-	return kafka.NewCluster(r.Kernel, r.Net, number, r.ClientHost(0), nodes, timeout, violate)
+	return driver.Connect(r.Cluster, number, r.ClientHost(0), timeout)
 }
 
-// request repeats send until a response is accepted, and reports whether that happened in time.
-func (r *run) request(failure string, send func(kafka.Callback), accept func(kmsg.Response) bool) bool {
-	accepted := false
-	var attempt func()
-	attempt = func() {
-		send(func(resp kmsg.Response, err error) {
-			accepted = err == nil && accept(resp)
-			if !accepted {
-				after(r.Kernel, retryBackoff, attempt)
-			}
-		})
+// retry repeats an attempt, which must succeed within HealLimit.
+func (r *run) retry(failure string, attempt func() error) {
+	if r.Failed() {
+		return
 	}
-	attempt()
-	return r.await(failure, func() bool { return accepted })
+	if err := (driver.Retry{For: cluster.HealLimit, Strict: true, Pause: retryBackoff}).Do(r.admin.Runtime, attempt); err != nil {
+		r.RequireLive(fmt.Errorf("%s: %w", failure, err))
+	}
 }
 
 // brokerID returns the node id of the i-th broker, from 0 and wrapping around. The brokers are the last nodes.

@@ -3,12 +3,14 @@ package measure
 import (
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
@@ -86,8 +88,8 @@ func (r *run) createTopic(t topic) {
 		}
 		req.Topics[0].ReplicaAssignment = append(req.Topics[0].ReplicaAssignment, assignment)
 	}
-	r.request("topic "+t.Name+" was not created in time", func(callback kafka.Callback) { r.admin.Send(req, callback) }, func(resp kmsg.Response) bool {
-		code := resp.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode
-		return code == 0 || code == kafka.CodeTopicExists
+	r.retry("topic "+t.Name+" was not created in time", func() error {
+		_, err := r.admin.Send(driver.AnyNode, req)
+		return driver.Ignore(err, kerr.TopicAlreadyExists)
 	})
 }

@@ -7,11 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/storage/codec"
@@ -35,36 +32,19 @@ func (r *run) readPartition(index int, copies []int) {
 	// end becomes the high watermark. It starts at 1 only to force the first fetch.
 	next, end := record.Offset(0), record.Offset(1)
 	for next < end && !r.Failed() {
-		send := func(callback kafka.Callback) { r.admin.SendToLeader(p, nil, fetchRequest(p, next), callback) }
-		madeProgress := func(resp kmsg.Response) bool {
-			got := &resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
-			if got.ErrorCode != 0 {
-				r.admin.InvalidateLeader(p)
-				return false
+		r.retry(fmt.Sprintf("%s cannot be read after the faults", p), func() error {
+			resp, err := r.admin.Send(kafka.LeaderOf(p), kafka.FetchRequest(p, next, 1<<20))
+			if err != nil {
+				return err
 			}
-			from := next
-			next = r.countCopies(index, next, got.RecordBatches, copies)
-			end = record.Offset(got.HighWatermark)
-			return next > from || next >= end
-		}
-		r.request(fmt.Sprintf("%s cannot be read after the faults", p), send, madeProgress)
+			got, from := kafka.FetchedPartition(resp), next
+			next, end = r.countCopies(index, next, got.RecordBatches, copies), record.Offset(got.HighWatermark)
+			if next == from && next < end {
+				return fmt.Errorf("no records at offset %d", next)
+			}
+			return nil
+		})
 	}
-}
-
-func fetchRequest(p history.Partition, from record.Offset) *kmsg.FetchRequest {
-	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition = p.Index
-	part.FetchOffset = int64(from)
-	part.PartitionMaxBytes = 1 << 20
-	part.CurrentLeaderEpoch = -1
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.Partitions = p.Topic, []kmsg.FetchRequestTopicPartition{part}
-	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID = -1
-	req.SessionEpoch = -1
-	req.MaxBytes = 1 << 20
-	req.Topics = []kmsg.FetchRequestTopic{topic}
-	return req
 }
 
 // countCopies adds the records of fetched batches to copies, and returns the offset after them. It stops at a

@@ -2,9 +2,7 @@ package migration
 
 import (
 	"context" //pawl:allow sync the registry client needs one, which is never cancelled
-	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,8 +12,8 @@ import (
 	"github.com/pawlbroker/pawl/internal/registry"
 	"github.com/pawlbroker/pawl/internal/registry/schema/avro"
 	"github.com/pawlbroker/pawl/linearizability/history"
-	"github.com/pawlbroker/pawl/sim/internal/client/coroutine"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -24,21 +22,19 @@ import (
 type client struct {
 	*kclient.Client
 	*site
+	transport driver.Client
 }
 
 func (s *site) newClient() client {
-	p := s.migration.process
-	return client{&kclient.Client{Runtime: p, Transport: &coroutine.Transport{Process: p, Conns: s.connect(engineHosts)}}, s}
+	transport := driver.Client{Runtime: s.migration.process, Conns: s.connect(engineHosts)}
+	return client{&kclient.Client{Runtime: transport.Runtime, Transport: transport}, s, transport}
 }
 
 // send makes one attempt. An error code counts as an error.
 func (c client) send(node int32, req kmsg.Request) (kmsg.Response, error) {
-	resp, err := kclient.Send[kmsg.Response](c.Client, node, req)
+	resp, err := c.transport.Send(kclient.Node(node), req)
 	if err != nil {
-		return nil, err
-	}
-	if codes := kafka.ErrorCodes(resp); len(codes) > 0 {
-		return nil, fmt.Errorf("%s to the %s: %w", kmsg.NameForKey(req.Key()), c.name, kerr.ErrorForCode(codes[0]))
+		return nil, fmt.Errorf("in the %s: %w", c.name, err)
 	}
 	return resp, nil
 }
@@ -47,15 +43,8 @@ func (c client) send(node int32, req kmsg.Request) (kmsg.Response, error) {
 func (c client) command(req kmsg.Request, repeated ...error) {
 	c.migration.retry(checkOperations, func() error {
 		_, err := c.send(kclient.AnyNode, req)
-		return ignoring(err, repeated...)
+		return driver.Ignore(err, repeated...)
 	})
-}
-
-func ignoring(err error, ignored ...error) error {
-	if slices.ContainsFunc(ignored, func(target error) bool { return errors.Is(err, target) }) {
-		return nil
-	}
-	return err
 }
 
 func (c client) createTopic(name string, configs map[string]string) {
@@ -183,7 +172,7 @@ func (p *producer) produce(to history.Partition, b *record.Builder) (record.Offs
 	req.TransactionID = p.transactionalID
 	resp, err := p.send(p.leader(to), req)
 	if err != nil {
-		if ignoring(err, kerr.PolicyViolation, kerr.ConcurrentTransactions) != nil { // these append nothing
+		if driver.Ignore(err, kerr.PolicyViolation, kerr.ConcurrentTransactions) != nil { // these append nothing
 			p.sequences = nil
 		}
 		return 0, err

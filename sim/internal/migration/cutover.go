@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/links"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -159,7 +160,7 @@ func (o *operator) checkFinal(topics []string, state links.State) {
 	_ = link.Apply(o.dest.Client, linkwire.Change{Action: linkwire.Resume, Name: linkName}) // a stopped link must stay so
 	if topics == nil && o.oneIn(3) {
 		o.retry(links.CheckCommands, func() error {
-			return ignoring(link.Apply(o.dest.Client, linkwire.Change{Action: linkwire.Delete, Name: linkName}), kerr.ResourceNotFound)
+			return driver.Ignore(link.Apply(o.dest.Client, linkwire.Change{Action: linkwire.Delete, Name: linkName}), kerr.ResourceNotFound)
 		})
 	}
 	for _, send := range o.engines.delayed {

@@ -15,6 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/internal/client/coroutine"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
@@ -134,17 +135,13 @@ func (m *migration) sleep(lo, hi time.Duration) {
 // retry repeats an attempt until it succeeds, which it must within waitLimit. Otherwise it violates check, unless
 // its error is the failure of another.
 func (m *migration) retry(check string, attempt func() error) {
-	for deadline := m.process.Now().Add(waitLimit); ; m.sleep(30*time.Millisecond, 150*time.Millisecond) {
-		err := attempt()
-		if err == nil {
-			return
-		}
-		if m.process.Now() > deadline {
-			failure, _ := errors.AsType[*links.Failure](err)
-			m.report(failure)
-			m.require(false, check, "gave up: %v", err)
-		}
+	err := driver.Retry{For: waitLimit, Pause: 30 * time.Millisecond, MaxPause: 150 * time.Millisecond, Rand: m.rng}.Do(m.process, attempt)
+	if m.process.Err() != nil {
+		panic(aborted{})
 	}
+	failure, _ := errors.AsType[*links.Failure](err)
+	m.report(failure)
+	m.require(err == nil, check, "gave up: %v", err)
 }
 
 func (m *migration) await(check, what string, done func() bool) {

@@ -10,9 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
 	"github.com/pawlbroker/pawl/sim/plan"
-	"github.com/pawlbroker/pawl/sim/simnet"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
@@ -92,13 +92,8 @@ func (s *site) addObjectStore() {
 
 // connect returns new connections from a client host, whose number is s.clients.
 func (s *site) connect(host int) *kafka.Cluster {
-	var nodes []simnet.Host
-	for _, m := range s.Machines {
-		nodes = append(nodes, m.Host())
-	}
 	s.clients++
-	violate := func(what string) { s.Check.Violate("protocol conformance", "%s", what) }
-	conns := kafka.NewCluster(s.Kernel, s.Net, s.clients, cluster.ClientHost(host), nodes, requestTimeout, violate)
+	conns := driver.Connect(s.Cluster, s.clients, cluster.ClientHost(host), requestTimeout)
 	conns.UseNewestVersions()
 	conns.FailFast()
 	return conns

@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/sim/internal/checker/links"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 )
 
 // state reads what a link copies of some topics or, if none is named, of the whole site. On the destination it also
@@ -77,7 +78,7 @@ func (c client) readGroups(state links.State) error {
 	}
 	start, _ := groups[0].Lookup(consumed.Topic, consumed.Index)
 	state["the start offset of "+shareGroup] = max(start, 0)
-	return ignoring(groups[0].FirstErr(), kerr.GroupIDNotFound)
+	return driver.Ignore(groups[0].FirstErr(), kerr.GroupIDNotFound)
 }
 
 func (c client) readAccess(state links.State) {

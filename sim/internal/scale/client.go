@@ -7,9 +7,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/linearizability/history"
-	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/simnet"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -20,13 +21,15 @@ const (
 	requestTimeout    = 30 * time.Second
 	// maxAttempts bounds how often a partition is tried in one operation.
 	maxAttempts = 20
+	// adminNode gets the requests that any node can handle. It is the first broker that does not vote.
+	adminNode = numVoters + 1
 )
 
 // client is an idempotent producer and a consumer of every partition. Its methods advance
 // the simulation until they are done.
 type client struct {
+	driver.Client
 	cluster    *cluster.Cluster
-	conns      *kafka.Cluster
 	producer   record.Producer
 	partitions []*partitionState // in the order of the first Metadata response
 	byName     map[history.Partition]*partitionState
@@ -42,12 +45,7 @@ type partitionState struct {
 }
 
 func newClient(c *cluster.Cluster) *client {
-	var hosts []simnet.Host
-	for _, m := range c.Machines {
-		hosts = append(hosts, m.Host())
-	}
-	violate := func(what string) { c.Check.Violate("protocol conformance", "%s", what) }
-	conns := kafka.NewCluster(c.Kernel, c.Net, 0, simnet.Host(len(hosts)), hosts, requestTimeout, violate)
+	conns := driver.Connect(c, 0, simnet.Host(len(c.Machines)), requestTimeout)
 	conns.DisableChecks() // the default checks of responses assume one topic per request
 	conns.FailFast()      // a request to a killed node fails at once
 	// Fix the API versions. Produce and Fetch 12 are the last that identify topics by name.
@@ -55,36 +53,11 @@ func newClient(c *cluster.Cluster) *client {
 	conns.Require(kmsg.Fetch, 12, 12)
 	conns.Require(kmsg.Metadata, 12, 12)
 	conns.Require(kmsg.ElectLeaders, 2, 2)
-	return &client{cluster: c, conns: conns, byName: map[history.Partition]*partitionState{}}
-}
-
-// send sends a request to the first broker that does not vote, and waits for the response. That broker's index
-// equals the number of voters.
-func (c *client) send(req kmsg.Request) (resp kmsg.Response, err error) {
-	done := false
-	err = kafka.ErrNoResponse
-	c.conns.SendToNode(numVoters, req, func(r kmsg.Response, e error) { resp, err, done = r, e, true })
-	c.cluster.RunUntil(cluster.HealLimit, func() bool { return done })
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", kmsg.NameForKey(req.Key()), err)
-	}
-	return resp, nil
-}
-
-// sendAndCheck is like send, but also fails if the response has an error code.
-func (c *client) sendAndCheck(req kmsg.Request) (kmsg.Response, error) {
-	resp, err := c.send(req)
-	if err != nil {
-		return nil, err
-	}
-	if codes := kafka.ErrorCodes(resp); len(codes) > 0 {
-		return nil, fmt.Errorf("%s: %s", kmsg.NameForKey(req.Key()), kafka.CodeName(codes[0]))
-	}
-	return resp, nil
+	return &client{Client: driver.New(c, conns), cluster: c, byName: map[history.Partition]*partitionState{}}
 }
 
 func (c *client) initProducer() error {
-	resp, err := c.sendAndCheck(kmsg.NewPtrInitProducerIDRequest())
+	resp, err := c.Send(kclient.Node(adminNode), kmsg.NewPtrInitProducerIDRequest())
 	if err != nil {
 		return err
 	}
@@ -95,7 +68,7 @@ func (c *client) initProducer() error {
 
 // refreshMetadata looks up all partitions and their leaders.
 func (c *client) refreshMetadata() error {
-	resp, err := c.send(kmsg.NewPtrMetadataRequest())
+	resp, err := c.Request(adminNode, kmsg.NewPtrMetadataRequest())
 	if err != nil {
 		return err
 	}
@@ -157,7 +130,7 @@ func (c *client) sendRound(parts []*partitionState, perRequest int,
 		req := build(queues[node][:n])
 		queues[node] = queues[node][n:]
 		inFlight++
-		c.conns.SendToNode(node, req, func(resp kmsg.Response, err error) {
+		c.Conns.SendToNode(node, req, func(resp kmsg.Response, err error) {
 			inFlight--
 			if err == nil {
 				handle(resp)

@@ -8,9 +8,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/sim/internal/checker/observer"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 )
 
 const (
@@ -54,19 +56,10 @@ type scenario struct {
 	killed *cluster.Machine // the machine that was killed last
 }
 
-// await runs until pending returns "", and fails after twice HealLimit. It also returns nil if a checker has
-// ended the run, which Run then reports.
+// await runs until pending returns "", and fails after twice HealLimit.
 func (s *scenario) await(pending func() string) error {
-	deadline := s.Kernel.Now().Add(2 * cluster.HealLimit)
-	for !s.Ended() {
-		what := pending()
-		if what == "" {
-			break
-		}
-		if s.Kernel.Now() > deadline {
-			return errors.New("timed out: " + what)
-		}
-		s.RunFor(pollInterval)
+	if err := (driver.Retry{For: 2 * cluster.HealLimit, Pause: pollInterval}).Do(s.client.Runtime, driver.Pending(pending)); err != nil {
+		return fmt.Errorf("timed out: %w", err)
 	}
 	return nil
 }
@@ -94,7 +87,7 @@ func (s *scenario) createTopics() error {
 		topic := kafka.NewTopic{
 			Name: fmt.Sprintf("topic-%d", len(s.topics)), Partitions: int32(min(left, s.size.TopicPartitions)), Replication: replicationFactor,
 		}
-		if _, err := s.client.sendAndCheck(topic.Request()); err != nil {
+		if _, err := s.client.Send(kclient.Node(adminNode), topic.Request()); err != nil {
 			return err
 		}
 		s.topics = append(s.topics, topic.Name)
@@ -150,7 +143,7 @@ func (s *scenario) restart() error {
 // electLeaders returns leadership to the nodes that were restarted.
 func (s *scenario) electLeaders() error {
 	req := kmsg.NewPtrElectLeadersRequest()
-	if _, err := s.client.send(req); err != nil {
+	if _, err := s.client.Request(adminNode, req); err != nil {
 		return err
 	}
 	image := s.Check.Newest()
@@ -174,7 +167,7 @@ func (s *scenario) planDrain() error {
 			replicas++
 		}
 	}
-	resp, err := s.client.sendAndCheck(req.Request())
+	resp, err := s.client.Send(kclient.Node(adminNode), req.Request())
 	if err != nil {
 		return err
 	}
@@ -198,7 +191,7 @@ func (s *scenario) deleteTopics() error {
 	for _, name := range s.topics {
 		req := kmsg.NewPtrDeleteTopicsRequest()
 		req.TopicNames, req.Topics = []string{name}, []kmsg.DeleteTopicsRequestTopic{{Topic: &name}}
-		if _, err := s.client.sendAndCheck(req); err != nil {
+		if _, err := s.client.Send(kclient.Node(adminNode), req); err != nil {
 			return err
 		}
 	}

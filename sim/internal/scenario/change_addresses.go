@@ -22,8 +22,7 @@ func changeAddresses(e *env) {
 	for _, i := range rng.Perm(len(e.Machines)) {
 		e.Machines[i].ReleaseHold()
 	}
-	if !e.RunUntil(cluster.HealLimit, func() bool { return e.Controller() != nil }) {
-		e.LivenessFailure = "no controller is elected at the new addresses"
+	if !e.Await("no controller is elected at the new addresses", func() bool { return e.Controller() != nil }) {
 		return
 	}
 	// The first controller must keep leading until all nodes serve.

@@ -8,6 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage/job"
 )
@@ -79,10 +80,7 @@ func failedDisk(e *env) {
 // another leader, unless that was its only replica.
 func checkFailover(e *env, m *cluster.Machine, replica partition.Glance) {
 	isOffline := func() bool { return e.Check.Newest().Offline(m.NodeID(), partitionOf(e, replica)) }
-	markedOffline := e.RunUntil(cluster.HealLimit, isOffline)
-	if !markedOffline && !e.Failed() {
-		e.LivenessFailure = "the controller does not learn of a failed disk"
-	}
+	e.Await("the controller does not learn of a failed disk", isOffline)
 	failedOver := func() bool {
 		p := partitionOf(e, replica)
 		return p.Leader != m.NodeID() && (p.Leader == metadata.NoNode) == (len(p.Replicas) == 1)
@@ -121,19 +119,9 @@ func requestMove(e *env, m *cluster.Machine, replica partition.Glance, to job.Di
 		Dir:    cluster.DirPath(to),
 		Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: replica.Topic, Partitions: []int32{replica.Log.Partition}}},
 	}}
-	responded := false
-	var send func()
-	send = func() {
-		e.Probe.SendToNode(m.Index, req, func(_ kmsg.Response, err error) {
-			responded = err == nil
-			if !responded {
-				send()
-			}
-		})
-	}
-	send()
-	inTime := e.RunUntil(cluster.HealLimit, func() bool { return responded })
-	if !inTime && !e.Failed() {
-		e.LivenessFailure = "AlterReplicaLogDirs gets no response"
-	}
+	client := driver.New(e.Cluster, e.Probe)
+	e.RequireLive(driver.Retry{For: cluster.HealLimit, Strict: true}.Do(client.Runtime, func() error {
+		_, err := client.Request(int32(m.NodeID()), req)
+		return err
+	}))
 }

@@ -8,9 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/internal/workload"
 )
 
@@ -74,7 +74,7 @@ func (g groupScenario) checkExpiry(offsets map[int32]int64, leaveLimit time.Dura
 	var before []int64
 	for !slices.Equal(before, g.coordinators()) && !g.Ended() {
 		before = g.coordinators()
-		g.describeUntil(leaveLimit, func(got kafka.GroupDescription) bool { return len(got.Members) == 0 })
+		g.awaitNoMembers(leaveLimit)
 		g.advanceWallClocks(g.OffsetsRetention())
 	}
 	g.awaitDescription("an expired group", leaveLimit+3*time.Second, expectedDescription{state: kafka.GroupStateDead})
@@ -156,67 +156,66 @@ func (want expectedDescription) difference(got kafka.GroupDescription) string {
 	return ""
 }
 
-// awaitDescription waits until the admin APIs report want. A timeout is a violation, unless corruption has
-// hit the last copy of a partition.
+// awaitDescription waits until the admin APIs report want.
 func (g groupScenario) awaitDescription(what string, limit time.Duration, want expectedDescription) bool {
-	difference := "no response"
-	ok := g.describeUntil(limit, func(got kafka.GroupDescription) bool {
-		difference = want.difference(got)
-		return difference == ""
-	})
-	if !ok && !g.Ended() && !g.LastCopyCorrupt() {
-		g.Check.Violate("group descriptions are accurate", "%s: %s", what, difference)
-	}
-	return ok
+	const check = "group descriptions are accurate"
+	return g.expect(check, what, g.describeUntil(limit, want.difference))
 }
 
-// describeUntil describes the group and fetches its offsets until accept returns true, and reports whether
-// that happened within the limit.
-func (g groupScenario) describeUntil(limit time.Duration, accept func(kafka.GroupDescription) bool) bool {
-	return g.retry(limit, func(result func(bool)) {
-		// Shared[0] is the connections of the first client host. Numbering numbers the partitions that members can own.
-		g.Shared[0].DescribeGroup(workload.GroupID, cluster.MainTopic, g.MainPartitions(), g.Numbering, func(got kafka.GroupDescription, ok bool) {
-			result(ok && accept(got))
+// expect reports whether err is nil. An error violates check, unless corruption has hit the last copy of a partition.
+func (g groupScenario) expect(check, what string, err error) bool {
+	if err != nil && !g.Ended() && !g.LastCopyCorrupt() {
+		g.Check.Violate(check, "%s: %v", what, err)
+	}
+	return err == nil
+}
+
+// describeUntil describes the group and fetches its offsets until difference returns "".
+func (g groupScenario) describeUntil(limit time.Duration, difference func(kafka.GroupDescription) string) error {
+	rt, last := driver.Stepping(g.Cluster), "no response"
+	return adminRetry(limit).Do(rt, driver.Pending(func() string {
+		rt.Await(func(wake func()) {
+			// Shared[0] is the connections of the first client host. Numbering numbers the partitions that members can own.
+			g.Shared[0].DescribeGroup(workload.GroupID, cluster.MainTopic, g.MainPartitions(), g.Numbering, func(got kafka.GroupDescription, ok bool) {
+				if ok {
+					last = difference(got)
+				}
+				wake()
+			})
 		})
+		return last
+	}))
+}
+
+// awaitNoMembers waits until the group is described without members. A timeout is no failure.
+func (g groupScenario) awaitNoMembers(limit time.Duration) {
+	_ = g.describeUntil(limit, func(got kafka.GroupDescription) string {
+		if len(got.Members) > 0 {
+			return "the group has members"
+		}
+		return ""
 	})
 }
 
 // expectDeleteResult sends DeleteGroups until it returns the wanted error code.
 func (g groupScenario) expectDeleteResult(what string, want int16) bool {
-	var got int16
-	responseLost := false
-	ok := g.retry(adminLimit, func(result func(bool)) {
-		g.Shared[0].DeleteGroup(workload.GroupID, func(code int16) {
-			if responseLost && code == kerr.GroupIDNotFound.Code {
-				code = 0 // an earlier attempt succeeded
-			}
-			got = code
-			if code < 0 { // there was no response
-				responseLost = true
-			}
-			result(code == want)
+	const check = "only empty groups can be deleted"
+	rt, responseLost := driver.Stepping(g.Cluster), false
+	return g.expect(check, what, adminRetry(adminLimit).Do(rt, func() error {
+		got := int16(-1) // no response
+		rt.Await(func(wake func()) {
+			g.Shared[0].DeleteGroup(workload.GroupID, func(code int16) { got = code; wake() })
 		})
-	})
-	if !ok && !g.Ended() && !g.LastCopyCorrupt() {
-		g.Check.Violate("only empty groups can be deleted", "%s: error code %d, want %d", what, got, want)
-	}
-	return ok
+		if responseLost && got == kerr.GroupIDNotFound.Code {
+			got = 0 // an earlier attempt succeeded
+		}
+		if responseLost = responseLost || got < 0; got != want {
+			return fmt.Errorf("error code %d, want %d", got, want)
+		}
+		return nil
+	}))
 }
 
-// retry repeats an asynchronous attempt, and reports whether one succeeded within the limit. Each attempt
-// must call result once, and the next begins 50 ms after a failure.
-func (e *env) retry(limit time.Duration, attempt func(result func(ok bool))) bool {
-	done := false
-	nextAttemptAt := e.Kernel.Now()
-	return e.RunUntil(limit, func() bool {
-		if e.Kernel.Now() >= nextAttemptAt && !done {
-			nextAttemptAt = clock.Never // no other attempt while this one is in flight
-			attempt(func(ok bool) {
-				done = ok
-				nextAttemptAt = e.Kernel.Now().Add(50 * time.Millisecond)
-				e.TickAt(nextAttemptAt) // makes RunUntil evaluate the condition then
-			})
-		}
-		return done
-	})
+func adminRetry(limit time.Duration) driver.Retry {
+	return driver.Retry{For: limit, Strict: true, Pause: 50 * time.Millisecond}
 }

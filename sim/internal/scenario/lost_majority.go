@@ -11,7 +11,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	offline "github.com/pawlbroker/pawl/broker/survivor"
-	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
@@ -43,7 +42,7 @@ func lostMajority(e *env) {
 			m.LeaveForGood()
 		}
 		g := newGroup(e)
-		g.describeUntil(adminLimit+3*g.sessionTimeout, func(got kafka.GroupDescription) bool { return len(got.Members) == 0 })
+		g.awaitNoMembers(adminLimit + 3*g.sessionTimeout)
 	}
 	e.AwaitConvergence()
 	e.CreateRecoveryTopic()
@@ -89,7 +88,7 @@ func lostMajority(e *env) {
 	releaseInAnyOrder(e, rng)
 
 	// Wait until the recovered quorum has passed the old metadata offset, and the voters and the replicas are back.
-	pending := pollRecovery(e, func() string {
+	awaitRecovery(e, "after", func() string {
 		if !e.AllServing() || e.Controller() == nil || e.Check.Newest().Offset() <= before.Offset() {
 			return "a node is fenced or not ready"
 		}
@@ -98,9 +97,6 @@ func lostMajority(e *env) {
 		}
 		return pendingReplication(e, survivor.NodeID(), recovered, committed)
 	})
-	if pending != "" && !e.Failed() {
-		e.LivenessFailure = "after pawl recover quorum: " + pending
-	}
 	checkCountersSkipped(e, before)
 }
 
@@ -146,14 +142,12 @@ func uploadUnnoticed(e *env, survivor *cluster.Machine) *metadata.Image {
 	return &image
 }
 
-// pollRecovery runs until pending returns "" or HealLimit has passed, and returns what is still pending.
-// It replaces Cluster.Poll, which gives up at once when data may be lost.
-func pollRecovery(e *env, pending func() string) (what string) {
-	e.RunUntil(cluster.HealLimit, e.RateLimited(func() bool {
-		what = pending()
-		return what == ""
-	}))
-	return what
+// awaitRecovery requires that pending returns "" within HealLimit, even though data may be lost.
+func awaitRecovery(e *env, when string, pending func() string) {
+	what := ""
+	if !e.RunUntil(cluster.HealLimit, e.RateLimited(func() bool { what = pending(); return what == "" })) {
+		e.RequireLive(fmt.Errorf("%s pawl recover quorum: %s", when, what))
+	}
 }
 
 func highWatermarks(m *cluster.Machine) map[storage.LogID]record.Offset {
@@ -200,7 +194,7 @@ func awaitDiagnosis(e *env, survivor *cluster.Machine, lost []metadata.NodeID) {
 	for _, node := range lost {
 		e.Machine(node).ReleaseHold()
 	}
-	pending := pollRecovery(e, func() string {
+	awaitRecovery(e, "before", func() string {
 		for _, node := range append(slices.Clone(lost), survivor.NodeID()) {
 			if m := e.Machine(node); m.Monitor == nil || !slices.ContainsFunc(m.Monitor.Status.Problems, reportsLostQuorum) {
 				return m.Name + " does not report the lost quorum"
@@ -208,9 +202,6 @@ func awaitDiagnosis(e *env, survivor *cluster.Machine, lost []metadata.NodeID) {
 		}
 		return ""
 	})
-	if pending != "" && !e.Failed() {
-		e.LivenessFailure = pending
-	}
 }
 
 func reportsLostQuorum(p health.Problem) bool {

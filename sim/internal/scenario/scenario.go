@@ -6,8 +6,8 @@
 // embeds the workloads (workload.Set) and the cluster (cluster.Cluster), and they share this vocabulary:
 //   - Check is the checker of the run. It keeps a model, which is its own copy of every log. Check.Newest
 //     is the newest metadata image that any node has.
-//   - Check.Violate reports a violation, which ends the run (Ended). Setting LivenessFailure reports that
-//     something did not complete in time. Failed is true after either.
+//   - Check.Violate reports a violation, which ends the run (Ended). RequireLive and Await set LivenessFailure,
+//     which reports that something did not complete in time. Failed is true after either.
 //   - LivenessWaived is true if progress can no longer be required: the run has failed, or faults have
 //     destroyed more than the cluster can repair. A timeout is then no failure.
 //   - cluster.HealLimit is the time that anything gets to complete without faults.
@@ -115,8 +115,7 @@ func Settle(c *cluster.Cluster) {
 // setUp boots the cluster and creates the topics, and reports whether that succeeded.
 func setUp(e *env) bool {
 	e.Boot()
-	if len(e.Machines) > 1 && !e.RunUntil(cluster.HealLimit, e.AllServing) {
-		e.LivenessFailure = "the cluster did not form in time"
+	if len(e.Machines) > 1 && !e.Await("the cluster did not form in time", e.AllServing) {
 		return false
 	}
 	topics := e.Topics()
@@ -131,11 +130,7 @@ func setUp(e *env) bool {
 		})
 	}
 	allCreated := func() bool { return created == len(topics) && !slices.ContainsFunc(e.Machines, lacksTopic) }
-	if !e.RunUntil(cluster.HealLimit, allCreated) {
-		e.LivenessFailure = "the topics were not created in time"
-		return false
-	}
-	return true
+	return e.Await("the topics were not created in time", allCreated)
 }
 
 // runLoad runs the phase with clients and faults for the configured duration.

@@ -61,7 +61,7 @@ func uncleanFailover(e *env) {
 // awaitWrites waits until the nodes have left the ISR and later batches are acknowledged.
 func awaitWrites(e *env, index int32, when string, down ...metadata.NodeID) bool {
 	before := int64(-1) // acknowledged batches when the nodes had left the ISR; -1 until then
-	written := e.RunUntil(cluster.HealLimit, func() bool {
+	return e.Await("no produce request succeeds "+when, func() bool {
 		p, ok := e.LossyPartition(index)
 		if !ok || slices.ContainsFunc(p.ISR, func(n metadata.NodeID) bool { return slices.Contains(down, n) }) {
 			return false
@@ -72,10 +72,6 @@ func awaitWrites(e *env, index int32, when string, down ...metadata.NodeID) bool
 		// The first acknowledgement may be for a batch that was committed earlier, so wait for two.
 		return e.Lossy.Acked[index] > before+1
 	})
-	if !written {
-		e.LivenessFailure = "no produce request succeeds " + when
-	}
-	return written
 }
 
 // awaitQuorumRecovery waits until a restarted node has rejoined the metadata quorum, so that other

@@ -15,6 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/workloads"
@@ -61,9 +62,10 @@ func (e *env) awaitCoordinators() {
 
 // retry repeats a request until it succeeds.
 func (e *env) retry(req kmsg.Request) {
-	for deadline := e.Kernel.Now().Add(waitLimit); len(kafka.ErrorCodes(e.send(e.conns, 1, req)())) > 0; e.RunFor(commitTime) {
-		e.require(e.Kernel.Now() < deadline, "%s keeps failing", kmsg.NameForKey(req.Key()))
-	}
+	err := driver.Retry{For: waitLimit, Pause: commitTime}.Do(driver.Stepping(e.Cluster), func() error {
+		return kerr.ErrorForCode(kafka.ErrorCode(e.send(e.conns, 1, req)()))
+	})
+	e.require(err == nil, "%s keeps failing", kmsg.NameForKey(req.Key()))
 }
 
 // maybeReload sometimes restarts the node, and reports whether it did.

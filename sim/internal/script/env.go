@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/simnet"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
@@ -79,12 +80,7 @@ func (fetcherSettings) Starting(_ *cluster.Machine, cfg *broker.Config) {
 
 // connect returns new connections to all nodes.
 func (e *env) connect() *kafka.Cluster {
-	var hosts []simnet.Host
-	for _, m := range e.Machines {
-		hosts = append(hosts, m.Host())
-	}
-	violate := func(what string) { e.Check.Violate("protocol conformance", "%s", what) }
-	conns := kafka.NewCluster(e.Kernel, e.Net, 0, cluster.ClientHost(0), hosts, waitLimit, violate)
+	conns := driver.Connect(e.Cluster, 0, cluster.ClientHost(0), waitLimit)
 	conns.UseNewestVersions()
 	conns.DisableChecks()
 	return conns

@@ -6,7 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -22,13 +24,12 @@ func (e *env) request(to node, req kmsg.Request, want ...error) kmsg.Response {
 
 // send sends a request, and returns a function that awaits its response.
 func (e *env) send(conns *kafka.Cluster, to node, req kmsg.Request) func() kmsg.Response {
-	api := kmsg.NameForKey(req.Key())
-	var resp kmsg.Response
-	var err error
-	conns.SendWithTopicIDs(int(to)-1, req, func(r kmsg.Response, sendErr error) { resp, err = r, sendErr })
+	wait := driver.New(e.Cluster, conns).Start(kclient.Node(to), req)
 	return func() kmsg.Response {
-		e.await(api+" returns", func() bool { return resp != nil || err != nil })
-		e.require(err == nil, "%s: %v", api, err)
+		began := e.Kernel.Now()
+		resp, err := wait()
+		e.require(err == nil, "%v", err)
+		e.require(e.Kernel.Now().Sub(began) <= waitLimit, "timed out waiting until %s returns", kmsg.NameForKey(req.Key()))
 		return resp
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/coroutine"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/kernel"
-	"github.com/pawlbroker/pawl/sim/simnet"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -76,12 +76,7 @@ func (w *backupWorkload) newRestoreTarget(rng *rand.Rand) *restoreTarget {
 	if w.set.Config.Tiering.Percent > 0 {
 		t.addObjectStore()
 	}
-	var nodes []simnet.Host
-	for _, m := range t.Machines {
-		nodes = append(nodes, m.Host())
-	}
-	violate := func(what string) { t.Check.Violate("protocol conformance", "%s", what) }
-	t.conns = kafka.NewCluster(t.Kernel, t.Net, backupConnections, cluster.ClientHost(0), nodes, liveness.ClientTimeout, violate)
+	t.conns = driver.Connect(t.Cluster, backupConnections, cluster.ClientHost(0), liveness.ClientTimeout)
 	t.conns.UseNewestVersions()
 	t.conns.DisableChecks()
 	return t

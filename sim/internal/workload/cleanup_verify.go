@@ -40,7 +40,7 @@ func (c *cleanupWorkload) verify() {
 	c.awaitCleanup()
 	// Force the compaction of what is still dirty, and wait again.
 	for _, t := range c.load.Topics {
-		s.requestWithRetries(nil, t.AlterConfigsRequest(map[string]string{"max.compaction.lag.ms": "500"}))
+		s.command(t.AlterConfigsRequest(map[string]string{"max.compaction.lag.ms": "500"}))
 	}
 	s.AwaitConvergence()
 	c.awaitCleanup()
@@ -63,8 +63,8 @@ func (c *cleanupWorkload) awaitCleanup() {
 		}
 	}
 	pass := cluster.Millis(s.Config.Cleanup.CheckMillis) + cluster.SettleTime
-	if pending := s.pollBacklog(cluster.HealLimit, pass, c.dirtyRecords, c.auditReplicas); pending != "" {
-		s.Check.Violate(checkCleanupEnds, "%s", pending)
+	if err := s.pollBacklog(cluster.HealLimit, pass, c.dirtyRecords, c.auditReplicas); err != nil {
+		s.Check.Violate(checkCleanupEnds, "%v", err)
 	}
 }
 
@@ -146,11 +146,11 @@ func (c *cleanupWorkload) verifyByConsuming(t keyed.Topic) {
 		if s.Kernel.Now().Sub(servedAt) > cluster.HealLimit { // responses are empty while the object store is read
 			s.LivenessFailure = fmt.Sprintf("fetches of %s at offset %d return no records", p, offset)
 		}
-		resp, ok := s.requestUntil(interrupted, &p, t.FetchRequest(offset, 1<<20)).(*kmsg.FetchResponse)
-		if !ok || interrupted() {
+		resp, err := s.request(interrupted, kafka.LeaderOf(p), t.FetchRequest(offset, 1<<20))
+		if err != nil || interrupted() {
 			return
 		}
-		for _, b := range c.load.Consume(p, offset, resp.Topics[0].Partitions[0].RecordBatches) {
+		for _, b := range c.load.Consume(p, offset, kafka.FetchedPartition(resp).RecordBatches) {
 			stored, _ := model.Verify(b) // Consume has checked it
 			fetched.Batches = append(fetched.Batches, stored)
 			offset, servedAt = b.NextOffset(), s.Kernel.Now()
@@ -180,10 +180,10 @@ func (c *cleanupWorkload) verifyLookups(p history.Partition, fetched *cleanup.Re
 
 // listOffset sends ListOffsets without a leader epoch. It returns the zero value if the request is given up.
 func (c *cleanupWorkload) listOffset(p history.Partition, target record.Timestamp) cleanup.LookupResult {
-	resp, ok := c.set.requestWithRetries(&p, kafka.ListOffsetsRequest(p, target, -1)).(*kmsg.ListOffsetsResponse)
-	if !ok {
+	resp, err := c.set.request(c.set.LivenessWaived, kafka.LeaderOf(p), kafka.ListOffsetsRequest(p, target, -1))
+	if err != nil {
 		return cleanup.LookupResult{}
 	}
-	got := resp.Topics[0].Partitions[0]
+	got := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
 	return cleanup.LookupResult{Offset: record.Offset(got.Offset), Timestamp: record.Timestamp(got.Timestamp)}
 }

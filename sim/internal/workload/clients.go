@@ -17,7 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
-	"github.com/pawlbroker/pawl/sim/simnet"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/workloads"
 )
 
@@ -75,11 +75,7 @@ func (s *Set) connect(host, number int, timeout time.Duration) *kafka.Cluster {
 
 // dial is like connect, but the prober does not see the requests.
 func (s *Set) dial(host, number int, timeout time.Duration) *kafka.Cluster {
-	var nodes []simnet.Host
-	for _, m := range s.Machines {
-		nodes = append(nodes, m.Host())
-	}
-	conns := kafka.NewCluster(s.Kernel, s.Net, number, cluster.ClientHost(host), nodes, timeout, s.protocolViolation)
+	conns := driver.Connect(s.Cluster, number, cluster.ClientHost(host), timeout)
 	conns.Observe(s.observeExchange)
 	conns.AllowRemoteReads(s.Check.MayBeRemote)
 	return conns
@@ -89,8 +85,6 @@ func (s *Set) dial(host, number int, timeout time.Duration) *kafka.Cluster {
 func (s *Set) ConnectProbe(timeout time.Duration) *kafka.Cluster {
 	return s.connect(s.probeHost(), probeConnections+1, timeout)
 }
-
-func (s *Set) protocolViolation(what string) { s.Check.Violate("protocol conformance", "%s", what) }
 
 // newClient returns an id and shared connections for a new client.
 func (s *Set) newClient() (history.Client, *kafka.Cluster) {

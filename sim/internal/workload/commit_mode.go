@@ -25,9 +25,8 @@ func commitMode(s *Set) hooks {
 		return hooks{}
 	}
 	h := hooks{verify: func() {
-		if what := s.Poll(cluster.HealLimit, func() string { return pendingDeclaration(s) }); what != "" {
-			s.Check.Violate("declarations follow pawl.commit", "%s", what)
-		}
+		const check = "declarations follow pawl.commit"
+		s.await(check, cluster.HealLimit, func() string { return pendingDeclaration(s) })
 	}}
 	if mode != swarm.QuorumByTopic {
 		h.settings = []metadata.Config{{Name: metadata.CommitConfig, Value: "quorum"}}

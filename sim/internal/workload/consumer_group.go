@@ -84,7 +84,7 @@ func (s *Set) setGroupConfigs() {
 		settingTarget{sessionKey, group}.addTo(req, fmt.Sprint(session))
 		settingTarget{heartbeatKey, group}.addTo(req, fmt.Sprint(heartbeatMillis(session)))
 	}
-	if resp := s.requestWithRetries(nil, req); resp != nil {
+	if s.command(req) {
 		s.Count("group configs set")
 		s.AwaitConvergence()
 	}

@@ -26,11 +26,8 @@ func degradation(s *Set) hooks {
 		demotionSwitch.addTo(req, value)
 		return req
 	}
-	await := func(pending func() string) {
-		if what := s.Poll(cluster.HealLimit, pending); what != "" {
-			s.Check.Violate("demotion completes and ends", "%s", what)
-		}
-	}
+	const check = "demotion completes and ends"
+	await := func(pending func() string) { s.await(check, cluster.HealLimit, pending) }
 	return hooks{
 		settings: []metadata.Config{
 			cluster.Setting("pawl.demotion.interval.ms", max(intervalMillis, 100)),
@@ -44,7 +41,7 @@ func degradation(s *Set) hooks {
 				return
 			}
 			await(func() string { return pendingDemotion(s) })
-			s.requestWithRetries(nil, setEnabled("false"))
+			s.command(setEnabled("false"))
 			await(func() string {
 				if node := s.Check.Newest().Demoted(); node != metadata.NoNode {
 					return fmt.Sprintf("node %d is demoted although demotion is disabled", node)

@@ -10,18 +10,19 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// pollBacklog is Poll for work that takes up to perItem for each item of a backlog. It gives up after a period in which
+// pollBacklog is poll for work that takes up to perItem for each item of a backlog. It gives up after a period in which
 // the backlog has not shrunk, and after one period more than the initial backlog needs.
-func (s *Set) pollBacklog(period, perItem time.Duration, backlog func() int64, pending func() string) string {
+func (s *Set) pollBacklog(period, perItem time.Duration, backlog func() int64, pending func() string) error {
 	deadline := s.Kernel.Now().Add(period + time.Duration(backlog())*perItem)
 	for {
 		before := backlog()
-		what := s.Poll(min(period, deadline.Sub(s.Kernel.Now())), pending)
-		if what == "" || backlog() >= before || s.Kernel.Now() >= deadline {
-			return what
+		err := s.poll(min(period, deadline.Sub(s.Kernel.Now())), driver.Pending(pending))
+		if err == nil || backlog() >= before || s.Kernel.Now() >= deadline {
+			return err
 		}
 	}
 }

@@ -17,14 +17,14 @@ func TestPollBacklogHasAnOverallLimit(t *testing.T) {
 	} {
 		s := &Set{Cluster: cluster.New(1, swarm.Plain())}
 		backlog := func() int64 { return items - int64(s.Kernel.Now().Sub(0)/perItem) }
-		pending := s.pollBacklog(period, allowedPerItem, backlog, func() string {
+		err := s.pollBacklog(period, allowedPerItem, backlog, func() string {
 			if backlog() > 0 {
 				return "pending"
 			}
 			return ""
 		})
-		if waited := s.Kernel.Now().Sub(0).Truncate(time.Second); waited != want || (pending == "") != (perItem == allowedPerItem) {
-			t.Errorf("at %v for each item: %q after %v, want %v", perItem, pending, waited, want)
+		if waited := s.Kernel.Now().Sub(0).Truncate(time.Second); waited != want || (err == nil) != (perItem == allowedPerItem) {
+			t.Errorf("at %v for each item: %v after %v, want %v", perItem, err, waited, want)
 		}
 	}
 }

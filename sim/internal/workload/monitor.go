@@ -21,7 +21,7 @@ func monitor(s *Set) hooks {
 			Cluster: (*client.Cluster)(s.Probe),
 			Every:   time.Second,
 			Topic:   cluster.MainTopic,
-			Broken:  s.protocolViolation,
+			Broken:  s.Probe.Violate,
 		}
 		s.background = append(s.background, m)
 		m.Start()

@@ -157,22 +157,19 @@ func (r *rebalancer) verify() {
 	if s.Check.Newest().FeatureLevel() < metadata.LevelAvailability {
 		return
 	}
-	if resp := s.requestWithRetries(nil, r.resetRequest()); resp == nil {
+	if !s.command(r.resetRequest()) {
 		return
 	}
-	problem := s.Poll(cluster.HealLimit, func() string {
+	s.await(checkBalanced, cluster.HealLimit, func() string {
 		if image := s.Check.Newest(); image.PlannedMoveCount()+image.ReassigningCount() > 0 {
 			return "moves do not complete"
 		}
 		uneven := describeUnevenRack(s.Check.Newest())
 		if uneven != "" {
-			s.requestWithRetries(nil, planRequest(wire.BalanceRequest{Action: wire.BalanceEven}))
+			s.command(planRequest(wire.BalanceRequest{Action: wire.BalanceEven}))
 		}
 		return uneven
 	})
-	if problem != "" {
-		s.Check.Violate(checkBalanced, "%s", problem)
-	}
 	s.AwaitConvergence()
 }
 

@@ -94,7 +94,7 @@ func (r *reconfigurer) restore() {
 			target.addTo(req, initial[target.Name])
 		}
 	}
-	r.set.requestWithRetries(nil, req)
+	r.set.command(req)
 	r.set.AwaitConvergence()
 }
 

@@ -1,58 +1,61 @@
 package workload
 
 import (
+	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/linearizability/history"
-	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 )
 
-// requestOnce sends a request to the leader of p, or to any node if p is nil, and runs the simulation until
-// it completes. If it never does, the error is kafka.ErrNoResponse.
-func (s *Set) requestOnce(p *history.Partition, req kmsg.Request) (resp kmsg.Response, err error) {
-	done := false
-	err = kafka.ErrNoResponse
-	handle := func(r kmsg.Response, e error) { resp, err, done = r, e, true }
-	if p == nil {
-		s.Probe.Send(req, handle)
-	} else {
-		s.Probe.SendToLeader(*p, nil, req, handle)
-	}
-	s.RunUntil(cluster.HealLimit, func() bool { return done })
-	if p != nil && err == nil && len(kafka.ErrorCodes(resp)) > 0 {
-		s.Probe.InvalidateLeader(*p) // forget the cached leader
+// errGaveUp is the error of a request that no longer has to succeed.
+var errGaveUp = errors.New("gave up")
+
+// send makes one attempt at a request, on the connections of the probe.
+func (s *Set) send(to kclient.Destination, req kmsg.Request) (kmsg.Response, error) {
+	return driver.New(s.Cluster, s.Probe).Send(to, req)
+}
+
+// command is request for any node. It reports whether that has succeeded.
+func (s *Set) command(req kmsg.Request) bool {
+	_, err := s.request(s.LivenessWaived, driver.AnyNode, req)
+	return err == nil
+}
+
+// request repeats a request until it succeeds or giveUp returns true. One of them must happen within HealLimit.
+func (s *Set) request(giveUp func() bool, to kclient.Destination, req kmsg.Request) (resp kmsg.Response, err error) {
+	err = errGaveUp
+	failure := s.poll(cluster.HealLimit, func() error {
+		if resp, err = s.send(to, req); giveUp() {
+			resp, err = nil, errGaveUp
+			return nil
+		}
+		return err
+	})
+	if failure != nil {
+		s.RequireLive(fmt.Errorf("%s keeps failing: %w", kmsg.NameForKey(req.Key()), failure))
 	}
 	return resp, err
 }
 
-// requestWithRetries sends req to the leader of p, or to any node if p is nil, until a response has no error. It
-// returns nil if the run has failed or faults have destroyed more than the cluster can repair (LivenessWaived).
-func (s *Set) requestWithRetries(p *history.Partition, req kmsg.Request) kmsg.Response {
-	return s.requestUntil(s.LivenessWaived, p, req)
+// poll repeats an attempt until it succeeds or liveness is waived. After the limit it returns the attempt's error.
+func (s *Set) poll(limit time.Duration, attempt func() error) error {
+	err := driver.Retry{For: limit, Pause: 100 * time.Millisecond}.Do(driver.Stepping(s.Cluster), func() error {
+		if s.LivenessWaived() {
+			return nil
+		}
+		return attempt()
+	})
+	return driver.Ignore(err, driver.ErrEnded)
 }
 
-// requestUntil is like requestWithRetries, but gives up and returns nil when giveUp returns true.
-// If the request still fails after HealLimit, it reports a liveness failure.
-func (s *Set) requestUntil(giveUp func() bool, p *history.Partition, req kmsg.Request) (success kmsg.Response) {
-	failure := s.Poll(cluster.HealLimit, func() string {
-		// Returning "" ends the polling, and any other text causes a retry.
-		resp, err := s.requestOnce(p, req)
-		switch {
-		case giveUp():
-		case err != nil:
-			return err.Error()
-		case len(kafka.ErrorCodes(resp)) > 0:
-			return fmt.Sprint("error codes ", kafka.ErrorCodes(resp))
-		default:
-			success = resp
-		}
-		return ""
-	})
-	if failure != "" {
-		s.LivenessFailure = fmt.Sprintf("%s keeps failing: %s", kmsg.NameForKey(req.Key()), failure)
+// await polls until pending, which describes what is still awaited, returns "". Otherwise that violates check.
+func (s *Set) await(check string, limit time.Duration, pending func() string) {
+	if err := s.poll(limit, driver.Pending(pending)); err != nil {
+		s.Check.Violate(check, "%v", err)
 	}
-	return success
 }

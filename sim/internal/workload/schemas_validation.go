@@ -7,9 +7,8 @@ package workload
 import (
 	"fmt"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/pawlbroker/pawl/sim/internal/checker/schemas"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schemaclient"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage/codec"
@@ -32,7 +31,7 @@ var validationSettings = map[string]string{
 
 // enableValidation changes the settings of the existing topic, before the load.
 func (w *schemaWorkload) enableValidation() {
-	w.set.requestWithRetries(nil, schemaclient.Validated.AlterConfigsRequest(validationSettings))
+	w.set.command(schemaclient.Validated.AlterConfigsRequest(validationSettings))
 	w.set.AwaitConvergence()
 }
 
@@ -49,12 +48,12 @@ func (w *schemaWorkload) newProducer(client *schemaclient.Client) *schemaclient.
 func (w *schemaWorkload) scanValidated() {
 	s, p := w.set, schemaclient.Validated.Partition()
 	for offset := record.Offset(0); w.mustServe(); {
-		resp, ok := s.requestWithRetries(&p, schemaclient.Validated.FetchRequest(offset, 1<<20)).(*kmsg.FetchResponse)
-		if !ok {
+		resp, err := s.request(s.LivenessWaived, kafka.LeaderOf(p), schemaclient.Validated.FetchRequest(offset, 1<<20))
+		if err != nil {
 			return
 		}
 		from := offset
-		offset = w.checkStoredBatches(from, resp.Topics[0].Partitions[0].RecordBatches)
+		offset = w.checkStoredBatches(from, kafka.FetchedPartition(resp).RecordBatches)
 		if offset == from {
 			return
 		}

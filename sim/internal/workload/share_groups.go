@@ -16,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/client/sharegroup"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
@@ -177,7 +178,7 @@ func (w *shareWorkload) prepare() {
 		return
 	}
 	for _, g := range w.load.Groups {
-		s.requestWithRetries(nil, g.ConfigureRequest())
+		s.command(g.ConfigureRequest())
 	}
 	s.AwaitConvergence()
 }
@@ -246,7 +247,7 @@ func (w *shareWorkload) repairDeadLetters() string {
 	if repair == nil {
 		return ""
 	}
-	w.set.requestOnce(nil, repair) // the metadata shows the result
+	_, _ = w.set.send(driver.AnyNode, repair) // the metadata shows the result
 	return "the dead-letter topic cannot be repaired"
 }
 
@@ -262,8 +263,8 @@ func (w *shareWorkload) stop(clients []backgroundClient) {
 func (w *shareWorkload) await(pending func() string) {
 	s := w.set
 	longestLock := cluster.Millis(cmp.Or(s.Config.Share.LockMillis, 30_000))
-	if what := s.pollBacklog(cluster.HealLimit+longestLock, 2*w.load.Timeout, w.backlog, pending); what != "" {
-		w.observer.Violate(share.CheckDrained, "%s", what)
+	if err := s.pollBacklog(cluster.HealLimit+longestLock, 2*w.load.Timeout, w.backlog, pending); err != nil {
+		w.observer.Violate(share.CheckDrained, "%v", err)
 	}
 }
 

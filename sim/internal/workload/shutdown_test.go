@@ -23,7 +23,7 @@ func bootWithTopics(t *testing.T, s *Set, topics ...kafka.NewTopic) {
 	s.Boot()
 	s.AwaitConvergence()
 	for _, topic := range topics {
-		s.requestWithRetries(nil, topic.Request())
+		s.command(topic.Request())
 	}
 	if s.AwaitConvergence(); s.Failed() {
 		t.Fatal(s.Check.First(), s.LivenessFailure)
@@ -91,7 +91,7 @@ func TestUndeleteIsCheckedUnlessANodeRespondsFromOldMetadata(t *testing.T) {
 		if test.stale {
 			node.image = func() metadata.Image { return before }
 		}
-		s.requestWithRetries(nil, new(s.NewTopic("empty", 1)).Request())
+		s.command(new(s.NewTopic("empty", 1)).Request())
 		topic, _ := s.Check.Newest().Topic("empty")
 
 		// Only the workload sees the altered node.

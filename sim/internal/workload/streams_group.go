@@ -2,8 +2,8 @@ package workload
 
 import (
 	"cmp"
-	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -12,6 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/streams"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/workloads"
 )
 
@@ -56,7 +57,7 @@ func streamsGroup(s *Set) hooks {
 // prepare commits an offset in half of the runs, so that it precedes the group's other records in the log.
 func (w *streamsWorkload) prepare() {
 	if w.set.Kernel.Stream("streams offsets first").IntN(2) == 0 {
-		w.awaitCommit("offsets can be committed", 0)
+		w.command("offsets can be committed", streams.CommitRequest("", -1, 0))
 	}
 }
 
@@ -83,13 +84,13 @@ func (w *streamsWorkload) verify() {
 // awaitStable waits until the members have a valid assignment, and StreamsGroupDescribe agrees with them.
 func (w *streamsWorkload) awaitStable() {
 	describe := &kmsg.StreamsGroupDescribeRequest{Groups: []string{streams.Group}}
-	misdescribed := func(resp kmsg.Response) string {
-		return w.app.Misdescribed(&resp.(*kmsg.StreamsGroupDescribeResponse).Groups[0])
-	}
-	w.await("streams groups stabilize", func() string {
-		described := w.attempt(describe, misdescribed)
-		return cmp.Or(w.app.Unsettled(), described)
-	})
+	w.await("streams groups stabilize", driver.Pending(func() string {
+		resp, err := w.set.send(kafka.CoordinatorOf(streams.Group), describe)
+		if err != nil {
+			return cmp.Or(w.app.Unsettled(), err.Error())
+		}
+		return cmp.Or(w.app.Unsettled(), w.app.Misdescribed(&resp.(*kmsg.StreamsGroupDescribeResponse).Groups[0]))
+	}))
 }
 
 // awaitRemoval waits until the stopped members have expired, and then deletes one offset and the group.
@@ -97,57 +98,27 @@ func (w *streamsWorkload) awaitRemoval() {
 	const check = "an empty streams group is released"
 	// Only an empty group accepts a commit without a member. The group then stays until its offsets are deleted.
 	for partition := range int32(2) {
-		w.awaitCommit(check, partition)
+		w.command(check, streams.CommitRequest("", -1, partition))
 	}
 	first := history.Partition{Topic: streams.Input}
 	deleteOffset := kafka.DeleteCommittedRequest(workloads.DeleteCommitted{Group: streams.Group, Partition: first})
-	w.await(check, func() string { return w.attempt(deleteOffset, nil) })
+	w.command(check, deleteOffset)
 	deleteGroup := kafka.DeleteCommittedRequest(workloads.DeleteCommitted{Group: streams.Group, Whole: true})
-	w.await(check, func() string {
-		// The attempt that deletes the group may get no response.
-		if failure := w.attempt(deleteGroup, nil); failure != attemptError(deleteGroup, kafka.CodeGroupNotFound) {
-			return failure
-		}
-		return ""
+	w.command(check, deleteGroup, kerr.GroupIDNotFound) // the attempt that deletes the group may get no response
+}
+
+// command repeats a request to the group's coordinator until it succeeds, or fails with one of some errors.
+func (w *streamsWorkload) command(check string, req kmsg.Request, ignored ...error) {
+	w.await(check, func() error {
+		_, err := w.set.send(kafka.CoordinatorOf(streams.Group), req)
+		return driver.Ignore(err, ignored...)
 	})
 }
 
-// awaitCommit repeats an offset commit without a member id until it succeeds.
-func (w *streamsWorkload) awaitCommit(check string, partition int32) {
-	w.await(check, func() string { return w.attempt(streams.CommitRequest("", -1, partition), nil) })
-}
-
-// await polls until pending returns "", and otherwise reports a violation of check.
-func (w *streamsWorkload) await(check string, pending func() string) {
+// await repeats an attempt until it succeeds, and otherwise reports a violation of check.
+func (w *streamsWorkload) await(check string, attempt func() error) {
 	s := w.set
-	if problem := s.Poll(cluster.HealLimit+2*w.app.Timeout, pending); problem != "" && !s.LivenessWaived() {
-		s.Check.Violate(check, "%s", problem)
+	if err := s.poll(cluster.HealLimit+2*w.app.Timeout, attempt); err != nil && !s.LivenessWaived() {
+		s.Check.Violate(check, "%v", err)
 	}
-}
-
-// attempt sends a request to the group's coordinator. It returns why that failed, or else what inspect, if
-// it is not nil, says about the response.
-func (w *streamsWorkload) attempt(req kmsg.Request, inspect func(kmsg.Response) string) string {
-	s := w.set
-	failure, done := "no response", false
-	s.Probe.SendToCoordinator(streams.Group, req, func(resp kmsg.Response, err error) {
-		done = true
-		switch {
-		case err != nil:
-			failure = err.Error()
-		case len(kafka.ErrorCodes(resp)) > 0:
-			s.Probe.InvalidateCoordinator(streams.Group)
-			failure = attemptError(req, kafka.ErrorCodes(resp)[0])
-		case inspect != nil:
-			failure = inspect(resp)
-		default:
-			failure = ""
-		}
-	})
-	s.RunUntil(cluster.HealLimit, func() bool { return done })
-	return failure
-}
-
-func attemptError(req kmsg.Request, code int16) string {
-	return fmt.Sprintf("%s: %s", kmsg.NameForKey(req.Key()), kafka.CodeName(code))
 }

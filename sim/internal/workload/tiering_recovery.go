@@ -35,7 +35,7 @@ func (s *Set) HasRecoveryTopic() bool {
 // UploadRecoveryTopic has the topic's records uploaded and removed from the disks, if it exists. It does not wait for that.
 func (s *Set) UploadRecoveryTopic() {
 	if s.HasRecoveryTopic() {
-		s.requestWithRetries(nil, recoveryTopic.AlterConfigsRequest(uploadEverything))
+		s.command(recoveryTopic.AlterConfigsRequest(uploadEverything))
 	}
 }
 

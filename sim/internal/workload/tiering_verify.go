@@ -19,8 +19,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
@@ -29,6 +27,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -146,12 +145,12 @@ func (w *tieringWorkload) await(check string, pending func() string) {
 	}
 	for {
 		before := progress()
-		what := s.Poll(cluster.HealLimit, pending)
-		if what == "" {
+		err := s.poll(cluster.HealLimit, driver.Pending(pending))
+		if err == nil {
 			return
 		}
 		if progress() == before {
-			s.Check.Violate(check, "%s", what) // ends the run, so the next Poll returns ""
+			s.Check.Violate(check, "%v", err) // ends the run, so the next poll returns nil
 		}
 	}
 }
@@ -252,15 +251,11 @@ func (w *tieringWorkload) deleteTopic() {
 	}
 	w.createAndProduce(t, uploadEverything)
 	w.awaitSettled()
-	req := kmsg.NewPtrDeleteTopicsRequest()
-	req.TimeoutMillis = 5000
-	req.TopicNames = []string{t.Name} // before version 6
-	req.Topics = []kmsg.DeleteTopicsRequestTopic{{Topic: &t.Name}}
 	giveUp := func() bool {
 		_, exists := s.Check.Newest().Topic(t.Name)
 		return !exists || s.LivenessWaived()
 	}
-	s.requestUntil(giveUp, nil, req) // with a nil partition, the request goes to any node
+	_, _ = s.request(giveUp, driver.AnyNode, kafka.DeleteTopicRequest(t.Name))
 	s.Count("tiering: topic deleted")
 }
 
@@ -278,7 +273,7 @@ func (w *tieringWorkload) createAndProduce(t keyed.Topic, configs map[string]str
 
 // alter changes a topic's settings, and waits until all nodes know them.
 func (w *tieringWorkload) alter(t keyed.Topic, configs map[string]string) {
-	w.set.requestWithRetries(nil, t.AlterConfigsRequest(configs)) // with a nil partition, it goes to any node
+	w.set.command(t.AlterConfigsRequest(configs))
 	w.set.AwaitConvergence()
 }
 
@@ -287,6 +282,6 @@ func (w *tieringWorkload) produce(t keyed.Topic) {
 	s, p := w.set, t.Partition()
 	for i := range 4 {
 		batch := record.NewBuilder().Append(s.Clocks.Now(), []byte("final"), slices.Repeat([]byte{byte(i)}, 100)).Build(record.Options{})
-		s.requestWithRetries(&p, t.ProduceRequest(batch, time.Second))
+		_, _ = s.request(s.LivenessWaived, kafka.LeaderOf(p), t.ProduceRequest(batch, time.Second))
 	}
 }

@@ -202,7 +202,7 @@ func (w *txnWorkload) prepare() {
 		return
 	}
 	for _, keyType := range []int8{0, kafka.TransactionCoordinator} { // 0 is the group coordinator
-		s.requestWithRetries(nil, &kmsg.FindCoordinatorRequest{
+		s.command(&kmsg.FindCoordinatorRequest{
 			CoordinatorType: keyType,
 			CoordinatorKey:  txn.Group,
 			CoordinatorKeys: []string{txn.Group},

@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checker/transactions"
 	"github.com/pawlbroker/pawl/sim/internal/client/txn"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 )
 
 // verify runs the final checks of the transaction workload, after the faults have ended. Abandoned transactions must
@@ -66,8 +67,8 @@ func (w *txnWorkload) runWithoutFaults() {
 // await runs the simulation until pending, which describes what is still outstanding, returns "". If that takes too
 // long, it reports the description as a violation of check.
 func (w *txnWorkload) await(check string, pending func() string) {
-	if what := w.set.Poll(cluster.HealLimit, pending); what != "" {
-		w.violate(check, "%s", what)
+	if err := w.set.poll(cluster.HealLimit, driver.Pending(pending)); err != nil {
+		w.violate(check, "%v", err)
 	}
 }
 

@@ -247,14 +247,12 @@ func (w *trashWorkload) verify() {
 
 	off := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	settingTarget{SettingKey: SettingKey{kmsg.ConfigResourceTypeBroker, metadata.TrashRetentionConfig}}.addTo(off, "0")
-	s.requestWithRetries(nil, off)
-	if left := s.Poll(cluster.HealLimit+cluster.Millis(s.Config.Trash.RetentionMillis), func() string {
+	s.command(off)
+	s.await(checkTrashEmpties, cluster.HealLimit+cluster.Millis(s.Config.Trash.RetentionMillis), func() string {
 		for t := range s.Check.Newest().Trash() {
 			return t.TrashRecord(t.Trash).String()
 		}
 		return ""
-	}); left != "" {
-		s.Check.Violate(checkTrashEmpties, "%s", left)
-	}
+	})
 	s.AwaitConvergence()
 }

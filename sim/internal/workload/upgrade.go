@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
@@ -182,11 +183,10 @@ func (u *upgrader) verify() {
 			s.AwaitConvergence()
 		}
 	}
-	if resp := s.requestWithRetries(nil, u.updateFeaturesRequest(metadata.NewestLevel)); resp == nil {
+	if !s.command(u.updateFeaturesRequest(metadata.NewestLevel)) {
 		return
 	}
-	resp, err := s.requestOnce(nil, u.updateFeaturesRequest(metadata.LevelBase))
-	if err == nil && len(kafka.ErrorCodes(resp)) == 0 {
+	if _, err := s.send(driver.AnyNode, u.updateFeaturesRequest(metadata.LevelBase)); err == nil {
 		s.Check.Violate(checkLevelMonotonic, "a downgrade was accepted")
 	}
 	s.AwaitConvergence()
@@ -196,7 +196,7 @@ func (u *upgrader) verify() {
 // request is sent under load once the level is raised, if that happens in time.
 func (s *Set) configure(req kmsg.Request) {
 	if s.Config.FeatureLevels() == swarm.LatestLevel {
-		s.requestWithRetries(nil, req)
+		s.command(req)
 		return
 	}
 	(&deferredRequest{s, req}).retry()

@@ -12,8 +12,7 @@
 //     did not complete in time, usually within cluster.HealLimit.
 //   - LivenessWaived is true if progress can no longer be required: the run has failed, or faults have
 //     destroyed more than the cluster can repair.
-//   - Poll runs the simulation until a function returns "" or liveness is waived, and then returns "". At
-//     its time limit it returns the function's last text, which describes what is still pending.
+//   - Outside events, command, request, poll and await block on package driver. They give up once liveness is waived.
 //   - A turn is one opportunity for a client to start an operation. Turns are recorded in the run's plan,
 //     so that the run can be replayed and shrunk.
 //   - A recorded workload keeps a history of its clients' operations, which is checked at the end. Its
