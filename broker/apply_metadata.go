@@ -207,8 +207,10 @@ func (n *Node) assignPartition(p *metadata.Partition) {
 	}
 	const deleteLog = true
 	if !slices.Contains(p.Replicas, n.cfg.ID) {
-		n.partitionTable.Drop(id, deleteLog, metadata.ErrUnknownTopic, n.moment(), &n.out)
-		n.dirs.RemoveReplica(id)
+		if !n.partitionTable.RetainRemoved(p) {
+			n.partitionTable.Drop(id, deleteLog, metadata.ErrUnknownTopic, n.moment(), &n.out)
+			n.dirs.RemoveReplica(id)
+		}
 		return
 	}
 	// A replica that is open in the wrong data directory is dropped, and opened again below.

@@ -36,6 +36,9 @@ func (c *Controller) ElectCandidates(image metadata.Image, elections []candidate
 		} else {
 			to.Restarted = slices.DeleteFunc(slices.Clone(to.Restarted), isWinner)
 		}
+		if e.Doubtful && image.FeatureLevel() >= metadata.LevelQuorumCommit {
+			to.UnverifiedEpoch = to.LeaderEpoch // the absent replicas keep what the winners lack
+		}
 		s.addChange(e.Partition, to, electionOnline)
 	}
 	return s.result(nil)

@@ -30,7 +30,7 @@ import (
 //     unclean.leader.election.enable.
 //   - With wire.TagReplica, an unclean election picks that replica even if the partition
 //     has a leader, and every other replica may truncate committed records. The operator
-//     thereby chooses between two diverged logs.
+//     thereby chooses between two diverged logs. The replica -1 is the current leader.
 //   - Any other election type fails the whole request with INVALID_REQUEST.
 //
 // Versions:
@@ -184,6 +184,9 @@ func (b *batch) electLeaderlessUnclean(_ *metadata.Topic, p *metadata.Partition)
 // electReplica makes a replica the leader by an unclean election. If it leads already, only
 // the leader epoch changes. An offline replica starts empty in another directory.
 func (b *batch) electReplica(p *metadata.Partition, node metadata.NodeID) error {
+	if node == metadata.NoNode {
+		node = p.Leader
+	}
 	switch {
 	case b.image.FeatureLevel() < metadata.LevelRecovery:
 		return fmt.Errorf("%w: choosing the replica needs %s %d; see pawl cluster upgrade",

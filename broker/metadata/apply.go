@@ -363,7 +363,7 @@ func (p *Partition) Reassigning() bool { return len(p.Adding)+len(p.Removing) > 
 // validate checks the invariants of a partition that do not depend on the image.
 func (p *Partition) validate() error {
 	switch {
-	case p.Index < 0 || p.LeaderEpoch < 0 || p.Epoch < 0 || p.UncleanEpoch < 0:
+	case p.Index < 0 || p.LeaderEpoch < 0 || p.Epoch < 0 || p.UncleanEpoch < 0 || p.UnverifiedEpoch < 0:
 		return fmt.Errorf("indexes and epochs must not be negative")
 	case len(p.Replicas) == 0:
 		return fmt.Errorf("the partition has no replicas")

@@ -112,7 +112,7 @@ func (d *decoder) record(k recordKind) Record {
 		return &LinkOwner{Key: d.string(), Link: LinkID(d.int64())}
 	case kindPartition:
 		return d.partition()
-	case kindPartitionWithELR, kindPartitionWithRestarted, kindPartitionWithQuorum:
+	case kindPartitionWithELR, kindPartitionWithRestarted, kindPartitionWithQuorum, kindPartitionWithUnverified:
 		p := d.partition()
 		p.ELR = d.nodes()
 		p.LastKnownELR = d.nodes()
@@ -123,7 +123,7 @@ func (d *decoder) record(k recordKind) Record {
 			p.Restarted = d.nodes()
 			p.UncleanEpoch = record.LeaderEpoch(d.int32())
 		}
-		if k == kindPartitionWithQuorum {
+		if k >= kindPartitionWithQuorum {
 			maxBehind := d.int32()
 			if maxBehind != int32(int16(maxBehind)) {
 				d.fail()
@@ -131,6 +131,9 @@ func (d *decoder) record(k recordKind) Record {
 			p.Quorum = QuorumCommit{
 				MaxBehind: int16(maxBehind), Epoch: record.LeaderEpoch(d.int32()), Leader: NodeID(d.int32()), NextLeader: NodeID(d.int32()), LostUnsynced: d.bool(),
 			}
+		}
+		if k == kindPartitionWithUnverified {
+			p.UnverifiedEpoch = record.LeaderEpoch(d.int32())
 		}
 		d.requireKind(k, p)
 		return p
@@ -253,11 +256,14 @@ func (r *Partition) encode(b []byte) []byte {
 	}
 	b = appendNodes(b, r.Restarted)
 	b = binary.AppendVarint(b, int64(r.UncleanEpoch))
-	if q := r.Quorum; r.kind() == kindPartitionWithQuorum {
+	if q := r.Quorum; r.kind() >= kindPartitionWithQuorum {
 		for _, n := range [...]int32{int32(q.MaxBehind), int32(q.Epoch), int32(q.Leader), int32(q.NextLeader)} {
 			b = binary.AppendVarint(b, int64(n))
 		}
 		b = appendBool(b, q.LostUnsynced)
+	}
+	if r.kind() == kindPartitionWithUnverified {
+		b = binary.AppendVarint(b, int64(r.UnverifiedEpoch))
 	}
 	return b
 }

@@ -47,7 +47,7 @@ const (
 	// LevelGuards records which replicas of a tiered partition have skipped uploaded records, and makes a
 	// reassignment wait for its Verifier.
 	LevelGuards FeatureLevel = 15
-	// LevelQuorumCommit enables pawl.commit=quorum.
+	// LevelQuorumCommit enables pawl.commit=quorum, and records unverified elections.
 	LevelQuorumCommit FeatureLevel = 16
 )
 

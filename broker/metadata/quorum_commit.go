@@ -45,8 +45,16 @@ func (p *Partition) CanSpare(n NodeID) bool {
 	return len(others) > int(p.Quorum.MaxBehind) || slices.ContainsFunc(others, p.IsComplete)
 }
 
+// MayHaveLost reports whether the leader may lack committed records of a leader epoch that no operator has given up: an
+// unverified election has followed that epoch, and no unclean one.
+func (p *Partition) MayHaveLost(epoch record.LeaderEpoch) bool {
+	return p.UncleanEpoch <= epoch && epoch < p.UnverifiedEpoch
+}
+
 func (m Image) checkQuorumCommit(p *Partition) error {
 	switch q := p.Quorum; {
+	case p.UnverifiedEpoch != 0 && m.FeatureLevel() < LevelQuorumCommit:
+		return fmt.Errorf("an unverified epoch needs feature level %d", LevelQuorumCommit)
 	case q == QuorumCommit{}:
 	case m.FeatureLevel() < LevelQuorumCommit:
 		return fmt.Errorf("quorum commit needs feature level %d", LevelQuorumCommit)

@@ -123,6 +123,10 @@ type (
 		// Quorum is set while members of ISR and ELR may lack committed records. ELR then
 		// also has the replicas that have left the ISR since the leader's last declaration.
 		Quorum QuorumCommit
+		// UnverifiedEpoch is the leader epoch in which the controller last trusted a restarted replica because
+		// pawl.recovery.wait.ms had passed, or 0. The leaders since then may lack committed records of earlier epochs,
+		// which no operator has given up. It needs LevelQuorumCommit.
+		UnverifiedEpoch record.LeaderEpoch
 	}
 
 	// ConfigureTopic sets one config of a topic, or removes it if Unset is true.
@@ -204,6 +208,7 @@ const (
 	kindLinkEpoch               recordKind = 35
 	kindRemoteLogWithSkipped    recordKind = 40 // a RemoteLog that needs more fields than kind 26 has
 	kindPartitionWithQuorum     recordKind = 50
+	kindPartitionWithUnverified recordKind = 51
 )
 
 // kind returns the oldest kind that can represent the record, so that older releases can read it unless it
@@ -218,6 +223,9 @@ func (r *RegisterBroker) kind() recordKind {
 	return kindRegisterWithPeerAddress
 }
 func (r *Partition) kind() recordKind {
+	if r.UnverifiedEpoch != 0 {
+		return kindPartitionWithUnverified
+	}
 	if r.Quorum != (QuorumCommit{}) {
 		return kindPartitionWithQuorum
 	}
@@ -297,6 +305,9 @@ func (r *Partition) String() string {
 	}
 	if r.UncleanEpoch != 0 {
 		fmt.Fprintf(&b, " unclean_epoch=%d", r.UncleanEpoch)
+	}
+	if r.UnverifiedEpoch != 0 {
+		fmt.Fprintf(&b, " unverified_epoch=%d", r.UnverifiedEpoch)
 	}
 	if q := r.Quorum; q != (QuorumCommit{}) {
 		fmt.Fprintf(&b, " max_behind=%d declared_in=%d last_leader=%d next_leader=%d", q.MaxBehind, q.Epoch, q.Leader, q.NextLeader)

@@ -8,6 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -20,6 +21,9 @@ func (f *follower) retainCommitted(p *local.Partition, resp *wire.FetchedPartiti
 	retained := p.RetainedRange()
 	diverges := resp.Err == nil && resp.Diverging.Epoch != record.NoEpoch && resp.Diverging.End >= 0
 	if retained == nil && !diverges {
+		if p.Rare != nil && resp.Err == nil {
+			p.Rare.Retained = nil // the leader of this epoch has the records
+		}
 		return false
 	}
 	// Below the feature level LevelRecovery, the metadata does not record unclean elections.
@@ -27,7 +31,7 @@ func (f *follower) retainCommitted(p *local.Partition, resp *wire.FetchedPartiti
 	mayTruncateCommitted := !ok ||
 		f.Image.FeatureLevel() < metadata.LevelRecovery ||
 		p.Topic.Config.UncleanLeaderAllowed ||
-		r.EpochOf(committedEnd(p)-1) < state.UncleanEpoch
+		r.EpochOf(committedEnd(p, state)-1) < state.UncleanEpoch
 	if mayTruncateCommitted {
 		p.EnsureRare().Retained = nil
 		return false
@@ -41,14 +45,14 @@ func (f *follower) retainCommitted(p *local.Partition, resp *wire.FetchedPartiti
 		if contradictsRemoteLog(p) { // the leader has not deleted these offsets, but has uploaded other records
 			from = max(commonEnd, p.RemoteLog().Start, r.LogStart())
 		}
-		if from >= committedEnd(p) {
+		if from >= committedEnd(p, state) {
 			return false
 		}
 		assert.Reached("partition: follower keeps committed records that its leader lacks")
 		if from >= r.HighWatermark() {
 			assert.Reached("partition: follower keeps records above its high watermark")
 		}
-		retained = &local.RetainedRange{From: from, To: committedEnd(p), Epoch: r.Epoch()}
+		retained = &local.RetainedRange{From: from, To: committedEnd(p, state), Epoch: r.Epoch()}
 		p.EnsureRare().Retained = retained
 		p.Log(out, slog.LevelError,
 			"the leader lacks committed records that this replica has; keeping them and staying out of sync; see pawl cluster health",
@@ -59,12 +63,23 @@ func (f *follower) retainCommitted(p *local.Partition, resp *wire.FetchedPartiti
 	return true
 }
 
+// RetainRemoved reports whether a replica that a reassignment has removed must stay open, because it keeps committed records
+// that its leader lacks and no unclean election has given up. Health then goes on reporting them.
+func (t *Table) RetainRemoved(state *metadata.Partition) bool {
+	p := t.catalog.Partition(storage.LogID{Topic: state.Topic, Partition: state.Index})
+	if p == nil || p.Rare == nil || p.Rare.Retained == nil || !p.Replica.Following() || p.Replica.EpochOf(p.Rare.Retained.To-1) < state.UncleanEpoch {
+		return false
+	}
+	p.Rare.Retained.Epoch = p.Replica.Epoch() // the leader may have changed since the last fetch
+	return true
+}
+
 // committedEnd returns the end of the records that a follower must take for committed. After a crash, its high watermark
 // is only that of the last checkpoint. That is harmless while the metadata guarantees a complete leader, but a recovered
-// quorum guarantees none for the records from before the recovery.
-func committedEnd(p *local.Partition) record.Offset {
+// quorum or an unverified election guarantees none for the records from before it.
+func committedEnd(p *local.Partition, state *metadata.Partition) record.Offset {
 	r := &p.Replica
-	if epochgap.Between(r.EpochOf(r.LogEnd()-1), r.Epoch()) {
+	if last := r.EpochOf(r.LogEnd() - 1); epochgap.Between(last, r.Epoch()) || state.MayHaveLost(last) {
 		return r.LogEnd()
 	}
 	return r.HighWatermark()

@@ -4,8 +4,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/telemetry"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/producer"
@@ -136,6 +139,9 @@ func electLossyReplicas(s *Set, name string, elect func(index int32, node metada
 			case replica.Diverged != "":
 				s.Count("operator: chose between diverged replicas")
 				candidates := [...]metadata.NodeID{m.NodeID(), p.Leader}
+				if !slices.Contains(p.Replicas, m.NodeID()) { // a reassignment has removed it
+					candidates[0] = p.Leader
+				}
 				elect(replica.Index, candidates[rng.IntN(2)])
 			// This node is the leader and the whole ISR, and its log is offline after a fault has altered its files, in
 			// a run whose cluster must survive that (HealsFiles). Package fault restarts other nodes with an offline
@@ -143,6 +149,33 @@ func electLossyReplicas(s *Set, name string, elect func(index int32, node metada
 			case isOfflineSoleISR && len(followers) > 0 && s.HealsFiles() && s.Check.WasAltered(m.Index):
 				s.Count("operator: replaced an offline leader")
 				elect(replica.Index, followers[rng.IntN(len(followers))])
+			}
+		}
+	}
+}
+
+// confirmLeaders acts as an operator who knows that the leader's files were not altered. The records that a replica keeps after an
+// unverified election were then never committed, so the operator confirms the leader. The checkers allow no loss for that.
+func (s *Set) confirmLeaders() {
+	image := s.Check.Newest()
+	hasUnverified := false
+	for t := range image.AllTopics() {
+		for p := range image.Partitions(t.ID) {
+			hasUnverified = hasUnverified || p.UnverifiedEpoch > p.UncleanEpoch
+		}
+	}
+	for _, m := range s.Machines {
+		if !hasUnverified || !m.Serving() {
+			continue
+		}
+		for _, replica := range m.Node.Sample(telemetry.WithPartitions).Partitions {
+			p, ok := image.Partition(replica.TopicID, replica.Index)
+			if ok && replica.Diverged != "" && p.UnverifiedEpoch > p.UncleanEpoch && p.Leader != metadata.NoNode {
+				s.Count("operator: confirmed an unverified leader")
+				req := producer.UncleanElection(history.Partition{Topic: replica.Topic, Index: replica.Index}, metadata.NoNode)
+				// The request names no node, since it may arrive after a change of leader.
+				wire.SetTag(&req.(*kmsg.ElectLeadersRequest).UnknownTags, wire.TagReplica, int64(metadata.NoNode))
+				s.Probe.Send(req, func(kmsg.Response, error) {}) // the next repair retries
 			}
 		}
 	}

@@ -185,6 +185,7 @@ func (s *Set) Turns() []plan.Turn { return s.schedule.Taken }
 
 // Repair takes the operator actions that the workloads' topics need to be available.
 func (s *Set) Repair() {
+	s.confirmLeaders()
 	for _, h := range s.hooks {
 		if h.repair != nil {
 			h.repair()

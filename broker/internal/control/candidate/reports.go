@@ -46,6 +46,8 @@ type Election struct {
 	Behind []Candidate
 	// Unverified means that a restarted replica is trusted because the wait for one more candidate has expired.
 	Unverified bool
+	// Doubtful means that the election is unverified, and that the operator has not chosen to trust every disk by a wait of 0.
+	Doubtful bool
 }
 
 // Put replaces a broker's report.
@@ -85,6 +87,7 @@ func (rs *Reports) ReadyElections(image metadata.Image, node metadata.NodeID, wa
 		if verified := includeComplete(p, candidates); verified || len(candidates) > int(p.Quorum.MaxBehind) && waitExpired {
 			e := rankCandidates(p, candidates)
 			e.Unverified = !verified
+			e.Doubtful = !verified && wait != 0
 			elections = append(elections, e)
 		}
 	}

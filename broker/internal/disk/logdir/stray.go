@@ -34,14 +34,14 @@ func (s *Set) DeleteStrayLogs(image metadata.Image) {
 }
 
 // wasReassigned reports whether an image that omits a log's replica is newer than the log. A reassignment has then
-// removed the replica, after its records were copied.
+// removed the replica, after its records were copied, unless an unverified election has passed over them.
 func wasReassigned(image metadata.Image, log *storage.RecoveredLog) bool {
 	p, known := image.Partition(log.ID.Topic, log.ID.Partition)
 	if known && (lastEpoch(log) > p.LeaderEpoch || epochgap.Between(lastEpoch(log), p.LeaderEpoch)) {
 		assert.Reached("logdir: log is newer than the metadata")
 		return false
 	}
-	return known
+	return known && !p.MayHaveLost(lastEpoch(log))
 }
 
 // reclaimStrays makes the stray logs of a partition unopened logs again.

@@ -22,7 +22,7 @@ func strayLogs(v *view) []health.Problem {
 		text += fmt.Sprintf(" (and %d more)", len(v.StrayLogs)-1)
 	}
 	return []health.Problem{localProblem(v, health.StrayLog, text,
-		"the metadata does not assign it to the node, but may be older than its records, as after pawl recover quorum",
+		"the metadata does not assign it to the node, but may be older than its records, as after pawl recover quorum, or a leader was elected without a comparison with it",
 		fmt.Sprintf("stop node %d and save the records with pawl dump --records; to free the space, "+
 			"start it with an empty data directory once all its partitions are in sync on other nodes", v.Node))}
 }

@@ -395,6 +395,59 @@ func (w *world) loseQuorum() {
 	}
 }
 
+func (w *world) restoreOneReplica() {
+	t := w.topic()
+	absent := w.electOldCopy(t, pick(w, t.partitions...))
+	w.startNodes(absent)
+	w.keepDiverged(absent)
+}
+
+// electOldCopy moves a partition to two new nodes and kills both. One starts from an older copy of its files, and is
+// elected once the wait for the other has expired. It returns that other node, which alone has the latest records.
+func (w *world) electOldCopy(t *topic, p *partition) (absent *node) {
+	w.requireRedundancy()
+	spares := w.site.spares()
+	require(len(spares) == 2 && !w.rebalances && !w.throttled && !w.storeAway && !w.corrupted && w.seen.topicByID(t.id) != nil)
+	restored, absent := spares[0], spares[1]
+	w.startNodes(spares...)
+	for _, line := range []string{
+		fmt.Sprintf("topic config %s --set min.insync.replicas=2 --set unclean.leader.election.enable=false --set pawl.flush=fsync", t.name),
+		fmt.Sprintf("cluster move %s %d --to %d,%d", t.name, p.Partition, restored.id, absent.id),
+	} {
+		require(w.run(command{line: line}).status == cli.ExitOK)
+	}
+	dir := fmt.Sprint("nodes/", restored.id)
+	w.stopNodes(true, restored)
+	w.replaceDir("old", dir)
+	w.startNodes(restored)
+	w.requireRedundancy()
+	w.stopNodes(false, restored, absent)
+	w.replaceDir(dir, "old")
+	w.settle()
+	w.startNodes(restored)
+	w.sleep(12 * time.Second) // pawl.recovery.wait.ms
+	return absent
+}
+
+// keepDiverged follows the advice of health that keeps the records of a node.
+func (w *world) keepDiverged(n *node) {
+	w.sleep(3 * time.Second)
+	w.health = w.observe(w.site, nil).health
+	for _, p := range w.health.Problems {
+		if p.Kind == health.ReplicaDiverged && *p.Node == n.id {
+			for _, c := range w.parseAdvice(p.NextStep, p.Resource)[0] {
+				j := w.run(c)
+				if j.status != cli.ExitOK {
+					w.fail(adviceWorks, "the advised pawl %s fails: %s", c.line, j.errorText())
+				}
+				w.report()
+				w.jobs = nil // this election releases no record
+			}
+		}
+	}
+	w.settle()
+}
+
 // coldCopy is a copy of all data directories.
 type coldCopy struct {
 	members []*node

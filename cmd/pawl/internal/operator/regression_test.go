@@ -482,3 +482,37 @@ func TestLoweredLocalRetentionKeepsTheRecordsOfACorruptObject(t *testing.T) {
 		}
 	})
 }
+
+func TestReplicaKeepsItsRecordsAfterAnUnverifiedElection(t *testing.T) {
+	for _, movedAway := range []string{"never", "after its return", "before its return"} {
+		t.Run(movedAway, func(t *testing.T) {
+			regression(t, func(w *world) {
+				w.must("topic create orders --partitions 1 --replication 3")
+				orders := w.seen.topics["orders"]
+				absent := w.electOldCopy(orders, orders.partitions[0])
+				move := func(flags string) {
+					if w.run(pawl(nil, "cluster move orders 0 %s", flags)).status != 0 {
+						w.fail(done, "the move fails")
+					}
+					w.settle()
+				}
+				switch movedAway {
+				case "never":
+					w.startNodes(absent)
+				case "after its return":
+					w.startNodes(absent)
+					move("--to 4,1")
+				case "before its return":
+					move("--to 4,1")
+					w.startNodes(absent)
+					if !strings.Contains(w.query(w.site, "cluster health").stdout.String(), "a log of orders-0") {
+						w.fail(announced, "health reports no stray log")
+					}
+					move("--to 4,1,5 --no-wait")
+				}
+				w.keepDiverged(absent)
+				w.check()
+			})
+		})
+	}
+}

@@ -20,7 +20,7 @@ func families() [][]generator {
 	return [][]generator{topicGenerators, clusterGenerators, nodeGenerators, loadGenerators, fileGenerators, backupGenerators, storeGenerators,
 		kafkaGenerators, accessGenerators, disasterGenerators, clientGenerators, schemaGenerators, linkGenerators,
 		{{name: "repeat", weight: 2, draw: (*world).repeat}, {name: "heal", weight: 1, do: (*world).heal}, {name: "round trip", weight: 1, do: (*world).roundTrip},
-			{name: "switch commit", draw: (*world).switchCommit}}}
+			{name: "restore one replica", weight: 2, do: (*world).restoreOneReplica}, {name: "switch commit", draw: (*world).switchCommit}}}
 }
 
 func findGenerator(name string) *generator {
