@@ -74,6 +74,7 @@ updateStrategy: RollingUpdate
 forceRevision: 0
 
 # These are copied into the pod template.
+podLabels: {}
 podAnnotations: {}
 imagePullSecrets: []
 nodeSelector: {}

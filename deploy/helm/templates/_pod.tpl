@@ -2,7 +2,7 @@
 {{- define "pawl.pod" -}}
 metadata:
   labels:
-    {{ include "pawl.selector" . }}
+    {{- merge (include "pawl.selector" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 4 }}
   {{- with .Values.podAnnotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}

@@ -51,7 +51,7 @@ func TestChartKeepsImmutableFields(t *testing.T) {
 func TestChartAppliesValues(t *testing.T) {
 	sh := newOfflineShell(t)
 	text := sh.run(t, "helm template orders deploy/helm -f "+allValues)
-	wantContains(t, text, "registry-login", "broker-pool", "broker-taint", "broker-priority", "broker-account", "pod-note",
+	wantContains(t, text, "registry-login", "broker-pool", "broker-taint", "broker-priority", "broker-account", "pod-label", "pod-note",
 		"service-note", "fast-disks", "2Ti", "8Gi", "OnDelete", "successThreshold: 13", "main-prometheus")
 	m := parseManifest(t, text)
 	wantContains(t, strings.Join(expand(m.pod(5), map[string]string{"s3/key": "secret"}), "\n"),

@@ -24,6 +24,7 @@ monitoring:
   labels: {release: main-prometheus}
 readinessDelaySeconds: 60
 updateStrategy: OnDelete
+podLabels: {team: pod-label}
 podAnnotations: {note: pod-note}
 imagePullSecrets: [{name: registry-login}]
 nodeSelector: {pool: broker-pool}
