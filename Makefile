@@ -27,6 +27,7 @@ DAMAGES  ?= -1
 SOAK     ?=
 AVAIL    ?=
 S3       ?=
+AZURITE  ?= bin/azurite/node_modules/.bin/azurite-blob
 WEED     ?= bin/seaweedfs/bin/weed
 HELM     ?= bin/helm/bin/helm
 KUBE_BIN ?= bin/kubernetes/bin
@@ -46,7 +47,7 @@ LATEST_RELEASE = 5a5e9b84
 RELEASES ?= 11fe048 f139664 a4a9106 $(LATEST_RELEASE)
 
 # Build tags of the tests that `go test ./...` leaves out.
-TAGS = availability,interop,monitoring,s3,scale,soak,upgrade
+TAGS = availability,azure,interop,monitoring,s3,scale,soak,upgrade
 
 # The packages of this module whose tests start processes, or run whole simulations. make test runs only SMOKE_TESTS of them.
 PROCESS_TESTS = ./cmd/pawl ./maelstrom
@@ -147,7 +148,7 @@ test: ## short tests of every package, a cluster of real brokers and 20 simulati
 test-long: build ## the rest of CI, which needs the packages that .ci/run installs
 	@MAKE="$(MAKE) --old-file=build --old-file=bin/pawlsim" .ci/steps \
 		test-slow test-processes upgrade "maelstrom TIME=10s" race-hosts test-packaging test-helm test-examples "test-chaos EXAMPLES=lint" "conformance REQUESTS=$(CI_REQUESTS)" avro-oracle monitoring \
-		$(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) \
+		test-azure $(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) \
 		--background staticcheck check-plot check-packaging apidiff test-sim test-seeds test-mutants demo
 
 test-short: ## test-unit with fewer generated cases, and without SLOW_TESTS
@@ -284,7 +285,7 @@ rapid: ## all property tests with a random seed, and more cases than the default
 	done
 
 ##@ Tests with real processes
-.PHONY: interop test-chaos avro-oracle test-s3 test-s3-short conformance kill9 upgrade fixtures monitoring availability soak soak-clients test-packaging test-deb test-helm test-kubernetes manifest test-arm64
+.PHONY: interop test-chaos avro-oracle test-s3 test-s3-short test-azure conformance kill9 upgrade fixtures monitoring availability soak soak-clients test-packaging test-deb test-helm test-kubernetes manifest test-arm64
 
 interop: ## test third-party Kafka clients against a real broker (over an hour on two slow cores)
 	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 3h -tags interop ./systemtest/interop)
@@ -303,6 +304,14 @@ test-s3: $(WEED) bin/kafka ## tiered topics and backups on SeaweedFS, which this
 
 test-s3-short: $(WEED) bin/kafka ## the tiered topics of make test-s3, with one round of faults
 	@$(call again,.ci/with-s3 $(WEED) $(SYSTEM_TEST) -count=1 -timeout 30m -tags s3 -run S3 ./systemtest/tiering -budgets 1)
+
+test-azure: $(AZURITE) ## the store tests, a tiered topic and a backup on Azurite, which this installs with npm unless AZURITE names azurite-blob
+	@$(call again,.ci/with-azure $(AZURITE) $(GOTEST) -count=1 -run /azure ./internal/objstore)
+	@$(call again,.ci/with-azure $(AZURITE) $(SYSTEM_TEST) -count=1 -tags azure -run Azure ./systemtest/tiering)
+
+# Later versions need a newer Node.js than Debian has.
+bin/azurite/node_modules/.bin/azurite-blob:
+	npm install --prefix bin/azurite --ignore-scripts --no-audit --no-fund --loglevel error azurite@3.35.0
 
 bin/seaweedfs/bin/weed:
 	@command -v micromamba >/dev/null || { echo "install micromamba, or name SeaweedFS's program with WEED=/path/to/weed" >&2; exit 1; }

@@ -269,7 +269,7 @@ var effectiveBrokerConfigs = []*ConfigDef{
 	{Name: "pawl.recovery.wait.ms", Type: LongConfig, Default: "45000", Check: between(-1, 1<<40), ReadOnly: true,
 		Doc: "How long a restarted voter, or a partition without a leader, waits for absent nodes that may have newer data, in milliseconds. Afterwards it trusts the disks that are present. 0 does not wait, and -1 waits for ever."},
 	{Name: "pawl.remote.url", Type: StringConfig, Check: checkRemoteURL, ReadOnly: true,
-		Doc: "Object store of tiered topics, as s3://bucket/prefix or file:///path. It must be the same store on all nodes."},
+		Doc: "Object store of tiered topics, as s3://bucket/prefix, azblob://account/container/prefix or file:///path. It must be the same store on all nodes."},
 	{Name: "pawl.scrub.bytes.per.second", Type: LongConfig, Default: "8388608", Check: atLeast(0),
 		Doc: "Highest rate at which the background scrub reads logs to find corruption; 0 turns it off."},
 	{Name: "pawl.scrub.interval.ms", Type: LongConfig, Default: "604800000", Check: atLeast(1),

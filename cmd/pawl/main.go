@@ -9,6 +9,7 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/commands"
+	_ "github.com/pawlbroker/pawl/internal/objstore/azure" // here, so that no other program links Azure's SDK
 )
 
 func main() {

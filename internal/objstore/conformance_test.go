@@ -14,15 +14,16 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/internal/objstore"
+	_ "github.com/pawlbroker/pawl/internal/objstore/azure"
 	"github.com/pawlbroker/pawl/internal/objstore/backend"
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 )
 
-// s3URL returns a new prefix on the server of make test-s3, or skips the test.
-func s3URL(t *testing.T) objstore.URL {
-	text := os.Getenv("TEST_S3_URL")
+// serverURL returns a new prefix on the server of make test-s3 or make test-azure, or skips the test.
+func serverURL(t *testing.T, kind string) objstore.URL {
+	text := os.Getenv("TEST_" + strings.ToUpper(kind) + "_URL")
 	if text == "" {
-		t.Skip("needs an S3 server; run make test-s3")
+		t.Skip("needs a server; run make test-" + kind)
 	}
 	u, err := objstore.ParseURL(text)
 	must(t, err)
@@ -47,7 +48,8 @@ func must(t *testing.T, err error) {
 func TestConformance(t *testing.T) {
 	stores := map[string]func(*testing.T) objstore.Store{
 		"directory": func(t *testing.T) objstore.Store { return open(t, objstore.URL{Dir: t.TempDir()}) },
-		"s3":        func(t *testing.T) objstore.Store { return open(t, s3URL(t)) },
+		"s3":        func(t *testing.T) objstore.Store { return open(t, serverURL(t, "s3")) },
+		"azure":     func(t *testing.T) objstore.Store { return open(t, serverURL(t, "azure")) },
 		"simulated": func(*testing.T) objstore.Store {
 			s := simstore.New(mathrand.New(mathrand.NewPCG(1, 2)), func() time.Duration { return 0 })
 			s.Faults.ShortPagePercent = 50
@@ -218,10 +220,15 @@ func TestMissingBucket(t *testing.T) {
 		expectAll(t, allRequests(open(t, objstore.URL{Dir: dir})), objstore.ErrNoBucket, dir)
 	})
 	t.Run("s3", func(t *testing.T) {
-		u := s3URL(t)
+		u := serverURL(t, "s3")
 		u.Bucket = "absent"
 		// SeaweedFS would create the bucket for a put.
 		expectAll(t, requestsButPut(open(t, u)), objstore.ErrNoBucket, "absent")
+	})
+	t.Run("azure", func(t *testing.T) {
+		u := serverURL(t, "azure")
+		u.Bucket = "absent"
+		expectAll(t, allRequests(open(t, u)), objstore.ErrNoBucket, "no container absent")
 	})
 }
 
@@ -230,11 +237,30 @@ func TestWrongCredentials(t *testing.T) {
 		t.Run(variable, func(t *testing.T) {
 			const wrong = "not-the-right-one"
 			t.Setenv(variable, wrong)
-			errs := allRequests(open(t, s3URL(t)))
+			errs := allRequests(open(t, serverURL(t, "s3")))
 			expectAll(t, errs, objstore.ErrDenied, code)
 			if text := fmt.Sprint(errs); strings.Contains(text, wrong) {
 				t.Errorf("the errors quote a credential: %s", text)
 			}
 		})
+	}
+}
+
+func TestAzureCredentials(t *testing.T) {
+	u, sas := serverURL(t, "azure"), os.Getenv("TEST_AZURE_SAS_TOKEN")
+	openWith := func(key, sas string) objstore.Store {
+		t.Setenv("AZURE_STORAGE_KEY", key)
+		t.Setenv("AZURE_STORAGE_SAS_TOKEN", sas)
+		return open(t, u)
+	}
+	checkReplaceAndDelete(t, openWith("", "?"+sas))
+	checkPrefixes(t, openWith("", sas))
+	const wrong = "d3Jvbmcga2V5"
+	for _, s := range []objstore.Store{openWith(wrong, ""), openWith("", strings.Replace(sas, "sig=", "sig="+wrong, 1))} {
+		errs := allRequests(s)
+		expectAll(t, errs, objstore.ErrDenied, "HTTP 403 Auth")
+		if text := fmt.Sprint(errs); strings.Contains(text, wrong) {
+			t.Errorf("the errors quote a credential: %s", text)
+		}
 	}
 }

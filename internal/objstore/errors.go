@@ -21,7 +21,7 @@ var (
 	ErrThrottled = errors.New("object store is throttling requests")
 	// ErrDenied means that the credentials are missing or wrong, or lack a permission.
 	ErrDenied = errors.New("access to the object store denied")
-	// ErrNoBucket means that the bucket, or the directory of a directory store, does not exist.
+	// ErrNoBucket means that the bucket, the Azure container, or the directory of a directory store, does not exist.
 	ErrNoBucket = errors.New("bucket not found")
 	// ErrForeign means that another cluster uses the prefix.
 	ErrForeign = errors.New("object store prefix belongs to another cluster")

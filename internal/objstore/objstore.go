@@ -1,6 +1,7 @@
 // Package objstore defines the interface to an object store, which holds tiered log segments and backups.
 //
-// Package backend implements it for S3 and for a directory, and package simstore for simulations.
+// Package backend implements it for S3 and for a directory, package azure for Azure Blob Storage, and package simstore
+// for simulations.
 package objstore
 
 import (

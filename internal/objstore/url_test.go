@@ -10,6 +10,10 @@ var validURLs = map[string]URL{
 	"s3://logs/a/b/":       {Bucket: "logs", Prefix: "a/b"},
 	"file:///mnt/a%20b/./": {Dir: "/mnt/a b"},
 	"s3://logs/a?region=eu-west-1&endpoint=http://[::1]:9000/": {Bucket: "logs", Prefix: "a", Endpoint: "http://[::1]:9000", Region: "eu-west-1"},
+
+	"azblob://acme/logs-1/a/b/":                           {Account: "acme", Bucket: "logs-1", Prefix: "a/b"},
+	"azblob://acme/logs?endpoint=https://acme/":           {Account: "acme", Bucket: "logs", Endpoint: "https://acme"},
+	"azblob://acme/logs?endpoint=http://[::1]:9000/acme/": {Account: "acme", Bucket: "logs", Endpoint: "http://[::1]:9000/acme"},
 }
 
 func TestParseURL(t *testing.T) {
@@ -23,6 +27,9 @@ func TestParseURL(t *testing.T) {
 		"file://mnt/a", "file:mnt", "file:///mnt?region=a", "s3://logs?endpoint=host", "s3://logs?endpoint=http://host/path",
 		"s3://logs?region=", "s3://logs?region=a&region=b",
 		"s3://id:hush@logs", "s3://id:hush/x@logs", "s3://logs?key=hush", "s3://logs?hush", "s3://logs?endpoint=http://id:hush@host",
+		"azblob://acme", "azblob://acme.example/logs", "azblob://ac-me/logs", "azblob://acme/Logs", "azblob://acme/lo--gs", "azblob://acme/logs-",
+		"azblob://acme/logs/a./b", "azblob://acme/logs//a", "azblob://acme/logs?region=a", "azblob://acme/logs?endpoint=http://host/other",
+		"azblob://acme:hush@acme/logs", "azblob://acme/logs?sv=1&sig=hush", "azblob://acme/logs?endpoint=http://host/acme?sig=hush",
 	} {
 		if _, err := ParseURL(text); err == nil || strings.Contains(err.Error(), "hush") {
 			t.Errorf("%s: error %v", text, err)

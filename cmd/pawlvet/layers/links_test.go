@@ -66,3 +66,21 @@ func TestHeavyDependenciesAreLinkedOnlyForReleasedFeatures(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyThePawlCommandLinksAzure(t *testing.T) {
+	list := exec.Command("go", "list", "-f", `{{.ImportPath}} {{join .Deps " "}}`, Module+"/...")
+	list.Stderr = os.Stderr
+	out, err := list.Output()
+	if err != nil {
+		t.Fatalf("go list: %v", err)
+	}
+	var got []string
+	for line := range strings.Lines(string(out)) {
+		if pkg, deps, _ := strings.Cut(line, " "); strings.Contains(deps, "github.com/Azure") {
+			got = append(got, Name(pkg))
+		}
+	}
+	if want := []string{"cmd/pawl", "internal/objstore/azure"}; !slices.Equal(got, want) {
+		t.Errorf("%q link Azure's SDK, want %q", got, want)
+	}
+}

@@ -15,7 +15,20 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/internal/objstore/internal/transfer"
 )
+
+// dirClient is the state that all requests to one directory share.
+type dirClient struct {
+	root    string
+	cursors dirCursors
+}
+
+func (c *dirClient) WithContext(ctx context.Context) objstore.Store {
+	return dirStore{ctx: ctx, root: c.root, cursors: &c.cursors}
+}
+
+func (*dirClient) CloseIdleConnections() {}
 
 // dirStore keeps each object in a file whose path below root is the key. Several processes may share root, for
 // example over NFS.
@@ -58,10 +71,10 @@ func (d dirStore) Put(key string, body io.ReaderAt, size int64) error {
 	if err := cmp.Or(objstore.CheckPut(key, size), d.checkMarker()); err != nil {
 		return err
 	}
-	reader := newBodyReader(body, size)
+	reader := transfer.NewBody(body, size)
 	err := d.put(key, reader)
 	// finish returns any error from reading body. That takes precedence, since it is not a failure of the store.
-	return cmp.Or(reader.finish(key), d.classify("put", key, err))
+	return cmp.Or(reader.Finish(key), d.classify("put", key, err))
 }
 
 func (d dirStore) put(key string, body io.Reader) error {

@@ -3,7 +3,6 @@ package backend
 import (
 	"cmp"
 	"context"
-	"crypto/md5"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -19,6 +18,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/internal/objstore/internal/transfer"
 )
 
 const defaultRegion = "us-east-1"
@@ -52,7 +52,7 @@ func newS3Client(u objstore.URL) (*s3Client, error) {
 		secure:       scheme == "https",
 		region:       cmp.Or(u.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), s3utils.GetRegionFromURL(url.URL{Host: host}), defaultRegion),
 		dualStack:    strings.Contains(host, ".dualstack.") || strings.EqualFold(os.Getenv("AWS_USE_DUALSTACK_ENDPOINT"), "true"),
-		stallTimeout: 20 * time.Second,
+		stallTimeout: transfer.StallTimeout,
 	}
 	if u.Prefix != "" {
 		c.prefix = u.Prefix + "/"
@@ -77,6 +77,10 @@ func (c *s3Client) newCore(keys credentials.Value, transport http.RoundTripper) 
 	return core, err
 }
 
+func (c *s3Client) WithContext(ctx context.Context) objstore.Store { return s3Store{c, ctx} }
+
+func (c *s3Client) CloseIdleConnections() { c.transport.CloseIdleConnections() }
+
 // s3Store is an s3Client whose requests end with ctx.
 type s3Store struct {
 	*s3Client
@@ -90,40 +94,34 @@ func (s s3Store) request(operation, key string, send func(context.Context, *mini
 	if err != nil {
 		return err
 	}
-	watchdog := startWatchdog(s.ctx, s.transport, s.stallTimeout)
-	defer watchdog.stop()
+	watchdog := transfer.StartWatchdog(s.ctx, s.transport, s.stallTimeout)
+	defer watchdog.Stop()
 	transport := &s3Transport{base: watchdog, keys: keys, region: s.region, host: s.host}
 	core, err := s.newCore(keys, transport)
 	if err == nil {
-		err = send(watchdog.ctx, core)
+		err = send(watchdog.Context, core)
 	}
 	if err == nil {
 		return nil
 	}
-	return s.classify(operation, key, transport.host, cmp.Or(context.Cause(watchdog.ctx), err))
+	return s.classify(operation, key, transport.host, cmp.Or(context.Cause(watchdog.Context), err))
 }
 
 func (s s3Store) Put(key string, body io.ReaderAt, size int64) error {
 	if err := objstore.CheckPut(key, size); err != nil {
 		return err
 	}
-	checksum, err := contentMD5(key, body, size)
+	checksum, err := transfer.MD5(key, body, size)
 	if err != nil {
 		return err
 	}
-	reader := newBodyReader(body, size)
+	reader := transfer.NewBody(body, size)
 	err = s.request("put", key, func(ctx context.Context, core *minio.Core) error {
 		// The signature covers Content-MD5, so the body needs no second hash.
-		_, err := core.PutObject(ctx, s.bucket, s.prefix+key, reader, size, checksum, "", minio.PutObjectOptions{DisableContentSha256: true})
+		_, err := core.PutObject(ctx, s.bucket, s.prefix+key, reader, size, base64.StdEncoding.EncodeToString(checksum), "", minio.PutObjectOptions{DisableContentSha256: true})
 		return err
 	})
-	return cmp.Or(reader.finish(key), err)
-}
-
-func contentMD5(key string, body io.ReaderAt, size int64) (string, error) {
-	hash, reader := md5.New(), newBodyReader(body, size)
-	io.CopyBuffer(hash, reader, make([]byte, min(size+1, 256<<10))) // only the reader can fail
-	return base64.StdEncoding.EncodeToString(hash.Sum(nil)), reader.finish(key)
+	return cmp.Or(reader.Finish(key), err)
 }
 
 func (s s3Store) Get(key string, offset, maxBytes int64) (data []byte, err error) {
@@ -141,7 +139,7 @@ func (s s3Store) Get(key string, offset, maxBytes int64) (data []byte, err error
 			return err
 		}
 		defer body.Close()
-		length, err := rangeLength(header.Get("Content-Range"), info.Size, offset, maxBytes)
+		length, err := transfer.RangeLength(header.Get("Content-Range"), info.Size, offset, maxBytes)
 		if err != nil {
 			return err
 		}
@@ -153,25 +151,6 @@ func (s s3Store) Get(key string, offset, maxBytes int64) (data []byte, err error
 		return nil, err
 	}
 	return data, nil
-}
-
-var errWrongRange = errors.New("the response does not have the requested range")
-
-// rangeLength returns how many bytes of a response answer a request for maxBytes at offset. contentLength is negative
-// if it is unknown.
-func rangeLength(contentRange string, contentLength, offset, maxBytes int64) (int64, error) {
-	if contentRange == "" { // the response has the whole object
-		if contentLength < 0 || offset > 0 && contentLength > 0 {
-			return 0, errWrongRange
-		}
-		return min(contentLength, maxBytes), nil
-	}
-	var first, last, size int64
-	_, err := fmt.Sscanf(contentRange, "bytes %d-%d/%d", &first, &last, &size)
-	if err != nil || first != offset || size < offset || last != min(size, offset+maxBytes)-1 {
-		return 0, errWrongRange
-	}
-	return last + 1 - first, nil
 }
 
 func (s s3Store) Delete(key string) error {

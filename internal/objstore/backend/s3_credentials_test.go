@@ -33,7 +33,7 @@ func TestFailedRenewalOfCredentials(t *testing.T) {
 	isolateCredentials(t)
 	var down atomic.Bool
 	client := serveRole(t, &down)
-	store, cache := client.Store(t.Context()), &client.s3.credentials
+	store, cache := client.Store(t.Context()), &client.Driver.(*s3Client).credentials
 	for range 2 { // at the start, and after the keys have expired
 		down.Store(true)
 		if err := store.Delete("a"); !objstore.Retriable(err) || !strings.Contains(err.Error(), "container's role: 503") {
@@ -90,7 +90,7 @@ func TestCredentialProcess(t *testing.T) {
 	}
 	began := time.Now()
 	err := request(t.Context(), `echo '{"Version": 1, "AccessKeyId": "a", "SecretAccessKey": "b"}'`)
-	if renewAt := client.s3.credentials.renewAt; err != nil || renewAt.Sub(began) < credentialsTimeout {
+	if renewAt := client.Driver.(*s3Client).credentials.renewAt; err != nil || renewAt.Sub(began) < credentialsTimeout {
 		t.Errorf("keys without an expiry: %v, renewed at %v", err, renewAt)
 	}
 }

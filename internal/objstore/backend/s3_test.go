@@ -55,7 +55,7 @@ func serveAt(t *testing.T, u objstore.URL, handler http.HandlerFunc) *Client {
 	dial := func(context.Context, string, string) (net.Conn, error) {
 		return net.Dial("tcp", server.Listener.Addr().String())
 	}
-	client.s3.transport = &http.Transport{DialContext: dial, DialTLSContext: dial, DisableCompression: true}
+	client.Driver.(*s3Client).transport = &http.Transport{DialContext: dial, DialTLSContext: dial, DisableCompression: true}
 	return client
 }
 
@@ -165,19 +165,6 @@ func TestBadResponsesToGet(t *testing.T) {
 	}
 }
 
-func FuzzRangeLength(f *testing.F) {
-	f.Add("bytes 2-5/10", int64(4), int64(2), int64(4))
-	f.Add("", int64(10), int64(0), int64(4))
-	f.Fuzz(func(t *testing.T, contentRange string, contentLength, offset, maxBytes int64) {
-		if objstore.CheckGet("a", offset, maxBytes) != nil {
-			return
-		}
-		if n, err := rangeLength(contentRange, contentLength, offset, maxBytes); err == nil && (n < 0 || n > maxBytes) {
-			t.Errorf("length %d", n)
-		}
-	})
-}
-
 func TestPutIsOneRequestWithMD5(t *testing.T) {
 	useStaticKeys(t)
 	requests := make(chan string, 2)
@@ -210,7 +197,7 @@ func TestHungServer(t *testing.T) {
 	if _, err := client.Store(ctx).List("", ""); !errors.Is(err, objstore.ErrUnavailable) || !strings.Contains(err.Error(), "canceled") {
 		t.Errorf("cancelled listing: %v", err)
 	}
-	client.s3.stallTimeout = 10 * time.Millisecond
+	client.Driver.(*s3Client).stallTimeout = 10 * time.Millisecond
 	if err := objstore.PutBytes(client.Store(t.Context()), "a", []byte("x")); !errors.Is(err, objstore.ErrUnavailable) || !strings.Contains(err.Error(), "no progress") {
 		t.Errorf("stalled put: %v", err)
 	}

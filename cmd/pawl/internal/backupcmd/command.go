@@ -12,7 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/objstore"
 )
 
-const urlHelp = "s3://bucket/prefix or file:///path"
+const urlHelp = "s3://bucket/prefix, azblob://account/container/prefix or file:///path"
 
 var errNotConfirmed = errors.New("not confirmed, and nothing was changed; answer yes or add --yes")
 

@@ -1,4 +1,4 @@
-package backend
+package transfer
 
 import (
 	"context"
@@ -8,31 +8,36 @@ import (
 	"time"
 )
 
-// watchdog is an HTTP transport for one request, which it cancels when no bytes have moved for a while. A deadline
+// StallTimeout is how long a request to a store may go without progress.
+const StallTimeout = 20 * time.Second
+
+// Watchdog is an HTTP transport for one request, which it cancels when no bytes have moved for a while. A deadline
 // would have to allow for the largest object on the slowest link.
-type watchdog struct {
-	ctx     context.Context // ends with the parent, at a stall, and at stop
+type Watchdog struct {
+	Context context.Context // ends with the parent, at a stall, and at Stop
 	cancel  context.CancelCauseFunc
 	base    http.RoundTripper
 	timeout time.Duration
 	timer   *time.Timer
 }
 
-func startWatchdog(parent context.Context, base http.RoundTripper, timeout time.Duration) *watchdog {
-	w := &watchdog{base: base, timeout: timeout}
-	w.ctx, w.cancel = context.WithCancelCause(parent)
+// StartWatchdog returns a running watchdog, which the caller must stop.
+func StartWatchdog(parent context.Context, base http.RoundTripper, timeout time.Duration) *Watchdog {
+	w := &Watchdog{base: base, timeout: timeout}
+	w.Context, w.cancel = context.WithCancelCause(parent)
 	w.timer = time.AfterFunc(timeout, func() { w.cancel(fmt.Errorf("no progress for %v", timeout)) })
 	return w
 }
 
-func (w *watchdog) stop() {
+// Stop ends the request.
+func (w *Watchdog) Stop() {
 	w.timer.Stop()
 	w.cancel(nil)
 }
 
 // RoundTrip implements http.RoundTripper.
-func (w *watchdog) RoundTrip(req *http.Request) (*http.Response, error) {
-	req = req.WithContext(w.ctx)
+func (w *Watchdog) RoundTrip(req *http.Request) (*http.Response, error) {
+	req = req.WithContext(w.Context)
 	if req.Body != nil && req.Body != http.NoBody {
 		req.Body = watchedBody{req.Body, w}
 	}
@@ -47,7 +52,7 @@ func (w *watchdog) RoundTrip(req *http.Request) (*http.Response, error) {
 // watchedBody reports each read to a watchdog.
 type watchedBody struct {
 	io.ReadCloser
-	watchdog *watchdog
+	watchdog *Watchdog
 }
 
 func (b watchedBody) Read(p []byte) (int, error) {
