@@ -31,6 +31,8 @@ type checkpoint struct {
 	// Reached is a recent sample that the copy has reached. It is kept up only for compacted topics.
 	Reached          sample `json:"reached"`
 	MissedTombstones bool   `json:"missed_tombstones,omitempty"`
+	// Holes is an offset below which the source has removed records that may have been tombstones, or 0. See keySearch.
+	Holes record.Offset `json:"holes,omitempty"`
 
 	// Failure says how the source has diverged. It is final.
 	Failure string `json:"failure,omitempty"`

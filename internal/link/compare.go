@@ -90,6 +90,8 @@ type comparison struct {
 	Compacted int64
 	// Unmatched has those of them that no later record has replaced so far, by the hash of the key.
 	Unmatched map[uint64]unmatched `json:",omitempty"`
+	// track replaces addUnmatched, unless it is nil.
+	track func(r *codec.Entry, inMirror bool)
 
 	maxBytes int32 // limits the next read, unless it is 0
 	strict   bool  // only the mirror's present cleanup policy excuses a record that it lacks
@@ -206,6 +208,8 @@ func (c *comparison) advance(source, mirror *recordReader, compacted bool) error
 			return &divergence{c.Next, "the mirror lacks the record"}
 		case copied != nil && source.isUncommitted(c.Next):
 			return &divergence{c.Next, "the mirror has a record where the source has a marker or an aborted one"}
+		case (original != nil || copied != nil) && c.track != nil:
+			c.track(cmp.Or(original, copied), copied != nil)
 		case original != nil || copied != nil:
 			c.addUnmatched(cmp.Or(original, copied), copied != nil)
 		}

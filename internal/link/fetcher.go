@@ -76,7 +76,7 @@ func (f *fetcher) resume(copies []*partitionCopy) {
 	err := f.readDeleteRetention(led)
 	for _, c := range copies {
 		f.onSource().fail(c.pair, err)
-		f.env.locked(func() { c.deleteRetentionMillis = c.led.deleteRetentionMillis })
+		f.env.locked(func() { c.deleteRetentionMillis, c.watched = c.led.deleteRetentionMillis, c.led.watched })
 	}
 	f.configure(copies)
 	for _, c := range copies {

@@ -27,6 +27,7 @@ type partitionCopy struct {
 
 	compacted             bool
 	deleteRetentionMillis int64 // the source's
+	watched               watch
 }
 
 func pairsOf(copies []*partitionCopy) (pairs []*pair) {
@@ -80,6 +81,9 @@ func (c *partitionCopy) add(p *logcopy.Fetched, now record.Timestamp) error {
 	next, hasHoles, err := c.addBatches(p)
 	if next > from {
 		c.trackTombstones(source, from, wasEmpty, hasHoles, now)
+		if hasHoles && !wasEmpty && source == (storage.Compaction{}) && !c.watched.covers(c.reached.Time, now) {
+			c.checkpoint.Holes = max(c.checkpoint.Holes, next)
+		}
 		err = nil // the next fetch begins with the bad batch
 	}
 	if next == from && err == nil && c.hasBacklog() {
@@ -185,7 +189,7 @@ func (c *partitionCopy) advanceEnd(end record.Offset) {
 func (c *partitionCopy) publish() {
 	if l := c.led; c.err == nil && c.observedAt != 0 {
 		c.setDeleteRetention(cmp.Or(l.deleteRetentionMillis, c.deleteRetentionMillis))
-		l.last, l.observedAt = *c.pair, c.observedAt
+		l.last, l.observedAt, c.watched = *c.pair, c.observedAt, l.watched
 		if c.end >= min(l.goal, c.sourceEnd) {
 			l.caughtUpAt, l.goal, l.goalAt = max(l.caughtUpAt, l.goalAt), c.sourceEnd, c.observedAt
 		}

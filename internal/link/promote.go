@@ -93,13 +93,14 @@ func (e *Engine) promote(args promoteArgs) (Promotion, error) {
 	case p.blocked():
 		p.result.Permanent = true
 	case l.State == metadata.LinkStopped || !p.whole && len(p.topics) == 0: // an earlier attempt has succeeded
-		if r != nil {
-			e.env.locked(func() { p.result.Notes = where(r.notes, func(n Note) bool { return n.Late }) })
-		}
+		p.checkPromoted(r)
 	case r == nil || Syncer(image) != e.env.Node:
 		err = retriablef("node %d does not run link %s yet", e.env.Node, l.Name)
+	case p.awaitSearches():
 	default:
-		err = p.run(r)
+		if err = p.run(r); err == nil && !p.blocked() && !p.whole { // otherwise the last round has done that
+			p.checkPromoted(r)
+		}
 	}
 	if p.blocked() {
 		p.result.Topics = nil
@@ -177,6 +178,47 @@ func (p *promoter) checkCheckpoints() {
 	}
 }
 
+// awaitSearches adds a blocker for each partition that the periodic rounds are still searching for deleted keys.
+func (p *promoter) awaitSearches() (blocked bool) {
+	for _, pair := range where(p.pairs, func(pair *pair) bool { return pair.checkpoint.awaitsSearch() }) {
+		p.block("partition %v %s; wait for that with a longer --timeout", pair.mirror.TopicPartition, AwaitsComparisonText)
+	}
+	return p.blocked()
+}
+
+// checkPromoted notes what the source has accepted since the earlier promotion of any of the chosen topics. The source may be
+// gone by now, and then the last round's findings count.
+func (p *promoter) checkPromoted(r *runner) {
+	if len(p.result.Topics) == len(p.topics) {
+		return
+	}
+	s := &session{env: p.env, link: p.link}
+	defer s.close()
+	err := s.open()
+	if err == nil {
+		round := newSyncer(p.env, p.link, s.spec, &syncMemory{}, s.source, s.dest)
+		if round.mode = dryRun; !p.whole {
+			round.only = map[string]bool{}
+			for _, name := range p.result.Topics {
+				round.only[name] = !slices.ContainsFunc(p.topics, func(t *metadata.Topic) bool { return t.Name == name })
+			}
+		}
+		if err = round.begin(); err == nil {
+			err = round.watchPromoted()
+		}
+		p.result.Notes = append(p.result.Notes, where(round.plan.Notes, func(n Note) bool { return n.Late })...)
+	}
+	if err != nil {
+		p.result.Notes = append(p.result.Notes, Note{Subject: "link " + p.link.Name, Text: "the source was not checked again: " + errorText(err)})
+		if r != nil {
+			p.env.locked(func() {
+				p.result.Notes = append(p.result.Notes, where(r.notes, func(n Note) bool { return n.Late })...)
+			})
+		}
+	}
+	p.result.Notes = mergeNotes(p.result.Notes)
+}
+
 func (p *promoter) run(r *runner) error {
 	if err := p.open(); err != nil {
 		return err
@@ -214,6 +256,7 @@ func (p *promoter) run(r *runner) error {
 		return err
 	}
 	p.checkCheckpoints()
+	p.awaitSearches()
 	for _, pair := range healthy(p.pairs) {
 		if pair.start < pair.checkpoint.First {
 			pair.fail(errors.New("the mirror does not have its log start offset yet"))

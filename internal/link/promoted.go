@@ -75,8 +75,8 @@ func promotedTopics(image metadata.Image, link metadata.LinkID) []*metadata.Topi
 
 // watchPromoted notes what the source has accepted since a promotion. It changes nothing, but reserves schema ids.
 func (s *syncer) watchPromoted() error {
-	promoted := promotedTopics(s.image, s.link.ID)
-	if len(promoted) == 0 || s.only != nil {
+	promoted := where(promotedTopics(s.image, s.link.ID), func(t *metadata.Topic) bool { return s.only == nil || s.only[t.Name] })
+	if len(promoted) == 0 {
 		return nil
 	}
 	s.watching = true
@@ -102,8 +102,8 @@ func (s *syncer) watchPromoted() error {
 	ends, err := s.source.ListOffsets(routes, queryHighWatermark)
 	for i, r := range routes {
 		if end := states[r.TopicPartition].End; ends[i].Offset > int64(end) {
-			s.block(fmt.Sprint("partition ", r.TopicPartition), "has been written on the source since the promotion: stop its producers, "+
-				"and read what is missing there with pawl consume %s --partition %d --from %d --brokers %s", r.Topic, r.Partition, end, strings.Join(s.spec.Bootstrap, ","))
+			s.block(fmt.Sprint("partition ", r.TopicPartition), "has been written on the source since the promotion: stop its producers, and %s",
+				s.spec.ReadAdvice(r.TopicPartition, int64(end)))
 		}
 	}
 	err = cmp.Or(err, s.watchHidden(unlisted), s.optional(partGroups, "Describe on the groups", func() error { return s.watchGroups(topics, states) }))
@@ -116,6 +116,12 @@ func (s *syncer) watchPromoted() error {
 		}
 	}
 	return cmp.Or(err, s.findHiddenTopics(), s.optional(partSchemas, "Read on topic "+metadata.Schemas, s.syncSchemas))
+}
+
+// ReadAdvice tells how to read a partition of the source from an offset on.
+func (s Spec) ReadAdvice(p kclient.TopicPartition, from int64) string {
+	return fmt.Sprintf("read what is missing there, logged in to the source if it needs that, with pawl consume %s --partition %d --from %d --brokers %s",
+		p.Topic, p.Partition, from, strings.Join(s.Bootstrap, ","))
 }
 
 // watchHidden tells the topics that the source's ACLs hide from those that it has deleted, which is no loss.
@@ -134,6 +140,9 @@ func (s *syncer) watchHidden(unlisted []string) error {
 
 func (s *syncer) watchGroups(topics []*metadata.Topic, states map[kclient.TopicPartition]*finalState) error {
 	groups, err := s.sourceGroups(topics)
+	if s.mode == dryRun { // too costly for every round, and the commit raises the alert
+		err = cmp.Or(err, s.findPendingOffsets(groups, topics))
+	}
 	for _, g := range groups {
 		if failure := g.Offsets.FirstErr(); !errors.Is(failure, kerr.UnstableOffsetCommit) {
 			err = cmp.Or(err, failure)

@@ -24,7 +24,7 @@ func TestOffsetsOfManyGroupsFitIntoACheckpoint(t *testing.T) {
 	}
 	const n = backupwire.MaxOffset
 	largest, _ := json.Marshal(checkpoint{
-		Epoch: math.MaxInt32, First: n, SkipFrom: n, SkipTo: n, Lost: n, Clean: n, Reached: sample{n, n, math.MaxInt64}, MissedTombstones: true,
+		Epoch: math.MaxInt32, First: n, SkipFrom: n, SkipTo: n, Lost: n, Clean: n, Reached: sample{n, n, math.MaxInt64}, MissedTombstones: true, Holes: n,
 		Failure: strings.Repeat("x", 200), Final: &finalState{n, filter},
 	})
 	if len(largest) > linkwire.MaxCheckpointBytes {

@@ -49,7 +49,8 @@ type ledPartition struct {
 	goalAt     clock.Instant
 	trimmedTo  record.Offset
 
-	deleteRetentionMillis int64  // the source's, or 0 if it is unknown
+	deleteRetentionMillis int64 // the source's, or 0 if it is unknown
+	watched               watch
 	stalledBy             string // what has held the source's last stable offset at stalledAt
 	stalledAt             record.Offset
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -21,6 +22,18 @@ func (r *runner) probeLoop() {
 			r.nameStalls(led)
 		}
 	}
+}
+
+// watch is a period in which a topic's delete.retention.ms was read regularly. It ends when the next reading is overdue.
+type watch struct{ since, until record.Timestamp }
+
+func (w watch) covers(from, to record.Timestamp) bool { return w.since <= from && to < w.until }
+
+func (w *watch) extend(now record.Timestamp, interval time.Duration) {
+	if now >= w.until {
+		w.since = now
+	}
+	w.until = now + record.Timestamp(2*interval.Milliseconds())
 }
 
 // readDeleteRetention updates ledPartition.deleteRetentionMillis, unless the source refuses to tell it.
@@ -46,7 +59,10 @@ func (r *runner) readDeleteRetention(led []*ledPartition) error {
 		}
 		r.env.locked(func() {
 			for _, l := range slices.Concat(topics...) {
-				l.deleteRetentionMillis = cmp.Or(values[l.topic.Name], l.deleteRetentionMillis)
+				if millis, ok := values[l.topic.Name]; ok {
+					l.deleteRetentionMillis = millis
+					l.watched.extend(r.env.Wall(), r.env.Tuning.SyncInterval)
+				}
 			}
 		})
 	}

@@ -26,13 +26,14 @@ func (r *runner) syncLoop() {
 		}
 		var err error
 		held, err = r.syncOnce(held)
+		searching := len(r.memory.searches) > 0
 		r.unlockSync()
 		if err != nil && r.syncErr == nil && r.sleep(0) {
 			r.env.Log.Warn("cannot copy the metadata of a link's source", slog.Any("err", err))
 		}
 		r.env.locked(func() { r.syncErr = err })
 		wait := r.env.Tuning.SyncInterval
-		if kclient.Retriable(err) && r.link.State == metadata.LinkActive {
+		if (kclient.Retriable(err) || searching) && r.link.State == metadata.LinkActive {
 			wait /= 5
 		}
 		due = r.env.Now().Add(wait)

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
@@ -112,6 +113,15 @@ func compilePatterns(valid ...string) (p patterns) {
 
 func (p patterns) match(name string) bool {
 	return slices.ContainsFunc(p, func(re *regexp.Regexp) bool { return slices.Equal(re.FindStringIndex(name), []int{0, len(name)}) })
+}
+
+// exactPattern returns a shell word for the pattern that matches only name. As a pattern, a.b would match a-b too.
+func exactPattern(name string) string {
+	pattern := regexp.QuoteMeta(name)
+	if metadata.ValidateTopicName(pattern) == nil {
+		return pattern
+	}
+	return "'" + strings.ReplaceAll(pattern, "'", `'\''`) + "'"
 }
 
 // selector returns the test of a spec's patterns for topics or groups.

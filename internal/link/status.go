@@ -11,6 +11,9 @@ import (
 // Unknown takes the place of an offset or a lag that is not known.
 const Unknown = -1
 
+// AwaitsComparisonText explains PartitionStatus.AwaitsComparison.
+const AwaitsComparisonText = "may have deleted keys, since the source compacted it during an interruption: the link compares both sides to find out"
+
 // Status describes a link.
 type Status struct {
 	Name          string             `json:"name"`
@@ -50,7 +53,9 @@ type PartitionStatus struct {
 	LostOffsets int64 `json:"lost_offsets,omitempty"`
 	LostBelow   int64 `json:"lost_below,omitempty"`
 	// MissedTombstones says that the mirror may have keys that the source has deleted.
-	MissedTombstones bool   `json:"missed_tombstones,omitempty"`
+	MissedTombstones bool `json:"missed_tombstones,omitempty"`
+	// AwaitsComparison says that the link has yet to find out whether it has. Lag is then Unknown instead of 0.
+	AwaitsComparison bool   `json:"awaits_comparison,omitempty"`
 	Error            string `json:"error,omitempty"`
 	// Stall names the open transaction for which the copy has been waiting.
 	Stall string `json:"stall,omitempty"`
@@ -140,6 +145,7 @@ func storedStatus(image metadata.Image, p *pair) PartitionStatus {
 	s := PartitionStatus{
 		Partition: p.mirror.Partition, Leader: p.mirror.Leader, End: Unknown, SourceStable: Unknown, SourceEnd: Unknown, Lag: Unknown,
 		LostOffsets: p.checkpoint.Lost, MissedTombstones: p.checkpoint.MissedTombstones, Error: p.checkpoint.Failure,
+		AwaitsComparison: p.checkpoint.awaitsSearch(),
 	}
 	if s.LostOffsets > 0 {
 		s.LostBelow = int64(p.checkpoint.SkipTo)
@@ -160,7 +166,7 @@ func (e *Engine) addProgress(s *PartitionStatus, l *ledPartition) {
 	case s.Error != "":
 	case s.SourceEnd > s.End:
 		s.Lag, s.Stall = s.SourceEnd-max(s.End, min(int64(l.last.checkpoint.SkipTo), s.SourceEnd-1)), l.stall()
-	case s.SourceEnd == s.End && isRecent:
+	case s.SourceEnd == s.End && isRecent && !s.AwaitsComparison:
 		s.Lag, s.BehindMillis = 0, 0
 	}
 }

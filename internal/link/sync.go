@@ -51,6 +51,7 @@ type syncMemory struct {
 	renewAt     clock.Instant // when the copied offsets must be written again, so that they do not expire
 	lostStarts  map[startCheck]bool
 	compactions map[replicaVersion]*pastCompaction
+	searches    map[partitionKey]*keySearch
 	// externalNotes is the result of comparing with a separate registry at externalSchemas.
 	externalSchemas registryEnds
 	externalNotes   []Note
@@ -106,6 +107,7 @@ func (s *syncer) round() ([]Note, error) {
 			s.noteUsers(),
 			s.findLostStarts(),
 			s.findCompacted(),
+			s.findDeletedKeys(),
 			s.watchPromoted(),
 		)
 		if err == nil && s.only == nil {

@@ -43,7 +43,7 @@ func (s *syncer) syncGroups() error {
 		case isDenied(err):
 			s.block("group "+g.ID, "missing permission Describe: grant it on the source, or use --exclude-group")
 		case errors.Is(err, kerr.UnstableOffsetCommit):
-			s.block("group "+g.ID, "has offsets in an open transaction on the source")
+			s.block("group "+g.ID, pendingOffsets)
 		case isRejected(err):
 			s.block("group "+g.ID, "its offsets are unreadable (%v): leave it out with --exclude-group", err)
 		case err != nil:
@@ -83,8 +83,8 @@ func (s *syncer) noteLocalOffsets(groups, local []*kclient.Group) {
 				s.note("group "+g.ID, "has members, and offsets of %s only here", o.Topic)
 			default:
 				s.addNote(Note{Subject: "group " + g.ID, Blocking: s.mode == finalSync, Text: fmt.Sprintf("has offsets of %s only here, which prevents the promotion: "+
-					"to continue from them, run pawl link update %s --exclude-group %s; if they are from a trial read, or were deleted on the source, run pawl group delete %[3]s",
-					o.Topic, s.link.Name, g.ID)})
+					"to continue from them, run pawl link update %s --exclude-group %s; if they are from a trial read, or were deleted on the source, run pawl group delete %s",
+					o.Topic, s.link.Name, exactPattern(g.ID), g.ID)})
 			}
 		}
 	}
@@ -256,7 +256,7 @@ func (s *syncer) compareOffsets(g *kclient.Group, wanted []kclient.GroupOffset, 
 	case len(differing) == 0:
 	case !hasMembers:
 		s.block(subject, "%s, since a client has committed here: if the application has moved, run pawl link update %s --exclude-group %s; "+
-			"otherwise run pawl group delete %[3]s, and the link copies its offsets again", describe(differing[0]), s.link.Name, g.ID)
+			"otherwise run pawl group delete %s, and the link copies its offsets again", describe(differing[0]), s.link.Name, exactPattern(g.ID), g.ID)
 	case behind >= 0:
 		s.block(subject, "has members here, and %s: stop them, or use --exclude-group", describe(differing[behind]))
 	default:

@@ -2,11 +2,16 @@ package link
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
@@ -43,13 +48,23 @@ func (s *syncer) rememberOffsets(groups []*kclient.Group, areAll bool) {
 func (s *syncer) checkGroupsIdle(copied []*kclient.Group, ends map[kclient.TopicPartition]mirrorEnd) error {
 	minIdle := 3 * s.env.Tuning.Quiet // longer than the default of auto.commit.interval.ms
 	before, began := offsetsByGroup(copied), s.env.Now()
+	if err := s.findPendingOffsets(copied, s.followed); err != nil { // first, so that the next reading has what commits meanwhile
+		return err
+	}
 	groups, err := s.sourceGroups(s.followed)
-	s.source.Describe(slices.DeleteFunc(slices.Clone(groups), func(g *kclient.Group) bool { return g.State == "Empty" || len(g.Offsets.Offsets) == 0 })...)
+	s.source.Describe(where(groups, func(g *kclient.Group) bool { return g.State != "Empty" })...)
 	s.positions = map[kclient.TopicPartition][]position{}
 	for _, g := range groups {
 		if failure := cmp.Or(g.Offsets.FirstErr(), g.Err); kclient.Retriable(failure) {
 			err = cmp.Or(err, fmt.Errorf("group %s: %w", g.ID, failure))
 			continue
+		}
+		for _, m := range g.Members {
+			for _, p := range m.Assignment {
+				if _, ok := before[g.ID][p]; !ok && ends[p].offset > 0 && g.Type != kclient.Share {
+					s.block("group "+g.ID, "is consuming %s on the source, and has not committed in each partition: stop it", p.Topic)
+				}
+			}
 		}
 		for _, o := range g.Offsets.Offsets {
 			end := ends[o.TopicPartition].offset
@@ -68,4 +83,42 @@ func (s *syncer) checkGroupsIdle(copied []*kclient.Group, ends map[kclient.Topic
 		}
 	}
 	return err
+}
+
+const pendingOffsets = "has offsets in an open transaction on the source"
+
+// findPendingOffsets blocks on each group that has an offset of the topics in an open transaction. It names every
+// partition, since a request for all offsets omits those that have no committed one.
+func (s *syncer) findPendingOffsets(groups []*kclient.Group, topics []*metadata.Topic) error {
+	if len(topics) == 0 {
+		return nil
+	}
+	var named []kmsg.OffsetFetchRequestGroupTopic
+	var namedSingly []kmsg.OffsetFetchRequestTopic
+	for _, t := range topics {
+		source := s.source.topics[t.Name]
+		partitions := make([]int32, len(source.Leaders))
+		for i := range partitions {
+			partitions[i] = int32(i)
+		}
+		named = append(named, kmsg.OffsetFetchRequestGroupTopic{Topic: t.Name, TopicID: source.ID, Partitions: partitions})
+		namedSingly = append(namedSingly, kmsg.OffsetFetchRequestTopic{Topic: t.Name, Partitions: partitions})
+	}
+	groups = where(groups, func(g *kclient.Group) bool { return g.Type != kclient.Share && !isRejected(g.Offsets.Err) })
+	return kclient.ForEach(s.env, len(groups), kclient.MaxInFlight, func(i int) error {
+		g := groups[i]
+		results, err := s.source.OffsetFetch(g.Coordinator, &kmsg.OffsetFetchRequest{
+			Group: g.ID, Topics: namedSingly, RequireStable: true,
+			Groups: []kmsg.OffsetFetchRequestGroup{{Group: g.ID, MemberEpoch: -1, Topics: named}},
+		})
+		if err == nil {
+			err = results[0].FirstErr()
+		}
+		if errors.Is(err, kerr.UnstableOffsetCommit) {
+			s.block("group "+g.ID, pendingOffsets)
+		} else if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+			return fmt.Errorf("group %s: %w", g.ID, err)
+		}
+		return nil
+	})
 }

@@ -65,7 +65,8 @@ func promoteCommand(a *cli.App) *cobra.Command {
 		Long: `Wait up to --timeout until the mirrors have everything, copy the groups' offsets a last time, and make the mirrors
 writable. Stop the applications on the source first: the command names what is still writing, consuming or open.
 It watches the source for 2 s, so it can miss a producer that writes less often; an alert then reports its records.
-Without --topic it also stops the link. On a terminal it asks for confirmation.`,
+Without --topic it also stops the link. On a terminal it asks for confirmation.
+It also exits with 1 if the source has been used since an earlier promotion, even if it has promoted the other topics.`,
 		Example: `  pawl link promote old --dry-run
   pawl link promote old --topic orders --timeout 5m`,
 		RunE: connected(a, c.promote),
@@ -99,9 +100,13 @@ func (c *cutover) promote(in invocation) error {
 	case err != nil:
 		return err
 	}
-	return cmp.Or(err, in.Print(promoteResult{err == nil && !c.dryRun, p}, func(w io.Writer) {
+	passed := err == nil
+	if passed && slices.ContainsFunc(p.Notes, func(n link.Note) bool { return n.Blocking }) {
+		err = fmt.Errorf("topics that were promoted earlier may lack what the source has accepted since; see pawl link status %s", in.name)
+	}
+	return cmp.Or(err, in.Print(promoteResult{passed && !c.dryRun, p}, func(w io.Writer) {
 		printLines(w, "problem", p.Blockers...)
-		if err == nil {
+		if passed {
 			printLines(w, "warning", p.Warnings...)
 			printNotes(w, p.Notes)
 			fmt.Fprintf(w, "%s %s of link %s\n", verb, plural.Count(len(p.Topics), "topic"), in.name)

@@ -130,6 +130,9 @@ func problems(s link.Status) (found []link.Note) {
 			if p.LostOffsets > 0 {
 				add(subject, fmt.Sprintf("lacks %s below %d, which the source deleted before they were copied", plural.Count(p.LostOffsets, "offset"), p.LostBelow))
 			}
+			if p.AwaitsComparison {
+				add(subject, link.AwaitsComparisonText)
+			}
 			if p.MissedTombstones {
 				add(subject, "may have keys whose tombstones the source removed before they were copied; "+mirrorAdvice)
 			}

@@ -104,8 +104,7 @@ func adviceFor(differences []link.Difference, s link.Status) string {
 	mirrors := readOnly(s)
 	for _, d := range differences {
 		if !slices.ContainsFunc(mirrors, func(t link.TopicStatus) bool { return t.Name == d.Topic }) {
-			return fmt.Sprintf("topic %s is no longer copied: stop its producers on the source, and read what is missing there with pawl consume %[1]s --partition %d --from %d",
-				d.Topic, d.Partition, d.Offset)
+			return fmt.Sprintf("topic %s is no longer copied: stop its producers on the source, and %s", d.Topic, s.Spec.ReadAdvice(d.TopicPartition, d.Offset))
 		}
 	}
 	return mirrorAdvice

@@ -118,6 +118,11 @@ func (w *world) checkLink(o *observation) violation {
 	if s == nil {
 		return violation{}
 	}
+	for _, j := range w.jobs {
+		if j.is("link promote") && j.status == cli.ExitOK && strings.Contains(j.stdout.String(), "problem: ") {
+			w.fail(done, "pawl %s exits with 0, although it prints a problem", j.line)
+		}
+	}
 	responds := w.observeSource()
 	j := w.query(w.site, "link list --json --timeout 3s")
 	if j.status != cli.ExitOK || len(s.states) == 0 {
@@ -207,6 +212,10 @@ func (w *world) checkPromotions() {
 	whole := s.status.State == "stopped" && !s.hasFailedOver()
 	if err := w.findLoss(o, before, func(name string) bool { return slices.Contains(names, name) || whole && s.stateOf(name) == "" }, whole); err != nil {
 		w.fail(done, "the promotion has succeeded, but %v", err)
+	}
+	if t := s.newest().topicByID(s.pendingID); t != nil && slices.Contains(names, t.name) && s.pendingSince.Before(before.at) &&
+		time.Since(s.pendingSince) < time.Duration(s.writer.transactionMillis)*time.Millisecond {
+		w.fail(done, "the promotion has succeeded, but %s has an offset of %s in an open transaction", batchGroup, t.name)
 	}
 	for _, c := range s.consumers {
 		if since := c.steadySince.Load(); since > 0 && since < before.at.UnixMilli() && slices.Contains(names, c.topic) && s.readsSteadily(c, before) {

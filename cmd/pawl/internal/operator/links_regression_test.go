@@ -279,3 +279,53 @@ func TestAdviceUndeletesAMirrorWhoseNameIsTaken(t *testing.T) {
 		w.exits(0, "link status old", ": active")
 	})
 }
+
+func TestFirstOffsetInAnOpenTransactionBlocksTheCutover(t *testing.T) {
+	linkRegression(t, func(w *world, s *source) {
+		const want = "group billing-batch: has offsets in an open transaction"
+		route := s.route(kclient.TopicPartition{Topic: sourceTopic})
+		w.holdOffsetOnSource(route)
+		w.exits(1, "link promote old --timeout 8s", want)
+		w.must("link promote old --topic " + sourceTable)
+		w.idleSource()
+		w.must("link promote old")
+		w.holdOffsetOnSource(route)
+		w.exits(1, "link delete old", want)
+		w.idleSource()
+		w.must("link delete old")
+	})
+}
+
+func TestMemberWithoutAnOffsetBlocksThePromotion(t *testing.T) {
+	linkRegression(t, func(w *world, s *source) {
+		j := w.spawn(s.site, pawl(nil, "consume mirrored --group audit --from end"))
+		w.sleep(copyDelay)
+		w.exits(1, "link promote old --timeout 8s", "group audit: is consuming mirrored on the source, and has not committed")
+		j.interrupt()
+		<-j.done
+		w.must("link promote old")
+	})
+}
+
+func TestPromotionFailsIfAnEarlierOneWasOvertaken(t *testing.T) {
+	linkRegression(t, func(w *world, _ *source) {
+		const want = "problem: partition mirrored-0: has been written on the source"
+		w.must("link promote old --topic mirrored", "link promote old --topic mirrored")
+		w.fillSource(sourceTopic, 0, 1)
+		w.exits(1, "link promote old --topic mirrored", want)
+		w.exits(1, "link promote old --topic mirrored,mirrored-table --dry-run", want)
+		w.exits(1, "link promote old", "(?s)"+want+".*promoted 2 topics")
+		w.exits(1, "link promote old", want)
+		w.must("link promote old --topic " + sourceTable)
+	})
+}
+
+func TestAdviceReadsTheSourceAfterAFailover(t *testing.T) {
+	linkRegression(t, func(w *world, s *source) {
+		w.must("link failover old --yes")
+		w.fillSource(sourceTopic, 0, 1)
+		advice := "consume mirrored --partition 0 --from 8 --brokers " + s.addr(clientPort, 1)
+		w.exits(1, "link verify old", "pawl "+advice)
+		w.exits(0, advice+" --until-end --format %o", "^8")
+	})
+}

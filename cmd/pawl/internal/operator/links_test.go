@@ -9,6 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -30,6 +33,9 @@ type source struct {
 	stop      chan struct{} // ends the present clients
 	guarded   bool          // it has ACLs, and the link logs in
 	busy      bool          // it has clients, or an open transaction
+	// pendingID is the topic in which batchGroup has had an offset in an open transaction since pendingSince, or zero.
+	pendingID    topicID
+	pendingSince time.Time
 	// movedUntil ends the members that the group has on the destination. It is nil without any.
 	movedUntil chan struct{}
 	linkChecker
@@ -102,6 +108,9 @@ var linkGenerators = []generator{
 		p := pick(w, w.onSource().partitions...)
 		w.transactOnSource(p.Route, pick(w, commit, abort, leaveOpen, leaveOpen))
 		w.fillSource(p.Topic, 0, w.rand.IntN(3))
+	}},
+	{name: "source pending commit", needs: "link create", weight: 2, do: func(w *world) {
+		w.holdOffsetOnSource(pick(w, w.onSource().partitions...).Route)
 	}},
 	{name: "source commit", needs: "link create", weight: 3, do: func(w *world) {
 		p := pick(w, w.onSource().partitions...)
@@ -331,6 +340,9 @@ func (w *world) deleteKeyOnSource(pause, purge bool) {
 			w.sleep(4 * time.Second)
 			w.fillSource(sourceTable, 0, 2)
 		}
+		if pause { // the link never sees the short setting
+			w.runOnSource("topic config %s --delete delete.retention.ms", sourceTable)
+		}
 	}
 	if w.check(); pause {
 		w.run(pawl(nil, "link resume old"))
@@ -361,6 +373,39 @@ func (w *world) transactOnSource(route kclient.Route, end string) {
 	}
 	s.busy = s.busy || end == leaveOpen
 	w.note("source: a transaction writes to %v, to %s: %v", route.TopicPartition, end, err)
+}
+
+// holdOffsetOnSource leaves an offset of batchGroup in an open transaction, which has no records.
+func (w *world) holdOffsetOnSource(route kclient.Route) {
+	s, id := w.linkSource, "offsets"
+	c := s.client()
+	retry := kclient.Retry{If: func(error) bool { return true }, For: 3 * time.Second}
+	err := retry.Do(c.Runtime, func() error {
+		s.pendingID = topicID{}
+		if err := s.writer.transact(id, nil, leaveOpen); err != nil { // creates the coordinator's topic
+			return err
+		}
+		producer, err := s.writer.initProducer(1, &id)
+		if err != nil {
+			return err
+		}
+		_, _ = c.FindCoordinator(1, batchGroup)                  // likewise
+		_, _ = kclient.Send[*kmsg.AddOffsetsToTxnResponse](c, 1, // the commit fails if this does
+			&kmsg.AddOffsetsToTxnRequest{TransactionalID: id, ProducerID: int64(producer.ID), ProducerEpoch: int16(producer.Epoch), Group: batchGroup})
+		resp, err := kclient.Send[*kmsg.TxnOffsetCommitResponse](c, 1, &kmsg.TxnOffsetCommitRequest{
+			TransactionalID: id, ProducerID: int64(producer.ID), ProducerEpoch: int16(producer.Epoch), Group: batchGroup, Generation: -1,
+			Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: route.Topic, TopicID: route.TopicID,
+				Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Partition: route.Partition, LeaderEpoch: -1}}}},
+		})
+		if err != nil {
+			return err
+		}
+		return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+	})
+	if s.busy = true; err == nil {
+		s.pendingID, s.pendingSince = route.TopicID, time.Now()
+	}
+	w.note("source: an open transaction has an offset of %s in %v: %v", batchGroup, route.TopicPartition, err)
 }
 
 // every is a client of the source that acts periodically, beginning now.
@@ -438,6 +483,10 @@ func (w *world) idleSource() {
 		close(s.stop)
 		s.stop, s.consumers, s.busy = make(chan struct{}), nil, false
 		_ = s.writer.transact("tx", nil, leaveOpen)
+		if !s.pendingSince.IsZero() {
+			_ = s.writer.transact("offsets", nil, leaveOpen)
+		}
+		s.pendingID = topicID{}
 		time.Sleep(time.Second)
 	}
 }
