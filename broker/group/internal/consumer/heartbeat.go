@@ -17,6 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/group/internal/validate"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
 )
 
 func init() {
@@ -134,7 +135,14 @@ func (gs *Groups) update(
 	sess := g.sessions.ByMember[u.member.id]
 	delayedJoin := body.MemberEpoch == 0 && sess.IsOldConn(c)
 	ownedKnown := body.Topics != nil && !delayedJoin
-	if err := u.generateRecords(body.Topics, ownedKnown); err != nil {
+	owned := body.Topics
+	// Until librdkafka starts to apply its first assignment, every heartbeat is a full one without partitions. It may
+	// start while such a heartbeat is in flight, so the member counts as owning what it has received. It reports again
+	// in either case. A member that missed the response might not, so the report stands on a new connection.
+	if body.MemberEpoch > 0 && isFullRequest(body) && len(owned) == 0 && sess.IsSameConn(c) {
+		owned = toRequest(assignedBefore)
+	}
+	if err := u.generateRecords(owned, ownedKnown); err != nil {
 		return err
 	}
 	if err := g.CheckBatchSize(out); err != nil {
@@ -147,16 +155,22 @@ func (gs *Groups) update(
 		return err
 	}
 
+	if len(owned) > len(body.Topics) && u.member.State == reconcile.Unrevoked {
+		assert.Reached("group: member must revoke partitions that it has not reported")
+	}
 	u.applyTransient(c)
 	g.fillHeartbeatResponse(&u.member, resp)
-	// The response has the assignment if the member joins or its assignment has changed. It also does if the
-	// request sets all fields, which a client does after an error that may have made it miss a response.
-	setsSubscription := body.SubscribedTopicNames != nil || body.SubscribedTopicRegex != nil
-	isFullRequest := setsSubscription && body.RebalanceTimeoutMillis != -1 && body.Topics != nil
-	if body.MemberEpoch == 0 || isFullRequest || !assignedBefore.SamePartitions(u.member.Assigned) {
+	if body.MemberEpoch == 0 || isFullRequest(body) || !assignedBefore.SamePartitions(u.member.Assigned) {
 		resp.Assignment = toResponse(u.member.Assigned)
 	}
 	return nil
+}
+
+// isFullRequest reports whether a heartbeat sets all fields, which a client does after an error that may have
+// made it miss a response.
+func isFullRequest(body *kmsg.ConsumerGroupHeartbeatRequest) bool {
+	setsSubscription := body.SubscribedTopicNames != nil || body.SubscribedTopicRegex != nil
+	return setsSubscription && body.RebalanceTimeoutMillis != -1 && body.Topics != nil
 }
 
 // applyTransient changes the group's transient state, once a heartbeat's update can no longer fail.
@@ -174,6 +188,14 @@ func (u *memberUpdate) applyTransient(c wire.Caller) {
 	g.renewDeadlines(&u.member, u.at)
 	sess := g.sessions.Open(u.member.id)
 	sess.UseConn(c)
+}
+
+func toRequest(set partset.Set) []kmsg.ConsumerGroupHeartbeatRequestTopic {
+	topics := make([]kmsg.ConsumerGroupHeartbeatRequestTopic, len(set))
+	for i, t := range set {
+		topics[i].TopicID, topics[i].Partitions = t.Topic, t.Partitions
+	}
+	return topics
 }
 
 func toResponse(set partset.Set) *kmsg.ConsumerGroupHeartbeatResponseAssignment {

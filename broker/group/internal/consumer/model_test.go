@@ -33,6 +33,12 @@ type consumerClient struct {
 	full   bool                       // whether its next heartbeat sets every field
 	gone   bool                       // it has left, or its process is dead
 	joined bool
+
+	// appliesLate makes it behave like librdkafka: while it has no partitions, every heartbeat sets all fields,
+	// and it may apply an assignment after it has reported none.
+	appliesLate bool
+	conn        uint64 // its connection, which it replaces after a lost response
+	connKnown   bool   // whether this coordinator has responded to a full heartbeat on conn
 }
 
 // consumerMachine runs random clients against a shard.
@@ -90,6 +96,7 @@ func (m *consumerMachine) start(t *rapid.T) {
 	if m.mixed && rapid.Bool().Draw(t, "classic") {
 		c.classic = &classicClient{}
 	}
+	c.appliesLate, c.conn = rapid.Bool().Draw(t, "applies late"), 1
 	m.subscribe(t, c)
 	m.clients = append(m.clients, c)
 }
@@ -102,30 +109,34 @@ func (m *consumerMachine) heartbeat(c *consumerClient, lost bool) {
 	}
 	r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	r.Version, r.Group, r.MemberID, r.MemberEpoch, r.InstanceID = 1, "g", c.id, c.epoch, c.instance
-	if c.epoch == 0 {
+	if c.epoch == 0 || c.appliesLate && len(c.owns) == 0 {
 		c.full = true
 	}
 	if c.full {
 		r.RebalanceTimeoutMillis, r.SubscribedTopicNames, r.SubscribedTopicRegex = 20_000, c.names, &c.regex
 	}
 	if c.full || !c.told {
-		// A client that has reported its partitions must not take others before the response,
+		r.Topics, c.told = c.says(), true
+		if c.appliesLate && c.connKnown && len(c.owns) == 0 {
+			c.applyAssignment()
+		}
+		// Otherwise a client that has reported its partitions must not take others before the response,
 		// because the coordinator considers those revoked.
-		r.Topics, c.wants = c.says(), nil
+		c.wants = nil
 	}
 	var out shard.Out
+	m.w.Conn = c.conn
 	resp := m.w.Ask(r, &out).(*kmsg.ConsumerGroupHeartbeatResponse)
 	m.w.Settle(&out)
 	if lost {
-		c.full = true
+		c.full, c.connKnown = true, false
+		c.conn++
 		return
 	}
 	switch code := resp.ErrorCode; code {
 	case 0:
+		c.connKnown = c.connKnown || c.full
 		c.joined, c.epoch, c.full = true, resp.MemberEpoch, false
-		if r.Topics != nil {
-			c.told = true
-		}
 		if resp.Assignment != nil {
 			c.wants = map[partset.Partition]bool{}
 			for _, t := range resp.Assignment.Topics {
@@ -333,6 +344,7 @@ func checkConsumerModel(t *testing.T, mixed bool) {
 			},
 			"fail over": func(t *rapid.T) {
 				for _, c := range m.clients {
+					c.connKnown = false
 					if c.classic != nil && c.classic.waits {
 						c.classic.waits, c.classic.phase = false, joins
 					}

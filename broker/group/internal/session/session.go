@@ -89,6 +89,10 @@ func (s *Session[D]) UseConn(c wire.Caller) { s.newestConn = max(s.newestConn, c
 // by its retry, so the member may own resources although the join reports none. s may be nil.
 func (s *Session[D]) IsOldConn(c wire.Caller) bool { return s != nil && c.Conn < s.newestConn }
 
+// IsSameConn reports whether the member's last update came on this connection, so that no response has been lost
+// since. s may be nil.
+func (s *Session[D]) IsSameConn(c wire.Caller) bool { return s != nil && c.Conn == s.newestConn }
+
 // Fire expires the group's overdue members if one of the session's deadlines has passed.
 func (s *Session[D]) Fire(at shard.Moment, out *shard.Out) {
 	t := s.table

@@ -68,7 +68,7 @@ func (m *Member) consumerHeartbeatRequest() *kmsg.ConsumerGroupHeartbeatRequest 
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	req.Group, req.MemberID, req.MemberEpoch, req.InstanceID = m.cfg.Group, m.identity.ID, m.generation, m.instanceID()
 	req.RebalanceTimeoutMillis = -1 // unchanged
-	if m.sendFullHeartbeat {
+	if m.sendFullHeartbeat || m.postponedAssignment {
 		req.RebalanceTimeoutMillis = int32(m.cfg.RebalanceTimeout / time.Millisecond)
 		req.SubscribedTopicNames = m.subscription.names
 		if len(m.cfg.Subscriptions) > 0 {
@@ -90,7 +90,16 @@ func (m *Member) consumerHeartbeatRequest() *kmsg.ConsumerGroupHeartbeatRequest 
 func (m *Member) applyHeartbeat(r *kmsg.ConsumerGroupHeartbeatResponse, sentAt clock.Instant) {
 	m.state = memberStable
 	m.generation = r.MemberEpoch
-	if r.Assignment != nil {
+	if len(m.owned) > 0 {
+		m.postponedAssignment = false // the heartbeat has acknowledged the partitions
+	}
+	switch {
+	case r.Assignment == nil:
+	case len(m.owned) == 0 && len(r.Assignment.Topics) > 0 && !m.wellBehaved && m.rng.IntN(4) == 0:
+		// Like librdkafka while it looks up the topics' names. The response to a full heartbeat repeats the assignment.
+		m.count("member postpones its first assignment")
+		m.postponedAssignment = true
+	default:
 		m.applyAssignment(r.Assignment)
 	}
 	// With nothing to revoke, the coordinator cannot have started the rebalance timeout before this

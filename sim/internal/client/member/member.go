@@ -55,6 +55,7 @@ type Member struct {
 	earliestRebalanceStart clock.Instant          // when its rebalance timeout can have started at the earliest
 	firstStalledHeartbeat  clock.Instant          // when it first sent a heartbeat instead of SyncGroup, or clock.Never
 	sendFullHeartbeat      bool                   // the next KIP-848 heartbeat also sends the optional fields
+	postponedAssignment    bool                   // so does each one, until the member has applied and acknowledged partitions
 	protocol               *string                // the classic protocol name that JoinGroup returned
 	// groupAssignment is the assignment that it has computed as the leader, until SyncGroup succeeds.
 	groupAssignment   []kmsg.SyncGroupRequestGroupAssignment
