@@ -51,14 +51,14 @@ TAGS = availability,azure,interop,monitoring,s3,scale,soak,upgrade
 
 # The packages of this module whose tests start processes, or run whole simulations. make test runs only SMOKE_TESTS of them.
 PROCESS_TESTS = ./cmd/pawl ./maelstrom
-SIM_TESTS = ./sim
+SIM_TESTS = ./sim $(addprefix ./sim/internal/,explore drill checker/delay script migration scale measure scenario)
 SMOKE_TESTS = TestClusterOutlivesItsController|TestGreatestCommittedOffsetSurvivesRestart|TestTheCatalogueOfMarksIsThatOfTheSource|TestEveryFaultIsInFaultsMD
 
-# Tests that repeat the manual's experiments, build another module or flood a cluster. make test leaves them to make test-long.
-SLOW_TESTS = Test[A-Za-z]*Experiment|TestTheExamplesDoWhatThePageSays|TestEachCallIsTriedOnce|TestRudeClientsFailAlone
+# Every target but test-short runs the tests that call longtest.Skip.
+export LONG_TESTS = 1
 
-# unit-tests FLAGS,PACKAGES: tests those that are in neither PROCESS_TESTS nor SIM_TESTS.
-unit-tests = $(GOTEST) -timeout 30m $(1) $$($(GO) list -f "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}" $(2) | \
+# unit-tests FLAGS,PACKAGES: tests those that are in neither PROCESS_TESTS nor SIM_TESTS. Many wait for timers, so more run than there are cores.
+unit-tests = $(GOTEST) -p $$(($$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + 2)) -timeout 30m $(1) $$($(GO) list -f "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}" $(2) | \
 	grep -vxF "$$($(GO) list $(PROCESS_TESTS) $(SIM_TESTS))")
 
 # The tests that make maelstrom runs when it has no Maelstrom.
@@ -79,6 +79,8 @@ export CGO_ENABLED ?= 0
 BUILD_FLAGS = -trimpath
 # The compiler and linker otherwise spend a third of their time on garbage collection. This does not change their output.
 BUILD_FLAGS += '-toolexec=env GOGC=off GOMEMLIMIT=768MiB'
+# Debug information is a seventh of the time to compile pawl. Stack traces and profiles do not need it; a debugger needs DEBUG=1.
+BUILD_FLAGS += $(if $(DEBUG),,-gcflags=all=-dwarf=false)
 export GOFLAGS := $(BUILD_FLAGS) $(subst $(BUILD_FLAGS),,$(shell $(GO) env GOFLAGS))
 
 # By default a program that is built with -race sleeps for a second at exit, and some tests run hundreds.
@@ -96,7 +98,7 @@ define again
 endef
 
 # check-module DIR,FLAGS: runs go vet and staticcheck on a nested module.
-check-module = $(call again,staticcheck=$$($(GO) tool -n staticcheck) && (cd $(1) && $(GO) vet $(2) ./... && $$staticcheck $(2) ./...))
+check-module = $(call again,staticcheck=$$($(GO) tool -n staticcheck) && (cd $(1) && $(GO) vet $(2) ./... && GOGC=300 $$staticcheck $(2) ./...))
 
 # each-release COMMAND: runs it with the source of each release in $RELEASE_SOURCE.
 define each-release
@@ -141,7 +143,7 @@ playground: build ## build the browser playground, a static site, into docs/play
 ##@ Checks before a commit, and in CI
 .PHONY: test test-long test-short test-smoke test-slow test-unit test-processes test-sim test-seeds test-mutants check vet staticcheck check-plot check-packaging test-examples console-check apidiff api-additions
 
-test: ## short tests of every package, a cluster of real brokers and 20 simulation seeds
+test: ## short tests of nearly every package, a cluster of real brokers and 20 simulation seeds
 	@MAKE="$(MAKE)" .ci/steps test-short test-smoke "test-seeds CI_SEEDS=1-20 SECOND_SIM=bin/pawlsim"
 
 # The first list mostly waits for timers, and the second only computes.
@@ -151,16 +153,17 @@ test-long: build ## the rest of CI, which needs the packages that .ci/run instal
 		test-azure $(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) \
 		--background staticcheck check-plot check-packaging apidiff test-sim test-seeds test-mutants demo
 
-test-short: ## test-unit with fewer generated cases, and without SLOW_TESTS
+test-short: LONG_TESTS =
+test-short: ## test-unit with fewer generated cases, and without the long tests
 	@echo "Compiling and testing; each package prints a line. The first run takes several minutes."
-	@$(call unit-tests,-short -skip "^($(SLOW_TESTS))$$",./...)
+	@$(call unit-tests,-short,./...)
 
 test-smoke: ## a few tests of test-processes and test-sim
 	@$(call again,$(GOTEST) -count=1 -run "^($(SMOKE_TESTS))$$" ./cmd/pawl ./maelstrom ./sim)
 	@$(call again,$(SYSTEM_TEST) ./systemtest/links)
 
 test-slow: ## test-unit for the packages in which test-short does less
-	@$(call unit-tests,,-e $$(grep -rlE --include='*_test.go' 'testing.Short|pgregory.net/rapid|^func ($(SLOW_TESTS))' $(SOURCES:%=./%) | xargs -n1 dirname | sort -u))
+	@$(call unit-tests,,-e $$(grep -rlE --include='*_test.go' 'testing.Short|pgregory.net/rapid|internal/longtest' $(SOURCES:%=./%) | xargs -n1 dirname | sort -u))
 
 test-unit: ## the Go tests, except those of test-processes and test-sim
 	@$(call unit-tests,,./...)
@@ -190,7 +193,7 @@ vet: ## gofmt, go vet and pawlvet
 	@$(call again,$(IN_WORKSPACE) $(GO) run ./cmd/pawlvet work)
 
 staticcheck: ## Staticcheck, which takes minutes the first time
-	@$(call again,$(IN_WORKSPACE) $(GO) tool staticcheck -tags $(TAGS) work)
+	@$(call again,GOGC=300 $(IN_WORKSPACE) $(GO) tool staticcheck -tags $(TAGS) work)
 
 check-plot: ## vet and staticcheck for the benchmark plot, which is a module of its own
 	@$(call check-module,workloads/internal/bench/plot)
@@ -207,7 +210,7 @@ console-check: ## ESLint and type checks of the JavaScript of the console and th
 	@$(call again,cd broker/admin/internal/console && npm ci --ignore-scripts --no-audit --no-fund && npm run --silent lint)
 	@$(call again,cd sim/report && PATH="$(CURDIR)/broker/admin/internal/console/node_modules/.bin:$$PATH" && eslint -c test/eslint.config.mjs labels.js overview.js test && tsc -p test)
 
-APICHECK = $(GO) run ./cmd/pawlvet/internal/apicheck
+APICHECK = GOGC=300 $(GO) run ./cmd/pawlvet/internal/apicheck
 API_ADDITIONS = -additions cmd/pawlvet/internal/apicheck/additions.txt
 
 apidiff: ## the exported Go API must be compatible with each of RELEASES, or with RELEASE, and add only what api-additions listed (needs the git history)

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pawlbroker/pawl/internal/longtest"
 	"github.com/pawlbroker/pawl/linearizability/anomaly"
 	"github.com/pawlbroker/pawl/maelstrom/checker"
 	"github.com/pawlbroker/pawl/maelstrom/harness"
@@ -61,6 +62,7 @@ func (c inProcessRun) run(t *testing.T) (result harness.Result, dir string) {
 }
 
 func TestClusterInVirtualTime(t *testing.T) {
+	longtest.Skip(t)
 	dies, wiped := faultyRun(5, harness.Partition), faultyRun(3, harness.Kill)
 	dies.Deaths, wiped.wiped = 1, []string{"n2"}
 	quorum, switching := faultyRun(5, harness.Partition, harness.OneWay, harness.Kill), faultyRun(3, harness.Partition, harness.Kill)
@@ -108,6 +110,7 @@ func TestCheckerDetectsDataLoss(t *testing.T) {
 // Latency is exponentially distributed, and most round trips outlast the lease. At 300 ms,
 // operations during startup or topic creation exceed the client timeout of 5 s.
 func TestSlowNetworkInVirtualTime(t *testing.T) {
+	longtest.Skip(t)
 	const ms = time.Millisecond
 	for _, x := range []struct {
 		latency, configuredLatency time.Duration

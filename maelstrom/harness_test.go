@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/pawlbroker/pawl/internal/longtest"
 	"github.com/pawlbroker/pawl/linearizability/anomaly"
 	"github.com/pawlbroker/pawl/maelstrom/checker"
 	"github.com/pawlbroker/pawl/maelstrom/harness"
@@ -100,6 +101,7 @@ func withFirstNodeKilled(cfg harness.Config) harness.Config {
 }
 
 func TestNodeUnderFaults(t *testing.T) {
+	longtest.Skip(t)
 	for _, run := range []struct {
 		name string
 		cfg  harness.Config

@@ -18,6 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/standalone"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/longtest"
 	"github.com/pawlbroker/pawl/internal/ports"
 	"github.com/pawlbroker/pawl/internal/rudehttp"
 )
@@ -78,6 +79,7 @@ func TestScriptCoversEveryRoute(t *testing.T) {
 }
 
 func TestRudeClientsFailAlone(t *testing.T) {
+	longtest.Skip(t)
 	earlier := goleak.IgnoreCurrent()
 	t.Cleanup(func() { eventually(t, func() error { return goleak.Find(earlier) }) })
 	nodes := newHTTPCluster(t)

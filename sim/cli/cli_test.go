@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pawlbroker/pawl/internal/longtest"
 	"github.com/pawlbroker/pawl/sim/cli"
 )
 
@@ -132,6 +133,7 @@ func TestReportTellsOfARun(t *testing.T) {
 }
 
 func TestEachCallIsTriedOnce(t *testing.T) {
+	longtest.Skip(t)
 	status, out, errs := pawlsim("exhaust", "--nodes", "1", "--duration", "20ms", "--every", "5", "--jobs", "2", "--json")
 	var got struct {
 		Operations int

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pawlbroker/pawl/internal/longtest"
 	"github.com/pawlbroker/pawl/sim/cli/internal/comparison"
 )
 
@@ -51,6 +52,7 @@ func wantLess(t *testing.T, what string, a, b float64) {
 }
 
 func TestReplicationExperiment(t *testing.T) {
+	longtest.Skip(t)
 	mean := experiment(t, "Acks", "1-4")
 	if lost := mean("lost", "all 1 false") + mean("lost", "all 2 false"); lost != 0 {
 		t.Errorf("acks=all lost %f records without unclean elections", lost)
@@ -63,6 +65,7 @@ func TestReplicationExperiment(t *testing.T) {
 }
 
 func TestFsyncExperiment(t *testing.T) {
+	longtest.Skip(t)
 	mean := experiment(t, "Fsync", "1-2")
 	for _, values := range []string{"kill fsync", "kill os", "power fsync", "blackout fsync"} {
 		if lost := mean("lost", values); lost != 0 {
@@ -74,6 +77,7 @@ func TestFsyncExperiment(t *testing.T) {
 }
 
 func TestRebalanceExperiment(t *testing.T) {
+	longtest.Skip(t)
 	mean := experiment(t, "Rebalances", "1-2")
 	for _, incremental := range []string{"consumer", "classic+partition.assignment.strategy=cooperative-sticky"} {
 		wantLess(t, incremental+" interrupts", 2*mean("interrupted", incremental), mean("interrupted", "classic"))

@@ -11,11 +11,14 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/pawlbroker/pawl/internal/longtest"
 )
 
 // TestTheExamplesDoWhatThePageSays runs the commands of docs/simulation/extending.md outside the checkout. Those that
 // are marked "# fails" must report a violation, and all others must succeed.
 func TestTheExamplesDoWhatThePageSays(t *testing.T) {
+	longtest.Skip(t)
 	checkout, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)

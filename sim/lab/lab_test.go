@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pawlbroker/pawl/internal/longtest"
 	"github.com/pawlbroker/pawl/sim/zoo"
 )
 
@@ -83,6 +84,7 @@ var (
 
 // TestLabExperiment runs the commands of each exercise. In the expected output, "…" stands for any text within a line.
 func TestLabExperiment(t *testing.T) {
+	longtest.Skip(t)
 	page, err := os.ReadFile(root + "/docs/simulation/lab.md")
 	if err != nil {
 		t.Fatal(err)

@@ -56,7 +56,7 @@ func TestMutantHasAShortestCounterexample(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, _ := exec.Command("go", "test", "-vet=off", "-overlay", overlay, "-run", "^TestRestoredDisk$", ".").CombinedOutput()
+	out, _ := exec.Command("go", "test", "-vet=off", "-timeout=0", "-overlay", overlay, "-run", "^TestRestoredDisk$", ".").CombinedOutput()
 	for _, want := range []string{"*  5  all brokers crash and restart", "!  6  the controller unfences"} {
 		if !strings.Contains(string(out), want) {
 			t.Errorf("want %q in:\n%s", want, out)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/longtest"
 )
 
 // line carries the responses of a distant site. Its connections share it evenly. It has no TCP windows or headers.
@@ -71,6 +72,7 @@ func (l *line) carried() int {
 
 // overLine runs a test with one node that reaches its source over a line. The source has the topic "far".
 func overLine(t *testing.T, l *line, partitions int, operate func(w *world, routes []kclient.Route)) {
+	longtest.Skip(t)
 	result := runWorld(t, sequence{}, nil, nil, func(w *world) {
 		l.to = w.source().site
 		w.site.voters, w.site.dirCount, w.site.settings, w.site.line = 1, 1, nil, l

@@ -15,10 +15,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/internal/longtest"
 )
 
+const defaultSeeds = "1-40"
+
 var (
-	seedsFlag  = flag.String("operator.seeds", "1-40", "the sequences to run, as FIRST-LAST")
+	seedsFlag  = flag.String("operator.seeds", defaultSeeds, "the sequences to run, as FIRST-LAST")
 	replayFlag = flag.String("operator.replay", "", "run this sequence, as a failure prints it, instead")
 	withFlag   = flag.String("operator.with", "", "run only the sequences that have these steps, such as damage_object,cluster_move")
 	shrinkFlag = flag.Bool("operator.shrink", true, "shrink a sequence that fails")
@@ -46,7 +49,7 @@ func TestOperator(t *testing.T) {
 		if _, err := fmt.Sscanf(*seedsFlag, "%d-%d", &first, &last); err != nil || last < first {
 			t.Fatalf("-operator.seeds %s: want FIRST-LAST", *seedsFlag)
 		}
-		if testing.Short() {
+		if testing.Short() || !longtest.Enabled() && *seedsFlag == defaultSeeds {
 			last = min(last, first+2)
 		}
 		generate := map[string]func(uint64) sequence{"": generate, "links": generateLinks}[*familyFlag]

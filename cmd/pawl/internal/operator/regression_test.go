@@ -15,6 +15,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/longtest"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -22,6 +23,7 @@ import (
 // regression runs a shrunk sequence as code, so that it outlives changes to the generators. Its cluster has one data
 // directory for each node, and no static defaults.
 func regression(t *testing.T, operate func(*world)) {
+	longtest.Skip(t)
 	result := runWorld(t, sequence{}, nil, nil, func(w *world) {
 		w.site.dirCount, w.secured, w.defaults = 1, false, nil
 		w.site.settings = w.site.settings[:2]
