@@ -19,7 +19,7 @@ import (
 const (
 	// noOffset is above all offsets.
 	noOffset = record.Offset(math.MaxInt64)
-	// presenceIntervals is for how many task intervals an object counts as present after it was written or listed.
+	// presenceIntervals is for how many task intervals an object counts as present after it was written or read.
 	presenceIntervals = 10
 )
 
@@ -30,26 +30,33 @@ type presence struct {
 	settings metadata.Tiering // a change of these ends it too
 	failures int64            // and so does a change of Manager.storeFailures
 	checking bool             // a presenceTask is running
-	// readBelow is the end of the objects that must also be read, since a user has changed the local retention.
-	readBelow record.Offset
+	unread   bool             // the objects from to on were listed, but not read
 }
 
 // presentBelow returns how far towards wanted the local records from start on are known to be in the store. If that is
-// unknown, it has the store checked.
-func (l *leader) presentBelow(start, wanted record.Offset) record.Offset {
+// unknown, it has the objects read, since a listing shows no corruption. If space is low, a listing suffices: new records
+// have no copy in the store, so the disk comes first.
+func (l *leader) presentBelow(start, wanted record.Offset, spaceLow bool) record.Offset {
 	m, p := l.m, &l.presence
 	if m.at.Now >= p.until || p.failures != m.storeFailures { // only the uploads to come are known
-		p.from, p.to, p.until, p.failures = l.uploadedEnd(), noOffset, m.after(presenceIntervals), m.storeFailures
+		p.from, p.to, p.until, p.failures, p.unread = l.uploadedEnd(), noOffset, m.after(presenceIntervals), m.storeFailures, false
 	}
 	if l.repair.active() || l.repair.failed || l.repair.at <= m.at.Now { // the repair may need the local records
 		return min(wanted, start)
 	}
 	if wanted <= start || start >= p.from {
-		return min(wanted, max(start, p.to))
+		start = min(wanted, max(start, p.to))
+		if start == wanted || !p.unread {
+			return start
+		}
 	}
 	if !p.checking && m.settings.hasStore {
 		p.checking = true
-		m.submit(l.newPresenceTask(start, p.readBelow))
+		readBelow := wanted
+		if spaceLow {
+			readBelow = 0
+		}
+		m.submit(l.newPresenceTask(start, readBelow))
 	}
 	return start
 }
@@ -112,11 +119,11 @@ func (t *presenceTask) done(m *Manager, output objstore.Output, err error) {
 	}
 	l.touch()
 	p := &l.presence
-	if missing, ok := t.result(output); ok && t.readBelow >= p.readBelow {
-		if missing >= p.readBelow {
-			p.readBelow = 0
-		}
+	if missing, ok := t.result(output); ok {
 		p.from, p.to, p.until, p.failures = t.from, missing, m.after(presenceIntervals), m.storeFailures
+		if p.unread = t.from < t.readBelow && t.readBelow < missing; p.unread {
+			p.to = t.readBelow
+		}
 	}
 }
 

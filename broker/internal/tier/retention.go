@@ -131,16 +131,10 @@ func (l *leader) deleteLocal(local LocalLog) {
 		deletable.HighWatermark = uploaded // retention stops at the high watermark
 		start = max(start, deletable.ExpiredBelow(l.m.at.Cluster))
 	}
-	if old, tiering := l.presence.settings, local.Config.Tiering; tiering != old { // a new limit may free much at once
+	if tiering := local.Config.Tiering; tiering != l.presence.settings { // a new limit may free much at once
 		l.presence.settings, l.presence.until = tiering, 0
-		if old.Enabled && (tiering.LocalRetentionMillis != old.LocalRetentionMillis || tiering.LocalRetentionBytes != old.LocalRetentionBytes) {
-			l.presence.readBelow = l.remote.End()
-		}
 	}
-	if local.SpaceLow { // new records have no copy in the store, so the disk comes first
-		l.presence.readBelow = 0
-	}
-	start = l.presentBelow(max(local.Start, l.remote.Start), start)
+	start = l.presentBelow(max(local.Start, l.remote.Start), start, local.SpaceLow)
 	if start = min(start, local.HighWatermark); start > local.Start {
 		l.m.out.DeleteLocal = append(l.m.out.DeleteLocal, LocalStart{l.id, start})
 	}

@@ -245,7 +245,7 @@ func (w *world) checkTopic(a *account, t *topic, o *observation, said announceme
 		}
 	}
 	a.releaseByPolicy(t)
-	if a.offloads || t.dropsLocalRecords() { // a local retention lists the objects, but does not read them
+	if a.offloads || t.dropsLocalRecords() { // the damage may follow the read that precedes a deletion
 		a.release(func(e entry) bool { return a.inDamagedObject[e] })
 	}
 	for _, p := range t.partitions {
