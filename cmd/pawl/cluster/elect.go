@@ -100,6 +100,9 @@ func electAll(ctx context.Context, a *cli.App, admin *kadm.Client) error {
 			}
 		}
 	}
+	for _, name := range elected {
+		printLoss(a, name)
+	}
 	result := struct {
 		Elected []string `json:"elected"`
 		Failed  []string `json:"failed"`
@@ -111,6 +114,11 @@ func electAll(ctx context.Context, a *cli.App, admin *kadm.Client) error {
 		return err
 	}
 	return fmt.Errorf("%s failed, first %s", plural.Count(len(failed), "election"), failed[0])
+}
+
+// printLoss says what an unclean election of a partition gives up.
+func printLoss(a *cli.App, partition string) {
+	a.PrintEffects([]string{"the change to " + partition + " is irreversible: the other replicas drop all records that the elected one lacks, even acknowledged ones"})
 }
 
 // checkReplicaFlagSupported rejects a cluster that would ignore wire.TagReplica.
@@ -147,6 +155,8 @@ func runElection(ctx context.Context, a *cli.App, client *kgo.Client, req *kmsg.
 			message = *result.ErrorMessage
 		}
 		return cli.ExplainPartitionError(ctx, a.Admin(client), topic, partition, cli.WithMessage(err, message))
+	case req.ElectionType == int8(kadm.ElectLiveReplica):
+		printLoss(a, partitionName(topic, partition))
 	}
 	return a.Print(struct {
 		Topic     string `json:"topic"`

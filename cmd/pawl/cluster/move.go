@@ -242,6 +242,7 @@ func cancelMove(ctx context.Context, a *cli.App, topic string, partition int32) 
 		if err := cmp.Or(err, responseError(r.ErrorCode, r.ErrorMessage)); err != nil {
 			return err
 		}
+		rebalance.NoteUndoing(ctx, a, []wire.BalanceMove{{Topic: topic, Partition: partition}})
 		return a.Print(struct {
 			Topic     string `json:"topic"`
 			Partition int32  `json:"partition"`

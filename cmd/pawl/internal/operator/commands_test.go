@@ -168,12 +168,22 @@ func (w *world) rolledBack(t *topic) bool {
 	return count == 0
 }
 
+// cancelMove returns a cancellation, which must have ended the reassignment unless it says otherwise.
+func (w *world) cancelMove(t *topic, p *partition) command {
+	return pawl(func(_ *observation, output string) error {
+		moves := w.query(w.site, "cluster moves").stdout.String()
+		return expect(w.rebalances || strings.Contains(output, "abandoned replicas") || !strings.Contains("\n"+moves, "\n"+p.String()+" "), "the move remains:\n%s", moves)
+	}, "cluster move %s %d --cancel", t.name, p.Partition)
+}
+
 var clusterGenerators = []generator{
 	{name: "cluster move", weight: 6, draw: func(w *world) command {
 		t := w.topic()
 		p := pick(w, t.partitions...)
 		to := w.assignment(p)
-		if flag := pick(w, "", "", "", "--to "+joinIDs(to)+" --no-wait", "--cancel"); flag != "" {
+		if flag := pick(w, "", "", "", "--to "+joinIDs(to)+" --no-wait", "--cancel"); flag == "--cancel" {
+			return w.cancelMove(t, p)
+		} else if flag != "" {
 			return pawl(nil, "cluster move %s %d %s", t.name, p.Partition, flag)
 		}
 		return pawl(ofTopic(t, func(t *topic) error {

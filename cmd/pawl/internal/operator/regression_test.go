@@ -518,3 +518,38 @@ func TestReplicaKeepsItsRecordsAfterAnUnverifiedElection(t *testing.T) {
 		})
 	}
 }
+
+func TestCancellationNamesTheReplicasThatRemain(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("topic create orders --replication 1 --config min.insync.replicas=1")
+		w.startNodes(w.site.nodes[3])
+		w.check()
+		orders := w.seen.topics["orders"]
+		if j := w.run(w.cancelMove(orders, w.stallMove(orders, orders.partitions[0]))); !strings.Contains(j.output(), "keeps its abandoned replicas") {
+			w.fail(done, "the cancellation does not say that the abandoned leader remains")
+		}
+	})
+}
+
+func TestUncleanElectionNamesItsLoss(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("topic create orders --replication 3")
+		j := w.run(pawl(nil, "cluster elect orders 0 --unclean --replica %d", w.leader("orders").id%3+1))
+		if !strings.Contains(j.output(), "orders/0 is irreversible") {
+			w.fail(announced, "the election does not say what it drops")
+		}
+	})
+}
+
+func TestLocalRetentionKeepsTheRecordsOfACorruptObject(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must(strings.Replace(tieredOrders, "retention.ms=1000", "retention.ms=15000", 1))
+		w.pass(5 * time.Second)
+		orders := w.seen.topics["orders"]
+		w.damageObject(orders, w.objects(fmt.Sprintf("%x", orders.id))[0], true)
+		w.pass(25 * time.Second)
+		if p := w.seen.topics["orders"].partitions[0]; p.readErr != nil || p.localStart < orders.partitions[0].end {
+			w.fail(announced, "the local start is %d, and reading gives %v", p.localStart, p.readErr)
+		}
+	})
+}

@@ -7,6 +7,7 @@ package rebalance
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -54,6 +55,7 @@ func Run(ctx context.Context, a *cli.App, req wire.BalanceRequest, wait bool) er
 	case req.DryRun:
 		outcome = "dry run, nothing was changed"
 	case req.Action == wire.BalanceCancel:
+		NoteUndoing(ctx, a, plan.Moves)
 		result.Done, outcome = true, "cancelled"
 	case wait:
 		var last wire.BalancePlan
@@ -72,6 +74,20 @@ func Run(ctx context.Context, a *cli.App, req wire.BalanceRequest, wait bool) er
 			fmt.Fprintln(w, "manual reassignments are not included; see pawl cluster moves")
 		}
 	})
+}
+
+// NoteUndoing names the cancelled moves whose partitions still have an abandoned replica. It does not wait for them, since
+// that may take as long as a node is down.
+func NoteUndoing(ctx context.Context, a *cli.App, cancelled []wire.BalanceMove) {
+	unfinished, err := Unfinished(ctx, a)
+	if err != nil && !errors.Is(err, ErrUnsupported) {
+		a.PrintEffects([]string{fmt.Sprintf("it is unknown whether the abandoned replicas are gone: %v; see pawl cluster moves", err)})
+	}
+	for _, m := range unfinished {
+		if slices.ContainsFunc(cancelled, func(c wire.BalanceMove) bool { return c.Topic == m.Topic && c.Partition == m.Partition }) {
+			a.PrintEffects([]string{partitionName(m) + " keeps its abandoned replicas until the others can do without them; see pawl cluster moves"})
+		}
+	}
 }
 
 // checkDrained fails if one of the nodes has a replica. An older controller does not list the manual reassignments that
