@@ -195,8 +195,11 @@ func (v *View) markOwnedConfigs(r *kmsg.DescribeConfigsResponseResource) {
 	}
 }
 
+// keepEverything has, for each cleanup setting, the value that deletes no record.
+var keepEverything = map[string]string{"cleanup.policy": "", "retention.bytes": "-1", "retention.ms": "-1"}
+
 // keepCleanup adds the cleanup settings that a user removes from an active mirror to the requested overrides. The link
-// replaces them with the source's, and until then this cluster's defaults could delete records.
+// replaces them with the source's. Until then, neither this cluster's defaults nor the user's value may delete records.
 func (d *draft) keepCleanup(mirror *metadata.Mirror, before, requested []metadata.Config) []metadata.Config {
 	if d.fromLink() || mirror == nil || mirror.State != metadata.MirrorActive {
 		return requested
@@ -204,7 +207,10 @@ func (d *draft) keepCleanup(mirror *metadata.Mirror, before, requested []metadat
 	after := slices.Clone(requested)
 	for _, c := range before {
 		i, found := slices.BinarySearchFunc(after, c.Name, compareConfigName)
-		if !found && slices.Contains([]string{"cleanup.policy", "retention.bytes", "retention.ms"}, c.Name) {
+		if harmless, isCleanup := keepEverything[c.Name]; !found && isCleanup {
+			if slices.Contains(mirror.Local, c.Name) {
+				c.Value = harmless
+			}
 			after = slices.Insert(after, i, c)
 		}
 	}

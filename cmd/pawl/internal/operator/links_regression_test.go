@@ -150,6 +150,14 @@ func TestMirrorThatHasLostItsOldRecordsRaisesAnAlert(t *testing.T) {
 	})
 }
 
+func TestMirrorStopsCompactingOnceItsOwnPolicyIsRemoved(t *testing.T) {
+	linkRegression(t, func(w *world, _ *source) {
+		w.must("topic config mirrored --set cleanup.policy=compact --now", "topic config mirrored --delete cleanup.policy")
+		w.exits(0, "topic config mirrored --set cleanup.policy=compact --now", `changing cleanup.policy from "(delete)?" to "compact"`)
+		w.must("topic config mirrored --delete cleanup.policy")
+	})
+}
+
 func TestMirrorThatWasCompactedForAWhileBlocksThePromotion(t *testing.T) {
 	linkRegression(t, func(w *world, _ *source) {
 		w.compactMirror(sourceTopic)
