@@ -9,6 +9,7 @@
     <module>chaos/java</module>
     <module>connect</module>
     <module>flink</module>
+    <module>pipeline</module>
     <module>queue</module>
     <module>spark</module>
     <module>streams</module>

@@ -16,6 +16,7 @@
 //   - testdata/java: Apache Kafka's own client, which needs a JDK and Maven
 //   - testdata/kafka, workloads/examples: Kafka's command-line tools and the example stream
 //     processors, which also need a JDK and Maven
+//   - workloads/examples/pipeline: the tutorial's connectors, which also need Python and PostgreSQL's programs
 //   - kcat, which the machine must have
 //
 // By default a program takes the broker's address and a topic name prefix, and runs its
