@@ -141,7 +141,11 @@ func (l *leader) sawForReassignment(epoch metadata.PartitionEpoch, from record.O
 // look begins a sighting of the objects from an offset on. It also reads those below readBelow.
 func (l *leader) look(s *sighting, from, readBelow record.Offset, now clock.Instant) {
 	s.missing, s.until = 0, now.Add(storeWait)
-	if l.m.settings.hasStore && from < l.remote.End() {
+	switch {
+	case !l.m.settings.hasStore:
+	case from >= l.remote.End(): // as while the deletion of all uploaded records is in flight
+		s.missing = noOffset
+	default:
 		s.running, l.m.hasWork = true, true
 		l.m.submit(&sightingTask{*l.newPresenceTask(from, readBelow), s})
 	}

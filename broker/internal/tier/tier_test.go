@@ -237,3 +237,15 @@ func TestPartsReader(t *testing.T) {
 		}
 	}
 }
+
+func TestNewFollowerSkipsUploadedRecordsThatItsLeaderIsDeleting(t *testing.T) {
+	h := newHarness(t, metadata.Config{Name: "follower.fetch.last.tiered.offset.enable", Value: "true"})
+	h.apply(&metadata.SetFeatureLevel{Level: metadata.LevelGuards})
+	h.append(21)
+	h.settle()
+	h.raiseStart(h.remote().End())
+	const follower, startBeforeDeletion = 2, 0
+	if start, err := h.manager.FollowerStart(testLog, follower, startBeforeDeletion, h.now); err != nil || start != h.remote().End() {
+		t.Errorf("the follower starts at %d with %v: %v", start, h.remote(), err)
+	}
+}
