@@ -24,6 +24,8 @@ type CompactionPlan struct {
 	// DeleteRetentionMillis is how long a tombstone stays after the first pass that finds it. Kafka:
 	// delete.retention.ms.
 	DeleteRetentionMillis int64
+	// MinDeleteHorizon is the earliest time at which the tombstones of earlier passes expire. The pass stores it in them.
+	MinDeleteHorizon record.Timestamp
 	// MinTombstoneAgeMillis, unless it is 0, is how long a tombstone stays after its batch's greatest timestamp.
 	MinTombstoneAgeMillis int64
 	// KeepHeaders lists, in ascending order, the base offsets of batches whose
@@ -166,6 +168,7 @@ func (cp *compactor) newPass(plan CompactionPlan) *compactionPass {
 		PurgeLimit:    min(plan.PurgeLimit, dirty),
 		Now:           plan.Now,
 		Horizon:       horizon,
+		MinHorizon:    min(plan.MinDeleteHorizon, horizon),
 		MinAgeMillis:  min(plan.MinTombstoneAgeMillis, maxHorizonMillis),
 		KeepHeaders:   plan.KeepHeaders,
 		MaxBytes:      plan.MemoryBytes,

@@ -52,3 +52,39 @@ func TestAClockThatIsBehindShortensOnlyTheRetentionOfAnUndatedTombstoneAfterARes
 		}
 	}
 }
+
+// The tombstone's timestamp is no help, and the process has never seen the true time when it dates the tombstone.
+func TestATombstoneOutlastsTheCorrectionOfAClockThatWasBehindAtTheStart(t *testing.T) {
+	const retention = 5 * time.Second
+	v := play(script{"a check", func(e *env) {
+		e.boot(2, 1, cluster.Setting("log.cleaner.backoff.ms", 50))
+		e.CleanupTopics[topic] = true
+		e.create(topic, 1, 1)
+		e.configure(topic, "delete.retention.ms", "5000")
+		e.configure(topic, "segment.bytes", "1024")
+		e.request(1, kafka.ProduceRequest(firstPartition, record.NewBuilder().Append(1, []byte("deleted"), nil).Build(record.Options{}), time.Second))
+		e.produce(acksAll, message{valueBytes: 1024})
+		e.produce(acksAll, message{valueBytes: 1024})
+		stepClocks := func(d time.Duration) {
+			for _, m := range e.Machines {
+				e.Clocks.Step(m, d.Milliseconds())
+			}
+		}
+		e.kill(1, 2)
+		stepClocks(-time.Hour)
+		e.start(1, 2)
+		e.settle()
+		e.configure(topic, "cleanup.policy", "compact")
+		e.await("the log is compacted", func() bool { return e.replica(1).View.Compaction().Clean > 0 })
+		stepClocks(time.Hour)
+
+		isPurged := func() bool { return e.replica(1).View.Compaction().Purged > 0 }
+		e.never(retention/2, "the tombstone expires", isPurged)
+		e.restart(1) // the new horizon is on disk
+		e.require(!isPurged(), "the tombstone expires after a restart")
+		e.await("the tombstone expires", isPurged)
+	}}, 1).Check.First()
+	if v != nil {
+		t.Errorf("%s: %s", v.Check, v.Text)
+	}
+}

@@ -33,6 +33,8 @@ type Options struct {
 	// Now is compared with delete horizons. Horizon is given to tombstones that
 	// have none yet.
 	Now, Horizon record.Timestamp
+	// MinHorizon replaces every earlier horizon.
+	MinHorizon record.Timestamp
 	// MinAgeMillis, unless it is 0, postpones a new horizon until its batch is that old.
 	MinAgeMillis int64
 	// KeepHeaders lists, in ascending order, the base offsets of batches whose
@@ -206,7 +208,7 @@ func (c *Cleaner) filterMarker(b record.Batch) (record.Batch, error) {
 // tombstonesExpired reports whether the tombstones of b may be removed: its delete horizon has passed, and it is
 // below PurgeLimit.
 func (c *Cleaner) tombstonesExpired(b record.Batch) bool {
-	return b.DeleteHorizon() && b.BaseTimestamp() <= c.opts.Now && b.NextOffset() <= c.opts.PurgeLimit
+	return b.DeleteHorizon() && max(b.BaseTimestamp(), c.opts.MinHorizon) <= c.opts.Now && b.NextOffset() <= c.opts.PurgeLimit
 }
 
 // withoutRecords returns what remains of a batch that has lost all its records: a header without records if
@@ -275,15 +277,19 @@ func (c *Cleaner) rewrite(b record.Batch, payload []byte) (record.Batch, error) 
 	case strongest == remove:
 		return c.withoutRecords(b)
 	case strongest == keepTombstone && b.DeleteHorizon():
-		horizon = b.BaseTimestamp()
+		horizon = max(b.BaseTimestamp(), c.opts.MinHorizon)
 	case strongest == keepTombstone && b.NextOffset() <= c.end:
 		horizon = c.opts.Horizon
 		if c.opts.MinAgeMillis > 0 && b.MaxTimestamp() < maxDatedTimestamp {
 			horizon = max(horizon, b.MaxTimestamp()+record.Timestamp(c.opts.MinAgeMillis))
 		}
 	}
-	// Nothing changes if every record stays and the batch neither gains nor loses a horizon.
-	if !slices.Contains(c.actions, remove) && b.DeleteHorizon() == (horizon != record.NoTimestamp) {
+	// Nothing changes if every record stays and the batch keeps its horizon, or has none.
+	oldHorizon := record.NoTimestamp
+	if b.DeleteHorizon() {
+		oldHorizon = b.BaseTimestamp()
+	}
+	if !slices.Contains(c.actions, remove) && horizon == oldHorizon {
 		return b, nil
 	}
 	c.rewriter.Reset(b, horizon)

@@ -49,6 +49,7 @@ type Cleaner struct {
 	backoff                                  time.Duration // the interval between scans
 	memoryBytes, bufferBytes, bytesPerSecond int64
 
+	steps           clockSteps
 	wakeAt          clock.Instant
 	scanAt          clock.Instant      // when all logs are next examined
 	queue           []*local.Partition // logs that may be due
@@ -129,6 +130,7 @@ func (c *Cleaner) wake(at local.Moment, out *local.Out) {
 	// Without the controller, cleanup.policy may be out of date. While the cluster time is unknown (0), no tombstone
 	// can be dated.
 	stale := at.Cluster == 0 || !c.MetadataRecent(at.Now)
+	c.steps.observe(at)
 	c.checkPass(at, out)
 	running := c.pass != nil
 	switch {
@@ -314,12 +316,13 @@ func (c *Cleaner) startPass(p *local.Partition, limit record.Offset, at local.Mo
 	plan := &storage.CompactionPlan{
 		View: p.View, Limit: limit, Aborted: p.Producers.Aborted(), PurgeLimit: c.purgeLimit(p), Now: at.Cluster,
 		DeleteRetentionMillis: tombstoneMillis(cfg.DeleteRetentionMillis, at),
+		MinDeleteHorizon:      c.steps.minDeleteHorizon(cfg.DeleteRetentionMillis),
 		KeepHeaders:           p.Producers.BaseOffsets(),
 		SegmentBytes:          cfg.SegmentBytes, MergeMillis: math.MaxInt64,
 		MemoryBytes: c.memoryBytes, BufferBytes: c.bufferBytes,
 	}
-	// A process that has started with a clock that is behind has no peak to go by, but the tombstones' timestamps
-	// remain. They count unless producers may date records far ahead.
+	// A process that has started with a clock that is behind has no peak to go by, and may end before it sees the
+	// correction. The tombstones' timestamps remain, and count unless producers may date records far ahead.
 	if cfg.TimestampAfterMax <= time.Hour.Milliseconds() {
 		plan.MinTombstoneAgeMillis = cfg.DeleteRetentionMillis
 	}

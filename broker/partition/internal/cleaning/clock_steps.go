@@ -1,0 +1,42 @@
+package cleaning
+
+import (
+	"math"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// minStep is above the error that a late heartbeat response leaves in the cluster time.
+const minStep = 10 * time.Second
+
+// clockSteps notices when the cluster time steps forward. The clocks were then behind, and so are the delete horizons
+// that were taken from them. A return to Moment.Peak is no step, because horizons count from there.
+type clockSteps struct {
+	peak      record.Timestamp
+	peakAt    clock.Instant
+	steppedTo record.Timestamp // the time after the latest step, or 0
+}
+
+func (s *clockSteps) observe(at local.Moment) {
+	if at.Peak == 0 || at.Peak == s.peak {
+		return
+	}
+	elapsed := at.Now.Sub(s.peakAt)
+	maxDrift := elapsed / 8
+	if s.peak != 0 && int64(at.Peak-s.peak) > (elapsed+maxDrift+minStep).Milliseconds() {
+		s.steppedTo = at.Peak
+	}
+	s.peak, s.peakAt = at.Peak, at.Now
+	s.steppedTo = min(s.steppedTo, at.Peak) // the step may have been an error
+}
+
+// minDeleteHorizon returns the time before which no tombstone expires: each retention starts again at a step.
+func (s *clockSteps) minDeleteHorizon(retentionMillis int64) record.Timestamp {
+	if s.steppedTo == 0 {
+		return 0
+	}
+	return s.steppedTo + min(record.Timestamp(retentionMillis), math.MaxInt64-s.steppedTo) // saturates
+}
