@@ -2,6 +2,7 @@ package storage_test
 
 import (
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/pawlbroker/pawl/storage"
@@ -44,6 +45,40 @@ func TestCorruptHeaderHidesNoBatch(t *testing.T) {
 					}
 				}
 			}
+		}
+	}
+}
+
+// A client cannot detect a changed base offset, so a read must if it sees the header, and so must a host that copies it.
+func TestChangedBaseOffsetIsFoundByReadsAndCopies(t *testing.T) {
+	const batches, lowestByte = 3, 7
+	for target := range int64(batches + 1) { // the last one changes nothing
+		l := newEmptyLog(t)
+		for i := range record.Offset(batches) {
+			b := record.NewBuilder().Append(1000, nil, []byte("a")).Build(record.Options{})
+			b.Assign(i, 0)
+			l.appendBatches(b)
+		}
+		l.must(l.checkpoint())
+		v := l.view()
+		region, _ := v.Find(0, batches, 1<<20)
+		if target < batches && !l.disk.FlipBit(v.Files()[0], target*region.Len/batches+lowestByte, 6) {
+			t.Fatal("the log is not as intended")
+		}
+		data := make([]byte, region.Len)
+		_, err := region.File.ReadAt(data, region.Pos)
+		l.must(err)
+		for size := 1; size <= len(data); size++ {
+			check, found := region.CheckOffsets(), false
+			for chunk := range slices.Chunk(data, size) {
+				found = found || errors.As(check.Add(chunk), new(*storage.DamageError))
+			}
+			if found != (target < batches) {
+				t.Fatalf("batch %d, in chunks of %d bytes: found %t", target, size, found)
+			}
+		}
+		if _, err := v.Read(0, batches-1, 1<<20); target < batches-1 && !errors.As(err, new(*storage.DamageError)) {
+			t.Errorf("batch %d is read: %v", target, err)
 		}
 	}
 }

@@ -63,6 +63,9 @@ type Region struct {
 	File vfs.File
 	Pos  int64 // bytes
 	Len  int64 // bytes
+	// Base is the base offset of the first batch, if HasBase is set; see CheckOffsets.
+	Base    record.Offset
+	HasBase bool
 }
 
 // A RegionError reports that a region could not be read while it was being sent. A file that has

@@ -67,7 +67,7 @@ func (v View) Find(from, limit record.Offset, maxBytes int64) (Region, bool) {
 		return Region{}, false
 	}
 	start := int64(s.tail[i].pos)
-	r := Region{Log: s.logID(), File: *file, Pos: start}
+	r := Region{Log: s.logID(), File: *file, Pos: start, Base: base + record.Offset(s.tail[i].offsetDelta), HasBase: true}
 	for k := i; k < len(s.tail); k++ {
 		// Batch k ends where the following one begins, or with the segment. It is added if it is within
 		// limit and maxBytes, except that the first batch may exceed maxBytes.
@@ -142,7 +142,8 @@ func (p segmentView) read(from, limit record.Offset, maxBytes int64) (Region, er
 		// error.
 		return Region{}, p.checkRuns(e)
 	}
-	region := Region{Log: p.seg.log, File: f, Pos: cursor.pos, Len: size}
+	region := Region{Log: p.seg.log, File: f, Pos: cursor.pos, Len: size, Base: first.BaseOffset(), HasBase: true}
+	next := first.NextOffset()
 	cursor.pos += size
 	// last is the last run that ends within both maxBytes and limit, or i-1 if not even run i does.
 	last, err := ix.lastWithin(i, region.Pos+maxBytes, limit)
@@ -164,13 +165,13 @@ func (p segmentView) read(from, limit record.Offset, maxBytes int64) (Region, er
 		if e.numBatches == 1 { // this run does not fit, and has no smaller part to add
 			return region, nil
 		}
-		cursor.pos, cursor.end = e.pos, e.end()
+		cursor.pos, cursor.end, next = e.pos, e.end(), e.firstOffset
 	}
-	return p.extend(region, cursor, e, limit, maxBytes)
+	return p.extend(region, cursor, next, e, limit, maxBytes)
 }
 
-// extend grows r by the batches of the run e that fit, starting at the cursor's position.
-func (p segmentView) extend(r Region, cursor batchCursor, e indexEntry, limit record.Offset, maxBytes int64) (Region, error) {
+// extend grows r by the batches of the run e that fit, starting at the cursor's position, where the offset next begins.
+func (p segmentView) extend(r Region, cursor batchCursor, next record.Offset, e indexEntry, limit record.Offset, maxBytes int64) (Region, error) {
 	for cursor.pos < e.end() {
 		// If not even a header fits, stop without reading or verifying the run.
 		if r.Pos+maxBytes < cursor.pos+record.HeaderSize {
@@ -179,14 +180,14 @@ func (p segmentView) extend(r Region, cursor batchCursor, e indexEntry, limit re
 		if err := p.verifyOnce(e); err != nil {
 			return Region{}, err
 		}
-		h, size, err := cursor.header()
+		h, size, err := cursor.seek(next, next)
 		if err != nil {
-			return Region{}, p.recordDamage(cursor.pos, e.end(), err)
+			return Region{}, p.recordDamage(e.pos, e.end(), err)
 		}
 		if h.NextOffset() > limit || cursor.pos+size-r.Pos > maxBytes {
 			break
 		}
-		cursor.pos += size
+		cursor.pos, next = cursor.pos+size, h.NextOffset()
 		r.Len = cursor.pos - r.Pos
 	}
 	return r, nil

@@ -489,6 +489,33 @@ func TestRegionThatCannotBeReadIsTold(t *testing.T) {
 	}
 }
 
+func TestCopiedBatchWithAnotherBaseOffsetIsNotSent(t *testing.T) {
+	f, _ := segment(t, 1)
+	batch := record.NewBuilder().Append(1, nil, nil).Build(record.Options{})
+	if _, err := f.WriteAt(batch, 0); err != nil {
+		t.Fatal(err)
+	}
+	resp := fetched(f, 0, int64(len(batch)))
+	region := &resp.Body.(*wire.FetchResponse).Topics[0].Partitions[0].Records
+	region.Base, region.HasBase = batch.BaseOffset()+1, true
+	told := make(chan broker.ReadFailed, 1)
+	conn := open(t, DefaultConfig(), func(env broker.Env, ev broker.Event) {
+		switch ev := ev.(type) {
+		case broker.Request:
+			env.Network.Reply(ev.Caller, resp)
+		case broker.ReadFailed:
+			told <- ev
+		}
+	}).dial()
+	conn.send(framed(1, fetchRequest()))
+	if n, _ := conn.Read(make([]byte, 1)); n > 0 {
+		t.Fatal("the response is sent")
+	}
+	if ev := <-told; !errors.As(ev.RegionError, new(*storage.DamageError)) {
+		t.Errorf("%v", ev)
+	}
+}
+
 func TestClientThatDoesNotReadIsCut(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.WriteTimeout = 50 * time.Millisecond

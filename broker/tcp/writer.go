@@ -157,14 +157,18 @@ func hasDescriptor(f vfs.File) bool {
 }
 
 // copyRegion reads a region into the gather buffer, and writes the buffer whenever it is
-// full.
+// full. After an error the response is incomplete, so the client uses none of it.
 func (w *writer) copyRegion(r storage.Region) error {
+	check := r.CheckOffsets()
 	for r.Len > 0 {
 		chunk := r
 		// Fill the buffer, but read at least one byte if the frame's own bytes have already filled it.
 		chunk.Len = min(r.Len, int64(max(gatherBytes-len(w.gathered), 1)))
 		var err error
 		if w.gathered, err = transport.AppendRegion(w.gathered, chunk); err != nil {
+			return err
+		}
+		if err := check.Add(w.gathered[len(w.gathered)-int(chunk.Len):]); err != nil {
 			return err
 		}
 		r.Pos += chunk.Len

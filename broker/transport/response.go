@@ -106,7 +106,7 @@ func AppendRegion(p []byte, r storage.Region) ([]byte, error) {
 }
 
 // Flatten returns the bytes of f with its holes, the file regions that hold fetched records, read in. It is
-// for hosts without sendfile, and fails like AppendRegion.
+// for hosts without sendfile, and fails like AppendRegion and storage.OffsetCheck.
 func Flatten(f *wire.Frame) (p []byte, err error) {
 	if len(f.Holes) == 0 {
 		return f.Bytes, nil
@@ -115,7 +115,10 @@ func Flatten(f *wire.Frame) (p []byte, err error) {
 	copied := 0
 	for _, hole := range f.Holes {
 		p = append(p, f.Bytes[copied:hole.At]...)
-		p, err = AppendRegion(p, hole.Region)
+		from, check := len(p), hole.Region.CheckOffsets()
+		if p, err = AppendRegion(p, hole.Region); err == nil {
+			err = check.Add(p[from:])
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -105,9 +105,9 @@ func (w *window) acquire(sel selection, list *storage.BatchList, params acquireP
 		}
 		// region is the bytes that the response would have with this batch.
 		region := list.Region
-		region.Pos = batchPos
+		region.Pos, region.Base = batchPos, batchBase
 		if a.count > 0 {
-			region.Pos = a.region.Pos
+			region.Pos, region.Base = a.region.Pos, a.region.Base
 		}
 		region.Len = pos - region.Pos
 		tooLarge := region.Len > params.maxBytes && (a.count > 0 || !params.firstBatch)

@@ -117,6 +117,9 @@ func (m *windowModel) acquire(t *rapid.T) {
 	if len(got) > 0 {
 		firstBatch, lastBatch := int64(m.batchOf(got[0])), int64(m.batchOf(got[len(got)-1]))
 		want := storage.Region{Pos: firstBatch * testBatchBytes, Len: (lastBatch - firstBatch + 1) * testBatchBytes}
+		if firstBatch > 0 {
+			want.Base = m.log.Batches[firstBatch-1].Next
+		}
 		if a.region != want || a.region.Len > max(params.maxBytes, testBatchBytes) || a.count != int64(len(got)) {
 			t.Fatalf("%d records %v in %+v, want %+v and at most %d bytes", a.count, a.ranges, a.region, want, params.maxBytes)
 		}

@@ -12,8 +12,16 @@ import (
 // files (pawl.segment.reuse.ms) could do. The simulated network copies a response at once, but a real socket refers to
 // the file's cached pages until the other side has read them.
 
+// minSendfileBytes is the size from which a region counts as sent by sendfile. Smaller ones are copied, as in production.
+const minSendfileBytes = 200
+
 // sendFrame returns the bytes of a response. It reads the frame's holes, which stand for regions of files, from the disks.
 func (m *Machine) sendFrame(frame *wire.Frame) ([]byte, error) {
+	for i := range frame.Holes {
+		if r := &frame.Holes[i].Region; r.Len >= minSendfileBytes {
+			r.HasBase = false // the host does not see these bytes, so it cannot check them
+		}
+	}
 	if len(frame.Holes) == 0 || m.cluster.Config.Cleanup.ReuseMillis == 0 {
 		return transport.Flatten(frame)
 	}
@@ -26,9 +34,9 @@ func (m *Machine) sendFrame(frame *wire.Frame) ([]byte, error) {
 }
 
 // queueOnSocket makes the disks treat the larger regions of a response as held by a socket, for a time that ranges
-// from nothing to that of a stalled consumer. Smaller regions are copied, as in production.
+// from nothing to that of a stalled consumer.
 func (m *Machine) queueOnSocket(holes []wire.Hole, readsBefore map[job.Dir]int64) {
-	const minSendfileBytes, maxCallsExponent = 200, 14
+	const maxCallsExponent = 14
 	for _, h := range holes {
 		r := h.Region
 		if r.Len < minSendfileBytes {

@@ -3,9 +3,11 @@ package replication
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -160,6 +162,8 @@ func (c *clientChecker) checkObserved(how string, p history.Partition, base reco
 func (c *clientChecker) Spoiled(p history.Partition, offset record.Offset, problem string) {
 	if !c.Exempt.Excuses(exempt.Partition(p), exempt.CorruptResponse) {
 		c.Violate("only produced records are served", "%s at %d: %s", p, offset, problem)
+	} else if strings.HasSuffix(problem, kafka.ErrWrongBatch.Error()) { // its CRC is valid
+		c.Exempt.Skip(misledConsumer)
 	}
 }
 
