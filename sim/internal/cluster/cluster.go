@@ -11,6 +11,7 @@
 package cluster
 
 import (
+	"math/rand/v2"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -91,6 +92,9 @@ type Cluster struct {
 	BeforePeerSend func(simnet.ConnID, kmsg.Request)
 	// Intercept, if set, reports whether it takes a request between nodes from its link.
 	Intercept func(PeerRequest) bool
+	// FailsAttempt, if set, is called before a node attempts some kind of background work. It returns nil, or a random
+	// stream that decides how the attempt fails.
+	FailsAttempt func(m *Machine, kind string) *rand.Rand
 	// Objects is the object store of all nodes, or nil; see AddObjectStore.
 	Objects *simstore.Store
 	// OnObjectTask, if set, is called when a node starts a task on the object store.
@@ -128,6 +132,8 @@ type Cluster struct {
 	lateConns         simnet.ConnID         // how many connections have carried a late request
 	quorumRecovered   bool                  // Machine.RecoverQuorum was called
 	lastCopyWiped     bool                  // a replaced disk held the only copy of a partition
+
+	lateUntil map[machinePair]clock.Instant // see RequestsLateUntil
 }
 
 // PowerCut describes a power cut and the recovery from it.
@@ -153,8 +159,9 @@ func New(seed uint64, cfg swarm.Config) *Cluster {
 			metadata.ShareGroupState:  true,
 			metadata.Schemas:          true,
 		},
-		Counts:  map[string]int64{},
-		Reached: map[string]int64{},
+		Counts:    map[string]int64{},
+		Reached:   map[string]int64{},
+		lateUntil: map[machinePair]clock.Instant{},
 	}
 	c.Net = simnet.New(c.Kernel, simnet.Config{
 		MinDelay:     20 * time.Microsecond,

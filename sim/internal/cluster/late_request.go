@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/simnet"
@@ -26,10 +27,16 @@ type PeerRequest struct {
 
 // Take returns the two ends of a taken request. fail tells the sender that the outcome is unknown, and must be called
 // once. deliver gives the request to the receiver, and may be called once. Neither affects a later process, and
-// neither may be called within a node's step. The link counts as disturbed for limit.
+// neither may be called within a node's step. The link counts as disturbed for limit, or only in
+// RequestsLateUntil if the request is no part of replication.
 func (r PeerRequest) Take(limit time.Duration) (fail, deliver func()) {
 	c := r.From.cluster
-	c.Net.MarkDisturbed(r.From.Host(), r.To.Host(), c.Kernel.Now().Add(limit))
+	switch until := c.Kernel.Now().Add(limit); r.Body.(type) {
+	case *kmsg.FetchRequest, *wire.Progress:
+		c.Net.MarkDisturbed(r.From.Host(), r.To.Host(), until)
+	default:
+		c.lateUntil[pairOf(r.From, r.To)] = max(c.RequestsLateUntil(r.From, r.To), until)
+	}
 	c.MarkDisturbed(limit)
 	sender, receiver, oneWay := r.From.Generation, r.To.Generation, wire.OneWay(r.Body)
 	hello := r.From.hello()
@@ -46,6 +53,17 @@ func (r PeerRequest) Take(limit time.Duration) (fail, deliver func()) {
 	}
 	return fail, deliver
 }
+
+// machinePair has the indexes of two machines, in ascending order.
+type machinePair [2]int
+
+func pairOf(a, b *Machine) machinePair {
+	return machinePair{min(a.Index, b.Index), max(a.Index, b.Index)}
+}
+
+// RequestsLateUntil returns until when requests between two machines, other than those of replication, may have been
+// late although their link works. It is 0 if none was taken.
+func (c *Cluster) RequestsLateUntil(a, b *Machine) clock.Instant { return c.lateUntil[pairOf(a, b)] }
 
 // readClosedConnection reads what another node has written to a connection that it has closed since. The network does
 // not know that connection, so it discards the responses.

@@ -25,10 +25,8 @@ const (
 	CorruptHeader Name = "corrupt-header"
 	// CorruptResponse says that a node may have served bytes that changed after it had verified them.
 	CorruptResponse Name = "corrupt-response"
-	// DelayAlteredFiles says that a run's faults alter the files of stopped nodes, so a replica may wait before it copies
-	// its leader's log. Like the other Delay exemptions, it is granted for one wait that has exceeded its bound.
-	DelayAlteredFiles Name = "delay-altered-files"
-	// DelayCorruptFetch says that a follower has fetched corrupt batches, and pauses for as long as that has lasted.
+	// DelayCorruptFetch says that a follower has fetched corrupt batches, and pauses for as long as that has lasted. Like the
+	// other Delay exemptions, it is granted for one wait that has exceeded its bound.
 	DelayCorruptFetch Name = "delay-corrupt-fetch"
 	// DelayRescue says that a follower must check a faulty object store before it copies its leader's log.
 	DelayRescue Name = "delay-rescue"
@@ -56,7 +54,7 @@ const (
 func Names() []Name {
 	return []Name{
 		AlteredFiles, ClockDrift, CorruptFile, CorruptHeader, CorruptResponse,
-		DelayAlteredFiles, DelayCorruptFetch, DelayRescue, DelayStoreFault, DelayStoreLimits, DelayThrottle,
+		DelayCorruptFetch, DelayRescue, DelayStoreFault, DelayStoreLimits, DelayThrottle,
 		LastCopyLost, LowSpace, ProducerExpiry, ReadError, TrashEviction,
 	}
 }

@@ -51,3 +51,74 @@ func TestOnlyALeaderWithoutADeclarationMayDeferItsHandover(t *testing.T) {
 		}
 	}
 }
+
+// violates reports whether a rule rejects a change in a cluster of three working brokers. The entry changes the brokers given.
+func violates(t *testing.T, rule func(change), old, next metadata.Partition, brokers ...metadata.NodeID) (violated bool) {
+	image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
+		&metadata.SetFeatureLevel{Level: metadata.LevelQuorumCommit},
+		&metadata.RegisterBroker{Node: 1, Epoch: 0}, &metadata.RegisterBroker{Node: 2, Epoch: 1}, &metadata.RegisterBroker{Node: 3, Epoch: 2},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := &entry{before: image, after: image, delta: metadata.Delta{Brokers: brokers}, requests: newRequests()}
+	e.mayBeCorrupt = func(metadata.NodeID) bool { return false }
+	e.violate = func(string, string, ...any) { violated = true }
+	rule(change{e, &metadata.Topic{}, &old, &next})
+	return violated
+}
+
+func TestOnlyAQuorumFailoverMovesWorkingFollowersOutOfTheISRAndBack(t *testing.T) {
+	state := func(maxBehind int, leader metadata.NodeID, isr, elr nodes) (p metadata.Partition) {
+		p.Replicas, p.Leader, p.ISR, p.ELR = nodes{1, 2, 3}, leader, isr, elr
+		if maxBehind > 0 {
+			p.Quorum.MaxBehind = 1
+		}
+		return p
+	}
+	const none = metadata.NoNode
+	for name, test := range map[string]struct {
+		old, next metadata.Partition
+		allowed   bool
+	}{
+		"followers leave":              {state(1, none, nodes{2, 3}, nodes{1}), state(1, none, nil, nodes{1, 2, 3}), true},
+		"they leave under ISR commit":  {state(0, none, nodes{2, 3}, nodes{1}), state(0, none, nil, nodes{1, 2, 3}), false},
+		"one leaves beside its leader": {state(1, 1, nodes{1, 2, 3}, nil), state(1, 1, nodes{1, 2}, nil), false},
+		"a working leader leaves":      {state(1, 1, nodes{1, 2, 3}, nil), state(1, none, nil, nodes{1, 2, 3}), false},
+		"members return":               {state(1, none, nil, nodes{2, 3}), state(1, 2, nodes{2, 3}, nil), true},
+		"they return under ISR commit": {state(0, none, nil, nodes{2, 3}), state(0, 2, nodes{2, 3}, nil), false},
+		"another replica joins them":   {state(1, none, nil, nodes{2, 3}), state(1, 2, nodes{1, 2, 3}, nil), false},
+	} {
+		if violates(t, change.checkISR, test.old, test.next, 1) == test.allowed {
+			t.Errorf("%s: violation %t", name, test.allowed)
+		}
+	}
+}
+
+func TestOnlyARemovalWaitsForADeclaration(t *testing.T) {
+	trailing := metadata.QuorumCommit{MaxBehind: 1, Leader: 1, NextLeader: 1}
+	for name, test := range map[string]struct {
+		p       metadata.Partition
+		allowed bool
+	}{
+		"a move":             {metadata.Partition{Replicas: nodes{1, 2, 3}, Removing: nodes{3}, Quorum: trailing}, true},
+		"a declaration of 0": {metadata.Partition{Replicas: nodes{1, 2, 3}, Removing: nodes{3}}, false},
+		"an addition":        {metadata.Partition{Replicas: nodes{1, 2}, Quorum: trailing}, false},
+	} {
+		test.p.Leader, test.p.ISR, test.p.Adding = 1, nodes{1, 2}, nodes{2}
+		if violates(t, change.checkReassignment, test.p, test.p) == test.allowed {
+			t.Errorf("%s: violation %t", name, test.allowed)
+		}
+	}
+}
+
+func TestAPlannedMoveEndsOnlyWithAHandoverToThePreferredLeader(t *testing.T) {
+	p := metadata.Partition{Replicas: nodes{2, 1, 3}, ISR: nodes{1, 2, 3}, Leader: 1}
+	ended := func(c change) { c.checkEndedMove(&metadata.PlannedMove{Replicas: p.Replicas}) }
+	for _, successor := range p.Replicas {
+		p.Quorum = metadata.QuorumCommit{MaxBehind: 1, Leader: 1, NextLeader: successor}
+		if got := violates(t, ended, p, p); got != (successor != 2) {
+			t.Errorf("with a handover to node %d: violation %t", successor, got)
+		}
+	}
+}

@@ -3,11 +3,12 @@ package delay
 // This file checks that a healthy partition commits, whatever happens elsewhere. A commit may depend only on:
 //   - the leader, and the ISR as the leader knows it, which must have its minimum size;
 //   - a follower that is joining, because it has reported its progress since it left the ISR, but not its throttle;
-//   - those followers' links to the leader, and their knowing the leader epoch and whether they are in sync;
+//   - those followers' fetches and progress reports, and their knowing the leader epoch and whether they are in sync;
 //   - the metadata quorum only if one of these nodes moves logs between its disks, since the quorum commits each move.
 //
-// After a disturbance of these, the first commit of a later record proves that no backoff remains. The bound applies
-// from then on, and otherwise after the longest backoff. A leader that waits for no follower has none.
+// After a disturbance of these, the first commit of a later record proves that no backoff remains, under quorum commit
+// only once every follower has reported it. The bound applies from then on, and otherwise after the longest backoff.
+// A leader that waits for no follower has none.
 
 import (
 	"time"
@@ -45,6 +46,7 @@ type leadership struct {
 	inspectedAt  clock.Instant // the latest inspection that found the partition healthy, or 0
 	healthySince clock.Instant
 	logEnd       record.Offset // at healthySince
+	advanced     nodeSet       // the followers that have reported a later record
 	armedAt      clock.Instant // the bound applies from then on
 }
 
@@ -79,6 +81,9 @@ func (c *checker) observeProgress(m *cluster.Machine, req *broker.Request) {
 					l.inspectedAt = 0 // its earlier disturbances count from now on
 				}
 				l.reported |= setOf(progress.Node)
+				if p.Durable > l.logEnd && p.LeaderEpoch == l.state.LeaderEpoch {
+					l.advanced |= setOf(progress.Node)
+				}
 			}
 		}
 	}
@@ -96,8 +101,8 @@ func (c *checker) checkAvailability(m *cluster.Machine, leader *partition.Glance
 	case disturbedUntil >= now:
 		return false
 	case disturbedUntil >= l.healthySince || l.inspectedAt != c.inspectedAt:
-		l.healthySince, l.logEnd, l.armedAt = now, leader.LogEnd, c.backoffsEnd(l, disturbedUntil)
-	case leader.HighWatermark > l.logEnd && l.state.Quorum.MaxBehind == 0: // so no follower is backing off
+		l.healthySince, l.logEnd, l.advanced, l.armedAt = now, leader.LogEnd, 0, c.backoffsEnd(l, disturbedUntil)
+	case leader.HighWatermark > l.logEnd && (l.state.Quorum.MaxBehind == 0 || l.awaited()&^l.advanced == 0): // so no follower is backing off
 		l.armedAt = min(l.armedAt, now)
 	}
 	l.inspectedAt = now

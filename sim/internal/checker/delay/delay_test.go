@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
@@ -18,6 +19,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // fixture is a cluster under load, in which an isolated follower has left the ISR and is not fenced yet.
@@ -324,7 +326,7 @@ func TestAReassignmentAwaitsItsVerificationOnlyBriefly(t *testing.T) {
 	f.Net.Heal()
 	f.RunFor(2 * tooLong)
 	image, p := f.Check.Newest(), *f.partition()
-	if p.Removing = p.Replicas[2:]; image.Verifier(&p) == metadata.NoNode {
+	if p.Removing = p.Replicas[2:]; verifierOf(image, &p) == metadata.NoNode {
 		t.Fatal("the reassignment has no verifier")
 	}
 	for _, waited := range []time.Duration{verifierPause + 2*leaseGrace, tooLong} {
@@ -335,6 +337,131 @@ func TestAReassignmentAwaitsItsVerificationOnlyBriefly(t *testing.T) {
 		f.checkReassigning(image, &p)
 		if v := f.Check.First(); (v != nil && v.Check == "the controller is not delayed") != (waited == tooLong) {
 			t.Errorf("after %v: got %v", waited, v)
+		}
+	}
+}
+
+// violates runs a check twice, as if what it waits for had begun some time ago, and reports whether it fails.
+func (f *fixture) violates(waited time.Duration, check func()) bool {
+	clear(f.waits)
+	check()
+	for _, w := range f.waits {
+		w.since = f.now().Add(-waited)
+	}
+	check()
+	return f.Check.First() != nil
+}
+
+// newQuietFixture returns a cluster that has been without a fault for a while.
+func newQuietFixture(t *testing.T) *fixture {
+	f := newFixture(t)
+	f.Net.Heal()
+	if f.RunFor(12 * time.Second); f.Ended() {
+		t.Fatal(f.Check.First())
+	}
+	return f
+}
+
+func TestOnlyTooFewMembersForAComparisonExcuseAnElection(t *testing.T) {
+	f := newQuietFixture(t)
+	p := *f.partition()
+	p.Leader, p.ISR, p.Quorum.MaxBehind = metadata.NoNode, nil, 1
+	for members := 1; members <= 2; members++ {
+		p.ELR = p.Replicas[:members]
+		if got := f.violates(5*time.Second, func() { f.checkLeaderless(&p) }); got != (members == 2) {
+			t.Errorf("with %d members: violation %t", members, got)
+		}
+	}
+}
+
+func TestAQuorumCommitArmsTheBoundOnlyOnceNoFollowerBacksOff(t *testing.T) {
+	f := newQuietFixture(t)
+	p := *f.partition()
+	leader := f.Machine(p.Leader)
+	l := &leadership{state: &p}
+	f.leaders[leader.Index][logOf(&p)], f.inspectedAt = l, f.now()
+	f.machines[leader.Index].disturbedUntil = f.now() - 1
+	isArmed := func(highWatermark record.Offset) bool {
+		status := partition.Glance{Log: logOf(&p), Leads: true, PartitionEpoch: p.Epoch, HighWatermark: highWatermark, LogEnd: highWatermark + 1}
+		return f.checkAvailability(leader, &status, setOf(p.Replicas...))
+	}
+	if isArmed(0) || !isArmed(2) {
+		t.Fatal("a commit on the whole ISR does not arm the bound")
+	}
+	*l, p.Quorum = leadership{state: &p}, metadata.QuorumCommit{MaxBehind: 1, Epoch: p.LeaderEpoch}
+	if isArmed(0) || f.violates(time.Second, func() { isArmed(2) }) {
+		t.Fatal("a commit without one follower arms the bound")
+	}
+	backoffsEnd := l.armedAt
+	if l.advanced = l.awaited(); !isArmed(2) {
+		t.Fatal("the reports of all followers do not arm the bound")
+	}
+	l.advanced, l.armedAt = 0, backoffsEnd.Add(-longestBackoff-time.Second)
+	if !f.violates(time.Second, func() { isArmed(2) }) {
+		t.Error("the bound does not apply after the backoff")
+	}
+}
+
+func TestDisablingTieringWaitsOnlyForOneVerification(t *testing.T) {
+	f := newQuietFixture(t)
+	f.AddObjectStore()
+	var req broker.Request
+	req.Body = kafka.AlterConfigsRequest(kmsg.ConfigResourceTypeTopic, "t", map[string]string{"remote.storage.enable": "false"})
+	f.beginRequest(f.follower, &req)
+	pending := f.requests.pending[f.follower.Index]
+	r := pending[len(pending)-1]
+	for _, waited := range []time.Duration{5 * time.Second, 6 * time.Second} {
+		r.since = f.now().Add(-waited)
+		if f.checkRequest(f.follower, &r); (f.Check.First() != nil) != (waited > verificationWait) {
+			t.Errorf("after %v: got %v", waited, f.Check.First())
+		}
+	}
+}
+
+func TestASmallCacheExcusesAReadOnlyBriefly(t *testing.T) {
+	f := newQuietFixture(t)
+	f.AddObjectStore()
+	f.Config.Tiering.CacheBytes = 1
+	for _, test := range []struct {
+		waited time.Duration
+		want   string
+	}{{storeQueueWait, "delay-store-limits"}, {2 * storeQueueWait, "a check"}} {
+		if got := f.excusedBy(func() { f.allowStore(f.now().Add(-test.waited)) }); got != test.want {
+			t.Errorf("after %v: got %q, want %q", test.waited, got, test.want)
+		}
+	}
+}
+
+func TestLostRaftMessagesExcuseNoCommit(t *testing.T) {
+	f := newQuietFixture(t)
+	f.Intercept = func(r cluster.PeerRequest) bool {
+		_, isRaft := r.Body.(*wire.QuorumMessages)
+		if isRaft {
+			r.Take(0)
+		}
+		return isRaft
+	}
+	f.RunFor(changeRecovery)
+	f.dropsProgress = true
+	f.RunFor(changeRecovery)
+	if v := f.Check.First(); v == nil || v.Check != checkAvailable {
+		t.Errorf("got %v, want a violation of %q", v, checkAvailable)
+	}
+}
+
+func TestOnlyAReassignmentThatMakesNoCopyHasAVerifier(t *testing.T) {
+	type nodes = []metadata.NodeID
+	image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{&metadata.SetFeatureLevel{Level: metadata.LevelGuards}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, test := range []struct {
+		adding, removing nodes
+		want             metadata.NodeID
+	}{{nil, nodes{3}, 1}, {nodes{1}, nodes{1}, 2}, {nodes{1}, nodes{3}, metadata.NoNode}, {nil, nil, metadata.NoNode}} {
+		p := &metadata.Partition{Replicas: nodes{1, 2, 3}, ISR: nodes{1, 2, 3}, Adding: test.adding, Removing: test.removing}
+		if got := verifierOf(image, p); got != test.want {
+			t.Errorf("%+v: got node %d", test, got)
 		}
 	}
 }

@@ -172,7 +172,8 @@ func (d *disturbances) nodesQuiet(nodes ...metadata.NodeID) clock.Instant {
 		booting = max(booting, d.machines[m.Index].bootingUntil)
 		disturbed = max(disturbed, d.machines[m.Index].disturbedUntil)
 		for _, other := range nodes[:i] {
-			disturbed = max(disturbed, d.linkDisturbedUntil(m, d.cluster.Machine(other)))
+			peer := d.cluster.Machine(other)
+			disturbed = max(disturbed, d.linkDisturbedUntil(m, peer), d.cluster.RequestsLateUntil(m, peer))
 		}
 	}
 	if disturbed == 0 {

@@ -96,8 +96,8 @@ func (c *checker) checkReassigning(image metadata.Image, p *metadata.Partition) 
 		c.checkAwaitingObjects(p)
 		return
 	}
-	if image.Verifier(p) != metadata.NoNode {
-		c.checkVerifying(image, p)
+	if node := verifierOf(image, p); node != metadata.NoNode {
+		c.checkVerifying(image, p, c.Machine(node))
 		return
 	}
 	key := controllerWait("a reassignment with all its replicas in sync is not complete", p.Leader)
@@ -107,10 +107,25 @@ func (c *checker) checkReassigning(image metadata.Image, p *metadata.Partition) 
 	c.waiting(key, withDrift(2*leaseGrace)+c.roundTrip(), quiet)
 }
 
+// verifierOf returns the replica that must verify its log before a reassignment with all its targets in sync completes,
+// or NoNode. That is the first original replica in the ISR, if copies are removed and none was made.
+func verifierOf(image metadata.Image, p *metadata.Partition) metadata.NodeID {
+	made := setOf(p.Adding...) &^ setOf(p.Removing...)
+	if image.FeatureLevel() < metadata.LevelGuards || len(p.Removing) == 0 || made != 0 {
+		return metadata.NoNode
+	}
+	candidates := setOf(p.ISR...) &^ setOf(p.Adding...)
+	for _, node := range p.Replicas {
+		if candidates&setOf(node) != 0 {
+			return node
+		}
+	}
+	return metadata.NoNode
+}
+
 // checkVerifying bounds the time in which a reassignment completes that waits only for the verification of a log. The
 // time starts again after a repair of that log.
-func (c *checker) checkVerifying(image metadata.Image, p *metadata.Partition) {
-	m := c.Machine(image.Verifier(p))
+func (c *checker) checkVerifying(image metadata.Image, p *metadata.Partition, m *cluster.Machine) {
 	if m.Node == nil {
 		return
 	}
@@ -127,12 +142,12 @@ func (c *checker) checkVerifying(image metadata.Image, p *metadata.Partition) {
 	c.waits[key].limit = limit
 }
 
-// verificationTime bounds the time in which a node reads all logs that it must verify, one after the other.
+// verificationTime bounds the time in which a node reads all logs that it may have to verify, one after the other.
 func (c *checker) verificationTime(image metadata.Image, m *cluster.Machine) (total time.Duration) {
 	bytesPerSecond := c.brokerConfig.WithDynamic(m.Node.Image(), m.NodeID()).Int("pawl.rebalance.rate")
 	stepBytes := max(1, min(bytesPerSecond/8, 1<<20))
 	for p := range image.Reassigning() {
-		if log, open := m.Node.Table().Glance(logOf(p)); open && image.Verifier(p) == m.NodeID() {
+		if log, open := m.Node.Table().Glance(logOf(p)); open && len(p.Removing) > 0 {
 			for segment := range log.View.Segments() {
 				steps := 2*segment.Bytes/stepBytes + 1 // a step reads whole batches
 				total += time.Duration(steps)*c.roundTrip() + withDrift(time.Duration(segment.Bytes)*time.Second/time.Duration(bytesPerSecond))

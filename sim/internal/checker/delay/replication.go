@@ -109,9 +109,6 @@ func (c *checker) checkCatchUp(key waitKey, topic *metadata.Topic, p *metadata.P
 			c.allow(exempt.DelayRescue, afterRescue(quiet, waitedUntil))
 		}
 		c.allowThrottle(topic, p)
-		if c.Config.AltersFiles() {
-			c.allow(exempt.DelayAlteredFiles, c.notQuiet())
-		}
 		return quiet
 	}
 	if follower.LogEnd < leader.HighWatermark {

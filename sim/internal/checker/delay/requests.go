@@ -258,9 +258,6 @@ func (c *checker) requestQuiet(node metadata.NodeID, r *request) clock.Instant {
 	if r.scope&needsShareState != 0 {
 		quiet = max(quiet, c.topicQuiet(metadata.ShareGroupState, node))
 	}
-	if r.scope&needsStore != 0 {
-		c.allowStore()
-	}
 	if r.scope&needsEverything != 0 {
 		quiet = max(quiet, c.nodesQuiet(c.NodeIDs()...))
 		for topic := range image.Topics() {
@@ -283,6 +280,9 @@ func (c *checker) requestQuiet(node metadata.NodeID, r *request) clock.Instant {
 		if m := c.Machine(node); isGone || m.Node == nil || m.Node.Image().Offset() < image.Offset() {
 			quiet = max(quiet, c.quorumQuiet(node))
 		}
+	}
+	if r.scope&needsStore != 0 {
+		c.allowStore(max(quiet, r.since))
 	}
 	return quiet
 }

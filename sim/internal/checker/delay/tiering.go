@@ -19,6 +19,8 @@ const (
 	// storeRequests bounds the requests that one read waits for: its manifests, indexes and chunks, and those of the
 	// reads before it.
 	storeRequests = 40
+	// storeQueueWait bounds the wait for the quota and for room in the cache, which a reader may keep for a second.
+	storeQueueWait = 5 * time.Second
 	// rescueWait is how long a follower waits for a store that does not respond, and rescueBackoff how much longer its
 	// fetches may pause.
 	rescueWait, rescueBackoff = 5 * time.Second, time.Second
@@ -78,14 +80,16 @@ func (c *checker) hasRemoteLog(name partitionName) bool {
 	return ok && (topic.Tiered() || image.RemoteLog(topic.ID, name.index) != nil)
 }
 
-// allowStore allows for the object store's faults. If a quota or a small cache makes reads wait for each other, their
-// time has no bound.
-func (d *disturbances) allowStore() {
+// allowStore allows for the object store's faults. With a quota or a small cache, reads also wait for each other, for up to
+// storeQueueWait after quiet or those faults.
+func (d *disturbances) allowStore(quiet clock.Instant) {
 	if until := d.cluster.Objects.DisturbedUntil(); until > 0 {
-		d.allow(exempt.DelayStoreFault, clock.Instant(until).Add(withDrift(storeBackoff)))
+		recovered := clock.Instant(until).Add(withDrift(storeBackoff))
+		d.allow(exempt.DelayStoreFault, recovered)
+		quiet = max(quiet, recovered)
 	}
 	if cfg := d.cluster.Config.Tiering; cfg.BytesPerSecond > 0 || cfg.CacheBytes > 0 {
-		d.allow(exempt.DelayStoreLimits, d.notQuiet())
+		d.allow(exempt.DelayStoreLimits, quiet.Add(withDrift(storeQueueWait)))
 	}
 }
 
