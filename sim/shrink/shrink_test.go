@@ -67,3 +67,29 @@ func TestASmallRunFailsAsALargeOneDoes(t *testing.T) {
 		t.Errorf("does not fail again:\n%s", &small)
 	}
 }
+
+// The judge wants no checkpoint to fail, which only one of the run's points and faults can cause.
+func TestAFailureThatNeedsOnePointShrinksToIt(t *testing.T) {
+	cfg, err := swarm.Parse("nodes=2 voters=1 duration_ms=300 producers=1 think_us=50000 checkpoint_bytes=1 scenario=none " +
+		"every_ms.failed-attempts=40 every_ms.late-requests=40 every_ms.late-timers=40 every_ms.stale-metadata=40 every_ms.reset=100")
+	if err != nil {
+		t.Fatal(err)
+	}
+	try := func(p plan.Plan) (plan.Plan, bool) {
+		r, err := sim.Run(p, sim.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r.Plan, r.Reached["broker: no space for a checkpoint"] > 0
+	}
+	for seed := range uint64(30) {
+		if large, fails := try(plan.Of(seed, cfg)); fails {
+			small := shrink.Shrink(large, try)
+			if len(large.Faults) < 5 || len(small.Faults) != 1 || small.Faults[0].Kind.String() != "failed-attempts" {
+				t.Errorf("from %d faults to\n%s", len(large.Faults), &small)
+			}
+			return
+		}
+	}
+	t.Error("no checkpoint fails")
+}

@@ -7,8 +7,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// perturbation is the perturbation points of a focused run. Old messages and stale nodes matter only if the metadata
-// changes, so it also names workloads that change it.
+// perturbation is the perturbation points of a focused run. It also names the workloads without which they
+// matter little: those that change the metadata, or cause background work.
 type perturbation struct{ points, workloads string }
 
 // perturbations has few points in each entry, because together they keep the cluster from doing anything.
@@ -20,6 +20,9 @@ var perturbations = []perturbation{
 	{"stale-metadata,late-timers,idle-clients", "topic-admins"},
 	{"stale-metadata,late-timers,idle-clients", "topic-admins"},
 	{"stale-metadata,late-timers,idle-clients", "operator"},
+	{"failed-attempts", "groups,cleanup"},
+	{"failed-attempts", "tiering"},
+	{"failed-attempts,late-requests", "transactions"},
 }
 
 func perturbs(f Fault) bool { return f.spec().Perturbs }

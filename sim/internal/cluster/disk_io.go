@@ -175,7 +175,9 @@ func (d *diskIO) runQueue(q *ioQueue) {
 	for q.lane == job.Logs && len(jobs) > 0 {
 		var group *job.InFlightCommit
 		var rest []job.Job
-		survived := d.runStorageCode("begin", q.dir, q.lane, len(jobs), func() { group, rest = job.Begin(d.stores[q.dir], jobs) })
+		survived := d.runStorageCode("begin", q.dir, q.lane, len(jobs), func() {
+			d.machine.attemptJobs(q.dir, jobs, func() { group, rest = job.Begin(d.stores[q.dir], jobs) })
+		})
 		if !survived {
 			return
 		}
@@ -260,7 +262,9 @@ func (d *diskIO) runJobs(dir job.Dir, jobs []job.Job) (results []job.Result, ok 
 	if _, closes := jobs[len(jobs)-1].(job.Close); closes {
 		d.machine.drives[dir].storeClosing = true
 	}
-	survived := d.runStorageCode("ran", dir, jobs[0].Lane(), len(jobs), func() { results = job.Run(d.stores[dir], jobs) })
+	survived := d.runStorageCode("ran", dir, jobs[0].Lane(), len(jobs), func() {
+		d.machine.attemptJobs(dir, jobs, func() { results = job.Run(d.stores[dir], jobs) })
+	})
 	if !survived {
 		return nil, false
 	}

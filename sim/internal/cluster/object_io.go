@@ -57,7 +57,7 @@ func (o *objectIO) run(id objstore.TaskID) {
 	m, store := o.machine, o.machine.cluster.Objects
 	task := o.tasks[id]
 	delete(o.tasks, id)
-	survived := m.io.runStorageCode("object task", 0, job.Reads, 1, func() { o.results[id] = objstore.Run(store, id, task) })
+	survived := m.io.runStorageCode("object task", 0, job.Reads, 1, func() { o.results[id] = m.attemptTask(id, task) })
 	elapsed := store.TakeElapsed()
 	if survived {
 		m.setTimer(elapsed, timerDeliverObjectResult, uint64(id))

@@ -8,6 +8,7 @@ package fault
 
 import (
 	"cmp"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -31,6 +32,9 @@ func init() {
 	registerPoint("late-timers",
 		"The timers of one node fire up to 0.4 s late, while it handles its sockets and disks on time",
 		kind{inject: delayTimers, target: pointTarget})
+	registerPoint("failed-attempts",
+		"Single attempts at background work fail: checkpoints, compaction, retention, markers and coordinator writes on a full disk, coordinator loads on a read error, and tasks of the object store on failed requests or a corrupt download",
+		kind{inject: failAttempts, clusterWide: true})
 	registerPoint("idle-clients",
 		"Half of the clients begin no operation, or for up to 1 s all of them",
 		kind{inject: idleClients, clusterWide: true, disturbs: noNode})
@@ -112,7 +116,7 @@ func (s *perturbations) heal(c *cluster.Cluster) {
 	for _, e := range s.held {
 		c.Kernel.After(0, callback(e.release), 0, 0)
 	}
-	s.active, s.held = nil, nil
+	s.active, s.held, c.FailsAttempt = nil, nil, nil
 }
 
 // hold calls then after a delay, or sooner once a node has applied a change of its topics or partitions.
@@ -184,6 +188,27 @@ func delayTimers(f *occurrence) {
 	if p := f.activate(); p != nil {
 		f.count()
 		f.target.TimerDelay, f.target.TimersLateUntil = kernel.Between(f.rng, 100*time.Millisecond, 400*time.Millisecond), p.end
+	}
+}
+
+// failAttempts selects half of the kinds of background work, and fails them as delayRequests takes requests.
+func failAttempts(f *occurrence) {
+	p := f.activate()
+	if p == nil {
+		return
+	}
+	c, salt := f.cluster, f.rng.Uint64()
+	attempts := map[string]int{} // by node and kind
+	c.FailsAttempt = func(m *cluster.Machine, kind string) *rand.Rand {
+		if c.Kernel.Now() >= p.end {
+			return nil
+		}
+		attempts[m.Name+kind]++
+		if f.rng.IntN(attempts[m.Name+kind]+1) >= 2 || c.Kernel.Stream("failing "+kind, salt).IntN(2) == 0 {
+			return nil
+		}
+		f.count()
+		return f.rng
 	}
 }
 
