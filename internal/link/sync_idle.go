@@ -87,37 +87,59 @@ func (s *syncer) checkGroupsIdle(copied []*kclient.Group, ends map[kclient.Topic
 
 const pendingOffsets = "has offsets in an open transaction on the source"
 
-// findPendingOffsets blocks on each group that has an offset of the topics in an open transaction. It names every
-// partition, since a request for all offsets omits those that have no committed one.
-func (s *syncer) findPendingOffsets(groups []*kclient.Group, topics []*metadata.Topic) error {
-	if len(topics) == 0 {
-		return nil
-	}
-	var named []kmsg.OffsetFetchRequestGroupTopic
-	var namedSingly []kmsg.OffsetFetchRequestTopic
+// maxNamedPartitions limits the size of an OffsetFetch request and its response.
+const maxNamedPartitions = 1000
+
+// namedPartitions is the topics of one OffsetFetch request, in the forms of the newer and the older versions.
+type namedPartitions struct {
+	batched []kmsg.OffsetFetchRequestGroupTopic
+	single  []kmsg.OffsetFetchRequestTopic
+}
+
+// namePartitions divides all partitions of the topics among requests.
+func (s *syncer) namePartitions(topics []*metadata.Topic) (parts []namedPartitions) {
+	room := 0
 	for _, t := range topics {
 		source := s.source.topics[t.Name]
-		partitions := make([]int32, len(source.Leaders))
-		for i := range partitions {
-			partitions[i] = int32(i)
+		for next := 0; next < len(source.Leaders); {
+			if room == 0 {
+				parts, room = append(parts, namedPartitions{}), maxNamedPartitions
+			}
+			partitions := make([]int32, min(room, len(source.Leaders)-next))
+			for i := range partitions {
+				partitions[i] = int32(next + i)
+			}
+			next, room = next+len(partitions), room-len(partitions)
+			part := &parts[len(parts)-1]
+			part.batched = append(part.batched, kmsg.OffsetFetchRequestGroupTopic{Topic: t.Name, TopicID: source.ID, Partitions: partitions})
+			part.single = append(part.single, kmsg.OffsetFetchRequestTopic{Topic: t.Name, Partitions: partitions})
 		}
-		named = append(named, kmsg.OffsetFetchRequestGroupTopic{Topic: t.Name, TopicID: source.ID, Partitions: partitions})
-		namedSingly = append(namedSingly, kmsg.OffsetFetchRequestTopic{Topic: t.Name, Partitions: partitions})
 	}
+	return parts
+}
+
+// findPendingOffsets blocks on each group that has an offset of the topics in an open transaction. It names every
+// partition, since a request for all offsets omits those that have no committed one. ListTransactions cannot spare it
+// that, because it silently omits the transactions that the link's user may not describe.
+func (s *syncer) findPendingOffsets(groups []*kclient.Group, topics []*metadata.Topic) error {
+	parts := s.namePartitions(topics)
 	groups = where(groups, func(g *kclient.Group) bool { return g.Type != kclient.Share && !isRejected(g.Offsets.Err) })
 	return kclient.ForEach(s.env, len(groups), kclient.MaxInFlight, func(i int) error {
 		g := groups[i]
-		results, err := s.source.OffsetFetch(g.Coordinator, &kmsg.OffsetFetchRequest{
-			Group: g.ID, Topics: namedSingly, RequireStable: true,
-			Groups: []kmsg.OffsetFetchRequestGroup{{Group: g.ID, MemberEpoch: -1, Topics: named}},
-		})
-		if err == nil {
-			err = results[0].FirstErr()
-		}
-		if errors.Is(err, kerr.UnstableOffsetCommit) {
-			s.block("group "+g.ID, pendingOffsets)
-		} else if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-			return fmt.Errorf("group %s: %w", g.ID, err)
+		for _, part := range parts {
+			results, err := s.source.OffsetFetch(g.Coordinator, &kmsg.OffsetFetchRequest{
+				Group: g.ID, Topics: part.single, RequireStable: true,
+				Groups: []kmsg.OffsetFetchRequestGroup{{Group: g.ID, MemberEpoch: -1, Topics: part.batched}},
+			})
+			if err == nil {
+				err = results[0].FirstErr()
+			}
+			if errors.Is(err, kerr.UnstableOffsetCommit) {
+				s.block("group "+g.ID, pendingOffsets)
+				break
+			} else if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+				return fmt.Errorf("group %s: %w", g.ID, err)
+			}
 		}
 		return nil
 	})

@@ -237,3 +237,25 @@ func TestDryRunObeysTheRate(t *testing.T) {
 		t.Errorf("%d fetches, notes %v: %v", fetches, s.plan.Notes, err)
 	}
 }
+
+func TestPendingOffsetsAreRequestedInParts(t *testing.T) {
+	const partitions = 2500
+	named := map[int32]bool{}
+	s := scriptedSyncer(func(_ int32, req kmsg.Request, resp kmsg.Response) {
+		asked := req.(*kmsg.OffsetFetchRequest).Groups[0].Topics[0].Partitions
+		if len(asked) > 1000 {
+			t.Errorf("a request names %d partitions", len(asked))
+		}
+		for _, p := range asked {
+			named[p] = true
+		}
+		if named[partitions-1] {
+			resp.(*kmsg.OffsetFetchResponse).ErrorCode = kerr.UnstableOffsetCommit.Code
+		}
+	}, nil)
+	s.source.topics["t"].Leaders = make([]int32, partitions)
+	err := s.findPendingOffsets([]*kclient.Group{{ID: "g"}}, []*metadata.Topic{{Name: "t"}})
+	if err != nil || len(named) != partitions || !strings.Contains(fmt.Sprint(s.plan.Notes), pendingOffsets) {
+		t.Errorf("%d partitions were named, with the notes %v: %v", len(named), s.plan.Notes, err)
+	}
+}
