@@ -18,7 +18,7 @@ type settings struct {
 
 	objectBytes, chunkBytes int64
 	manifestObjects         int
-	maxUploads              int
+	maxUploads, maxCleanups int
 	copyBytesPerSecond      int64
 
 	cacheBytes, indexCacheBytes int64
@@ -45,6 +45,7 @@ func settingsOf(b metadata.BrokerConfig) settings {
 		chunkBytes:         b.Int("pawl.remote.chunk.bytes"),
 		manifestObjects:    int(b.Int("pawl.remote.manifest.objects")),
 		maxUploads:         PoolSize(b, "remote.log.manager.copier.thread.pool.size"),
+		maxCleanups:        PoolSize(b, "remote.log.manager.expiration.thread.pool.size"),
 		copyBytesPerSecond: b.Int("remote.log.manager.copy.max.bytes.per.second"),
 
 		cacheBytes:          b.Int("pawl.remote.cache.bytes"),

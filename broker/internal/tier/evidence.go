@@ -21,6 +21,8 @@ const (
 	noOffset = record.Offset(math.MaxInt64)
 	// presenceIntervals is for how many task intervals an object counts as present after it was written or read.
 	presenceIntervals = 10
+	// objectsPerRead is how many objects a readTask reads. Their local records can go as soon as it is done.
+	objectsPerRead = 4
 )
 
 // presence is a leader's knowledge that the objects for the offsets [from, to) are in the store. It lapses at until.
@@ -29,7 +31,8 @@ type presence struct {
 	until    clock.Instant
 	settings metadata.Tiering // a change of these ends it too
 	failures int64            // and so does a change of Manager.storeFailures
-	checking bool             // a presenceTask is running
+	listing  bool             // a presenceTask that only lists is running
+	reading  bool             // a readTask is waiting or running
 	unread   bool             // the objects from to on were listed, but not read
 }
 
@@ -50,28 +53,37 @@ func (l *leader) presentBelow(start, wanted record.Offset, spaceLow bool) record
 			return start
 		}
 	}
-	if !p.checking && m.settings.hasStore {
-		p.checking = true
-		readBelow := wanted
-		if spaceLow {
-			readBelow = 0
-		}
-		m.submit(l.newPresenceTask(start, readBelow))
+	switch {
+	case !m.settings.hasStore:
+	case spaceLow && !p.listing:
+		p.listing = true
+		m.submit(l.newPresenceTask(start, 0))
+	case !spaceLow && !p.reading:
+		p.reading = true
+		task := &readTask{*l.newPresenceTask(start, wanted)}
+		task.maxReads = objectsPerRead
+		m.readBacks.add(m, task)
 	}
 	return start
 }
 
 // A presenceTask finds the first offset, from a given one on, whose object is not in the store. It reads the objects
-// below readBelow, and counts a corrupt one as missing.
+// below readBelow, at most maxReads unless that is 0, and counts a corrupt one as missing.
 type presenceTask struct {
 	leader          *leader // only for done
 	log             *metadata.RemoteLog
 	from, readBelow record.Offset
+	maxReads        int
 	objectBytes     int64
 }
 
+type presenceResult struct {
+	Missing   record.Offset // or noOffset
+	ReadBelow record.Offset // lower than the task's if it has reached maxReads
+}
+
 func (l *leader) newPresenceTask(from, readBelow record.Offset) *presenceTask {
-	return &presenceTask{l, l.remote, from, readBelow, l.m.settings.objectBytes}
+	return &presenceTask{leader: l, log: l.remote, from: from, readBelow: readBelow, objectBytes: l.m.settings.objectBytes}
 }
 
 func (*presenceTask) Class() objstore.Class { return objstore.Cleanup }
@@ -90,9 +102,12 @@ func (t *presenceTask) Run(s objstore.Store) (objstore.Output, error) {
 		return objstore.Output{}, err
 	}
 	missing := firstMissing(stored, leaves)
-	for _, o := range leaves {
+	for i, o := range leaves {
 		if t.readBelow <= t.from || o.Base >= min(missing, t.readBelow) {
 			break
+		}
+		if t.maxReads > 0 && i == t.maxReads {
+			return encodeResult(presenceResult{missing, o.Base}), nil
 		}
 		if _, err := stored.Read(o.ID); objstore.StoreFailed(err) {
 			return objstore.Output{}, err
@@ -100,7 +115,7 @@ func (t *presenceTask) Run(s objstore.Store) (objstore.Output, error) {
 			missing = o.Base
 		}
 	}
-	return encodeResult(missing), nil
+	return encodeResult(presenceResult{missing, t.readBelow}), nil
 }
 
 func (t *presenceTask) list(s objstore.Store) (stored *remotelog.Listing, leaves []remotelog.Object, err error) {
@@ -112,8 +127,12 @@ func (t *presenceTask) list(s objstore.Store) (stored *remotelog.Listing, leaves
 }
 
 func (t *presenceTask) done(m *Manager, output objstore.Output, err error) {
+	t.leader.presence.listing = false
+	t.updatePresence(m, output, err)
+}
+
+func (t *presenceTask) updatePresence(m *Manager, output objstore.Output, err error) {
 	l := t.leader
-	l.presence.checking = false
 	if err != nil { // the next advance repeats the check
 		return
 	}
@@ -121,8 +140,9 @@ func (t *presenceTask) done(m *Manager, output objstore.Output, err error) {
 	p := &l.presence
 	if missing, ok := t.result(output); ok {
 		p.from, p.to, p.until, p.failures = t.from, missing, m.after(presenceIntervals), m.storeFailures
-		if p.unread = t.from < t.readBelow && t.readBelow < missing; p.unread {
-			p.to = t.readBelow
+		readBelow := decodeResult[presenceResult](output).ReadBelow
+		if p.unread = t.from < readBelow && readBelow < missing; p.unread {
+			p.to = readBelow
 		}
 	}
 }
@@ -131,7 +151,7 @@ func (t *presenceTask) done(m *Manager, output objstore.Output, err error) {
 // remote log is too old to tell.
 func (t *presenceTask) result(output objstore.Output) (missing record.Offset, ok bool) {
 	l := t.leader
-	missing = decodeResult[record.Offset](output)
+	missing = decodeResult[presenceResult](output).Missing
 	if !l.accepts(t.log.Generation) || missing != noOffset && l.remote.Start > max(missing, t.log.Start) { // it may have expired
 		return 0, false
 	}

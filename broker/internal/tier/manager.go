@@ -9,6 +9,7 @@
 //	uploader   scheduling of the leaders' uploads, within the node's limits
 //	Reader     cached reads of objects
 //	auditor    scheduling of the leaders' audits, which find missing and unlisted objects
+//	readBacks  scheduling of the reads that precede the deletion of local records
 //	sweeper    deletion of objects that are no longer needed
 //	claimant   detection of the cluster's copies in the store, which stops all deletions there
 //
@@ -127,14 +128,15 @@ type Manager struct {
 	image    metadata.Image
 	at       component.Moment
 
-	leaders map[storage.LogID]*leader
-	due     []*leader                // added by leader.touch; the next Flush advances them
-	timers  clock.Deadlines[*leader] // may have obsolete entries, which only cause an extra advance
-	uploads uploader
-	commits committer
-	audits  auditor
-	sweeper sweeper
-	claims  claimant
+	leaders   map[storage.LogID]*leader
+	due       []*leader                // added by leader.touch; the next Flush advances them
+	timers    clock.Deadlines[*leader] // may have obsolete entries, which only cause an extra advance
+	uploads   uploader
+	commits   committer
+	audits    auditor
+	sweeper   sweeper
+	readBacks readBacks
+	claims    claimant
 
 	newRescues       []*rescueCheck // for the next Flush
 	heldRescues      []*rescueCheck // not submitted while there are overdueRescues

@@ -79,7 +79,7 @@ func (t *rescueCheck) done(m *Manager, output objstore.Output, err error) {
 		m.overdueRescues--
 	case err != nil:
 		m.failRescue(t)
-	case decodeResult[record.Offset](output) < t.plan.upload.limit, t.plan.verify != Range{}:
+	case decodeResult[presenceResult](output).Missing < t.plan.upload.limit, t.plan.verify != Range{}:
 		m.submit(&rescueUpload{t.plan})
 	default:
 		m.out.Rescued = append(m.out.Rescued, logID(t.log))

@@ -113,6 +113,40 @@ func TestLowSpaceFreesAllThatIsUploaded(t *testing.T) {
 	}
 }
 
+// beginReads lowers the local retention of 200 uploaded records, and takes the task that reads their objects.
+func (h *harness) beginReads() Task {
+	h.setConfig("local.retention.bytes", "-1")
+	h.append(200)
+	h.settle()
+	h.setConfig("local.retention.bytes", "300")
+	h.flush()
+	read := h.tasks[0]
+	h.tasks = h.tasks[1:]
+	return read
+}
+
+func TestLocalRecordsGoAsTheirObjectsAreRead(t *testing.T) {
+	h := newHarness(t)
+	h.tasks = append([]Task{h.beginReads()}, h.tasks...)
+	h.runTask(0)
+	if h.flush(); h.view.Start() == 0 || h.view.Start() > 20 {
+		t.Errorf("the local start is %d after one task", h.view.Start())
+	}
+	if h.settle(); h.view.Start() < 190 {
+		t.Errorf("the local start is %d in the end", h.view.Start())
+	}
+}
+
+func TestLowSpaceDoesNotWaitForAReadOfObjects(t *testing.T) {
+	h := newHarness(t)
+	h.beginReads() // never ends
+	h.spaceLow = true
+	h.manager.Check(testLog)
+	if h.settle(); h.view.Start() < 190 {
+		t.Errorf("the local start is %d", h.view.Start())
+	}
+}
+
 // Two readers share a cache with room for one chunk. Neither may evict the other's chunk before it is read.
 func TestReadersTakeTurnsInASmallCache(t *testing.T) {
 	h := newHarness(t, metadata.Config{Name: "pawl.remote.cache.bytes", Value: "1"})
@@ -247,5 +281,18 @@ func TestNewFollowerSkipsUploadedRecordsThatItsLeaderIsDeleting(t *testing.T) {
 	const follower, startBeforeDeletion = 2, 0
 	if start, err := h.manager.FollowerStart(testLog, follower, startBeforeDeletion, h.now); err != nil || start != h.remote().End() {
 		t.Errorf("the follower starts at %d with %v: %v", start, h.remote(), err)
+	}
+}
+
+func TestReadsOfObjectsLeaveRoomForListings(t *testing.T) {
+	h := newHarness(t, metadata.Config{Name: "pawl.remote.object.bytes", Value: "33554432"})
+	h.append(20)
+	h.settle()
+	m := h.manager
+	for range 10 {
+		m.readBacks.add(m, &readTask{*m.leaders[testLog].newPresenceTask(0, 1)})
+	}
+	if h.flush(); len(h.tasks) != 4 {
+		t.Errorf("%d reads are submitted", len(h.tasks))
 	}
 }

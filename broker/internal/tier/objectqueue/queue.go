@@ -17,8 +17,12 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
+// TransferBytes is the memory for the objects that the tasks of one class read or write.
+const TransferBytes = 128 << 20
+
 // maxMemoryBytes limits the memory of the running tasks of each class, or kind of task. A larger task runs alone.
-var maxMemoryBytes = [objstore.Classes]int64{objstore.Download: 128 << 20, objstore.Upload: 128 << 20, objstore.Cleanup: 32 << 20}
+// Cleanups have room for listings beside the objects that they read.
+var maxMemoryBytes = [objstore.Classes]int64{objstore.Download: TransferBytes, objstore.Upload: TransferBytes, objstore.Cleanup: TransferBytes + 32<<20}
 
 // Out is the output of a Queue.
 type Out struct {
