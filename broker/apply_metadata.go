@@ -207,7 +207,7 @@ func (n *Node) assignPartition(p *metadata.Partition) {
 	}
 	const deleteLog = true
 	if !slices.Contains(p.Replicas, n.cfg.ID) {
-		if !n.partitionTable.RetainRemoved(p) {
+		if !n.partitionTable.RetainRemoved(id, n.moment(), &n.out) {
 			n.partitionTable.Drop(id, deleteLog, metadata.ErrUnknownTopic, n.moment(), &n.out)
 			n.dirs.RemoveReplica(id)
 		}
@@ -215,6 +215,9 @@ func (n *Node) assignPartition(p *metadata.Partition) {
 	}
 	// A replica that is open in the wrong data directory is dropped, and opened again below.
 	if n.partitionTable.Misplaced(id) {
+		if n.partitionTable.RetainRemoved(id, n.moment(), &n.out) {
+			return // until the image assigns it to its directory again
+		}
 		n.partitionTable.Drop(id, deleteLog, metadata.ErrUnknownTopic, n.moment(), &n.out)
 	}
 

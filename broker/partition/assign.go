@@ -88,6 +88,7 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 	if p == nil {
 		p = t.openPartition(a.Topic, id, a.Dir, recovered, at, out)
 	}
+	t.endRetention(p)
 	before := observeState(p)
 	state := a.Partition
 	t.loadRemoteLog(p)
@@ -204,6 +205,7 @@ func (t *Table) Drop(id storage.LogID, remove bool, err error, at Moment, out *O
 	if p == nil {
 		return
 	}
+	t.endRetention(p)
 	t.mover.Cancel(p, out)
 	t.catalog.DirOf(p).Replicas--
 	tp := p.Topic

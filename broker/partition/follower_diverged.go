@@ -8,7 +8,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -60,17 +59,6 @@ func (f *follower) retainCommitted(p *local.Partition, resp *wire.FetchedPartiti
 			slog.Int64("from_offset", int64(retained.From)), slog.Int64("to_offset", int64(retained.To)))
 	}
 	f.backOff(p, at)
-	return true
-}
-
-// RetainRemoved reports whether a replica that a reassignment has removed must stay open, because it keeps committed records
-// that its leader lacks and no unclean election has given up. Health then goes on reporting them.
-func (t *Table) RetainRemoved(state *metadata.Partition) bool {
-	p := t.catalog.Partition(storage.LogID{Topic: state.Topic, Partition: state.Index})
-	if p == nil || p.Rare == nil || p.Rare.Retained == nil || !p.Replica.Following() || p.Replica.EpochOf(p.Rare.Retained.To-1) < state.UncleanEpoch {
-		return false
-	}
-	p.Rare.Retained.Epoch = p.Replica.Epoch() // the leader may have changed since the last fetch
 	return true
 }
 

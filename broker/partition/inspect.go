@@ -36,6 +36,7 @@ type Glance struct {
 	Leads          bool // this broker is the leader and no truncation is pending
 	Settled        bool // the high watermark covers all earlier leader epochs
 	InSync         bool // this replica is in the ISR
+	Removed        bool // a reassignment has removed this replica, which only keeps its records
 }
 
 // Status is the full state of a partition.
@@ -68,6 +69,7 @@ func (t *Table) Glance(id storage.LogID) (Glance, bool) {
 
 func glanceOf(p *local.Partition) Glance {
 	return Glance{
+		Removed:        p.IsRemoved(),
 		Topic:          p.Topic.ClientName(),
 		Log:            p.LogID(),
 		LeaderEpoch:    p.Replica.Epoch(),

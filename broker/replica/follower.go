@@ -92,6 +92,9 @@ func (r *Replica) FetchesFrom(from metadata.NodeID, epoch record.LeaderEpoch) bo
 	return r.role == following && !r.truncating && r.leader == from && r.leaderEpoch == epoch
 }
 
+// Matched reports whether the present leader has confirmed that this log is a prefix of its own.
+func (r *Replica) Matched() bool { return r.role == following && r.followerState.matched }
+
 // MarkMatched handles the response to a fetch from the log end offset that has no diverging
 // epoch. This log is then a prefix of the leader's, so its records below the leader's
 // high watermark are committed.

@@ -170,7 +170,7 @@ func (s *Set) confirmLeaders() {
 		}
 		for _, replica := range m.Node.Sample(telemetry.WithPartitions).Partitions {
 			p, ok := image.Partition(replica.TopicID, replica.Index)
-			if ok && replica.Diverged != "" && p.UnverifiedEpoch > p.UncleanEpoch && p.Leader != metadata.NoNode {
+			if ok && (replica.Diverged != "" || !slices.Contains(p.Replicas, m.NodeID())) && p.UnverifiedEpoch > p.UncleanEpoch && p.Leader != metadata.NoNode {
 				s.Count("operator: confirmed an unverified leader")
 				req := producer.UncleanElection(history.Partition{Topic: replica.Topic, Index: replica.Index}, metadata.NoNode)
 				// The request names no node, since it may arrive after a change of leader.

@@ -28,7 +28,7 @@ import (
 
 // Set is the data directories of a node.
 //
-// Invariant: a replica is open only in the directory that the image assigns it to, and only while neither the
+// Invariant: a replica leads or follows only in the directory that the image assigns it to, and only while neither the
 // node nor the image has that directory offline. So when a directory is lost, the controller knows which
 // replicas have lost their logs.
 type Set struct {

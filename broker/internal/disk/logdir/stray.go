@@ -44,6 +44,13 @@ func wasReassigned(image metadata.Image, log *storage.RecoveredLog) bool {
 	return known && !p.MayHaveLost(lastEpoch(log))
 }
 
+// SetOpenStray sets whether a log that the partition table keeps open is reported as a stray. Its entry in Dir.strays is nil.
+func (d *Dir) SetOpenStray(id storage.LogID, stray bool) {
+	if delete(d.strays, id); stray {
+		d.strays[id] = nil
+	}
+}
+
 // reclaimStrays makes the stray logs of a partition unopened logs again.
 func (s *Set) reclaimStrays(id storage.LogID) {
 	for _, d := range s.All {

@@ -24,6 +24,7 @@ type RareState struct {
 	Copies            []*ReplicaCopy       // transfers to the replicas that a reassignment adds
 	CatchUp           CatchUp              // the progress of a throttled follower outside the ISR
 	Throttled         bool                 // the follower waits for a throttle, and marks its fetches accordingly
+	Removed           bool                 // a reassignment has removed the replica; see Table.RetainRemoved
 
 	// The follower has been receiving corrupt batches at this offset since this time, unless that is 0.
 	CorruptAt    record.Offset
@@ -67,6 +68,9 @@ type DeferredFetch struct {
 	Response wire.FetchedPartition
 	Epoch    record.LeaderEpoch
 }
+
+// IsRemoved reports whether the replica is open only to keep its records.
+func (p *Partition) IsRemoved() bool { return p.Rare != nil && p.Rare.Removed }
 
 // A RetainedRange is the offsets [From, To) of committed records that a follower has and its leader lacks.
 type RetainedRange struct {

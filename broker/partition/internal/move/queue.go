@@ -17,7 +17,7 @@ func (mv *Mover) Move(id storage.LogID, to job.Dir, at local.Moment, out *local.
 	p := mv.Partition(id)
 	target := mv.Dirs[to]
 	switch {
-	case p == nil:
+	case p == nil || p.IsRemoved():
 		return metadata.ErrReplicaNotAvailable
 	// The replica is already being copied to the target, so only a later move in the queue is cancelled.
 	case mv.IsMoving(p) && mv.current.target == target:

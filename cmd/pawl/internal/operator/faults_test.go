@@ -397,14 +397,16 @@ func (w *world) loseQuorum() {
 
 func (w *world) restoreOneReplica() {
 	t := w.topic()
-	absent := w.electOldCopy(t, pick(w, t.partitions...))
+	absent := w.electOldCopy(t, pick(w, t.partitions...), w.kill)
 	w.startNodes(absent)
 	w.keepDiverged(absent)
 }
 
-// electOldCopy moves a partition to two new nodes and kills both. One starts from an older copy of its files, and is
-// elected once the wait for the other has expired. It returns that other node, which alone has the latest records.
-func (w *world) electOldCopy(t *topic, p *partition) (absent *node) {
+func (w *world) kill(n *node) { w.stopNodes(false, n) }
+
+// electOldCopy moves a partition to two new nodes, kills one and passes the other to takeAway. The first starts from an older copy of
+// its files, and is elected once the wait for the other has expired. It returns that other node, which alone has the latest records.
+func (w *world) electOldCopy(t *topic, p *partition, takeAway func(*node)) (absent *node) {
 	w.requireRedundancy()
 	spares := w.site.spares()
 	require(len(spares) == 2 && !w.rebalances && !w.throttled && !w.storeAway && !w.corrupted && w.seen.topicByID(t.id) != nil)
@@ -421,7 +423,8 @@ func (w *world) electOldCopy(t *topic, p *partition) (absent *node) {
 	w.replaceDir("old", dir)
 	w.startNodes(restored)
 	w.requireRedundancy()
-	w.stopNodes(false, restored, absent)
+	takeAway(absent)
+	w.kill(restored)
 	w.replaceDir(dir, "old")
 	w.settle()
 	w.startNodes(restored)

@@ -491,7 +491,7 @@ func TestReplicaKeepsItsRecordsAfterAnUnverifiedElection(t *testing.T) {
 			regression(t, func(w *world) {
 				w.must("topic create orders --partitions 1 --replication 3")
 				orders := w.seen.topics["orders"]
-				absent := w.electOldCopy(orders, orders.partitions[0])
+				absent := w.electOldCopy(orders, orders.partitions[0], w.kill)
 				move := func(flags string) {
 					if w.run(pawl(nil, "cluster move orders 0 %s", flags)).status != 0 {
 						w.fail(done, "the move fails")
@@ -552,4 +552,40 @@ func TestLocalRetentionKeepsTheRecordsOfACorruptObject(t *testing.T) {
 			w.fail(announced, "the local start is %d, and reading gives %v", p.localStart, p.readErr)
 		}
 	})
+}
+
+func TestRunningNodeKeepsTheRecordsOfARemovedReplica(t *testing.T) {
+	for _, name := range []string{"diverged in disk2", "frozen in disk1", "frozen in disk2"} {
+		t.Run(name, func(t *testing.T) {
+			fault, disk, _ := strings.Cut(name, " in ")
+			regression(t, func(w *world) {
+				w.must("topic create orders --partitions 1 --replication 3")
+				w.site.dirCount = 2
+				orders, resume := w.seen.topics["orders"], func() {}
+				absent := w.electOldCopy(orders, orders.partitions[0], func(n *node) {
+					w.succeed(w.site, "cluster dirs move orders 0 --node %d --to %s", n.id, filepath.Join(w.site.nodeDir(n.id), disk))
+					w.pass(2 * time.Second)
+					if fault == "frozen" {
+						resume = w.site.freeze(n)
+					} else {
+						w.kill(n)
+					}
+				})
+				if fault == "diverged" {
+					w.startNodes(absent)
+				}
+				w.succeed(w.site, "cluster move orders 0 --to 4,1")
+				resume()
+				w.sleep(6 * time.Second)
+				if fault == "frozen" {
+					if !strings.Contains(w.query(w.site, "cluster health").stdout.String(), "a log of orders-0") {
+						w.fail(announced, "health reports no stray log")
+					}
+					w.succeed(w.site, "cluster move orders 0 --to 4,1,5 --no-wait")
+				}
+				w.keepDiverged(absent)
+				w.check()
+			})
+		})
+	}
 }

@@ -191,6 +191,22 @@ func (s *site) stop(n *node, graceful bool) error {
 	return err
 }
 
+// freeze suspends a node like SIGSTOP. It does not count as running until resume.
+func (s *site) freeze(n *node) (resume func()) {
+	b := n.broker
+	release := b.Pause()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	n.broker = nil
+	return func() {
+		const kill = false
+		release(kill)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		n.broker = b
+	}
+}
+
 // reap notices the nodes that have stopped by themselves, and restarts those that ask for it, as pawl serve does.
 func (s *site) reap() (exits []error) {
 	for _, n := range s.running() {

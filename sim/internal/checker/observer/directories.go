@@ -1,6 +1,7 @@
 package observer
 
 import (
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/storage"
@@ -19,6 +20,9 @@ func (c dirAssignmentChecker) ImageChanged(m *cluster.Machine) {
 	}
 	image := m.Node.Image()
 	m.Node.Table().Glances(func(status partition.Glance) {
+		if status.Removed && status.Leader == metadata.NoNode { // it has no assignment, and serves nothing
+			return
+		}
 		if dir, ok := m.AssignedDir(image, status.Log); !ok || dir != status.Dir {
 			c.Check.Violate("replicas are open only in their assigned directories", "%s-%d is on disk %d of %s, and assigned to %s",
 				status.Topic, status.Log.Partition, status.Dir, m.Name, image.AssignedDir(m.NodeID(), status.Log.Topic, status.Log.Partition))
