@@ -2,7 +2,6 @@ package tier
 
 import (
 	"cmp"
-	"errors"
 	"log/slog"
 	"slices"
 
@@ -46,12 +45,23 @@ type Kept struct {
 
 func (k *Kept) add(key string) { k.Objects, k.First = k.Objects+1, cmp.Or(k.First, key) }
 
-// Kept returns the unexplained objects of a partition that the node leads.
+// Kept returns the unexplained objects of a partition that the node leads. It returns none during a repair, which may
+// need them.
 func (m *Manager) Kept(id storage.LogID) Kept {
-	if l := m.leaders[id]; l != nil {
+	if l := m.leaders[id]; l != nil && !l.repair.active() {
 		return l.audit.last.Kept
 	}
 	return Kept{}
+}
+
+// outdateAudit withdraws the report of kept objects, which an operator may delete, if the change of the remote log from
+// old may have committed one of them.
+func (l *leader) outdateAudit(old *metadata.RemoteLog) {
+	passed := func(id remotelog.ID) bool { return old.End() < id.Next && id.Next <= l.remote.End() }
+	if l.repair.proposed || l.remote.Generation != old.Generation || slices.ContainsFunc(l.audit.last.Beyond, passed) {
+		l.audit.last.Kept = Kept{}
+		l.audit.at = min(l.audit.at, l.m.after(1)) // it also removes what a repair has replaced
+	}
 }
 
 // The auditor gives the leaders turns to run their audits.
@@ -172,11 +182,7 @@ func (t *auditTask) judge(stored *remotelog.Listing, leaves []remotelog.Object, 
 				res.Partial = true
 				return res, err
 			}
-			if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, storage.ErrGone) { // it has just been deleted or has expired
-				continue
-			}
-			if err != nil {
-				res.Kept.add(stored.Key(id))
+			if err != nil { // it has just been deleted or has expired, or may be the intact copy of a corrupt object
 				continue
 			}
 			differs = !same

@@ -280,3 +280,38 @@ func TestBitsThatChangeInTransitCostNoRecords(t *testing.T) {
 		t.Error("no repair has completed")
 	}
 }
+
+func TestUnknownObjectsFollowTheMetadata(t *testing.T) {
+	h := newHarness(t)
+	var keys []string
+	for topic := range byte(2) {
+		keys = append(keys, remotelog.Partition{Topic: metadata.TopicID{0xf0 + topic}}.Key(remotelog.ID{Next: 1}))
+		h.must(objstore.PutBytes(h.store, keys[topic], []byte("x")))
+	}
+	h.manager.SetController(true)
+	h.advance(time.Second)
+	before := h.manager.UnknownObjects()
+	id, self := metadata.TopicID{0xf0}, []metadata.NodeID{1}
+	h.apply(&metadata.AddTopic{ID: id, Name: "recovered"}, &metadata.Partition{Topic: id, Replicas: self, ISR: self, Leader: 1})
+	if after := h.manager.UnknownObjects(); before.Objects != 2 || after != (Kept{1, keys[1]}) {
+		t.Errorf("%+v are reported before the recovery of one, and %+v after", before, after)
+	}
+}
+
+func TestObjectThatJoinsTheLogIsNoLongerKept(t *testing.T) {
+	h := newHarness(t)
+	h.append(11)
+	h.settle()
+	restore := h.snapshot()
+	h.append(100)
+	h.advance(time.Second)
+	theirs := *h.remote()
+	restore()
+	h.advance(time.Minute)
+	before := h.manager.Kept(testLog)
+	theirs.Version = h.remote().Version + 1
+	h.apply(&theirs)
+	if after := h.manager.Kept(testLog); before.Objects == 0 || after.Objects > 0 {
+		t.Errorf("%+v are reported before the log lists them, and %+v after", before, after)
+	}
+}

@@ -124,10 +124,10 @@ func (l *leader) setMetadata(tiered bool, remote *metadata.RemoteLog) {
 		return
 	}
 	l.proposal, l.proposeAt = nil, 0
+	l.outdateAudit(old)
 	if l.repair.proposed || remote.Generation != old.Generation {
 		l.repair.objects, l.repair.proposed = nil, false
 		l.corruption, l.presence.until = corruption{}, 0
-		l.audit.at = min(l.audit.at, l.m.after(1)) // removes what was replaced
 	}
 	if remote.Generation != old.Generation { // all objects of the old generation are garbage
 		l.uploaded, l.manifest, l.repair.lost, l.skips.waiting = nil, nil, nil, nil

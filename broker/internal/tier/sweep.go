@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"cmp"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -47,9 +48,9 @@ type sweeper struct {
 
 	// withheld says that garbage was dropped because the store was shared.
 	withheld bool
-	// unknown has the objects of partitions that the metadata does not know, as of the last full sweep. The current one
-	// collects them in nextUnknown.
-	unknown, nextUnknown Kept
+	// unknown has the partitions that the metadata did not know during the last full sweep. The current one collects
+	// them in nextUnknown.
+	unknown, nextUnknown map[remotelog.Partition]Kept
 
 	isController bool
 	fullSweepAt  clock.Instant
@@ -59,7 +60,7 @@ func (s *sweeper) setController(active bool) {
 	if active == s.isController || !s.m.settings.hasStore {
 		return
 	}
-	s.isController, s.fullSweepAt, s.unknown = active, clock.Never, Kept{}
+	s.isController, s.fullSweepAt, s.unknown = active, clock.Never, nil
 	if active {
 		s.fullSweepAt, s.m.hasWork = 0, true
 	}
@@ -133,14 +134,32 @@ func (s *sweeper) collectGarbage() {
 		p, _, _ := remotelog.ParseKey(key)
 		if s.isGarbage(key) {
 			s.garbage = append(s.garbage, deleteTask{key: key})
-		} else if _, known := s.m.image.Partition(p.Topic, p.Partition); !known && s.prefix == remotelog.Prefix {
-			s.nextUnknown.add(key)
+		} else if s.prefix == remotelog.Prefix && s.isUnknown(p) {
+			if s.nextUnknown == nil {
+				s.nextUnknown = map[remotelog.Partition]Kept{}
+			}
+			kept := s.nextUnknown[p]
+			kept.add(key)
+			s.nextUnknown[p] = kept
 		}
 	}
 }
 
-// UnknownObjects returns, on the active controller, the objects of partitions that the metadata has never had.
-func (m *Manager) UnknownObjects() Kept { return m.sweeper.unknown }
+func (s *sweeper) isUnknown(p remotelog.Partition) bool {
+	_, known := s.m.image.Partition(p.Topic, p.Partition)
+	return !known && !s.m.image.Deleted(p.Topic)
+}
+
+// UnknownObjects returns, on the active controller, the objects of partitions that the metadata has never had. An
+// operator may delete them, so it leaves out the partitions that were recovered since the sweep.
+func (m *Manager) UnknownObjects() (all Kept) {
+	for p, kept := range m.sweeper.unknown { //pawl:unordered a sum and a minimum
+		if m.sweeper.isUnknown(p) {
+			all = Kept{all.Objects + kept.Objects, min(cmp.Or(all.First, kept.First), kept.First)}
+		}
+	}
+	return all
+}
 
 func (s *sweeper) startDeletes() {
 	if len(s.garbage) > 0 && s.m.claims.shared() {
@@ -162,11 +181,11 @@ func (s *sweeper) listNextPage() {
 	}
 	if s.lastPage {
 		if s.prefix == remotelog.Prefix && s.isController {
-			if s.unknown = s.nextUnknown; s.unknown.Objects > 0 {
+			if s.unknown = s.nextUnknown; len(s.unknown) > 0 {
 				s.fullSweepAt = min(s.fullSweepAt, s.m.after(keptIntervals))
 			}
 		}
-		s.nextUnknown = Kept{}
+		s.nextUnknown = nil
 		s.prefix, s.token, s.lastPage = "", "", false
 	}
 	if s.prefix == "" && len(s.queue) > 0 {

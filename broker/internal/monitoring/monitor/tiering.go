@@ -70,7 +70,7 @@ func otherHistories(v *view) (problems []health.Problem) {
 			fmt.Sprintf("the store has objects of partitions that this cluster does not know: %d", unknown.Objects),
 			"another copy of the cluster, or its predecessor, has written "+unknown.First,
 			"to serve their topics, run pawl recover remote --from with this cluster's pawl.remote.url; "+
-				"it omits deleted topics, whose objects pawl dump --records exports; or delete them in the store"))
+				"it omits deleted topics, whose objects pawl dump --records exports; or, unless a recovery is under way, delete them in the store"))
 	}
 	for i := range v.Partitions {
 		if replica := &v.Partitions[i]; replica.Remote != nil && replica.Remote.Kept.Objects > 0 {
