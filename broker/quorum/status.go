@@ -45,6 +45,18 @@ func (q *Quorum) Members() []Member {
 	return list
 }
 
+// AppendVoters appends the nodes of the voting members to list, in ascending order. It allocates only to grow list.
+func (q *Quorum) AppendVoters(list []NodeID) []NodeID {
+	start := len(list)
+	for _, m := range q.self.members.members {
+		if m.voter {
+			list = append(list, nodeOf(m.id))
+		}
+	}
+	slices.Sort(list[start:])
+	return list
+}
+
 // Status returns this node's view of the quorum.
 func (q *Quorum) Status(now clock.Instant) Status {
 	st := q.self.raft.BasicStatus()

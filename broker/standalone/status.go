@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/host"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/recording"
 	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/storage/vfs"
@@ -185,7 +186,8 @@ type observedNode struct {
 	ready           chan struct{} // closed once the node serves
 	leadershipMoved chan struct{} // closed once the node has handed over its leaderships, or has stopped
 
-	directoryID [16]byte // set before ready is closed
+	directoryID [16]byte        // set before ready is closed
+	voterBuffer []quorum.NodeID // reused by currentVoters
 
 	// mu guards the fields below. The event loop is their only writer, and so may read them
 	// without it.
@@ -246,32 +248,39 @@ func (o *observedNode) Publish() {
 	q := o.Node.Quorum()
 	status.Controller = q != nil && q.Leading()
 
-	// Fenced and the voters are recomputed only when the metadata has advanced.
+	// Fenced is recomputed only when the metadata has advanced.
 	metadataAdvanced := image.Offset() != o.image.Offset()
-	var voters []metadata.NodeID
 	if metadataAdvanced {
 		registration, registered := image.Broker(o.self)
 		status.Fenced = registered && registration.Fenced
-		if q != nil {
-			for _, m := range q.Members() {
-				if m.Voter {
-					voters = append(voters, metadata.NodeID(m.Node))
-				}
-			}
-		}
 	}
+	voters := o.currentVoters(q)
 
 	o.mu.Lock()
 	previousPhase := o.status.Phase
-	o.status = status
+	o.status, o.voters = status, voters
 	if metadataAdvanced {
 		o.image = image
-		o.voters = voters
 	}
 	o.mu.Unlock()
 	if phase != previousPhase {
 		o.phaseChanged(phase, ready)
 	}
+}
+
+// currentVoters returns o.voters, or a new list if the voters have changed, which does not advance the metadata.
+func (o *observedNode) currentVoters(q *quorum.Quorum) (voters []metadata.NodeID) {
+	if q == nil {
+		return o.voters
+	}
+	o.voterBuffer = q.AppendVoters(o.voterBuffer[:0])
+	if slices.EqualFunc(o.voterBuffer, o.voters, func(a quorum.NodeID, b metadata.NodeID) bool { return metadata.NodeID(a) == b }) {
+		return o.voters
+	}
+	for _, node := range o.voterBuffer {
+		voters = append(voters, metadata.NodeID(node))
+	}
+	return voters
 }
 
 // phaseChanged closes the channel, if any, that waits for the new phase.
