@@ -225,7 +225,7 @@ func (d *draft) alterBroker(name string, ops []configOp, replaceAll bool) error 
 	if _, ok := d.image.Broker(node); !ok && node != metadata.EveryBroker {
 		return fmt.Errorf("%w: %d", metadata.ErrBrokerNotRegistered, node)
 	}
-	if err := checkConnectionLimits(d, node, records); err != nil {
+	if err := cmp.Or(checkConnectionLimits(d, node, records), d.checkInheritedConfigs(node, records)); err != nil {
 		return err
 	}
 	return d.addConfigRecords(records, func(next metadata.Image) []metadata.Record {

@@ -62,6 +62,10 @@ func TopicsOf(image metadata.Image, broker metadata.BrokerConfig) (topics []Topi
 				topic.Configs[c.Name] = c.Value
 			}
 		}
+		// A default policy without delete suspends the retention, and the recovering cluster may have another default.
+		if _, set := topic.Configs["cleanup.policy"]; !set && !metadata.TypedTopicConfig(t.Configs, broker).Delete {
+			topic.Configs["cleanup.policy"] = ""
+		}
 		for p := range image.Partitions(t.ID) {
 			log := cmp.Or(image.RemoteLog(t.ID, p.Index), &metadata.RemoteLog{})
 			topic.Replication = len(p.Replicas) - len(p.Removing)
