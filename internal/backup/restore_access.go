@@ -88,6 +88,26 @@ func (r *restoration) planAccess(topo *topology) (p accessPlan, err error) {
 	return p, err
 }
 
+// openWarnings names the restored topics and groups that this cluster opens to all principals, once it has added the ACLs.
+func (r *restoration) openWarnings(added []ACL) ([]string, error) {
+	acls, enforced, err := r.client.describeACLs()
+	if err != nil || !enforced {
+		return nil, err
+	}
+	change := impact.AccessChange{After: toMetadata(slices.Concat(acls, added))}
+	if change.Settings, err = r.client.nodeSettings(); err != nil {
+		return nil, err
+	}
+	var restored []impact.Resource
+	for _, t := range r.topics {
+		restored = append(restored, impact.Resource{Type: kmsg.ACLResourceTypeTopic, Name: t.Name})
+	}
+	for _, g := range r.selectGroups() {
+		restored = append(restored, impact.Resource{Type: kmsg.ACLResourceTypeGroup, Name: string(g.ID)})
+	}
+	return change.OpenWarnings(restored)
+}
+
 // selectionEffects is for a restore that adds no ACLs. It compares the access to the restored topics and groups with
 // that to their names in the backup, and returns the backup's ACLs on those names that the cluster lacks.
 func (r *restoration) selectionEffects() (effects []impact.AccessEffect, uncopied []ACL, err error) {

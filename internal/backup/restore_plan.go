@@ -120,11 +120,21 @@ func PlanRestore(env *Env, options RestoreOptions) (*RestorePlan, error) {
 	if err := env.retry(kclient.Retriable, r.checkCluster); err != nil {
 		return nil, err
 	}
+	var open []string
+	err = env.retry(kclient.Retriable, func() (err error) {
+		open, err = r.openWarnings(r.access.added.acls)
+		return err
+	})
+	if kclient.Retriable(err) {
+		return nil, err
+	} else if err != nil && r.access.unknown == nil {
+		open = []string{"cannot tell whether the restored topics are open to every principal: " + err.Error()}
+	}
 	plan := &RestorePlan{
 		Backup:      m.summary(),
 		Topics:      slices.Clone(r.topics),
 		Groups:      len(r.selectGroups()),
-		Warnings:    r.warnings(),
+		Warnings:    append(r.warnings(), open...),
 		Schemas:     r.countRestoredSchemas(),
 		Access:      r.access.effects,
 		restoration: r,

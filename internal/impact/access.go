@@ -140,6 +140,29 @@ func (c AccessChange) Effects(resources []Resource) ([]AccessEffect, error) {
 	return sorted, nil
 }
 
+// OpenWarnings names those of the new resources that every principal can use, because no ACL of After applies to them.
+// The cluster that they come from may have denied all access for the same reason.
+func (c AccessChange) OpenWarnings(created []Resource) ([]string, error) {
+	if c.Settings["authorizer.class.name"] == "" || !strings.EqualFold(c.Settings["allow.everyone.if.no.acl.found"], "true") {
+		return nil, nil
+	}
+	after, err := newAccessState(metadata.BrokerConfig{}, c.After, nil)
+	if err != nil {
+		return nil, err
+	}
+	var open []string
+	for _, r := range created {
+		if len(after.acls.Patterns(r.Type, r.Name)) == 0 {
+			open = append(open, r.String())
+		}
+	}
+	if len(open) == 0 {
+		return nil, nil
+	}
+	return []string{"every principal can use " + strings.Join(open, ", ") +
+		", to which no ACL applies, because this cluster has allow.everyone.if.no.acl.found=true; pawl acl create restricts that"}, nil
+}
+
 // accessState is one side of an AccessChange.
 type accessState struct {
 	authorizer authorizer.Authorizer

@@ -15,12 +15,6 @@ func (p *plan) planAccess(after []acl) error {
 	if !p.have.isPawl() {
 		return nil
 	}
-	change := impact.AccessChange{Settings: map[string]string{}, Before: toMetadata(keys(p.have.acls)), After: toMetadata(after)}
-	for name, entry := range p.have.brokers[0] {
-		if entry.Value != nil {
-			change.Settings[name] = *entry.Value
-		}
-	}
 	topics, err := p.cluster.ListResources(kmsg.ConfigResourceTypeTopic)
 	if err != nil {
 		return err
@@ -33,8 +27,35 @@ func (p *plan) planAccess(after []acl) error {
 	for _, name := range slices.Compact(topics) {
 		resources = append(resources, impact.Resource{Type: kmsg.ACLResourceTypeTopic, Name: name})
 	}
-	p.access, err = change.Effects(resources)
+	p.access, err = p.accessChange(after).Effects(resources)
 	return err
+}
+
+// warnOfOpenTopics names the new topics that every principal can use. A file without a list of ACLs says nothing about
+// access, and gets no warning.
+func (p *plan) warnOfOpenTopics(after []acl) error {
+	if !p.have.isPawl() || p.want.acls == nil {
+		return nil
+	}
+	var created []impact.Resource
+	for _, name := range keys(p.want.topics) {
+		if !has(p.have.topics, name) {
+			created = append(created, impact.Resource{Type: kmsg.ACLResourceTypeTopic, Name: name})
+		}
+	}
+	warnings, err := p.accessChange(after).OpenWarnings(created)
+	p.warnings = append(p.warnings, warnings...)
+	return err
+}
+
+func (p *plan) accessChange(after []acl) impact.AccessChange {
+	change := impact.AccessChange{Settings: map[string]string{}, Before: toMetadata(keys(p.have.acls)), After: toMetadata(after)}
+	for name, entry := range p.have.brokers[0] {
+		if entry.Value != nil {
+			change.Settings[name] = *entry.Value
+		}
+	}
+	return change
 }
 
 func toMetadata(acls []acl) (converted []metadata.ACL) {

@@ -47,10 +47,15 @@ func (p *plan) planACLs() {
 	for _, a := range removed {
 		p.addAccessStep(p.aclChange(remove, a), func() error { return p.cluster.deleteACL(a) })
 	}
-	if len(added)+len(removed) > 0 && len(p.problems) == 0 {
-		if err := p.planAccess(after); err != nil {
-			p.warnings = append(p.warnings, "cannot tell whose access changes: "+err.Error())
-		}
+	if len(p.problems) > 0 {
+		return
+	}
+	err := p.warnOfOpenTopics(after)
+	if err == nil && len(added)+len(removed) > 0 {
+		err = p.planAccess(after)
+	}
+	if err != nil {
+		p.warnings = append(p.warnings, "cannot tell whose access changes: "+err.Error())
 	}
 }
 

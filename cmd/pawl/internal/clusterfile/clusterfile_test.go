@@ -306,6 +306,12 @@ func TestPlanSaysWhoLosesAccess(t *testing.T) {
 	n.run(0, applyLine, "acls: [{principal: a, allow: all, topic: t}]", "every other principal loses READ, WRITE", "on topic t")
 }
 
+func TestPlanNamesNewTopicsThatAreOpenToAll(t *testing.T) {
+	const file = "topics: {guarded: {}, secret: {}}\nacls: [{principal: a, allow: all, topic: g, pattern: prefixed}]"
+	start(t).run(0, applyLine, file)
+	start(t, "allow.everyone.if.no.acl.found=true").run(0, applyLine, file, "warning", "every principal can use topic secret,")
+}
+
 // yesAfter confirms a plan after it has run.
 type yesAfter func()
 

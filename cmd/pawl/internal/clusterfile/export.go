@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"io"
 	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.yaml.in/yaml/v3"
@@ -16,8 +19,15 @@ import (
 type object []any
 
 func (o object) MarshalYAML() (any, error) {
+	items := slices.Clone([]any(o))
+	for i, item := range items {
+		// The library would write these as a merge key, or as a block that does not keep all white space.
+		if s, ok := item.(string); ok && utf8.ValidString(s) && (s == "<<" || strings.Contains(s, "\n")) {
+			items[i] = &yaml.Node{Kind: yaml.ScalarNode, Style: yaml.DoubleQuotedStyle, Value: s}
+		}
+	}
 	var n yaml.Node
-	err := n.Encode([]any(o))
+	err := n.Encode(items)
 	return &yaml.Node{Kind: yaml.MappingNode, Content: n.Content}, err
 }
 
