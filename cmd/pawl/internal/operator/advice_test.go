@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -227,6 +228,39 @@ func (w *world) heal() {
 		})
 		since = time.Now()
 	}
+}
+
+var objectKey = regexp.MustCompile(`topics/\S+`)
+
+// deleteKeptObjects deletes each object that health names and offers to delete. No partition may need it.
+func (w *world) deleteKeptObjects() {
+	w.requireRedundancy()
+	require(!w.storeAway && !w.storeDamaged)
+	before, deleted := w.seen, false
+	for _, p := range w.health.Notices {
+		if key := objectKey.FindString(p.Cause); key != "" && strings.Contains(p.NextStep, "delete them in the store") {
+			w.note("health: %s: %s", p.Text, p.NextStep)
+			w.remove(filepath.Join(w.site.storeDir(), key))
+			deleted = true
+		}
+	}
+	if !deleted {
+		return
+	}
+	members := w.members()
+	w.stopNodes(false, members...) // their caches may have the records
+	w.startNodes(members...)
+	w.checkWith(adviceWorks, func(o *observation) error {
+		for _, t := range o.userTopics() {
+			old := before.topicByID(t.id)
+			for i, p := range t.partitions {
+				if old != nil && i < len(old.partitions) && old.partitions[i].readErr == nil && p.readErr != nil {
+					return fmt.Errorf("%v is unreadable without the objects that health offered to delete: %v", p, p.readErr)
+				}
+			}
+		}
+		return expect(o.complete, "the controller does not respond")
+	})
 }
 
 // addReplacement starts a new node if there is one, lets all nodes take replicas, and returns a node that does not vote.

@@ -151,6 +151,12 @@ var storeGenerators = []generator{
 var disasterGenerators = []generator{
 	{name: "cold copy", weight: 3, do: (*world).copyCold},
 	{name: "cold restore", needs: "cold copy", weight: 4, do: (*world).restoreCold},
+	{name: "kept objects", needs: "cold restore", weight: 4, do: func(w *world) {
+		if !w.chance(3) {
+			w.run(pawl(nil, "recover remote --yes --from file://%s", w.site.storeDir()))
+		}
+		w.deleteKeptObjects()
+	}},
 	{name: "recover quorum", weight: 1, do: (*world).loseQuorum},
 	{name: "recover logs", weight: 1, do: func(w *world) {
 		n := w.node()

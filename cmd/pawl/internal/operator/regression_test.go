@@ -589,3 +589,41 @@ func TestRunningNodeKeepsTheRecordsOfARemovedReplica(t *testing.T) {
 		})
 	}
 }
+
+func TestRecoveredObjectsAreNotOfferedForDeletion(t *testing.T) {
+	for _, wait := range []time.Duration{13 * time.Second, 18 * time.Second} { // sweeps are 10 s apart
+		regression(t, func(w *world) {
+			w.copyCold()
+			w.must(tieredOrders)
+			w.pass(15 * time.Second)
+			w.restoreCold()
+			w.pass(wait)
+			w.must("recover remote --yes --from file://" + w.site.storeDir())
+			w.deleteKeptObjects()
+		})
+	}
+}
+
+func TestRemovedVotersDoNotMakeARestartSafe(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("cluster voters remove 3")
+		w.stopIfSafe(w.site.nodes[0], "?strict")
+	})
+}
+
+func TestRestoreNamesTopicsThatAreOpenToAll(t *testing.T) {
+	regression(t, func(w *world) {
+		url := "file://" + t.TempDir()
+		w.must("topic create orders --replication 3", "backup create --to "+url)
+		s := newSite(w.site.host, t.TempDir(), 330, 3, 0, w.site.log)
+		w.others = append(w.others, s)
+		s.settings = slices.Concat(w.site.settings, securedSettings, []string{"allow.everyone.if.no.acl.found=true"})
+		s.bootstrap()
+		defer s.killAll()
+		for _, scope := range []string{"", " --topic orders"} {
+			if j := w.query(s, "backup restore --dry-run --from %s%s", url, scope); !strings.Contains(j.output(), "every principal can use topic orders") {
+				w.fail(announced, "the plan does not say that orders is open:\n%s", j.output())
+			}
+		}
+	})
+}
