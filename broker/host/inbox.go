@@ -1,6 +1,7 @@
 package host
 
 import (
+	"runtime"
 	"sync"
 	"time"
 
@@ -82,6 +83,9 @@ func (q *inbox) take(spare []broker.Event, nowAndDeadline func() (now, wake cloc
 		}
 		q.mu.Unlock()
 	}
+	// The scheduler runs a woken goroutine next, so the loop would take the events of one connection at a time. Letting
+	// the other runnable readers post first spreads the cost of a round, and of its cold caches, over more events.
+	runtime.Gosched()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.swap(spare)
