@@ -27,8 +27,8 @@ import (
 var presets = map[string]map[string]string{
 	"short": {},
 	"headline": {
-		"rows":               "latency-256,single,bulk,raw-1m,raw-lz4,raw-small,cold-1m,catch-up,java-produce,java-consume,sustained,keyed-16k,keyed-1m,bulk-r3",
-		"modes":              "defaults",
+		"rows":               "latency-256,single,bulk,raw-1m,raw-lz4,raw-small,cold-1m,catch-up,java-produce,java-consume,sustained,keyed-16k,keyed-1m,bulk-r3,single-r3,keyed-16k-r3,keyed-1m-r3",
+		"modes":              "defaults,unsynced",
 		"rounds":             "4",
 		"slow-rounds":        "3",
 		"baseline-rounds":    "3",
