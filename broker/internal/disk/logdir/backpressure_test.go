@@ -20,6 +20,9 @@ func newLateDir(t *testing.T, write storage.Write) (*Dir, *[]job.Job) {
 	d.set = &Set{}
 	d.env.Log = func(slog.Level, string, ...slog.Attr) {}
 	count := int(maxIntervalFactor*d.CheckpointBytes) / len(write.Batches[0])
+	if write.SkipJournal {
+		count *= sequentialFactor
+	}
 	for range count {
 		d.Submit(job.Append{Write: write})
 	}

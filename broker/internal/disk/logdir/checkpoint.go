@@ -55,6 +55,9 @@ const (
 	// largeBatchBytes is the size from which a batch without a copy in the journal is cheap to
 	// replay. Only its header is read or, if it was not synced, it is rewritten sequentially.
 	largeBatchBytes = 128 << 10
+	// sequentialFactor divides what such a batch counts toward the rewrite limit if it was not synced. The page cache
+	// can then absorb a burst, as it does for Kafka, while the checkpoint writes at the speed of the disk.
+	sequentialFactor = 4
 	// Once a full checkpoint reaches 1/incrementalIntervalFraction of the interval, the store keeps it as a base
 	// (MinBaseBytes). The following ones may then be incremental: they hold only the logs changed since the base.
 	incrementalIntervalFraction = 256
@@ -99,20 +102,21 @@ func (c *checkpointer) observeLevel(level metadata.FeatureLevel) {
 //	below largeBatchBytes         usually         n                    n
 //	large, synced                 no              n/maxIntervalFactor  0
 //	large, unsynced               yes             n                    n
-//	large, unsynced, SkipJournal  no              n/maxIntervalFactor  n
+//	large, unsynced, SkipJournal  no              n/maxIntervalFactor  n/sequentialFactor
 func (c *checkpointer) countAppend(w *storage.Write) {
 	c.appendCount++
 	for _, b := range w.Batches {
 		n := int64(len(b))
 		c.appendedBytes += n
-		if n < largeBatchBytes || w.PageCache {
+		if cheapToReplay := n >= largeBatchBytes && (!w.PageCache || w.SkipJournal); !cheapToReplay {
+			c.replayCostBytes += n
 			c.rewriteBytes += n
+			continue
 		}
-		cheapToReplay := n >= largeBatchBytes && (!w.PageCache || w.SkipJournal)
-		if cheapToReplay {
-			n /= maxIntervalFactor
+		c.replayCostBytes += n / maxIntervalFactor
+		if w.PageCache {
+			c.rewriteBytes += n / sequentialFactor
 		}
-		c.replayCostBytes += n
 	}
 }
 
