@@ -44,7 +44,7 @@ func TestManagedConfigsAreKept(t *testing.T) {
 	}{
 		{"", true, "", "[{pawl.backup.history backups/1} {pawl.backup.last.time.ms 7}]"},
 		{"", false, "pawl.backup.history pawl.backup.last.time.ms", "[{log.retention.ms 5}]"},
-		{"mirror", true, "", "[{retention.bytes 5} {retention.ms -1}]"}, // the link replaces the first
+		{"mirror", true, "", "[{retention.bytes -1} {retention.ms -1}]"}, // the first deletes nothing until the link replaces it
 		{"partial", true, "retention.bytes=9", "[{pawl.restore.id 1/t/unfinished} {pawl.restore.pending true} {retention.bytes 9}]"},
 		{"partial", true, pending + "=false", rejected},
 		{"partial", false, pending, rejected},
