@@ -73,7 +73,7 @@ func (d *draft) localSettingRecords(t *metadata.Topic, ops []configOp, after []m
 // all if one would change an entry that the link has not created.
 func (d *draft) addOwned(records ...metadata.Record) error {
 	if !d.fromLink() {
-		return d.add(records...)
+		return d.add(d.markDeletions(records)...)
 	}
 	var marked []metadata.Record
 	for _, r := range records {
@@ -91,12 +91,48 @@ func (d *draft) addOwned(records ...metadata.Record) error {
 		if exists && d.image.Owner(r) != d.fence.Link {
 			return fmt.Errorf("%w: the link may change only what it has created: %v", metadata.ErrPolicyViolation, r)
 		}
+		if !exists && remains && d.copyingOwner(r) != 0 {
+			return fmt.Errorf("%w: a client of this cluster has deleted the entry: %v", metadata.ErrPolicyViolation, r)
+		}
 		marked = append(marked, r)
 		if remains {
 			marked = append(marked, metadata.OwnerRecord(d.fence.Link, r))
 		}
 	}
 	return d.add(marked...)
+}
+
+// markDeletions keeps links from restoring the ACLs and the copied quotas that a client deletes: an entry that has an
+// owner but does not exist is not copied. Any ACL is marked, since a source may have the same one.
+func (d *draft) markDeletions(records []metadata.Record) (marked []metadata.Record) {
+	var anyLink metadata.LinkID
+	for l := range d.image.Links() {
+		if l.State != metadata.LinkStopped {
+			anyLink = l.ID
+		}
+	}
+	for _, r := range records {
+		var owner metadata.LinkID
+		if acl, ok := r.(*metadata.ACLChange); ok && acl.Remove {
+			if owner = d.copyingOwner(r); owner == 0 {
+				owner = anyLink
+			}
+		} else if quota, ok := r.(*metadata.ClientQuota); ok && quota.ValueBits == 0 {
+			owner = d.copyingOwner(r)
+		}
+		if marked = append(marked, r); owner != 0 {
+			marked = append(marked, metadata.OwnerRecord(owner, r))
+		}
+	}
+	return marked
+}
+
+// copyingOwner returns the owner of an entry, or 0 if it has none or that link has stopped.
+func (d *draft) copyingOwner(r metadata.Record) metadata.LinkID {
+	if l, ok := d.image.LinkByID(d.image.Owner(r)); ok && l.State != metadata.LinkStopped {
+		return l.ID
+	}
+	return 0
 }
 
 // fenceDeletedMirror returns the record, if any, that raises the epoch of a deleted topic's link, once for a request

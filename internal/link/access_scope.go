@@ -49,7 +49,11 @@ func (s *syncer) topicScope() (scope accessScope) {
 // that has copied ACLs stays while it exists here, since the source forgets one that has moved. After an error it stays too.
 func (s *syncer) addGroups(scope *accessScope, acls []metadata.ACL) error {
 	isOnGroups := func(a metadata.ACL) bool { return a.Resource == kmsg.ACLResourceTypeGroup }
-	if !slices.ContainsFunc(acls, isOnGroups) {
+	hasAny := slices.ContainsFunc(acls, isOnGroups)
+	for a := range s.image.ACLs().All() {
+		hasAny = hasAny || isOnGroups(*a)
+	}
+	if !hasAny {
 		return nil
 	}
 	existing, localErr := s.findOwnGroups(scope)

@@ -196,6 +196,9 @@ func (p *promoter) checkPromoted(r *runner) {
 	defer s.close()
 	err := s.open()
 	if err == nil {
+		err = s.probeSource()
+	}
+	if err == nil {
 		round := newSyncer(p.env, p.link, s.spec, &syncMemory{}, s.source, s.dest)
 		if round.mode = dryRun; !p.whole {
 			round.only = map[string]bool{}
@@ -221,6 +224,9 @@ func (p *promoter) checkPromoted(r *runner) {
 
 func (p *promoter) run(r *runner) error {
 	if err := p.open(); err != nil {
+		return err
+	}
+	if err := p.probeSource(); err != nil {
 		return err
 	}
 	if err := p.locate(p.pairs); err != nil {

@@ -154,7 +154,41 @@ func (s *syncer) watchGroups(topics []*metadata.Topic, states map[kclient.TopicP
 			}
 		}
 	}
+	if err == nil && s.mode == finalSync {
+		err = s.findLostOffsets(groups, topics, states)
+	}
 	return cmp.Or(err, s.findHiddenGroups())
+}
+
+// findLostOffsets blocks on an offset that an earlier promotion has copied, and that is gone here. It is too late to
+// block once the group has members.
+func (s *syncer) findLostOffsets(groups []*kclient.Group, topics []*metadata.Topic, states map[kclient.TopicPartition]*finalState) error {
+	localGroups, err := s.localGroups(topics)
+	hasMembers := map[string]bool{}
+	for _, g := range localGroups {
+		hasMembers[g.ID] = g.State != "Empty"
+		if failure := g.Offsets.FirstErr(); kclient.Retriable(failure) {
+			err = cmp.Or(err, failure)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	local := offsetsByGroup(localGroups)
+	for _, g := range groups {
+		for _, o := range g.Offsets.Offsets {
+			state := states[o.TopicPartition]
+			if _, ok := local[g.ID][o.TopicPartition]; ok || o.Err != nil || state == nil {
+				continue
+			}
+			if at := s.positionOf(g, o, int64(state.End)); state.Offsets.has(at) {
+				s.record(Note{Subject: "group " + g.ID, Blocking: !hasMembers[g.ID], Text: fmt.Sprintf("has no offset of the promoted partition %v here, and %d on the source: "+
+					"to continue from there, run %s; to do without it, run pawl link update %s --exclude-group %s",
+					o.TopicPartition, at.offset, seekCommand(g.ID, o.TopicPartition, at.offset), s.link.Name, exactPattern(g.ID))})
+			}
+		}
+	}
+	return nil
 }
 
 // watchSchemas compares the registries after a promotion, when both may have given out the same ids and versions.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -49,6 +50,36 @@ func (s *session) close() {
 	for _, conn := range s.conns {
 		conn.Close()
 	}
+}
+
+// maxSilence is enough to connect and log in over a line with a round trip of a second.
+const maxSilence = 10 * time.Second
+
+// probeSource fails if the source is silent, which the session's patient connections take much longer to notice. It
+// leaves other errors to the next request.
+func (s *session) probeSource() error {
+	conn, err := s.env.Dial(s.spec.Bootstrap, s.link.Secret)
+	if err != nil {
+		return err
+	}
+	deadline, done := s.env.Now().Add(maxSilence), false
+	return kclient.ForEach(s.env, 2, 2, func(i int) error {
+		if i == 0 {
+			_, _ = conn.Request(kclient.AnyNode, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
+			s.env.locked(func() { done = true })
+			return nil
+		}
+		defer conn.Close() // ends the request
+		for responded := false; !responded; s.env.locked(func() { responded = done }) {
+			if s.env.Now() >= deadline {
+				return retriablef("the source has not responded within %v", maxSilence)
+			}
+			if err := s.env.Sleep(20 * time.Millisecond); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 // fenced returns a client that changes the destination in the link's name.

@@ -116,12 +116,13 @@ func (p patterns) match(name string) bool {
 }
 
 // exactPattern returns a shell word for the pattern that matches only name. As a pattern, a.b would match a-b too.
-func exactPattern(name string) string {
-	pattern := regexp.QuoteMeta(name)
-	if metadata.ValidateTopicName(pattern) == nil {
-		return pattern
+func exactPattern(name string) string { return shellWord(regexp.QuoteMeta(name)) }
+
+func shellWord(text string) string {
+	if metadata.ValidateTopicName(text) == nil {
+		return text
 	}
-	return "'" + strings.ReplaceAll(pattern, "'", `'\''`) + "'"
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
 // selector returns the test of a spec's patterns for topics or groups.

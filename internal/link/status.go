@@ -69,14 +69,19 @@ func (t TopicStatus) Lag() (lag int64) {
 	return lag
 }
 
-// Lag returns the sum over the topics. It is Unknown if any is, before the link has a topic, while it is paused, and if
-// the source is still in use after a promotion.
+// Lag returns the sum over the topics. It is Unknown if any is, before the link has a topic, while it is paused, if the
+// source is still in use after a promotion, and once a failover has left no mirror.
 func (s Status) Lag() (lag int64) {
 	if len(s.Topics) == 0 || s.State == metadata.LinkPaused || slices.ContainsFunc(s.Notes, func(n Note) bool { return n.Late }) {
 		return Unknown
 	}
+	failedOver, hasMirror := false, false
 	for _, t := range s.Topics {
 		lag = addLag(lag, t.Lag())
+		failedOver, hasMirror = failedOver || t.State == metadata.MirrorFailedOver, hasMirror || len(t.Partitions) > 0
+	}
+	if failedOver && !hasMirror {
+		return Unknown
 	}
 	return lag
 }

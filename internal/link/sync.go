@@ -194,8 +194,13 @@ func (s *syncer) blockPromotion(subject, format string, args ...any) {
 }
 
 func (s *syncer) addNote(n Note) {
-	n.Subject, n.Text = fmt.Sprintf("%.500s", n.Subject), fmt.Sprintf("%.1000s", n.Text)
 	n.Late = n.Blocking && s.watching
+	s.record(n)
+}
+
+// record is addNote for a note that is never late.
+func (s *syncer) record(n Note) {
+	n.Subject, n.Text = fmt.Sprintf("%.500s", n.Subject), fmt.Sprintf("%.1000s", n.Text)
 	s.env.Lock()
 	defer s.env.Unlock()
 	s.plan.Notes = append(s.plan.Notes, n)

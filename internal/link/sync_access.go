@@ -50,7 +50,11 @@ func (s *syncer) syncACLs() error {
 					continue
 				}
 			}
-			if !wanted[c] && !s.image.ACLs().Contains(c) {
+			switch {
+			case wanted[c] || s.image.ACLs().Contains(c):
+			case s.wasDeletedHere(&metadata.ACLChange{ACL: c}):
+				s.note(aclSubject(c), "not copied, since it was deleted here: to restore it, use pawl acl create")
+			default:
 				added[c.Permission] = append(added[c.Permission], c)
 				s.plan.ACLs++
 			}
@@ -60,14 +64,16 @@ func (s *syncer) syncACLs() error {
 	const allow, deny = kmsg.ACLPermissionTypeAllow, kmsg.ACLPermissionTypeDeny
 	for a := range s.image.ACLs().All() {
 		switch {
-		case wanted[*a] || s.isOfReleasedTopic(*a):
+		case wanted[*a] || s.isOfReleasedTopic(*a) || s.isOfExcludedGroup(*a):
 		case s.isCopy(&metadata.ACLChange{ACL: *a}):
 			removed[a.Permission] = append(removed[a.Permission], *a)
-		case a.Permission == kmsg.ACLPermissionTypeAllow && !onSource[*a]:
-			s.noteLocalGrant(*a, scope)
+		case !onSource[*a]:
+			s.noteLocalACL(*a, scope)
 		}
 	}
+	s.noteDrift(acls, scope)
 	if s.mode == dryRun {
+		s.noteRemovals(slices.Concat(removed[allow], removed[deny]), acls)
 		return cmp.Or(groupsErr, s.noteEffects(slices.Concat(added[allow], added[deny]), scope))
 	}
 	err = clustermeta.CreateACLs(s.dest, added[deny])
@@ -90,6 +96,18 @@ func isLiteral(a metadata.ACL) bool {
 
 func (s *syncer) isOfReleasedTopic(a metadata.ACL) bool {
 	return a.Resource == kmsg.ACLResourceTypeTopic && isLiteral(a) && s.image.Released(s.link.ID, a.Name)
+}
+
+// isOfExcludedGroup reports whether an ACL is a copy for a group that the link no longer selects. It stays, since the
+// group's application may have moved here.
+func (s *syncer) isOfExcludedGroup(a metadata.ACL) bool {
+	return a.Resource == kmsg.ACLResourceTypeGroup && isLiteral(a) && !s.spec.AllAccess && !s.selectsGroup(a.Name) && s.isCopy(&metadata.ACLChange{ACL: a})
+}
+
+// wasDeletedHere reports whether a client has deleted an ACL or a quota that this cluster lacks.
+func (s *syncer) wasDeletedHere(entry metadata.Record) bool {
+	l, ok := s.image.LinkByID(s.image.Owner(entry))
+	return ok && l.State != metadata.LinkStopped
 }
 
 func aclSubject(a metadata.ACL) string {
@@ -158,37 +176,4 @@ func (s *syncer) copiesOf(a metadata.ACL, scope accessScope) (copies []metadata.
 		s.note(aclSubject(a), "not copied, since the link does not mirror that name: %s", accessAdvice)
 	}
 	return copies
-}
-
-// noteLocalGrant reports a grant that the source lacks, if it opens something that the link copies. The source may have
-// revoked it since an earlier link.
-func (s *syncer) noteLocalGrant(a metadata.ACL, scope accessScope) {
-	opens := len(impact.Matching(a.ResourcePattern, scope.mirrored[a.Resource])) > 0
-	if opens || a.Resource == kmsg.ACLResourceTypeTransactionalId && len(scope.ownTopics) == 0 {
-		s.note(aclSubject(a), "is granted only here, and not on the source: unless you want that, use pawl acl delete")
-	}
-}
-
-// noteEffects says whose access to this cluster's own topics and groups changes with Spec.AllAccess.
-func (s *syncer) noteEffects(added []metadata.ACL, scope accessScope) error {
-	if !s.spec.AllAccess {
-		return nil
-	}
-	change := impact.AccessChange{Settings: s.destSettings}
-	for a := range s.image.ACLs().All() {
-		change.Before = append(change.Before, *a)
-	}
-	change.After = slices.Concat(change.Before, added)
-	var own []impact.Resource
-	for _, name := range append(scope.ownTopics, metadata.ConsumerOffsets) {
-		own = append(own, impact.Resource{Type: kmsg.ACLResourceTypeTopic, Name: name})
-	}
-	for _, name := range sortedKeys(scope.ownGroups) {
-		own = append(own, impact.Resource{Type: kmsg.ACLResourceTypeGroup, Name: name})
-	}
-	effects, err := change.Effects(own)
-	for _, e := range effects {
-		s.note("--all-access", "%s", e)
-	}
-	return err
 }

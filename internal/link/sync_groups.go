@@ -34,7 +34,7 @@ func (s *syncer) syncGroups() error {
 		_, _ = s.dest.FindCoordinator(s.dest.Node, groups[0].ID) // creates the topic early, so that the first commit succeeds
 	}
 	settingsErr := s.syncGroupSettings(groups)
-	localGroups, localErr := s.localGroups()
+	localGroups, localErr := s.localGroups(s.followed)
 	local := offsetsByGroup(localGroups)
 	s.renews = s.mode == periodicSync && s.env.Now() >= s.memory.renewAt
 	err := kclient.ForEach(s.env, len(groups), kclient.MaxInFlight, func(i int) error {
@@ -83,8 +83,8 @@ func (s *syncer) noteLocalOffsets(groups, local []*kclient.Group) {
 				s.note("group "+g.ID, "has members, and offsets of %s only here", o.Topic)
 			default:
 				s.addNote(Note{Subject: "group " + g.ID, Blocking: s.mode == finalSync, Text: fmt.Sprintf("has offsets of %s only here, which prevents the promotion: "+
-					"to continue from them, run pawl link update %s --exclude-group %s; if they are from a trial read, or were deleted on the source, run pawl group delete %s",
-					o.Topic, s.link.Name, exactPattern(g.ID), g.ID)})
+					"to continue from them, run pawl link update %s --exclude-group %s; if they are from a trial read, or were deleted on the source, run pawl group delete %s --topic %[1]s",
+					o.Topic, s.link.Name, exactPattern(g.ID), shellWord(g.ID))})
 			}
 		}
 	}
@@ -155,16 +155,16 @@ func offsetsByGroup(groups []*kclient.Group) map[string]offsetTable {
 	return tables
 }
 
-func (s *syncer) localReader() groupReader {
+func (s *syncer) localReader(topics []*metadata.Topic) groupReader {
 	reader := groupReader{client: s.dest.Client, selects: s.selectsGroup, topics: map[[16]byte]string{}, names: map[string]bool{}}
-	for _, t := range s.followed {
+	for _, t := range topics {
 		reader.topics[t.ID], reader.names[t.Name] = t.Name, true
 	}
 	return reader
 }
 
 // localGroups returns the groups on the destination. A missing offset is only written again, so only a promotion needs all.
-func (s *syncer) localGroups() ([]*kclient.Group, error) {
+func (s *syncer) localGroups(topics []*metadata.Topic) ([]*kclient.Group, error) {
 	var coordinators []int32
 	if t, ok := s.image.Topic(metadata.ConsumerOffsets); ok && s.mode != dryRun {
 		for p := range s.image.Partitions(t.ID) {
@@ -172,7 +172,7 @@ func (s *syncer) localGroups() ([]*kclient.Group, error) {
 		}
 	}
 	slices.Sort(coordinators)
-	return s.localReader().read(slices.Compact(coordinators))
+	return s.localReader(topics).read(slices.Compact(coordinators))
 }
 
 // positionOf returns where a group of the source continues in a mirror with the given end.
@@ -220,7 +220,7 @@ func (s *syncer) writeOffsets(g *kclient.Group, offsets []kclient.GroupOffset) e
 	case errors.Is(err, kerr.PolicyViolation), clustermeta.HasMembers(err):
 		return s.compareOffsets(g, offsets, clustermeta.HasMembers(err))
 	case errors.Is(err, kerr.GroupIDNotFound):
-		s.block(subject, "has another type here: delete it with pawl group delete, or use --exclude-group")
+		s.block(subject, "has another type here: if you need none of its offsets here, delete it with pawl group delete; otherwise use --exclude-group")
 	case isRejected(err):
 		s.block(subject, "its offsets are rejected (%v): leave it out with --exclude-group", err)
 	case err != nil:
@@ -236,7 +236,7 @@ func (s *syncer) compareOffsets(g *kclient.Group, wanted []kclient.GroupOffset, 
 	node, err := s.dest.FindCoordinator(s.dest.Node, g.ID)
 	here := []*kclient.Group{{ID: g.ID, Type: g.Type, Coordinator: node}}
 	if err == nil {
-		err = cmp.Or(s.localReader().loadOffsets(here), here[0].Offsets.FirstErr())
+		err = cmp.Or(s.localReader(s.followed).loadOffsets(here), here[0].Offsets.FirstErr())
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", subject, err)
@@ -256,11 +256,27 @@ func (s *syncer) compareOffsets(g *kclient.Group, wanted []kclient.GroupOffset, 
 	case len(differing) == 0:
 	case !hasMembers:
 		s.block(subject, "%s, since a client has committed here: if the application has moved, run pawl link update %s --exclude-group %s; "+
-			"otherwise run pawl group delete %s, and the link copies its offsets again", describe(differing[0]), s.link.Name, exactPattern(g.ID), g.ID)
+			"otherwise run %s", describe(differing[0]), s.link.Name, exactPattern(g.ID), s.resetAdvice(g, differing[0]))
 	case behind >= 0:
 		s.block(subject, "has members here, and %s: stop them, or use --exclude-group", describe(differing[behind]))
 	default:
 		s.note(subject, "has members here, so its offsets are not copied: it %s", describe(differing[0]))
 	}
 	return nil
+}
+
+// resetAdvice tells how to return a group to an offset of the source, and keep its offsets in other topics.
+func (s *syncer) resetAdvice(g *kclient.Group, o kclient.GroupOffset) string {
+	if g.Type != kclient.Share {
+		return fmt.Sprintf("pawl group delete %s --topic %s, and the link copies its offsets of that topic again", shellWord(g.ID), o.Topic)
+	}
+	// The link may write to a share group again only once all of it is deleted.
+	if scope := s.topicScope(); len(scope.released)+len(scope.ownTopics) == 0 {
+		return fmt.Sprintf("pawl group delete %s, and the link copies its offsets again", shellWord(g.ID))
+	}
+	return seekCommand(g.ID, o.TopicPartition, o.Offset)
+}
+
+func seekCommand(group string, p kclient.TopicPartition, offset int64) string {
+	return fmt.Sprintf("pawl group seek %s --topic %s --partition %d --to %d", shellWord(group), p.Topic, p.Partition, offset)
 }

@@ -31,13 +31,17 @@ func (s *syncer) syncQuotas() error {
 		case exists && *old == q:
 		case exists && !s.isCopy(old):
 			s.note(quotaSubject(q), "not copied, since it was set here")
+		case !exists && s.wasDeletedHere(&q):
+			s.note(quotaSubject(q), "not copied, since it was deleted here: to restore it, use pawl quota set")
 		default:
 			changes = append(changes, q)
 		}
 	}
 	for q := range s.image.Quotas().All() {
 		if removal := (metadata.ClientQuota{Entity: q.Entity, Key: q.Key}); !onSource[removal] && s.isCopy(q) {
-			changes = append(changes, removal)
+			if changes = append(changes, removal); s.mode == dryRun {
+				s.note(quotaSubject(*q), "%s: to keep it, use pawl quota set", removedHere)
+			}
 		}
 	}
 	for _, q := range changes {

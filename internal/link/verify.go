@@ -33,6 +33,8 @@ type Difference struct {
 	kclient.TopicPartition
 	Offset int64  `json:"offset"`
 	Text   string `json:"text"`
+	// SourceDeleted says that the source no longer has the partition.
+	SourceDeleted bool `json:"source_deleted,omitempty"`
 }
 
 // verifyCursor is the progress in one partition, which the client keeps between calls.
@@ -161,11 +163,11 @@ func (e *Engine) verify(args verifyArgs) ([]verifyCursor, error) {
 		c := &args.Cursors[i]
 		switch d, diverged := errors.AsType[*divergence](p.err); {
 		case diverged:
-			c.Difference = &Difference{c.TopicPartition, int64(d.offset), d.text}
+			c.Difference = &Difference{c.TopicPartition, int64(d.offset), d.text, false}
 		case errors.Is(p.err, kerr.UnknownTopicOrPartition) && !p.topic.Mirror.ReadOnly() && p.version == 0 && c.Partition > 0:
 			p.err = nil // it was added here
 		case errors.Is(p.err, errRecreated), errors.Is(p.err, kerr.UnknownTopicOrPartition) && !p.topic.Mirror.Follows(l.ID):
-			c.Difference = &Difference{c.TopicPartition, 0, p.err.Error()}
+			c.Difference = &Difference{c.TopicPartition, 0, p.err.Error(), !errors.Is(p.err, errRecreated)}
 		case p.err != nil:
 			err = cmp.Or(err, fmt.Errorf("partition %v: %w", c.TopicPartition, p.err))
 		}

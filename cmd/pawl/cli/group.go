@@ -167,16 +167,21 @@ func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set pa
 
 func (a *App) groupDelete() *cobra.Command {
 	var dryRun bool
+	var topic string
 	cmd := &cobra.Command{
 		Use: "delete GROUP", Short: "Delete an empty group and its offsets",
 		Args: Positional("GROUP"), Example: "  pawl group delete billing",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("topic") && topic == "" {
+				return Usage("--topic is empty: want the name of a topic")
+			}
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				return retryFailover(ctx, func() error { return a.deleteGroup(ctx, client, args[0], dryRun) })
+				return retryFailover(ctx, func() error { return a.deleteGroup(ctx, client, args[0], topic, dryRun) })
 			})
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print what would be deleted without deleting it")
+	cmd.Flags().StringVar(&topic, "topic", "", "delete only the group's offsets of this topic")
 	return cmd
 }
 
@@ -184,7 +189,7 @@ func errUnknownGroup(group string) error {
 	return fmt.Errorf("group %s: unknown: see pawl group list", group)
 }
 
-func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group string, dryRun bool) error {
+func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group, topic string, dryRun bool) error {
 	g, err := requireEmptyGroup(ctx, client, group)
 	if err != nil {
 		return err
@@ -199,6 +204,9 @@ func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group string,
 	// A group that does not exist may also be described as Dead, without an error.
 	if g.State == kclient.Dead && len(g.Offsets.Offsets) == 0 {
 		return errUnknownGroup(group)
+	}
+	if topic != "" {
+		return a.deleteOffsets(ctx, client, g, topic, dryRun)
 	}
 	outcome := "deleted"
 	if dryRun {

@@ -102,10 +102,16 @@ func checkPromoted(in invocation, s link.Status) error {
 // adviceFor never suggests deleting a writable topic, which has records of its own and is not copied again.
 func adviceFor(differences []link.Difference, s link.Status) string {
 	mirrors := readOnly(s)
+	advice := ""
 	for _, d := range differences {
-		if !slices.ContainsFunc(mirrors, func(t link.TopicStatus) bool { return t.Name == d.Topic }) {
+		switch {
+		case slices.ContainsFunc(mirrors, func(t link.TopicStatus) bool { return t.Name == d.Topic }):
+			advice = mirrorAdvice
+		case d.SourceDeleted:
+			advice = cmp.Or(advice, fmt.Sprintf("the source has deleted topic %s, so nothing is left to read there: compare the others with --topic", d.Topic))
+		default:
 			return fmt.Sprintf("topic %s is no longer copied: stop its producers on the source, and %s", d.Topic, s.Spec.ReadAdvice(d.TopicPartition, d.Offset))
 		}
 	}
-	return mirrorAdvice
+	return advice
 }

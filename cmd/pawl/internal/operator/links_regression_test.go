@@ -337,3 +337,39 @@ func TestAdviceReadsTheSourceAfterAFailover(t *testing.T) {
 		w.exits(0, advice+" --until-end --format %o", "^8")
 	})
 }
+
+func TestAdviceAfterATrialReadKeepsOtherOffsets(t *testing.T) {
+	linkRegression(t, func(w *world, _ *source) {
+		w.runOnSource("group seek billing --topic mirrored-table --to 8")
+		w.must("link promote old --topic mirrored-table", "consume mirrored --group billing --count 1")
+		w.exits(1, "link promote old --timeout 12s", "pawl group delete billing --topic mirrored,")
+		w.must("group delete billing --topic mirrored", "link promote old")
+		w.exits(0, "group describe billing", "mirrored-table")
+	})
+}
+
+func TestLostOffsetOfAPromotedTopicBlocksThePromotion(t *testing.T) {
+	linkRegression(t, func(w *world, _ *source) {
+		const advice = "group seek billing --topic mirrored --partition 0 --to 2"
+		w.must("link promote old --topic mirrored", "group delete billing")
+		w.exits(1, "link promote old --timeout 12s", "has no offset of the promoted partition mirrored-0 here.* pawl "+advice)
+		w.must(advice, "link promote old")
+	})
+}
+
+func TestFailoverOfADeletedTopic(t *testing.T) {
+	linkRegression(t, func(w *world, _ *source) {
+		w.runOnSource("topic delete mirrored")
+		w.must("link failover old --yes")
+		w.exits(1, "link verify old", "the source has deleted topic mirrored, so nothing is left to read")
+	})
+}
+
+func TestLagIsUnknownAfterAFailover(t *testing.T) {
+	linkRegression(t, func(w *world, _ *source) {
+		w.must("link pause old")
+		w.fillSource(sourceTopic, 0, 5)
+		w.must("link failover old --yes")
+		w.exits(0, "link status old", "stopped, lag unknown")
+	})
+}

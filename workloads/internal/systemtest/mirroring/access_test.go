@@ -60,7 +60,7 @@ func TestPruneLeavesWhatALinkOwns(t *testing.T) {
 
 	// Nor does another tool expose the mirror to this cluster's defaults.
 	dest.run("topic config listed --set cleanup.policy=compact,delete", "topic config listed --delete cleanup.policy")
-	dest.expect(0, "topic config listed", "cleanup.policy +compact,delete")
+	dest.expect(0, "topic config listed", "cleanup.policy +dynamic_topic_config") // empty, which deletes nothing
 	dest.run("link resume old")
 	dest.await(0, "topic config listed", `cleanup.policy +compact\s`)
 
@@ -161,4 +161,50 @@ func TestWhatTheSourceMayHideBlocksThePromotion(t *testing.T) {
 	dest.await(0, "link status old", "problem: topic orders-denied: missing permission", "!problem: pattern", "!problem: schemas")
 	dest.run("link update old --exclude-topic orders-denied")
 	dest.await(0, "link promote old", "promoted 2 topics") // the link reports the excluded topic until it has applied the update
+}
+
+func TestUpdateKeepsOrNamesCopiedACLs(t *testing.T) {
+	t.Parallel()
+	source, dest := startWithACLs(t), startWithACLs(t)
+	source.run("topic create orders", "acl create --principal alice --operation Read --group app", "acl create --principal bob --operation Read --topic *")
+	dest.run("link create old --all-access --from " + source.Nodes[0].Addr)
+	dest.await(0, "acl list", "alice", "bob")
+	dest.run("link update old --all-access=false --exclude-group app")
+	dest.await(0, "acl list", "orders")
+	dest.run("link promote old --dry-run")
+	dest.expect(0, "acl list", "alice")
+	dest.run("link update old --all-access")
+	dest.await(0, "acl list", "!orders")
+	dest.expect(0, "link update old --all-access=false --dry-run", `bob ALLOW READ on TOPIC \*: is removed here`)
+}
+
+func TestDeletedCopiesStayDeleted(t *testing.T) {
+	t.Parallel()
+	source, dest := startWithACLs(t), startWithACLs(t)
+	const grants = " --principal alice --principal bob --operation Read --topic orders"
+	source.run("topic create orders", "acl create"+grants, "quota set --user carol consumer_byte_rate=1000000")
+	dest.run("acl create --principal bob --operation Read --topic orders", "link create old --from "+source.Nodes[0].Addr)
+	dest.await(0, "cluster export", "alice", "carol")
+	dest.run("acl delete"+grants, "quota delete --user carol consumer_byte_rate")
+	dest.expect(0, "link promote old --dry-run", "alice.*bob.*deleted here", "carol.*deleted here")
+	dest.expect(0, "cluster export", "!alice", "!bob", "!carol")
+	dest.run("acl create" + grants)
+	dest.expect(0, "link promote old", "!alice", "!bob")
+}
+
+func TestLocalDenialIsReported(t *testing.T) {
+	t.Parallel()
+	source, dest := startWithACLs(t), startWithACLs(t)
+	source.run("topic create orders", "group seek app --topic orders --to 0")
+	dest.run("acl create --principal alice --deny --operation Read --topic orders --group app")
+	dest.expect(0, "link create old --from "+source.Nodes[0].Addr, "DENY READ on GROUP app.*DENY READ on TOPIC orders: is denied only here")
+}
+
+func TestPromotionNamesACLChangesOnPromotedTopics(t *testing.T) {
+	t.Parallel()
+	source, dest := startWithACLs(t), startWithACLs(t)
+	source.run("topic create orders", "acl create --principal bob --principal kept --operation Read --topic *")
+	dest.run("link create old --from "+source.Nodes[0].Addr, "link promote old --topic orders")
+	source.run("acl delete --principal bob", "acl create --principal alice --deny --operation Read --topic orders")
+	dest.expect(0, "link promote old", "bob ALLOW READ on TOPIC orders: is only here", "alice DENY READ on TOPIC orders: is only on the source", "!kept ALLOW READ on TOPIC orders")
 }
