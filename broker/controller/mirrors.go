@@ -103,8 +103,12 @@ func (d *draft) addOwned(records ...metadata.Record) error {
 }
 
 // markDeletions keeps links from restoring the ACLs and the copied quotas that a client deletes: an entry that has an
-// owner but does not exist is not copied. Any ACL is marked, since a source may have the same one.
+// owner but does not exist is not copied. Any grant is marked, since a source may have the same one. A denial that is no
+// copy is not, because the source may add it later.
 func (d *draft) markDeletions(records []metadata.Record) (marked []metadata.Record) {
+	if d.image.FeatureLevel() < metadata.LevelGuards { // the links of older nodes would keep trying to restore them
+		return records
+	}
 	var anyLink metadata.LinkID
 	for l := range d.image.Links() {
 		if l.State != metadata.LinkStopped {
@@ -114,7 +118,7 @@ func (d *draft) markDeletions(records []metadata.Record) (marked []metadata.Reco
 	for _, r := range records {
 		var owner metadata.LinkID
 		if acl, ok := r.(*metadata.ACLChange); ok && acl.Remove {
-			if owner = d.copyingOwner(r); owner == 0 {
+			if owner = d.copyingOwner(r); owner == 0 && acl.Permission == kmsg.ACLPermissionTypeAllow {
 				owner = anyLink
 			}
 		} else if quota, ok := r.(*metadata.ClientQuota); ok && quota.ValueBits == 0 {

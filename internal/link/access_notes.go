@@ -29,18 +29,10 @@ func (s *syncer) noteLocalACL(a metadata.ACL, scope accessScope) {
 // noteDrift compares the ACLs that no longer follow the source: those of released topics and of excluded groups. A
 // difference blocks nothing, since it is normal to revoke a moved application's access to the source.
 func (s *syncer) noteDrift(onSource []metadata.ACL, scope accessScope) {
-	var groups []string
-	for a := range s.image.ACLs().All() {
-		if s.isOfExcludedGroup(*a) {
-			groups = append(groups, a.Name)
-		}
-	}
-	slices.Sort(groups)
-	names := map[kmsg.ACLResourceType][]string{kmsg.ACLResourceTypeTopic: scope.released, kmsg.ACLResourceTypeGroup: slices.Compact(groups)}
 	const reason = "and the link no longer copies the ACLs of that name"
 	expanded := map[metadata.ACL]bool{}
 	for _, a := range onSource {
-		for _, name := range impact.Matching(a.ResourcePattern, names[a.Resource]) {
+		for _, name := range impact.Matching(a.ResourcePattern, scope.retained(a.Resource)) {
 			literal := onName(a, name)
 			if expanded[literal] = true; !s.image.ACLs().Contains(a) && !s.image.ACLs().Contains(literal) {
 				s.note(aclSubject(literal), "is only on the source, %s: if it should apply here, use pawl acl create", reason)
@@ -48,7 +40,7 @@ func (s *syncer) noteDrift(onSource []metadata.ACL, scope accessScope) {
 		}
 	}
 	for a := range s.image.ACLs().All() {
-		if _, found := slices.BinarySearch(names[a.Resource], a.Name); found && isLiteral(*a) && !expanded[*a] {
+		if _, found := slices.BinarySearch(scope.retained(a.Resource), a.Name); found && isLiteral(*a) && !expanded[*a] {
 			s.note(aclSubject(*a), "is only here, %s: if its revocation on the source should apply here, use pawl acl delete", reason)
 		}
 	}

@@ -20,7 +20,19 @@ type accessScope struct {
 	ownTopics []string
 	ownGroups map[string]bool // those with an offset in one of ownTopics
 	// sharedGroups has the selected ones of ownGroups that the source has too.
-	sharedGroups []string
+	sharedGroups   []string
+	excludedGroups []string // those with an ACL for which isOfExcludedGroup is true
+}
+
+// retained returns the names whose copied ACLs stay, but no longer follow the source.
+func (scope accessScope) retained(resource kmsg.ACLResourceType) []string {
+	switch resource {
+	case kmsg.ACLResourceTypeTopic:
+		return scope.released
+	case kmsg.ACLResourceTypeGroup:
+		return scope.excludedGroups
+	}
+	return nil
 }
 
 func (s *syncer) topicScope() (scope accessScope) {
@@ -83,7 +95,12 @@ func (s *syncer) addGroups(scope *accessScope, acls []metadata.ACL) error {
 		if isOnGroups(*a) && (err != nil || existing[a.Name] != nil) && s.isCopy(&metadata.ACLChange{ACL: *a}) && isLiteral(*a) {
 			names = append(names, a.Name)
 		}
+		if s.isOfExcludedGroup(*a, *scope) {
+			scope.excludedGroups = append(scope.excludedGroups, a.Name)
+		}
 	}
+	slices.Sort(scope.excludedGroups)
+	scope.excludedGroups = slices.Compact(scope.excludedGroups)
 	slices.Sort(names)
 	scope.mirrored[kmsg.ACLResourceTypeGroup] = slices.DeleteFunc(slices.Compact(names), func(name string) bool {
 		return name == "" || name == "*" || scope.ownGroups[name] || !s.selectsGroup(name) // a group may have the wildcard's name

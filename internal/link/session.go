@@ -52,8 +52,9 @@ func (s *session) close() {
 	}
 }
 
-// maxSilence is enough to connect and log in over a line with a round trip of a second.
-const maxSilence = 10 * time.Second
+// silencePerAddress is the time for each bootstrap address, which the client tries in turn. Twice that is enough to
+// connect and log in over a line with a round trip of a second.
+const silencePerAddress = 5 * time.Second
 
 // probeSource fails if the source is silent, which the session's patient connections take much longer to notice. It
 // leaves other errors to the next request.
@@ -62,6 +63,7 @@ func (s *session) probeSource() error {
 	if err != nil {
 		return err
 	}
+	maxSilence := time.Duration(len(s.spec.Bootstrap)+1) * silencePerAddress
 	deadline, done := s.env.Now().Add(maxSilence), false
 	return kclient.ForEach(s.env, 2, 2, func(i int) error {
 		if i == 0 {

@@ -64,7 +64,7 @@ func (s *syncer) syncACLs() error {
 	const allow, deny = kmsg.ACLPermissionTypeAllow, kmsg.ACLPermissionTypeDeny
 	for a := range s.image.ACLs().All() {
 		switch {
-		case wanted[*a] || s.isOfReleasedTopic(*a) || s.isOfExcludedGroup(*a):
+		case wanted[*a] || s.isOfReleasedTopic(*a) || s.isOfExcludedGroup(*a, scope):
 		case s.isCopy(&metadata.ACLChange{ACL: *a}):
 			removed[a.Permission] = append(removed[a.Permission], *a)
 		case !onSource[*a]:
@@ -99,9 +99,10 @@ func (s *syncer) isOfReleasedTopic(a metadata.ACL) bool {
 }
 
 // isOfExcludedGroup reports whether an ACL is a copy for a group that the link no longer selects. It stays, since the
-// group's application may have moved here.
-func (s *syncer) isOfExcludedGroup(a metadata.ACL) bool {
-	return a.Resource == kmsg.ACLResourceTypeGroup && isLiteral(a) && !s.spec.AllAccess && !s.selectsGroup(a.Name) && s.isCopy(&metadata.ACLChange{ACL: a})
+// group's application may have moved here, unless the group reads this cluster's own topics.
+func (s *syncer) isOfExcludedGroup(a metadata.ACL, scope accessScope) bool {
+	return a.Resource == kmsg.ACLResourceTypeGroup && isLiteral(a) && !s.spec.AllAccess && !s.selectsGroup(a.Name) &&
+		!scope.ownGroups[a.Name] && s.isCopy(&metadata.ACLChange{ACL: a})
 }
 
 // wasDeletedHere reports whether a client has deleted an ACL or a quota that this cluster lacks.
@@ -153,8 +154,8 @@ func (s *syncer) copiesOf(a metadata.ACL, scope accessScope) (copies []metadata.
 		return []metadata.ACL{a}
 	}
 	names := impact.Matching(a.ResourcePattern, scope.mirrored[a.Resource])
-	if isCopied && a.Resource == kmsg.ACLResourceTypeTopic { // the pattern is about to be removed
-		names = slices.Concat(names, impact.Matching(a.ResourcePattern, scope.released))
+	if isCopied { // the pattern is about to be removed
+		names = slices.Concat(names, impact.Matching(a.ResourcePattern, scope.retained(a.Resource)))
 	}
 	for _, name := range names {
 		copies = append(copies, onName(a, name))

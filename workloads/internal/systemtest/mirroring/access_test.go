@@ -178,6 +178,26 @@ func TestUpdateKeepsOrNamesCopiedACLs(t *testing.T) {
 	dest.expect(0, "link update old --all-access=false --dry-run", `bob ALLOW READ on TOPIC \*: is removed here`)
 }
 
+func TestExcludedGroupKeepsItsDenials(t *testing.T) {
+	t.Parallel()
+	source, dest := startWithACLs(t), startWithACLs(t)
+	source.run("topic create orders", "acl create --principal bob --operation Read --group app", "acl create --principal bob --deny --operation All --group *")
+	dest.run("link create old --all-access --from " + source.Nodes[0].Addr)
+	dest.await(0, "acl list", "(?i)deny", "(?i)allow")
+	dest.run("link update old --all-access=false --exclude-group app", "link promote old --dry-run")
+	dest.await(0, "acl list", "(?im)^.*(deny.*app|app.*deny)")
+}
+
+func TestSourceMayAddADenialThatWasDeletedHere(t *testing.T) {
+	t.Parallel()
+	source, dest := startWithACLs(t), startWithACLs(t)
+	const denial = " --principal bob --deny --operation Read --topic orders"
+	source.run("topic create orders")
+	dest.run("link create old --from "+source.Nodes[0].Addr, "acl create"+denial, "acl delete --principal bob")
+	source.run("acl create" + denial)
+	dest.await(0, "acl list", "bob")
+}
+
 func TestDeletedCopiesStayDeleted(t *testing.T) {
 	t.Parallel()
 	source, dest := startWithACLs(t), startWithACLs(t)
