@@ -1,6 +1,7 @@
 package cleaning
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -12,12 +13,17 @@ import (
 // minStep is above the error that a late heartbeat response leaves in the cluster time.
 const minStep = 10 * time.Second
 
+// correctionPeriod is how long after the first step further ones count. The clocks were wrong from the start of the process, so they
+// are corrected once. A machine that sleeps every night sees a step each time, and would never expire a tombstone.
+const correctionPeriod = 4 * time.Hour
+
 // clockSteps notices when the cluster time steps forward. The clocks were then behind, and so are the delete horizons
 // that were taken from them. A return to Moment.Peak is no step, because horizons count from there.
 type clockSteps struct {
-	peak      record.Timestamp
-	peakAt    clock.Instant
-	steppedTo record.Timestamp // the time after the latest step, or 0
+	peak        record.Timestamp
+	peakAt      clock.Instant
+	firstStepAt clock.Instant    // or 0
+	steppedTo   record.Timestamp // the time after the latest step, or 0
 }
 
 func (s *clockSteps) observe(at local.Moment) {
@@ -27,7 +33,9 @@ func (s *clockSteps) observe(at local.Moment) {
 	elapsed := at.Now.Sub(s.peakAt)
 	maxDrift := elapsed / 8
 	if s.peak != 0 && int64(at.Peak-s.peak) > (elapsed+maxDrift+minStep).Milliseconds() {
-		s.steppedTo = at.Peak
+		if s.firstStepAt = cmp.Or(s.firstStepAt, at.Now); at.Now.Sub(s.firstStepAt) <= correctionPeriod {
+			s.steppedTo = at.Peak
+		}
 	}
 	s.peak, s.peakAt = at.Peak, at.Now
 	s.steppedTo = min(s.steppedTo, at.Peak) // the step may have been an error
