@@ -27,6 +27,9 @@ func (d *draft) checkInheritedConfigs(node metadata.NodeID, records []metadata.R
 	before, after := d.cfg.Broker.WithDynamic(d.image, node), d.cfg.Broker.WithDynamic(next, node)
 	for t := range next.AllTopics() {
 		if err := check(t, after); err != nil && check(t, before) == nil {
+			if t.Trash.Deletion > 0 {
+				return fmt.Errorf("%w; topic %s in the trash would inherit that, so first purge or undelete it", err, t.OriginalName())
+			}
 			return fmt.Errorf("%w; topic %s would inherit that, so first give it a value of its own", err, t.Name)
 		}
 	}

@@ -3,6 +3,7 @@ package scenario
 import (
 	"slices"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/workload"
 	"github.com/pawlbroker/pawl/sim/swarm"
@@ -30,6 +31,10 @@ func tryIntrusiveSettings(e *env) {
 		probe.CreateTopic()
 		probe.Write()
 		for _, key := range setting.Keys() {
+			// The controller rejects this default if a tiered topic would inherit it.
+			if key.Name == "log.cleanup.policy" && slices.ContainsFunc(slices.Collect(e.Check.Newest().AllTopics()), (*metadata.Topic).Tiered) {
+				continue
+			}
 			probe.WriteWithConfig(key.Resource, key.Name, setting.Value, setting.Rejection)
 			e.Count("intrusive setting changed")
 		}
