@@ -60,14 +60,17 @@ func awaitHealthOf(t *testing.T, c *testcluster.Cluster, text string, nodes ...*
 	}
 }
 
-// expectCatchUp starts a node that has lost metadata, and checks that both sides say so.
+// expectCatchUp starts a node that has lost metadata, and checks that the controller says so. The node itself notices
+// only if a heartbeat reaches it before an append, which the tests of package quorum arrange.
 func expectCatchUp(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) {
 	t.Helper()
 	n.Start()
-	awaitLog(t, n, "this node has lost metadata that it had acknowledged")
-	if !slices.ContainsFunc(c.Nodes, func(n *testcluster.Node) bool { return strings.Contains(n.Log(), "a quorum member has lost metadata") }) {
-		t.Error("the controller has not logged the cause")
-	}
+	testcluster.Await(t, func() error {
+		if !slices.ContainsFunc(c.Nodes, func(n *testcluster.Node) bool { return strings.Contains(n.Log(), "a quorum member has lost metadata") }) {
+			return fmt.Errorf("the controller has not logged that node %d has lost metadata", n.ID)
+		}
+		return nil
+	})
 	awaitHealthy(t, c)
 }
 
