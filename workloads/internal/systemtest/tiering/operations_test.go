@@ -226,7 +226,7 @@ func TestRejectedSettings(t *testing.T) {
 	n := c.Nodes[0]
 	valid := slices.Clip(n.Settings)
 	for setting, want := range map[string]string{
-		"pawl.remote.url=gs://logs":              "expected s3://bucket/prefix or file:///path",
+		"pawl.remote.url=gs://logs":              "expected s3://bucket/prefix, azblob://account/container/prefix or file:///path",
 		"pawl.remote.url=file://id:hush@/logs":   "must not hold credentials",
 		"remote.log.storage.system.enable=false": "pawl.remote.url needs remote.log.storage.system.enable=true",
 	} {
