@@ -322,9 +322,7 @@ func (o *Office) Received(body *wire.QuorumMessages, now clock.Instant, out *Out
 func (o *Office) Down(node metadata.NodeID, now clock.Instant, out *Out) {
 	o.reportedDownAt[node] = now
 	o.sessions.Suspect(node, now)
-	if o.log.Leader() == node {
-		o.log.Suspect(node, now, &o.logOut)
-	}
+	o.log.Suspect(node, now, &o.logOut)
 	o.drainLogOutput(now, out)
 }
 

@@ -298,6 +298,20 @@ func TestVotersThatAreNeededStay(t *testing.T) {
 	w.commit("alone")
 }
 
+func TestAVoterThatWasReportedDeadIsNoMajority(t *testing.T) {
+	w := calmWorld(t, plan{voters: 3})
+	l := w.leader()
+	reported, other := w.others(l)[0], w.others(l)[1]
+	w.call(l, func(q *Quorum, out *Out) {
+		q.Suspect(reported.id, w.now, out)
+		if _, err := q.RemoveVoter(other.id, out); !errors.Is(err, ErrTooFewVoters) {
+			t.Fatalf("right after the report: got %v, want %v", err, ErrTooFewVoters)
+		}
+	})
+	w.advance(300 * time.Millisecond) // the report was wrong
+	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(other.id, out) })
+}
+
 // A new leader must not assume that a dead voter is active: a quorum that loses its majority
 // by a change cannot recover.
 func TestANewLeaderKeepsTheVotersThatAreNeeded(t *testing.T) {

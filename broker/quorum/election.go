@@ -98,9 +98,10 @@ func (e *election) isSuccessor() bool {
 // Suspect reports that a node's process is known to be dead, not merely silent. If that node
 // is the leader, this node forgets it, so that it can vote for another, and campaigns early.
 // The campaign starts with a pre-vote, which has no effect if a majority still hears the
-// leader.
+// leader. No change of the voters relies on the node until it is heard from again.
 func (q *Quorum) Suspect(node NodeID, now clock.Instant, out *Out) {
 	q.self.now = now
+	q.liveness.recordDown(node)
 	q.election.suspect(node)
 	q.run(out)
 }

@@ -25,6 +25,7 @@ type activity struct {
 	id         uint64
 	heardAt    clock.Instant
 	caughtUpAt clock.Instant // when it last had every committed entry; known only to the leader
+	down       bool          // its process was reported dead, and it has not been heard from since
 }
 
 // never is the time of an event that has not happened. Unlike clock.Never, it is before every other time.
@@ -36,7 +37,16 @@ func (a *activity) everHeard() bool { return a != nil && a.heardAt != never }
 // recordHeard records that a message of a member has arrived.
 func (l *liveness) recordHeard(id uint64) {
 	if a := l.activityOf(id); a != nil {
-		a.heardAt = l.self.now
+		a.heardAt, a.down = l.self.now, false
+	}
+}
+
+// recordDown records that a node's process was reported dead.
+func (l *liveness) recordDown(node NodeID) {
+	for i := range l.activity {
+		if a := &l.activity[i]; nodeOf(a.id) == node && a.id != l.self.id {
+			a.down = true
+		}
 	}
 }
 
@@ -92,13 +102,13 @@ func (l *liveness) isCaughtUp(id uint64) bool {
 	return streaming && p.Match+maxPromotionLag >= l.self.lastIndex() && heard && l.isActive(id)
 }
 
-// hasMajority reports whether a majority of a proposed set of voters was heard from within an election timeout.
-// Unlike isActive, it does not assume that members are active just after an election: if the new voters had no
-// running majority, the quorum could not commit the change that undoes the mistake.
+// hasMajority reports whether a majority of a proposed set of voters was heard from within an election timeout,
+// and is not known to be down. Unlike isActive, it does not assume that members are active just after an election:
+// if the new voters had no running majority, the quorum could not commit the change that undoes the mistake.
 func (l *liveness) hasMajority(voters []uint64) bool {
 	active := 0
 	for _, v := range voters {
-		if l.recentlyHeard(v) {
+		if a := l.activityOf(v); l.recentlyHeard(v) && (a == nil || !a.down) {
 			active++
 		}
 	}

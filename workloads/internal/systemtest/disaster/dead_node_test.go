@@ -65,6 +65,7 @@ func TestDeadNodeIsReplacedByANewID(t *testing.T) {
 func TestLiveVoterIsRemovedAfterTheDeadOne(t *testing.T) {
 	t.Parallel()
 	c, _, _ := withDeadNode(t)
+	c.AwaitOutput("voter-silent", "cluster", "health") // the controller, too, knows that node 3 is down
 	if out := (commands{c, t}).expect(1, "cluster voters remove 2", "remove the voters that are down"); strings.Contains(out, "try again") {
 		t.Error(out)
 	}
