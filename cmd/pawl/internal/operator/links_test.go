@@ -454,7 +454,8 @@ func (w *world) consumeManually(name string, period time.Duration) {
 	s.consumers = append(s.consumers, c)
 	w.fillSource(name, 0, 30)
 	w.note("source: a consumer with manual assignment commits one more record of %s every %v", name, period)
-	p, offset := kclient.TopicPartition{Topic: name}, int64(0)
+	p := kclient.TopicPartition{Topic: name}
+	offset := s.newest().offsets[groupPartition{batchGroup, p}] // it resumes, so that each commit changes the offset
 	w.every(period, func() {
 		route, client := s.route(p), s.client()
 		ends, err := client.ListOffsets([]kclient.Route{route}, kclient.OffsetQuery{Timestamp: kclient.Latest})
