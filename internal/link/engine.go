@@ -24,7 +24,7 @@ type Tuning struct {
 // Engine runs one broker's part of every link.
 type Engine struct {
 	env     Env
-	runners []*runner // of the links that are not paused; Env.Lock guards the variable, and the slice is immutable
+	runners []*runner // one for each link; Env.Lock guards the variable, and the slice is immutable
 }
 
 // New returns an idle engine.
@@ -51,17 +51,27 @@ func (e *Engine) Run() {
 	for err := e.env.Sleep(0); err == nil; err = e.env.Sleep(e.env.Tuning.Poll) {
 		var runners []*runner
 		for l := range e.env.Image().Links() {
-			if l.State == metadata.LinkPaused {
-				continue
-			}
 			r := e.runnerOf(l)
-			if r == nil || r.dueForRestart() {
+			if r == nil && l.State == metadata.LinkPaused {
+				r = e.pausedRunner(l)
+			} else if r == nil || r.dueForRestart() {
 				r = startRunner(e.env, l)
 			}
 			runners = append(runners, r)
 		}
 		e.setRunners(runners)
 	}
+}
+
+// pausedRunner returns a runner without tasks. It keeps the notes of the link's last round, which a failover must still show.
+func (e *Engine) pausedRunner(l *metadata.Link) *runner {
+	paused := &runner{session: session{env: e.env, link: l}, stopped: true}
+	for _, r := range e.runners {
+		if r.link.ID == l.ID {
+			e.env.locked(func() { paused.notes = r.notes })
+		}
+	}
+	return paused
 }
 
 // runnerOf returns the runner that has a link's present settings, or nil.

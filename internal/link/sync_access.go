@@ -149,8 +149,9 @@ func (s *syncer) copiesOf(a metadata.ACL, scope accessScope) (copies []metadata.
 		return nil
 	case s.spec.AllAccess:
 		return []metadata.ACL{a}
-	// Without topics of its own, the cluster has no producer to fence. One that has moved here keeps its access.
-	case a.Resource == kmsg.ACLResourceTypeTransactionalId && (len(scope.ownTopics) == 0 || isCopied && len(scope.released) > 0):
+	// Without topics of its own, the cluster has no producer to fence. One that has moved here keeps its access, and so
+	// does one that the source names in full.
+	case a.Resource == kmsg.ACLResourceTypeTransactionalId && (len(scope.ownTopics) == 0 || isCopied && (len(scope.released) > 0 || isLiteral(a))):
 		return []metadata.ACL{a}
 	}
 	names := impact.Matching(a.ResourcePattern, scope.mirrored[a.Resource])

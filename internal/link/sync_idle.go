@@ -62,7 +62,7 @@ func (s *syncer) checkGroupsIdle(copied []*kclient.Group, ends map[kclient.Topic
 		for _, m := range g.Members {
 			for _, p := range m.Assignment {
 				if _, ok := before[g.ID][p]; !ok && ends[p].offset > 0 && g.Type != kclient.Share {
-					s.block("group "+g.ID, "is consuming %s on the source, and has not committed in each partition: stop it", p.Topic)
+					s.block("group "+g.ID, "is consuming %s on the source, and has not committed in each partition: stop it%s", p.Topic, staticAdvice(g))
 				}
 			}
 		}
@@ -75,7 +75,7 @@ func (s *syncer) checkGroupsIdle(copied []*kclient.Group, ends map[kclient.Topic
 			}
 			switch old, ok := before[g.ID][o.TopicPartition]; {
 			case !ok || old.Offset != o.Offset || unfinished && slices.ContainsFunc(g.Members, reads):
-				s.block("group "+g.ID, "is still consuming %s on the source: stop it, or let it finish", o.Topic)
+				s.block("group "+g.ID, "is still consuming %s on the source: stop it, or let it finish%s", o.Topic, staticAdvice(g))
 			case unfinished && g.Type != kclient.Share && began.Sub(s.memory.offsets[groupPartition{g.ID, o.TopicPartition}].since) < minIdle:
 				s.block("group "+g.ID, "may still be consuming %s on the source, since the link has not seen its offsets rest for %v: stop it, or let it finish",
 					o.Topic, minIdle.Round(time.Millisecond))
@@ -83,6 +83,16 @@ func (s *syncer) checkGroupsIdle(copied []*kclient.Group, ends map[kclient.Topic
 		}
 	}
 	return err
+}
+
+// staticAdvice explains why a group may have a member although its consumers have stopped.
+func staticAdvice(g *kclient.Group) string {
+	for _, m := range g.Members {
+		if m.InstanceID != nil {
+			return fmt.Sprintf("; a static member such as %q remains until its session has expired, so wait for that with a longer --timeout", *m.InstanceID)
+		}
+	}
+	return ""
 }
 
 const pendingOffsets = "has offsets in an open transaction on the source"

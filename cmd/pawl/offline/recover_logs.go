@@ -39,6 +39,8 @@ var (
 const lostSchemasAdvice = "the registry may give the ids of lost schemas to new ones; before clients register any, " +
 	"run pawl cluster elect " + metadata.Schemas + " 0 --unclean --replica NODE, which skips those ids, and pawl backup restore --from URL --only-schemas"
 
+const mirrorAdvice = "start the node and delete the topic, which the link then copies again; or add --last-copy if the source no longer has the records"
+
 func recoverLogs(a *cli.App) *cobra.Command {
 	var lastCopy bool
 	cmd := &cobra.Command{
@@ -91,7 +93,8 @@ type partitionLoss struct {
 	// Rebuilt is false for a replica that stays offline until it is copied from the leader.
 	Rebuilt bool `json:"rebuilt"`
 
-	id storage.LogID
+	id       storage.LogID
+	isMirror bool // the source of its link may have the lost records
 }
 
 // offsetRange is the offsets from First to Last, inclusive.
@@ -140,6 +143,9 @@ func planLogs(d directory, cat catalog, isMetadataDir, lastCopy bool) (*logsPlan
 	// p.Partitions[0] exists, because a plan without any corruption was returned above.
 	rebuildsAny := slices.ContainsFunc(p.Partitions, func(l partitionLoss) bool { return l.Rebuilt })
 	if p.Cause == "" && !salvage.LogsMayBeMissing && !rebuildsAny {
+		if l := &p.Partitions[0]; l.isMirror && !l.Replicated {
+			return nil, fmt.Errorf("%s-%d %w on the source of its link: %s", l.Topic, l.Partition, errReplicated, mirrorAdvice)
+		}
 		return nil, leftToReplicationError(cat, p.Partitions[0].id)
 	}
 	return p, nil
@@ -218,7 +224,11 @@ func (p *logsPlan) addLog(cat catalog, l *storage.SalvagedLog, lastCopy bool) er
 	// Rebuilding fills lost offsets with gap batches, which cover a range of offsets and have no records. If
 	// another replica still has those records, the two would diverge, so such a log is left to be copied
 	// from the leader.
-	loss.Rebuilt = !loss.Replicated || lastCopy || len(l.Lost) == 0
+	// A link would never copy such a gap again, and would promote the mirror as complete.
+	if t, ok := cat.image.TopicByID(l.ID.Topic); ok && t.Mirror != nil {
+		loss.isMirror = t.Mirror.ReadOnly()
+	}
+	loss.Rebuilt = !loss.Replicated && !loss.isMirror || lastCopy || len(l.Lost) == 0
 	for _, r := range l.Lost {
 		loss.Lost = append(loss.Lost, offsetRange{r.From, r.To - 1})
 	}
@@ -316,7 +326,11 @@ func (l *partitionLoss) describe(w io.Writer) {
 	if l.Topic == metadata.Schemas && l.Rebuilt && (len(l.Lost) > 0 || l.EndUnknown) {
 		facts = append(facts, lostSchemasAdvice)
 	}
-	if !l.Rebuilt {
+	if l.isMirror && !l.Replicated && !l.Rebuilt {
+		facts = append(facts, "not rebuilt, since it is a mirror: "+mirrorAdvice)
+	} else if l.isMirror && l.Rebuilt && (len(l.Lost) > 0 || l.EndUnknown) {
+		facts = append(facts, "it is a mirror, and its link will not copy the lost records again unless you delete the topic")
+	} else if !l.Rebuilt {
 		facts = append(facts, "not rebuilt: it will be copied from its leader (see --last-copy)")
 	}
 	fmt.Fprintf(w, "%s-%d: %s\n", l.Topic, l.Partition, strings.Join(facts, "\n  "))

@@ -109,6 +109,7 @@ func (c *cutover) promote(in invocation) error {
 		if passed {
 			printLines(w, "warning", p.Warnings...)
 			printNotes(w, p.Notes)
+			printLines(w, "not compared", fmt.Sprintf("all but the last records of each partition; before you shut the source down, pawl link verify %s reads them all", in.name))
 			fmt.Fprintf(w, "%s %s of link %s\n", verb, plural.Count(len(p.Topics), "topic"), in.name)
 		}
 	}))

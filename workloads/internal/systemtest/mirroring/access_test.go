@@ -228,3 +228,20 @@ func TestPromotionNamesACLChangesOnPromotedTopics(t *testing.T) {
 	source.run("acl delete --principal bob", "acl create --principal alice --deny --operation Read --topic orders")
 	dest.expect(0, "link promote old", "bob ALLOW READ on TOPIC orders: is only here", "alice DENY READ on TOPIC orders: is only on the source", "!kept ALLOW READ on TOPIC orders")
 }
+
+func TestALocalTopicRemovesOnlyPatternsOfTransactionalIDs(t *testing.T) {
+	t.Parallel()
+	source, dest := startWithACLs(t), startWithACLs(t)
+	source.run("topic create orders", "acl create --principal shop --operation Write --transactional-id tx",
+		"acl create --principal anyone --operation Write --transactional-id *")
+	dest.run("link create old --from " + source.Nodes[0].Addr)
+	dest.await(0, "acl list", "shop", "anyone")
+	dest.run("topic create own")
+	const problem = "problem: acl User:anyone"
+	dest.await(0, "link status old", problem)
+	dest.expect(0, "acl list", "shop", "!anyone")
+
+	dest.run("link pause old")
+	dest.await(0, "link status old --partitions", `orders\s+0\s+1\s+unknown`) // the engine has stopped copying
+	dest.expect(0, "link failover old --dry-run", problem)
+}

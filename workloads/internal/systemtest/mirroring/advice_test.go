@@ -1,6 +1,11 @@
 package mirroring
 
-import "testing"
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"testing"
+)
 
 func TestRecordsThatOnlyTheSourceHasAreReported(t *testing.T) {
 	t.Parallel()
@@ -67,4 +72,34 @@ func TestTieredMirror(t *testing.T) {
 	dest.expect(0, "link update old "+advice, "!is tiered on the source", "table: is compacted", "!problem")
 	dest.await(0, "topic config events", "remote.storage.enable +true")
 	dest.awaitCopy(source, "events")
+}
+
+func TestCorruptMirrorIsCopiedAgain(t *testing.T) {
+	t.Parallel()
+	source, dest := start(t, 1), start(t, 1, "pawl.monitor.interval.ms=200")
+	source.run("topic create orders --config segment.bytes=200")
+	for range 6 {
+		source.produce("orders", 3)
+	}
+	dest.run("link create old --from " + source.Nodes[0].Addr)
+	dest.awaitCopy(source, "orders")
+	dest.expect(0, "link promote old --dry-run --timeout 2m", "not compared: .*pawl link verify old")
+	node := dest.Nodes[0]
+	node.Stop()
+	segments, err := filepath.Glob(filepath.Join(node.Dir, "logs", "*.log"))
+	must(t, err)
+	for _, name := range segments {
+		if data, _ := os.ReadFile(name); bytes.Contains(data, []byte("orders1")) {
+			must(t, os.WriteFile(name, bytes.Replace(data, []byte("orders1"), []byte("orders?"), 1), 0o600))
+		}
+	}
+
+	dest.expect(1, "recover logs --yes --data-dir "+node.Dir, "start the node and delete the topic")
+	dest.expect(0, "recover logs --last-copy --dry-run --data-dir "+node.Dir, "offsets 0-2 are lost", "will not copy the lost records again")
+	node.Start()
+	dest.expect(1, "consume orders --from start --until-end --timeout 2s")
+	dest.await(1, "cluster health", "run pawl topic delete orders")
+	dest.expect(1, "link promote old --timeout 1s")
+	dest.DeleteTopic("orders")
+	dest.await(0, "link verify old", "18 equal records")
 }
