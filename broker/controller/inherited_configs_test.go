@@ -14,9 +14,10 @@ func TestDefaultsMustSuitTheTopicsThatInheritThem(t *testing.T) {
 	const tiered, compact = "remote.storage.enable=true", "log.cleanup.policy=compact"
 	for _, c := range []struct {
 		topic, stored, broker, change string
-		rejected                      bool
+		rejected, inTrash             bool
 	}{
 		{topic: tiered, change: compact, rejected: true},
+		{topic: tiered, change: compact, rejected: true, inTrash: true},
 		{topic: tiered, broker: "1", change: compact, rejected: true},
 		{topic: "cleanup.policy=delete " + tiered, change: compact},
 		{topic: tiered, stored: compact, change: "log.retention.ms=5"},
@@ -30,11 +31,14 @@ func TestDefaultsMustSuitTheTopicsThatInheritThem(t *testing.T) {
 			topic.Configs = append(topic.Configs, metadata.Config{Name: name, Value: value})
 		}
 		records := []metadata.Record{
-			&metadata.SetFeatureLevel{Level: metadata.LevelObjectStorage}, &metadata.RegisterBroker{Node: 1},
+			&metadata.SetFeatureLevel{Level: metadata.LevelSafeguards}, &metadata.RegisterBroker{Node: 1},
 			topic, &metadata.Partition{Topic: topic.ID, Replicas: nodes, ISR: nodes, Leader: 1},
 		}
 		if name, value, ok := strings.Cut(c.stored, "="); ok {
 			records = append(records, &metadata.ConfigureBroker{Node: metadata.EveryBroker, Name: name, Value: value})
+		}
+		if c.inTrash {
+			records = append(records, &metadata.SetTrash{Topic: topic.ID, Name: "t", Trash: metadata.Trash{Deletion: 1}})
 		}
 		image, _, err := metadata.Apply(metadata.Image{}, 1, records)
 		if err != nil {
@@ -47,7 +51,11 @@ func TestDefaultsMustSuitTheTopicsThatInheritThem(t *testing.T) {
 				Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: name, Value: &value}},
 			}},
 		})
-		code := res.Response.(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode
+		r := res.Response.(*kmsg.IncrementalAlterConfigsResponse).Resources[0]
+		code := r.ErrorCode
+		if c.inTrash && (r.ErrorMessage == nil || !strings.Contains(*r.ErrorMessage, "topic t in the trash")) {
+			t.Errorf("%+v: the error does not name the trash", c)
+		}
 		if (code == kerr.InvalidConfig.Code) != c.rejected || (len(res.Records) == 0) != c.rejected {
 			t.Errorf("%+v: error %d and records %v", c, code, res.Records)
 		}

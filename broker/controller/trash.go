@@ -36,7 +36,7 @@ func (c *Controller) deletionRecord(image metadata.Image, t *metadata.Topic) (_ 
 	for earlier := range image.TrashedAs(t.Name) {
 		trash.Deletion = max(trash.Deletion, earlier.Trash.Deletion+1)
 	}
-	return t.TrashRecord(trash), fmt.Sprintf("the topic stays in the trash for %v: pawl topic undelete %s brings it back, and pawl topic purge %[2]s erases it",
+	return t.TrashRecord(trash), fmt.Sprintf("the topic stays in the trash for %v, or less if a disk runs short of space: pawl topic undelete %s brings it back, and pawl topic purge %[2]s erases it",
 		time.Duration(millis)*time.Millisecond, t.Name)
 }
 

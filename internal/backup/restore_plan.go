@@ -133,12 +133,12 @@ func PlanRestore(env *Env, options RestoreOptions) (*RestorePlan, error) {
 	plan := &RestorePlan{
 		Backup:      m.summary(),
 		Topics:      slices.Clone(r.topics),
-		Groups:      len(r.selectGroups()),
 		Warnings:    append(r.warnings(), open...),
 		Schemas:     r.countRestoredSchemas(),
 		Access:      r.access.effects,
 		restoration: r,
 	}
+	plan.countGroups()
 	if options.isWhole() {
 		omitted := r.access.omitted
 		plan.Settings = len(m.Settings) - len(r.brokerSettings.skipped)
@@ -289,6 +289,27 @@ func (r *restoration) checkRestoredMatch() error {
 		}
 	}
 	return nil
+}
+
+// countGroups sets p.Groups, and warns of the offsets in topics that are already open, which restoreOffsets skips.
+func (p *RestorePlan) countGroups() {
+	isOpen := map[string]bool{}
+	for _, t := range p.Topics {
+		isOpen[t.source.Name] = t.State == TopicRestored
+	}
+	var skipped []string
+	for _, g := range p.restoration.selectGroups() {
+		if slices.ContainsFunc(g.Offsets, func(o Offset) bool { return isOpen[o.Topic] }) {
+			skipped = append(skipped, string(g.ID))
+		}
+		if len(g.Offsets) == 0 || len(g.Settings) > 0 || slices.ContainsFunc(g.Offsets, func(o Offset) bool { return !isOpen[o.Topic] }) {
+			p.Groups++
+		}
+	}
+	if len(skipped) > 0 {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("no offsets are written in topics that are already restored, since groups may have moved on there, such as %q; "+
+			"if an earlier restore has left them out, restore those topics again under a --prefix, or after deleting them", skipped[0]))
+	}
 }
 
 // checkGroupPermissions finds missing ACLs on the groups before the records are copied.

@@ -33,7 +33,7 @@ func DeleteTopic(topic string, trash Trash) []Effect {
 	if trash <= NoTrash {
 		return []Effect{e, trash.final(topic)}
 	}
-	e.Reason += fmt.Sprintf(", which pawl topic undelete can undo for %v", trash)
+	e.Reason += fmt.Sprintf(", which pawl topic undelete can undo for %v, or less if a disk runs short of space", trash)
 	return []Effect{e}
 }
 

@@ -24,6 +24,7 @@ type account struct {
 	// anyNode means that one node's retention suffices to release its records, since no move need have brought it there.
 	anyNode  bool
 	offloads bool // its records may leave the disks, by its policy now or earlier, or for lack of space
+	promised bool // a command has said how long the trash keeps it, and has named no exception
 	restored bool // a restore has created it, and may still be filling it
 }
 
@@ -184,6 +185,7 @@ func (a *account) announce(j *job, said *announcement) {
 		if !hasWord(line, a.name) {
 			continue
 		}
+		a.promised = a.promised || strings.Contains(line, "undelete can undo for") && !strings.Contains(line, "short of space")
 		said.unreadable = said.unreadable || strings.Contains(line, "unreadable")
 		said.final = said.final || strings.Contains(line, "irreversible") && !j.is("topic trim")
 		switch {
@@ -289,11 +291,11 @@ func (w *world) checkDeleted(a *account, id metadata.TopicID, o, before *observa
 	case count == 0:
 	case a.expires.IsZero() && !said.deleted:
 		return fmt.Errorf("topic %s has disappeared with %d records", a.name, count)
-	case inTrash || said.final || o.health.reports("trash-evicted", a.name):
+	case inTrash || said.final || o.health.reports("trash-evicted", a.name) && !a.promised:
 	case a.expires.IsZero() && trashWasOn && !w.trashIsShort:
 		return fmt.Errorf("topic %s was erased with %d records, although the trash was on", a.name, count)
 	case time.Now().Before(a.expires):
-		return fmt.Errorf("topic %s has left the trash early with %d records, and health does not say so", a.name, count)
+		return fmt.Errorf("topic %s has left the trash early with %d records, and its deletion or health does not say so", a.name, count)
 	}
 	return nil
 }

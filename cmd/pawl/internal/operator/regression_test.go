@@ -627,3 +627,30 @@ func TestRestoreNamesTopicsThatAreOpenToAll(t *testing.T) {
 		}
 	})
 }
+
+func TestADeletionSaysThatTheTrashGivesWay(t *testing.T) {
+	regression(t, func(w *world) {
+		w.site.settings = append(w.site.settings, fmt.Sprint("pawl.disk.max.bytes=", smallDiskBytes))
+		nodes := w.site.running()
+		w.stopNodes(false, nodes...)
+		w.startNodes(nodes...)
+		w.must("cluster config --set "+trashSetting+"=3600000", "topic create orders --replication 3", "topic create "+fillerTopic+" --replication 3", "topic delete orders")
+		const valueBytes = 256 << 10
+		w.fill(fillerTopic, 0, smallDiskBytes/valueBytes, valueBytes)
+		if w.pass(15 * time.Second); !w.seen.health.reports("trash-evicted", "orders") {
+			w.fail(done, "the topic was not evicted")
+		}
+	})
+}
+
+func TestARepeatedRestoreSaysThatItWritesNoOffsets(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("topic create orders --replication 3", "group seek readers --topic orders --to 0", "backup create --to "+w.backupURL(), "topic delete orders")
+		restore := "backup restore --yes --from " + w.backupURL()
+		w.must(restore + " --skip-offsets")
+		if out := w.run(command{line: restore}).output(); !strings.Contains(out, " 0 groups") || !strings.Contains(out, "after deleting them") {
+			w.fail(done, "the restore claims the group")
+		}
+		w.must("topic delete orders", restore, "group describe readers")
+	})
+}
