@@ -38,11 +38,12 @@ func handleHealthReport(n *Node, _ *Request, req *wire.HealthReport) {
 // startMonitor creates the monitor if it is enabled. clean says whether the last shutdown was clean.
 func (n *Node) startMonitor(clean bool) {
 	cfg := monitor.Config{
-		Options:  n.cfg.Monitor,
-		Node:     n.cfg.ID,
-		Interval: n.cfg.duration("pawl.monitor.interval.ms"),
-		Broker:   n.cfg.Broker,
-		DataDir:  n.cfg.DataDir,
+		Options:   n.cfg.Monitor,
+		Node:      n.cfg.ID,
+		ClusterID: n.cfg.ClusterID,
+		Interval:  n.cfg.duration("pawl.monitor.interval.ms"),
+		Broker:    n.cfg.Broker,
+		DataDir:   n.cfg.DataDir,
 	}
 	if cfg.Enabled && cfg.Interval > 0 {
 		n.monitor = monitor.New(cfg, clean, n.env.Clock.Now(), int64(n.env.Clock.Wall()))

@@ -106,6 +106,8 @@ type Node struct {
 	// ReportedAt is when the node's last health report arrived, or 0. Series has that report's measurements, by name.
 	ReportedAt int64            `json:"reportedAt,omitempty"`
 	Series     map[string]int64 `json:"series,omitempty"`
+	// CannotReach lists the unfenced nodes that do not respond to this one.
+	CannotReach []int32 `json:"cannotReach,omitempty"`
 	// LogDirs is empty for a node with one data directory. The first holds the metadata log.
 	LogDirs []LogDir `json:"logDirs,omitempty"`
 }

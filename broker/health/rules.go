@@ -35,6 +35,7 @@ const (
 	ObjectsKept        Kind = "objects-kept"
 	VoterSilent        Kind = "voter-silent"
 	NodeFenced         Kind = "node-fenced"
+	NodeUnreachable    Kind = "node-unreachable"
 	UnderReplicated    Kind = "under-replicated"
 	UncleanElection    Kind = "unclean-election"
 	CorruptionRepaired Kind = "corruption-repaired"
@@ -109,6 +110,7 @@ func DefaultRules() []Rule {
 		{Kind: ObjectStoreFailing, ForMs: minute, Threshold: 10, Unit: "seconds", Doc: "a node's requests to the object store are rejected, or have failed for the threshold"},
 		{Kind: VoterSilent, ForMs: minute, Doc: "a voter of the metadata quorum is unreachable"},
 		{Kind: NodeFenced, ForMs: minute, Doc: "the controller has fenced a node"},
+		{Kind: NodeUnreachable, ForMs: 5 * minute, Doc: "two nodes reach the controller, but not each other"},
 		{Kind: UnderReplicated, ForMs: 5 * minute, Doc: "a replica is not in sync"},
 		{Kind: UncleanElection, Severity: Critical, Notice: true, Doc: "a replica that was not in sync became leader in the last 10 minutes"},
 		{Kind: MirrorFailed, Severity: Critical, Notice: true, Doc: "a cluster link has stopped copying a topic, whose source has diverged or is gone"},

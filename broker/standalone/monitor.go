@@ -236,7 +236,7 @@ func (b *Broker) hostReport() (r health.HostReport) {
 		})
 		if c.ReloadError != "" {
 			r.Problems = append(r.Problems, health.Problem{Kind: health.CertificateExpiry, Text: store + " cannot be reloaded", Cause: c.ReloadError,
-				NextStep: "correct the file before the next restart; its previous content is still in use"})
+				NextStep: "correct the file before the next restart; this listener still uses its previous content, but others that share the file may use the new one"})
 		}
 	}
 	return r

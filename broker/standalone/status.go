@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/host"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
@@ -131,7 +132,32 @@ func (b *Broker) UnsafeToRestart(limit int) []string {
 // RestartEffects returns all the reasons of UnsafeToRestart, and the outages that a restart causes however long one waits.
 func (b *Broker) RestartEffects() (reasons, unavoidable []string) {
 	status, image, voters := b.node.snapshot()
-	return restartEffects(b.node.self, status, image, voters, b.trailingNodes())
+	reasons, unavoidable = restartEffects(b.node.self, status, image, voters, b.trailingNodes())
+	return append(reasons, disconnectedSuccessors(b.node.self, image, voters, b.ClusterHealth().Nodes)...), unavoidable
+}
+
+// disconnectedSuccessors names the nodes that would take over a partition or the quorum from self, but cannot reach each
+// other. It names none if self is cut off too, since its restart may be the remedy.
+func disconnectedSuccessors(self metadata.NodeID, image metadata.Image, voters []metadata.NodeID, nodes []health.Node) (reasons []string) {
+	for _, n := range nodes {
+		for _, other := range n.CannotReach {
+			a, b := metadata.NodeID(n.ID), metadata.NodeID(other)
+			if a == self || b == self {
+				return nil
+			}
+			hasAll := func(set []metadata.NodeID) bool {
+				return slices.Contains(set, self) && slices.Contains(set, a) && slices.Contains(set, b)
+			}
+			needed := hasAll(voters)
+			for p := range image.PartitionsOf(self) {
+				needed = needed || hasAll(p.ISR)
+			}
+			if needed {
+				reasons = append(reasons, fmt.Sprintf("node %d cannot reach node %d, so they could not take over from this node; see pawl cluster health", a, b))
+			}
+		}
+	}
+	return reasons
 }
 
 func restartEffects(self metadata.NodeID, status Status, image metadata.Image, voters, trailing []metadata.NodeID) (reasons, unavoidable []string) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
@@ -82,5 +83,27 @@ func TestWhyANodeIsNotReady(t *testing.T) {
 		if got := notReadyReason(x.status, x.twin); got != x.want {
 			t.Errorf("%+v: %q, want %q", x.status, got, x.want)
 		}
+	}
+}
+
+func TestRestartWaitsForDisconnectedSuccessors(t *testing.T) {
+	type ids = []metadata.NodeID
+	records := []metadata.Record{&metadata.AddTopic{ID: metadata.TopicID{1}, Name: "t"}}
+	for _, n := range (ids{1, 2, 3, 4, 5}) {
+		records = append(records, &metadata.RegisterBroker{Node: n, Epoch: metadata.BrokerEpoch(n)})
+	}
+	records = append(records, &metadata.Partition{Topic: metadata.TopicID{1}, Replicas: ids{1, 3, 4}, ISR: ids{1, 3, 4}, Leader: 1})
+	image, _, err := metadata.Apply(metadata.Image{}, 1, records)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var unsafe ids
+	for _, n := range (ids{1, 2, 3, 4, 5}) {
+		if len(disconnectedSuccessors(n, image, ids{2, 3, 4}, []health.Node{{ID: 4, CannotReach: []int32{3}}})) > 0 {
+			unsafe = append(unsafe, n)
+		}
+	}
+	if !slices.Equal(unsafe, ids{1, 2}) {
+		t.Errorf("%v are unsafe to restart, want the other replica and the other voter", unsafe)
 	}
 }

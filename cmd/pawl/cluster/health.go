@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 )
 
@@ -98,7 +100,27 @@ func checkHealth(ctx context.Context, a *cli.App, client *kgo.Client) (*healthRe
 	// Add a notice if the brokers support a higher feature level than the cluster has finalized.
 	if status.Controller >= 0 {
 		severalDirs := slices.ContainsFunc(status.Nodes, func(n health.Node) bool { return len(n.LogDirs) > 1 })
-		report.Notices = append(report.Notices, s.featureLevels(ctx, client).notices(severalDirs)...)
+		levels := s.featureLevels(ctx, client)
+		report.Notices = append(report.Notices, levels.notices(severalDirs)...)
+		report.addUnreachable(levels.failures, len(levels.supported) > 0)
 	}
 	return report, nil
+}
+
+// addUnreachable reports the brokers to which the command's own requests have failed. A failure is only a notice if the
+// broker may be slow, or if no other has responded, as when the command connects through a tunnel.
+func (r *healthReport) addUnreachable(failures map[int32]error, anyResponded bool) {
+	for _, node := range slices.Sorted(maps.Keys(failures)) {
+		p := problem{
+			Kind: health.NodeUnreachable, Resource: health.Resource{Node: &node}, Severity: health.Warning,
+			Text: "this command cannot connect to the broker's advertised address", Cause: failures[node].Error(),
+			NextStep: "unless clients use another network, check that the broker is running, and correct its --advertise or its certificate",
+		}
+		if anyResponded && !errors.Is(failures[node], context.DeadlineExceeded) && !errors.Is(failures[node], dialer.ErrHung) {
+			p.AffectsClients = true
+			r.Problems = append(r.Problems, p)
+		} else {
+			r.Notices = append(r.Notices, p)
+		}
+	}
 }

@@ -153,6 +153,7 @@ func (r *upgradeResult) print(w io.Writer) {
 type featureLevels struct {
 	finalized metadata.FeatureLevel           // zero if no broker reports one
 	supported map[int32]metadata.FeatureLevel // by broker, if it responded
+	failures  map[int32]error                 // by broker, if the request failed
 }
 
 // featureLevels asks the unfenced brokers for their levels, and omits those that do not respond in time. A
@@ -163,8 +164,11 @@ func (s *clusterState) featureLevels(ctx context.Context, client *kgo.Client) fe
 	results := probe.RequestEach[*kmsg.ApiVersionsResponse](ctx, client, s.unfencedBrokers(), func() kmsg.Request {
 		return &kmsg.ApiVersionsRequest{ClientSoftwareName: "pawl", ClientSoftwareVersion: "unknown", NodeID: -1}
 	})
-	levels := featureLevels{supported: map[int32]metadata.FeatureLevel{}}
+	levels := featureLevels{supported: map[int32]metadata.FeatureLevel{}, failures: map[int32]error{}}
 	for _, r := range results {
+		if r.Err != nil {
+			levels.failures[r.Node] = r.Err
+		}
 		if r.Err != nil || r.Response.ErrorCode != 0 {
 			continue
 		}

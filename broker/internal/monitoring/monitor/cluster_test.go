@@ -33,6 +33,7 @@ type testNode struct {
 	*Monitor
 	sample          telemetry.Sample
 	stopped, cutOff bool // cutOff is from the controller only
+	rejects         metadata.NodeID
 	status          *health.Status
 	state           []byte
 	events          []string
@@ -132,7 +133,7 @@ func (c *testCluster) tick(n *testNode) {
 		n.events = append(n.events, e.Name()+": "+e.Text)
 	}
 	for _, m := range messages {
-		if to := c.nodes[m.To]; !to.stopped {
+		if to := c.nodes[m.To]; !to.stopped && to.rejects != n.cfg.Node && n.rejects != m.To {
 			to.Receive(m.Req, c.now, c.wall())
 			n.Receive(&wire.HealthReport{Node: m.To, Reply: true, SentAt: m.Req.SentAt}, c.now, c.wall())
 		}

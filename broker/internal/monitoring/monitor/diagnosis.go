@@ -84,6 +84,7 @@ func diagnose(v *view, limit int) *diagnosis {
 		if b.Fenced {
 			d.add(fencedNodeProblem(v, b.Node))
 		}
+		d.add(unreachableNodes(v, b.Node)...)
 		// The node's own health report has the problems that only it can see.
 		if r := v.recentReport(b.Node); r != nil {
 			d.add(r.Problems...)

@@ -46,10 +46,11 @@ const (
 // Config configures a Monitor.
 type Config struct {
 	health.Options
-	Node     metadata.NodeID
-	Interval time.Duration
-	Broker   metadata.BrokerConfig // without dynamic settings
-	DataDir  string
+	Node      metadata.NodeID
+	ClusterID string
+	Interval  time.Duration
+	Broker    metadata.BrokerConfig // without dynamic settings
+	DataDir   string
 }
 
 // peerTimeout is the silence after which a peer is unreachable.
@@ -257,6 +258,7 @@ func (m *Monitor) buildLocalReport(v *view, in Input, commits []groupCommits) {
 		Abstention: v.abstention, // why the node takes no part in the metadata quorum, or nil
 		Dirs:       reportDirs(v.Dirs),
 	}
+	m.localReport.CannotReach = unresponsivePeers(v, m.runningSince)
 	warnings := m.predictions.observe(v, commits, &m.localReport)
 	local := m.checks.run(v, &m.hostReport)
 	problems := slices.Concat(local, lagging, warnings)

@@ -40,6 +40,20 @@ func TestDeadNodeIsOneAlert(t *testing.T) {
 	c.expect(long, "under-replicated/cluster firing") // it has not caught up
 }
 
+func TestNodesThatCannotReachEachOther(t *testing.T) {
+	c := newCluster(t, 1)
+	c.nodes[1].rejects = 2
+	c.expect(30 * time.Second)
+	s := c.nodes[3].status
+	if len(s.Problems) != 2 || s.Problems[0].Kind != health.NodeUnreachable || !slices.Equal(s.Nodes[0].CannotReach, []int32{2}) {
+		t.Errorf("problems %+v and nodes %+v", s.Problems, s.Nodes)
+	}
+	c.nodes[1].rejects = 0
+	if c.expect(15 * time.Second); len(c.nodes[3].status.Problems) > 0 {
+		t.Errorf("%+v", c.nodes[3].status.Problems)
+	}
+}
+
 func TestWarningDoesNotHideAnOutage(t *testing.T) {
 	c := newCluster(t, 2)
 	c.setISR(3)

@@ -23,6 +23,8 @@ type peer struct {
 	// lastMessageAt is the time of the peer's last message of any kind, or distantPast.
 	lastMessageAt clock.Instant
 	down          bool // its connection was refused or reset since lastMessageAt
+	// repliedAt is the time of the peer's last reply to a ping, or the last time at which none was expected.
+	repliedAt clock.Instant
 
 	report *report // the latest, or nil
 	// reportedAt and reportedWall are when that report arrived, by the monotonic and the wall clock.
@@ -100,6 +102,9 @@ func (s *peerSet) receive(msg *wire.HealthReport, now clock.Instant, wall int64)
 			p.roundTrips++
 			p.roundTripMicros += now.Sub(p.pingedAt).Microseconds()
 		}
+	}
+	if msg.Reply {
+		p.repliedAt = now
 	}
 	p.lastMessageAt = now
 	p.down = false

@@ -31,6 +31,9 @@ type report struct {
 	// for any of them.
 	Dirs []health.LogDir `json:"dirs,omitempty"`
 
+	// CannotReach lists the unfenced nodes that do not respond to the sender.
+	CannotReach []metadata.NodeID `json:"cannotReach,omitempty"`
+
 	// Abstention says why the sender takes no part in the metadata quorum, or is nil.
 	Abstention *abstention `json:"abstention,omitempty"`
 

@@ -14,9 +14,10 @@ import (
 // Sample), the state of the metadata quorum, and the health reports of its peers.
 type view struct {
 	telemetry.Sample
-	now      clock.Instant
-	members  []quorum.MemberStatus
-	quorumID quorum.ID
+	now       clock.Instant
+	members   []quorum.MemberStatus
+	quorumID  quorum.ID
+	clusterID string
 	// quorumLoss is set if voters have returned with empty data directories.
 	quorumLoss *quorum.Loss
 	logLost    bool            // see quorum.Status
@@ -38,7 +39,7 @@ type view struct {
 func (m *Monitor) view(in Input, detail telemetry.Detail) *view {
 	v := &view{Sample: in.Sample(detail), now: in.Now, members: in.Quorum.Members, localReport: &m.localReport, peers: &m.peers}
 	v.abstention = abstentionOf(v.Node, in.Quorum, in.Now)
-	v.quorumID = in.QuorumID
+	v.quorumID, v.clusterID = in.QuorumID, m.cfg.ClusterID
 	v.failingOver = m.timeline.comparisonAt <= v.WallMillis && v.WallMillis < m.timeline.comparisonAt+comparisonGraceMillis
 	v.quorumLoss, v.logLost = in.Loss, in.Quorum.LogLost
 	m.peers.update(v.Image, v.Node, in.Now)
@@ -149,6 +150,9 @@ func (v *view) nodes() []health.Node {
 		}
 		if p := v.peers.find(b.Node); p != nil {
 			n.ReportedAt = p.reportedWall
+		}
+		for _, node := range v.cannotReach(b.Node) {
+			n.CannotReach = append(n.CannotReach, int32(node))
 		}
 		if r := v.recentReport(b.Node); r != nil {
 			n.Series = map[string]int64{}

@@ -1,7 +1,9 @@
 package disaster
 
 import (
+	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -96,4 +98,48 @@ func TestDeadNodeIsUnregisteredFirst(t *testing.T) {
 func awaitUnfenced(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
 	c.AwaitOutput("dry run", "cluster", "drain", "3", "--dry-run")
+}
+
+// The first node of a cluster that has grown was started with only itself in --controllers.
+func TestFirstNodeOfAGrownClusterReturnsEmpty(t *testing.T) {
+	t.Parallel()
+	const interval = "pawl.monitor.interval.ms=200"
+	c := newCluster(t, 1, interval)
+	first := c.Nodes[0]
+	voters := "controller.quorum.voters=1@" + first.PeerAddr
+	first.Settings = append(first.Settings, voters, "pawl.peer.listen="+first.PeerAddr)
+	c.Start()
+	for range 2 {
+		n := c.Join(c.Nodes[:1], interval)
+		c.MustRun("cluster", "voters", "add", fmt.Sprint(n.ID), "--timeout", "1m")
+		voters += fmt.Sprintf(",%d@%s", n.ID, n.PeerAddr)
+	}
+	c.MustRun("topic", "create", "orders", "--replication", "3")
+	values := produceValues(t, c, "orders", "before", 10)
+	destroy(t, first)
+	c.AwaitOutput("all voters in --controllers and --cluster-id=", "cluster", "health")
+	out, _ := c.Run("cluster", "health")
+	id := regexp.MustCompile(`--cluster-id=([\w-]{22})`).FindStringSubmatch(out)
+	if id == nil {
+		t.Fatal(out)
+	}
+	first.Settings = append(first.Settings, voters, "cluster.id="+id[1])
+	first.Start()
+	awaitVoters(t, c, 1, 2, 3)
+	awaitHealthy(t, c)
+	expectValues(t, c, "orders", values)
+}
+
+func TestHealthNamesAWrongAdvertisedAddress(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, "pawl.monitor.interval.ms=200")
+	n := c.Nodes[2]
+	correct := n.Settings
+	n.Settings = append(slices.Clone(correct), "advertised.listeners=PLAINTEXT://"+testcluster.FreeAddress(t))
+	c.Start()
+	c.AwaitOutput("node-unreachable  node 3", "cluster", "health")
+	n.Stop()
+	n.Settings = correct
+	n.Start()
+	awaitHealthy(t, c)
 }
