@@ -148,12 +148,12 @@ func disconnectedSuccessors(self metadata.NodeID, image metadata.Image, voters [
 			hasAll := func(set []metadata.NodeID) bool {
 				return slices.Contains(set, self) && slices.Contains(set, a) && slices.Contains(set, b)
 			}
-			needed := hasAll(voters)
+			needed := len(voters) == 3 && hasAll(voters)
 			for p := range image.PartitionsOf(self) {
 				needed = needed || hasAll(p.ISR)
 			}
 			if needed {
-				reasons = append(reasons, fmt.Sprintf("node %d cannot reach node %d, so they could not take over from this node; see pawl cluster health", a, b))
+				reasons = append(reasons, fmt.Sprintf("node %d cannot reach node %d, so they could not take over from this node, and must be repaired first; see pawl cluster health", a, b))
 			}
 		}
 	}

@@ -52,8 +52,8 @@ func (e *Engine) Run() {
 		var runners []*runner
 		for l := range e.env.Image().Links() {
 			r := e.runnerOf(l)
-			if r == nil && l.State == metadata.LinkPaused {
-				r = e.pausedRunner(l)
+			if r == nil && l.State == metadata.LinkPaused { // it has no tasks
+				r = &runner{session: session{env: e.env, link: l}, stopped: true, notes: e.lastNotes(l.ID)}
 			} else if r == nil || r.dueForRestart() {
 				r = startRunner(e.env, l)
 			}
@@ -63,15 +63,16 @@ func (e *Engine) Run() {
 	}
 }
 
-// pausedRunner returns a runner without tasks. It keeps the notes of the link's last round, which a failover must still show.
-func (e *Engine) pausedRunner(l *metadata.Link) *runner {
-	paused := &runner{session: session{env: e.env, link: l}, stopped: true}
+// lastNotes returns the notes of a link's last round. A paused link keeps them, since a failover must still show them.
+func (e *Engine) lastNotes(id metadata.LinkID) []Note {
+	e.env.Lock()
+	defer e.env.Unlock()
 	for _, r := range e.runners {
-		if r.link.ID == l.ID {
-			e.env.locked(func() { paused.notes = r.notes })
+		if r.link.ID == id {
+			return r.notes
 		}
 	}
-	return paused
+	return nil
 }
 
 // runnerOf returns the runner that has a link's present settings, or nil.

@@ -127,6 +127,8 @@ func (e *Engine) statusOf(image metadata.Image, l *metadata.Link, include func(*
 		e.env.locked(func() {
 			s.Error, s.CopiedBytes, s.Notes, led = errorText(cmp.Or(r.err, r.syncErr)), r.copiedBytes, r.notes, indexLed(r.led)
 		})
+	} else if l.State == metadata.LinkPaused { // Run has yet to notice
+		s.Notes = e.lastNotes(l.ID)
 	}
 	for t := range image.Mirrors(l.ID) {
 		topic := TopicStatus{Name: t.Name, ID: t.ID, State: t.Mirror.State, Reason: t.Mirror.Reason}

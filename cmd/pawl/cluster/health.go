@@ -9,12 +9,14 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
 // errUnhealthy makes cluster health exit with 1.
@@ -102,9 +104,22 @@ func checkHealth(ctx context.Context, a *cli.App, client *kgo.Client) (*healthRe
 		severalDirs := slices.ContainsFunc(status.Nodes, func(n health.Node) bool { return len(n.LogDirs) > 1 })
 		levels := s.featureLevels(ctx, client)
 		report.Notices = append(report.Notices, levels.notices(severalDirs)...)
+		dropUnlisted(ctx, client, levels.failures)
 		report.addUnreachable(levels.failures, len(levels.supported) > 0)
 	}
 	return report, nil
+}
+
+// dropUnlisted removes the brokers that Metadata omits, because they lack the client's listener.
+func dropUnlisted(ctx context.Context, client *kgo.Client, failures map[int32]error) {
+	if len(failures) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
+	defer cancel()
+	if listed, err := kadm.NewClient(client).ListBrokers(ctx); err == nil {
+		maps.DeleteFunc(failures, func(node int32, _ error) bool { return !slices.Contains(listed.NodeIDs(), node) })
+	}
 }
 
 // addUnreachable reports the brokers to which the command's own requests have failed. A failure is only a notice if the

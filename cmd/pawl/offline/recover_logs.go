@@ -39,7 +39,8 @@ var (
 const lostSchemasAdvice = "the registry may give the ids of lost schemas to new ones; before clients register any, " +
 	"run pawl cluster elect " + metadata.Schemas + " 0 --unclean --replica NODE, which skips those ids, and pawl backup restore --from URL --only-schemas"
 
-const mirrorAdvice = "start the node and delete the topic, which the link then copies again; or add --last-copy if the source no longer has the records"
+const mirrorAdvice = "if the source still has all records of all partitions, start the node and delete the topic, which the link then copies again; " +
+	"otherwise add --last-copy, which also rebuilds this node's other damaged replicas"
 
 func recoverLogs(a *cli.App) *cobra.Command {
 	var lastCopy bool
@@ -51,6 +52,7 @@ intact batch keeps its offset, and consumers skip the lost offsets. The replaced
 
 A partition that has other replicas is copied from its leader instead, so its lost offsets are left unfilled. If all
 other replicas are lost or corrupt, add --last-copy; the rebuilt replica then leads only after an unclean election.
+A mirror needs --last-copy too, since its link would not copy the lost offsets again.
 
 For a node with several directories, list all of them. Without the one that has the metadata log, topics are named by their
 ids, and every partition is assumed to have other replicas.`,
@@ -226,7 +228,7 @@ func (p *logsPlan) addLog(cat catalog, l *storage.SalvagedLog, lastCopy bool) er
 	// from the leader.
 	// A link would never copy such a gap again, and would promote the mirror as complete.
 	if t, ok := cat.image.TopicByID(l.ID.Topic); ok && t.Mirror != nil {
-		loss.isMirror = t.Mirror.ReadOnly()
+		loss.isMirror = t.Mirror.State == metadata.MirrorActive
 	}
 	loss.Rebuilt = !loss.Replicated && !loss.isMirror || lastCopy || len(l.Lost) == 0
 	for _, r := range l.Lost {

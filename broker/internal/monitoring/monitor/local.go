@@ -174,8 +174,8 @@ func corruptReplicas(v *view) (problems []health.Problem) {
 		lastEligibleLeader := ok && replica.Leader && !state.CanSpare(v.Node)
 		t, _ := v.Image.TopicByID(replica.TopicID)
 		switch {
-		case onlyReplica && t.Mirror != nil && t.Mirror.ReadOnly():
-			p.NextStep = fmt.Sprintf("there is no other replica: if the link's source still has the records, run pawl topic delete %s, and the link copies them again; "+
+		case onlyReplica && t.Mirror != nil && t.Mirror.State == metadata.MirrorActive:
+			p.NextStep = fmt.Sprintf("there is no other replica: if the link's source still has all records of all partitions, run pawl topic delete %s, and the link copies the topic again; "+
 				"otherwise stop the node and run pawl recover logs --last-copy on its data directory", t.Name)
 		case onlyReplica && replica.Offline:
 			p.NextStep = "there is no other replica: stop the node and run pawl recover logs on its data directory"

@@ -2,6 +2,7 @@ package disaster
 
 import (
 	"fmt"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -142,4 +143,16 @@ func TestHealthNamesAWrongAdvertisedAddress(t *testing.T) {
 	n.Settings = correct
 	n.Start()
 	awaitHealthy(t, c)
+}
+
+func TestHealthIgnoresBrokersWithoutItsListener(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, "pawl.monitor.interval.ms=200")
+	n, extra := c.Nodes[0], testcluster.FreeAddress(t)
+	n.Settings = append(n.Settings, "listeners=PLAINTEXT://"+n.Addr+",EXTRA://"+extra, "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,EXTRA:PLAINTEXT")
+	c.Start()
+	awaitHealthy(t, c)
+	if out, err := exec.Command(n.Binary, "cluster", "health", "--brokers", extra).CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
 }
