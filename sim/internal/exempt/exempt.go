@@ -25,6 +25,8 @@ const (
 	CorruptHeader Name = "corrupt-header"
 	// CorruptResponse says that a node may have served bytes that changed after it had verified them.
 	CorruptResponse Name = "corrupt-response"
+	// DelayConfirmation says that a follower keeps records which its leader lacks after an unverified election.
+	DelayConfirmation Name = "delay-confirmation"
 	// DelayCorruptFetch says that a follower has fetched corrupt batches, and pauses for as long as that has lasted. Like the
 	// other Delay exemptions, it is granted for one wait that has exceeded its bound.
 	DelayCorruptFetch Name = "delay-corrupt-fetch"
@@ -54,7 +56,7 @@ const (
 func Names() []Name {
 	return []Name{
 		AlteredFiles, ClockDrift, CorruptFile, CorruptHeader, CorruptResponse,
-		DelayCorruptFetch, DelayRescue, DelayStoreFault, DelayStoreLimits, DelayThrottle,
+		DelayConfirmation, DelayCorruptFetch, DelayRescue, DelayStoreFault, DelayStoreLimits, DelayThrottle,
 		LastCopyLost, LowSpace, ProducerExpiry, ReadError, TrashEviction,
 	}
 }

@@ -9,9 +9,11 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // checkReplication bounds the time in which each partition commits, and its followers learn of that or catch up.
@@ -100,6 +102,24 @@ func (c *checker) checkPartition(topic *metadata.Topic, p *metadata.Partition) (
 	return c.checkAvailability(c.Machine(p.Leader), &leader, following)
 }
 
+// awaitsConfirmation reports whether a follower has records that its leader lacks after an unverified election. It keeps
+// them, and stays out of the ISR, until an operator confirms the leader.
+func awaitsConfirmation(p *metadata.Partition, follower, leader *partition.Glance) bool {
+	last := record.NoEpoch
+	for _, e := range follower.Epochs {
+		if e.Start < follower.LogEnd {
+			last = e.Epoch
+		}
+	}
+	// The leader's records of that epoch end where its next epoch starts.
+	end := leader.LogEnd
+	if i := slices.IndexFunc(leader.Epochs, func(e replica.EpochStart) bool { return e.Epoch > last }); i >= 0 {
+		end = leader.Epochs[i].Start
+	}
+	leaderHasEpoch := slices.ContainsFunc(leader.Epochs, func(e replica.EpochStart) bool { return e.Epoch == last })
+	return p.MayHaveLost(last) && (end < follower.LogEnd || !leaderHasEpoch)
+}
+
 // checkCatchUp checks that a replica outside the ISR keeps copying, and then joins the ISR.
 func (c *checker) checkCatchUp(key waitKey, topic *metadata.Topic, p *metadata.Partition, follower, leader *partition.Glance) {
 	waitedUntil := c.sampleRescue(p, key.node)
@@ -107,6 +127,9 @@ func (c *checker) checkCatchUp(key waitKey, topic *metadata.Topic, p *metadata.P
 		quiet := max(c.replicasQuiet(p), c.quorumQuiet(p.Leader, key.node), c.nodesQuiet(p.Leader, key.node))
 		if waitedUntil > 0 {
 			c.allow(exempt.DelayRescue, afterRescue(quiet, waitedUntil))
+		}
+		if awaitsConfirmation(p, follower, leader) {
+			c.allow(exempt.DelayConfirmation, c.now())
 		}
 		c.allowThrottle(topic, p)
 		return quiet
