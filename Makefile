@@ -230,9 +230,10 @@ sim: build bin/pawlsim-invariants ## simulate single nodes and clusters; 10,000 
 	@$(call again,bin/pawlsim-invariants sweep --require-marks --seeds $(SEEDS))
 	@$(call again,bin/pawlsim sweep --once --faults $(BEYOND) --seeds $(SEEDS))
 
+# Without the tag, a wait for one of franz-go's mutexes stops virtual time in a rare sequence.
 operator: SEEDS = 1-5000
 operator: ## random sequences of commands and faults against whole nodes in virtual time (SEEDS=1-5000, or REPLAY=sequence; OPERATOR holds test flags)
-	@$(call again,$(GO) -C cmd/pawl/internal/operator test -vet=off -timeout 0 -run ^TestOperator$$ -operator.seeds $(SEEDS) -operator.replay "$(REPLAY)" $(OPERATOR))
+	@$(call again,$(GO) -C cmd/pawl/internal/operator test -vet=off -tags synctests -timeout 0 -run ^TestOperator$$ -operator.seeds $(SEEDS) -operator.replay "$(REPLAY)" $(OPERATOR))
 
 exhaust: build ## inject a fault at each call of a short run, then a second power failure at each call of recovery (up to an hour)
 	@$(call again,bin/pawlsim exhaust --states 20 --pairs 10)

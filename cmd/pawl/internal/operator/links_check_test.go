@@ -71,9 +71,11 @@ func rejectsAsMirror(p *partition) bool {
 	return errors.Is(p.writeErr, kerr.PolicyViolation) && strings.Contains(p.writeErr.Error(), "mirror")
 }
 
-// refusesPromotion reports whether a promotion has named what it would lose. Advice offers it only beside a failover.
+// refusesPromotion reports whether a promotion has named what it would lose, or what an earlier one has missed. Advice
+// offers it only beside a failover.
 func refusesPromotion(j *job) bool {
-	return j.is("link promote") && strings.HasPrefix(j.errorText(), "nothing was promoted: ")
+	text := j.errorText()
+	return j.is("link promote") && (strings.HasPrefix(text, "nothing was promoted: ") || strings.HasPrefix(text, "topics that were promoted earlier may lack"))
 }
 
 // observeSource adds a state, and reports whether the source has responded.
