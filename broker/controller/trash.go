@@ -102,8 +102,9 @@ func (c *Controller) undelete(d *draft, t *metadata.Topic, name string) error {
 	if t.Mirror == nil || name != t.OriginalName() {
 		records = append(records, d.dropTrashedDenials(name)...)
 	}
-	// Under another name, a mirror has no source.
-	if t.Mirror != nil && (name != t.OriginalName() || d.image.Released(t.Mirror.Link, name)) {
+	// Under another name, a mirror has no source, nor has one whose successor was promoted. A promoted topic stays with
+	// its link, which watches for late writes.
+	if t.Mirror != nil && (name != t.OriginalName() || t.Mirror.ReadOnly() && d.image.Released(t.Mirror.Link, name)) {
 		records = append(records, &metadata.Mirror{Topic: t.ID})
 	}
 	return d.add(records...)

@@ -52,6 +52,8 @@ func (s *syncer) syncACLs() error {
 			}
 			switch {
 			case wanted[c] || s.image.ACLs().Contains(c):
+			case c.Permission == kmsg.ACLPermissionTypeAllow && s.isOfOrphan(c):
+				s.note(aclSubject(c), "not copied, since the source's topic is no longer the one that was mirrored: if it should apply here, use pawl acl create")
 			case s.wasDeletedHere(&metadata.ACLChange{ACL: c}):
 				s.note(aclSubject(c), "not copied, since it was deleted here: to restore it, use pawl acl create")
 			default:
@@ -64,7 +66,7 @@ func (s *syncer) syncACLs() error {
 	const allow, deny = kmsg.ACLPermissionTypeAllow, kmsg.ACLPermissionTypeDeny
 	for a := range s.image.ACLs().All() {
 		switch {
-		case wanted[*a] || s.isOfReleasedTopic(*a) || s.isOfExcludedGroup(*a, scope):
+		case wanted[*a] || a.Permission == deny && s.isOfOrphan(*a) || s.isOfReleasedTopic(*a) || s.isOfExcludedGroup(*a, scope):
 		case s.isCopy(&metadata.ACLChange{ACL: *a}):
 			removed[a.Permission] = append(removed[a.Permission], *a)
 		case !onSource[*a]:
@@ -73,6 +75,7 @@ func (s *syncer) syncACLs() error {
 	}
 	s.noteDrift(acls, scope)
 	if s.mode == dryRun {
+		s.note("super.users", "those of the source need no ACL there, so none is copied for them: list them in super.users here too, or use pawl acl create")
 		s.noteRemovals(slices.Concat(removed[allow], removed[deny]), acls)
 		return cmp.Or(groupsErr, s.noteEffects(slices.Concat(added[allow], added[deny]), scope))
 	}
@@ -96,6 +99,17 @@ func isLiteral(a metadata.ACL) bool {
 
 func (s *syncer) isOfReleasedTopic(a metadata.ACL) bool {
 	return a.Resource == kmsg.ACLResourceTypeTopic && isLiteral(a) && s.image.Released(s.link.ID, a.Name)
+}
+
+// isOfOrphan reports whether an ACL names a mirror whose topic the source has deleted or re-created. The source's ACLs
+// for that name are then about other records, and may only narrow the access to it.
+func (s *syncer) isOfOrphan(a metadata.ACL) bool {
+	t, ok := s.image.Topic(a.Name)
+	if a.Resource != kmsg.ACLResourceTypeTopic || !isLiteral(a) || !ok || !s.owns(t) || !t.Mirror.ReadOnly() {
+		return false
+	}
+	source := s.source.topics[a.Name]
+	return source == nil || mismatch(t, source) != ""
 }
 
 // isOfExcludedGroup reports whether an ACL is a copy for a group that the link no longer selects. It stays, since the

@@ -210,17 +210,17 @@ func (c *cutover) delete(in invocation) error {
 	if mirrors := readOnly(links[0]); len(mirrors) > 0 {
 		return fmt.Errorf("topic %s is still a read-only mirror; first run pawl link promote %s or pawl link failover %[2]s", mirrors[0].Name, in.name)
 	}
-	if !c.force {
+	plan := fmt.Sprintf("Delete link %s, and keep its %s.", in.name, plural.Count(len(links[0].Topics), "topic"))
+	if err := c.confirmOnTerminal(in, plan); err != nil {
+		return err
+	}
+	if !c.force { // only now, since the source may have been used while the prompt was waiting
 		if err := checkPromoted(in, links[0]); err != nil {
 			return fmt.Errorf("%w; to delete the link anyway, add --force", err)
 		}
 	}
-	plan := fmt.Sprintf("Delete link %s, and keep its %s.", in.name, plural.Count(len(links[0].Topics), "topic"))
 	if c.dryRun {
 		return in.Print(actionResult{Link: in.name, Action: linkwire.Delete}, func(w io.Writer) { fmt.Fprintln(w, plan) })
-	}
-	if err := c.confirmOnTerminal(in, plan); err != nil {
-		return err
 	}
 	return in.apply(linkwire.Delete)
 }

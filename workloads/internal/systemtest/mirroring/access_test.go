@@ -245,3 +245,16 @@ func TestALocalTopicRemovesOnlyPatternsOfTransactionalIDs(t *testing.T) {
 	dest.await(0, "link status old --partitions", `orders\s+0\s+1\s+unknown`) // the engine has stopped copying
 	dest.expect(0, "link failover old --dry-run", problem)
 }
+
+func TestARecreatedTopicOpensNoMirror(t *testing.T) {
+	t.Parallel()
+	source, dest := startWithACLs(t), startWithACLs(t)
+	const denial = "--principal clerk --operation Read --topic orders --deny"
+	source.run("topic create orders", "acl create "+denial)
+	dest.expect(0, "link create old --from "+source.Nodes[0].Addr, "note: super.users")
+	dest.await(0, "acl list", "clerk")
+	dest.await(0, "link status old", "orders +mirroring")
+	source.run("topic delete orders", "topic create orders", "acl delete "+denial, "acl create --principal tenant --operation Read --topic orders")
+	dest.await(0, "link status old", "acl User:tenant .*no longer the one that was mirrored")
+	dest.expect(0, "acl list", "clerk", "!tenant")
+}

@@ -103,3 +103,16 @@ func TestCorruptMirrorIsCopiedAgain(t *testing.T) {
 	dest.DeleteTopic("orders")
 	dest.await(0, "link verify old", "18 equal records")
 }
+
+func TestAnUndeletedTopicIsStillWatched(t *testing.T) {
+	t.Parallel()
+	source, dest := start(t, 1), start(t, 1, "pawl.trash.retention.ms=86400000")
+	source.run("topic create orders")
+	source.produce("orders", 3)
+	dest.run("link create old --from " + source.Nodes[0].Addr)
+	dest.awaitCopy(source, "orders")
+	dest.run("link promote old", "topic delete orders", "topic undelete orders")
+	dest.produce("orders", 1)
+	source.produce("orders", 1)
+	dest.expect(1, "link delete old", "orders-0 has changed")
+}
