@@ -74,9 +74,22 @@ func (c *Controller) resourceEffects(before, after metadata.Image, r configResou
 	if t, ok := after.Topic(r.name); ok && r.kind == kmsg.ConfigResourceTypeTopic {
 		return c.settingsEffects(before, after, slices.Values([]*metadata.Topic{t}), now)
 	} else if r.kind == kmsg.ConfigResourceTypeBroker {
-		return c.defaultsEffects(before, after, now)
+		effects := c.defaultsEffects(before, after, now)
+		if takesReplicas(before) && !takesReplicas(after) {
+			effects = append(effects, impact.CordonLastNode())
+		}
+		return effects
 	}
 	return nil
+}
+
+func takesReplicas(image metadata.Image) bool {
+	for b := range image.Brokers() {
+		if !image.Cordoned(b.Node) && !image.DedicatedController(b.Node) {
+			return true
+		}
+	}
+	return false
 }
 
 // defaultsEffects returns the effects of the changes to the brokers' defaults between two images.

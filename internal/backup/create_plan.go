@@ -108,7 +108,7 @@ func (c *creation) planExpiry(topo *topology) (plan *CreatePlan, err error) {
 	}
 	withNew := append(slices.Clip(c.earlier), manifestObject{}) // the new backup counts toward Keep
 	c.spareUnfinished(topo)
-	for _, o := range expiredBackups(withNew, plan.Foreign, c.spared, c.options.Keep) {
+	for _, o := range expiredBackups(withNew, plan.Foreign, c.spared, c.keep()) {
 		plan.Delete = append(plan.Delete, o.id)
 	}
 	return plan, nil

@@ -45,6 +45,17 @@ func expiredBackups(complete []manifestObject, foreign, spared []string, keep in
 	return slices.DeleteFunc(own[:len(own)-keep], func(o manifestObject) bool { return slices.Contains(spared, o.id) })
 }
 
+// keep returns CreateOptions.Keep, raised by the newest backups that are unreadable, so that none displaces an intact one.
+func (c *creation) keep() int {
+	keep := c.options.Keep
+	for _, o := range c.earlier {
+		if keep > 1 && c.previous != nil && o.id > c.previous.ID && !slices.Contains(c.ancestry.foreign, o.id) {
+			keep++
+		}
+	}
+	return keep
+}
+
 // spareSource keeps the backup from which a topic is being restored, since no later one has that topic.
 func (c *creation) spareSource(topic resourceSettings) (id string) {
 	id, _, _ = strings.Cut(topic.value(metadata.RestoreIDConfig), "/")
@@ -63,14 +74,14 @@ func (c *creation) spareUnfinished(topo *topology) {
 
 // expire prunes the store once m is complete. It first looks for restores that have begun since the cut.
 func (c *creation) expire(m *Manifest) (deleted []string, err error) {
-	if len(expiredBackups(append(slices.Clip(c.earlier), manifestObject{}), m.Foreign, c.spared, c.options.Keep)) > 0 {
+	if len(expiredBackups(append(slices.Clip(c.earlier), manifestObject{}), m.Foreign, c.spared, c.keep())) > 0 {
 		topo, err := c.checkCluster()
 		if err != nil {
 			return []string{}, err
 		}
 		c.spareUnfinished(topo)
 	}
-	return c.repository.prune(m, c.spared, c.options.Keep)
+	return c.repository.prune(m, c.spared, c.keep())
 }
 
 // prune runs after the backup current is complete. It deletes the expired backups, all progress

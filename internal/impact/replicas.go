@@ -78,6 +78,11 @@ func RemoveReplica(p Partition, node int32, onlyComplete bool) []Effect {
 	return []Effect{p.effect(LessDurable, false, "node %d is one of its %d replicas", node, p.Replicas)}
 }
 
+// CordonLastNode returns the effect of leaving no node that takes new replicas.
+func CordonLastNode() Effect {
+	return Effect{Kind: Unwritable, Subject: "any new topic", Reason: "every broker is cordoned, which also stops the first group and the first transaction, since they create internal topics"}
+}
+
 const metadataSubject = "the metadata"
 
 // StopVoter returns the effects of stopping one of the voters, while othersActive of the others run.

@@ -166,7 +166,7 @@ func explainNoLeader(d *diagnosis, problem *health.Problem, t *metadata.Topic, p
 	case fault.kind == "":
 		// No replica is known to be complete, and none has a fault that the caller has already described.
 		problem.Cause = "the replicas are running, but each may have lost committed records, as when its disk was replaced"
-		problem.NextStep = electAdvice
+		problem.NextStep = "if a node was started on an empty or wrong directory, first start it on its own, so that the election keeps its records; then " + electAdvice
 	}
 }
 

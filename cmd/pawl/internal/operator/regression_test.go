@@ -654,3 +654,32 @@ func TestARepeatedRestoreSaysThatItWritesNoOffsets(t *testing.T) {
 		w.must("topic delete orders", restore, "group describe readers")
 	})
 }
+
+func TestCordoningTheLastNodeSaysSo(t *testing.T) {
+	regression(t, func(w *world) {
+		for id := 1; id <= 3; id++ {
+			if warns := strings.Contains(w.run(pawl(nil, "cluster cordon %d", id)).output(), "every broker is cordoned"); warns != (id == 3) {
+				w.fail(done, "node %d: warning %t", id, warns)
+			}
+		}
+		w.must("cluster uncordon 1", "cluster uncordon 2", "cluster uncordon 3")
+	})
+}
+
+func TestAnUnreadableBackupDisplacesNoIntactOne(t *testing.T) {
+	regression(t, func(w *world) {
+		create := "backup create --to " + w.backupURL()
+		w.must("topic create orders --replication 3")
+		intact := backupID(w.run(command{line: create}).output())
+		damaged := backupID(w.run(command{line: create}).output())
+		manifest := filepath.Join(strings.TrimPrefix(w.backupURL(), "file://"), "backups", damaged)
+		if err := os.Truncate(manifest, 10); err != nil {
+			t.Fatal(err)
+		}
+		w.must(create + " --keep 2 --yes")
+		if err := os.Remove(manifest); err != nil {
+			t.Fatal(err)
+		}
+		w.must("backup verify --from " + w.backupURL() + " --id " + intact)
+	})
+}
