@@ -187,7 +187,7 @@ func (d *draft) alterTopic(name string, ops []configOp, replaceAll bool) error {
 	diffConfigs(before, after, func(c metadata.Config, unset bool) {
 		records = append(records, &metadata.ConfigureTopic{Topic: t.ID, Name: c.Name, Value: c.Value, Unset: unset})
 	})
-	return d.addConfigRecords(records, func(next metadata.Image) []metadata.Record { return clearELRs(next, t.ID) })
+	return d.addConfigRecords(records, func(next metadata.Image) []metadata.Record { return d.clearELRs(d.image, next, t.ID) })
 }
 
 // alterBroker adds the records that change the dynamic configs of a broker or, for an empty name, the
@@ -233,7 +233,7 @@ func (d *draft) alterBroker(name string, ops []configOp, replaceAll bool) error 
 		var elrChanges []metadata.Record
 		for t := range next.AllTopics() {
 			if next.MinISR(t) < d.image.MinISR(t) {
-				elrChanges = append(elrChanges, clearELRs(next, t.ID)...)
+				elrChanges = append(elrChanges, d.clearELRs(d.image, next, t.ID)...)
 			}
 		}
 		return elrChanges
@@ -269,10 +269,17 @@ func (d *draft) addConfigRecords(records []metadata.Record, consequences func(ne
 
 // clearELRs returns records that clear the eligible leader replicas (ELR) of each partition of the topic
 // whose ISR meets the minimum size in image. Such a partition can commit records that its ELR members lack.
-// Under quorum commit, only the leader's declaration clears the ELR.
-func clearELRs(image metadata.Image, topic metadata.TopicID) []metadata.Record {
+// Under quorum commit, only the leader's declaration clears the ELR, but a handover that the minimum has held up begins.
+func (d *draft) clearELRs(before, image metadata.Image, topic metadata.TopicID) []metadata.Record {
 	var records []metadata.Record
+	after := *d
+	after.image = image
 	for p := range image.Partitions(topic) {
+		if p.Quorum.Active() && len(p.ISR) < before.EffectiveMinISR(p) && len(p.ISR) >= image.EffectiveMinISR(p) {
+			if next := after.buildPartitionChange(p, *p, electionOnline); next != nil {
+				records = append(records, next)
+			}
+		}
 		if len(p.ELR) > 0 && len(p.ISR) >= image.EffectiveMinISR(p) && !p.Quorum.Active() {
 			next := *p
 			next.ELR, next.Restarted, next.LastKnownELR = nil, nil, nil

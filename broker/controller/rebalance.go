@@ -70,7 +70,7 @@ func (c *Controller) PublishMinISR(image metadata.Image) Result {
 	s.applyToImage(record)
 	for t := range s.image.AllTopics() {
 		if s.image.MinISR(t) < image.MinISR(t) {
-			s.records = append(s.records, clearELRs(s.image, t.ID)...)
+			s.records = append(s.records, s.clearELRs(image, s.image, t.ID)...)
 		}
 	}
 	s.records = append(s.records, record)
