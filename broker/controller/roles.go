@@ -33,11 +33,23 @@ func recordRole(s *sequence, node metadata.NodeID, tags *kmsg.Tags) {
 }
 
 // removeNodeConfigs removes the configs that describe a node when it leaves the cluster: its cordon, its role, its
-// listeners, and the mark which says that its registered addresses must not be used.
+// listeners, and the mark which says that its registered addresses must not be used. A node without replicas also
+// loses its log settings, so that its retention does not apply to the next node with its id.
 func removeNodeConfigs(s *sequence, node metadata.NodeID) {
 	s.updateNoStore(node, false)
 	removeDefaults(s, node)
-	for _, name := range [...]string{metadata.CordonConfig, metadata.RoleConfig, listeners.ConfigKey, metadata.StaleAddressConfig} {
+	names := []string{metadata.CordonConfig, metadata.RoleConfig, listeners.ConfigKey, metadata.StaleAddressConfig}
+	hasReplicas := false
+	for range s.image.PartitionsOf(node) {
+		hasReplicas = true
+		break
+	}
+	for _, c := range s.image.BrokerConfigs(node) {
+		if !hasReplicas && strings.HasPrefix(c.Name, "log.") {
+			names = append(names, c.Name)
+		}
+	}
+	for _, name := range names {
 		if _, ok := s.image.BrokerConfig(node, name); ok {
 			s.records = append(s.records, &metadata.ConfigureBroker{Node: node, Name: name, Unset: true})
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
@@ -139,6 +140,26 @@ func (r *restoration) selectionEffects() (effects []impact.AccessEffect, uncopie
 	return effects, uncopied, err
 }
 
+// appendTrashed adds the names of the topics in the trash, to which an undelete gives the ACLs of those names.
+func (c *client) appendTrashed(topics []string) ([]string, error) {
+	req := wire.TrashRequest{Action: wire.TrashList}.Request()
+	req.TimeoutMillis = brokerTimeoutMillis
+	resp, err := send[*kmsg.AlterPartitionAssignmentsResponse](c, c.node, req)
+	if err != nil {
+		return nil, err
+	}
+	if err := kclient.BrokerError(resp.ErrorCode, resp.ErrorMessage); kclient.Retriable(err) {
+		return nil, err
+	}
+	listing, _ := wire.TrashListingOf(resp) // an older release has no trash
+	for _, t := range listing.Topics {
+		if !slices.Contains(topics, t.Topic) {
+			topics = append(topics, t.Topic)
+		}
+	}
+	return topics, nil
+}
+
 // listResources returns the topics and groups that the restore creates, and the cluster with all its others. existing is
 // empty if the cluster is new: it has no other topic, and has finished neither a backup nor a restore.
 func (r *restoration) listResources(topo *topology) (existing, restored []impact.Resource, err error) {
@@ -155,6 +176,9 @@ func (r *restoration) listResources(topo *topology) (existing, restored []impact
 		}
 	}
 	topics, err := r.client.admin().ListResources(kmsg.ConfigResourceTypeTopic)
+	if err == nil {
+		topics, err = r.client.appendTrashed(topics)
+	}
 	topics = slices.DeleteFunc(topics, func(name string) bool { return isRestored[name] })
 	hasTopics := slices.ContainsFunc(topics, func(name string) bool { return !metadata.IsInternal(name) })
 	if err != nil || !hasTopics && h.lastMillis == 0 && len(h.keys) == 0 {

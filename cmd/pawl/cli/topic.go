@@ -569,6 +569,9 @@ func (a *App) trimPartition(ctx context.Context, admin *kadm.Client, topic strin
 	if !ok {
 		return errors.New("the response lacks the partition")
 	}
+	if errors.Is(r.Err, kerr.PolicyViolation) { // the response has no message
+		return fmt.Errorf("%s: only a topic with delete in its cleanup.policy can be trimmed, and neither a mirror nor an unfinished restore", kerr.PolicyViolation.Message)
+	}
 	if r.Err != nil {
 		return fmt.Errorf("partition %d before offset %d: %w", partition, before, r.Err)
 	}

@@ -147,6 +147,7 @@ func fencedNodeProblem(v *view, node metadata.NodeID) health.Problem {
 }
 
 const freeSpaceAdvice = "add space, lower a topic's retention.ms or retention.bytes, or use pawl topic trim or pawl topic delete; " +
+	"a compacted topic first needs delete in its cleanup.policy; " +
 	"writes then resume by themselves; if pawl.disk.max.bytes is the limit, adding space means raising it and restarting the node"
 
 // fullDiskProblem returns the problem of a full disk, for a node with one data directory.

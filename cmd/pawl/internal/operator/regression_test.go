@@ -683,3 +683,18 @@ func TestAnUnreadableBackupDisplacesNoIntactOne(t *testing.T) {
 		w.must("backup verify --from " + w.backupURL() + " --id " + intact)
 	})
 }
+
+func TestANewNodeInheritsNoRetention(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("topic create orders --replication 3")
+		n := w.site.spares()[0]
+		w.startNodes(n)
+		w.must(fmt.Sprint("cluster config --set log.retention.ms=2000 --node ", n.id))
+		w.stopNodes(true, n)
+		w.must(fmt.Sprint("cluster unregister ", n.id))
+		w.startNodes(n)
+		if j := w.run(pawl(nil, "cluster config --node %d", n.id)); j.status != 0 || strings.Contains(j.output(), "dynamic_broker_config") {
+			w.fail(done, "the node has the settings of its predecessor")
+		}
+	})
+}

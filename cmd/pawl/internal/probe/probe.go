@@ -41,7 +41,7 @@ type FullDisk struct {
 // String describes the problem and the remedies.
 func (d FullDisk) String() string {
 	return fmt.Sprintf("disk full on node %d (%s): add space, lower a topic's retention.ms or retention.bytes, "+
-		"or use pawl topic trim or pawl topic delete; writes then resume by themselves; "+
+		"or use pawl topic trim or pawl topic delete; a compacted topic first needs delete in its cleanup.policy; writes then resume by themselves; "+
 		"if pawl.disk.max.bytes is the limit, adding space means raising it and restarting the node", d.Node, d.Dir)
 }
 

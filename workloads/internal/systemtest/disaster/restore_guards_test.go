@@ -233,3 +233,16 @@ func TestReplicationFactorDuringMove(t *testing.T) {
 	c.expect(0, "backup create --to "+url)
 	c.expect(0, "backup restore --dry-run --json --prefix copy. --from "+url, `"replication":1`)
 }
+
+func TestRestoreOpensNoTopicInTheTrash(t *testing.T) {
+	t.Parallel()
+	url, admin := "file://"+t.TempDir(), loginFlags("admin")
+	source, c := startSecure(t), startSecure(t)
+	for _, line := range []string{"topic create orders", "acl create --principal bob --operation Read --topic *", "backup create --to " + url} {
+		source.expect(0, line+admin)
+	}
+	for _, line := range []string{"cluster config --set pawl.trash.retention.ms=3600000", "topic create payroll", "topic delete payroll"} {
+		c.expect(0, line+admin)
+	}
+	c.expect(0, "backup restore --yes --from "+url+admin, `not restored: ACL User:bob ALLOW READ from * on LITERAL TOPIC "*"`)
+}
