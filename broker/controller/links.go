@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"math"
@@ -97,6 +98,9 @@ func (lc *linkChange) byOperator() error {
 }
 
 func (lc *linkChange) update() (err error) {
+	if r := lc.req; r.Replaces != 0 && r.Replaces != linkwire.SpecVersion(lc.link.Spec) && !bytes.Equal(r.Spec, lc.link.Spec) {
+		return invalidLinkChange("another update has changed link %s meanwhile, so this one was not applied; repeat the command", r.Name)
+	}
 	if lc.link, err = linkwire.Updated(*lc.link, lc.req.Spec, lc.req.Secret); err != nil {
 		return err
 	}

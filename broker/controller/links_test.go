@@ -23,3 +23,23 @@ func TestNewLinkEpochDoesNotRepeatTheCredentials(t *testing.T) {
 		log = append(log, lc.records...)
 	}
 }
+
+func TestAnUpdateDoesNotUndoAnotherUnseen(t *testing.T) {
+	const first, stored = `{}`, `{"rate":1}`
+	image, _, err := metadata.Restore(metadata.Image{}, 0, []metadata.Record{
+		&metadata.SetFeatureLevel{Level: metadata.LevelLinks}, &metadata.Link{ID: 1, Name: "l", Epoch: 1, State: metadata.LinkActive, Spec: []byte(stored)},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		from, to string
+		rejected bool
+	}{{stored, `{"rate":2}`, false}, {first, `{"rate":2}`, true}, {first, stored, false}} {
+		req := &linkwire.Change{Action: linkwire.Update, Name: "l", Spec: []byte(c.to), Replaces: linkwire.SpecVersion([]byte(c.from))}
+		lc := &linkChange{sequence: new(Controller).newSequence(image), req: req}
+		if err := lc.decide(nil); (err != nil) != c.rejected {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}

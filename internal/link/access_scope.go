@@ -22,6 +22,8 @@ type accessScope struct {
 	// sharedGroups has the selected ones of ownGroups that the source has too.
 	sharedGroups   []string
 	excludedGroups []string // those with an ACL for which isOfExcludedGroup is true
+	// guarded has the names that are no longer mirrored, but keep the denials that were copied for them.
+	guarded map[kmsg.ACLResourceType][]string
 }
 
 // retained returns the names whose copied ACLs stay, but no longer follow the source.
@@ -106,6 +108,22 @@ func (s *syncer) addGroups(scope *accessScope, acls []metadata.ACL) error {
 		return name == "" || name == "*" || scope.ownGroups[name] || !s.selectsGroup(name) // a group may have the wildcard's name
 	})
 	return err
+}
+
+// addGuarded sets scope.guarded: the groups that have begun to read this cluster's own topics too, and the transactional
+// ids whose literal grants outlive a pattern's denial. Removing a denial there would let a principal in unannounced.
+func (s *syncer) addGuarded(scope *accessScope) {
+	var ids []string
+	for a := range s.image.ACLs().All() {
+		if a.Resource == kmsg.ACLResourceTypeTransactionalId && isLiteral(*a) && s.isCopy(&metadata.ACLChange{ACL: *a}) {
+			ids = append(ids, a.Name)
+		}
+	}
+	slices.Sort(ids)
+	scope.guarded = map[kmsg.ACLResourceType][]string{
+		kmsg.ACLResourceTypeTransactionalId: slices.Compact(ids),
+		kmsg.ACLResourceTypeGroup:           sortedKeys(scope.ownGroups),
+	}
 }
 
 // findOwnGroups sets scope.ownGroups, and returns all of this cluster's groups.

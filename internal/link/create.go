@@ -17,6 +17,8 @@ type Proposal struct {
 	Name   string
 	Spec   Spec
 	Update bool
+	// Replaces is the Status.SpecVersion from which an update has derived Spec, or 0.
+	Replaces uint32 `json:"-"`
 	// Secret is metadata.Link.Secret. An update without one keeps the old, but cannot change Spec.Bootstrap.
 	Secret []byte `json:"-"`
 }
@@ -64,7 +66,7 @@ func Create(c *kclient.Client, p Proposal) (*Plan, error) {
 	}
 	change := linkwire.Change{Action: linkwire.Create, Name: p.Name, SourceCluster: plan.SourceCluster, Spec: p.Spec.Encode(), Secret: p.Secret}
 	if p.Update {
-		change.Action = linkwire.Update
+		change.Action, change.Replaces = linkwire.Update, p.Replaces
 	}
 	return plan, Apply(c, change)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
 // Unknown takes the place of an offset or a lag that is not known.
@@ -20,6 +21,8 @@ type Status struct {
 	State         metadata.LinkState `json:"state"`
 	SourceCluster string             `json:"source_cluster"`
 	Spec          Spec               `json:"spec"`
+	// SpecVersion changes with Spec.
+	SpecVersion uint32 `json:"spec_version,omitempty"`
 	// Error is why the source's metadata was not copied in the last round.
 	Error string `json:"error,omitempty"`
 	// CopiedBytes starts at 0 when a broker starts, and when the link is resumed or updated.
@@ -120,7 +123,7 @@ func (e *Engine) report(name string) (nodeReport, error) {
 }
 
 func (e *Engine) statusOf(image metadata.Image, l *metadata.Link, include func(*metadata.Partition) bool) Status {
-	s := Status{Name: l.Name, State: l.State, SourceCluster: l.SourceCluster, Topics: []TopicStatus{}}
+	s := Status{Name: l.Name, State: l.State, SourceCluster: l.SourceCluster, SpecVersion: linkwire.SpecVersion(l.Spec), Topics: []TopicStatus{}}
 	s.Spec, _ = ParseSpec(l.Spec) // the runner reports the error
 	var led map[partitionKey]*ledPartition
 	if r := e.runnerOf(l); r != nil {

@@ -39,6 +39,7 @@ func (s *syncer) syncACLs() error {
 	}
 	scope := s.topicScope()
 	groupsErr := s.addGroups(&scope, acls) // a revocation must not wait for a coordinator
+	s.addGuarded(&scope)
 	onSource, wanted := map[metadata.ACL]bool{}, map[metadata.ACL]bool{}
 	added, removed := map[kmsg.ACLPermissionType][]metadata.ACL{}, map[kmsg.ACLPermissionType][]metadata.ACL{}
 	for _, a := range acls {
@@ -169,6 +170,11 @@ func (s *syncer) copiesOf(a metadata.ACL, scope accessScope) (copies []metadata.
 		return []metadata.ACL{a}
 	}
 	names := impact.Matching(a.ResourcePattern, scope.mirrored[a.Resource])
+	if a.Permission == kmsg.ACLPermissionTypeDeny {
+		names = append(names, where(impact.Matching(a.ResourcePattern, scope.guarded[a.Resource]), func(name string) bool {
+			return isCopied || s.isCopy(&metadata.ACLChange{ACL: onName(a, name)}) && s.image.ACLs().Contains(onName(a, name))
+		})...)
+	}
 	if isCopied { // the pattern is about to be removed
 		names = slices.Concat(names, impact.Matching(a.ResourcePattern, scope.retained(a.Resource)))
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
+	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
@@ -174,7 +175,30 @@ func (s *syncer) syncTopic(source *kclient.Topic, settings sourceSettings) error
 			return err
 		}
 	}
+	if s.mode == dryRun {
+		s.noteDeletions(mirror, wanted)
+	}
 	return s.syncMirrorSettings(mirror, wanted)
+}
+
+// noteDeletions says which of a mirror's records the wanted settings would delete.
+func (s *syncer) noteDeletions(mirror *metadata.Topic, wanted map[string]string) {
+	current := map[string]string{}
+	for _, c := range mirror.Configs {
+		current[c.Name] = c.Value
+	}
+	before := func(name string) string { return current[name] }
+	after := func(name string) string {
+		if slices.Contains(mirror.Mirror.Local, name) || !slices.Contains(clustermeta.CleanupSettings, name) {
+			return current[name]
+		}
+		return cmp.Or(wanted[name], current[name])
+	}
+	for _, e := range impact.Configure(mirror.Name, before, after, impact.NoTrash) {
+		if e.Setting != "" {
+			s.note("topic "+mirror.Name, "%s, even if the source no longer has them", e.Reason)
+		}
+	}
 }
 
 // keepRetention keeps another broker's defaults from deleting records while those of a leader are unknown. mirror may be nil.

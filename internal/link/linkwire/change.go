@@ -3,6 +3,7 @@ package linkwire
 import (
 	"encoding/json"
 	"fmt"
+	"hash/crc32"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -53,11 +54,15 @@ type Change struct {
 	Fence         Fence              `json:",omitzero"`
 	SourceCluster string             `json:",omitempty"`
 	Spec          []byte             `json:",omitempty"`
+	Replaces      uint32             `json:",omitempty"` // the SpecVersion from which an Update has derived Spec, or 0
 	Secret        []byte             `json:"-"`
 	Topics        []Topic            `json:",omitempty"`
 	Whole         bool               `json:",omitempty"` // also stops the link
 	Checkpoints   []CheckpointChange `json:",omitempty"`
 }
+
+// SpecVersion identifies a stored spec, so that one update cannot undo another unseen.
+func SpecVersion(spec []byte) uint32 { return crc32.ChecksumIEEE(spec) }
 
 // Updated returns a link with the spec and the secret of an Update. Other addresses need a new secret, or the update
 // could reveal the stored one.

@@ -134,6 +134,7 @@ func (p *proposer) inherit(in invocation) error {
 		return err
 	}
 	old := links[0].Spec
+	p.Replaces = links[0].SpecVersion
 	if len(p.Spec.Bootstrap) == 0 {
 		p.Spec.Bootstrap = old.Bootstrap
 	}

@@ -258,3 +258,18 @@ func TestARecreatedTopicOpensNoMirror(t *testing.T) {
 	dest.await(0, "link status old", "acl User:tenant .*no longer the one that was mirrored")
 	dest.expect(0, "acl list", "clerk", "!tenant")
 }
+
+func TestOwnTopicsLiftNoDenial(t *testing.T) {
+	t.Parallel()
+	source, dest := startWithACLs(t), startWithACLs(t)
+	source.run("topic create orders", "group seek billing --topic orders --to 0", "acl create --principal clerk --operation Read --group billing --deny",
+		"acl create --principal shop --operation Write --transactional-id pay-1", "acl create --principal shop --operation Write --transactional-id pay --pattern prefixed --deny")
+	dest.run("link create old --from " + source.Nodes[0].Addr)
+	dest.await(0, "acl list", "clerk", "PREFIXED")
+	dest.run("topic create own", "group seek billing --topic own --to 0")
+	for _, marker := range []string{"first", "second"} { // two whole rounds
+		source.run("acl create --operation Read --topic orders --principal " + marker)
+		dest.await(0, "acl list", marker)
+	}
+	dest.expect(0, "acl list", "clerk .*DENY .*billing", "shop .*DENY .*LITERAL +pay-1", "!PREFIXED")
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 )
 
@@ -115,4 +116,27 @@ func TestAnUndeletedTopicIsStillWatched(t *testing.T) {
 	dest.produce("orders", 1)
 	source.produce("orders", 1)
 	dest.expect(1, "link delete old", "orders-0 has changed")
+}
+
+func TestConcurrentUpdatesLoseNoOption(t *testing.T) {
+	t.Parallel()
+	source, dest := start(t, 1), start(t, 1)
+	source.run("topic create orders")
+	dest.run("link create old --from " + source.Nodes[0].Addr)
+	var updates sync.WaitGroup
+	options := []string{"--set retention.ms=-1", "--exclude-topic first", "--exclude-group second"}
+	errs := make([]error, len(options))
+	for i, option := range options {
+		updates.Go(func() { errs[i] = dest.check(0, "link update old --timeout 2m "+option) })
+	}
+	updates.Wait()
+	for i, option := range options {
+		if errs[i] != nil && matches(errs[i].Error(), "repeat the command") {
+			dest.run("link update old " + option)
+		}
+	}
+	dest.expect(0, "link status old --json", `"retention.ms":"-1"`, "first", "second")
+
+	dest.await(0, "topic config orders", `retention.ms +-1`)
+	dest.expect(0, "link update old --dry-run --set retention.ms=1000", `topic orders: changing retention.ms from "-1" to "1000" deletes`)
 }
