@@ -219,6 +219,22 @@ func TestThrottleExcusesAWaitOnlyUntilItsDebtIsPaid(t *testing.T) {
 	}
 }
 
+func TestOnlyACancelledMoveKeepsItsThrottle(t *testing.T) {
+	f := newFixture(t)
+	f.throttles = throttles{bytesPerSecond: 1000, paidAt: f.now()}
+	p := *f.partition()
+	p.Adding = p.Replicas[:1]
+	for _, test := range []struct {
+		removing []metadata.NodeID
+		want     string
+	}{{p.Adding, "delay-throttle"}, {p.Replicas[1:2], "a check"}} {
+		p.Removing = test.removing
+		if got := f.excusedBy(func() { f.allowThrottle(&metadata.Topic{}, &p) }); got != test.want {
+			t.Errorf("adding %v and removing %v: got %q, want %q", p.Adding, p.Removing, got, test.want)
+		}
+	}
+}
+
 func TestThrottleExcusesDeleteRecordsOnlyAtOldFeatureLevels(t *testing.T) {
 	f := newFixture(t)
 	image, catchingUp := f.Check.Newest(), f.partition()
