@@ -92,9 +92,9 @@ func (n *Node) jobDone(res *job.Result) {
 
 // spaceMeasured handles a measurement of a directory's free space.
 func (n *Node) spaceMeasured(d *logdir.Dir, res job.Result) {
-	// The measurement fails if the directory has been removed, which writes do not reveal: they still succeed
-	// on the open files, and are lost. Such a directory is taken offline, unless it is directory 0.
-	if errors.Is(res.Err, fs.ErrNotExist) && d.Index > 0 && d.Online() {
+	// The measurement fails if the directory has been removed or replaced, which writes do not reveal: they still
+	// succeed on the open files, and are lost.
+	if errors.Is(res.Err, fs.ErrNotExist) && d.Online() {
 		n.failDir(d, res.Err)
 		if n.phase == stopped {
 			return

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -66,7 +67,8 @@ const fileMode = 0o600
 
 type osFS struct {
 	root   string
-	syncer // the I/O totals and the first sync error, which all files share
+	lock   atomic.Pointer[fs.FileInfo] // the lock file, as checkNotReplaced first saw it
+	syncer                             // the I/O totals and the first sync error, which all files share
 }
 
 // ObserveSyncs makes a file system from OS call f, concurrently, with the duration of
@@ -79,6 +81,19 @@ func ObserveSyncs(fsys FS, f func(time.Duration)) {
 
 // Counts implements Counted.
 func (s *osFS) Counts() Counts { return Counts{s.syncs.Load(), s.bytesWritten.Load()} }
+
+// checkNotReplaced returns an fs.ErrNotExist if the root now names another directory, such as a copy or a new mount. It
+// compares the lock file, which stays open. Unlike a directory's, its identity is stable on an overlay file system.
+func (s *osFS) checkNotReplaced() error {
+	info, err := os.Stat(s.path(lockName))
+	switch first := s.lock.Load(); {
+	case first == nil && err == nil:
+		s.lock.Store(&info)
+	case first != nil && (errors.Is(err, fs.ErrNotExist) || err == nil && !os.SameFile(*first, info)):
+		return fmt.Errorf("%s was replaced, or its %s removed, while in use: %w", s.root, lockName, fs.ErrNotExist)
+	}
+	return nil
+}
 
 func (s *osFS) path(name string) string { return filepath.Join(s.root, filepath.FromSlash(name)) }
 

@@ -20,6 +20,9 @@ func (s *osFS) Space() (Space, error) {
 	if err != nil {
 		return Space{}, &os.PathError{Op: "statfs", Path: s.root, Err: err}
 	}
+	if err := s.checkNotReplaced(); err != nil {
+		return Space{}, err
+	}
 	if st.Blocks == 0 { // ramfs and some FUSE file systems
 		return Space{}, errors.ErrUnsupported
 	}

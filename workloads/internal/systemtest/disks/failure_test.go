@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -259,4 +260,29 @@ func TestSingleNodeNeedsItsMetadataLog(t *testing.T) {
 	n.Start()
 	c.wantRecords(0, 10)
 	c.StopAndCheck()
+}
+
+func TestNodeStopsWhenItsFirstDirectoryIsGone(t *testing.T) {
+	t.Parallel()
+	for name, replace := range map[string]bool{"moved": false, "replaced": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := testcluster.New(t, binary, 1)
+			n := c.Nodes[0]
+			n.Dir = filepath.Join(n.Dir, "data")
+			c.Start()
+			c.CreateTopic("orders", 1)
+			c.AwaitOutput("online", "cluster", "dirs")
+			must(t, os.Rename(n.Dir, n.Dir+".old"))
+			if replace {
+				must(t, os.CopyFS(n.Dir, os.DirFS(n.Dir+".old")))
+			}
+			testcluster.Await(t, func() error {
+				if !strings.Contains(n.Log(), "disk: ") {
+					return errors.New("the node is still running")
+				}
+				return nil
+			})
+		})
+	}
 }
