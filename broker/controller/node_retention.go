@@ -2,7 +2,6 @@ package controller
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/impact"
@@ -41,12 +40,23 @@ func (g *retentionGuard) check(d *draft, p *metadata.Partition, target []metadat
 			continue
 		}
 		for _, e := range impact.Configure(t.Name, values(from), values(to), impact.NoTrash) {
-			_, isOwn := d.image.BrokerConfig(n, "log."+e.Setting)
-			if isOwn && slices.Contains([]string{"retention.ms", "retention.bytes", "cleanup.policy"}, e.Setting) {
-				return fmt.Errorf("%w: on node %d, %v; first run pawl cluster config --node %[2]d --delete log.%[4]s",
-					metadata.ErrInvalidReplicaAssignment, n, e, e.Setting)
+			if own := ownDefault(d.image, n, e.Setting); own != "" && e.Kind == impact.Unreadable {
+				return fmt.Errorf("%w: on node %d, %v; first run pawl cluster config --node %[2]d --delete %[4]s",
+					metadata.ErrInvalidReplicaAssignment, n, e, own)
 			}
 		}
 	}
 	return nil
+}
+
+// ownDefault returns the node's dynamic setting that supplies the default of a topic setting, or "".
+func ownDefault(image metadata.Image, node metadata.NodeID, setting string) string {
+	for _, def := range metadata.TopicConfigs() {
+		for _, synonym := range def.Inherits {
+			if _, isOwn := image.BrokerConfig(node, synonym.Name); isOwn && def.Name == setting {
+				return synonym.Name
+			}
+		}
+	}
+	return ""
 }

@@ -131,7 +131,12 @@ func (pl *planBuilder) canTakeOver(p *metadata.Partition, n metadata.NodeID) boo
 // to new replicas.
 func (pl *planBuilder) planDrain(req *wire.BalanceRequest) error {
 	for _, id := range req.Nodes {
-		if _, ok := pl.nodeIndex[id]; !ok {
+		_, known := pl.nodeIndex[id]
+		for range pl.image.PartitionsOf(id) { // an unregistered node whose replicas are already being moved
+			known = true
+			break
+		}
+		if !known {
 			return fmt.Errorf("%w: node %d: no such node", metadata.ErrBrokerNotRegistered, id)
 		}
 		pl.nodeEntry(id).State = balance.Draining

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
 // nodeLogsPlan is the plan of `pawl recover logs` for several directories.
@@ -79,7 +81,9 @@ func nextSteps(losses []partitionLoss) string {
 	if slices.ContainsFunc(losses, func(l partitionLoss) bool { return l.Replicated && l.Rebuilt }) {
 		next += " For each replicated partition that no other replica has intact, run pawl cluster elect TOPIC PARTITION --unclean --replica NODE."
 	}
-	if slices.ContainsFunc(losses, func(l partitionLoss) bool { return len(l.Transactions) > 0 }) {
+	if slices.ContainsFunc(losses, func(l partitionLoss) bool {
+		return len(l.Transactions) > 0 || l.Topic == metadata.TransactionState && (len(l.Lost) > 0 || l.EndUnknown)
+	}) {
 		next += " Then look for transactions without a marker with pawl txn find-hanging."
 	}
 	return next

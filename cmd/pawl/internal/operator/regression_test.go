@@ -698,3 +698,30 @@ func TestANewNodeInheritsNoRetention(t *testing.T) {
 		}
 	})
 }
+
+func TestAMoveShortensNoCompactionLag(t *testing.T) {
+	regression(t, func(w *world) {
+		const lag = "log.cleaner.min.compaction.lag.ms"
+		n := w.site.spares()[0]
+		w.startNodes(n)
+		w.must("cluster config --set "+lag+"=86400000", fmt.Sprintf("cluster config --node %d --set %s=0", n.id, lag), fmt.Sprint("cluster cordon ", n.id),
+			"topic create orders --replication 3 --config cleanup.policy=compact", fmt.Sprint("cluster uncordon ", n.id))
+		move, advice := fmt.Sprint("cluster move orders 0 --to 1,2,", n.id), fmt.Sprintf("cluster config --node %d --delete %s", n.id, lag)
+		if j := w.run(command{line: move}); j.status == 0 || !strings.Contains(j.output(), advice) {
+			w.fail(announced, "the move is not rejected")
+		}
+		w.must(advice, move)
+	})
+}
+
+func TestADrainWaitsForTheMovesOfAnUnregisteredNode(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("topic create orders --replication 3", "cluster config --set pawl.rebalance.rate=100")
+		w.fill("orders", 0, 20, 200<<10)
+		w.startNodes(w.site.spares()[0])
+		w.stopNodes(false, w.site.nodes[1])
+		w.settle()
+		w.run(command{line: "cluster drain 2 --timeout 1s"})
+		w.must("cluster unregister 2", "cluster drain 2 --dry-run", "cluster config --delete pawl.rebalance.rate")
+	})
+}
