@@ -67,7 +67,9 @@ func (s *syncer) syncACLs() error {
 	const allow, deny = kmsg.ACLPermissionTypeAllow, kmsg.ACLPermissionTypeDeny
 	for a := range s.image.ACLs().All() {
 		switch {
-		case wanted[*a] || a.Permission == deny && s.isOfOrphan(*a) || s.isOfReleasedTopic(*a) || s.isOfExcludedGroup(*a, scope):
+		case wanted[*a] || s.isOfReleasedTopic(*a) || s.isOfExcludedGroup(*a, scope):
+		case s.isOfOrphan(*a):
+			s.note(aclSubject(*a), "is only here, and stays, since the source no longer has the topic that was mirrored: unless you want that, use pawl acl delete")
 		case s.isCopy(&metadata.ACLChange{ACL: *a}):
 			removed[a.Permission] = append(removed[a.Permission], *a)
 		case !onSource[*a]:
@@ -103,7 +105,7 @@ func (s *syncer) isOfReleasedTopic(a metadata.ACL) bool {
 }
 
 // isOfOrphan reports whether an ACL names a mirror whose topic the source has deleted or re-created. The source's ACLs
-// for that name are then about other records, and may only narrow the access to it.
+// for that name are then about other records, or were lost with the topic, so the mirror keeps its own.
 func (s *syncer) isOfOrphan(a metadata.ACL) bool {
 	t, ok := s.image.Topic(a.Name)
 	if a.Resource != kmsg.ACLResourceTypeTopic || !isLiteral(a) || !ok || !s.owns(t) || !t.Mirror.ReadOnly() {

@@ -123,7 +123,11 @@ func (s *syncer) sourceGroups(topics []*metadata.Topic) ([]*kclient.Group, error
 	}
 	shards := s.source.topics[metadata.ConsumerOffsets]
 	if s.mode != finalSync || shards == nil {
-		return reader.read(s.source.brokers)
+		groups, err := reader.read(s.source.brokers)
+		if shards != nil && slices.Contains(shards.Leaders, kclient.NoLeader) { // its groups are in no listing
+			err = cmp.Or(err, fmt.Errorf("the source's %s: %w", shards.Name, kerr.LeaderNotAvailable))
+		}
+		return groups, err
 	}
 	// A broker silently omits the groups of a shard that it does not lead yet, or any more.
 	if reader.byShard = s.source.Level >= metadata.LevelObjectStorage && s.source.mayDescribe; reader.byShard {

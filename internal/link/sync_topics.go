@@ -40,6 +40,9 @@ func (s *syncer) wantsTopic(name string) bool {
 // syncTopics creates mirrors, and follows their partitions and settings.
 func (s *syncer) syncTopics() error {
 	failure := s.matchMirrors()
+	if s.mode == dryRun {
+		s.noteUnreachedSettings()
+	}
 	names := append(s.newTopics(), namesOf(s.followed)...)
 	settings, err := s.source.topicSettings(names)
 	if err != nil {
@@ -65,6 +68,23 @@ func (s *syncer) syncTopics() error {
 	})
 	s.plan.Topics = planned
 	return cmp.Or(failure, err)
+}
+
+// noteUnreachedSettings names the mirrors that lack a value of Spec.Settings, and that no round is going to give it to.
+func (s *syncer) noteUnreachedSettings() {
+	for t := range s.image.Mirrors(s.link.ID) {
+		reason := "until the link is resumed"
+		if !slices.Contains(s.followed, t) {
+			reason = "since it is no longer copied"
+		} else if s.link.State != metadata.LinkPaused {
+			continue
+		}
+		for _, name := range sortedKeys(s.spec.Settings) {
+			if value := s.spec.Settings[name]; t.Mirror.ReadOnly() && !slices.Contains(t.Configs, metadata.Config{Name: name, Value: value}) {
+				s.note("topic "+t.Name, "keeps its %s %s: to change it now, run pawl topic config %s --set %s", name, reason, t.Name, shellWord(name+"="+value))
+			}
+		}
+	}
 }
 
 // newTopics returns the source's topics that need a mirror.

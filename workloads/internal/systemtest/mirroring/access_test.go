@@ -250,13 +250,14 @@ func TestARecreatedTopicOpensNoMirror(t *testing.T) {
 	t.Parallel()
 	source, dest := startWithACLs(t), startWithACLs(t)
 	const denial = "--principal clerk --operation Read --topic orders --deny"
-	source.run("topic create orders", "acl create "+denial)
+	const grant = "--principal shop --operation Read --topic orders"
+	source.run("topic create orders", "acl create "+grant, "acl create "+denial)
 	dest.expect(0, "link create old --from "+source.Nodes[0].Addr, "note: super.users")
 	dest.await(0, "acl list", "clerk")
 	dest.await(0, "link status old", "orders +mirroring")
-	source.run("topic delete orders", "topic create orders", "acl delete "+denial, "acl create --principal tenant --operation Read --topic orders")
+	source.run("topic delete orders", "topic create orders", "acl delete "+denial, "acl delete "+grant, "acl create --principal tenant --operation Read --topic orders")
 	dest.await(0, "link status old", "acl User:tenant .*no longer the one that was mirrored")
-	dest.expect(0, "acl list", "clerk", "!tenant")
+	dest.expect(0, "acl list", "clerk", "shop", "!tenant")
 }
 
 func TestOwnTopicsLiftNoDenial(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -139,4 +140,28 @@ func TestConcurrentUpdatesLoseNoOption(t *testing.T) {
 
 	dest.await(0, "topic config orders", `retention.ms +-1`)
 	dest.expect(0, "link update old --dry-run --set retention.ms=1000", `topic orders: changing retention.ms from "-1" to "1000" deletes`)
+}
+
+func TestAnUpdateNamesTheMirrorsThatItDoesNotReach(t *testing.T) {
+	t.Parallel()
+	source, dest := start(t, 1), start(t, 1)
+	source.run("topic create orders", "topic create gone")
+	dest.run("link create old --from " + source.Nodes[0].Addr)
+	source.run("topic delete gone")
+	dest.await(0, "link status old", "gone +failed")
+	dest.run("link pause old")
+	const update = "link update old --set retention.ms=-1"
+	dest.expect(0, update, "orders: keeps its retention.ms until the link is resumed", "gone: keeps .*pawl topic config gone --set '?retention.ms=-1")
+	dest.run("topic config gone --set retention.ms=-1")
+	dest.expect(0, update, "!gone: keeps")
+}
+
+func TestAnOfflineCoordinatorOfTheSourceIsAProblem(t *testing.T) {
+	t.Parallel()
+	source, dest := start(t, 3, "offsets.topic.replication.factor=1"), start(t, 1)
+	source.run("topic create orders", "group seek billing --topic orders --to 0")
+	dest.run("link create old --from " + strings.Join(source.Addrs(), ","))
+	dest.await(0, "group list", "billing")
+	source.Nodes[2].Kill() // each node has one of the three partitions
+	dest.await(0, "link status old", "problem: link old: .*__consumer_offsets: LEADER_NOT_AVAILABLE", "!only here")
 }
