@@ -24,6 +24,7 @@ type accessScope struct {
 	excludedGroups []string // those with an ACL for which isOfExcludedGroup is true
 	// guarded has the names that are no longer mirrored, but keep the denials that were copied for them.
 	guarded map[kmsg.ACLResourceType][]string
+	orphans map[string]bool // see addOrphans
 }
 
 // retained returns the names whose copied ACLs stay, but no longer follow the source.
@@ -124,6 +125,27 @@ func (s *syncer) addGuarded(scope *accessScope) {
 		kmsg.ACLResourceTypeTransactionalId: slices.Compact(ids),
 		kmsg.ACLResourceTypeGroup:           sortedKeys(scope.ownGroups),
 	}
+}
+
+// addOrphans finds the mirrors whose topics the source has deleted or re-created. Its ACLs for such a name are about other
+// records, or were lost with the topic, so the mirror keeps its own. Spec.AllAccess copies the ACLs as they are.
+func (s *syncer) addOrphans(scope *accessScope) {
+	scope.orphans = map[string]bool{}
+	for t := range s.image.Mirrors(s.link.ID) {
+		if s.spec.AllAccess || !t.Mirror.ReadOnly() {
+			continue
+		}
+		source := s.source.topics[t.Name]
+		if source == nil { // the source's ACLs may only hide it
+			topics, _ := s.source.topicsAt(s.source.Node, t.Name)
+			source = topics[t.Name]
+		}
+		scope.orphans[t.Name] = source == nil || kclient.Retriable(source.Err) && s.source.topics[t.Name] == nil || mismatch(t, source) != ""
+	}
+}
+
+func (scope accessScope) isOfOrphan(a metadata.ACL) bool {
+	return a.Resource == kmsg.ACLResourceTypeTopic && isLiteral(a) && scope.orphans[a.Name]
 }
 
 // findOwnGroups sets scope.ownGroups, and returns all of this cluster's groups.

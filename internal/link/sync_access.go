@@ -40,6 +40,7 @@ func (s *syncer) syncACLs() error {
 	scope := s.topicScope()
 	groupsErr := s.addGroups(&scope, acls) // a revocation must not wait for a coordinator
 	s.addGuarded(&scope)
+	s.addOrphans(&scope)
 	onSource, wanted := map[metadata.ACL]bool{}, map[metadata.ACL]bool{}
 	added, removed := map[kmsg.ACLPermissionType][]metadata.ACL{}, map[kmsg.ACLPermissionType][]metadata.ACL{}
 	for _, a := range acls {
@@ -53,7 +54,7 @@ func (s *syncer) syncACLs() error {
 			}
 			switch {
 			case wanted[c] || s.image.ACLs().Contains(c):
-			case c.Permission == kmsg.ACLPermissionTypeAllow && s.isOfOrphan(c):
+			case c.Permission == kmsg.ACLPermissionTypeAllow && scope.isOfOrphan(c):
 				s.note(aclSubject(c), "not copied, since the source's topic is no longer the one that was mirrored: if it should apply here, use pawl acl create")
 			case s.wasDeletedHere(&metadata.ACLChange{ACL: c}):
 				s.note(aclSubject(c), "not copied, since it was deleted here: to restore it, use pawl acl create")
@@ -68,7 +69,7 @@ func (s *syncer) syncACLs() error {
 	for a := range s.image.ACLs().All() {
 		switch {
 		case wanted[*a] || s.isOfReleasedTopic(*a) || s.isOfExcludedGroup(*a, scope):
-		case s.isOfOrphan(*a):
+		case scope.isOfOrphan(*a):
 			s.note(aclSubject(*a), "is only here, and stays, since the source no longer has the topic that was mirrored: unless you want that, use pawl acl delete")
 		case s.isCopy(&metadata.ACLChange{ACL: *a}):
 			removed[a.Permission] = append(removed[a.Permission], *a)
@@ -102,17 +103,6 @@ func isLiteral(a metadata.ACL) bool {
 
 func (s *syncer) isOfReleasedTopic(a metadata.ACL) bool {
 	return a.Resource == kmsg.ACLResourceTypeTopic && isLiteral(a) && s.image.Released(s.link.ID, a.Name)
-}
-
-// isOfOrphan reports whether an ACL names a mirror whose topic the source has deleted or re-created. The source's ACLs
-// for that name are then about other records, or were lost with the topic, so the mirror keeps its own.
-func (s *syncer) isOfOrphan(a metadata.ACL) bool {
-	t, ok := s.image.Topic(a.Name)
-	if a.Resource != kmsg.ACLResourceTypeTopic || !isLiteral(a) || !ok || !s.owns(t) || !t.Mirror.ReadOnly() {
-		return false
-	}
-	source := s.source.topics[a.Name]
-	return source == nil || mismatch(t, source) != ""
 }
 
 // isOfExcludedGroup reports whether an ACL is a copy for a group that the link no longer selects. It stays, since the

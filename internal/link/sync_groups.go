@@ -124,7 +124,7 @@ func (s *syncer) sourceGroups(topics []*metadata.Topic) ([]*kclient.Group, error
 	shards := s.source.topics[metadata.ConsumerOffsets]
 	if s.mode != finalSync || shards == nil {
 		groups, err := reader.read(s.source.brokers)
-		if shards != nil && slices.Contains(shards.Leaders, kclient.NoLeader) { // its groups are in no listing
+		if s.mode == periodicSync && shards != nil && slices.Contains(shards.Leaders, kclient.NoLeader) { // its groups are in no listing
 			err = cmp.Or(err, fmt.Errorf("the source's %s: %w", shards.Name, kerr.LeaderNotAvailable))
 		}
 		return groups, err

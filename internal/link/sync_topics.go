@@ -209,13 +209,13 @@ func (s *syncer) noteDeletions(mirror *metadata.Topic, wanted map[string]string)
 	}
 	before := func(name string) string { return current[name] }
 	after := func(name string) string {
-		if slices.Contains(mirror.Mirror.Local, name) || !slices.Contains(clustermeta.CleanupSettings, name) {
+		if slices.Contains(mirror.Mirror.Local, name) || !slices.Contains(clustermeta.CleanupSettings, name) && s.spec.Settings[name] == "" {
 			return current[name]
 		}
 		return cmp.Or(wanted[name], current[name])
 	}
 	for _, e := range impact.Configure(mirror.Name, before, after, impact.NoTrash) {
-		if e.Setting != "" {
+		if e.Setting != "" && e.Kind == impact.Unreadable {
 			s.note("topic "+mirror.Name, "%s, even if the source no longer has them", e.Reason)
 		}
 	}

@@ -177,7 +177,7 @@ func corruptReplicas(v *view) (problems []health.Problem) {
 		case onlyReplica && t.Mirror != nil && t.Mirror.State == metadata.MirrorActive:
 			p.NextStep = fmt.Sprintf("there is no other replica: if the link's source still has all records of all partitions, run pawl topic delete %s, and the link copies the topic again; "+
 				"otherwise stop the node and run pawl recover logs --last-copy on its data directory", t.Name)
-		case onlyReplica && replica.Offline:
+		case onlyReplica && (replica.Offline || t.Mirror.ReadOnly()):
 			p.NextStep = "there is no other replica: stop the node and run pawl recover logs on its data directory"
 		case onlyReplica:
 			p.NextStep = "there is no other replica: delete the corrupt records with pawl topic trim"

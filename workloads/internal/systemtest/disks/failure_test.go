@@ -273,9 +273,10 @@ func TestNodeStopsWhenItsFirstDirectoryIsGone(t *testing.T) {
 			c.Start()
 			c.CreateTopic("orders", 1)
 			c.AwaitOutput("online", "cluster", "dirs")
+			must(t, errors.Join(os.Mkdir(n.Dir+".new", 0o700), os.WriteFile(filepath.Join(n.Dir+".new", ".lock"), nil, 0o600)))
 			must(t, os.Rename(n.Dir, n.Dir+".old"))
 			if replace {
-				must(t, os.CopyFS(n.Dir, os.DirFS(n.Dir+".old")))
+				must(t, os.Rename(n.Dir+".new", n.Dir))
 			}
 			testcluster.Await(t, func() error {
 				if !strings.Contains(n.Log(), "disk: ") {
