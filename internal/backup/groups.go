@@ -2,6 +2,7 @@ package backup
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -139,6 +140,9 @@ func (c *client) writeOffsets(group string, share bool, topic *kclient.Topic, of
 	err := clustermeta.WriteOffsets(c.admin(), group, share, entries)
 	if clustermeta.HasMembers(err) {
 		return fmt.Errorf("group %q has members or pending dead letters; stop its members and repeat the command, or add --skip-offsets", group)
+	}
+	if errors.Is(err, kerr.GroupIDNotFound) {
+		return fmt.Errorf("group %q has another type here; delete it with pawl group delete and repeat the command, or add --skip-offsets", group)
 	}
 	return wrapf(err, "restore the offsets of group %q", group)
 }

@@ -725,3 +725,15 @@ func TestADrainWaitsForTheMovesOfAnUnregisteredNode(t *testing.T) {
 		w.must("cluster unregister 2", "cluster drain 2 --dry-run", "cluster config --delete pawl.rebalance.rate")
 	})
 }
+
+func TestARestoreNamesAGroupOfAnotherType(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("topic create orders --replication 3", "group seek readers --topic orders --to 0", "backup create --to "+w.backupURL(), "topic delete orders",
+			"topic create events --replication 3", "group seek readers --share --topic events --to 0")
+		restore := "backup restore --yes --from " + w.backupURL()
+		if j := w.run(command{line: restore}); j.status == 0 || !strings.Contains(j.output(), "pawl group delete") {
+			w.fail(adviceWorks, "the restore does not name the remedy")
+		}
+		w.must("group delete readers", restore, "group describe readers")
+	})
+}
