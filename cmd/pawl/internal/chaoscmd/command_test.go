@@ -141,7 +141,7 @@ func TestVerdicts(t *testing.T) {
 			wantExit(t, dir, short+"--faults crash --timeout 20s --json -- pawl program stall", 1, `"lost":0`, `"unprocessed":[1-9]`)
 		},
 		"producer": func(t *testing.T, dir string) {
-			wantExit(t, dir, strings.Replace(short, "--settle 0", "--input=", 1)+"--duration 6s -- pawl program producer", 0,
+			wantExit(t, dir, strings.Replace(short, "--settle 0", "--input=", 1)+"--duration 6s --seed 1 -- pawl program producer", 0,
 				`ok: \d+ records in`, `achieved nothing:\n  crash-after-commit: `)
 		},
 		"careless producer": func(t *testing.T, dir string) {
