@@ -216,5 +216,11 @@ func CheckSource(c *kclient.Client, s Status) ([]Note, error) {
 	if err != nil {
 		return nil, err
 	}
-	return where(plan.Notes, func(n Note) bool { return n.Late }), nil
+	late := where(plan.Notes, func(n Note) bool { return n.Late })
+	for _, t := range plan.Topics { // a link that was promoted topic by topic would still mirror new ones
+		if !slices.ContainsFunc(s.Topics, func(known TopicStatus) bool { return known.Name == t.Name }) {
+			late = append(late, Note{Subject: "topic " + t.Name, Text: "has appeared on the source, and is not copied yet: let the link copy it, and promote it", Blocking: true, Late: true})
+		}
+	}
+	return late, nil
 }

@@ -85,6 +85,9 @@ func (c *cutover) promote(in invocation) error {
 	if err := c.confirmOnTerminal(in, c.plan(in.name)); err != nil {
 		return err
 	}
+	if err := checkReadable(in, c.topics); err != nil {
+		return fmt.Errorf("nothing was promoted: %w", err)
+	}
 	attempt, verb := link.Promote, "promoted"
 	if c.dryRun {
 		attempt, verb = link.CheckPromotion, "would promote"
@@ -215,7 +218,7 @@ func (c *cutover) delete(in invocation) error {
 		return err
 	}
 	if !c.force { // only now, since the source may have been used while the prompt was waiting
-		if err := checkPromoted(in, links[0]); err != nil {
+		if err := cmp.Or(checkReadable(in, nil), checkPromoted(in, links[0])); err != nil {
 			return fmt.Errorf("%w; to delete the link anyway, add --force", err)
 		}
 	}

@@ -2,11 +2,14 @@ package mirroring
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
 func TestRecordsThatOnlyTheSourceHasAreReported(t *testing.T) {
@@ -164,4 +167,49 @@ func TestAnOfflineCoordinatorOfTheSourceIsAProblem(t *testing.T) {
 	dest.await(0, "group list", "billing")
 	source.Nodes[2].Kill() // each node has one of the three partitions
 	dest.await(0, "link status old", "problem: link old: .*__consumer_offsets: LEADER_NOT_AVAILABLE", "!only here")
+}
+
+func TestDeletionNoticesANewTopicAfterAPromotionByTopic(t *testing.T) {
+	t.Parallel()
+	source, dest := start(t, 1), start(t, 1)
+	source.run("topic create orders")
+	dest.run("link create old --from "+source.Nodes[0].Addr, "link promote old --topic orders", "link pause old")
+	source.run("topic create late")
+	dest.expect(1, "link delete old", "topic late: has appeared")
+	dest.run("link resume old")
+	dest.await(0, "link status old", "late +mirroring")
+	dest.run("link promote old", "link delete old")
+}
+
+func TestALostObjectBlocksThePromotion(t *testing.T) {
+	t.Parallel()
+	store := t.TempDir()
+	source, dest := start(t, 1), start(t, 1, "remote.log.storage.system.enable=true", "pawl.remote.url=file://"+store,
+		"remote.log.manager.task.interval.ms=100", "log.retention.check.interval.ms=100", "pawl.monitor.interval.ms=200")
+	source.run("topic create orders --config segment.bytes=200")
+	for range 20 {
+		source.produce("orders", 3)
+	}
+	dest.run("link create old --set remote.storage.enable=true --set local.retention.ms=1 --from " + source.Nodes[0].Addr)
+	first := func(pattern ...string) string {
+		names, _ := filepath.Glob(filepath.Join(pattern...))
+		return append(names, "")[0]
+	}
+	var object string
+	testcluster.Await(t, func() error {
+		object = first(store, "topics", "*", "0", "*")
+		if id := filepath.Base(filepath.Dir(filepath.Dir(object))); object == "" || first(dest.Nodes[0].Dir, "logs", id+"-0.00000000000000000000.*.log") != "" {
+			return errors.New("the first segment is still local")
+		}
+		return nil
+	})
+	dest.Nodes[0].Stop() // which empties its cache
+	must(t, os.Rename(object, object+".away"))
+	dest.Nodes[0].Start()
+	dest.expect(1, "consume orders --from start --count 1 --timeout 2s")
+	dest.await(1, "cluster health", "remote-log-failing")
+	dest.expect(1, "link promote old", "nothing was promoted: .*orders/0: an object")
+	must(t, os.Rename(object+".away", object))
+	dest.await(0, "consume orders --from start --count 1 --timeout 2s")
+	dest.await(0, "link promote old")
 }

@@ -1,0 +1,44 @@
+package linkcmd
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/link"
+)
+
+// checkReadable fails if health reports records of the link's topics, or of the named ones, that clients cannot read.
+// The source may have their only intact copy. A cluster without a health monitor passes.
+func checkReadable(in invocation, topics []string) error {
+	var status *health.Status
+	err := in.retry(func() error {
+		resp, err := kclient.Send[*kmsg.DescribeLogDirsResponse](in.client, kclient.AnyNode, health.NewRequest())
+		if err == nil {
+			status, err = health.StatusOf(resp)
+		}
+		return err
+	})
+	if err != nil || status == nil {
+		return err
+	}
+	unreadable := slices.DeleteFunc(status.Problems, func(p health.Problem) bool {
+		return p.Kind != health.RemoteLogFailing && (p.Kind != health.Corruption || !p.AffectsClients) || len(topics) > 0 && !slices.Contains(topics, p.Topic)
+	})
+	if len(unreadable) == 0 {
+		return nil
+	}
+	links, err := in.describe()
+	if err != nil {
+		return err
+	}
+	for _, p := range unreadable {
+		if slices.ContainsFunc(links[0].Topics, func(t link.TopicStatus) bool { return t.Name == p.Topic }) {
+			return fmt.Errorf("%s: %s; keep the source until pawl cluster health no longer reports that", p.Name(), p.Text)
+		}
+	}
+	return nil
+}
