@@ -1,6 +1,7 @@
 package linkcmd
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -15,8 +16,15 @@ import (
 // The source may have their only intact copy. A cluster without a health monitor passes.
 func checkReadable(in invocation, topics []string) error {
 	var status *health.Status
+	attempts := 0
 	err := in.retry(func() error {
-		resp, err := kclient.Send[*kmsg.DescribeLogDirsResponse](in.client, kclient.AnyNode, health.NewRequest())
+		cluster, err := kclient.Send[*kmsg.MetadataResponse](in.client, kclient.AnyNode, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
+		if err != nil || len(cluster.Brokers) == 0 {
+			return cmp.Or(err, kclient.ErrIncomplete)
+		}
+		// Without a node, the client would split the request and drop its tag. A retry turns to the next one.
+		attempts++
+		resp, err := kclient.Send[*kmsg.DescribeLogDirsResponse](in.client, cluster.Brokers[attempts%len(cluster.Brokers)].NodeID, health.NewRequest())
 		if err == nil {
 			status, err = health.StatusOf(resp)
 		}

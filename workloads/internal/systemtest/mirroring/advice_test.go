@@ -185,7 +185,7 @@ func TestALostObjectBlocksThePromotion(t *testing.T) {
 	t.Parallel()
 	store := t.TempDir()
 	source, dest := start(t, 1), start(t, 1, "remote.log.storage.system.enable=true", "pawl.remote.url=file://"+store,
-		"remote.log.manager.task.interval.ms=100", "log.retention.check.interval.ms=100", "pawl.monitor.interval.ms=200")
+		"remote.log.manager.task.interval.ms=100", "log.retention.check.interval.ms=100", "log.segment.delete.delay.ms=0", "pawl.monitor.interval.ms=200")
 	source.run("topic create orders --config segment.bytes=200")
 	for range 20 {
 		source.produce("orders", 3)
