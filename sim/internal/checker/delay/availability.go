@@ -107,7 +107,7 @@ func (c *checker) checkAvailability(m *cluster.Machine, leader *partition.Glance
 	}
 	l.inspectedAt = now
 	key := waitKey{check: checkAvailable, what: "records are not committed", node: m.NodeID(), log: leader.Log}
-	c.advancing(key, int64(leader.HighWatermark), int64(leader.LogEnd), c.roundTrip(), func() clock.Instant { return l.armedAt })
+	c.advancing(key, int64(leader.HighWatermark), commitGoal(leader), c.roundTrip(), func() clock.Instant { return l.armedAt })
 	return l.armedAt <= now
 }
 

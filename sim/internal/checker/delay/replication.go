@@ -80,7 +80,7 @@ func (c *checker) checkPartition(topic *metadata.Topic, p *metadata.Partition) (
 	}
 	quiet := func() clock.Instant { return c.partitionQuiet(p) }
 	limit := c.roundTrip()
-	c.advancing(key("records are not committed", p.Leader), int64(leader.HighWatermark), int64(leader.LogEnd), limit, quiet)
+	c.advancing(key("records are not committed", p.Leader), int64(leader.HighWatermark), commitGoal(&leader), limit, quiet)
 	for _, node := range p.Replicas {
 		if node == p.Leader {
 			continue
@@ -100,6 +100,24 @@ func (c *checker) checkPartition(topic *metadata.Topic, p *metadata.Partition) (
 		}
 	}
 	return c.checkAvailability(c.Machine(p.Leader), &leader, following)
+}
+
+// commitGoal returns the offset that a leader must commit within one round. A fetch ends with its segment, so a burst
+// that fills many small segments takes more rounds.
+func commitGoal(leader *partition.Glance) int64 {
+	const segmentsPerRound = 4
+	if leader.LogEnd-leader.HighWatermark > segmentsPerRound {
+		count := 0
+		for s := range leader.View.Segments() {
+			if s.Next <= leader.HighWatermark {
+				continue
+			}
+			if count++; count == segmentsPerRound {
+				return int64(s.Next)
+			}
+		}
+	}
+	return int64(leader.LogEnd)
 }
 
 // awaitsConfirmation reports whether a follower has records that its leader lacks after an unverified election. It keeps
