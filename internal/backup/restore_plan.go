@@ -200,7 +200,7 @@ func (r *restoration) checkCluster() error {
 func (r *restoration) selectTopics() error {
 	for _, name := range r.options.Topics {
 		if !slices.ContainsFunc(r.manifest.Topics, func(t Topic) bool { return t.Name == name }) {
-			return fmt.Errorf("backup %s has no topic %q; pawl backup restore --dry-run lists its topics", r.manifest.ID, name)
+			return fmt.Errorf("backup %s has no topic %q; the same command with --dry-run and without --topic lists its topics", r.manifest.ID, name)
 		}
 	}
 	stored, err := repository{r.env}.listChunks()
