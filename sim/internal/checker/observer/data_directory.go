@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
@@ -162,5 +164,18 @@ func expectedLogsIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir) expecte
 			logs.segments[id.String()] = m.View(id).Files()
 		}
 	}
+	if m.Serving() {
+		for _, stray := range m.Node.Sample(telemetry.Summary).StrayLogs {
+			id := storage.LogID{Topic: stray.Topic, Partition: stray.Index}
+			logs.mayKeepCopy[id.String()] = logs.mayKeepCopy[id.String()] || awaitsConfirmation(c.Check.Newest(), id)
+		}
+	}
 	return logs
+}
+
+// awaitsConfirmation reports whether a partition has had an unverified election that no operator has confirmed. A former
+// replica then keeps its log as a stray, since the leader may lack its records.
+func awaitsConfirmation(image metadata.Image, id storage.LogID) bool {
+	p, ok := image.Partition(id.Topic, id.Partition)
+	return ok && p.UnverifiedEpoch > p.UncleanEpoch
 }
