@@ -1,8 +1,10 @@
 package tcp
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"sync"
@@ -224,6 +226,10 @@ func (w *writer) sendRegion(r storage.Region) error {
 		switch {
 		case errors.Is(err, syscall.EIO): // from the file; sockets return other errors
 			return &storage.RegionError{Region: r, Err: err}
+		case errors.Is(err, io.ErrUnexpectedEOF): // only a read tells whether that is corruption
+			r.Pos, r.Len = r.Pos+chunkBytes-1, 1
+			_, readErr := transport.AppendRegion(nil, r)
+			return cmp.Or(readErr, err)
 		case err != nil:
 			return fmt.Errorf("send %s at %d: %w", r.File.Name(), r.Pos, err)
 		}

@@ -46,7 +46,11 @@ func (h *handle) Name() string {
 
 func (h *handle) ReadAt(p []byte, off int64) (n int, err error) {
 	err = h.use(readAccess, func(f File) (err error) {
+		minSize := h.entry.minSize.Load()
 		n, err = f.ReadAt(p, off)
+		if end := off + int64(n); err == io.EOF && end < min(minSize, h.entry.minSize.Load()) {
+			return &DamageError{File: h.Name(), Pos: end, What: "another program has truncated the file"}
+		}
 		return err
 	})
 	if err == errRemoved {
@@ -57,13 +61,16 @@ func (h *handle) ReadAt(p []byte, off int64) (n int, err error) {
 
 func (h *handle) WriteAt(p []byte, off int64) (n int, err error) {
 	err = h.use(writeAccess, func(f File) (err error) {
-		n, err = f.WriteAt(p, off)
+		if n, err = f.WriteAt(p, off); err == nil {
+			h.entry.minSize.Store(max(h.entry.minSize.Load(), off+int64(n)))
+		}
 		return err
 	})
 	return n, err
 }
 
 func (h *handle) Truncate(size int64) error {
+	h.entry.minSize.Store(min(h.entry.minSize.Load(), size))
 	return h.use(writeAccess, func(f File) error { return f.Truncate(size) })
 }
 

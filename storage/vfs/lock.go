@@ -35,7 +35,7 @@ func Lock(root string) (io.Closer, error) {
 		f.Close()
 		return nil, lockError(name, err)
 	}
-	if isHardLinked(f) {
+	if st, err := f.Stat(); err == nil && linkCount(st) > 1 {
 		f.Close()
 		return nil, fmt.Errorf("%w, which writing would corrupt: copy that copy with cp -a, and then delete it; find DIR -samefile %s locates it", ErrHardLinked, name)
 	}

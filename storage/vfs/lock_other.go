@@ -8,4 +8,4 @@ import "os"
 // Two processes can therefore open the same directory.
 func lockFile(*os.File) error { return nil }
 
-func isHardLinked(*os.File) bool { return false }
+func linkCount(os.FileInfo) int { return 1 }

@@ -23,7 +23,5 @@ func lockFile(f *os.File) error {
 	return err
 }
 
-func isHardLinked(f *os.File) bool {
-	var stat syscall.Stat_t
-	return syscall.Fstat(int(f.Fd()), &stat) == nil && stat.Nlink > 1
-}
+// linkCount returns how many names a file has.
+func linkCount(st os.FileInfo) int { return int(st.Sys().(*syscall.Stat_t).Nlink) }

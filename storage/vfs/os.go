@@ -185,9 +185,27 @@ func (o *osFile) withPath(err error) error {
 }
 
 func (o *osFile) WriteAt(p []byte, off int64) (int, error) {
+	if err := o.checkIntact(off); err != nil {
+		return 0, err
+	}
 	n, err := o.f.WriteAt(p, off)
 	o.fileSyncer().wrote(off, n)
 	return n, spaceError(o.withPath(err))
+}
+
+// checkIntact returns an error if another program has deleted the file, or truncated it below size. Writes and syncs
+// would still succeed, but their bytes would be lost at the next start, or follow a hole.
+func (o *osFile) checkIntact(size int64) error {
+	st, err := o.f.Stat()
+	switch {
+	case err != nil:
+		return o.withPath(err)
+	case linkCount(st) == 0:
+		return fmt.Errorf("another program has deleted %s", o.Name())
+	case st.Size() < size:
+		return fmt.Errorf("another program has truncated %s to %d bytes", o.Name(), st.Size())
+	}
+	return nil
 }
 
 func (o *osFile) Truncate(size int64) error {
