@@ -37,6 +37,8 @@ type CreateOptions struct {
 	Full bool
 	// Keep is the number of backups to keep, including the new one, or 0 for all. Foreign backups stay, and do not count.
 	Keep int
+	// Confirmed, unless it is nil, is the CreatePlan.Delete that a user has confirmed. No other backup is deleted.
+	Confirmed []string
 	// Adopt takes the foreign backups for the cluster's own, so that they expire.
 	Adopt bool
 	// MaxPause bounds the time for which a cut pauses commits.
@@ -90,7 +92,7 @@ type creation struct {
 	previous *Manifest
 	history  history // as of the beginning
 	ancestry ancestry
-	// spared has the ids of the backups that must not expire, because topics are being restored from them.
+	// spared has the ids of the backups that must not expire, because topics are being restored from them or no plan has named them.
 	spared []string
 	// numberedSaves counts the numbered progress objects. Only the worker that is saving uses it.
 	numberedSaves int

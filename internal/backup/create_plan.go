@@ -108,6 +108,11 @@ func (c *creation) planExpiry(topo *topology) (plan *CreatePlan, err error) {
 	}
 	withNew := append(slices.Clip(c.earlier), manifestObject{}) // the new backup counts toward Keep
 	c.spareUnfinished(topo)
+	for _, o := range c.earlier {
+		if c.options.Confirmed != nil && !slices.Contains(c.options.Confirmed, o.id) {
+			c.spared = append(c.spared, o.id)
+		}
+	}
 	for _, o := range expiredBackups(withNew, plan.Foreign, c.spared, c.keep()) {
 		plan.Delete = append(plan.Delete, o.id)
 	}

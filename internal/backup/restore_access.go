@@ -72,6 +72,9 @@ func (r *restoration) planAccess(topo *topology) (p accessPlan, err error) {
 		return p, err
 	}
 	change := impact.AccessChange{Settings: settings, Before: toMetadata(current)}
+	if len(existing) > 0 {
+		existing = appendNamed(existing, restored, current)
+	}
 	if len(existing) > 0 && !r.options.AllAccess {
 		if err := p.confine(change, existing, restored); err != nil {
 			return p, err
@@ -210,6 +213,25 @@ func (r *restoration) listResources(topo *topology) (existing, restored []impact
 	return existing, restored, cmp.Or(committedErr, sharedErr)
 }
 
+// appendNamed adds to existing what the cluster's ACLs name besides, such as a transactional id or a future topic, since a
+// restored user could get those ACLs. A name that ends in * stands for all that begin like it.
+func appendNamed(existing, restored []impact.Resource, acls []ACL) []impact.Resource {
+	known := map[impact.Resource]bool{}
+	for _, r := range slices.Concat(existing, restored) {
+		known[r] = true
+	}
+	for _, a := range acls {
+		r := impact.Resource{Type: a.ResourceType, Name: string(a.Resource)}
+		if a.PatternType == kmsg.ACLResourcePatternTypePrefixed {
+			r.Name += "*"
+		}
+		if !known[r] {
+			existing, known[r] = append(existing, r), true
+		}
+	}
+	return existing
+}
+
 // confine reduces p.added to what affects only the restored resources. A prefixed or wildcard ACL becomes a literal one
 // on each that it matches, since leaving it out could open them to more principals than the backup does.
 func (p *accessPlan) confine(change impact.AccessChange, existing, restored []impact.Resource) error {
@@ -306,6 +328,11 @@ func (r *restoration) restoreAccess(topo *topology) error {
 	p, err := r.planAccess(topo)
 	if err != nil {
 		return err
+	}
+	planned := r.access.added
+	isUnplanned := func(u User) bool { return !slices.Contains(userNames(planned.users), string(u.Name)) }
+	if r.options.AllAccess && (len(without(p.added.acls, planned.acls)) > 0 || slices.ContainsFunc(p.added.users, isUnplanned)) {
+		return errors.New("a user or an ACL of the backup has been deleted since the plan was made, so review a new plan")
 	}
 	p.restrictions = r.access.restrictions // the plan has warned of those
 	if warnings := p.warnings(); !slices.Equal(warnings, r.access.warnings()) {

@@ -29,7 +29,8 @@ type brokerSettingsPlan struct {
 	otherTopic     string // the reason for skipped
 }
 
-// planBrokerSettings sets r.brokerSettings. A cluster with topics of its own gets none, since they would apply to those.
+// planBrokerSettings sets r.brokerSettings. A cluster gets none if they would apply to other topics, even in the trash, or
+// to one that is already open to producers.
 func (r *restoration) planBrokerSettings() error {
 	if !r.options.isWhole() || len(r.manifest.Settings) == 0 {
 		return nil
@@ -42,12 +43,15 @@ func (r *restoration) planBrokerSettings() error {
 	for _, name := range existing[""].own.names() {
 		delete(lacking, name)
 	}
-	restored := map[string]bool{}
+	unfinished := map[string]bool{}
 	for _, t := range r.topics {
-		restored[t.Name] = true
+		unfinished[t.Name] = t.State != TopicRestored
 	}
 	topics, err := r.client.admin().ListResources(kmsg.ConfigResourceTypeTopic)
-	if i := slices.IndexFunc(topics, func(name string) bool { return !restored[name] && !metadata.IsInternal(name) }); i >= 0 {
+	if topics = slices.DeleteFunc(topics, func(name string) bool { return unfinished[name] }); err == nil {
+		topics, err = r.client.appendTrashed(topics)
+	}
+	if i := slices.IndexFunc(topics, func(name string) bool { return !metadata.IsInternal(name) }); i >= 0 {
 		r.brokerSettings = brokerSettingsPlan{skipped: lacking, otherTopic: topics[i]}
 	} else {
 		r.brokerSettings = brokerSettingsPlan{added: lacking}

@@ -81,6 +81,7 @@ func (c *creator) run(ctx context.Context) error {
 		if !terminal.Confirm(ctx, c.app.In, c.app.Err) {
 			return errNotConfirmed
 		}
+		c.options.Confirmed = plan.Delete
 	}
 	if c.every == 0 {
 		return c.create(ctx)
@@ -156,7 +157,7 @@ func (c *creator) repeat(ctx context.Context) error {
 			next = time.Now().Add(wait)
 			fmt.Fprintf(c.app.Err, "warning: the backup has failed, and is repeated in %v: %v\n", wait, err)
 		}
-		c.options.Full, c.options.Adopt = false, false // they apply only to the first backup
+		c.options.Full, c.options.Adopt, c.options.Confirmed = false, false, nil // they apply only to the first backup
 		if franz.Sleep(ctx, time.Until(next)) != nil {
 			return nil
 		}
