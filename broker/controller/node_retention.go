@@ -2,13 +2,14 @@ package controller
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/impact"
 )
 
-// retentionGuard rejects moves to a node whose own dynamic defaults would delete records that the partition keeps now.
-// Once that node leads, its followers would delete them too. The zero value is ready for use, with one image.
+// retentionGuard rejects moves that would delete records, because the old or the new node has dynamic defaults of its own.
+// Once the new node leads, its followers would delete them too. The zero value is ready for use, with one image.
 type retentionGuard struct {
 	nodes map[metadata.NodeID]nodeSettings
 }
@@ -40,13 +41,28 @@ func (g *retentionGuard) check(d *draft, p *metadata.Partition, target []metadat
 			continue
 		}
 		for _, e := range impact.Configure(t.Name, values(from), values(to), impact.NoTrash) {
-			if own := ownDefault(d.image, n, e.Setting); own != "" && e.Kind == impact.Unreadable {
-				return fmt.Errorf("%w: on node %d, %v; first run pawl cluster config --node %[2]d --delete %[4]s",
-					metadata.ErrInvalidReplicaAssignment, n, e, own)
+			var remedy string
+			switch own := ownDefault(d.image, n, e.Setting); {
+			case e.Kind != impact.Unreadable:
+				continue
+			case own != "":
+				remedy = "--delete " + own
+			case ownDefault(d.image, originalReplicas(p)[0], e.Setting) != "":
+				remedy = keepDefault(e)
+			default:
+				continue
 			}
+			return fmt.Errorf("%w: on node %d, %v; first run pawl cluster config --node %[2]d %[4]s", metadata.ErrInvalidReplicaAssignment, n, e, remedy)
 		}
 	}
 	return nil
+}
+
+// keepDefault returns the flag of pawl cluster config that keeps the inherited value whose change has an effect.
+func keepDefault(e impact.Effect) string {
+	defs := metadata.TopicConfigs()
+	i := slices.IndexFunc(defs, func(def *metadata.ConfigDef) bool { return def.Name == e.Setting })
+	return fmt.Sprintf("--set %s=%s", defs[i].Inherits[0].Name, e.From)
 }
 
 // ownDefault returns the node's dynamic setting that supplies the default of a topic setting, or "".

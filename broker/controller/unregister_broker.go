@@ -21,6 +21,8 @@ import (
 //     INVALID_REQUEST while the broker is the only replica with all committed records of
 //     a partition. The operator can delete that topic, or reassign the partition and run
 //     an unclean election.
+//   - It is also INVALID_REQUEST if records would be deleted, because the broker's static
+//     defaults are those that keep the most.
 //   - The broker stays in the replica lists until its partitions are reassigned.
 
 func init() { handle((*Controller).UnregisterBroker) }
@@ -34,11 +36,19 @@ func (c *Controller) UnregisterBroker(image metadata.Image, req *kmsg.Unregister
 		resp.ErrorCode, resp.ErrorMessage = wire.Code(err), wire.Message(err)
 		return Result{Response: resp}
 	}
+	const now = true // the trash holds no static retention
+	s.applyToImage(s.records...)
+	effects := c.defaultsEffects(image, s.image, now)
+	for _, e := range effects {
+		if e.Kind == impact.Unreadable && e.Setting != "" {
+			err := fmt.Errorf("%w: without the static defaults of broker %d, %v; to keep them, first run pawl cluster config %s",
+				metadata.ErrInvalidRequest, req.BrokerID, e, keepDefault(e))
+			resp.ErrorCode, resp.ErrorMessage = wire.Code(err), wire.Message(err)
+			return Result{Response: resp}
+		}
+	}
 	if wire.AsksForEffects(&req.UnknownTags) {
-		// The node's static defaults may have been those that kept the most. The trash holds no such retention.
-		const now = true
-		s.applyToImage(s.records...)
-		setEffects(&resp.UnknownTags, c.defaultsEffects(image, s.image, now))
+		setEffects(&resp.UnknownTags, effects)
 	}
 	return s.result(resp)
 }
