@@ -102,9 +102,9 @@ func (s *syncer) newTopics() (names []string) {
 		case !exists:
 			names = append(names, name)
 		case t.Mirror.ReadOnly():
-			s.block("topic "+name, "already exists here, as a mirror of another link: leave it out with --exclude-topic")
+			s.block("topic "+name, "already exists here, as a mirror of another link: leave it out with --exclude-topic '%s'", regexp.QuoteMeta(name))
 		default: // it may be the original, of which the source has a mirror
-			s.block("topic "+name, "already exists here: leave it out with --exclude-topic; deleting it here discards its records")
+			s.block("topic "+name, "already exists here: leave it out with --exclude-topic '%s'; deleting it here discards its records", regexp.QuoteMeta(name))
 		}
 	}
 	return names

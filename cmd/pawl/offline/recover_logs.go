@@ -40,7 +40,7 @@ const lostSchemasAdvice = "the registry may give the ids of lost schemas to new 
 	"run pawl cluster elect " + metadata.Schemas + " 0 --unclean --replica NODE, which skips those ids, and pawl backup restore --from URL --only-schemas"
 
 const mirrorAdvice = "if the source still has all records of all partitions, start the node and delete the topic, which the link then copies again; " +
-	"otherwise add --last-copy, which also rebuilds this node's other damaged replicas"
+	"otherwise start the node, end the mirror with pawl link failover LINK --topic TOPIC, stop the node and repeat this command"
 
 func recoverLogs(a *cli.App) *cobra.Command {
 	var lastCopy bool
@@ -52,7 +52,7 @@ intact batch keeps its offset, and consumers skip the lost offsets. The replaced
 
 A partition that has other replicas is copied from its leader instead, so its lost offsets are left unfilled. If all
 other replicas are lost or corrupt, add --last-copy; the rebuilt replica then leads only after an unclean election.
-A mirror needs --last-copy too, since its link would not copy the lost offsets again.
+A mirror that has lost records is rebuilt only after its failover, since its link would take it for complete.
 
 For a node with several directories, list all of them. Without the one that has the metadata log, topics are named by their
 ids, and every partition is assumed to have other replicas.`,
@@ -96,7 +96,7 @@ type partitionLoss struct {
 	Rebuilt bool `json:"rebuilt"`
 
 	id       storage.LogID
-	isMirror bool // the source of its link may have the lost records
+	isMirror bool // only the source of its link may have the lost records
 }
 
 // offsetRange is the offsets from First to Last, inclusive.
@@ -145,7 +145,7 @@ func planLogs(d directory, cat catalog, isMetadataDir, lastCopy bool) (*logsPlan
 	// p.Partitions[0] exists, because a plan without any corruption was returned above.
 	rebuildsAny := slices.ContainsFunc(p.Partitions, func(l partitionLoss) bool { return l.Rebuilt })
 	if p.Cause == "" && !salvage.LogsMayBeMissing && !rebuildsAny {
-		if l := &p.Partitions[0]; l.isMirror && !l.Replicated {
+		if l := &p.Partitions[0]; l.isMirror {
 			return nil, fmt.Errorf("%s-%d %w on the source of its link: %s", l.Topic, l.Partition, errReplicated, mirrorAdvice)
 		}
 		return nil, leftToReplicationError(cat, p.Partitions[0].id)
@@ -228,9 +228,9 @@ func (p *logsPlan) addLog(cat catalog, l *storage.SalvagedLog, lastCopy bool) er
 	// from the leader.
 	// A link would never copy such a gap again, and would promote the mirror as complete.
 	if t, ok := cat.image.TopicByID(l.ID.Topic); ok && t.Mirror != nil {
-		loss.isMirror = t.Mirror.State == metadata.MirrorActive
+		loss.isMirror = t.Mirror.State == metadata.MirrorActive && (!loss.Replicated || lastCopy)
 	}
-	loss.Rebuilt = !loss.Replicated && !loss.isMirror || lastCopy || len(l.Lost) == 0
+	loss.Rebuilt = (!loss.Replicated || lastCopy) && !loss.isMirror || len(l.Lost) == 0
 	for _, r := range l.Lost {
 		loss.Lost = append(loss.Lost, offsetRange{r.From, r.To - 1})
 	}
@@ -328,10 +328,8 @@ func (l *partitionLoss) describe(w io.Writer) {
 	if l.Topic == metadata.Schemas && l.Rebuilt && (len(l.Lost) > 0 || l.EndUnknown) {
 		facts = append(facts, lostSchemasAdvice)
 	}
-	if l.isMirror && !l.Replicated && !l.Rebuilt {
+	if l.isMirror && !l.Rebuilt {
 		facts = append(facts, "not rebuilt, since it is a mirror: "+mirrorAdvice)
-	} else if l.isMirror && l.Rebuilt && (len(l.Lost) > 0 || l.EndUnknown) {
-		facts = append(facts, "it is a mirror, and its link will not copy the lost records again unless you delete the topic")
 	} else if !l.Rebuilt {
 		facts = append(facts, "not rebuilt: it will be copied from its leader (see --last-copy)")
 	}

@@ -176,8 +176,8 @@ func corruptReplicas(v *view) (problems []health.Problem) {
 		switch {
 		case onlyReplica && t.Mirror != nil && t.Mirror.State == metadata.MirrorActive:
 			p.NextStep = fmt.Sprintf("there is no other replica: if the link's source still has all records of all partitions, run pawl topic delete %s, and the link copies the topic again; "+
-				"otherwise stop the node and run pawl recover logs --last-copy on its data directory", t.Name)
-		case onlyReplica && (replica.Offline || t.Mirror.ReadOnly()):
+				"otherwise end the mirror with a failover of that topic, stop the node and run pawl recover logs on its data directory", t.Name)
+		case onlyReplica && (replica.Offline || t.Mirror.ReadOnly() || metadata.IsInternal(t.Name) || !metadata.TypedTopicConfig(t.Configs, v.Config).Delete):
 			p.NextStep = "there is no other replica: stop the node and run pawl recover logs on its data directory"
 		case onlyReplica:
 			p.NextStep = "there is no other replica: delete the corrupt records with pawl topic trim"

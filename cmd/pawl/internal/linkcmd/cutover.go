@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
@@ -187,6 +188,9 @@ func printMissing(w io.Writer, s link.Status) {
 	printNotes(w, problems(s))
 	fmt.Fprintln(w, "The source's records from each END on may be missing; SOURCE-END is only the last end that the link saw.")
 	fmt.Fprintln(w, "A transaction over several partitions may be incomplete. Recent topics, schemas, ACLs and commits may be missing too.")
+	if s.State == metadata.LinkPaused {
+		fmt.Fprintln(w, "The link is paused, and a broker that has restarted since does not know its problems, such as ACLs that were never copied.")
+	}
 }
 
 func deleteCommand(a *cli.App) *cobra.Command {

@@ -79,8 +79,8 @@ func TestTieredMirror(t *testing.T) {
 	dest.awaitCopy(source, "events")
 }
 
-func TestCorruptMirrorIsCopiedAgain(t *testing.T) {
-	t.Parallel()
+// corruptMirror returns a cluster whose only replica of the mirror orders has lost offsets 0 to 2.
+func corruptMirror(t *testing.T) cluster {
 	source, dest := start(t, 1), start(t, 1, "pawl.monitor.interval.ms=200")
 	source.run("topic create orders --config segment.bytes=200")
 	for range 6 {
@@ -99,9 +99,28 @@ func TestCorruptMirrorIsCopiedAgain(t *testing.T) {
 		}
 	}
 
-	dest.expect(1, "recover logs --yes --data-dir "+node.Dir, "start the node and delete the topic")
-	dest.expect(0, "recover logs --last-copy --dry-run --data-dir "+node.Dir, "offsets 0-2 are lost", "will not copy the lost records again")
+	for _, flags := range []string{"--yes", "--yes --last-copy"} {
+		dest.expect(1, "recover logs "+flags+" --data-dir "+node.Dir, "start the node and delete the topic", "pawl link failover LINK --topic TOPIC")
+	}
 	node.Start()
+	return dest
+}
+
+func TestCorruptMirrorIsRebuiltAfterItsFailover(t *testing.T) {
+	t.Parallel()
+	dest := corruptMirror(t)
+	node := dest.Nodes[0]
+	dest.run("link pause old")
+	dest.expect(0, "link failover old --topic orders --yes", "The link is paused")
+	node.Stop()
+	dest.expect(0, "recover logs --yes --data-dir "+node.Dir, "offsets 0-2 are lost")
+	node.Start()
+	dest.await(0, "consume orders --from start --until-end --timeout 10s", "orders")
+}
+
+func TestCorruptMirrorIsCopiedAgain(t *testing.T) {
+	t.Parallel()
+	dest := corruptMirror(t)
 	dest.expect(1, "consume orders --from start --until-end --timeout 2s")
 	dest.await(1, "cluster health", "run pawl topic delete orders")
 	dest.expect(1, "link promote old --timeout 1s")
