@@ -30,6 +30,7 @@ import (
 // A storeCluster is the running cluster to which a command is connected.
 type storeCluster struct {
 	app     *cli.App
+	ctx     context.Context // of the command
 	id      string
 	brokers int
 	topics  kadm.TopicDetails
@@ -46,7 +47,7 @@ func storeCommand(a *cli.App, cmd *cobra.Command, newPlan func(context.Context, 
 	a.ClientFlags(cmd)
 	cmd.Args = cli.Positional()
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
-		c := &storeCluster{app: a}
+		c := &storeCluster{app: a, ctx: cmd.Context()}
 		if err := a.WithController(cmd.Context(), "", c.describe); err != nil {
 			return err
 		}
@@ -225,8 +226,13 @@ func (c *storeCluster) checkNotDeleted(ctx context.Context, absent []storeclaim.
 
 // retire ends the foreign claims to the cluster's store, and keeps their catalogs.
 func (c *storeCluster) retire(claims []foreignClaim) error {
-	if err := c.checkNotRenewed(c.store, claims); err != nil { // the confirmation may have taken long
+	// The confirmation may have taken long.
+	now := storeCluster{app: c.app}
+	if err := cmp.Or(c.checkNotRenewed(c.store, claims), c.app.WithController(c.ctx, "", now.describe)); err != nil {
 		return err
+	}
+	if len(now.absentTopics(claims)) > len(c.absentTopics(claims)) {
+		return errors.New("a topic has been deleted since the plan was made, so nothing was changed; repeat the command")
 	}
 	for _, claim := range claims {
 		if err := objstore.PutBytes(c.store, storeclaim.RetiredPrefix+claim.String(), claim.Encode()); err != nil {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -189,7 +190,8 @@ func (c *command) apply(ctx context.Context, p *plan) error {
 		if err != nil {
 			return err
 		}
-		if len(current.problems) > 0 || !slices.Equal(current.changes(), changes) || !slices.Equal(current.effects, p.effects) {
+		if len(current.problems) > 0 || !slices.Equal(current.changes(), changes) || !slices.Equal(current.effects, p.effects) ||
+			!reflect.DeepEqual(current.access, p.access) {
 			return errors.New("the cluster has changed since the plan was made, so nothing was applied; repeat the command")
 		}
 	}

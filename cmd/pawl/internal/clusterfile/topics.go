@@ -30,11 +30,25 @@ func (p *plan) planSettingsAndTopics() {
 		}
 		defaults, newDefaults = p.settingsStep(kmsg.ConfigResourceTypeBroker, "", "cluster", oldDefaults, want)
 	}
+	// A topic in the trash, or on its way there, inherits the new defaults too.
+	markTrashed := func(name string, own settings, condition string) {
+		if reason := p.have.loss(layers{own, oldDefaults}, layers{own, newDefaults}); reason != "" {
+			defaults.changes = append(defaults.changes, change{Action: alter, Resource: "topic " + name + " in the trash", DeletesRecords: reason + condition})
+		}
+	}
+	if len(defaults.changes) > 0 && p.have.isPawl() {
+		for _, t := range p.listTrash().Topics {
+			markTrashed(t.Topic, nil, ", unless it has settings of its own")
+		}
+	}
 	var later []step
 	for _, name := range keys(p.have.topics) {
 		have, want := p.have.topics[name], p.want.topics[name]
 		if !has(p.want.topics, name) {
 			if p.prune && p.want.topics != nil && !p.have.mirrors[name] {
+				if p.trash > impact.NoTrash {
+					markTrashed(name, have.settings, "")
+				}
 				continue // it is deleted
 			}
 			want = have

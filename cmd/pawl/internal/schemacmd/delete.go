@@ -2,6 +2,7 @@ package schemacmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -43,8 +44,15 @@ delete they cannot, unless another version has the same schema.`,
 		if err := d.selectVersions(ctx, e.registry); err != nil {
 			return err
 		}
+		confirmed := slices.Clone(d.Versions)
 		if err := d.confirm(ctx, e.app); err != nil {
 			return err
+		}
+		if err := d.selectVersions(ctx, e.registry); err != nil {
+			return err
+		}
+		if !slices.Equal(d.Versions, confirmed) {
+			return errors.New("the subject has changed since the plan was made, so nothing was deleted; repeat the command")
 		}
 		// The registry requires a soft delete before a permanent one. Repeating a soft delete is not an error.
 		err := e.registry.Delete(ctx, subject, int32(d.version), false)

@@ -133,13 +133,15 @@ type importReport struct {
 	// HiddenIDs are ids that the source denies to this user; see findHidden.
 	HiddenIDs []schema.ID `json:"hidden_ids"`
 
-	target string // its addresses
+	target    string   // its addresses
+	overrides []string // the soft deletes, configs and modes, which may undo changes to the target
 }
 
 func newImportReport(source *snapshot, p *plan) *importReport {
 	return &importReport{
 		SourceVersions: len(source.versions), Versions: len(p.register), SoftDeletes: len(p.delete), Configs: len(p.configs), Modes: len(p.modes),
 		OnlyInTarget: p.extra, Mode: source.scopes[registryclient.Global].mode,
+		overrides: p.remaining()[len(p.register):],
 		Conflicts: append([]string{}, p.conflicts...), NotCopied: append([]string{}, p.uncopyable...),
 	}
 }
@@ -181,6 +183,9 @@ func (r *importReport) print(w io.Writer) {
 			plural.Count(len(r.HiddenIDs), "schema"), r.HiddenIDs[0])
 	}
 	if !r.Applied {
+		for _, item := range r.overrides {
+			cli.Row(w, "as in the source: "+item)
+		}
 		fmt.Fprintln(w, "note: only the subjects that the source shows to this user are copied")
 		fmt.Fprintln(w, "note: the plan cannot see ids that the target has deleted permanently; the target rejects other schemas with those ids")
 		return
