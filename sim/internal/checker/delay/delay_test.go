@@ -46,10 +46,13 @@ func (n faultyNode) Step(ev broker.Event) {
 	}
 }
 
-func newFixture(t *testing.T) *fixture {
+func newFixture(t *testing.T, options ...func(*swarm.Config)) *fixture {
 	cfg := swarm.Plain()
 	cfg.Nodes, cfg.Voters, cfg.Replication, cfg.MinISR = 3, 3, 3, 2
 	cfg.Idempotent, cfg.ThinkMicros, cfg.PatienceMillis, cfg.LagMillis, cfg.Timing.MinSessionMillis = 1, 10_000, 100, 1000, 5000
+	for _, option := range options {
+		option(&cfg)
+	}
 	p, c := plan.Of(1, cfg), cluster.New(1, cfg)
 	load := workload.New(c)
 	Attach(c)
@@ -89,6 +92,19 @@ func TestAFaultOutsideTheISRExcusesNoCommit(t *testing.T) {
 	f.RunFor(time.Second)
 	if v := f.Check.First(); v == nil || v.Check != checkAvailable {
 		t.Errorf("got %v, want a violation of %q", v, checkAvailable)
+	}
+}
+
+func TestOnlyAFaultOfTheQuorumExcusesAReplicaThatAwaitsItsDirectory(t *testing.T) {
+	for moreDisks, afterFault := range []time.Duration{changeRecovery, faultRecovery} {
+		f := newFixture(t, func(cfg *swarm.Config) { cfg.Disks.More = int64(moreDisks) })
+		f.RunFor(time.Second)
+		if got := f.openingRecovery(f.Controller()); got != changeRecovery {
+			t.Errorf("%d more disks: the recovery takes %v without a fault", moreDisks, got)
+		}
+		if got := f.openingRecovery(f.follower); got != afterFault {
+			t.Errorf("%d more disks: the recovery of an isolated node takes %v, want %v", moreDisks, got, afterFault)
+		}
 	}
 }
 

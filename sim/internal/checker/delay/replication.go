@@ -44,15 +44,23 @@ func (c *checker) status(node metadata.NodeID, p *metadata.Partition) (status pa
 	isFull := m.DiskWasFull && c.Check.Newest().DirState(node, p.Topic, p.Index).Full
 	if !ok || isFull || status.Damage != nil || status.Repairing {
 		recovery := faultRecovery
-		// A replica that is not open although it is not offline counts as a change, which has a shorter recovery time.
 		if !ok && !c.Check.Newest().Offline(node, p) {
-			recovery = changeRecovery
+			recovery = c.openingRecovery(m)
 		}
 		c.disturbPartition(p, recovery)
 		c.logsActive = true
 		return status, false
 	}
 	return status, true
+}
+
+// openingRecovery returns the recovery time of a replica that has yet to open, which counts as a change. On a node with
+// several disks it waits for the quorum to record its directory, so a fault there lets its followers' backoff grow.
+func (c *checker) openingRecovery(m *cluster.Machine) time.Duration {
+	if m.DiskCount() > 1 && c.controllerQuiet(m) > c.now() {
+		return faultRecovery
+	}
+	return changeRecovery
 }
 
 // observeCorruptionReport notes that a follower has fetched batches that a fault has corrupted. The leader's repair may

@@ -169,6 +169,15 @@ func expectedLogsIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir) expecte
 			id := storage.LogID{Topic: stray.Topic, Partition: stray.Index}
 			logs.mayKeepCopy[id.String()] = logs.mayKeepCopy[id.String()] || awaitsConfirmation(c.Check.Newest(), id)
 		}
+		return logs
+	}
+	// A node that has stopped reports no strays.
+	for t := range c.Check.Newest().AllTopics() {
+		for p := range c.Check.Newest().Partitions(t.ID) {
+			if id := (storage.LogID{Topic: p.Topic, Partition: p.Index}); !slices.Contains(p.Replicas, m.NodeID()) {
+				logs.mayKeepCopy[id.String()] = awaitsConfirmation(c.Check.Newest(), id)
+			}
+		}
 	}
 	return logs
 }
