@@ -87,6 +87,16 @@ var nodeGenerators = []generator{
 		require(len(p.isr) == len(p.replicas))
 		w.corruptFollowers(t, p)
 	}},
+	{name: "clean up segment", weight: 2, do: func(w *world) {
+		w.requireRedundancy()
+		t := w.topic()
+		if w.chance(2) {
+			w.run(pawl(nil, "topic config %s --set min.insync.replicas=1", t.name))
+			w.run(pawl(nil, "topic replicas %s 1", t.name))
+			w.requireRedundancy()
+		}
+		w.cleanUpSegment(w.seen.topicByID(t.id), w.chance(2))
+	}},
 	{name: "stalled move", weight: 1, do: func(w *world) {
 		w.requireRedundancy()
 		t := w.topic()
@@ -203,9 +213,45 @@ func (w *world) corruptFollowers(t *topic, p *partition) {
 	}
 }
 
+// segments returns the files of a replica, from the oldest on.
+func (w *world) segments(t *topic, p *partition, id int32) []string {
+	paths, err := filepath.Glob(filepath.Join(w.site.nodeDir(id), "*", "logs", fmt.Sprintf("%x-%d.*.log", t.id, p.Partition)))
+	must(err)
+	return paths
+}
+
+// cleanUpSegment deletes or empties the newest segment of a running leader, as a log rotation would, and later restarts
+// the node. That destroys a sole replica's records, but none that it acknowledges afterwards.
+func (w *world) cleanUpSegment(t *topic, truncate bool) {
+	require(t != nil)
+	w.fill(t.name, 0, 1, 0) // so that the next write does not roll the segment
+	p := t.partitions[0]
+	segments := w.segments(t, p, p.Leader)
+	require(len(segments) > 0 && len(p.isr) == len(p.replicas) && !w.corrupted && !w.storeDamaged)
+	n, path := w.site.nodes[p.Leader-1], segments[len(segments)-1]
+	if truncate {
+		w.print("truncate -s 0 %s", path)
+		require(os.Truncate(path, 0) == nil)
+	} else {
+		w.remove(path)
+	}
+	time.Sleep(10 * time.Millisecond) // for the acknowledgements in flight
+	w.collectAcks()
+	isSole := len(p.replicas) == 1
+	w.ledger.account(t.id, t.name).release(func(e entry) bool { return isSole && e.partition == p.Partition })
+	w.fill(t.name, 0, 2, 0)
+	w.settle()
+	w.check()
+	w.stopNodes(true, n)
+	if isSole {
+		w.run(pawl(nil, "recover logs --yes --data-dir %s", strings.Join(w.site.dataDirs(n.id), ",")))
+	}
+	w.startNodes(n)
+}
+
 func (w *world) corruptLog(t *topic, p *partition, id int32) {
-	segments, err := filepath.Glob(filepath.Join(w.site.nodeDir(id), "*", "logs", fmt.Sprintf("%x-%d.*.log", t.id, p.Partition)))
-	if must(err); len(segments) == 0 {
+	segments := w.segments(t, p, id)
+	if len(segments) == 0 {
 		return
 	}
 	f, err := os.OpenFile(segments[0], os.O_RDWR, 0)

@@ -208,4 +208,24 @@ func (w *world) roundTrip() {
 			w.fail(roundTrips, "the group's offset in %v is %d instead of %d", tp, restored[tp], offsets[tp])
 		}
 	}
+	if len(o.userTopics()) > 0 { // otherwise the cluster is still like a new one
+		w.repeatRestore(s, url)
+	}
+}
+
+// repeatRestore removes from a restored cluster some of what the backup has. Repeating the restore must not bring that back.
+func (w *world) repeatRestore(s *site, url string) {
+	run := func(line string) *job {
+		w.print("pawl %s", line)
+		defer time.Sleep(100 * time.Millisecond) // for every node to apply the metadata
+		return w.query(s, "%s", line)
+	}
+	for _, name := range []string{defaultRetention, trashSetting, "pawl.commit"} {
+		run("cluster config --delete " + name)
+	}
+	before := run("cluster export").stdout.String()
+	j := run("backup restore --yes --from " + url)
+	if after := run("cluster export").stdout.String(); after != before {
+		w.fail(announced, "a repeated restore has changed the cluster:\n%s\nfrom\n%s\nto\n%s", j.output(), before, after)
+	}
 }

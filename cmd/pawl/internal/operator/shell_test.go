@@ -1,8 +1,10 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"sync"
@@ -19,6 +21,7 @@ import (
 type command struct {
 	line  string
 	input string
+	stdin io.Reader // replaces input, unless it is nil
 	// request, if set, is a Kafka admin request that is sent instead. line then has the command that asks for the same.
 	request     func() error
 	requestName string
@@ -77,7 +80,7 @@ func (w *world) spawn(s *site, c command) *job {
 		defer close(j.done)
 		defer cancel()
 		if c.request == nil {
-			app := cli.New(strings.NewReader(c.input), &j.stdout, &j.stderr, func(name string) string { return env[name] })
+			app := cli.New(cmp.Or[io.Reader](c.stdin, strings.NewReader(c.input)), &j.stdout, &j.stderr, func(name string) string { return env[name] })
 			j.status = app.Execute(ctx, commands.Root(app), strings.Fields(c.line))
 		} else if err := c.request(); err != nil {
 			fmt.Fprintln(&j.stderr, err)

@@ -1,0 +1,140 @@
+package operator
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// confirmAfter starts a command, calls meanwhile while its prompt waits, and then answers yes.
+func (w *world) confirmAfter(s *site, line string, meanwhile func()) *job {
+	in, answer := io.Pipe()
+	defer answer.Close()
+	j := w.spawn(s, command{line: line, stdin: in})
+	if j.wait(time.Second) {
+		w.fail(done, "pawl %s does not ask:\n%s", line, j.output())
+	}
+	meanwhile()
+	io.WriteString(answer, "yes\n")
+	j.wait(time.Minute)
+	return j
+}
+
+// rejects runs a command that must fail and advise another, and then both.
+func (w *world) rejects(line, advice string) {
+	if j := w.run(command{line: line}); j.status == 0 || !strings.Contains(j.output(), "pawl "+advice) {
+		w.fail(announced, "pawl %s does not advise %s", line, advice)
+	}
+	w.must(advice, line)
+}
+
+func TestAMoveKeepsTheRetentionOfItsFormerNode(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("cluster config --node 1 --set log.retention.ms=-1", "topic create orders --replication 1", "cluster move orders 0 --to 1")
+		w.fill("orders", 30*24*time.Hour, 3, 0)
+		w.rejects("cluster move orders 0 --to 2", "cluster config --node 2 --set log.retention.ms=-1")
+		w.pass(3 * time.Second)
+	})
+}
+
+func TestUnregisteringKeepsTheRetentionOfTheNode(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("topic create orders --replication 3")
+		n := w.site.spares()[0]
+		n.settings = []string{"log.retention.ms=-1"}
+		w.startNodes(n)
+		w.faulted = true // the retention has risen
+		w.check()
+		w.fill("orders", 30*24*time.Hour, 3, 0)
+		w.stopNodes(true, n)
+		n.member = false
+		w.rejects(fmt.Sprint("cluster unregister ", n.id), "cluster config --set log.retention.ms=-1")
+		w.pass(3 * time.Second)
+	})
+}
+
+func TestApplyNamesWhatItsDefaultsDeleteInTheTrash(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("cluster config --set "+trashSetting+"=3600000", "topic create orders --replication 3", "topic create events --replication 3", "topic delete orders")
+		file := filepath.Join(w.dir, "compact.yaml")
+		must(os.WriteFile(file, []byte("settings:\n  log.cleanup.policy: compact\ntopics: {}\nend: true\n"), 0o644))
+		out := w.run(pawl(nil, "cluster apply --prune --dry-run --file %s", file)).output()
+		for _, name := range []string{"orders", "events"} {
+			if !regexp.MustCompile(name + " in the trash.*DELETES RECORDS").MatchString(out) {
+				w.fail(announced, "the plan omits %s", name)
+			}
+		}
+	})
+}
+
+func TestSchemaDeleteSparesAVersionThatItsPlanLacks(t *testing.T) {
+	regression(t, func(w *world) {
+		register := func(doc string) {
+			w.run(command{line: "schema register customer --format avro --file -", input: `{"type":"record","name":"C","doc":"` + doc + `","fields":[]}`})
+		}
+		register("first")
+		if j := w.confirmAfter(w.site, "schema delete customer --permanent", func() { register("second") }); j.status == 0 {
+			w.fail(announced, "the subject is deleted:\n%s", j.output())
+		}
+		w.must("schema get customer --version 2", "schema delete customer --permanent --yes")
+	})
+}
+
+func TestKeepDeletesOnlyWhatItsPlanHasNamed(t *testing.T) {
+	regression(t, func(w *world) {
+		create := "backup create --to " + w.backupURL()
+		w.must("topic create orders --replication 3", create)
+		var later string
+		j := w.confirmAfter(w.site, create+" --keep 1", func() { later = backupID(w.run(command{line: create}).output()) })
+		if strings.Count(j.output(), "deleted backup") != 1 {
+			w.fail(announced, "want one deleted backup:\n%s", j.output())
+		}
+		w.must("backup verify --from " + w.backupURL() + " --id " + later)
+	})
+}
+
+func TestRestoredUserGetsNoLeftoverACL(t *testing.T) {
+	regression(t, func(w *world) {
+		url := "file://" + t.TempDir()
+		s := newSite(w.site.host, t.TempDir(), 330, 3, 0, w.site.log)
+		w.others = append(w.others, s)
+		s.settings = slices.Concat(w.site.settings, securedSettings)
+		s.bootstrap()
+		defer s.killAll()
+		run := func(line string) string {
+			j := w.spawn(s, command{line: line, input: "secret\n"})
+			if !j.wait(time.Minute) || j.status != 0 {
+				w.fail(done, "pawl %s fails: %s", line, j.output())
+			}
+			time.Sleep(100 * time.Millisecond)
+			return j.output()
+		}
+		for _, line := range []string{"topic create orders", "user create alice", "acl create --principal alice --topic orders --operation read",
+			"backup create --to " + url, "topic delete orders", "user delete alice"} {
+			run(line)
+		}
+		restore := "backup restore --dry-run --from " + url
+		const omitted = `not restored: user "alice"`
+		if out := run(restore); strings.Contains(out, omitted) {
+			w.fail(done, "the user is left out without a reason:\n%s", out)
+		}
+		run("acl create --principal alice --transactional-id pay --operation write")
+		if out := run(restore); !strings.Contains(out, omitted) {
+			w.fail(announced, "the user can use the transactional id:\n%s", out)
+		}
+		if out := run(restore + " --all-access"); !strings.Contains(out, " pay") {
+			w.fail(announced, "the plan omits the transactional id:\n%s", out)
+		}
+		revoke := func() { run("acl delete --principal alice --topic orders") }
+		if j := w.confirmAfter(s, "backup restore --all-access --from "+url, revoke); j.status == 0 {
+			w.fail(announced, "the ACL that was revoked at the prompt is back:\n%s", j.output())
+		}
+		run("backup restore --all-access --yes --from " + url)
+	})
+}
