@@ -126,7 +126,15 @@ func (l *Listing) Batches(id ID, c Chunk) ([]record.Batch, error) {
 // Expand follows objects through their manifests, and returns those that end above from. The leaves are contiguous:
 // they are the data objects, and the manifests that cannot be read. Only a failure of the whole store is an error.
 func (l *Listing) Expand(objects []Object, from record.Offset) (leaves, manifests []Object, err error) {
+	return l.ExpandFirst(objects, from, math.MaxInt)
+}
+
+// ExpandFirst is Expand for at most limit leaves. It reads no manifest beyond them.
+func (l *Listing) ExpandFirst(objects []Object, from record.Offset, limit int) (leaves, manifests []Object, err error) {
 	for _, o := range objects[Find(objects, from):] {
+		if len(leaves) == limit {
+			break
+		}
 		var children []Object
 		if o.Level > 0 {
 			if children, err = l.Children(o); objstore.StoreFailed(err) {
@@ -137,7 +145,7 @@ func (l *Listing) Expand(objects []Object, from record.Offset) (leaves, manifest
 			leaves = append(leaves, o)
 			continue
 		}
-		moreLeaves, moreManifests, err := l.Expand(children, from)
+		moreLeaves, moreManifests, err := l.ExpandFirst(children, from, limit-len(leaves))
 		if err != nil {
 			return nil, nil, err
 		}

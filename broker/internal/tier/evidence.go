@@ -120,8 +120,12 @@ func (t *presenceTask) Run(s objstore.Store) (objstore.Output, error) {
 
 func (t *presenceTask) list(s objstore.Store) (stored *remotelog.Listing, leaves []remotelog.Object, err error) {
 	p := remotelog.Partition(logID(t.log))
+	limit := math.MaxInt
+	if t.maxReads > 0 { // otherwise each step through a backlog would read all its manifests
+		limit = t.maxReads + 1
+	}
 	if stored, err = p.List(s, p.RangePrefix(t.from+1, t.log.End())); err == nil {
-		leaves, _, err = stored.Expand(t.log.Objects, t.from)
+		leaves, _, err = stored.ExpandFirst(t.log.Objects, t.from, limit)
 	}
 	return stored, leaves, err
 }

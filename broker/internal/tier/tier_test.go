@@ -137,6 +137,26 @@ func TestLocalRecordsGoAsTheirObjectsAreRead(t *testing.T) {
 	}
 }
 
+type countingStore struct {
+	objstore.Store
+	gets *int
+}
+
+func (s countingStore) Get(key string, offset, length int64) ([]byte, error) {
+	*s.gets++
+	return s.Store.Get(key, offset, length)
+}
+
+func TestAReadOfObjectsDoesNotReadTheManifestsOfItsBacklog(t *testing.T) {
+	h := newHarness(t)
+	h.beginReads()
+	task, gets := h.manager.leaders[testLog].newPresenceTask(0, h.remote().End()), 0
+	task.maxReads = objectsPerRead
+	if _, err := task.Run(countingStore{h.store, &gets}); err != nil || gets > 4*objectsPerRead {
+		t.Errorf("%d requests for %d objects: %v", gets, objectsPerRead, err)
+	}
+}
+
 func TestLowSpaceDoesNotWaitForAReadOfObjects(t *testing.T) {
 	h := newHarness(t)
 	h.beginReads() // never ends

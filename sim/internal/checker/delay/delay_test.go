@@ -25,6 +25,7 @@ import (
 // fixture is a cluster under load, in which an isolated follower has left the ISR and is not fenced yet.
 type fixture struct {
 	*checker
+	client        *kafka.Cluster
 	follower      *cluster.Machine
 	dropsProgress bool
 	hangs         *cluster.Machine // its disk hangs for the operations that a step submits
@@ -56,7 +57,7 @@ func newFixture(t *testing.T, options ...func(*swarm.Config)) *fixture {
 	p, c := plan.Of(1, cfg), cluster.New(1, cfg)
 	load := workload.New(c)
 	Attach(c)
-	f := &fixture{checker: c.Taps[len(c.Taps)-1].(*checker)}
+	f := &fixture{checker: c.Taps[len(c.Taps)-1].(*checker), client: load.Shared[0]}
 	c.NewNode = func(cfg broker.Config, env broker.Env) cluster.Node { return faultyNode{broker.New(cfg, env), f} }
 	c.Boot()
 	c.RunUntil(cluster.HealLimit, c.AllServing)
@@ -105,6 +106,22 @@ func TestOnlyAFaultOfTheQuorumExcusesAReplicaThatAwaitsItsDirectory(t *testing.T
 		if got := f.openingRecovery(f.follower); got != afterFault {
 			t.Errorf("%d more disks: the recovery of an isolated node takes %v, want %v", moreDisks, got, afterFault)
 		}
+	}
+}
+
+func TestOnlyADeletedTopicsRequestMayHaveAwaitedAnyNode(t *testing.T) {
+	f := newFixture(t)
+	f.RunFor(time.Second)
+	node, deleted := f.Controller().NodeID(), f.partition().Topic
+	isQuiet := func(id metadata.TopicID) bool {
+		return f.requestQuiet(node, &request{partitions: []partitionName{{id: id}}}) <= f.now()
+	}
+	f.client.Send(kafka.DeleteTopicRequest(cluster.MainTopic), func(kmsg.Response, error) {})
+	if !f.RunUntil(time.Second, func() bool { return f.Check.Newest().Deleted(deleted) }) {
+		t.Fatal("the topic is not deleted")
+	}
+	if isQuiet(deleted) || !isQuiet(metadata.TopicID{1}) {
+		t.Errorf("quiet: %t for the deleted topic, and %t for an unknown one", isQuiet(deleted), isQuiet(metadata.TopicID{1}))
 	}
 }
 

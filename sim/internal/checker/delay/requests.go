@@ -274,6 +274,9 @@ func (c *checker) requestQuiet(node metadata.NodeID, r *request) clock.Instant {
 			}
 		}
 		quiet = max(quiet, r.partitionsQuiet)
+		if r.partitionsQuiet == 0 && image.Deleted(name.id) { // no sample has seen its replicas
+			quiet = max(quiet, c.nodesQuiet(c.NodeIDs()...))
+		}
 		// The node may not know yet that the topic was deleted, or that it is no longer a replica. When it responds
 		// it does know, but it may have learned late.
 		isGone := name.id != metadata.TopicID{} && (!exists || !slices.Contains(p.Replicas, node))
