@@ -217,10 +217,18 @@ func readAt(f vfs.File, b []byte, pos int64) (int, error) {
 	if err != nil && err != io.EOF {
 		n, err = f.ReadAt(b, pos)
 	}
-	if err != nil && err != io.EOF {
-		err = &ioError{err}
+	return n, classifyReadError(err)
+}
+
+// classifyReadError returns nil, io.EOF for a file that is too short, or an ioError.
+func classifyReadError(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case err == io.EOF || isDamageError(err):
+		return io.EOF
 	}
-	return n, err
+	return &ioError{err}
 }
 
 // isDamageError reports whether err is or wraps a *DamageError.
@@ -244,10 +252,7 @@ func (p segmentView) readFull(buf []byte, pos int64) error {
 		return err
 	}
 	if n, err := f.ReadAt(buf, pos); n < len(buf) {
-		if err != io.EOF {
-			err = &ioError{err}
-		}
-		return p.recordDamage(pos, pos+int64(len(buf)), fmt.Errorf("read %d of %d bytes: %w", n, len(buf), err))
+		return p.recordDamage(pos, pos+int64(len(buf)), fmt.Errorf("read %d of %d bytes: %w", n, len(buf), classifyReadError(err)))
 	}
 	return nil
 }

@@ -86,8 +86,8 @@ func (d *draft) placeAdditional(t *metadata.Topic, entry *kmsg.CreatePartitionsR
 	if !ok {
 		return nil, fmt.Errorf("%w: %s has no partitions", metadata.ErrInvalidPartitions, t.Name)
 	}
-	// The topic's replication factor is that of partition 0, after any reassignment in progress.
-	replicationFactor := len(targetReplicas(first))
+	// The topic's replication factor is that of partition 0, after any reassignment that is planned or in progress.
+	replicationFactor := len(plannedReplicas(d.image, first))
 	if entry.Assignment == nil {
 		p := newPlacer(d.image, rng)
 		for old := range d.image.Partitions(t.ID) {

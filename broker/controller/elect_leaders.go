@@ -167,7 +167,7 @@ func (b *batch) electLeaderlessUnclean(_ *metadata.Topic, p *metadata.Partition)
 	next := b.buildPartitionChange(p, *p, electionUnclean)
 	if next == nil || next.Leader == metadata.NoNode {
 		if slices.ContainsFunc(p.Replicas, func(n metadata.NodeID) bool { return canLead(b.image, p, n) }) {
-			return fmt.Errorf("%w: the controller is comparing the logs of %v to find the committed records; only an election that names a replica overrides that", metadata.ErrElectionNotNeeded, p.ELR)
+			return fmt.Errorf("%w: the controller is comparing the logs of %v to find the committed records; only an election that names a replica overrides that", metadata.ErrEligibleLeadersNotAvailable, p.ELR)
 		}
 		// As a last resort, elect a replica whose broker is up but whose data directory is offline.
 		for _, n := range p.Replicas {

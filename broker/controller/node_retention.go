@@ -8,7 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/impact"
 )
 
-// retentionGuard rejects moves that would delete records, because the old or the new node has dynamic defaults of its own.
+// retentionGuard rejects moves that would delete records, because a new replica, or the preferred leader that leaves, has dynamic defaults of its own.
 // Once the new node leads, its followers would delete them too. The zero value is ready for use, with one image.
 type retentionGuard struct {
 	nodes map[metadata.NodeID]nodeSettings
@@ -35,9 +35,11 @@ func (g *retentionGuard) check(d *draft, p *metadata.Partition, target []metadat
 	values := func(s nodeSettings) impact.Settings {
 		return func(name string) string { return s.config.TopicValue(t.Configs, name) }
 	}
-	for _, n := range without(target, p.Replicas) {
-		from, to := g.settings(d, originalReplicas(p)[0]), g.settings(d, n)
-		if from.defaults == to.defaults {
+	source := originalReplicas(p)[0]
+	for i, n := range target {
+		from, to := g.settings(d, source), g.settings(d, n)
+		replacesSource := i == 0 && !slices.Contains(target, source)
+		if from.defaults == to.defaults || !replacesSource && slices.Contains(p.Replicas, n) {
 			continue
 		}
 		for _, e := range impact.Configure(t.Name, values(from), values(to), impact.NoTrash) {
@@ -45,10 +47,10 @@ func (g *retentionGuard) check(d *draft, p *metadata.Partition, target []metadat
 			switch own := ownDefault(d.image, n, e.Setting); {
 			case e.Kind != impact.Unreadable:
 				continue
+			case ownDefault(d.image, source, e.Setting) != "" && (replacesSource || own != ""):
+				remedy = keepDefault(e)
 			case own != "":
 				remedy = "--delete " + own
-			case ownDefault(d.image, originalReplicas(p)[0], e.Setting) != "":
-				remedy = keepDefault(e)
 			default:
 				continue
 			}

@@ -77,7 +77,7 @@ func copiesInProgress(image metadata.Image) map[metadata.NodeID]int {
 func cancelPlan(s *sequence) {
 	for move := range s.image.PlannedMoves() {
 		p, _ := s.image.Partition(move.Topic, move.Index)
-		if p.Reassigning() {
+		if p.Reassigning() && moveStarted(p, move) {
 			s.addChange(p, s.withReassignment(p, restoredReplicas(p)), electionOnline)
 		}
 		s.records = append(s.records, removeMoveRecord(p))

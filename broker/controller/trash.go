@@ -87,6 +87,9 @@ func (c *Controller) undelete(d *draft, t *metadata.Topic, name string) error {
 				steps = fmt.Sprintf("pawl link pause %s, then %s, then pawl link resume %[1]s", l.Name, steps)
 			}
 		}
+		if millis, _ := c.trashRetention(d.image); millis == 0 && !other.Mirror.ReadOnly() { // those steps would erase the other topic
+			return fmt.Errorf("%w: the name %s is in use: choose another with --as", metadata.ErrTopicExists, name)
+		}
 		return fmt.Errorf("%w: the name %s is in use: choose another with --as, or run %s", metadata.ErrTopicExists, name, steps)
 	}
 	if err := d.checkNameAvailable(name); err != nil {

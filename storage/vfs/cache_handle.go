@@ -46,9 +46,9 @@ func (h *handle) Name() string {
 
 func (h *handle) ReadAt(p []byte, off int64) (n int, err error) {
 	err = h.use(readAccess, func(f File) (err error) {
-		minSize := h.entry.minSize.Load()
+		truncations, minSize := h.entry.truncations.Load(), h.entry.minSize.Load()
 		n, err = f.ReadAt(p, off)
-		if end := off + int64(n); err == io.EOF && end < min(minSize, h.entry.minSize.Load()) {
+		if end := off + int64(n); err == io.EOF && end < minSize && truncations == h.entry.truncations.Load() {
 			return &DamageError{File: h.Name(), Pos: end, What: "another program has truncated the file"}
 		}
 		return err
@@ -71,6 +71,7 @@ func (h *handle) WriteAt(p []byte, off int64) (n int, err error) {
 
 func (h *handle) Truncate(size int64) error {
 	h.entry.minSize.Store(min(h.entry.minSize.Load(), size))
+	h.entry.truncations.Add(1)
 	return h.use(writeAccess, func(f File) error { return f.Truncate(size) })
 }
 

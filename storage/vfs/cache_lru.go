@@ -27,6 +27,8 @@ type entry struct {
 	writes, cleanWrites uint32
 	// minSize is what the file's writer has left of it. If the file is shorter, another program has truncated it.
 	minSize atomic.Int64
+	// truncations rises after minSize has fallen, and before the file shrinks.
+	truncations atomic.Uint32
 
 	handles int16  // handles that are not closed
 	pins    uint16 // calls using file; small, because every segment file has an entry

@@ -493,6 +493,9 @@ func parseConfigChanges(set, unset []string) (changes []kadm.AlterConfig, err er
 		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: &value})
 	}
 	for _, key := range unset {
+		if strings.Contains(key, "=") {
+			return nil, Usage("--unset %s: want a key without a value", key)
+		}
 		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key})
 	}
 	return changes, nil

@@ -23,6 +23,6 @@ func strayLogs(v *view) []health.Problem {
 	}
 	return []health.Problem{localProblem(v, health.StrayLog, text,
 		"the metadata does not assign it to the node, but may be older than its records, as after pawl recover quorum, or a leader was elected without a comparison with it",
-		fmt.Sprintf("stop node %d and save the records with pawl dump --records; to free the space, "+
+		fmt.Sprintf("stop node %d and save the records with pawl dump --records, since a move of the partition to it may truncate them; to free the space, "+
 			"start it with an empty data directory once all its partitions are in sync on other nodes", v.Node))}
 }
