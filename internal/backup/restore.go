@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"strconv"
 	"cmp"
 	"errors"
 	"fmt"
@@ -177,6 +178,14 @@ func (r *restoration) validateTopic(t *TopicPlan) (Settings, error) {
 			settings[name] = value
 		default:
 			t.otherDefaults[name] = effective[name]
+		}
+	}
+	// A lowered default may have left a local retention above the total one, which only inheriting permits.
+	for _, name := range []string{"retention.ms", "retention.bytes"} {
+		total, totalErr := strconv.ParseInt(string(settings[name]), 10, 64)
+		local, localErr := strconv.ParseInt(string(settings["local."+name]), 10, 64)
+		if totalErr == nil && localErr == nil && total >= 0 && (local > total || local == -1) {
+			settings["local."+name] = settings[name]
 		}
 	}
 	if errors.Is(err, kerr.InvalidConfig) {

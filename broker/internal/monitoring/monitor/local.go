@@ -174,6 +174,8 @@ func corruptReplicas(v *view) (problems []health.Problem) {
 		lastEligibleLeader := ok && replica.Leader && !state.CanSpare(v.Node)
 		t, _ := v.Image.TopicByID(replica.TopicID)
 		switch {
+		case onlyReplica && t.Mirror != nil && t.Mirror.State == metadata.MirrorActive && t.InTrash():
+			p.NextStep = "there is no other replica, and the mirror is in the trash: to give it up, run pawl topic purge " + t.Name
 		case onlyReplica && t.Mirror != nil && t.Mirror.State == metadata.MirrorActive:
 			p.NextStep = fmt.Sprintf("there is no other replica: if the link's source still has all records of all partitions, run pawl topic delete %s, and the link copies the topic again; "+
 				"otherwise end the mirror with a failover of that topic, stop the node and run pawl recover logs on its data directory", t.Name)

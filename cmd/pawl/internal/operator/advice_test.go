@@ -114,7 +114,7 @@ func (w *world) follow(advice []command, about health.Resource, depth int) {
 		}
 		choices := w.parseAdvice(j.errorText(), about)
 		if _, names, ok := strings.Cut(j.errorText(), "name one of "); ok {
-			choices = [][]command{{{line: strings.Replace(c.line, about.Topic, strings.Split(names, ",")[0], 1)}}}
+			choices = [][]command{{{line: strings.Replace(c.line, strings.Fields(c.line)[2], strings.Split(names, ",")[0], 1)}}}
 		}
 		if len(choices) == 0 || depth == maxDepth {
 			w.noteHealth()
@@ -209,10 +209,15 @@ func (w *world) heal() {
 			w.fail(adviceWorks, "the faults have ended, but health is not clean and advises no command")
 		case i < 0 || waited < lasting && !w.health.Healthy:
 			time.Sleep(3 * time.Second)
+			w.stopForAdvisedRestart()
 			if stopped := w.site.stopped(); len(stopped) > 0 { // as a service manager does
 				w.startNodes(stopped...)
 			}
 			continue
+		}
+		w.stopForAdvisedRestart()
+		if stopped := w.site.stopped(); len(stopped) > 0 {
+			w.startNodes(stopped...)
 		}
 		p := w.findings()[i]
 		followed[key(p)] = true
@@ -227,6 +232,15 @@ func (w *world) heal() {
 			return expect(!slices.ContainsFunc(w.findings(), func(q health.Problem) bool { return key(q) == key(p) }), "the advice has not ended %s", p.Text)
 		})
 		since = time.Now()
+	}
+}
+
+// stopForAdvisedRestart stops each node that has taken an empty mount point for its store, and says so.
+func (w *world) stopForAdvisedRestart() {
+	for _, p := range w.health.Problems {
+		if p.Node != nil && strings.Contains(p.Cause, "if this is the right store, restart the node") {
+			w.stopNodes(true, w.site.nodes[*p.Node-1])
+		}
 	}
 }
 

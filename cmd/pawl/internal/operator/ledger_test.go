@@ -268,13 +268,13 @@ func (w *world) checkTopic(a *account, t *topic, o *observation, said announceme
 	if w.faulted || (w.storeAway || w.storeDamaged) && (a.offloads || t.dropsLocalRecords()) || said.unreadable || a.last == nil || !a.expires.IsZero() {
 		return nil
 	}
-	// During an outage of the store, a record in it is readable only as long as a cache has it.
+	// While its leader lacks the store, a record in it is readable only as long as a cache has it.
 	readable := func(t *topic, e entry) bool {
 		if int(e.partition) >= len(t.partitions) {
 			return false
 		}
 		p := t.partitions[e.partition]
-		return !p.unread(e.offset) && !(w.storeAway && e.offset < p.localStart)
+		return !p.unread(e.offset) && !(e.offset < p.localStart && !w.site.hasStore(p.Leader))
 	}
 	if count, e := a.find(func(e entry) bool { return readable(a.last, e) && !readable(t, e) }); count > 0 {
 		return fmt.Errorf("%d records of %s have become unreadable without a fault, the first in partition %d at offset %d: %v",

@@ -59,6 +59,13 @@ func TestUnregisteringKeepsTheRetentionOfTheNode(t *testing.T) {
 	})
 }
 
+func TestATieredTopicUnderALoweredDefaultIsRestored(t *testing.T) {
+	regression(t, func(w *world) { // which ends with a round trip
+		w.must("topic create orders --replication 1 --config remote.storage.enable=true --config local.retention.ms=3600000",
+			"cluster move orders 0 --to 1", "cluster config --node 1 --set log.retention.ms=600000")
+	})
+}
+
 func TestApplyNamesWhatItsDefaultsDeleteInTheTrash(t *testing.T) {
 	regression(t, func(w *world) {
 		w.must("cluster config --set "+trashSetting+"=3600000", "topic create orders --replication 3", "topic create events --replication 3", "topic delete orders")

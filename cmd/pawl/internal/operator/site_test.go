@@ -76,6 +76,11 @@ func (s *site) mountStore() {
 	}
 }
 
+func (s *site) hasStore(id int32) bool {
+	_, err := os.Readlink(s.mountPoint(id))
+	return err == nil
+}
+
 func (s *site) mountPoint(id int32) string { return fmt.Sprint(s.storeDir(), id) }
 
 func (s *site) addr(port int, id int32) string {
