@@ -209,15 +209,11 @@ func (w *world) heal() {
 			w.fail(adviceWorks, "the faults have ended, but health is not clean and advises no command")
 		case i < 0 || waited < lasting && !w.health.Healthy:
 			time.Sleep(3 * time.Second)
-			w.stopForAdvisedRestart()
+			w.restartIfAdvised()
 			if stopped := w.site.stopped(); len(stopped) > 0 { // as a service manager does
 				w.startNodes(stopped...)
 			}
 			continue
-		}
-		w.stopForAdvisedRestart()
-		if stopped := w.site.stopped(); len(stopped) > 0 {
-			w.startNodes(stopped...)
 		}
 		p := w.findings()[i]
 		followed[key(p)] = true
@@ -229,17 +225,19 @@ func (w *world) heal() {
 		choices := w.parseAdvice(advice, p.Resource)
 		w.follow(pick(w, choices...), p.Resource, 0)
 		w.checkWith(adviceWorks, func(*observation) error {
+			w.restartIfAdvised()
 			return expect(!slices.ContainsFunc(w.findings(), func(q health.Problem) bool { return key(q) == key(p) }), "the advice has not ended %s", p.Text)
 		})
 		since = time.Now()
 	}
 }
 
-// stopForAdvisedRestart stops each node that has taken an empty mount point for its store, and says so.
-func (w *world) stopForAdvisedRestart() {
+// restartIfAdvised restarts each node that has taken an empty mount point for its store, and says so.
+func (w *world) restartIfAdvised() {
 	for _, p := range w.health.Problems {
 		if p.Node != nil && strings.Contains(p.Cause, "if this is the right store, restart the node") {
 			w.stopNodes(true, w.site.nodes[*p.Node-1])
+			w.startNodes(w.site.nodes[*p.Node-1])
 		}
 	}
 }

@@ -60,9 +60,30 @@ func TestUnregisteringKeepsTheRetentionOfTheNode(t *testing.T) {
 }
 
 func TestATieredTopicUnderALoweredDefaultIsRestored(t *testing.T) {
-	regression(t, func(w *world) { // which ends with a round trip
+	regression(t, func(w *world) {
 		w.must("topic create orders --replication 1 --config remote.storage.enable=true --config local.retention.ms=3600000",
-			"cluster move orders 0 --to 1", "cluster config --node 1 --set log.retention.ms=600000")
+			"cluster move orders 0 --to 1", "cluster config --node 1 --set log.retention.ms=600000", "backup create --to "+w.backupURL(), "topic delete orders",
+			"cluster config --node 1 --delete log.retention.ms", "backup restore --yes --from "+w.backupURL())
+	})
+}
+
+func TestAMoveThatKeepsThePreferredLeaderKeepsItsRetention(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("cluster config --node 1 --set log.retention.ms=-1", "topic create orders --replication 3", "cluster move orders 0 --to 1,2,3")
+		w.startNodes(w.site.spares()[0])
+		w.must("cluster move orders 0 --to 1,2,4")
+		w.rejects("cluster move orders 0 --to 2,4", "cluster config --node 2 --set log.retention.ms=-1")
+	})
+}
+
+func TestUndeleteAdvisesNoFinalDeletion(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("cluster config --set "+trashSetting+"=3600000", "topic create orders --replication 3", "topic delete orders", "topic create orders --replication 3",
+			"cluster config --delete "+trashSetting)
+		if j := w.run(command{line: "topic undelete orders"}); j.status == 0 || strings.Contains(j.output(), "topic delete") {
+			w.fail(announced, "the advice erases the new topic")
+		}
+		w.must("topic undelete orders --as events")
 	})
 }
 
