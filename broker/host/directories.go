@@ -61,7 +61,10 @@ func OpenDirectories(roots []string, node metadata.NodeID, clusterID, defaultClu
 	if err := cmp.Or(err, checkMetadataLog(roots), checkAllExist(roots)); err != nil {
 		return nil, err
 	}
-	if err := lockAndFormat(dirs, node, clusterID, cmp.Or(sharedID, defaultClusterID)); err != nil {
+	if err = lockAndFormat(dirs, node, clusterID, cmp.Or(sharedID, defaultClusterID)); err == nil {
+		err = checkNotMoved(roots)
+	}
+	if err != nil {
 		for _, d := range dirs {
 			d.Close()
 		}
@@ -192,6 +195,26 @@ func checkMetadataLog(roots []string) error {
 	return fmt.Errorf("%w: %s has it, but it is expected in %s; set metadata.log.dir=%[2]s, or unset metadata.log.dir and list %[2]s first in log.dirs; "+
 		"to put the metadata log on another disk, move the whole directory %[2]s there while the node is stopped, and change its path in the configuration",
 		broker.ErrMetadataLogElsewhere, actual, expected)
+}
+
+// checkNotMoved rejects a segment that one directory lacks and another has, since recovery would remove it there.
+func checkNotMoved(roots []string) error {
+	expectedIn, foreign := map[string]string{}, make([][]string, len(roots))
+	for i, root := range roots {
+		var missing []string
+		missing, foreign[i] = storage.UnmatchedSegments(ReadOnly(root))
+		for _, name := range missing {
+			expectedIn[name] = root
+		}
+	}
+	for i, root := range roots {
+		for _, name := range foreign[i] {
+			if home, ok := expectedIn[name]; ok {
+				return fmt.Errorf("%s has %s, which belongs in %s: move it back with the other files of its partition, and then move the replica with pawl cluster dirs", root, name, home)
+			}
+		}
+	}
+	return nil
 }
 
 // checkAllExist rejects a directory that does not exist, because its disk may not be mounted. On a first

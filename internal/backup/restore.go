@@ -1,12 +1,12 @@
 package backup
 
 import (
-	"strconv"
 	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"

@@ -118,7 +118,7 @@ func electAll(ctx context.Context, a *cli.App, admin *kadm.Client) error {
 
 // printLoss says what an unclean election of a partition gives up.
 func printLoss(a *cli.App, partition string) {
-	a.PrintEffects([]string{"the change to " + partition + " is irreversible: the other replicas drop all records that the elected one lacks, even acknowledged ones, and so does a stray log once the partition is moved to its node"})
+	a.PrintEffects([]string{"the change to " + partition + " is irreversible: the other replicas drop all records that the elected one lacks, even acknowledged ones, and so does a former replica that returns, or whose node gets the partition again"})
 }
 
 // checkReplicaFlagSupported rejects a cluster that would ignore wire.TagReplica.

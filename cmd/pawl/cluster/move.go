@@ -275,6 +275,7 @@ func movesCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				s.warnOfHiddenTopics(ctx, a, client)
 				rows := []moveRow{}
 				// causes has one entry for each reassignment, in the order of s.reassignments.Sorted.
 				causes := s.blockedCauses(ctx, client)

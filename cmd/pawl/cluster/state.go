@@ -99,6 +99,14 @@ func fetchState(ctx context.Context, client *kgo.Client) (*clusterState, error) 
 	return s, nil
 }
 
+// warnOfHiddenTopics warns if ACLs hide topics from the state, or if the user may not find that out.
+func (s *clusterState) warnOfHiddenTopics(ctx context.Context, a *cli.App, client *kgo.Client) {
+	resp, err := (&kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{int8(kmsg.ConfigResourceTypeTopic)}}).RequestWith(ctx, client)
+	if err == nil && (resp.ErrorCode == kerr.ClusterAuthorizationFailed.Code || resp.Version > 0 && len(resp.ConfigResources) > s.topicCount) {
+		fmt.Fprintln(a.Err, "warning: this covers only the topics that you may describe")
+	}
+}
+
 // quorumLeaderless reports whether the quorum is known to have no leader.
 func (s *clusterState) quorumLeaderless() bool { return s.quorum != nil && s.quorum.leader < 0 }
 

@@ -87,16 +87,7 @@ var nodeGenerators = []generator{
 		require(len(p.isr) == len(p.replicas))
 		w.corruptFollowers(t, p)
 	}},
-	{name: "clean up segment", weight: 2, do: func(w *world) {
-		w.requireRedundancy()
-		t := w.topic()
-		if w.chance(2) {
-			w.run(pawl(nil, "topic config %s --set min.insync.replicas=1", t.name))
-			w.run(pawl(nil, "topic replicas %s 1", t.name))
-			w.requireRedundancy()
-		}
-		w.cleanUpSegment(w.seen.topicByID(t.id), w.chance(2))
-	}},
+	{name: "clean up segment", weight: 2, do: func(w *world) { w.cleanUpSegment(w.exposedTopic(), w.chance(2)) }},
 	{name: "stalled move", weight: 1, do: func(w *world) {
 		w.requireRedundancy()
 		t := w.topic()
@@ -113,6 +104,11 @@ var nodeGenerators = []generator{
 		w.stopNodes(false, n)
 		w.toggleMount(w.site.dataDirs(n.id)[1])
 		w.startNodes(n)
+	}},
+	{name: "move segments", weight: 2, do: func(w *world) {
+		require(w.site.dirCount > 1)
+		t := w.exposedTopic()
+		w.moveSegments(t, pick(w, t.partitions...))
 	}},
 	{name: "fill disk", weight: 2, do: func(w *world) {
 		require(strings.Contains(strings.Join(w.site.settings, " "), "pawl.disk.max.bytes"))
@@ -213,6 +209,20 @@ func (w *world) corruptFollowers(t *topic, p *partition) {
 	}
 }
 
+// exposedTopic returns a topic of a healthy cluster, which it often reduces to one replica first.
+func (w *world) exposedTopic() *topic {
+	w.requireRedundancy()
+	t := w.topic()
+	if w.chance(2) {
+		w.run(pawl(nil, "topic config %s --set min.insync.replicas=1", t.name))
+		w.run(pawl(nil, "topic replicas %s 1", t.name))
+		w.requireRedundancy()
+	}
+	t = w.seen.topicByID(t.id)
+	require(t != nil)
+	return t
+}
+
 // segments returns the files of a replica, from the oldest on.
 func (w *world) segments(t *topic, p *partition, id int32) []string {
 	paths, err := filepath.Glob(filepath.Join(w.site.nodeDir(id), "*", "logs", fmt.Sprintf("%x-%d.*.log", t.id, p.Partition)))
@@ -223,7 +233,6 @@ func (w *world) segments(t *topic, p *partition, id int32) []string {
 // cleanUpSegment deletes or empties the newest segment of a running leader, as a log rotation would, and later restarts
 // the node. That destroys a sole replica's records, but none that it acknowledges afterwards.
 func (w *world) cleanUpSegment(t *topic, truncate bool) {
-	require(t != nil)
 	w.fill(t.name, 0, 1, 0) // so that the next write does not roll the segment
 	p := t.partitions[0]
 	segments := w.segments(t, p, p.Leader)
@@ -247,6 +256,28 @@ func (w *world) cleanUpSegment(t *topic, truncate bool) {
 		w.run(pawl(nil, "recover logs --yes --data-dir %s", strings.Join(w.site.dataDirs(n.id), ",")))
 	}
 	w.startNodes(n)
+}
+
+// moveSegments moves the files of a stopped leader's replica to its other disk, as Kafka's operators do. It moves them back
+// if the node asks for that.
+func (w *world) moveSegments(t *topic, p *partition) {
+	require(p.Leader > 0 && !w.corrupted)
+	n := w.site.nodes[p.Leader-1]
+	move := func() {
+		for _, path := range w.segments(t, p, n.id) {
+			to := strings.NewReplacer("/disk1/", "/disk2/", "/disk2/", "/disk1/").Replace(path)
+			w.print("mv %s %s", path, to)
+			must(os.Rename(path, to))
+		}
+	}
+	w.stopNodes(true, n)
+	move()
+	if err := w.site.start(n); err != nil && strings.Contains(err.Error(), "move it back") {
+		w.note("%v", err)
+		move()
+		w.startNodes(n)
+	}
+	w.settle()
 }
 
 func (w *world) corruptLog(t *topic, p *partition, id int32) {
