@@ -46,11 +46,7 @@ func (h *handle) Name() string {
 
 func (h *handle) ReadAt(p []byte, off int64) (n int, err error) {
 	err = h.use(readAccess, func(f File) (err error) {
-		truncations, minSize := h.entry.truncations.Load(), h.entry.minSize.Load()
 		n, err = f.ReadAt(p, off)
-		if end := off + int64(n); err == io.EOF && end < minSize && truncations == h.entry.truncations.Load() {
-			return &DamageError{File: h.Name(), Pos: end, What: "another program has truncated the file"}
-		}
 		return err
 	})
 	if err == errRemoved {
@@ -61,17 +57,13 @@ func (h *handle) ReadAt(p []byte, off int64) (n int, err error) {
 
 func (h *handle) WriteAt(p []byte, off int64) (n int, err error) {
 	err = h.use(writeAccess, func(f File) (err error) {
-		if n, err = f.WriteAt(p, off); err == nil {
-			h.entry.minSize.Store(max(h.entry.minSize.Load(), off+int64(n)))
-		}
+		n, err = f.WriteAt(p, off)
 		return err
 	})
 	return n, err
 }
 
 func (h *handle) Truncate(size int64) error {
-	h.entry.minSize.Store(min(h.entry.minSize.Load(), size))
-	h.entry.truncations.Add(1)
 	return h.use(writeAccess, func(f File) error { return f.Truncate(size) })
 }
 

@@ -6,8 +6,6 @@ import (
 	"io/fs"
 	"math"
 	"syscall"
-
-	"sync/atomic"
 )
 
 // The methods in this file are called with Cache.mu held. They release it
@@ -25,10 +23,6 @@ type entry struct {
 	// start of the last successful sync, or at the last eviction. No file of a store is
 	// written 2^32 times.
 	writes, cleanWrites uint32
-	// minSize is what the file's writer has left of it. If the file is shorter, another program has truncated it.
-	minSize atomic.Int64
-	// truncations rises after minSize has fallen, and before the file shrinks.
-	truncations atomic.Uint32
 
 	handles int16  // handles that are not closed
 	pins    uint16 // calls using file; small, because every segment file has an entry

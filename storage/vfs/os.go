@@ -3,6 +3,7 @@ package vfs
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -172,6 +173,13 @@ func (o *osFile) Name() string { return nameOf(o.f) }
 
 func (o *osFile) ReadAt(p []byte, off int64) (int, error) {
 	n, err := o.f.ReadAt(p, off)
+	if end := o.writeEnd.Load(); err == io.EOF && off+int64(n) < end {
+		// Truncate lowers writeEnd first, so only another program leaves the file shorter.
+		if size, sizeErr := o.Size(); sizeErr == nil && size < end && end == o.writeEnd.Load() {
+			name := o.Name()
+			return n, &DamageError{File: filepath.Base(filepath.Dir(name)) + "/" + filepath.Base(name), Pos: size, What: "another program has truncated the file"}
+		}
+	}
 	return n, o.withPath(err)
 }
 
@@ -216,6 +224,7 @@ func (o *osFile) Truncate(size int64) error {
 	if size > current {
 		return fmt.Errorf("truncate %s to %d: it has only %d bytes: %w", nameOf(o.f), size, current, fs.ErrInvalid)
 	}
+	o.writeEnd.Store(min(o.writeEnd.Load(), size))
 	return o.withPath(o.f.Truncate(size))
 }
 

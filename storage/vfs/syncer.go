@@ -49,7 +49,7 @@ type syncState struct {
 	mu         sync.Mutex    // one sync or write-back runs at a time; see syncer.firstErr
 	syncsBegun atomic.Uint64 // changed under mu
 
-	// The backlog is taken to end at writeEnd. Both only pace write-back, so they need not be exact.
+	// The backlog, which only paces write-back, is taken to end at writeEnd: the end of the last write.
 	backlog, writeEnd atomic.Int64
 }
 
