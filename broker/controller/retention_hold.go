@@ -6,6 +6,7 @@ package controller
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -19,9 +20,10 @@ type retentionChange struct {
 	controller *Controller
 	before     metadata.Image
 	// topics has the altered topics, and whether the operator wants their retention applied now. brokersNow is the same
-	// wish for broker settings.
+	// wish for the cluster-wide broker settings, and nodesNow has the ids of the brokers for whose own it holds.
 	topics     map[string]bool
 	brokersNow bool
+	nodesNow   []metadata.NodeID
 	// notices has the notices for the operator, by topic. That for broker settings has the empty name.
 	notices map[string]string
 }
@@ -36,7 +38,11 @@ func (rc *retentionChange) altered(r configResource, now bool) {
 	case kmsg.ConfigResourceTypeTopic:
 		rc.topics[r.name] = now
 	case kmsg.ConfigResourceTypeBroker:
-		rc.brokersNow = rc.brokersNow || now
+		if id, err := strconv.ParseInt(r.name, 10, 32); now && err == nil {
+			rc.nodesNow = append(rc.nodesNow, metadata.NodeID(id))
+		} else if now {
+			rc.brokersNow = true
+		}
 	}
 }
 
@@ -68,7 +74,7 @@ func (rc *retentionChange) result(d *draft, resp kmsg.Response) Result {
 	var holds, releases []metadata.Record
 	for t := range topics {
 		now, altered := rc.topics[t.Name]
-		if !altered && !defaultsChanged && !rc.brokersNow || metadata.IsInternal(t.Name) {
+		if !altered && !defaultsChanged && !rc.brokersNow && len(rc.nodesNow) == 0 || metadata.IsInternal(t.Name) {
 			continue
 		}
 		old, _ := rc.before.TopicByID(t.ID)
@@ -116,7 +122,8 @@ func isRetentionDefault(c metadata.Config) bool {
 // brokerDefaults is a broker's configuration before and after a request.
 type brokerDefaults struct{ before, after metadata.BrokerConfig }
 
-// brokerDefaults returns the cluster-wide defaults, and those of each broker that has a retention of its own.
+// brokerDefaults returns the cluster-wide defaults, and those of each broker that has a retention of its own,
+// unless that is to apply now.
 func (rc *retentionChange) brokerDefaults(after metadata.Image) []brokerDefaults {
 	of := func(node metadata.NodeID) brokerDefaults {
 		static := rc.controller.cfg.Broker
@@ -124,7 +131,7 @@ func (rc *retentionChange) brokerDefaults(after metadata.Image) []brokerDefaults
 	}
 	list := []brokerDefaults{of(metadata.EveryBroker)}
 	for b := range after.Brokers() {
-		if slices.ContainsFunc(slices.Concat(rc.before.BrokerConfigs(b.Node), after.BrokerConfigs(b.Node)), isRetentionDefault) {
+		if !slices.Contains(rc.nodesNow, b.Node) && slices.ContainsFunc(slices.Concat(rc.before.BrokerConfigs(b.Node), after.BrokerConfigs(b.Node)), isRetentionDefault) {
 			list = append(list, of(b.Node))
 		}
 	}

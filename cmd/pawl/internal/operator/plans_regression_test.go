@@ -76,6 +76,23 @@ func TestAMoveThatKeepsThePreferredLeaderKeepsItsRetention(t *testing.T) {
 	})
 }
 
+func TestNowForOneNodeEndsOnlyItsOwnHold(t *testing.T) {
+	regression(t, func(w *world) {
+		isHeld := func(lines ...string) bool {
+			w.must(lines...)
+			w.pass(3 * time.Second)
+			return strings.Contains(w.query(w.site, "cluster health").output(), "retention-held")
+		}
+		w.must("cluster config --set "+trashSetting+"=3600000", "topic create orders --replication 3")
+		if !isHeld("cluster config --node 2 --set log.retention.ms=600000") || isHeld("cluster config --node 2 --now") {
+			w.fail(done, "the node's hold does not begin and end")
+		}
+		if !isHeld("cluster config --set log.retention.ms=600000", "cluster config --node 2 --now") || isHeld("cluster config --now") {
+			w.fail(announced, "one node ends the cluster-wide hold")
+		}
+	})
+}
+
 func TestUndeleteAdvisesNoFinalDeletion(t *testing.T) {
 	regression(t, func(w *world) {
 		w.must("cluster config --set "+trashSetting+"=3600000", "topic create orders --replication 3", "topic delete orders", "topic create orders --replication 3",
