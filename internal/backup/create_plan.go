@@ -102,11 +102,20 @@ func (c *creation) planExpiry(topo *topology) (plan *CreatePlan, err error) {
 	if c.ancestry, err = c.findAncestry(); err != nil {
 		return nil, err
 	}
+	withNew := append(slices.Clip(c.earlier), manifestObject{}) // the new backup counts toward Keep
+	// The prefix may have copies of another cluster's backups.
+	for _, o := range expiredBackups(withNew, c.ancestry.foreign, nil, c.keep()) {
+		if m, err := c.repository.getManifest(o); err == nil && m.ClusterID != c.clusterID {
+			c.ancestry.foreign = append(c.ancestry.foreign, o.id)
+		} else if err != nil && !isUnreadable(err) {
+			return nil, err
+		}
+	}
+	slices.Sort(c.ancestry.foreign)
 	plan = &CreatePlan{Topics: len(topo.topics), Delete: []string{}, Foreign: c.ancestry.foreign, Adopted: c.ancestry.adopted}
 	if len(plan.Foreign) > 0 {
 		c.env.Warn(describeForeign(plan.Foreign) + "; they are kept: give a clone its own prefix, or add --adopt once to let --keep expire them")
 	}
-	withNew := append(slices.Clip(c.earlier), manifestObject{}) // the new backup counts toward Keep
 	c.spareUnfinished(topo)
 	for _, o := range c.earlier {
 		if c.options.Confirmed != nil && !slices.Contains(c.options.Confirmed, o.id) {

@@ -63,6 +63,8 @@ type quorumPlan struct {
 	Offline []offlinePartition `json:"offlinePartitions"`
 	// HoldsRetention says that retention and the trash delete nothing for a day.
 	HoldsRetention bool `json:"holdsRetention"`
+
+	recheck func() error // that the quorum is still lost
 }
 
 type offlinePartition struct {
@@ -152,6 +154,9 @@ pawl cluster elect TOPIC PARTITION --unclean brings one online with the loss sho
 }
 
 func (p *quorumPlan) apply() (string, error) {
+	if err := p.recheck(); err != nil { // the confirmation may have taken long
+		return "", err
+	}
 	if err := p.node.Recover(record.Timestamp(time.Now().UnixMilli())); err != nil {
 		return "", err
 	}

@@ -68,7 +68,11 @@ with TLS or SASL needs --command-config for that.`,
 		if err := running.checkQuorumLost(clusterConfirmed); err != nil {
 			return nil, err
 		}
-		return newQuorumPlan(dir, node, running), nil
+		p := newQuorumPlan(dir, node, running)
+		p.recheck = func() error {
+			return queryRunningNodes(cmd.Context(), a, addresses, node, identity.ClusterID).checkQuorumLost(clusterConfirmed)
+		}
+		return p, nil
 	}
 	return recoveryCommand(a, cmd, func(dirs []directory) (recoveryPlan, error) {
 		p, err := plan(dirs[0].path, dirs[0].files)

@@ -9,8 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/internal/impact"
 )
 
-// planAccess says whose access to the cluster and its topics the changes of ACLs alter. That depends on the authorizer's
-// settings, which only pawl reveals.
+// planAccess says whose access the changes of ACLs alter, to the cluster, its topics and what else ACLs name. That depends on
+// the authorizer's settings, which only pawl reveals.
 func (p *plan) planAccess(after []acl) error {
 	if !p.have.isPawl() {
 		return nil
@@ -27,7 +27,17 @@ func (p *plan) planAccess(after []acl) error {
 	for _, name := range slices.Compact(topics) {
 		resources = append(resources, impact.Resource{Type: kmsg.ACLResourceTypeTopic, Name: name})
 	}
-	p.access, err = p.accessChange(after).Effects(resources)
+	change, named := p.accessChange(after), map[impact.Resource]bool{}
+	for _, a := range slices.Concat(change.Before, change.After) {
+		r := impact.Resource{Type: a.Resource, Name: a.Name}
+		if a.Pattern == kmsg.ACLResourcePatternTypePrefixed {
+			r.Name += "*" // stands for all names with the prefix
+		}
+		if !named[r] && r.Type != kmsg.ACLResourceTypeTopic && r.Type != kmsg.ACLResourceTypeCluster {
+			resources, named[r] = append(resources, r), true
+		}
+	}
+	p.access, err = change.Effects(resources)
 	return err
 }
 

@@ -26,6 +26,15 @@ func (w *world) confirmAfter(s *site, line string, meanwhile func()) *job {
 	return j
 }
 
+// securedSite starts another cluster, with an authorizer.
+func (w *world) securedSite(t *testing.T, voters int) *site {
+	s := newSite(w.site.host, t.TempDir(), 330, voters, 0, w.site.log)
+	w.others = append(w.others, s)
+	s.settings = slices.Concat(w.site.settings, securedSettings)
+	s.bootstrap()
+	return s
+}
+
 // rejects runs a command that must fail and advise another, and then both.
 func (w *world) rejects(line, advice string) {
 	if j := w.run(command{line: line}); j.status == 0 || !strings.Contains(j.output(), "pawl "+advice) {
@@ -93,6 +102,43 @@ func TestNowForOneNodeEndsOnlyItsOwnHold(t *testing.T) {
 	})
 }
 
+func TestRecoverQuorumChecksAgainAfterItsPrompt(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("topic create orders --replication 3")
+		nodes := w.site.running()
+		w.stopNodes(false, nodes...)
+		if j := w.confirmAfter(w.site, "recover quorum --data-dir "+w.site.dataDirs(1)[0], func() { w.startNodes(nodes[1:]...); w.settle() }); j.status == 0 {
+			w.fail(announced, "a working quorum is replaced:\n%s", j.output())
+		}
+	})
+}
+
+func TestKeepSparesTheBackupsOfAnotherCluster(t *testing.T) {
+	regression(t, func(w *world) {
+		s, dir := w.securedSite(t, 4), t.TempDir() // the list of voters determines the cluster id
+		defer s.killAll()
+		other := backupID(w.query(s, "backup create --to file://%s", dir).output())
+		create := "backup create --to " + w.backupURL()
+		w.must("topic create orders --replication 3", create, create)
+		must(os.CopyFS(strings.TrimPrefix(w.backupURL(), "file://"), os.DirFS(dir)))
+		w.must(create+" --keep 1 --yes", "backup verify --from "+w.backupURL()+" --id "+other)
+	})
+}
+
+func TestApplyNamesAccessToGroups(t *testing.T) {
+	regression(t, func(w *world) {
+		s := w.securedSite(t, 3)
+		defer s.killAll()
+		w.query(s, "acl create --principal alice --group billing --operation read")
+		time.Sleep(100 * time.Millisecond)
+		file := filepath.Join(w.dir, "acls.yaml")
+		must(os.WriteFile(file, []byte("acls: []\nend: true\n"), 0o644))
+		if out := w.query(s, "cluster apply --prune --dry-run --file %s", file).output(); !regexp.MustCompile("alice loses .* on group billing").MatchString(out) {
+			w.fail(announced, "the plan omits the group:\n%s", out)
+		}
+	})
+}
+
 func TestUndeleteAdvisesNoFinalDeletion(t *testing.T) {
 	regression(t, func(w *world) {
 		w.must("cluster config --set "+trashSetting+"=3600000", "topic create orders --replication 3", "topic delete orders", "topic create orders --replication 3",
@@ -147,10 +193,7 @@ func TestKeepDeletesOnlyWhatItsPlanHasNamed(t *testing.T) {
 func TestRestoredUserGetsNoLeftoverACL(t *testing.T) {
 	regression(t, func(w *world) {
 		url := "file://" + t.TempDir()
-		s := newSite(w.site.host, t.TempDir(), 330, 3, 0, w.site.log)
-		w.others = append(w.others, s)
-		s.settings = slices.Concat(w.site.settings, securedSettings)
-		s.bootstrap()
+		s := w.securedSite(t, 3)
 		defer s.killAll()
 		run := func(line string) string {
 			j := w.spawn(s, command{line: line, input: "secret\n"})
