@@ -189,9 +189,11 @@ func (w *world) heal() {
 	if w.throttled {
 		w.throttled = w.run(pawl(nil, "cluster config --delete %s", throttleSetting)).status != cli.ExitOK
 	}
-	if w.seen.topics[fillerTopic] != nil || slices.ContainsFunc(w.seen.trash, isFiller) {
-		w.run(pawl(nil, "topic delete %s", fillerTopic))
-		w.run(pawl(nil, "topic purge %s --all", fillerTopic))
+	for _, name := range []string{fillerTopic, restoredPrefix + fillerTopic} {
+		if w.seen.topics[name] != nil || slices.ContainsFunc(w.seen.trash, func(t wire.TrashedTopic) bool { return t.Topic == name }) {
+			w.run(pawl(nil, "topic delete %s", name))
+			w.run(pawl(nil, "topic purge %s --all", name))
+		}
 	}
 
 	followed := map[string]bool{}
@@ -298,5 +300,3 @@ func (w *world) undeleteAll() {
 		}
 	}
 }
-
-func isFiller(t wire.TrashedTopic) bool { return t.Topic == fillerTopic }
