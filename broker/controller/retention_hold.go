@@ -20,7 +20,7 @@ type retentionChange struct {
 	controller *Controller
 	before     metadata.Image
 	// topics has the altered topics, and whether the operator wants their retention applied now. brokersNow is the same
-	// wish for the cluster-wide broker settings, and nodesNow has the ids of the brokers for whose own it holds.
+	// wish for the cluster-wide broker settings. nodesNow has the brokers whose own retention is to apply now.
 	topics     map[string]bool
 	brokersNow bool
 	nodesNow   []metadata.NodeID
