@@ -70,7 +70,7 @@ func (rc *retentionChange) result(d *draft, resp kmsg.Response) Result {
 	if millis == 0 && blocked == "" {
 		topics = d.image.Trash() // earlier holds can still be released
 	}
-	defaults := rc.brokerDefaults(d.image)
+	defaults, defaultsNow := rc.brokerDefaults(d.image), rc.brokersNow || rc.onlyNodesNowHaveDefaults(d.image)
 	var holds, releases []metadata.Record
 	for t := range topics {
 		now, altered := rc.topics[t.Name]
@@ -87,7 +87,7 @@ func (rc *retentionChange) result(d *draft, resp kmsg.Response) Result {
 		}
 		next := t.Trash
 		switch {
-		case now || inherited && rc.brokersNow || !needed:
+		case now || inherited && defaultsNow || !needed:
 			next.Held, next.Inherited = metadata.Retention{}, false
 			if !t.InTrash() {
 				next = metadata.Trash{}
@@ -105,6 +105,8 @@ func (rc *retentionChange) result(d *draft, resp kmsg.Response) Result {
 			holds = append(holds, t.TrashRecord(next))
 			rc.notices[key] = fmt.Sprintf("the lower retention takes effect in %v: set it back to keep the records, or apply it with %s --now",
 				time.Duration(millis)*time.Millisecond, command)
+		case inherited && len(rc.nodesNow) > 0:
+			rc.notices[key] = "a lower retention still waits, because other settings than the node's may have lowered it: apply all with pawl cluster config --now"
 		}
 	}
 	all := slices.Concat(holds, d.records, releases)
@@ -113,6 +115,23 @@ func (rc *retentionChange) result(d *draft, resp kmsg.Response) Result {
 	}
 	return Result{Records: all, Response: resp,
 		batches: slices.Concat(splitIntoBatches(d.cfg, holds), Result{Records: d.records}.Batches(), splitIntoBatches(d.cfg, releases))}
+}
+
+// onlyNodesNowHaveDefaults reports whether there are dynamic retention defaults, and all are to apply now. A hold does
+// not record its cause, and a node's former retention may exceed that of the others.
+func (rc *retentionChange) onlyNodesNowHaveDefaults(after metadata.Image) bool {
+	hasDefault := func(node metadata.NodeID) bool { return rc.hasDefault(after, node) }
+	for b := range after.Brokers() {
+		if hasDefault(b.Node) && !slices.Contains(rc.nodesNow, b.Node) {
+			return false
+		}
+	}
+	return !hasDefault(metadata.EveryBroker) && slices.ContainsFunc(rc.nodesNow, hasDefault)
+}
+
+// hasDefault reports whether a node has a dynamic retention default before or after the request.
+func (rc *retentionChange) hasDefault(after metadata.Image, node metadata.NodeID) bool {
+	return slices.ContainsFunc(slices.Concat(rc.before.BrokerConfigs(node), after.BrokerConfigs(node)), isRetentionDefault)
 }
 
 func isRetentionDefault(c metadata.Config) bool {
@@ -131,7 +150,7 @@ func (rc *retentionChange) brokerDefaults(after metadata.Image) []brokerDefaults
 	}
 	list := []brokerDefaults{of(metadata.EveryBroker)}
 	for b := range after.Brokers() {
-		if !slices.Contains(rc.nodesNow, b.Node) && slices.ContainsFunc(slices.Concat(rc.before.BrokerConfigs(b.Node), after.BrokerConfigs(b.Node)), isRetentionDefault) {
+		if !slices.Contains(rc.nodesNow, b.Node) && rc.hasDefault(after, b.Node) {
 			list = append(list, of(b.Node))
 		}
 	}

@@ -106,7 +106,7 @@ func (w *world) follow(advice []command, about health.Resource, depth int) {
 		time.Sleep(time.Second)
 		j := w.run(c)
 		w.check()
-		if j.status == cli.ExitOK || j.is("topic create") && w.seen.topics[about.Topic] != nil { // a producer was faster
+		if j.status == cli.ExitOK || j.is("topic create") && w.seen.topics[strings.Fields(c.line)[2]] != nil { // a producer or a link was faster
 			continue
 		}
 		if refusesPromotion(j) {

@@ -96,8 +96,11 @@ func TestNowForOneNodeEndsOnlyItsOwnHold(t *testing.T) {
 		if !isHeld("cluster config --node 2 --set log.retention.ms=600000") || isHeld("cluster config --node 2 --now") {
 			w.fail(done, "the node's hold does not begin and end")
 		}
-		if !isHeld("cluster config --set log.retention.ms=600000", "cluster config --node 2 --now") || isHeld("cluster config --now") {
+		if !isHeld("cluster config --set log.retention.ms=600000", "cluster config --node 2 --now") {
 			w.fail(announced, "one node ends the cluster-wide hold")
+		}
+		if said := w.query(w.site, "cluster config --node 2 --now").output(); !strings.Contains(said, "pawl cluster config --now") || isHeld("cluster config --now") {
+			w.fail(done, "the hold that remains is not reported, or the advice does not end it: %s", said)
 		}
 	})
 }
