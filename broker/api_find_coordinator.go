@@ -27,7 +27,8 @@ func handleFindCoordinator(n *Node, r *Request, req *kmsg.FindCoordinatorRequest
 	// The first topic is the coordinator's own. A transaction coordinator needs __consumer_offsets too.
 	if topics := view.CoordinatorTopics(req.CoordinatorType); topics[0] == metadata.ConsumerOffsets {
 		// The settings are explicit, since a controller of an older release has no defaults for internal topics.
-		n.autoCreate(view, controller.GroupTopic(view.Config, view.Image.PlacementNodes(len(n.cfg.Controllers))), respond)
+		nodes := view.Image.PlacementNodes(len(n.cfg.Controllers) - n.Quorum().RemovedVoters())
+		n.autoCreate(view, controller.GroupTopic(view.Config, nodes), respond)
 	} else {
 		n.autoCreate(view, controller.AutoCreate(topics), respond)
 	}

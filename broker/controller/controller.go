@@ -116,6 +116,9 @@ func (c *Controller) WithContext(ctx wire.RequestContext) *Controller {
 	return &Controller{cfg: c.cfg, Context: ctx}
 }
 
+// ExcludeNodes lowers Config.MinNodes by configured nodes that may have left the cluster for good.
+func (c *Controller) ExcludeNodes(count int) { c.cfg.MinNodes -= count }
+
 // Result is the outcome of a handler.
 type Result struct {
 	Records  []metadata.Record // may be empty

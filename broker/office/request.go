@@ -56,6 +56,7 @@ func (o *Office) decide(h heldRequest, now clock.Instant, out *Out) {
 	c.AdmitMutation = view.AdmitMutation // the client's quota for creating and deleting partitions
 	c.ClusterTime, c.Wall = view.ClusterTime, wall
 	c.FromClient = r.Forwarded
+	c.ExcludeNodes(o.log.Quorum().RemovedVoters())
 	if res, ok := c.Decide(o.log.ProposedImage(), r.Body, o.rand); ok {
 		if !o.holdUnverified(h, res.Records, now, out) {
 			o.proposeResult(p, res, now, out)

@@ -57,6 +57,16 @@ func (q *Quorum) AppendVoters(list []NodeID) []NodeID {
 	return list
 }
 
+// RemovedVoters counts the configured voters that RemoveVoter has removed.
+func (q *Quorum) RemovedVoters() (count int) {
+	for _, node := range q.self.configuredVoters {
+		if vote, assigned := q.self.members.assignedRole(node); assigned && !vote {
+			count++
+		}
+	}
+	return count
+}
+
 // Status returns this node's view of the quorum.
 func (q *Quorum) Status(now clock.Instant) Status {
 	st := q.self.raft.BasicStatus()
