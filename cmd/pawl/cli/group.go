@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
@@ -226,7 +227,10 @@ func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group, topic 
 	if g.Type == kclient.Share {
 		kind = "start offset"
 	}
-	// Brokers do not list the offsets in those topics. Kafka has no trash, and the caller may be unable to list it.
+	if hidden, _ := mayBeHidden(ctx, client, kmsg.ACLResourceTypeTopic); hidden {
+		a.printNote("the count omits any offsets in topics that you may not describe; they are deleted with the group")
+	}
+	// Brokers do not list the offsets in the topics of the trash. Kafka has no trash, and the caller may be unable to list it.
 	if trash, _ := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashList}); len(trash.Topics) > 0 {
 		a.printNote(fmt.Sprintf("the count omits any offsets in the %s in the trash, such as %s; they are deleted with the group, and an undelete does not bring them back",
 			plural.Count(len(trash.Topics), "topic"), terminal.Quote(trash.Topics[0].Topic)))

@@ -59,7 +59,16 @@ func findHanging(ctx context.Context, client *kgo.Client, partitions kadm.Topics
 		found, err = hanging.Find(ctx, client, partitions)
 		return err
 	})
-	return found, err
+	if err != nil || len(found) == 0 {
+		return nil, err
+	}
+	// The coordinators do not list a transaction whose id the caller may not describe.
+	if hidden, err := mayBeHidden(ctx, client, kmsg.ACLResourceTypeTransactionalId); err != nil {
+		return nil, err
+	} else if hidden {
+		return nil, fmt.Errorf("cannot tell whether the open transaction on %s/%d hangs: that needs Describe on every transactional id", found[0].Topic, found[0].Partition)
+	}
+	return found, nil
 }
 
 // printHanging lists the hanging transactions of a topic, or of all if topic is empty. It returns an error

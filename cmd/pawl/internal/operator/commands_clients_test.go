@@ -1,6 +1,13 @@
 package operator
 
-import "github.com/pawlbroker/pawl/internal/kclient"
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/internal/kclient"
+)
 
 // This file has the commands for groups, transactions, access and schemas.
 
@@ -42,6 +49,29 @@ var clientGenerators = []generator{
 	{name: "quota delete", needs: "quota set", weight: 1, draw: func(w *world) command {
 		return pawl(w.shows("quota list", "app", false), "quota delete --client-id app")
 	}},
+}
+
+// abortHanging looks for hanging transactions, and follows the advice. In a secured cluster the operator may see only topics.
+func (w *world) abortHanging() {
+	login := ""
+	if w.secured {
+		login = w.loginWith("--operation all --cluster --topic *")
+	}
+	j := w.run(command{line: "txn find-hanging --timeout 3s" + login})
+	if advice := commandText.FindString(j.errorText()); strings.HasPrefix(advice, "pawl txn abort") {
+		w.run(command{line: strings.TrimPrefix(advice, "pawl ") + " --timeout 3s" + login})
+	}
+}
+
+// loginWith grants permissions to a restricted operator, and returns the flags with which a command logs in as that user.
+func (w *world) loginWith(grant string) (flags string) {
+	const user = "restricted"
+	w.spawn(w.site, command{line: "user create " + user + " --mechanism SCRAM-SHA-256 --timeout 3s", input: user + "\n"}).wait(time.Minute)
+	w.query(w.site, "acl create --principal %s %s --timeout 3s", user, grant)
+	time.Sleep(20 * time.Millisecond) // for every node to apply the metadata
+	file := filepath.Join(w.dir, user+".properties")
+	must(os.WriteFile(file, []byte("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\nsasl.username="+user+"\nsasl.password="+user+"\n"), 0o600))
+	return " --command-config " + file + " --brokers " + strings.Join(w.site.addrs(userPort), ",")
 }
 
 var accessGenerators = []generator{

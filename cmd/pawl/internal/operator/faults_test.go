@@ -33,6 +33,10 @@ var loadGenerators = []generator{
 	{name: "transaction", weight: 3, do: func(w *world) {
 		routes := slices.Compact([]kclient.Route{w.partition().Route, w.partition().Route})
 		id, end := w.transactionalID(), pick(w, commit, commit, abort, leaveOpen)
+		if w.chance(2) {
+			w.producers.beforeEndTxn = w.abortHanging
+			defer func() { w.producers.beforeEndTxn = nil }()
+		}
 		err := w.producers.transact(id, routes, end)
 		if err != nil { // the first attempt creates the coordinator's topic
 			time.Sleep(300 * time.Millisecond)

@@ -34,7 +34,8 @@ type ack struct {
 // producers writes to a site, and collects the acknowledgements. It is safe for concurrent use.
 type producers struct {
 	site              *site
-	transactionMillis int32 // the timeout, if it is not 0
+	transactionMillis int32  // the timeout, if it is not 0
+	beforeEndTxn      func() // if set, it runs while a transaction is open
 
 	mu       sync.Mutex
 	count    int
@@ -175,6 +176,9 @@ func (p *producers) transact(id string, routes []kclient.Route, end string) erro
 				return err
 			}
 			written = append(written, r)
+		}
+		if p.beforeEndTxn != nil {
+			p.beforeEndTxn()
 		}
 		if end == leaveOpen {
 			return nil
