@@ -96,7 +96,16 @@ func takesReplicas(image metadata.Image) bool {
 func (c *Controller) defaultsEffects(before, after metadata.Image, now bool) []impact.Effect {
 	from, _ := c.trashRetention(before)
 	to, _ := c.trashRetention(after)
-	return append(impact.ChangeTrash(impact.Trash(from), impact.Trash(to)), c.settingsEffects(before, after, after.AllTopics(), now)...)
+	var reserve []impact.Effect
+	for b := range after.Brokers() {
+		value := func(image metadata.Image) string {
+			return c.cfg.Broker.WithDynamic(image, b.Node).Text(impact.ReserveSetting)
+		}
+		if reserve == nil {
+			reserve = impact.ChangeReserve(value(before), value(after))
+		}
+	}
+	return slices.Concat(impact.ChangeTrash(impact.Trash(from), impact.Trash(to)), reserve, c.settingsEffects(before, after, after.AllTopics(), now))
 }
 
 // settingsEffects returns the effects, on any broker, of the changes to the settings of topics between two images.

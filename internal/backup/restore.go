@@ -170,7 +170,7 @@ func (r *restoration) validateTopic(t *TopicPlan) (Settings, error) {
 	settings[metadata.RestoreIDConfig] = Text(t.restoreID + backupwire.UnfinishedSuffix)
 	settings[metadata.RestorePendingConfig] = "true"
 	effective, err := r.createTopic(t, settings, validateOnly)
-	t.otherDefaults = Settings{}
+	t.otherDefaults, t.lowered = Settings{}, nil
 	for name, value := range t.settings.inherited { //pawl:unordered each by itself
 		switch _, isOwn := settings[name]; {
 		case isOwn || effective[name] == value:
@@ -186,6 +186,7 @@ func (r *restoration) validateTopic(t *TopicPlan) (Settings, error) {
 		local, localErr := strconv.ParseInt(string(settings["local."+name]), 10, 64)
 		if totalErr == nil && localErr == nil && total >= 0 && (local > total || local == -1) {
 			settings["local."+name] = settings[name]
+			t.lowered = append(t.lowered, fmt.Sprintf("local.%s of %s changes from %d to %d, since it cannot exceed the %[1]s that the topic had inherited", name, t.Name, local, total))
 		}
 	}
 	if errors.Is(err, kerr.InvalidConfig) {

@@ -88,6 +88,9 @@ func (r *restoration) defaultsWarnings() (warnings []string) {
 		warnings = append(warnings, "the backup is from an earlier release, which recorded only the defaults of cleanup.policy and retention; "+
 			"for other settings, such as max.message.bytes, the topics follow this cluster's defaults")
 	}
+	for _, t := range missing {
+		warnings = append(warnings, t.lowered...)
+	}
 	isAdded := func(s metadata.Synonym) bool { return r.brokerSettings.added[s.Name] != "" }
 	for _, name := range r.manifest.TopicDefaults.names() {
 		changed := slices.DeleteFunc(slices.Clone(missing), func(t *TopicPlan) bool { return t.otherDefaults[name] == "" })

@@ -97,6 +97,7 @@ type TopicPlan struct {
 	restoreID string           // the final value of metadata.RestoreIDConfig
 	// otherDefaults has the values that the topic will inherit in place of its original ones.
 	otherDefaults Settings
+	lowered       []string // a warning for each local retention that is lowered to the total one
 }
 
 // PlanRestore checks that a backup can be restored, and changes nothing.

@@ -61,6 +61,19 @@ func ChangeTrash(before, after Trash) []Effect {
 	return []Effect{{Kind: LessDurable, Subject: "every topic", Reason: fmt.Sprintf("later deletions can be undone for %v instead of %v", after, before)}}
 }
 
+// ReserveSetting is the broker setting of ChangeReserve.
+const ReserveSetting = "pawl.disk.reserve.bytes"
+
+// ChangeReserve returns the effects of changing the disks' reserve between two values, of which "" or -1 is the default.
+func ChangeReserve(before, after string) []Effect {
+	from, _ := strconv.ParseInt(strings.TrimSpace(before), 10, 64)
+	if to, _ := strconv.ParseInt(strings.TrimSpace(after), 10, 64); to > max(from, 0) {
+		return []Effect{{Kind: Unwritable, Subject: "each disk with less free space than " + ReserveSetting,
+			Reason: fmt.Sprintf("the reserve rises to %d bytes, and below twice that the trash erases its topics and ends the holds of lowered retentions", to)}}
+	}
+	return nil
+}
+
 // Settings returns the effective value of a topic setting, or Unknown.
 type Settings func(name string) string
 
@@ -101,7 +114,7 @@ func Configure(topic string, before, after Settings, trash Trash) (effects []Eff
 		}
 		reason := fmt.Sprintf("changing %s from %q to %q %s", r.setting, from, to, r.consequence)
 		if r.held && trash > NoTrash {
-			reason += fmt.Sprintf(", which setting it back within %v prevents", trash)
+			reason += fmt.Sprintf(", which setting it back within %v prevents, unless a disk runs short of space", trash)
 		} else if r.kind == Unreadable {
 			final = true
 		}

@@ -45,12 +45,13 @@ type topicNamer interface {
 
 // Topic is a topic of a Metadata response.
 type Topic struct {
-	Name        string
-	ID          [16]byte
-	Internal    bool
-	Replication int16
-	Leaders     []int32 // by partition
-	Err         error
+	Name           string
+	ID             [16]byte
+	Internal       bool
+	Replication    int16   // the fewest replicas of a partition
+	MaxReplication int16   // the most
+	Leaders        []int32 // by partition
+	Err            error
 }
 
 // NewTopic converts an entry of a Metadata response, whose partitions may be in any order.
@@ -63,6 +64,7 @@ func NewTopic(entry kmsg.MetadataResponseTopic) *Topic {
 		if n := int16(len(p.Replicas)); i == 0 || n < t.Replication {
 			t.Replication = n
 		}
+		t.MaxReplication = max(t.MaxReplication, int16(len(p.Replicas)))
 	}
 	return t
 }

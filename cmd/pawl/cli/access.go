@@ -117,7 +117,7 @@ func (a *App) topicsWithTrash(ctx context.Context, client *kgo.Client) ([]string
 	return names, err
 }
 
-// resourcesOf returns the resources that ACLs name, and those of the sorted topics that their prefixes and wildcards match.
+// resourcesOf returns the resources that ACLs name. It expands their prefixes and wildcards only for the sorted topics.
 func resourcesOf(acls []acl, topics []string) (resources []impact.Resource) {
 	for _, e := range toMetadata(acls) {
 		var names []string
@@ -127,6 +127,8 @@ func resourcesOf(acls []acl, topics []string) (resources []impact.Resource) {
 			names = []string{e.Name}
 		} else if e.Resource == kmsg.ACLResourceTypeTopic {
 			names = impact.Matching(e.ResourcePattern, topics)
+		} else {
+			names = []string{strings.TrimSuffix(e.Name, "*") + "*"} // stands for all that match
 		}
 		for _, name := range names {
 			resources = append(resources, impact.Resource{Type: e.Resource, Name: name})

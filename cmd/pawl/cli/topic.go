@@ -450,6 +450,11 @@ func (a *App) topicConfig() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			for _, key := range unset { // brokers accept any key, without effect
+				if meant := metadata.SuggestConfig(key, metadata.TopicConfigs()); meant != "" && meant != key {
+					return Usage("--unset %s: not a topic setting; did you mean %s?", key, meant)
+				}
+			}
 			if len(changes) == 0 && !now {
 				return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
 					return a.showConfig(ctx, admin, args[0])

@@ -151,6 +151,8 @@ func (a *App) undeleteAdvice(topic string) (advice string) {
 		listing, _ := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashList})
 		if slices.ContainsFunc(listing.Topics, func(t wire.TrashedTopic) bool { return t.Topic == topic }) {
 			advice = "deleted, and in the trash: bring it back with: pawl topic undelete " + topic
+		} else if slices.ContainsFunc(listing.Topics, func(t wire.TrashedTopic) bool { return t.TrashName == topic }) {
+			advice = "in the trash, where only pawl topic undelete and pawl topic purge apply"
 		}
 		return nil
 	})

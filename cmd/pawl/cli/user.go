@@ -17,6 +17,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/pawlbroker/pawl/broker/textfile"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
@@ -155,6 +156,9 @@ input, so that it stays out of the shell's history and the process list.`,
 						fmt.Fprintf(a.Err, "warning: the password for %s is unchanged and still logs in: omit --mechanism to change both\n", c.Mechanism)
 					}
 				}
+				if verb == "create" {
+					a.noteACLsOf(ctx, admin, user, "gains the access of")
+				}
 				return printCredentials(a, written)
 			})
 		},
@@ -162,6 +166,14 @@ input, so that it stays out of the shell's history and the process list.`,
 	cmd.Flags().StringVar(&mechanism, "mechanism", "", "SCRAM-SHA-256 or SCRAM-SHA-512 (default both)")
 	cmd.Flags().Int32Var(&iterations, "iterations", minIterations, "PBKDF2 iteration count")
 	return cmd
+}
+
+// noteACLsOf says that ACLs name a user, if the caller may read them.
+func (a *App) noteACLsOf(ctx context.Context, admin *kadm.Client, user, verb string) {
+	described, _ := admin.DescribeACLs(ctx, kadm.NewACLs().AnyResource().ResourcePatternType(kadm.ACLPatternAny).Operations().Allow("User:"+user).AllowHosts())
+	if len(described) > 0 && len(described[0].Described) > 0 {
+		a.printNote(fmt.Sprintf("user %s %s %s: see pawl acl list", terminal.Quote(user), verb, plural.Count(len(described[0].Described), "existing ACL")))
+	}
 }
 
 func readPassword(a *App) (password string, err error) {
@@ -251,6 +263,7 @@ last until they must re-authenticate. To revoke access at once, delete the ACLs 
 						return err
 					}
 				}
+				a.noteACLsOf(ctx, admin, args[0], "keeps, for open connections and any later login of that name,")
 				return printCredentials(a, credentials)
 			})
 		},

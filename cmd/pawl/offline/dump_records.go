@@ -101,7 +101,7 @@ func (e *exporter) exportDirectories(paths []string) error {
 	if err != nil {
 		return err
 	}
-	if len(logs) == 0 && (e.topic != "" || e.partition >= 0) {
+	if e.reportOtherDirs(dirs, logs); len(logs) == 0 && !e.incomplete && (e.topic != "" || e.partition >= 0) {
 		return fmt.Errorf("%s has no log that matches --topic and --partition; a topic that is missing from the metadata log, such as one created "+
 			"after the backup that it was restored from, appears under its id: run without --topic to see the ids", strings.Join(paths, ","))
 	}
@@ -112,6 +112,25 @@ func (e *exporter) exportDirectories(paths []string) error {
 		e.reportMissing(l.SalvagedLog)
 	}
 	return nil
+}
+
+// reportOtherDirs reports the selected replicas that the metadata places in a data directory other than dirs.
+func (e *exporter) reportOtherDirs(dirs []directory, logs []foundLog) {
+	found := map[storage.LogID]bool{}
+	for _, l := range logs {
+		found[l.ID] = true
+	}
+	given := map[metadata.DirID]bool{{}: true} // the zero id stands for the directory with the metadata log
+	for _, d := range dirs {
+		identity, _, _ := host.CheckIdentity(d.files)
+		given[identity.Bytes()] = true
+	}
+	for p := range e.catalog.image.PartitionsOf(e.catalog.node) {
+		if id := (storage.LogID{Topic: p.Topic, Partition: p.Index}); e.isSelected(id) && !found[id] && !given[e.catalog.image.AssignedDir(e.catalog.node, p.Topic, p.Index)] {
+			e.incomplete = true
+			fmt.Fprintf(e.warnings, "%s: skipped, because it is in another data directory; list all of them, separated by commas\n", e.catalog.partitionName(id))
+		}
+	}
 }
 
 // resolveTrashedTopic makes --topic select the topic in the trash that had its name, unless another has the name now.

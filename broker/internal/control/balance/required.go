@@ -45,7 +45,7 @@ func (c *cluster) pinOrSpread(p *partition, opts Options) {
 // resize gives a partition its number of replicas, none on a draining node.
 func (c *cluster) resize(p *partition, opts Options) error {
 	if p.Offline {
-		return fmt.Errorf("%w: %v has no leader to copy from; start one of its replicas", ErrOffline, p)
+		return fmt.Errorf("%w: %v has no leader to copy from; start one of its replicas, or if they are lost, first do what pawl cluster health advises for it", ErrOffline, p)
 	}
 	for _, n := range p.original {
 		if n.State == Draining {

@@ -61,6 +61,9 @@ compatibility levels and modes.`,
 	flags.BoolVar(&r.dryRun, "dry-run", false, "show the plan and change nothing")
 	flags.BoolVar(&r.yes, "yes", false, "do not ask for confirmation")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if cmd.Flags().Changed("topic") && len(r.options.Topics) == 0 {
+			return cli.Usage("--topic is empty: want the name of a topic")
+		}
 		if err := r.parseFlags(); err != nil {
 			return err
 		}

@@ -221,8 +221,14 @@ func (c *cluster) readTopics(s *snapshot, wanted []string, all bool) error {
 		}
 	}
 	own, err := c.readSettings(s, kmsg.ConfigResourceTypeTopic, metadata.FromTopic, existing...)
-	for name, entry := range s.topicInfo {
-		s.topics[name] = topic{partitions: len(entry.Partitions), replication: int(kclient.NewTopic(entry).Replication), settings: own[name]}
+	for _, name := range keys(s.topicInfo) {
+		t := kclient.NewTopic(s.topicInfo[name])
+		if t.Replication < t.MaxReplication && s.isPawl() { // Kafka also counts the replicas that a reassignment adds
+			s.warnings = append(s.warnings, fmt.Sprintf("the partitions of %s have %d to %d replicas, which counts as replication %[3]d: to make them equal, run pawl topic replicas %[1]s %[3]d",
+				name, t.Replication, t.MaxReplication))
+			t.Replication = t.MaxReplication
+		}
+		s.topics[name] = topic{partitions: len(t.Leaders), replication: int(t.Replication), settings: own[name]}
 	}
 	return needs("DescribeConfigs on the topic", err)
 }

@@ -29,6 +29,7 @@ func (p *plan) planSettingsAndTopics() {
 			want[name] = oldDefaults[name]
 		}
 		defaults, newDefaults = p.settingsStep(kmsg.ConfigResourceTypeBroker, "", "cluster", oldDefaults, want)
+		p.addEffects(impact.ChangeReserve(oldDefaults[impact.ReserveSetting].value, newDefaults[impact.ReserveSetting].value))
 	}
 	// A topic in the trash, or on its way there, inherits the new defaults too.
 	markTrashed := func(name string, own settings, condition string) {

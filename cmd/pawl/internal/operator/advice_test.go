@@ -116,6 +116,13 @@ func (w *world) follow(advice []command, about health.Resource, depth int) {
 		if _, names, ok := strings.Cut(j.errorText(), "name one of "); ok {
 			choices = [][]command{{{line: strings.Replace(c.line, strings.Fields(c.line)[2], strings.Split(names, ",")[0], 1)}}}
 		}
+		for _, p := range w.findings() {
+			if p.Kind == health.NoLeader && strings.Contains(j.errorText(), "what pawl cluster health advises") && strings.Contains(j.errorText(), fmt.Sprintf(" %s/%d ", p.Topic, *p.Partition)) {
+				for _, choice := range w.parseAdvice(p.NextStep, p.Resource) {
+					choices = append(choices, append(choice, c))
+				}
+			}
+		}
 		if len(choices) == 0 || depth == maxDepth {
 			w.noteHealth()
 			w.fail(adviceWorks, "the advised pawl %s fails: %s", c.line, j.errorText())

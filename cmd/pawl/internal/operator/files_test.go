@@ -5,8 +5,10 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -176,11 +178,14 @@ func (w *world) roundTrip() {
 	s.bootstrap()
 	defer s.killAll()
 	w.note("on a new cluster of three nodes:")
+	var plan string
 	for _, line := range []string{"backup restore --yes --from " + url, "cluster diff --ignore-extras --file " + file} {
 		w.print("pawl %s", line)
-		if j := w.query(s, "%s", line); j.status != cli.ExitOK {
+		j := w.query(s, "%s", line)
+		if j.status != cli.ExitOK && !differsAsPlanned(j.stdout.String(), plan) {
 			w.fail(roundTrips, "pawl %s fails:\n%s", line, j.output())
 		}
+		plan = j.output()
 	}
 	time.Sleep(100 * time.Millisecond)
 	o := w.observe(s, nil)
@@ -210,6 +215,26 @@ func (w *world) roundTrip() {
 	}
 	if len(o.userTopics()) > 0 { // otherwise the cluster is still like a new one
 		w.repeatRestore(s, url)
+	}
+}
+
+var loweredLocalRetention = regexp.MustCompile(`(?m)^change +topic (\S+): (local\.retention\.\w+) (\d+) -> (-?\d+)$`)
+
+// differsAsPlanned reports whether a diff has only local retentions that a restore has said it would lower to the total one.
+func differsAsPlanned(diff, plan string) bool {
+	changes := loweredLocalRetention.FindAllStringSubmatch(diff, -1)
+	for _, m := range changes {
+		if !strings.Contains(plan, fmt.Sprintf("%s of %s changes from %s to %s,", m[2], m[1], m[4], m[3])) {
+			return false
+		}
+	}
+	return len(changes) > 0 && strings.Count(strings.TrimSpace(diff), "\n") == len(changes) // the last line has the count
+}
+
+func TestOnlyAPlannedDifferenceSurvivesARoundTrip(t *testing.T) {
+	const change, plan = "change  topic a: local.retention.ms 4 -> 9\n", "warning: local.retention.ms of a changes from 9 to 4, since"
+	if !differsAsPlanned(change+"1 change\n", plan) || differsAsPlanned(change+"1 change\n", "") || differsAsPlanned(change+"add  topic b\n2 changes\n", plan) {
+		t.Error("want only the planned change to be accepted")
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // confirmAfter starts a command, calls meanwhile while its prompt waits, and then answers yes.
@@ -139,6 +141,82 @@ func TestApplyNamesAccessToGroups(t *testing.T) {
 		if out := w.query(s, "cluster apply --prune --dry-run --file %s", file).output(); !regexp.MustCompile("alice loses .* on group billing").MatchString(out) {
 			w.fail(announced, "the plan omits the group:\n%s", out)
 		}
+	})
+}
+
+func TestTheFirstGroupWorksAfterAVoterHasLeft(t *testing.T) {
+	regression(t, func(w *world) {
+		s := newSite(w.site.host, t.TempDir(), 330, 3, 0, w.site.log)
+		w.others = append(w.others, s)
+		s.bootstrap()
+		defer s.killAll()
+		run := func(lines ...string) {
+			for _, line := range lines {
+				if j := w.query(s, "%s", line); j.status != 0 {
+					w.fail(done, "pawl %s fails: %s", line, j.output())
+				}
+				time.Sleep(10 * time.Second)
+			}
+		}
+		run("cluster drain 3", "cluster voters remove 3")
+		s.stop(s.nodes[2], true)
+		time.Sleep(30 * time.Second)
+		run("cluster unregister 3", "topic create orders --replication 2", "group seek billing --topic orders --to 0")
+	})
+}
+
+// says runs a command that must end with a status, and print a text.
+func (w *world) says(s *site, status int, text, line string) {
+	if j := w.query(s, "%s", line); j.status != status || !strings.Contains(j.output(), text) {
+		w.fail(announced, "pawl %s does not say %q with status %d:\n%s", line, text, status, j.output())
+	}
+	time.Sleep(100 * time.Millisecond) // for every node to apply the metadata
+}
+
+func TestUnevenReplicationComesBackAsTheHighest(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("topic create orders --partitions 2 --replication 3 --config min.insync.replicas=1", "cluster move orders 0 --to 1", "backup create --to "+w.backupURL())
+		w.says(w.site, 0, "replication: 3", "cluster export")
+		w.says(w.site, 0, "run pawl topic replicas orders 3", "cluster export")
+		w.says(w.site, 0, `"replication":3`, "backup restore --dry-run --json --prefix r. --from "+w.backupURL())
+		w.must("topic replicas orders 3")
+	})
+}
+
+func TestMistypedArgumentsAreReported(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("topic create orders --replication 3", "backup create --to "+w.backupURL())
+		w.says(w.site, 2, "did you mean retention.ms", "topic config orders --unset retention.m")
+		w.says(w.site, 2, "--topic is empty", "backup restore --topic= --from "+w.backupURL())
+		file := filepath.Join(w.dir, "reserve.yaml")
+		must(os.WriteFile(file, []byte("settings:\n  pawl.disk.reserve.bytes: 2000000\n"), 0o644))
+		w.says(w.site, 0, "the reserve rises", "cluster apply --yes --file "+file)
+		w.says(w.site, 0, "the reserve rises", "cluster config --node 2 --set pawl.disk.reserve.bytes=3000000")
+	})
+}
+
+func TestHiddenAndInheritedAccessIsReported(t *testing.T) {
+	regression(t, func(w *world) {
+		first := w.site
+		defer func() { w.site, w.producers.site = first, first }()
+		s := w.securedSite(t, 3)
+		defer s.killAll()
+		w.site, w.producers.site = s, s
+		w.says(s, 0, "", "topic create orders --replication 3")
+		w.says(s, 0, "", "topic create audit --replication 3")
+		w.says(s, 0, "", "group seek billing --topic audit --to 0")
+		w.says(s, 0, "", "group seek billing --topic orders --to 0")
+		login := w.loginWith("--operation all --cluster --topic * --group * --transactional-id *")
+		w.says(s, 0, "loses", "acl create --principal restricted --deny --operation all --group bill")
+		w.says(s, 0, "on group *", "acl create --principal alice --operation read --group *")
+		w.says(s, 0, "", "acl create --principal restricted --deny --operation all --topic audit --transactional-id tx-1")
+		w.says(s, 0, "topics that you may not describe", "group delete billing --dry-run"+login)
+		for route := s.client().Routes(kclient.TopicPartition{Topic: "orders"}); w.producers.transact("tx-1", route, leaveOpen) != nil; {
+			time.Sleep(time.Second)
+		}
+		w.producers.drain()
+		w.says(s, 1, "needs Describe on every transactional id", "txn abort --topic orders --partition 0 --start-offset 0"+login)
+		w.says(s, 0, "existing ACLs", "user delete restricted")
 	})
 }
 

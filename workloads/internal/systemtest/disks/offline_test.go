@@ -31,6 +31,8 @@ func TestCheckAndRecoverLogs(t *testing.T) {
 	if out := c.MustRun("dump", "--records", second); strings.Count(out, "pawl_record") != 20 || !strings.Contains(out, "named by their ids") {
 		t.Errorf("the second directory alone: %.500s", out)
 	}
+	wantText(t, c.mustFail("dump", "--records", n.Dir), "in another data directory")
+	c.MustRun("dump", "--records", n.DataDirs())
 
 	segment := segments(t, second)[0]
 	data, err := os.ReadFile(segment)
