@@ -108,13 +108,22 @@ func (c *Controller) defaultsEffects(before, after metadata.Image, now bool) []i
 	return slices.Concat(impact.ChangeTrash(impact.Trash(from), impact.Trash(to)), reserve, c.settingsEffects(before, after, after.AllTopics(), now))
 }
 
+// relevantDefaults returns a text that differs between any two configurations whose defaults have other effects.
+func relevantDefaults(b metadata.BrokerConfig) string {
+	text := b.DataDefaults()
+	for _, name := range impact.WriteLimits {
+		text += " " + b.TopicValue(nil, name)
+	}
+	return text
+}
+
 // settingsEffects returns the effects, on any broker, of the changes to the settings of topics between two images.
 func (c *Controller) settingsEffects(before, after metadata.Image, topics iter.Seq[*metadata.Topic], now bool) (effects []impact.Effect) {
 	distinct, unchanged := map[[2]string]bool{}, true
 	var brokers []brokerDefaults
 	for b := range after.Brokers() {
 		d := brokerDefaults{c.cfg.Broker.WithDynamic(before, b.Node), c.cfg.Broker.WithDynamic(after, b.Node)}
-		if key := [2]string{d.before.DataDefaults(), d.after.DataDefaults()}; !distinct[key] && !after.DedicatedController(b.Node) {
+		if key := [2]string{relevantDefaults(d.before), relevantDefaults(d.after)}; !distinct[key] && !after.DedicatedController(b.Node) {
 			distinct[key], brokers = true, append(brokers, d)
 			unchanged = unchanged && key[0] == key[1]
 		}

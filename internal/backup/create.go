@@ -198,7 +198,7 @@ func (c *creation) attempt() (*Manifest, error) {
 		return nil, err
 	}
 	// The backup of a cluster that was restarted on empty disks must not displace the older backups.
-	if err := c.checkNotWiped(cut.topo); err != nil {
+	if err := cmp.Or(c.checkNotWiped(cut.topo), c.checkVisible(cut.topo)); err != nil {
 		return nil, err
 	}
 	return c.copyCut(cut)

@@ -66,10 +66,16 @@ const ReserveSetting = "pawl.disk.reserve.bytes"
 
 // ChangeReserve returns the effects of changing the disks' reserve between two values, of which "" or -1 is the default.
 func ChangeReserve(before, after string) []Effect {
-	from, _ := strconv.ParseInt(strings.TrimSpace(before), 10, 64)
-	if to, _ := strconv.ParseInt(strings.TrimSpace(after), 10, 64); to > max(from, 0) {
+	const maxDefault = 256 << 20
+	parse := func(value string, byDefault int64) int64 {
+		if n, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64); err == nil && n >= 0 {
+			return n
+		}
+		return byDefault
+	}
+	if to := parse(after, maxDefault); parse(before, -1) != parse(after, -1) && to > parse(before, 0) {
 		return []Effect{{Kind: Unwritable, Subject: "each disk with less free space than " + ReserveSetting,
-			Reason: fmt.Sprintf("the reserve rises to %d bytes, and below twice that the trash erases its topics and ends the holds of lowered retentions", to)}}
+			Reason: fmt.Sprintf("the reserve may rise, to at most %d bytes, and below twice that the trash erases its topics and ends the holds of lowered retentions", to)}}
 	}
 	return nil
 }
@@ -80,7 +86,10 @@ type Settings func(name string) string
 // Unknown stands for a default that the caller may not read. The worst is assumed of it.
 const Unknown = "(the broker's default)"
 
-// settingRules lists the changes of topic settings that can delete or lose records.
+// WriteLimits are the topic settings of settingRules that limit writes, and have a broker default.
+var WriteLimits = []string{"max.message.bytes", "max.decompressed.message.bytes", "message.timestamp.before.max.ms"}
+
+// settingRules lists the changes of topic settings that can delete, lose or reject records.
 var settingRules = []struct {
 	setting     string
 	policy      string // the rule applies only under this cleanup policy, if it is set
@@ -98,6 +107,10 @@ var settingRules = []struct {
 	{"max.compaction.lag.ms", "compact", lowered, Unreadable, false, "deletes overwritten records sooner"},
 	{"remote.storage.enable", "", loses("true"), Unreadable, false, "deletes the uploaded records"},
 	{"pawl.restore.pending", "", loses("true"), Unreadable, false, "starts retention and compaction in a topic that is being restored"},
+	{"pawl.restore.pending", "", gains("true"), Unwritable, false, "rejects every producer"},
+	{"max.message.bytes", "", below(1024), Unwritable, false, "rejects every larger batch, and drops the payload of a larger dead letter"},
+	{"max.decompressed.message.bytes", "", below(1024), Unwritable, false, "rejects every compressed batch with a larger record"},
+	{"message.timestamp.before.max.ms", "", below(1000), Unwritable, false, "rejects every record that takes longer to arrive"},
 	{"unclean.leader.election.enable", "", gains("true"), LessDurable, false, "can lose committed records in an election"},
 	{"min.insync.replicas", "", lowered, LessDurable, false, "can lose acknowledged records when fewer nodes fail"},
 	{"pawl.commit", "", gains("quorum"), LessDurable, false, "can lose acknowledged records when a majority of the replicas lose their disks, instead of all"},
@@ -131,6 +144,14 @@ func lowered(from, to string) bool {
 	before, fromErr := strconv.ParseInt(from, 10, 64)
 	after, toErr := strconv.ParseInt(to, 10, 64)
 	return toErr != nil || after >= 0 && (fromErr != nil || before < 0 || after < before)
+}
+
+// below matches a limit that is lowered to less than any application needs, as by a mistake of units.
+func below(least int64) func(before, after string) bool {
+	return func(before, after string) bool {
+		n, err := strconv.ParseInt(after, 10, 64)
+		return err == nil && n >= 0 && n < least && lowered(before, after)
+	}
 }
 
 func has(value, word string) bool {

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/hidden"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 	"github.com/pawlbroker/pawl/internal/kclient"
@@ -227,7 +227,7 @@ func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group, topic 
 	if g.Type == kclient.Share {
 		kind = "start offset"
 	}
-	if hidden, _ := mayBeHidden(ctx, client, kmsg.ACLResourceTypeTopic); hidden {
+	if isHidden, _ := hidden.Topics(ctx, client); isHidden {
 		a.printNote("the count omits any offsets in topics that you may not describe; they are deleted with the group")
 	}
 	// Brokers do not list the offsets in the topics of the trash. Kafka has no trash, and the caller may be unable to list it.

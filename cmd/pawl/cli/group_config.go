@@ -123,10 +123,13 @@ func (a *App) changeGroupConfig(ctx context.Context, client *kgo.Client, group s
 
 // groupSettingWarning explains why an accepted change will not do what the user expects, or returns "".
 func (a *App) groupSettingWarning(ctx context.Context, client *kgo.Client, c kadm.AlterConfig) string {
+	if c.Name == deadLetterTopicSetting && (c.Op == kadm.DeleteConfig || *c.Value == "") {
+		return "any dead letters that are still pending are discarded"
+	}
 	if c.Op == kadm.DeleteConfig {
 		return ""
 	}
-	if c.Name == deadLetterTopicSetting && *c.Value != "" {
+	if c.Name == deadLetterTopicSetting {
 		return a.deadLetterTopicWarning(ctx, client, *c.Value)
 	}
 	for _, d := range metadata.GroupConfigs() {

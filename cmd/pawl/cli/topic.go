@@ -412,6 +412,8 @@ func (a *App) deleteTopic(ctx context.Context, client *kgo.Client, topic string)
 	return responseError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 }
 
+func byReplicas(a, b kadm.PartitionDetail) int { return len(a.Replicas) - len(b.Replicas) }
+
 func (a *App) topicAddPartitions() *cobra.Command {
 	return &cobra.Command{
 		Use: "add-partitions NAME N", Short: "Add N partitions to a topic",
@@ -428,6 +430,13 @@ func (a *App) topicAddPartitions() *cobra.Command {
 				}
 				if r := responses[args[0]]; r.Err != nil {
 					return WithMessage(r.Err, r.ErrMessage)
+				}
+				if t, err := lookupTopic(ctx, admin, args[0]); err == nil && len(t.Partitions) > 0 {
+					first := len(t.Partitions[0].Replicas)
+					if most := slices.MaxFunc(t.Partitions.Sorted(), byReplicas); len(most.Replicas) > first {
+						a.printNote(fmt.Sprintf("new partitions get as many replicas as partition 0, which has %d, but partition %d has %d: unless a move is under way, run pawl topic replicas %s %[3]d",
+							first, most.Partition, len(most.Replicas), args[0]))
+					}
 				}
 				return a.Print(topicOutcome{args[0], "added " + plural.Count(int64(add), "partition")}, func(w io.Writer) {
 					fmt.Fprintf(w, "added %s to topic %s\n", plural.Count(int64(add), "partition"), args[0])

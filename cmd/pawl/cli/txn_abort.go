@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/hanging"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/hidden"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 	"github.com/pawlbroker/pawl/internal/kclient/franz"
@@ -63,10 +64,10 @@ func findHanging(ctx context.Context, client *kgo.Client, partitions kadm.Topics
 		return nil, err
 	}
 	// The coordinators do not list a transaction whose id the caller may not describe.
-	if hidden, err := mayBeHidden(ctx, client, kmsg.ACLResourceTypeTransactionalId); err != nil {
+	if isHidden, err := hidden.TransactionalIDs(ctx, client); err != nil {
 		return nil, err
-	} else if hidden {
-		return nil, fmt.Errorf("cannot tell whether the open transaction on %s/%d hangs: that needs Describe on every transactional id", found[0].Topic, found[0].Partition)
+	} else if isHidden {
+		return nil, fmt.Errorf("cannot tell whether the open transaction on %s/%d hangs: that needs Describe on the cluster and on every transactional id", found[0].Topic, found[0].Partition)
 	}
 	return found, nil
 }
@@ -77,6 +78,8 @@ func printHanging(ctx context.Context, a *App, client *kgo.Client, topic string)
 	var names []string
 	if topic != "" {
 		names = []string{topic}
+	} else if isHidden, _ := hidden.Topics(ctx, client); isHidden {
+		fmt.Fprintln(a.Err, "warning: this covers only the topics that you may describe")
 	}
 	topics, err := a.Admin(client).ListTopicsWithInternal(ctx, names...)
 	if err = errors.Join(err, topics.Error()); err != nil {

@@ -263,7 +263,9 @@ last until they must re-authenticate. To revoke access at once, delete the ACLs 
 						return err
 					}
 				}
-				a.noteACLsOf(ctx, admin, args[0], "keeps, for open connections and any later login of that name,")
+				if mechanism == "" {
+					a.noteACLsOf(ctx, admin, args[0], "keeps, for open connections and any later login of that name,")
+				}
 				return printCredentials(a, credentials)
 			})
 		},

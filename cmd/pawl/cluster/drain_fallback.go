@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/hidden"
 )
 
 // drainByReassignment drains a node of a cluster whose controller does not plan moves.
@@ -19,6 +21,9 @@ func drainByReassignment(ctx context.Context, a *cli.App, node int32, dryRun, no
 		s, err := fetchState(ctx, client)
 		if err != nil {
 			return err
+		}
+		if isHidden, err := hidden.Topics(ctx, client); err != nil || isHidden {
+			return cmp.Or(err, errors.New("this cluster lists only the replicas that you may see, so a drain needs Describe on every topic"))
 		}
 		plan, err = s.planDrain(node)
 		return err

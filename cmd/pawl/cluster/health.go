@@ -15,6 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/hidden"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
@@ -86,6 +87,9 @@ func checkHealth(ctx context.Context, a *cli.App, client *kgo.Client) (*healthRe
 	// than such a partial status, so the status is used then.
 	lacksOtherNodes := status != nil && status.Partial && len(status.Nodes) > 1
 	if status == nil || lacksOtherNodes && status.Controller >= 0 {
+		if isHidden, _ := hidden.Topics(ctx, client); isHidden {
+			fmt.Fprintln(a.Err, "warning: this covers only the topics that you may describe")
+		}
 		return deriveHealth(ctx, client, a.Admin(client))
 	}
 	report := &healthReport{Problems: status.Problems, Notices: status.Notices, Omitted: status.Omitted, partitions: status.Partitions}

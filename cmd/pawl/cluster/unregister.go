@@ -11,6 +11,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/hidden"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 	"github.com/pawlbroker/pawl/internal/impact"
@@ -56,6 +57,9 @@ func remainingRoles(ctx context.Context, client *kgo.Client, node int32) (warnin
 	s, err := fetchState(ctx, client)
 	if err != nil {
 		return []string{fmt.Sprintf("cannot tell whether node %d still has replicas or a vote (%v); see pawl cluster health", node, err)}
+	}
+	if isHidden, _ := hidden.Topics(ctx, client); isHidden {
+		warnings = append(warnings, fmt.Sprintf("node %d may still be a replica of topics that you may not describe; see pawl cluster health", node))
 	}
 	replicas := 0
 	for _, p := range s.partitions {

@@ -18,6 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/hidden"
 	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/objstore/backend"
@@ -94,6 +95,9 @@ func (c *storeCluster) describe(ctx context.Context, client *kgo.Client) error {
 	admin := c.app.Admin(client)
 	if c.topics, err = admin.ListTopics(ctx); err != nil {
 		return err
+	}
+	if isHidden, err := hidden.Topics(ctx, client); err != nil || isHidden {
+		return cmp.Or(err, errors.New("a topic that ACLs hide would pass for a deleted one, so this needs Describe on every topic"))
 	}
 	brokers, err := admin.DescribeBrokerConfigs(ctx, resp.ControllerID)
 	for _, broker := range brokers {

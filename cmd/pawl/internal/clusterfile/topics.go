@@ -38,8 +38,12 @@ func (p *plan) planSettingsAndTopics() {
 		}
 	}
 	if len(defaults.changes) > 0 && p.have.isPawl() {
-		for _, t := range p.listTrash().Topics {
+		trash := p.listTrash()
+		for _, t := range trash.Topics {
 			markTrashed(t.Topic, nil, ", unless it has settings of its own")
+		}
+		if trash.Off == unreadableTrash && p.have.trashPeriod(p.have.settings) > impact.NoTrash {
+			markTrashed("*", nil, ", if there is one: "+unreadableTrash)
 		}
 	}
 	var later []step

@@ -69,6 +69,8 @@ func (s *snapshot) trashPeriod(cluster settings) impact.Trash {
 	return period
 }
 
+const unreadableTrash = "the trash cannot be read"
+
 // listTrash returns the trash. If it cannot be read, it counts as off and empty.
 func (p *plan) listTrash() wire.TrashListing {
 	req := wire.TrashRequest{Action: wire.TrashList}.Request()
@@ -78,7 +80,7 @@ func (p *plan) listTrash() wire.TrashListing {
 			return listing
 		}
 	}
-	return wire.TrashListing{Off: "the trash cannot be read"}
+	return wire.TrashListing{Off: unreadableTrash}
 }
 
 // warnOfTrashedTopics names the new topics that are in the trash, since reverting a file does not undo a deletion.

@@ -179,6 +179,7 @@ func TestUnevenReplicationComesBackAsTheHighest(t *testing.T) {
 		w.says(w.site, 0, "replication: 3", "cluster export")
 		w.says(w.site, 0, "run pawl topic replicas orders 3", "cluster export")
 		w.says(w.site, 0, `"replication":3`, "backup restore --dry-run --json --prefix r. --from "+w.backupURL())
+		w.says(w.site, 0, "run pawl topic replicas orders 3", "topic add-partitions orders 1")
 		w.must("topic replicas orders 3")
 	})
 }
@@ -190,8 +191,11 @@ func TestMistypedArgumentsAreReported(t *testing.T) {
 		w.says(w.site, 2, "--topic is empty", "backup restore --topic= --from "+w.backupURL())
 		file := filepath.Join(w.dir, "reserve.yaml")
 		must(os.WriteFile(file, []byte("settings:\n  pawl.disk.reserve.bytes: 2000000\n"), 0o644))
-		w.says(w.site, 0, "the reserve rises", "cluster apply --yes --file "+file)
-		w.says(w.site, 0, "the reserve rises", "cluster config --node 2 --set pawl.disk.reserve.bytes=3000000")
+		w.says(w.site, 0, "the reserve may rise", "cluster apply --yes --file "+file)
+		w.says(w.site, 0, "the reserve may rise", "cluster config --node 2 --set pawl.disk.reserve.bytes=3000000")
+		w.says(w.site, 0, "the reserve may rise", "cluster config --delete pawl.disk.reserve.bytes")
+		w.says(w.site, 0, "orders becomes unwritable", "cluster config --set message.max.bytes=10")
+		w.says(w.site, 0, "", "cluster config --delete message.max.bytes")
 	})
 }
 
@@ -215,7 +219,9 @@ func TestHiddenAndInheritedAccessIsReported(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		w.producers.drain()
-		w.says(s, 1, "needs Describe on every transactional id", "txn abort --topic orders --partition 0 --start-offset 0"+login)
+		w.says(s, 1, "on every transactional id", "txn abort --topic orders --partition 0 --start-offset 0"+login)
+		w.says(s, 1, "needs Describe on every topic", "recover store --dry-run"+login)
+		w.says(s, 1, "only the topics that you may describe", "txn find-hanging"+login)
 		w.says(s, 0, "existing ACLs", "user delete restricted")
 	})
 }
