@@ -98,10 +98,15 @@ func (d dirStore) pushChildren(keys []string, dir, prefix, after string) ([]stri
 		if objstore.CheckKey(key) != nil {
 			continue
 		}
-		if entry.IsDir() {
+		isDir := entry.IsDir()
+		if entry.Type() == os.ModeSymlink { // which reads and writes follow
+			target, err := os.Stat(d.path(key))
+			isDir = err == nil && target.IsDir()
+		}
+		if isDir {
 			key += "/"
 		}
-		isAncestorOf := func(other string) bool { return entry.IsDir() && strings.HasPrefix(other, key) }
+		isAncestorOf := func(other string) bool { return isDir && strings.HasPrefix(other, key) }
 		mayMatch := strings.HasPrefix(key, prefix) || isAncestorOf(prefix)
 		mayFollow := key > after || isAncestorOf(after)
 		if mayMatch && mayFollow {
