@@ -2,6 +2,7 @@ package controller
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -16,7 +17,13 @@ const maxDefaultsBytes = 4 << 10
 func recordDefaults(s *sequence, node metadata.NodeID, tags *kmsg.Tags) {
 	text, _ := wire.GetTagBytes(tags, wire.TagDefaults)
 	name := metadata.NodeDefaultsConfig(node)
-	if old, _ := s.image.BrokerConfig(metadata.ControllerStaticConfig, name); old != string(text) && len(text) <= maxDefaultsBytes {
+	old, _ := s.image.BrokerConfig(metadata.ControllerStaticConfig, name)
+	role, _ := wire.GetTagBytes(tags, wire.TagRole)
+	wasBroker := old != "" && s.image.Role(node) != metadata.ControllerRole || strings.HasSuffix(old, metadata.FormerBrokerMark)
+	if wasBroker && len(text) > 0 && metadata.Role(role) == metadata.ControllerRole {
+		text = []byte(string(text) + metadata.FormerBrokerMark)
+	}
+	if old != string(text) && len(text) <= maxDefaultsBytes {
 		record := &metadata.ConfigureBroker{Node: metadata.ControllerStaticConfig, Name: name, Value: string(text), Unset: len(text) == 0}
 		s.records = slices.Insert(s.records, 0, metadata.Record(record))
 	}

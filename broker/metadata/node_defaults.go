@@ -14,12 +14,15 @@ const (
 	nodeDefaultsPrefix = "pawl.node.defaults."
 	// defaultsHeader begins a report, which is therefore never empty.
 	defaultsHeader = "defaults"
+	// FormerBrokerMark ends the stored report of a node that had another role before ControllerRole. Its values still count,
+	// because the cluster may have kept records for them.
+	FormerBrokerMark = ";former.broker"
 )
 
 // NodeDefaultsConfig names the config of ControllerStaticConfig that holds a node's DataDefaults.
 func NodeDefaultsConfig(n NodeID) string { return nodeDefaultsPrefix + strconv.Itoa(int(n)) }
 
-// dataDefault is a broker setting that affects stored data.
+// dataDefault is a broker setting that affects stored data, or who may read it.
 type dataDefault struct {
 	name      string
 	inheritor string // the topic setting that it supplies, or ""
@@ -29,6 +32,7 @@ type dataDefault struct {
 }
 
 var dataDefaults = []dataDefault{
+	{"allow.everyone.if.no.acl.found", "", "", preferring("false"), false},
 	{"log.cleaner.delete.retention.ms", "delete.retention.ms", ControllerRole, longerLimit, true},
 	{"log.cleaner.max.compaction.lag.ms", "max.compaction.lag.ms", ControllerRole, longerLimit, true},
 	{"log.cleaner.min.compaction.lag.ms", "min.compaction.lag.ms", ControllerRole, longerLimit, true},
@@ -69,7 +73,9 @@ func preferring(safe string) func(a, b string) string {
 
 // value returns the setting's effective value, in one spelling and whichever synonym has set it.
 func (d dataDefault) value(b BrokerConfig) string {
-	if d.inheritor == "" {
+	if def, _ := findConfig(brokerConfigs, d.name); d.inheritor == "" && def.Type == BooleanConfig {
+		return strconv.FormatBool(b.Bool(d.name))
+	} else if d.inheritor == "" {
 		return strconv.FormatInt(b.Int(d.name), 10)
 	}
 	items := splitList(b.TopicValue(nil, d.inheritor))
@@ -140,7 +146,7 @@ func (m Image) NodeDefaults() (defaults []NodeDefault) {
 			}
 		}
 		role := m.Role(b.Node)
-		if role == ControllerRole && !m.DedicatedController(b.Node) {
+		if role == ControllerRole && (!m.DedicatedController(b.Node) || strings.HasSuffix(text, FormerBrokerMark)) {
 			role = ""
 		}
 		for i, d := range dataDefaults {

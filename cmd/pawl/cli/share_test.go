@@ -29,6 +29,14 @@ func (p pawl) line(line string) string {
 	return strings.Join(strings.Fields(p.ok("", strings.Fields(line)...)), " ")
 }
 
+// warns runs a command line that must succeed with a warning or note.
+func (p pawl) warns(line, want string) {
+	p.t.Helper()
+	if code, _, errs := p.run("", strings.Fields(line)...); code != ExitOK || !strings.Contains(errs, want) {
+		p.t.Fatalf("pawl %s: exit %d, %q, want 0 and %q", line, code, errs, want)
+	}
+}
+
 func (p pawl) expect(line, want string) {
 	p.t.Helper()
 	if got := p.line(line); !regexp.MustCompile(want).MatchString(got) {
@@ -97,7 +105,7 @@ func TestShareGroupCommands(t *testing.T) {
 	p.line("group seek workers --topic jobs --partition 1 --to 5")
 	p.expect("consume jobs --group workers --share --count 2", "^f g$")
 
-	p.line("group config workers --set share.auto.offset.reset=earliest --unset errors.deadletterqueue.topic.name")
+	p.warns("group config workers --set share.auto.offset.reset=earliest --unset errors.deadletterqueue.topic.name", "discarded")
 	p.refused(ExitFailure, "name its former dead-letter topic with --topic", "group", "redrive", "workers")
 	p.expect("group redrive workers --topic dlq.jobs", "nothing to send")
 	p.expect("group delete workers", "^deleted group workers and its 2 start offsets$")
@@ -121,7 +129,7 @@ func TestResetKeepsPendingDeadLetters(t *testing.T) {
 	p.refused(ExitFailure, advice, strings.Fields(seek)...)
 	p.refused(ExitFailure, advice, "group", "delete", "workers")
 	p.expect("group describe workers", "lag 1 ")
-	p.line(advice)
+	p.warns(advice, "discarded")
 	p.line(seek)
 }
 
@@ -375,7 +383,7 @@ func TestRedriveLosesNothingWhenItFails(t *testing.T) {
 	}
 	p.ok(large[:2000], "produce", "jobs", "--partition", "0")
 	p.reject("workers", 1)
-	p.line("topic config jobs --set max.message.bytes=1000")
+	p.warns("topic config jobs --set max.message.bytes=1000", "unwritable")
 	if out, _ := p.redrive(ExitFailure, "--timeout", "1m"); !strings.Contains(out, "max.message.bytes") {
 		t.Errorf("redrive prints %q", out)
 	}

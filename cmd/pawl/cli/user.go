@@ -157,7 +157,7 @@ input, so that it stays out of the shell's history and the process list.`,
 					}
 				}
 				if verb == "create" {
-					a.noteACLsOf(ctx, admin, user, "gains the access of")
+					a.noteACLsOf(ctx, admin, user)
 				}
 				return printCredentials(a, written)
 			})
@@ -169,10 +169,10 @@ input, so that it stays out of the shell's history and the process list.`,
 }
 
 // noteACLsOf says that ACLs name a user, if the caller may read them.
-func (a *App) noteACLsOf(ctx context.Context, admin *kadm.Client, user, verb string) {
+func (a *App) noteACLsOf(ctx context.Context, admin *kadm.Client, user string) {
 	described, _ := admin.DescribeACLs(ctx, kadm.NewACLs().AnyResource().ResourcePatternType(kadm.ACLPatternAny).Operations().Allow("User:"+user).AllowHosts())
 	if len(described) > 0 && len(described[0].Described) > 0 {
-		a.printNote(fmt.Sprintf("user %s %s %s: see pawl acl list", terminal.Quote(user), verb, plural.Count(len(described[0].Described), "existing ACL")))
+		a.printNote(fmt.Sprintf("user %s gains the access of %s: see pawl acl list", terminal.Quote(user), plural.Count(len(described[0].Described), "existing ACL")))
 	}
 }
 
@@ -262,9 +262,6 @@ last until they must re-authenticate. To revoke access at once, delete the ACLs 
 					if err := alterCredential(ctx, admin, c, ""); err != nil {
 						return err
 					}
-				}
-				if mechanism == "" {
-					a.noteACLsOf(ctx, admin, args[0], "keeps, for open connections and any later login of that name,")
 				}
 				return printCredentials(a, credentials)
 			})

@@ -66,6 +66,7 @@ var nodeGenerators = []generator{
 		w.hasNodeRetention = true
 		w.run(pawl(nil, "cluster config --node %d --set %s=2000 --now", n.id, defaultRetention))
 	}},
+	{name: "change role", weight: 2, do: (*world).changeRole},
 	{name: "start", needs: "kill", weight: 3, do: func(w *world) {
 		w.startNodes(pick(w, w.site.stopped()...))
 	}},
@@ -339,6 +340,35 @@ func (w *world) addNode() {
 	if w.chance(2) {
 		n.settings = nil
 	}
+	w.startNodes(n)
+}
+
+// changeRole makes a dedicated controller of a new node for a while. That edits no retention, so none may change.
+func (w *world) changeRole() {
+	w.requireRedundancy()
+	require(!w.rebalances && len(w.jobs) == 0)
+	n := pick(w, w.site.spares()...)
+	n.settings = pick(w, nil, []string{defaultRetention + "=-1"})
+	own, other := n.settings, pick(w, w.site.running()...)
+	retention := func() string {
+		time.Sleep(3 * time.Second)
+		for line := range strings.Lines(w.query(w.site, "cluster config --node %d", other.id).stdout.String()) {
+			if strings.HasPrefix(line, defaultRetention+" ") {
+				return line
+			}
+		}
+		return ""
+	}
+	w.startNodes(n)
+	before := retention()
+	w.stopNodes(true, n)
+	n.settings = append(slices.Clone(own), controllerRole)
+	w.startNodes(n)
+	if after := retention(); before != "" && after != "" && !slices.Equal(strings.Fields(before), strings.Fields(after)) {
+		w.fail(announced, "the change of a role has turned %q into %q", before, after)
+	}
+	w.stopNodes(true, n)
+	n.settings = own
 	w.startNodes(n)
 }
 

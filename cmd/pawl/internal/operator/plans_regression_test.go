@@ -222,7 +222,18 @@ func TestHiddenAndInheritedAccessIsReported(t *testing.T) {
 		w.says(s, 1, "on every transactional id", "txn abort --topic orders --partition 0 --start-offset 0"+login)
 		w.says(s, 1, "needs Describe on every topic", "recover store --dry-run"+login)
 		w.says(s, 1, "only the topics that you may describe", "txn find-hanging"+login)
-		w.says(s, 0, "existing ACLs", "user delete restricted")
+		if j := w.spawn(s, command{line: "user create alice", input: "alice\n"}); !j.wait(time.Minute) || !strings.Contains(j.output(), "1 existing ACL") {
+			w.fail(announced, "a new user gets the access of an earlier one unannounced: %s", j.output())
+		}
+	})
+}
+
+func TestANodeThatAllowsEveryoneIsReported(t *testing.T) {
+	regression(t, func(w *world) {
+		n := w.site.spares()[0]
+		n.settings = []string{"allow.everyone.if.no.acl.found=TRUE"}
+		w.startNodes(n)
+		w.says(w.site, 0, "static allow.everyone.if.no.acl.found differs", "cluster health")
 	})
 }
 

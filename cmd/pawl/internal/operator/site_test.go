@@ -168,7 +168,11 @@ func (s *site) start(n *node) error {
 	if err != nil {
 		return err
 	}
-	n.servers, err = admin.Start(b, admin.Addresses{HTTP: s.addr(httpPort, n.id), Registry: s.addr(registryPort, n.id)}, loaded.HTTPServer, log)
+	addresses := admin.Addresses{HTTP: s.addr(httpPort, n.id), Registry: s.addr(registryPort, n.id)}
+	if slices.Contains(n.settings, controllerRole) {
+		addresses.Registry = ""
+	}
+	n.servers, err = admin.Start(b, addresses, loaded.HTTPServer, log)
 	must(err)
 	s.mu.Lock()
 	defer s.mu.Unlock()

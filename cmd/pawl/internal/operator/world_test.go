@@ -20,6 +20,7 @@ import (
 const (
 	trashSetting     = "pawl.trash.retention.ms"
 	defaultRetention = "log.retention.ms"
+	controllerRole   = "process.roles=controller"
 	deleteOnDisable  = "remote.log.delete.on.disable=true"
 
 	// patience is how long a state may last that a check rejects, since elections, health and retries take time.
