@@ -122,7 +122,8 @@ func (c *Controller) settingsEffects(before, after metadata.Image, topics iter.S
 	distinct, unchanged := map[[2]string]bool{}, true
 	var brokers []brokerDefaults
 	for b := range after.Brokers() {
-		d := brokerDefaults{c.cfg.Broker.WithDynamic(before, b.Node), c.cfg.Broker.WithDynamic(after, b.Node)}
+		static := c.cfg.Broker.WithReportOf(after, b.Node) // this node's own may not count
+		d := brokerDefaults{static.WithDynamic(before, b.Node), static.WithDynamic(after, b.Node)}
 		if key := [2]string{relevantDefaults(d.before), relevantDefaults(d.after)}; !distinct[key] && !after.DedicatedController(b.Node) {
 			distinct[key], brokers = true, append(brokers, d)
 			unchanged = unchanged && key[0] == key[1]

@@ -19,9 +19,9 @@ func recordDefaults(s *sequence, node metadata.NodeID, tags *kmsg.Tags) {
 	name := metadata.NodeDefaultsConfig(node)
 	old, _ := s.image.BrokerConfig(metadata.ControllerStaticConfig, name)
 	role, _ := wire.GetTagBytes(tags, wire.TagRole)
-	wasBroker := old != "" && s.image.Role(node) != metadata.ControllerRole || strings.HasSuffix(old, metadata.FormerBrokerMark)
-	if wasBroker && len(text) > 0 && metadata.Role(role) == metadata.ControllerRole {
-		text = []byte(string(text) + metadata.FormerBrokerMark)
+	hadOtherRole := old != "" && s.image.Role(node) != metadata.Role(role) || strings.HasSuffix(old, metadata.FormerRoleMark)
+	if hasOneRole := metadata.Role(role) == metadata.BrokerRole || metadata.Role(role) == metadata.ControllerRole; hadOtherRole && hasOneRole && len(text) > 0 {
+		text = []byte(string(text) + metadata.FormerRoleMark)
 	}
 	if old != string(text) && len(text) <= maxDefaultsBytes {
 		record := &metadata.ConfigureBroker{Node: metadata.ControllerStaticConfig, Name: name, Value: string(text), Unset: len(text) == 0}

@@ -32,25 +32,33 @@ func (c *Controller) UnregisterBroker(image metadata.Image, req *kmsg.Unregister
 	resp := kmsg.NewPtrUnregisterBrokerResponse()
 	resp.Version = req.Version
 	s := c.newSequence(image)
-	if err := s.unregister(metadata.NodeID(req.BrokerID)); err != nil {
+	effects, err := c.unregisterSafely(s, metadata.NodeID(req.BrokerID))
+	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = wire.Code(err), wire.Message(err)
 		return Result{Response: resp}
-	}
-	const now = true // the trash holds no static retention
-	s.applyToImage(s.records...)
-	effects := c.defaultsEffects(image, s.image, now)
-	for _, e := range effects {
-		if e.Kind == impact.Unreadable && e.Setting != "" {
-			err := fmt.Errorf("%w: without the static defaults of broker %d, %v; to keep them, first run pawl cluster config %s",
-				metadata.ErrInvalidRequest, req.BrokerID, e, keepDefault(e))
-			resp.ErrorCode, resp.ErrorMessage = wire.Code(err), wire.Message(err)
-			return Result{Response: resp}
-		}
 	}
 	if wire.AsksForEffects(&req.UnknownTags) {
 		setEffects(&resp.UnknownTags, effects)
 	}
 	return s.result(resp)
+}
+
+// unregisterSafely is s.unregister, unless only the node's static defaults keep some records.
+func (c *Controller) unregisterSafely(s *sequence, node metadata.NodeID) ([]impact.Effect, error) {
+	before := s.image
+	if err := s.unregister(node); err != nil {
+		return nil, err
+	}
+	const now = true // the trash holds no static retention
+	s.applyToImage(s.records...)
+	effects := c.defaultsEffects(before, s.image, now)
+	for _, e := range effects {
+		if e.Kind == impact.Unreadable && e.Setting != "" {
+			return nil, fmt.Errorf("%w: without the static defaults of broker %d, %v; to keep them, first run pawl cluster config %s",
+				metadata.ErrInvalidRequest, node, e, keepDefault(e))
+		}
+	}
+	return effects, nil
 }
 
 // unregister adds the records that remove a fenced node from all ISRs and ELRs, and delete its

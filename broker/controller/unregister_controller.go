@@ -26,7 +26,7 @@ func (c *Controller) UnregisterController(image metadata.Image, req *kmsg.Unregi
 	case !image.DedicatedController(node):
 		err = fmt.Errorf("%w: node %d is a broker; unregister it as one", wire.ErrControllerNotRegistered, node)
 	default:
-		err = s.unregister(node)
+		_, err = c.unregisterSafely(s, node)
 	}
 	if err != nil {
 		return Result{Response: wire.ErrorResponse(req, err)}

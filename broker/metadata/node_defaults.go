@@ -14,9 +14,9 @@ const (
 	nodeDefaultsPrefix = "pawl.node.defaults."
 	// defaultsHeader begins a report, which is therefore never empty.
 	defaultsHeader = "defaults"
-	// FormerBrokerMark ends the stored report of a node that had another role before ControllerRole. Its values still count,
-	// because the cluster may have kept records for them.
-	FormerBrokerMark = ";former.broker"
+	// FormerRoleMark ends the stored report of a node that has given up a role. All its values still count, because the
+	// cluster may have kept records for them.
+	FormerRoleMark = ";former.role"
 )
 
 // NodeDefaultsConfig names the config of ControllerStaticConfig that holds a node's DataDefaults.
@@ -146,7 +146,7 @@ func (m Image) NodeDefaults() (defaults []NodeDefault) {
 			}
 		}
 		role := m.Role(b.Node)
-		if role == ControllerRole && (!m.DedicatedController(b.Node) || strings.HasSuffix(text, FormerBrokerMark)) {
+		if role == ControllerRole && !m.DedicatedController(b.Node) || strings.HasSuffix(text, FormerRoleMark) {
 			role = ""
 		}
 		for i, d := range dataDefaults {
@@ -167,6 +167,17 @@ func (n *NodeDefault) add(d dataDefault, node NodeID, value string) {
 	}
 	i := slices.Index(n.Values, value)
 	n.Nodes[i] = append(n.Nodes[i], node)
+}
+
+// WithReportOf returns b with the static defaults that a node has reported, if it has.
+func (b BrokerConfig) WithReportOf(image Image, node NodeID) BrokerConfig {
+	if text, ok := image.BrokerConfig(ControllerStaticConfig, NodeDefaultsConfig(node)); ok {
+		static := decodeDataDefaults(text)
+		for _, d := range dataDefaults {
+			b = b.withStatic(Config{d.name, d.value(static)})
+		}
+	}
+	return b
 }
 
 // withSafestDefaults replaces each static setting of b that would delete what another node's keeps.

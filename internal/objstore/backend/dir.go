@@ -218,6 +218,11 @@ func (d dirStore) delete(key string) error {
 	if err := d.ctx.Err(); err != nil {
 		return err
 	}
+	for dir := path.Dir(key); dir != "."; dir = path.Dir(dir) {
+		if info, err := os.Lstat(d.path(dir)); err == nil && info.Mode().Type() == fs.ModeSymlink { // another store may share its target
+			return fmt.Errorf("%s is a symbolic link, below which nothing is deleted; link or mount the whole store instead", d.path(dir))
+		}
+	}
 	err := os.Remove(d.path(key))
 	// Deleting an object that does not exist succeeds. With ENOTEMPTY, the key is only a prefix of other keys.
 	if isMissing(err) || errors.Is(err, syscall.ENOTEMPTY) {
@@ -229,7 +234,7 @@ func (d dirStore) delete(key string) error {
 	// Remove the ancestors while they are empty, and sync the first that remains.
 	for dir := path.Dir(key); ; dir = path.Dir(dir) {
 		if dir != "." {
-			if err := syscall.Rmdir(d.path(dir)); err == nil { // os.Remove would unlink a symbolic link to a directory with objects
+			if err := os.Remove(d.path(dir)); err == nil {
 				continue
 			}
 		}

@@ -37,12 +37,12 @@ func TestConcurrentWritersLeaveNoFiles(t *testing.T) {
 
 func TestALinkedDirectoryIsListedAndKept(t *testing.T) {
 	s := dirStore{ctx: t.Context(), root: t.TempDir(), cursors: new(dirCursors)}
-	err := errors.Join(os.Symlink(t.TempDir(), s.path("a")), objstore.PutBytes(s, "a/1", nil), objstore.PutBytes(s, "a/2", nil), s.Delete("a/1"))
-	if err != nil {
-		t.Fatal(err)
+	err := errors.Join(os.Symlink(t.TempDir(), s.path("a")), objstore.PutBytes(s, "a/1", nil), objstore.PutBytes(s, "a/2", nil))
+	if err != nil || s.Delete("a/1") == nil {
+		t.Fatal("want the deletion alone to fail:", err)
 	}
-	if page, err := s.List("", ""); err != nil || len(page.Objects) != 1 || page.Objects[0].Key != "a/2" {
-		t.Errorf("got %v, %v, want a/2", page, err)
+	if page, err := s.List("", ""); err != nil || len(page.Objects) != 2 {
+		t.Errorf("got %v, %v, want both objects", page, err)
 	}
 }
 

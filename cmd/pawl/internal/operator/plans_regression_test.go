@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
@@ -67,6 +70,26 @@ func TestUnregisteringKeepsTheRetentionOfTheNode(t *testing.T) {
 		n.member = false
 		w.rejects(fmt.Sprint("cluster unregister ", n.id), "cluster config --set log.retention.ms=-1")
 		w.pass(3 * time.Second)
+	})
+}
+
+func TestAFormerBrokerKeepsItsRetentionAsAController(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("topic create orders --replication 3")
+		n := w.site.spares()[0]
+		n.settings = []string{"log.retention.ms=-1"}
+		w.startNodes(n)
+		w.stopNodes(true, n)
+		n.settings = append(n.settings, controllerRole)
+		w.startNodes(n)
+		w.stopNodes(true, n)
+		n.member = false
+		time.Sleep(patience)
+		resp, err := kclient.Send[*kmsg.UnregisterControllerResponse](w.site.client(), kclient.AnyNode, &kmsg.UnregisterControllerRequest{ControllerID: n.id})
+		if err != nil || resp.ErrorCode != kerr.InvalidRequest.Code {
+			w.fail(announced, "UnregisterController: %v, %v", resp, err)
+		}
+		w.rejects(fmt.Sprint("cluster unregister ", n.id), "cluster config --set log.retention.ms=-1")
 	})
 }
 
