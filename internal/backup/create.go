@@ -325,8 +325,13 @@ func (c *creation) addClusterState(m *Manifest, offsets []groupOffset) error {
 	if m.Users, err = c.client.describeUsers(); err != nil {
 		return err
 	}
-	if m.ACLs, _, err = c.client.describeACLs(); err != nil {
+	var enforced bool
+	if m.ACLs, enforced, err = c.client.describeACLs(); err != nil {
 		return err
+	}
+	if !enforced && c.previous != nil && len(c.previous.ACLs) > 0 { // the cluster still stores them
+		m.ACLs = c.previous.ACLs
+		c.env.Warn(fmt.Sprintf("the ACLs cannot be read without an authorizer, so this backup keeps those of backup %s", c.previous.ID))
 	}
 	m.Quotas, err = c.client.describeQuotas()
 	return err
