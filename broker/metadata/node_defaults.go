@@ -41,7 +41,9 @@ var dataDefaults = []dataDefault{
 	{"log.local.retention.ms", "local.retention.ms", ControllerRole, longerLimit, false},
 	{"log.retention.bytes", "retention.bytes", ControllerRole, longerLimit, true},
 	{"log.retention.ms", "retention.ms", ControllerRole, longerLimit, true},
+	{"message.max.bytes", "max.message.bytes", ControllerRole, longerLimit, false},
 	{minISRConfig, minISRConfig, BrokerRole, longerLimit, false},
+	{"offsets.retention.minutes", "", ControllerRole, longerLimit, true},
 	{CommitConfig, CommitConfig, ControllerRole, preferring("isr"), false},
 	{"pawl.flush", "pawl.flush", ControllerRole, preferring("fsync"), false},
 	{TrashRetentionConfig, "", "", longerLimit, true},
@@ -113,11 +115,12 @@ func decodeDataDefaults(text string) (b BrokerConfig) {
 
 // NodeDefault is a static setting with the values that the registered nodes have reported.
 type NodeDefault struct {
-	Name   string
-	Values []string   // distinct
-	Nodes  [][]NodeID // for each of Values
-	Safest string     // the value that keeps the most
-	Shared bool       // all nodes apply Safest
+	Name     string
+	Values   []string   // distinct
+	Nodes    [][]NodeID // for each of Values
+	Safest   string     // the value that keeps the most
+	Shared   bool       // all nodes apply Safest
+	ReadOnly bool       // no dynamic value can replace them
 }
 
 // NodeDefaults returns the settings that affect stored data, or nil if all nodes have reported the same.
@@ -160,7 +163,8 @@ func (m Image) NodeDefaults() (defaults []NodeDefault) {
 
 func (n *NodeDefault) add(d dataDefault, node NodeID, value string) {
 	if n.Values == nil {
-		*n = NodeDefault{Name: d.name, Safest: value, Shared: d.shared}
+		def, _ := findConfig(brokerConfigs, d.name)
+		*n = NodeDefault{Name: d.name, Safest: value, Shared: d.shared, ReadOnly: def.ReadOnly}
 	}
 	if !slices.Contains(n.Values, value) {
 		n.Values, n.Nodes, n.Safest = append(n.Values, value), append(n.Nodes, nil), d.safer(n.Safest, value)

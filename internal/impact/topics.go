@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
 // Trash is how long the trash keeps deleted topics and holds lowered retentions, in milliseconds.
@@ -30,6 +32,9 @@ func (t Trash) final(topic string) Effect {
 // DeleteTopic returns the effects of deleting a topic.
 func DeleteTopic(topic string, trash Trash) []Effect {
 	e := Effect{Kind: Unreadable, Subject: topic, Reason: "the topic is deleted with all its records"}
+	if topic == metadata.TransactionState {
+		e.Reason += "; every open transaction then hangs and blocks consumers, until you abort it: see pawl txn find-hanging"
+	}
 	if trash <= NoTrash {
 		return []Effect{e, trash.final(topic)}
 	}
@@ -86,8 +91,8 @@ type Settings func(name string) string
 // Unknown stands for a default that the caller may not read. The worst is assumed of it.
 const Unknown = "(the broker's default)"
 
-// WriteLimits are the topic settings of settingRules that limit writes, and have a broker default.
-var WriteLimits = []string{"max.message.bytes", "max.decompressed.message.bytes", "message.timestamp.before.max.ms"}
+// WriteLimits are the topic settings of settingRules whose broker defaults the nodes do not report.
+var WriteLimits = []string{"max.decompressed.message.bytes", "message.timestamp.before.max.ms"}
 
 // settingRules lists the changes of topic settings that can delete, lose or reject records.
 var settingRules = []struct {

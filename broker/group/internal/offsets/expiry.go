@@ -216,7 +216,7 @@ func (s *Store) eachExpiry(id string, offsets *groupOffsets, yield func(block *o
 			if offset.expireTime == copiedByLink {
 				retentionStart = max(retentionStart, s.cleanup.copyHolds[offset.topicID].since)
 			}
-			expires := addDuration(retentionStart, s.shard.Config.Retention)
+			expires := addDuration(retentionStart, s.shard.Retention())
 			if offset.expireTime != record.NoTimestamp && offset.expireTime != copiedByLink {
 				expires = offset.expireTime
 			}

@@ -48,7 +48,7 @@ func (s *Store) holdCopies(now record.Timestamp) {
 	holds := make(map[metadata.TopicID]copyHold, len(renewed))
 	for id, at := range renewed { //pawl:unordered each entry is independent
 		hold := s.cleanup.copyHolds[id]
-		if !hold.writable && addDuration(at, s.shard.Config.Retention/2) <= now {
+		if !hold.writable && addDuration(at, s.shard.Retention()/2) <= now {
 			hold.since = now
 		}
 		t, exists := s.shard.Image.TopicByID(id)

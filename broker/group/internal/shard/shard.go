@@ -5,8 +5,11 @@ import (
 	"encoding/hex"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"slices"
+	"strconv"
+	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/group/internal/format"
@@ -33,6 +36,21 @@ type Shard struct {
 	Offsets   Offsets
 
 	topicBatchBytes int // max.message.bytes of __consumer_offsets; 0 before SetImage
+	// longestRetention is the highest offsets.retention.minutes among nodes that differ in it, or 0.
+	longestRetention time.Duration
+}
+
+// Retention returns how long unused offsets are kept. It is the same on all nodes, so that a new coordinator expires none early.
+func (s *Shard) Retention() time.Duration { return max(s.Config.Retention, s.longestRetention) }
+
+func (s *Shard) readLongestRetention() {
+	s.longestRetention = 0
+	for _, d := range s.Image.NodeDefaults() {
+		if d.Name == "offsets.retention.minutes" && len(d.Values) > 1 {
+			minutes, _ := strconv.Atoi(d.Safest)
+			s.longestRetention = time.Duration(min(int64(minutes), math.MaxInt64/int64(time.Minute))) * time.Minute
+		}
+	}
 }
 
 // parts yields the protocols in order, and then the offsets.
@@ -77,6 +95,9 @@ func (s *Shard) Start(at Moment, out *Out) {
 func (s *Shard) SetImage(image metadata.Image, delta metadata.Delta, at Moment, out *Out) {
 	oldImage := s.Image
 	s.Image = image
+	if !s.Loaded || len(delta.BrokerConfigs) > 0 {
+		s.readLongestRetention()
+	}
 	s.readTopicLimit(oldImage)
 	for p := range s.parts {
 		p.ImageChanged(oldImage, delta, at, out)

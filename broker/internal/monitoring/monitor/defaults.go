@@ -28,7 +28,7 @@ func differingDefaults(image metadata.Image) (problems []health.Problem) {
 		if d.Shared {
 			p.Cause = fmt.Sprintf("until they agree, every node applies %q, which keeps the most", d.Safest)
 		}
-		if d.Name != "allow.everyone.if.no.acl.found" && image.CheckBrokerConfigLevel(d.Name) == nil { // that one is read-only
+		if !d.ReadOnly && image.CheckBrokerConfigLevel(d.Name) == nil {
 			p.NextStep += fmt.Sprintf(", or run pawl cluster config --set %s=%s", d.Name, d.Safest)
 		}
 		problems = append(problems, p)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
@@ -66,6 +67,7 @@ var nodeGenerators = []generator{
 		w.hasNodeRetention = true
 		w.run(pawl(nil, "cluster config --node %d --set %s=2000 --now", n.id, defaultRetention))
 	}},
+	{name: "node with short offsets retention", weight: 1, do: (*world).moveOffsets},
 	{name: "change role", weight: 2, do: (*world).changeRole},
 	{name: "start", needs: "kill", weight: 3, do: func(w *world) {
 		w.startNodes(pick(w, w.site.stopped()...))
@@ -341,6 +343,26 @@ func (w *world) addNode() {
 		n.settings = nil
 	}
 	w.startNodes(n)
+}
+
+// moveOffsets makes a new node with a short retention of offsets the group's coordinator. No offset may expire.
+func (w *world) moveOffsets() {
+	w.requireRedundancy()
+	w.run(pawl(nil, "group seek %s --topic %s --to end", group, w.topic().name))
+	w.check()
+	before, err := w.site.groupOffsets()
+	t := w.seen.topics[metadata.ConsumerOffsets]
+	require(err == nil && len(before) > 0 && t != nil && len(w.jobs) == 0 && w.linkSource == nil && !w.trashIsShort)
+	n := pick(w, w.site.spares()...)
+	n.settings = append(slices.Clone(n.settings), "offsets.retention.minutes=1", "offsets.retention.check.interval.ms=5000")
+	w.startNodes(n)
+	for _, p := range t.partitions {
+		w.run(pawl(nil, "cluster move %s %d --to %s", t.name, p.Partition, joinIDs(append([]int32{n.id}, p.replicas[1:]...))))
+	}
+	w.sleep(70 * time.Second)
+	if after, err := w.site.groupOffsets(); err == nil && len(after) < len(before) {
+		w.fail(announced, "the group's offsets have gone from %v to %v", before, after)
+	}
 }
 
 // changeRole makes a dedicated controller of a new node for a while. That edits no retention, so none may change.

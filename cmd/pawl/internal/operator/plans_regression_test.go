@@ -260,6 +260,22 @@ func TestANodeThatAllowsEveryoneIsReported(t *testing.T) {
 	})
 }
 
+func TestABackupWithoutTheAuthorizerKeepsTheACLs(t *testing.T) {
+	regression(t, func(w *world) {
+		s, url := w.securedSite(t, 1), "file://"+t.TempDir()
+		defer s.killAll()
+		w.says(s, 0, "", "topic create orders --replication 1")
+		w.says(s, 0, "", "acl create --principal alice --operation read --topic orders")
+		w.says(s, 0, "", "backup create --to "+url)
+		must(s.stop(s.nodes[0], true))
+		s.settings = w.site.settings
+		must(s.start(s.nodes[0]))
+		time.Sleep(5 * time.Second)
+		w.says(s, 0, "keeps those of backup", "backup create --keep 1 --yes --to "+url)
+		w.says(s, 0, "keeps those of backup", "backup create --keep 1 --yes --to "+url)
+	})
+}
+
 func TestUndeleteAdvisesNoFinalDeletion(t *testing.T) {
 	regression(t, func(w *world) {
 		w.must("cluster config --set "+trashSetting+"=3600000", "topic create orders --replication 3", "topic delete orders", "topic create orders --replication 3",
