@@ -33,6 +33,10 @@ type dataDefault struct {
 
 var dataDefaults = []dataDefault{
 	{"allow.everyone.if.no.acl.found", "", "", preferring("false"), false},
+	{"authorizer.class.name", "", "", func(a, b string) string { return max(a, b) }, false},
+	{"default.replication.factor", "", BrokerRole, longerLimit, false},
+	{"delete.topic.enable", "", BrokerRole, preferring("false"), false},
+	{"group.share.delivery.count.limit", "", ControllerRole, longerLimit, false},
 	{"log.cleaner.delete.retention.ms", "delete.retention.ms", ControllerRole, longerLimit, true},
 	{"log.cleaner.max.compaction.lag.ms", "max.compaction.lag.ms", ControllerRole, longerLimit, true},
 	{"log.cleaner.min.compaction.lag.ms", "min.compaction.lag.ms", ControllerRole, longerLimit, true},
@@ -47,6 +51,8 @@ var dataDefaults = []dataDefault{
 	{CommitConfig, CommitConfig, ControllerRole, preferring("isr"), false},
 	{"pawl.flush", "pawl.flush", ControllerRole, preferring("fsync"), false},
 	{TrashRetentionConfig, "", "", longerLimit, true},
+	{"producer.id.expiration.ms", "", ControllerRole, longerLimit, false},
+	{"transactional.id.expiration.ms", "", ControllerRole, longerLimit, false},
 	{"unclean.leader.election.enable", "unclean.leader.election.enable", BrokerRole, preferring("false"), true},
 }
 
@@ -75,10 +81,9 @@ func preferring(safe string) func(a, b string) string {
 
 // value returns the setting's effective value, in one spelling and whichever synonym has set it.
 func (d dataDefault) value(b BrokerConfig) string {
-	if def, _ := findConfig(brokerConfigs, d.name); d.inheritor == "" && def.Type == BooleanConfig {
-		return strconv.FormatBool(b.Bool(d.name))
-	} else if d.inheritor == "" {
-		return strconv.FormatInt(b.Int(d.name), 10)
+	if d.inheritor == "" {
+		def, _ := findConfig(brokerConfigs, d.name)
+		return def.Type.canonical(b.Text(d.name))
 	}
 	items := splitList(b.TopicValue(nil, d.inheritor))
 	slices.Sort(items)

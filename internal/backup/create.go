@@ -329,7 +329,7 @@ func (c *creation) addClusterState(m *Manifest, offsets []groupOffset) error {
 	if m.ACLs, enforced, err = c.client.describeACLs(); err != nil {
 		return err
 	}
-	if !enforced && c.previous != nil && len(c.previous.ACLs) > 0 { // the cluster still stores them
+	if !enforced && c.previous != nil && len(c.previous.ACLs) > 0 && !slices.Contains(c.ancestry.foreign, c.previous.ID) { // the cluster still stores them
 		m.ACLs = c.previous.ACLs
 		c.env.Warn(fmt.Sprintf("the ACLs cannot be read without an authorizer, so this backup keeps those of backup %s", c.previous.ID))
 	}

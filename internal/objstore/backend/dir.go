@@ -234,7 +234,7 @@ func (d dirStore) delete(key string) error {
 	// Remove the ancestors while they are empty, and sync the first that remains.
 	for dir := path.Dir(key); ; dir = path.Dir(dir) {
 		if dir != "." {
-			if err := os.Remove(d.path(dir)); err == nil {
+			if err := syscall.Rmdir(d.path(dir)); err == nil {
 				continue
 			}
 		}
