@@ -204,13 +204,15 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 	}
 	p := &printer{
 		app: a, client: client, topic: topic, flags: f, format: parsedFormat, decoder: decoder,
-		endOffsets: ends, nextOffsets: map[int32]int64{},
+		endOffsets: ends, nextOffsets: map[int32]int64{}, begun: map[int32]bool{},
 		out: bufio.NewWriterSize(out, 64<<10), acks: &acks,
 	}
 	for partition := range ends {
 		p.nextOffsets[partition] = starts[partition].EpochOffset().Offset
 	}
-	err = p.run(ctx)
+	if err = p.run(ctx); err == nil {
+		err = p.overtaken
+	}
 	if errors.Is(err, kerr.InconsistentGroupProtocol) {
 		return cmp.Or(a.checkConsumerGroup(ctx, f.group), err)
 	}
@@ -288,6 +290,8 @@ type printer struct {
 	decoder     recordDecoder
 	endOffsets  map[int32]int64 // with --until-end, the end offsets of the partitions that have not reached them
 	nextOffsets map[int32]int64 // next offset to consume in each partition of endOffsets
+	begun       map[int32]bool  // the partitions of endOffsets that have delivered a record
+	overtaken   error           // the first gap that a deletion has left after such a record
 	unreadable  []int32         // the partitions whose storage error was reported
 	out         *bufio.Writer
 	unflushed   []consumedRecord  // in a group, the records consumed since out was last flushed
@@ -368,6 +372,9 @@ func (p *printer) print(ctx context.Context, fetches kgo.Fetches) (done bool, er
 			return false, fmt.Errorf("partition %d: %w", e.Partition, e.Err)
 		}
 	}
+	if p.flags.untilEnd {
+		p.checkGaps(fetches)
+	}
 	for iter := fetches.RecordIter(); !iter.Done(); {
 		r := iter.Next()
 		if p.flags.untilEnd {
@@ -397,7 +404,7 @@ func (p *printer) advance(r *kgo.Record) (printable bool) {
 	if !ok {
 		return false
 	}
-	p.nextOffsets[r.Partition] = r.Offset + 1
+	p.nextOffsets[r.Partition], p.begun[r.Partition] = r.Offset+1, true
 	if r.Offset+1 >= end {
 		p.finishPartition(r.Partition)
 	}

@@ -71,6 +71,7 @@ func (p *printer) finishEmptyTails(ctx context.Context) {
 		return
 	}
 	for partition, end := range p.endOffsets {
+		p.noteStart(partition, starts[partition])
 		offset := max(p.nextOffsets[partition], starts[partition])
 		for offset < end {
 			next, err := p.skipEmpty(ctx, topic.Route(partition), offset)
@@ -83,6 +84,22 @@ func (p *printer) finishEmptyTails(ctx context.Context) {
 			offset = next
 		}
 		p.finishPartition(partition)
+	}
+}
+
+// checkGaps calls noteStart for each partition whose fetch begins after its position. The consumer skips deleted records silently.
+func (p *printer) checkGaps(fetches kgo.Fetches) {
+	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
+		if len(f.Records) > 0 && f.Records[0].Offset > p.nextOffsets[f.Partition] {
+			p.noteStart(f.Partition, f.LogStartOffset)
+		}
+	})
+}
+
+// noteStart sets p.overtaken if a partition's log start offset has passed records that were yet to be printed.
+func (p *printer) noteStart(partition int32, start int64) {
+	if next, end := p.nextOffsets[partition], p.endOffsets[partition]; p.begun[partition] && next < min(start, end) && p.overtaken == nil {
+		p.overtaken = fmt.Errorf("topic %s: the output is incomplete: offsets %d-%d of partition %d were deleted before they could be read", p.topic, next, min(start, end)-1, partition)
 	}
 }
 
