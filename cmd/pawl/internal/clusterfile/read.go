@@ -68,6 +68,7 @@ type snapshot struct {
 	mirrors    map[string]bool
 	linkedACLs map[acl]bool
 	warnings   []string
+	uncovered  map[string]settings // the topics that no file covers, but which inherit the cluster's settings
 }
 
 func allows(operations int32, operation kmsg.ACLOperation) bool {
@@ -196,10 +197,13 @@ func (c *cluster) readTopics(s *snapshot, wanted []string, all bool) error {
 		return err
 	}
 	s.topics, s.topicInfo = map[string]topic{}, map[string]kmsg.MetadataResponseTopic{}
-	var existing []string
+	var existing, uncovered []string
 	for _, entry := range resp.Topics {
 		t := kclient.NewTopic(entry)
 		if entry.IsInternal || isInternal(t.Name) {
+			if all && !entry.IsInternal && !metadata.IsInternal(t.Name) {
+				uncovered = append(uncovered, t.Name)
+			}
 			continue
 		}
 		if t.Err != nil {
@@ -219,6 +223,11 @@ func (c *cluster) readTopics(s *snapshot, wanted []string, all bool) error {
 		if errors.Is(absent[name].Err, kerr.TopicAuthorizationFailed) {
 			return needs("Describe on topic "+name, absent[name].Err)
 		}
+	}
+	s.uncovered = map[string]settings{}
+	described, _ := c.readSettings(s, kmsg.ConfigResourceTypeTopic, metadata.FromTopic, uncovered...) // or else they inherit everything
+	for _, name := range uncovered {
+		s.uncovered[name] = described[name]
 	}
 	own, err := c.readSettings(s, kmsg.ConfigResourceTypeTopic, metadata.FromTopic, existing...)
 	for _, name := range keys(s.topicInfo) {

@@ -46,6 +46,13 @@ func (p *plan) planSettingsAndTopics() {
 			markTrashed("*", nil, ", if there is one: "+unreadableTrash)
 		}
 	}
+	for _, name := range keys(p.have.uncovered) {
+		before, after := layers{p.have.uncovered[name], oldDefaults}, layers{p.have.uncovered[name], newDefaults}
+		p.addEffects(p.have.effects(name, before, after, p.trash))
+		if reason := p.have.loss(before, after); reason != "" {
+			defaults.changes = append(defaults.changes, change{Action: alter, Resource: "topic " + name, DeletesRecords: reason})
+		}
+	}
 	var later []step
 	for _, name := range keys(p.have.topics) {
 		have, want := p.have.topics[name], p.want.topics[name]

@@ -246,6 +246,12 @@ func (w *world) checkTopic(a *account, t *topic, o *observation, said announceme
 			}
 		}
 	}
+	if j := w.soleJob(); j != nil && j.is("cluster apply") && !w.faulted && !followsSource && a.last != nil && a.expires.IsZero() && len(a.last.settings) > 0 && len(t.settings) > 0 {
+		was, now := uint64(a.last.settings[0].number("retention.ms")), uint64(t.settings[0].number("retention.ms"))
+		if now < was && len(a.last.settings) == len(t.settings) && strings.Contains(t.setting("cleanup.policy"), "delete") && !hasWord(j.output(), t.name) {
+			return fmt.Errorf("apply has lowered retention.ms of %s, which its plan does not name", t.name)
+		}
+	}
 	a.releaseByPolicy(t)
 	if a.offloads || t.dropsLocalRecords() { // the damage may follow the read that precedes a deletion
 		a.release(func(e entry) bool { return a.inDamagedObject[e] })
@@ -281,6 +287,14 @@ func (w *world) checkTopic(a *account, t *topic, o *observation, said announceme
 			count, t.name, e.partition, e.offset, t.partitions[e.partition].readErr)
 	}
 	return nil
+}
+
+// soleJob returns the only command since the last complete observation, or nil.
+func (w *world) soleJob() *job {
+	if len(w.jobs) != 1 || w.jobs[0].overlapped {
+		return nil
+	}
+	return w.jobs[0]
 }
 
 func (w *world) checkDeleted(a *account, id metadata.TopicID, o, before *observation, said announcement) error {

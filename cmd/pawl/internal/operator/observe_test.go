@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/kclient"
@@ -80,7 +81,7 @@ func (s settings) number(name string) int64 {
 
 var observedSettings = strings.Fields(`retention.ms retention.bytes cleanup.policy local.retention.ms remote.storage.enable min.insync.replicas pawl.commit`)
 
-func (t *topic) internal() bool { return strings.HasPrefix(t.name, "__") }
+func (t *topic) internal() bool { return metadata.IsInternal(t.name) }
 
 // setting returns a value as the first node describes it.
 func (t *topic) setting(name string) string {

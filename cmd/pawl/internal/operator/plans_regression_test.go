@@ -276,6 +276,16 @@ func TestABackupWithoutTheAuthorizerKeepsTheACLs(t *testing.T) {
 	})
 }
 
+func TestApplyNamesATopicThatNoFileCovers(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("topic create __audit --replication 3")
+		file := filepath.Join(w.dir, "short.yaml")
+		must(os.WriteFile(file, []byte("settings:\n  log.retention.ms: 86400000\nend: true\n"), 0o644))
+		w.says(w.site, 0, "topic __audit is left out", "cluster export")
+		w.says(w.site, 0, "records of __audit become unreadable", "cluster apply --dry-run --file "+file)
+	})
+}
+
 func TestUndeleteAdvisesNoFinalDeletion(t *testing.T) {
 	regression(t, func(w *world) {
 		w.must("cluster config --set "+trashSetting+"=3600000", "topic create orders --replication 3", "topic delete orders", "topic create orders --replication 3",

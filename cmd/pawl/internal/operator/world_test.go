@@ -31,7 +31,7 @@ const (
 const announced, done, green, adviceWorks, roundTrips = "announced", "done means done", "green means whole", "advice works", "round trip"
 
 var (
-	topicNames      = []string{"orders", "events", "audit"}
+	topicNames      = []string{"orders", "events", "__audit"}
 	users           = []string{"alice", "bob"}
 	securedSettings = []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 		"super.users=User:ANONYMOUS", "pawl.http.metrics.public=true", "sasl.enabled.mechanisms=SCRAM-SHA-256",
