@@ -123,3 +123,18 @@ func TestTwoSeedsAreTwoRuns(t *testing.T) {
 		t.Fatal("the same run")
 	}
 }
+
+// These seeds reach rare states that a checker or a scenario must allow for.
+func TestRareSeedsPass(t *testing.T) {
+	for seed, state := range map[uint64]string{
+		9900876: "a failed disk has no room for the move that is to reveal it",
+		9903051: "an old fetch waits at the final gap of a reopened log",
+		9907102: "the search for expired records meets corruption",
+	} {
+		if r := run(t, seed, drawn(t, seed, swarm.Options{Faults: "all"})); r.Verdict != sim.OK {
+			t.Errorf("%s: %s", state, r.Explain())
+		} else {
+			t.Logf("seed %d: hash %016x", seed, r.Hash)
+		}
+	}
+}

@@ -65,9 +65,13 @@ func failedDisk(e *env) {
 
 	m.DiskAt(failingDir).SetReadOnly(true)
 	m.HoldDiskRepair = true // keeps the simulated operator from restarting the node
-	requestMove(e, m, elsewhere[1], failingDir)
-	checkFailover(e, m, moved)
-	checkUnaffected(e, m, generation, elsewhere[1:])
+	if disk := m.Node.Sample(0).Dirs[failingDir]; disk.TotalBytes > 0 && disk.FreeBytes <= disk.ReserveBytes+elsewhere[1].View.Size() {
+		e.Count("failed disk without room for a move") // the node rejects it without a write
+	} else {
+		requestMove(e, m, elsewhere[1], failingDir)
+		checkFailover(e, m, moved)
+		checkUnaffected(e, m, generation, elsewhere[1:])
+	}
 
 	// Only a restart brings the directory back.
 	m.HoldDiskRepair = false

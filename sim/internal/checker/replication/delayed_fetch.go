@@ -41,7 +41,8 @@ func (c *statusChecker) checkDelayedFetches(node *nodeState, table *partition.Ta
 			// limited is the range of batches that the size limit allows, and Len its size in bytes. inMemory
 			// means that the records can be located without reading the disk.
 			limited, inMemory := status.View.Find(part.Offset, end, limit)
-			if !inMemory && node.replica(status.Log).process.mayHaveLeftMemory(end, status.LogEnd) {
+			// An old client's fetch that has read only the gap at the end of a log waits for records.
+			if process := &node.replica(status.Log).process; !inMemory && (process.mayHaveLeftMemory(end, status.LogEnd) || end == process.finalGapEnd) {
 				canGrow = true
 				continue
 			}

@@ -121,6 +121,7 @@ func (c *jobChecker) JobDone(nodeIndex int, result job.Result) {
 	// exempt.
 	switch result.Job.(type) {
 	case job.ReadBatches: // it reads for a move between directories, which may have been cancelled
+	case job.FindExpired: // its result is only advice; a fetch or the scrub finds the same corruption
 	case job.Scrub: // the background scan for corruption; it may leave a corrupt log in service
 		if isCorruption(result.Err) && !c.flags.dropped() && !c.Exempt.Excuses(exempt.Node(node.id), exempt.CorruptFile, exempt.AlteredFiles) {
 			c.Violate("the scrub reports only real corruption", "node %d: %v", node.id, result.Err)
@@ -192,6 +193,10 @@ func (c *jobChecker) applyResult(node *nodeState, result job.Result) {
 	switch j := result.Job.(type) {
 	case job.Space:
 		c.faults.noteSpace(node, result)
+	case job.Read:
+		if result.Region.Len == record.HeaderSize {
+			node.replica(result.Region.Log).process.finalGapEnd = j.Limit
+		}
 	case job.Roll:
 		replica := node.replica(j.Log)
 		replica.process.rolledAt = replica.log.end()

@@ -48,6 +48,7 @@ type processState struct {
 	outstandingJobs int           // jobs that have no final result yet
 	imported        *importedLog  // the finished copy in another directory during a move, or nil
 	rolledAt        record.Offset // the log end after the last Roll job
+	finalGapEnd     record.Offset // the limit of the last Read job that found only an empty batch
 	groupsCheckedAt record.Offset // for __consumer_offsets, the log end when CheckGroups last checked it
 }
 
