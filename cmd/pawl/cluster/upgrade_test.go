@@ -83,7 +83,7 @@ func TestUpgradeListsWhatExpiresAndRaisesTheLevel(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", step[0], got, step[1])
 		}
 	}
-	if got := p.ok("health"); strings.Contains(got, "notice") {
+	if got := p.ok("health"); strings.Contains(got, "upgrade") { // the host may cause other notices, such as disk-low
 		t.Errorf("health after the upgrade: %s", got)
 	}
 }
