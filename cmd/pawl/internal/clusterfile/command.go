@@ -101,9 +101,6 @@ func (c *command) export(cmd *cobra.Command, _ []string) error {
 			return err
 		}
 		c.warn(have.warnings...)
-		for _, name := range keys(have.uncovered) {
-			c.warn("topic " + name + " is left out, because its name is like that of an internal topic")
-		}
 		for _, a := range keys(have.acls) {
 			if err := a.check(); err != nil {
 				c.warn(fmt.Sprintf("apply will not create the ACL %s on another cluster, so delete it from the file first: %v", a, err))

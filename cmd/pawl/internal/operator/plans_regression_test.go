@@ -281,7 +281,6 @@ func TestApplyNamesATopicThatNoFileCovers(t *testing.T) {
 		w.must("topic create __audit --replication 3")
 		file := filepath.Join(w.dir, "short.yaml")
 		must(os.WriteFile(file, []byte("settings:\n  log.retention.ms: 86400000\nend: true\n"), 0o644))
-		w.says(w.site, 0, "topic __audit is left out", "cluster export")
 		w.says(w.site, 0, "records of __audit become unreadable", "cluster apply --dry-run --file "+file)
 	})
 }
