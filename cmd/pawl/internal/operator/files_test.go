@@ -13,6 +13,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
@@ -98,10 +99,16 @@ func (w *world) stillOwed(earlier ledger) ledger {
 
 // restoredFrom returns the id of the backup from which a topic says that it was restored, or "".
 func (w *world) restoredFrom(name string) string {
+	id, _ := w.restoreOrigin(name)
+	return id
+}
+
+// restoreOrigin also returns the topic's name in that backup.
+func (w *world) restoreOrigin(name string) (id, original string) {
 	var described struct{ Config map[string]string }
 	w.queryJSON(&described, "topic describe "+name)
-	id, _, _ := strings.Cut(described.Config[metadata.RestoreIDConfig], "/")
-	return id
+	id, original, _ = strings.Cut(described.Config[metadata.RestoreIDConfig], "/")
+	return id, strings.TrimSuffix(original, backupwire.UnfinishedSuffix)
 }
 
 // expectRestored owes the records of a backup for each topic that a restore has created from it.
@@ -113,8 +120,9 @@ func (w *world) expectRestored(o *observation) {
 		if a := w.ledger[t.id]; a != nil && (a.last != nil || a.restored) {
 			continue
 		}
-		for _, source := range w.backups[w.restoredFrom(t.name)] {
-			if t.name == source.name || t.name == restoredPrefix+source.name {
+		id, original := w.restoreOrigin(t.name)
+		for _, source := range w.backups[id] {
+			if source.name == original {
 				a := w.ledger.account(t.id, t.name)
 				a.restored = true
 				maps.Copy(a.owed, source.owed)
@@ -150,6 +158,9 @@ func (w *world) truncate(path string) string {
 // roundTrip exports and backs up the cluster, restores it into a new one, and compares the two. Health must be clean.
 func (w *world) roundTrip() {
 	w.interruptAll()
+	if slices.ContainsFunc(w.history, disablesTiering) {
+		time.Sleep(6 * time.Second) // the controller holds even an interrupted request while the logs are verified
+	}
 	w.check()
 	// A backup says that it leaves out a topic whose restore is unfinished.
 	require(w.health.Healthy && !w.health.mentions("restore") && !w.storeAway && len(w.jobs) == 0)

@@ -165,7 +165,7 @@ func (a *account) announce(j *job, said *announcement) {
 		a.release(func(e entry) bool {
 			return e.partition == partitionOf(args[3]) && e.offset >= first && e.offset <= last
 		})
-	case named && strings.Contains(j.line, deleteOnDisable) && a.last != nil && a.last.tiered():
+	case named && (strings.Contains(j.line, deleteOnDisable) || strings.Contains(j.output(), "deletes the uploaded records") && disablesTiering(j.command)) && a.last != nil && a.last.tiered():
 		// The request gives up the records that are not on disk, and a local retention keeps adding to those.
 		for _, p := range a.last.partitions {
 			if a.releaseBelow(p.Partition, p.localStart); p.readErr != nil && p.localStart < 0 || a.offloads {
@@ -196,6 +196,11 @@ func (a *account) announce(j *job, said *announcement) {
 			a.releaseAll()
 		}
 	}
+}
+
+// disablesTiering also covers a command that relies on an earlier deleteOnDisable, and says what it deletes.
+func disablesTiering(c command) bool {
+	return strings.Contains(c.line, deleteOnDisable) || strings.Contains(c.line, "remote.storage.enable=false")
 }
 
 // checkRecords returns an error if o lacks a record that is owed. before is the last complete observation.
@@ -271,7 +276,9 @@ func (w *world) checkTopic(a *account, t *topic, o *observation, said announceme
 		return fmt.Errorf("%s has lost %d records, the first in partition %d at offset %d", t.name, count, e.partition, e.offset)
 	}
 	// With a local retention, records become unreadable as they leave the disks and the caches.
-	if w.faulted || (w.storeAway || w.storeDamaged) && (a.offloads || t.dropsLocalRecords()) || said.unreadable || a.last == nil || !a.expires.IsZero() {
+	// So do those that a new replica may skip.
+	skips := t.tiered() && t.setting("local.retention.ms") != "-2" && slices.ContainsFunc(w.history, func(c command) bool { return c.line == skipUploaded })
+	if w.faulted || (w.storeAway || w.storeDamaged) && (a.offloads || t.dropsLocalRecords() || skips) || said.unreadable || a.last == nil || !a.expires.IsZero() {
 		return nil
 	}
 	// While its leader lacks the store, a record in it is readable only as long as a cache has it.

@@ -102,7 +102,7 @@ func (w *world) query(s *site, format string, args ...any) *job {
 
 // start begins a command of the operator.
 func (w *world) start(c command) *job {
-	if strings.Contains(c.line, deleteOnDisable) {
+	if disablesTiering(c) {
 		w.refreshLocalStarts()
 	}
 	j := w.spawn(w.site, c)
