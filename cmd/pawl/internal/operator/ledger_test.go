@@ -213,7 +213,7 @@ func (w *world) checkRecords(o, before *observation) error {
 		}
 		if t := o.topicByID(id); w.hasNodeRetention {
 			hasOwn := t != nil && !slices.ContainsFunc(t.settings, func(s settings) bool { return s["retention.ms"] != t.setting("retention.ms") })
-			a.anyNode = a.anyNode || a.last == nil || hasOwn || w.faulted
+			a.anyNode = a.anyNode || a.last == nil || hasOwn || w.faulted || said.policy && said.unreadable
 		}
 		if a.last != nil {
 			a.releaseByPolicy(a.last)
