@@ -417,3 +417,21 @@ func TestDuplicateBatchIsNotTakenForAMisplacedOne(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyABackgroundScanMayLeaveCorruptionInService(t *testing.T) {
+	var id storage.LogID
+	corruption := &storage.DamageError{File: "logs/" + id.String() + ".0.log"}
+	for _, c := range []struct {
+		job  job.Job
+		want string
+	}{{job.Read{}, "corrupt logs are not served"}, {job.FindExpired{}, "the scrub reports only real corruption"}} {
+		f := newFixture(id, history.Partition{Topic: "log"})
+		f.JobDone(0, job.Result{Job: c.job, Err: corruption})
+		if f.leader.process.foundCorruption != "" {
+			f.checkStatus(f.leader, &partition.Glance{})
+		}
+		if v := f.First(); v == nil || v.Check != c.want {
+			t.Errorf("%T: got %v, want %q", c.job, v, c.want)
+		}
+	}
+}

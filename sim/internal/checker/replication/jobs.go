@@ -121,8 +121,7 @@ func (c *jobChecker) JobDone(nodeIndex int, result job.Result) {
 	// exempt.
 	switch result.Job.(type) {
 	case job.ReadBatches: // it reads for a move between directories, which may have been cancelled
-	case job.FindExpired: // its result is only advice; a fetch or the scrub finds the same corruption
-	case job.Scrub: // the background scan for corruption; it may leave a corrupt log in service
+	case job.Scrub, job.FindExpired: // background scans, which may leave a corrupt log in service
 		if isCorruption(result.Err) && !c.flags.dropped() && !c.Exempt.Excuses(exempt.Node(node.id), exempt.CorruptFile, exempt.AlteredFiles) {
 			c.Violate("the scrub reports only real corruption", "node %d: %v", node.id, result.Err)
 		}
