@@ -127,9 +127,10 @@ func TestTwoSeedsAreTwoRuns(t *testing.T) {
 // These seeds reach rare states that a checker or a scenario must allow for.
 func TestRareSeedsPass(t *testing.T) {
 	for seed, state := range map[uint64]string{
-		9900876: "a failed disk has no room for the move that is to reveal it",
-		9903051: "an old fetch waits at the final gap of a reopened log",
-		9907102: "the search for expired records meets corruption",
+		9900876:  "a failed disk has no room for the move that is to reveal it",
+		9903051:  "an old fetch waits at the final gap of a reopened log",
+		9907102:  "the search for expired records meets corruption",
+		10000049: "one step commits records and expires them",
 	} {
 		if r := run(t, seed, drawn(t, seed, swarm.Options{Faults: "all"})); r.Verdict != sim.OK {
 			t.Errorf("%s: %s", state, r.Explain())

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
 	"github.com/pawlbroker/pawl/storage"
@@ -154,7 +155,10 @@ func checkerHost(c *Cluster) replication.Host {
 		StartClock:           c.Clocks.startClock,
 		Level:                func(node int) metadata.FeatureLevel { return c.Machines[node].Node.Image().FeatureLevel() },
 		View:                 func(node int, id storage.LogID) storage.View { return c.Machines[node].View(id) },
-		TopicConfig:          func(node int, id metadata.TopicID) metadata.TopicConfig { return c.Machines[node].topicConfig(id) },
+		Status: func(node int, id storage.LogID) (partition.Glance, bool) {
+			return c.Machines[node].Node.Table().Glance(id)
+		},
+		TopicConfig: func(node int, id metadata.TopicID) metadata.TopicConfig { return c.Machines[node].topicConfig(id) },
 		ResolveConfig: func(image metadata.Image, t *metadata.Topic) metadata.TopicConfig {
 			return t.Config(c.brokerConfig.WithDynamic(image, metadata.EveryBroker))
 		},

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/storage"
@@ -29,6 +30,8 @@ type Host struct {
 	Level func(node int) metadata.FeatureLevel
 	// View returns a running node's current view of a log.
 	View func(node int, id storage.LogID) storage.View
+	// Status, if set, returns a running node's current status of a replica, which the checker otherwise sees after each step.
+	Status func(node int, id storage.LogID) (partition.Glance, bool)
 	// TopicConfig returns a topic's configuration as a running node knows it now.
 	TopicConfig func(node int, id metadata.TopicID) metadata.TopicConfig
 	// ReadFile returns a file's content without a call to the node's disk.

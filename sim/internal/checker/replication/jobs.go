@@ -63,6 +63,7 @@ func (c *jobChecker) JobSubmitted(nodeIndex int, j job.Job) {
 		if c.tiers.removesLocalCopy(replica, j) {
 			c.tiers.checkLocalRemoval(replica, j)
 		} else {
+			c.observeCommitsBelow(replica, j.Start)
 			c.cleanup.checkRaiseStart(replica, j)
 		}
 		replica.move.config = nil
@@ -73,6 +74,19 @@ func (c *jobChecker) JobSubmitted(nodeIndex int, j job.Job) {
 		replica.process.isLeader = false
 		replica.process.foundCorruption = ""
 		replica.last.highWatermark, replica.last.logStart, replica.last.epoch = 0, 0, 0 // another replica of the same log may follow
+	}
+}
+
+// observeCommitsBelow reads a leader's high watermark now, if it deletes records that the model does not have as committed.
+// One step may both commit records and expire them, and the checker sees a step's jobs before its status.
+func (c *jobChecker) observeCommitsBelow(replica *replicaState, start record.Offset) {
+	model := c.cleanup.ModelOf(replica.id)
+	if model == nil || start <= model.HighWatermark() || !replica.process.isLeader || c.Host.Status == nil {
+		return
+	}
+	if status, ok := c.Host.Status(replica.node.index(), replica.id); ok && status.LeaderEpoch == replica.last.epoch {
+		const sameEpoch = true
+		c.commits.observeHighWatermark(replica, &status, sameEpoch)
 	}
 }
 
