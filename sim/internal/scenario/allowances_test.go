@@ -181,3 +181,28 @@ func TestFailedDiskWaitsForSpaceWithoutAReserve(t *testing.T) {
 		t.Error(e.failure())
 	}
 }
+
+// Only a disk without room skips the check of a failed disk.
+func TestFailedDiskWithRoomMustBeReported(t *testing.T) {
+	for writesSucceed, want := range map[bool]string{false: "", true: "the controller does not learn of a failed disk"} {
+		cfg := swarm.Plain()
+		cfg.Partitions, cfg.Disks.More, cfg.Scenario = 4, 1, swarm.FailedDisk
+		e := idleCluster(cfg, func(*env) {})
+		m := e.Machines[0]
+		var restoreDisk eventFunc
+		restoreDisk = func() {
+			if m.HoldDiskRepair {
+				m.DiskAt(1).SetReadOnly(false)
+			} else {
+				e.Kernel.After(10*time.Microsecond, restoreDisk, 0, 0)
+			}
+		}
+		if writesSucceed {
+			restoreDisk()
+		}
+		failedDisk(e)
+		if got := e.failure(); e.Counts["failed disk"] != 1 || e.Counts["failed disk without room for a move"] != 0 || got != want {
+			t.Errorf("writes succeed %t: got %q, counts %v", writesSucceed, got, e.Counts)
+		}
+	}
+}
