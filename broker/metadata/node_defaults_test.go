@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -45,6 +46,53 @@ func TestNodesApplyTheDefaultThatKeepsMost(t *testing.T) {
 		name, want, _ := strings.Cut(c.want, "=")
 		if got := static(c.own).WithDynamic(image, 1).TopicValue(nil, name); got != want {
 			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
+func TestEachDifferingDefaultIsReported(t *testing.T) {
+	const authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+	cases := []struct{ name, value, safest string }{ // node 2 has value, and node 1 the default
+		{"allow.everyone.if.no.acl.found", "true", "false"},
+		{"authorizer.class.name", authorizer, authorizer},
+		{"default.replication.factor", "5", "5"},
+		{"delete.topic.enable", "false", "false"},
+		{"group.share.delivery.count.limit", "9", "9"},
+		{"log.cleaner.delete.retention.ms", "5", "86400000"},
+		{"log.cleaner.max.compaction.lag.ms", "5", "9223372036854775807"},
+		{"log.cleaner.min.compaction.lag.ms", "5", "5"},
+		{"log.cleanup.policy", "compact,delete", "delete"},
+		{"log.local.retention.bytes", "5", "-2"},
+		{"log.local.retention.ms", "5", "-2"},
+		{"log.retention.bytes", "5", "-1"},
+		{"log.retention.ms", "-1", "-1"},
+		{"message.max.bytes", "2000000", "2000000"},
+		{"min.insync.replicas", "3", "3"},
+		{"offsets.retention.minutes", "5", "10080"},
+		{"pawl.commit", "quorum", "isr"},
+		{"pawl.flush", "os", "fsync"},
+		{"pawl.trash.retention.ms", "5", "5"},
+		{"producer.id.expiration.ms", "3600000", "86400000"},
+		{"transactional.id.expiration.ms", "5", "604800000"},
+		{"unclean.leader.election.enable", "true", "false"},
+	}
+	if len(cases) != len(dataDefaults) {
+		t.Errorf("%d cases for %d settings", len(cases), len(dataDefaults))
+	}
+	for _, c := range cases {
+		var records []Record
+		for i, static := range [][]Config{nil, {{c.name, c.value}}} {
+			n := NodeID(i + 1)
+			records = append(records, &RegisterBroker{Node: n, Epoch: BrokerEpoch(n), Incarnation: IncarnationID{byte(n)}, Host: "h", Port: 1},
+				&ConfigureBroker{Node: ControllerStaticConfig, Name: NodeDefaultsConfig(n), Value: BrokerConfig{static: static}.DataDefaults()})
+		}
+		image, _, err := Apply(Image{}, 1, records)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := slices.DeleteFunc(image.NodeDefaults(), func(d NodeDefault) bool { return len(d.Values) < 2 })
+		if len(got) != 1 || got[0].Name != c.name || got[0].Values[1] != c.value || got[0].Safest != c.safest {
+			t.Errorf("%+v: got %+v", c, got)
 		}
 	}
 }
