@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
@@ -145,6 +146,19 @@ func TestPartitionsAreMoved(t *testing.T) {
 	}
 	if got := p.ok("drain", "2"); strings.Count(got, "orders/") != len(plan.Moves) {
 		t.Errorf("%s", got)
+	}
+}
+
+func TestFallbacksReportHiddenTopics(t *testing.T) {
+	p := fake(t)
+	// A caller that may not read the ACLs cannot rule out a hidden topic.
+	p.fake.ControlKey(int16(kmsg.DescribeACLs), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		p.fake.KeepControl()
+		return &kmsg.DescribeACLsResponse{Version: req.GetVersion(), ErrorCode: kerr.ClusterAuthorizationFailed.Code}, nil, true
+	})
+	p.refused(cli.ExitFailure, "needs Describe on every topic", "drain", "2")
+	if code, _, err := p.run("health"); code != cli.ExitOK || !strings.Contains(err, "only the topics that you may describe") {
+		t.Errorf("pawl cluster health: exit %d, stderr %q, want a warning", code, err)
 	}
 }
 
