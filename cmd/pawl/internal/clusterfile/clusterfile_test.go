@@ -187,6 +187,19 @@ func TestRevertedPruneAdvisesUndelete(t *testing.T) {
 	n.run(0, "cluster diff", file)
 }
 
+func TestUnreadableTrashIsMarked(t *testing.T) {
+	n := start(t, "pawl.trash.retention.ms=86400000")
+	n.run(0, applyLine, `users: {ops: {password: {env: PW}}}
+acls: [{principal: ops, allow: [describe-configs, alter-configs], cluster: true}, {principal: ops, allow: all, topic: "*"}]`)
+	n.as("ops").run(0, "cluster apply --dry-run", "settings: {log.cleanup.policy: compact}"+end, "topic * in the trash", "DELETES RECORDS", "the trash cannot be read")
+}
+
+func TestExportWarnsOfAnACLThatApplyRejects(t *testing.T) {
+	n := start(t)
+	n.run(0, "acl create --principal u --operation read --topic t --host fe80::1%eth0", "")
+	n.run(0, "cluster export", "", "warning", "apply will not create the ACL", "without a zone")
+}
+
 func TestInvalidPlanChangesNothing(t *testing.T) {
 	n := start(t)
 	n.run(0, applyLine, "topics: {t: {partitions: 2}}")
