@@ -248,6 +248,34 @@ func TestHiddenAndInheritedAccessIsReported(t *testing.T) {
 		if j := w.spawn(s, command{line: "user create alice", input: "alice\n"}); !j.wait(time.Minute) || !strings.Contains(j.output(), "1 existing ACL") {
 			w.fail(announced, "a new user gets the access of an earlier one unannounced: %s", j.output())
 		}
+		w.says(s, 0, "every open transaction then hangs", "topic delete __transaction_state")
+		must(s.stop(s.nodes[2], true))
+		time.Sleep(patience)
+		w.says(s, 0, "replica of topics that you may not describe", "cluster unregister 3"+login)
+	})
+}
+
+func TestAHiddenTopicThatIsCreatedDuringABackupFailsIt(t *testing.T) {
+	regression(t, func(w *world) {
+		first := w.site
+		defer func() { w.site = first }()
+		s, dir := w.securedSite(t, 3), t.TempDir()
+		defer s.killAll()
+		w.site = s
+		login := w.loginWith("--operation all --cluster --topic * --group * --transactional-id *")
+		w.says(s, 0, "", "topic create orders")
+		w.says(s, 0, "", "acl create --principal restricted --deny --operation all --topic audit")
+		j := w.spawn(s, command{line: "backup create --to file://" + dir + login})
+		// The backup saves its progress after its first check, and many requests before its cut.
+		for saved := []string(nil); saved == nil && !j.wait(time.Millisecond); {
+			saved, _ = filepath.Glob(filepath.Join(dir, "progress", "*"))
+		}
+		_, err := kclient.Send[*kmsg.CreateTopicsResponse](s.client(), kclient.AnyNode,
+			&kmsg.CreateTopicsRequest{TimeoutMillis: 1000, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "audit", NumPartitions: 1, ReplicationFactor: 1}}})
+		must(err)
+		if !j.wait(time.Minute) || j.status != 1 || !strings.Contains(j.output(), "topic audit: TOPIC_AUTHORIZATION_FAILED") {
+			w.fail(announced, "the backup overlooks the hidden topic:\n%s", j.output())
+		}
 	})
 }
 
@@ -273,6 +301,11 @@ func TestABackupWithoutTheAuthorizerKeepsTheACLs(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		w.says(s, 0, "keeps those of backup", "backup create --keep 1 --yes --to "+url)
 		w.says(s, 0, "keeps those of backup", "backup create --keep 1 --yes --to "+url)
+		s.killAll()
+		target := w.securedSite(t, 1)
+		defer target.killAll()
+		w.says(target, 0, "", "backup restore --yes --from "+url)
+		w.says(target, 0, "User:alice", "acl list --topic orders")
 	})
 }
 
