@@ -65,10 +65,14 @@ func (a *App) explainBootstrap(failures []seedFailure, waitDiagnosis func() []No
 // explainFirstRequest is explainAt for the first request, where a disconnect suggests the wrong security
 // protocol.
 func (a *App) explainFirstRequest(addrs string, err error) error {
-	if isDisconnect(err) {
-		return fmt.Errorf("%s closed the connection (%w): if it requires TLS or SASL, give matching settings with --command-config or -X", addrs, err)
+	if !isDisconnect(err) {
+		return a.explainAt(addrs, err, "")
 	}
-	return a.explainAt(addrs, err, "")
+	advice := "if it requires TLS or SASL, give matching settings with --command-config or -X"
+	if a.configFile == "" && a.Getenv("PAWL_COMMAND_CONFIG") != "" {
+		advice += "; if it requires neither, unset PAWL_COMMAND_CONFIG"
+	}
+	return fmt.Errorf("%s closed the connection (%w): %s", addrs, err, advice)
 }
 
 // explain says where an error happened and what to do about it. It returns nil for nil.

@@ -93,6 +93,21 @@ func TestSecurityCommandUsage(t *testing.T) {
 	}
 }
 
+func TestLeftoverCommandConfigIsNamed(t *testing.T) {
+	p := cluster(t)
+	file := filepath.Join(t.TempDir(), "client.properties")
+	if err := os.WriteFile(file, []byte("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=u\nsasl.password=p\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var output strings.Builder
+	app := New(nil, &output, &output, func(key string) string { return map[string]string{"PAWL_COMMAND_CONFIG": file}[key] })
+	code := app.Execute(t.Context(), app.Root(), []string{"topic", "list", "--brokers", p.brokers})
+	if code != ExitFailure || !strings.Contains(output.String(), "unset PAWL_COMMAND_CONFIG") {
+		t.Errorf("exit %d: %s", code, &output)
+	}
+	p.ok("", "topic", "list")
+}
+
 func TestCommandConfig(t *testing.T) {
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.EnableSASL(), kfake.Superuser("SCRAM-SHA-256", "admin", "one"), kfake.Superuser("PLAIN", "bob", "two"))
 	if err != nil {
