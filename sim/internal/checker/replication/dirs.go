@@ -48,10 +48,7 @@ func (c *jobChecker) trackSubmission(node *nodeState, dir job.Dir, j job.Job) bo
 				replica = c.relocate(node, id, assigned)
 			}
 		}
-		// Deleting the copy abandons the move.
-		if replica.process.imported != nil && replica.process.imported.dir == dir {
-			replica.process.imported = nil
-		}
+		replica.process.abandonCopyIn(dir)
 	case job.Append, job.Truncate, job.Reset, job.RaiseStart:
 		// Only an open replica gets these jobs, so the replica is now in dir.
 		replica = c.relocate(node, id, dir)
@@ -62,6 +59,13 @@ func (c *jobChecker) trackSubmission(node *nodeState, dir job.Dir, j job.Job) bo
 	}
 	replica.process.outstandingJobs++
 	return true
+}
+
+// abandonCopyIn forgets the imported copy of a move, if it is in dir.
+func (p *processState) abandonCopyIn(dir job.Dir) {
+	if p.imported != nil && p.imported.dir == dir {
+		p.imported = nil
+	}
 }
 
 func (c *jobChecker) hostsPartition(node *nodeState, id storage.LogID) bool {
@@ -78,6 +82,10 @@ func (c *jobChecker) trackResult(node *nodeState, result *job.Result) bool {
 		replica.process.imported = &importedLog{result.Dir, result.View}
 		replica.move.completed = true
 		replica.move.config = new(c.Host.TopicConfig(node.index(), j.Log.Topic))
+	}
+	// The deletion of a copy may have been submitted while its import was still running.
+	if j, ok := result.Job.(job.Delete); ok {
+		node.replica(j.Log).process.abandonCopyIn(result.Dir)
 	}
 	id, ok := modelledLog(result.Job)
 	if !ok {
