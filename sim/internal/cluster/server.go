@@ -397,6 +397,11 @@ func (s *server) busy() bool {
 	return s.clientRequests > 0 || s.anyClient(func(c *serverConn) bool { return c.Need() == transport.NeedResume })
 }
 
+// DelaysAdmission reports whether a running node has yet to read a client's only request, as for lack of request memory.
+func (m *Machine) DelaysAdmission() bool {
+	return m.Node != nil && m.server.anyClient(func(c *serverConn) bool { return c.Need() == transport.NeedResume && c.InFlight() == 0 })
+}
+
 // checkLeaks verifies that a server without client requests holds nothing.
 func (s *server) checkLeaks() {
 	if s.clientRequests > 0 || s.anyClient(func(c *serverConn) bool { return !c.Idle() }) {

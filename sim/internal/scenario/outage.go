@@ -172,6 +172,10 @@ func awaitFailover(e *env, m *cluster.Machine, how outageKind) {
 	}
 }
 
+// admissionLimit is how long a request may wait for request memory, if other requests that wait for the quorum have
+// filled a small limit. Its own timeout starts only once the node has read it.
+const admissionLimit = 4 * time.Second
+
 // majorityDown checks that a node without a quorum responds within each request's timeout.
 func majorityDown(e *env, rng *rand.Rand) {
 	if e.LivenessWaived() || !e.AllServing() {
@@ -198,7 +202,17 @@ func majorityDown(e *env, rng *rand.Rand) {
 
 	probe.Cluster = (*client.Cluster)(e.ConnectProbe(cluster.HealLimit)) // the client must not time out first
 	// Every request to a node without a quorum must get a response in time, even if it is an error.
-	probe.CheckWithoutQuorum(up[rng.IntN(len(up))])
+	m := e.Machine(up[rng.IntN(len(up))])
+	probe.Wait = func(limit time.Duration, done func() bool) bool {
+		delayed := false
+		inTime := e.RunUntil(limit, func() bool {
+			delayed = delayed || e.Config.Admission.MemoryBytes > 0 && m.DelaysAdmission()
+			return done()
+		})
+		return inTime || delayed && e.RunUntil(admissionLimit, done)
+	}
+	probe.CheckWithoutQuorum(m.NodeID())
+	probe.Wait = e.RunUntil
 	for _, restore := range restores {
 		restore()
 	}
