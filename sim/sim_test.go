@@ -124,12 +124,13 @@ func TestTwoSeedsAreTwoRuns(t *testing.T) {
 	}
 }
 
-// These seeds reach rare states that a checker or a scenario must allow for.
+// These seeds reach rare states in which a run has failed.
 func TestRareSeedsPass(t *testing.T) {
 	for seed, state := range map[uint64]string{
 		9900876:  "a failed disk has no room for the move that is to reveal it",
 		9903051:  "an old fetch waits at the final gap of a reopened log",
 		9907102:  "the search for expired records meets corruption",
+		10012018: "a salvage meets a batch whose length and records are corrupt",
 		10009927: "requests that wait for a quorum fill the request memory",
 		10003447: "a replica is removed while its move imports the copy",
 		10000049: "one step commits records and expires them",

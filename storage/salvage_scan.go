@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"hash/crc32"
-	"io"
 	"io/fs"
+	"math"
 	"slices"
 	"sort"
 	"syscall"
@@ -85,6 +85,11 @@ func scanSource(fsys vfs.FS, source *salvageSource, limit record.Offset) (scan s
 	defer file.Close()
 	// Batches are compared with two series of checksums: those of the index, and those of the journal's extents.
 	checksums := []*checksumCursor{{remaining: runs}, {remaining: source.extentChecksums}}
+	batchEnds := []int64{source.size}
+	for _, c := range slices.Concat(runs, source.extentChecksums) {
+		batchEnds = append(batchEnds, c.to)
+	}
+	slices.Sort(batchEnds)
 	cursor := file.cursor(byteRange{0, file.size})
 	cursor.marker = source.marker
 	next := source.seg.base
@@ -95,7 +100,7 @@ func scanSource(fsys vfs.FS, source *salvageSource, limit record.Offset) (scan s
 		// higher offset.
 		b := intactBatch(cursor, next, next, limit)
 		if b == nil {
-			b = resynchronize(cursor, next+1, limit)
+			b = resynchronize(cursor, next+1, limit, batchEnds)
 		}
 		if b == nil {
 			break
@@ -108,10 +113,7 @@ func scanSource(fsys vfs.FS, source *salvageSource, limit record.Offset) (scan s
 		next = b.NextOffset()
 		source.writtenBytes = cursor.pos
 	}
-	source.writtenBytes = max(source.writtenBytes, source.size)
-	for _, c := range slices.Concat(runs, source.extentChecksums) {
-		source.writtenBytes = max(source.writtenBytes, c.to)
-	}
+	source.writtenBytes = max(source.writtenBytes, slices.Max(batchEnds))
 	for _, c := range checksums {
 		for _, mismatched := range c.mismatched {
 			scan.dropCorruptEpoch(mismatched)
@@ -187,19 +189,38 @@ func intactBatch(cursor *batchCursor, low, high, limit record.Offset) record.Bat
 // resynchronize moves a cursor from a corrupt batch to the next intact one within the offsets [low,
 // limit), and returns it, or nil. low is one more than the offset that the corrupt batch should have had.
 // A record's value may itself contain a whole batch, which must not be taken for part of the log. So the
-// position that the corrupt batch's length points to is tried before any byte-by-byte search.
-func resynchronize(cursor *batchCursor, low, limit record.Offset) record.Batch {
+// end that the corrupt batch's CRC or length gives is tried before any byte-by-byte search.
+//
+// batchEnds are ascending positions at which a batch is known to end.
+func resynchronize(cursor *batchCursor, low, limit record.Offset, batchEnds []int64) record.Batch {
 	corruptPos := cursor.pos
-	if _, size, err := cursor.header(); err == nil {
-		cursor.pos += size
-		if b := intactBatch(cursor, low, limit, limit); b != nil {
-			return b
+	maxEnd := int64(math.MaxInt64 - 1)
+	if i, _ := slices.BinarySearch(batchEnds, corruptPos+1); i < len(batchEnds) {
+		maxEnd = batchEnds[i]
+	}
+	header, _ := cursor.peek(record.HeaderSize)
+	searchFrom := corruptPos + 1
+	if h := record.Batch(slices.Clone(header)); h != nil {
+		size, err := batchSize(h)
+		claimedEnd := corruptPos + size
+		isExpected := err == nil && h.BaseOffset() == low-1 && h.Magic() == batchMagic
+		if isExpected && skipByCRC(cursor, h.CRC(), min(claimedEnd, maxEnd+1, cursor.end)) { // only the length is wrong
+			if b := intactBatch(cursor, low, limit, limit); b != nil {
+				return b
+			}
+			return resynchronize(cursor, max(low, h.NextOffset())+1, limit, batchEnds)
+		}
+		if err == nil && claimedEnd <= maxEnd {
+			cursor.pos = min(claimedEnd, cursor.end)
+			if b := intactBatch(cursor, low, limit, limit); b != nil {
+				return b
+			}
+			if isExpected { // the length is believed, so the batch's records are not searched
+				searchFrom = cursor.pos
+			}
 		}
 	}
-	cursor.pos = corruptPos
-	if b := skipCorruptBatch(cursor, low, limit); b != nil {
-		return b
-	}
+	cursor.pos = searchFrom
 	for b := searchBatch(cursor, low, limit); b != nil; {
 		start := cursor.pos
 		end := start + int64(len(b))
@@ -219,42 +240,27 @@ func resynchronize(cursor *batchCursor, low, limit record.Offset) record.Batch {
 	return nil
 }
 
-// skipCorruptBatch moves a cursor from a corrupt batch to where the search for the next one should begin,
-// and normally returns nil. If the header has the expected offset (low-1) and magic byte, its length is
-// believed and the batch's records are skipped. Otherwise the cursor advances by one byte. If the CRC
-// shows that the batch is really shorter and only its length is wrong, the result is the batch after it.
-func skipCorruptBatch(cursor *batchCursor, low, limit record.Offset) record.Batch {
+// skipByCRC looks for the first position below end at which the batch at the cursor would have the CRC want.
+// It reports whether there is one, and has then moved the cursor there.
+func skipByCRC(cursor *batchCursor, want uint32, end int64) bool {
 	// crcFrom is the position in a batch from which its CRC is computed.
 	const crcFrom = 21
-	corruptPos := cursor.pos
-	header, err := cursor.peek(record.HeaderSize)
-	cursor.pos++
-	if err != nil {
-		return nil
-	}
-	size, err := batchSize(header)
-	if h := record.Batch(header); err != nil || h.BaseOffset() != low-1 || h.Magic() != batchMagic {
-		return nil
-	}
-	// Try each intact batch within the claimed length as the true end, by comparing the header's CRC with
-	// that of the bytes before it. sum covers the bytes up to the position summed.
-	want := record.Batch(header).CRC()
-	sum := crc32.New(castagnoli)
-	summed := corruptPos + crcFrom
-	claimedEnd := corruptPos + size
-	for cursor.pos = corruptPos + record.HeaderSize; ; cursor.pos++ {
-		candidate := searchBatch(cursor, low, limit)
-		if candidate == nil || cursor.pos >= claimedEnd {
-			break
+	headerEnd := cursor.pos + record.HeaderSize
+	state := ^uint32(0) // the complement of the CRC so far
+	for cursor.pos += crcFrom; cursor.pos < end; {
+		window, err := cursor.peek(min(minReadBytes, end-cursor.pos))
+		if err != nil {
+			return false
 		}
-		io.Copy(sum, io.NewSectionReader(cursor.file, summed, cursor.pos-summed)) // sourceFile.err keeps any read error
-		summed = cursor.pos
-		if sum.Sum32() == want {
-			return intactBatch(cursor, low, limit, limit)
+		for _, b := range window {
+			if ^state == want && cursor.pos >= headerEnd {
+				return true
+			}
+			state = castagnoli[byte(state)^b] ^ state>>8
+			cursor.pos++
 		}
 	}
-	cursor.pos = min(claimedEnd, cursor.end)
-	return nil
+	return false
 }
 
 // searchBatch advances a cursor to an intact batch within the offsets [low, limit), and returns it.

@@ -2,6 +2,7 @@ package storage_test
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -460,6 +461,55 @@ func TestSalvageIgnoresABatchInAValue(t *testing.T) {
 	must(t, err)
 	if lost := plan.Logs[0].Lost; !slices.Equal(lost, []storage.OffsetRange{{From: 0, To: 2}}) {
 		t.Errorf("lost %v, want offsets 0 and 1", lost)
+	}
+}
+
+// A length that is too great may end anywhere, even at a later batch, and the next batch may be corrupt too.
+func TestSalvageKeepsTheBatchesThatAWrongLengthCovers(t *testing.T) {
+	const batches, lengthAt = 5, 8
+	var segment []byte
+	for offset := range record.Offset(batches) {
+		inner := record.NewBuilder().Append(1, nil, []byte("forged")).Build(record.Options{})
+		inner.Assign(offset+1, 0)
+		b := record.NewBuilder().Append(1, nil, inner).Build(record.Options{})
+		b.Assign(offset, 0)
+		segment = append(segment, b...)
+	}
+	size := len(segment) / batches
+	for corruptBatches := 1; corruptBatches <= 2; corruptBatches++ {
+		for excess := 1; excess <= len(segment); excess++ {
+			data := slices.Clone(segment)
+			binary.BigEndian.PutUint32(data[lengthAt:], binary.BigEndian.Uint32(data[lengthAt:])+uint32(excess))
+			if corruptBatches == 2 {
+				data[2*size-1]++
+			}
+			disk := simdisk.New().Restore(simdisk.Contents{"logs": nil, "quorum": nil, "logs/" + ids()[0].String() + ".00000000000000000000.0.log": data})
+			plan, err := storage.PlanSalvage(disk, storage.DefaultConfig(), nil)
+			must(t, err)
+			if l := plan.Logs[0]; l.End != batches || !slices.Equal(l.Lost, []storage.OffsetRange{{From: 0, To: record.Offset(corruptBatches)}}) {
+				t.Errorf("%d corrupt batches of %d bytes, and an excess of %d: lost %v below %d", corruptBatches, size, excess, l.Lost, l.End)
+				break
+			}
+		}
+	}
+}
+
+// If a batch's records are corrupt too, its CRC cannot correct its length. The index then limits that.
+func TestSalvageRejectsALengthThatTheIndexContradicts(t *testing.T) {
+	s := &scenario{disk: simdisk.New(), cfg: storage.DefaultConfig(), want: map[storage.LogID][]byte{}, ends: map[storage.LogID]record.Offset{}}
+	s.reopen(t)
+	id := ids()[0]
+	s.append(t, id, 100, 1)
+	firstEnd := s.ends[id]
+	s.append(t, id, 100, 3)
+	must(t, s.store.Close(nil))
+	segment := "logs/" + id.String() + ".00000000000000000000.0.log"
+	s.disk.FlipBit(segment, 9, 3)
+	s.disk.FlipBit(segment, record.HeaderSize+20, 3)
+	plan, err := storage.PlanSalvage(s.disk, s.cfg, nil)
+	must(t, err)
+	if lost := plan.Logs[0].Lost; !slices.Equal(lost, []storage.OffsetRange{{From: 0, To: firstEnd}}) {
+		t.Errorf("lost %v, want the offsets below %d", lost, firstEnd)
 	}
 }
 
