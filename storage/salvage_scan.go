@@ -194,30 +194,36 @@ func intactBatch(cursor *batchCursor, low, high, limit record.Offset) record.Bat
 // batchEnds are ascending positions at which a batch is known to end.
 func resynchronize(cursor *batchCursor, low, limit record.Offset, batchEnds []int64) record.Batch {
 	corruptPos := cursor.pos
-	maxEnd := int64(math.MaxInt64 - 1)
+	maxEnd := int64(math.MaxInt64)
 	if i, _ := slices.BinarySearch(batchEnds, corruptPos+1); i < len(batchEnds) {
 		maxEnd = batchEnds[i]
 	}
-	header, _ := cursor.peek(record.HeaderSize)
 	searchFrom := corruptPos + 1
-	if h := record.Batch(slices.Clone(header)); h != nil {
+	if header, err := cursor.peek(record.HeaderSize); err == nil {
+		h := record.Batch(slices.Clone(header))
 		size, err := batchSize(h)
 		claimedEnd := corruptPos + size
 		isExpected := err == nil && h.BaseOffset() == low-1 && h.Magic() == batchMagic
-		if isExpected && skipByCRC(cursor, h.CRC(), min(claimedEnd, maxEnd+1, cursor.end)) { // only the length is wrong
-			if b := intactBatch(cursor, low, limit, limit); b != nil {
-				return b
-			}
-			return resynchronize(cursor, max(low, h.NextOffset())+1, limit, batchEnds)
-		}
+		var following record.Batch
 		if err == nil && claimedEnd <= maxEnd {
 			cursor.pos = min(claimedEnd, cursor.end)
+			following = intactBatch(cursor, low, limit, limit)
+			if following != nil || isExpected { // the length is believed, so the batch's records are not searched
+				searchFrom = cursor.pos
+			}
+		}
+		// Unless the length leads to the very next offset, the CRC may show that only the length is wrong.
+		cursor.pos = corruptPos
+		isDoubtful := following == nil || following.BaseOffset() != h.NextOffset()
+		if isExpected && isDoubtful && skipByCRC(cursor, h.CRC(), min(claimedEnd-1, maxEnd, cursor.end)) {
 			if b := intactBatch(cursor, low, limit, limit); b != nil {
 				return b
 			}
-			if isExpected { // the length is believed, so the batch's records are not searched
-				searchFrom = cursor.pos
-			}
+			return resynchronize(cursor, low, limit, batchEnds)
+		}
+		if following != nil {
+			cursor.pos = searchFrom
+			return intactBatch(cursor, low, limit, limit)
 		}
 	}
 	cursor.pos = searchFrom
@@ -240,7 +246,7 @@ func resynchronize(cursor *batchCursor, low, limit record.Offset, batchEnds []in
 	return nil
 }
 
-// skipByCRC looks for the first position below end at which the batch at the cursor would have the CRC want.
+// skipByCRC looks for the first position up to end at which the batch at the cursor would have the CRC want.
 // It reports whether there is one, and has then moved the cursor there.
 func skipByCRC(cursor *batchCursor, want uint32, end int64) bool {
 	// crcFrom is the position in a batch from which its CRC is computed.
@@ -253,11 +259,10 @@ func skipByCRC(cursor *batchCursor, want uint32, end int64) bool {
 			return false
 		}
 		for _, b := range window {
-			if ^state == want && cursor.pos >= headerEnd {
+			state = castagnoli[byte(state)^b] ^ state>>8
+			if cursor.pos++; ^state == want && cursor.pos >= headerEnd {
 				return true
 			}
-			state = castagnoli[byte(state)^b] ^ state>>8
-			cursor.pos++
 		}
 	}
 	return false

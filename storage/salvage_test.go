@@ -445,22 +445,26 @@ func TestShortenedJournalIsCorrupt(t *testing.T) {
 
 // TestSalvageIgnoresABatchInAValue corrupts the length of a batch whose record holds another batch.
 func TestSalvageIgnoresABatchInAValue(t *testing.T) {
-	s := &scenario{disk: simdisk.New(), cfg: storage.DefaultConfig(), want: map[storage.LogID][]byte{}, ends: map[storage.LogID]record.Offset{}}
-	s.reopen(t)
-	inner := record.NewBuilder().Append(1, nil, []byte("forged")).Build(record.Options{})
-	inner.Assign(3, 3)
-	outer := record.NewBuilder().Append(1, nil, inner).Append(1, nil, make([]byte, 500)).Build(record.Options{})
-	outer.Assign(0, 3)
-	id := ids()[0]
-	must(t, s.store.Commit([]storage.Write{{Log: id, Batches: []record.Batch{outer}, SegmentBytes: 1 << 20, AppendTime: record.NoTimestamp}})[0].Err)
-	s.ends[id] = 2
-	s.append(t, id, 10, 3)
-	must(t, s.store.Close(nil))
-	s.disk.FlipBit("logs/"+id.String()+".00000000000000000000.0.log", 10, 3)
-	plan, err := storage.PlanSalvage(s.disk, s.cfg, nil)
-	must(t, err)
-	if lost := plan.Logs[0].Lost; !slices.Equal(lost, []storage.OffsetRange{{From: 0, To: 2}}) {
-		t.Errorf("lost %v, want offsets 0 and 1", lost)
+	for innerOffset, laterBatches := range map[record.Offset]int{3: 3, 1: 0} {
+		s := &scenario{disk: simdisk.New(), cfg: storage.DefaultConfig(), want: map[storage.LogID][]byte{}, ends: map[storage.LogID]record.Offset{}}
+		s.reopen(t)
+		inner := record.NewBuilder().Append(1, nil, []byte("forged")).Build(record.Options{})
+		inner.Assign(innerOffset, 3)
+		outer := record.NewBuilder().Append(1, nil, inner).Append(1, nil, make([]byte, 500)).Build(record.Options{})
+		outer.Assign(0, 3)
+		id := ids()[0]
+		must(t, s.store.Commit([]storage.Write{{Log: id, Batches: []record.Batch{outer}, SegmentBytes: 1 << 20, AppendTime: record.NoTimestamp}})[0].Err)
+		s.ends[id] = 2
+		if laterBatches > 0 {
+			s.append(t, id, 10, laterBatches)
+		}
+		must(t, s.store.Close(nil))
+		s.disk.FlipBit("logs/"+id.String()+".00000000000000000000.0.log", 10, 3)
+		plan, err := storage.PlanSalvage(s.disk, s.cfg, nil)
+		must(t, err)
+		if lost := plan.Logs[0].Lost; !slices.Equal(lost, []storage.OffsetRange{{From: 0, To: 2}}) {
+			t.Errorf("%d later batches: lost %v, want offsets 0 and 1", laterBatches, lost)
+		}
 	}
 }
 
