@@ -6,8 +6,8 @@ package delay
 //   - those followers' fetches and progress reports, and their knowing the leader epoch and whether they are in sync;
 //   - the metadata quorum only if one of these nodes moves logs between its disks, since the quorum commits each move.
 //
-// After a disturbance of these, the first commit of a later record proves that no backoff remains, under quorum commit
-// only once every follower has reported it. The bound applies from then on, and otherwise after the longest backoff.
+// After a disturbance of these, the first commit of a later record proves that no backoff remains, once the joining followers
+// have reported it too, or under quorum commit all. The bound applies from then on, and otherwise after the longest backoff.
 // A leader that waits for no follower has none.
 
 import (
@@ -53,6 +53,14 @@ type leadership struct {
 // awaited returns the followers that a commit may wait for.
 func (l *leadership) awaited() nodeSet {
 	return (setOf(l.state.ISR...) | l.reported) &^ setOf(l.state.Leader)
+}
+
+// dispensable returns the awaited followers without which a record may have been committed.
+func (l *leadership) dispensable() nodeSet {
+	if l.state.Quorum.MaxBehind > 0 {
+		return l.awaited()
+	}
+	return l.awaited() &^ setOf(l.state.ISR...)
 }
 
 // trackLeaders records that a machine has applied a metadata change.
@@ -102,7 +110,7 @@ func (c *checker) checkAvailability(m *cluster.Machine, leader *partition.Glance
 		return false
 	case disturbedUntil >= l.healthySince || l.inspectedAt != c.inspectedAt:
 		l.healthySince, l.logEnd, l.advanced, l.armedAt = now, leader.LogEnd, 0, c.backoffsEnd(l, disturbedUntil)
-	case leader.HighWatermark > l.logEnd && (l.state.Quorum.MaxBehind == 0 || l.awaited()&^l.advanced == 0): // so no follower is backing off
+	case leader.HighWatermark > l.logEnd && l.dispensable()&^l.advanced == 0: // so no follower is backing off
 		l.armedAt = min(l.armedAt, now)
 	}
 	l.inspectedAt = now
