@@ -131,6 +131,8 @@ func TestRareSeedsPass(t *testing.T) {
 		9903051:  "an old fetch waits at the final gap of a reopened log",
 		9907102:  "the search for expired records meets corruption",
 		10012018: "a salvage meets a batch whose length and records are corrupt",
+		10012931: "a producer's cached leader is unknown before and after a failover",
+		10012960: "a joining follower backs off while others commit",
 		10009927: "requests that wait for a quorum fill the request memory",
 		10003447: "a replica is removed while its move imports the copy",
 		10000049: "one step commits records and expires them",

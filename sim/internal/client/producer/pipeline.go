@@ -134,13 +134,13 @@ func (p *Pipeline) takeTurn() {
 }
 
 // send sends the batches not yet sent in this round. Like real clients, it waits while earlier
-// ones are with another leader, because a broker that does not know the producer accepts any
+// ones may be with another leader, because a broker that does not know the producer accepts any
 // sequence as the first.
 func (p *Pipeline) send() {
 	leader := p.cluster.Leader(p.partition)
 	for _, entry := range p.unacked {
 		switch {
-		case entry.sentInRound && entry.leader != leader:
+		case entry.sentInRound && (entry.leader != leader || leader < 0):
 			return
 		case entry.sentInRound:
 			continue
