@@ -6,8 +6,8 @@ package delay
 //   - those followers' fetches and progress reports, and their knowing the leader epoch and whether they are in sync;
 //   - the metadata quorum only if one of these nodes moves logs between its disks, since the quorum commits each move.
 //
-// After a disturbance of these, the first commit of a later record proves that no backoff remains, once the joining followers
-// have reported it too, or under quorum commit all. The bound applies from then on, and otherwise after the longest backoff.
+// After a disturbance of these, no backoff remains once a later record is committed and every awaited follower has reported
+// it. The bound applies from then on, and otherwise after the longest backoff.
 // A leader that waits for no follower has none.
 
 import (
