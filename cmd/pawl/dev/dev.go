@@ -17,6 +17,7 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/peerproxy"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 	"github.com/pawlbroker/pawl/internal/ports"
 )
 
@@ -188,6 +189,7 @@ func (c *cluster) killRemaining() {
 // handleExit handles the exit of a node. An exit that --chaos caused is expected. Otherwise it fails the command
 // if it is an unclean exit during shutdown, or if the last node exits before shutdown.
 func (c *cluster) handleExit(exit processExit) {
+	wasReady := c.running[exit.node].ready
 	delete(c.running, exit.node)
 	if c.chaos.causedExit(exit, c.stopping) {
 		c.log.printf("chaos: node %d exited (%v)", exit.node+1, exit.reason())
@@ -197,7 +199,11 @@ func (c *cluster) handleExit(exit processExit) {
 		c.err = errors.Join(c.err, exit.err)
 		return
 	}
-	c.log.printf("node %d exited (%v) and will not be restarted; start it with: %s", exit.node+1, exit.reason(), c.commandLine(exit.node))
+	advice := "and will not be restarted;"
+	if !wasReady {
+		advice = "during startup; fix any error that it logged above, then"
+	}
+	c.log.printf("node %d exited (%v) %s start it with: %s", exit.node+1, exit.reason(), advice, c.commandLine(exit.node))
 	if len(c.running) == 0 {
 		c.err = errors.New("all nodes have exited; see the log above")
 		return
@@ -208,7 +214,7 @@ func (c *cluster) handleExit(exit processExit) {
 
 // commandLine returns the command that starts a node manually.
 func (c *cluster) commandLine(i int) string {
-	return strings.Join(append([]string{"pawl"}, serveArgs(c.nodes, i, c.settings)...), " ")
+	return "pawl " + terminal.ShellQuote(serveArgs(c.nodes, i, c.settings)...)
 }
 
 // announceIfReady prints the addresses once, when all running nodes are ready.

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"os/exec"
 	"os/signal"
 	"strings"
 	"sync"
@@ -132,12 +133,27 @@ func TestNodesThatDieAreReportedAndTheOthersServe(t *testing.T) {
 		if strings.Contains(out, "127.0.0.1:9093") || !strings.Contains(out, "127.0.0.1:9094") {
 			t.Errorf("%s: %s", how, out)
 		}
-		if want := "dev    | node 2 exited (node 2: exit status 3) and will not be restarted; start it with: pawl serve --node-id 2 "; !strings.Contains(log, want) {
+		if want := "dev    | node 2 exited (node 2: exit status 3) during startup; fix any error that it logged above, then start it with: pawl serve --node-id 2 "; !strings.Contains(log, want) {
 			t.Errorf("%s: the log lacks %q:\n%s", how, want, log)
 		}
 	}
 	if out, log, err := run(t, "early 1,early 2,quits 3", false); err == nil || out != "" || !strings.Contains(log, "node 3 exited (clean shutdown)") {
 		t.Errorf("%v\n%s%s", err, out, log)
+	}
+}
+
+func TestAdvisedCommandKeepsItsArgumentsInAShell(t *testing.T) {
+	nodes, err := planNodes(1, "127.0.0.1:9092", "Ann's data")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var log strings.Builder
+	c := &cluster{nodes: nodes, settings: []string{"super.users=User:a;User:$b"}, log: &prefixedLog{w: &log}, running: map[int]*process{0: {ready: true}}}
+	c.handleExit(processExit{node: 0})
+	_, args, _ := strings.Cut(log.String(), "will not be restarted; start it with: pawl ")
+	got, err := exec.Command("sh", "-c", `printf '%s\n' `+args).Output()
+	if want := strings.Join(serveArgs(nodes, 0, c.settings), "\n") + "\n"; err != nil || string(got) != want {
+		t.Errorf("the shell reads %q (%v), want %q; log: %s", got, err, want, &log)
 	}
 }
 

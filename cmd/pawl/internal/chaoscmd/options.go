@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 	"github.com/pawlbroker/pawl/internal/samefile"
 )
 
@@ -176,21 +176,8 @@ func (o *options) repeatCommand(seed uint64) string {
 			values = list.GetSlice()
 		}
 		for _, value := range values {
-			words = append(words, "--"+f.Name+"="+shellQuote(value))
+			words = append(words, "--"+f.Name+"="+terminal.ShellQuote(value))
 		}
 	})
-	return strings.Join(append(words, "--", shellQuote(o.program...)), " ")
-}
-
-var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
-
-func shellQuote(words ...string) string {
-	var quoted []string
-	for _, word := range words {
-		if !plainWord.MatchString(word) {
-			word = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
-		quoted = append(quoted, word)
-	}
-	return strings.Join(quoted, " ")
+	return strings.Join(append(words, "--", terminal.ShellQuote(o.program...)), " ")
 }
