@@ -111,11 +111,14 @@ func (f *follower) handleResponse(from metadata.NodeID, epoch record.LeaderEpoch
 		f.recopy(p, resp, out)
 	default:
 		// This log is a prefix of the leader's.
+		if !p.Replica.Matched() && p.Replica.LogStart() < resp.LogStart {
+			p.EnsureRare().RequiredStart = resp.LogStart // a crash may have interrupted resetToBatch
+		}
+		p.LeaderLogStart = resp.LogStart
 		p.Replica.MarkMatched(resp.HighWatermark, &replicaOut)
 		f.table.throttles.recordReceived(p, resp, at.Now)
 		f.table.copies.received(p, resp, at.Now)
 		f.appendFetched(p, resp, at, out)
-		p.LeaderLogStart = resp.LogStart
 		f.table.deletions.followLeaderStart(p, out)
 		positionChanged = len(resp.Batches) > 0 || resp.Bad != nil
 	}
@@ -200,6 +203,9 @@ func (f *follower) appendFetched(p *local.Partition, resp *wire.FetchedPartition
 		// space.
 		assert.Reached("partition: follower with a full disk discards fetched batches")
 		f.backOff(p, at)
+	} else if len(resp.Batches) > 0 && awaitsRequiredStart(p) {
+		assert.Reached("partition: follower adopts the log start offset before it appends")
+		f.backOff(p, at) // until the log start offset has advanced
 	} else if len(resp.Batches) > 0 {
 		// Only an empty log can take a batch that begins before its end, by restarting at the batch's base offset.
 		resp.Batches = trimGap(resp.Batches, p.Replica.LogEnd())

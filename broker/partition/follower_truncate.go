@@ -72,12 +72,24 @@ func (f *follower) discardCorrupt(p *local.Partition, resp *wire.FetchedPartitio
 }
 
 // resetToBatch handles a leader whose log start offset is in the middle of a batch. A batch cannot be split,
-// so the follower's empty log is reset to the batch's base offset. The response is kept, and appended after
-// the reset.
+// so the follower's empty log is reset to the batch's base offset. The batch is kept, and appended after the reset.
+//
+// The log then has deleted records, and under quorum commit the replica may be electable. So it takes no second batch
+// until the leader's log start offset is on its disk. With only one, it loses every comparison of logs.
 func (f *follower) resetToBatch(p *local.Partition, resp *wire.FetchedPartition, out *Out) {
 	assert.Reached("partition: log begins within a batch")
-	p.EnsureRare().FetchAfterReset = &local.DeferredFetch{Response: *resp, Epoch: p.Replica.Epoch()}
+	first := *resp
+	first.Batches, first.Bad = resp.Batches[:1], nil
+	p.EnsureRare().FetchAfterReset = &local.DeferredFetch{Response: first, Epoch: p.Replica.Epoch()}
+	p.Rare.RequiredStart = resp.LogStart
 	f.reset(p, resp.Batches[0].BaseOffset(), out)
+}
+
+// awaitsRequiredStart reports whether the follower must advance its log start offset before it appends. A partition
+// with objects need not, since its log start offset is in the metadata.
+func awaitsRequiredStart(p *local.Partition) bool {
+	r := &p.Replica
+	return p.Rare != nil && r.LogStart() < min(p.Rare.RequiredStart, p.LeaderLogStart) && !r.Empty() && !p.HasObjects()
 }
 
 // appendDeferred appends the response that waited for a reset, if there is one.

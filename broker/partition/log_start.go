@@ -79,6 +79,9 @@ func (dm *deletionManager) jobDone(res job.Result, at Moment, out *Out) {
 	}
 	if res.Err == nil {
 		p.View = res.View
+		if awaitsRequiredStart(p) {
+			dm.table.follower.endBackoff(p, at)
+		}
 		advanced := p.Replica.LogStartAdvanced(res.View.Start(), epochsOf(res.View))
 		if advanced { // tell the delayed fetches and, on a follower, the fetcher
 			assert.Reached("partition: records deleted")

@@ -15,6 +15,7 @@ import (
 // RareState holds the fields that most partitions never need. It is allocated on first use, which keeps an
 // idle partition small.
 type RareState struct {
+	RequiredStart     record.Offset        // the log start offset that a follower must reach before it appends more
 	FetchAfterReset   *DeferredFetch       // a fetch response to append once the log has been reset
 	Retained          *RetainedRange       // committed records that the leader lacks, or nil
 	confirmations     *LeaderConfirmations // confirmations by other replicas that this broker leads

@@ -140,5 +140,8 @@ func newClusterModel(c *Checker, nodes int) *clusterModel {
 // electable replica may start earlier.
 func (c *Checker) Deleted(p history.Partition, start record.Offset) {
 	c.confirmDeletion(p, start)
-	c.checkElectableStarts(c.logIDs[p], p)
+	id := c.logIDs[p]
+	if part, ok := c.Newest().Partition(id.Topic, id.Partition); ok {
+		c.checkElectableStarts(id, p, part)
+	}
 }

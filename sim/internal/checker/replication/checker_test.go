@@ -86,6 +86,38 @@ func TestResetMayDropOnlyTheRecordsOfAFailedDeletion(t *testing.T) {
 	}
 }
 
+func TestElectableFollowerMayStartLowerOnlyWithOneBatchAfterAReset(t *testing.T) {
+	id, p := storage.LogID{}, history.Partition{Topic: "log"}
+	for name, tc := range map[string]struct {
+		resetFrom record.Offset
+		batches   int
+		maxBehind int16
+		leader    metadata.NodeID
+		violation bool
+	}{
+		"one batch":       {1, 1, 1, 1, false},
+		"two batches":     {1, 2, 1, 1, true},
+		"never had start": {0, 1, 1, 1, true},
+		"isr commit":      {1, 1, 0, 1, true},
+		"elected":         {1, 1, 1, 2, true},
+	} {
+		f := newFixture(id, p)
+		f.clientLog(p).confirmedStart = 1
+		follower := f.nodes[1].newReplica(id, p.Topic, 0)
+		follower.log.start = tc.resetFrom
+		f.applyReset(follower, job.Reset{}, 1)
+		for i := range tc.batches {
+			f.write(1, batchAt(record.Offset(i), "a"))
+		}
+		part := &metadata.Partition{Leader: tc.leader, ISR: []metadata.NodeID{2}}
+		part.Quorum.MaxBehind = tc.maxBehind
+		f.checkElectableStarts(id, p, part)
+		if v := f.First(); (v != nil) != tc.violation || v != nil && v.Check != "deleted records stay deleted" {
+			t.Errorf("%s: got %v", name, v)
+		}
+	}
+}
+
 func TestEachCheckerFails(t *testing.T) {
 	id, p := storage.LogID{Topic: [16]byte{1}}, history.Partition{Topic: "log"}
 	corruptOn := func(nodeIndex int, wiped bool) func(fixture) {

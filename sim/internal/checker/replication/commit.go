@@ -190,7 +190,7 @@ func (c *commitChecker) checkElectable(id storage.LogID, p history.Partition) {
 	if era.highWatermark == 0 || !era.begun {
 		return
 	}
-	c.checkElectableStarts(id, p)
+	c.checkElectableStarts(id, p, part)
 	behind := int16(0)
 	for _, member := range slices.Concat(part.ISR, part.ELR) {
 		node := c.nodes[member-1]
@@ -222,15 +222,19 @@ func (c *commitChecker) mustBeComplete(node *nodeState, p *metadata.Partition) b
 
 // checkElectableStarts checks that every ISR and ELR member has applied the acknowledged
 // deletions.
-func (c *commitChecker) checkElectableStarts(id storage.LogID, p history.Partition) {
+func (c *commitChecker) checkElectableStarts(id storage.LogID, p history.Partition, part *metadata.Partition) {
 	start := c.clients.confirmedStart(p)
-	part, ok := c.meta.Newest().Partition(id.Topic, id.Partition)
-	if !ok || start == 0 {
+	if start == 0 {
 		return
 	}
 	for _, member := range slices.Concat(part.ISR, part.ELR) {
 		node := c.nodes[member-1]
 		skip := !c.mustBeComplete(node, part) || node.replica(id).process.corrupt
+		// A follower that restarts its log within a batch must take all of that batch. Under quorum commit it may be
+		// electable meanwhile, but loses the comparison of logs while it has no other batch.
+		if log := &node.replica(id).log; log.startLowered && len(log.entries) <= 1 {
+			skip = skip || part.Quorum.MaxBehind > 0 && member != part.Leader && member != part.Quorum.Leader
+		}
 		if actual := c.remote.LogStart(node.index(), id); !skip && actual < start && !c.flags.damaged(p) {
 			c.Violate("deleted records stay deleted", "%s: node %d is electable with log start %d, but clients saw log start %d; %v",
 				p, member, actual, start, part)

@@ -70,7 +70,7 @@ func (c *commitChecker) applyReset(replica *replicaState, j job.Reset, epoch rec
 		c.checkDroppedTail(replica, j.Start, epoch) // the leader has deleted the earlier records
 	}
 	replica.pending.deletionFailed = false
-	replica.log = logModel{start: j.Start, origin: j.Start}
+	replica.log = logModel{start: j.Start, origin: j.Start, startLowered: j.Start < replica.log.start}
 	switch {
 	case j.Snapshot != "": // the job brings the producer state of the earlier records
 		replica.log.earlierProducers = producersReceived

@@ -49,6 +49,7 @@ type logModel struct {
 	// records. The restore of a backup writes such batches to skip offsets.
 	gapAtOrigin      *batchEntry
 	compacted        bool // the files lack records of some entries
+	startLowered     bool // the last reset lowered the log start offset
 	rebuiltFromFiles bool // rebuilt from altered files, so its producer state is not checked
 
 	// earlierProducers says what the replica knows of the producers that wrote below origin.
