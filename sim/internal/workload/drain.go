@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/actor"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/workloads"
@@ -104,7 +105,8 @@ func (s *Set) awaitQuiescence(limit time.Duration) bool {
 }
 
 // finalReads runs the last phase of the recorded workloads, and has the tail consumer read to the current
-// end. The limit starts again whenever that consumer has advanced.
+// end. The limit starts again whenever that consumer or a read has advanced. A read of small chunks can be slow,
+// since it may share a connection with the tail consumer's waiting fetches.
 func (s *Set) finalReads(limit time.Duration) bool {
 	for _, load := range s.recorded {
 		load.Finish()
@@ -119,15 +121,26 @@ func (s *Set) finalReads(limit time.Duration) bool {
 		allRead := finished && s.idle() && s.Tail.ReachedEnd(int(s.Config.Partitions)) && s.Tail.SessionsEstablished()
 		return allRead || s.AnyDead()
 	}
-	for {
+	for reached := map[history.Partition]history.Offset{}; ; {
 		before := s.Tail.TotalPosition()
 		if s.RunUntil(limit, done) {
 			return true
 		}
-		if s.Ended() || s.Tail.TotalPosition() == before {
+		if s.Ended() || s.Tail.TotalPosition() == before && (s.LivenessWaived() || !s.readsAdvanced(reached)) {
 			return false
 		}
 	}
+}
+
+// readsAdvanced raises reached to the offsets of the reads in progress, and reports whether any has risen.
+func (s *Set) readsAdvanced(reached map[history.Partition]history.Offset) (advanced bool) {
+	for _, a := range s.actors {
+		op, _ := a.CurrentOp()
+		if read, ok := op.(workloads.Read); ok && read.From > reached[read.Partition] {
+			reached[read.Partition], advanced = read.From, true
+		}
+	}
+	return advanced
 }
 
 func (s *Set) pauseActors(paused bool) {
