@@ -58,7 +58,7 @@ func (n *Node) flushMembership() bool {
 	// Released means that the controller has moved this broker's leaderships, or that the broker has stopped waiting.
 	if out.Released && n.phase == controlledShutdown {
 		n.phase = stopping
-		c.controller.Resign(n.env.Clock.Now(), &c.controllerOut)
+		c.controller.Drain(n.env.Clock.Now(), &c.controllerOut)
 		n.partitionTable.Drain(n.moment(), &n.out)
 		n.shares.Manager.Drain()
 	}

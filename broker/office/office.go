@@ -119,6 +119,7 @@ type Office struct {
 	handovers       []metalog.OperationID // the entries of pending that wait for a handover
 	nextExpiryAt    clock.Instant         // at or before the earliest deadline in pending
 	lastWake        clock.Instant         // when Wake last ran; a long gap shows that the process was paused
+	stopping        bool                  // Drain has been called
 	held            []heldRequest         // requests that wait for a verification
 
 	// previousLeader is the active controller before this one. If its silence caused the election, the session of
@@ -190,7 +191,7 @@ func (o *Office) NextWake() clock.Instant {
 	for _, u := range o.upgrades {
 		at = min(at, u.decideAt)
 	}
-	if o.log.Quorum().AcceptsProposals() {
+	if o.runsTimers() {
 		at = min(at, o.sessions.NextWake())
 	}
 	return at
@@ -208,7 +209,7 @@ func (o *Office) Wake(now clock.Instant, out *Out) {
 	o.drainLogOutput(now, out)
 	o.watchOutsiders(now, out)
 	o.logLeaderless(now, out)
-	if o.log.Quorum().AcceptsProposals() && now >= o.sessions.NextWake() {
+	if o.runsTimers() && now >= o.sessions.NextWake() {
 		// The empty pendingResponse means that no request waits for the result.
 		for _, records := range o.controller.RunTimers(o.log.ProposedImage(), o.sessions, now) {
 			o.propose([][]metadata.Record{records}, pendingResponse{}, now, out)
@@ -288,7 +289,17 @@ func (o *Office) removeUnregistered() {
 	})
 }
 
-// Resign transfers leadership to another voter, as before a controlled shutdown.
+// runsTimers reports whether the controller may fence brokers and do its periodic work.
+func (o *Office) runsTimers() bool { return !o.stopping && o.log.Quorum().AcceptsProposals() }
+
+// Drain resigns because the node is stopping. Such a node rejects heartbeats, so the controller fences no more
+// brokers, even if no voter takes over.
+func (o *Office) Drain(now clock.Instant, out *Out) {
+	o.stopping = true
+	o.Resign(now, out)
+}
+
+// Resign transfers leadership to another voter, if there is one.
 func (o *Office) Resign(now clock.Instant, out *Out) {
 	o.log.Resign(now, &o.logOut)
 	o.drainLogOutput(now, out)
