@@ -135,6 +135,7 @@ func TestRareSeedsPass(t *testing.T) {
 		10012960: "a joining follower backs off while others commit",
 		10009927: "requests that wait for a quorum fill the request memory",
 		10003447: "a replica is removed while its move imports the copy",
+		10064403: "a move releases an append after its target was found full",
 		10063184: "a stopping controller rejects heartbeats while it waits for a majority",
 		10054507: "a final read of small chunks waits behind the tail consumer's fetches",
 		10000049: "one step commits records and expires them",

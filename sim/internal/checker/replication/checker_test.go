@@ -118,6 +118,20 @@ func TestElectableFollowerMayStartLowerOnlyWithOneBatchAfterAReset(t *testing.T)
 	}
 }
 
+func TestFullDiskTakesOnlyTheAppendsThatAMoveHeldBack(t *testing.T) {
+	f := newFixture(storage.LogID{}, history.Partition{Topic: "log"})
+	f.nodes[0].dirs[0].belowReserve, f.leader.move.releasesJobs = true, true
+	if f.write(0, batchAt(1, "b")); f.First() != nil {
+		t.Fatal(f.First())
+	}
+	f.JobSubmitted(0, job.Truncate{End: 2}) // so the status needs no view
+	f.checkReplica(f.nodes[0], &partition.Glance{Topic: "log", HighWatermark: 1, OnDisk: 2, LogEnd: 2, Leads: true})
+	f.write(0, batchAt(2, "c"))
+	if v := f.First(); v == nil || v.Check != "produce requests leave the disk reserve alone" {
+		t.Errorf("got %v", v)
+	}
+}
+
 func TestEachCheckerFails(t *testing.T) {
 	id, p := storage.LogID{Topic: [16]byte{1}}, history.Partition{Topic: "log"}
 	corruptOn := func(nodeIndex int, wiped bool) func(fixture) {

@@ -116,6 +116,7 @@ func (c *jobChecker) relocate(node *nodeState, id storage.LogID, dir job.Dir) *r
 		view := replica.process.imported.view
 		replica.dir = dir
 		replica.process.imported = nil
+		replica.move.releasesJobs = true
 		offsetsDiffer := view.Start() != replica.log.start || view.End() != replica.log.end()
 		if replica.process.outstandingJobs > 0 || !replica.loss.modelInvalid && offsetsDiffer {
 			c.Violate(checkNameMove, "%s on node %d: [%d, %d) with %d jobs outstanding became [%d, %d)",

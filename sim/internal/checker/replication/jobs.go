@@ -95,9 +95,10 @@ func isData(b record.Batch) bool { return !b.Control() }
 // checkAppend checks an append that a node has submitted, and records it as in flight.
 func (c *jobChecker) checkAppend(replica *replicaState, j job.Append) {
 	// Once a disk's free space is below the reserve, a leader may append only transaction markers and
-	// records of internal topics.
+	// records of internal topics. The appends that a move has held back were accepted for another disk.
 	isUserTopic := replica.topic != "" && !metadata.IsInternal(replica.topic)
-	if replica.node.dirs[replica.dir].belowReserve && !j.Fetched && isUserTopic && slices.ContainsFunc(j.Batches, isData) {
+	isNew := !j.Fetched && !replica.move.releasesJobs
+	if replica.node.dirs[replica.dir].belowReserve && isNew && isUserTopic && slices.ContainsFunc(j.Batches, isData) {
 		c.Violate("produce requests leave the disk reserve alone", "a full disk takes client data: %s on node %d",
 			replica.name(), replica.node.id)
 	}

@@ -84,6 +84,8 @@ type lossState struct {
 type moveHistory struct {
 	completed bool                  // at some time
 	config    *metadata.TopicConfig // at the last move, until the next RaiseStart job
+	// releasesJobs is true in the step that ends a move, which submits the jobs that the move held back.
+	releasesJobs bool
 }
 
 // truncation is a Truncate or Reset job, with the leader epoch in which it was submitted.

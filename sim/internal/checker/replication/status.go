@@ -85,6 +85,7 @@ func (c *statusChecker) CheckAllPartitions(nodeIndex int, table *partition.Table
 func (c *statusChecker) checkReplica(node *nodeState, status *partition.Glance) {
 	p := history.Partition{Topic: status.Topic, Index: status.Log.Partition}
 	replica := c.jobs.relocate(node, status.Log, status.Dir)
+	replica.move.releasesJobs = false
 	if !replica.process.seenOpen {
 		replica.process.seenOpen = true
 		if status.Topic == metadata.ConsumerOffsets {
