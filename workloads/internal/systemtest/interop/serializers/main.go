@@ -71,8 +71,8 @@ func read(brokers, topic string, c codec, count int) {
 	check(consumer.Assign([]kafka.TopicPartition{{Topic: &topic, Offset: kafka.OffsetBeginning}}))
 	for count > 0 {
 		m, err := consumer.ReadMessage(time.Minute)
-		if kafkaErr, ok := err.(kafka.Error); ok && kafkaErr.Code() == kafka.ErrTransport {
-			continue // a broker is down
+		if kafkaErr, ok := err.(kafka.Error); ok && (kafkaErr.Code() == kafka.ErrTransport || kafkaErr.Code() == kafka.ErrAllBrokersDown) {
+			continue // a broker is down, and may be the only one that the client has tried
 		}
 		check(err)
 		fmt.Printf("%s %s\n", topic, must(json.Marshal(must(c.deserialize(topic, m.Headers, m.Value)))))

@@ -35,7 +35,8 @@ DESCRIPTORS = [
 ]
 
 mode, brokers, registries, prefix, number = sys.argv[1:]
-registry = SchemaRegistryClient({"url": registries, "max.retries": 10})
+# Each request spends all its retries on a dead URL before it tries the next, so the waits must be short.
+registry = SchemaRegistryClient({"url": registries, "max.retries": 10, "retries.wait.ms": 500, "retries.max.wait.ms": 500})
 pool = descriptor_pool.Default()
 for text in DESCRIPTORS:
     pool.AddSerializedFile(text_format.Parse(text, descriptor_pb2.FileDescriptorProto()).SerializeToString())
