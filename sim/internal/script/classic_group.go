@@ -223,7 +223,7 @@ func (g *classicModel) leave(m *classicMember) {
 func (g *classicModel) expire(m *classicMember) {
 	g.members = g.others(m)
 	g.maybeReload()
-	g.untilTimeout(sessionMillis, g.heartbeats)
+	g.untilMemberTimeout(sessionMillis, g.heartbeats)
 	g.rebalanceWithout(m)
 }
 
@@ -234,7 +234,7 @@ func (g *classicModel) withholdJoin(m *classicMember) {
 	}
 	g.members = g.others(m)
 	g.joinAll(g.leader, func() {
-		g.untilTimeout(rebalanceMillis, func() { g.request(1, m.heartbeat(), kerr.RebalanceInProgress) })
+		g.untilMemberTimeout(rebalanceMillis, func() { g.request(1, m.heartbeat(), kerr.RebalanceInProgress) })
 	})
 	g.syncAll()
 	g.checkRejected(m.membership, kerr.UnknownMemberID)
@@ -247,7 +247,7 @@ func (g *classicModel) withholdSync(*classicMember) {
 	for _, m := range g.others(g.leader) {
 		responses = append(responses, g.begin(m.sync()))
 	}
-	g.untilTimeout(rebalanceMillis, func() { g.request(1, g.leader.heartbeat()) })
+	g.untilMemberTimeout(rebalanceMillis, func() { g.request(1, g.leader.heartbeat()) })
 	g.rebalanceWithout(g.leader)
 	for _, response := range responses {
 		response(kerr.RebalanceInProgress)

@@ -75,6 +75,7 @@ func (e *env) maybeReload() bool {
 	}
 	e.restart(1)
 	e.awaitCoordinators()
+	e.formerLeaseEnd = e.Kernel.Now().Add(leaseGrace)
 	return true
 }
 
@@ -94,6 +95,11 @@ func (e *env) untilTimeout(millis int64, step func()) {
 		e.RunFor(margin / 2)
 	}
 	e.RunFor(end.Sub(e.Kernel.Now()) + margin/4)
+}
+
+// untilMemberTimeout is untilTimeout for a timeout that removes a member, which must not begin before formerLeaseEnd.
+func (e *env) untilMemberTimeout(millis int64, step func()) {
+	e.untilTimeout(millis+max(0, e.formerLeaseEnd.Sub(e.Kernel.Now()).Milliseconds()), step)
 }
 
 func (e *env) topicID(name string) metadata.TopicID {

@@ -164,7 +164,7 @@ func (g *reconcilingModel) add() {
 	if unrevoked := g.step(slow, g.oneIn(2)); len(unrevoked) > 0 {
 		g.commitAs(slow.membership, unrevoked[0], nil)
 		g.maybeReload()
-		g.untilTimeout(rebalanceMillis, func() {
+		g.untilMemberTimeout(rebalanceMillis, func() {
 			g.step(slow, true)
 			g.stepAllBut(slow)
 		})
@@ -190,7 +190,7 @@ func (g *reconcilingModel) expire(m *reconcilingMember) {
 		g.heartbeat(m, staticLeaveEpoch)
 	}
 	g.maybeReload()
-	g.untilTimeout(sessionMillis, func() { g.stepAllBut(m) })
+	g.untilMemberTimeout(sessionMillis, func() { g.stepAllBut(m) })
 	g.checkRemoved(m)
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/sim/internal/checker/decision"
@@ -37,6 +38,8 @@ type env struct {
 	run   *cluster.Cluster
 	rng   *rand.Rand
 	check string
+
+	formerLeaseEnd clock.Instant // leaseGrace after the last restart by maybeReload
 
 	// A script may change these before boot.
 	config         swarm.Config

@@ -13,7 +13,7 @@ import (
 func (m *member) renewSession(at shard.Moment) { m.expireAfter(m.SessionTimeout, at) }
 
 func (m *member) expireAfter(d time.Duration, at shard.Moment) {
-	m.deadline = at.Now.Add(d)
+	m.deadline = m.group.Shard.MemberDeadline(d, at)
 	m.alarm.Set(m.group.Shard, m, m.deadline, at)
 }
 
@@ -68,7 +68,10 @@ func (g *Group) memberRemoved(cause rebalanceCause, at shard.Moment, out *shard.
 
 // setDeadline makes the group's current phase time out after d.
 func (g *Group) setDeadline(d time.Duration, at shard.Moment) {
-	g.deadline = at.Now.Add(d)
+	g.deadline = g.Shard.MemberDeadline(d, at)
+	if g.initialRebalance { // the initial delay removes no owner of partitions
+		g.deadline = at.Now.Add(d)
+	}
 	g.alarm.Set(g.Shard, g, g.deadline, at)
 }
 

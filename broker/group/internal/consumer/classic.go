@@ -88,7 +88,7 @@ func (g *group) Join(req classic.JoinRequest, out *shard.Out) {
 	// The member has rejoined, and must now send SyncGroup within its rebalance timeout.
 	sess := g.sessions.Open(u.member.id)
 	sess.JoinDeadline = clock.Never
-	sess.SyncDeadline = req.At.Now.Add(u.member.rebalanceTimeout())
+	sess.SyncDeadline = u.shard.MemberDeadline(u.member.rebalanceTimeout(), req.At)
 	g.renewDeadlines(&u.member, req.At)
 	if u.replaced != nil && u.replaced.id != u.member.id {
 		delete(g.sessions.ByMember, u.replaced.id)
@@ -226,7 +226,7 @@ func (g *group) validateClassicMember(id string, instance *string) (*member, err
 // set.
 func (g *group) expectRejoin(sess *session.Session[revocation], m *member, at shard.Moment) {
 	if sess.JoinDeadline == clock.Never {
-		sess.JoinDeadline = at.Now.Add(m.rebalanceTimeout())
+		sess.JoinDeadline = g.Shard.MemberDeadline(m.rebalanceTimeout(), at)
 		sess.Schedule(at)
 	}
 }

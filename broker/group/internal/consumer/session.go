@@ -33,7 +33,7 @@ func (g *group) renewDeadlines(m *member, at shard.Moment) {
 		sess.RevokeDeadline = clock.Never
 	case sess.RevokeDeadline == clock.Never || sess.Data.epoch != m.Epoch || !sess.Data.partitions.Equal(m.Revoking):
 		// This is a new revocation, which gets the full timeout.
-		sess.RevokeDeadline = at.Now.Add(m.rebalanceTimeout())
+		sess.RevokeDeadline = g.Shard.MemberDeadline(m.rebalanceTimeout(), at)
 		sess.Data = revocation{m.Epoch, m.Revoking}
 	}
 	sess.Renew(g.sessionTimeout(m), at)

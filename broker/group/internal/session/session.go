@@ -66,7 +66,7 @@ func (t *Table[D]) Open(id string) *Session[D] {
 
 // Renew restarts the session timeout.
 func (s *Session[D]) Renew(timeout time.Duration, at shard.Moment) {
-	s.expiresAt = at.Now.Add(timeout)
+	s.expiresAt = s.table.base.Shard.MemberDeadline(timeout, at)
 	s.Schedule(at)
 }
 

@@ -35,6 +35,9 @@ type Shard struct {
 	Protocols []Protocol
 	Offsets   Offsets
 
+	// formerLeaseEnd is when the previous coordinator has certainly stopped answering heartbeats.
+	formerLeaseEnd clock.Instant
+
 	topicBatchBytes int // max.message.bytes of __consumer_offsets; 0 before SetImage
 	// longestRetention is the highest offsets.retention.minutes among nodes that differ in it, or 0.
 	longestRetention time.Duration

@@ -31,6 +31,16 @@ func (s *Shard) Wake(at Moment, out *Out) {
 	}
 }
 
+// leaseGrace is how long a deposed coordinator's lease can outlast the election: controller.LongestLease and 10% of
+// clock drift.
+const leaseGrace = 550 * time.Millisecond
+
+// MemberDeadline returns the end of a timeout that removes a member. Just after a load, the previous coordinator may
+// still confirm the member's assignment, so the timeout starts no earlier than the end of that coordinator's lease.
+func (s *Shard) MemberDeadline(timeout time.Duration, at Moment) clock.Instant {
+	return max(at.Now, s.formerLeaseEnd).Add(timeout)
+}
+
 // unverifiedClockRetryDelay is how long an expiry check waits when the wall time is unverified.
 const unverifiedClockRetryDelay = time.Second
 

@@ -31,7 +31,7 @@ func (g *group) renewDeadlines(m *member, at shard.Moment) *session.Session[sess
 	case m.State != reconcile.Unrevoked:
 		sess.RevokeDeadline = clock.Never
 	case !sess.Data.revoking.Equal(m.Revoking): // a new revocation gets the full timeout
-		sess.RevokeDeadline = at.Now.Add(max(0, time.Duration(m.rebalanceTimeoutMillis)*time.Millisecond))
+		sess.RevokeDeadline = g.Shard.MemberDeadline(max(0, time.Duration(m.rebalanceTimeoutMillis)*time.Millisecond), at)
 	}
 	sess.Data.revoking = m.Revoking
 	sess.Renew(g.DurationSetting("streams.session.timeout.ms"), at)
