@@ -139,6 +139,7 @@ func TestRareSeedsPass(t *testing.T) {
 		10063184: "a stopping controller rejects heartbeats while it waits for a majority",
 		10054507: "a final read of small chunks waits behind the tail consumer's fetches",
 		10065187: "a deposed coordinator answers heartbeats after its successor has loaded",
+		10114139: "an empty response interrupts the final scan while the cache holds one chunk",
 		10000049: "one step commits records and expires them",
 	} {
 		if r := run(t, seed, drawn(t, seed, swarm.Options{Faults: "all"})); r.Verdict != sim.OK {

@@ -52,9 +52,11 @@ func (w *Workload) StartConsumer(maxPause time.Duration) *Client {
 func (w *Workload) StartScanner() *Client {
 	c := w.newClient("txn-scanner", 10*time.Millisecond)
 	remaining := w.Partitions()
+	var position record.Offset
 	c.act = func() {
-		if c.scan(remaining[0]) {
-			remaining = remaining[1:]
+		var done bool
+		if position, done = c.scan(remaining[0], position); done {
+			remaining, position = remaining[1:], 0
 		}
 		if len(remaining) == 0 {
 			c.Retire()
@@ -63,18 +65,20 @@ func (w *Workload) StartScanner() *Client {
 	return c
 }
 
-// scan reads a partition from its start, and reports whether it has reached the last stable offset.
-func (c *Client) scan(p history.Partition) bool {
+// scan reads a partition until a fetch returns nothing, as a throttled one may. It returns the next position, and
+// whether that is the last stable offset.
+func (c *Client) scan(p history.Partition, from record.Offset) (record.Offset, bool) {
 	end, ok := c.listOffset(p, kafka.LatestTimestamp)
 	if !ok {
-		return false
+		return from, false
 	}
-	from, ok := c.listOffset(p, kafka.EarliestTimestamp)
+	start, ok := c.listOffset(p, kafka.EarliestTimestamp)
+	from = max(from, start)
 	for ok && from < end {
 		_, next := c.fetch(p, currentLeader, from, 1<<20)
 		from, ok = next, next > from
 	}
-	return ok
+	return from, ok
 }
 
 // listOffset sends a read_committed ListOffsets, and reports whether it succeeded. The ledger checks that
