@@ -140,6 +140,7 @@ func TestRareSeedsPass(t *testing.T) {
 		10054507: "a final read of small chunks waits behind the tail consumer's fetches",
 		10065187: "a deposed coordinator answers heartbeats after its successor has loaded",
 		10114139: "an empty response interrupts the final scan while the cache holds one chunk",
+		10118810: "a share group writes after a commit while its node closes the store",
 		10000049: "one step commits records and expires them",
 	} {
 		if r := run(t, seed, drawn(t, seed, swarm.Options{Faults: "all"})); r.Verdict != sim.OK {

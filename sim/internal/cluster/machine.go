@@ -141,6 +141,13 @@ func hostOf(node metadata.NodeID) simnet.Host { return simnet.Host(node - 1) }
 
 func nodeName(node metadata.NodeID) string { return fmt.Sprintf("n%d", node) }
 
+// Closing reports whether the running node has begun to close its store. It then discards its coordinators' appends
+// and responses, so their shards may be ahead of their logs.
+func (m *Machine) Closing() bool {
+	phase, _ := m.Node.Ready()
+	return phase == "closing" || phase == "stopped"
+}
+
 // Serving reports whether a process runs and is ready.
 func (m *Machine) Serving() bool {
 	if m.Node == nil {

@@ -112,7 +112,9 @@ func (c *Cluster) checkAfterStep(m *Machine, ev broker.Event) {
 	default:
 		return
 	}
-	c.Check.CheckGroups(m.Index, m.Node.Coordinator(), checkAll)
+	if !m.Closing() {
+		c.Check.CheckGroups(m.Index, m.Node.Coordinator(), checkAll)
+	}
 }
 
 // isControlPlane reports whether an event affects partitions only through the metadata.

@@ -54,7 +54,7 @@ func (n nodeInPhase) ShareStores(yield func(storage.LogID, record.LeaderEpoch, *
 }
 
 func TestShareStateIsComparedUntilANodeCloses(t *testing.T) {
-	for phase, want := range map[string]string{"leaving": share.CheckReplay, "stopping": share.CheckReplay, "closing": ""} {
+	for phase, want := range map[string]string{"leaving": share.CheckReplay, "stopping": share.CheckReplay, "closing": "", "stopped": ""} {
 		cfg := swarm.Plain()
 		cfg.Share.Consumers = 1
 		s := New(cluster.New(1, cfg))

@@ -249,8 +249,7 @@ func (*Observer) Logged(*cluster.Machine, []slog.Attr) {}
 // CheckCoordinator checks those of a node's shards of __share_group_state whose logs are wholly committed.
 func (o *Observer) CheckCoordinator(m *cluster.Machine) {
 	topic, exists := m.Node.Image().Topic(metadata.ShareGroupState)
-	// A node that is closing its store no longer appends what its shards have written.
-	if phase, _ := m.Node.Ready(); !exists || phase == "closing" {
+	if !exists || m.Closing() {
 		return
 	}
 	m.Node.ShareStores(func(id storage.LogID, epoch record.LeaderEpoch, store *broker.ShareStore) {
