@@ -141,6 +141,7 @@ func TestRareSeedsPass(t *testing.T) {
 		10065187: "a deposed coordinator answers heartbeats after its successor has loaded",
 		10114139: "an empty response interrupts the final scan while the cache holds one chunk",
 		10118810: "a share group writes after a commit while its node closes the store",
+		10121629: "a classic member of a consumer group is the first to reach a new coordinator",
 		10000049: "one step commits records and expires them",
 	} {
 		if r := run(t, seed, drawn(t, seed, swarm.Options{Faults: "all"})); r.Verdict != sim.OK {

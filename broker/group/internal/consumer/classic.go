@@ -268,8 +268,7 @@ func (g *group) Sync(handle classic.ResponseHandle, body *kmsg.SyncGroupRequest,
 //   - The group epoch has advanced.
 //   - The member must revoke partitions (Unrevoked).
 //   - It waits for partitions (Unreleased), and their previous owners have released them.
-//   - The subscribed topics may have changed (topicsStale). A Heartbeat cannot check that, but a JoinGroup
-//     does.
+//   - The subscribed topics have changed. A Heartbeat writes no records, so the JoinGroup starts the new epoch.
 func (g *group) Heartbeat(body *kmsg.HeartbeatRequest, at shard.Moment) error {
 	m, err := g.validateClassicMember(body.MemberID, body.InstanceID)
 	switch {
@@ -283,13 +282,26 @@ func (g *group) Heartbeat(body *kmsg.HeartbeatRequest, at shard.Moment) error {
 	mustRejoin := m.Epoch < g.epoch ||
 		m.State == reconcile.Unrevoked ||
 		(m.State == reconcile.Unreleased && g.targetReleased(m)) ||
-		g.topicsStale
+		g.subscribedTopicsChanged(m, at)
 	if mustRejoin {
 		g.expectRejoin(sess, m, at)
 		return wire.ErrRebalanceInProgress
 	}
 	sess.JoinDeadline = clock.Never // any earlier reason to rejoin is gone
 	return nil
+}
+
+// subscribedTopicsChanged reports whether the subscribed topics differ from those of the group epoch. If they do
+// not, it clears topicsStale. m is any member.
+func (g *group) subscribedTopicsChanged(m *member, at shard.Moment) bool {
+	if g.topicsStale {
+		u := g.newMemberUpdate(at, nil)
+		u.setMember(m, m.id)
+		if topics := u.subscribedTopics(); topics.hash() == g.topicsHash {
+			g.topicsStale, g.partitionCounts = false, topics.partitionCounts()
+		}
+	}
+	return g.topicsStale
 }
 
 // targetReleased reports whether other members have released all the partitions that m is

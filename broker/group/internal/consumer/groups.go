@@ -61,15 +61,9 @@ func (gs *Groups) topicsChanged(image metadata.Image, delta metadata.Delta) {
 		return
 	}
 	for _, g := range gs.ByID { //pawl:unordered each entry is updated independently
-		if createdOrDeleted {
-			g.regexesStale = true
-		}
 		// A created or deleted topic marks a group without a closer look, because a needless check is cheap.
-		// It is not cheap for members of the classic protocol, which must rejoin for it. A group with such
-		// members is therefore marked only if it has a regular expression, or one of its subscribed topics is
-		// affected.
-		if createdOrDeleted && (g.numClassicMembers == 0 || len(g.regexCounts) > 0 || g.subscribedTopicsChanged(changed)) {
-			g.topicsStale = true
+		if createdOrDeleted {
+			g.topicsStale, g.regexesStale = true, true
 			continue
 		}
 		// Otherwise only a change in the partition count of a subscribed topic matters. partitionCounts has
@@ -81,21 +75,6 @@ func (gs *Groups) topicsChanged(image metadata.Image, delta metadata.Delta) {
 			}
 		}
 	}
-}
-
-// subscribedTopicsChanged reports whether a topic that the group knew at its last check (partitionCounts)
-// was deleted, or one of the changed topics is subscribed to and was not known then.
-func (g *group) subscribedTopicsChanged(changed []metadata.TopicID) bool {
-	for id := range g.partitionCounts { //pawl:unordered any deleted topic suffices
-		if _, ok := g.Shard.Image.LiveTopicByID(id); !ok {
-			return true
-		}
-	}
-	return slices.ContainsFunc(changed, func(id metadata.TopicID) bool {
-		_, counted := g.partitionCounts[id]
-		t, exists := g.Shard.Image.LiveTopicByID(id)
-		return !counted && exists && g.Subscribes(t.Name)
-	})
 }
 
 func (g *group) Summary() shard.Summary {
