@@ -142,6 +142,7 @@ func TestRareSeedsPass(t *testing.T) {
 		10114139: "an empty response interrupts the final scan while the cache holds one chunk",
 		10118810: "a share group writes after a commit while its node closes the store",
 		10121629: "a classic member of a consumer group is the first to reach a new coordinator",
+		10123779: "one topic is promoted before another's deleted mirror is created again",
 		10000049: "one step commits records and expires them",
 	} {
 		if r := run(t, seed, drawn(t, seed, swarm.Options{Faults: "all"})); r.Verdict != sim.OK {

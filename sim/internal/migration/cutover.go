@@ -90,6 +90,10 @@ func (o *operator) checkLate(topics []string, before, promoted links.State) {
 		}
 		return err
 	}
+	// A promotion by topic does not wait for another mirror to be created again, and the link rightly reports that one.
+	if topics != nil && len(o.source.partitions(fragileTopic)) > 0 {
+		o.await(links.CheckCommands, "the deleted mirror is created again", func() bool { return len(o.dest.partitions(fragileTopic)) > 0 })
+	}
 	o.retry(links.CheckCommands, read)
 	isUnchanged := o.source.state(topics).Within(links.CheckLate, before, before) == nil
 	// The states lack movedGroup.
