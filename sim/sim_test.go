@@ -143,6 +143,7 @@ func TestRareSeedsPass(t *testing.T) {
 		10118810: "a share group writes after a commit while its node closes the store",
 		10121629: "a classic member of a consumer group is the first to reach a new coordinator",
 		10123779: "one topic is promoted before another's deleted mirror is created again",
+		10127348: "a diverged log that is offline wins an unclean election",
 		10000049: "one step commits records and expires them",
 	} {
 		if r := run(t, seed, drawn(t, seed, swarm.Options{Faults: "all"})); r.Verdict != sim.OK {

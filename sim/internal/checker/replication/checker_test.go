@@ -215,6 +215,13 @@ func TestEachCheckerFails(t *testing.T) {
 			f.Recovered(0, &storage.Recovered{}, false, false)
 		}
 	}
+	// offlineAfterElection has the second node's offline log, which lacks the committed record, reach its offset.
+	offlineAfterElection := func(elected int) func(fixture) {
+		return func(f fixture) {
+			f.addEra(id, &era{firstEpoch: 1, electedLeader: f.nodes[elected].id})
+			f.observeHighWatermark(f.nodes[1].replica(id), &partition.Glance{Log: id, LeaderEpoch: 1, HighWatermark: 1, Damage: &storage.DamageError{}}, false)
+		}
+	}
 	failed := map[string]bool{"violations": true, "clusterModel": true} // these check nothing
 	for i, test := range []struct {
 		name, want string
@@ -233,6 +240,8 @@ func TestEachCheckerFails(t *testing.T) {
 		{"clientChecker", "no stale reads", func(f fixture) { f.Exempt.Grant(exempt.LastCopyLost, exempt.Partition(p)); f.Ends(p, 1, 0) }},
 		{"clientChecker", "in-order sequences are accepted", rejectAt(800)},
 		{"clientChecker", "", rejectAt(1000)},
+		{"commitChecker", "replicas agree on committed records", offlineAfterElection(0)},
+		{"commitChecker", "", offlineAfterElection(1)},
 		{"commitChecker", "logs match", func(f fixture) { f.write(1, batchAt(0, "b")) }},
 		{"commitChecker", "one leader per epoch", func(f fixture) { f.checkNewLeader(f.nodes[1].replica(id)) }},
 		{"commitChecker", "leaders have all committed records", func(f fixture) {

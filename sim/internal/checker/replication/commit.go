@@ -94,6 +94,8 @@ func (c *commitChecker) observeHighWatermark(replica *replicaState, status *part
 	}
 	switch {
 	case status.HighWatermark <= replica.last.highWatermark:
+	case status.Damage != nil && model.electedBetween(replica.node.id, replica.commit.era, model.eraOf(status.LeaderEpoch)+1):
+		// An offline log has won an unclean election. It serves nothing, and its era begins only if it comes online.
 	case len(replica.pending.truncations) > 0:
 		if j, ok := replica.pending.truncations[0].job.(job.Truncate); ok {
 			c.checkTruncation(replica, j.End, status.HighWatermark)
