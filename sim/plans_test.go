@@ -123,7 +123,7 @@ turn idempotent-1 17 at 11.384575236s # append log-0 values=1 size=42 idempotent
 func TestMemberThatSyncsLateIsEvictedByItsFirstDeadline(t *testing.T) {
 	p, err := plan.Read(strings.NewReader(`pawlsim plan 1
 seed 318774
-config duration_ms=663 producers=1 idempotent=1 members=3 member_kind=2 member_rebalance_ms=600 partitions=2 max_batch=16 think_us=60000 patience_ms=100 checkpoint_bytes=1 scenario=none backup_pause_ms=300 backup_store_ms=30
+config duration_ms=1200 producers=1 idempotent=1 members=3 member_kind=2 member_rebalance_ms=600 partitions=2 max_batch=16 think_us=60000 patience_ms=100 checkpoint_bytes=1 scenario=none backup_pause_ms=300 backup_store_ms=30
 decisions 22
 turn member-0 1 at 1ms # start
 turn idempotent-0 5 at 2ms # append log-1 values=8 size=37 idempotent=true acks=-1
