@@ -116,3 +116,64 @@ fetch
 		}
 	}
 }
+
+// The ISR changes after the read errors when other replicas fail at the same time.
+func TestReadErrorsKeepALogOfflineOnlyIfOthersCanTakeOver(t *testing.T) {
+	type state struct {
+		isr         []metadata.NodeID
+		quorum      metadata.QuorumCommit
+		replaceable bool
+	}
+	oneBehind := metadata.QuorumCommit{MaxBehind: 1, Leader: 1, NextLeader: 1}
+	states := []state{
+		{isr: []metadata.NodeID{1}},
+		{isr: []metadata.NodeID{1, 2}, replaceable: true},
+		{isr: []metadata.NodeID{1, 2}, quorum: oneBehind},
+		{isr: []metadata.NodeID{1, 2, 3}, quorum: oneBehind, replaceable: true},
+	}
+	check := func(t *testing.T, before, after state, corrupt bool) {
+		cl := newCluster(t)
+		cl.script("assign leader=1 isr=1 replicas=1,2,3 nodes=1\nproduce acks=1\nrun")
+		n := cl.nodes[1]
+		p := n.table.catalog.Partition(clusterLog)
+		setState := func(s state) {
+			image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
+				&metadata.SetFeatureLevel{Level: metadata.LevelQuorumCommit},
+				&metadata.AddTopic{ID: clusterTopic.ID, Name: "t"},
+				&metadata.Partition{Topic: clusterTopic.ID, Replicas: []metadata.NodeID{1, 2, 3}, ISR: s.isr, Leader: 1, Quorum: s.quorum},
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			n.table.SetImage(image)
+		}
+		failRead := func() { n.table.ReadFailed(clusterLog, syscall.EIO, cl.at, &Out{}) }
+		inspect := func() { cl.script("pass ms=500\nrun\npass ms=500") }
+
+		setState(before)
+		for range 3 { // the false alarms that are tolerated
+			failRead()
+			inspect()
+		}
+		failRead()
+		if offline := p.OfflineErr != nil; offline != before.replaceable {
+			t.Fatalf("offline after the read errors: %t\n%s", offline, &cl.sb)
+		}
+		if corrupt {
+			cl.script("spoil")
+			failRead()
+		}
+		setState(after)
+		inspect()
+		if offline := p.OfflineErr != nil; offline != (corrupt || before.replaceable && after.replaceable) {
+			t.Errorf("offline after the ISR change: %t\n%s", offline, &cl.sb)
+		}
+	}
+	for i, before := range states {
+		for j, after := range states {
+			for _, corrupt := range []bool{false, true} {
+				t.Run(fmt.Sprintf("state %d to %d, corrupt %t", i, j, corrupt), func(t *testing.T) { check(t, before, after, corrupt) })
+			}
+		}
+	}
+}

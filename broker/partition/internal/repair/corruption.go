@@ -44,6 +44,7 @@ type corruption struct {
 	// unrepairable means that only a recopy can repair the log, so no more passes are made. wantsRecopy means that a
 	// recopy may succeed. It is also set without unrepairable, as when the leader could not supply a patch.
 	unrepairable, wantsRecopy bool
+	mayBeIntact               bool               // unrepairable is set only because reads failed with I/O errors
 	leaderCheck               leaderVerification // must be complete before a recopy
 
 	reportedEpoch    metadata.PartitionEpoch // in which the controller was last told of the corruption, or -1

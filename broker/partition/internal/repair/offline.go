@@ -34,10 +34,14 @@ func (r *Repairer) ReadFailed(p *local.Partition, err error, at local.Moment, ou
 		}
 		corrupted := r.logs[p]
 		corrupted.failsReads = corrupted.failsReads || corrupt
-	// Corruption takes the log offline, but an I/O error, which may be temporary, does so only if another replica is in
-	// sync.
-	case corrupt, unreadable && r.inSyncElsewhere(p):
+	case corrupt:
 		r.TakeOfflineForRecopy(p, err, at, out)
+	// An I/O error may be temporary, so it takes the log offline only if other replicas can take over.
+	case unreadable && r.replaceable(p):
+		if corrupted := r.track(p, err, at); !corrupted.unrepairable {
+			r.TakeOfflineForRecopy(p, err, at, out)
+			corrupted.mayBeIntact = true
+		}
 	// These are expected, as when a read races with a deletion or a truncation.
 	case errors.Is(err, storage.ErrOutOfRange), errors.Is(err, storage.ErrGone), errors.Is(err, storage.ErrNoSpace):
 	default:
@@ -97,6 +101,16 @@ func (r *Repairer) ReportOffline(p *local.Partition, out *local.Out) {
 func (r *Repairer) TakeOfflineForRecopy(p *local.Partition, err error, at local.Moment, out *local.Out) {
 	r.requireRecopy(p, err, at)
 	r.takeOffline(p, err, at, out)
+}
+
+// reconsiderRecopy inspects a log again that went offline for I/O errors alone, once no other replica can take over.
+// That happens if they fail at the same time. The log would otherwise wait for a recopy that has no source.
+func (r *Repairer) reconsiderRecopy(p *local.Partition, at local.Moment) {
+	state, ok := r.Image.Partition(p.Topic.ID, p.Index)
+	if corrupted := r.logs[p]; ok && corrupted.mayBeIntact && r.canCopyRanges(p) && !state.CanSpare(r.Node.Self) {
+		corrupted.mayBeIntact, corrupted.unrepairable, corrupted.wantsRecopy = false, false, false
+		r.addSuspect(p, wholeLog(p), corrupted.cause, at)
+	}
 }
 
 // takeOffline makes a corrupt partition reject all requests with err. Unlike TakeOfflineForRecopy, it lets a repair
@@ -178,8 +192,8 @@ func (r *Repairer) canCopyRanges(p *local.Partition) bool {
 	return ok && len(state.Replicas) > 1 && r.RecoveryEnabled()
 }
 
-// inSyncElsewhere reports whether the ISR includes another broker.
-func (r *Repairer) inSyncElsewhere(p *local.Partition) bool {
+// replaceable reports whether the ISR includes another broker, and no committed record depends on this replica.
+func (r *Repairer) replaceable(p *local.Partition) bool {
 	mp, ok := r.Image.Partition(p.Topic.ID, p.Index)
-	return ok && slices.ContainsFunc(mp.ISR, func(n metadata.NodeID) bool { return n != r.Node.Self })
+	return ok && mp.CanSpare(r.Node.Self) && slices.ContainsFunc(mp.ISR, func(n metadata.NodeID) bool { return n != r.Node.Self })
 }

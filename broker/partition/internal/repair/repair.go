@@ -121,7 +121,7 @@ func (r *Repairer) addSuspect(p *local.Partition, s suspectRange, cause error, a
 // requireRecopy records corruption that only a recopy can repair.
 func (r *Repairer) requireRecopy(p *local.Partition, cause error, at local.Moment) {
 	corrupted := r.track(p, cause, at)
-	corrupted.unrepairable, corrupted.wantsRecopy = true, true
+	corrupted.unrepairable, corrupted.wantsRecopy, corrupted.mayBeIntact = true, true, false
 }
 
 // wake reviews every corrupt partition, and starts the next attempt if none is running.
@@ -152,6 +152,7 @@ func (r *Repairer) wake(at local.Moment, out *local.Out) {
 // review ends the repair of a partition or takes it offline, if either is due, and schedules the next review.
 func (r *Repairer) review(p *local.Partition, at local.Moment, out *local.Out) {
 	corrupted := r.logs[p]
+	r.reconsiderRecopy(p, at)
 	// No suspect is left, yet the store still rejects the log: it found corruption at startup, and no patch has
 	// followed. Only a recopy can help.
 	if corrupted.repaired() && p.View.OutOfService() {
