@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cockroachdb/datadriven"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"pgregory.net/rapid"
 
 	"github.com/pawlbroker/pawl/broker/group/internal/partset"
 	"github.com/pawlbroker/pawl/broker/group/internal/shard"
@@ -123,6 +125,25 @@ type classicClient struct {
 	leads   bool
 	members []kmsg.JoinGroupResponseMember
 	waits   bool
+}
+
+// upgradeDuringRebalance grows a classic group and upgrades it at any step of its cooperative rebalances, which
+// single random actions rarely get through.
+func (m *consumerMachine) upgradeDuringRebalance(t *rapid.T) {
+	add := func(classic *classicClient) *consumerClient {
+		m.born++
+		c := &consumerClient{id: fmt.Sprintf("c%02d", m.born), names: []string{"t"}, classic: classic, full: true, conn: 1}
+		m.clients = append(m.clients, c)
+		return c
+	}
+	for range rapid.IntRange(2, 3).Draw(t, "classic members") {
+		add(&classicClient{})
+		for i := range len(m.clients)*3 + rapid.IntRange(0, 8).Draw(t, "extra steps") {
+			m.classicStep(m.clients[i%len(m.clients)], rapid.IntRange(0, 3).Draw(t, "lost") == 3)
+			m.w.Pass(time.Millisecond, func(*shard.Out) {})
+		}
+	}
+	m.heartbeat(add(nil), false)
 }
 
 // classicStep runs one step of a cooperative classic client. If the response is lost, the

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -39,8 +40,7 @@ func (gs *Groups) upgrade(old *classic.Group, out *shard.Out) (*group, error) {
 	}
 
 	// The records are the classic group's tombstone, the group and target epochs, which both start at the
-	// generation, and three for each member. write also applies each value to g, so that upgradeMember sees
-	// which partitions the earlier members own. After an error it does nothing.
+	// generation, and three for each member. write also applies each value to g. After an error it does nothing.
 	g := newGroup(gs, old.ID)
 	g.Rebalances = slices.Clone(old.Rebalances)
 	records := []shard.Record{shard.NewRecord(format.ClassicGroup, old.ID, "", nil)}
@@ -57,11 +57,11 @@ func (gs *Groups) upgrade(old *classic.Group, out *shard.Out) (*group, error) {
 	write(format.ConsumerEpoch, "", groupEpochValue{epoch: summary.Epoch}.encode())
 	write(format.ConsumerTargetEpoch, "", format.EncodeEpochValue(summary.Epoch))
 
-	for _, c := range upgradeOrder(old) {
-		m, err := g.upgradeMember(c)
-		if err != nil {
-			return nil, reject(err.Error())
-		}
+	members, err := g.upgradeMembers(old.Members())
+	if err != nil {
+		return nil, reject(err.Error())
+	}
+	for _, m := range members {
 		write(format.ConsumerMember, m.id, m.encodeMetadata())
 		write(format.ConsumerTarget, m.id, partset.EncodeTarget(m.Assigned.ToTarget())) // the target is what it has now
 		write(format.ConsumerProgress, m.id, m.encodeCurrentAssignment())
@@ -73,30 +73,56 @@ func (gs *Groups) upgrade(old *classic.Group, out *shard.Out) (*group, error) {
 	return g, nil
 }
 
-// upgradeOrder returns the members in the order in which to convert them. During a rebalance, two members may
-// claim one partition, and upgradeMember gives it to the first. So the members that have an assignment from the
-// leader come before those that only report what they own.
-func upgradeOrder(old *classic.Group) []classic.MemberInfo {
-	var assigned, unassigned []classic.MemberInfo
-	for _, c := range old.Members() {
-		if len(c.Assignment) > 0 {
-			assigned = append(assigned, c)
-		} else {
-			unassigned = append(unassigned, c)
+// upgradeMembers converts classic members. Each keeps the partitions that the leader assigned to it. It also keeps
+// those that it owned when it last joined, unless they have another owner: a cooperative consumer may not have revoked
+// them yet.
+func (g *group) upgradeMembers(classics []classic.MemberInfo) ([]*member, error) {
+	members := make([]*member, len(classics))
+	owners := map[partset.Partition]*member{}
+	var claimed []partset.Partition
+	claim := func(m *member, name string, indexes []int32) {
+		topic, ok := g.Shard.Image.Topic(name)
+		if !ok {
+			return
+		}
+		for _, index := range indexes {
+			if p := (partset.Partition{Topic: topic.ID, Index: index}); index >= 0 && index < topic.Partitions && owners[p] == nil {
+				owners[p], claimed = m, append(claimed, p)
+			}
 		}
 	}
-	return slices.Concat(assigned, unassigned)
+	reported := make([][]kmsg.ConsumerMemberMetadataOwnedPartition, len(classics))
+	for i, c := range classics {
+		sub, err := readSubscription(c.Protocols)
+		assignment := kmsg.NewConsumerMemberAssignment()
+		if err == nil && len(c.Assignment) > 0 {
+			err = assignment.ReadFrom(c.Assignment)
+		}
+		if err != nil {
+			return nil, err
+		}
+		members[i], reported[i] = upgradedMember(c, sub, g.epoch), sub.OwnedPartitions
+		for _, t := range assignment.Topics {
+			claim(members[i], t.Topic, t.Partitions)
+		}
+	}
+	for i, m := range members {
+		for _, t := range reported[i] {
+			claim(m, t.Topic, t.Partitions)
+		}
+	}
+	slices.SortFunc(claimed, func(a, b partset.Partition) int {
+		return cmp.Or(partset.CompareTopics(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
+	})
+	for _, p := range claimed {
+		owners[p].Assigned = owners[p].Assigned.Add(p.Topic, p.Index, g.epoch)
+	}
+	return members, nil
 }
 
-// upgradeMember converts a classic member. It keeps the partitions that the leader assigned to
-// it, if they exist and have no other owner. If the leader has assigned it nothing yet, it
-// keeps those that it owned when it joined, which a cooperative consumer is still consuming.
-func (g *group) upgradeMember(c classic.MemberInfo) (*member, error) {
-	sub, err := readSubscription(c.Protocols)
-	if err != nil {
-		return nil, err
-	}
-	m := &member{
+// upgradedMember converts a classic member, without its partitions.
+func upgradedMember(c classic.MemberInfo, sub kmsg.ConsumerMemberMetadata, epoch int32) *member {
+	return &member{
 		id:                     c.ID,
 		instance:               c.InstanceID,
 		rack:                   sub.Rack,
@@ -104,34 +130,9 @@ func (g *group) upgradeMember(c classic.MemberInfo) (*member, error) {
 		clientHost:             c.ClientHost,
 		topicNames:             format.SortedUnique(sub.Topics),
 		rebalanceTimeoutMillis: int32(c.RebalanceTimeout.Milliseconds()),
-		progress:               progress{Epoch: g.epoch, PreviousEpoch: g.epoch},
+		progress:               progress{Epoch: epoch, PreviousEpoch: epoch},
 		classic:                &classicMetadata{sessionTimeoutMillis: int32(c.SessionTimeout.Milliseconds()), protocols: c.Protocols},
 	}
-
-	assignment := kmsg.NewConsumerMemberAssignment()
-	if len(c.Assignment) > 0 {
-		if err := assignment.ReadFrom(c.Assignment); err != nil {
-			return nil, err
-		}
-	} else {
-		for _, t := range sub.OwnedPartitions {
-			assignment.Topics = append(assignment.Topics, kmsg.ConsumerMemberAssignmentTopic(t))
-		}
-	}
-	var owned partset.Set
-	for _, t := range assignment.Topics {
-		topic, ok := g.Shard.Image.Topic(t.Topic)
-		if !ok {
-			continue
-		}
-		for _, index := range slices.Compact(slices.Sorted(slices.Values(t.Partitions))) {
-			if index >= 0 && index < topic.Partitions && g.owner(partset.Partition{Topic: topic.ID, Index: index}) == "" {
-				owned = owned.Add(topic.ID, index, g.epoch)
-			}
-		}
-	}
-	m.Assigned = owned.Normalized()
-	return m, nil
 }
 
 // completeUpgrade makes the members with a deferred request to the classic group rejoin, and

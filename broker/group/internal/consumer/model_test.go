@@ -212,6 +212,9 @@ func (m *consumerMachine) check(t *rapid.T) {
 				t.Fatalf("%s and %s consume %v", other, c.id, p)
 			}
 			owners[p] = c.id
+			if c.classic != nil && m.w.exists(p) && g.owner(p) != c.id {
+				t.Fatalf("%s consumes %v, but has %v and revokes %v", c.id, c.owns, member.Assigned, member.Revoking)
+			}
 			if c.epoch == 0 || c.classic != nil || !m.w.exists(p) {
 				continue
 			}
@@ -289,6 +292,9 @@ func checkConsumerModel(t *testing.T, mixed bool) {
 		cfg.InitialDelay, cfg.Retention = 0, time.Minute
 		m := &consumerMachine{w: newConsumerWorld(t, cfg), t: t, mixed: mixed}
 		m.w.Topic("t", 3)
+		if mixed && rapid.Bool().Draw(t, "starts as a classic group") {
+			m.upgradeDuringRebalance(t)
+		}
 		t.Repeat(map[string]func(*rapid.T){
 			"":      m.check,
 			"start": m.start,
