@@ -2,6 +2,7 @@ package delay
 
 import (
 	"maps"
+	"strconv"
 	"testing"
 	"time"
 
@@ -158,6 +159,28 @@ func TestFencingOutsideTheISRExcusesAWaitOnlyBriefly(t *testing.T) {
 		f.bound(waitKey{check: "a check", node: 1}, 0, time.Millisecond, quiet)
 		if v := f.Check.First(); !fenced || (v != nil && v.Check == "a check") != (elapsed == faultRecovery) {
 			t.Errorf("after %v: fenced %t, got %v", elapsed, fenced, v)
+		}
+	}
+}
+
+func TestLoweringTheMinimumISRExcusesAWaitOnlyBriefly(t *testing.T) {
+	f := newFixture(t)
+	f.follower.HeldDown = true
+	f.follower.Kill() // so that the client does not ask it
+	for _, minISR := range []int{3, 2} {
+		f.RunFor(8 * time.Second) // the follower is fenced, and the recovery from that ends
+		configs := map[string]string{"min.insync.replicas": strconv.Itoa(minISR)}
+		f.client.Send(kafka.AlterConfigsRequest(kmsg.ConfigResourceTypeTopic, cluster.MainTopic, configs), func(kmsg.Response, error) {})
+		if !f.RunUntil(5*time.Second, func() bool { return f.Check.Newest().EffectiveMinISR(f.partition()) == minISR }) {
+			t.Fatalf("min.insync.replicas does not become %d: %v", minISR, f.Check.First())
+		}
+	}
+	quiet := func() clock.Instant { return f.partitionQuiet(f.partition()) }
+	for _, elapsed := range []time.Duration{0, 2 * changeRecovery} {
+		f.RunFor(elapsed)
+		f.bound(waitKey{check: "a check", node: 1}, 0, time.Millisecond, quiet)
+		if v := f.Check.First(); (v != nil && v.Check == "a check") != (elapsed > 0) {
+			t.Errorf("after %v: got %v", elapsed, v)
 		}
 	}
 }

@@ -61,6 +61,8 @@ type machineState struct {
 	wasDisturbed   bool  // at the last sample
 	diskErrors     int64 // at the last sample
 
+	image metadata.Image // the last that the node applied
+
 	quorumQuiet  clock.Instant // cached at quorumSample
 	quorumSample int64
 }
@@ -141,6 +143,18 @@ func (d *disturbances) applied(m *cluster.Machine, delta metadata.Delta) {
 			recovery = faultRecovery
 		}
 		d.disturbPartition(p, recovery)
+	}
+	// A lower min.insync.replicas lets a partition commit again, without changing it.
+	before := d.machines[m.Index].image
+	d.machines[m.Index].image = delta.Image
+	if len(delta.Configured)+len(delta.BrokerConfigs) > 0 {
+		for topic := range before.AllTopics() {
+			for p := range before.Partitions(topic.ID) {
+				if len(p.ISR) < before.EffectiveMinISR(p) && len(p.ISR) >= delta.Image.EffectiveMinISR(p) {
+					d.disturbPartition(p, changeRecovery)
+				}
+			}
+		}
 	}
 	// A leader may have been waiting for a replica that was about to join the ISR. Fencing that changes no partition.
 	for _, node := range delta.Brokers {
