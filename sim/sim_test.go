@@ -144,6 +144,9 @@ func TestRareSeedsPass(t *testing.T) {
 		10121629: "a classic member of a consumer group is the first to reach a new coordinator",
 		10123779: "one topic is promoted before another's deleted mirror is created again",
 		10127348: "a diverged log that is offline wins an unclean election",
+		10205110: "reads fail on a leader whose declaration of quorum commit is inherited",
+		10205674: "a classic group is upgraded before a member has revoked a partition",
+		10206241: "a lower minimum ISR releases a transaction marker",
 		10000049: "one step commits records and expires them",
 	} {
 		if r := run(t, seed, drawn(t, seed, swarm.Options{Faults: "all"})); r.Verdict != sim.OK {
