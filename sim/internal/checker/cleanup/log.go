@@ -111,10 +111,9 @@ func New(clock Clock) *Log {
 	}
 }
 
-// Append records a batch that a leader submits to its disk. It replaces an earlier
-// one at the same position, which the disk must have rejected.
-func (l *Log) Append(b record.Batch) *Failure {
-	earliest, latest := l.clock()
+// Append records a batch that a leader submits to its disk, and the clocks' range when it accepted the batch. It
+// replaces an earlier one at the same position, which the disk must have rejected.
+func (l *Log) Append(b record.Batch, earliest, latest record.Timestamp) *Failure {
 	original := &Batch{Bytes: slices.Clone(b), Records: make([]Record, 0, b.Count())}
 	for e, err := range codec.Records(original.Bytes, math.MaxInt32) {
 		if err != nil {

@@ -11,7 +11,7 @@ import (
 func TestMirrorExpiresOnlyCommittedGaps(t *testing.T) {
 	l := New(func() (_, _ record.Timestamp) { return 0, 0 })
 	for _, gap := range []record.Batch{record.Gap(0, 5, 0), record.Gap(5, 8, 0)} {
-		if f := l.Append(gap); f != nil {
+		if f := l.Append(gap, 0, 0); f != nil {
 			t.Fatal(f)
 		}
 	}

@@ -411,6 +411,25 @@ func TestADuplicateIsExcusedOnlyAfterTheProducerCanHaveExpired(t *testing.T) {
 	}
 }
 
+func TestProducerExpiryCountsFromTheAcceptanceOfAHeldAppend(t *testing.T) {
+	id, p := storage.LogID{Topic: [16]byte{1}}, history.Partition{Topic: "log"}
+	for elapsed, excused := range map[record.Timestamp]bool{500: false, 1000: true} {
+		f := newFixture(id, p)
+		f.Host.ProducerExpiryMillis = 1000
+		f.JobSubmitted(0, job.Truncate{Log: id, End: 1}) // so the status needs no view
+		for i, now := range []record.Timestamp{0, elapsed} {
+			f.setClock(now)
+			f.checkReplica(f.nodes[0], &partition.Glance{Log: id, Topic: "log", HighWatermark: 1, OnDisk: 1, LogEnd: record.Offset(2 + i), Leads: true})
+		}
+		f.setClock(5000)
+		f.write(0, batchAt(1, "b"))
+		f.write(0, batchAt(2, "b"))
+		if got := f.producerMayHaveExpired(p, 1, 2); got != excused {
+			t.Errorf("after %d ms: excused is %t", elapsed, got)
+		}
+	}
+}
+
 func TestPendingResetToTheLogEndAppliesOnlyIfTheLogIsEmpty(t *testing.T) {
 	// The reset is not justified, so it is a violation exactly if it took effect.
 	for recoveredStart, want := range []string{"", "no unrequested deletion"} {

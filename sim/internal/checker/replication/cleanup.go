@@ -53,10 +53,34 @@ type appendTime struct {
 	earliest, latest record.Timestamp
 }
 
-func (c *cleanupChecker) recordAppendTime(id storage.LogID, batches []batchEntry) {
-	if c.Host.ProducerExpiryMillis > 0 && c.ModelOf(id) == nil && len(batches) > 0 {
+// trackHeldAppends dates the offsets below logEnd for which a replica has submitted no job, because a move holds it back.
+func (c *cleanupChecker) trackHeldAppends(replica *replicaState, logEnd record.Offset) {
+	submitted := replica.log.end()
+	if n := len(replica.log.inFlight); n > 0 {
+		submitted = replica.log.inFlight[n-1].id.next
+	}
+	if logEnd <= submitted {
+		replica.process.heldAppends = nil
+	} else if c.Host.ProducerExpiryMillis > 0 && logEnd > replica.last.logEnd {
 		earliest, latest := c.Host.Clock()
-		model := c.partitionModel(id)
+		replica.process.heldAppends = append(replica.process.heldAppends, appendTime{replica.last.logEnd, logEnd, earliest, latest})
+	}
+}
+
+// acceptedAt returns when a leader accepted the offset that it submits now. A producer's expiry counts from then.
+func (c *cleanupChecker) acceptedAt(replica *replicaState, offset record.Offset) (earliest, latest record.Timestamp) {
+	for _, t := range replica.process.heldAppends {
+		if t.base <= offset && offset < t.next {
+			return t.earliest, t.latest
+		}
+	}
+	return c.Host.Clock()
+}
+
+func (c *cleanupChecker) recordAppendTime(replica *replicaState, batches []batchEntry) {
+	if c.Host.ProducerExpiryMillis > 0 && c.ModelOf(replica.id) == nil && len(batches) > 0 {
+		earliest, latest := c.acceptedAt(replica, batches[0].base)
+		model := c.partitionModel(replica.id)
 		model.appendTimes = append(model.appendTimes, appendTime{batches[0].base, batches[len(batches)-1].id.next, earliest, latest})
 	}
 }
@@ -94,8 +118,8 @@ func (c *cleanupChecker) isMisplaced(id storage.LogID, p history.Partition, b re
 func (c *cleanupChecker) recordOriginals(replica *replicaState, j job.Append) {
 	if model := c.ModelOf(j.Log); model != nil && !j.Fetched {
 		for _, b := range j.Batches {
-			failure := model.Append(b)
-			c.reportFailure(replica, failure)
+			earliest, latest := c.acceptedAt(replica, b.BaseOffset())
+			c.reportFailure(replica, model.Append(b, earliest, latest))
 		}
 	}
 }

@@ -119,7 +119,7 @@ func (c *jobChecker) checkAppend(replica *replicaState, j job.Append) {
 	const durable = false // the append has not completed yet
 	c.partitionModel(j.Log).recordWritten(submitted, durable)
 	if !j.Fetched {
-		c.cleanup.recordAppendTime(j.Log, submitted)
+		c.cleanup.recordAppendTime(replica, submitted)
 	}
 }
 

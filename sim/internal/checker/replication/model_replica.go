@@ -47,6 +47,7 @@ type processState struct {
 	foundCorruption string        // corruption that a job has reported, until a repair begins
 	outstandingJobs int           // jobs that have no final result yet
 	imported        *importedLog  // the finished copy in another directory during a move, or nil
+	heldAppends     []appendTime  // accepted during a move, and not submitted yet
 	rolledAt        record.Offset // the log end after the last Roll job
 	finalGapEnd     record.Offset // the limit of the last Read job that found only an empty batch
 	groupsCheckedAt record.Offset // for __consumer_offsets, the log end when CheckGroups last checked it

@@ -113,6 +113,7 @@ func (c *statusChecker) checkReplica(node *nodeState, status *partition.Glance) 
 		return
 	}
 	c.checkStatus(replica, status)
+	c.cleanup.trackHeldAppends(replica, status.LogEnd)
 
 	replica.process.corrupt, replica.process.settled = false, status.Leads && status.Settled
 	sameEpoch := status.LeaderEpoch == replica.last.epoch
