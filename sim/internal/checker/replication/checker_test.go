@@ -3,6 +3,7 @@ package replication
 import (
 	"cmp"
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
+	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -426,6 +428,33 @@ func TestProducerExpiryCountsFromTheAcceptanceOfAHeldAppend(t *testing.T) {
 		f.write(0, batchAt(2, "b"))
 		if got := f.producerMayHaveExpired(p, 1, 2); got != excused {
 			t.Errorf("after %d ms: excused is %t", elapsed, got)
+		}
+	}
+}
+
+func TestGapMayReplaceRecordsOnlyBelowTheLocalLogStart(t *testing.T) {
+	id := storage.LogID{Topic: [16]byte{1}}
+	for start, violates := range []bool{true, true, false} {
+		f := newFixture(id, history.Partition{Topic: "log"})
+		f.cleanupTopics[id.Topic] = true
+		for offset := range record.Offset(3) {
+			f.ModelOf(id).Append(batchAt(offset, "a"), 0, 0)
+			f.ModelOf(id).Commit(0, offset)
+		}
+		var write job.Append
+		write.Log, write.Batches = id, []record.Batch{record.Gap(0, 2, 0), batchAt(2, "a")}
+		file := slices.Concat(write.Batches...) // before the store stamps them
+		f.Host.ReadFile = func(int, string) []byte { return file }
+		store := job.NewHolder(simdisk.New(), storage.DefaultConfig())
+		var result job.Result
+		for _, j := range []job.Job{job.Recover{}, write, job.RaiseStart{Log: id, Start: record.Offset(start)}} {
+			if result = job.Run(store, []job.Job{j})[0]; result.Err != nil {
+				t.Fatal(result.Err)
+			}
+		}
+		f.auditFiles(f.leader, result.View)
+		if v := f.First(); (v != nil) != violates || violates && v.Check != cleanup.CheckCommitted {
+			t.Errorf("local log start %d: got %v", start, v)
 		}
 	}
 }

@@ -256,7 +256,13 @@ func (c *cleanupChecker) auditFiles(replica *replicaState, view storage.View) *c
 				}
 				return nil
 			}
+			data, size = rest, size-int64(len(b))
 			stored, failure := model.Verify(b)
+			if failure != nil && b.IsGap() && b.NextOffset() <= view.Start() {
+				// A repair does not restore the batches below the local log start, which the object store may still have.
+				content.Batches = nil
+				continue
+			}
 			if failure != nil {
 				model.Unobserved = true
 				if !c.isMisplaced(replica.id, replica.name(), b) {
@@ -266,8 +272,6 @@ func (c *cleanupChecker) auditFiles(replica *replicaState, view storage.View) *c
 			}
 			replica.log.compacted = replica.log.compacted || stored.Rewritten
 			content.Batches = append(content.Batches, stored)
-			data = rest
-			size -= int64(len(b))
 		}
 	}
 	compactedBelow := view.Compaction().Clean
