@@ -158,3 +158,11 @@ func TestRareSeedsPass(t *testing.T) {
 		}
 	}
 }
+
+func TestFinalScanOfASlowStoreMayOutlastTheLimit(t *testing.T) {
+	const seed = 10312483
+	slowStore := swarm.Options{Faults: "all", Duration: 32 * time.Second, Set: "store_us=100000"}
+	if r := run(t, seed, drawn(t, seed, slowStore)); r.Verdict != sim.OK {
+		t.Error(r.Explain())
+	}
+}

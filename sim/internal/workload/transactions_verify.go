@@ -72,14 +72,19 @@ func (w *txnWorkload) await(check string, pending func() string) {
 	}
 }
 
-// awaitClient waits for a client that retires by itself when its task is done, and stops it in any case.
+// awaitClient waits for a client that retires by itself when its task is done, and stops it in any case. A reader
+// gets more time while it advances, since each offset of a tiered partition may need several requests to the store.
 func (w *txnWorkload) awaitClient(check, failure string, c *txn.Client) {
-	w.await(check, func() string {
+	const perOffset = 100 * time.Millisecond
+	err := w.set.pollBacklog(cluster.HealLimit, perOffset, c.Unread, func() string {
 		if c.Retired() {
 			return ""
 		}
 		return failure
 	})
+	if err != nil {
+		w.violate(check, "%v", err)
+	}
 	c.Retire()
 }
 

@@ -67,12 +67,14 @@ type Client struct {
 	act   func()                // the operation of a turn
 	reads *sequential.WaitGroup // those that overlap the operation; the turn waits for them
 
+	readTo map[history.Partition]record.Offset // the highest position after a fetch
+
 	lateRequests  int  // delayed copies of requests (see LatePercent), which may outlive their turn
 	mayArriveLate bool // a request without a response may still arrive
 }
 
 func (w *Workload) newClient(name string, maxPause time.Duration) *Client {
-	c := &Client{Workload: w, Client: sequential.New(w.Connect(), w.Turns(name), maxPause)}
+	c := &Client{Workload: w, Client: sequential.New(w.Connect(), w.Turns(name), maxPause), readTo: map[history.Partition]record.Offset{}}
 	c.reads = c.NewWaitGroup()
 	c.TakeTurns(func() {
 		c.act()

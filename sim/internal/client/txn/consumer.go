@@ -81,6 +81,14 @@ func (c *Client) scan(p history.Partition, from record.Offset) (record.Offset, b
 	return from, ok
 }
 
+// Unread returns the number of stable offsets beyond those that the client has read.
+func (c *Client) Unread() (offsets int64) {
+	for _, p := range c.Partitions() {
+		offsets += int64(max(0, c.Ledger.LastStable(p)-c.readTo[p]))
+	}
+	return offsets
+}
+
 // listOffset sends a read_committed ListOffsets, and reports whether it succeeded. The ledger checks that
 // the last stable offset is not below the one known when the request was sent.
 func (c *Client) listOffset(p history.Partition, target record.Timestamp) (record.Offset, bool) {
@@ -114,6 +122,7 @@ func (c *Client) fetch(p history.Partition, node int, from record.Offset, maxByt
 		c.Count("read from a follower")
 	}
 	delivered, next = c.deliver(p, from, got)
+	c.readTo[p] = max(c.readTo[p], next)
 	// Only the upper bound is checked (-1 is no lower bound), since a follower may lag.
 	c.Ledger.CheckLastStableOffset(p, record.Offset(got.LastStableOffset), -1)
 	return delivered, next
