@@ -62,6 +62,7 @@ type Machine struct {
 	DisturbedUntil               clock.Instant // the node may be unreachable or slow until then
 	DiskBusyUntil                clock.Instant // jobs that began on a hung disk last until then, although it was healed
 	DiskDelayedUntil             clock.Instant // the end of the last operation that began on a slow or hung disk
+	SendFailedAt                 clock.Instant // when a response's file was unreadable or deleted, which closes the connection
 	CommitDelay                  time.Duration // added to the sync of each commit group
 	TimerDelay                   time.Duration // by which the node is woken late
 	TimersLateUntil              clock.Instant // when TimerDelay ends

@@ -331,6 +331,7 @@ func (s *server) send(c *serverConn, resp *transport.Response) bool {
 	case m.Node == nil: // the process has ended
 	case err != nil:
 		m.cluster.Count("region could not be read")
+		m.SendFailedAt = m.cluster.Kernel.Now()
 		m.cluster.Kernel.Trace.Line(m.Name, err.Error())
 		var regionErr *storage.RegionError
 		if errors.As(err, &regionErr) {

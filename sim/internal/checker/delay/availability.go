@@ -138,7 +138,7 @@ func (c *checker) commitDisturbedUntil(leader *cluster.Machine, l *leadership, f
 	if isUnderMinISR || awaited&^following != 0 {
 		return clock.Never
 	}
-	until = max(c.machines[leader.Index].sendFailedAt, c.corruptFetches[logOf(l.state)].pausedUntil)
+	until = max(leader.SendFailedAt, c.corruptFetches[logOf(l.state)].pausedUntil)
 	if awaitsDeclaration(l.state) {
 		until = max(until, c.controllerQuiet(leader))
 	}

@@ -116,8 +116,6 @@ func (c *checker) Stepping(m *cluster.Machine, ev broker.Event) {
 	switch ev := ev.(type) {
 	case broker.JobDone:
 		c.logsActive = true
-	case broker.ReadFailed:
-		c.machines[m.Index].sendFailedAt = c.now()
 	case broker.Request:
 		c.logsActive = c.logsActive || ev.Produce != nil
 		c.observeProgress(m, &ev)

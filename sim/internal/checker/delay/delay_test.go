@@ -175,6 +175,17 @@ func TestLoweringTheMinimumISRExcusesAWaitOnlyBriefly(t *testing.T) {
 			t.Fatalf("min.insync.replicas does not become %d: %v", minISR, f.Check.First())
 		}
 	}
+	f.checkExcusedOnlyBriefly(t)
+}
+
+func TestAFailedResponseExcusesAWaitOnlyBriefly(t *testing.T) {
+	f := newFixture(t)
+	f.RunFor(8 * time.Second) // the follower is fenced, and the recovery from that ends
+	f.Machine(f.partition().Leader).SendFailedAt = f.now()
+	f.checkExcusedOnlyBriefly(t)
+}
+
+func (f *fixture) checkExcusedOnlyBriefly(t *testing.T) {
 	quiet := func() clock.Instant { return f.partitionQuiet(f.partition()) }
 	for _, elapsed := range []time.Duration{0, 2 * changeRecovery} {
 		f.RunFor(elapsed)

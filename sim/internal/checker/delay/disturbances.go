@@ -54,7 +54,6 @@ type corruptFetches struct{ since, pausedUntil clock.Instant }
 type machineState struct {
 	disturbedUntil clock.Instant // or 0
 	bootingUntil   clock.Instant // when the first process was last seen starting, which counts as a change
-	sendFailedAt   clock.Instant // when a response could not be read from its file, which closes the connection
 	movesLogs      bool          // the process has been asked to move a log to another disk
 	hasServed      bool
 	sampledAt      clock.Instant
@@ -264,6 +263,9 @@ func (d *disturbances) replicasQuiet(p *metadata.Partition) clock.Instant {
 		d.allow(exempt.DelayCorruptFetch, until)
 	}
 	quiet := max(d.partitions[logOf(p)], d.nodesQuiet(replicas...))
+	if p.Leader != metadata.NoNode { // a follower may have to reconnect
+		quiet = max(quiet, d.cluster.Machine(p.Leader).SendFailedAt.Add(changeRecovery))
+	}
 	if len(p.ISR) < len(p.Replicas) || d.cluster.Machines[0].DiskCount() > 1 {
 		quiet = max(quiet, d.quorumQuiet(replicas...))
 	}
