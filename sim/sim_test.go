@@ -150,6 +150,7 @@ func TestRareSeedsPass(t *testing.T) {
 		10300665: "a producer expires while a move holds its batch back",
 		10305286: "a repair rewrites a segment that begins below the local log start",
 		10314878: "a segment is deleted while it is sent to a trailing follower",
+		10319509: "one entry fences and elects the restarted target of a reassignment",
 		10000049: "one step commits records and expires them",
 	} {
 		if r := run(t, seed, drawn(t, seed, swarm.Options{Faults: "all"})); r.Verdict != sim.OK {

@@ -139,6 +139,25 @@ func TestOnlyAReassignmentWithoutANewCopyMayAwaitAVerification(t *testing.T) {
 	}
 }
 
+func TestOnlyARestartOfTheSoleISRMemberExcusesAnIncompleteReassignment(t *testing.T) {
+	p := &metadata.Partition{Replicas: nodes{2, 3}, ISR: nodes{2}, Adding: nodes{2}, Removing: nodes{3}, Leader: 2}
+	for restarted, excused := range map[metadata.NodeID]bool{2: true, 3: false} {
+		before, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{&metadata.RegisterBroker{Node: restarted}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		after, _, err := metadata.Apply(before, 2, []metadata.Record{&metadata.RegisterBroker{Node: restarted, Epoch: 1}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		violated := false
+		e := &entry{before: before, after: after, violate: func(string, string, ...any) { violated = true }}
+		if (change{e, &metadata.Topic{}, p, p}).checkReassignment(); violated == excused {
+			t.Errorf("node %d has restarted: violation %t", restarted, violated)
+		}
+	}
+}
+
 func TestACancellationKeepsTheOrderOrPutsTheLeaderFirst(t *testing.T) {
 	old := &metadata.Partition{Replicas: nodes{1, 2, 4, 3}, ISR: nodes{1, 2, 3}, Adding: nodes{4}, Removing: nodes{3}, Leader: 2}
 	for _, test := range []struct {

@@ -41,7 +41,9 @@ func (c change) checkReassignment() {
 	// commit, a removal waits for the leader to declare that no member is behind.
 	waits := c.after.AwaitsObjects(next) || c.after.FeatureLevel() >= metadata.LevelGuards && onlyRemovesCopies(next) ||
 		mayTrail(next) && len(next.Removing) > 0
-	if next.Reassigning() && len(old.ISR) > 0 && !waits && isSubset(target(next), next.ISR) && isSubset(next.ISR, target(next)) {
+	// One entry can also fence a restarted leader, which empties the ISR, and elect it again.
+	fromELR := len(old.ISR) == 0 || len(old.ISR) == 1 && c.restarted(old.Leader)
+	if next.Reassigning() && !fromELR && !waits && isSubset(target(next), next.ISR) && isSubset(next.ISR, target(next)) {
 		c.fail("a reassignment completes once it can", "the ISR consists of the target replicas", next.Leader)
 	}
 }
