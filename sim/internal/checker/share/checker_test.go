@@ -63,7 +63,7 @@ func job() *record.Builder { return record.NewBuilder().Append(0, []byte("k"), [
 
 func (f *fixture) append(b record.Batch) {
 	b.Assign(f.log.HighWatermark(), 0)
-	f.log.Append(b)
+	f.log.Append(b, 0, 0)
 	f.log.Commit(0, b.BaseOffset())
 	f.batches = append(f.batches, b)
 }
@@ -174,7 +174,7 @@ func (f *fixture) writeLetter(value string, headers ...record.Header) {
 		b = record.NewBuilder().Append(0, nil, nil, headers...).Build(record.Options{})
 	}
 	b.Assign(0, 0)
-	letters.Append(b)
+	letters.Append(b, 0, 0)
 	f.DeadLetterCommitted(letters.Commit(0, 0).Records[0].Record)
 }
 

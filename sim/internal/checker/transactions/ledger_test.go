@@ -35,7 +35,7 @@ func (f *fixture) grant(epoch record.ProducerEpoch) *Grant {
 
 func (f *fixture) replicate(p history.Partition, b record.Batch) {
 	b.Assign(f.logOf(p).HighWatermark(), 0)
-	f.logOf(p).Append(b)
+	f.logOf(p).Append(b, 0, 0)
 	f.Replicated(p, f.logOf(p).Commit(0, b.BaseOffset()))
 }
 
