@@ -111,7 +111,7 @@ func (g *group) upgradeMembers(classics []classic.MemberInfo) ([]*member, error)
 			claim(m, t.Topic, t.Partitions)
 		}
 	}
-	slices.SortFunc(claimed, func(a, b partset.Partition) int {
+	slices.SortFunc(claimed, func(a, b partset.Partition) int { //pawl:total-order each partition is claimed once
 		return cmp.Or(partset.CompareTopics(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 	})
 	for _, p := range claimed {
