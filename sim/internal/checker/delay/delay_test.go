@@ -185,6 +185,18 @@ func TestAFailedResponseExcusesAWaitOnlyBriefly(t *testing.T) {
 	f.checkExcusedOnlyBriefly(t)
 }
 
+func TestAFailedResponseExcusesNoLastingCommitDelay(t *testing.T) {
+	f := newFixture(t)
+	f.RunFor(time.Second)
+	f.Machine(f.partition().Leader).SendFailedAt = f.now()
+	f.RunFor(faultRecovery)
+	f.dropsProgress = true
+	f.RunFor(time.Second)
+	if v := f.Check.First(); v == nil || v.Check != checkAvailable {
+		t.Errorf("got %v, want a violation of %q", v, checkAvailable)
+	}
+}
+
 func (f *fixture) checkExcusedOnlyBriefly(t *testing.T) {
 	quiet := func() clock.Instant { return f.partitionQuiet(f.partition()) }
 	for _, elapsed := range []time.Duration{0, 2 * changeRecovery} {

@@ -429,6 +429,16 @@ func TestProducerExpiryCountsFromTheAcceptanceOfAHeldAppend(t *testing.T) {
 		if got := f.producerMayHaveExpired(p, 1, 2); got != excused {
 			t.Errorf("after %d ms: excused is %t", elapsed, got)
 		}
+
+		// A topic with retention or compaction keeps the times in its cleanup model.
+		f.cleanupTopics[id.Topic] = true
+		for offset := range record.Offset(3) {
+			f.recordOriginals(f.leader, job.Append{Write: storage.Write{Log: id, Batches: []record.Batch{batchAt(offset, "b")}}})
+			f.ModelOf(id).Commit(0, offset)
+		}
+		if got := f.producerMayHaveExpired(p, 1, 2); got != excused {
+			t.Errorf("after %d ms, with a cleanup model: excused is %t", elapsed, got)
+		}
 	}
 }
 
