@@ -8,7 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// The example of sim/README.md, which named_test.go runs.
+// The example of sim/README.md.
 func init() {
 	register(faultspec.Spec{
 		Name:            "disk-stall",

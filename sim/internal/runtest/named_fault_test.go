@@ -1,14 +1,22 @@
-package fault_test
+package runtest
 
 import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pawlbroker/pawl/sim"
+	"github.com/pawlbroker/pawl/sim/internal/fault"
+	"github.com/pawlbroker/pawl/sim/internal/faultspec"
 	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
+
+func init() {
+	spec := faultspec.Spec{Name: "disk-stall", Description: "Disks stall", OneIn: 6, IntervalsMillis: []int64{300, 1000}}
+	fault.RegisterExternal(spec, 200*time.Millisecond, nil, func(p *fault.Primitives) { p.StallDisks(p.Target) })
+}
 
 func parseFaults(t *testing.T, text string) []swarm.Fault {
 	t.Helper()
