@@ -43,8 +43,8 @@ SIZES      ?= 50x10000,50x100000
 MEMORY_MIB ?= 12000
 
 # The releases whose API, data directories and clusters must keep working. RELEASE=commit picks one.
-LATEST_RELEASE = 5a5e9b84
-RELEASES ?= 11fe048 f139664 a4a9106 $(LATEST_RELEASE)
+LATEST_RELEASE = 909f3f4d
+RELEASES ?= 11fe048 f139664 a4a9106 5a5e9b84 $(LATEST_RELEASE)
 
 # Build tags of the tests that `go test ./...` leaves out.
 TAGS = availability,azure,interop,monitoring,s3,scale,soak,upgrade
@@ -107,13 +107,13 @@ for release in $(or $(RELEASE),$(RELEASES)); do echo "$@: release $$release"; .c
 endef
 
 # What make help lists, in this order.
-MAIN_TARGETS = run build install test check test-long demo sim maelstrom bench dist help-all
+MAIN_TARGETS = run build install test check test-long release-check demo sim maelstrom bench dist help-all
 
 ##@ Build and run
 .PHONY: help help-all build bin/pawl bin/pawlsim bin/pawlsim-invariants run install dist playground
 
 help: ## list the main targets
-	@for target in $(MAIN_TARGETS); do printf '  make %-10s %s\n' $$target "$$(sed -n "s/^$$target:.*## //p" Makefile)"; done
+	@for target in $(MAIN_TARGETS); do printf '  make %-13s %s\n' $$target "$$(sed -n "s/^$$target:.*## //p" Makefile)"; done
 
 help-all: ## list all targets
 	@awk -F ':.*## ' '/^##@ / { printf "\n%s:\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 }' Makefile
@@ -141,17 +141,25 @@ playground: build ## build the browser playground, a static site, into docs/play
 	@$(call again,.ci/playground docs/playground)
 
 ##@ Checks before a commit, and in CI
-.PHONY: test test-long test-short test-smoke test-slow test-unit test-processes test-sim test-seeds test-mutants check vet staticcheck check-plot check-packaging test-examples console-check apidiff api-additions
+.PHONY: test test-long release-check test-harm test-lab test-short test-smoke test-slow test-unit test-processes test-sim test-seeds test-mutants check vet staticcheck check-plot check-packaging test-examples console-check apidiff api-additions
 
 test: ## short tests of nearly every package, a cluster of real brokers and 20 simulation seeds
 	@MAKE="$(MAKE)" .ci/steps test-short test-smoke "test-seeds CI_SEEDS=1-20 SECOND_SIM=bin/pawlsim"
 
-# The first list mostly waits for timers, and the second only computes.
+# The first list of steps mostly waits for timers, and the second only computes.
+STEPS = MAKE="$(MAKE) --old-file=build --old-file=bin/pawlsim" .ci/steps
+
 test-long: build ## the rest of CI, which needs the packages that .ci/run installs
-	@MAKE="$(MAKE) --old-file=build --old-file=bin/pawlsim" .ci/steps \
-		test-slow test-processes upgrade "maelstrom TIME=10s" race-hosts test-packaging test-helm test-examples "test-chaos EXAMPLES=lint" "conformance REQUESTS=$(CI_REQUESTS)" avro-oracle monitoring \
-		test-azure $(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) \
-		--background staticcheck check-plot check-packaging apidiff test-sim test-seeds test-mutants demo
+	@$(STEPS) test-slow test-processes "upgrade RELEASE=$(LATEST_RELEASE)" "maelstrom TIME=10s" \
+		"race-hosts RACE=./broker/host/..." test-examples "test-chaos EXAMPLES=lint" \
+		"conformance REQUESTS=$(CI_REQUESTS)" monitoring \
+		--background staticcheck check-plot check-packaging "apidiff RELEASE=$(LATEST_RELEASE)" \
+		test-sim test-seeds test-harm
+
+release-check: build ## the long, rarely failing steps that CI leaves out; run both before a release
+	@$(STEPS) upgrade race-hosts test-packaging test-helm avro-oracle test-azure \
+		$(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) \
+		--background apidiff test-mutants test-lab demo
 
 test-short: LONG_TESTS =
 test-short: ## test-unit with fewer generated cases, and without the long tests
@@ -162,8 +170,8 @@ test-smoke: ## a few tests of test-processes and test-sim
 	@$(call again,$(GOTEST) -count=1 -run "^($(SMOKE_TESTS))$$" ./cmd/pawl ./maelstrom ./sim)
 	@$(call again,$(SYSTEM_TEST) ./systemtest/links)
 
-test-slow: ## test-unit for the packages in which test-short does less
-	@$(call unit-tests,,-e $$(grep -rlE --include='*_test.go' 'testing.Short|pgregory.net/rapid|internal/longtest' $(SOURCES:%=./%) | xargs -n1 dirname | sort -u))
+test-slow: ## test-unit for the packages in which test-short does less, without test-lab
+	@$(call unit-tests,-skip ^TestLabExperiment,-e $$(grep -rlE --include='*_test.go' 'testing.Short|pgregory.net/rapid|internal/longtest' $(SOURCES:%=./%) | xargs -n1 dirname | sort -u))
 
 test-unit: ## the Go tests, except those of test-processes and test-sim
 	@$(call unit-tests,,./...)
@@ -179,9 +187,14 @@ test-sim: ## the Go tests that run whole simulations
 test-seeds: bin/pawlsim $(SECOND_SIM) ## run seeds twice, the second time with the slow assertions, and compare their trace hashes (CI_SEEDS=1-500)
 	@for nodes in $(CI_NODES); do .ci/seeds $(CI_SEEDS) $$nodes $(SECOND_SIM); done
 
+test-harm: build ## the promises alone must kill a mutant for each kind of harm (CI_HARM)
+	@$(call again,bin/pawlsim zoo --checks promises --id $(CI_HARM))
+
+test-lab: ## the exercises of docs/simulation/lab.md
+	@$(call again,$(GOTEST) -count=1 -timeout 30m ./sim/lab)
+
 test-mutants: build ## a sample of make zoo (CI_ZOO) and of make mutate
 	@$(call again,bin/pawlsim zoo --id $(CI_ZOO))
-	@$(call again,bin/pawlsim zoo --checks promises --id $(CI_HARM))
 	@$(call again,bin/pawlsim mutate --changes 40 --least 40)
 
 check: vet staticcheck ## all static checks of the product and the system tests
@@ -201,10 +214,11 @@ check-plot: ## vet and staticcheck for the benchmark plot, which is a module of 
 check-packaging: ## the same for the module of the packaging tests
 	@$(call check-module,workloads/internal/systemtest/packaging,-tags "deb helm qemu")
 
+# Without the workspace, Go would compile pawl again. test-packaging builds an application without one.
 test-examples: ## vet and run the examples of pawltest, which are a module of their own, from a copy outside the checkout
 	@copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && cp cmd/pawl/pawltest/examples/* "$$copy" && cd "$$copy" && \
-		$(GO) mod edit -replace "github.com/pawlbroker/pawl=$(CURDIR)" && \
-		$(GO) vet -mod=mod -tags synctests && $(GOTEST) -tags synctests -count=1 -cpu 1
+		$(GO) mod edit -replace "github.com/pawlbroker/pawl=$(CURDIR)" && $(GO) work init . "$(CURDIR)" && \
+		$(GO) vet -tags synctests && $(GOTEST) -tags synctests -count=1 -cpu 1
 
 console-check: ## ESLint and type checks of the JavaScript of the console and the simulator's reports (needs Node.js 20 and npm)
 	@$(call again,cd broker/admin/internal/console && npm ci --ignore-scripts --no-audit --no-fund && npm run --silent lint)
@@ -271,8 +285,8 @@ endif
 race: ## all tests with the race detector and the expensive assertions
 	@$(call again,CGO_ENABLED=1 $(GO) -C workloads/internal test -race work)
 
-race-hosts: ## the race detector on the packages of pawl that may use goroutines or are not simulated, with fewer generated cases (needs a C compiler)
-	@$(call again,packages=$$($(GO) run ./cmd/pawlvet/internal/racelist) && CGO_ENABLED=1 $(GOTEST) -race -short -timeout 30m $$packages)
+race-hosts: ## the race detector on the packages of pawl that may use goroutines or are not simulated, with fewer generated cases (needs a C compiler; RACE names other packages)
+	@$(call again,packages="$(or $(RACE),$$($(GO) run ./cmd/pawlvet/internal/racelist))" && CGO_ENABLED=1 $(GOTEST) -race -short -timeout 30m $$packages)
 
 fuzz: ## every fuzz target in turn (FUZZTIME=20s each)
 	@for file in $$(grep -rlE --include='*_test.go' '^func Fuzz' $(SOURCES) | sort); do \
@@ -328,8 +342,8 @@ kill9: ## kill -9 real brokers under load, and damage each kind of file of one; 
 	@$(foreach mode,$(COMMIT),$(call again,$(SYSTEM_TEST) -count=1 -timeout 1h -v ./systemtest/kill9 -args -kills $(KILLS) -txn-kills $(KILLS) -damages $(DAMAGES) -seed $(SEED) -commit $(mode));)
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -run ^TestNodeUnderFaults$$/kill ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
 
-upgrade: ## upgrade a three-node cluster of each of RELEASES, or of RELEASE, node by node under load (needs the git history)
-	@$(call each-release,$(SYSTEM_TEST) -count=1 -v -timeout 30m -tags upgrade -run ^TestRollingUpgrade ./systemtest/upgrade)
+upgrade: ## upgrade a three-node cluster of each of RELEASES, or of RELEASE, node by node under load, and compare routine jobs (needs the git history)
+	@$(call each-release,$(SYSTEM_TEST) -count=1 -v -timeout 30m -tags upgrade -run "^(TestRollingUpgrade|TestRoutineJobs)" ./systemtest/upgrade)
 
 fixtures: ## write the data directories of RELEASE that the tests open (once per release)
 	$(if $(RELEASE),,$(error name the release: make fixtures RELEASE=commit))

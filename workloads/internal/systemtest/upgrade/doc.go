@@ -5,7 +5,8 @@
 // archive records what that binary reported to clients. `make fixtures RELEASE=commit`
 // adds the archive and the JSON file of a release. The archives in testdata/features also have
 // an object store and backups, and those in testdata/standby a trash, a store claim and a cluster link.
+// Those in testdata/quorum have quorum commit, an unverified election and a replica that skipped uploaded records.
 //
 // `make upgrade` builds each release from the git history, starts a cluster of that
-// release, and upgrades it node by node under load.
+// release, and upgrades it node by node under load. CI does that with the latest release.
 package upgrade

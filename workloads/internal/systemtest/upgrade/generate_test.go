@@ -40,6 +40,9 @@ func TestWriteFixtures(t *testing.T) {
 	if level >= metadata.LevelLinks {
 		t.Run("standby", func(t *testing.T) { writeStandbyFixture(t, release, *fixtures) })
 	}
+	if level >= metadata.LevelQuorumCommit {
+		t.Run("quorum", func(t *testing.T) { writeQuorumFixture(t, release, *fixtures) })
+	}
 	// The features fixture has a stopped node of a cluster, and the standby fixture a killed single node.
 	for _, f := range []struct {
 		nodes  int
