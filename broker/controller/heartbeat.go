@@ -51,6 +51,10 @@ func (c *Controller) Heartbeat(image metadata.Image, req *kmsg.BrokerHeartbeatRe
 	// pawl's brokers report lost logs and the state of their data directories in tagged fields.
 	damaged, damagedOK := decodeDamagedLogs(&req.UnknownTags)
 	dirs, dirsOK := decodeDirReport(image, &req.UnknownTags)
+	var minISRChange []metadata.Record
+	if image.FeatureLevel() >= metadata.LevelClusterDefaults {
+		minISRChange = c.PublishMinISR(image).Records
+	}
 	// One heartbeat causes at most one transition. The broker repeats its reports and requests in the next
 	// heartbeat, so the other transitions are only delayed.
 	switch {
@@ -58,6 +62,8 @@ func (c *Controller) Heartbeat(image metadata.Image, req *kmsg.BrokerHeartbeatRe
 		resp.ErrorCode = wire.Code(metadata.ErrInvalidRequest)
 	case len(damaged) > 0:
 		s.removeLostReplicas(b.Node, damaged)
+	case len(minISRChange) > 0:
+		s.records = minISRChange
 	default:
 		if dirsChanged := s.applyDirReport(b.Node, dirs); !dirsChanged {
 			s.updateBrokerState(image, b, req, resp)

@@ -1,7 +1,9 @@
 package controller
 
 import (
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,14 +20,25 @@ func recordDefaults(s *sequence, node metadata.NodeID, tags *kmsg.Tags) {
 	text, _ := wire.GetTagBytes(tags, wire.TagDefaults)
 	name := metadata.NodeDefaultsConfig(node)
 	old, _ := s.image.BrokerConfig(metadata.ControllerStaticConfig, name)
-	role, _ := wire.GetTagBytes(tags, wire.TagRole)
-	hadOtherRole := old != "" && s.image.Role(node) != metadata.Role(role) || strings.HasSuffix(old, metadata.FormerRoleMark)
-	if hasOneRole := metadata.Role(role) == metadata.BrokerRole || metadata.Role(role) == metadata.ControllerRole; hadOtherRole && hasOneRole && len(text) > 0 {
+	roleTag, _ := wire.GetTagBytes(tags, wire.TagRole)
+	role := metadata.Role(roleTag)
+	changesRole := old != "" && s.image.Role(node) != role
+	hadOtherRole := changesRole || strings.HasSuffix(old, metadata.FormerRoleMark)
+	hasOneRole := role == metadata.BrokerRole || role == metadata.ControllerRole
+	if hadOtherRole && hasOneRole && len(text) > 0 && s.image.FeatureLevel() < metadata.LevelClusterDefaults {
 		text = []byte(string(text) + metadata.FormerRoleMark)
 	}
-	if old != string(text) && len(text) <= maxDefaultsBytes {
-		record := &metadata.ConfigureBroker{Node: metadata.ControllerStaticConfig, Name: name, Value: string(text), Unset: len(text) == 0}
-		s.records = slices.Insert(s.records, 0, metadata.Record(record))
+	if changesRole {
+		after := applied(s.image, &metadata.ConfigureBroker{Node: node, Name: metadata.RoleConfig, Value: string(role)})
+		defer s.prepend(after.RetainDefaults(s.image)...)
+	}
+	if old == string(text) || len(text) > maxDefaultsBytes {
+		return
+	}
+	record := &metadata.ConfigureBroker{Node: metadata.ControllerStaticConfig, Name: name, Value: string(text), Unset: len(text) == 0}
+	s.prepend(record)
+	if old != "" && !changesRole {
+		s.records = append(s.records, applied(s.image, record).ReleaseDefaults(s.image)...)
 	}
 }
 
@@ -35,4 +48,37 @@ func removeDefaults(s *sequence, node metadata.NodeID) {
 	if _, ok := s.image.BrokerConfig(metadata.ControllerStaticConfig, name); ok {
 		s.records = append(s.records, &metadata.ConfigureBroker{Node: metadata.ControllerStaticConfig, Name: name, Unset: true})
 	}
+}
+
+// releaseDefaults returns the records that release retained defaults after a change of a node's dynamic settings. A
+// cluster-wide request releases each setting that it names, even if it changes nothing else.
+func releaseDefaults(image metadata.Image, node metadata.NodeID, ops []configOp, changes []metadata.Record) []metadata.Record {
+	var names []string
+	for _, op := range ops {
+		if node == metadata.EveryBroker {
+			names = append(names, op.name)
+		}
+	}
+	return applied(image, changes...).ReleaseDefaults(image, names...)
+}
+
+// overriddenDefaults returns a notice if a change of a broker resource has set values that topics do not inherit.
+func overriddenDefaults(before, after metadata.Image, resource string) string {
+	node := metadata.EveryBroker
+	if id, err := strconv.ParseInt(resource, 10, 32); err == nil {
+		node = metadata.NodeID(id)
+	}
+	var kept []string
+	for _, d := range after.NodeDefaults() {
+		old, _ := before.BrokerConfig(node, d.Name)
+		value, isSet := after.BrokerConfig(node, d.Name)
+		isOutvoted := d.Shared && value != d.Safest && slices.Contains(d.Values, value) && d.Name != "min.insync.replicas"
+		if isSet && value != old && isOutvoted {
+			kept = append(kept, d.Name+"="+d.Safest)
+		}
+	}
+	if len(kept) == 0 || after.FeatureLevel() < metadata.LevelClusterDefaults {
+		return ""
+	}
+	return fmt.Sprintf("all nodes keep %s, the safest value that any has; see pawl cluster health", strings.Join(kept, " and "))
 }

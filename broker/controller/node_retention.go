@@ -31,6 +31,9 @@ func (g *retentionGuard) settings(d *draft, n metadata.NodeID) nodeSettings {
 }
 
 func (g *retentionGuard) check(d *draft, p *metadata.Partition, target []metadata.NodeID) error {
+	if d.image.FeatureLevel() >= metadata.LevelClusterDefaults { // all nodes apply the same values
+		return nil
+	}
 	t, _ := d.image.TopicByID(p.Topic)
 	values := func(s nodeSettings) impact.Settings {
 		return func(name string) string { return s.config.TopicValue(t.Configs, name) }

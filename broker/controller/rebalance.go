@@ -2,6 +2,8 @@ package controller
 
 import (
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
@@ -51,8 +53,8 @@ func (c *Controller) ElectLeaderless(image metadata.Image) Result {
 	return s.result(nil)
 }
 
-// PublishMinISR copies min.insync.replicas from the controller's static configuration to the metadata, because all
-// nodes must use the same value.
+// PublishMinISR copies min.insync.replicas from the static configurations to the metadata, because all nodes must use
+// the same value. That is the controller's or, from LevelClusterDefaults on, the highest of any node.
 //
 // A lower value lets some partitions commit records again, which the members of their ELRs will lack. Those
 // ELRs are therefore cleared before the value is stored.
@@ -60,6 +62,9 @@ func (c *Controller) PublishMinISR(image metadata.Image) Result {
 	const name = "min.insync.replicas"
 	value, isSet := c.cfg.Broker.StaticValue(name)
 	old, wasSet := image.BrokerConfig(metadata.ControllerStaticConfig, name)
+	if shared := sharedMinISR(image, old); shared > c.cfg.Broker.Int(name) {
+		value, isSet = strconv.FormatInt(shared, 10), true
+	}
 	if isSet == wasSet && value == old {
 		return Result{}
 	}
@@ -75,6 +80,29 @@ func (c *Controller) PublishMinISR(image metadata.Image) Result {
 	}
 	s.records = append(s.records, record)
 	return s.result(nil)
+}
+
+// sharedMinISR returns the highest static min.insync.replicas of the nodes, or 0 below LevelClusterDefaults. It returns
+// the published value instead while the higher one would make a partition unwritable.
+func sharedMinISR(image metadata.Image, published string) int64 {
+	const name = "min.insync.replicas"
+	defaults := image.NodeDefaults()
+	i := slices.IndexFunc(defaults, func(d metadata.NodeDefault) bool { return d.Name == name && d.Shared })
+	if i < 0 {
+		return 0
+	}
+	current, _ := strconv.ParseInt(strings.TrimSpace(published), 10, 64)
+	wanted, _ := strconv.ParseInt(defaults[i].Safest, 10, 64)
+	if wanted <= max(current, 1) {
+		return wanted
+	}
+	raised := applied(image, &metadata.ConfigureBroker{Node: metadata.ControllerStaticConfig, Name: name, Value: defaults[i].Safest})
+	for p := range image.UnderReplicated() {
+		if len(p.ISR) >= image.EffectiveMinISR(p) && len(p.ISR) < raised.EffectiveMinISR(p) {
+			return current
+		}
+	}
+	return wanted
 }
 
 // CompleteReassignments continues the reassignments that were waiting for a former leader's lease to expire. It

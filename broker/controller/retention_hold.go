@@ -4,6 +4,7 @@ package controller
 // settings themselves change at once, so tools read back what they have written.
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -17,8 +18,8 @@ import (
 
 // retentionChange decides which retentions one request to alter configs holds or releases.
 type retentionChange struct {
-	controller *Controller
-	before     metadata.Image
+	controller    *Controller
+	before, after metadata.Image
 	// topics has the altered topics, and whether the operator wants their retention applied now. brokersNow is the same
 	// wish for the cluster-wide broker settings. nodesNow has the brokers whose own retention is to apply now.
 	topics     map[string]bool
@@ -52,7 +53,7 @@ func (rc *retentionChange) notice(r configResource) string {
 	case kmsg.ConfigResourceTypeTopic:
 		return rc.notices[r.name]
 	case kmsg.ConfigResourceTypeBroker:
-		return rc.notices[""]
+		return cmp.Or(rc.notices[""], overriddenDefaults(rc.before, rc.after, r.name))
 	}
 	return ""
 }
@@ -61,16 +62,14 @@ func (rc *retentionChange) notice(r configResource) string {
 // too many for one batch, and in that order any prefix is safe.
 func (rc *retentionChange) result(d *draft, resp kmsg.Response) Result {
 	c := rc.controller
+	rc.after = d.image
 	millis, blocked := c.trashRetention(rc.before)
-	defaultsChanged := slices.ContainsFunc(d.records, func(r metadata.Record) bool {
-		b, ok := r.(*metadata.ConfigureBroker)
-		return ok && isRetentionDefault(metadata.Config{Name: b.Name})
-	})
 	topics := d.image.AllTopics()
 	if millis == 0 && blocked == "" {
 		topics = d.image.Trash() // earlier holds can still be released
 	}
 	defaults, defaultsNow := rc.brokerDefaults(d.image), rc.brokersNow || rc.onlyNodesNowHaveDefaults(d.image)
+	defaultsChanged := slices.ContainsFunc(defaults, brokerDefaults.changeRetention)
 	var holds, releases []metadata.Record
 	for t := range topics {
 		now, altered := rc.topics[t.Name]
@@ -85,9 +84,11 @@ func (rc *retentionChange) result(d *draft, resp kmsg.Response) Result {
 		if altered {
 			key, command = t.Name, "pawl topic config "+t.Name
 		}
+		// The node whose value was the longest lowers the retention on all nodes.
+		nodeLowersNow := !wasHeld && len(rc.nodesNow) > 0 && d.image.FeatureLevel() >= metadata.LevelClusterDefaults
 		next := t.Trash
 		switch {
-		case now || inherited && defaultsNow || !needed:
+		case now || inherited && (defaultsNow || nodeLowersNow) || !needed:
 			next.Held, next.Inherited = metadata.Retention{}, false
 			if !t.InTrash() {
 				next = metadata.Trash{}
@@ -140,6 +141,12 @@ func isRetentionDefault(c metadata.Config) bool {
 
 // brokerDefaults is a broker's configuration before and after a request.
 type brokerDefaults struct{ before, after metadata.BrokerConfig }
+
+func (b brokerDefaults) changeRetention() bool {
+	return slices.ContainsFunc([]string{"retention.ms", "retention.bytes", "cleanup.policy"}, func(name string) bool {
+		return b.before.TopicValue(nil, name) != b.after.TopicValue(nil, name)
+	})
+}
 
 // brokerDefaults returns the cluster-wide defaults, and those of each broker that has a retention of its own,
 // unless that is to apply now.

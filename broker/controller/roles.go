@@ -2,7 +2,6 @@ package controller
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -28,7 +27,7 @@ func recordRole(s *sequence, node metadata.NodeID, tags *kmsg.Tags) {
 	}
 	if role != s.image.Role(node) {
 		record := &metadata.ConfigureBroker{Node: node, Name: metadata.RoleConfig, Value: string(role), Unset: role == ""}
-		s.records = slices.Insert(s.records, 0, metadata.Record(record))
+		s.prepend(record)
 	}
 }
 

@@ -27,10 +27,18 @@ func (c *Controller) newSequence(image metadata.Image) *sequence {
 
 // applyToImage applies records to the image, so that later elections take them into account.
 // It does not add them to the sequence.
-func (s *sequence) applyToImage(records ...metadata.Record) {
-	next, _, err := metadata.Apply(s.image, s.image.Offset(), records)
+func (s *sequence) applyToImage(records ...metadata.Record) { s.image = applied(s.image, records...) }
+
+// applied returns the image that tentative records lead to.
+func applied(image metadata.Image, records ...metadata.Record) metadata.Image {
+	next, _, err := metadata.Apply(image, image.Offset(), records)
 	assert.That(err == nil, "controller: tentative records do not apply to the image")
-	s.image = next
+	return next
+}
+
+// prepend adds records that must be committed before those that the sequence has.
+func (s *sequence) prepend(records ...metadata.Record) {
+	s.records = slices.Insert(s.records, 0, records...)
 }
 
 // addChange computes the next state of p from the requested state to, with a leader election of the given

@@ -21,8 +21,8 @@ import (
 //     INVALID_REQUEST while the broker is the only replica with all committed records of
 //     a partition. The operator can delete that topic, or reassign the partition and run
 //     an unclean election.
-//   - It is also INVALID_REQUEST if records would be deleted, because the broker's static
-//     defaults are those that keep the most.
+//   - If the broker's defaults keep the most, the cluster retains them. Below LevelClusterDefaults it cannot, so the
+//     request is INVALID_REQUEST if records would be deleted.
 //   - The broker stays in the replica lists until its partitions are reassigned.
 
 func init() { handle((*Controller).UnregisterBroker) }
@@ -43,18 +43,19 @@ func (c *Controller) UnregisterBroker(image metadata.Image, req *kmsg.Unregister
 	return s.result(resp)
 }
 
-// unregisterSafely is s.unregister, unless only the node's static defaults keep some records.
+// unregisterSafely is s.unregister, but shortens no retention.
 func (c *Controller) unregisterSafely(s *sequence, node metadata.NodeID) ([]impact.Effect, error) {
 	before := s.image
 	if err := s.unregister(node); err != nil {
 		return nil, err
 	}
 	const now = true // the trash holds no static retention
+	s.prepend(applied(before, s.records...).RetainDefaults(before)...)
 	s.applyToImage(s.records...)
 	effects := c.defaultsEffects(before, s.image, now)
 	for _, e := range effects {
 		if e.Kind == impact.Unreadable && e.Setting != "" {
-			return nil, fmt.Errorf("%w: without the static defaults of broker %d, %v; to keep them, first run pawl cluster config %s",
+			return nil, fmt.Errorf("%w: without the static defaults of broker %d, %v; to keep them, first run pawl cluster config %s, or else set the value that you want",
 				metadata.ErrInvalidRequest, node, e, keepDefault(e))
 		}
 	}

@@ -48,6 +48,7 @@ func (c *Controller) UpdateFeatures(image metadata.Image, req *kmsg.UpdateFeatur
 		err = cmp.Or(checkSupport(level, nodes), checkReservedTopic(image, level))
 		if err == nil && !req.ValidateOnly {
 			records = append(records, &metadata.SetFeatureLevel{Level: level})
+			records = append(records, applied(image, records...).RetainDefaults(image)...)
 		}
 	}
 	return Result{Records: records, Response: updateFeaturesResponse(req, err)}

@@ -27,6 +27,9 @@ func Apply(image Image, offset Offset, records []Record) (Image, Delta, error) {
 			return Image{}, Delta{}, fmt.Errorf("%w: record %d of %d (%v): %w", ErrInapplicable, i+1, len(records), r, err)
 		}
 	}
+	if next.FeatureLevel() >= LevelClusterDefaults && slices.ContainsFunc(records, isDefaultsInput) {
+		next.defaults = &clusterDefaults{next.retainedDefaults(), next.resolveDefaults()}
+	}
 	return next, computeDelta(image, next, records), nil
 }
 
@@ -85,6 +88,8 @@ func (m *Image) apply(r Record) error {
 		return m.setTopicConfig(r)
 	case *ConfigureGroup:
 		return m.configureGroup(r)
+	case *retainDefault:
+		return m.retainDefault(r)
 	case *ACLChange:
 		return m.changeACL(r)
 	case *SCRAMCredential:

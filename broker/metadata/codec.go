@@ -155,6 +155,8 @@ func (d *decoder) record(k recordKind) Record {
 		return d.clientQuota()
 	case kindConfigureGroup:
 		return &ConfigureGroup{Group: d.string(), Name: d.string(), Value: d.string(), Unset: d.bool()}
+	case kindRetainDefault:
+		return &retainDefault{Config{d.string(), d.string()}, d.bool()}
 	case kindLogDirs:
 		return d.logDirs()
 	case kindReplicaDir:

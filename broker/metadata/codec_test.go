@@ -34,6 +34,7 @@ var everyRecord = []Record{
 	&SCRAMCredential{User: "a", Mechanism: SCRAMSHA512},
 	&ConfigureGroup{"g", "consumer.session.timeout.ms", "50000", false},
 	&ClientQuota{QuotaEntity{QuotaName{true, false, "a"}, QuotaName{true, true, ""}}, "request_percentage", 1 << 62},
+	&retainDefault{Config{"log.retention.ms", "-1"}, false},
 	&BrokerEpochs{8},
 	&RemoteLog{Topic: TopicID{3}, Index: 1, Generation: 2, Version: 3, Start: 4},
 	&RemoteLog{Topic: TopicID{3}, Version: 1, Start: 4, Objects: testObjects(0, 5, 9), Store: 1 << 62},

@@ -15,6 +15,8 @@ type BrokerConfig struct {
 	// perBroker and clusterWide are the dynamic settings for this broker and for all brokers (KIP-226),
 	// sorted by name. The order of precedence is perBroker, clusterWide, static.
 	perBroker, clusterWide []Config
+	// cluster has the values that all nodes apply, where the others would give a different one. It precedes them.
+	cluster []Config
 	// featureLevel is the cluster's. It is zero, and the dynamic settings are empty, until WithDynamic has
 	// applied a metadata image.
 	featureLevel FeatureLevel

@@ -3,7 +3,7 @@ package metadata
 // This file resolves the effective values of settings, for DescribeConfigs.
 //
 // A broker setting can come from four sources. By precedence, they are: dynamic for this broker, dynamic for
-// all brokers, static, and the default. BrokerConfig.layers lists the first three. A topic or group setting
+// all brokers, static, and the default. The cluster's value of a shared setting precedes them. A topic or group setting
 // is either set on that resource (an override), or inherits the value of a broker setting.
 //
 // Several broker settings may be equivalent, such as log.retention.ms, log.retention.minutes and
@@ -14,6 +14,11 @@ import "slices"
 
 // Describe returns the broker's settings, sorted by name. A Hidden setting is listed only if it is set.
 func (b BrokerConfig) Describe() []ConfigValue {
+	// Tools must read back what they have set for this broker, even if topics inherit another broker's value.
+	b.cluster = slices.DeleteFunc(slices.Clone(b.cluster), func(c Config) bool {
+		_, isOwn := findValue(b.perBroker, c.Name)
+		return isOwn
+	})
 	values := make([]ConfigValue, 0, len(alterableBrokerConfigs))
 	for _, def := range alterableBrokerConfigs {
 		v := ConfigValue{Def: def, Value: def.Default, Null: def.Null, Source: FromDefault}

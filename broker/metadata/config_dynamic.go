@@ -9,9 +9,9 @@ import (
 // those of node, and the cluster-wide defaults. If node is EveryBroker, only the defaults
 // apply.
 //
-// min.insync.replicas must be the same on all brokers, because the controller acts on it. The
-// active controller's static value, which the image stores under the pseudo-node ControllerStaticConfig, replaces
-// that of b. So does another node's static value that keeps more data; see NodeDefault.
+// min.insync.replicas must be the same on all brokers, because the controller acts on it. The value that the
+// controller has published under the pseudo-node ControllerStaticConfig replaces the static one of b. So does the
+// cluster's value of each shared NodeDefault.
 func (b BrokerConfig) WithDynamic(image Image, node NodeID) BrokerConfig {
 	b.featureLevel = image.FeatureLevel()
 	if image.brokerConfigs == nil {
@@ -24,7 +24,7 @@ func (b BrokerConfig) WithDynamic(image Image, node NodeID) BrokerConfig {
 	if value, ok := image.BrokerConfig(ControllerStaticConfig, minISRConfig); ok {
 		b = b.withStatic(Config{minISRConfig, value})
 	}
-	return b.withSafestDefaults(image)
+	return b.withClusterDefaults(image)
 }
 
 const minISRConfig = "min.insync.replicas"
@@ -36,8 +36,10 @@ type configLayer struct {
 }
 
 // layers returns the sources in order of precedence, highest first.
-func (b BrokerConfig) layers() [3]configLayer {
-	return [...]configLayer{{b.perBroker, FromDynamicBroker}, {b.clusterWide, FromEveryBroker}, {b.static, FromBroker}}
+func (b BrokerConfig) layers() [4]configLayer {
+	return [...]configLayer{
+		{b.cluster, FromBroker}, {b.perBroker, FromDynamicBroker}, {b.clusterWide, FromEveryBroker}, {b.static, FromBroker},
+	}
 }
 
 // ValidateDynamic checks a change of a broker setting at run time. As in Kafka, most

@@ -92,6 +92,9 @@ func computeDelta(prev, next Image, records []Record) Delta {
 		}
 	}
 
+	if !sameDefaults(prev.defaults, next.defaults) {
+		d.BrokerConfigs = append(d.BrokerConfigs, ControllerStaticConfig)
+	}
 	slices.Sort(d.Brokers)
 	d.Brokers = slices.Compact(d.Brokers)
 	slices.Sort(d.BrokerConfigs)

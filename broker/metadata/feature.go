@@ -49,11 +49,13 @@ const (
 	LevelGuards FeatureLevel = 15
 	// LevelQuorumCommit enables pawl.commit=quorum, and records unverified elections.
 	LevelQuorumCommit FeatureLevel = 16
+	// LevelClusterDefaults gives all nodes one value of each default that decides retention or durability.
+	LevelClusterDefaults FeatureLevel = 17
 )
 
 // NewestLevel is the highest level that this build supports. Its value grows
 // with every release that adds a level.
-const NewestLevel = LevelQuorumCommit
+const NewestLevel = LevelClusterDefaults
 
 // FeatureLevel returns the cluster's finalized level.
 func (m Image) FeatureLevel() FeatureLevel { return cmp.Or(m.featureLevel, LevelBase) }

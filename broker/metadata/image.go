@@ -66,6 +66,8 @@ type Image struct {
 	credentials  tree[*SCRAMCredential] // nil until the first record
 	groupConfigs tree[ConfigureGroup]   // likewise
 
+	defaults *clusterDefaults // nil below LevelClusterDefaults
+
 	links             tree[*Link]
 	linkOwners        tree[*LinkOwner]
 	mirrorCheckpoints tree[keyed[MirrorCheckpoint]]
@@ -179,7 +181,7 @@ func (m Image) Reassigning() iter.Seq[*Partition] { return treeValues(m.reassign
 func (m Image) ReassigningCount() int { return treeLen(m.reassigning) }
 
 // MinISR returns a topic's min.insync.replicas: the topic's override, or else the
-// cluster-wide dynamic default, or else the active controller's static setting. The value
+// cluster-wide dynamic default, or else the static setting that the controller has published. The value
 // cannot differ between brokers.
 func (m Image) MinISR(t *Topic) int {
 	const name = "min.insync.replicas"
@@ -293,6 +295,9 @@ func (m Image) Records() []Record {
 	}
 	for c := range treeItems(m.brokerConfigs) {
 		records = append(records, &ConfigureBroker{Node: c.node, Name: c.name, Value: c.value})
+	}
+	for _, c := range m.retainedDefaults() {
+		records = append(records, &retainDefault{Config: c})
 	}
 	for c := range treeItems(m.groupConfigs) {
 		records = append(records, &c)

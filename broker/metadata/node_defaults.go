@@ -1,10 +1,11 @@
 package metadata
 
-// Each node reports the static settings that decide which records are kept, and the controller stores the reports.
-// Where the nodes disagree, all apply the value that keeps the most, so that one node with a forgotten setting deletes
-// nothing. A node of an older release reports nothing, and applies its own values.
+// Each node reports the static settings that affect stored data, and the controller stores the reports. A node of
+// release 0.4.0 or older reports nothing. cluster_defaults.go resolves the reports to one value for the cluster.
 
 import (
+	"fmt"
+	"hash/crc32"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,7 +16,7 @@ const (
 	// defaultsHeader begins a report, which is therefore never empty.
 	defaultsHeader = "defaults"
 	// FormerRoleMark ends the stored report of a node that has given up a role. All its values still count, because the
-	// cluster may have kept records for them.
+	// cluster may have kept records for them. From LevelClusterDefaults on, retained defaults replace it.
 	FormerRoleMark = ";former.role"
 )
 
@@ -28,32 +29,60 @@ type dataDefault struct {
 	inheritor string // the topic setting that it supplies, or ""
 	unusedBy  Role   // the role of the nodes whose value never applies, or ""
 	safer     func(a, b string) string
-	shared    bool // all nodes apply the safest value
+	sharing   sharing
 }
 
+// sharing says when all nodes apply the safest value of a setting. Each constant includes the one before it.
+type sharing int8
+
+const (
+	notShared      sharing = iota // the values are only compared
+	sharedAtLevel                 // from LevelClusterDefaults on
+	sharedAlways                  // below that level too, but only among static values
+	sharedRetained                // and it outlasts its node, because a lower value deletes data
+)
+
+const superUsersConfig = "super.users"
+
 var dataDefaults = []dataDefault{
-	{"allow.everyone.if.no.acl.found", "", "", preferring("false"), false},
-	{"authorizer.class.name", "", "", func(a, b string) string { return max(a, b) }, false},
-	{"default.replication.factor", "", BrokerRole, longerLimit, false},
-	{"delete.topic.enable", "", BrokerRole, preferring("false"), false},
-	{"group.share.delivery.count.limit", "", ControllerRole, longerLimit, false},
-	{"log.cleaner.delete.retention.ms", "delete.retention.ms", ControllerRole, longerLimit, true},
-	{"log.cleaner.max.compaction.lag.ms", "max.compaction.lag.ms", ControllerRole, longerLimit, true},
-	{"log.cleaner.min.compaction.lag.ms", "min.compaction.lag.ms", ControllerRole, longerLimit, true},
-	{"log.cleanup.policy", "cleanup.policy", ControllerRole, commonPolicies, true},
-	{"log.local.retention.bytes", "local.retention.bytes", ControllerRole, longerLimit, false},
-	{"log.local.retention.ms", "local.retention.ms", ControllerRole, longerLimit, false},
-	{"log.retention.bytes", "retention.bytes", ControllerRole, longerLimit, true},
-	{"log.retention.ms", "retention.ms", ControllerRole, longerLimit, true},
-	{"message.max.bytes", "max.message.bytes", ControllerRole, longerLimit, false},
-	{minISRConfig, minISRConfig, BrokerRole, longerLimit, false},
-	{"offsets.retention.minutes", "", ControllerRole, longerLimit, true},
-	{CommitConfig, CommitConfig, ControllerRole, preferring("isr"), false},
-	{"pawl.flush", "pawl.flush", ControllerRole, preferring("fsync"), false},
-	{TrashRetentionConfig, "", "", longerLimit, true},
-	{"producer.id.expiration.ms", "", ControllerRole, longerLimit, false},
-	{"transactional.id.expiration.ms", "", ControllerRole, longerLimit, false},
-	{"unclean.leader.election.enable", "unclean.leader.election.enable", BrokerRole, preferring("false"), true},
+	{"allow.everyone.if.no.acl.found", "", "", preferring("false"), notShared},
+	{"authorizer.class.name", "", "", greaterText, notShared},
+	{"default.replication.factor", "", "", longerLimit, sharedAtLevel},
+	{"delete.topic.enable", "", BrokerRole, preferring("false"), notShared},
+	{"group.share.delivery.count.limit", "", ControllerRole, longerLimit, notShared},
+	{"log.cleaner.delete.retention.ms", "delete.retention.ms", ControllerRole, longerLimit, sharedRetained},
+	{"log.cleaner.max.compaction.lag.ms", "max.compaction.lag.ms", ControllerRole, longerLimit, sharedRetained},
+	{"log.cleaner.min.compaction.lag.ms", "min.compaction.lag.ms", ControllerRole, longerLimit, sharedRetained},
+	{"log.cleanup.policy", "cleanup.policy", ControllerRole, commonPolicies, sharedRetained},
+	{"log.flush.interval.messages", "flush.messages", ControllerRole, shorterLimit, sharedAtLevel},
+	{"log.flush.interval.ms", "flush.ms", ControllerRole, shorterLimit, sharedAtLevel},
+	{"log.local.retention.bytes", "local.retention.bytes", ControllerRole, longerLimit, sharedAtLevel},
+	{"log.local.retention.ms", "local.retention.ms", ControllerRole, longerLimit, sharedAtLevel},
+	{"log.retention.bytes", "retention.bytes", ControllerRole, longerLimit, sharedRetained},
+	{"log.retention.ms", "retention.ms", ControllerRole, longerLimit, sharedRetained},
+	{"message.max.bytes", "max.message.bytes", ControllerRole, longerLimit, notShared},
+	{minISRConfig, minISRConfig, "", longerLimit, sharedAtLevel},
+	{"num.partitions", "", "", longerLimit, sharedAtLevel},
+	{"offsets.retention.minutes", "", ControllerRole, longerLimit, sharedRetained},
+	{CommitConfig, CommitConfig, ControllerRole, preferring("isr"), sharedAtLevel},
+	{"pawl.flush", "pawl.flush", ControllerRole, preferring("fsync"), sharedAtLevel},
+	{TrashRetentionConfig, "", "", longerLimit, sharedAlways},
+	{"producer.id.expiration.ms", "", ControllerRole, longerLimit, notShared},
+	{superUsersConfig, "", "", greaterText, notShared},
+	{"transactional.id.expiration.ms", "", ControllerRole, longerLimit, notShared},
+	{"unclean.leader.election.enable", "unclean.leader.election.enable", BrokerRole, preferring("false"), sharedAlways},
+}
+
+// reportedAtLevel has the settings that every report is known to cover only from LevelClusterDefaults on.
+var reportedAtLevel = []string{"log.flush.interval.messages", "log.flush.interval.ms", "num.partitions", superUsersConfig}
+
+func greaterText(a, b string) string { return max(a, b) }
+
+func shorterLimit(a, b string) string {
+	if longerLimit(a, b) == a {
+		return b
+	}
+	return a
 }
 
 // longerLimit returns the higher of two limits, of which a negative one is none.
@@ -85,7 +114,11 @@ func (d dataDefault) value(b BrokerConfig) string {
 		def, _ := findConfig(brokerConfigs, d.name)
 		return def.Type.canonical(b.Text(d.name))
 	}
-	items := splitList(b.TopicValue(nil, d.inheritor))
+	value := b.TopicValue(nil, d.inheritor)
+	if !strings.Contains(value, ",") {
+		return value
+	}
+	items := splitList(value)
 	slices.Sort(items)
 	return strings.Join(items, ",")
 }
@@ -100,11 +133,29 @@ func (b BrokerConfig) TopicValue(overrides []Config, name string) string {
 func (b BrokerConfig) DataDefaults() string {
 	text := defaultsHeader
 	for _, d := range dataDefaults {
-		if value := d.value(b); value != d.value(BrokerConfig{}) {
-			text += ";" + d.name + "=" + value
+		value := d.value(b)
+		if value == d.value(BrokerConfig{}) {
+			continue
 		}
+		if d.name == superUsersConfig {
+			value = summarizePrincipals(value)
+		}
+		text += ";" + d.name + "=" + value
 	}
 	return text
+}
+
+// summarizePrincipals returns a short text that tells sets of principals apart without naming them.
+func summarizePrincipals(list string) string {
+	var principals []string
+	for p := range strings.SplitSeq(list, ";") {
+		if p = strings.TrimSpace(p); p != "" {
+			principals = append(principals, p)
+		}
+	}
+	slices.Sort(principals)
+	principals = slices.Compact(principals)
+	return fmt.Sprintf("%d with checksum %08x", len(principals), crc32.ChecksumIEEE([]byte(strings.Join(principals, ";"))))
 }
 
 // decodeDataDefaults skips what it does not understand, which a newer release may have reported.
@@ -118,83 +169,14 @@ func decodeDataDefaults(text string) (b BrokerConfig) {
 	return b
 }
 
-// NodeDefault is a static setting with the values that the registered nodes have reported.
-type NodeDefault struct {
-	Name     string
-	Values   []string   // distinct
-	Nodes    [][]NodeID // for each of Values
-	Safest   string     // the value that keeps the most
-	Shared   bool       // all nodes apply Safest
-	ReadOnly bool       // no dynamic value can replace them
-}
-
-// NodeDefaults returns the settings that affect stored data, or nil if all nodes have reported the same.
-func (m Image) NodeDefaults() (defaults []NodeDefault) {
-	var reports []brokerConfig
-	if m.brokerConfigs != nil {
-		m.brokerConfigs.AscendGreaterOrEqual(brokerConfig{node: ControllerStaticConfig, name: nodeDefaultsPrefix}, func(c brokerConfig) bool {
-			isReport := c.node == ControllerStaticConfig && strings.HasPrefix(c.name, nodeDefaultsPrefix)
-			if isReport {
-				reports = append(reports, c)
-			}
-			return isReport
-		})
-	}
-	if !slices.ContainsFunc(reports, func(c brokerConfig) bool { return c.value != reports[0].value }) {
-		return nil
-	}
-	defaults = make([]NodeDefault, len(dataDefaults))
-	decoded := map[string][]string{}
-	for b := range m.Brokers() {
-		text, reported := m.BrokerConfig(ControllerStaticConfig, NodeDefaultsConfig(b.Node))
-		if decoded[text] == nil {
-			static := decodeDataDefaults(text)
-			for _, d := range dataDefaults {
-				decoded[text] = append(decoded[text], d.value(static))
-			}
-		}
-		role := m.Role(b.Node)
-		if role == ControllerRole && !m.DedicatedController(b.Node) || strings.HasSuffix(text, FormerRoleMark) {
-			role = ""
-		}
-		for i, d := range dataDefaults {
-			if reported && (role == "" || role != d.unusedBy) {
-				defaults[i].add(d, b.Node, decoded[text][i])
-			}
-		}
-	}
-	return defaults
-}
-
-func (n *NodeDefault) add(d dataDefault, node NodeID, value string) {
-	if n.Values == nil {
-		def, _ := findConfig(brokerConfigs, d.name)
-		*n = NodeDefault{Name: d.name, Safest: value, Shared: d.shared, ReadOnly: def.ReadOnly}
-	}
-	if !slices.Contains(n.Values, value) {
-		n.Values, n.Nodes, n.Safest = append(n.Values, value), append(n.Nodes, nil), d.safer(n.Safest, value)
-	}
-	i := slices.Index(n.Values, value)
-	n.Nodes[i] = append(n.Nodes[i], node)
-}
-
 // WithReportOf returns b with the static defaults that a node has reported, if it has.
 func (b BrokerConfig) WithReportOf(image Image, node NodeID) BrokerConfig {
 	if text, ok := image.BrokerConfig(ControllerStaticConfig, NodeDefaultsConfig(node)); ok {
 		static := decodeDataDefaults(text)
 		for _, d := range dataDefaults {
-			b = b.withStatic(Config{d.name, d.value(static)})
-		}
-	}
-	return b
-}
-
-// withSafestDefaults replaces each static setting of b that would delete what another node's keeps.
-func (b BrokerConfig) withSafestDefaults(image Image) BrokerConfig {
-	for i, n := range image.NodeDefaults() {
-		d := dataDefaults[i]
-		if own := d.value(BrokerConfig{static: b.static}); n.Shared && d.safer(own, n.Safest) != own {
-			b = b.withStatic(Config{d.name, d.safer(own, n.Safest)})
+			if d.name != superUsersConfig { // the report has only a summary
+				b = b.withStatic(Config{d.name, d.value(static)})
+			}
 		}
 	}
 	return b

@@ -62,17 +62,21 @@ func TestEachDifferingDefaultIsReported(t *testing.T) {
 		{"log.cleaner.max.compaction.lag.ms", "5", "9223372036854775807"},
 		{"log.cleaner.min.compaction.lag.ms", "5", "5"},
 		{"log.cleanup.policy", "compact,delete", "delete"},
+		{"log.flush.interval.messages", "5", "5"},
+		{"log.flush.interval.ms", "5", "5"},
 		{"log.local.retention.bytes", "5", "-2"},
 		{"log.local.retention.ms", "5", "-2"},
 		{"log.retention.bytes", "5", "-1"},
 		{"log.retention.ms", "-1", "-1"},
 		{"message.max.bytes", "2000000", "2000000"},
 		{"min.insync.replicas", "3", "3"},
+		{"num.partitions", "4", "4"},
 		{"offsets.retention.minutes", "5", "10080"},
 		{"pawl.commit", "quorum", "isr"},
 		{"pawl.flush", "os", "fsync"},
 		{"pawl.trash.retention.ms", "5", "5"},
 		{"producer.id.expiration.ms", "3600000", "86400000"},
+		{"super.users", "User:b; User:a", summarizePrincipals("User:a;User:b")},
 		{"transactional.id.expiration.ms", "5", "604800000"},
 		{"unclean.leader.election.enable", "true", "false"},
 	}
@@ -80,7 +84,7 @@ func TestEachDifferingDefaultIsReported(t *testing.T) {
 		t.Errorf("%d cases for %d settings", len(cases), len(dataDefaults))
 	}
 	for _, c := range cases {
-		var records []Record
+		records := []Record{&SetFeatureLevel{LevelClusterDefaults}}
 		for i, static := range [][]Config{nil, {{c.name, c.value}}} {
 			n := NodeID(i + 1)
 			records = append(records, &RegisterBroker{Node: n, Epoch: BrokerEpoch(n), Incarnation: IncarnationID{byte(n)}, Host: "h", Port: 1},
@@ -90,7 +94,10 @@ func TestEachDifferingDefaultIsReported(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := slices.DeleteFunc(image.NodeDefaults(), func(d NodeDefault) bool { return len(d.Values) < 2 })
+		got := slices.DeleteFunc(slices.Clone(image.NodeDefaults()), func(d NodeDefault) bool { return len(d.Values) < 2 })
+		if c.name == superUsersConfig {
+			c.value = c.safest
+		}
 		if len(got) != 1 || got[0].Name != c.name || got[0].Values[1] != c.value || got[0].Safest != c.safest {
 			t.Errorf("%+v: got %+v", c, got)
 		}

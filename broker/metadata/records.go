@@ -209,6 +209,7 @@ const (
 	kindRemoteLogWithSkipped    recordKind = 40 // a RemoteLog that needs more fields than kind 26 has
 	kindPartitionWithQuorum     recordKind = 50
 	kindPartitionWithUnverified recordKind = 51
+	kindRetainDefault           recordKind = 60
 )
 
 // kind returns the oldest kind that can represent the record, so that older releases can read it unless it

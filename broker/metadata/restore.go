@@ -43,7 +43,8 @@ func Restore(prev Image, offset Offset, records []Record) (Image, Delta, error) 
 		return existed && exists && hashRecord(before) == hashRecord(after)
 	})
 	delta.BrokerConfigs = slices.DeleteFunc(delta.BrokerConfigs, func(n NodeID) bool {
-		return slices.Equal(prev.BrokerConfigs(n), next.BrokerConfigs(n))
+		defaultsChanged := n == ControllerStaticConfig && !sameDefaults(prev.defaults, next.defaults)
+		return !defaultsChanged && slices.Equal(prev.BrokerConfigs(n), next.BrokerConfigs(n))
 	})
 	return next, delta, nil
 }

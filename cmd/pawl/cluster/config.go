@@ -53,6 +53,7 @@ func configCommand(a *cli.App) *cobra.Command {
 		Use: "config", Short: "Show or change broker settings while the cluster runs", Args: cli.Positional(),
 		Long: `Show or change the dynamic broker settings of the whole cluster, or with --node those of one node. A node's own value
 overrides the cluster's, which overrides the node's configuration file. The changes of one command apply together or not at all.
+Of the nodes' values for retention and durability, all nodes apply the safest.
 
 Without --set and --delete, the command lists what is set for the whole cluster, or with --node every setting in effect there.`,
 		Example: `  pawl cluster config --set log.retention.ms=86400000
@@ -194,7 +195,8 @@ func changeConfig(ctx context.Context, a *cli.App, client *kgo.Client, scope con
 // the cluster may be newer than this program.
 func checkDeletable(ctx context.Context, client *kgo.Client, scope configScope, key string) error {
 	for _, def := range metadata.BrokerConfigs() {
-		if def.Name == key && !def.ReadOnly {
+		// The offsets' retention is static, but deleting it releases a value that is retained from a former broker.
+		if def.Name == key && (!def.ReadOnly || key == "offsets.retention.minutes" && scope == wholeCluster) {
 			return nil
 		}
 	}

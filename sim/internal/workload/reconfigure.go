@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
@@ -83,6 +84,7 @@ func (r *reconfigurer) restore() {
 	if len(r.changed) == 0 {
 		return
 	}
+	r.set.await("a topic has one retention", cluster.HealLimit, r.differingRetention)
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	initial := r.set.NewTopic(cluster.MainTopic, 1).Configs
 	// The log cleaner's dedupe buffer gets a fixed, large size instead. A cleaner that was turned off has a backlog,
@@ -96,6 +98,27 @@ func (r *reconfigurer) restore() {
 	}
 	r.set.command(req)
 	r.set.AwaitConvergence()
+}
+
+// differingRetention describes how two nodes differ in what they keep and sync of the main topic, or returns "".
+func (r *reconfigurer) differingRetention() string {
+	image := r.set.Check.Newest()
+	t, ok := image.Topic(cluster.MainTopic)
+	if !ok || image.FeatureLevel() < metadata.LevelClusterDefaults {
+		return ""
+	}
+	var limits [][7]int64
+	for _, m := range r.set.Machines {
+		if m.Node != nil && m.Node.Image().Offset() == image.Offset() {
+			c := r.set.Check.Host.TopicConfig(m.Index, t.ID)
+			limits = append(limits, [...]int64{c.RetentionMillis, c.RetentionBytes, c.DeleteRetentionMillis,
+				c.MinCompactionLagMillis, c.MaxCompactionLagMillis, c.FlushMessages, c.FlushMillis})
+		}
+	}
+	if limits = slices.Compact(limits); len(limits) > 1 {
+		return fmt.Sprint("the nodes apply the limits ", limits)
+	}
+	return ""
 }
 
 // addTo adds a change to a request. An empty value deletes the setting. Resources are matched by name alone,

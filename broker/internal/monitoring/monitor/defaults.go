@@ -2,33 +2,65 @@ package monitor
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// differingDefaults reports each static setting that affects data and differs between nodes, unless a cluster-wide
-// value replaces it.
+// differingDefaults reports each setting that affects data, and on which the nodes disagree with each other or with the
+// value in force.
 func differingDefaults(image metadata.Image) (problems []health.Problem) {
 	for _, d := range image.NodeDefaults() {
-		if _, replaced := image.BrokerConfig(metadata.EveryBroker, d.Name); replaced || len(d.Values) < 2 {
+		isMinISR := d.Name == "min.insync.replicas"
+		hasStaticValues := isMinISR || image.FeatureLevel() < metadata.LevelClusterDefaults
+		isPending := isMinISR && d.Shared && d.Safest != strconv.Itoa(image.MinISR(&metadata.Topic{}))
+		clusterWide, isSet := image.BrokerConfig(metadata.EveryBroker, d.Name)
+		if isSet && hasStaticValues || len(d.Values) < 2 && !isPending {
 			continue
 		}
-		var values []string
+		var values, ownValues []string
 		for i, value := range d.Values {
-			values = append(values, fmt.Sprintf("%q on %s", value, formatNodes(d.Nodes[i])))
+			nodes := "a former broker"
+			if len(d.Nodes[i]) > 0 {
+				nodes = formatNodes(d.Nodes[i])
+			}
+			values = append(values, fmt.Sprintf("%q on %s", value, nodes))
+			for _, n := range d.Nodes[i] {
+				if _, isOwn := image.BrokerConfig(n, d.Name); isOwn && !hasStaticValues {
+					ownValues = append(ownValues, fmt.Sprintf("pawl cluster config --node %d --delete %s", n, d.Name))
+				}
+			}
+		}
+		if len(ownValues) > 0 && !d.Shared {
+			continue // the operator has given single nodes a value, and each applies its own
 		}
 		p := health.Problem{
 			Kind:     health.DefaultsDiffer,
-			Text:     fmt.Sprintf("the nodes' static %s differs: %s", d.Name, strings.Join(values, ", ")),
-			Cause:    "which value applies depends on the node that leads the partition or is the controller",
+			Text:     fmt.Sprintf("the nodes' %s differs: %s", d.Name, strings.Join(values, ", ")),
+			Cause:    "which value applies depends on the node that serves the request or is the controller",
 			NextStep: "give all nodes the same value and restart them",
 		}
 		if d.Shared {
-			p.Cause = fmt.Sprintf("until they agree, every node applies %q, which keeps the most", d.Safest)
+			p.Cause = fmt.Sprintf("until they agree, every node applies %q", d.Safest)
 		}
-		if !d.ReadOnly && image.CheckBrokerConfigLevel(d.Name) == nil {
+		switch {
+		case isPending:
+			p.Text = fmt.Sprintf("%s=%s is not in force yet", d.Name, d.Safest)
+			p.Cause = "it would stop writes to a partition that has too few in-sync replicas"
+			p.NextStep = "bring the missing replicas back in sync"
+		case d.Retained:
+			p.Cause = fmt.Sprintf("every node still applies %q, so that the broker's removal deletes nothing", d.Safest)
+			p.NextStep = "to apply the brokers' value and delete what it does not keep, run pawl cluster config "
+			if isSet {
+				p.NextStep += fmt.Sprintf("--set %s=%s", d.Name, clusterWide)
+			} else {
+				p.NextStep += "--delete " + d.Name
+			}
+		case len(ownValues) > 0 && clusterWide == d.Safest:
+			p.NextStep = "run " + ownValues[0]
+		case !d.ReadOnly && image.CheckBrokerConfigLevel(d.Name) == nil:
 			p.NextStep += fmt.Sprintf(", or run pawl cluster config --set %s=%s", d.Name, d.Safest)
 		}
 		problems = append(problems, p)

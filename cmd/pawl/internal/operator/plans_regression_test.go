@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -11,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/internal/kclient"
@@ -40,73 +38,11 @@ func (w *world) securedSite(t *testing.T, voters int) *site {
 	return s
 }
 
-// rejects runs a command that must fail and advise another, and then both.
-func (w *world) rejects(line, advice string) {
-	if j := w.run(command{line: line}); j.status == 0 || !strings.Contains(j.output(), "pawl "+advice) {
-		w.fail(announced, "pawl %s does not advise %s", line, advice)
-	}
-	w.must(advice, line)
-}
-
-func TestAMoveKeepsTheRetentionOfItsFormerNode(t *testing.T) {
-	regression(t, func(w *world) {
-		w.must("cluster config --node 1 --set log.retention.ms=-1", "topic create orders --replication 1", "cluster move orders 0 --to 1")
-		w.fill("orders", 30*24*time.Hour, 3, 0)
-		w.rejects("cluster move orders 0 --to 2", "cluster config --node 2 --set log.retention.ms=-1")
-		w.pass(3 * time.Second)
-	})
-}
-
-func TestUnregisteringKeepsTheRetentionOfTheNode(t *testing.T) {
-	regression(t, func(w *world) {
-		w.must("topic create orders --replication 3")
-		n := w.site.spares()[0]
-		n.settings = []string{"log.retention.ms=-1"}
-		w.startNodes(n)
-		w.faulted = true // the retention has risen
-		w.check()
-		w.fill("orders", 30*24*time.Hour, 3, 0)
-		w.stopNodes(true, n)
-		n.member = false
-		w.rejects(fmt.Sprint("cluster unregister ", n.id), "cluster config --set log.retention.ms=-1")
-		w.pass(3 * time.Second)
-	})
-}
-
-func TestAFormerBrokerKeepsItsRetentionAsAController(t *testing.T) {
-	regression(t, func(w *world) {
-		w.must("topic create orders --replication 3")
-		n := w.site.spares()[0]
-		n.settings = []string{"log.retention.ms=-1"}
-		w.startNodes(n)
-		w.stopNodes(true, n)
-		n.settings = append(n.settings, controllerRole)
-		w.startNodes(n)
-		w.stopNodes(true, n)
-		n.member = false
-		time.Sleep(patience)
-		resp, err := kclient.Send[*kmsg.UnregisterControllerResponse](w.site.client(), kclient.AnyNode, &kmsg.UnregisterControllerRequest{ControllerID: n.id})
-		if err != nil || resp.ErrorCode != kerr.InvalidRequest.Code {
-			w.fail(announced, "UnregisterController: %v, %v", resp, err)
-		}
-		w.rejects(fmt.Sprint("cluster unregister ", n.id), "cluster config --set log.retention.ms=-1")
-	})
-}
-
 func TestATieredTopicUnderALoweredDefaultIsRestored(t *testing.T) {
 	regression(t, func(w *world) {
 		w.must("topic create orders --replication 1 --config remote.storage.enable=true --config local.retention.ms=3600000",
 			"cluster move orders 0 --to 1", "cluster config --node 1 --set log.retention.ms=600000", "backup create --to "+w.backupURL(), "topic delete orders",
 			"cluster config --node 1 --delete log.retention.ms", "backup restore --yes --from "+w.backupURL())
-	})
-}
-
-func TestAMoveThatKeepsThePreferredLeaderKeepsItsRetention(t *testing.T) {
-	regression(t, func(w *world) {
-		w.must("cluster config --node 1 --set log.retention.ms=-1", "topic create orders --replication 3", "cluster move orders 0 --to 1,2,3")
-		w.startNodes(w.site.spares()[0])
-		w.must("cluster move orders 0 --to 1,2,4")
-		w.rejects("cluster move orders 0 --to 2,4", "cluster config --node 2 --set log.retention.ms=-1")
 	})
 }
 
@@ -118,6 +54,7 @@ func TestNowForOneNodeEndsOnlyItsOwnHold(t *testing.T) {
 			return strings.Contains(w.query(w.site, "cluster health").output(), "retention-held")
 		}
 		w.must("cluster config --set "+trashSetting+"=3600000", "topic create orders --replication 3")
+		w.must("cluster config --node 2 --set log.retention.ms=-1")
 		if !isHeld("cluster config --node 2 --set log.retention.ms=600000") || isHeld("cluster config --node 2 --now") {
 			w.fail(done, "the node's hold does not begin and end")
 		}
@@ -284,7 +221,7 @@ func TestANodeThatAllowsEveryoneIsReported(t *testing.T) {
 		n := w.site.spares()[0]
 		n.settings = []string{"allow.everyone.if.no.acl.found=TRUE"}
 		w.startNodes(n)
-		w.says(w.site, 0, "static allow.everyone.if.no.acl.found differs", "cluster health")
+		w.says(w.site, 0, "allow.everyone.if.no.acl.found differs", "cluster health")
 	})
 }
 

@@ -141,23 +141,6 @@ func TestAdviceLeadsToFewerReplicas(t *testing.T) {
 	})
 }
 
-func TestMoveToANodeWithItsOwnRetentionIsRejected(t *testing.T) {
-	for _, line := range []string{"cluster move orders 0 --to 4", "topic replicas orders 4"} {
-		regression(t, func(w *world) {
-			w.must("topic create orders --replication 1 --config min.insync.replicas=1 --config segment.ms=1000")
-			w.startNodes(w.site.nodes[3])
-			w.must("cluster config --node 4 --set log.retention.ms=2000 --now")
-			j := w.run(command{line: line})
-			w.pass(5 * time.Second)
-			if !strings.Contains(j.errorText(), "records of orders become unreadable") {
-				w.fail(announced, "pawl %s is not rejected", line)
-			}
-			w.follow([]command{j.command}, health.Resource{Topic: "orders"}, 0)
-			w.must("topic replicas orders 3")
-		})
-	}
-}
-
 func TestFewerReplicasKeepTheOnlyIntactCopy(t *testing.T) {
 	regression(t, func(w *world) {
 		w.must("topic create orders --replication 2 --config min.insync.replicas=1 --config segment.ms=1000")
@@ -696,21 +679,6 @@ func TestANewNodeInheritsNoRetention(t *testing.T) {
 		if j := w.run(pawl(nil, "cluster config --node %d", n.id)); j.status != 0 || strings.Contains(j.output(), "dynamic_broker_config") {
 			w.fail(done, "the node has the settings of its predecessor")
 		}
-	})
-}
-
-func TestAMoveShortensNoCompactionLag(t *testing.T) {
-	regression(t, func(w *world) {
-		const lag = "log.cleaner.min.compaction.lag.ms"
-		n := w.site.spares()[0]
-		w.startNodes(n)
-		w.must("cluster config --set "+lag+"=86400000", fmt.Sprintf("cluster config --node %d --set %s=0", n.id, lag), fmt.Sprint("cluster cordon ", n.id),
-			"topic create orders --replication 3 --config cleanup.policy=compact", fmt.Sprint("cluster uncordon ", n.id))
-		move, advice := fmt.Sprint("cluster move orders 0 --to 1,2,", n.id), fmt.Sprintf("cluster config --node %d --delete %s", n.id, lag)
-		if j := w.run(command{line: move}); j.status == 0 || !strings.Contains(j.output(), advice) {
-			w.fail(announced, "the move is not rejected")
-		}
-		w.must(advice, move)
 	})
 }
 

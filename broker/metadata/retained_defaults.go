@@ -1,0 +1,98 @@
+package metadata
+
+// Only a change of a setting shortens a retention. When the broker whose value keeps the most leaves or becomes a
+// dedicated controller, the cluster retains that value until the setting is next changed.
+
+import (
+	"fmt"
+	"slices"
+)
+
+// retainDefault is a record that retains a value of a broker setting, or releases it. It needs LevelClusterDefaults.
+type retainDefault struct {
+	Config
+	Release bool
+}
+
+func (*retainDefault) kind() recordKind { return kindRetainDefault }
+
+func (r *retainDefault) encode(b []byte) []byte {
+	return appendBool(appendString(appendString(b, r.Name), r.Value), r.Release)
+}
+
+func (r *retainDefault) String() string {
+	return fmt.Sprintf("retained default %s=%s release=%t", r.Name, r.Value, r.Release)
+}
+
+func (m Image) retainedDefaults() []Config {
+	if m.defaults == nil {
+		return nil
+	}
+	return m.defaults.retained
+}
+
+func (m *Image) retainDefault(r *retainDefault) error {
+	if m.FeatureLevel() < LevelClusterDefaults {
+		return fmt.Errorf("a retained default needs feature level %d", LevelClusterDefaults)
+	}
+	retained := slices.Clone(m.retainedDefaults())
+	i, found := slices.BinarySearchFunc(retained, r.Config, compareConfig)
+	if found {
+		m.removeFromHash(&retainDefault{Config: retained[i]})
+		retained = slices.Delete(retained, i, i+1)
+	}
+	if !r.Release {
+		retained = slices.Insert(retained, i, r.Config)
+		m.addToHash(r)
+	}
+	m.defaults = &clusterDefaults{retained: retained}
+	return nil
+}
+
+// RetainDefaults returns the records with which m keeps all data that the defaults of an earlier image keep. Below
+// LevelClusterDefaults there are none.
+func (m Image) RetainDefaults(before Image) (records []Record) {
+	if m.FeatureLevel() < LevelClusterDefaults {
+		return nil
+	}
+	var former []BrokerConfig
+	for _, n := range before.nodeSettings() {
+		if n.role != ControllerRole {
+			former = append(former, n.config.WithDynamic(before, n.node))
+		}
+	}
+	for i, n := range m.NodeDefaults() {
+		d, safest := dataDefaults[i], n.Safest
+		if d.sharing != sharedRetained || !n.Shared {
+			continue
+		}
+		for _, config := range former {
+			safest = d.safer(safest, d.value(config))
+		}
+		if safest != n.Safest {
+			records = append(records, &retainDefault{Config: Config{d.name, safest}})
+		}
+	}
+	return records
+}
+
+// ReleaseDefaults returns the records that release the retained values of the named settings, and of those that a
+// change since an earlier image has made the same on all brokers.
+func (m Image) ReleaseDefaults(before Image, names ...string) (records []Record) {
+	for _, d := range dataDefaults {
+		if _, ok := findValue(m.retainedDefaults(), d.name); !ok {
+			continue
+		}
+		values := d.brokerValues(m)
+		if slices.Contains(names, d.name) || len(values) == 1 && !slices.Equal(values, d.brokerValues(before)) {
+			records = append(records, &retainDefault{Config: Config{Name: d.name}, Release: true})
+		}
+	}
+	return records
+}
+
+// brokerValues returns the distinct values that the brokers have.
+func (d dataDefault) brokerValues(m Image) []string {
+	brokers := slices.DeleteFunc(m.nodeSettings(), func(n nodeSettings) bool { return n.role == ControllerRole })
+	return d.resolve(brokers, nil, m.FeatureLevel()).Values
+}
