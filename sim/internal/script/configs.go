@@ -58,6 +58,31 @@ func (m configModel) synonyms(s setting, r resource, n node) (values []sourcedVa
 	return append(values, sourcedValue{s.byDefault, kmsg.ConfigSourceDefaultConfig})
 }
 
+// inForce is synonyms, but a node that has another cleanup policy than the one that all share also lists that one.
+func (m configModel) inForce(e *env, s setting, r resource, n node) []sourcedValue {
+	values := m.synonyms(s, r, n)
+	_, isSetOnResource := m[r][s]
+	if s != policy || isSetOnResource && r != topic {
+		return values
+	}
+	common := func(nodes ...node) string {
+		policies := []string{"compact", "delete"}
+		for _, n := range nodes {
+			own := m.synonyms(s, brokerResource(n), n)[0].Value
+			policies = slices.DeleteFunc(policies, func(p string) bool { return !strings.Contains(own, p) })
+		}
+		return strings.Join(policies, ",")
+	}
+	shared := sourcedValue{common(e.NodeIDs()...), kmsg.ConfigSourceStaticBrokerConfig}
+	switch {
+	case shared.Value == common(n):
+		return values
+	case isSetOnResource:
+		return slices.Insert(values, 1, shared)
+	}
+	return slices.Insert(values, 0, shared)
+}
+
 // changeConfigs alters configs at every level, and compares their descriptions and their effects with a model.
 func changeConfigs(e *env) {
 	inFile := pick(e.rng, settings...)
@@ -155,7 +180,7 @@ func asAlterConfigs(incremental *kmsg.IncrementalAlterConfigsRequest) kmsg.Reque
 func (m configModel) checkDescription(e *env, r resource, n node) {
 	got, want := map[string][]sourcedValue{}, map[string][]sourcedValue{}
 	for _, s := range settings {
-		want[s.nameOn(r)] = m.synonyms(s, r, n)
+		want[s.nameOn(r)] = m.inForce(e, s, r, n)
 	}
 	req := &kmsg.DescribeConfigsRequest{IncludeSynonyms: true, Resources: []kmsg.DescribeConfigsRequestResource{{
 		ResourceType: r.kind(), ResourceName: string(r), ConfigNames: slices.Sorted(maps.Keys(want)),
@@ -172,7 +197,7 @@ func (m configModel) checkDescription(e *env, r resource, n node) {
 
 func (m configModel) checkEffects(e *env) {
 	isStrict := func(s setting) bool {
-		return slices.Contains(strings.Split(m.synonyms(s, topic, e.partition().Leader)[0].Value, ","), s.strict)
+		return slices.Contains(strings.Split(m.inForce(e, s, topic, e.partition().Leader)[0].Value, ","), s.strict)
 	}
 	e.produce(acksAll, message{valueBytes: 100}, errorIf(isStrict(maxBytes), kerr.MessageTooLarge))
 	e.produce(acksAll, message{keyless: true}, errorIf(isStrict(policy), kerr.InvalidRecord))

@@ -14,7 +14,8 @@ func TestBrokersDefaultsApplyBesideADedicatedController(t *testing.T) {
 	t.Parallel()
 	c := commands{newCluster(t, 1), t}
 	controller := c.Nodes[0]
-	controller.Settings = append(controller.Settings, "process.roles=controller", "controller.quorum.voters=1@"+controller.PeerAddr)
+	controller.Settings = append(controller.Settings, "process.roles=controller",
+		"pawl.peer.listen="+controller.PeerAddr, "controller.quorum.voters=1@"+controller.PeerAddr)
 	c.Start()
 	for range 2 {
 		c.Join(c.Nodes[:1], "process.roles=broker", "default.replication.factor=2", "num.partitions=4", "min.insync.replicas=2")
