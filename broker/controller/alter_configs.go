@@ -11,6 +11,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/impact"
 )
 
 // AlterConfigs and IncrementalAlterConfigs
@@ -99,9 +100,6 @@ func (c *Controller) IncrementalAlterConfigs(image metadata.Image, req *kmsg.Inc
 		result.ErrorCode, result.ErrorMessage = wire.Code(err), wire.Message(err)
 		resp.Resources = append(resp.Resources, result)
 	}
-	if req.ValidateOnly {
-		return Result{Response: resp}
-	}
 	res := retention.result(d, resp)
 	for i := range resp.Resources {
 		r := &resp.Resources[i]
@@ -109,8 +107,15 @@ func (c *Controller) IncrementalAlterConfigs(image metadata.Image, req *kmsg.Inc
 		setTrashNotice(&r.UnknownTags, retention.notice(resource))
 		if tags := &req.Resources[i].UnknownTags; r.ErrorCode == 0 && wire.AsksForEffects(tags) {
 			skip, _ := wire.GetTag(tags, wire.TagTrashSkip)
-			setEffects(&r.UnknownTags, c.resourceEffects(image, d.image, resource, skip == 1))
+			effects := c.resourceEffects(image, d.image, resource, skip == 1)
+			setEffects(&r.UnknownTags, append(effects, d.releaseEffects(res.Records, resource)...))
+			if slices.ContainsFunc(effects, func(e impact.Effect) bool { return e.Held }) { // which says the rest
+				setTrashNotice(&r.UnknownTags, "to delete them at once, repeat the command with --now")
+			}
 		}
+	}
+	if req.ValidateOnly {
+		return Result{Response: resp}
 	}
 	return res
 }

@@ -83,13 +83,17 @@ func (c *Controller) DeleteTopics(image metadata.Image, req *kmsg.DeleteTopicsRe
 			record, notice := c.deletionRecord(image, topic)
 			acls := d.dropDeletedACLs(topic, record)
 			if err = d.addWithQuota(int(topic.Partitions), slices.Concat(d.fenceDeletedMirror(image, topic), []metadata.Record{record}, acls)...); err == nil {
+				if wire.AsksForEffects(&entries[i].UnknownTags) {
+					trash := c.trashFor(image, topic)
+					setEffects(&t.UnknownTags, impact.DeleteTopic(topic.Name, trash))
+					if trash > impact.NoTrash {
+						notice = "" // the effect says the same
+					}
+				}
 				if len(acls) > 0 {
 					notice = strings.TrimSuffix("the grants that the link had copied for the mirror are removed, until it mirrors the topic again; "+notice, "; ")
 				}
 				setTrashNotice(&t.UnknownTags, notice)
-				if wire.AsksForEffects(&entries[i].UnknownTags) {
-					setEffects(&t.UnknownTags, impact.DeleteTopic(topic.Name, c.trashFor(image, topic)))
-				}
 			}
 		}
 		inResponse[ref] = true

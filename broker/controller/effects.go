@@ -11,15 +11,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/impact"
 )
 
 // maxEffects bounds the effects of one change of settings, which may concern every topic.
 const maxEffects = 1000
 
-func setEffects(tags *kmsg.Tags, effects []impact.Effect) {
-	wire.SetEffects(tags, impact.Sentences(effects))
+func setEffects(tags *kmsg.Tags, effects []impact.Effect) { impact.Attach(tags, effects) }
+
+// withEffects adds effects to the response that carries a plan of moves or a listing of the trash.
+func withEffects(resp kmsg.Response, effects []impact.Effect) kmsg.Response {
+	setEffects(&resp.(*kmsg.AlterPartitionAssignmentsResponse).UnknownTags, effects)
+	return resp
 }
 
 func impactOf(image metadata.Image, p *metadata.Partition) impact.Partition {
@@ -81,6 +84,23 @@ func (c *Controller) resourceEffects(before, after metadata.Image, r configResou
 		return effects
 	}
 	return nil
+}
+
+// releaseEffects returns the effects of the records that end the hold of a retention which is still lowered.
+func (d *draft) releaseEffects(records []metadata.Record, r configResource) (effects []impact.Effect) {
+	for _, record := range records {
+		release, ok := record.(*metadata.SetTrash)
+		if !ok || release.Trash.Held != (metadata.Retention{}) {
+			continue
+		}
+		t, _ := d.image.TopicByID(release.Topic)
+		kept := configuredRetention(t, d.brokerConfig())
+		isAltered := r.kind == kmsg.ConfigResourceTypeBroker || r == configResource{kmsg.ConfigResourceTypeTopic, t.Name}
+		if isAltered && kept.Max(t.Trash.Held) != kept {
+			effects = append(effects, impact.ReleaseHold(t.Name))
+		}
+	}
+	return effects
 }
 
 func takesReplicas(image metadata.Image) bool {

@@ -211,5 +211,6 @@ func (c *Controller) TryBalance(
 	if balanceReq.DryRun {
 		s.records = nil
 	}
-	return s.result(describePlan(s, usage, balanceReq).Response(req)), true
+	described, effects := describePlan(s, usage, balanceReq)
+	return s.result(withEffects(described.Response(req), effects)), true
 }

@@ -14,7 +14,7 @@ import (
 // describePlan builds the response to a rebalance request: the planned replica moves that are
 // unfinished, in order of topic name, and each broker's load before and after them. It includes
 // the manual reassignments that req asks for, and those that involve its topic or nodes.
-func describePlan(s *sequence, usage balance.Usage, req *wire.BalanceRequest) wire.BalancePlan {
+func describePlan(s *sequence, usage balance.Usage, req *wire.BalanceRequest) (_ wire.BalancePlan, all []impact.Effect) {
 	image := s.image
 	plan := wire.BalancePlan{Moves: []wire.BalanceMove{}, Nodes: []wire.BalanceNode{}}
 	before, after := brokerLoads{}, brokerLoads{}
@@ -27,11 +27,12 @@ func describePlan(s *sequence, usage balance.Usage, req *wire.BalanceRequest) wi
 			before.add(from, leader, size)
 			move, planned := image.PlannedMove(p.Topic, p.Index)
 			if planned || p.Reassigning() && (req.Manual || t.Name == req.Topic || len(intersect(p.Replicas, req.Nodes)) > 0) {
-				added := without(to, from)
+				added, effects := without(to, from), reassignmentEffects(image, p, to)
+				all = append(all, effects...)
 				described := wire.BalanceMove{
 					Topic: t.Name, Partition: p.Index, From: toInt32s(from), To: toInt32s(to), Copies: len(added),
 					Started: !planned || moveStarted(p, move), Blocked: balance.BlockedReason(image, p, to),
-					Manual: !planned, Effects: impact.Sentences(reassignmentEffects(image, p, to)),
+					Manual: !planned, Effects: impact.Sentences(effects),
 				}
 				if described.Started {
 					described.Limit = s.copyLimit(t, p, planned)
@@ -53,7 +54,7 @@ func describePlan(s *sequence, usage balance.Usage, req *wire.BalanceRequest) wi
 			plan.Nodes = append(plan.Nodes, wire.BalanceNode{Node: int32(b.Node), Before: before[b.Node], After: after[b.Node]})
 		}
 	}
-	return plan
+	return plan, all
 }
 
 // copyLimit returns what slows a reassignment, or "".

@@ -73,7 +73,8 @@ func (c *Controller) trashRequest(image metadata.Image, req kmsg.Request, r *wir
 	if err != nil {
 		return Result{Response: wire.ErrorResponse(req, err)}
 	}
-	return Result{Records: d.records, Response: wire.TrashListing{Effects: impact.Sentences(effects)}.Response(req)}
+	listing := wire.TrashListing{Effects: impact.Sentences(effects)}
+	return Result{Records: d.records, Response: withEffects(listing.Response(req), effects)}
 }
 
 func (c *Controller) undelete(d *draft, t *metadata.Topic, name string) error {

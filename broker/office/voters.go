@@ -90,7 +90,8 @@ func (o *Office) proposeVoterChange(c *controller.VoterChange) error {
 	case errors.Is(err, quorum.ErrNotLeader):
 		return metadata.ErrNotQuorumLeader
 	case errors.Is(err, quorum.ErrTooFewVoters): // Kafka would attempt the change, and time out
-		return fmt.Errorf("%w: %w; first start or remove the voters that are down, or add one", wire.ErrTimedOut, err)
+		// The timeout only selects the error code, so it is left out of the message.
+		return fmt.Errorf("%w; first start or remove the voters that are down, or add one%.0w", err, wire.ErrTimedOut)
 	case err != nil:
 		return fmt.Errorf("%w: %w", wire.ErrTimedOut, err)
 	}

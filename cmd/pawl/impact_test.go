@@ -35,7 +35,7 @@ func TestCommandsStateTheirEffects(t *testing.T) {
 	const final = "the change to orders is irreversible"
 	d.expect(true, "cluster config --set log.retention.ms=9000000", "records of orders become unreadable", final)
 	d.expect(true, "cluster config --set pawl.trash.retention.ms=3600000")
-	if out := d.expect(true, "topic config orders --set retention.ms=8000000", "setting it back within 1h") + d.expect(true, "topic delete orders", "can undo"); strings.Contains(out, final) {
+	if out := d.expect(true, "topic config orders --set retention.ms=8000000", "deletes older records in 1h,") + d.expect(true, "topic delete orders", "can undo"); strings.Contains(out, final) {
 		t.Errorf("with the trash on:\n%s", out)
 	}
 	d.expect(true, "topic undelete orders")

@@ -191,8 +191,8 @@ func (r *restoration) validateTopic(t *TopicPlan) (Settings, error) {
 	}
 	if errors.Is(err, kerr.InvalidConfig) {
 		advice := "--set changes a topic setting"
-		if strings.Contains(err.Error(), "needs an object store") {
-			advice = "or restore without tiered storage, with --set remote.storage.enable=false"
+		if strings.EqualFold(string(settings["remote.storage.enable"]), "true") {
+			advice += ", and --set remote.storage.enable=false restores without tiered storage"
 		}
 		err = fmt.Errorf("%w; %s", err, advice)
 	}

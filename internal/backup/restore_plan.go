@@ -79,6 +79,8 @@ type RestorePlan struct {
 	Access []impact.AccessEffect `json:"access,omitempty"`
 	// Warnings describe what the restored cluster will lack.
 	Warnings []string `json:"warnings"`
+	// Summary has the Warnings for a person to read, with like ones counted.
+	Summary []string `json:"-"`
 
 	restoration *restoration
 }
@@ -134,7 +136,8 @@ func PlanRestore(env *Env, options RestoreOptions) (*RestorePlan, error) {
 	plan := &RestorePlan{
 		Backup:      m.summary(),
 		Topics:      slices.Clone(r.topics),
-		Warnings:    append(r.warnings(), open...),
+		Warnings:    append(r.warnings(impact.Sentences), open...),
+		Summary:     append(r.warnings(impact.Summary), open...),
 		Schemas:     r.countRestoredSchemas(),
 		Access:      r.access.effects,
 		restoration: r,
@@ -308,8 +311,9 @@ func (p *RestorePlan) countGroups() {
 		}
 	}
 	if len(skipped) > 0 {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("no offsets are written in topics that are already restored, since groups may have moved on there, such as %q; "+
-			"if an earlier restore has left them out, restore those topics again under a --prefix, or after deleting them", skipped[0]))
+		text := fmt.Sprintf("no offsets are written in topics that are already restored, since groups may have moved on there, such as %q; "+
+			"if an earlier restore has left them out, restore those topics again under a --prefix, or after deleting them", skipped[0])
+		p.Warnings, p.Summary = append(p.Warnings, text), append(p.Summary, text)
 	}
 }
 
@@ -343,14 +347,16 @@ func (r *restoration) selectGroups() (groups []Group) {
 	return groups
 }
 
-func (r *restoration) warnings() []string {
+// warnings returns the plan's warnings. format writes those about single topics.
+func (r *restoration) warnings(format func([]impact.Effect) []string) []string {
+	var notes []impact.Effect
 	warnings := append([]string{}, r.defaultsWarnings()...)
 	if r.options.ID == "" && len(r.manifest.Foreign) > 0 {
 		warnings = append(warnings, describeForeign(r.manifest.Foreign)+"; --id selects one of those")
 	}
 	for _, t := range r.topics {
 		if t.State == TopicMissing && r.options.Replication == 0 && t.Replication < t.source.Replication {
-			warnings = append(warnings, fmt.Sprintf("topic %s: the replication factor is lowered from %d to %d, the number of active brokers",
+			notes = append(notes, impact.Note(t.Name, "topic %s: the replication factor is lowered from %d to %d, the number of active brokers",
 				t.Name, t.source.Replication, t.Replication))
 		}
 		if t.State == TopicPartial { // an earlier command may have had other options
@@ -358,13 +364,16 @@ func (r *restoration) warnings() []string {
 			maps.Copy(t.settings.own, r.options.Settings)
 		}
 		if t.State != TopicRestored {
-			warnings = append(warnings, t.retentionWarnings(r.env.Wall())...)
+			for _, text := range t.retentionWarnings(r.env.Wall()) {
+				notes = append(notes, impact.Note(t.Name, "%s", text))
+			}
 		}
 		otherReplication := r.options.Replication != 0 && r.options.Replication != t.Replication
 		if t.State == TopicPartial && (len(r.options.Settings) > 0 || otherReplication) {
-			warnings = append(warnings, fmt.Sprintf("topic %s: it exists already, so it keeps its replication factor, and gets --set when it is complete", t.Name))
+			notes = append(notes, impact.Note(t.Name, "topic %s: it exists already, so it keeps its replication factor, and gets --set when it is complete", t.Name))
 		}
 	}
+	warnings = append(warnings, format(notes)...)
 	if r.options.isWhole() && len(r.manifest.ACLs) > 0 && !r.hasAuthorizer {
 		warnings = append(warnings, "the ACLs are not restored, because the cluster has no authorizer; set authorizer.class.name and repeat the command")
 	}

@@ -80,7 +80,8 @@ func (e AccessEffect) String() string {
 	if e.Gains {
 		verb = "gains"
 	}
-	return fmt.Sprintf("%s %s %s on %s", subject, verb, strings.Join(e.Operations, ", "), strings.Join(e.Resources, ", "))
+	resources := examples(e.Resources, 2*maxExamples)
+	return fmt.Sprintf("%s %s %s on %s", subject, verb, strings.Join(e.Operations, ", "), resources)
 }
 
 const anyPrincipal, anyHost = "User:*", "*"

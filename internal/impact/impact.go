@@ -15,15 +15,19 @@ const (
 	Irreversible Kind = "irreversible" // no command undoes the change
 )
 
-// Effect is one consequence of a change.
+// Effect is one consequence of a change. The names of its fields are part of the protocol; see Attach.
 type Effect struct {
 	Kind Kind
 	// Subject is a topic such as "orders", a partition such as "orders/0", or a phrase such as "the metadata".
 	Subject string
-	// Reason is a clause. It contains the word of no Kind.
+	// Topic is the topic that Subject names, in the effects of a change of settings.
+	Topic string
+	// Reason is a clause that contains the word of no Kind. Without a Kind, it is the whole sentence.
 	Reason string
 	// Temporary means that the same change would do less harm after a wait, because replicas or voters are catching up.
 	Temporary bool
+	// Held means that the trash delays the effect.
+	Held bool
 	// Setting is the topic setting whose change from From to To has the effect, or "".
 	Setting, From, To string
 }
@@ -31,6 +35,8 @@ type Effect struct {
 // String returns a sentence on one line, with the subject and the word of exactly one Kind.
 func (e Effect) String() string {
 	switch {
+	case e.Kind == "":
+		return e.Reason
 	case e.Kind == Irreversible:
 		return fmt.Sprintf("the change to %s is %s: %s", e.Subject, e.Kind, e.Reason)
 	case e.Kind == Unreadable && e.Setting != "":

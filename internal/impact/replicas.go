@@ -13,7 +13,8 @@ type Partition struct {
 }
 
 func (p Partition) effect(kind Kind, temporary bool, format string, args ...any) Effect {
-	return Effect{Kind: kind, Subject: fmt.Sprintf("%s/%d", p.Topic, p.Index), Temporary: temporary, Reason: fmt.Sprintf(format, args...)}
+	subject := fmt.Sprintf("%s/%d", p.Topic, p.Index)
+	return Effect{Kind: kind, Subject: subject, Topic: p.Topic, Temporary: temporary, Reason: fmt.Sprintf(format, args...)}
 }
 
 // StopReplica returns the effects of stopping a node that is in the ISR of p.
@@ -76,6 +77,13 @@ func RemoveReplica(p Partition, node int32, onlyComplete bool) []Effect {
 		return []Effect{p.effect(Unreadable, false, "broker %d is the only replica with all committed records", node)}
 	}
 	return []Effect{p.effect(LessDurable, false, "node %d is one of its %d replicas", node, p.Replicas)}
+}
+
+// ElectUnclean returns the effect of an unclean election.
+func ElectUnclean(topic string, index int32) Effect {
+	return Partition{Topic: topic, Index: index}.effect(Irreversible, false,
+		"the other replicas drop all records that the elected one lacks, even acknowledged ones, "+
+			"and so does a former replica that returns, or whose node gets the partition again")
 }
 
 // CordonLastNode returns the effect of leaving no node that takes new replicas.

@@ -18,7 +18,9 @@ const (
 	UnknownTrash Trash = -1 // counts as none
 )
 
-func (t Trash) String() string { return (time.Duration(t) * time.Millisecond).String() }
+func (t Trash) String() string {
+	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace((time.Duration(t) * time.Millisecond).String())
+}
 
 // final returns the effect of deleting records that the trash does not keep.
 func (t Trash) final(topic string) Effect {
@@ -26,7 +28,7 @@ func (t Trash) final(topic string) Effect {
 	if t == UnknownTrash {
 		reason = "the trash is not known to be on"
 	}
-	return Effect{Kind: Irreversible, Subject: topic, Reason: reason}
+	return Effect{Kind: Irreversible, Subject: topic, Topic: topic, Reason: reason}
 }
 
 // DeleteTopic returns the effects of deleting a topic.
@@ -39,7 +41,20 @@ func DeleteTopic(topic string, trash Trash) []Effect {
 		return []Effect{e, trash.final(topic)}
 	}
 	e.Reason += fmt.Sprintf(", which pawl topic undelete can undo for %v, or less if a disk runs short of space", trash)
+	e.Reason += "; pawl topic purge erases it"
 	return []Effect{e}
+}
+
+// DeleteDeadLetters returns the effect on a share group of deleting its dead-letter topic.
+func DeleteDeadLetters(topic, group string) Effect {
+	reason := "its topic " + topic + " is deleted, so the dead letters there cannot be redriven"
+	return Effect{Kind: Unreadable, Subject: "the dead-letter queue of group " + group, Reason: reason}
+}
+
+// ReleaseHold returns the effect of applying a lowered retention that the trash has delayed.
+func ReleaseHold(topic string) Effect {
+	reason := "its lowered retention applies at once, and deletes the records that the trash has kept"
+	return Effect{Kind: Irreversible, Subject: topic, Topic: topic, Reason: reason}
 }
 
 // Purge returns the effects of erasing a topic from the trash.
@@ -54,6 +69,9 @@ func UndeleteOffline(topic string, index int32) Effect {
 
 // Trim returns the effects of deleting the records of a partition below an offset, which bypasses the trash.
 func Trim(topic string, index int32, before int64) []Effect {
+	if before == 0 {
+		return nil
+	}
 	e := Partition{Topic: topic, Index: index}.effect(Irreversible, false, "its records below offset %d are deleted, and the trash does not keep them", before)
 	return []Effect{e}
 }
@@ -131,12 +149,16 @@ func Configure(topic string, before, after Settings, trash Trash) (effects []Eff
 			continue
 		}
 		reason := fmt.Sprintf("changing %s from %q to %q %s", r.setting, from, to, r.consequence)
-		if r.held && trash > NoTrash {
-			reason += fmt.Sprintf(", which setting it back within %v prevents, unless a disk runs short of space", trash)
+		held := r.held && trash > NoTrash
+		if held {
+			reason += fmt.Sprintf(" in %v, or sooner if a disk runs short of space; set it back to keep them", trash)
 		} else if r.kind == Unreadable {
 			final = true
 		}
-		effects = append(effects, Effect{Kind: r.kind, Subject: topic, Setting: r.setting, From: from, To: to, Reason: reason})
+		effects = append(effects, Effect{
+			Kind: r.kind, Subject: topic, Topic: topic, Reason: reason,
+			Held: held, Setting: r.setting, From: from, To: to,
+		})
 	}
 	if final {
 		effects = append(effects, trash.final(topic))

@@ -77,5 +77,5 @@ type describedError struct {
 	message string
 }
 
-func (e *describedError) Error() string { return e.code.Message + ": " + e.message }
+func (e *describedError) Error() string { return e.message + " [" + e.code.Message + "]" }
 func (e *describedError) Unwrap() error { return e.code }

@@ -51,17 +51,21 @@ type outcome struct {
 	Text      string `json:",omitempty"`
 	Code      int16  `json:",omitempty"`
 	Retriable bool   `json:",omitempty"`
+	Source    bool   `json:",omitempty"` // the error is an ErrSource
 }
 
 func (o *outcome) Error() string { return o.Text }
 
 // Is matches the error code. Unwrap would also make that code decide whether the error is retriable.
-func (o *outcome) Is(target error) bool { return target == kerr.ErrorForCode(o.Code) }
+func (o *outcome) Is(target error) bool {
+	return target == kerr.ErrorForCode(o.Code) || o.Source && target == ErrSource
+}
 
 func encodeOutcome(result any, err error) []byte {
 	o := outcome{Result: result}
 	if err != nil {
 		o = outcome{Text: fmt.Sprintf("%.65536s", err), Retriable: kclient.Retriable(err)}
+		o.Source = errors.Is(err, ErrSource)
 		if code, ok := errors.AsType[*kerr.Error](err); ok {
 			o.Code = code.Code
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
+	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
@@ -27,10 +28,13 @@ type Note struct {
 
 func (n Note) String() string { return n.Subject + ": " + n.Text }
 
+// Effect returns the note in the form that impact.Summary takes.
+func (n Note) Effect() impact.Effect { return impact.Note(n.Subject, "%s", n) }
+
 const maxNotes = 1000
 
-// SourceErrorPrefix begins the error of a Check that cannot reach the source or log in.
-const SourceErrorPrefix = "cannot read the source at"
+// ErrSource means that a Check cannot reach the source or log in.
+var ErrSource = errors.New("cannot read the source")
 
 // syncMode is the purpose of a round.
 type syncMode int
@@ -143,7 +147,7 @@ func (s *syncer) begin() (err error) {
 		return fmt.Errorf("link %s has changed: %w", s.link.Name, kerr.FencedLeaderEpoch)
 	}
 	if err := s.source.read(s.memory.failures); err != nil {
-		return fmt.Errorf("%s %s: %w", SourceErrorPrefix, strings.Join(s.spec.Bootstrap, ","), err)
+		return fmt.Errorf("%w at %s: %w", ErrSource, strings.Join(s.spec.Bootstrap, ","), err)
 	}
 	s.plan.SourceCluster = s.source.clusterID
 	switch id := s.source.clusterID; {
@@ -206,13 +210,22 @@ func (s *syncer) record(n Note) {
 	s.plan.Notes = append(s.plan.Notes, n)
 }
 
-// mergeNotes sorts notes, with the blocking ones first, and bounds their number.
+// mergeNotes sorts notes, with the blocking ones first, and bounds their number. It omits the commonest.
 func mergeNotes(notes []Note) []Note {
 	rank := map[bool]int{true: 0, false: 1}
 	slices.SortStableFunc(notes, func(a, b Note) int {
 		return cmp.Or(rank[a.Blocking]-rank[b.Blocking], strings.Compare(a.Subject, b.Subject), strings.Compare(a.Text, b.Text))
 	})
 	if notes = slices.Compact(notes); len(notes) > maxNotes {
+		count, nth := map[string]int{}, map[Note]int{}
+		for _, n := range notes {
+			pattern := n.Effect().Pattern()
+			count[pattern]++
+			nth[n] = count[pattern]
+		}
+		slices.SortStableFunc(notes, func(a, b Note) int {
+			return cmp.Or(rank[a.Blocking]-rank[b.Blocking], nth[a]-nth[b])
+		})
 		return append(notes[:maxNotes:maxNotes], Note{Subject: "link", Text: fmt.Sprintf("%d more notes are omitted", len(notes)-maxNotes)})
 	}
 	return notes

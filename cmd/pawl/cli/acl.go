@@ -8,9 +8,10 @@ import (
 	"io"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // This file implements `pawl acl`.
@@ -221,13 +222,7 @@ func deleteACLs(ctx context.Context, client *kgo.Client, filters []acl) (acls []
 }
 
 // responseError returns the error for a response's code and message, or nil if the code is 0.
-func responseError(code int16, message *string) error {
-	err := kerr.ErrorForCode(code)
-	if err == nil || message == nil {
-		return err
-	}
-	return WithMessage(err, *message)
-}
+func responseError(code int16, message *string) error { return kclient.BrokerError(code, message) }
 
 func nilIfEmpty(s string) *string {
 	if s == "" {

@@ -102,14 +102,14 @@ func (a *App) explainAt(addrs string, err error, topic string) error {
 	switch {
 	case err == nil || errors.As(err, &usageError{}) || errors.As(err, new(*registryclient.Error)):
 		return err
-	case errors.Is(err, kerr.UnknownTopicID):
+	case topic != "" && errors.Is(err, kerr.UnknownTopicID):
 		return fmt.Errorf("topic %s: deleted, and possibly re-created, during the command: see pawl topic describe %s", topic, topic)
-	case errors.Is(err, kerr.UnknownTopicOrPartition):
+	case topic != "" && errors.Is(err, kerr.UnknownTopicOrPartition):
 		if advice := a.undeleteAdvice(topic); advice != "" {
 			return fmt.Errorf("topic %s: %s", topic, advice)
 		}
 		return fmt.Errorf("topic %s: unknown to the brokers at %s: create it with: pawl topic create %s", topic, addrs, topic)
-	case errors.Is(err, kerr.TopicAlreadyExists):
+	case topic != "" && errors.Is(err, kerr.TopicAlreadyExists):
 		return fmt.Errorf("topic %s: already exists at %s: see it with: pawl topic describe %s", topic, addrs, topic)
 	case IsUnsupported(err):
 		return fmt.Errorf("%s%w at %s: upgrade the broker", topicPrefix(topic), errUnsupportedRequest, addrs)
@@ -123,8 +123,8 @@ func (a *App) explainAt(addrs string, err error, topic string) error {
 		return fmt.Errorf("%sa request timed out (%w): %s", topicPrefix(topic), err, timeoutAdvice)
 	case isTimeout(err): // the broker may be healthy and waiting for another, so its address is left out
 		return fmt.Errorf("%sthe command did not complete within %v (%w): %s", topicPrefix(topic), a.timeout.Duration, context.DeadlineExceeded, timeoutAdvice)
-	case isBrokerErr:
-		return fmt.Errorf("%sthe cluster at %s returned %w: %s", topicPrefix(topic), addrs, err, brokerErrorAdvice(brokerErr))
+	case isBrokerErr && brokerErr.Retriable:
+		return fmt.Errorf("%s%w (brokers %s): %s", topicPrefix(topic), err, addrs, brokerErrorAdvice(brokerErr))
 	case dialFailed:
 		return noBrokerError(netErr.Addr.String(), err)
 	}
@@ -169,8 +169,5 @@ func brokerErrorAdvice(err *kerr.Error) string {
 	if err == kerr.KafkaStorageError || err == kerr.LeaderNotAvailable || err == kerr.NotEnoughReplicas {
 		return "pawl cluster health names the cause and the next step"
 	}
-	if err.Retriable {
-		return "try again"
-	}
-	return "the error is not retriable"
+	return "try again"
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -63,7 +65,10 @@ func (a *App) groupList() *cobra.Command {
 	}
 }
 
-type seekFlags struct{ share, dryRun bool }
+type seekFlags struct {
+	share, dryRun bool
+	shift         *shift // replaces the position, unless it is nil
+}
 
 func (a *App) groupSeek() *cobra.Command {
 	var topic, to string
@@ -83,8 +88,10 @@ A group that does not exist is created as a consumer group, or with --share as a
 				return Usage("--topic and --to are required")
 			}
 			target, err := parsePosition(to, time.Now())
-			if err != nil {
-				return Usage("--to %s: want start, end, an offset, a time, or an age", to)
+			if by, shiftErr := strconv.ParseInt(to, 10, 64); shiftErr == nil && strings.ContainsAny(to, "+-") {
+				flags.shift = &shift{by: by}
+			} else if err != nil {
+				return Usage("--to %s: want start, end, an offset, +N, -N, a time, or an age", to)
 			}
 			return a.WithClient(cmd.Context(), topic, func(ctx context.Context, client *kgo.Client) error {
 				set, err := selectPartitions(ctx, client, topic, partitions)
@@ -97,7 +104,7 @@ A group that does not exist is created as a consumer group, or with --share as a
 	}
 	cmd.Flags().StringVar(&topic, "topic", "", "the topic")
 	cmd.Flags().Int32SliceVar(&partitions, "partition", nil, "only these partitions (default all)")
-	cmd.Flags().StringVar(&to, "to", "", "start, end, an offset, a time, or an age (15m)")
+	cmd.Flags().StringVar(&to, "to", "", "start, end, an offset, a shift (+1, -100), a time, or an age (15m)")
 	cmd.Flags().BoolVar(&flags.share, "share", false, "the group is a share group, or is created as one")
 	cmd.Flags().BoolVar(&flags.dryRun, "dry-run", false, "print the new offsets without committing them")
 	return cmd
@@ -126,7 +133,12 @@ func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set pa
 	if err := loadOffsets(ctx, client, g); err != nil {
 		return err
 	}
-	resolved, err := set.resolve(ctx, target)
+	var resolved map[int32]int64
+	if flags.shift != nil {
+		resolved, err = flags.shift.resolve(ctx, set, g)
+	} else {
+		resolved, err = set.resolve(ctx, target)
+	}
 	if err != nil {
 		return err
 	}

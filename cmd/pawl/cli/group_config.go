@@ -187,12 +187,9 @@ func requiredDeadLetterPrefix(ctx context.Context, client *kgo.Client, admin *ka
 }
 
 func groupConfigError(group string, code int16, message *string) error {
-	err := kerr.ErrorForCode(code)
+	err := responseError(code, message)
 	if err == nil {
 		return nil
-	}
-	if message != nil {
-		err = WithMessage(err, *message)
 	}
 	return fmt.Errorf("group %s: %w", group, err)
 }

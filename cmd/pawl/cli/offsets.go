@@ -134,3 +134,24 @@ func (p position) absolute() (offset int64, ok bool) {
 	offset = p.EpochOffset().Offset
 	return offset, p.timestampMillis < 0 && offset >= 0
 }
+
+// shift moves a group's offsets, at most to the start or the end of each partition.
+type shift struct {
+	by   int64
+	from *kclient.Group // as the first attempt found it, so that a retry does not shift twice
+}
+
+func (s *shift) resolve(ctx context.Context, set partitionSet, g *kclient.Group) (map[int32]int64, error) {
+	s.from = cmp.Or(s.from, g)
+	starts, startErr := set.listOffsets(ctx, kclient.Earliest, kclient.ReadUncommitted)
+	ends, endErr := set.listOffsets(ctx, kclient.Latest, kclient.ReadUncommitted)
+	offsets := map[int32]int64{}
+	for _, p := range set.partitions {
+		old, _ := s.from.Offsets.Lookup(set.topic.Name, p)
+		if old < 0 {
+			return nil, fmt.Errorf("partition %d has no committed offset to shift: select others with --partition", p)
+		}
+		offsets[p] = max(starts[p], old+min(s.by, ends[p]-old))
+	}
+	return offsets, cmp.Or(startErr, endErr)
+}

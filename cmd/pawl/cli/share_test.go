@@ -174,7 +174,7 @@ func TestRemedyForAValidatedDeadLetterTopic(t *testing.T) {
 
 func TestInternalTopicGetsNoMorePartitions(t *testing.T) {
 	p, _ := queue(t, false)
-	p.refused(ExitFailure, "INVALID_PARTITIONS (", "topic", "add-partitions", "__share_group_state", "1")
+	p.refused(ExitFailure, "each key [INVALID_PARTITIONS]", "topic", "add-partitions", "__share_group_state", "1")
 }
 
 func TestRedriveOfAnOversizedRecord(t *testing.T) {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
@@ -47,6 +48,15 @@ func (a *App) topicCommand() *cobra.Command {
 type topicOutcome struct {
 	Topic string `json:"topic"`
 	Done  string `json:"done"`
+}
+
+// printChange prints the result of a change to a topic, or of its dry run.
+func (a *App) printChange(topic, verb, object string, o approval.Outcome) error {
+	result := struct {
+		topicOutcome
+		approval.Outcome
+	}{topicOutcome{topic, o.Verb(verb)}, o}
+	return a.Print(result, func(w io.Writer) { fmt.Fprintln(w, result.Done, object, topic) })
 }
 
 func (a *App) topicCreate() *cobra.Command {
@@ -110,26 +120,16 @@ func numberOrDefault(n int64) string {
 // formatTopicID formats a topic id as Kafka's tools do.
 func formatTopicID(id kadm.TopicID) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
 
-// WithMessage adds the broker's error message to the error for its code.
+// WithMessage puts the broker's error message in place of the standard description of its code, which may not apply.
 func WithMessage(err error, message string) error {
 	if message == "" {
 		return err
 	}
-	if err == kerr.InvalidRequest || err == kerr.InvalidPartitions {
-		return undescribedError{err.(*kerr.Error), message}
+	if code, ok := errors.AsType[*kerr.Error](err); ok {
+		return kclient.BrokerError(code.Code, &message)
 	}
 	return fmt.Errorf("%w (%s)", err, message)
 }
-
-// undescribedError omits a standard description that misleads: that of INVALID_REQUEST blames the client library, and
-// that of INVALID_PARTITIONS a count below 1.
-type undescribedError struct {
-	code    *kerr.Error
-	message string
-}
-
-func (e undescribedError) Error() string { return e.code.Message + " (" + e.message + ")" }
-func (e undescribedError) Unwrap() error { return e.code }
 
 // ExplainPartitionError explains an error about one partition. Brokers return the same error for an
 // unknown partition as for an unknown topic.
@@ -370,7 +370,7 @@ func (d describedTopic) write(w io.Writer) {
 }
 
 func (a *App) topicDelete() *cobra.Command {
-	var force bool
+	var force, dryRun bool
 	cmd := &cobra.Command{
 		Use: "delete NAME", Short: "Delete a topic and its records",
 		Args: Positional("NAME"), Example: "  pawl topic delete orders",
@@ -380,21 +380,25 @@ func (a *App) topicDelete() *cobra.Command {
 					"are decoded with the wrong schemas; add --force if no stored record or running client uses its ids", args[0])
 			}
 			return a.WithClient(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client) error {
-				if err := a.deleteTopic(ctx, client, args[0]); err != nil {
+				run := a.deleteTopic
+				if dryRun {
+					run = a.previewDeletion
+				}
+				effects, err := run(ctx, client, args[0])
+				if err != nil {
 					return err
 				}
-				return a.Print(topicOutcome{args[0], "deleted"}, func(w io.Writer) {
-					fmt.Fprintf(w, "deleted topic %s\n", args[0])
-				})
+				return a.printChange(args[0], "delete", "topic", approval.Outcome{DryRun: dryRun, Effects: effects})
 			})
 		},
 	}
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the effects and change nothing")
 	cmd.Flags().BoolVar(&force, "force", false, "allow deleting "+metadata.Schemas+", which resets the schema registry")
 	return cmd
 }
 
 // deleteTopic deletes any topic, including that of the schema registry.
-func (a *App) deleteTopic(ctx context.Context, client *kgo.Client, topic string) error {
+func (a *App) deleteTopic(ctx context.Context, client *kgo.Client, topic string) (effects []string, err error) {
 	req := &kmsg.DeleteTopicsRequest{TopicNames: []string{topic}, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &topic}}}
 	if topic == metadata.Schemas {
 		req = registrywire.ResetRequest(topic)
@@ -403,13 +407,13 @@ func (a *App) deleteTopic(ctx context.Context, client *kgo.Client, topic string)
 	wire.AskForEffects(&req.Topics[0].UnknownTags)
 	resp, err := req.RequestWith(ctx, client)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if len(resp.Topics) != 1 {
-		return errors.New("the response lacks the topic")
+		return nil, errors.New("the response lacks the topic")
 	}
-	a.printNotes(&resp.Topics[0].UnknownTags)
-	return responseError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+	t := &resp.Topics[0]
+	return a.printNotes(&t.UnknownTags), responseError(t.ErrorCode, t.ErrorMessage)
 }
 
 func byReplicas(a, b kadm.PartitionDetail) int { return len(a.Replicas) - len(b.Replicas) }
@@ -448,7 +452,7 @@ func (a *App) topicAddPartitions() *cobra.Command {
 
 func (a *App) topicConfig() *cobra.Command {
 	var set, unset []string
-	var now bool
+	var now, dryRun bool
 	cmd := &cobra.Command{
 		Use: "config NAME", Short: "Show or change a topic's configuration",
 		Args: Positional("NAME"),
@@ -477,21 +481,23 @@ func (a *App) topicConfig() *cobra.Command {
 						Name: c.Name, Op: kmsg.IncrementalAlterConfigOp(c.Op), Value: c.Value,
 					})
 				}
-				if err := a.AlterConfig(ctx, client, resource, now); err != nil {
+				effects, err := a.ChangeConfig(ctx, client, resource, now, dryRun)
+				if err != nil {
 					return err
 				}
-				if slices.ContainsFunc(changes, func(c kadm.AlterConfig) bool { return c.Name == "min.insync.replicas" }) {
+				isMinISR := func(c kadm.AlterConfig) bool { return c.Name == "min.insync.replicas" }
+				if !dryRun && slices.ContainsFunc(changes, isMinISR) {
 					a.printMinISRWarning(ctx, admin, args[0])
 				}
-				return a.Print(topicOutcome{args[0], "changed"}, func(w io.Writer) {
-					fmt.Fprintf(w, "changed the configuration of topic %s\n", args[0])
-				})
+				outcome := approval.Outcome{DryRun: dryRun, Effects: effects}
+				return a.printChange(args[0], "change", "the configuration of topic", outcome)
 			})
 		},
 	}
 	cmd.Flags().StringArrayVar(&set, "set", nil, "set key=value")
 	cmd.Flags().StringArrayVar(&unset, "unset", nil, "reset a key to the broker's default")
 	cmd.Flags().Var(cmd.Flags().Lookup("unset").Value, "delete", "same as --unset")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the effects and change nothing")
 	cmd.Flags().BoolVar(&now, "now", false, "apply a lowered retention without waiting for pawl.trash.retention.ms")
 	return cmd
 }
@@ -546,6 +552,7 @@ func (a *App) showConfig(ctx context.Context, admin *kadm.Client, topic string) 
 func (a *App) topicTrim() *cobra.Command {
 	var partition int32
 	var before int64
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "trim NAME --partition P --before OFFSET", Short: "Delete a partition's records before an offset",
 		Args: Positional("NAME"), Example: "  pawl topic trim orders --partition 0 --before 1000",
@@ -554,20 +561,23 @@ func (a *App) topicTrim() *cobra.Command {
 				return Usage("--partition and --before are required and must not be negative")
 			}
 			return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
+				if dryRun {
+					return a.previewTrim(ctx, admin, args[0], partition, before)
+				}
 				return a.trimPartition(ctx, admin, args[0], partition, before)
 			})
 		},
 	}
 	cmd.Flags().Int32Var(&partition, "partition", -1, "the partition")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the effects and change nothing")
 	cmd.Flags().Int64Var(&before, "before", -1, "the first offset to keep")
 	return cmd
 }
 
-// trimPartition deletes the records before an offset, and prints the new log start offset.
-func (a *App) trimPartition(ctx context.Context, admin *kadm.Client, topic string, partition int32, before int64) error {
-	// Measure the replicas first, so that sizes.Freed can report the disk space that the trim frees.
-	sizes := probe.MeasureReplicas(ctx, admin, topic, partition)
+var errLacksPartition = errors.New("the response lacks the partition")
 
+// deleteRecords deletes the records before an offset, and returns the log start offset.
+func deleteRecords(ctx context.Context, admin *kadm.Client, topic string, partition int32, before int64) (int64, error) {
 	offsets := kadm.Offsets{}
 	offsets.AddOffset(topic, partition, before, -1) // -1: no leader epoch
 	var responses kadm.DeleteRecordsResponses
@@ -580,30 +590,42 @@ func (a *App) trimPartition(ctx context.Context, admin *kadm.Client, topic strin
 		return err
 	})
 	if err != nil {
-		return ExplainPartitionError(ctx, admin, topic, partition, err)
+		return 0, ExplainPartitionError(ctx, admin, topic, partition, err)
 	}
 	r, ok := responses.Lookup(topic, partition)
 	if !ok {
-		return errors.New("the response lacks the partition")
+		return 0, errLacksPartition
 	}
 	if errors.Is(r.Err, kerr.PolicyViolation) { // the response has no message
-		return fmt.Errorf("%s: only a topic with delete in its cleanup.policy can be trimmed, and neither a mirror nor an unfinished restore", kerr.PolicyViolation.Message)
+		return 0, WithMessage(r.Err, "only a topic with delete in its cleanup.policy can be trimmed, "+
+			"and neither a mirror nor an unfinished restore")
 	}
 	if r.Err != nil {
-		return fmt.Errorf("partition %d before offset %d: %w", partition, before, r.Err)
+		return 0, fmt.Errorf("partition %d before offset %d: %w", partition, before, r.Err)
 	}
-	if before > 0 {
-		a.PrintEffects(impact.Sentences(impact.Trim(topic, partition, before)))
-	}
+	return r.LowWatermark, nil
+}
 
-	result := struct {
-		Topic     string `json:"topic"`
-		Partition int32  `json:"partition"`
-		Start     int64  `json:"start"`
-		*probe.Freed
-	}{topic, partition, r.LowWatermark, sizes.Freed(ctx, admin)}
+type trimResult struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Start     int64  `json:"start"`
+	*probe.Freed
+	approval.Outcome
+}
+
+// trimPartition deletes the records before an offset, and prints the new log start offset.
+func (a *App) trimPartition(ctx context.Context, admin *kadm.Client, topic string, partition int32, before int64) error {
+	// Measure the replicas first, so that sizes.Freed can report the disk space that the trim frees.
+	sizes := probe.MeasureReplicas(ctx, admin, topic, partition)
+	start, err := deleteRecords(ctx, admin, topic, partition, before)
+	if err != nil {
+		return err
+	}
+	outcome := approval.Outcome{Effects: a.printEffects(impact.Trim(topic, partition, before))}
+	result := trimResult{topic, partition, start, sizes.Freed(ctx, admin), outcome}
 	return a.Print(result, func(w io.Writer) {
-		fmt.Fprintf(w, "topic %s partition %d begins at offset %d\n", topic, partition, r.LowWatermark)
+		fmt.Fprintf(w, "topic %s partition %d begins at offset %d\n", topic, partition, start)
 		if result.Freed != nil {
 			fmt.Fprintln(w, result.Freed)
 		}

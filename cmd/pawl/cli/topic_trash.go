@@ -3,7 +3,6 @@ package cli
 // This file has the commands and flags of the trash.
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,7 +17,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 	"github.com/pawlbroker/pawl/internal/impact"
@@ -41,10 +39,7 @@ one by its name in the trash, which pawl topic list --deleted shows.`,
 					as = t.Topic
 				}
 				_, err := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashUndelete, Topic: t.TrashName, As: as})
-				if errors.Is(err, kerr.TopicAlreadyExists) { // the controller's advice replaces that for a creation
-					_, text, _ := strings.Cut(strings.TrimSuffix(err.Error(), ")"), metadata.ErrTopicExists.Error()+": ")
-					return errors.New(cmp.Or(text, err.Error()))
-				} else if err != nil {
+				if err != nil {
 					return err
 				}
 				if as != t.Topic {
@@ -183,13 +178,22 @@ func (a *App) requestTrash(ctx context.Context, client *kgo.Client, r wire.Trash
 	if !ok {
 		return listing, errNoTrash
 	}
-	a.PrintEffects(listing.Effects)
+	effects, _ := impact.Attached(&resp.UnknownTags, listing.Effects...)
+	a.printEffects(effects)
 	return listing, nil
 }
 
 // AlterConfig changes the configs of one resource, and prints the effects and what the trash keeps. With now, a lowered retention
 // does not wait.
 func (a *App) AlterConfig(ctx context.Context, client *kgo.Client, resource kmsg.IncrementalAlterConfigsRequestResource, now bool) error {
+	_, err := a.ChangeConfig(ctx, client, resource, now, false)
+	return err
+}
+
+// ChangeConfig is AlterConfig with a dry run. It returns every effect, or nil if the cluster does not report them.
+func (a *App) ChangeConfig(
+	ctx context.Context, client *kgo.Client, resource kmsg.IncrementalAlterConfigsRequestResource, now, dryRun bool,
+) (effects []string, err error) {
 	if now {
 		wire.SetTag(&resource.UnknownTags, wire.TagTrashSkip, 1)
 	}
@@ -199,17 +203,21 @@ func (a *App) AlterConfig(ctx context.Context, client *kgo.Client, resource kmsg
 	if resource.ResourceType == kmsg.ConfigResourceTypeBroker {
 		send = client.SeedBrokers()[0].RetriableRequest
 	}
-	resp, err := send(ctx, &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}})
+	resources := []kmsg.IncrementalAlterConfigsRequestResource{resource}
+	resp, err := send(ctx, &kmsg.IncrementalAlterConfigsRequest{Resources: resources, ValidateOnly: dryRun})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, r := range resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
 		if err := responseError(r.ErrorCode, r.ErrorMessage); err != nil {
-			return err
+			return nil, err
 		}
-		a.printNotes(&r.UnknownTags)
+		effects = a.printNotes(&r.UnknownTags)
 	}
-	return nil
+	if dryRun && effects == nil {
+		a.printNote("the change is valid, but its effects are unknown: the controller is older, or is not pawl")
+	}
+	return effects, nil
 }
 
 // PrintEffects prints, on stderr, what a change makes unreadable, unwritable, less durable or irreversible.
@@ -219,12 +227,20 @@ func (a *App) PrintEffects(sentences []string) {
 	}
 }
 
-// printNotes prints the effects and the notice of the trash in a response.
-func (a *App) printNotes(tags *kmsg.Tags) {
-	effects, _ := wire.EffectsOf(tags)
-	a.PrintEffects(effects)
+// printEffects prints a summary of effects, and returns all their sentences.
+func (a *App) printEffects(effects []impact.Effect) []string {
+	a.PrintEffects(impact.Summary(effects))
+	return append([]string{}, impact.Sentences(effects)...)
+}
+
+// printNotes is printEffects for a response, with the notice of the trash. It returns nil if the effects are unknown.
+func (a *App) printNotes(tags *kmsg.Tags) (sentences []string) {
+	if effects, ok := impact.Attached(tags); ok {
+		sentences = a.printEffects(effects)
+	}
 	text, _ := wire.GetTagBytes(tags, wire.TagTrashNotice)
 	a.printNote(string(text))
+	return sentences
 }
 
 func (a *App) printNote(text string) {

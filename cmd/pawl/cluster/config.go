@@ -13,6 +13,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
 )
 
 // configScope is the id of the node whose settings a command addresses, or wholeCluster.
@@ -48,7 +49,7 @@ type configRow struct {
 func configCommand(a *cli.App) *cobra.Command {
 	var node int32
 	var set, remove []string
-	var now bool
+	var now, dryRun bool
 	cmd := &cobra.Command{
 		Use: "config", Short: "Show or change broker settings while the cluster runs", Args: cli.Positional(),
 		Long: `Show or change the dynamic broker settings of the whole cluster, or with --node those of one node. A node's own value
@@ -77,7 +78,7 @@ Without --set and --delete, the command lists what is set for the whole cluster,
 				})
 			}
 			return a.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				return changeConfig(ctx, a, client, scope, changes, now)
+				return changeConfig(ctx, a, client, scope, changes, now, dryRun)
 			})
 		},
 	}
@@ -86,6 +87,7 @@ Without --set and --delete, the command lists what is set for the whole cluster,
 	cmd.Flags().StringArrayVar(&remove, "delete", nil, "delete the dynamic value of a key; may be repeated")
 	cmd.Flags().Var(cmd.Flags().Lookup("delete").Value, "unset", "same as --delete")
 	cmd.Flags().BoolVar(&now, "now", false, "apply lowered defaults of retention without waiting for pawl.trash.retention.ms")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the effects and change nothing")
 	return cmd
 }
 
@@ -165,11 +167,14 @@ func describeConfig(ctx context.Context, client *kgo.Client, scope configScope) 
 	return rows, nil
 }
 
-func changeConfig(ctx context.Context, a *cli.App, client *kgo.Client, scope configScope, changes []configChange, now bool) error {
+func changeConfig(
+	ctx context.Context, a *cli.App, client *kgo.Client, scope configScope, changes []configChange, now, dryRun bool,
+) error {
 	result := struct {
 		Node    *configScope `json:"node"` // nil for the whole cluster
 		Set     []string     `json:"set"`
 		Deleted []string     `json:"deleted"`
+		approval.Outcome
 	}{Set: []string{}, Deleted: []string{}}
 	if scope != wholeCluster {
 		result.Node = &scope
@@ -184,10 +189,12 @@ func changeConfig(ctx context.Context, a *cli.App, client *kgo.Client, scope con
 		}
 		result.Deleted = append(result.Deleted, c.Name)
 	}
-	if err := a.AlterConfig(ctx, client, scope.resource(changes...), now); err != nil {
+	effects, err := a.ChangeConfig(ctx, client, scope.resource(changes...), now, dryRun)
+	if err != nil {
 		return err
 	}
-	return a.Print(result, func(w io.Writer) { fmt.Fprintf(w, "changed the configuration of %v\n", scope) })
+	result.Outcome = approval.Outcome{DryRun: dryRun, Effects: effects}
+	return a.Print(result, func(w io.Writer) { fmt.Fprintln(w, result.Verb("change"), "the configuration of", scope) })
 }
 
 // checkDeletable rejects a misspelled or static key, whose deletion a broker would ignore. A key passes if

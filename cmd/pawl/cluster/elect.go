@@ -19,6 +19,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/internal/impact"
 )
 
 func electCommand(a *cli.App) *cobra.Command {
@@ -90,19 +91,19 @@ func electAll(ctx context.Context, a *cli.App, admin *kadm.Client) error {
 	if err != nil {
 		return err
 	}
+	var effects []impact.Effect
 	elected, failed := []string{}, []string{}
 	for _, topic := range slices.Sorted(maps.Keys(results)) {
 		for _, partition := range slices.Sorted(maps.Keys(results[topic])) {
 			if r := results[topic][partition]; r.Err == nil {
 				elected = append(elected, partitionName(topic, partition))
+				effects = append(effects, impact.ElectUnclean(topic, partition))
 			} else if !errors.Is(r.Err, kerr.ElectionNotNeeded) {
 				failed = append(failed, fmt.Sprintf("%s: %v", partitionName(topic, partition), cli.WithMessage(r.Err, r.ErrMessage)))
 			}
 		}
 	}
-	for _, name := range elected {
-		printLoss(a, name)
-	}
+	a.PrintEffects(impact.Summary(effects))
 	result := struct {
 		Elected []string `json:"elected"`
 		Failed  []string `json:"failed"`
@@ -114,11 +115,6 @@ func electAll(ctx context.Context, a *cli.App, admin *kadm.Client) error {
 		return err
 	}
 	return fmt.Errorf("%s failed, first %s", plural.Count(len(failed), "election"), failed[0])
-}
-
-// printLoss says what an unclean election of a partition gives up.
-func printLoss(a *cli.App, partition string) {
-	a.PrintEffects([]string{"the change to " + partition + " is irreversible: the other replicas drop all records that the elected one lacks, even acknowledged ones, and so does a former replica that returns, or whose node gets the partition again"})
 }
 
 // checkReplicaFlagSupported rejects a cluster that would ignore wire.TagReplica.
@@ -156,7 +152,7 @@ func runElection(ctx context.Context, a *cli.App, client *kgo.Client, req *kmsg.
 		}
 		return cli.ExplainPartitionError(ctx, a.Admin(client), topic, partition, cli.WithMessage(err, message))
 	case req.ElectionType == int8(kadm.ElectLiveReplica):
-		printLoss(a, partitionName(topic, partition))
+		a.PrintEffects([]string{impact.ElectUnclean(topic, partition).String()})
 	}
 	return a.Print(struct {
 		Topic     string `json:"topic"`

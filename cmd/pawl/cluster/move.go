@@ -20,6 +20,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/rebalance"
+	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
@@ -156,16 +157,18 @@ func submitReassignments(ctx context.Context, a *cli.App, client *kgo.Client, mo
 	if err != nil {
 		return nil, err
 	}
+	var all []impact.Effect
 	for _, m := range moves {
 		name := partitionName(m.Topic, m.Partition)
 		r := results[name]
 		if failure := responseError(r.ErrorCode, r.ErrorMessage); failure != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", name, failure))
-		} else if effects, ok := wire.EffectsOf(&r.UnknownTags); ok {
-			a.PrintEffects(effects)
+		} else if effects, ok := impact.Attached(&r.UnknownTags); ok {
+			all = append(all, effects...)
 			reported = append(reported, wire.BalanceMove{Topic: m.Topic, Partition: m.Partition, From: m.From, To: m.To, Manual: true})
 		}
 	}
+	a.PrintEffects(impact.Summary(all))
 	return reported, err
 }
 

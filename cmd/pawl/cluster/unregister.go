@@ -39,8 +39,8 @@ the node still has replicas or a vote, which it keeps until pawl cluster drain a
 				if err := responseError(resp.ErrorCode, resp.ErrorMessage); err != nil {
 					return err
 				}
-				effects, _ := wire.EffectsOf(&resp.UnknownTags)
-				a.PrintEffects(effects)
+				effects, _ := impact.Attached(&resp.UnknownTags)
+				a.PrintEffects(impact.Summary(effects))
 				for _, warning := range remainingRoles(ctx, client, node) {
 					fmt.Fprintln(a.Err, "warning:", warning)
 				}
@@ -61,16 +61,16 @@ func remainingRoles(ctx context.Context, client *kgo.Client, node int32) (warnin
 	if isHidden, _ := hidden.Topics(ctx, client); isHidden {
 		warnings = append(warnings, fmt.Sprintf("node %d may still be a replica of topics that you may not describe; see pawl cluster health", node))
 	}
-	replicas := 0
+	var effects []impact.Effect
 	for _, p := range s.partitions {
 		if slices.Contains(p.Replicas, node) {
-			replicas++
 			const onlyComplete = false // or the controller would have rejected the request
 			partition := impact.Partition{Topic: p.Topic, Index: p.Partition, Replicas: s.expectedISRSize(&p)}
-			warnings = append(warnings, impact.Sentences(impact.RemoveReplica(partition, node, onlyComplete))...)
+			effects = append(effects, impact.RemoveReplica(partition, node, onlyComplete)...)
 		}
 	}
-	if replicas > 0 {
+	if replicas := len(effects); replicas > 0 {
+		warnings = append(warnings, impact.Summary(effects)...)
 		warnings = append(warnings, fmt.Sprintf("node %d is still a replica of %s; add a node if the others are too few, and run pawl cluster drain %[1]d", node, plural.Count(replicas, "partition")))
 	}
 	if s.quorum != nil && slices.ContainsFunc(s.quorum.voters, func(m quorumMember) bool { return m.id == node }) {

@@ -8,7 +8,6 @@ import (
 	"io"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // errNoQuorum means that the cluster does not serve DescribeQuorum.
@@ -164,9 +163,9 @@ func removeVoterCommand(a *cli.App) *cobra.Command {
 					return err
 				case errNotVoter != nil && resp.ErrorCode == kerr.VoterNotFound.Code:
 					return errNotVoter
-				case resp.ErrorMessage != nil && strings.Contains(*resp.ErrorMessage, "too few voters"):
-					// The code is REQUEST_TIMED_OUT, but trying again does not help.
-					return errors.New(strings.TrimPrefix(*resp.ErrorMessage, wire.ErrTimedOut.Error()+": "))
+				case resp.ErrorMessage != nil && resp.ErrorCode == kerr.RequestTimedOut.Code:
+					// Refusals have this code too, so the advice for a timeout may be wrong.
+					return errors.New(*resp.ErrorMessage)
 				}
 				return responseError(resp.ErrorCode, resp.ErrorMessage)
 			})
@@ -188,13 +187,7 @@ func findMember(candidates []quorumMember, node int32, others []quorumMember, re
 }
 
 // responseError returns the error for a code, with the broker's message if there is one.
-func responseError(code int16, message *string) error {
-	err := kerr.ErrorForCode(code)
-	if err != nil && message != nil {
-		err = cli.WithMessage(err, *message)
-	}
-	return err
-}
+func responseError(code int16, message *string) error { return kclient.BrokerError(code, message) }
 
 // changeVoters parses the node argument, applies change to the current quorum, and prints the result. verb
 // is the word for the output, such as "added".

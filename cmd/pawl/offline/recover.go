@@ -2,7 +2,6 @@ package offline
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -10,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
 )
 
 // Recover is `pawl recover`.
@@ -41,8 +40,6 @@ type recoveryPlan interface {
 // directory.
 type planner func(dirs []directory) (recoveryPlan, error)
 
-var errNotConfirmed = errors.New("not confirmed, and nothing was changed; enter yes, or add --yes")
-
 // recoveryCommand gives cmd the flags and the steps that all recoveries share: lock the
 // directories, print the plan, ask for confirmation, and apply the plan.
 func recoveryCommand(a *cli.App, cmd *cobra.Command, newPlan planner) *cobra.Command {
@@ -58,7 +55,7 @@ func recoveryCommand(a *cli.App, cmd *cobra.Command, newPlan planner) *cobra.Com
 			return err
 		}
 		open := lockDirectory
-		if steps.dryRun {
+		if steps.DryRun {
 			open = openForReading
 		}
 		dirs, unlock, err := openAll(paths, open)
@@ -76,40 +73,42 @@ func recoveryCommand(a *cli.App, cmd *cobra.Command, newPlan planner) *cobra.Com
 }
 
 // planFlags decide whether a plan is applied.
-type planFlags struct{ dryRun, yes bool }
+type planFlags struct{ approval.Flags }
 
 func (f *planFlags) register(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "print the plan without changing anything")
-	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
+	cmd.Flags().BoolVar(&f.DryRun, "dry-run", false, "print the plan without changing anything")
+	cmd.Flags().BoolVar(&f.Yes, "yes", false, "do not ask for confirmation")
 }
 
 // run prints a plan, asks for confirmation, and applies it. subject names what it changes.
 func (f *planFlags) run(a *cli.App, cmd *cobra.Command, plan recoveryPlan, subject string) (err error) {
 	asJSON, _ := cmd.Flags().GetBool("json")
-	needsConfirmation := !f.dryRun && !f.yes
-	// With --json, standard output must be only JSON, so a plan that needs confirmation goes to standard
-	// error.
-	if !asJSON {
-		plan.describe(a.Out)
-	} else if needsConfirmation {
-		plan.describe(a.Err)
-	}
-	if needsConfirmation && !terminal.Confirm(cmd.Context(), a.In, a.Err) {
-		return errNotConfirmed
-	}
-
 	nextStep := "Nothing was changed. Run the command without --dry-run to apply this plan."
-	if !f.dryRun {
-		if nextStep, err = plan.apply(); err != nil {
-			return fmt.Errorf("%s: %w; correct the cause and run the command again", subject, err)
-		}
+	err = f.Run(cmd.Context(), a.In, a.Err, approval.Steps{
+		Plan: func() error {
+			if !asJSON {
+				plan.describe(a.Out)
+			} else if f.Asks() { // standard output must be only JSON
+				plan.describe(a.Err)
+			}
+			return nil
+		},
+		Apply: func() (err error) {
+			if nextStep, err = plan.apply(); err != nil {
+				return fmt.Errorf("%s: %w; correct the cause and run the command again", subject, err)
+			}
+			return nil
+		},
+	})
+	if err != nil {
+		return err
 	}
 	if asJSON {
 		return json.NewEncoder(a.Out).Encode(struct {
 			Applied bool         `json:"applied"`
 			Plan    recoveryPlan `json:"plan"`
 			Next    string       `json:"next"`
-		}{!f.dryRun, plan, nextStep})
+		}{!f.DryRun, plan, nextStep})
 	}
 	_, err = fmt.Fprintln(a.Out, nextStep)
 	return err

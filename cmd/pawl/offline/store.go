@@ -19,6 +19,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/hidden"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/objstore/backend"
@@ -120,10 +121,7 @@ func (c *storeCluster) create(ctx context.Context, t *remotetopic.Topic, store o
 		if err != nil || len(resp.Topics) != 1 {
 			return cmp.Or(err, errors.New("the response lacks the topic"))
 		}
-		if message := resp.Topics[0].ErrorMessage; message != nil && resp.Topics[0].ErrorCode != 0 {
-			return errors.New(*message)
-		}
-		return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+		return kclient.BrokerError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 	})
 }
 
@@ -214,7 +212,7 @@ func (c *storeCluster) checkNotDeleted(ctx context.Context, absent []storeclaim.
 	for _, t := range absent {
 		probe := remotetopic.Probe(t.ID, min(t.Replication, c.brokers))
 		const anyStore, validateOnly = 1, true
-		if err := c.create(ctx, probe, anyStore, validateOnly); err != nil && strings.Contains(err.Error(), "has deleted") {
+		if err := c.create(ctx, probe, anyStore, validateOnly); errors.Is(err, kerr.InvalidRequest) { // only its id can be
 			deleted = append(deleted, t.Name)
 		} else if err != nil {
 			return fmt.Errorf("checking whether this cluster has deleted topic %s: %w", t.Name, err)

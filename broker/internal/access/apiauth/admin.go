@@ -15,6 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/authorizer"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
@@ -40,6 +41,14 @@ func init() {
 	registerRule(func(c *requestCheck, req *kmsg.IncrementalAlterConfigsRequest) {
 		removeDenied(c, "Resources", req.Resources, func(r *kmsg.IncrementalAlterConfigsRequestResource) error {
 			return c.authorizeConfigs(r.ResourceType, r.ResourceName)
+		})
+		image := c.image
+		editResponse(c, func(resp *kmsg.IncrementalAlterConfigsResponse, access *authorizer.Access) {
+			for i := range resp.Resources {
+				if r := &resp.Resources[i]; r.ResourceType == kmsg.ConfigResourceTypeBroker {
+					hideTopics(&r.UnknownTags, access, image)
+				}
+			}
 		})
 	})
 	registerRule(func(c *requestCheck, req *kmsg.DescribeUserSCRAMCredentialsRequest) {
@@ -69,6 +78,27 @@ func init() {
 			c.requireAllowed(c.authorizeAPI(authorizer.ClusterName))
 		}
 	})
+}
+
+// hideTopics takes the names and the number of the topics that the client may not describe out of a response's effects.
+func hideTopics(tags *kmsg.Tags, access *authorizer.Access, image metadata.Image) {
+	effects, ok := impact.Attached(tags)
+	if !ok {
+		return
+	}
+	var shown []impact.Effect
+	seen := map[impact.Effect]bool{}
+	for _, e := range effects {
+		t, known := image.AnyTopic(e.Topic)
+		visible := known && access.Allows(describe, authorizer.Topic, t.OriginalName())
+		if e.Topic != "" && !visible {
+			e.Subject, e.Topic = "at least one topic that you may not describe", ""
+		}
+		if !seen[e] {
+			seen[e], shown = true, append(shown, e)
+		}
+	}
+	impact.Attach(tags, shown)
 }
 
 // authorizeCreateTopic authorizes the creation of a topic, which needs CREATE on the cluster or on the topic.

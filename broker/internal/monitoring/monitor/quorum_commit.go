@@ -118,8 +118,8 @@ func explainNoLeaderUnderQuorum(d *diagnosis, problem *health.Problem, t *metada
 		problem.NextStep = restore + "; otherwise the most advanced log is elected after pawl.recovery.wait.ms"
 		return
 	}
-	problem.Cause = fmt.Sprintf("with quorum commit an election compares the logs of %d of the replicas %s, and %d are available",
-		needed, formatNodes(p.ELR), len(present))
+	problem.Cause = fmt.Sprintf("with quorum commit an election needs %d logs to compare, but has %d (eligible: %s)",
+		needed, len(present), formatNodes(p.ELR))
 	unclean := fmt.Sprintf("pawl cluster elect %s %d --unclean", t.Name, p.Index)
 	switch {
 	case slices.ContainsFunc(present, p.IsComplete):

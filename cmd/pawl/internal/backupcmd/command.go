@@ -2,7 +2,6 @@
 package backupcmd
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
@@ -13,8 +12,6 @@ import (
 )
 
 const urlHelp = "s3://bucket/prefix, azblob://account/container/prefix or file:///path"
-
-var errNotConfirmed = errors.New("not confirmed, and nothing was changed; answer yes or add --yes")
 
 // Command is `pawl backup`.
 func Command(a *cli.App) *cobra.Command {

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 	"github.com/pawlbroker/pawl/internal/backup"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 	"github.com/pawlbroker/pawl/internal/kclient/franz"
@@ -25,9 +25,9 @@ const maxScheduleRetry = 5 * time.Minute
 // creator is `pawl backup create`.
 type creator struct {
 	*operation
-	options     backup.CreateOptions
-	every       time.Duration
-	dryRun, yes bool
+	options backup.CreateOptions
+	every   time.Duration
+	approval.Flags
 }
 
 func createCommand(a *cli.App) *cobra.Command {
@@ -50,8 +50,8 @@ A backup holds all records and the users' SCRAM keys, unencrypted. Restrict acce
 	flags.BoolVar(&c.options.Adopt, "adopt", false, "let --keep also expire the backups that other copies of this cluster have made so far")
 	flags.DurationVar(&c.every, "every", 0, "keep running, and start a backup at this interval")
 	flags.DurationVar(&c.options.MaxPause, "max-pause", c.options.MaxPause, "longest time for which transactions cannot commit while the cut is taken")
-	flags.BoolVar(&c.dryRun, "dry-run", false, "show the plan and change nothing")
-	flags.BoolVar(&c.yes, "yes", false, "do not ask before --keep deletes backups")
+	flags.BoolVar(&c.DryRun, "dry-run", false, "show the plan and change nothing")
+	flags.BoolVar(&c.Yes, "yes", false, "do not ask before --keep deletes backups")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return c.run(cmd.Context()) }
 	return cmd
 }
@@ -69,32 +69,38 @@ func (c *creator) run(ctx context.Context) error {
 	if err := checkOutsideTieredStorage(ctx, c.url); err != nil {
 		return err
 	}
-	if asks := c.options.Keep > 0 && !c.yes; asks || c.dryRun {
-		plan, err := c.plan(ctx)
-		if err != nil {
-			return err
-		}
-		if c.dryRun {
-			return c.app.Print(plan, func(w io.Writer) { c.describe(w, plan) })
-		}
-		c.describe(c.app.Err, plan)
-		if !terminal.Confirm(ctx, c.app.In, c.app.Err) {
-			return errNotConfirmed
-		}
-		c.options.Confirmed = plan.Delete
-	}
-	if c.every == 0 {
-		return c.create(ctx)
-	}
-	return c.repeat(ctx)
+	c.Yes = c.Yes || c.options.Keep == 0 // nothing is deleted
+	return c.Run(ctx, c.app.In, c.app.Err, approval.Steps{
+		Plan: func() error {
+			if !c.Asks() && !c.DryRun {
+				return nil
+			}
+			return c.plan(ctx)
+		},
+		Apply: func() error {
+			if c.every == 0 {
+				return c.create(ctx)
+			}
+			return c.repeat(ctx)
+		},
+	})
 }
 
-func (c *creator) plan(ctx context.Context) (plan *backup.CreatePlan, err error) {
-	err = c.withCluster(ctx, func(env *backup.Env) error {
+func (c *creator) plan(ctx context.Context) error {
+	var plan *backup.CreatePlan
+	err := c.withCluster(ctx, func(env *backup.Env) (err error) {
 		plan, err = backup.PlanCreate(env, c.options)
 		return err
 	})
-	return plan, err
+	if err != nil {
+		return err
+	}
+	if c.DryRun {
+		return c.app.Print(plan, func(w io.Writer) { c.describe(w, plan) })
+	}
+	c.describe(c.app.Err, plan)
+	c.options.Confirmed = plan.Delete
+	return nil
 }
 
 func (c *creator) describe(w io.Writer, plan *backup.CreatePlan) {

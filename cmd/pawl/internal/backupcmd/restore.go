@@ -11,17 +11,17 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 	"github.com/pawlbroker/pawl/internal/backup"
 )
 
 // restorer is `pawl backup restore`.
 type restorer struct {
 	*operation
-	options     backup.RestoreOptions
-	settings    []string
-	dryRun, yes bool
+	options  backup.RestoreOptions
+	settings []string
+	approval.Flags
 }
 
 // restoreResult is the JSON of the command.
@@ -58,8 +58,8 @@ compatibility levels and modes.`,
 	flags.BoolVar(&r.options.SkipSchemas, "skip-schemas", false, "leave the schema registry alone")
 	flags.BoolVar(&r.options.OnlySchemas, "only-schemas", false, "restore the schema registry and nothing else")
 	flags.BoolVar(&r.options.AllAccess, "all-access", false, "restore all users, ACLs and quotas, even if that changes who may use existing topics")
-	flags.BoolVar(&r.dryRun, "dry-run", false, "show the plan and change nothing")
-	flags.BoolVar(&r.yes, "yes", false, "do not ask for confirmation")
+	flags.BoolVar(&r.DryRun, "dry-run", false, "show the plan and change nothing")
+	flags.BoolVar(&r.Yes, "yes", false, "do not ask for confirmation")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if cmd.Flags().Changed("topic") && len(r.options.Topics) == 0 {
 			return cli.Usage("--topic is empty: want the name of a topic")
@@ -109,23 +109,20 @@ func (r *restorer) run(ctx context.Context, env *backup.Env) error {
 	if err != nil {
 		return err
 	}
-	if r.dryRun {
-		err = r.app.Print(restoreResult{Plan: plan}, func(w io.Writer) { describeRestore(w, plan) })
-	} else {
-		w := tabwriter.NewWriter(r.app.Err, 0, 0, 2, ' ', 0)
-		describeRestore(w, plan)
-		err = w.Flush()
-	}
-	for _, warning := range plan.Warnings {
-		env.Warn(warning)
-	}
-	if err != nil || r.dryRun {
+	show := func() (err error) {
+		if r.DryRun {
+			err = r.app.Print(restoreResult{Plan: plan}, func(w io.Writer) { describeRestore(w, plan) })
+		} else {
+			w := tabwriter.NewWriter(r.app.Err, 0, 0, 2, ' ', 0)
+			describeRestore(w, plan)
+			err = w.Flush()
+		}
+		for _, warning := range plan.Summary {
+			env.Warn(warning)
+		}
 		return err
 	}
-	if !r.yes && !terminal.Confirm(ctx, r.app.In, r.app.Err) {
-		return errNotConfirmed
-	}
-	if err := plan.Apply(); err != nil {
+	if err := r.Run(ctx, r.app.In, r.app.Err, approval.Steps{Plan: show, Apply: plan.Apply}); err != nil || r.DryRun {
 		return err
 	}
 	r.app.Progress("") // erases the progress line

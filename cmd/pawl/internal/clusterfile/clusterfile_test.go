@@ -355,7 +355,7 @@ func TestTrashCoversTheWholePlan(t *testing.T) {
 	for i, settings := range []string{on, off} { // turned on, then off
 		n.run(0, "topic create t --if-not-exists", "")
 		n.run(0, fmt.Sprint("topic create new", i), "")
-		if out := n.run(0, pruneLine, settings+retention(9000-i), "undelete can undo for 1h", "setting it back within 1h"); strings.Contains(out, "irreversible") {
+		if out := n.run(0, pruneLine, settings+retention(9000-i), "undelete can undo for 1h", "deletes older records in 1h,"); strings.Contains(out, "irreversible") {
 			t.Errorf("the trash keeps everything:\n%s", out)
 		}
 		n.run(0, fmt.Sprint("topic purge new", i), "")

@@ -19,8 +19,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
@@ -32,8 +33,9 @@ type command struct {
 	app  *cli.App
 	path string
 	policy
-	yes, dryRun, ignoreExtras bool
-	timeout                   time.Duration // of each request
+	approval.Flags
+	ignoreExtras bool
+	timeout      time.Duration // of each request
 }
 
 // Commands returns export, diff and apply, for a parent that has the client flags.
@@ -54,8 +56,8 @@ func Commands(a *cli.App) []*cobra.Command {
 		Example: "  pawl cluster apply --file cluster.yaml\n  pawl cluster apply --file cluster.yaml --prune --dry-run", RunE: c.withPlan(c.apply),
 	}
 	apply.Flags().BoolVar(&c.prune, "prune", false, "remove what the file's sections do not list, including topics")
-	apply.Flags().BoolVar(&c.dryRun, "dry-run", false, "validate and print the plan, and change nothing")
-	apply.Flags().BoolVar(&c.yes, "yes", false, "do not ask for confirmation")
+	apply.Flags().BoolVar(&c.DryRun, "dry-run", false, "validate and print the plan, and change nothing")
+	apply.Flags().BoolVar(&c.Yes, "yes", false, "do not ask for confirmation")
 	apply.Flags().BoolVar(&c.resetPasswords, "reset-passwords", false, "set the file's passwords without comparing them")
 	for _, cmd := range []*cobra.Command{diff, apply} {
 		cmd.Flags().StringVarP(&c.path, "file", "f", "", "the YAML file, or - for standard input")
@@ -137,7 +139,7 @@ func (c *command) withPlan(f func(context.Context, *plan) error) func(*cobra.Com
 			return cli.Usage("--file is missing")
 		case c.prune && c.ignoreExtras:
 			return cli.Usage("--prune and --ignore-extras cannot be combined")
-		case c.path == "-" && cmd.Name() == "apply" && !c.yes && !c.dryRun:
+		case c.path == "-" && cmd.Name() == "apply" && c.Asks():
 			return cli.Usage("--file - leaves no input for the confirmation: add --yes or --dry-run")
 		case c.principal != "" && (!strings.Contains(c.principal, ":") || known != "" && known != c.principal):
 			return cli.Usage("--principal %s: want %s", c.principal, cmp.Or(known, "a principal such as User:CN=admin"))
@@ -172,6 +174,17 @@ func (c *command) diff(_ context.Context, p *plan) error {
 }
 
 func (c *command) apply(ctx context.Context, p *plan) error {
+	if len(p.steps) == 0 {
+		return c.print(p)
+	}
+	return c.Run(ctx, c.app.In, c.app.Err, approval.Steps{
+		Plan:    func() error { return c.validate(p) },
+		Recheck: func() error { return c.recheck(p) },
+		Apply:   func() error { return c.execute(p) },
+	})
+}
+
+func (c *command) validate(p *plan) error {
 	const validateOnly = true
 	if _, err := p.run(validateOnly, c.app.Progress); err != nil {
 		return fmt.Errorf("%s: %w; nothing was changed", c.path, err)
@@ -179,28 +192,29 @@ func (c *command) apply(ctx context.Context, p *plan) error {
 	if err := c.print(p); err != nil {
 		return err
 	}
-	changes := p.changes()
 	// A number that is cut short is a valid, shorter retention.
-	if !p.want.complete && countLosses(changes) > 0 {
+	if !p.want.complete && countLosses(p.changes()) > 0 {
 		return fmt.Errorf("%s: %w", c.path, errNoEnd)
 	}
-	if c.dryRun || len(changes) == 0 {
-		return nil
+	return nil
+}
+
+func (c *command) recheck(p *plan) error {
+	current, err := p.cluster.plan(p.want, c.policy)
+	if err != nil {
+		return err
 	}
-	if !c.yes {
-		if !terminal.Confirm(ctx, c.app.In, c.app.Err) {
-			return errors.New("not confirmed, and nothing was changed; answer yes or add --yes")
-		}
-		current, err := p.cluster.plan(p.want, c.policy)
-		if err != nil {
-			return err
-		}
-		if len(current.problems) > 0 || !slices.Equal(current.changes(), changes) || !slices.Equal(current.effects, p.effects) ||
-			!reflect.DeepEqual(current.access, p.access) {
-			return errors.New("the cluster has changed since the plan was made, so nothing was applied; repeat the command")
-		}
+	sameEffects := slices.Equal(current.effects, p.effects) && reflect.DeepEqual(current.access, p.access)
+	if len(current.problems) > 0 || !slices.Equal(current.changes(), p.changes()) || !sameEffects {
+		return fmt.Errorf("the cluster %w", approval.ErrStale)
 	}
-	if done, err := p.run(!validateOnly, c.app.Progress); err != nil {
+	return nil
+}
+
+func (c *command) execute(p *plan) error {
+	const validateOnly = false
+	changes := p.changes()
+	if done, err := p.run(validateOnly, c.app.Progress); err != nil {
 		return fmt.Errorf("stopped after %d of %s: %w; repeat the command to continue", done, plural.Count(len(changes), "change"), err)
 	}
 	fmt.Fprintf(c.app.Err, "applied %s\n", plural.Count(len(changes), "change"))
@@ -238,7 +252,8 @@ func countLosses(changes []change) (n int) {
 
 func (c *command) print(p *plan) error {
 	changes := p.changes()
-	result := map[string]any{"changes": changes, "extras": append([]change{}, p.extras...), "effects": append([]string{}, p.effects...)}
+	result := map[string]any{"changes": changes, "extras": append([]change{}, p.extras...)}
+	result["effects"] = append([]string{}, impact.Sentences(p.effects)...)
 	if len(p.access) > 0 {
 		result["access"] = p.access
 	}
@@ -249,7 +264,7 @@ func (c *command) print(p *plan) error {
 		for _, extra := range p.extras {
 			cli.Row(w, "extra", extra)
 		}
-		for _, effect := range p.effects {
+		for _, effect := range impact.Summary(p.effects) {
 			cli.Row(w, "effect", effect)
 		}
 		for _, effect := range p.access {

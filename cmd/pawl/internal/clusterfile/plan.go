@@ -61,7 +61,7 @@ type plan struct {
 	trash impact.Trash // the period that applies while the steps run
 
 	steps    []step
-	effects  []string // what the steps make unreadable, less durable or irreversible
+	effects  []impact.Effect // what the steps make unreadable, less durable or irreversible
 	access   []impact.AccessEffect
 	extras   []change // those that are kept
 	problems []error  // a plan that has any must not be applied
@@ -107,7 +107,7 @@ func (p *plan) add(steps ...step) {
 }
 
 func (p *plan) addEffects(effects []impact.Effect) {
-	p.effects = append(p.effects, impact.Sentences(effects)...)
+	p.effects = append(p.effects, effects...)
 }
 
 func (p *plan) reject(line int, format string, args ...any) {

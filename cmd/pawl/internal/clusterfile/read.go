@@ -15,6 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
+	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
@@ -230,15 +231,18 @@ func (c *cluster) readTopics(s *snapshot, wanted []string, all bool) error {
 		s.uncovered[name] = described[name]
 	}
 	own, err := c.readSettings(s, kmsg.ConfigResourceTypeTopic, metadata.FromTopic, existing...)
+	var uneven []impact.Effect
 	for _, name := range keys(s.topicInfo) {
 		t := kclient.NewTopic(s.topicInfo[name])
 		if t.Replication < t.MaxReplication && s.isPawl() { // Kafka also counts the replicas that a reassignment adds
-			s.warnings = append(s.warnings, fmt.Sprintf("the partitions of %s have %d to %d replicas, which counts as replication %[3]d: to make them equal, run pawl topic replicas %[1]s %[3]d",
+			uneven = append(uneven, impact.Note(name, "the partitions of %s have %d to %d replicas, "+
+				"which counts as replication %[3]d: to make them equal, run pawl topic replicas %[1]s %[3]d",
 				name, t.Replication, t.MaxReplication))
 			t.Replication = t.MaxReplication
 		}
 		s.topics[name] = topic{partitions: len(t.Leaders), replication: int(t.Replication), settings: own[name]}
 	}
+	s.warnings = append(s.warnings, impact.Summary(uneven)...)
 	return needs("DescribeConfigs on the topic", err)
 }
 

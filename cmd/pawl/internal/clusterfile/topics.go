@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -175,7 +176,25 @@ func (p *plan) resizeStep(name string, have, want topic) step {
 	}}
 }
 
+// deadLetterGroups returns, by topic, the groups that still send their dead letters there after a prune.
+func (p *plan) deadLetterGroups() map[string][]string {
+	groups, byTopic := p.want.groups, map[string][]string{}
+	if groups == nil {
+		s := *p.have
+		if err := p.cluster.readGroups(&s, nil); err != nil {
+			p.warnings = append(p.warnings, "cannot tell which groups lose their dead-letter topic: "+err.Error())
+		}
+		groups = s.groups
+	}
+	for _, name := range keys(groups) {
+		topic := groups[name]["errors.deadletterqueue.topic.name"].value
+		byTopic[topic] = append(byTopic[topic], name)
+	}
+	return byTopic
+}
+
 func (p *plan) planTopicDeletions() {
+	deadLetterGroups := sync.OnceValue(p.deadLetterGroups)
 	for _, name := range keys(p.have.topics) {
 		info := p.have.topicInfo[name]
 		// The id makes the plan differ if the topic is re-created before the confirmation.
@@ -185,6 +204,9 @@ func (p *plan) planTopicDeletions() {
 		}
 		c.DeletesRecords = "all of them"
 		p.addEffects(impact.DeleteTopic(name, p.trash))
+		for _, group := range deadLetterGroups()[name] {
+			p.effects = append(p.effects, impact.DeleteDeadLetters(name, group))
+		}
 		p.add(step{[]change{c}, "Delete on " + c.Resource, func(validateOnly bool) error {
 			switch {
 			case !allows(info.AuthorizedOperations, kmsg.ACLOperationDelete):

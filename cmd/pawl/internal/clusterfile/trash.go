@@ -1,7 +1,6 @@
 package clusterfile
 
 import (
-	"fmt"
 	"maps"
 	"strconv"
 
@@ -85,9 +84,12 @@ func (p *plan) listTrash() wire.TrashListing {
 
 // warnOfTrashedTopics names the new topics that are in the trash, since reverting a file does not undo a deletion.
 func (p *plan) warnOfTrashedTopics() {
+	var notes []impact.Effect
 	for _, t := range p.listTrash().Topics {
 		if has(p.want.topics, t.Topic) && !has(p.have.topics, t.Topic) {
-			p.warnings = append(p.warnings, fmt.Sprintf("topic %s is in the trash, and apply creates an empty one: to get its records back, first run pawl topic undelete %s", t.Topic, t.TrashName))
+			notes = append(notes, impact.Note(t.Topic, "topic %s is in the trash, and apply creates an empty one: "+
+				"to get its records back, first run pawl topic undelete %s", t.Topic, t.TrashName))
 		}
 	}
+	p.warnings = append(p.warnings, impact.Summary(notes)...)
 }

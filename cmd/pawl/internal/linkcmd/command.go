@@ -17,6 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/internal/link"
@@ -130,21 +131,12 @@ func printLines(w io.Writer, label string, lines ...string) {
 	}
 }
 
-// printNotes writes one line for the notes with the same text.
+// printNotes writes one line for like notes.
 func printNotes(w io.Writer, notes []link.Note) {
-	const maxSubjects = 10
-	for _, same := range kclient.GroupBy(notes, func(n link.Note) string { return n.Text }) {
-		var subjects []string
-		for _, n := range same[:min(len(same), maxSubjects)] {
-			subjects = append(subjects, n.Subject)
-		}
-		if len(same) > maxSubjects {
-			subjects = append(subjects, fmt.Sprintf("and %d more (see --json)", len(same)-maxSubjects))
-		}
-		label := "note"
-		if same[0].Blocking {
-			label = "problem"
-		}
-		printLines(w, label, strings.Join(subjects, ", ")+": "+same[0].Text)
+	byBlocking := map[bool][]impact.Effect{}
+	for _, n := range notes {
+		byBlocking[n.Blocking] = append(byBlocking[n.Blocking], n.Effect())
 	}
+	printLines(w, "problem", impact.Summary(byBlocking[true])...)
+	printLines(w, "note", impact.Summary(byBlocking[false])...)
 }

@@ -226,7 +226,7 @@ func awaitMirrors(in invocation, count int) {
 
 func withAdvice(err error) error {
 	switch {
-	case !strings.HasPrefix(err.Error(), link.SourceErrorPrefix):
+	case !errors.Is(err, link.ErrSource):
 		return err
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		return fmt.Errorf("%w; check the credentials in --from-config", err)

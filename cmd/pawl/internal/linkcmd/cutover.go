@@ -13,24 +13,25 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/link"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
-var errNotConfirmed = errors.New("not confirmed, and nothing was changed; answer yes or add --yes")
-
 // cutover has the flags of a command that cannot be undone.
 type cutover struct {
-	topics             []string
-	dryRun, yes, force bool
+	topics []string
+	approval.Flags
+	force bool
 }
 
 func (c *cutover) addFlags(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&c.dryRun, "dry-run", false, "show what the command would do")
-	cmd.Flags().BoolVar(&c.yes, "yes", false, "do not ask for confirmation")
+	cmd.Flags().BoolVar(&c.DryRun, "dry-run", false, "show what the command would do")
+	cmd.Flags().BoolVar(&c.Yes, "yes", false, "do not ask for confirmation")
 }
 
 // addTopicFlag rejects an empty value, such as that of an unset variable, which would select every topic.
@@ -44,15 +45,19 @@ func addTopicFlag(cmd *cobra.Command, topics *[]string) {
 	}
 }
 
-// confirmOnTerminal is the confirmation of a step that loses no data, so scripts need none.
-func (c *cutover) confirmOnTerminal(in invocation, plan string) error {
-	if c.yes || c.dryRun || !terminal.IsTerminal(in.In) {
+// runLossless runs a step that loses no data, so only a terminal is asked. The step itself checks the link, after the
+// prompt, and obeys --dry-run.
+func (c *cutover) runLossless(in invocation, plan string, step func() error) error {
+	c.Yes = c.Yes || !terminal.IsTerminal(in.In)
+	show := func() error {
+		if c.DryRun {
+			return step()
+		} else if c.Asks() {
+			fmt.Fprintln(in.Err, plan)
+		}
 		return nil
 	}
-	if fmt.Fprintln(in.Err, plan); !terminal.Confirm(in.ctx, in.In, in.Err) {
-		return errNotConfirmed
-	}
-	return nil
+	return c.Run(in.ctx, in.In, in.Err, approval.Steps{Plan: show, Apply: step})
 }
 
 func (c *cutover) plan(name string) string {
@@ -70,7 +75,9 @@ Without --topic it also stops the link. On a terminal it asks for confirmation.
 It also exits with 1 if the source has been used since an earlier promotion, even if it has promoted the other topics.`,
 		Example: `  pawl link promote old --dry-run
   pawl link promote old --topic orders --timeout 5m`,
-		RunE: connected(a, c.promote),
+		RunE: connected(a, func(in invocation) error {
+			return c.runLossless(in, c.plan(in.name), func() error { return c.promote(in) })
+		}),
 	}
 	c.addFlags(cmd)
 	addTopicFlag(cmd, &c.topics)
@@ -83,14 +90,11 @@ type promoteResult struct {
 }
 
 func (c *cutover) promote(in invocation) error {
-	if err := c.confirmOnTerminal(in, c.plan(in.name)); err != nil {
-		return err
-	}
 	if err := checkReadable(in, c.topics); err != nil {
 		return fmt.Errorf("nothing was promoted: %w", err)
 	}
 	attempt, verb := link.Promote, "promoted"
-	if c.dryRun {
+	if c.DryRun {
 		attempt, verb = link.CheckPromotion, "would promote"
 	}
 	in.Progress("waiting until the mirrors have everything")
@@ -108,10 +112,10 @@ func (c *cutover) promote(in invocation) error {
 	if passed && slices.ContainsFunc(p.Notes, func(n link.Note) bool { return n.Blocking }) {
 		err = fmt.Errorf("topics that were promoted earlier may lack what the source has accepted since; see pawl link status %s", in.name)
 	}
-	return cmp.Or(err, in.Print(promoteResult{passed && !c.dryRun, p}, func(w io.Writer) {
+	return cmp.Or(err, in.Print(promoteResult{passed && !c.DryRun, p}, func(w io.Writer) {
 		printLines(w, "problem", p.Blockers...)
 		if passed {
-			printLines(w, "warning", p.Warnings...)
+			printLines(w, "warning", impact.Abridge(p.Warnings)...)
 			printNotes(w, p.Notes)
 			printLines(w, "not compared", fmt.Sprintf("all but the last records of each partition; before you shut the source down, pawl link verify %s reads them all", in.name))
 			fmt.Fprintf(w, "%s %s of link %s\n", verb, plural.Count(len(p.Topics), "topic"), in.name)
@@ -152,24 +156,25 @@ func (c *cutover) failover(in invocation) error {
 		fmt.Fprintln(w, c.plan(in.name))
 		printMissing(w, before)
 	}
-	if c.dryRun {
-		return in.Print(failoverResult{Before: before}, printPlan)
-	}
-	if !c.yes {
+	show := func() error {
 		w := tabwriter.NewWriter(in.Err, 0, 0, 2, ' ', 0)
-		if printPlan(w); w.Flush() != nil || !terminal.Confirm(in.ctx, in.In, in.Err) {
-			return errNotConfirmed
+		if c.DryRun {
+			return in.Print(failoverResult{Before: before}, printPlan)
+		} else if c.Asks() {
+			printPlan(w)
 		}
+		return w.Flush()
 	}
-	err = in.retry(func() error {
+	apply := func() error {
 		_, err := link.Failover(in.client, in.name, c.topics)
 		return err
-	})
-	if err != nil {
+	}
+	err = c.Run(in.ctx, in.In, in.Err, approval.Steps{Plan: show, Apply: func() error { return in.retry(apply) }})
+	if err != nil || c.DryRun {
 		return err
 	}
 	return in.Print(failoverResult{true, before}, func(w io.Writer) {
-		if c.yes {
+		if c.Yes {
 			printMissing(w, before)
 		}
 		fmt.Fprintf(w, "failed over %s of link %s\n", plural.Count(len(readOnly(before)), "topic"), in.name)
@@ -218,16 +223,15 @@ func (c *cutover) delete(in invocation) error {
 		return fmt.Errorf("topic %s is still a read-only mirror; first run pawl link promote %s or pawl link failover %[2]s", mirrors[0].Name, in.name)
 	}
 	plan := fmt.Sprintf("Delete link %s, and keep its %s.", in.name, plural.Count(len(links[0].Topics), "topic"))
-	if err := c.confirmOnTerminal(in, plan); err != nil {
-		return err
-	}
-	if !c.force { // only now, since the source may have been used while the prompt was waiting
-		if err := cmp.Or(checkReadable(in, nil), checkPromoted(in, links[0])); err != nil {
-			return fmt.Errorf("%w; to delete the link anyway, add --force", err)
+	return c.runLossless(in, plan, func() error {
+		if !c.force {
+			if err := cmp.Or(checkReadable(in, nil), checkPromoted(in, links[0])); err != nil {
+				return fmt.Errorf("%w; to delete the link anyway, add --force", err)
+			}
 		}
-	}
-	if c.dryRun {
-		return in.Print(actionResult{Link: in.name, Action: linkwire.Delete}, func(w io.Writer) { fmt.Fprintln(w, plan) })
-	}
-	return in.apply(linkwire.Delete)
+		if c.DryRun {
+			return in.Print(actionResult{Link: in.name, Action: linkwire.Delete}, func(w io.Writer) { fmt.Fprintln(w, plan) })
+		}
+		return in.apply(linkwire.Delete)
+	})
 }

@@ -135,6 +135,7 @@ var topicGenerators = []generator{
 		before := w.rand.Int64N(p.end + 1)
 		return pawl(isTrimmed(t, p.Partition, before), "topic trim %s --partition %d --before %d", t.name, p.Partition, before)
 	}},
+	{name: "dry run", weight: 2, do: (*world).dryRun},
 	{name: "topic add-partitions", weight: 1, draw: func(w *world) command {
 		t := w.topic()
 		return pawl(hasPartitions(t, len(t.partitions)+1), "topic add-partitions %s 1", t.name)
@@ -160,6 +161,18 @@ var topicGenerators = []generator{
 		c.input = value + "\n"
 		return c
 	}},
+}
+
+// dryRun previews a destructive command. The ledger does not learn of it, so any effect is an unannounced one.
+func (w *world) dryRun() {
+	t := w.topic()
+	p := pick(w, t.partitions...)
+	line := pick(w,
+		"topic delete "+t.name,
+		fmt.Sprintf("topic trim %s --partition %d --before %d", t.name, p.Partition, p.end),
+		"topic config "+t.name+" --set "+pick(w, "retention.ms=1", "retention.ms=1 --now", "cleanup.policy=compact"),
+		"cluster config --set "+defaultRetention+"=1"+w.option(2, "--now"))
+	w.note("pawl %s --dry-run: %s", line, w.query(w.site, "%s --dry-run --timeout 3s", line).output())
 }
 
 // rolledBack reports whether a topic has no record that is owed, as after a fault that has destroyed it.

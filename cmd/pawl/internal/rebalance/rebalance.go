@@ -13,13 +13,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/internal/impact"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // ErrUnsupported is returned by a cluster whose controller does not plan moves.
@@ -36,11 +37,6 @@ func Run(ctx context.Context, a *cli.App, req wire.BalanceRequest, wait bool) er
 	plan, err := requestPlan(ctx, a, req)
 	if err != nil {
 		return err
-	}
-	if req.Action != wire.BalanceStatus && req.Action != wire.BalanceCancel {
-		for _, m := range plan.Moves {
-			a.PrintEffects(m.Effects)
-		}
 	}
 	result := Result{BalancePlan: plan, Done: len(plan.Moves) == 0}
 	outcome := "in progress; see pawl cluster rebalance --status"
@@ -83,11 +79,14 @@ func NoteUndoing(ctx context.Context, a *cli.App, cancelled []wire.BalanceMove) 
 	if err != nil && !errors.Is(err, ErrUnsupported) {
 		a.PrintEffects([]string{fmt.Sprintf("it is unknown whether the abandoned replicas are gone: %v; see pawl cluster moves", err)})
 	}
+	var notes []impact.Effect
 	for _, m := range unfinished {
 		if slices.ContainsFunc(cancelled, func(c wire.BalanceMove) bool { return c.Topic == m.Topic && c.Partition == m.Partition }) {
-			a.PrintEffects([]string{partitionName(m) + " keeps its abandoned replicas until the others can do without them; see pawl cluster moves"})
+			const text = "%s keeps its abandoned replicas until the others can do without them; see pawl cluster moves"
+			notes = append(notes, impact.Note(partitionName(m), text, partitionName(m)))
 		}
 	}
+	a.PrintEffects(impact.Summary(notes))
 }
 
 // checkDrained fails if one of the nodes has a replica. An older controller does not list the manual reassignments that
@@ -108,8 +107,8 @@ func Unfinished(ctx context.Context, a *cli.App) ([]wire.BalanceMove, error) {
 	return plan.Moves, err
 }
 
-// requestPlan sends r to the controller and returns its plan. Both travel in tagged fields of
-// AlterPartitionReassignments. A controller that cannot plan omits the field, which yields ErrUnsupported.
+// requestPlan sends r to the controller and returns its plan, whose effects it prints. They travel in tagged fields
+// of AlterPartitionReassignments. A controller that cannot plan omits the field, which yields ErrUnsupported.
 func requestPlan(ctx context.Context, a *cli.App, r wire.BalanceRequest) (plan wire.BalancePlan, err error) {
 	err = a.WithClient(ctx, r.Topic, func(ctx context.Context, client *kgo.Client) error {
 		req := r.Request()
@@ -118,17 +117,22 @@ func requestPlan(ctx context.Context, a *cli.App, r wire.BalanceRequest) (plan w
 		if err != nil {
 			return err
 		}
-		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-			if resp.ErrorMessage == nil {
-				return err
-			}
-			return cli.WithMessage(err, *resp.ErrorMessage)
+		if err := kclient.BrokerError(resp.ErrorCode, resp.ErrorMessage); err != nil {
+			return err
 		}
 		got, err := wire.BalancePlanOf(resp)
 		if got == nil {
 			return cmp.Or(err, ErrUnsupported)
 		}
 		plan = *got
+		if r.Action != wire.BalanceStatus && r.Action != wire.BalanceCancel {
+			var sentences []string
+			for _, m := range plan.Moves {
+				sentences = append(sentences, m.Effects...)
+			}
+			effects, _ := impact.Attached(&resp.UnknownTags, sentences...)
+			a.PrintEffects(impact.Summary(effects))
+		}
 		return nil
 	})
 	return plan, err

@@ -16,8 +16,6 @@ import (
 	"github.com/pawlbroker/pawl/internal/registry/schema"
 )
 
-var errNotConfirmed = errors.New("not confirmed, and nothing was changed; answer yes or add --yes")
-
 // env is what the subcommands share.
 type env struct {
 	app       *cli.App

@@ -2,7 +2,6 @@ package schemacmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 	"github.com/pawlbroker/pawl/internal/registry/schema"
@@ -22,7 +22,7 @@ type deletion struct {
 	Permanent bool    `json:"permanent"`
 
 	version versionFlag // 0 for the whole subject
-	yes     bool
+	flags   approval.Flags
 }
 
 func deleteCommand(e *env) *cobra.Command {
@@ -38,36 +38,37 @@ delete they cannot, unless another version has the same schema.`,
 	}
 	cmd.Flags().Var(&d.version, "version", "delete only this version, a number or latest (default all)")
 	cmd.Flags().BoolVar(&d.Permanent, "permanent", false, "delete permanently, also what is soft-deleted")
-	cmd.Flags().BoolVar(&d.yes, "yes", false, "do not ask for confirmation")
+	cmd.Flags().BoolVar(&d.flags.Yes, "yes", false, "do not ask for confirmation")
 	cmd.RunE = e.run(func(ctx context.Context, subject string) error {
 		d.Subject = subject
-		if err := d.selectVersions(ctx, e.registry); err != nil {
-			return err
-		}
-		confirmed := slices.Clone(d.Versions)
-		if err := d.confirm(ctx, e.app); err != nil {
-			return err
-		}
-		if err := d.selectVersions(ctx, e.registry); err != nil {
-			return err
-		}
-		if !slices.Equal(d.Versions, confirmed) {
-			return errors.New("the subject has changed since the plan was made, so nothing was deleted; repeat the command")
-		}
-		// The registry requires a soft delete before a permanent one. Repeating a soft delete is not an error.
-		err := e.registry.Delete(ctx, subject, int32(d.version), false)
-		if err == nil && d.Permanent {
-			err = e.registry.Delete(ctx, subject, int32(d.version), true)
-		}
-		if registryclient.HasCode(err, registryclient.Referenced) {
-			return fmt.Errorf("%w: delete the schemas that reference it first", err)
-		}
-		if err != nil {
-			return err
-		}
-		return e.app.Print(d, func(w io.Writer) { fmt.Fprintf(w, "deleted %s\n", d.describe()) })
+		return d.flags.Run(ctx, e.app.In, e.app.Err, approval.Steps{
+			Plan: func() error { return d.plan(ctx, e) },
+			Recheck: func() error {
+				confirmed := slices.Clone(d.Versions)
+				if err := d.selectVersions(ctx, e.registry); err != nil || slices.Equal(d.Versions, confirmed) {
+					return err
+				}
+				return fmt.Errorf("the subject %w", approval.ErrStale)
+			},
+			Apply: func() error { return d.apply(ctx, e) },
+		})
 	})
 	return cmd
+}
+
+func (d *deletion) apply(ctx context.Context, e *env) error {
+	// The registry requires a soft delete before a permanent one. Repeating a soft delete is not an error.
+	err := e.registry.Delete(ctx, d.Subject, int32(d.version), false)
+	if err == nil && d.Permanent {
+		err = e.registry.Delete(ctx, d.Subject, int32(d.version), true)
+	}
+	if registryclient.HasCode(err, registryclient.Referenced) {
+		return fmt.Errorf("%w: delete the schemas that reference it first", err)
+	}
+	if err != nil {
+		return err
+	}
+	return e.app.Print(d, func(w io.Writer) { fmt.Fprintf(w, "deleted %s\n", d.describe()) })
 }
 
 // selectVersions sets d.Versions to the versions that will be deleted. It replaces "latest" by its number, because a
@@ -100,16 +101,13 @@ func (d *deletion) selectVersions(ctx context.Context, registry *registryclient.
 	return nil
 }
 
-func (d *deletion) confirm(ctx context.Context, app *cli.App) error {
-	if d.yes {
-		return nil
+func (d *deletion) plan(ctx context.Context, e *env) error {
+	if err := d.selectVersions(ctx, e.registry); err != nil || !d.flags.Asks() {
+		return err
 	}
-	fmt.Fprintf(app.Err, "Delete %s.\n", d.describe())
+	fmt.Fprintf(e.app.Err, "Delete %s.\n", d.describe())
 	if d.Permanent {
-		fmt.Fprintln(app.Err, "Records that were written with these schemas may become unreadable.")
-	}
-	if !terminal.Confirm(ctx, app.In, app.Err) {
-		return errNotConfirmed
+		fmt.Fprintln(e.app.Err, "Records that were written with these schemas may become unreadable.")
 	}
 	return nil
 }

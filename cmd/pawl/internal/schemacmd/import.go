@@ -10,6 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
@@ -22,7 +23,7 @@ import (
 type importFlags struct {
 	from, configFile string
 	properties       []string
-	dryRun, yes      bool
+	approval.Flags
 }
 
 func importCommand(e *env) *cobra.Command {
@@ -44,8 +45,8 @@ Repeat the command after an interruption, or to copy what has changed.`,
 	flags.StringVar(&f.from, "from", "", "the registry to copy, URL,...")
 	flags.StringVar(&f.configFile, "from-config", "", "client properties file with the source's TLS settings and credentials")
 	flags.StringArrayVar(&f.properties, "from-property", nil, "a property of the source as key=value, such as basic.auth.user.info=USER:PASSWORD")
-	flags.BoolVar(&f.dryRun, "dry-run", false, "print the plan and change nothing")
-	flags.BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
+	flags.BoolVar(&f.DryRun, "dry-run", false, "print the plan and change nothing")
+	flags.BoolVar(&f.Yes, "yes", false, "do not ask for confirmation")
 	cmd.RunE = e.run(func(ctx context.Context, _ string) error {
 		if f.from == "" {
 			return cli.Usage("--from is missing: want the URL of the registry to copy")
@@ -88,32 +89,31 @@ func (e *env) importRegistry(ctx context.Context, from *registryclient.Client, f
 	p := newPlan(source, before)
 	report := newImportReport(source, p)
 	report.HiddenIDs, report.target = hidden, e.registry.String()
-	if f.dryRun || len(p.conflicts) > 0 {
+	if len(p.conflicts) > 0 || p.changes() == 0 {
+		report.Applied = len(p.conflicts) == 0 && !f.DryRun
 		return report, nil
 	}
-	if p.changes() == 0 {
-		report.Applied = true
-		return report, nil
-	}
-	if !f.yes {
-		fmt.Fprintf(e.app.Err, "Import from %s to %s.\n", from, e.registry)
-		report.print(e.app.Err)
-		if !terminal.Confirm(ctx, e.app.In, e.app.Err) {
-			return nil, errNotConfirmed
+	show := func() error {
+		if f.Asks() {
+			fmt.Fprintf(e.app.Err, "Import from %s to %s.\n", from, e.registry)
+			report.print(e.app.Err)
 		}
+		return nil
 	}
-
-	m := &importer{source: source, target: e.registry, progress: e.app.Progress, rejected: map[string]string{}}
-	if err := m.apply(ctx, p, before); err != nil {
-		return nil, fmt.Errorf("%w; the target may stay in IMPORT mode until you repeat the command", err)
+	apply := func() error {
+		m := &importer{source: source, target: e.registry, progress: e.app.Progress, rejected: map[string]string{}}
+		if err := m.apply(ctx, p, before); err != nil {
+			return fmt.Errorf("%w; the target may stay in IMPORT mode until you repeat the command", err)
+		}
+		e.app.Progress("verifying the target")
+		after, err := readSnapshot(ctx, e.registry, source)
+		if err != nil {
+			return fmt.Errorf("the copy is written but not verified, so repeat the command: %w", err)
+		}
+		report.subtract(newPlan(source, after), m.rejected)
+		return nil
 	}
-	e.app.Progress("verifying the target")
-	after, err := readSnapshot(ctx, e.registry, source)
-	if err != nil {
-		return nil, fmt.Errorf("the copy is written but not verified, so repeat the command: %w", err)
-	}
-	report.subtract(newPlan(source, after), m.rejected)
-	return report, nil
+	return report, f.Run(ctx, e.app.In, e.app.Err, approval.Steps{Plan: show, Apply: apply})
 }
 
 // importReport is the plan of an import, or its result if Applied is set.

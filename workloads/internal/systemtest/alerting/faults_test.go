@@ -125,7 +125,7 @@ func testNodeDown(t *testing.T, binary string) {
 	c := newCluster(t, binary, 3)
 	c.Start()
 	c.CreateTopic("orders", 3)
-	c.fails("INVALID_REQUEST (invalid request: broker 2 is still running; stop it first)", "cluster", "unregister", "2")
+	c.fails("broker 2 is still running; stop it first [INVALID_REQUEST]", "cluster", "unregister", "2")
 
 	c.Nodes[0].Pause() // the first seed accepts connections and never responds
 	c.awaitProblem("node-fenced", 1, "node 1 does not respond", "paused")

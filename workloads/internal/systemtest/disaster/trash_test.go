@@ -24,7 +24,7 @@ func TestUndoFromTheTrash(t *testing.T) {
 	c.expect(0, "group seek workers --share --topic orders --to 2")
 	holder := c.Leader("orders", 0)
 
-	c.expect(0, "topic delete orders", "pawl topic undelete orders")
+	c.expect(0, "topic delete orders", "pawl topic undelete can undo")
 	c.expect(0, "topic list --deleted", "orders@")
 	c.expect(0, "topic create orders --replication 2")
 	c.expect(1, "topic undelete orders", "in use", "--as")
@@ -38,12 +38,12 @@ func TestUndoFromTheTrash(t *testing.T) {
 	await("group describe billing", "lag 1")
 	await("group describe workers", "lag 2")
 
-	c.expect(0, "topic config orders-old --set retention.ms=1", "takes effect in 24h")
+	c.expect(0, "topic config orders-old --set retention.ms=1", "deletes older records in 24h")
 	await("cluster health", "pawl topic config orders-old --now")
 	await("consume orders-old --from start --count 4 --format <%o>", "<0><1><2><3>")
 	c.expect(0, "topic config orders-old --now")
 	await("topic describe orders-old --json", `"start":4`)
-	c.expect(0, "cluster config --set log.retention.ms=3600000", "pawl cluster config --now")
+	c.expect(0, "cluster config --set log.retention.ms=3600000", "with --now")
 	c.expect(0, "cluster config --now")
 	testcluster.Await(t, func() error {
 		if out, err := c.Run("cluster", "health"); strings.Contains(out, "retention-held") {
