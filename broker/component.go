@@ -75,7 +75,8 @@ func (n *Node) initComponents() {
 		Stopping: func() bool { return n.phase >= stopping },
 	})
 	n.shares, hooks[sharesID] = sharenode.New(n.viewFor(sharesID), n.coordinators, &n.admission.ACLs, n.cfg.Partition.FetchMaxBytes)
-	n.schemas, hooks[schemaRouterID] = schemanode.NewRouter(n.viewFor(schemaRouterID), n.coordinators, &n.admission.Auditor)
+	n.schemas, hooks[schemaRouterID] = schemanode.NewRouter(n.viewFor(schemaRouterID), n.coordinators,
+		&n.admission.Auditor, record.Timestamp(n.cfg.CopiedAtMillis))
 	hooks[schemaLookupsID] = schemanode.Lookups(n.viewFor(schemaLookupsID))
 	for _, h := range hooks {
 		if h.HasWork != nil {

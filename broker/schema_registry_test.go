@@ -116,15 +116,32 @@ func TestSchemaIDsSkipAheadOnceForEachUncleanElection(t *testing.T) {
 	register("long", true)
 	register("float", false)
 	h.restart()
-	// A restart skips by the clock, and leaves no second gap, which would end with a retired id.
-	last, _ = registerType(h.registry(), "double")
-	if s, err := h.registry().Dump(t.Context()); err != nil || len(s.Schemas) != 5 {
-		t.Fatalf("four schemas and one gap have the ids %+v: %v", s.Schemas, err)
-	}
-	register("string", false)
+	register("double", false)
 	h.want(h.call(elect))
 	h.restart()
 	register("bytes", true)
+}
+
+func TestSchemaIDsSkipAheadOnceForEachCopy(t *testing.T) {
+	h := securedHost{newCoordinatorHost(t, simdisk.New(), metadata.NewestLevel)}
+	var last schema.ID
+	for _, step := range []struct {
+		name   string
+		copied bool
+	}{{"int", false}, {"long", true}, {"float", false}, {"double", true}, {"bytes", false}} {
+		if h.advance(time.Minute); step.copied {
+			h.cfg.CopiedAtMillis = int64(h.Wall())
+		}
+		h.restart()
+		id, err := registerType(h.registry(), step.name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if skipped := id > last+1; skipped != step.copied {
+			t.Errorf("%+v: got id %d after %d", step, id, last)
+		}
+		last = id
+	}
 }
 
 func TestSchemaRegistryNeedsItsFeatureLevel(t *testing.T) {

@@ -28,7 +28,7 @@ const (
 	counterGap = epochgap.Size
 	// Broker epochs and producer ids have 64 bits, so their gaps and generations are multiplied by these
 	// factors.
-	brokerEpochScale = 1 << 8
+	brokerEpochScale = epochgap.BrokerSize / counterGap
 	producerIDScale  = 1 << 20
 
 	// A generation is the seconds since 2025. The limit leaves room in epochs of 32 bits.

@@ -20,6 +20,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // Router takes the requests of package registrywire to the schema coordinator: the leader of the only partition of
@@ -35,11 +36,13 @@ type Router struct {
 	lastSeq     uint64
 }
 
-// NewRouter adds the coordinator to coordinators.
-func NewRouter(n *wiring.Node, coordinators *hosting.Set, auditor *admission.Auditor) (*Router, wiring.Hooks) {
+// NewRouter adds the coordinator to coordinators. copiedAt is when the node's files were copied, or 0.
+func NewRouter(
+	n *wiring.Node, coordinators *hosting.Set, auditor *admission.Auditor, copiedAt record.Timestamp,
+) (*Router, wiring.Hooks) {
 	const timeout, loadBytes = 5 * time.Second, 1 << 20
 	s := &Router{node: n, auditor: auditor, forwarded: map[uint64]wiring.Request{}}
-	s.coordinator = coordinators.Add(api.SchemaCoordinator, schemastore.Definition(), timeout, loadBytes)
+	s.coordinator = coordinators.Add(api.SchemaCoordinator, schemastore.Definition(copiedAt), timeout, loadBytes)
 	return s, wiring.Hooks{Response: s.handleResponse, Sample: s.sample}
 }
 

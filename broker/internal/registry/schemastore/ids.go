@@ -6,17 +6,19 @@ package schemastore
 // still use, so the first new id after it leaves a gap. The gap ends with a retired id whose GUID stands for that
 // election, which tells later coordinators that it has been left.
 //
-// A cold restore loses ids too, and looks like a restart. So once any node has restarted, the first new id
-// of each coordinator follows the clock; see skipByClock.
+// A cold restore or a recovery of the quorum may lose ids too. After a sign of either, the first new id follows the
+// clock; see rollback. An ordinary restart skips nothing.
 
 import (
 	"crypto/md5"
 	"encoding/binary"
 	"math"
 
+	"github.com/pawlbroker/pawl/broker/internal/control/epochgap"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
 	"github.com/pawlbroker/pawl/internal/registry/schema"
+	"github.com/pawlbroker/pawl/internal/storeclaim"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -49,11 +51,43 @@ func (s *store) noteElection(image metadata.Image) {
 	}
 }
 
-// resumption is the state of the skip that follows a load.
-type resumption struct {
-	skips   bool      // the log may be from an older copy of the cluster
-	firstID schema.ID // the latest id that a skip has led to, whose registration may have failed
-	wall    record.Timestamp
+// rollback tracks the signs that the log may be from an older copy of the cluster. The gap that follows one ends with a
+// retired id, whose GUID consists of topic, recovery and the time.
+type rollback struct {
+	topic         [4]byte // the start of the topic's id; it tells these GUIDs from others
+	seen, skipped rollbackSigns
+	storeIsAhead  bool // the object store has shown a rollback since the load
+	wall          record.Timestamp
+}
+
+type rollbackSigns struct {
+	recovery   uint32           // rises with each recovery of the quorum
+	restoredAt record.Timestamp // when the files were copied, or the object store showed a rollback
+}
+
+// observe looks for signs in the metadata.
+func (r *rollback) observe(image metadata.Image, wall record.Timestamp) {
+	r.seen.recovery = uint32(image.NextBrokerEpoch() / epochgap.BrokerSize)
+	if !r.storeIsAhead && storeclaim.LineageOf(image).RolledBack {
+		r.storeIsAhead, r.seen.restoredAt = true, wall
+	}
+}
+
+func (r *rollback) needsGap() bool {
+	return r.seen.recovery > r.skipped.recovery || r.seen.restoredAt > r.skipped.restoredAt
+}
+
+// gapGUID has the present time, so that the gap also counts for the other nodes, whose files were copied at other times.
+func (r *rollback) gapGUID() schema.GUID {
+	guid := binary.BigEndian.AppendUint32(r.topic[:], r.seen.recovery)
+	return schema.GUID(binary.BigEndian.AppendUint64(guid, uint64(max(r.wall, r.seen.restoredAt))))
+}
+
+// replay notes a schema that ends a gap.
+func (r *rollback) replay(s *rw.Schema) {
+	if s.Retired() && [4]byte(s.GUID[:]) == r.topic {
+		r.skipped = rollbackSigns{binary.BigEndian.Uint32(s.GUID[4:]), record.Timestamp(binary.BigEndian.Uint64(s.GUID[8:]))}
+	}
 }
 
 // skipByClock returns how many ids to skip after highest. Ids have too few bits to be times, so the next id equals the
@@ -74,14 +108,13 @@ func (s *store) newID(res *result) (schema.ID, error) {
 	if highest == math.MaxInt32 {
 		return 0, rw.Errorf(rw.NotPermitted, "The registry has used the highest schema id")
 	}
-	resumes := s.resume.skips && (s.resume.firstID == 0 || highest < s.resume.firstID)
 	if skipped := min(s.gap.pending, int64(math.MaxInt32-highest)/2); skipped > 0 {
 		highest += schema.ID(skipped)
 		res.write(schemaRecord(rw.Schema{ID: highest, GUID: s.gap.guid}))
 	}
-	if resumes {
-		highest += skipByClock(highest, s.resume.wall)
-		s.resume.firstID = highest + 1
+	if s.rollback.needsGap() && highest < math.MaxInt32-1 {
+		highest += 1 + skipByClock(highest, s.rollback.wall)
+		res.write(schemaRecord(rw.Schema{ID: highest, GUID: s.rollback.gapGUID()}))
 	}
 	return highest + 1, nil
 }

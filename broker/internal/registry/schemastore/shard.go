@@ -23,15 +23,20 @@ import (
 // Key is the coordinator key of every request. It maps to partition 0, however many the topic has.
 const Key = ""
 
-// Definition describes the coordinator to the runtime.
-func Definition() coordination.Definition {
+// Definition describes the coordinator to the runtime. copiedAt is when the node's files were copied, or 0.
+func Definition(copiedAt record.Timestamp) coordination.Definition {
 	route := &coordination.Routing[*kmsg.DescribeClusterRequest, *kmsg.DescribeClusterResponse]{
 		Key: func(*kmsg.DescribeClusterRequest) (string, error) { return Key, nil },
 	}
 	return coordination.Definition{
 		Topic: metadata.Schemas,
 		NewShard: func(_ int32, _ record.LeaderEpoch, image metadata.Image) coordination.Shard {
-			return &shard{store: newStore(), isUserTopic: image.FeatureLevel() < metadata.LevelSchemas}
+			s := newStore()
+			s.rollback.seen.restoredAt = copiedAt
+			if t, ok := image.Topic(metadata.Schemas); ok {
+				s.rollback.topic = [4]byte(t.ID[:])
+			}
+			return &shard{store: s, isUserTopic: image.FeatureLevel() < metadata.LevelSchemas}
 		},
 		Route: func(kmsg.Request) coordination.Route { return route },
 	}
@@ -60,7 +65,7 @@ func (s *shard) Replay(e coordination.Entry) error {
 
 // Handle implements coordination.Shard.
 func (s *shard) Handle(caller wire.Caller, r *wire.Request, at coordination.Moment, fx *coordination.Effects) {
-	s.store.resume.wall = at.Wall
+	s.store.rollback.wall = at.Wall
 	resp, records := s.store.serve(r.Body.(*kmsg.DescribeClusterRequest))
 	if len(records) > 0 {
 		fx.Writes = append(fx.Writes, coordination.Write{Records: records})
@@ -69,13 +74,14 @@ func (s *shard) Handle(caller wire.Caller, r *wire.Request, at coordination.Mome
 }
 
 // Start implements coordination.Shard.
-func (s *shard) Start(image metadata.Image, _ coordination.Moment, _ *coordination.Effects) {
-	s.store.resume.skips = !image.NeverRestarted()
+func (s *shard) Start(image metadata.Image, at coordination.Moment, _ *coordination.Effects) {
+	s.store.rollback.observe(image, at.Wall)
 	s.store.noteElection(image)
 }
 
 // SetImage implements coordination.Shard.
-func (s *shard) SetImage(image metadata.Image, _ metadata.Delta, _ coordination.Moment, _ *coordination.Effects) {
+func (s *shard) SetImage(image metadata.Image, _ metadata.Delta, at coordination.Moment, _ *coordination.Effects) {
+	s.store.rollback.observe(image, at.Wall)
 	s.store.noteElection(image)
 }
 
@@ -92,7 +98,7 @@ type result struct {
 
 func (r *result) write(record coordination.Record) { r.records = append(r.records, record) }
 
-// serve decides a request. It changes only the users' shares and the resumption, which are not stored.
+// serve decides a request. It changes only the users' shares, which are not stored.
 func (s *store) serve(carrier *kmsg.DescribeClusterRequest) (kmsg.Response, []coordination.Record) {
 	var res result
 	req, err := rw.RequestOf(carrier)

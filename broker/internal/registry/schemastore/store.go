@@ -34,7 +34,7 @@ type store struct {
 	referrers table[rw.Version] // a row per reference: Subject and Version are its target, and ID is the referrer
 
 	gap       idGap
-	resume    resumption
+	rollback  rollback
 	subjects  subjectSizes
 	users     userShares
 	sizeBytes int
@@ -94,6 +94,7 @@ func (s *store) putSchema(added *rw.Schema) {
 	if added.GUID == s.gap.guid {
 		s.gap.pending = 0
 	}
+	s.rollback.replay(added)
 	s.schemas.put(added)
 	s.sizeBytes += rowBytes + added.Size()
 	if !added.Retired() {

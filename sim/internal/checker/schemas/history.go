@@ -3,7 +3,6 @@
 package schemas
 
 import (
-	"maps"
 	"math"
 	"slices"
 
@@ -71,9 +70,6 @@ func (h *History) Complete(c *Call, result Result) {
 	}
 	h.meanings[result.ID] = result.Content
 }
-
-// IDs returns the schema ids in the results so far, in ascending order.
-func (h *History) IDs() []int32 { return slices.Sorted(maps.Keys(h.meanings)) }
 
 // Unresolved counts the writes that are in progress or have an unknown outcome.
 func (h *History) Unresolved() (n int) {

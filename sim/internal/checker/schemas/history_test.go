@@ -44,10 +44,6 @@ func TestEachInvariantIsChecked(t *testing.T) {
 			h.erase("a")
 			return h.Begin(register("a", texts))
 		}, registered(texts, 2, 1), registered(texts, 1, 1)},
-		{"ids may skip, but ascend", func(h *History) *Call {
-			h.call(register("a", ints), registered(ints, 50, 1))
-			return h.Begin(register("b", texts))
-		}, registered(texts, 70, 1), registered(texts, 30, 1)},
 		{"a schema keeps its id after a lost response", func(h *History) *Call {
 			h.Begin(register("a", ints))
 			h.call(readFirst, registered(ints, 1, 0))

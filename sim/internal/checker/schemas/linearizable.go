@@ -71,7 +71,7 @@ func (s *search) step(from state, input any) (bool, state) {
 	if !isCall || from.ended {
 		return true, state{ended: true}
 	}
-	next, result := from.applyCall(c)
+	next, result := from.apply(c.op)
 	to := state{model: next, depth: from.depth + 1}
 	if c.end == never {
 		// A write with an unknown outcome that changes nothing here can as well come after the end. Rejecting it

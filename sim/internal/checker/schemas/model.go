@@ -14,16 +14,13 @@ import (
 
 // model is a state of the registry. Its methods return the next state, and change nothing that two states share.
 type model struct {
-	// The model's own ids count from 1. The registry's may skip ahead; see ids.go.
-	schemas  []Schema          // by id; an id that no version has is never used again
-	actual   []int32           // the registry's id of each schema, or 0 until a result shows it
+	schemas  []Schema          // by id, from 1; an id that no version has is never used again
 	versions []Version         // ordered by subject and number
 	levels   map[string]string // compatibility levels by subject; "" is global
 }
 
 func (m model) equal(other model) bool {
-	return slices.Equal(m.schemas, other.schemas) && slices.Equal(m.actual, other.actual) &&
-		slices.Equal(m.versions, other.versions) && maps.Equal(m.levels, other.levels)
+	return slices.Equal(m.schemas, other.schemas) && slices.Equal(m.versions, other.versions) && maps.Equal(m.levels, other.levels)
 }
 
 // hash tells apart most states that the same calls reach in different orders. Without it Porcupine compares each of
@@ -95,7 +92,7 @@ func (m model) register(subject string, s Schema) (model, Result) {
 	if i := slices.IndexFunc(m.versions, func(v Version) bool { return m.schemaOf(v) == s }); i >= 0 {
 		added.ID = m.versions[i].ID
 	} else {
-		m.schemas, m.actual = append(slices.Clone(m.schemas), s), append(slices.Clone(m.actual), 0)
+		m.schemas = append(slices.Clone(m.schemas), s)
 		added.ID = int32(len(m.schemas))
 	}
 	at, _ := slices.BinarySearchFunc(m.versions, added, func(a, b Version) int {

@@ -15,7 +15,7 @@ import (
 
 const auditSubject = "audit"
 
-// Audit reads every subject and id. It then registers a schema, which must get a higher id, and deletes it permanently,
+// Audit reads every subject and id. It then registers a schema, which must get the next id, and deletes it permanently,
 // so that the next audit shows whether the highest id is remembered. variant makes that schema unique, so it must
 // differ in each call.
 func (c *Client) Audit(variant int) error {
@@ -23,12 +23,10 @@ func (c *Client) Audit(variant int) error {
 	c.send(context.Background(), &kmsg.DeleteTopicsRequest{TimeoutMillis: 1000,
 		TopicNames: []string{metadata.Schemas}, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: new(metadata.Schemas)}}})
 	var ops []schemas.Operation
-	// Each write with an unknown outcome may have used an id, most likely one after a known one.
-	next := int32(1)
-	for _, known := range append([]int32{0}, c.load.History.IDs()...) {
-		for next = max(next, known); next <= known+1+int32(c.load.History.Unresolved()); next++ {
-			ops = append(ops, schemas.Operation{Kind: schemas.ReadID, ID: next})
-		}
+	// Each write with an unknown outcome may have used an id.
+	highestID := c.load.highestID + int32(c.load.History.Unresolved())
+	for id := range highestID + 1 {
+		ops = append(ops, schemas.Operation{Kind: schemas.ReadID, ID: id + 1})
 	}
 	for _, subject := range append([]string{auditSubject}, subjects...) {
 		ops = append(ops, schemas.Operation{Kind: schemas.ReadSubject, Subject: subject})

@@ -266,27 +266,26 @@ func TestFranzRegistryClient(t *testing.T) {
 	check(t, err)
 	equal(second.Version, 2)
 	equal(client.ResetCompatibility(ctx, subject)[0].Err, nil)
-	const importedID = 100_000_000 // above the ids that the new leaders have skipped
-	imported, err := client.CreateSchemaWithIDAndVersion(ctx, "imported", sr.Schema{Schema: `"long"`}, importedID, 3)
+	imported, err := client.CreateSchemaWithIDAndVersion(ctx, "imported", sr.Schema{Schema: `"long"`}, 500, 3)
 	check(t, err)
-	equal([]int{imported.ID, imported.Version}, []int{importedID, 3})
+	equal([]int{imported.ID, imported.Version}, []int{500, 3})
 	check(t, client.ResetMode(ctx, "imported")[0].Err)
 
 	_, err = client.DeleteSubject(ctx, "imported", sr.HardDelete)
 	wantCode(t, err, sr.ErrSubjectNotSoftDeleted)
 	for _, how := range []sr.DeleteHow{sr.SoftDelete, sr.HardDelete} {
-		_, err = client.SchemaByID(ctx, importedID)
+		_, err = client.SchemaByID(ctx, 500)
 		check(t, err)
 		versions, err := client.DeleteSubject(ctx, "imported", how)
 		check(t, err)
 		equal(versions, []int{3})
 	}
 	failOver()
-	_, err = client.SchemaByID(ctx, importedID)
+	_, err = client.SchemaByID(ctx, 500)
 	wantCode(t, err, sr.ErrSchemaNotFound)
 	next, err := client.CreateSchema(ctx, "next", sr.Schema{Schema: `"bytes"`})
 	check(t, err)
-	equal(next.ID > importedID, true)
+	equal(next.ID, 501)
 }
 
 // TestRegistryKeepsAcknowledgedIDs registers schemas through every node while leaders are killed.
