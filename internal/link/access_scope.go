@@ -18,13 +18,21 @@ type accessScope struct {
 	// released has the topics that were promoted or failed over, whose ACLs no longer follow the source.
 	released  []string
 	ownTopics []string
-	ownGroups map[string]bool // those with an offset in one of ownTopics
+	// own has the names that no copied pattern may cover. It lacks a type whose names could not be read.
+	own        map[kmsg.ACLResourceType][]string
+	keptGrants []metadata.ResourcePattern
+	ownGroups  map[string]bool // those with an offset in one of ownTopics
 	// sharedGroups has the selected ones of ownGroups that the source has too.
 	sharedGroups   []string
 	excludedGroups []string // those with an ACL for which isOfExcludedGroup is true
 	// guarded has the names that are no longer mirrored, but keep the denials that were copied for them.
 	guarded map[kmsg.ACLResourceType][]string
 	orphans map[string]bool // see addOrphans
+}
+
+// internalTopics is sorted.
+var internalTopics = []string{
+	metadata.ConsumerOffsets, metadata.Schemas, metadata.ShareGroupState, metadata.TransactionState,
 }
 
 // retained returns the names whose copied ACLs stay, but no longer follow the source.
@@ -57,7 +65,49 @@ func (s *syncer) topicScope() (scope accessScope) {
 	slices.Sort(scope.released)
 	slices.Sort(scope.ownTopics)
 	scope.mirrored = map[kmsg.ACLResourceType][]string{kmsg.ACLResourceTypeTopic: topics}
+	own := slices.Clone(scope.ownTopics)
+	for t := range s.image.Trash() {
+		if !s.owns(t) {
+			own = append(own, t.OriginalName())
+		}
+	}
+	slices.Sort(own)
+	scope.own = map[kmsg.ACLResourceType][]string{kmsg.ACLResourceTypeTopic: own}
 	return scope
+}
+
+// addOwnIDs finds the transactional ids whose producers may write to this cluster's own topics.
+func (s *syncer) addOwnIDs(scope *accessScope, acls []metadata.ACL) error {
+	isOnIDs := func(a metadata.ACL) bool { return a.Resource == kmsg.ACLResourceTypeTransactionalId }
+	if len(scope.ownTopics) == 0 || !slices.ContainsFunc(acls, isOnIDs) {
+		return nil
+	}
+	ids := map[string]bool{}
+	for _, node := range s.coordinators(metadata.TransactionState) {
+		resp, err := kclient.Send[*kmsg.ListTransactionsResponse](s.dest.Client, node, kmsg.NewPtrListTransactionsRequest())
+		if err == nil {
+			err = kclient.BrokerError(resp.ErrorCode, nil)
+		}
+		if err != nil {
+			return err
+		}
+		for _, t := range resp.TransactionStates {
+			ids[t.TransactionalID] = true
+		}
+	}
+	scope.own[kmsg.ACLResourceTypeTransactionalId] = sortedKeys(ids)
+	return nil
+}
+
+// coordinators returns the leaders of one of this cluster's internal topics.
+func (s *syncer) coordinators(topic string) (nodes []int32) {
+	if t, ok := s.image.Topic(topic); ok {
+		for p := range s.image.Partitions(t.ID) {
+			nodes = append(nodes, int32(p.Leader))
+		}
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
 }
 
 // addGroups adds the selected groups that the source has, or names in an ACL, unless they are this cluster's own. A group
@@ -86,6 +136,10 @@ func (s *syncer) addGroups(scope *accessScope, acls []metadata.ACL) error {
 			}
 		}
 		slices.Sort(scope.sharedGroups)
+		scope.own[kmsg.ACLResourceTypeGroup] = where(sortedKeys(existing), func(name string) bool {
+			mayReadOwn := len(scope.ownTopics) > 0 && existing[name].State != "Empty" && !slices.Contains(names, name)
+			return scope.ownGroups[name] || mayReadOwn
+		})
 		for _, a := range acls {
 			// A group that only this cluster has may be reading its own topics, and not have committed yet.
 			if g := existing[a.Name]; isOnGroups(a) && isLiteral(a) && (g == nil || g.State == "Empty" || len(scope.ownTopics) == 0) {
@@ -155,14 +209,7 @@ func (s *syncer) findOwnGroups(scope *accessScope) (existing map[string]*kclient
 		t, _ := s.image.Topic(name)
 		reader.topics[t.ID], reader.names[name] = name, true
 	}
-	var coordinators []int32
-	if t, ok := s.image.Topic(metadata.ConsumerOffsets); ok {
-		for p := range s.image.Partitions(t.ID) {
-			coordinators = append(coordinators, int32(p.Leader))
-		}
-	}
-	slices.Sort(coordinators)
-	groups, err := reader.read(slices.Compact(coordinators))
+	groups, err := reader.read(s.coordinators(metadata.ConsumerOffsets))
 	existing, scope.ownGroups = map[string]*kclient.Group{}, map[string]bool{}
 	for _, g := range groups {
 		if existing[g.ID] = g; len(g.Offsets.Offsets) > 0 {

@@ -251,6 +251,7 @@ func (p *promoter) run(r *runner) error {
 	change := linkwire.Change{Action: linkwire.Promote, Fence: linkwire.FenceFor(l), Whole: p.whole}
 	round := newSyncer(p.env, l, p.spec, &r.memory, p.source, p.fenced(change.Fence))
 	notes, err := round.final(p.topics, p.whole)
+	p.result.Permanent = round.lacksAuthorizer
 	for _, n := range notes {
 		if n.Blocking && !n.Late { // an earlier promotion cannot be undone
 			p.block("%v", n)

@@ -78,8 +78,9 @@ type syncer struct {
 	selectsTopic, selectsGroup func(name string) bool
 	destSettings               map[string]string // of this broker
 	// lacksDenials keeps the round from creating mirrors, which the source's denials might have to protect.
-	lacksDenials bool
-	renews       bool // the round writes unchanged offsets too
+	lacksDenials    bool
+	lacksAuthorizer bool // the source has ACLs, and only a restart can make this cluster enforce them
+	renews          bool // the round writes unchanged offsets too
 	// followed has the mirrors whose topics the round has found on the source.
 	followed []*metadata.Topic
 	// positions has the groups' offsets at the end of a final round.

@@ -1,7 +1,7 @@
 package link
 
-// This file copies ACLs. A prefix or a wildcard would also cover this cluster's own topics and groups, including future
-// ones, so it becomes a literal ACL on each mirrored name that it matches.
+// This file copies ACLs. A wildcard, or a prefix that covers any of this cluster's own resources, becomes a literal ACL
+// on each mirrored name that it matches.
 
 import (
 	"cmp"
@@ -31,6 +31,7 @@ func (s *syncer) syncACLs() error {
 		return err
 	case s.destSettings[authorizerSetting] == "":
 		if len(acls) > 0 {
+			s.lacksAuthorizer = true
 			s.blockPromotion(partACLs, "not copied, since this cluster has no %s, so every client may read the mirrors: set that, or use --skip acls", authorizerSetting)
 		}
 		return nil
@@ -38,9 +39,11 @@ func (s *syncer) syncACLs() error {
 		s.note(partACLs, "this cluster has %s=true: every client may read a mirror without ACLs", allowEveryoneSetting)
 	}
 	scope := s.topicScope()
-	groupsErr := s.addGroups(&scope, acls) // a revocation must not wait for a coordinator
+	// A revocation must not wait for a coordinator.
+	scopeErr := cmp.Or(s.addGroups(&scope, acls), s.addOwnIDs(&scope, acls))
 	s.addGuarded(&scope)
 	s.addOrphans(&scope)
+	scope.keptGrants = s.keptGrants(acls, scope)
 	onSource, wanted := map[metadata.ACL]bool{}, map[metadata.ACL]bool{}
 	added, removed := map[kmsg.ACLPermissionType][]metadata.ACL{}, map[kmsg.ACLPermissionType][]metadata.ACL{}
 	for _, a := range acls {
@@ -73,6 +76,9 @@ func (s *syncer) syncACLs() error {
 			s.note(aclSubject(*a), "is only here, and stays, since the source no longer has the topic that was mirrored: unless you want that, use pawl acl delete")
 		case s.isCopy(&metadata.ACLChange{ACL: *a}):
 			removed[a.Permission] = append(removed[a.Permission], *a)
+			if !s.spec.AllAccess {
+				added[a.Permission] = append(added[a.Permission], scope.frozenCopies(*a)...)
+			}
 		case !onSource[*a]:
 			s.noteLocalACL(*a, scope)
 		}
@@ -81,7 +87,7 @@ func (s *syncer) syncACLs() error {
 	if s.mode == dryRun {
 		s.note("super.users", "those of the source need no ACL there, so none is copied for them: list them in super.users here too, or use pawl acl create")
 		s.noteRemovals(slices.Concat(removed[allow], removed[deny]), acls)
-		return cmp.Or(groupsErr, s.noteEffects(slices.Concat(added[allow], added[deny]), scope))
+		return cmp.Or(scopeErr, s.noteEffects(slices.Concat(added[allow], added[deny]), scope))
 	}
 	err = clustermeta.CreateACLs(s.dest, added[deny])
 	if s.lacksDenials = err != nil; !s.lacksDenials {
@@ -94,7 +100,7 @@ func (s *syncer) syncACLs() error {
 	if isRejected(err) {
 		return fmt.Errorf("%w; remove that ACL on the source, or use --skip acls", err)
 	}
-	return cmp.Or(err, groupsErr)
+	return cmp.Or(err, scopeErr)
 }
 
 func isLiteral(a metadata.ACL) bool {
@@ -154,7 +160,7 @@ func (s *syncer) copiesOf(a metadata.ACL, scope accessScope) (copies []metadata.
 		return nil
 	case s.isOfReleasedTopic(a):
 		return nil
-	case s.spec.AllAccess:
+	case s.spec.AllAccess || s.keepsPattern(a, scope):
 		return []metadata.ACL{a}
 	// Without topics of its own, the cluster has no producer to fence. One that has moved here keeps its access, and so
 	// does one that the source names in full.
@@ -163,12 +169,10 @@ func (s *syncer) copiesOf(a metadata.ACL, scope accessScope) (copies []metadata.
 	}
 	names := impact.Matching(a.ResourcePattern, scope.mirrored[a.Resource])
 	if a.Permission == kmsg.ACLPermissionTypeDeny {
+		copies = s.denialsWithinGrants(a, scope)
 		names = append(names, where(impact.Matching(a.ResourcePattern, scope.guarded[a.Resource]), func(name string) bool {
 			return isCopied || s.isCopy(&metadata.ACLChange{ACL: onName(a, name)}) && s.image.ACLs().Contains(onName(a, name))
 		})...)
-	}
-	if isCopied { // the pattern is about to be removed
-		names = slices.Concat(names, impact.Matching(a.ResourcePattern, scope.retained(a.Resource)))
 	}
 	for _, name := range names {
 		copies = append(copies, onName(a, name))

@@ -34,6 +34,41 @@ func TestACLsApplyOnlyToWhatIsMirrored(t *testing.T) {
 	dest.await(0, "acl list", "orders2", `orders\b`, "!snoop", "!clerk")
 }
 
+func useTransactionalID(t *testing.T, c cluster, id string) {
+	producer := c.Client(kgo.TransactionalID(id))
+	defer producer.Close()
+	if _, _, err := producer.ProducerID(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestPrefixStaysUnlessItCoversOwnResources(t *testing.T) {
+	t.Parallel()
+	source, dest := startWithACLs(t), startWithACLs(t)
+	const grant = "acl create --operation All --pattern prefixed --principal "
+	source.run("topic create shop-orders", "topic create pay-in", "topic create log-a",
+		grant+"shop --topic shop- --group shop- --transactional-id shop-",
+		grant+"pay --topic pay- --group pay- --topic old-", grant+"log --topic log-",
+		"acl create --deny --operation Delete --principal shop --topic *",
+		"acl create --deny --operation Read --principal shop --topic shop-secret")
+	dest.run("topic create pay-roll", "group seek pay-clerks --topic pay-roll --to 0",
+		"cluster config --set pawl.trash.retention.ms=3600000", "topic create old-own", "topic delete old-own",
+		"link create old --from "+source.Nodes[0].Addr)
+	dest.await(0, "acl list --principal log", "PREFIXED")
+	dest.await(0, "acl list --principal pay", "pay-in", "!PREFIXED")
+	dest.await(0, "acl list --principal shop", "ALL +TOPIC +PREFIXED", "GROUP +PREFIXED", "_ID +PREFIXED",
+		"DELETE +TOPIC +PREFIXED +shop-", "shop-secret", "!ALL +TOPIC +LITERAL")
+
+	// Only an application that has moved here keeps a prefix under which a topic is created.
+	dest.run("link promote old --topic shop-orders", "topic create shop-new", "topic create log-own")
+	dest.await(0, "acl list --principal log", "log-a", "!PREFIXED")
+	dest.expect(0, "acl list --principal shop", "ALL +TOPIC +PREFIXED")
+
+	// A promoted topic follows neither a new prefix nor a revocation.
+	source.run(grant+"late --topic shop-o", "acl delete --principal shop")
+	dest.await(0, "acl list", "ALL +TOPIC +LITERAL +shop-orders", "!PREFIXED", "!late")
+}
+
 func TestGrantsThatExistOnlyHereAreReported(t *testing.T) {
 	t.Parallel()
 	source, dest := startWithACLs(t), startWithACLs(t)
@@ -137,10 +172,11 @@ func TestACLsThatAreNotCopiedBlockThePromotion(t *testing.T) {
 
 	open.expect(0, create, "acls: blocks the promotion: .*no authorizer")
 	open.await(0, "cluster health", "differs from its source in acls")
-	open.await(1, "link promote old --timeout 1s", "problem: acls: not copied.*--skip acls")
+	open.expect(1, "link promote old --timeout 1h", "problem: acls: not copied.*--skip acls")
 	open.run("link update old --skip acls", "link promote old")
 
 	dest.run("topic create own", "group seek shared --topic own --to 0")
+	useTransactionalID(t, dest, "tx")
 	dest.expect(0, create, "tx: blocks the promotion", "blocks the promotion: not copied for group shared")
 	dest.await(1, "link promote old --timeout 1s", "problem: acl .* tx: not copied", "problem: acl .*not copied for group shared")
 	dest.run(transactions, "acl create --principal shop --operation Read --group shared", "link promote old")
@@ -268,6 +304,7 @@ func TestOwnTopicsLiftNoDenial(t *testing.T) {
 	dest.run("link create old --from " + source.Nodes[0].Addr)
 	dest.await(0, "acl list", "clerk", "PREFIXED")
 	dest.run("topic create own", "group seek billing --topic own --to 0")
+	useTransactionalID(t, dest, "payroll")
 	for _, marker := range []string{"first", "second"} { // two whole rounds
 		source.run("acl create --operation Read --topic orders --principal " + marker)
 		dest.await(0, "acl list", marker)
