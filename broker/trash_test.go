@@ -304,19 +304,23 @@ func TestTieredTopicGivesUpOnlyLocalCopies(t *testing.T) {
 	}
 }
 
-func TestNameInTheTrashIsNotAutoCreated(t *testing.T) {
+func TestUndeleteReplacesAnAutoCreatedTopic(t *testing.T) {
 	h := newQueueHost(t, trashForAMinute)
-	lookUp := func() int16 {
-		req := &kmsg.MetadataRequest{Version: 12, AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: new("t")}}}
-		return h.call(req).(*kmsg.MetadataResponse).Topics[0].ErrorCode
-	}
+	original, _ := h.node.Image().Topic("t")
 	inTrash := h.trash("t")
-	h.wantCode(lookUp(), kerr.UnknownTopicOrPartition)
-	h.want(h.call(undeleteRequest(inTrash, "t")))
-	h.want(h.call(wire.TrashRequest{Action: wire.TrashPurge, Topic: h.trash("t")}.Request()))
-	if code := lookUp(); code != 0 {
-		t.Errorf("error %d after the purge", code)
+	lookUp := &kmsg.MetadataRequest{Version: 12, AllowAutoTopicCreation: true}
+	lookUp.Topics = []kmsg.MetadataRequestTopic{{Topic: new("t")}}
+	h.call(lookUp)
+	substitute, ok := h.node.Image().Topic("t")
+	if !ok {
+		t.Fatal("the name is not auto-created")
 	}
+	h.want(h.call(undeleteRequest(inTrash, "t")), kerr.TopicAlreadyExists)
+	h.want(h.call(wire.TrashRequest{Action: wire.TrashReplace, Topic: inTrash, As: "t"}.Request()))
+	if back, _ := h.node.Image().Topic("t"); back.ID != original.ID {
+		t.Errorf("the name belongs to %s, want %s", back.ID, original.ID)
+	}
+	h.wantTrash(metadata.TrashName("t", substitute.ID))
 }
 
 func TestTrashIsOffBelowItsFeatureLevel(t *testing.T) {

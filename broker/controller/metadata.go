@@ -2,7 +2,6 @@ package controller
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -21,7 +20,7 @@ import (
 //   - An invalid name gets INVALID_TOPIC_EXCEPTION, an unknown name
 //     UNKNOWN_TOPIC_OR_PARTITION, and an unknown id UNKNOWN_TOPIC_ID.
 //   - An unknown topic is auto-created if auto.create.topics.enable is set and the
-//     request allows it, unless the trash has a topic of that name, which could not be undeleted then.
+//     request allows it.
 //   - Fenced brokers are not listed. A broker in controlled shutdown is.
 //   - A partition whose leader is not listed is reported without a leader and with
 //     LEADER_NOT_AVAILABLE, because clients loop on a leader that they cannot find.
@@ -86,7 +85,7 @@ func (v *View) Metadata(req *kmsg.MetadataRequest, rejected []Refusal) (resp *km
 		// caller to create it.
 		if reason := autoCreateError(rejected, key.name); reason != nil && key.byName {
 			err = reason
-		} else if autoCreate && key.byName && metadata.ValidateTopicName(key.name) == nil && len(slices.Collect(v.Image.TrashedAs(key.name))) == 0 {
+		} else if autoCreate && key.byName && metadata.ValidateTopicName(key.name) == nil {
 			toCreate = append(toCreate, key.name)
 		}
 		resp.Topics = append(resp.Topics, missingMetadataTopic(key, operations, err))

@@ -60,8 +60,13 @@ func (c *Controller) trashRequest(image metadata.Image, req kmsg.Request, r *wir
 	case r.Action == wire.TrashPurge:
 		err = d.add(c.WithOrphanedDenials(image, &metadata.RemoveTopic{ID: t.ID})...)
 		effects = impact.Purge(t.OriginalName())
-	case r.Action == wire.TrashUndelete:
-		err = c.undelete(d, t, r.As)
+	case r.Action == wire.TrashUndelete || r.Action == wire.TrashReplace:
+		if other, ok := image.Topic(r.As); ok && r.Action == wire.TrashReplace && c.canReplace(image, other) {
+			deletion, _ := c.deletionRecord(image, other)
+			err = d.add(deletion)
+			effects = impact.DeleteTopic(metadata.TrashName(other.Name, other.ID), c.trashFor(image, other))
+		}
+		err = cmp.Or(err, c.undelete(d, t, r.As))
 		for p := range image.Partitions(t.ID) {
 			if p.Leader == metadata.NoNode && len(effects) < maxEffects {
 				effects = append(effects, impact.UndeleteOffline(r.As, p.Index))
@@ -77,6 +82,11 @@ func (c *Controller) trashRequest(image metadata.Image, req kmsg.Request, r *wir
 	return Result{Records: d.records, Response: withEffects(listing.Response(req), effects)}
 }
 
+// canReplace reports whether an undelete may move t to the trash. It erases no topic, and leaves mirrors to their link.
+func (c *Controller) canReplace(image metadata.Image, t *metadata.Topic) bool {
+	return c.trashFor(image, t) != impact.NoTrash && c.cfg.Broker.DeleteTopics() && !t.Mirror.ReadOnly()
+}
+
 func (c *Controller) undelete(d *draft, t *metadata.Topic, name string) error {
 	if metadata.IsInternal(name) {
 		return fmt.Errorf("%w: the topic name %s is reserved", metadata.ErrInvalidRequest, name)
@@ -88,7 +98,9 @@ func (c *Controller) undelete(d *draft, t *metadata.Topic, name string) error {
 				steps = fmt.Sprintf("pawl link pause %s, then %s, then pawl link resume %[1]s", l.Name, steps)
 			}
 		}
-		if millis, _ := c.trashRetention(d.image); millis == 0 && !other.Mirror.ReadOnly() { // those steps would erase the other topic
+		if c.canReplace(d.image, other) {
+			steps = fmt.Sprintf("pawl topic undelete %s --as %s --replace", t.Name, name)
+		} else if !other.Mirror.ReadOnly() { // those steps would fail, or erase the other topic
 			return fmt.Errorf("%w: the name %s is in use: choose another with --as", metadata.ErrTopicExists, name)
 		}
 		return fmt.Errorf("%w: the name %s is in use: choose another with --as, or run %s", metadata.ErrTopicExists, name, steps)

@@ -20,6 +20,8 @@ const (
 	TrashList     TrashAction = "list"
 	TrashUndelete TrashAction = "undelete"
 	TrashPurge    TrashAction = "purge"
+	// TrashReplace is TrashUndelete, and moves a topic that has the name to the trash in the same change.
+	TrashReplace TrashAction = "replace"
 )
 
 // TrashRequest lists the trash, or takes one topic out of it.

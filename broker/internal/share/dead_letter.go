@@ -241,11 +241,11 @@ func (d *deadLetterWriter) findQueue(name string) (*metadata.Topic, error) {
 	t, exists := m.image.Topic(name)
 	create := fmt.Sprintf("run pawl topic create %s --config %s=true", name, queueEnableConfig)
 	switch {
-	case !exists && len(slices.Collect(m.image.TrashedAs(name))) > 0:
-		return nil, configError{fmt.Sprintf("topic %s is in the trash", name), fmt.Sprintf("run pawl topic undelete %s, or for an empty one %s", name, create)}
 	case !exists && m.broker.Bool("errors.deadletterqueue.auto.create.topics.enable"):
 		d.createQueue(name)
 		return nil, configError{fmt.Sprintf("topic %s does not exist and has not been created automatically yet", name), create}
+	case !exists && len(slices.Collect(m.image.TrashedAs(name))) > 0:
+		return nil, configError{fmt.Sprintf("topic %s is in the trash", name), fmt.Sprintf("run pawl topic undelete %s, or for an empty one %s", name, create)}
 	case !exists:
 		return nil, configError{fmt.Sprintf("topic %s does not exist", name), create}
 	case !strings.EqualFold(configValue(t.Configs, queueEnableConfig, ""), "true"):

@@ -24,23 +24,27 @@ import (
 
 func (a *App) topicUndelete() *cobra.Command {
 	var as string
+	var replace bool
 	cmd := &cobra.Command{
 		Use: "undelete NAME", Short: "Bring a deleted topic back from the trash", Args: Positional("NAME"),
-		Long: `Bring a deleted topic back from the trash, with its records, settings and group offsets. If several had the name, select
-one by its name in the trash, which pawl topic list --deleted shows.`,
+		Long: `Bring a deleted topic back from the trash, with its records, settings and group offsets. If several had the name,
+the one that was deleted last comes back. Select another by its name in the trash: see pawl topic list --deleted.`,
 		Example: "  pawl topic undelete orders\n  pawl topic undelete orders --as orders-old",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withTrashed(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client, found []wire.TrashedTopic) error {
-				if len(found) > 1 { // the later ones may be substitutes that an application has created
-					return fmt.Errorf("the trash has %d topics of that name: from the first deleted to the last, name one of %s", len(found), trashNames(found))
-				}
-				t := found[0]
+				earlier, t := found[:len(found)-1], found[len(found)-1]
 				if !cmd.Flags().Changed("as") {
 					as = t.Topic
 				}
-				_, err := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashUndelete, Topic: t.TrashName, As: as})
-				if err != nil {
+				req := wire.TrashRequest{Action: wire.TrashUndelete, Topic: t.TrashName, As: as}
+				if replace {
+					req.Action = wire.TrashReplace
+				}
+				if _, err := a.requestTrash(ctx, client, req); err != nil {
 					return err
+				}
+				if len(earlier) > 0 {
+					a.printNote("the trash has earlier topics of that name: " + trashNames(earlier))
 				}
 				if as != t.Topic {
 					effects, err := renameEffects(ctx, client, t.Topic, as)
@@ -54,6 +58,7 @@ one by its name in the trash, which pawl topic list --deleted shows.`,
 			})
 		},
 	}
+	cmd.Flags().BoolVar(&replace, "replace", false, "if another topic has taken the name, move that one to the trash")
 	cmd.Flags().StringVar(&as, "as", "", "a new name for the topic, whose ACLs then apply to its records; the command says whose access changes")
 	return cmd
 }

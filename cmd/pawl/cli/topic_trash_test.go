@@ -26,9 +26,14 @@ func TestCommandsLeadBackToTheDeletedTopic(t *testing.T) {
 	remove()
 	code, _, errs := p.run("", "topic", "undelete", "orders")
 	names := regexp.MustCompile(`orders@[\w-]+`).FindAllString(errs, -1)
-	if code != ExitFailure || len(names) != 2 {
+	if code != ExitOK || len(names) != 1 {
 		t.Fatalf("exit %d: %s", code, errs)
 	}
-	p.line("topic undelete " + names[0])
+	p.ok("b", "produce", "orders")
+	advice := "topic undelete " + names[0] + " --as orders --replace"
+	p.refused(ExitFailure, advice, "topic", "undelete", names[0])
+	p.warns(advice, "orders@")
 	p.expect("consume orders --from start --count 1", "^a$")
+	p.line("topic undelete orders --as substitute")
+	p.expect("consume substitute --from start --count 1", "^b$")
 }

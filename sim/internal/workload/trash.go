@@ -95,15 +95,18 @@ func (w *trashWorkload) round() {
 	if !w.delete(id) {
 		return
 	}
-	inTrash, as := metadata.TrashName(name, id), name
+	inTrash, as, action := metadata.TrashName(name, id), name, wire.TrashUndelete
 	if rng.IntN(3) > 0 {
 		other, ok := w.create(name)
-		if !ok || !w.commit(name, 1000) || rng.IntN(2) == 0 || !w.delete(other) {
+		ok = ok && w.commit(name, 1000)
+		if ok && rng.IntN(3) == 0 {
+			action = wire.TrashReplace
+		} else if !ok || rng.IntN(2) == 0 || !w.delete(other) {
 			as += undeletedSuffix
 		}
 	}
 	w.client.Sleep(kernel.Between(rng, 0, keep/4))
-	w.change(wire.TrashRequest{Action: wire.TrashUndelete, Topic: inTrash, As: as}.Request(), func(m metadata.Image) bool {
+	w.change(wire.TrashRequest{Action: action, Topic: inTrash, As: as}.Request(), func(m metadata.Image) bool {
 		_, ok := m.AnyTopic(inTrash)
 		return !ok
 	})

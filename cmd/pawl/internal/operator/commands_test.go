@@ -118,7 +118,7 @@ var topicGenerators = []generator{
 		if name != t.Topic {
 			return pawl(holds, "topic undelete %s --as %s", t.TrashName, name)
 		}
-		return pawl(holds, "topic undelete %s", t.TrashName)
+		return pawl(holds, "topic undelete %s%s", t.TrashName, w.option(2, "--replace"))
 	}},
 	{name: "topic purge", needs: "topic delete", weight: 1, draw: func(w *world) command {
 		t := pick(w, w.seen.trash...)

@@ -149,6 +149,8 @@ func (a *account) announce(j *job, said *announcement) {
 	switch {
 	case j.is("topic delete") && named:
 		said.deleted = true
+	case j.is("topic undelete") && hasWord(j.line, "--replace") && (named || strings.HasPrefix(args[2], a.name+"@")):
+		said.deleted = true
 	case j.is("topic purge") && named, hasWord(j.line, "--give-up") && named:
 		said.final = true
 	case j.is("topic trim") && named:

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -120,12 +119,7 @@ func (p standbyPair) checkLink() {
 // checkTrash undeletes two topics with one name, the later one first, and checks that a lowered retention is still held.
 func (p standbyPair) checkTrash() {
 	c := p.standby
-	advice, _ := c.Run("topic", "undelete", "deleted", "--as", "second")
-	names := regexp.MustCompile(`deleted@[\w-]+`).FindAllString(advice, -1)
-	if len(names) != 2 {
-		c.t.Fatalf("undeleting an ambiguous name prints:\n%s", advice)
-	}
-	c.run("topic undelete " + names[1] + " --as second")
+	c.run("topic undelete deleted --as second")
 	c.run("topic undelete deleted --as first")
 	c.awaitOffsets("first", 0, 1, 2, 3)
 	c.await("group describe billing", "lag 1")
