@@ -149,6 +149,33 @@ func TestCancelRevertsStartedAndPendingMoves(t *testing.T) {
 	awaitPlacement(w, [4]int{8, 8, 8, 0})
 }
 
+func TestCancelledMoveStopsCopying(t *testing.T) {
+	// A new controller does not know whether the replica was in sync, so it keeps it until a verification.
+	for name, failover := range map[string]bool{"dropped": false, "kept after a failover": true} {
+		t.Run(name, func(t *testing.T) {
+			w := withEmptyNode(t, 1)
+			copied := func() int64 { return w.nodes[4].node.Stats().ReplicatedBatches }
+			configure(w, "", fmt.Sprint("pawl.rebalance.rate=", len(batchOf(1))))
+			mustBalance(w, wire.BalanceRequest{Action: wire.BalanceReplicas, Topic: "t", Factor: 4})
+			w.until("the copy begins", func() bool { return copied() > 0 })
+			if old := w.controller(); failover {
+				old.kill()
+				old.start()
+				w.ready()
+			}
+			before := copied()
+			mustBalance(w, wire.BalanceRequest{Action: wire.BalanceCancel})
+			if kept := w.controller().node.Image().ReassigningCount() > 0; kept != failover {
+				t.Errorf("the abandoned replica is kept: %t", kept)
+			}
+			awaitPlacement(w, [4]int{1, 1, 1, 0})
+			if more := copied() - before; more > 1 {
+				t.Errorf("copied %d batches after the cancellation", more)
+			}
+		})
+	}
+}
+
 func TestRejectedPlansAndDryRunsChangeNothing(t *testing.T) {
 	w := withEmptyNode(t, 2)
 	before := w.controller().node.Image().Hash()

@@ -26,8 +26,9 @@ import (
 //   - It replaces the partition's planned move, if there is one.
 //   - A new reassignment replaces one in progress. The original replicas stay until it
 //     completes. Replicas that were being added and are not in the new target are
-//     abandoned, whereas Kafka keeps them. An abandoned replica stays until another one has
-//     verified its log. If it is in sync, it also stays until any read lease that it held
+//     abandoned, whereas Kafka keeps them. An abandoned replica stops catching up. If it may
+//     ever have been in sync, it stays until another one has verified its log.
+//     If it is in sync, it also stays until any read lease that it held
 //     has expired, and until min.insync.replicas other replicas have all committed records.
 //   - Null replicas cancel the reassignment and restore the original replicas. Without a
 //     reassignment the error is NO_REASSIGNMENT_IN_PROGRESS. The partition is listed as
@@ -38,8 +39,7 @@ import (
 //     own lease has expired.
 //   - Unlike in Kafka, a new replica whose node has a shorter default retention of its own is
 //     INVALID_REPLICA_ASSIGNMENT.
-//   - For pawl's commands (wire.AskForEffects), fewer replicas than min.insync.replicas are
-//     INVALID_REPLICATION_FACTOR, and a cancellation makes the leader the preferred one.
+//   - For pawl's commands (wire.AskForEffects), a cancellation makes the leader the preferred one.
 //
 // Versions:
 //   - v1 can forbid a change of the replication factor (KIP-860):
@@ -83,9 +83,6 @@ func (c *Controller) AlterPartitionReassignments(image metadata.Image, req *kmsg
 			fromCommand := err == nil && wire.AsksForEffects(&entry.UnknownTags)
 			if fromCommand && entry.Replicas == nil {
 				target = restoredReplicas(partition)
-			} else if fromCommand {
-				topic, _ := image.TopicByID(partition.Topic)
-				err = b.checkFactor(topic, len(originalReplicas(partition)), len(target))
 			}
 			if err == nil {
 				err = retention.check(b.draft, partition, target)
@@ -160,7 +157,8 @@ func (b *batch) reassignTo(p *metadata.Partition, target []metadata.NodeID) erro
 //
 // If p is already being reassigned, a replica that it was adding and that is not in target is abandoned. An
 // abandoned replica is kept for now, and listed in both Adding and Removing, so that it outlasts the verification
-// of another one. Below metadata.LevelGuards it is removed at once, except in two cases:
+// of another one. One of the partialCopies is removed at once. Below metadata.LevelGuards so is any other, except in
+// two cases:
 //
 //   - It is in the ISR and unfenced, so it may have led recently and may still serve reads.
 //   - It is in the ISR or the ELR, and without the abandoned replicas fewer than min.insync.replicas would
@@ -176,7 +174,7 @@ func (d *draft) withReassignment(p *metadata.Partition, target []metadata.NodeID
 		kept = intersect(abandoned, slices.Concat(p.ISR, p.ELR))
 	}
 	if d.image.FeatureLevel() >= metadata.LevelGuards {
-		kept = abandoned
+		kept = without(abandoned, d.partial.dispensable(p))
 	}
 	dropped := without(abandoned, kept)
 

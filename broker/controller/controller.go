@@ -106,14 +106,16 @@ type Controller struct {
 	// FromClient is set if that request is a client's, rather than a node's own.
 	FromClient bool
 	fence      linkwire.Fence // set if that request is a cluster link's
+
+	partial partialCopies
 }
 
 // New returns a controller.
-func New(cfg Config) *Controller { return &Controller{cfg: cfg} }
+func New(cfg Config) *Controller { return &Controller{cfg: cfg, partial: partialCopies{}} }
 
 // WithContext returns a controller for one request.
 func (c *Controller) WithContext(ctx wire.RequestContext) *Controller {
-	return &Controller{cfg: c.cfg, Context: ctx}
+	return &Controller{cfg: c.cfg, Context: ctx, partial: c.partial}
 }
 
 // ExcludeNodes lowers Config.MinNodes by configured nodes that may have left the cluster for good.
@@ -150,10 +152,14 @@ type draft struct {
 	admitMutation func(partitions int) error // may be nil
 	fromClient    bool
 	fence         linkwire.Fence
+	partial       partialCopies
 }
 
 func (c *Controller) newDraft(image metadata.Image) *draft {
-	return &draft{cfg: &c.cfg, image: image, admitMutation: c.AdmitMutation, fromClient: c.FromClient, fence: c.fence}
+	return &draft{
+		cfg: &c.cfg, image: image, partial: c.partial,
+		admitMutation: c.AdmitMutation, fromClient: c.FromClient, fence: c.fence,
+	}
 }
 
 // addWithQuota adds records that create or delete partitions, after charging that number of partitions to the

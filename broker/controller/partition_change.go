@@ -91,6 +91,7 @@ func nodesWithLostLogs(replicas []incompleteReplica) (nodeIDs []metadata.NodeID)
 func (d *draft) buildPartitionChange(
 	p *metadata.Partition, to metadata.Partition, mode electionMode, incomplete ...incompleteReplica,
 ) *metadata.Partition {
+	d.partial.observe(p, &to)
 	to, leaving := d.nextReplicasAndISR(p, to)
 
 	// Elect a leader, and adjust the ISR and ELR to the result.

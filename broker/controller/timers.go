@@ -24,12 +24,14 @@ func (c *Controller) RunTimers(image metadata.Image, s *Sessions, now clock.Inst
 	// This runs once after activation.
 	if now >= s.initialWorkAt {
 		s.initialWorkAt = clock.Never
+		clear(c.partial)
 		apply(c.PublishMinISR(image))
 		apply(c.ElectLeaderless(image))
 	}
 	// Complete the reassignments that were waiting for a former leader's lease to expire.
 	if now >= s.handoverAt {
 		s.handoverAt = now.Add(s.cfg.Grace)
+		c.partial.prune(image)
 		if ready := s.ReadyHandovers(image, now); len(ready) > 0 {
 			apply(c.CompleteReassignments(image, ready))
 		}

@@ -101,6 +101,7 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 		p.OutsideISRAndELR = !slices.Contains(state.ISR, t.catalog.Node.Self) && !slices.Contains(state.ELR, t.catalog.Node.Self) && state.Leader != t.catalog.Node.Self
 		p.UncleanLeader = state.Recovering && state.Leader == t.catalog.Node.Self
 		t.copies.assign(p, state)
+		t.throttles.assign(p, state)
 		t.repairer.Assigned(p, state, at.Now)
 		if p.Rare != nil && !p.OutsideISRAndELR {
 			p.Rare.CatchUp = local.CatchUp{}

@@ -71,7 +71,7 @@ func (f *follower) updatePosition(p *local.Partition, at Moment, out *Out) {
 	out.Follow = append(out.Follow, Follow{
 		Log: p.LogID(), Leader: r.Leader(), LeaderEpoch: r.Epoch(), Offset: pos.Offset, LastFetchedEpoch: pos.Last,
 		LogStart: pos.LogStart, HighWatermark: pos.HighWatermark, Paused: pos.Paused,
-		Throttled: p.Rare != nil && p.Rare.Throttled && p.OutsideISRAndELR,
+		Throttled: p.Rare != nil && (p.Rare.Throttled || p.Rare.Abandoned) && p.OutsideISRAndELR,
 	})
 }
 

@@ -196,6 +196,14 @@ func (t *throttles) recordReceived(p *local.Partition, resp *wire.FetchedPartiti
 	}
 }
 
+// assign takes a partition's new state. An abandoned replica marks all its fetches, and so stops catching up.
+func (t *throttles) assign(p *local.Partition, state *metadata.Partition) {
+	abandoned := slices.Contains(state.Adding, t.Node.Self) && slices.Contains(state.Removing, t.Node.Self)
+	if abandoned || p.Rare != nil {
+		p.EnsureRare().Abandoned = abandoned && t.marksFetches()
+	}
+}
+
 // marksFetches reports whether every leader understands a fetch that is marked as throttled.
 func (t *throttles) marksFetches() bool { return t.Image.FeatureLevel() >= metadata.LevelGuards }
 

@@ -25,6 +25,7 @@ type RareState struct {
 	Copies            []*ReplicaCopy       // transfers to the replicas that a reassignment adds
 	CatchUp           CatchUp              // the progress of a throttled follower outside the ISR
 	Throttled         bool                 // the follower waits for a throttle, and marks its fetches accordingly
+	Abandoned         bool                 // the reassignment that added the replica was cancelled or replaced
 	Removed           bool                 // a reassignment has removed the replica; see Table.RetainRemoved
 
 	// The follower has been receiving corrupt batches at this offset since this time, unless that is 0.

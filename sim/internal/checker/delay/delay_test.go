@@ -298,22 +298,6 @@ func TestThrottleExcusesAWaitOnlyUntilItsDebtIsPaid(t *testing.T) {
 	}
 }
 
-func TestOnlyACancelledMoveKeepsItsThrottle(t *testing.T) {
-	f := newFixture(t)
-	f.throttles = throttles{bytesPerSecond: 1000, paidAt: f.now()}
-	p := *f.partition()
-	p.Adding = p.Replicas[:1]
-	for _, test := range []struct {
-		removing []metadata.NodeID
-		want     string
-	}{{p.Adding, "delay-throttle"}, {p.Replicas[1:2], "a check"}} {
-		p.Removing = test.removing
-		if got := f.excusedBy(func() { f.allowThrottle(&metadata.Topic{}, &p) }); got != test.want {
-			t.Errorf("adding %v and removing %v: got %q, want %q", p.Adding, p.Removing, got, test.want)
-		}
-	}
-}
-
 func TestThrottleExcusesDeleteRecordsOnlyAtOldFeatureLevels(t *testing.T) {
 	f := newFixture(t)
 	image, catchingUp := f.Check.Newest(), f.partition()
@@ -557,6 +541,16 @@ func TestOnlyAReassignmentThatMakesNoCopyHasAVerifier(t *testing.T) {
 		p := &metadata.Partition{Replicas: nodes{1, 2, 3}, ISR: nodes{1, 2, 3}, Adding: test.adding, Removing: test.removing}
 		if got := verifierOf(image, p); got != test.want {
 			t.Errorf("%+v: got node %d", test, got)
+		}
+	}
+}
+
+func TestOnlyAnAbandonedReplicaNeedNotCatchUp(t *testing.T) {
+	type ids = []metadata.NodeID
+	p := &metadata.Partition{Replicas: ids{1, 2, 3, 4, 5}, Adding: ids{2, 4, 5}, Removing: ids{3, 4, 5}, ELR: ids{5}}
+	for _, node := range p.Replicas {
+		if got := mustCatchUp(p, node); got != (node != 4) {
+			t.Errorf("node %d must catch up: %t", node, got)
 		}
 	}
 }

@@ -103,7 +103,7 @@ func (c *checker) checkPartition(topic *metadata.Topic, p *metadata.Partition) (
 			c.advancing(key("a follower lacks the high watermark", node), int64(follower.HighWatermark), int64(leader.HighWatermark), limit, quiet)
 			startKey := key("a follower lacks the log start offset", node)
 			c.advancing(startKey, int64(follower.LogStart), int64(leader.LogStart), limit, func() clock.Instant { return c.logStartQuiet(p, node) })
-		default:
+		case mustCatchUp(p, node):
 			c.checkCatchUp(key("a follower does not catch up", node), topic, p, &follower, &leader)
 		}
 	}
@@ -144,6 +144,12 @@ func awaitsConfirmation(p *metadata.Partition, follower, leader *partition.Glanc
 	}
 	leaderHasEpoch := slices.ContainsFunc(leader.Epochs, func(e replica.EpochStart) bool { return e.Epoch == last })
 	return p.MayHaveLost(last) && (end < follower.LogEnd || !leaderHasEpoch)
+}
+
+// mustCatchUp is false for a replica that a cancelled or replaced reassignment has abandoned outside the ELR.
+func mustCatchUp(p *metadata.Partition, node metadata.NodeID) bool {
+	abandoned := slices.Contains(p.Adding, node) && slices.Contains(p.Removing, node)
+	return !abandoned || slices.Contains(p.ELR, node)
 }
 
 // checkCatchUp checks that a replica outside the ISR keeps copying, and then joins the ISR.

@@ -60,9 +60,7 @@ func (c *checker) allowThrottle(topic *metadata.Topic, p *metadata.Partition) {
 	image, t := c.Check.Newest(), &c.throttles
 	_, planned := image.PlannedMove(p.Topic, p.Index)
 	listed := slices.ContainsFunc(topic.Configs, func(c metadata.Config) bool { return strings.HasSuffix(c.Name, ".throttled.replicas") })
-	// A replica that a cancellation has abandoned may still be in a pause that its planned move began.
-	cancelled := slices.ContainsFunc(p.Adding, func(n metadata.NodeID) bool { return slices.Contains(p.Removing, n) })
-	if !planned && !listed && !cancelled {
+	if !planned && !listed {
 		return
 	}
 	until := t.paidAt
