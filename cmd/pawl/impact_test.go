@@ -26,7 +26,8 @@ func TestCommandsStateTheirEffects(t *testing.T) {
 	d.expect(true, "topic create orders --partitions 1 --replication 3")
 	const tooFew = "below its min.insync.replicas"
 	d.expect(false, "topic replicas orders 1", tooFew)
-	d.expect(false, "cluster move orders 0 --to 3", tooFew)
+	d.expect(true, "cluster move orders 0 --to 3", "orders/0 becomes less durable")
+	d.expect(true, "cluster move orders 0 --to 1,2,3")
 	d.expect(true, "cluster config --set pawl.commit=quorum", "orders becomes less durable", "a majority of the replicas")
 	d.expect(true, "topic replicas orders 2 --dry-run", "orders/0 becomes less durable")
 	d.expect(true, "topic config orders --set min.insync.replicas=1", "orders becomes less durable")
@@ -64,7 +65,7 @@ func TestDrainWaitsForAManualMove(t *testing.T) {
 	d.expect(true, "cluster config --set leader.replication.throttled.rate=0")
 	d.expect(true, "cluster move orders 0 --to 2,3 --no-wait")
 	d.expect(true, "cluster move orders 0 --cancel")
-	d.until(`"replicas":[1,2]`, "topic", "describe", "orders", "--json") // the abandoned replica stays until a verification
+	d.expect(true, "topic describe orders --json", `"replicas":[1,2]`)
 }
 
 func TestNodeWithOtherDefaultsDeletesNothing(t *testing.T) {
@@ -92,20 +93,20 @@ func TestNodeWithOtherDefaultsDeletesNothing(t *testing.T) {
 	d.expect(true, "cluster config --json", `"value":"-1"`, `"value":"3600000"`)
 }
 
-func TestRepeatedTargetIsRejected(t *testing.T) {
+func TestRepeatedTargetGetsAWarning(t *testing.T) {
 	d := &developed{t: t, ctx: t.Context()}
-	for line, rejected := range map[string]bool{
-		"cluster apply -f a.yaml --file b.yaml":              true,
+	for line, warns := range map[string]bool{
+		"produce t --file a --file b":                        true,
 		"backup restore --from file:///a --from file:///b":   true,
 		"topic trim t --partition 1 --partition 2":           true,
 		"topic list --command-config a --command-config b":   true,
-		"cluster apply -f a.yaml -f a.yaml":                  false,
+		"produce t --file a --file a":                        false,
 		"topic list --timeout 1s --timeout 2s":               false,
 		"topic create t --config a=1 --config b=2":           false,
 		"topic create t --partitions 1 --partitions 2":       false,
 		"topic list --brokers localhost:1 --brokers [::1]:1": false,
 	} {
-		if _, errs, err := d.run("", append(strings.Fields(line), "--help")...); (err != nil) != rejected || strings.Contains(errs, "takes one value") != rejected {
+		if _, errs, err := d.run("", append(strings.Fields(line), "--help")...); err != nil || strings.Contains(errs, "takes one value") != warns {
 			t.Errorf("pawl %s: %v: %s", line, err, errs)
 		}
 	}

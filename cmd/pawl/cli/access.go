@@ -140,16 +140,16 @@ func resourcesOf(acls []acl, topics []string) (resources []impact.Resource) {
 	return slices.Compact(resources)
 }
 
-// checkLockout rejects adding and removing ACLs if the caller could not undo that. If only the broker knows the
-// caller's principal, it rejects the end of the last grant.
-func (a *App) checkLockout(ctx context.Context, client *kgo.Client, added, removed []acl) error {
+// warnOfLockout warns before ACLs are added and removed if the caller could not undo that. If only the broker knows the
+// caller's principal, it warns of the end of the last grant.
+func (a *App) warnOfLockout(ctx context.Context, client *kgo.Client, added, removed []acl) {
 	onCluster := func(e acl) bool { return e.ResourceType == kmsg.ACLResourceTypeCluster }
 	if !slices.ContainsFunc(slices.Concat(added, removed), onCluster) {
-		return nil
+		return
 	}
 	before, err := describeACLs(ctx, client, everyACL)
 	if err != nil {
-		return err
+		return // withAccessNotes reports it
 	}
 	after := slices.DeleteFunc(slices.Concat(before, added), func(e acl) bool { return slices.Contains(removed, e) })
 	keepsGrant := slices.ContainsFunc(after, func(e acl) bool {
@@ -165,22 +165,21 @@ func (a *App) checkLockout(ctx context.Context, client *kgo.Client, added, remov
 			mayBeCaller = len(removed) > 0 && !keepsGrant && e.Principal != ""
 		}
 		if mayBeCaller && !e.Gains && slices.Contains(e.Operations, kmsg.ACLOperationAlter.String()) {
-			return fmt.Errorf("%s, which could lock you out: %s", e, lockoutAdvice)
+			fmt.Fprintln(a.Err, "warning: losing ALTER on the cluster "+lockoutWarning)
+			return
 		}
 	}
-	return nil
 }
 
-// checkOwnCredential rejects the deletion of the credential with which the command has logged in. The user's other
+// warnOfOwnCredential warns of the deletion of the credential with which the command has logged in. The user's other
 // mechanism is no substitute, since the brokers may not have it enabled.
-func (a *App) checkOwnCredential(ctx context.Context, deleted []credential) error {
+func (a *App) warnOfOwnCredential(ctx context.Context, deleted []credential) {
 	_, login, _ := a.config.credentials()
 	for _, c := range deleted {
 		if login != nil && login.Name() == c.Mechanism && a.Principal(ctx) == "User:"+c.User {
-			return fmt.Errorf("you are logged in with the %s credential of %q, so deleting it could lock you out: %s", c.Mechanism, c.User, lockoutAdvice)
+			fmt.Fprintf(a.Err, "warning: deleting your own %s credential %s\n", c.Mechanism, lockoutWarning)
 		}
 	}
-	return nil
 }
 
-const lockoutAdvice = "run the command as another administrator, or add --force"
+const lockoutWarning = "could lock you out, until another administrator or a super user undoes it"

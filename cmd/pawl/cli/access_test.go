@@ -45,26 +45,27 @@ func TestUndeleteNamesTheSubjectOfTheNewName(t *testing.T) {
 	}
 }
 
-func TestCommandsDoNotLockTheCallerOut(t *testing.T) {
+func TestCommandsWarnOfLockingTheCallerOut(t *testing.T) {
 	admin, users := startWithACLs(t)
 	const asOps = " -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=SCRAM-SHA-256 -X sasl.password=secret -X sasl.username=ops"
 	const own, everyone = " --principal ops --operation alter --cluster", " --principal * --operation all --cluster"
-	rejects := func(line string) {
+	warns := func(line string) {
 		t.Helper()
-		users.refused(ExitFailure, lockoutAdvice, strings.Fields(line+asOps)...)
+		users.warns(line+asOps, lockoutWarning)
 	}
 	admin.ok("secret", "user", "create", "ops")
 	admin.line("acl create" + own)
-	rejects("user delete ops")
-	rejects("user delete ops --mechanism SCRAM-SHA-256")
-	rejects("acl delete --all")
-	rejects("acl create --deny" + everyone)
 	users.line("user delete ops --mechanism SCRAM-SHA-512" + asOps)
+	warns("user delete ops")
+	admin.line("acl delete" + own)
+	admin.ok("secret", "user", "create", "ops")
+	admin.line("acl create" + own)
+	warns("acl create --deny" + everyone)
+	admin.line("acl delete --deny" + everyone)
 
 	users.line("acl create" + everyone + asOps)
 	users.line("acl delete" + own + asOps)
-	rejects("acl delete" + everyone)
-	admin.line("acl delete" + everyone)
+	warns("acl delete" + everyone)
 
 	admin.line("acl create" + own)
 	users.line("acl delete --all --force" + asOps)

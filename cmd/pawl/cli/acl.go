@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,7 +17,7 @@ import (
 
 const filterPatternHelp = "literal, prefixed, any, or match for every ACL that applies to the name (default any)"
 
-const forceACLsHelp = "proceed even if you lose the permission to change ACLs"
+const forceACLsHelp = "do not warn if you lose the permission to change ACLs"
 
 func aclCommand(a *App) *cobra.Command {
 	cmd := &cobra.Command{
@@ -49,9 +48,7 @@ the operation from every host. An ACL that denies overrides all that allow.`,
 			}
 			return runACLs(cmd.Context(), a, func(ctx context.Context, client *kgo.Client, acls []acl) ([]acl, error) {
 				if !force {
-					if err := a.checkLockout(ctx, client, acls, nil); err != nil {
-						return nil, err
-					}
+					a.warnOfLockout(ctx, client, acls, nil)
 				}
 				return a.withAccessNotes(ctx, client, func() (added, removed []acl, err error) {
 					added, err = createACLs(ctx, client, acls)
@@ -101,10 +98,8 @@ func aclDelete(a *App) *cobra.Command {
 			}
 			return runACLs(cmd.Context(), a, func(ctx context.Context, client *kgo.Client, filters []acl) ([]acl, error) {
 				if !force {
-					removed, err := describeACLs(ctx, client, filters)
-					if err = cmp.Or(err, a.checkLockout(ctx, client, nil, removed)); err != nil {
-						return nil, err
-					}
+					removed, _ := describeACLs(ctx, client, filters) // withAccessNotes reports the error
+					a.warnOfLockout(ctx, client, nil, removed)
 				}
 				return a.withAccessNotes(ctx, client, func() (added, removed []acl, err error) {
 					removed, err = deleteACLs(ctx, client, filters)

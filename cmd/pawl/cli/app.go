@@ -93,7 +93,7 @@ func RequireSubcommand(cmd *cobra.Command) {
 // Execute runs a command line and returns the exit code.
 func (a *App) Execute(ctx context.Context, root *cobra.Command, args []string) int {
 	root.SetArgs(args)
-	rejectRepeatedTargets(root)
+	a.warnOfRepeatedTargets(root)
 	cmd, err := root.ExecuteContextC(ctx)
 	if a.dialer != nil {
 		a.dialer.Close()

@@ -2,14 +2,15 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
 
-// targetFlags are the flags that name a file, a location or what a command acts on. The last value of any other flag
-// wins, so that a script can override its own defaults.
+// targetFlags are the flags that name a file, a location or what a command acts on. As with any flag the last value
+// wins, so that a script can override its own defaults, but the user may have meant a list.
 var targetFlags = []string{
 	"file", "config", "command-config", "from-config", "history", "recheck", "junit", "out", "record",
 	"data-dir", "dir", "from", "to", "as", "prefix", "input", "output",
@@ -17,10 +18,12 @@ var targetFlags = []string{
 	"id", "guid", "version", "cluster-id", "user", "client-id", "ip", "principal", "mechanism",
 }
 
-// onceValue rejects a second value that differs from the first.
+// onceValue warns of a second value that differs from the first.
 type onceValue struct {
 	pflag.Value
-	given bool
+	name     string
+	warnings io.Writer
+	given    bool
 }
 
 func (v *onceValue) Set(text string) error {
@@ -29,24 +32,24 @@ func (v *onceValue) Set(text string) error {
 		return err
 	}
 	if v.given && v.String() != first {
-		return fmt.Errorf("the flag takes one value, and already has %q", first)
+		fmt.Fprintf(v.warnings, "warning: --%s takes one value, so the earlier one is ignored\n", v.name)
 	}
 	v.given = true
 	return nil
 }
 
-// rejectRepeatedTargets guards the single-valued targetFlags of cmd and its subcommands.
-func rejectRepeatedTargets(cmd *cobra.Command) {
+// warnOfRepeatedTargets watches the single-valued targetFlags of cmd and its subcommands.
+func (a *App) warnOfRepeatedTargets(cmd *cobra.Command) {
 	guard := func(f *pflag.Flag) {
 		if once, ok := f.Value.(*onceValue); ok {
 			once.given = false
 		} else if _, isList := f.Value.(pflag.SliceValue); !isList && f.Value.Type() != "bool" && slices.Contains(targetFlags, f.Name) {
-			f.Value = &onceValue{Value: f.Value}
+			f.Value = &onceValue{Value: f.Value, name: f.Name, warnings: a.Err}
 		}
 	}
 	cmd.Flags().VisitAll(guard)
 	cmd.PersistentFlags().VisitAll(guard)
 	for _, sub := range cmd.Commands() {
-		rejectRepeatedTargets(sub)
+		a.warnOfRepeatedTargets(sub)
 	}
 }

@@ -464,8 +464,9 @@ func (a *App) topicConfig() *cobra.Command {
 				return err
 			}
 			for _, key := range unset { // brokers accept any key, without effect
-				if meant := metadata.SuggestConfig(key, metadata.TopicConfigs()); meant != "" && meant != key {
-					return Usage("--unset %s: not a topic setting; did you mean %s?", key, meant)
+				name, _, _ := strings.Cut(key, "=")
+				if meant := metadata.SuggestConfig(name, metadata.TopicConfigs()); meant != "" && meant != key {
+					fmt.Fprintf(a.Err, "warning: --unset %q has no effect; did you mean %s?\n", key, meant)
 				}
 			}
 			if len(changes) == 0 && !now {
@@ -513,9 +514,6 @@ func parseConfigChanges(set, unset []string) (changes []kadm.AlterConfig, err er
 		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: &value})
 	}
 	for _, key := range unset {
-		if strings.Contains(key, "=") {
-			return nil, Usage("--unset %s: want a key without a value", key)
-		}
 		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key})
 	}
 	return changes, nil

@@ -255,8 +255,8 @@ last until they must re-authenticate. To revoke access at once, delete the ACLs 
 				if len(credentials) == 0 {
 					return fmt.Errorf("user %q has no %s credential: see pawl user list", args[0], cmp.Or(mechanism, "SCRAM"))
 				}
-				if err := a.checkOwnCredential(ctx, credentials); err != nil && !force {
-					return err
+				if !force {
+					a.warnOfOwnCredential(ctx, credentials)
 				}
 				for _, c := range credentials {
 					if err := alterCredential(ctx, admin, c, ""); err != nil {
@@ -268,6 +268,6 @@ last until they must re-authenticate. To revoke access at once, delete the ACLs 
 		},
 	}
 	cmd.Flags().StringVar(&mechanism, "mechanism", "", "delete only the credential for SCRAM-SHA-256 or SCRAM-SHA-512")
-	cmd.Flags().BoolVar(&force, "force", false, "delete even the credential with which you are logged in")
+	cmd.Flags().BoolVar(&force, "force", false, "do not warn if you are logged in with the credential")
 	return cmd
 }

@@ -3,6 +3,7 @@ package clusterfile
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -40,7 +41,8 @@ func (p *plan) planACLs() {
 		if err := a.check(); err != nil {
 			p.reject(p.want.acls[a], "%w", err)
 		} else if line := p.want.acls[a]; line == p.want.openACL && !a.denies() {
-			p.reject(line, `the file may be truncated within the ACL %s: make "end: true" its last line`, a)
+			const text = `line %d: if the file is truncated, the ACL %s may be too wide: make "end: true" its last line`
+			p.warnings = append(p.warnings, fmt.Sprintf(text, line, a))
 		}
 		p.addAccessStep(p.aclChange(add, a), func() error { return p.cluster.createACL(a) })
 	}

@@ -364,11 +364,13 @@ func TestTrashCoversTheWholePlan(t *testing.T) {
 	n.run(0, pruneLine, "topics: {}"+end, "t becomes unreadable", "the change to t is irreversible")
 }
 
-func TestTruncatedFileGrantsNothing(t *testing.T) {
+func TestTruncatedFileIsReported(t *testing.T) {
 	n := start(t)
 	const acl = "acls:\n  - principal: u\n    allow: read\n    topic: t\n"
-	n.rejects(applyLine, acl, "may be truncated")
-	n.rejects(applyLine, acl+"    host: 10.0.0.1", "may be truncated")
+	n.run(0, "cluster apply --dry-run", acl, "warning", "may be too wide")
+	n.run(1, "cluster diff", acl, "warning", "may be too wide", "differs")
+	n.run(2, pruneLine+" --file other.yaml", acl+end, "--prune takes one --file")
+	n.run(0, applyLine, acl+"    host: 10.0.0.1", "warning", "may be too wide", "applied")
 	n.run(0, applyLine, acl+"    host: 10.0.0.12\n")
 	n.run(0, "topic create t --partitions 12", "")
 	exported := n.export()

@@ -30,8 +30,9 @@ var errNoEnd = errors.New(`the file may be truncated: to prune or to delete reco
 
 // command holds the flags of one of the commands.
 type command struct {
-	app  *cli.App
-	path string
+	app   *cli.App
+	path  string
+	paths []string // of each --file; the last is path
 	policy
 	approval.Flags
 	ignoreExtras bool
@@ -60,7 +61,7 @@ func Commands(a *cli.App) []*cobra.Command {
 	apply.Flags().BoolVar(&c.Yes, "yes", false, "do not ask for confirmation")
 	apply.Flags().BoolVar(&c.resetPasswords, "reset-passwords", false, "set the file's passwords without comparing them")
 	for _, cmd := range []*cobra.Command{diff, apply} {
-		cmd.Flags().StringVarP(&c.path, "file", "f", "", "the YAML file, or - for standard input")
+		cmd.Flags().StringArrayVarP(&c.paths, "file", "f", nil, "the YAML `file`, or - for standard input")
 		cmd.Flags().StringVar(&c.principal, "principal", "", "your principal, if you log in with a certificate or a token")
 	}
 	return []*cobra.Command{export, diff, apply}
@@ -134,13 +135,20 @@ func (c *command) load() (want spec, err error) {
 func (c *command) withPlan(f func(context.Context, *plan) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, _ []string) error {
 		known := c.app.Principal(cmd.Context())
+		if c.paths = slices.Compact(c.paths); len(c.paths) > 0 {
+			c.path = c.paths[len(c.paths)-1]
+		}
 		switch {
+		case len(c.paths) > 1 && c.prune && cmd.Name() == "apply":
+			return cli.Usage("--prune takes one --file, since it would remove what the others list: merge the files")
 		case c.path == "":
 			return cli.Usage("--file is missing")
 		case c.prune && c.ignoreExtras:
 			return cli.Usage("--prune and --ignore-extras cannot be combined")
 		case c.path == "-" && cmd.Name() == "apply" && c.Asks():
 			return cli.Usage("--file - leaves no input for the confirmation: add --yes or --dry-run")
+		case len(c.paths) > 1:
+			c.warn("--file takes one value, so the earlier one is ignored")
 		case c.principal != "" && (!strings.Contains(c.principal, ":") || known != "" && known != c.principal):
 			return cli.Usage("--principal %s: want %s", c.principal, cmp.Or(known, "a principal such as User:CN=admin"))
 		}

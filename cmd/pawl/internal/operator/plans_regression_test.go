@@ -147,7 +147,8 @@ func TestUnevenReplicationComesBackAsTheHighest(t *testing.T) {
 func TestMistypedArgumentsAreReported(t *testing.T) {
 	regression(t, func(w *world) {
 		w.must("topic create orders --replication 3", "backup create --to "+w.backupURL())
-		w.says(w.site, 2, "did you mean retention.ms", "topic config orders --unset retention.m")
+		w.says(w.site, 0, "did you mean retention.ms", "topic config orders --unset retention.m")
+		w.says(w.site, 0, "did you mean retention.ms", "topic config orders --unset retention.ms=1")
 		w.says(w.site, 2, "--topic is empty", "backup restore --topic= --from "+w.backupURL())
 		file := filepath.Join(w.dir, "reserve.yaml")
 		must(os.WriteFile(file, []byte("settings:\n  pawl.disk.reserve.bytes: 2000000\n"), 0o644))
@@ -262,6 +263,7 @@ func TestUndeleteAdvisesNoFinalDeletion(t *testing.T) {
 		if j := w.run(command{line: "topic undelete orders"}); j.status == 0 || strings.Contains(j.output(), "topic delete") {
 			w.fail(announced, "the advice erases the new topic")
 		}
+		w.says(w.site, 1, "is in use", "topic undelete orders --replace")
 		w.must("topic undelete orders --as events")
 	})
 }
