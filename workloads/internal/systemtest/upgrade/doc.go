@@ -9,4 +9,5 @@
 //
 // `make upgrade` builds each release from the git history, starts a cluster of that
 // release, and upgrades it node by node under load. CI does that with the latest release.
+// It also runs testdata/routine_jobs.txt with the release and with this source, and compares the results.
 package upgrade
