@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/controller"
@@ -15,7 +17,8 @@ func handleFindCoordinator(n *Node, r *Request, req *kmsg.FindCoordinatorRequest
 	view := n.metadataView(r)
 	resp, missing := view.FindCoordinator(req)
 	if !missing {
-		n.reply(r.Caller, resp)
+		isMissing := func(c kmsg.FindCoordinatorResponseCoordinator) bool { return c.NodeID < 0 }
+		n.replyToLookup(r, resp, resp.NodeID < 0 || slices.ContainsFunc(resp.Coordinators, isMissing))
 		return
 	}
 	// Whatever the outcome of the creation, respond from the metadata as it is then. If the topic is still

@@ -1,9 +1,13 @@
 package broker
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/controller"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 )
 
 func init() { registerHandler(handleMetadata) }
@@ -13,11 +17,24 @@ func handleMetadata(n *Node, r *Request, req *kmsg.MetadataRequest) {
 	view := n.metadataView(r)
 	resp, missing := view.Metadata(req, nil)
 	if len(missing) == 0 {
-		n.reply(r.Caller, resp)
+		isLookup := len(req.Topics) > 0 // tools that inspect the cluster ask for all topics or none
+		n.replyToLookup(r, resp, isLookup && !namesLeader(resp, n.cfg.ID))
 		return
 	}
 	n.autoCreate(view, controller.AutoCreate(missing), func(rejected []controller.Refusal) {
 		resp, _ := n.metadataView(r).Metadata(req, rejected)
 		n.reply(r.Caller, resp)
 	})
+}
+
+func namesLeader(resp *kmsg.MetadataResponse, node metadata.NodeID) bool {
+	isLeader := func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader == int32(node) }
+	return slices.ContainsFunc(resp.Topics, func(t kmsg.MetadataResponseTopic) bool { return slices.ContainsFunc(t.Partitions, isLeader) })
+}
+
+// replyToLookup responds to a client that looks for a leader or coordinator. If it needs another broker and this one's
+// metadata is stale, the connection is then closed, since clients repeat a lookup on a connection that they have.
+func (n *Node) replyToLookup(r *Request, body wire.Body, needsOther bool) {
+	resp := wire.Response{Body: body, Close: needsOther && r.Peer == wire.NoPeer && n.partitionTable.MetadataStale()}
+	n.out.Replies = append(n.out.Replies, wire.Reply{Caller: r.Caller, Response: resp})
 }

@@ -157,6 +157,9 @@ func (n *Node) metadataView(r *Request) *controller.View {
 		Image: n.cluster.image(), Config: n.cfg.Broker, Self: n.cfg.ID, ClusterID: n.cfg.ClusterID,
 		Controller: n.Leader(), Context: r.Context(), ClientID: r.ClientID, LogLevel: n.logLevel,
 	}
+	if n.partitionTable.MetadataStale() {
+		v.Suspended = n.partitionTable.Suspended
+	}
 	// Without an advertised address, responses name the address that the client connected to.
 	if n.cfg.Port == 0 {
 		v.Host, v.Port = r.Host, r.Port

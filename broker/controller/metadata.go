@@ -190,7 +190,7 @@ func (v *View) metadataTopic(t *metadata.Topic, operations int32, req *kmsg.Meta
 		// the client's listener has no usable address for it.
 		if partition.Leader < 0 {
 			partition.ErrorCode = wire.Code(metadata.ErrLeaderNotAvailable)
-			if req.Version >= 6 && v.isUnfenced(p.Leader) {
+			if req.Version >= 6 && v.isUnfenced(p.Leader) && !v.hasListener(p.Leader) {
 				partition.ErrorCode = kerr.ListenerNotFound.Code
 			}
 		}

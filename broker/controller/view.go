@@ -30,6 +30,8 @@ type View struct {
 	AdmitMutation func(partitions int) error
 	// ClusterTime is the wall time that the cluster agrees on, or 0 if it is unknown.
 	ClusterTime record.Timestamp
+	// Suspended, if set, reports whether this node may have been replaced as a partition's leader.
+	Suspended func(*metadata.Partition) bool
 }
 
 // isUnfenced reports whether a broker is registered and unfenced.
@@ -59,9 +61,9 @@ func (v *View) listedController() int32 {
 }
 
 // listedLeader returns a partition's leader for a response, or NoNode if the response does not
-// list that broker.
+// list that broker or it is suspended.
 func (v *View) listedLeader(p *metadata.Partition) metadata.NodeID {
-	if !v.isUnfenced(p.Leader) || !v.hasListener(p.Leader) {
+	if !v.isUnfenced(p.Leader) || !v.hasListener(p.Leader) || v.Suspended != nil && v.Suspended(p) {
 		return metadata.NoNode
 	}
 	return p.Leader

@@ -192,6 +192,7 @@ type Member struct {
 	noStore            bool
 	// diskStalled suspends the heartbeats while the disk completes no writes; see DiskStalled.
 	diskStalled bool
+	unreachable bool // likewise; see Unreachable
 
 	// leaseExpiry is the end of the valid lease: 0 before the first, and clock.Never for the only
 	// voter. All pending grants have a readIndex above appliedOffset.
@@ -480,7 +481,7 @@ func (m *Member) Wake(now clock.Instant, out *Out) {
 		// is ever lost, and they would pile up without limit while its disk is full. Any other node keeps
 		// sending, and forgets the oldest.
 		backlogFull := m.soleVoter && len(m.heartbeats) >= maxInFlightHeartbeats
-		if !m.diskStalled && !backlogFull {
+		if !m.diskStalled && !m.unreachable && !backlogFull {
 			m.sendHeartbeat(now, out)
 		}
 	}

@@ -23,3 +23,16 @@ func (m *Member) DiskStalled(stalled bool, out *Out) bool {
 	}
 	return suspend
 }
+
+// Unreachable is DiskStalled for a leader that its followers cannot fetch from.
+func (m *Member) Unreachable(unreachable bool, out *Out) bool {
+	suspend := unreachable && m.joined && !m.soleVoter
+	if suspend && !m.unreachable {
+		assert.Reached("membership: heartbeats suspended by unreachable followers")
+		out.Lines = append(out.Lines, Line{
+			Level: slog.LevelWarn, Text: "followers cannot fetch from this broker; suspending heartbeats so that leadership moves to them",
+		})
+	}
+	m.unreachable = suspend
+	return suspend
+}

@@ -106,7 +106,7 @@ func (c *confirmer) maybeResume(at Moment, out *Out, req *unconfirmedRequest) {
 	}
 	worthWaitingFor := func(p *local.Partition) bool {
 		timedOutAt := p.Confirmations().TimedOutAt
-		return timedOutAt < 0 || c.confirmedSince(p, timedOutAt)
+		return !p.Suspended() && (timedOutAt < 0 || c.confirmedSince(p, timedOutAt))
 	}
 	if slices.ContainsFunc(req.partitions, worthWaitingFor) {
 		return

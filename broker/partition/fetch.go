@@ -151,6 +151,9 @@ func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *
 	if f.peer != wire.NoPeer {
 		h.completeNow(h.byPeer[f.peer], at, out)
 	}
+	if f.peer != wire.NoPeer && body.SessionEpoch >= 0 { // a fetch without a session only interrupts another
+		h.table.followerConns.fetched(f.peer, c.Conn)
+	}
 	if s := h.sessions.ClosedBy(body, f.peer); s != nil {
 		h.completeNow(h.bySession[s], at, out)
 	}

@@ -152,7 +152,10 @@ func (h *fetchHandler) leaseRenewed(at Moment, out *Out) {
 }
 
 // ConnClosed cancels the delayed fetches of a connection.
-func (t *Table) ConnClosed(conn uint64, out *Out) { t.fetches.connClosed(conn, out) }
+func (t *Table) ConnClosed(conn uint64, out *Out) {
+	t.followerConns.closed(conn)
+	t.fetches.connClosed(conn, out)
+}
 
 // connClosed gives each fetch an empty reply, which releases its memory.
 func (h *fetchHandler) connClosed(conn uint64, out *Out) {

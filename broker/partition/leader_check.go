@@ -5,6 +5,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
+	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
 )
@@ -22,8 +23,7 @@ func init() {
 // sendChecks sends the checks that are due for the partitions of the waiting requests, and sets c.checkAt to when it
 // must run again. Each replica gets one message, in which a partition appears once.
 func (c *confirmer) sendChecks(now clock.Instant, out *Out) {
-	self := &c.Node
-	checks := map[metadata.NodeID]*wire.LeaderCheck{}
+	checks := checkBatch{}
 	seen := map[*local.Partition]bool{}
 	c.checkAt = now.Add(checkRetryInterval)
 	for _, req := range c.waiting {
@@ -43,15 +43,23 @@ func (c *confirmer) sendChecks(now clock.Instant, out *Out) {
 				continue
 			}
 			seen[p] = true
-			eachElectable(p, func(node metadata.NodeID) {
-				if checks[node] == nil {
-					checks[node] = &wire.LeaderCheck{Node: self.Self, BrokerEpoch: self.Epoch, SentAt: int64(now)}
-					out.Checks = append(out.Checks, Check{To: node, Req: checks[node]})
-				}
-				checks[node].Partitions = append(checks[node].Partitions, wire.LeaderCheckPartition{Log: p.LogID(), LeaderEpoch: p.Replica.Epoch()})
-			})
+			checks.add(p, &c.Node, now, out)
 		}
 	}
+}
+
+// checkBatch has the one message that each replica gets.
+type checkBatch map[metadata.NodeID]*wire.LeaderCheck
+
+// add asks the electable replicas of a partition.
+func (b checkBatch) add(p *local.Partition, self *replica.Node, now clock.Instant, out *Out) {
+	eachElectable(p, func(node metadata.NodeID) {
+		if b[node] == nil {
+			b[node] = &wire.LeaderCheck{Node: self.Self, BrokerEpoch: self.Epoch, SentAt: int64(now)}
+			out.Checks = append(out.Checks, Check{To: node, Req: b[node]})
+		}
+		b[node].Partitions = append(b[node].Partitions, wire.LeaderCheckPartition{Log: p.LogID(), LeaderEpoch: p.Replica.Epoch()})
+	})
 }
 
 // handleCheck confirms the partitions that have no newer leader epoch here. A restart cannot make this broker

@@ -80,6 +80,9 @@ func (l *localIO) append(a LocalAppend, at Moment, out *Out) error {
 
 func (l *localIO) read(r LocalRead, at Moment, out *Out) {
 	p, err := l.Find(r.Topic, r.Partition)
+	if err == nil && p.Suspended() {
+		err = errSuspended
+	}
 	if err != nil {
 		out.Reads = append(out.Reads, ReadResult{ID: r.ID, Err: err})
 		return

@@ -155,6 +155,11 @@ func (h *produceHandler) expire(at Moment, out *Out) {
 			assert.Reached("partition: produce timed out")
 			h.timeOut(r, out)
 		}
+		// The records may still commit. Clients take NOT_LEADER_OR_FOLLOWER to mean that they cannot, so only the
+		// retry gets that error.
+		if !r.completed && h.table.isolation.suspended > 0 && h.awaitsSuspended(r) {
+			h.timeOut(r, out)
+		}
 	}
 	isCompleted := func(r *pendingProduce) bool { return r.completed }
 	h.table.batchJobs.cancel(isCompleted, wire.ErrTimedOut, at, out) // admission no longer counts their memory
@@ -165,12 +170,29 @@ func (h *produceHandler) expire(at Moment, out *Out) {
 	}
 }
 
+// awaitsSuspended reports whether a request waits for a suspended partition.
+func (h *produceHandler) awaitsSuspended(r *pendingProduce) bool {
+	for _, topic := range r.resp.Topics {
+		for i := range topic.Partitions {
+			entry := &topic.Partitions[i]
+			if p := h.FindLeader(topic.Topic, entry.Partition); p != nil && p.Suspended() && lacksResult(entry) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// lacksResult reports whether an entry has no error, and still has its initial base offset of -1.
+func lacksResult(entry *kmsg.ProduceResponseTopicPartition) bool {
+	return entry.ErrorCode == wire.CodeNone && entry.BaseOffset < 0
+}
+
 // timeOut fails the partitions of a request that have no result.
 func (h *produceHandler) timeOut(r *pendingProduce, out *Out) {
 	for _, respTopic := range r.resp.Topics {
 		for i := range respTopic.Partitions {
-			// A partition without a result has no error, and still has its initial base offset of -1.
-			if entry := &respTopic.Partitions[i]; entry.ErrorCode == wire.CodeNone && entry.BaseOffset < 0 {
+			if entry := &respTopic.Partitions[i]; lacksResult(entry) {
 				h.reject(produceSlot{request: r, topic: respTopic.Topic, entry: entry}, wire.ErrTimedOut)
 			}
 		}

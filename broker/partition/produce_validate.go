@@ -24,6 +24,8 @@ func checkWritable(p *local.Partition, level acks) error {
 		return p.OfflineErr
 	case !p.Replica.IsActiveLeader():
 		return replica.ErrNotLeader
+	case p.Suspended():
+		return errSuspended
 	case level == acksAll && p.Replica.UnderMinISR():
 		return wire.ErrNotEnoughReplicas
 	}

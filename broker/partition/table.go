@@ -28,6 +28,8 @@ type Table struct {
 	fetches          fetchHandler
 	listOffsets      listOffsetsHandler
 	confirmer        confirmer         // proves leadership for reads that arrive while there is no lease
+	isolation        isolation         // suspends the partitions that another broker may lead by now
+	followerConns    followerConns     // tracks which brokers can fetch from this one
 	localIO          localIO           // reads and appends for this broker's coordinators
 	reader           reader            // decides what a consumer or a follower may read
 	writer           writer            // submits appends and handles their results
@@ -81,6 +83,7 @@ func (t *Table) Wake(at Moment, out *Out) { t.catalog.Events.Wake(at, out) }
 // partitions, so that it may serve consumers. clock.Never means no limit.
 func (t *Table) Lease(until clock.Instant, at Moment, out *Out) {
 	t.catalog.LeaseEnd = until
+	t.isolation.leaseRenewed(at, out)
 	t.confirmer.update(at, out)
 	t.fetches.leaseRenewed(at, out)
 }

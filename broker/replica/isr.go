@@ -139,7 +139,7 @@ func (r *Replica) removeAt(f *followerProgress, n *Node) clock.Instant {
 	if r.delaysTransition(f) {
 		return max(f.caughtUpAt, ls.electedAt).Add(electionGrace)
 	}
-	lagLimit := max(f.caughtUpAt, ls.electedAt).Add(n.MaxLag)
+	lagLimit := max(f.caughtUpAt, ls.electedAt).Add(ls.maxLag(f, n))
 	return max(lagLimit, graceEnd)
 }
 
@@ -210,7 +210,7 @@ func (r *Replica) leaderNextWake(n *Node) clock.Instant {
 		// A follower outside the ISR holds back the high watermark while it keeps up (holdsBackHW), so that it
 		// can reach it and join. That ends once it has lagged for MaxLag.
 		if f.holdsBackHW && !f.inSync && f.durable < r.synced {
-			at = min(at, f.caughtUpAt.Add(n.MaxLag))
+			at = min(at, f.caughtUpAt.Add(ls.maxLag(f, n)))
 		}
 		// A follower can be added as soon as the backoff after a failed proposal ends.
 		if !f.inSync && !ls.proposalInFlight && ls.retryAt > 0 && r.canJoin(f, n, ls.retryAt) {

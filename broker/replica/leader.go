@@ -45,6 +45,8 @@ type Broker struct {
 	// DiskFull means that the broker has reached its disk reserve.
 	DiskFull bool
 	Rack     string
+	// Disconnected means that the broker has no working connection on which it fetches from this one.
+	Disconnected bool
 }
 
 // isActive reports whether a broker is active and registered with the given epoch.
@@ -350,7 +352,7 @@ func (r *Replica) recordReport(f *followerProgress, report Report, n *Node, now 
 
 	// A follower starts to hold back the high watermark when it keeps up. It stops when it has not been
 	// caught up for MaxLag, or cannot join the ISR because its broker is inactive or its disk is full.
-	stillHolds := f.holdsBackHW && now < f.caughtUpAt.Add(n.MaxLag)
+	stillHolds := f.holdsBackHW && now < f.caughtUpAt.Add(r.leaderState.maxLag(f, n))
 	f.holdsBackHW = (keepsUp || stillHolds) && n.isActive(f.node, f.brokerEpoch) && !n.diskFull(f.node)
 }
 
@@ -413,7 +415,7 @@ func (r *Replica) Wake(n *Node, now clock.Instant, out *Out) (resumed bool) {
 	// behind and has not been caught up for MaxLag.
 	for i := range r.leaderState.followers {
 		f := &r.leaderState.followers[i]
-		recentlyCaughtUp := f.durable >= r.synced || now < f.caughtUpAt.Add(n.MaxLag)
+		recentlyCaughtUp := f.durable >= r.synced || now < f.caughtUpAt.Add(r.leaderState.maxLag(f, n))
 		f.holdsBackHW = f.holdsBackHW && !n.diskFull(f.node) && n.isActive(f.node, f.brokerEpoch) && recentlyCaughtUp
 	}
 	r.reviewRemoval(now)

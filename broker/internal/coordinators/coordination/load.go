@@ -11,10 +11,12 @@ package coordination
 // returns nil if the partition has been unloaded meanwhile, and the result is then dropped.
 
 import (
+	"errors"
 	"log/slog"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -33,6 +35,7 @@ type loadState struct {
 	compaction            storage.Compaction // how far the log was compacted when the load began
 	retryAt               clock.Instant      // when to issue the next Read, or clock.Never
 	reloadDelay           time.Duration      // the pause that preceded this load, which the next reload doubles
+	notLeader             bool               // the last Read found that this node does not serve the partition
 }
 
 // Read asks for the committed region of a local partition that begins with From.
@@ -96,6 +99,7 @@ func (rt *Runtime) ReadDone(seq uint64, res ReadResult, err error, at Moment, ou
 		load.nextOffset = res.Start
 		err = nil
 	}
+	load.notLeader = errors.Is(err, replica.ErrNotLeader)
 	load.highWatermark = res.Committed
 	load.logEnd = res.End
 	switch {

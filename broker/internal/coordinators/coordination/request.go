@@ -43,7 +43,7 @@ func (rt *Runtime) indexOf(key string) int32 {
 func (rt *Runtime) locate(index int32) (*partition, error) {
 	p := rt.ledPartitions[index]
 	switch {
-	case p == nil:
+	case p == nil || p.load.notLeader:
 		return nil, wire.ErrNotCoordinator
 	case !p.active:
 		return nil, wire.ErrCoordinatorLoading

@@ -70,15 +70,30 @@ func (c *Catalog) SetBrokers(self metadata.NodeID, epoch metadata.BrokerEpoch, b
 	c.FullBrokers = 0
 	c.anyDirFault = false
 	c.Node.Self, c.Node.Epoch = self, epoch
+	previous := c.Node.Brokers
 	c.Node.Brokers = make([]replica.Broker, len(brokers))
 	for i := range brokers {
 		b := &brokers[i]
 		c.Node.Brokers[i] = replica.Broker{ID: b.Node, Epoch: b.Epoch, Active: b.Active, DiskFull: b.DiskFull, Rack: b.Rack}
+		j, wasKnown := slices.BinarySearchFunc(previous, b.Node, compareBrokerID)
+		c.Node.Brokers[i].Disconnected = !wasKnown || previous[j].Disconnected
 		c.anyDirFault = c.anyDirFault || b.DirFull || b.DirOffline
 		if b.DiskFull || b.DirFull {
 			c.FullBrokers++
 		}
 	}
+}
+
+func compareBrokerID(b replica.Broker, id metadata.NodeID) int { return int(b.ID) - int(id) }
+
+// SetConnected sets whether a registered broker can fetch from this one, and reports whether that has changed.
+func (c *Catalog) SetConnected(id metadata.NodeID, connected bool) (changed bool) {
+	i, ok := slices.BinarySearchFunc(c.Node.Brokers, id, compareBrokerID)
+	if !ok || c.Node.Brokers[i].Disconnected != connected {
+		return false
+	}
+	c.Node.Brokers[i].Disconnected = !connected
+	return true
 }
 
 // Find returns an open partition. An offline partition comes with its error.

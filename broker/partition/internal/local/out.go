@@ -33,7 +33,7 @@ type Out struct {
 	Checks   []Check           // messages with which replicas confirm that a broker still leads
 	Repairs  []RepairTo        // messages with which replicas repair a corrupt log
 	Damaged  []wire.DamagedLog // corrupt logs, which can neither lead nor be in sync
-	// Unavailable has the partitions of internal topics that have just gone offline. Another broker
+	// Unavailable has the partitions of internal topics that are newly offline or suspended. Another broker
 	// may lead them before this one's lease ends, so their coordinators must stop serving.
 	Unavailable []Unavailable
 	// Checkpoint says that a checkpoint was requested, to save a high watermark.

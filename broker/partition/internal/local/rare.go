@@ -96,6 +96,12 @@ type LeaderConfirmations struct {
 	epoch       record.LeaderEpoch
 	ConfirmedAt map[metadata.NodeID]clock.Instant // send time of each replica's last confirmed check
 	TimedOutAt  clock.Instant                     // arrival of the last request that timed out, or -1
+	Suspended   bool                              // too few replicas confirm the leader, so it serves no client
+}
+
+// Suspended reports whether the leader of the current epoch is suspended.
+func (p *Partition) Suspended() bool {
+	return p.Rare != nil && p.Rare.confirmations != nil && p.Confirmations().Suspended
 }
 
 // Confirmations returns the confirmations of the current leader epoch. It discards those of an earlier one.

@@ -1,0 +1,138 @@
+package partition
+
+// A leader that is cut off from the cluster, or whose disk hangs, does not learn that it has been replaced. Its clients
+// would wait for minutes. So a broker without a lease keeps asking the other replicas whether it still leads, and
+// suspends each partition for which too few say so. Until that ends, it treats clients as a non-leader would.
+
+import (
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+const isolationReviewInterval = 500 * time.Millisecond
+
+var errSuspended = fmt.Errorf("%w: neither the controller nor the other replicas confirm this leader", replica.ErrNotLeader)
+
+// isolation detects that this broker cannot serve the partitions that its metadata says it leads.
+type isolation struct {
+	*local.Catalog
+	table    *Table
+	reviewAt clock.Instant // the earliest time of the next review
+	// checkingSince is when the broker began to ask the other replicas, or clock.Never while it gets leases.
+	checkingSince clock.Instant
+	stale         bool // see Table.MetadataStale
+	unreachable   bool // see Table.Unreachable
+	suspended     int  // how many partitions the last review suspended
+}
+
+// MetadataStale reports whether the controller has not confirmed this broker's metadata for several seconds.
+func (t *Table) MetadataStale() bool { return t.isolation.stale }
+
+// Suspended reports whether this broker has stopped serving a partition because it may have been replaced as its leader.
+func (t *Table) Suspended(state *metadata.Partition) bool {
+	p := t.catalog.Partition(storage.LogID{Topic: state.Topic, Partition: state.Index})
+	return p != nil && p.Suspended()
+}
+
+// Unreachable reports whether a partition cannot commit because its followers cannot fetch from this broker, while the
+// controller hears from them. The broker should then give up its leaderships.
+func (t *Table) Unreachable() bool { return t.isolation.unreachable }
+
+// limit is how long a leader serves without any confirmation. It asks the other replicas during the second half.
+func (s *isolation) limit() time.Duration { return max(s.ConfirmTimeout, defaultConfirmTimeout) }
+
+// checkFrom returns when the checks begin, unless the lease is renewed.
+func (s *isolation) checkFrom() clock.Instant {
+	if s.LeaseEnd == clock.Never || s.Image.FeatureLevel() < metadata.LevelAvailability {
+		return clock.Never
+	}
+	return s.LeaseEnd.Add(s.limit() / 2)
+}
+
+func (s *isolation) nextWake() clock.Instant {
+	if s.unreachable {
+		return s.reviewAt
+	}
+	return max(s.reviewAt, s.checkFrom())
+}
+
+// leaseRenewed drives the reviews of a healthy broker, which then needs no timer.
+func (s *isolation) leaseRenewed(at Moment, out *Out) {
+	endsChecks := s.checkingSince != clock.Never && at.Now < s.checkFrom()
+	if endsChecks || at.Now >= s.reviewAt {
+		s.review(at, out)
+	}
+}
+
+func (s *isolation) review(at Moment, out *Out) {
+	s.reviewAt = at.Now.Add(isolationReviewInterval)
+	s.unreachable = (s.unreachable || s.MetadataRecent(at.Now)) && s.table.followerConns.cutOff(at.Now)
+	checking := at.Now >= s.checkFrom()
+	if checking {
+		s.checkingSince = min(s.checkingSince, at.Now)
+	} else {
+		s.checkingSince = clock.Never
+	}
+	// After a pause of the process the lease is old, but the others have yet to be asked.
+	cutoff := at.Now.Add(-s.limit())
+	s.stale = s.LeaseEnd <= cutoff && s.checkingSince <= at.Now.Add(-s.limit()/2)
+	if !checking && s.suspended == 0 {
+		return
+	}
+
+	before := s.suspended
+	s.suspended = 0
+	checks := checkBatch{}
+	for _, p := range s.SortedPartitions() {
+		if !p.Replica.Leading() {
+			continue
+		}
+		if checking {
+			checks.add(p, &s.Node, at.Now, out)
+		}
+		s.setSuspended(p, s.stale && !s.canCommit(p, cutoff), out)
+	}
+	switch {
+	case s.suspended > before:
+		out.Lines = append(out.Lines, Line{
+			Level: slog.LevelWarn, Text: "leadership is not confirmed by the controller or the other replicas; sending clients to other brokers",
+			Attrs: []slog.Attr{slog.Int("partitions", s.suspended)},
+		})
+	case s.suspended == 0 && before > 0:
+		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "no longer sending clients to other brokers"})
+	}
+}
+
+// canCommit reports whether enough replicas for a commit have confirmed this leader since the cutoff.
+func (s *isolation) canCommit(p *local.Partition, cutoff clock.Instant) bool {
+	unconfirmed := 0
+	p.Replica.EachFollower(func(f replica.FollowerStatus) {
+		if f.MayLead && p.Confirmations().ConfirmedAt[f.Node] <= cutoff {
+			unconfirmed++
+		}
+	})
+	state, ok := s.Image.Partition(p.Topic.ID, p.Index)
+	return ok && unconfirmed <= int(state.Quorum.MaxBehind)
+}
+
+func (s *isolation) setSuspended(p *local.Partition, suspended bool, out *Out) {
+	if suspended {
+		s.suspended++
+	}
+	if suspended == p.Suspended() {
+		return
+	}
+	p.Confirmations().Suspended = suspended
+	if suspended {
+		assert.Reached("partition: leadership suspended")
+		p.ReportUnavailable(out)
+	}
+}
