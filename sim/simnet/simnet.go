@@ -172,11 +172,12 @@ type conn struct {
 
 // stream is one direction of a connection.
 type stream struct {
-	path    *path
-	rng     *rand.Rand
-	queue   []packet // ordered by due time; those from head on are in flight
-	head    int
-	lastDue clock.Instant // when the latest packet is due; no later one is due before it
+	path      *path
+	rng       *rand.Rand
+	queue     []packet // ordered by due time; those from head on are in flight
+	head      int
+	lastDue   clock.Instant // when the latest packet is due; no later one is due before it
+	timeoutAt clock.Instant // of the latest event that timeOut has scheduled
 }
 
 func (s *stream) empty() bool { return s.head == len(s.queue) }
@@ -433,7 +434,27 @@ func (n *Net) Happen(from kernel.EventType, id uint64) {
 	for !s.empty() && s.front().due <= n.kernel.Now() && s.path.canDeliver(s.front()) {
 		n.deliver(c, Side(from), s.pop())
 	}
+	if c.port == PeerPort && c.peers[Acceptor] != nil && !s.empty() && !s.path.canDeliver(s.front()) {
+		n.timeOut(c, Side(from))
+	}
 	n.removeIfEnded(c)
+}
+
+// peerTimeout is how long a packet may wait before a node's kernel closes an accepted peer connection.
+const peerTimeout = 5 * time.Second
+
+// timeOut closes the acceptor's end once the first packet from one side has waited for peerTimeout.
+func (n *Net) timeOut(c *conn, from Side) {
+	s, acceptor := &c.streams[from], c.peers[Acceptor]
+	switch at := s.front().due.Add(peerTimeout); {
+	case n.kernel.Now() >= at:
+		n.discardInFlight(c, Acceptor)
+		n.Close(c.id, Acceptor)
+		acceptor.Closed(c.id, WasReset)
+	case s.timeoutAt != at:
+		s.timeoutAt = at
+		n.kernel.At(at, n, kernel.EventType(from), uint64(c.id))
+	}
 }
 
 // deliver hands a packet to the other end of its connection, unless ResetAt has selected it to be lost.

@@ -52,6 +52,7 @@ var scripts = []script{
 	{"an empty replica knows where epochs end", moveEmptiedLog},
 	{"an outdated progress report commits nothing", delayProgress},
 	{"a former leader commits no upload", delayUpload},
+	{"default clients make progress during a lasting fault", outlastFault},
 }
 
 // ended is the panic that leaves a script after a violation.

@@ -124,6 +124,9 @@ func (c *Cluster) Send(req kmsg.Request, callback Callback) {
 	})
 }
 
+// Connected reports whether the connection to a node, numbered from 0, is open.
+func (c *Cluster) Connected(node int) bool { return c.sessions[node].state == ready }
+
 // SendToNode sends a request to one node, numbered from 0.
 func (c *Cluster) SendToNode(node int, req kmsg.Request, callback Callback) {
 	c.setTopicIDs(req)

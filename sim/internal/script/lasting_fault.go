@@ -1,0 +1,105 @@
+package script
+
+import (
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/swarm"
+)
+
+// maxOutage is the promised bound on a client's wait for a success, if it can reach a healthy majority.
+const maxOutage = 15 * time.Second
+
+// A lastingFault strikes one of the topic's replicas, and is never undone.
+type lastingFault struct {
+	name   string
+	silent bool // the node does not respond to clients, so they must also wait for their own timeouts
+	inject func(e *env, m *cluster.Machine, otherReplicas []node)
+}
+
+var lastingFaults = []lastingFault{
+	{"is killed", false, func(e *env, m *cluster.Machine, _ []node) { e.kill(m.NodeID()) }},
+	{"is paused", true, func(e *env, m *cluster.Machine, _ []node) { m.Pause(e.Kernel.Now().Add(time.Hour)) }},
+	{"is unplugged", true, func(e *env, m *cluster.Machine, _ []node) {
+		e.block(m.NodeID(), without(e.NodeIDs(), m.NodeID())...)
+		e.Net.Block(m.Host(), cluster.ClientHost(0))
+	}},
+	{"has a hung disk", false, func(e *env, m *cluster.Machine, _ []node) { m.DiskHungUntil = e.Kernel.Now().Add(time.Hour) }},
+	{"is cut from its peers", false, func(e *env, m *cluster.Machine, _ []node) {
+		e.block(m.NodeID(), without(e.NodeIDs(), m.NodeID())...)
+	}},
+	{"is cut from the controller", false, func(e *env, m *cluster.Machine, _ []node) {
+		e.block(m.NodeID(), e.Controller().NodeID())
+	}},
+	{"is cut from the other replicas", false, func(e *env, m *cluster.Machine, others []node) { e.block(m.NodeID(), others...) }},
+	{"has a broken link", false, func(e *env, m *cluster.Machine, others []node) { e.block(m.NodeID(), pick(e.rng, others...)) }},
+	{"sends its peers no large packets", false, func(e *env, m *cluster.Machine, _ []node) {
+		for _, n := range without(e.NodeIDs(), m.NodeID()) {
+			e.Net.DropLargePackets(m.Host(), e.Machine(n).Host())
+		}
+	}},
+}
+
+func outlastFault(e *env) { pick(e.rng, lastingFaults...).play(e) }
+
+func (f lastingFault) play(e *env) {
+	nodes := pick[int64](e.rng, 3, 3, 4)
+	e.bootWithCommit(nodes, pick(e.rng, "isr", "quorum"))
+	var replicas []node
+	for _, i := range e.rng.Perm(int(nodes))[:3] {
+		replicas = append(replicas, node(i+1))
+	}
+	e.create(topic, 1, replicas...)
+	e.produce(acksAll, message{})
+	clients := e.startDefaultClients()
+	e.await("the clients start", func() bool {
+		return !slices.ContainsFunc(clients, func(c *defaultClient) bool { return c.succeededAt == 0 })
+	})
+	e.settle()
+	e.RunFor(kernel.Between(e.rng, time.Second, 2*time.Second))
+
+	victim := pick(e.rng, replicas[0], replicas[0], replicas[1])
+	f.inject(e, e.Machine(victim), without(replicas, victim))
+	// Each client must also succeed well after the failover, which shows that the cluster stays available.
+	end := e.Kernel.Now().Add(maxOutage)
+	for slices.ContainsFunc(clients, func(c *defaultClient) bool { return c.succeededAt < end }) {
+		e.RunFor(clientBackoff)
+		for _, c := range clients {
+			limit := maxOutage
+			if f.silent {
+				limit += c.responseTimeout
+			}
+			e.require(e.Kernel.Now().Sub(c.succeededAt) <= limit,
+				"node %d %s, and %s's %s has not succeeded for %v", victim, f.name, c.name, c.api.Name(), limit)
+		}
+	}
+}
+
+// bootWithCommit starts a cluster with three voters, a minimum ISR of 2 and a value of pawl.commit.
+func (e *env) bootWithCommit(nodes int64, mode string) {
+	e.config.MinISR = 2
+	if mode == "quorum" {
+		e.config.Commit = swarm.QuorumByDefault
+	}
+	e.boot(nodes, 3, metadata.Config{Name: metadata.CommitConfig, Value: mode})
+}
+
+func (e *env) startDefaultClients() (clients []*defaultClient) {
+	for _, library := range clientLibraries {
+		for _, api := range []kmsg.Key{kmsg.Produce, kmsg.Fetch, kmsg.OffsetCommit} {
+			conns := driver.Connect(e.Cluster, 1+len(clients), cluster.ClientHost(0), library.responseTimeout)
+			conns.UseNewestVersions()
+			conns.FailFast()
+			c := &defaultClient{clientLibrary: library, env: e, api: api, conns: conns, source: e.anyNode(), target: metadata.NoNode}
+			clients = append(clients, c)
+			e.Kernel.After(0, c, 0, 0)
+		}
+	}
+	return clients
+}

@@ -1,0 +1,65 @@
+package script
+
+import (
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+func TestDefaultClientsOutlastEachFault(t *testing.T) {
+	for _, f := range lastingFaults {
+		t.Run(f.name, func(t *testing.T) {
+			for seed := range *seeds {
+				if v := play(script{"a check", f.play}, seed).Check.First(); v != nil {
+					t.Errorf("seed %d: %s: %s", seed, v.Check, v.Text)
+				}
+			}
+		})
+	}
+}
+
+func mustPlay(t *testing.T, f func(*env)) {
+	t.Helper()
+	if v := play(script{"a check", f}, 1).Check.First(); v != nil {
+		t.Errorf("%s: %s", v.Check, v.Text)
+	}
+}
+
+func TestLeaderThatCanCommitKeepsItsClientsWithoutAController(t *testing.T) {
+	for _, c := range []struct {
+		mode     string
+		replicas []node
+	}{{"isr", []node{4}}, {"isr", []node{4, 3}}, {"quorum", []node{4, 3, 2}}} {
+		mustPlay(t, func(e *env) {
+			e.bootWithCommit(4, c.mode)
+			e.create(topic, 1, c.replicas...)
+			e.produce(acksAll, message{})
+			e.RunFor(time.Second)
+			e.kill(1, 2)
+			for range 20 {
+				e.request(4, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new(topic)}}})
+				e.RunFor(time.Second)
+				e.require(e.conns.Connected(4-1), "%+v: the leader has closed the connection", c)
+				e.produce(acksAll, message{})
+			}
+		})
+	}
+}
+
+func TestSuspendedLeaderReportsAnAppendedBatchAsUncertain(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.config.MinISR, e.config.Timing.MinSessionMillis = 2, e.config.SessionMillis // the leader is not fenced
+		e.boot(3, 1)
+		e.create(topic, 1, 2, 3)
+		e.produce(acksAll, message{})
+		unblock, began := e.block(2, 1, 3), e.Kernel.Now()
+		e.produce(acksAll, message{}, kerr.RequestTimedOut)
+		e.require(e.Kernel.Now().Sub(began) < 5*time.Second, "the request has waited for its own timeout")
+		e.produce(acksAll, message{}, kerr.NotLeaderForPartition)
+		unblock()
+		e.settle()
+		e.requireEqual("the offset after the uncertain batch", e.produce(acksAll, message{}).BaseOffset, 2)
+	})
+}
