@@ -13,3 +13,23 @@ func TestTopicConfigTakesUnsetAndDelete(t *testing.T) {
 		t.Errorf("a value is still set:\n%s", got)
 	}
 }
+
+func TestDryRunsOnABrokerThatReportsNoEffects(t *testing.T) {
+	p := cluster(t)
+	p.ok("", "topic", "create", "t")
+	p.ok("a\nb\n", "produce", "t", "--partition", "0")
+	before := p.ok("", "topic", "describe", "t")
+	for line, want := range map[string]string{
+		"topic config t --set retention.ms=1":   "its effects are unknown",
+		"topic trim t --partition 0 --before 1": "irreversible",
+		"topic delete t":                        "the trash is not known to be on",
+	} {
+		code, _, notes := p.run("", strings.Fields(line+" --dry-run")...)
+		if code != ExitOK || !strings.Contains(notes, want) {
+			t.Errorf("pawl %s --dry-run: exit %d and %q, want %q", line, code, notes, want)
+		}
+	}
+	if after := p.ok("", "topic", "describe", "t"); after != before {
+		t.Errorf("the topic has changed from\n%s\nto\n%s", before, after)
+	}
+}

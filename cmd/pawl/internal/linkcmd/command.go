@@ -134,7 +134,15 @@ func printLines(w io.Writer, label string, lines ...string) {
 // printNotes writes one line for like notes.
 func printNotes(w io.Writer, notes []link.Note) {
 	byBlocking := map[bool][]impact.Effect{}
-	for _, n := range notes {
+	for _, same := range kclient.GroupBy(notes, func(n link.Note) string { return n.Text }) {
+		const maxSubjects = 10
+		n := same[0]
+		for _, other := range same[1:min(len(same), maxSubjects)] {
+			n.Subject += ", " + other.Subject
+		}
+		if len(same) > maxSubjects {
+			n.Subject += fmt.Sprintf(", and %d more (see --json)", len(same)-maxSubjects)
+		}
 		byBlocking[n.Blocking] = append(byBlocking[n.Blocking], n.Effect())
 	}
 	printLines(w, "problem", impact.Summary(byBlocking[true])...)

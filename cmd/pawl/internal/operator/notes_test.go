@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/longtest"
 )
 
@@ -212,5 +213,20 @@ func TestPruneNamesTheGroupOfADeadLetterTopic(t *testing.T) {
 		must(err)
 		must(os.WriteFile(file, regexp.MustCompile(`(?m)^groups:\n( .*\n)*`).ReplaceAll(text, nil), 0o600))
 		w.says(s, 0, "of group workers", "cluster apply --prune --dry-run --file "+file)
+	})
+}
+
+func TestALinkOver200TopicsPrintsFewNotes(t *testing.T) {
+	l := &line{bytesPerSecond: 1e9}
+	overLine(t, l, 1, func(w *world, _ []kclient.Route) {
+		for i := range 200 {
+			w.succeed(l.to, "topic create t%d", i)
+			w.spawn(l.to, command{line: fmt.Sprint("produce t", i), input: "x\n"}).wait(time.Minute)
+		}
+		w.linkFar("--topic t.*")
+		out := w.query(w.site, "link promote old --timeout 1m").output()
+		if !strings.Contains(out, "and 190 more") || len(noteLine.FindAllString(out, -1)) > 10 {
+			t.Errorf("want at most 10 lines of notes, with a count:\n%.2000s", out)
+		}
 	})
 }
