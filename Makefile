@@ -47,7 +47,7 @@ LATEST_RELEASE = 909f3f4d
 RELEASES ?= 11fe048 f139664 a4a9106 5a5e9b84 $(LATEST_RELEASE)
 
 # Build tags of the tests that `go test ./...` leaves out.
-TAGS = availability,azure,interop,monitoring,s3,scale,soak,upgrade
+TAGS = availability,azure,interop,monitoring,outages,s3,scale,soak,upgrade
 
 # The packages of this module whose tests start processes, or run whole simulations. make test runs only SMOKE_TESTS of them.
 PROCESS_TESTS = ./cmd/pawl ./maelstrom
@@ -152,7 +152,7 @@ STEPS = MAKE="$(MAKE) --old-file=build --old-file=bin/pawlsim" .ci/steps
 test-long: build ## the rest of CI, which needs the packages that .ci/run installs
 	@$(STEPS) test-slow test-processes "upgrade RELEASE=$(LATEST_RELEASE)" "maelstrom TIME=10s" \
 		"race-hosts RACE=./broker/host/..." test-examples "test-chaos EXAMPLES=lint" \
-		"conformance REQUESTS=$(CI_REQUESTS)" monitoring \
+		"conformance REQUESTS=$(CI_REQUESTS)" monitoring test-outages \
 		--background staticcheck check-plot check-packaging "apidiff RELEASE=$(LATEST_RELEASE)" \
 		test-sim test-seeds test-harm
 
@@ -357,6 +357,23 @@ monitoring: console-check ## metrics, alerts and the console against Prometheus,
 
 availability: build ## real processes with slow links, SIGSTOP, no quorum and busy cores (AVAIL="-rtt 600ms -rounds 5 -busy 10m -burners 4")
 	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags availability ./systemtest/availability -pawl $(CURDIR)/bin/pawl $(AVAIL))
+
+.PHONY: outages test-outages
+outages: $(if $(PAWL),,bin/pawl) bin/outages ## real clients under lasting faults of hosts, links and disks; Linux and root (KAFKA=1, PAWL=binary, OUTAGES="-faults silent")
+	$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags outages ./systemtest/outages -run Outage -parallel $$((6 * $$(nproc))) \
+		$(if $(PAWL),-pawl $(abspath $(PAWL))) $(if $(KAFKA),-kafka) $(OUTAGES)
+
+test-outages: ## a sample of make outages and its power cuts, which checks recovery but no times
+	@$(MAKE) --no-print-directory outages OUTAGES="-run 'Outage|PowerCuts/ext4,isr' -cuts 2 \
+		-faults silent,full-xfs -commit isr -set manual -hold 10s -must-resume"
+
+OUTAGE_CLIENTS = workloads/internal/systemtest/outages/testdata
+bin/outages: $(OUTAGE_CLIENTS)/Clients.java $(OUTAGE_CLIENTS)/requirements.txt | bin/kafka
+	rm -rf $@ $@.partial
+	javac -proc:none -cp 'bin/kafka/*' -d $@.partial/classes $<
+	python3 -m venv $@.partial/venv
+	$@.partial/venv/bin/pip install --quiet --requirement $(OUTAGE_CLIENTS)/requirements.txt
+	mv $@.partial $@
 
 soak: ## three nodes on small disks under load, topic churn and kill -9; Linux only (SOAK="-partitions 1000 -budget-mib 128 -rounds 20 -round 15s")
 	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags soak -run TestSoak ./systemtest/soak $(SOAK))

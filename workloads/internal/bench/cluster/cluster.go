@@ -1,7 +1,7 @@
 //go:build linux
 
 // Package cluster runs pawl, Apache Kafka or the null broker (a minimal Kafka-protocol server) on loopback for a
-// benchmark, and measures the resource use of its processes.
+// benchmark, or on the hosts of a test, and measures the resource use of its processes.
 package cluster
 
 import (
@@ -36,7 +36,13 @@ type Node struct {
 	process  *process.Process
 }
 
-func (n *Node) dataDir() string { return filepath.Join(n.dir, "data") }
+// NewNode returns a node for Cluster.Launch that has a host to itself, and keeps its files in dir.
+func NewNode(host, dir string) *Node {
+	return &Node{Addr: host + ":9092", HTTPAddr: "127.0.0.1:9644", peerAddr: host + ":9093", dir: dir}
+}
+
+// DataDir returns the value of log.dirs.
+func (n *Node) DataDir() string { return filepath.Join(n.dir, "data") }
 
 // Cluster is a set of running nodes.
 type Cluster struct {
@@ -70,16 +76,17 @@ func Start(ctx context.Context, launcher Launcher, size int, parent string) (*Cl
 		})
 	}
 	for i := range size {
-		if err := c.launch(ctx, launcher, i); err != nil {
+		if err := c.Launch(ctx, launcher, i); err != nil {
 			return nil, errors.Join(fmt.Errorf("start node %d: %w", i+1, err), c.Stop())
 		}
 	}
 	return c, nil
 }
 
-func (c *Cluster) launch(ctx context.Context, launcher Launcher, i int) error {
+// Launch prepares and starts node i.
+func (c *Cluster) Launch(ctx context.Context, launcher Launcher, i int) error {
 	n := c.Nodes[i]
-	if err := os.MkdirAll(n.dataDir(), 0o700); err != nil {
+	if err := os.MkdirAll(n.DataDir(), 0o700); err != nil {
 		return err
 	}
 	var err error
@@ -91,6 +98,9 @@ func (c *Cluster) launch(ctx context.Context, launcher Launcher, i int) error {
 
 // Signal sends a signal to the node's process.
 func (n *Node) Signal(sig os.Signal) error { return n.process.Signal(sig) }
+
+// Running reports whether the node's process has not exited.
+func (n *Node) Running() bool { return n.process.Running() }
 
 // Kill ends the node's process, and waits for that.
 func (n *Node) Kill() { n.process.Kill() }

@@ -41,7 +41,7 @@ func (c Config) writeProperties(nodes []*Node, i int, defaults ...string) (strin
 	replicas := fmt.Sprint(len(nodes))
 	minISR := fmt.Sprint(len(nodes)/2 + 1)
 	lines := slices.Concat([]string{
-		"process.roles=broker,controller", fmt.Sprint("node.id=", i+1), "log.dirs=" + n.dataDir(),
+		"process.roles=broker,controller", fmt.Sprint("node.id=", i+1), "log.dirs=" + n.DataDir(),
 		"listeners=" + listeners + ",CONTROLLER://" + n.peerAddr, "advertised.listeners=" + listeners,
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT",
 		"controller.listener.names=CONTROLLER", "controller.quorum.voters=" + strings.Join(voters, ","),
@@ -87,7 +87,7 @@ func Kafka(classPath string, config Config) Launcher {
 // Null launches the null broker of a pawl binary in one of its modes.
 func Null(binary, mode string) Launcher {
 	return func(_ context.Context, nodes []*Node, i int) ([]string, error) {
-		args := []string{binary, "null-broker", "--mode", mode, "--dir", nodes[i].dataDir(), "--listen", nodes[i].Addr}
+		args := []string{binary, "null-broker", "--mode", mode, "--dir", nodes[i].DataDir(), "--listen", nodes[i].Addr}
 		if len(nodes) > 1 {
 			args = append(args, "--self", fmt.Sprint(i))
 			for _, n := range nodes {

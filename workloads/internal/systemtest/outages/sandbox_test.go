@@ -1,0 +1,178 @@
+//go:build outages && linux
+
+package outages
+
+import (
+	"bufio"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/pawlbroker/pawl/internal/process"
+)
+
+var logsDir = flag.String("logs", "", "directory that keeps the logs of each row's nodes and clients")
+
+const (
+	// scratch holds all files of a sandbox. It is in memory, and invisible outside.
+	scratch = "/run/outages"
+	// sandboxVariable is set in the environment of a sandbox.
+	sandboxVariable = "OUTAGES_SANDBOX"
+	// resultPrefix marks the lines of a sandbox's output that belong in the table.
+	resultPrefix = "result: "
+	startedLine  = "started"
+)
+
+// initScript is process 1 of a sandbox. When it exits, the kernel kills the other processes and releases the
+// namespaces, mounts and loop devices. Only a frozen file system would remain, so the script thaws those, however the
+// test has ended. /etc/resolv.conf may be a link into /run.
+const initScript = `
+resolver=$(readlink -m /etc/resolv.conf)
+mount -n -t proc proc /proc
+mount -n -t tmpfs tmpfs /run
+mkdir ` + scratch + `
+case $resolver in /run/*) install -D /dev/null "$resolver"; esac
+trap 'kill -KILL $! 2>/dev/null || :; for d in ` + scratch + `/*/data; do fsfreeze -u $d 2>/dev/null || :; done' EXIT
+trap 'exit 1' TERM PIPE
+"$@" &
+wait $!`
+
+func inSandbox() bool { return os.Getenv(sandboxVariable) != "" && os.Getppid() == 1 }
+
+// table runs rows in parallel, and prints their results in order when the test ends.
+type table struct {
+	t       *testing.T
+	results []*strings.Builder
+	// starting has a slot for each row that has not yet called started.
+	starting chan struct{}
+}
+
+func newTable(t *testing.T, columns ...string) *table {
+	tb := &table{t: t, starting: make(chan struct{}, runtime.NumCPU())}
+	if inSandbox() {
+		return tb
+	}
+	t.Cleanup(func() {
+		fmt.Printf("\n| %s |\n|%s\n", strings.Join(columns, " | "), strings.Repeat("---|", len(columns)))
+		for _, result := range tb.results {
+			fmt.Print(result)
+		}
+		fmt.Println()
+	})
+	return tb
+}
+
+// row runs body as a subtest in a new sandbox.
+func (tb *table) row(name string, body func(*testing.T)) {
+	result := new(strings.Builder)
+	tb.results = append(tb.results, result)
+	tb.t.Run(name, func(t *testing.T) {
+		if inSandbox() {
+			t.Cleanup(func() { keepLogs(t) })
+			body(t)
+			return
+		}
+		t.Parallel()
+		tb.starting <- struct{}{}
+		release := sync.OnceFunc(func() { <-tb.starting })
+		defer release()
+		output, err := runSandbox(t, release)
+		for line := range strings.Lines(output) {
+			if cells, ok := strings.CutPrefix(line, resultPrefix); ok {
+				result.WriteString(cells)
+			}
+		}
+		t.Logf("\n%s", output)
+		if err != nil || result.Len() == 0 {
+			fmt.Fprintf(result, "| %s | FAILED |\n", name)
+			t.Errorf("the sandbox failed or gave no result: %v", err)
+		}
+	})
+}
+
+// report adds a line to the table, from within a row.
+func report(cells ...string) { fmt.Printf("%s| %s |\n", resultPrefix, strings.Join(cells, " | ")) }
+
+// started lets the next row begin. The start of a cluster and its clients takes far more CPU than the rest of a row.
+func started() { fmt.Println(startedLine) }
+
+func runSandbox(t *testing.T, onStarted func()) (output string, err error) {
+	cmd := sandboxCommand(t.Name())
+	pipe, err := cmd.StdoutPipe()
+	must(t, err)
+	cmd.Stderr = cmd.Stdout
+	must(t, cmd.Start())
+	for lines := bufio.NewReader(pipe); ; {
+		line, err := lines.ReadString('\n')
+		if line == startedLine+"\n" {
+			onStarted()
+			continue
+		}
+		output += line
+		if err != nil {
+			return output, cmd.Wait()
+		}
+	}
+}
+
+func sandboxCommand(test string) *exec.Cmd {
+	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(test), "/", "$/^") + "$"
+	args := slices.Concat([]string{"-ec", initScript, "init"}, os.Args,
+		[]string{"-test.run=" + pattern, "-test.count=1", "-test.v=false"})
+	cmd := exec.Command("sh", args...)
+	cmd.Env = append(cmd.Environ(), sandboxVariable+"=1", "TMPDIR="+scratch,
+		// Dozens of nearly idle JVMs share the machine.
+		"_JAVA_OPTIONS=-Xms32m -Xmx512m -XX:TieredStopAtLevel=1 -XX:-UsePerfData -Djava.io.tmpdir="+scratch)
+	cmd.SysProcAttr = &syscall.SysProcAttr{
+		Cloneflags:   syscall.CLONE_NEWPID | syscall.CLONE_NEWNET,
+		Unshareflags: syscall.CLONE_NEWNS, // unlike Cloneflags, this also makes all mounts private
+		Setsid:       true,                // a SIGKILL for the test's process group must spare initScript
+		Pdeathsig:    syscall.SIGTERM,
+	}
+	return cmd
+}
+
+func keepLogs(t *testing.T) {
+	if t.Failed() {
+		t.Log(run(t, "sh", "-c", "tail -n 8 "+scratch+"/*/output"))
+	}
+	if *logsDir != "" {
+		const script = `mkdir -p "$1"; for d in "$0"/*/output; do cp $d "$1/$(basename ${d%/*}).log"; done`
+		run(t, "sh", "-ec", script, scratch, filepath.Join(*logsDir, t.Name()))
+	}
+}
+
+// run returns the output of a command that must succeed.
+func run(t *testing.T, args ...string) string {
+	t.Helper()
+	output, err := exec.Command(args[0], args[1:]...).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, output)
+	}
+	return string(output)
+}
+
+// spawn starts a process that ends with the sandbox at the latest. The name is that of its log.
+func spawn(t *testing.T, name string, cmd *exec.Cmd) *process.Process {
+	t.Helper()
+	must(t, os.MkdirAll(filepath.Join(scratch, name), 0o700))
+	p, err := process.Start(cmd, filepath.Join(scratch, name, "output"))
+	must(t, err)
+	return p
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
