@@ -70,6 +70,8 @@ type osFS struct {
 	root   string
 	lock   atomic.Pointer[fs.FileInfo] // the lock file, as checkNotReplaced first saw it
 	syncer                             // the I/O totals and the first sync error, which all files share
+
+	preallocations preallocations
 }
 
 // ObserveSyncs makes a file system from OS call f, concurrently, with the duration of
@@ -166,7 +168,11 @@ func (o *osFile) Sync() error            { return o.fileSyncer().Sync() }
 func (o *osFile) WriteBack() error       { return o.fileSyncer().WriteBack() }
 
 func (o *osFile) OSFile() *os.File { return o.f }
-func (o *osFile) Close() error     { return o.f.Close() }
+
+func (o *osFile) Close() error {
+	o.fs.preallocations.files.Delete(o)
+	return o.f.Close()
+}
 
 // Name implements File.
 func (o *osFile) Name() string { return nameOf(o.f) }
@@ -196,6 +202,7 @@ func (o *osFile) WriteAt(p []byte, off int64) (int, error) {
 	if err := o.checkIntact(off); err != nil {
 		return 0, err
 	}
+	o.fs.preallocations.track(o, off+int64(len(p)))
 	n, err := o.f.WriteAt(p, off)
 	o.fileSyncer().wrote(off, n)
 	return n, spaceError(o.withPath(err))

@@ -10,7 +10,7 @@ import (
 )
 
 // Space measures the file system of the root directory. Blocks reserved for
-// the superuser do not count as free.
+// the superuser do not count as free, but those preallocated for open files do.
 func (s *osFS) Space() (Space, error) {
 	var st unix.Statfs_t
 	err := unix.Statfs(s.root, &st)
@@ -27,5 +27,7 @@ func (s *osFS) Space() (Space, error) {
 		return Space{}, errors.ErrUnsupported
 	}
 	unit := blockBytes(&st)
-	return Space{Total: int64(st.Blocks) * unit, Free: max(int64(st.Bavail), 0) * unit}, nil
+	total := int64(st.Blocks) * unit
+	free := max(int64(st.Bavail), 0)*unit + s.preallocations.reclaimableBytes(&st)
+	return Space{Total: total, Free: min(free, total)}, nil
 }
