@@ -97,6 +97,14 @@ type HostReport struct {
 	Connections  int64
 	Limits       []Limit       `json:",omitempty"`
 	Links        []ClusterLink `json:",omitempty"`
+	PeerFailures []PeerFailure `json:",omitempty"`
+}
+
+// PeerFailure is why a node's connections to another node fail.
+type PeerFailure struct {
+	Node        int32  `json:"node"`
+	Error       string `json:"error"`
+	Established bool   `json:"established,omitempty"` // the connection had opened
 }
 
 // ClusterLink summarizes a node's part in a cluster link.

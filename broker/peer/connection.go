@@ -9,7 +9,6 @@ import (
 	"net"
 	"os"
 	"runtime/debug"
-	"strconv"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -73,7 +72,7 @@ func (l *link) dial(ctx context.Context) (net.Conn, error) {
 	ctx, release := l.interruptible(ctx)
 	l.mu.Unlock()
 	defer release()
-	conn, err := l.client.dial(ctx, "tcp", net.JoinHostPort(l.peer.Host, strconv.Itoa(int(l.peer.Port))))
+	conn, err := l.dialer.dial(ctx)
 	if err != nil || l.client.handshake == nil {
 		return conn, err
 	}

@@ -32,7 +32,7 @@ func (l *link) watchDuplicate(ctx context.Context) (stop func()) {
 	watcher.Go(func() {
 		for address != "" && ctx.Err() == nil {
 			sleep(ctx, l.client.cfg.TwinBackoff)
-			probe := newLink(l.client, l.peer, l.kind)
+			probe := newLink(l.client, l.peer, l.kind, l.dialer)
 			_ = probe.connect(ctx, func() { // a failed probe is repeated
 				address = probe.state.Duplicate()
 				l.client.duplicate.set(l, address)

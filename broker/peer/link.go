@@ -27,6 +27,7 @@ type link struct {
 	client *Client
 	peer   wire.Peer
 	kind   wire.Link
+	dialer *peerDialer
 
 	mu           sync.Mutex
 	state        *transport.Link
@@ -34,15 +35,17 @@ type link struct {
 	readDeadline clock.Instant // conn's read deadline
 	writable     sync.Cond     // wakes the writer, or run before the first dial
 	interrupt    *time.Timer   // ends the context of the latest backoff or dial; nil before the first
+	failure      linkFailure
 
 	// lastLoggedErr is the last connection error that was logged, at loggedAt. Only run uses them.
 	lastLoggedErr string
 	loggedAt      time.Time
 }
 
-func newLink(c *Client, to wire.Peer, kind wire.Link) *link {
+func newLink(c *Client, to wire.Peer, kind wire.Link, dialer *peerDialer) *link {
 	rng := rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
 	l := &link{client: c, peer: to, kind: kind, state: transport.NewLink(transport.LinkConfig(c.cfg), c.self, to, kind, rng)}
+	l.dialer = dialer
 	l.writable.L = &l.mu
 	return l
 }
@@ -135,6 +138,7 @@ func (l *link) run(ctx context.Context) {
 // the connection; the node may then also be told that the peer is down.
 func (l *link) disconnect(cause error, reset bool) {
 	l.mu.Lock()
+	l.failure = linkFailure{cause, l.state.Up(), time.Now()}
 	events := l.state.Disconnect(l.client.now(), cause, reset)
 	l.mu.Unlock()
 	if len(events) > 0 {
@@ -176,9 +180,7 @@ func sleep(ctx context.Context, d time.Duration) {
 func (l *link) logDisconnect(err error, wasUp bool) {
 	log := l.client.log.With(slog.Int("peer", int(l.peer.ID)), slog.String("link", l.kind.String()),
 		slog.String("address", l.peer.String()), slog.Any("err", err))
-	if op, ok := errors.AsType[*net.OpError](err); ok && op.Err != nil {
-		err = op.Err // without the local port, which differs each time
-	}
+	err = withoutAddresses(err)
 	switch {
 	case wasUp && errors.Is(err, transport.ErrTimeout):
 		log.Warn("request to peer timed out")

@@ -34,6 +34,7 @@ type Client struct {
 	duplicate duplicateNode
 	handshake Handshake // or nil
 	dial      func(ctx context.Context, network, addr string) (net.Conn, error)
+	lookup    func(ctx context.Context, host string) ([]string, error) // nil if dial takes names
 
 	mu     sync.Mutex
 	peers  map[metadata.NodeID]*peerLinks
@@ -55,7 +56,10 @@ func New(cfg Config, self wire.PeerHello, log *slog.Logger) (*Client, error) {
 		return nil, err
 	}
 	dialer := &net.Dialer{Timeout: cfg.DialTimeout, KeepAliveConfig: keepAlive, ControlContext: setUserTimeout}
-	return &Client{cfg: cfg, self: self, log: log, start: time.Now(), dial: dialer.DialContext, peers: map[metadata.NodeID]*peerLinks{}}, nil
+	return &Client{
+		cfg: cfg, self: self, log: log, start: time.Now(), peers: map[metadata.NodeID]*peerLinks{},
+		dial: dialer.DialContext, lookup: net.DefaultResolver.LookupHost,
+	}, nil
 }
 
 // Handshake secures a new connection to a node on host. It closes conn if it fails.
@@ -64,9 +68,9 @@ type Handshake func(ctx context.Context, conn net.Conn, host string) (net.Conn, 
 // Secure makes every connection begin with a handshake. It must be called before Open.
 func (c *Client) Secure(h Handshake) { c.handshake = h }
 
-// SetDialer replaces TCP and Config.DialTimeout. It must be called before Open.
+// SetDialer replaces TCP, name lookups and Config.DialTimeout. It must be called before Open.
 func (c *Client) SetDialer(dial func(ctx context.Context, network, addr string) (net.Conn, error)) {
-	c.dial = dial
+	c.dial, c.lookup = dial, nil
 }
 
 // Open sets the function that receives responses and link events. It must be called before SetPeers and
@@ -101,8 +105,9 @@ func (c *Client) SetPeers(peers []wire.Peer) {
 func (c *Client) connect(p wire.Peer) *peerLinks {
 	ctx, cancel := context.WithCancel(context.Background())
 	created := &peerLinks{peer: p, cancel: cancel}
+	dialer := &peerDialer{client: c, peer: p, ctx: ctx}
 	for i := range created.links {
-		l := newLink(c, p, wire.Link(i))
+		l := newLink(c, p, wire.Link(i), dialer)
 		created.links[i] = l
 		c.workers.Go(func() { l.run(ctx) })
 	}
