@@ -143,7 +143,7 @@ func (n *Node) quorumSaved(err error) {
 // handlePeerDown handles the hint that another node's process has exited.
 func (n *Node) handlePeerDown(peer metadata.NodeID) {
 	if n.monitor != nil {
-		n.monitor.PeerDown(peer)
+		n.monitor.PeerDown(peer, n.env.Clock.Now())
 	}
 	if c := &n.cluster; c.controller != nil {
 		c.controller.Down(peer, n.env.Clock.Now(), &c.controllerOut)

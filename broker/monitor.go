@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/predict"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
 )
 
 // This file connects the node to its monitor, which exchanges health reports with the other nodes,
@@ -44,11 +45,23 @@ func (n *Node) startMonitor(clean bool) {
 		Interval:  n.cfg.duration("pawl.monitor.interval.ms"),
 		Broker:    n.cfg.Broker,
 		DataDir:   n.cfg.DataDir,
+
+		HighWatermark: n.highWatermark,
 	}
 	if cfg.Enabled && cfg.Interval > 0 {
 		n.monitor = monitor.New(cfg, clean, n.env.Clock.Now(), int64(n.env.Clock.Wall()))
 		n.reportDegradation() // a restart must not end a demotion
 	}
+}
+
+// highWatermark implements monitor.Config.HighWatermark.
+func (n *Node) highWatermark(topic string, index int32) int64 {
+	t, ok := n.Image().Topic(topic)
+	if !ok {
+		return 0
+	}
+	g, _ := n.partitionTable.Glance(storage.LogID{Topic: t.ID, Partition: index})
+	return int64(g.HighWatermark)
 }
 
 // reportDegradation passes on, for the next heartbeat, whether the predictor finds this node degraded.
@@ -90,7 +103,11 @@ func (n *Node) wakeMonitor() {
 	if n.env.Clock.Now() < n.nextMonitorTick() {
 		return
 	}
+	wasStalled := n.monitor.Stall() != ""
 	out, messages := n.monitor.Tick(n.monitorInput())
+	if stall := n.monitor.Stall(); stall != "" && !wasStalled {
+		n.log(slog.LevelWarn, "disk stalled", slog.String("err", stall))
+	}
 	for _, m := range messages {
 		n.sendOneWay(m.To, m.Req)
 	}

@@ -42,6 +42,10 @@ func newSingleNode(tb testing.TB, disk *simdisk.Disk, set ...metadata.Config) *s
 	if err := cfg.Validate(); err != nil {
 		tb.Fatal(err)
 	}
+	return startSingleNode(tb, disk, cfg)
+}
+
+func startSingleNode(tb testing.TB, disk *simdisk.Disk, cfg broker.Config) *singleNode {
 	b := &singleNode{holder: job.NewHolder(disk, storage.DefaultConfig())}
 	b.node = broker.New(cfg, broker.Env{
 		Clock: b, Disk: b, Network: b, Log: b, Rand: rand.New(rand.NewPCG(1, 2)),

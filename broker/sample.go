@@ -89,7 +89,11 @@ func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
 	// The table has created s.Dirs, in the order of n.dirs.All.
 	m.disk.SampleDirs(s.Dirs)
 	for i, d := range n.dirs.All {
-		s.Dirs[i].Stalled = d.Stalled()
+		s.Dirs[i].Stalled, s.Dirs[i].StalledFor = d.Stalled(), d.StalledFor()
+	}
+	if wait := m.disk.MetadataWait(now); wait >= telemetry.MinOutage {
+		s.Disk.Stalled, s.Dirs[0].Stalled = true, true
+		s.Dirs[0].StalledFor = max(s.Dirs[0].StalledFor, wait)
 	}
 	for _, id := range n.dirs.StrayLogs() {
 		s.StrayLogs = append(s.StrayLogs, telemetry.StrayLog{Topic: id.Topic, Index: id.Partition})

@@ -26,6 +26,8 @@ const (
 	NoLeader           Kind = "no-leader"
 	UnderMinISR        Kind = "under-min-isr"
 	DiskFull           Kind = "disk-full"
+	DiskStalled        Kind = "disk-stalled"
+	RequestsFailing    Kind = "requests-failing"
 	LogDirOffline      Kind = "log-dir-offline"
 	Corruption         Kind = "corruption"
 	ReplicaDiverged    Kind = "replica-diverged"
@@ -72,6 +74,7 @@ const (
 const (
 	SingleReplica Kind = "single-replica"
 	SingleRack    Kind = "single-rack"
+	RackMajority  Kind = "rack-majority"
 )
 
 // Rule turns the problems of one kind into alerts.
@@ -102,11 +105,13 @@ func DefaultRules() []Rule {
 		{Kind: NoLeader, Severity: Critical, ForMs: 30 * second, Doc: "a partition has no leader"},
 		{Kind: UnderMinISR, Severity: Critical, ForMs: 30 * second, Doc: "a partition has fewer in-sync replicas than min.insync.replicas"},
 		{Kind: DiskFull, Severity: Critical, Doc: "a node has no space for produced records"},
+		{Kind: DiskStalled, Severity: Critical, ForMs: 10 * second, Doc: "a disk has stopped completing writes"},
 		// ForMs lets the node's report, which has the cause, catch up with the metadata.
 		{Kind: LogDirOffline, Severity: Critical, ForMs: 10 * second, Doc: "a data directory has failed, and its replicas are offline"},
 		{Kind: Corruption, Severity: Critical, Doc: "a replica is corrupt or unreadable"},
 		{Kind: ReplicaDiverged, Severity: Critical, Doc: "a follower has committed records that its leader lacks"},
 		{Kind: RemoteLogFailing, Severity: Critical, ForMs: 30 * second, Doc: "an object of a tiered partition cannot be read or written"},
+		{Kind: RequestsFailing, Severity: Critical, ForMs: 30 * second, Doc: "requests keep failing or waiting"},
 		{Kind: ObjectStoreFailing, ForMs: minute, Threshold: 10, Unit: "seconds", Doc: "a node's requests to the object store are rejected, or have failed for the threshold"},
 		{Kind: VoterSilent, ForMs: minute, Doc: "a voter of the metadata quorum is unreachable"},
 		{Kind: NodeFenced, ForMs: minute, Doc: "the controller has fenced a node"},

@@ -89,7 +89,7 @@ func (b *responseBuilder) add(result *responsePartition) {
 	if e.Session() != b.fetch.session {
 		return // it was dropped from the session meanwhile
 	}
-	b.table.counters.countFetch(result.partition, result.errorCode)
+	b.table.counters.countFetch(b.fetch, result.partition, result.errorCode)
 	hasRecords := result.region.Len > 0
 	if hasRecords && b.hasRecords && result.region.Len > min(b.bytesLeft, int64(e.MaxBytes)) {
 		hasRecords = false

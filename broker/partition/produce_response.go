@@ -82,7 +82,7 @@ func (h *produceHandler) reject(slot produceSlot, err error) {
 	if !reportsLogStart(entry.ErrorCode) {
 		entry.LogStartOffset = -1
 	}
-	h.table.counters.countProduceError(h.Topics[slot.topic], entry.ErrorCode)
+	h.table.counters.countProduceError(h.Topics[slot.topic], slot, err)
 	h.addLeader(slot, err) // names the current leader, if the error is about leadership
 }
 

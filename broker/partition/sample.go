@@ -28,8 +28,11 @@ func (c *counters) countProduce(p *local.Partition) {
 }
 
 // countProduceError counts a produce error. tp is nil if the topic has no local replica.
-func (c *counters) countProduceError(tp *local.Topic, code int16) {
-	if !isFailure(code) {
+func (c *counters) countProduceError(tp *local.Topic, slot produceSlot, err error) {
+	if p := partitionOf(tp, slot.entry.Partition); p != nil {
+		p.RecordProduceError(err, slot.request.arrived)
+	}
+	if !isFailure(slot.entry.ErrorCode) {
 		return
 	}
 	c.traffic.FailedProduces++
@@ -38,11 +41,22 @@ func (c *counters) countProduceError(tp *local.Topic, code int16) {
 	}
 }
 
+// partitionOf returns a local replica, or nil. tp may be nil.
+func partitionOf(tp *local.Topic, index int32) *local.Partition {
+	if tp == nil || index < 0 || int(index) >= len(tp.Partitions) {
+		return nil
+	}
+	return tp.Partitions[index]
+}
+
 // countFetch counts one partition of a fetch response. p is nil if it is not local.
-func (c *counters) countFetch(p *local.Partition, code int16) {
+func (c *counters) countFetch(f *pendingFetch, p *local.Partition, code int16) {
 	c.traffic.Fetches++
 	if p != nil {
 		p.Topic.Traffic.Fetches++
+		if f.isConsumer() {
+			p.RecordFetch(code, f.arrived)
+		}
 	}
 	if code == wire.CodeNone || !isFailure(code) {
 		return
@@ -108,10 +122,12 @@ func (t *Table) Sample(s *telemetry.Sample, detail telemetry.Detail) {
 		s.Dirs[m.Target.Index].FutureReplicas++
 	}
 
+	isWaiting := t.waitingPartitions(s.Now)
 	for _, tp := range t.catalog.Topics { //pawl:unordered sums and a maximum
 		for _, p := range tp.Partitions {
 			if p != nil {
 				summarize(p, s.Now, &s.Replicas)
+				countIf(&s.Replicas.Waiting, isWaiting(p))
 				state, ok := t.catalog.Image.Partition(tp.ID, p.Index)
 				countIf(&s.Replicas.QuorumCommit, ok && state.Quorum.Active())
 				t.summarizeRemote(p, &s.Tiering)
@@ -126,12 +142,33 @@ func (t *Table) Sample(s *telemetry.Sample, detail telemetry.Detail) {
 		}
 	}
 	if detail&telemetry.WithPartitions != 0 {
-		t.samplePartitions(s)
+		t.samplePartitions(s, isWaiting)
+	}
+}
+
+// waitingPartitions returns the test for telemetry.Partition.Waiting. Besides uncommitted records it counts the batches
+// that have been held back for a while before their append, as for a transaction coordinator.
+func (t *Table) waitingPartitions(now clock.Instant) func(*local.Partition) bool {
+	delayed := map[*local.Partition]bool{}
+	for _, r := range t.produces.pending {
+		if r.completed || now.Sub(r.arrived) < minLocalWait {
+			continue
+		}
+		for _, topic := range r.resp.Topics {
+			for _, entry := range topic.Partitions {
+				if entry.ErrorCode == wire.CodeNone && entry.BaseOffset < 0 { // it has no result
+					delayed[partitionOf(t.catalog.Topics[topic.Topic], entry.Partition)] = true
+				}
+			}
+		}
+	}
+	return func(p *local.Partition) bool {
+		return p.Replica.Leading() && (p.Replica.HighWatermark() < p.Replica.LogEnd() || delayed[p])
 	}
 }
 
 // samplePartitions adds an entry for each topic and each local replica to s.
-func (t *Table) samplePartitions(s *telemetry.Sample) {
+func (t *Table) samplePartitions(s *telemetry.Sample, isWaiting func(*local.Partition) bool) {
 	s.Topics = make([]telemetry.Topic, 0, len(t.catalog.Topics))
 	s.Partitions = make([]telemetry.Partition, 0, s.Replicas.Count)
 	for _, tp := range t.catalog.SortedTopics() {
@@ -139,6 +176,7 @@ func (t *Table) samplePartitions(s *telemetry.Sample) {
 		for _, p := range tp.Partitions {
 			if p != nil {
 				part := samplePartition(p, s.Now)
+				part.Waiting, part.Failure = isWaiting(p), p.Failure(s.Now)
 				part.Remote = t.sampleRemote(p)
 				if p.IsRepairing() {
 					part.Offline = p.OfflineErr != nil
@@ -174,6 +212,7 @@ func summarize(p *local.Partition, now clock.Instant, sum *telemetry.Replicas) {
 	countIf(&sum.Leaders, r.Leading())
 	countIf(&sum.AtMinISR, r.AtMinISR())
 	countIf(&sum.UnderMinISR, r.UnderMinISR())
+	countIf(&sum.Failing, p.Failure(now) != "")
 	var furthest time.Duration
 	r.EachFollower(func(f replica.FollowerStatus) {
 		sum.MaxFollowerLag = max(sum.MaxFollowerLag, followerLag(p, f))

@@ -12,7 +12,10 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/security"
+	"github.com/pawlbroker/pawl/broker/wire"
 )
 
 const overridesKey = "max.connections.per.ip.overrides"
@@ -82,6 +85,37 @@ func (l *connectionLimits) forAddress(address string) (perAddress, perSecond int
 func (b *Broker) IsAddressBlocked(address string) bool {
 	perAddress, _ := b.limits.forAddress(address)
 	return perAddress == 0
+}
+
+// reportConnections adds the client connections and their limits to r. A limit that is reached is a problem once the
+// node has rejected a connection.
+func (b *Broker) reportConnections(r *health.HostReport) {
+	total, busiest, fromBusiest := b.server.Clients()
+	nextStep := fmt.Sprintf("look for a leak at %s, which has %d connections, or raise max.connections",
+		busiest, fromBusiest)
+	add := func(name string, open int64, limit int, rejected int64) {
+		r.Limits = append(r.Limits, health.Limit{Name: name, Used: open, Max: int64(limit), NextStep: nextStep})
+		if open >= int64(limit) && rejected > 0 {
+			r.Problems = append(r.Problems, health.Problem{
+				Kind: health.RequestsFailing, Text: "new connections are rejected", AffectsClients: true,
+				Cause: fmt.Sprintf("the %s have reached max.connections=%d", name, limit), NextStep: nextStep,
+			})
+		}
+	}
+	var rejected int64
+	for _, stats := range b.ListenerStats() {
+		if stats.Name == security.PeerLabel || stats.Name == wire.InternalListener {
+			continue
+		}
+		r.Connections += stats.Open
+		rejected += stats.Rejected
+		for _, l := range *b.listeners {
+			if l.Security.Name == stats.Name && l.Security.MaxConnections > 0 {
+				add("connections of listener "+stats.Name, stats.Open, l.Security.MaxConnections, stats.Rejected)
+			}
+		}
+	}
+	add("client connections", int64(total), b.limits.maxConnections(), rejected)
 }
 
 // parseOverrides resolves a list of host:count that package metadata has validated. If some hosts do not

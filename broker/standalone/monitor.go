@@ -16,7 +16,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/monitoring/history"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/predict"
-	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/standalone/internal/notify"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/vfs"
@@ -220,13 +219,12 @@ func (m *monitorHost) updateReport(post func(...broker.Event), change func(*heal
 	m.report.Delivered = nil // each delivery is reported once
 }
 
-// hostReport returns the state of the links, the number of client connections, and the expiry and reload errors of the certificates.
+// hostReport returns the state of the links and connections, and the expiry and reload errors of the certificates.
 func (b *Broker) hostReport() (r health.HostReport) {
 	r.Links = b.links.report()
-	for _, l := range b.ListenerStats() {
-		if l.Name != security.PeerLabel && l.Name != wire.InternalListener {
-			r.Connections += l.Open
-		}
+	b.reportConnections(&r)
+	if b.peers.client != nil {
+		r.PeerFailures = b.peers.client.Failures()
 	}
 	for _, c := range b.Security().Certificates() {
 		store := fmt.Sprintf("the %s of listener %s", c.Store, c.Listener)

@@ -2,6 +2,7 @@ package standalone
 
 import (
 	"math"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -61,4 +62,31 @@ func TestCertificateNotices(t *testing.T) {
 	await("the keystore of listener SSL expires in 36")
 	write([]byte("truncated"))
 	await("the keystore of listener SSL cannot be reloaded")
+}
+
+func TestConnectionLeakIsNamed(t *testing.T) {
+	cfg := withMonitor(t, secureConfig(t, nil, "PLAINTEXT"), "20")
+	cfg.TCP.MaxConnections = 5
+	b := startSecure(t, cfg)
+	var conns []net.Conn
+	leakUntil := func(open int, kind health.Kind) {
+		for len(conns) < open {
+			conn, err := net.Dial("tcp", b.Addr())
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { conn.Close() })
+			conns = append(conns, conn)
+		}
+		waitUntil(t, string(kind), func() bool {
+			s := b.ClusterHealth()
+			return slices.ContainsFunc(slices.Concat(s.Problems, s.Notices), func(p health.Problem) bool {
+				return p.Kind == kind && strings.Contains(p.NextStep, "a leak at 127.0.0.1")
+			})
+		})
+	}
+	leakUntil(4, health.LimitNear)
+	leakUntil(6, health.RequestsFailing)
+	conns[0].Close()
+	waitUntil(t, "health", func() bool { return len(b.ClusterHealth().Problems) == 0 })
 }

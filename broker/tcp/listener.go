@@ -80,6 +80,18 @@ func (s *Server) ListenerStats() (all []ListenerStats) {
 	return all
 }
 
+// Clients returns the number of connections that count against max.connections, and the address that has the most.
+func (s *Server) Clients() (total int, busiest string, fromBusiest int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for address, n := range s.byAddress {
+		if n > fromBusiest || n == fromBusiest && address < busiest {
+			busiest, fromBusiest = address, n
+		}
+	}
+	return s.state.Clients(), busiest, fromBusiest
+}
+
 // rateLimiter limits the rate of events, and allows a burst of one second's worth. due is when the events so far
 // would have ended if they had been evenly spaced.
 type rateLimiter struct{ due clock.Instant }

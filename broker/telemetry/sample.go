@@ -106,6 +106,7 @@ type Replicas struct {
 	// These count only partitions that the node leads.
 	UnderReplicated, AtMinISR, UnderMinISR int
 	Trailing                               int // with a follower whose TrailsBy is at least FarBehind
+	Waiting, Failing                       int // see Partition.Waiting and Partition.Failure
 
 	Corrupt        int // see Partition.Corruption
 	Diverged       int // see Partition.Diverged
@@ -131,6 +132,8 @@ type Dir struct {
 	Low          bool  // space should be reclaimed without delay
 	Full         bool  // produce requests to its replicas are rejected
 	Stalled      bool  // writes have stopped completing
+	// StalledFor is how long no write has completed, or 0 unless Stalled is set.
+	StalledFor time.Duration
 
 	Replicas       int   // open replicas
 	FutureReplicas int   // replicas that are moving here, or wait to
@@ -242,6 +245,11 @@ type Partition struct {
 	Diverged string
 	// Repair is the state of the repair, if there is corruption.
 	Repair RepairState
+	// Waiting is set on a leader that has writes to commit.
+	Waiting bool
+	// Failure is the latest error if the leader's produces or fetches have all failed for MinOutage, through no
+	// fault of their clients. Otherwise it is empty.
+	Failure string
 
 	LogStart, LastStable, HighWatermark, LogEnd int64
 
@@ -271,6 +279,9 @@ type Follower struct {
 	// TrailsBy is how long ago it was caught up, if it is in the ISR and lacks committed records. Otherwise it is 0.
 	TrailsBy time.Duration
 }
+
+// MinOutage is how long a partition or a disk must make no progress to count as failing rather than busy.
+const MinOutage = 5 * time.Second
 
 // FarBehind is the TrailsBy from which a follower is reported. A handover removes it from the ISR a little later.
 const FarBehind = 500 * time.Millisecond

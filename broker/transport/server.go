@@ -89,9 +89,12 @@ func (s *Server) Accept(id uint64, e Endpoint) (*Conn, error) {
 	return c, nil
 }
 
+// Clients returns the number of connections that count against Config.MaxConnections.
+func (s *Server) Clients() int { return s.clientCount + s.delegatedCount }
+
 // checkClientLimit returns ErrLimit if there is no room for another client connection.
 func (s *Server) checkClientLimit() error {
-	if s.clientCount+s.delegatedCount >= s.cfg.MaxConnections {
+	if s.Clients() >= s.cfg.MaxConnections {
 		return fmt.Errorf("%w: max.connections is %d", ErrLimit, s.cfg.MaxConnections)
 	}
 	return nil

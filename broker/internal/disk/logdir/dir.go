@@ -245,6 +245,14 @@ func (d *Dir) Wake(now clock.Instant) {
 // Stalled reports whether writes have stopped completing.
 func (d *Dir) Stalled() bool { return d.Online() && d.watchdog.stalled(d.env.Now()) }
 
+// StalledFor returns how long no write has completed, or 0 unless the directory is stalled.
+func (d *Dir) StalledFor() time.Duration {
+	if !d.Stalled() {
+		return 0
+	}
+	return d.env.Now().Sub(d.watchdog.lastActivity)
+}
+
 // ObserveLevel takes the cluster's feature level.
 func (d *Dir) ObserveLevel(level metadata.FeatureLevel) { d.checkpoints.observeLevel(level) }
 

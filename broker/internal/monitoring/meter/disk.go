@@ -104,6 +104,14 @@ func (m *Disk) CountError(err error) {
 	}
 }
 
+// MetadataWait returns the age of the oldest outstanding write of the metadata log, or 0.
+func (m *Disk) MetadataWait(now clock.Instant) time.Duration {
+	if m.saves.head == len(m.saves.times) {
+		return 0
+	}
+	return now.Sub(m.saves.times[m.saves.head])
+}
+
 // Sample sets s.Disk to the counters.
 func (m *Disk) Sample(s *telemetry.Sample) { s.Disk = m.counters }
 

@@ -33,8 +33,8 @@ type diagnosis struct {
 type kindProblems struct {
 	listed  []health.Problem
 	omitted int
-	// These two are set only for no-leader, under-min-isr and under-replicated. cause is the node fault
-	// behind the first problem. hasUnreportedCause is set if any problem has a cause that no other alert
+	// These two are set only for the kinds that concern partitions. cause is the node fault
+	// behind one problem. hasUnreportedCause is set if any problem has a cause that no other alert
 	// reports. If it is not set, the alert about cause inhibits the alert of this kind.
 	cause              nodeFault
 	hasUnreportedCause bool
@@ -73,6 +73,7 @@ func diagnose(v *view, limit int) *diagnosis {
 	d.add(failedMirrors(v)...)
 	heldRetentions(d)
 	d.add(differingDefaults(v.Image)...)
+	var symptoms []symptom
 	for b := range v.Image.Brokers() {
 		// logDirs is nil for a node with one data directory, whose disk is checked as a whole.
 		if dirs := v.logDirs(b); dirs != nil {
@@ -87,11 +88,15 @@ func diagnose(v *view, limit int) *diagnosis {
 		d.add(unreachableNodes(v, b.Node)...)
 		// The node's own health report has the problems that only it can see.
 		if r := v.recentReport(b.Node); r != nil {
-			d.add(r.Problems...)
+			d.add(withoutStaleTrailing(v, b.Node, r.Problems)...)
+			symptoms = append(symptoms, r.Symptoms...)
 			d.omitted += r.Omitted
 		}
 	}
 	diagnosePartitions(d)
+	for _, s := range symptoms {
+		diagnoseSymptom(d, s)
+	}
 	return d
 }
 
@@ -103,9 +108,6 @@ func (d *diagnosis) add(problems ...health.Problem) {
 		}
 		if p.Node != nil {
 			node := metadata.NodeID(*p.Node)
-			if p.Kind == health.ReplicaTrailing && d.isFenced(node) { // it has left the ISR since the leader's report
-				continue
-			}
 			d.nodeFaults[nodeFault{p.Kind, node}] = true
 			if p.Kind == health.Corruption && p.Partition != nil {
 				d.corrupt[replicaID{node, p.Topic, *p.Partition}] = true

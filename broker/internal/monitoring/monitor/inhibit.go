@@ -5,7 +5,7 @@ package monitor
 //   - Without a controller the metadata is stale, so no-controller inhibits the alerts that depend on it.
 //   - A fault of a node, such as being fenced, inhibits the alerts about the partitions that suffer from it.
 //   - On one node, node-fenced inhibits the alerts that cannot be evaluated while the node is absent, and
-//     disk-full inhibits the lesser alerts about that disk.
+//     disk-full inhibits the lesser alerts about that disk. disk-stalled inhibits node-fenced.
 //
 // The input is the diagnosis, which lists the cluster's current problems by kind. Each kind has a rule, which enables
 // its alerts and sets their severity. A fault (nodeFault) is one kind of problem on one node.
@@ -27,8 +27,14 @@ func (d *diagnosis) inhibitingAlert(a *health.Alert) string {
 	case health.NoController:
 		return ""
 	case health.NodeFenced:
-		return noController // the metadata is stale
-	case health.NoLeader, health.UnderMinISR, health.UnderReplicated:
+		if a.Node == nil || noController != "" { // the metadata is stale
+			return noController
+		}
+		return d.nodeAlertKey(nodeFault{health.DiskStalled, metadata.NodeID(*a.Node)})
+	case health.NoLeader, health.UnderMinISR, health.UnderReplicated, health.RequestsFailing:
+		if a.Node != nil { // it is not about partitions
+			break
+		}
 		// The diagnosis has traced each of these problems to a fault of a node. If all those faults have
 		// alerts, the alert about the first inhibits this one.
 		if f := d.byKind[a.Kind]; noController == "" && !f.hasUnreportedCause {

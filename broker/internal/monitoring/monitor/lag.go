@@ -1,6 +1,7 @@
 package monitor
 
-// This file measures consumer lag.
+// This file measures consumer lag: the records that a log still has between a committed offset and the high watermark
+// of the same moment.
 
 import (
 	"cmp"
@@ -25,6 +26,19 @@ type groupCommits struct {
 	Topic      string  `json:"topic"`
 	Partitions []int32 `json:"partitions"`
 	Offsets    []int64 `json:"offsets"`
+	// ends has the high watermarks when the offsets arrived from another node, and is nil for this node's own.
+	ends []int64
+}
+
+// recordEnds pairs offsets that have just arrived with their high watermarks. Those of the next tick would add the
+// traffic of up to an interval to the lag.
+func recordEnds(commits []groupCommits, highWatermark func(string, int32) int64) {
+	for i := range commits {
+		c := &commits[i]
+		for _, index := range c.Partitions {
+			c.ends = append(c.ends, highWatermark(c.Topic, index))
+		}
+	}
 }
 
 // commitsByLeader groups the committed offsets of this coordinator's groups by partition leader. It drops
@@ -75,8 +89,12 @@ func measureLag(s *telemetry.Sample, commits []groupCommits, threshold int64) (l
 				continue
 			}
 			p := &s.Partitions[pos]
+			end := p.HighWatermark
+			if c.ends != nil {
+				end = c.ends[i]
+			}
 			// Records below the log start offset are deleted, and do not count as lag.
-			lag := max(p.HighWatermark-max(c.Offsets[i], p.LogStart), 0)
+			lag := max(end-max(c.Offsets[i], p.LogStart), 0)
 			total += lag
 			if lag > maxLag {
 				worst, maxLag = p, lag

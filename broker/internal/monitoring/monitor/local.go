@@ -58,6 +58,7 @@ func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 		add(health.TrashEvicted, fmt.Sprintf("deleted records were erased before their time in the trash had passed (%d times since the node started)", v.Trash.Evictions),
 			v.Trash.LastEviction, "add disk space or purge topics, so that the trash keeps the rest; the node's log names every topic")
 	}
+	problems = append(problems, stalledDisks(v)...)
 	problems = append(problems, lowDisks(v)...)
 	if age := v.Transactions.OldestOpen; int64(age/time.Second) > v.rule(health.LongTransaction).Threshold {
 		add(health.LongTransaction, fmt.Sprintf("a transaction has blocked read_committed consumers for %v", age.Round(time.Second)),
@@ -82,7 +83,8 @@ func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 	problems = append(problems, nearLimits(v, slices.Concat(v.Limits, host.Limits))...)
 	problems = append(problems, linkProblems(v, host.Links)...)
 	for _, p := range host.Problems {
-		add(p.Kind, p.Text, p.Cause, p.NextStep)
+		p.Resource = nodeResource(v.Node)
+		problems = append(problems, p)
 	}
 	return problems
 }

@@ -51,6 +51,8 @@ type Config struct {
 	Interval  time.Duration
 	Broker    metadata.BrokerConfig // without dynamic settings
 	DataDir   string
+	// HighWatermark returns that of a local replica, or 0 if there is none.
+	HighWatermark func(topic string, index int32) int64
 }
 
 // peerTimeout is the silence after which a peer is unreachable.
@@ -100,6 +102,7 @@ type Monitor struct {
 	timeline    timeline         // collects the cluster's events between two ticks
 	rebalances  rebalanceTracker // turns the rebalances of groups into events
 	predictions predictions      // turns the failure predictor's forecasts into problems
+	symptoms    symptomTracker
 	redundancy  redundancy
 	alerts      *alert.Manager
 	election    alert.Election // chooses the notifier
@@ -155,9 +158,9 @@ func (m *Monitor) advanceNextTick() {
 
 // PeerDown records that a connection to a node was refused or reset, which suggests that its process has
 // ended. The node counts as unreachable until it is heard from again.
-func (m *Monitor) PeerDown(node metadata.NodeID) {
+func (m *Monitor) PeerDown(node metadata.NodeID, now clock.Instant) {
 	if p := m.peers.find(node); p != nil {
-		p.down = true
+		p.down, p.downAt = true, now
 	}
 }
 
@@ -167,6 +170,9 @@ func (m *Monitor) Receive(msg *wire.HealthReport, now clock.Instant, wall int64)
 	if msg.Node == m.cfg.Node {
 		var host health.HostReport
 		if json.Unmarshal(msg.Payload, &host) == nil {
+			if len(host.PeerFailures) != len(m.hostReport.PeerFailures) {
+				m.advanceNextTick()
+			}
 			m.hostReport = host
 			m.alerts.MarkDelivered(host.Delivered)
 		}
@@ -177,6 +183,7 @@ func (m *Monitor) Receive(msg *wire.HealthReport, now clock.Instant, wall int64)
 		return
 	}
 	if r := m.peers.receive(msg, now, wall); r != nil {
+		recordEnds(r.Commits, m.cfg.HighWatermark)
 		m.alerts.Merge(r.Log)
 		m.timeline.addReported(wall, r.Events...)
 		// The peer set keeps r as the peer's latest report, and these parts are no longer needed.
@@ -240,8 +247,9 @@ func (m *Monitor) buildLocalReport(v *view, in Input, commits []groupCommits) {
 		commits = append(commits, p.report.Commits...)
 	}
 	// Sampling every replica is expensive. Do it only to measure lag or traffic, to name corrupt, diverged or trailing
-	// replicas and failing remote logs, or when the failure predictor needs its next input.
+	// replicas, symptoms and failing remote logs, or when the failure predictor needs its next input.
 	failing := v.Replicas.Corrupt + v.Replicas.Diverged + v.Replicas.Trailing + v.Tiering.FailingLogs + v.Tiering.KeptObjects
+	failing += v.Replicas.Waiting + v.Replicas.Failing
 	if len(commits) > 0 || m.traffic.changed(&v.Sample) || failing > 0 || m.predictions.windowEnded(v.Uptime) {
 		detailed := in.Sample(telemetry.WithPartitions)
 		v.Topics, v.Partitions = detailed.Topics, detailed.Partitions
@@ -259,6 +267,8 @@ func (m *Monitor) buildLocalReport(v *view, in Input, commits []groupCommits) {
 		Dirs:       reportDirs(v.Dirs),
 	}
 	m.localReport.CannotReach = unresponsivePeers(v, m.runningSince)
+	m.localReport.PeerFailures = m.hostReport.PeerFailures
+	m.symptoms.observe(v, &m.localReport)
 	warnings := m.predictions.observe(v, commits, &m.localReport)
 	local := m.checks.run(v, &m.hostReport)
 	problems := slices.Concat(local, lagging, warnings)

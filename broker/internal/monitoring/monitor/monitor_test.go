@@ -43,7 +43,7 @@ func TestDeadNodeIsOneAlert(t *testing.T) {
 func TestNodesThatCannotReachEachOther(t *testing.T) {
 	c := newCluster(t, 1)
 	c.nodes[1].rejects = 2
-	c.expect(30 * time.Second)
+	c.expect(15 * time.Second)
 	s := c.nodes[3].status
 	if len(s.Problems) != 2 || s.Problems[0].Kind != health.NodeUnreachable || !slices.Equal(s.Nodes[0].CannotReach, []int32{2}) {
 		t.Errorf("problems %+v and nodes %+v", s.Problems, s.Nodes)
@@ -114,7 +114,7 @@ func TestCrashedVotersAreNamedAtOnce(t *testing.T) {
 	c := newCluster(t, 1)
 	c.controller = metadata.NoNode
 	for i, want := range []string{"an election is in progress", "node 2 cannot reach voters 1,3"} {
-		if c.nodes[2].PeerDown(ids{1, 3}[i]); c.problem(health.NoController).Cause != want {
+		if c.nodes[2].PeerDown(ids{1, 3}[i], c.now); c.problem(health.NoController).Cause != want {
 			t.Errorf("%+v, want %s", c.problem(health.NoController), want)
 		}
 	}
@@ -274,6 +274,7 @@ func FuzzPayload(f *testing.F) {
 	f.Add([]byte(`{"dirs":[{"offline":true,"replicas":-1},{"id":"x","full":true},{"id":"x"}]}`))
 	f.Add([]byte(`{"commits":[{"topic":"orders","partitions":[0,1],"offsets":[1]}]}`))
 	f.Add([]byte(`{"at":1000000060000,"log":[{"kind":"future","state":"firing","version":9}],"ballot":{"claims":true,"follows":{"node":7}}}`))
+	f.Add([]byte(`{"symptoms":[{"topic":"orders","awaited":[9,3]},{"topic":"orders","partition":-1}],"peerFailures":[{}]}`))
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		c := newCluster(t, 1)
 		n := c.nodes[2]

@@ -79,6 +79,9 @@ func noControllerProblem(v *view, silent []health.Problem) health.Problem {
 		p.Cause = fmt.Sprintf("node %d cannot reach voters %s", v.Node, formatNodes(nodes))
 		p.NextStep = "start or reconnect them; until then leaders cannot fail over and metadata cannot change; " +
 			"if their data directories are lost, see pawl recover quorum --help"
+	} else if stalled := stalledVoters(v); len(stalled) > 0 {
+		p.Cause = fmt.Sprintf("the disks of voters %s have stopped completing writes", formatNodes(stalled))
+		p.NextStep = "check those disks"
 	}
 	// A node that is running may refuse to vote, because it may have lost metadata or its log has forked.
 	if a := v.findAbstention(); a != nil {
@@ -143,6 +146,7 @@ func fencedNodeProblem(v *view, node metadata.NodeID) health.Problem {
 	cause, nextStep := explainAbsence(v, node)
 	return health.Problem{
 		Kind: health.NodeFenced, Resource: nodeResource(node), Text: "the broker is down or cannot reach the controller", Cause: cause, NextStep: nextStep,
+		Evidence: slices.Concat(v.connectionEvidence(node, v.controller), v.connectionEvidence(v.Node, node)),
 	}
 }
 
@@ -195,12 +199,8 @@ func explainAbsence(v *view, node metadata.NodeID) (cause, nextStep string) {
 		return fmt.Sprintf("node %d is not registered, but still a voter", node),
 			fmt.Sprintf("start it, or run pawl cluster voters remove %d", node)
 	case nodeReport != nil && nodeReport.Stalled:
-		if i := slices.IndexFunc(nodeReport.Dirs, func(d health.LogDir) bool { return d.Stalled }); i >= 0 {
-			return fmt.Sprintf("the disk of %s on node %d has stopped completing writes, which holds up the whole node",
-				nodeReport.Dirs[i].Path, node), "check that disk"
-		}
-		return fmt.Sprintf("the disk of node %d has stopped completing writes", node), "check that disk"
-	case link != nil && link.down:
+		return explainStall(node, nodeReport.Dirs)
+	case link != nil && link.hasExited(v.now, v.peers.timeout):
 		return fmt.Sprintf("node %d is not running", node), "start it; " + replacementAdvice(v, node)
 	case nodeReport != nil && nodeReport.Abstention != nil:
 		return nodeReport.Abstention.Cause, nodeReport.Abstention.NextStep

@@ -3,7 +3,7 @@ package monitor
 // This file finds the partitions that have no leader or too few in-sync replicas, and explains why.
 //
 // The explanation is usually a node fault (nodeFault), which is a problem that the diagnosis has already
-// found on the node of a missing replica: the node is fenced, its disk is full or offline, or the replica is
+// found on the node of a missing replica: the node is fenced, its disk is full, stalled or offline, or the replica is
 // corrupt or has diverged. The fault supplies the cause and the next step of the partition's problem. If all
 // problems of a kind come from faults that have their own alerts, the alert of that kind is inhibited.
 
@@ -95,6 +95,9 @@ func addPartitionProblem(d *diagnosis, kind health.Kind, t *metadata.Topic, p *m
 	}
 	problem := health.Problem{Kind: kind, Resource: health.Resource{Topic: t.Name, Partition: new(p.Index)}, AffectsClients: kind != health.UnderReplicated}
 	problem.Cause, problem.NextStep = describeFault(d, firstFault, p)
+	if firstFault.kind == "" {
+		d.explainByConnection(&problem, missing, p.Leader)
+	}
 	switch kind {
 	case health.NoLeader:
 		problem.Text = fmt.Sprintf("the partition is offline; its replicas are %s", formatNodes(p.Replicas))
@@ -195,6 +198,8 @@ func replicaFault(d *diagnosis, r replicaID, p *metadata.Partition) nodeFault {
 		return nodeFault{health.ReplicaDiverged, r.node}
 	case d.isFenced(r.node):
 		return nodeFault{health.NodeFenced, r.node}
+	case d.nodeFaults[nodeFault{health.DiskStalled, r.node}]:
+		return nodeFault{health.DiskStalled, r.node}
 	case d.Image.Offline(r.node, p) || dir != nil && dir.Offline:
 		if dir == nil {
 			return nodeFault{dirRemoved, r.node}
@@ -222,7 +227,7 @@ func describeFault(d *diagnosis, f nodeFault, p *metadata.Partition) (cause, nex
 			return fmt.Sprintf("data directory %s of node %d is full", dir.name(), f.node), "free space in that directory"
 		}
 		return fmt.Sprintf("the disk of node %d is full", f.node), "free space on that node"
-	case health.NodeFenced:
+	case health.NodeFenced, health.DiskStalled:
 		if _, ok := d.Image.Broker(f.node); !ok {
 			return fmt.Sprintf("node %d is not registered", f.node), fmt.Sprintf("add a node if the others are too few, and run pawl cluster drain %d", f.node)
 		}

@@ -23,6 +23,10 @@ type peer struct {
 	// lastMessageAt is the time of the peer's last message of any kind, or distantPast.
 	lastMessageAt clock.Instant
 	down          bool // its connection was refused or reset since lastMessageAt
+	// downAt is the last time of that, and contradictions counts the messages that have cleared down since the peer's
+	// last reply.
+	downAt         clock.Instant
+	contradictions int
 	// repliedAt is the time of the peer's last reply to a ping, or the last time at which none was expected.
 	repliedAt clock.Instant
 
@@ -38,6 +42,16 @@ type peer struct {
 	pingTimed bool
 	// The number and the total duration of the measured round trips.
 	roundTrips, roundTripMicros int64
+}
+
+// refusalValidity is several times the longest delay between two attempts to connect.
+const refusalValidity = 3 * time.Second
+
+// hasExited reports whether the peer's machine keeps refusing connections, and the peer has stopped sending. A single
+// reset, or refusals between its messages, may come from a firewall.
+func (p *peer) hasExited(now clock.Instant, timeout time.Duration) bool {
+	keepsSending := p.contradictions > 1 && now.Sub(p.lastMessageAt) < timeout
+	return p.down && now.Sub(p.downAt) < refusalValidity && !keepsSending
 }
 
 // recordPing records that a message is being sent to the peer.
@@ -69,7 +83,7 @@ func (s *peerSet) update(image metadata.Image, self metadata.NodeID, now clock.I
 		}
 		p := s.find(b.Node)
 		if p == nil {
-			p = &peer{node: b.Node, addedAt: now, lastMessageAt: distantPast, down: b.Fenced}
+			p = &peer{node: b.Node, addedAt: now, lastMessageAt: distantPast, down: b.Fenced, downAt: distantPast}
 		}
 		if image.FeatureLevel() < metadata.LevelOperations {
 			p.addedAt = now // nodes send no reports at this level, so silence counts only from the upgrade
@@ -104,7 +118,9 @@ func (s *peerSet) receive(msg *wire.HealthReport, now clock.Instant, wall int64)
 		}
 	}
 	if msg.Reply {
-		p.repliedAt = now
+		p.repliedAt, p.contradictions = now, 0
+	} else if p.down {
+		p.contradictions++
 	}
 	p.lastMessageAt = now
 	p.down = false

@@ -57,6 +57,24 @@ func trailingReplicas(v *view) (problems []health.Problem) {
 	return problems
 }
 
+// withoutStaleTrailing returns the problems in a node's report, except those about followers that have since been
+// fenced, or in whose topic the node has been replaced as a leader.
+func withoutStaleTrailing(v *view, reporter metadata.NodeID, problems []health.Problem) []health.Problem {
+	return slices.DeleteFunc(slices.Clone(problems), func(problem health.Problem) bool {
+		if problem.Kind != health.ReplicaTrailing || problem.Node == nil {
+			return false
+		}
+		if t, ok := v.Image.Topic(problem.Topic); ok {
+			for p := range v.Image.Partitions(t.ID) {
+				if p.Leader == reporter {
+					return v.isFenced(metadata.NodeID(*problem.Node))
+				}
+			}
+		}
+		return true
+	})
+}
+
 func count[T any](list []T, matches func(T) bool) (n int) {
 	for _, item := range list {
 		if matches(item) {

@@ -25,11 +25,11 @@ func (r *redundancy) update(image metadata.Image) {
 		return
 	}
 	*r = redundancy{offset: image.Offset()}
-	rackOf, usableRacks, usable := map[metadata.NodeID]string{}, map[string]bool{}, 0
+	rackOf, usableRacks, usable := map[metadata.NodeID]string{}, map[string]int{}, 0
 	for b := range image.Brokers() {
 		rackOf[b.Node] = b.Rack
 		if image.AcceptsReplicas(b.Node) {
-			usableRacks[b.Rack] = true
+			usableRacks[b.Rack]++
 			usable++
 		}
 	}
@@ -37,30 +37,49 @@ func (r *redundancy) update(image metadata.Image) {
 		return
 	}
 	for t := range image.Topics() {
-		var oneReplica, oneRack int
+		var oneReplica, oneRack, majority int
 		for p := range image.Partitions(t.ID) {
 			inOtherRack := func(n metadata.NodeID) bool { return rackOf[n] != rackOf[p.Replicas[0]] }
 			if len(p.Replicas)-len(p.Adding) == 1 {
 				oneReplica++
 			} else if len(usableRacks) > 1 && !slices.ContainsFunc(p.Replicas, inOtherRack) {
 				oneRack++
+			} else if hasAvoidableMajority(p, rackOf, usableRacks) {
+				majority++
 			}
 		}
 		switch {
-		case oneReplica+oneRack == 0:
+		case oneReplica+oneRack+majority == 0:
 		case len(r.advice) >= maxAdvisedTopics && !metadata.IsInternal(t.Name):
 			r.omitted++
 		case oneReplica > 0:
-			r.add(health.SingleReplica, t, oneReplica, "disk", fmt.Sprintf("run pawl topic replicas %s %d", t.Name, min(usable, 3)))
+			r.add(health.SingleReplica, t, oneReplica, "would not survive the loss of one disk",
+				fmt.Sprintf("run pawl topic replicas %s %d", t.Name, min(usable, 3)))
+		case oneRack == 0:
+			r.add(health.RackMajority, t, majority, "have most of their replicas in one rack, and may stop if it fails",
+				"run pawl cluster rebalance")
 		default:
-			r.add(health.SingleRack, t, oneRack, "rack", "run pawl cluster rebalance")
+			r.add(health.SingleRack, t, oneRack, "would not survive the loss of one rack", "run pawl cluster rebalance")
 		}
 	}
 }
 
-func (r *redundancy) add(kind health.Kind, t *metadata.Topic, partitions int, failure, nextStep string) {
+// hasAvoidableMajority reports whether one rack has most of p's replicas, although the brokers of each rack, counted in
+// usableRacks, allow a placement in which none has.
+func hasAvoidableMajority(p *metadata.Partition, rackOf map[metadata.NodeID]string, usableRacks map[string]int) bool {
+	half, room := len(p.Replicas)/2, 0
+	for _, brokers := range usableRacks { //pawl:unordered a sum
+		room += min(brokers, half)
+	}
+	inMajority := func(node metadata.NodeID) bool {
+		return count(p.Replicas, func(other metadata.NodeID) bool { return rackOf[other] == rackOf[node] }) > half
+	}
+	return room >= len(p.Replicas) && slices.ContainsFunc(p.Replicas, inMajority)
+}
+
+func (r *redundancy) add(kind health.Kind, t *metadata.Topic, partitions int, risk, nextStep string) {
 	r.advice = append(r.advice, health.Problem{
 		Kind: kind, Resource: health.Resource{Topic: t.Name}, NextStep: nextStep,
-		Text: fmt.Sprintf("%d of %d partitions would not survive the loss of one %s", partitions, t.Partitions, failure),
+		Text: fmt.Sprintf("%d of %d partitions %s", partitions, t.Partitions, risk),
 	})
 }

@@ -32,7 +32,10 @@ type report struct {
 	Dirs []health.LogDir `json:"dirs,omitempty"`
 
 	// CannotReach lists the unfenced nodes that do not respond to the sender.
-	CannotReach []metadata.NodeID `json:"cannotReach,omitempty"`
+	CannotReach  []metadata.NodeID    `json:"cannotReach,omitempty"`
+	PeerFailures []health.PeerFailure `json:"peerFailures,omitempty"`
+
+	Symptoms []symptom `json:"symptoms,omitempty"` // of partitions that the sender leads
 
 	// Abstention says why the sender takes no part in the metadata quorum, or is nil.
 	Abstention *abstention `json:"abstention,omitempty"`
@@ -79,7 +82,8 @@ func (r report) encode(maxBytes int) []byte {
 			return payload
 		}
 		shrunk := halve(&r.Usage.Topics) || halve(&r.Usage.Lags) ||
-			halve(&r.Commits) || halve(&r.Forecasts) || halve(&r.Events) || halve(&r.Log) || halve(&r.Problems) || halve(&r.Dirs)
+			halve(&r.Commits) || halve(&r.Forecasts) || halve(&r.Events) || halve(&r.Log) || halve(&r.Problems) || halve(&r.Dirs) ||
+			halve(&r.PeerFailures) || halve(&r.Symptoms)
 		if !shrunk {
 			return nil
 		}

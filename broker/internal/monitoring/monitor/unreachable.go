@@ -1,7 +1,7 @@
 package monitor
 
 // This file finds pairs of nodes that reach the controller, but not each other. Nothing else shows that until one of
-// them has to follow the other.
+// them has to follow the other. It also explains other problems by the errors of connections between nodes.
 
 import (
 	"fmt"
@@ -13,8 +13,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// minUnreachable is longer than the controller takes by default to fence a node that has stopped.
-const minUnreachable = 15 * time.Second
+// minUnreachable is longer than the controller takes by default to fence a node that has stopped. At the default
+// interval, it has passed at the third tick after the last reply.
+const minUnreachable = 12 * time.Second
 
 // unresponsivePeers returns the unfenced peers that have long replied to no ping. runningSince is the end of this node's last pause.
 func unresponsivePeers(v *view, runningSince clock.Instant) (nodes []metadata.NodeID) {
@@ -22,7 +23,7 @@ func unresponsivePeers(v *view, runningSince clock.Instant) (nodes []metadata.No
 		if v.isFenced(p.node) || !v.hasControllerContact() {
 			p.repliedAt = v.now
 		}
-		if v.now.Sub(max(p.repliedAt, p.addedAt, runningSince)) >= max(v.peers.timeout, minUnreachable) {
+		if v.now.Sub(max(p.repliedAt, p.addedAt, runningSince)) >= max(v.peers.timeout*4/5, minUnreachable) {
 			nodes = append(nodes, p.node)
 		}
 	}
@@ -44,7 +45,39 @@ func unreachableNodes(v *view, from metadata.NodeID) (problems []health.Problem)
 			Kind: health.NodeUnreachable, Resource: nodeResource(node), Text: fmt.Sprintf("the node does not respond to node %d", from),
 			Cause:    fmt.Sprintf("nodes %d and %d reach the controller, but not each other, so neither can follow the other", min(from, node), max(from, node)),
 			NextStep: `find "cannot connect to peer" in their logs, and correct the network, --peer-advertise or pawl.peer.principals`,
+			Evidence: v.connectionEvidence(from, node),
 		})
 	}
 	return problems
+}
+
+// connectionEvidence returns the error, if any, that a node reports of its connections to another.
+func (v *view) connectionEvidence(from, to metadata.NodeID) (evidence []string) {
+	r := v.recentReport(from)
+	if r == nil {
+		return nil
+	}
+	for _, f := range r.PeerFailures {
+		switch {
+		case f.Node != int32(to):
+		case f.Established:
+			return []string{fmt.Sprintf("connections from node %d to node %d open, but then break (%s), "+
+				"as when the network drops packets above its MTU", from, to, f.Error)}
+		default:
+			return []string{fmt.Sprintf("node %d cannot connect to node %d (%s)", from, to, f.Error)}
+		}
+	}
+	return nil
+}
+
+// explainByConnection replaces a problem's cause if the connections between a leader and one of followers fail.
+func (v *view) explainByConnection(p *health.Problem, followers []metadata.NodeID, leader metadata.NodeID) {
+	for _, node := range followers {
+		evidence := append(v.connectionEvidence(node, leader), v.connectionEvidence(leader, node)...)
+		if len(evidence) > 0 {
+			p.Cause = evidence[0]
+			p.NextStep = "check the network, firewalls and name servers of both nodes, and their --peer-advertise"
+			return
+		}
+	}
 }

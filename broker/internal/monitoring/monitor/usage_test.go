@@ -49,3 +49,15 @@ func TestUsageKeepsTheBusiestTopics(t *testing.T) {
 		t.Errorf("%d topics of %d reported, starting with %+v", len(got), len(reported), got[0])
 	}
 }
+
+func TestLagComparesOffsetsOfTheSameAge(t *testing.T) {
+	c := newCluster(t, 1)
+	c.nodes[3].sample.Partitions = []telemetry.Partition{{Topic: "orders", Leader: true, HighWatermark: 130}}
+	c.nodes[1].sample.Groups = []telemetry.Group{{ID: "g", Offsets: []telemetry.GroupOffset{{Topic: "orders", Offset: 100}}}}
+	c.tick(c.nodes[1])
+	c.nodes[3].sample.Partitions[0].HighWatermark += 1000
+	c.tick(c.nodes[3])
+	if got := c.nodes[3].localReport.Values[health.Lag]; got != 30 {
+		t.Errorf("the lag is %d, want 30", got)
+	}
+}

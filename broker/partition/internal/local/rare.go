@@ -23,6 +23,7 @@ type RareState struct {
 	UnflushedRecords  int64                // records appended since flush.messages was last reached
 	BacklogEnd        record.Offset        // a rebalance throttles this new replica below this offset
 	Copies            []*ReplicaCopy       // transfers to the replicas that a reassignment adds
+	Failures          *Failures            // the requests that have failed on the leader, or nil
 	CatchUp           CatchUp              // the progress of a throttled follower outside the ISR
 	Throttled         bool                 // the follower waits for a throttle, and marks its fetches accordingly
 	Abandoned         bool                 // the reassignment that added the replica was cancelled or replaced

@@ -1,6 +1,7 @@
 package observer
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -8,12 +9,14 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // healthChecker checks each report of each node's health monitor. Every problem must have a
 // cause and a next step. Once the cluster has been free of faults for long enough, the nodes
 // must agree on the notifier, which is the one node that sends alerts, and it must not repeat an
-// alert.
+// alert. A leader that has stopped committing must report a problem, and a cluster without faults no symptom.
 type healthChecker struct {
 	base
 	checked              map[int]*health.Output  // the last report checked, by machine
@@ -21,13 +24,27 @@ type healthChecker struct {
 	lastSent             map[string]health.State // the last state notified, by alert key
 	unsettledAt          clock.Instant           // the last time that a node was disturbed or unhealthy
 	settleTime           time.Duration           // how long nodes may disagree about the notifier after a fault
+	// waitingSince has, by machine, the first report at which each leader with uncommitted records had its high watermark.
+	waitingSince map[int]map[commitPoint]clock.Instant
 }
+
+type commitPoint struct {
+	log           storage.LogID
+	highWatermark record.Offset
+}
+
+// maxUnreportedWait is telemetry.MinOutage with room for a slow clock.
+const maxUnreportedWait = 7 * time.Second
 
 func newHealthChecker(b base) *healthChecker {
-	return &healthChecker{base: b, checked: map[int]*health.Output{}, lastSent: map[string]health.State{}}
+	return &healthChecker{
+		base: b, checked: map[int]*health.Output{}, lastSent: map[string]health.State{},
+		waitingSince: map[int]map[commitPoint]clock.Instant{},
+	}
 }
 
-func (c *healthChecker) Starting(_ *cluster.Machine, cfg *broker.Config) {
+func (c *healthChecker) Starting(m *cluster.Machine, cfg *broker.Config) {
+	delete(c.waitingSince, m.Index)
 	c.settleTime = cluster.SettleTime + max(7*time.Second, 10*cluster.Millis(cfg.Broker.Int("pawl.monitor.interval.ms")))
 }
 
@@ -44,10 +61,14 @@ func (c *healthChecker) Stepped(m *cluster.Machine, _ broker.Event) {
 			c.Check.Violate("problems have a cause and a next step", "%s reports %s of %s without", m.Name, p.Kind, p.Name())
 		}
 	}
+	if isHealthy(m) {
+		c.checkWaitsAreReported(m, status)
+	}
 	settled := c.updateSettled(status)
 	if settled {
 		c.Count("health report checked without faults")
 		c.checkAgreement(m, status)
+		c.checkNoFalseAlarm(m, status)
 	}
 	for _, n := range c.Notifications[c.notificationsChecked:] {
 		if settled && c.lastSent[n.Key()] == n.State {
@@ -85,5 +106,32 @@ func (c *healthChecker) checkAgreement(m *cluster.Machine, status *health.Status
 		if a.State == health.Firing && (a.Kind == health.NoController || a.Kind == health.NodeFenced) {
 			c.Check.Violate("alerts resolve", "%s is firing on %s without a fault", a.Key(), m.Name)
 		}
+	}
+}
+
+func (c *healthChecker) checkWaitsAreReported(m *cluster.Machine, status *health.Status) {
+	now, waiting := c.Kernel.Now(), map[commitPoint]clock.Instant{}
+	for _, s := range m.Node.Table().Status() {
+		if !s.Leads || s.HighWatermark >= s.LogEnd {
+			continue
+		}
+		point := commitPoint{s.Log, s.HighWatermark}
+		waiting[point] = cmp.Or(c.waitingSince[m.Index][point], now)
+		if wait := now.Sub(waiting[point]); wait > maxUnreportedWait && len(status.Problems) == 0 {
+			c.Check.Violate("health follows symptoms", "%s is healthy, but %s-%d has committed nothing for %v",
+				m.Name, s.Topic, s.Log.Partition, wait)
+		}
+	}
+	c.waitingSince[m.Index] = waiting
+}
+
+// checkNoFalseAlarm checks a report in a settled cluster, where only lasting damage, which is a problem of another
+// kind, can make requests fail.
+func (c *healthChecker) checkNoFalseAlarm(m *cluster.Machine, status *health.Status) {
+	isDamage := func(p health.Problem) bool { return p.Kind != health.RequestsFailing && p.Kind != health.DiskStalled }
+	storeFailed := c.Objects != nil && c.Objects.DisturbedUntil() > 0
+	if len(status.Problems) > 0 && !slices.ContainsFunc(status.Problems, isDamage) && !storeFailed {
+		p := status.Problems[0]
+		c.Check.Violate("health follows symptoms", "%s reports without a fault: %s: %s (%s)", m.Name, p.Name(), p.Text, p.Cause)
 	}
 }

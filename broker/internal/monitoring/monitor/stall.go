@@ -1,0 +1,56 @@
+package monitor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/telemetry"
+)
+
+// stalledDisks reports the node's data directories whose writes have stopped completing.
+func stalledDisks(v *view) (problems []health.Problem) {
+	for _, d := range v.Dirs {
+		if d.StalledFor < telemetry.MinOutage {
+			continue
+		}
+		path := cmp.Or(truncateText(d.Path, maxPathBytes), "the data directory")
+		text := fmt.Sprintf("no write to %s has completed for %v", path, d.StalledFor.Round(time.Second))
+		cause, nextStep := explainStall(v.Node, reportDirs(v.Dirs))
+		p := localProblem(v, health.DiskStalled, text, cause, nextStep)
+		if len(v.Dirs) > 1 {
+			p.LogDir = path
+		}
+		problems = append(problems, p)
+	}
+	return problems
+}
+
+// explainStall describes the stalled disk of a node. dirs is empty if the node has only one.
+func explainStall(node metadata.NodeID, dirs []health.LogDir) (cause, nextStep string) {
+	if i := slices.IndexFunc(dirs, func(d health.LogDir) bool { return d.Stalled }); i >= 0 {
+		return fmt.Sprintf("the disk of %s on node %d has stopped completing writes, which holds up the whole node",
+			dirs[i].Path, node), "check that disk"
+	}
+	return fmt.Sprintf("the disk of node %d has stopped completing writes", node), "check that disk"
+}
+
+func stalledVoters(v *view) []metadata.NodeID {
+	return slices.DeleteFunc(slices.Clone(v.Quorum.Voters), func(node metadata.NodeID) bool {
+		r := v.recentReport(node)
+		return r == nil || !r.Stalled
+	})
+}
+
+// Stall describes a disk of this node that the last tick found stalled, or returns "".
+func (m *Monitor) Stall() string {
+	for _, p := range m.localReport.Problems {
+		if p.Kind == health.DiskStalled {
+			return p.Text
+		}
+	}
+	return ""
+}
