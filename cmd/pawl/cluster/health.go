@@ -5,19 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/hidden"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
 // errUnhealthy makes cluster health exit with 1.
@@ -46,7 +42,8 @@ func healthCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "health", Short: "Check the health of a cluster", Args: cli.Positional(),
 		Long: `Print the causes of a cluster's problems with their next steps, and then list the problems, most severe first: no active controller, offline partitions,
-partitions under min ISR, full disks, offline data directories, corruption, unreachable voters, fenced brokers and under-replicated partitions.
+partitions under min ISR, full or stalled disks, offline data directories, corruption, requests that keep failing or waiting,
+unreachable voters, fenced brokers and under-replicated partitions.
 Exits with 1 if there are any. Notices, such as low disk space, predictions and a pending upgrade, do not change the exit code.
 One responsive broker in --brokers is enough, even without a quorum.`,
 		Example: "  pawl cluster health --json",
@@ -108,38 +105,8 @@ func checkHealth(ctx context.Context, a *cli.App, client *kgo.Client) (*healthRe
 		severalDirs := slices.ContainsFunc(status.Nodes, func(n health.Node) bool { return len(n.LogDirs) > 1 })
 		levels := s.featureLevels(ctx, client)
 		report.Notices = append(report.Notices, levels.notices(severalDirs)...)
-		dropUnlisted(ctx, client, levels.failures)
+		examineFailures(ctx, client, levels.failures)
 		report.addUnreachable(levels.failures, len(levels.supported) > 0)
 	}
 	return report, nil
-}
-
-// dropUnlisted removes the brokers that Metadata omits, because they lack the client's listener.
-func dropUnlisted(ctx context.Context, client *kgo.Client, failures map[int32]error) {
-	if len(failures) == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
-	defer cancel()
-	if listed, err := kadm.NewClient(client).ListBrokers(ctx); err == nil {
-		maps.DeleteFunc(failures, func(node int32, _ error) bool { return !slices.Contains(listed.NodeIDs(), node) })
-	}
-}
-
-// addUnreachable reports the brokers to which the command's own requests have failed. A failure is only a notice if the
-// broker may be slow, or if no other has responded, as when the command connects through a tunnel.
-func (r *healthReport) addUnreachable(failures map[int32]error, anyResponded bool) {
-	for _, node := range slices.Sorted(maps.Keys(failures)) {
-		p := problem{
-			Kind: health.NodeUnreachable, Resource: health.Resource{Node: &node}, Severity: health.Warning,
-			Text: "this command cannot connect to the broker's advertised address", Cause: failures[node].Error(),
-			NextStep: "unless clients use another network, check that the broker is running, and correct its --advertise or its certificate",
-		}
-		if anyResponded && !errors.Is(failures[node], context.DeadlineExceeded) && !errors.Is(failures[node], dialer.ErrHung) {
-			p.AffectsClients = true
-			r.Problems = append(r.Problems, p)
-		} else {
-			r.Notices = append(r.Notices, p)
-		}
-	}
 }
