@@ -28,7 +28,7 @@ func TestClusterConfig(t *testing.T) {
 	}
 	says(t, "empty", config(""), "nothing is set")
 	says(t, "set", config("--set log.retention.bytes=1000 --set log.cleanup.policy=compact,delete --json"),
-		`{"node":null,"set":["log.retention.bytes","log.cleanup.policy"],"deleted":[]}`)
+		`{"node":null,"set":["log.retention.bytes","log.cleanup.policy"],"deleted":[],"effects":["records of orders`)
 	says(t, "list", config(""), "compact,delete")
 	expect("1000 dynamic_default_broker_config", "topic", "config", "orders")
 	config("--node 1 --set log.retention.bytes=2000")
@@ -50,7 +50,7 @@ func TestClusterConfig(t *testing.T) {
 			t.Errorf("%s: %v, %q; want a failure with %q", flags, err, errs, want)
 		}
 	}
-	says(t, "delete", config("--node 1 --delete log.retention.bytes --json"), `{"node":1,"set":[],"deleted":["log.retention.bytes"]}`)
+	says(t, "delete", config("--node 1 --delete log.retention.bytes --json"), `{"node":1,"set":[],"deleted":["log.retention.bytes"],"effects":["records of orders`)
 	expect("1000 dynamic_default_broker_config", "cluster", "config")
 	config("--unset log.retention.bytes")
 	expect("-1 default_config", "cluster", "config", "--node", "1")
