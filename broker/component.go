@@ -76,7 +76,7 @@ func (n *Node) initComponents() {
 	})
 	n.shares, hooks[sharesID] = sharenode.New(n.viewFor(sharesID), n.coordinators, &n.admission.ACLs, n.cfg.Partition.FetchMaxBytes)
 	n.schemas, hooks[schemaRouterID] = schemanode.NewRouter(n.viewFor(schemaRouterID), n.coordinators,
-		&n.admission.Auditor, record.Timestamp(n.cfg.CopiedAtMillis))
+		&n.admission.Auditor, record.Timestamp(max(n.cfg.CopiedAtMillis, n.cfg.RecreatedAtMillis)))
 	hooks[schemaLookupsID] = schemanode.Lookups(n.viewFor(schemaLookupsID))
 	for _, h := range hooks {
 		if h.HasWork != nil {

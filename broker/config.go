@@ -42,6 +42,8 @@ type Config struct {
 	DataDirID metadata.DirID
 	// CopiedAtMillis is when files in DataDir were last copied from elsewhere, as by a cold restore, or 0 if that is not known.
 	CopiedAtMillis int64
+	// RecreatedAtMillis is like CopiedAtMillis, also for a copy that did not preserve times. It fences no producer.
+	RecreatedAtMillis int64
 	// MetadataOnly keeps new replicas out of DataDir. It needs MoreDirs.
 	MetadataOnly bool
 	// MoreDirs are the other data directories. Disk jobs know DataDir as job.Dir 0, and these as 1 and up.

@@ -36,6 +36,10 @@ func (c *Config) openDirs(observeSync func(time.Duration)) (*dataDirs, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.Machine == nil || c.Machine.Disk == nil {
+		c.Node.RecreatedAtMillis = recreatedAtMillis(c.DataDir)
+		markOriginal(c.DataDir)
+	}
 	dirs := &dataDirs{all: make([]dataDir, len(opened))}
 	for i, d := range opened {
 		dirs.all[i].Directory = d

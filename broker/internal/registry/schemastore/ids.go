@@ -77,7 +77,7 @@ func (r *rollback) needsGap() bool {
 	return r.seen.recovery > r.skipped.recovery || r.seen.restoredAt > r.skipped.restoredAt
 }
 
-// gapGUID has the present time, so that the gap also counts for the other nodes, whose files were copied at other times.
+// gapGUID has the present time, so that the gap also counts for other nodes, whose files were copied at other times.
 func (r *rollback) gapGUID() schema.GUID {
 	guid := binary.BigEndian.AppendUint32(r.topic[:], r.seen.recovery)
 	return schema.GUID(binary.BigEndian.AppendUint64(guid, uint64(max(r.wall, r.seen.restoredAt))))
