@@ -29,7 +29,10 @@ func (c *Client) Failures() (failures []health.PeerFailure) {
 	defer c.mu.Unlock()
 	for _, node := range slices.Sorted(maps.Keys(c.peers)) {
 		for _, l := range c.peers[node].links {
-			if f, ok := l.currentFailure(); ok {
+			l.mu.Lock()
+			f, isUp := l.failure, l.state.Up()
+			l.mu.Unlock()
+			if f.isCurrent(isUp) {
 				text := l.peer.String() + ": " + withoutAddresses(f.err).Error()
 				failures = append(failures, health.PeerFailure{Node: int32(node), Error: text, Established: f.wasUp})
 				break
@@ -39,15 +42,15 @@ func (c *Client) Failures() (failures []health.PeerFailure) {
 	return failures
 }
 
-func (l *link) currentFailure() (linkFailure, bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	f := l.failure
+// isCurrent reports whether f describes its link. A broken connection does so only once the next has opened, since
+// until then the peer may be out of reach altogether.
+func (f linkFailure) isCurrent(isUp bool) bool {
 	if !f.wasUp {
-		return f, f.err != nil && !l.state.Up()
+		return f.err != nil && !isUp
 	}
 	timedOut := errors.Is(f.err, transport.ErrTimeout) || errors.Is(f.err, syscall.ETIMEDOUT)
-	return f, (timedOut || errors.Is(f.err, syscall.ECONNRESET)) && time.Since(f.at) < brokenReportPeriod
+	broken := timedOut || errors.Is(f.err, syscall.ECONNRESET)
+	return broken && isUp && time.Since(f.at) < brokenReportPeriod
 }
 
 // withoutAddresses removes the local port, which differs each time, from a socket's error.

@@ -77,8 +77,11 @@ func TestFailedLookupIsReported(t *testing.T) {
 
 func TestBrokenConnectionIsReportedForAWhile(t *testing.T) {
 	for age, want := range map[time.Duration]bool{0: true, brokenReportPeriod: false} {
-		l := link{failure: linkFailure{syscall.ETIMEDOUT, true, time.Now().Add(-age)}}
-		if _, got := l.currentFailure(); got != want {
+		f := linkFailure{syscall.ETIMEDOUT, true, time.Now().Add(-age)}
+		if f.isCurrent(false) {
+			t.Error("reported before another connection has opened")
+		}
+		if got := f.isCurrent(true); got != want {
 			t.Errorf("after %v: reported is %t", age, got)
 		}
 	}

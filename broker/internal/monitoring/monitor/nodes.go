@@ -139,14 +139,21 @@ func silentVoterProblem(v *view, node metadata.NodeID, lastContact clock.Instant
 		text = fmt.Sprintf("%s was last seen %v ago by %s", voter, v.now.Sub(lastContact).Round(time.Second), observer)
 	}
 	cause, nextStep := explainAbsence(v, node)
-	return health.Problem{Kind: health.VoterSilent, Resource: nodeResource(node), Text: text, Cause: cause, NextStep: nextStep}
+	return health.Problem{
+		Kind: health.VoterSilent, Resource: nodeResource(node), Text: text, Cause: cause, NextStep: nextStep,
+		Evidence: absenceEvidence(v, node),
+	}
+}
+
+func absenceEvidence(v *view, node metadata.NodeID) []string {
+	return slices.Concat(v.connectionEvidence(node, v.controller), v.connectionEvidence(v.Node, node))
 }
 
 func fencedNodeProblem(v *view, node metadata.NodeID) health.Problem {
 	cause, nextStep := explainAbsence(v, node)
 	return health.Problem{
 		Kind: health.NodeFenced, Resource: nodeResource(node), Text: "the broker is down or cannot reach the controller", Cause: cause, NextStep: nextStep,
-		Evidence: slices.Concat(v.connectionEvidence(node, v.controller), v.connectionEvidence(v.Node, node)),
+		Evidence: absenceEvidence(v, node),
 	}
 }
 

@@ -233,5 +233,6 @@ func describeFault(d *diagnosis, f nodeFault, p *metadata.Partition) (cause, nex
 		}
 		return explainAbsence(d.view, f.node)
 	}
-	return "a follower is catching up or cannot keep up", "if this lasts, check its disk, its network and the replication throttles"
+	return "a follower is catching up, cannot keep up, or has just lost its connection to the leader",
+		"if this lasts, check its disk, its network and the replication throttles"
 }

@@ -82,8 +82,8 @@ func (r report) encode(maxBytes int) []byte {
 			return payload
 		}
 		shrunk := halve(&r.Usage.Topics) || halve(&r.Usage.Lags) ||
-			halve(&r.Commits) || halve(&r.Forecasts) || halve(&r.Events) || halve(&r.Log) || halve(&r.Problems) || halve(&r.Dirs) ||
-			halve(&r.PeerFailures) || halve(&r.Symptoms)
+			halve(&r.Commits) || halve(&r.Forecasts) || halve(&r.Events) || halve(&r.Log) || halve(&r.Problems) ||
+			halve(&r.Dirs) || halve(&r.PeerFailures) || halve(&r.Symptoms)
 		if !shrunk {
 			return nil
 		}

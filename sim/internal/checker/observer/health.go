@@ -132,6 +132,7 @@ func (c *healthChecker) checkNoFalseAlarm(m *cluster.Machine, status *health.Sta
 	storeFailed := c.Objects != nil && c.Objects.DisturbedUntil() > 0
 	if len(status.Problems) > 0 && !slices.ContainsFunc(status.Problems, isDamage) && !storeFailed {
 		p := status.Problems[0]
-		c.Check.Violate("health follows symptoms", "%s reports without a fault: %s: %s (%s)", m.Name, p.Name(), p.Text, p.Cause)
+		c.Check.Violate("health follows symptoms", "%s reports without a fault: %s: %s (%s)",
+			m.Name, p.Name(), p.Text, p.Cause)
 	}
 }
