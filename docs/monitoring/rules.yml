@@ -131,6 +131,14 @@ groups:
           summary: "An object of a tiered partition cannot be read or written."
           description: "pawl cluster health names the object."
 
+      - alert: PawlRequestsFailing
+        expr: max by (job) (pawl_health_problems{kind="requests-failing"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Requests keep failing or waiting."
+          description: "pawl cluster health names the partitions or nodes, and the cause if it is known."
+
       - alert: PawlCorruptReplicas
         expr: pawl_corrupt_replicas > 0
         for: 5m
