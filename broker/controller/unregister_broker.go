@@ -50,7 +50,8 @@ func (c *Controller) unregisterSafely(s *sequence, node metadata.NodeID) ([]impa
 		return nil, err
 	}
 	const now = true // the trash holds no static retention
-	s.prepend(applied(before, s.records...).RetainDefaults(before)...)
+	retained := applied(before, s.records...).RetainDefaults(before)
+	s.prepend(retained...)
 	s.applyToImage(s.records...)
 	effects := c.defaultsEffects(before, s.image, now)
 	for _, e := range effects {
@@ -58,6 +59,10 @@ func (c *Controller) unregisterSafely(s *sequence, node metadata.NodeID) ([]impa
 			return nil, fmt.Errorf("%w: without the static defaults of broker %d, %v; to keep them, first run pawl cluster config %s, or else set the value that you want",
 				metadata.ErrInvalidRequest, node, e, keepDefault(e))
 		}
+	}
+	if len(retained) > 0 {
+		const note = "the cluster keeps the retention of node %d, which is longer than that of the others; see pawl cluster health"
+		effects = append(effects, impact.Effect{Reason: fmt.Sprintf(note, node)})
 	}
 	return effects, nil
 }

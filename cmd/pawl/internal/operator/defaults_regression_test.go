@@ -60,7 +60,7 @@ func TestUnregisteringChangesNoRetention(t *testing.T) {
 		w.fill("orders", 30*24*time.Hour, 3, 0)
 		w.stopNodes(true, n)
 		n.member = false
-		w.must(fmt.Sprint("cluster unregister ", n.id))
+		w.says(w.site, 0, "keeps the retention", fmt.Sprint("cluster unregister ", n.id))
 		w.inherits("retention.ms", "-1")
 		w.says(w.site, 0, "99999", "cluster config --node 1")
 		w.endDifference()
