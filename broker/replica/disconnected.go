@@ -34,20 +34,22 @@ func (ls *leaderState) connectedMeetMinimum(n *Node) bool {
 }
 
 // CutOff reports whether this leader's commits are stalled by disconnected followers that it cannot spare, and that are
-// enough to commit under another leader.
+// enough to commit under another leader. One of them must be in the ISR, so each such handover shrinks it, and they end.
+// The others may have just been removed, if their connections ended first.
 func (r *Replica) CutOff(n *Node, now clock.Instant) bool {
 	ls := r.leaderState
 	if ls == nil || r.highWatermark >= r.synced || ls.connectedMeetMinimum(n) {
 		return false
 	}
-	stalled := 0
+	stalled, hasSuccessor := 0, false
 	for i := range ls.followers {
 		f := &ls.followers[i]
 		b, _ := n.broker(f.node)
 		isOverdue := f.durable < r.synced && now >= max(f.caughtUpAt, ls.electedAt).Add(maxDisconnectedLag)
-		if (f.inSync || f.inELR) && b.Active && b.Disconnected && isOverdue {
+		if b.Active && b.Disconnected && isOverdue {
 			stalled++
+			hasSuccessor = hasSuccessor || f.inSync
 		}
 	}
-	return stalled >= ls.minISR
+	return hasSuccessor && stalled >= ls.minISR
 }

@@ -63,3 +63,17 @@ func TestSuspendedLeaderReportsAnAppendedBatchAsUncertain(t *testing.T) {
 		e.requireEqual("the offset after the uncertain batch", e.produce(acksAll, message{}).BaseOffset, 2)
 	})
 }
+
+func TestLeaderGivesUpAfterLosingItsFollowersInTurn(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.config.MinISR = 2
+		e.boot(4, 1)
+		e.create(topic, 1, 2, 3, 4)
+		e.block(2, 3)
+		e.produce(acksAll, message{})
+		e.requireEqual("the ISR", e.partition().ISR, []node{2, 4})
+		e.block(2, 4)
+		e.produce(1, message{})
+		e.await("the followers commit without the leader", func() bool { return e.partition().Leader == 4 && e.inSync(3) })
+	})
+}
