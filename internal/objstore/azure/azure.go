@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/streaming"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blockblob"
@@ -56,8 +57,20 @@ func newClient(u objstore.URL, transport *http.Transport) *client {
 	options := &container.ClientOptions{}
 	options.Transport = blobTransport{c}
 	options.Retry.MaxRetries = -1 // one attempt
+	options.PerCallPolicies = []policy.Policy{pinVersion{}}
 	c.sdk, c.credentialsErr = c.newSDKClient(options)
 	return c
+}
+
+// apiVersion is the first with the cold tier. The SDK asks for the newest, which some of Azure's clouds get late.
+const apiVersion = "2021-12-02"
+
+// pinVersion sets apiVersion before a request is signed.
+type pinVersion struct{}
+
+func (pinVersion) Do(req *policy.Request) (*http.Response, error) {
+	req.Raw().Header["x-ms-version"] = []string{apiVersion} // the SDK's key is not canonical
+	return req.Next()
 }
 
 func (c *client) WithContext(ctx context.Context) objstore.Store { return store{c, ctx} }

@@ -247,3 +247,18 @@ func TestHungServer(t *testing.T) {
 	_, err := s.(store).WithContext(ctx).List("", "")
 	expect(t, "list", err, objstore.ErrUnavailable, "canceled")
 }
+
+func TestRejectedAPIVersionIsNamed(t *testing.T) {
+	const version = "2021-12-02"
+	s := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		if got := r.Header.Values("x-ms-version"); !slices.Equal(got, []string{version}) {
+			t.Errorf("%s asks for the versions %v", r.Method, got)
+		}
+		w.Header().Set("x-ms-error-code", "InvalidHeaderValue")
+		w.WriteHeader(http.StatusBadRequest)
+		fmt.Fprint(w, "<Error><Code>InvalidHeaderValue</Code></Error>")
+	})
+	for operation, err := range requestAll(s) {
+		expect(t, operation, err, objstore.ErrDenied, version)
+	}
+}

@@ -38,6 +38,8 @@ func (c *client) classify(operation, key string, err error) error {
 	switch resp.code {
 	case "ContainerNotFound", "ContainerBeingDeleted":
 		return fmt.Errorf("%w: %s has no container %s; create it, or correct the URL", objstore.ErrNoBucket, c.url.Endpoint, c.url.Bucket)
+	case "InvalidHeaderValue":
+		return fmt.Errorf("%w: %s; the endpoint must support version %s of the API", objstore.ErrDenied, what, apiVersion)
 	case "BlobArchived", "BlobBeingRehydrated":
 		if operation == "get" {
 			return fmt.Errorf("%w: %s; rehydrate it, and remove the lifecycle rule that archives it", objstore.ErrArchived, object)

@@ -40,6 +40,8 @@ func (c *s3Client) classify(operation, key, host string, err error) error {
 		return fmt.Errorf("%w: %s; restore it in the store, and remove the lifecycle rule that archives it", objstore.ErrArchived, object)
 	case resp.Region != c.region && plainWord.MatchString(resp.Region) && (resp.StatusCode/100 == 3 || resp.Code == "AuthorizationHeaderMalformed"):
 		return fmt.Errorf("%w: bucket %s is not in region %s; add region=%s to the URL", objstore.ErrNoBucket, c.bucket, c.region, resp.Region)
+	case resp.Code == "ObjectLockedByBucketPolicy": // Cloudflare R2 sends it with 409, where S3 sends 403
+		return fmt.Errorf("%w: %s", objstore.ErrDenied, what)
 	case resp.Code == "RequestTimeTooSkewed":
 		return fmt.Errorf("%w: %s; correct this machine's clock", objstore.ErrDenied, what)
 	case resp.StatusCode == http.StatusUnauthorized, resp.StatusCode == http.StatusForbidden, resp.Code == "ExpiredToken", resp.Code == "InvalidToken":

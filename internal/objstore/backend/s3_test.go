@@ -121,6 +121,7 @@ func TestErrorResponses(t *testing.T) {
 		{403, "InvalidAccessKeyId", "", objstore.ErrDenied, "InvalidAccessKeyId"},
 		{403, "InvalidObjectState", "", objstore.ErrArchived, "s3://logs/east/a"},
 		{403, "RequestTimeTooSkewed", "", objstore.ErrDenied, "clock"},
+		{409, "ObjectLockedByBucketPolicy", "", objstore.ErrDenied, "ObjectLocked"},
 		{400, "ExpiredToken", "", objstore.ErrDenied, "ExpiredToken"},
 		{503, "SlowDown", "", objstore.ErrThrottled, "HTTP 503"},
 		{429, "", "", objstore.ErrThrottled, "HTTP 429"},

@@ -22,11 +22,11 @@ func checkOutsideTieredStorage(ctx context.Context, url objstore.URL) error {
 		if err != nil {
 			return err
 		}
-		page, err := client.Store(ctx).List(objstore.OwnerPrefix, "")
+		markers, err := objstore.ListAll(client.Store(ctx), objstore.OwnerPrefix)
 		if err != nil {
 			return nil
 		}
-		for _, marker := range page.Objects {
+		for _, marker := range markers {
 			if _, id := objstore.ParseOwnerKey(marker.Key); id != 0 {
 				return fmt.Errorf("the URL is inside %s, which holds tiered topics; give backups a prefix outside it", parent)
 			}
