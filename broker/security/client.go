@@ -92,6 +92,9 @@ func newClientMechanism(s settings, key string, log *slog.Logger) (sasl.Mechanis
 			return nil, userPassword{}, err
 		}
 		source, err := newTokenSource(s, options, log)
+		if err != nil && strings.HasPrefix(s.get("sasl.login.callback.handler.class"), "software.amazon.msk.") {
+			err = s.errorf(key, "for Amazon MSK, set sasl.mechanism=%s and remove sasl.jaas.config", AWSMechanism)
+		}
 		mechanism := oauth.Oauth(func(ctx context.Context) (oauth.Auth, error) {
 			token, err := source.token(ctx)
 			return oauth.Auth{Token: token, Extensions: extensions}, err

@@ -1,6 +1,7 @@
 package security
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -126,6 +127,7 @@ func (m *packedMechanism) load() (cfg *tls.Config, _ sasl.Mechanism, err error) 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	props := Properties{}
+	var emptySecret error
 	for key, value := range m.packed.Properties {
 		if props[key] = value; secretKeys.MatchString(key) && !isPath(key) && secretReference.MatchString(value) {
 			content, err := m.readFile(value)
@@ -133,6 +135,9 @@ func (m *packedMechanism) load() (cfg *tls.Config, _ sasl.Mechanism, err error) 
 				return nil, nil, &KeyError{key, err}
 			}
 			props[key] = strings.TrimRight(string(content), "\r\n")
+			if props[key] == "" && strings.HasPrefix(key, "sasl.") { // a key store's password may be empty
+				emptySecret = &KeyError{key, fmt.Errorf("the file of %s is empty", value)}
+			}
 		}
 	}
 	if m.current != nil && maps.Equal(props, m.resolved) {
@@ -140,7 +145,7 @@ func (m *packedMechanism) load() (cfg *tls.Config, _ sasl.Mechanism, err error) 
 	}
 	cfg, current, err := m.host.newClient(settings{props: props, packedFile: m.readFile})
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, cmp.Or(emptySecret, err)
 	}
 	m.resolved, m.current = props, current
 	return cfg, current, nil

@@ -124,3 +124,34 @@ func TestHostedLogins(t *testing.T) {
 		}
 	}
 }
+
+func TestLoginErrorsNameTheirCause(t *testing.T) {
+	host := Host{SecretsDir: t.TempDir()}
+	if err := os.WriteFile(filepath.Join(host.SecretsDir, "blank"), []byte("\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for want, props := range map[string]Properties{
+		"sasl.password: the file of ${secret:blank} is empty": {
+			"sasl.mechanism": "PLAIN", "sasl.username": "link", "sasl.password": "${secret:blank}",
+		},
+		"sasl.mechanism=AWS_MSK_IAM": {
+			"sasl.mechanism":                    oauthMechanism,
+			"sasl.login.callback.handler.class": "software.amazon.msk.auth.iam.IAMOAuthBearerLoginCallbackHandler",
+		},
+	} {
+		props["security.protocol"] = "SASL_PLAINTEXT"
+		if _, err := firstMessage(t, host, props)(); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+func TestMSKPropertiesNeedOnlyAnotherMechanism(t *testing.T) {
+	_, err := PackClient(Properties{
+		"security.protocol": "SASL_SSL", "sasl.mechanism": AWSMechanism,
+		"sasl.login.callback.handler.class": "software.amazon.msk.auth.iam.IAMOAuthBearerLoginCallbackHandler",
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}

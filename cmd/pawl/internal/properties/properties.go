@@ -27,7 +27,8 @@ type Entry struct {
 func Parse(r io.Reader, name string) (entries []Entry, err error) {
 	lines := bufio.NewScanner(textfile.NewReader(r))
 	lines.Buffer(nil, 1<<20)
-	for number := 1; lines.Scan(); number++ {
+	number := 1
+	for ; lines.Scan(); number++ {
 		firstNumber := number
 		line := decodeLine(lines.Bytes())
 		if strings.Contains(line, "\x00") {
@@ -52,7 +53,9 @@ func Parse(r io.Reader, name string) (entries []Entry, err error) {
 		entry.Value = strings.TrimRight(entry.Value, " \t")
 		entries = append(entries, entry)
 	}
-	if err := lines.Err(); err != nil {
+	if err := lines.Err(); errors.Is(err, bufio.ErrTooLong) {
+		return nil, fmt.Errorf("%s:%d: the line is longer than 1 MiB", name, number)
+	} else if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return entries, nil
