@@ -101,11 +101,15 @@ func (s *site) register(mux console.Mux) {
 func serveLive(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "alive") }
 
 // safeToRestart responds with 503 and the reasons if restarting this node would be safer after a wait. The outages that
-// no wait avoids are listed too, but cause a 503 only with the parameter strict.
+// no wait avoids are listed with the parameter verbose, and also cause a 503 with strict.
 func safeToRestart(b *standalone.Broker) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		reasons, unavoidable := b.RestartEffects()
-		strict := r.URL.Query().Has("strict") && r.URL.Query().Get("strict") != "false"
+		isSet := func(name string) bool { return r.URL.Query().Has(name) && r.URL.Query().Get(name) != "false" }
+		strict := isSet("strict")
+		if !strict && !isSet("verbose") {
+			unavoidable = nil
+		}
 		text := strings.Join(append(reasons[:min(len(reasons), maxReasons)], unavoidable...), "\n")
 		switch {
 		case len(reasons) > 0 || strict && len(unavoidable) > 0:

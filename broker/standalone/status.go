@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/recording"
+	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
@@ -133,7 +134,19 @@ func (b *Broker) UnsafeToRestart(limit int) []string {
 func (b *Broker) RestartEffects() (reasons, unavoidable []string) {
 	status, image, voters := b.node.snapshot()
 	reasons, unavoidable = restartEffects(b.node.self, status, image, voters, b.trailingNodes())
+	reasons = append(expiredPeerCertificates(b.Security().Certificates()), reasons...)
 	return append(reasons, disconnectedSuccessors(b.node.self, image, voters, b.ClusterHealth().Nodes)...), unavoidable
+}
+
+// expiredPeerCertificates names the certificates with which a node does not start.
+func expiredPeerCertificates(certificates []security.Certificate) (reasons []string) {
+	for _, c := range certificates {
+		if c.Listener == security.PeerLabel && time.Now().After(c.NotAfter) {
+			const format = "this node could not start again: %q in the %s for its peers has expired; replace it first"
+			reasons = append(reasons, fmt.Sprintf(format, c.Subject, c.Store))
+		}
+	}
+	return reasons
 }
 
 // disconnectedSuccessors names the nodes that would take over a partition or the quorum from self, but cannot reach each
@@ -179,6 +192,9 @@ func restartEffects(self metadata.NodeID, status Status, image metadata.Image, v
 	}
 	for p := range image.PartitionsOf(self) {
 		t, _ := image.TopicByID(p.Topic)
+		if t.InTrash() { // no client can use it
+			continue
+		}
 		state := impact.Partition{Topic: t.Name, Index: p.Index, Replicas: len(p.Replicas) - len(p.Adding), InSync: len(p.ISR), MinISR: image.MinISR(t)}
 		if p.Leader == metadata.NoNode && p.Quorum.Active() && slices.Contains(p.ELR, self) && !slices.Contains(p.Restarted, self) ||
 			slices.Contains(p.ISR, self) && awaitsDeclaration(p) {

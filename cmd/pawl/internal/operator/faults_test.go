@@ -76,7 +76,7 @@ var nodeGenerators = []generator{
 		w.stopNodes(w.chance(2), pick(w, w.site.running()...))
 		w.settle()
 	}},
-	{name: "safe stop", weight: 3, do: func(w *world) { w.stopIfSafe(pick(w, w.site.running()...), pick(w, "", "", "?strict")) }},
+	{name: "safe stop", weight: 3, do: func(w *world) { w.stopIfSafe(pick(w, w.site.running()...), pick(w, "?verbose", "?verbose", "?strict")) }},
 	{name: "replace disk", weight: 2, do: (*world).replaceDisk},
 	{name: "lose node", weight: 2, do: func(w *world) {
 		w.requireRedundancy()

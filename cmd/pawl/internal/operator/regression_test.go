@@ -127,7 +127,7 @@ func TestObserverWithoutAQuorumIsNotSafeToRestart(t *testing.T) {
 		w.queryJSON(&info, "cluster info")
 		w.stopNodes(false, w.site.selectNodes(func(n *node) bool { return n != observer && n.id != info.Controller })...)
 		w.settle()
-		w.stopIfSafe(observer, "")
+		w.stopIfSafe(observer, "?verbose")
 	})
 }
 
