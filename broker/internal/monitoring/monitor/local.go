@@ -149,6 +149,16 @@ func lowDisks(v *view) (problems []health.Problem) {
 			disk += " of " + p.LogDir
 			p.NextStep = "add space, lower a topic's retention, move replicas to another directory, or run pawl cluster rebalance"
 		}
+		var trashBytes int64
+		for j := range v.Partitions {
+			if replica := &v.Partitions[j]; replica.Dir == i && metadata.IsTrashName(replica.Topic) {
+				trashBytes += replica.SizeBytes
+			}
+		}
+		if trashBytes>>20 > 0 {
+			p.Cause += fmt.Sprintf(", including %d MiB in the trash", trashBytes>>20)
+			p.NextStep = "erase deleted topics with pawl topic purge (see pawl topic list --deleted), " + p.NextStep
+		}
 		p.Text = fmt.Sprintf("%d%% of %s is free (%d MiB), below %d%%", d.FreeBytes*100/d.TotalBytes, disk, d.FreeBytes>>20, percent)
 		problems = append(problems, p)
 	}

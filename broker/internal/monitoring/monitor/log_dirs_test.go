@@ -181,3 +181,20 @@ func TestSingleDirIsNotReported(t *testing.T) {
 		t.Errorf("%s", payload)
 	}
 }
+
+func TestLowDiskNamesItsTrash(t *testing.T) {
+	c, dirs := newClusterWithDirs(t)
+	c.set(health.RulesSetting, "disk-filling.enabled=false")
+	dirs[1].TotalBytes, dirs[1].FreeBytes = 1000<<20, 140<<20
+	deleted := metadata.TrashName("old", metadata.TopicID{9})
+	c.nodes[1].sample.Partitions = []telemetry.Partition{
+		{Topic: deleted, SizeBytes: 5 << 20},
+		{Topic: deleted, Index: 1, Dir: 1, SizeBytes: 800 << 20},
+		{Topic: "orders", TopicID: ordersID, Index: 1, Dir: 1, SizeBytes: 60 << 20},
+	}
+	c.expect(long, "disk-low/node 1 firing")
+	p := c.problem(health.DiskLow)
+	if !strings.Contains(p.Cause, "800 MiB in the trash") || !strings.Contains(p.NextStep, "pawl topic purge") {
+		t.Errorf("%+v", p)
+	}
+}
