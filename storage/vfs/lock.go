@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -39,11 +40,47 @@ func Lock(root string) (io.Closer, error) {
 		f.Close()
 		return nil, fmt.Errorf("%w, which writing would corrupt: copy that copy with cp -a, and then delete it; find DIR -samefile %s locates it", ErrHardLinked, name)
 	}
-	if err := writePid(f); err != nil {
+	if err := cmp.Or(claimLinkedDirs(root), writePid(f)); err != nil {
 		f.Close()
 		return nil, fmt.Errorf("lock %s: %w", name, err)
 	}
 	return f, nil // closing releases the lock; the file stays, since removing it would race
+}
+
+// claimLinkedDirs returns an error if a subdirectory of root is a symbolic link to that of another data directory, as
+// in a copy by cp -a. The link's target names its owner in a lock file of its own, which List hides.
+func claimLinkedDirs(root string) error {
+	root, err := filepath.Abs(root)
+	if err != nil {
+		return err
+	}
+	for _, name := range []string{"logs", "journal", "quorum"} {
+		link := filepath.Join(root, name)
+		if _, err := os.Readlink(link); err != nil {
+			continue
+		}
+		claim := filepath.Join(link, lockName)
+		claimant, _ := os.ReadFile(claim)
+		target, _ := filepath.EvalSymlinks(link)
+		for _, other := range []string{string(claimant), filepath.Dir(target)} {
+			_, err := os.Stat(filepath.Join(other, lockName))
+			isOtherDataDir := other != "" && err == nil && !sameFile(other, root)
+			if isOtherDataDir && sameFile(filepath.Join(other, name), link) {
+				return fmt.Errorf("%s is a symbolic link to the files of the data directory %s, which writing would "+
+					"corrupt: copy that directory with cp -aL", link, other)
+			}
+		}
+		if string(claimant) != root {
+			_ = os.WriteFile(claim, []byte(root), 0o644) // a node must start on a full disk too
+		}
+	}
+	return nil
+}
+
+func sameFile(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
 }
 
 // LockReadOnly is Lock for a directory that this process cannot write. Another process may still be

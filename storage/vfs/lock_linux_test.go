@@ -3,6 +3,7 @@ package vfs
 import (
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -49,5 +50,32 @@ func TestLockRejectsAHardLinkedCopy(t *testing.T) {
 			t.Fatal(err)
 		}
 		lock.Close()
+	}
+}
+
+func TestLockRejectsACopyWithASymbolicLink(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, step := range []struct {
+		before, dir string
+		rejected    bool
+	}{
+		{"mkdir original disk && ln -s $PWD/disk original/logs", "original", false},
+		{"cp -a original copy", "copy", true},
+		{"ln -s original alias", "alias", false},
+		{"cp -aL original full", "full", false},
+		{"mkdir partial && ln -s ../full/logs partial/logs", "partial", true},
+		{"mv original moved", "moved", false},
+		{"", "copy", true},
+	} {
+		if out, err := exec.Command("sh", "-c", step.before).CombinedOutput(); err != nil {
+			t.Fatalf("%s: %s", step.before, out)
+		}
+		lock, err := Lock(step.dir)
+		if (err != nil) != step.rejected {
+			t.Errorf("%+v: %v", step, err)
+		}
+		if err == nil {
+			lock.Close()
+		}
 	}
 }
