@@ -170,6 +170,14 @@ func (r *restoration) validateTopic(t *TopicPlan) (Settings, error) {
 	settings[metadata.RestoreIDConfig] = Text(t.restoreID + backupwire.UnfinishedSuffix)
 	settings[metadata.RestorePendingConfig] = "true"
 	effective, err := r.createTopic(t, settings, validateOnly)
+	// The local retention may be valid only with the inherited settings. Without tiering, the cluster does not check it.
+	const tiered = "remote.storage.enable"
+	needsInherited := errors.Is(err, kerr.InvalidConfig) && settings[tiered] != ""
+	if needsInherited {
+		untiered := maps.Clone(settings)
+		delete(untiered, tiered)
+		effective, err = r.createTopic(t, untiered, validateOnly)
+	}
 	t.otherDefaults, t.lowered = Settings{}, nil
 	for name, value := range t.settings.inherited { //pawl:unordered each by itself
 		switch _, isOwn := settings[name]; {
@@ -184,10 +192,14 @@ func (r *restoration) validateTopic(t *TopicPlan) (Settings, error) {
 	for _, name := range []string{"retention.ms", "retention.bytes"} {
 		total, totalErr := strconv.ParseInt(string(settings[name]), 10, 64)
 		local, localErr := strconv.ParseInt(string(settings["local."+name]), 10, 64)
-		if totalErr == nil && localErr == nil && total >= 0 && (local > total || local == -1) {
+		isInherited := t.settings.own[name] == ""
+		if isInherited && totalErr == nil && localErr == nil && total >= 0 && (local > total || local == -1) {
 			settings["local."+name] = settings[name]
 			t.lowered = append(t.lowered, fmt.Sprintf("local.%s of %s changes from %d to %d, since it cannot exceed the %[1]s that the topic had inherited", name, t.Name, local, total))
 		}
+	}
+	if needsInherited && err == nil {
+		_, err = r.createTopic(t, settings, validateOnly)
 	}
 	if errors.Is(err, kerr.InvalidConfig) {
 		advice := "--set changes a topic setting"

@@ -3,7 +3,9 @@ package clusterfile
 import (
 	"cmp"
 	"encoding/base64"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -82,7 +84,10 @@ func (p *plan) planSettingsAndTopics() {
 		}
 		switch {
 		case isSafe(layers{have.settings, newDefaults}):
-			later = append(later, s)
+			later = append(later, p.afterDefaults(s, after, func(pinned settings) step {
+				s, _ := p.settingsStep(kmsg.ConfigResourceTypeTopic, name, "topic "+name, have.settings, pinned)
+				return s
+			}))
 		case isSafe(layers{own, oldDefaults}):
 			p.add(s)
 		default:
@@ -102,12 +107,36 @@ func (p *plan) planSettingsAndTopics() {
 				p.reject(want.line, "topic %s collides with %s, since '.' and '_' count as the same", name, created[metricName])
 			}
 			created[metricName] = name
-			p.add(p.createStep(name, want))
+			p.add(p.afterDefaults(p.createStep(name, want), layers{want.settings, newDefaults}, func(pinned settings) step {
+				want.settings = pinned
+				return p.createStep(name, want)
+			}))
 		}
 	}
 	if len(created) > 0 && p.have.isPawl() {
 		p.warnOfTrashedTopics()
 	}
+}
+
+// afterDefaults adapts a topic's step that follows the change of the cluster's defaults. Its validation precedes that
+// change, so a rejected step is validated again with the new defaults as the topic's own settings.
+func (p *plan) afterDefaults(s step, final layers, withSettings func(settings) step) step {
+	run := s.run
+	s.run = func(validateOnly bool) error {
+		err := run(validateOnly)
+		if !validateOnly || !errors.Is(err, kerr.InvalidConfig) || len(p.have.brokers) == 0 {
+			return err
+		}
+		broker, present, pinned := p.have.brokers[0], layers{final.topic, p.have.settings}, settings{}
+		maps.Copy(pinned, final.topic)
+		for _, def := range metadata.TopicConfigs() {
+			if value := final.effective(broker, def.Name); value != present.effective(broker, def.Name) {
+				pinned[def.Name] = setting{value: value}
+			}
+		}
+		return withSettings(pinned).run(validateOnly)
+	}
+	return s
 }
 
 // checkClusterSettings rejects unknown names. Kafka would store them, and then hide them as possible secrets.

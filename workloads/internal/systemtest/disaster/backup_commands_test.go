@@ -385,6 +385,23 @@ func TestRestoreBesideOriginal(t *testing.T) {
 	c.expect(1, "topic describe copy.old")
 }
 
+func TestRestoreValidatesWithInheritedRetention(t *testing.T) {
+	t.Parallel()
+	startTiered := func() commands {
+		return startSingle(t, "remote.log.storage.system.enable=true", "pawl.remote.url=file://"+t.TempDir())
+	}
+	c, url := startTiered(), "file://"+t.TempDir()
+	c.expect(0, "cluster config --set log.retention.ms=31536000000")
+	c.CreateTopic("tiered", 1, "remote.storage.enable=true", "local.retention.ms=1209600000")
+	c.expect(0, "backup create --to "+url)
+	for topic, flags := range map[string]string{"tiered": "", "copy.tiered": " --prefix copy."} {
+		restored, restore := startTiered(), "backup restore --yes --from "+url+flags
+		restored.expect(1, restore+" --set retention.ms=1000", "exceeds retention.ms")
+		restored.expect(0, restore)
+		restored.expect(0, "topic config "+topic, "1209600000")
+	}
+}
+
 func TestBackupOfTieredTopic(t *testing.T) {
 	t.Parallel()
 	url := "file://" + t.TempDir()
