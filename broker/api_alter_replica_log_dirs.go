@@ -60,13 +60,15 @@ func (n *Node) moveReplica(path, topic string, index int32) error {
 		return metadata.ErrUnknownTopic
 	}
 	p, ok := n.Image().Partition(t.ID, index)
-	switch {
+	switch target := n.dirs.All[to]; {
 	case !ok:
 		return metadata.ErrUnknownTopic
 	case !slices.Contains(p.Replicas, n.cfg.ID):
 		return metadata.ErrReplicaNotAvailable
 	case n.Image().Offline(n.cfg.ID, p):
 		return wire.ErrStorage
+	case target.Cordoned(n.Image(), n.cfg.ID) && !target.HasID(n.Image().AssignedDir(n.cfg.ID, t.ID, index)):
+		return metadata.ErrInvalidReplicaAssignment // a move to the replica's own directory is a cancellation
 	}
 	return n.partitionTable.Move(storage.LogID{Topic: t.ID, Partition: index}, job.Dir(to), n.moment(), &n.out)
 }

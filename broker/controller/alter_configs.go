@@ -220,7 +220,7 @@ func (d *draft) alterBroker(name string, ops []configOp, replaceAll bool) error 
 		// Validate the configs that get a value, and keep the first error.
 		if !unset && err == nil {
 			err = cmp.Or(metadata.ValidateDynamic(node, c), d.image.CheckBrokerConfigLevel(c.Name),
-				checkPlacementConfig(d.image, node, c.Name), checkAlertConfig(d.image, node, c.Name))
+				checkPlacementConfig(d.image, node, c.Name, c.Value), checkAlertConfig(d.image, node, c.Name))
 		}
 		records = append(records, &metadata.ConfigureBroker{Node: node, Name: c.Name, Value: c.Value, Unset: unset})
 	})

@@ -69,7 +69,7 @@ func checkAcceptsReplicas(image metadata.Image, node metadata.NodeID) error {
 // checkPlacementConfig rejects a dynamic config for cordoning, rebalancing or the demotion of degraded
 // brokers if it would have no effect: the cluster's feature level is too low for it, or it is set at the
 // wrong scope. node is metadata.EveryBroker for the cluster-wide default.
-func checkPlacementConfig(image metadata.Image, node metadata.NodeID, name string) error {
+func checkPlacementConfig(image metadata.Image, node metadata.NodeID, name, value string) error {
 	isCordon := name == metadata.CordonConfig
 	isRebalance := strings.HasPrefix(name, "pawl.rebalance.")
 	isDemotion := strings.HasPrefix(name, "pawl.demotion.")
@@ -82,6 +82,9 @@ func checkPlacementConfig(image metadata.Image, node metadata.NodeID, name strin
 			metadata.ErrInvalidConfig, name, metadata.FeatureName, metadata.LevelAvailability)
 	case isCordon && node == metadata.EveryBroker:
 		return fmt.Errorf("%w: %s must be set per broker", metadata.ErrInvalidRequest, name)
+	case isCordon && metadata.CordonedPaths(value) != nil && image.FeatureLevel() < metadata.LevelClusterDefaults:
+		return fmt.Errorf("%w: cordoning single directories needs %s %d; see pawl cluster upgrade",
+			metadata.ErrInvalidRequest, metadata.FeatureName, metadata.LevelClusterDefaults)
 	case (isRebalance || isDemotion) && node != metadata.EveryBroker:
 		return fmt.Errorf("%w: %s is cluster-wide and cannot be set per broker", metadata.ErrInvalidConfig, name)
 	}

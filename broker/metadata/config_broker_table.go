@@ -54,7 +54,7 @@ var effectiveBrokerConfigs = []*ConfigDef{
 	{Name: "controller.quota.window.size.seconds", Type: IntConfig, Default: "1", Check: atLeast(1), ReadOnly: true,
 		Doc: "Length of a controller mutation quota window, in seconds."},
 	{Name: "cordoned.log.dirs", Type: ListConfig, Check: checkCordonedDirs,
-		Doc: "With *, the broker is assigned no new replicas. It can only be set dynamically, as pawl cluster cordon and drain do."},
+		Doc: "The directories that get no new replicas, or * for the whole broker. It can only be set dynamically, as pawl cluster cordon and drain do."},
 	{Name: "default.replication.factor", Type: IntConfig, Default: "1", Check: between(1, 32767),
 		Doc: "Replication factor of topics created without one."},
 	{Name: "delete.topic.enable", Type: BooleanConfig, Default: "true", ReadOnly: true,

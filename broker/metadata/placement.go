@@ -2,13 +2,14 @@ package metadata
 
 import (
 	"errors"
+	"slices"
 	"strings"
 )
 
 // The per-broker configs that restrict replica placement. As configs they outlive a
 // registration, and every release can read their records.
 const (
-	// CordonConfig is "*" for a broker that takes no new replicas (KIP-1066).
+	// CordonConfig is "*" for a broker that takes no new replicas, or lists directories that take none (KIP-1066).
 	CordonConfig = "cordoned.log.dirs"
 	// RoleConfig is the Role that a node last registered with.
 	RoleConfig = "process.roles"
@@ -66,10 +67,18 @@ func (m Image) PlacementNodes(minNodes int) int {
 	return nodes
 }
 
+// CordonedPaths returns the directories that a value of CordonConfig lists, which are none for "*".
+func CordonedPaths(value string) []string {
+	if value = strings.TrimSpace(value); value == "" || value == "*" {
+		return nil
+	}
+	return splitList(value)
+}
+
 // checkCordonedDirs checks a value of cordoned.log.dirs.
 func checkCordonedDirs(value string) error {
-	if value != "" && value != "*" {
-		return errors.New("want * or nothing: pawl cordons a whole broker, not single directories")
+	if slices.Contains(CordonedPaths(value), "*") {
+		return errors.New("want either * or a list of directories")
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ import (
 //
 // Versions: 2 is flexible, 3 adds an error for the whole, 4 the size of the
 // volume (KIP-827), or -1 if it is unknown. The usable bytes exclude the reserve
-// and are 0 while the disk is full. 5 says whether the broker is cordoned (KIP-1066).
+// and are 0 while the disk is full. 5 says whether a directory is cordoned (KIP-1066).
 
 // LogDir is a data directory. If Total is -1, the table reports its own measurement of the volume.
 type LogDir struct {
@@ -39,6 +39,7 @@ func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, first LogDir, 
 	dirs := make([]kmsg.DescribeLogDirsResponseDir, len(t.catalog.Dirs))
 	for i, d := range t.catalog.Dirs {
 		dirs[i] = describeDir(d, first)
+		dirs[i].IsCordoned = first.Cordoned || d.Cordoned(t.catalog.Image, t.catalog.Node.Self)
 	}
 	requested := map[string]map[int32]bool{}
 	for i := range body.Topics {
@@ -85,7 +86,7 @@ func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, first LogDir, 
 // describeDir returns the response entry of a directory, without its replicas. The sizes of a new entry are -1.
 func describeDir(d *local.Directory, first LogDir) kmsg.DescribeLogDirsResponseDir {
 	respDir := kmsg.NewDescribeLogDirsResponseDir()
-	respDir.Dir, respDir.IsCordoned = d.Path, first.Cordoned
+	respDir.Dir = d.Path
 	if d.Index == 0 {
 		respDir.Dir = first.Path
 		respDir.TotalBytes = first.Total

@@ -205,7 +205,11 @@ func (a *App) ChangeConfig(
 	wire.AskForEffects(&resource.UnknownTags)
 	send := client.Request
 	// The client would send the change of a broker to that broker, which may be down. Any other forwards it too.
-	if resource.ResourceType == kmsg.ConfigResourceTypeBroker {
+	// But only that broker can check the paths of its directories.
+	hasPaths := slices.ContainsFunc(resource.Configs, func(c kmsg.IncrementalAlterConfigsRequestResourceConfig) bool {
+		return c.Name == metadata.CordonConfig && c.Value != nil && metadata.CordonedPaths(*c.Value) != nil
+	})
+	if resource.ResourceType == kmsg.ConfigResourceTypeBroker && !hasPaths {
 		send = client.SeedBrokers()[0].RetriableRequest
 	}
 	resources := []kmsg.IncrementalAlterConfigsRequestResource{resource}

@@ -31,6 +31,7 @@ type dirRow struct {
 	Incoming []dirReplica `json:"incoming"`
 	// MetadataOnly says that the directory is metadata.log.dir, and not one of log.dirs.
 	MetadataOnly bool `json:"metadata_only,omitempty"`
+	Cordoned     bool `json:"cordoned,omitempty"`
 }
 
 type dirReplica struct {
@@ -136,7 +137,7 @@ func markMetadataOnly(ctx context.Context, admin *kadm.Client, rows []dirRow) {
 func newDirRow(node int32, d *kmsg.DescribeLogDirsResponseDir) dirRow {
 	row := dirRow{
 		Node: node, Dir: d.Dir, State: "online", TotalBytes: d.TotalBytes, UsableBytes: d.UsableBytes,
-		Replicas: []dirReplica{}, Incoming: []dirReplica{},
+		Replicas: []dirReplica{}, Incoming: []dirReplica{}, Cordoned: d.IsCordoned,
 	}
 	if d.ErrorCode != 0 {
 		row.State = "offline"
@@ -169,6 +170,8 @@ func printDirs(w io.Writer, rows []dirRow) {
 		}
 		if row.MetadataOnly {
 			row.State += " (metadata only)"
+		} else if row.Cordoned {
+			row.State += " (cordoned)"
 		}
 		cli.Row(w, row.Node, row.Dir, row.State, formatSize(row.UsableBytes), formatSize(row.TotalBytes), len(row.Replicas), formatSize(size), len(row.Incoming))
 	}

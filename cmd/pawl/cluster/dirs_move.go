@@ -217,6 +217,8 @@ func (m *dirMove) sendRequest(ctx context.Context, client *kgo.Client) error {
 // explain adds the cause of a rejection, since the response has no error message.
 func (m *dirMove) explain(err error, target *dirRow) error {
 	switch {
+	case errors.Is(err, kerr.InvalidReplicaAssignment):
+		return errors.New("the directory is cordoned; see the node's cordoned.log.dirs")
 	case !errors.Is(err, kerr.KafkaStorageError):
 		return err
 	case target.State == "offline":

@@ -177,7 +177,7 @@ func (s *Set) resolveDir(image metadata.Image, id storage.LogID) *Dir {
 		// directory, preferably one that already has a log.
 		if offline && s.mayReplaceMissingDir(p) {
 			assert.Reached("logdir: replica of a missing directory is refilled")
-			s.requestAssignment(id, cmp.Or(dirWithLog, s.chooseDirForNewReplica()))
+			s.requestAssignment(id, cmp.Or(dirWithLog, s.chooseDirForNewReplica(image)))
 		}
 	case offline || !assigned.Online(): // the directory has failed; the replica stays closed
 		s.withdrawRequest(id)
@@ -206,7 +206,7 @@ func (s *Set) resolveDir(image metadata.Image, id storage.LogID) *Dir {
 		return assigned
 	default:
 		// The replica is new. It is in the first directory by default, so any other needs a request.
-		d := s.chooseDirForNewReplica()
+		d := s.chooseDirForNewReplica(image)
 		if d == assigned {
 			return d
 		}
@@ -233,7 +233,7 @@ func (s *Set) findDir(match func(*Dir) bool) *Dir {
 // chooseDirForNewReplica chooses the directory for a new replica, so that each gets replicas in proportion to its free
 // space: it picks the one that would have the most usable bytes per replica, counting the requested ones
 // and the new one. It returns nil until the free space of all has been measured.
-func (s *Set) chooseDirForNewReplica() (best *Dir) {
+func (s *Set) chooseDirForNewReplica(image metadata.Image) (best *Dir) {
 	var bestShare int64
 	for d := range s.AcceptingReplicas {
 		if !d.Space.HasMeasurement() {
@@ -243,7 +243,11 @@ func (s *Set) chooseDirForNewReplica() (best *Dir) {
 		if d.Space.Total() == 0 {
 			usable = unknownUsableBytes
 		}
-		if share := usable / int64(d.Replicas+d.requestedReplicas+1); best == nil || share > bestShare {
+		share := usable / int64(d.Replicas+d.requestedReplicas+1)
+		if d.Cordoned(image, s.self) { // it is chosen only if no other is online
+			share = -1
+		}
+		if best == nil || share > bestShare {
 			best, bestShare = d, share
 		}
 	}

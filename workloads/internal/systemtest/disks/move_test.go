@@ -195,3 +195,24 @@ func TestRecordedMoveReplays(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptiedDirectoryIsCordoned(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3)
+	c.start()
+	n := c.Nodes[2]
+	cordon := func(path string) []string {
+		return []string{"cluster", "config", "--node", "3", "--set", "cordoned.log.dirs=" + path}
+	}
+	wantText(t, c.mustFail(cordon("/unknown")...), "/unknown is not one of", n.MoreDirs[0])
+	c.MustRun(cordon(n.MoreDirs[0])...)
+	c.AwaitOutput("online (cordoned)", "cluster", "dirs")
+	c.move(n, 1, n.Dir)
+	c.MustRun("topic", "add-partitions", topic, "4")
+	for partition := range int32(6) {
+		if got := c.dirOf(n, partition); got != n.Dir {
+			t.Errorf("partition %d is in %s", partition, got)
+		}
+	}
+	wantText(t, c.mustFail(moveArgs(n, 0, "--to", n.MoreDirs[0])...), "is cordoned")
+}
