@@ -47,6 +47,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/control/candidate"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
@@ -108,6 +109,7 @@ type Controller struct {
 	fence      linkwire.Fence // set if that request is a cluster link's
 
 	partial partialCopies
+	unclean *candidate.Unclean // may be nil
 }
 
 // New returns a controller.
@@ -115,8 +117,11 @@ func New(cfg Config) *Controller { return &Controller{cfg: cfg, partial: partial
 
 // WithContext returns a controller for one request.
 func (c *Controller) WithContext(ctx wire.RequestContext) *Controller {
-	return &Controller{cfg: c.cfg, Context: ctx, partial: c.partial}
+	return &Controller{cfg: c.cfg, Context: ctx, partial: c.partial, unclean: c.unclean}
 }
+
+// CompareUncleanLogs makes unclean elections choose by the reported logs, and not by the metadata alone.
+func (c *Controller) CompareUncleanLogs(u *candidate.Unclean) { c.unclean = u }
 
 // ExcludeNodes lowers Config.MinNodes by configured nodes that may have left the cluster for good.
 func (c *Controller) ExcludeNodes(count int) { c.cfg.MinNodes -= count }
@@ -153,11 +158,12 @@ type draft struct {
 	fromClient    bool
 	fence         linkwire.Fence
 	partial       partialCopies
+	unclean       *candidate.Unclean // may be nil
 }
 
 func (c *Controller) newDraft(image metadata.Image) *draft {
 	return &draft{
-		cfg: &c.cfg, image: image, partial: c.partial,
+		cfg: &c.cfg, image: image, partial: c.partial, unclean: c.unclean,
 		admitMutation: c.AdmitMutation, fromClient: c.FromClient, fence: c.fence,
 	}
 }

@@ -23,8 +23,8 @@ import (
 //     shutting down, the error is PREFERRED_LEADER_NOT_AVAILABLE. Under quorum commit the
 //     response waits for the handover, and has that error if the replica does not catch up.
 //   - An unclean election gives a leaderless partition a leader that may lack committed
-//     records: an ELR member or the last leader if possible, otherwise the first active
-//     replica. The other replicas truncate to match it. If the partition has a leader,
+//     records: the active replica with the most advanced log. The request waits for their
+//     reports. The other replicas truncate to match it. If the partition has a leader,
 //     the error is ELECTION_NOT_NEEDED; if no replica is active,
 //     ELIGIBLE_LEADERS_NOT_AVAILABLE. The operator's request overrides
 //     unclean.leader.election.enable.

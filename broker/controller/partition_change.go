@@ -264,47 +264,44 @@ func (d *draft) electLeader(p, to *metadata.Partition, mode electionMode, leavin
 }
 
 // electUnclean elects a replica that may lack committed records, if the mode or the topic
-// allows that. It prefers an ELR member, then the last leader, which lacks the least
-// (KAFKA-19522), then the first active replica with disk space, then any active replica.
-// It passes over the current leader, which is active here only if it has reported a lost log.
+// allows that. It chooses the most advanced log, and so elects no replica while it waits for their reports.
 func (d *draft) electUnclean(p, to *metadata.Partition, mode electionMode) (metadata.NodeID, bool) {
 	t, ok := d.image.TopicByID(p.Topic)
 	assert.That(ok, "controller: partition without a topic")
 	cfg := t.Config(d.brokerConfig())
 	allowed := mode == electionUnclean || (mode == electionOnline && cfg.UncleanLeaderAllowed)
 
-	// An ELR member that electLeader has passed over normally just awaits the comparison of logs, so it is
-	// the best choice, above all if it was the last leader. Under quorum commit, one that was in the ISR until now is
-	// next, and then one that has kept running.
-	for _, n := range slices.Concat(intersect(p.LastKnownELR, to.ELR), intersect(p.ISR, to.ELR), without(to.ELR, to.Restarted), to.ELR) {
-		if allowed && canLead(d.image, p, n) {
-			return n, true
-		}
-	}
-
-	// A topic with pawl.flush=os (cfg.PageCache) acknowledges writes before they are synced. It accepts that a
-	// power failure loses records, so its last leader is elected anyway. Kafka does this for all topics.
+	var preference []metadata.NodeID
+	lastLeaders := intersect(p.LastKnownELR, to.Replicas)
 	noCompleteReplica := len(to.ISR)+len(to.ELR) <= int(to.Quorum.MaxBehind)
-	lastLeaderAllowed := allowed || (cfg.PageCache && noCompleteReplica)
-	for _, n := range p.LastKnownELR {
-		if lastLeaderAllowed && canLead(d.image, p, n) && slices.Contains(to.Replicas, n) {
-			return n, true
+	switch {
+	case allowed:
+		// Among equal or unknown logs an ELR member is best: the last leader, then one that was in the ISR until now,
+		// then one that has kept running. The last leader follows (KAFKA-19522), and then the replicas with disk space.
+		isFull := func(n metadata.NodeID) bool { return replicaDiskFull(d.image, p, n) }
+		preference = slices.Concat(
+			intersect(lastLeaders, to.ELR), intersect(p.ISR, to.ELR), without(to.ELR, to.Restarted), to.ELR,
+			lastLeaders, slices.DeleteFunc(slices.Clone(to.Replicas), isFull), to.Replicas)
+	case cfg.PageCache && noCompleteReplica:
+		// A topic with pawl.flush=os acknowledges writes before they are synced. It accepts that a
+		// power failure loses records, so its last leader is elected anyway. Kafka does this for all topics.
+		preference = lastLeaders
+	}
+	var up []metadata.NodeID
+	for _, n := range preference {
+		if n != p.Leader && canLead(d.image, p, n) && !slices.Contains(up, n) {
+			up = append(up, n)
 		}
 	}
-
-	if allowed {
-		for _, n := range to.Replicas {
-			if n != p.Leader && canLead(d.image, p, n) && !replicaDiskFull(d.image, p, n) {
-				return n, true
-			}
-		}
-		for _, n := range to.Replicas {
-			if n != p.Leader && canLead(d.image, p, n) {
-				return n, true
-			}
-		}
+	if len(up) == 0 {
+		return metadata.NoNode, false
 	}
-	return metadata.NoNode, false
+	// A leader that is still active has reported a lost log. After a wait, the election could choose it again.
+	if !allowed || d.unclean == nil || canLead(d.image, p, p.Leader) {
+		return up[0], true
+	}
+	leader := d.unclean.Choose(d.image, p, up, mode != electionUnclean)
+	return leader, leader != metadata.NoNode
 }
 
 // candidateELR returns the ELR that to has before the election, assuming that its ISR is below the minimum:

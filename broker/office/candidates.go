@@ -1,6 +1,7 @@
 package office
 
 import (
+	"cmp"
 	"log/slog"
 	"time"
 
@@ -27,13 +28,28 @@ func (o *Office) electByLogComparison(req *kmsg.BrokerHeartbeatRequest, now cloc
 	}
 	image := o.log.ProposedImage()
 	elections := o.candidates.ReadyElections(image, node, o.recoveryWait)
-	if len(elections) == 0 {
-		return
-	}
 	for _, e := range elections {
 		logElection(image, e, out)
 	}
-	o.propose(o.controller.ElectCandidates(image, elections).Batches(), pendingResponse{}, now, out)
+	if len(elections) > 0 {
+		o.propose(o.controller.ElectCandidates(image, elections).Batches(), pendingResponse{}, now, out)
+	}
+	o.candidates.Retry(now, func() {
+		if batches := o.controller.ElectLeaderless(o.log.ProposedImage()).Batches(); len(batches) > 0 {
+			o.propose(batches, pendingResponse{}, now, out)
+		}
+	})
+}
+
+// holdElection holds an ElectLeaders request that waits for reports, and reports whether it has.
+func (o *Office) holdElection(h heldRequest, now clock.Instant) bool {
+	h.deadline = cmp.Or(h.deadline, now.Add(2*candidate.UncleanWait))
+	if _, ok := h.request.Body.(*kmsg.ElectLeadersRequest); !ok || now >= h.deadline {
+		return false
+	}
+	h.retryAt, h.verified = now.Add(verificationPollInterval), map[wire.VerifiedLog]bool{}
+	o.held = append(o.held, h)
+	return true
 }
 
 // logElection warns about an election without a comparison, and about replicas that have lost records.

@@ -120,7 +120,7 @@ type Office struct {
 	nextExpiryAt    clock.Instant         // at or before the earliest deadline in pending
 	lastWake        clock.Instant         // when Wake last ran; a long gap shows that the process was paused
 	stopping        bool                  // Drain has been called
-	held            []heldRequest         // requests that wait for a verification
+	held            []heldRequest         // requests that wait for a verification, or for reports of logs
 
 	// previousLeader is the active controller before this one. If its silence caused the election, the session of
 	// its broker is timed from its last message, so that the broker is fenced sooner.
@@ -135,7 +135,7 @@ type Office struct {
 	dataLossWarning dataLossWarning // the last warning about such voters
 	voterChange     *voterChange    // the voter change in progress, or nil
 
-	candidates   candidate.Reports // the log positions of restarted replicas, for elections
+	candidates   candidate.Unclean // the reported logs of leaderless partitions, for elections
 	recoveryWait time.Duration     // pawl.recovery.wait.ms
 
 	reports            brokerReports    // the brokers' supported feature levels and wall clocks
@@ -168,6 +168,7 @@ func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Office, error) 
 		return nil, err
 	}
 	o.log = log
+	o.controller.CompareUncleanLogs(&o.candidates)
 	o.balancer.office = o
 	o.demoter.office = o
 	o.outsiders = quorum.NewOutsiders(log.Quorum())
@@ -482,7 +483,7 @@ func (o *Office) leaderChanged(node metadata.NodeID, now clock.Instant, out *Out
 	o.abandonVoterChange(node, out)
 	o.membersToRemove = nil
 	o.reports = newReports(now)
-	o.candidates = candidate.Reports{}
+	o.candidates = candidate.Unclean{}
 	o.balancer.reset(now)
 	o.demoter.reset()
 	if node != o.cfg.Node {

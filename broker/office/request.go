@@ -57,8 +57,10 @@ func (o *Office) decide(h heldRequest, now clock.Instant, out *Out) {
 	c.ClusterTime, c.Wall = view.ClusterTime, wall
 	c.FromClient = r.Forwarded
 	c.ExcludeNodes(o.log.Quorum().RemovedVoters())
+	postponed := o.candidates.Postponed
 	if res, ok := c.Decide(o.log.ProposedImage(), r.Body, o.rand); ok {
-		if !o.holdUnverified(h, res.Records, now, out) {
+		held := o.candidates.Postponed > postponed && o.holdElection(h, now)
+		if !held && !o.holdUnverified(h, res.Records, now, out) {
 			o.proposeResult(p, res, now, out)
 		}
 		return

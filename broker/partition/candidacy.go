@@ -26,8 +26,7 @@ const (
 )
 
 // candidacies reports this broker's logs to the controller for an election. It covers the partitions that
-// have no leader and for which this broker is an eligible leader replica (ELR) that may lack records. The
-// controller compares the reported logs to choose the leader; see package candidate.
+// have no leader. The controller compares the reported logs to choose the leader; see package candidate.
 type candidacies struct {
 	*local.Catalog
 	pending  []candidacy // oldest first
@@ -46,7 +45,7 @@ type candidacy struct {
 // replica applies that state.
 func (c *candidacies) onAssign(p *local.Partition, next *metadata.Partition, now clock.Instant) {
 	becomesLeaderless := next.Leader == metadata.NoNode && next.LeaderEpoch > p.Replica.Epoch()
-	if becomesLeaderless && slices.Contains(candidate.Nodes(next), c.Node.Self) {
+	if becomesLeaderless {
 		c.pending = append(c.pending, candidacy{p, next, now})
 		c.reportAt = now
 	}
@@ -75,7 +74,11 @@ func (c *candidacies) report(at Moment, out *Out) {
 		return
 	}
 	c.reportAt = at.Now.Add(interval + time.Duration(len(logs))*reportIntervalPerLog)
-	if first := c.pending[0]; !c.warned && at.Now.Sub(first.since) >= candidacyWarnAfter {
+	i := slices.IndexFunc(c.pending, func(cand candidacy) bool {
+		return slices.Contains(candidate.Nodes(cand.state), c.Node.Self)
+	})
+	if i >= 0 && !c.warned && at.Now.Sub(c.pending[i].since) >= candidacyWarnAfter {
+		first := c.pending[i]
 		c.warned = true
 		first.partition.Log(out, slog.LevelWarn,
 			"partitions have no leader until another eligible replica returns to compare logs, or pawl.recovery.wait.ms passes; see pawl cluster health",

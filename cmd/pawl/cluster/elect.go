@@ -33,8 +33,8 @@ func electCommand(a *cli.App) *cobra.Command {
 			}
 			return cli.Positional("TOPIC", "PARTITION")(cmd, args)
 		},
-		Long: `Run a preferred leader election for a partition. With --unclean, any live replica is elected if no in-sync or eligible
-replica is available. Records that it lacks are lost, including acknowledged ones.
+		Long: `Run a preferred leader election for a partition. With --unclean, the live replica with the most advanced log is elected
+if no in-sync or eligible replica is available. Records that it lacks are lost, including acknowledged ones.
 
 With --replica, that replica is elected even if the partition has a leader, and the other replicas drop what it lacks. This
 settles a replica-diverged problem of pawl cluster health.`,

@@ -1,12 +1,16 @@
 package script
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 const preferred, unclean = 0, 1 // the types of election
@@ -55,4 +59,53 @@ func electStaleReplica(e *env) {
 	e.start(3)
 	e.settle()
 	e.requireEqual("the former leader's log end", e.replica(3).LogEnd, e.replica(2).LogEnd)
+}
+
+// electMostAdvanced leaves only two followers, of which one has more records. An unclean election must choose that one.
+func electMostAdvanced(e *env) {
+	quorumCommit, automatic := e.oneIn(2), e.oneIn(2)
+	behind := pick[node](e.rng, 3, 4)
+	ahead := 7 - behind
+	e.config.MinISR = 1
+	e.boot(4, 1, cluster.Setting("pawl.recovery.wait.ms", -1))
+	e.create(topic, 1, 2, 3, 4)
+	e.configure(topic, "unclean.leader.election.enable", fmt.Sprint(automatic))
+	e.Check.AllowUncleanElection(firstPartition)
+	e.produce(acksAll, message{})
+	if quorumCommit {
+		e.Config.Commit = swarm.QuorumByDefault
+		e.configure(topic, metadata.CommitConfig, "quorum")
+		e.await("the leader declares", func() bool { return e.partition().Quorum.Active() })
+		e.settle()
+	}
+	e.kill(behind)
+	e.produce(acksAll, message{})
+	e.kill(ahead)
+	if !quorumCommit {
+		e.settle() // the leader is the only eligible replica
+	}
+	isActive := func(n node) bool {
+		b, _ := e.image().Broker(n)
+		return b.Active()
+	}
+	// The leader fails before or after the followers return.
+	if !quorumCommit && e.oneIn(2) {
+		e.block(2, 3, 4)
+	} else {
+		e.kill(2)
+		e.settle()
+	}
+	e.start(behind, ahead)
+	e.await("the followers return", func() bool { return isActive(behind) && isActive(ahead) })
+	if isActive(2) {
+		e.kill(2)
+		e.await("the leader is fenced", func() bool { return !isActive(2) })
+	}
+	if !automatic {
+		e.request(1, election(unclean))
+	}
+	e.await("a leader is elected", func() bool { return e.partition().Leader != metadata.NoNode })
+	e.requireEqual("the leader", e.partition().Leader, ahead)
+	e.settle()
+	e.requireEqual("the other follower's log end", e.replica(behind).LogEnd, 2)
 }

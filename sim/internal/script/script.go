@@ -53,6 +53,8 @@ var scripts = []script{
 	{"an outdated progress report commits nothing", delayProgress},
 	{"a former leader commits no upload", delayUpload},
 	{"default clients make progress during a lasting fault", outlastFault},
+	{"an unclean election keeps the most records", electMostAdvanced},
+	{"a cordoned directory gets no replica", cordonDirectory},
 }
 
 // ended is the panic that leaves a script after a violation.

@@ -1,5 +1,5 @@
 // Package candidate chooses a partition's leader among eligible leader replicas that have
-// restarted, or that may trail under quorum commit.
+// restarted, or that may trail under quorum commit. In an unclean election it chooses among all replicas.
 //
 // Every eligible replica once had all committed records, but its files may have been truncated or
 // restored from a copy while it was down, and it cannot tell. So no single restarted replica is

@@ -23,7 +23,7 @@ type report struct {
 	evaluated bool                  // ReadyElections has evaluated this report
 }
 
-// Nodes returns the replicas of a leaderless partition whose logs are compared.
+// Nodes returns the replicas of a leaderless partition whose logs a clean election compares.
 func Nodes(p *metadata.Partition) []metadata.NodeID {
 	if p.Quorum.Active() {
 		return p.ELR
@@ -82,7 +82,7 @@ func (rs *Reports) ReadyElections(image metadata.Image, node metadata.NodeID, wa
 		if !ok || p.Leader != metadata.NoNode || r.index[log.ID] != i {
 			continue
 		}
-		candidates := rs.candidates(image, p)
+		candidates := rs.reported(image, p, Nodes(p))
 		waitExpired := wait >= 0 && !slices.ContainsFunc(candidates, func(c Candidate) bool { return c.LeaderlessFor < wait })
 		if verified := includeComplete(p, candidates); verified || len(candidates) > int(p.Quorum.MaxBehind) && waitExpired {
 			e := rankCandidates(p, candidates)
@@ -120,10 +120,10 @@ func (rs *Reports) currentReport(image metadata.Image, node metadata.NodeID) *re
 	return nil
 }
 
-// candidates returns the Nodes of p whose brokers are active, and have
+// reported returns those of the nodes whose brokers are active, and have
 // reported their log in the partition's current leader epoch.
-func (rs *Reports) candidates(image metadata.Image, p *metadata.Partition) (found []Candidate) {
-	for _, node := range Nodes(p) {
+func (rs *Reports) reported(image metadata.Image, p *metadata.Partition, nodes []metadata.NodeID) (found []Candidate) {
+	for _, node := range nodes {
 		r := rs.currentReport(image, node)
 		if r == nil {
 			continue
@@ -131,9 +131,10 @@ func (rs *Reports) candidates(image metadata.Image, p *metadata.Partition) (foun
 		i, ok := r.index[storage.LogID{Topic: p.Topic, Partition: p.Index}]
 		if ok && r.logs[i].LeaderEpoch == p.LeaderEpoch {
 			log := r.logs[i]
-			// A member that trailed may have restarted its log after the uploaded records, and not know their producers
+			// A replica that trailed may have restarted its log after the uploaded records, and not know their producers
 			// yet. It must lose a tie. The start of a tiered partition is in the metadata, so no deletion depends on this.
-			if p.Quorum.Active() && log.LastEpoch == record.NoEpoch && image.RemoteLog(p.Topic, p.Index) != nil {
+			mayTrail := p.Quorum.Active() || !slices.Contains(p.ELR, node)
+			if mayTrail && log.LastEpoch == record.NoEpoch && image.RemoteLog(p.Topic, p.Index) != nil {
 				log.Start = -1
 			}
 			found = append(found, Candidate{node, log})
@@ -156,12 +157,7 @@ func rankCandidates(p *metadata.Partition, candidates []Candidate) Election {
 			return isOld
 		})
 	}
-	best := candidates[0]
-	for _, c := range candidates[1:] {
-		if best.isBehind(c.Log, p.UncleanEpoch) {
-			best = c
-		}
-	}
+	best := firstBest(p, candidates)
 	for _, c := range candidates {
 		tied := !c.isBehind(best.Log, p.UncleanEpoch) && !best.isBehind(c.Log, p.UncleanEpoch)
 		if c.Node == best.Node || tied {
@@ -171,6 +167,17 @@ func rankCandidates(p *metadata.Partition, candidates []Candidate) Election {
 		}
 	}
 	return e
+}
+
+// firstBest returns the first of the candidates with the most advanced log.
+func firstBest(p *metadata.Partition, candidates []Candidate) Candidate {
+	best := candidates[0]
+	for _, c := range candidates[1:] {
+		if best.isBehind(c.Log, p.UncleanEpoch) {
+			best = c
+		}
+	}
+	return best
 }
 
 // Incomplete returns the candidates that provably have lost committed records.

@@ -29,7 +29,9 @@ type entry struct {
 	quorumCommit bool
 	// mayBeCorrupt reports whether a fault may have made a node report one of its logs as lost.
 	mayBeCorrupt func(metadata.NodeID) bool
-	violate      func(check, format string, args ...any)
+	// isPrefix reports whether the log of one replica of a partition is known to have nothing that another's lacks.
+	isPrefix func(p *metadata.Partition, node, other metadata.NodeID) bool
+	violate  func(check, format string, args ...any)
 }
 
 // change is what an entry does to one partition. old and next are equal if it does nothing.

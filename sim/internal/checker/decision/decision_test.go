@@ -223,3 +223,23 @@ func TestALongGapLengthensTheSessionTimeout(t *testing.T) {
 		t.Error("a suspect broker must be fenced no earlier than when its lease ends, and may be then")
 	}
 }
+
+func TestOnlyABetterLogExcusesPassingOverTheLastLeader(t *testing.T) {
+	image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{&metadata.RegisterBroker{Node: 1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	old := &metadata.Partition{Replicas: nodes{1, 2}, LastKnownELR: nodes{1}, Leader: metadata.NoNode}
+	next := &metadata.Partition{Replicas: nodes{1, 2}, ISR: nodes{2}, Leader: 2}
+	for _, isPrefix := range []bool{false, true} {
+		violated := false
+		e := &entry{
+			before: image, after: image, violate: func(string, string, ...any) { violated = true },
+			mayBeCorrupt: func(metadata.NodeID) bool { return false },
+			isPrefix:     func(*metadata.Partition, metadata.NodeID, metadata.NodeID) bool { return isPrefix },
+		}
+		if (change{e, &metadata.Topic{}, old, next}).checkUncleanElection(); violated != isPrefix {
+			t.Errorf("the elected log is a prefix: %t, violation: %t", isPrefix, violated)
+		}
+	}
+}

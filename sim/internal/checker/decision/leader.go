@@ -193,7 +193,7 @@ func (c change) checkElectionFromELR() {
 }
 
 // checkUncleanElection checks that an unclean election loses as little as it can. It prefers the replicas that had
-// all committed records, and then the last leader.
+// all committed records, and then the last leader, unless a comparison of logs has found a better one.
 func (c change) checkUncleanElection() {
 	old, leader := c.old, c.next.Leader
 	for _, candidates := range []nodes{old.ISR, old.ELR, old.LastKnownELR} {
@@ -203,7 +203,8 @@ func (c change) checkUncleanElection() {
 		for _, node := range candidates {
 			// A process that this entry registers was still down for the election.
 			isCandidate := isAvailable(c.after, old, node) && slices.Contains(c.next.Replicas, node) && !c.restarted(node)
-			if isCandidate && !c.mayHaveLostRecords(node) {
+			mayBeOutranked := old.Leader == metadata.NoNode && !c.isPrefix(old, leader, node)
+			if isCandidate && !mayBeOutranked && !c.mayHaveLostRecords(node) {
 				c.fail("the best replica is elected", "an unclean election passes over a more complete replica", node)
 			}
 		}

@@ -2,6 +2,7 @@ package decision
 
 import (
 	"log/slog"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/sim/swarm"
+	"github.com/pawlbroker/pawl/storage"
 )
 
 // observer watches a simulated cluster to check the controller's decisions. It checks each entry of the metadata log
@@ -178,7 +180,7 @@ func (o *observer) applied(m *cluster.Machine, delta metadata.Delta) {
 	o.Count("metadata entries checked")
 	e := entry{
 		before: before, after: after, delta: delta, requests: o.requests, defaults: o.static.WithDynamic(before, metadata.EveryBroker),
-		rebalanceDue: o.rebalanceDue(m), mayBeCorrupt: o.mayBeCorrupt, violate: o.Check.Violate,
+		rebalanceDue: o.rebalanceDue(m), mayBeCorrupt: o.mayBeCorrupt, isPrefix: o.isPrefix, violate: o.Check.Violate,
 		quorumCommit: o.Config.Commit != swarm.ISRCommit || o.Scenario != nil,
 	}
 	e.check()
@@ -237,4 +239,16 @@ func (o *observer) mayBeCorrupt(node metadata.NodeID) bool {
 	}
 	o.corrupted[m.Index] = corrupted
 	return corrupted
+}
+
+// isPrefix implements entry.isPrefix.
+func (o *observer) isPrefix(p *metadata.Partition, node, other metadata.NodeID) bool {
+	if !o.Machine(node).Serving() || !o.Machine(other).Serving() {
+		return false
+	}
+	id := storage.LogID{Topic: p.Topic, Partition: p.Index}
+	a, _ := o.Machine(node).Node.Table().Glance(id)
+	b, _ := o.Machine(other).Node.Table().Glance(id)
+	sameHistory := len(a.Epochs) == 0 || slices.Contains(b.Epochs, a.Epochs[len(a.Epochs)-1])
+	return sameHistory && a.LogEnd <= b.LogEnd && a.LogStart <= b.LogStart
 }
