@@ -293,14 +293,13 @@ func (d *draft) electUnclean(p, to *metadata.Partition, mode electionMode) (meta
 			up = append(up, n)
 		}
 	}
-	if len(up) == 0 {
-		return metadata.NoNode, false
-	}
+	leader := metadata.NoNode
 	// A leader that is still active has reported a lost log. After a wait, the election could choose it again.
-	if !allowed || d.unclean == nil || canLead(d.image, p, p.Leader) {
-		return up[0], true
+	if allowed && d.unclean != nil && !canLead(d.image, p, p.Leader) {
+		leader = d.unclean.Choose(d.image, p, up, mode != electionUnclean)
+	} else if len(up) > 0 {
+		leader = up[0]
 	}
-	leader := d.unclean.Choose(d.image, p, up, mode != electionUnclean)
 	return leader, leader != metadata.NoNode
 }
 

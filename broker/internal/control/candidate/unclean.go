@@ -54,13 +54,19 @@ func (u *Unclean) Choose(
 	if p.Leader != metadata.NoNode {
 		key.epoch++
 	}
+	if len(up) == 0 {
+		delete(u.waits, key)
+		return metadata.NoNode
+	}
 	w := cmp.Or(u.waits[key], &wait{forAll: p.Leader == metadata.NoNode})
 	awaited := len(up)
 	if automatic && w.forAll {
 		awaited = len(p.Replicas)
 	}
 	reported := u.reported(image, p, up)
-	if awaited > 1 && len(reported) < awaited && !w.expired {
+	// Even the only replica that is up must report, since it may have failed with the leader and not be fenced yet.
+	needsReports := awaited > 1 || automatic && len(p.Replicas) > 1
+	if needsReports && len(reported) < awaited && !w.expired {
 		if u.waits == nil {
 			u.waits = map[leaderless]*wait{}
 		}
