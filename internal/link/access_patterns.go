@@ -47,10 +47,25 @@ func (s *syncer) isConfined(a metadata.ACL, scope accessScope) bool {
 		return hasMoved || len(matching(own)) == 0
 	}
 	wasRevoked := slices.ContainsFunc(matching(scope.mirrored[a.Resource]), func(name string) bool {
-		literal := onName(a, name)
-		return !s.image.ACLs().Contains(literal) && s.wasDeletedHere(&metadata.ACLChange{ACL: literal})
+		return s.wasRevoked(onName(a, name))
 	})
 	return known && !wasRevoked && len(matching(own)) == 0 && len(scope.frozenCopies(a)) == 0
+}
+
+// wasRevoked reports whether an operator has deleted the copy of an ACL on this cluster.
+func (s *syncer) wasRevoked(a metadata.ACL) bool {
+	return !s.image.ACLs().Contains(a) && s.wasDeletedHere(&metadata.ACLChange{ACL: a})
+}
+
+// protectsOwn reports whether an ACL is a denial without which a kept grant would open this cluster's own resources.
+func (scope accessScope) protectsOwn(a metadata.ACL) bool {
+	if a.Permission != kmsg.ACLPermissionTypeDeny {
+		return false
+	}
+	own := impact.Matching(a.ResourcePattern, scope.own[a.Resource])
+	return slices.ContainsFunc(scope.keptGrants, func(grant metadata.ResourcePattern) bool {
+		return grant.Resource == a.Resource && len(impact.Matching(grant, own)) > 0
+	})
 }
 
 // keptGrants returns the patterns of the grants for which keepsPattern is true.

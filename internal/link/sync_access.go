@@ -71,7 +71,7 @@ func (s *syncer) syncACLs() error {
 	const allow, deny = kmsg.ACLPermissionTypeAllow, kmsg.ACLPermissionTypeDeny
 	for a := range s.image.ACLs().All() {
 		switch {
-		case wanted[*a] || s.isOfReleasedTopic(*a) || s.isOfExcludedGroup(*a, scope):
+		case wanted[*a] || s.isOfReleasedTopic(*a) || s.isOfExcludedGroup(*a, scope) || scope.protectsOwn(*a):
 		case scope.isOfOrphan(*a):
 			s.note(aclSubject(*a), "is only here, and stays, since the source no longer has the topic that was mirrored: unless you want that, use pawl acl delete")
 		case s.isCopy(&metadata.ACLChange{ACL: *a}):
@@ -162,6 +162,8 @@ func (s *syncer) copiesOf(a metadata.ACL, scope accessScope) (copies []metadata.
 		return nil
 	case s.spec.AllAccess || s.keepsPattern(a, scope):
 		return []metadata.ACL{a}
+	case a.Permission == kmsg.ACLPermissionTypeAllow && isPrefix(a.ResourcePattern) && s.wasRevoked(a):
+		return []metadata.ACL{a} // the caller reports that, and its literals must not take its place
 	// Without topics of its own, the cluster has no producer to fence. One that has moved here keeps its access, and so
 	// does one that the source names in full.
 	case a.Resource == kmsg.ACLResourceTypeTransactionalId && (len(scope.ownTopics) == 0 || isCopied && (len(scope.released) > 0 || isLiteral(a))):

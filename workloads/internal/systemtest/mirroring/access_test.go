@@ -69,6 +69,31 @@ func TestPrefixStaysUnlessItCoversOwnResources(t *testing.T) {
 	dest.await(0, "acl list", "ALL +TOPIC +LITERAL +shop-orders", "!PREFIXED", "!late")
 }
 
+func TestRevokedPrefixDoesNotReturnAsLiterals(t *testing.T) {
+	t.Parallel()
+	source, dest := startWithACLs(t), startWithACLs(t)
+	source.run("topic create app-a", "acl create --operation Read --pattern prefixed --topic app- --principal bob --principal eve")
+	dest.run("link create old --from " + source.Nodes[0].Addr)
+	dest.await(0, "acl list --principal eve", "PREFIXED")
+	dest.run("acl delete --principal eve", "topic create app-own")
+	dest.await(0, "acl list --principal bob", "app-a", "!PREFIXED")
+	dest.expect(0, "acl list", "!eve")
+}
+
+func TestDenialOnAnOwnTopicLastsAsLongAsTheKeptGrant(t *testing.T) {
+	t.Parallel()
+	source, dest := startWithACLs(t), startWithACLs(t)
+	const create = "acl create --operation Read --pattern prefixed --principal "
+	source.run("topic create app-a", "topic create app-b", create+"* --topic app-",
+		create+"eve --deny --topic app-secret --topic app-unused")
+	dest.run("link create old --from " + source.Nodes[0].Addr)
+	dest.await(0, "acl list", "ALLOW +READ +TOPIC +PREFIXED", "app-secret", "app-unused")
+	dest.run("link promote old --topic app-a", "topic create app-secret-x")
+	source.run("acl delete --principal eve")
+	dest.await(0, "acl list", "!app-unused")
+	dest.expect(0, "acl list --principal eve", "app-secret")
+}
+
 func TestGrantsThatExistOnlyHereAreReported(t *testing.T) {
 	t.Parallel()
 	source, dest := startWithACLs(t), startWithACLs(t)
