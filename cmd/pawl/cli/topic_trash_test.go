@@ -32,6 +32,7 @@ func TestCommandsLeadBackToTheDeletedTopic(t *testing.T) {
 	p.ok("b", "produce", "orders")
 	advice := "topic undelete " + names[0] + " --as orders --replace"
 	p.refused(ExitFailure, advice, "topic", "undelete", names[0])
+	p.refused(ExitUsage, advice, "topic", "undelete", "orders", "--replace")
 	p.warns(advice, "orders@")
 	p.expect("consume orders --from start --count 1", "^a$")
 	p.line("topic undelete orders --as substitute")

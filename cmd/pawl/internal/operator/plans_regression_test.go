@@ -263,7 +263,8 @@ func TestUndeleteAdvisesNoFinalDeletion(t *testing.T) {
 		if j := w.run(command{line: "topic undelete orders"}); j.status == 0 || strings.Contains(j.output(), "topic delete") {
 			w.fail(announced, "the advice erases the new topic")
 		}
-		w.says(w.site, 1, "is in use", "topic undelete orders --replace")
+		trashName := regexp.MustCompile(`orders@[\w-]+`).FindString(w.query(w.site, "topic list --deleted").output())
+		w.says(w.site, 1, "is in use", "topic undelete --replace "+trashName)
 		w.must("topic undelete orders --as events")
 	})
 }
