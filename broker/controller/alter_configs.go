@@ -233,7 +233,7 @@ func (d *draft) alterBroker(name string, ops []configOp, replaceAll bool) error 
 	if err := cmp.Or(checkConnectionLimits(d, node, records), d.checkInheritedConfigs(node, records)); err != nil {
 		return err
 	}
-	records = append(records, releaseDefaults(d.image, node, ops, records)...)
+	records = append(records, releaseDefaults(d.image, node, ops)...)
 	return d.addConfigRecords(records, func(next metadata.Image) []metadata.Record {
 		// A lower default of min.insync.replicas may let partitions commit again, which ends their ELRs.
 		var elrChanges []metadata.Record

@@ -35,11 +35,7 @@ func recordDefaults(s *sequence, node metadata.NodeID, tags *kmsg.Tags) {
 	if old == string(text) || len(text) > maxDefaultsBytes {
 		return
 	}
-	record := &metadata.ConfigureBroker{Node: metadata.ControllerStaticConfig, Name: name, Value: string(text), Unset: len(text) == 0}
-	s.prepend(record)
-	if old != "" && !changesRole {
-		s.records = append(s.records, applied(s.image, record).ReleaseDefaults(s.image)...)
-	}
+	s.prepend(&metadata.ConfigureBroker{Node: metadata.ControllerStaticConfig, Name: name, Value: string(text), Unset: len(text) == 0})
 }
 
 // removeDefaults forgets the defaults of a node that leaves the cluster.
@@ -50,16 +46,15 @@ func removeDefaults(s *sequence, node metadata.NodeID) {
 	}
 }
 
-// releaseDefaults returns the records that release retained defaults after a change of a node's dynamic settings. A
-// cluster-wide request releases each setting that it names, even if it changes nothing else.
-func releaseDefaults(image metadata.Image, node metadata.NodeID, ops []configOp, changes []metadata.Record) []metadata.Record {
-	var names []string
+// releaseDefaults returns the records that release the retained value of each setting that a cluster-wide request
+// names, even if it changes nothing else.
+func releaseDefaults(image metadata.Image, node metadata.NodeID, ops []configOp) (records []metadata.Record) {
 	for _, op := range ops {
-		if node == metadata.EveryBroker {
-			names = append(names, op.name)
+		if r, ok := image.ReleaseDefault(op.name); ok && node == metadata.EveryBroker {
+			records = append(records, r)
 		}
 	}
-	return applied(image, changes...).ReleaseDefaults(image, names...)
+	return records
 }
 
 // overriddenDefaults returns a notice if a change of a broker resource has set values that topics do not inherit.

@@ -81,7 +81,7 @@ func (c *defaultsCluster) expect(name, want string) {
 	}
 }
 
-func TestRetentionOutlastsItsBrokerUntilAllFilesChange(t *testing.T) {
+func TestRetentionOutlastsItsBrokerUntilItIsReleased(t *testing.T) {
 	for name, leave := range map[string]func(*defaultsCluster){
 		"unregistered": func(c *defaultsCluster) { c.unregister(3) },
 		"controller":   func(c *defaultsCluster) { c.start(3, metadata.ControllerRole) },
@@ -98,6 +98,8 @@ func TestRetentionOutlastsItsBrokerUntilAllFilesChange(t *testing.T) {
 			c.start(1, "", "log.retention.ms=9")
 			c.expect("retention.ms", "-1")
 			c.start(2, "", "log.retention.ms=9")
+			c.expect("retention.ms", "-1")
+			c.apply(releaseDefaults(c.image, metadata.EveryBroker, []configOp{{name: "log.retention.ms"}})...)
 			c.expect("retention.ms", "9")
 		})
 	}

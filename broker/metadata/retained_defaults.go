@@ -1,11 +1,12 @@
 package metadata
 
 // Only a change of a setting shortens a retention. When the broker whose value keeps the most leaves or becomes a
-// dedicated controller, the cluster retains that value until the setting is next changed.
+// dedicated controller, the cluster retains that value until a cluster-wide change names the setting.
 
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // retainDefault is a record that retains a value of a broker setting, or releases it. It needs LevelClusterDefaults.
@@ -76,23 +77,8 @@ func (m Image) RetainDefaults(before Image) (records []Record) {
 	return records
 }
 
-// ReleaseDefaults returns the records that release the retained values of the named settings, and of those that a
-// change since an earlier image has made the same on all brokers.
-func (m Image) ReleaseDefaults(before Image, names ...string) (records []Record) {
-	for _, d := range dataDefaults {
-		if _, ok := findValue(m.retainedDefaults(), d.name); !ok {
-			continue
-		}
-		values := d.brokerValues(m)
-		if slices.Contains(names, d.name) || len(values) == 1 && !slices.Equal(values, d.brokerValues(before)) {
-			records = append(records, &retainDefault{Config: Config{Name: d.name}, Release: true})
-		}
-	}
-	return records
-}
-
-// brokerValues returns the distinct values that the brokers have.
-func (d dataDefault) brokerValues(m Image) []string {
-	brokers := slices.DeleteFunc(m.nodeSettings(), func(n nodeSettings) bool { return n.role == ControllerRole })
-	return d.resolve(brokers, nil, m.FeatureLevel()).Values
+// ReleaseDefault returns the record that releases the retained value of a setting, if there is one.
+func (m Image) ReleaseDefault(name string) (Record, bool) {
+	_, ok := findValue(m.retainedDefaults(), name)
+	return &retainDefault{Config: Config{Name: strings.Clone(name)}, Release: true}, ok
 }
