@@ -33,7 +33,7 @@ func (d disk) create(t *testing.T, fileSystem string) {
 
 func (d disk) mount(t *testing.T)   { run(t, "mount", "-o", "loop", d.image(), string(d)) }
 func (d disk) unmount(t *testing.T) { run(t, "umount", string(d)) }
-func (d disk) freeze(t *testing.T)  { run(t, "fsfreeze", "--freeze", string(d)) }
+func (d disk) freeze(t *testing.T)  { run(t, "flock", string(d), "fsfreeze", "--freeze", string(d)) }
 func (d disk) thaw(t *testing.T)    { run(t, "fsfreeze", "--unfreeze", string(d)) }
 
 // fill gives all free space to the ballast file.

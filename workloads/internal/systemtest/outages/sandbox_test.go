@@ -34,17 +34,23 @@ const (
 
 // initScript is process 1 of a sandbox. When it exits, the kernel kills the other processes and releases the
 // namespaces, mounts and loop devices. Only a frozen file system would remain, so the script thaws those, however the
-// test has ended. /etc/resolv.conf may be a link into /run.
+// test has ended. SIGTERM only interrupts the wait, since a dying parent may send it once for each of its threads. The
+// lock waits for a freeze in progress. /etc/resolv.conf may be a link into /run.
 const initScript = `
 resolver=$(readlink -m /etc/resolv.conf)
 mount -n -t proc proc /proc
 mount -n -t tmpfs tmpfs /run
 mkdir ` + scratch + `
 case $resolver in /run/*) install -D /dev/null "$resolver"; esac
-trap 'kill -KILL $! 2>/dev/null || :; for d in ` + scratch + `/*/data; do fsfreeze -u $d 2>/dev/null || :; done' EXIT
-trap 'exit 1' TERM PIPE
+set +e
+trap : TERM
 "$@" &
-wait $!`
+wait $!
+status=$?
+exec 2>/dev/null
+kill -KILL $!
+for disk in ` + scratch + `/*/data; do flock $disk fsfreeze --unfreeze $disk; done
+exit $status`
 
 func inSandbox() bool { return os.Getenv(sandboxVariable) != "" && os.Getppid() == 1 }
 
