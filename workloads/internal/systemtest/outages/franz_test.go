@@ -98,7 +98,8 @@ func franzRelay(ctx context.Context, session *kgo.GroupTransactSession) error {
 	for ; ; time.Sleep(pace) {
 		var copies []*kgo.Record
 		for _, r := range session.PollFetches(ctx).Records() {
-			copies = append(copies, &kgo.Record{Topic: "franz-go-copy", Partition: r.Partition, Key: r.Key, Value: r.Value})
+			copies = append(copies,
+				&kgo.Record{Topic: "franz-go-copy", Partition: r.Partition, Key: r.Key, Value: r.Value})
 		}
 		if err := session.Begin(); err != nil {
 			return err

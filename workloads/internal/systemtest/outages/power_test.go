@@ -15,8 +15,8 @@ import (
 
 var powerCuts = flag.Int("cuts", 10, "power cuts in each row of TestPowerCuts")
 
-// TestPowerCuts cuts the power of all nodes at once, under load. The control with pawl.flush=os must lose records, which
-// shows that a cut discards what was not synced.
+// TestPowerCuts cuts the power of all nodes at once, under load. The control with pawl.flush=os must lose records,
+// which shows that a cut discards what was not synced.
 func TestPowerCuts(t *testing.T) {
 	tb := newTable(t, "file system", "`pawl.commit`", "`pawl.flush`", "cuts", "acknowledged", "lost")
 	for _, fileSystem := range []string{"ext4", "xfs"} {
