@@ -34,6 +34,7 @@ const (
 	tieringID
 	schemaRouterID
 	schemaLookupsID
+	relayID
 	numComponents
 )
 
@@ -67,6 +68,7 @@ func (n *Node) initComponents() {
 	hooks[membershipID] = n.membershipHooks()
 	hooks[forwarderID] = n.forwarderHooks()
 	hooks[fetcherID] = n.fetcherHooks()
+	hooks[relayID] = n.relayHooks()
 
 	n.coordinators, hooks[coordinatorsID] = hosting.New(n.viewFor(coordinatorsID))
 	n.groups = groupnode.New(&n.shared, n.coordinators, &n.admission.ACLs, n.env.Rand)
@@ -132,6 +134,9 @@ func (n *Node) call(from componentID, to metadata.NodeID, seq uint64, r wire.Req
 	case n.env.Peers == nil:
 		n.handlePeerReply(PeerReply{From: to, Call: CallID(id), Err: wire.ErrPeerGone})
 	default:
+		if from != relayID {
+			to, r.Body = n.nextHop(to, r.Body)
+		}
 		n.env.Peers.Call(to, CallID(id), r.Body)
 	}
 }

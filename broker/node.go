@@ -89,6 +89,7 @@ type Node struct {
 	monitor    *monitor.Monitor // nil while the node recovers, or if it is off
 	timePeak   timePeak
 	linkCalls  linkCalls
+	relay      relay
 
 	admission    *admission.Pipeline
 	coordinators *hosting.Set
@@ -144,6 +145,7 @@ func (n *Node) Step(ev Event) {
 		n.connClosed(ev.Conn)
 	case PeerReply:
 		n.meters.peers.CallDone(ev.From, uint64(ev.Call), ev.Err, now)
+		n.relay.observe(ev, now)
 		n.handlePeerReply(ev)
 	case PeerDown:
 		n.handlePeerDown(ev.Peer)

@@ -58,6 +58,9 @@ func (n *Node) handleRequest(r *Request) {
 	if !n.admission.Admit(a, r.ref()) {
 		return
 	}
+	if !fromClient && !r.Forwarded && n.relayRequest(r) {
+		return
+	}
 	// The controller rejects the changes of a disputed cluster's metadata.
 	if err := n.Disputed(); err != nil && (a.Key == kmsg.Produce || a.Key == kmsg.OffsetCommit) {
 		n.shared.Fail(r.ref(), fmt.Errorf("%w: %w", wire.ErrTimedOut, err))

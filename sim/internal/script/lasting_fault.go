@@ -4,13 +4,16 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/swarm"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // maxOutage is the promised bound on a client's wait for a success, if it can reach a healthy majority.
@@ -57,6 +60,7 @@ func (f lastingFault) play(e *env) {
 	}
 	e.create(topic, 1, replicas...)
 	e.produce(acksAll, message{})
+	e.retry(&kmsg.FindCoordinatorRequest{CoordinatorType: 1, CoordinatorKeys: []string{group}})
 	clients := e.startDefaultClients()
 	e.await("the clients start", func() bool {
 		return !slices.ContainsFunc(clients, func(c *defaultClient) bool { return c.succeededAt == 0 })
@@ -79,6 +83,28 @@ func (f lastingFault) play(e *env) {
 				"node %d %s, and %s's %s has not succeeded for %v", victim, f.name, c.name, c.api.Name(), limit)
 		}
 	}
+	e.commitTransaction()
+}
+
+// commitTransaction needs the coordinator and the leader to reach each other, whichever nodes they are.
+func (e *env) commitTransaction() {
+	s := txnSession{Producer: record.Producer{ID: record.NoProducer, Epoch: -1}, name: group}
+	retry := func(topic string, req kmsg.Request) (resp kmsg.Response) {
+		t, _ := e.Check.Newest().Topic(topic)
+		err := driver.Retry{For: maxOutage, Pause: clientBackoff}.Do(driver.Stepping(e.Cluster), func() error {
+			p, _ := e.Check.Newest().Partition(t.ID, 0)
+			resp = e.send(e.conns, max(p.Leader, 1), req)()
+			return kerr.ErrorForCode(kafka.ErrorCode(resp))
+		})
+		e.require(err == nil, "%s of a transaction keeps failing: %v", kmsg.NameForKey(req.Key()), err)
+		return resp
+	}
+	granted := retry(metadata.TransactionState, s.init(longTxnMillis)).(*kmsg.InitProducerIDResponse)
+	s.ID, s.Epoch = record.ProducerID(granted.ProducerID), record.ProducerEpoch(granted.ProducerEpoch)
+	retry(metadata.TransactionState, s.addPartition())
+	retry(topic, s.produce(e))
+	retry(metadata.TransactionState, s.end(true))
+	retry(metadata.TransactionState, s.addPartition()) // is rejected until the marker is written
 }
 
 // bootWithCommit starts a cluster with three voters, a minimum ISR of 2 and a value of pawl.commit.
@@ -87,7 +113,7 @@ func (e *env) bootWithCommit(nodes int64, mode string) {
 	if mode == "quorum" {
 		e.config.Commit = swarm.QuorumByDefault
 	}
-	e.boot(nodes, 3, metadata.Config{Name: metadata.CommitConfig, Value: mode})
+	e.boot(nodes, 3, metadata.Config{Name: metadata.CommitConfig, Value: mode}, cluster.Setting("transaction.state.log.num.partitions", 1))
 }
 
 func (e *env) startDefaultClients() (clients []*defaultClient) {

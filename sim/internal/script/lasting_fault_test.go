@@ -6,6 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
 func TestDefaultClientsOutlastEachFault(t *testing.T) {
@@ -75,5 +78,19 @@ func TestLeaderGivesUpAfterLosingItsFollowersInTurn(t *testing.T) {
 		e.block(2, 4)
 		e.produce(1, message{})
 		e.await("the followers commit without the leader", func() bool { return e.partition().Leader == 4 && e.inSync(3) })
+	})
+}
+
+func TestTransactionCommitsAcrossABrokenLink(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.boot(3, 1, cluster.Setting("transaction.state.log.num.partitions", 1))
+		e.retry(&kmsg.FindCoordinatorRequest{CoordinatorType: 1, CoordinatorKeys: []string{group}})
+		move := reassignment(2, 1, 3)
+		move.Topics[0].Topic = metadata.TransactionState
+		e.request(1, move)
+		e.send(e.conns, 1, &kmsg.ElectLeadersRequest{TimeoutMillis: timeoutMillis})()
+		e.create(topic, 1, 3, 1)
+		e.block(2, 3)
+		e.commitTransaction()
 	})
 }
