@@ -7,7 +7,6 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/controller"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/wire"
 )
 
 func init() { registerHandler(handleMetadata) }
@@ -30,11 +29,4 @@ func handleMetadata(n *Node, r *Request, req *kmsg.MetadataRequest) {
 func namesLeader(resp *kmsg.MetadataResponse, node metadata.NodeID) bool {
 	isLeader := func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader == int32(node) }
 	return slices.ContainsFunc(resp.Topics, func(t kmsg.MetadataResponseTopic) bool { return slices.ContainsFunc(t.Partitions, isLeader) })
-}
-
-// replyToLookup responds to a client that looks for a leader or coordinator. If it needs another broker and this one's
-// metadata is stale, the connection is then closed, since clients repeat a lookup on a connection that they have.
-func (n *Node) replyToLookup(r *Request, body wire.Body, needsOther bool) {
-	resp := wire.Response{Body: body, Close: needsOther && r.Peer == wire.NoPeer && n.partitionTable.MetadataStale()}
-	n.out.Replies = append(n.out.Replies, wire.Reply{Caller: r.Caller, Response: resp})
 }

@@ -142,6 +142,7 @@ func (n *Node) quorumSaved(err error) {
 
 // handlePeerDown handles the hint that another node's process has exited.
 func (n *Node) handlePeerDown(peer metadata.NodeID) {
+	n.observeExit(peer)
 	if n.monitor != nil {
 		n.monitor.PeerDown(peer, n.env.Clock.Now())
 	}

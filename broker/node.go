@@ -91,6 +91,9 @@ type Node struct {
 	linkCalls  linkCalls
 	relay      relay
 
+	// exitedUntil has the time until which each peer counts as not running; see observeExit.
+	exitedUntil map[metadata.NodeID]clock.Instant
+
 	admission    *admission.Pipeline
 	coordinators *hosting.Set
 	groups       groupnode.Component
@@ -108,7 +111,7 @@ func New(cfg Config, env Env) *Node {
 	meters := newMeters(&env)
 	n := &Node{
 		cfg: cfg, env: env, meters: meters, logLevel: cfg.Broker.Text("pawl.log.level"),
-		partitionTable: partition.New(cfg.Partition, env.Rand),
+		partitionTable: partition.New(cfg.Partition, env.Rand), exitedUntil: map[metadata.NodeID]clock.Instant{},
 	}
 	n.initComponents()
 	n.openDirs()

@@ -94,3 +94,21 @@ func TestTransactionCommitsAcrossABrokenLink(t *testing.T) {
 		e.commitTransaction()
 	})
 }
+
+func TestOnlyASurvivorKeepsTheConnectionOfALookup(t *testing.T) {
+	for _, othersExit := range []bool{true, false} {
+		mustPlay(t, func(e *env) {
+			e.bootWithCommit(3, "isr")
+			e.create(topic, 1, 1, 2, 3)
+			if othersExit {
+				e.kill(2, 3)
+			} else {
+				e.block(1, 2, 3)
+			}
+			e.RunFor(10 * time.Second)
+			e.request(1, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new(topic)}}}, kerr.LeaderNotAvailable)
+			e.RunFor(time.Second)
+			e.requireEqual("the connection is open", e.conns.Connected(0), othersExit)
+		})
+	}
+}

@@ -1,0 +1,37 @@
+package broker
+
+import (
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// exitedFor is how long a PeerDown event counts. It recurs with each refused attempt to reconnect.
+const exitedFor = 3 * time.Second
+
+// replyToLookup responds to a client that looks for a leader or coordinator. Clients repeat a lookup on a connection that
+// they have, so that is closed if the client needs another broker, and others may have newer metadata.
+func (n *Node) replyToLookup(r *Request, body wire.Body, needsOther bool) {
+	sendAway := needsOther && r.Peer == wire.NoPeer && n.partitionTable.MetadataStale() && !n.quorumHasExited()
+	n.out.Replies = append(n.out.Replies, wire.Reply{Caller: r.Caller, Response: wire.Response{Body: body, Close: sendAway}})
+}
+
+// observeExit takes a PeerDown event. Refusals that begin only once this node is cut off may be those of a firewall.
+func (n *Node) observeExit(peer metadata.NodeID) {
+	if now := n.env.Clock.Now(); !n.partitionTable.MetadataStale() || now < n.exitedUntil[peer] {
+		n.exitedUntil[peer] = now.Add(exitedFor)
+	}
+}
+
+// quorumHasExited reports whether so many voters' processes have ended that the others have no controller either. This
+// node may then be a client's last connection, without which some applications exit.
+func (n *Node) quorumHasExited() bool {
+	voters, running := n.Quorum().AppendVoters(nil), 0
+	for _, v := range voters {
+		if n.env.Clock.Now() >= n.exitedUntil[metadata.NodeID(v)] {
+			running++
+		}
+	}
+	return 2*running <= len(voters)
+}
