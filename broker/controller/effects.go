@@ -125,7 +125,12 @@ func (c *Controller) defaultsEffects(before, after metadata.Image, now bool) []i
 			reserve = impact.ChangeReserve(value(before), value(after))
 		}
 	}
-	return slices.Concat(impact.ChangeTrash(impact.Trash(from), impact.Trash(to)), reserve, c.settingsEffects(before, after, after.AllTopics(), now))
+	offsetsMinutes := func(image metadata.Image) int64 {
+		return c.cfg.Broker.WithDynamic(image, metadata.EveryBroker).Int("offsets.retention.minutes")
+	}
+	offsets := impact.ChangeOffsetsRetention(offsetsMinutes(before), offsetsMinutes(after))
+	return slices.Concat(impact.ChangeTrash(impact.Trash(from), impact.Trash(to)), reserve, offsets,
+		c.settingsEffects(before, after, after.AllTopics(), now))
 }
 
 // relevantDefaults returns a text that differs between any two configurations whose defaults have other effects.

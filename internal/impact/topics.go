@@ -84,6 +84,15 @@ func ChangeTrash(before, after Trash) []Effect {
 	return []Effect{{Kind: LessDurable, Subject: "every topic", Reason: fmt.Sprintf("later deletions can be undone for %v instead of %v", after, before)}}
 }
 
+// ChangeOffsetsRetention returns the effects of changing offsets.retention.minutes.
+func ChangeOffsetsRetention(before, after int64) []Effect {
+	if after >= before {
+		return nil
+	}
+	reason := fmt.Sprintf("their committed offsets are deleted after %d minutes instead of %d", after, before)
+	return []Effect{{Kind: Irreversible, Subject: "idle groups", Reason: reason}}
+}
+
 // ReserveSetting is the broker setting of ChangeReserve.
 const ReserveSetting = "pawl.disk.reserve.bytes"
 

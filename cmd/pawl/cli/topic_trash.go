@@ -62,7 +62,7 @@ the one that was deleted last comes back. Select another by its name in the tras
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&replace, "replace", false, "if another topic has taken the name, move that one to the trash")
+	cmd.Flags().BoolVar(&replace, "replace", false, "if another topic has taken the name, move that one to the trash; NAME must be a name in the trash")
 	cmd.Flags().StringVar(&as, "as", "", "a new name for the topic, whose ACLs then apply to its records; the command says whose access changes")
 	return cmd
 }

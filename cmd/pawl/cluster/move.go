@@ -46,7 +46,7 @@ func moveCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "move TOPIC PARTITION --to NODES", Aliases: []string{"reassign"}, Short: "Reassign the replicas of a partition",
 		Long: `Reassign a partition to the given nodes; the first is the preferred leader. New replicas catch up before old ones are
-removed, so the partition stays available. It rejects fewer replicas than min.insync.replicas. The command waits for
+removed, so the partition stays available. It warns of fewer replicas than min.insync.replicas. The command waits for
 completion, and says what blocks or limits it. If it is interrupted, the reassignment continues; see pawl cluster moves.`,
 		Args: cli.Positional("TOPIC", "PARTITION"),
 		Example: `  pawl cluster move orders 0 --to 2,3,1

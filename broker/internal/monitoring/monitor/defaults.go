@@ -43,7 +43,7 @@ func differingDefaults(image metadata.Image) (problems []health.Problem) {
 			NextStep: "give all nodes the same value and restart them",
 		}
 		if d.Shared {
-			p.Cause = fmt.Sprintf("until they agree, every node applies %q", d.Safest)
+			p.Cause = fmt.Sprintf("until they agree, every node applies %s=%s", d.Name, d.Safest)
 		}
 		switch {
 		case isPending:
@@ -51,7 +51,7 @@ func differingDefaults(image metadata.Image) (problems []health.Problem) {
 			p.Cause = "it would stop writes to a partition that has too few in-sync replicas"
 			p.NextStep = "bring the missing replicas back in sync"
 		case d.Retained:
-			p.Cause = fmt.Sprintf("every node still applies %q, so that the broker's removal deletes nothing", d.Safest)
+			p.Cause = fmt.Sprintf("every node still applies %s=%s, so that the broker's removal deletes nothing", d.Name, d.Safest)
 			p.NextStep = "to apply the brokers' value and delete what it does not keep, run pawl cluster config "
 			if isSet {
 				p.NextStep += fmt.Sprintf("--set %s=%s", d.Name, clusterWide)

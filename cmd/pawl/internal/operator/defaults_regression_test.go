@@ -63,6 +63,7 @@ func TestUnregisteringChangesNoRetention(t *testing.T) {
 		w.says(w.site, 0, "keeps the retention", fmt.Sprint("cluster unregister ", n.id))
 		w.inherits("retention.ms", "-1")
 		w.says(w.site, 0, "99999", "cluster config --node 1")
+		w.says(w.site, 0, "committed offsets are deleted", "cluster config --delete offsets.retention.minutes --dry-run")
 		w.endDifference()
 		w.inherits("retention.ms", "604800000")
 	})
