@@ -125,6 +125,9 @@ func (l *leader) setMetadata(tiered bool, remote *metadata.RemoteLog) {
 	}
 	l.proposal, l.proposeAt = nil, 0
 	l.outdateAudit(old)
+	if len(l.skips.waiting) > 0 {
+		l.m.out.Loaded = append(l.m.out.Loaded, l.id)
+	}
 	if l.repair.proposed || remote.Generation != old.Generation {
 		l.repair.objects, l.repair.proposed = nil, false
 		l.corruption, l.presence.until = corruption{}, 0

@@ -42,7 +42,7 @@ type sighting struct {
 }
 
 // FollowerStart returns the offset at which a follower's empty log is to start, which is at least from. It returns
-// ErrPending until that is decided. Out.Loaded or a change of the remote log then says when to repeat the call.
+// ErrPending until that is decided. Out.Loaded then says when to repeat the call.
 func (m *Manager) FollowerStart(id storage.LogID, follower metadata.NodeID, from record.Offset, now clock.Instant) (record.Offset, error) {
 	l := m.leaders[id]
 	if l == nil || !l.recordsSkips() {
