@@ -72,9 +72,12 @@ func TestScenarioMaintenance(t *testing.T) {
 func TestScenarioComparison(t *testing.T) {
 	r := decodeOutput[comparison.Result](t, "compare", "--scenario", remoteZone, "--vary", "acks=1,all", "--seeds", "1-2", "--jobs", "1")
 	one, all := r.Variants[0].Runs[1], r.Variants[1].Runs[1]
-	// Only the second partition has its leader in the producer's zone.
-	if one.Lost == 0 || one.Scenario.Partitions[1].Lost != one.Lost || one.Scenario.Stopped != 1 || all.Lost > 0 || all.Scenario.Stopped != 2 {
+	// Only the second partition has its leader in the producer's zone. With acks=1 it stops once that is suspended.
+	if one.Lost == 0 || one.Scenario.Partitions[1].Lost != one.Lost || one.Scenario.Stopped != 2 || all.Lost > 0 || all.Scenario.Stopped != 2 {
 		t.Errorf("acks=1: %+v\nacks=all: %+v", one.Scenario, all.Scenario)
+	}
+	if stopped := one.Scenario.Partitions[1].Stopped; stopped > all.Scenario.Partitions[1].Stopped-3*time.Second {
+		t.Errorf("with acks=1, the isolated leader stops for %v, nearly as long as with acks=all", stopped)
 	}
 	if r.Variants[0].Estimates["longest_outage"] == nil {
 		t.Errorf("metrics: %+v", r.Metrics)
