@@ -259,6 +259,11 @@ func (s *Sessions) GrantLease(req *kmsg.BrokerHeartbeatRequest, resp *kmsg.Broke
 // and how long it then waits for heartbeats before it fences any broker.
 const PauseThreshold = 500 * time.Millisecond
 
+// MinPause returns PauseThreshold, or as little as half of it if a session could expire in a shorter pause.
+func (s *Sessions) MinPause() time.Duration {
+	return min(PauseThreshold, max(s.cfg.Timeout, PauseThreshold)/2)
+}
+
 // ExtendAfterPause reports that this node was paused, so that heartbeats may be waiting unread.
 // It extends all sessions, which would otherwise expire at once.
 //

@@ -202,7 +202,7 @@ func (o *Office) NextWake() clock.Instant {
 // brokers and electing preferred leaders.
 func (o *Office) Wake(now clock.Instant, out *Out) {
 	// A long gap between wakes means that this process was paused, so heartbeats may be waiting unread.
-	if now.Sub(o.lastWake) > controller.PauseThreshold {
+	if now.Sub(o.lastWake) > o.sessions.MinPause() {
 		o.sessions.ExtendAfterPause(now)
 	}
 	o.lastWake = now
