@@ -624,6 +624,9 @@ func (m *Member) HandleResponse(seq uint64, resp any, err error, now clock.Insta
 // broker whose connection was reset, and does not wait for two full intervals.
 const maxHeartbeatBackoff = 100 * time.Millisecond
 
+// registrationWait is how long an accepted registration may take to appear in the image before it is repeated.
+const registrationWait = 2 * time.Second
+
 // retryRegistration schedules another registration within a heartbeat interval.
 func (m *Member) retryRegistration(now clock.Instant) {
 	m.registerSeq = 0
@@ -633,7 +636,11 @@ func (m *Member) retryRegistration(now clock.Instant) {
 func (m *Member) handleRegistrationResponse(resp *kmsg.BrokerRegistrationResponse, now clock.Instant, out *Out) {
 	switch resp.ErrorCode {
 	case 0:
-		return // the registration takes effect when it appears in the image
+		// The registration takes effect when it appears in the image. It never does if a late one of an earlier process
+		// has replaced it by then.
+		m.registerSeq = 0
+		m.nextSendAt = min(m.nextSendAt, now.Add(registrationWait))
+		return
 	case wire.Code(metadata.ErrNotController):
 		// This is normal during an election, so retry without a warning.
 	case wire.Code(metadata.ErrInconsistentClusterID):
