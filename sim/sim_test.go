@@ -153,7 +153,6 @@ func TestRareSeedsPass(t *testing.T) {
 		10319509: "one entry fences and elects the restarted target of a reassignment",
 		20254:    "a follower of an idle partition waits for the commit of its skip",
 		20448:    "a controller pauses for most of a short session",
-		20586:    "a late registration replaces one that its node has not applied yet",
 		10000049: "one step commits records and expires them",
 	} {
 		if r := run(t, seed, drawn(t, seed, swarm.Options{Faults: "all"})); r.Verdict != sim.OK {

@@ -432,3 +432,18 @@ func TestPreviousEpochOnlyAfterACleanShutdown(t *testing.T) {
 		}
 	}
 }
+
+func TestAReplacedRegistrationIsRepeated(t *testing.T) {
+	var out Out
+	m := New(testConfig())
+	m.SetController(2, 0, &out)
+	m.Recovered([16]byte{9}, nil, false, 0, &out)
+	m.HandleResponse(one(t, &out).Seq, kmsg.NewPtrBrokerRegistrationResponse(), nil, 0, &out)
+	const earlierProcess = 2
+	m.SetImage(image(t, earlierProcess, 6), 10, ms, &out)
+	none(t, &out)
+	m.Wake(clock.Instant(registrationWait), &out)
+	if req := one(t, &out).Req; req.Key() != kmsg.BrokerRegistration.Int16() {
+		t.Errorf("sent %T, want a registration", req)
+	}
+}
