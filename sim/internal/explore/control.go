@@ -82,6 +82,7 @@ func (vs *views) intern(image metadata.Image) *view {
 		t, _ := image.TopicByID(p.Topic)
 		v.quorumCommit = t.Config(metadata.BrokerConfig{}).QuorumCommit
 	}
+	// Broker.Disconnected stays false. It only shortens the lag timer, which the search may fire at any step.
 	for b := range image.Brokers() {
 		v.brokers = append(v.brokers, replica.Broker{ID: b.Node, Epoch: b.Epoch, Active: b.Active()})
 	}
