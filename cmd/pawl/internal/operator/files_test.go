@@ -29,11 +29,15 @@ var fileGenerators = []generator{
 		if w.chance(8) {
 			files[0] = w.truncate(files[0])
 		}
-		return pawl(func(*observation, string) error {
+		return pawl(func(_ *observation, output string) error {
 			if w.linkSource != nil && w.linkSource.status.State == "active" { // it may have changed its mirrors since
 				return nil
 			}
-			for _, file := range files {
+			applied := files
+			if strings.Contains(output, "the earlier one is ignored") {
+				applied = files[1:]
+			}
+			for _, file := range applied {
 				if j := w.query(w.site, "cluster diff --ignore-extras --file %s", file); strings.Contains(j.output(), "differs from") {
 					return fmt.Errorf("the cluster differs from %s:\n%s", file, j.output())
 				}
