@@ -45,6 +45,8 @@ var (
 	checksText string
 	//go:embed assertions.txt
 	assertionsText string
+	//go:embed removed.txt
+	removedText string
 
 	catalog, assertions = parse(checksText), parse(assertionsText)
 	kinds               = map[string]Kind{}
@@ -111,6 +113,9 @@ func None() Selection {
 // Validate returns an error if the selection names a check that is unknown or required.
 func (s Selection) Validate() error {
 	for _, name := range s.Skip {
+		if slices.ContainsFunc(parse(removedText), func(c Check) bool { return c.Name == name }) {
+			continue
+		}
 		all := All()
 		switch i := slices.IndexFunc(all, func(c Check) bool { return c.Name == name }); {
 		case i < 0:

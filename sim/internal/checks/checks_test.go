@@ -88,6 +88,7 @@ func TestSelection(t *testing.T) {
 		{Selection{PromisesOnly: true}, []string{design, assertion}},
 		{Selection{Skip: []string{promise}}, []string{promise}},
 		{Selection{Skip: []string{assertion}}, []string{assertion}},
+		{Selection{Skip: []string{"the best replica is elected"}}, nil}, // a removed check
 		{None(), []string{promise, design, assertion}},
 	} {
 		if err := test.selection.Validate(); err != nil {

@@ -25,13 +25,9 @@ const (
 	CorruptHeader Name = "corrupt-header"
 	// CorruptResponse says that a node may have served bytes that changed after it had verified them.
 	CorruptResponse Name = "corrupt-response"
-	// DelayConfirmation says that a follower keeps records which its leader lacks after an unverified election.
-	DelayConfirmation Name = "delay-confirmation"
 	// DelayCorruptFetch says that a follower has fetched corrupt batches, and pauses for as long as that has lasted. Like the
 	// other Delay exemptions, it is granted for one wait that has exceeded its bound.
 	DelayCorruptFetch Name = "delay-corrupt-fetch"
-	// DelayRescue says that a follower must check a faulty object store before it copies its leader's log.
-	DelayRescue Name = "delay-rescue"
 	// DelayStoreFault says that the object store has had a fault, after which nodes back off.
 	DelayStoreFault Name = "delay-store-fault"
 	// DelayStoreLimits says that reads of the object store wait for each other, because of a quota or a small cache.
@@ -56,7 +52,7 @@ const (
 func Names() []Name {
 	return []Name{
 		AlteredFiles, ClockDrift, CorruptFile, CorruptHeader, CorruptResponse,
-		DelayConfirmation, DelayCorruptFetch, DelayRescue, DelayStoreFault, DelayStoreLimits, DelayThrottle,
+		DelayCorruptFetch, DelayStoreFault, DelayStoreLimits, DelayThrottle,
 		LastCopyLost, LowSpace, ProducerExpiry, ReadError, TrashEviction,
 	}
 }

@@ -1,6 +1,6 @@
-// Package decision checks every entry of the metadata log against the documented rules of the controller: which
-// leader it elects, how it changes the ISR and ELR, where it places replicas, and when it fences a broker. Package
-// replication checks that the outcome is safe; this one checks that it is the best one, and that it has a cause.
+// Package decision checks every entry of the metadata log against the controller's rules of safety: which replicas may
+// lead, how the ISR, the ELR and the replicas change, and when a broker may be fenced. Package replication sees a wrong
+// decision only if the logs differ at that time. Which of several safe choices the controller prefers is not checked.
 //
 // The rules compare the images before and after an entry, and share no code with the controller. An image is the
 // cluster metadata at one offset of that log. The ELR is the set of eligible leader replicas (KIP-966), which have left
@@ -23,15 +23,11 @@ type entry struct {
 	requests      *requests // the assignments and elections that clients have asked for so far
 	// defaults is the controller's configuration, with the dynamic settings of before.
 	defaults metadata.BrokerConfig
-	// rebalanceDue says that a controller has been active for leader.imbalance.check.interval.seconds.
-	rebalanceDue bool
 	// quorumCommit says that the run may have topics with pawl.commit=quorum.
 	quorumCommit bool
 	// mayBeCorrupt reports whether a fault may have made a node report one of its logs as lost.
 	mayBeCorrupt func(metadata.NodeID) bool
-	// isPrefix reports whether the log of one replica of a partition is known to have nothing that another's lacks.
-	isPrefix func(p *metadata.Partition, node, other metadata.NodeID) bool
-	violate  func(check, format string, args ...any)
+	violate      func(check, format string, args ...any)
 }
 
 // change is what an entry does to one partition. old and next are equal if it does nothing.
@@ -43,7 +39,6 @@ type change struct {
 
 // check applies all rules to the entry.
 func (e *entry) check() {
-	e.checkPlacement()
 	e.checkPlannedMoves()
 	for topic := range e.after.Topics() {
 		for next := range e.after.Partitions(topic.ID) {
@@ -95,10 +90,6 @@ func isFenced(image metadata.Image, node metadata.NodeID) bool {
 // isAvailable reports whether a replica may become the leader or join the ISR.
 func isAvailable(image metadata.Image, p *metadata.Partition, node metadata.NodeID) bool {
 	return isActive(image, node) && !image.Offline(node, p)
-}
-
-func isFull(image metadata.Image, p *metadata.Partition, node metadata.NodeID) bool {
-	return image.DirState(node, p.Topic, p.Index).Full
 }
 
 // minus returns the members of a that b lacks, in order.

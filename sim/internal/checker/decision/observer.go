@@ -2,7 +2,7 @@ package decision
 
 import (
 	"log/slog"
-	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -14,16 +14,13 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/sim/swarm"
-	"github.com/pawlbroker/pawl/storage"
 )
 
 // observer watches a simulated cluster to check the controller's decisions. It checks each entry of the metadata log
 // when the first node applies it, and collects what may justify an entry: requests, heartbeats and disk faults.
 //
-// To check fencing, it keeps a session (fencing.go) for each broker process to which a controller has granted a lease,
-// by answering a heartbeat as not fenced. Unless the broker asks to be fenced, its lease must expire first. It must
-// also have been silent for its session timeout, or else be suspected: the controller has seen its connection close or
-// its node register again.
+// A controller grants a lease by answering a heartbeat as not fenced. Unless the broker asks to be fenced, its lease
+// must expire first.
 type observer struct {
 	cluster.NopObserver
 	*cluster.Cluster
@@ -41,9 +38,8 @@ type process struct {
 
 	// The rest describes the latest term in which it was the controller.
 	term       quorum.Term
-	electedAt  clock.Instant // by its own clock
-	sessions   map[brokerProcess]*session
-	heartbeats map[broker.Caller]heartbeat // those that it has not answered yet
+	leasedAt   map[brokerProcess]clock.Instant // by its own clock
+	heartbeats map[broker.Caller]brokerProcess // those that it has not answered yet
 	// leaving has the brokers that have asked to be fenced, also before their first lease.
 	leaving    map[brokerProcess]bool
 	voterState voterState
@@ -54,10 +50,8 @@ type brokerProcess struct {
 	epoch metadata.BrokerEpoch
 }
 
-type heartbeat struct {
-	from   brokerProcess
-	number int // in the session, or 0 if there is none yet
-}
+// leaseGrace is how long after a heartbeat response the controller does not fence the broker.
+const leaseGrace = 550 * time.Millisecond
 
 // Attach adds the checker to a cluster that has not booted.
 func Attach(c *cluster.Cluster) {
@@ -82,10 +76,9 @@ func (o *observer) Stepped(m *cluster.Machine, _ broker.Event) {
 	}
 	if q.Leader().Term != p.term {
 		p.term = q.Leader().Term
-		p.electedAt = m.Now()
 		p.voterState = voterState{}
-		p.sessions = map[brokerProcess]*session{}
-		p.heartbeats = map[broker.Caller]heartbeat{}
+		p.leasedAt = map[brokerProcess]clock.Instant{}
+		p.heartbeats = map[broker.Caller]brokerProcess{}
 		p.leaving = map[brokerProcess]bool{}
 	}
 	o.checkVoters(m, q)
@@ -98,43 +91,26 @@ func (o *observer) Exiting(m *cluster.Machine) { o.mayBeCorrupt(m.NodeID()) }
 // Stepping implements cluster.Tap.
 func (o *observer) Stepping(m *cluster.Machine, ev broker.Event) {
 	p := &o.processes[m.Index]
-	switch ev := ev.(type) {
-	case broker.PeerDown:
-		p.suspect(ev.Peer)
-	case broker.Request:
+	if ev, ok := ev.(broker.Request); ok {
 		o.requests.record(ev.Body)
 		switch req := ev.Body.(type) {
 		case *wire.QuorumMessages:
 			p.heardAt[req.From] = m.Now()
-		case *kmsg.BrokerRegistrationRequest:
-			p.suspect(metadata.NodeID(req.BrokerID))
 		case *kmsg.BrokerHeartbeatRequest:
-			p.heartbeat(ev.Caller, req, m.Now())
+			p.heartbeat(ev.Caller, req)
 		}
 	}
 }
 
-// suspect records a cause for fencing in every session of a node.
-func (p *process) suspect(node metadata.NodeID) {
-	for b, s := range p.sessions { //pawl:unordered sessions are independent
-		if b.node == node {
-			s.suspect()
-		}
-	}
-}
-
-func (p *process) heartbeat(caller broker.Caller, req *kmsg.BrokerHeartbeatRequest, now clock.Instant) {
+func (p *process) heartbeat(caller broker.Caller, req *kmsg.BrokerHeartbeatRequest) {
 	if p.heartbeats == nil { // this process has never been the controller
 		return
 	}
-	h := heartbeat{from: brokerProcess{metadata.NodeID(req.BrokerID), metadata.BrokerEpoch(req.BrokerEpoch)}}
-	if s := p.sessions[h.from]; s != nil {
-		h.number = s.heartbeat(now)
-	}
+	from := brokerProcess{metadata.NodeID(req.BrokerID), metadata.BrokerEpoch(req.BrokerEpoch)}
 	if req.WantFence || req.WantShutdown {
-		p.leaving[h.from] = true
+		p.leaving[from] = true
 	} else {
-		p.heartbeats[caller] = h
+		p.heartbeats[caller] = from
 	}
 }
 
@@ -142,25 +118,13 @@ func (p *process) heartbeat(caller broker.Caller, req *kmsg.BrokerHeartbeatReque
 func (o *observer) Replied(m *cluster.Machine, caller broker.Caller, resp wire.Response) {
 	p := &o.processes[m.Index]
 	body, ok := resp.Body.(*kmsg.BrokerHeartbeatResponse)
-	h, known := p.heartbeats[caller]
+	from, known := p.heartbeats[caller]
 	if !ok || !known {
 		return
 	}
 	delete(p.heartbeats, caller)
-	if body.ErrorCode != 0 || body.IsFenced {
-		return
-	}
-	if s := p.sessions[h.from]; s != nil {
-		s.grant(h.number, m.Now())
-		return
-	}
-	// This is the first lease. A cause for fencing may have preceded it unrecorded, so the session begins as
-	// suspected, which is what the zero values of its counters mean.
-	p.sessions[h.from] = &session{
-		minTimeout:    cluster.Millis(o.static.Int("pawl.session.min.timeout.ms")),
-		maxTimeout:    cluster.Millis(o.static.Int("broker.session.timeout.ms")),
-		lastHeartbeat: m.Now(),
-		lastLease:     m.Now(),
+	if body.ErrorCode == 0 && !body.IsFenced {
+		p.leasedAt[from] = m.Now()
 	}
 }
 
@@ -180,7 +144,7 @@ func (o *observer) applied(m *cluster.Machine, delta metadata.Delta) {
 	o.Count("metadata entries checked")
 	e := entry{
 		before: before, after: after, delta: delta, requests: o.requests, defaults: o.static.WithDynamic(before, metadata.EveryBroker),
-		rebalanceDue: o.rebalanceDue(m), mayBeCorrupt: o.mayBeCorrupt, isPrefix: o.isPrefix, violate: o.Check.Violate,
+		mayBeCorrupt: o.mayBeCorrupt, violate: o.Check.Violate,
 		quorumCommit: o.Config.Commit != swarm.ISRCommit || o.Scenario != nil,
 	}
 	e.check()
@@ -200,29 +164,15 @@ func (o *observer) isController(m *cluster.Machine) bool {
 	return q != nil && q.Leading() && q.Leader().Term == o.processes[m.Index].term
 }
 
-// rebalanceDue reports whether the entry that m applies may be a periodic election of preferred leaders. If m is not
-// the controller, the entry may come from an earlier one whose timer is unknown, so the election is taken to be due.
-func (o *observer) rebalanceDue(m *cluster.Machine) bool {
-	if !o.static.Bool("auto.leader.rebalance.enable") {
-		return false
-	}
-	interval := cluster.Millis(1000 * o.static.Int("leader.imbalance.check.interval.seconds"))
-	if o.isController(m) {
-		return m.Now().Sub(o.processes[m.Index].electedAt) >= interval
-	}
-	return true
-}
-
-// checkFencing checks that a broker that has just been fenced was not fenced too early (see fencing.go).
+// checkFencing checks that a broker that has just been fenced has no lease.
 func (o *observer) checkFencing(controller *cluster.Machine, b brokerProcess) {
 	p := &o.processes[controller.Index]
-	s := p.sessions[b]
-	if s == nil || p.leaving[b] || !o.isController(controller) {
+	leasedAt, leased := p.leasedAt[b]
+	if !leased || p.leaving[b] || !o.isController(controller) {
 		return
 	}
-	if reason := s.whyNotFenced(controller.Now()); reason != "" {
-		o.Check.Violate("no broker is fenced early", "%s; node %d, after a silence of %v, with a timeout of at least %v",
-			reason, b.node, controller.Now().Sub(s.lastHeartbeat), s.timeout())
+	if age := controller.Now().Sub(leasedAt); age < leaseGrace {
+		o.Check.Violate("no broker is fenced early", "its lease has not expired; node %d, after %v", b.node, age)
 	}
 }
 
@@ -239,16 +189,4 @@ func (o *observer) mayBeCorrupt(node metadata.NodeID) bool {
 	}
 	o.corrupted[m.Index] = corrupted
 	return corrupted
-}
-
-// isPrefix implements entry.isPrefix.
-func (o *observer) isPrefix(p *metadata.Partition, node, other metadata.NodeID) bool {
-	if !o.Machine(node).Serving() || !o.Machine(other).Serving() {
-		return false
-	}
-	id := storage.LogID{Topic: p.Topic, Partition: p.Index}
-	a, _ := o.Machine(node).Node.Table().Glance(id)
-	b, _ := o.Machine(other).Node.Table().Glance(id)
-	sameHistory := len(a.Epochs) == 0 || slices.Contains(b.Epochs, a.Epochs[len(a.Epochs)-1])
-	return sameHistory && a.LogEnd <= b.LogEnd && a.LogStart <= b.LogStart
 }

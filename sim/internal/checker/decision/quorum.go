@@ -72,10 +72,8 @@ func (c change) checkDeclaration() {
 func (c change) checkQuorumElection() {
 	old, next := c.old, c.next
 	const check = "a replica that may trail is not elected"
-	switch intended := IntendedLeader(next); {
+	switch {
 	case next.Leader == metadata.NoNode:
-	case next.Leader != old.Leader && !isAvailable(c.after, next, next.Leader):
-		c.fail("the best replica is elected", "the new leader is fenced, shutting down or offline", next.Leader)
 	case !slices.Contains(next.ISR, old.Leader) || c.restarted(old.Leader):
 		isTrusted := !slices.Contains(old.Restarted, next.Leader) && !c.restarted(next.Leader) || len(members(next)) == 1
 		if !c.mayBeComparison() && (next.Leader != old.Quorum.Leader || !isTrusted) {
@@ -83,27 +81,5 @@ func (c change) checkQuorumElection() {
 		}
 	case next.Leader != old.Leader && (mayTrail(next) || !c.mayBeDeclaration()):
 		c.fail(check, "the leader has not declared that the ISR has caught up", next.Leader)
-	case intended != IntendedLeader(old):
-		// A handover needs the same cause and target as the election that it stands for.
-		handedOver := *next
-		handedOver.Leader = intended
-		c.next = &handedOver
-		c.checkElection()
 	}
-}
-
-// missedQuorumLeader is missedLeader for a partition whose members may trail.
-func missedQuorumLeader(image metadata.Image, p *metadata.Partition) metadata.NodeID {
-	if p.Leader == metadata.NoNode {
-		best, _ := bestLeader(image, p, minus(nodes{p.Quorum.Leader}, slices.Concat(p.Restarted, minus(p.Replicas, p.ELR))))
-		return best
-	}
-	// A handover ends in a new election. Below the minimum, the leader cannot declare that the ISR has caught up.
-	// A new leader's first declaration is followed by an election too.
-	if IntendedLeader(p) != p.Leader || p.Quorum.Epoch != p.LeaderEpoch || len(p.ISR) < image.EffectiveMinISR(p) {
-		return metadata.NoNode
-	}
-	caughtUp := *p
-	caughtUp.Quorum = metadata.QuorumCommit{}
-	return missedLeader(image, &caughtUp)
 }

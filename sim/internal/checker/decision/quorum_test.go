@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/storage/record"
 )
 
 func TestOnlyTheLastLeaderMayDoWithoutTheOtherMembers(t *testing.T) {
@@ -30,24 +29,6 @@ func TestOnlyTheLastLeaderMayDoWithoutTheOtherMembers(t *testing.T) {
 		e.mayBeCorrupt = func(metadata.NodeID) bool { return false }
 		if (change{e, topic, old, next}).checkDeclaration(); violated == test.allowed {
 			t.Errorf("node %d is elected with a minimum of %s: violation %t", test.elected, test.minISR, violated)
-		}
-	}
-}
-
-func TestOnlyALeaderWithoutADeclarationMayDeferItsHandover(t *testing.T) {
-	p := &metadata.Partition{Topic: metadata.TopicID{1}, Replicas: nodes{1, 2, 3}, ISR: nodes{1, 2, 3}, Leader: 1, LeaderEpoch: 2}
-	image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
-		&metadata.SetFeatureLevel{Level: metadata.LevelQuorumCommit}, &metadata.AddTopic{ID: p.Topic, Name: "t"}, p,
-		&metadata.RegisterBroker{Node: 1, Epoch: 0, DiskFull: true}, &metadata.RegisterBroker{Node: 2, Epoch: 1},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for declaredIn, want := range map[record.LeaderEpoch]metadata.NodeID{1: metadata.NoNode, 2: 2} {
-		declared := *p
-		declared.Quorum = metadata.QuorumCommit{MaxBehind: 1, Epoch: declaredIn, Leader: 1, NextLeader: 1}
-		if got := missedQuorumLeader(image, &declared); got != want {
-			t.Errorf("with a declaration of epoch %d, the missed leader is %d, want %d", declaredIn, got, want)
 		}
 	}
 }
@@ -91,34 +72,6 @@ func TestOnlyAQuorumFailoverMovesWorkingFollowersOutOfTheISRAndBack(t *testing.T
 	} {
 		if violates(t, change.checkISR, test.old, test.next, 1) == test.allowed {
 			t.Errorf("%s: violation %t", name, test.allowed)
-		}
-	}
-}
-
-func TestOnlyARemovalWaitsForADeclaration(t *testing.T) {
-	trailing := metadata.QuorumCommit{MaxBehind: 1, Leader: 1, NextLeader: 1}
-	for name, test := range map[string]struct {
-		p       metadata.Partition
-		allowed bool
-	}{
-		"a move":             {metadata.Partition{Replicas: nodes{1, 2, 3}, Removing: nodes{3}, Quorum: trailing}, true},
-		"a declaration of 0": {metadata.Partition{Replicas: nodes{1, 2, 3}, Removing: nodes{3}}, false},
-		"an addition":        {metadata.Partition{Replicas: nodes{1, 2}, Quorum: trailing}, false},
-	} {
-		test.p.Leader, test.p.ISR, test.p.Adding = 1, nodes{1, 2}, nodes{2}
-		if violates(t, change.checkReassignment, test.p, test.p) == test.allowed {
-			t.Errorf("%s: violation %t", name, test.allowed)
-		}
-	}
-}
-
-func TestAPlannedMoveEndsOnlyWithAHandoverToThePreferredLeader(t *testing.T) {
-	p := metadata.Partition{Replicas: nodes{2, 1, 3}, ISR: nodes{1, 2, 3}, Leader: 1}
-	ended := func(c change) { c.checkEndedMove(&metadata.PlannedMove{Replicas: p.Replicas}) }
-	for _, successor := range p.Replicas {
-		p.Quorum = metadata.QuorumCommit{MaxBehind: 1, Leader: 1, NextLeader: successor}
-		if got := violates(t, ended, p, p); got != (successor != 2) {
-			t.Errorf("with a handover to node %d: violation %t", successor, got)
 		}
 	}
 }

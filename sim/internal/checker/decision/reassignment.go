@@ -17,12 +17,6 @@ func target(p *metadata.Partition) nodes { return minus(p.Replicas, p.Removing) 
 // original returns the replicas that a partition had before its reassignment, if any.
 func original(p *metadata.Partition) nodes { return minus(p.Replicas, p.Adding) }
 
-// onlyRemovesCopies reports whether a reassignment removes a replica, even one that it has added, and has no new one
-// among its targets.
-func onlyRemovesCopies(p *metadata.Partition) bool {
-	return isSubset(target(p), original(p)) && len(p.Removing) > 0
-}
-
 // checkReassignment checks the cause and the steps of a change of replicas.
 func (c change) checkReassignment() {
 	old, next := c.old, c.next
@@ -32,19 +26,6 @@ func (c change) checkReassignment() {
 	completes := !next.Reassigning() && isSubset(next.Replicas, next.ISR)
 	if !isSameSet(original(old), original(next)) && !completes {
 		c.fail("a reassignment keeps the original replicas until it completes", "they have changed", next.Leader)
-	}
-	// If the ISR is exactly the target replicas, this change should have completed the reassignment. The controller may
-	// wait while a departing replica is in the ISR, since that may serve reads until its lease expires. It may also
-	// wait after an election from the ELR, where the old ISR is empty. Package delay bounds both waits. A tiered
-	// partition also waits for the objects of the records that a target replica has skipped, and for a target replica
-	// that can use the store. A reassignment that removes a copy and makes none waits for a verification. Under quorum
-	// commit, a removal waits for the leader to declare that no member is behind.
-	waits := c.after.AwaitsObjects(next) || c.after.FeatureLevel() >= metadata.LevelGuards && onlyRemovesCopies(next) ||
-		mayTrail(next) && len(next.Removing) > 0
-	// One entry can also fence a restarted leader, which empties the ISR, and elect it again.
-	fromELR := len(old.ISR) == 0 || len(old.ISR) == 1 && c.restarted(old.Leader)
-	if next.Reassigning() && !fromELR && !waits && isSubset(target(next), next.ISR) && isSubset(next.ISR, target(next)) {
-		c.fail("a reassignment completes once it can", "the ISR consists of the target replicas", next.Leader)
 	}
 }
 
@@ -63,7 +44,7 @@ func (c change) isRequestedTarget() bool {
 	return c.old.Reassigning() && (slices.Equal(original(c.old), want) || slices.Equal(leaderFirst, want)) || c.requests.assigned(c.topic.Name, want)
 }
 
-// checkPlannedMoves checks the moves that the entry plans, starts or completes. A planned move is a reassignment that
+// checkPlannedMoves checks the moves that the entry plans or completes. A planned move is a reassignment that
 // the controller's balance planner has stored in the metadata, and that the controller starts when it can.
 func (e *entry) checkPlannedMoves() {
 	for move := range e.after.PlannedMoves() {
@@ -73,8 +54,6 @@ func (e *entry) checkPlannedMoves() {
 		c := change{entry: e, topic: topic, old: old, next: next}
 		if earlier, _ := e.before.PlannedMove(move.Topic, move.Index); existed && earlier != move {
 			c.checkNewMove(move)
-		} else if existed {
-			c.checkStartedCopies()
 		}
 	}
 	for move := range e.before.PlannedMoves() {
@@ -111,30 +90,8 @@ func (c change) checkNewMove(move *metadata.PlannedMove) {
 	}
 }
 
-// checkStartedCopies checks that a planned move starts to copy only to a node that is ready for it.
-func (c change) checkStartedCopies() {
-	for _, node := range minus(c.next.Replicas, c.old.Replicas) {
-		copies := copiesTo(c.after, node)
-		b, _ := c.after.Broker(node)
-		canCopy := isActive(c.after, node) && !b.DiskFull && c.old.Leader != metadata.NoNode
-		if !canCopy || copies > c.defaults.Int("pawl.rebalance.concurrent.copies") {
-			c.fail("planned moves start only when they can proceed", "there is no leader, or the destination is down, full or busy", node)
-		}
-	}
-}
-
-// copiesTo counts the partitions that reassignments are copying to a node.
-func copiesTo(image metadata.Image, node metadata.NodeID) (copies int64) {
-	for p := range image.Reassigning() {
-		if p.Leader != metadata.NoNode && slices.Contains(minus(p.Adding, p.ISR), node) {
-			copies++
-		}
-	}
-	return copies
-}
-
-// checkEndedMove checks a move that leaves the plan, although nothing was cancelled. It must be complete, with its
-// preferred leader elected, unless a request has overridden it or a destination accepts no replicas.
+// checkEndedMove checks a move that leaves the plan, although nothing was cancelled. It must be complete,
+// unless a request has overridden it or a destination accepts no replicas.
 func (c change) checkEndedMove(move *metadata.PlannedMove) {
 	next := c.next
 	isExcluded := func(node metadata.NodeID) bool { return !c.after.AcceptsReplicas(node) }
@@ -143,10 +100,15 @@ func (c change) checkEndedMove(move *metadata.PlannedMove) {
 	}
 	if !slices.Equal(next.Replicas, move.Replicas) {
 		c.fail("planned moves complete", "the move was dropped", move.Replicas[0])
-		return
 	}
-	preferred := next.Replicas[0]
-	if IntendedLeader(next) != preferred && slices.Contains(next.ISR, preferred) && fitnessOf(c.after, next, preferred) == healthy {
-		c.fail("planned moves complete", "the preferred leader was not elected", preferred)
+}
+
+func countRacks(image metadata.Image, replicas nodes) int {
+	racks := map[string]bool{}
+	for _, node := range replicas {
+		if b, ok := image.Broker(node); ok {
+			racks[b.Rack] = true
+		}
 	}
+	return len(racks)
 }

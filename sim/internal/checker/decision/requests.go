@@ -20,8 +20,6 @@ type partitionName struct {
 type requests struct {
 	assignments   map[string][]nodes     // replicas that were named, by topic
 	reassigned    map[partitionName]bool // by AlterPartitionReassignments
-	preferred     map[partitionName]bool // preferred elections
-	allPreferred  bool                   // a preferred election of all partitions
 	unclean       map[string]bool        // topics with an unclean election of a named replica
 	cancelledPlan bool                   // a request has cancelled the unfinished moves of a rebalance
 }
@@ -29,24 +27,12 @@ type requests struct {
 func newRequests() *requests {
 	return &requests{
 		assignments: map[string][]nodes{}, reassigned: map[partitionName]bool{},
-		preferred: map[partitionName]bool{}, unclean: map[string]bool{},
+		unclean: map[string]bool{},
 	}
 }
 
 func (r *requests) record(body kmsg.Request) {
 	switch req := body.(type) {
-	case *kmsg.CreateTopicsRequest:
-		for _, t := range req.Topics {
-			for _, a := range t.ReplicaAssignment {
-				r.assign(t.Topic, a.Replicas)
-			}
-		}
-	case *kmsg.CreatePartitionsRequest:
-		for _, t := range req.Topics {
-			for _, a := range t.Assignment {
-				r.assign(t.Topic, a.Replicas)
-			}
-		}
 	case *kmsg.AlterPartitionAssignmentsRequest:
 		if balance, _ := wire.BalanceRequestOf(req); balance != nil && balance.Action == wire.BalanceCancel {
 			r.cancelledPlan = true
@@ -64,15 +50,9 @@ func (r *requests) record(body kmsg.Request) {
 
 func (r *requests) recordElection(req *kmsg.ElectLeadersRequest) {
 	isPreferred := req.Version == 0 || req.ElectionType == 0
-	r.allPreferred = r.allPreferred || isPreferred && req.Topics == nil
-	for _, t := range req.Topics {
-		topic := strings.Clone(t.Topic) // the request's buffer is reused
-		for _, index := range t.Partitions {
-			if isPreferred {
-				r.preferred[partitionName{topic, index}] = true
-			} else if _, namesReplica := wire.GetTag(&req.UnknownTags, wire.TagReplica); namesReplica {
-				r.unclean[topic] = true
-			}
+	if _, namesReplica := wire.GetTag(&req.UnknownTags, wire.TagReplica); namesReplica && !isPreferred {
+		for _, t := range req.Topics {
+			r.unclean[strings.Clone(t.Topic)] = true // the request's buffer is reused
 		}
 	}
 }
@@ -90,8 +70,4 @@ func (r *requests) assign(topic string, ids []int32) {
 // assigned reports whether a request has named these replicas for a partition of the topic.
 func (r *requests) assigned(topic string, replicas nodes) bool {
 	return slices.ContainsFunc(r.assignments[topic], func(named nodes) bool { return slices.Equal(named, replicas) })
-}
-
-func (r *requests) askedForPreferred(topic string, index int32) bool {
-	return r.allPreferred || r.preferred[partitionName{topic, index}]
 }

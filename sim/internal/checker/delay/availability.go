@@ -97,17 +97,17 @@ func (c *checker) observeProgress(m *cluster.Machine, req *broker.Request) {
 	}
 }
 
-// checkAvailability bounds the time in which a healthy partition commits, and reports whether the bound applies now.
+// checkAvailability bounds the time in which a healthy partition commits.
 // following has the intact replicas that follow this leader and, if they are in its ISR, know that.
-func (c *checker) checkAvailability(m *cluster.Machine, leader *partition.Glance, following nodeSet) bool {
+func (c *checker) checkAvailability(m *cluster.Machine, leader *partition.Glance, following nodeSet) {
 	l, now := c.leaders[m.Index][leader.Log], c.now()
 	if l == nil || !leader.Leads || leader.PartitionEpoch != l.state.Epoch {
-		return false
+		return
 	}
 	disturbedUntil := min(c.commitDisturbedUntil(m, l, following), c.quorumDisturbedUntil(m, l, following))
 	switch {
 	case disturbedUntil >= now:
-		return false
+		return
 	case disturbedUntil >= l.healthySince || l.inspectedAt != c.inspectedAt:
 		l.healthySince, l.logEnd, l.advanced, l.armedAt = now, leader.LogEnd, 0, c.backoffsEnd(l, disturbedUntil)
 	case leader.HighWatermark > l.logEnd && l.dispensable()&^l.advanced == 0: // so no follower is backing off
@@ -116,7 +116,6 @@ func (c *checker) checkAvailability(m *cluster.Machine, leader *partition.Glance
 	l.inspectedAt = now
 	key := waitKey{check: checkAvailable, what: "records are not committed", node: m.NodeID(), log: leader.Log}
 	c.advancing(key, int64(leader.HighWatermark), commitGoal(leader), c.roundTrip(), func() clock.Instant { return l.armedAt })
-	return l.armedAt <= now
 }
 
 // backoffsEnd returns when the followers of a partition that has just become healthy have stopped backing off.
@@ -165,12 +164,4 @@ func (c *checker) controllerQuiet(m *cluster.Machine) clock.Instant {
 		s.quorumSample, s.quorumQuiet = c.samples, c.quorumQuiet(m.NodeID())
 	}
 	return s.quorumQuiet
-}
-
-// countArmed counts for how much of the load a partition's commits are bounded, by either rule.
-func (c *checker) countArmed(p *metadata.Partition, isArmed bool) {
-	c.Count("commit bound: samples")
-	if isArmed || c.partitionQuiet(p) <= c.now() {
-		c.Count("commit bound: samples armed")
-	}
 }

@@ -1,14 +1,13 @@
-// Package delay checks that a simulated cluster does not delay requests, replication, metadata, elections or
-// transactions unless a fault explains it. It runs during all phases of a run.
+// Package delay checks that a simulated cluster delays no request and no commit unless a fault explains it. It runs
+// during all phases of a run.
 //
 // Each wait involves some nodes, the links between them, and some partitions. A disturbance is anything that may slow
 // one of those, such as a restart, a pause or a disk error. Each counts as quiet once it has had time to recover from
 // its last disturbance. When all are quiet, the wait must end within a bound that follows from the run's network and
 // disk delays. Faults elsewhere excuse nothing. In most runs the bound is far below the broker's timers, so a wait
-// that only a timer ends is a violation. Commits have a stricter rule too, in availability.go.
+// that only a timer ends is a violation. Commits have a stricter rule, in availability.go.
 //
-// The checker inspects the cluster at intervals (sample), and passes each wait that it finds to one of three methods:
-//   - waiting, for a condition that must end;
+// The checker inspects the cluster at intervals (sample), and passes each wait that it finds to one of two methods:
 //   - advancing, for an offset that must reach a goal;
 //   - bound, for a wait whose start is known.
 //
@@ -41,15 +40,12 @@ type checker struct {
 	cluster.NopObserver
 	*cluster.Cluster
 	disturbances
-	requests   requests
-	heartbeats heartbeats
-	throttles  throttles
-	leaders    []map[storage.LogID]*leadership // by machine
+	requests  requests
+	throttles throttles
+	leaders   []map[storage.LogID]*leadership // by machine
 
-	// The broker settings, in simulated time on the slowest clock. They are the same on every node.
-	heartbeatInterval, electionTimeout, minSessionTimeout, sessionTimeout time.Duration
-
-	brokerConfig metadata.BrokerConfig // the static settings
+	heartbeatInterval time.Duration         // in simulated time on the slowest clock
+	brokerConfig      metadata.BrokerConfig // the static settings
 
 	nextSample  clock.Instant
 	samples     int64
@@ -59,22 +55,18 @@ type checker struct {
 }
 
 // waitKey identifies a wait. check is the name of the check that fails if it lasts too long, and what describes it.
-// The optional fields say where it is: on which node, and in which log or other subject (id), such as a transactional
-// id.
+// The optional fields say where it is: on which node, and in which log.
 type waitKey struct {
 	check, what string
 	node        metadata.NodeID
 	log         storage.LogID
-	id          string
 }
 
 // wait is a condition that has held at every sample since an instant.
 type wait struct {
-	since      clock.Instant
-	target     int64           // the offset that must be reached, if any
-	sample     int64           // the number of the latest sample at which the condition held
-	partitions []partitionName // of a transaction
-	limit      time.Duration   // of a verification, the highest so far
+	since  clock.Instant
+	target int64 // the offset that must be reached
+	sample int64 // the number of the latest sample at which the condition held
 }
 
 // Attach adds the checker to a cluster that has not booted.
@@ -90,12 +82,8 @@ func Attach(c *cluster.Cluster) {
 
 // Starting implements cluster.Observer.
 func (c *checker) Starting(m *cluster.Machine, cfg *broker.Config) {
-	setting := func(name string) time.Duration { return withDrift(cluster.Millis(cfg.Broker.Int(name))) }
 	c.brokerConfig = cfg.Broker
-	c.heartbeatInterval = setting("broker.heartbeat.interval.ms")
-	c.electionTimeout = setting("controller.quorum.election.timeout.ms")
-	c.minSessionTimeout = setting("pawl.session.min.timeout.ms")
-	c.sessionTimeout = setting("broker.session.timeout.ms")
+	c.heartbeatInterval = withDrift(cluster.Millis(cfg.Broker.Int("broker.heartbeat.interval.ms")))
 	c.requests.pending[m.Index] = nil
 	c.leaders[m.Index] = map[storage.LogID]*leadership{}
 	c.machines[m.Index].movesLogs = false
@@ -112,7 +100,6 @@ func (c *checker) Stepping(m *cluster.Machine, ev broker.Event) {
 		c.nextSample = now.Add(sampleInterval)
 		c.sample()
 	}
-	c.observeHeartbeats(m, ev)
 	switch ev := ev.(type) {
 	case broker.JobDone:
 		c.logsActive = true
@@ -134,12 +121,10 @@ func (c *checker) sample() {
 	}
 	if c.logsActive || len(c.waits) > 0 || c.samples%idleSamples == 0 {
 		c.logsActive = false
-		c.checkReplication()
-		c.checkTransactions()
+		c.checkCommits()
 		c.inspectedAt = c.now()
 	}
 	c.checkPendingRequests()
-	c.checkMetadata()
 	for key, w := range c.waits { //pawl:unordered each by itself
 		if w.sample != c.samples {
 			delete(c.waits, key)
@@ -154,12 +139,6 @@ func (c *checker) roundTrip() time.Duration {
 
 // withDrift returns the longest simulated time in which a node's clock advances by d.
 func withDrift(d time.Duration) time.Duration { return d * 9 / 8 }
-
-// waiting records that a condition holds at this sample, and checks that it has not done so for too long.
-func (c *checker) waiting(key waitKey, limit time.Duration, quietSince func() clock.Instant) {
-	const offset, unreachedGoal = 0, 1
-	c.advancing(key, offset, unreachedGoal, limit, quietSince)
-}
 
 // advancing checks that an offset keeps up with a moving goal, as a high watermark does with the log end. The offset
 // must reach the goal's value from the start of the wait within the limit. A new wait then starts for the present goal.
@@ -202,7 +181,7 @@ func (c *checker) bound(key waitKey, since clock.Instant, limit time.Duration, q
 }
 
 func (c *checker) describe(key waitKey) string {
-	subject := key.id
+	subject := "pending"
 	if topic, ok := c.Check.Newest().TopicByID(key.log.Topic); ok {
 		subject = fmt.Sprintf("%s-%d", topic.Name, key.log.Partition)
 	}

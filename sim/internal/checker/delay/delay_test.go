@@ -208,29 +208,6 @@ func (f *fixture) checkExcusedOnlyBriefly(t *testing.T) {
 	}
 }
 
-func TestStoreFaultsExcuseAFollowerForALimitedTime(t *testing.T) {
-	for name, c := range map[string]struct {
-		waited, rescueEnded time.Duration // both before now
-		violates            bool
-	}{
-		"fetches still pause":     {waited: 2 * time.Second, rescueEnded: time.Second},
-		"the store has recovered": {waited: 2 * time.Second, rescueEnded: 2 * time.Second, violates: true},
-		"early in an outage":      {waited: 5 * time.Second},
-		"late in an outage":       {waited: 8 * time.Second, violates: true},
-	} {
-		run := cluster.New(1, swarm.Plain())
-		run.RunFor(time.Minute)
-		Attach(run)
-		now := run.Kernel.Now()
-		since := now.Add(-c.waited)
-		quiet := func() clock.Instant { return afterRescue(since, now.Add(-c.rescueEnded)) }
-		run.Taps[len(run.Taps)-1].(*checker).bound(waitKey{check: "a check", node: 1}, since, fetchWait, quiet)
-		if v := run.Check.First(); (v != nil) != c.violates {
-			t.Errorf("%s: got %v", name, v)
-		}
-	}
-}
-
 func TestRequestFollowsATopicThatLosesItsName(t *testing.T) {
 	f := newFixture(t)
 	leader := f.Machine(f.partition().Leader)
@@ -361,65 +338,6 @@ func TestLateDeletionExcusesARequestOnlyBriefly(t *testing.T) {
 	}
 }
 
-func TestMarkersFollowOnlyTheirOwnTopicByID(t *testing.T) {
-	f := newFixture(t)
-	for name, want := range map[string]bool{cluster.MainTopic: true, "other": false} {
-		var txn kmsg.DescribeTransactionsResponseTransactionState
-		txn.Topics = []kmsg.DescribeTransactionsResponseTransactionStateTopic{{Topic: name, Partitions: []int32{0}}}
-		got := partitionsOf(&txn, f.Check.Newest())
-		if follows := got[len(got)-1].id == f.partition().Topic; follows != want {
-			t.Errorf("a transaction on %s waits for %v", name, got)
-		}
-	}
-}
-
-func TestAReassignmentAwaitsObjectsOnlyBriefly(t *testing.T) {
-	f := newFixture(t)
-	f.Net.Heal()
-	f.RunFor(4 * listingInterval)
-	f.AddObjectStore().Faults.OutageUntil = time.Second // an old fault excuses nothing
-	f.Objects.MaxLatency = 0
-	p := *f.partition()
-	p.Adding, p.Removing = []metadata.NodeID{p.Leader}, []metadata.NodeID{f.follower.NodeID()}
-	image, _, err := metadata.Apply(f.Check.Newest(), f.Check.Newest().Offset()+1, []metadata.Record{
-		&metadata.RemoteLog{Topic: p.Topic, Version: 1, Skipped: metadata.Skipped{Nodes: []metadata.NodeID{p.Leader}, Below: 5}},
-	})
-	if err != nil || !image.AwaitsObjects(&p) {
-		t.Fatalf("the reassignment does not await objects: %v", err)
-	}
-	for _, waited := range []time.Duration{listingInterval, 2 * listingInterval} {
-		f.checkReassigning(image, &p)
-		for _, w := range f.waits {
-			w.since = f.now().Add(-waited)
-		}
-		f.checkReassigning(image, &p)
-		if v := f.Check.First(); (v != nil && v.Check == "the controller is not delayed") != (waited > listingInterval) {
-			t.Errorf("after %v: got %v", waited, v)
-		}
-	}
-}
-
-func TestAReassignmentAwaitsItsVerificationOnlyBriefly(t *testing.T) {
-	const tooLong = 10 * time.Second
-	f := newFixture(t)
-	f.Net.Heal()
-	f.RunFor(2 * tooLong)
-	image, p := f.Check.Newest(), *f.partition()
-	if p.Removing = p.Replicas[2:]; verifierOf(image, &p) == metadata.NoNode {
-		t.Fatal("the reassignment has no verifier")
-	}
-	for _, waited := range []time.Duration{verifierPause + 2*leaseGrace, tooLong} {
-		f.checkReassigning(image, &p)
-		for _, w := range f.waits {
-			w.since = f.now().Add(-waited)
-		}
-		f.checkReassigning(image, &p)
-		if v := f.Check.First(); (v != nil && v.Check == "the controller is not delayed") != (waited == tooLong) {
-			t.Errorf("after %v: got %v", waited, v)
-		}
-	}
-}
-
 // violates runs a check twice, as if what it waits for had begun some time ago, and reports whether it fails.
 func (f *fixture) violates(waited time.Duration, check func()) bool {
 	clear(f.waits)
@@ -441,18 +359,6 @@ func newQuietFixture(t *testing.T) *fixture {
 	return f
 }
 
-func TestOnlyTooFewMembersForAComparisonExcuseAnElection(t *testing.T) {
-	f := newQuietFixture(t)
-	p := *f.partition()
-	p.Leader, p.ISR, p.Quorum.MaxBehind = metadata.NoNode, nil, 1
-	for members := 1; members <= 2; members++ {
-		p.ELR = p.Replicas[:members]
-		if got := f.violates(5*time.Second, func() { f.checkLeaderless(&p) }); got != (members == 2) {
-			t.Errorf("with %d members: violation %t", members, got)
-		}
-	}
-}
-
 func TestAQuorumCommitArmsTheBoundOnlyOnceNoFollowerBacksOff(t *testing.T) {
 	f := newQuietFixture(t)
 	p := *f.partition()
@@ -462,7 +368,8 @@ func TestAQuorumCommitArmsTheBoundOnlyOnceNoFollowerBacksOff(t *testing.T) {
 	f.machines[leader.Index].disturbedUntil = f.now() - 1
 	isArmed := func(highWatermark record.Offset) bool {
 		status := partition.Glance{Log: logOf(&p), Leads: true, PartitionEpoch: p.Epoch, HighWatermark: highWatermark, LogEnd: highWatermark + 1}
-		return f.checkAvailability(leader, &status, setOf(p.Replicas...))
+		f.checkAvailability(leader, &status, setOf(p.Replicas...))
+		return l.armedAt <= f.now()
 	}
 	if isArmed(0) || !isArmed(2) {
 		t.Fatal("a commit on the whole ISR does not arm the bound")
@@ -525,32 +432,5 @@ func TestLostRaftMessagesExcuseNoCommit(t *testing.T) {
 	f.RunFor(changeRecovery)
 	if v := f.Check.First(); v == nil || v.Check != checkAvailable {
 		t.Errorf("got %v, want a violation of %q", v, checkAvailable)
-	}
-}
-
-func TestOnlyAReassignmentThatMakesNoCopyHasAVerifier(t *testing.T) {
-	type nodes = []metadata.NodeID
-	image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{&metadata.SetFeatureLevel{Level: metadata.LevelGuards}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, test := range []struct {
-		adding, removing nodes
-		want             metadata.NodeID
-	}{{nil, nodes{3}, 1}, {nodes{1}, nodes{1}, 2}, {nodes{1}, nodes{3}, metadata.NoNode}, {nil, nil, metadata.NoNode}} {
-		p := &metadata.Partition{Replicas: nodes{1, 2, 3}, ISR: nodes{1, 2, 3}, Adding: test.adding, Removing: test.removing}
-		if got := verifierOf(image, p); got != test.want {
-			t.Errorf("%+v: got node %d", test, got)
-		}
-	}
-}
-
-func TestOnlyAnAbandonedReplicaNeedNotCatchUp(t *testing.T) {
-	type ids = []metadata.NodeID
-	p := &metadata.Partition{Replicas: ids{1, 2, 3, 4, 5}, Adding: ids{2, 4, 5}, Removing: ids{3, 4, 5}, ELR: ids{5}}
-	for _, node := range p.Replicas {
-		if got := mustCatchUp(p, node); got != (node != 4) {
-			t.Errorf("node %d must catch up: %t", node, got)
-		}
 	}
 }

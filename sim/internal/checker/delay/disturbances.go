@@ -28,7 +28,6 @@ type disturbances struct {
 	cluster        *cluster.Cluster
 	machines       []machineState
 	partitions     map[storage.LogID]clock.Instant // when each is quiet, apart from its nodes
-	rescues        map[replicaID]clock.Instant     // see sampleRescue
 	corruptFetches map[storage.LogID]corruptFetches
 	allowances     []allowance      // of the wait that is being checked
 	controller     *cluster.Machine // or nil
@@ -69,7 +68,7 @@ type machineState struct {
 func newDisturbances(c *cluster.Cluster) disturbances {
 	return disturbances{
 		cluster: c, machines: make([]machineState, len(c.Machines)),
-		partitions: map[storage.LogID]clock.Instant{}, rescues: map[replicaID]clock.Instant{},
+		partitions:     map[storage.LogID]clock.Instant{},
 		corruptFetches: map[storage.LogID]corruptFetches{},
 	}
 }

@@ -235,7 +235,7 @@ func (c *checker) checkRequest(m *cluster.Machine, r *request) {
 	if r.scope&needsMembers != 0 {
 		limit += c.requests.longestRebalance
 	}
-	key := waitKey{check: "requests are not delayed", what: kmsg.NameForKey(r.key), node: m.NodeID(), id: "pending"}
+	key := waitKey{check: "requests are not delayed", what: kmsg.NameForKey(r.key), node: m.NodeID()}
 	c.bound(key, r.since, limit, func() clock.Instant { return c.requestQuiet(m.NodeID(), r) })
 }
 
