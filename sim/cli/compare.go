@@ -97,7 +97,7 @@ func (c *compareFlags) variants() (keys []string, variants []variant, err error)
 	variants = []variant{{runOptions: c.runOptions}}
 	switch {
 	case len(c.builds) > 0:
-		keys = []string{"build"}
+		keys = []string{comparison.BuildKey}
 		if variants, err = c.buildVariants(); err != nil {
 			return nil, nil, err
 		}

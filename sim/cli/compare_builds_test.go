@@ -42,3 +42,18 @@ func TestCompareBuilds(t *testing.T) {
 		t.Errorf("builds with different settings: status %d: %s", status, errs)
 	}
 }
+
+func TestComparePairsBuildsWithinEachVariant(t *testing.T) {
+	status, out, errs := pawlsim("compare", "--seeds", "1-3", "--duration", "300ms", "--faults", "none",
+		"--vary", "acks=1,all", editedBuild(t, "first", ""), editedBuild(t, "same", ""),
+		editedBuild(t, "lossy", `s/"lost":0/"lost":7/`))
+	if status != 0 {
+		t.Fatalf("status %d: %s%s", status, out, errs)
+	}
+	for build, want := range map[string]int{"first": 0, "same": 0, "lossy": 2} {
+		rows := regexp.MustCompile(`(?m)^`+build+` .*`).FindAllString(out, -1)
+		if got := strings.Count(strings.Join(rows, ""), "*"); got != want {
+			t.Errorf("%s has %d stars, want %d:\n%s", build, got, want, out)
+		}
+	}
+}

@@ -166,7 +166,7 @@ func (r *Result) Summarize() {
 			continue
 		}
 		r.Metrics = append(r.Metrics, m)
-		for i, v := range measured {
+		for _, v := range measured {
 			var samples []float64
 			for _, seed := range r.Seeds {
 				samples = append(samples, m.of(v.Runs[seed]))
@@ -175,11 +175,28 @@ func (r *Result) Summarize() {
 				continue
 			}
 			v.Estimates[m.Name] = estimate(samples, m.Unit == "%")
-			if first := r.Variants[0].Estimates[m.Name]; i > 0 && first != nil {
-				v.Estimates[m.Name].compareWith(first)
+			if ref := r.reference(v); ref != v && ref.Estimates[m.Name] != nil {
+				v.Estimates[m.Name].compareWith(ref.Estimates[m.Name])
 			}
 		}
 	}
+}
+
+// BuildKey is the first of Result.Keys if the variants name their binaries.
+const BuildKey = "build"
+
+func (r *Result) comparesBuilds() bool {
+	return slices.Index(r.Keys, BuildKey) == 0 && r.Variants[0].Values[0] != r.Variants[len(r.Variants)-1].Values[0]
+}
+
+// reference returns the variant with which v is compared: the first build with the same settings, if there are
+// several builds, or else the first variant.
+func (r *Result) reference(v *Variant) *Variant {
+	if !r.comparesBuilds() {
+		return r.Variants[0]
+	}
+	sameSettings := func(other *Variant) bool { return slices.Equal(other.Values[1:], v.Values[1:]) }
+	return r.Variants[slices.IndexFunc(r.Variants, sameSettings)]
 }
 
 func (r *Result) shows(m Metric, variants []*Variant) bool {

@@ -20,7 +20,7 @@ type Estimate struct {
 	Interval
 	// Samples has the metric's value for each of Result.Seeds.
 	Samples []float64 `json:"samples"`
-	// Difference is the difference from the first variant, paired by seed. It is nil for that variant.
+	// Difference is the difference from the reference variant, paired by seed. It is nil for that variant.
 	Difference *Interval `json:"difference,omitempty"`
 }
 
@@ -42,12 +42,12 @@ func (e *Estimate) compareWith(first *Estimate) {
 	e.Difference = &d
 }
 
-// differs reports whether the interval of the difference from the first variant excludes 0.
+// differs reports whether the interval of the difference from the reference variant excludes 0.
 func (e *Estimate) differs() bool {
 	return len(e.Samples) > 1 && e.Difference != nil && (e.Difference.Low > 0 || e.Difference.High < 0)
 }
 
-// String formats the mean and half the width of its interval, with a star if it differs from the first variant.
+// String formats the mean and half the width of its interval, with a star if it differs from the reference variant.
 func (e *Estimate) String() string {
 	if e == nil {
 		return "-"

@@ -13,7 +13,12 @@ func (r *Result) legend() string {
 	if len(r.Seeds) < 2 {
 		return "Fewer than two runs of each variant came to their end, so there are no estimates."
 	}
-	return fmt.Sprintf("Means per run over %d seeds, ± their 95%% confidence intervals. * differs from the first row, paired by seed.", len(r.Seeds))
+	reference := "the first row"
+	if r.comparesBuilds() {
+		reference = "the first build with the same settings"
+	}
+	return fmt.Sprintf("Means per run over %d seeds, ± their 95%% confidence intervals. * differs from %s, paired by seed.",
+		len(r.Seeds), reference)
 }
 
 // cells returns the table of the result, with its heading as the first row.
