@@ -58,8 +58,8 @@ func (c *Recorder) currentCause() Cause {
 }
 
 // suspectPartition guesses which partition a failure concerns. It takes the first of these that exists: one that the
-// message names, one whose metadata has just changed, that of the current event, one that is unsettled, and that of
-// the latest client request.
+// message names, that of the group with which it begins, one whose metadata has just changed, that of the current
+// event, one that is unsettled, and that of the latest client request.
 func (c *Recorder) suspectPartition(v *Verdict) int {
 	words := strings.FieldsFunc(v.Text, func(r rune) bool { return strings.ContainsRune(" ,:;()[]\"", r) })
 	for i, word := range words {
@@ -68,6 +68,12 @@ func (c *Recorder) suspectPartition(v *Verdict) int {
 		}
 		if partition, ok := c.partitionIndex[word]; ok {
 			return partition
+		}
+	}
+	group, _, _ := strings.Cut(v.Text, ":")
+	for _, m := range slices.Backward(c.film.Messages) {
+		if strings.HasPrefix(m.Text, "group "+group+" ") {
+			return max(c.groupPartition(group), metadataLog)
 		}
 	}
 	if all := c.film.Metadata; len(all) > 0 && all[len(all)-1].At == v.At {

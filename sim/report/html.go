@@ -17,7 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/statetable"
 )
 
-//go:embed page.html page.css *.js
+//go:embed harms.txt page.html page.css *.js
 var files embed.FS
 
 // scripts lists the page's scripts in dependency order.

@@ -67,16 +67,12 @@ func newOverview(f *film.Film) overview {
 	case !o.Failed:
 		o.Headline = fmt.Sprintf("Seed %d passed", f.Seed)
 		o.Summary = []string{"No check found a violation."}
-	case v.Verdict == "stuck":
-		o.Headline = fmt.Sprintf("Seed %d failed: something did not complete in time", f.Seed)
-		o.Summary = []string{fmt.Sprintf("At %s: %s.", roundedSeconds(v.At), v.Text)}
-	default:
-		o.Headline = fmt.Sprintf("Seed %d failed the check “%s”", f.Seed, v.Check)
-		o.Summary = []string{fmt.Sprintf("At %s: %s.", roundedSeconds(v.At), v.Text)}
 	}
 	if o.Failed {
 		s := newStory(f)
-		o.Summary, o.states = append(o.Summary, s.sentences()...), s.table()
+		o.Headline = s.headline()
+		found := fmt.Sprintf("The check “%s” failed at %s: %s.", v.Check, roundedSeconds(v.At), v.Text)
+		o.Summary, o.states = append(s.sentences(), found), s.table()
 		o.States = o.states.HTML()
 	} else {
 		o.Summary = slices.Concat(o.Summary, describePhases(f, len(faults)), describeOperations(f))

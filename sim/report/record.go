@@ -110,8 +110,9 @@ func epochAt(r film.Replica, offset int64) int64 {
 	return -1
 }
 
-// sentences tells in a few words what happened to the followed record.
+// sentences tells in a few words which step is marked, and what happened to the followed record.
 func (s *story) sentences() (sentences []string) {
+	sentences = []string{s.diagnosis.reason}
 	if s.Run.Cluster != "" {
 		sentences = append(sentences, "The failure is in "+s.Run.Cluster+", and only that cluster is shown.")
 	}

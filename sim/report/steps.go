@@ -47,6 +47,7 @@ type story struct {
 	nodes     []int            // those that have had a replica
 	record    followedRecord
 	steps     []step
+	diagnosis diagnosis
 }
 
 func newStory(f *film.Film) *story {
@@ -73,6 +74,7 @@ func newStory(f *film.Film) *story {
 	if f.Verdict.Check != "" {
 		s.addRequests()
 		s.addOperations()
+		s.diagnosis = s.diagnose()
 	}
 	s.keepHeaviest()
 	s.addViolation()
@@ -96,6 +98,9 @@ func (s *story) keepHeaviest() {
 	}
 	var joined []step
 	for _, next := range s.steps {
+		if next.at == s.diagnosis.at && next.at > 0 {
+			next.weight, next.kind = harm, statetable.Cause
+		}
 		if next.at < s.record.writtenAt && next.weight < followed {
 			next.weight--
 		}

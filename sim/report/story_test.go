@@ -39,7 +39,7 @@ func lostWrite() *film.Film {
 			{From: 1, To: 2, At: 12e6, Until: 13e6, Kind: "Fetch", Answers: 3, Partitions: log, Text: "log-0 high watermark 0"},
 		},
 		Faults:  []film.Fault{{Name: "kill", At: 8e6, Hosts: []int{0}}},
-		Verdict: film.Verdict{Verdict: "violation", At: 13e6, Check: "a check", Text: "a record is missing", Partition: 1},
+		Verdict: film.Verdict{Verdict: "violation", At: 13e6, Check: "leaders have all committed records", Text: "a record is missing", Partition: 1},
 		Run: film.Run{
 			Voters: 1, Replication: 2, MinISR: 1, Clients: []string{"producer-0", "tail"}, Command: "pawlsim run --seed 9 --nodes 2",
 			ChecksOff: "another check", DesignCheck: true,

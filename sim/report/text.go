@@ -16,12 +16,14 @@ import (
 func Text(w io.Writer, f *film.Film) error {
 	b := bufio.NewWriter(w)
 	f = shown(f)
-	v := &f.Verdict
+	v, o := &f.Verdict, newOverview(f)
+	if o.Failed {
+		fmt.Fprintf(b, "%s.\n\n", o.Headline)
+	}
 	fmt.Fprintf(b, "seed %d: %s after %s s\n", f.Seed, v.Verdict, seconds(v.At))
 	if v.Check != "" {
 		fmt.Fprintf(b, "  check: %s\n  found: %s\n", v.Check, v.Text)
 	}
-	o := newOverview(f)
 	fmt.Fprint(b, "\nSummary\n")
 	if o.Neutral {
 		fmt.Fprintf(b, "  %s.\n", o.Headline)
@@ -51,7 +53,7 @@ func Text(w io.Writer, f *film.Film) error {
 // Failure returns a few sentences and a table of the steps that led to a run's failure, as plain text.
 func Failure(f *film.Film) string {
 	s := newStory(shown(f))
-	return strings.Join(append(s.sentences(), "", s.table().Text()), "\n")
+	return s.headline() + ".\n" + strings.Join(append(s.sentences(), "", s.table().Text()), "\n")
 }
 
 // FormatTables returns tables as plain text, each after an empty line.

@@ -32,6 +32,7 @@ type Kind string
 // The kinds of rows, besides the zero value.
 const (
 	Fault     Kind = "fault"
+	Cause     Kind = "cause" // the text around the table explains it
 	Violation Kind = "violation"
 )
 
@@ -47,7 +48,7 @@ func (t *Table) changed(row, column int) bool {
 func (t *Table) Text() string {
 	rows := [][]string{append([]string{"", t.When, "step"}, t.Columns...)}
 	for i, r := range t.Rows {
-		cells := []string{map[Kind]string{Fault: "*", Violation: "!"}[r.Kind], r.When, wrap(r.Step, stepWidth)}
+		cells := []string{map[Kind]string{Fault: "*", Cause: ">", Violation: "!"}[r.Kind], r.When, wrap(r.Step, stepWidth)}
 		for j, cell := range r.State {
 			if !t.changed(i, j) && i < len(t.Rows)-1 && cell != "" {
 				cell = `"`
@@ -107,6 +108,8 @@ const Style = `.states { overflow-x: auto; }
 .states .same { opacity: 0.55; }
 .states .changed { background: #4a9fdc22; }
 .states .fault .step { background: #f2c06344; }
+.states .cause .step { outline: 2px solid #ff7352; outline-offset: -2px; font-weight: 650; }
+.states .cause .step::before { content: "> "; }
 .states .violation .step { background: #ff735233; font-weight: 650; }
 `
 
