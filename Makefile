@@ -234,7 +234,7 @@ api-additions: ## list the Go names that were exported since the latest release,
 	.ci/with-release $(LATEST_RELEASE) '$(APICHECK) $(API_ADDITIONS) -rewrite "$$RELEASE_SOURCE" .'
 
 ##@ Simulation
-.PHONY: demo sim operator exhaust determinism compare zoo mutate maelstrom
+.PHONY: check-change demo sim operator exhaust determinism compare zoo mutate maelstrom
 
 demo: bin/pawlsim ## plant a bug in a copy of the broker, catch it, shrink the failure and write its report
 	bin/pawlsim zoo --id $(BUG) --shrink 300 --out bin
@@ -256,6 +256,12 @@ exhaust: build ## inject a fault at each call of a short run, then a second powe
 determinism: SEEDS = 1-1000
 determinism: ## compare trace hashes across six builds, including WebAssembly under Node.js (SEEDS=1-1000)
 	@$(call again,.ci/determinism $(SEEDS))
+
+check-change: ## simulate the code that differs from a commit, and list what no run reached (BASE=HEAD SEED=1 CHANGE="--time 2m")
+	@mkdir -p bin/_change
+	@$(GO) run ./sim/cli/internal/change/checkchange '$(BASE)' bin/_change
+	$(GO) build -overlay bin/_change/overlay.json -o bin/change.exe ./cmd/pawlsim
+	bin/change.exe aim --seed $(SEED) $(CHANGE) < bin/_change/change.json
 
 compare: bin/pawlsim ## measure the working tree beside a commit, seed by seed (BASE=HEAD COMPARE="--checks promises")
 	@base=bin/pawlsim-$$(git rev-parse --quiet --short --verify '$(BASE)^{commit}') || { echo 'BASE=$(BASE) is not a commit' >&2; exit 2; }; \

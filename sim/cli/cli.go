@@ -53,7 +53,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	root.AddCommand(
 		runCommand(), sweepCommand(), searchCommand(), workCommand(), replayCommand(), reportCommand(), shrinkCommand(), exhaustCommand(),
 		tryCommand(), zooCommand(), mutateCommand(), probeCommand(), predictCommand(), scaleCommand(),
-		compareCommand(), checksCommand(), exploreCommand(),
+		compareCommand(), checksCommand(), exploreCommand(), aimCommand(),
 	)
 
 	nameProgram(root)

@@ -1,0 +1,117 @@
+// Package change aims the simulator at a diff, for make check-change. It adds a counter to each point of the changed
+// code, and learns from the counts which runs reach it. A point is a statement, or one outcome of a condition.
+//
+// The package does not import the broker, so a changed broker is compiled only once, with its counters.
+package change
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pawlbroker/pawl/sim/mutate/lever"
+	"github.com/pawlbroker/pawl/sim/zoo"
+)
+
+const module = "github.com/pawlbroker/pawl/"
+
+// Change is the difference between a commit and the working tree.
+type Change struct {
+	Points     []Point    // point i has counter i+1 of package lever
+	Unmeasured []string   // describes the changed files and declarations that have no points
+	Edits      []zoo.Edit `json:"-"` // add the counters; one for each file with changed simulated code
+}
+
+// Load compares the module in the current directory with a commit. Uncommitted and untracked files count.
+func Load(base string) (*Change, error) {
+	commit, err := output("git", "rev-parse", "--verify", "--end-of-options", base+"^{commit}")
+	if err != nil {
+		return nil, fmt.Errorf("%q is not a commit: %w", base, err)
+	}
+	diff := []string{"diff", "--no-renames", "--no-color", "--no-ext-diff", "--relative", strings.TrimSpace(commit)}
+	tracked, err := output("git", append(diff, "--name-only", "-z")...)
+	if err != nil {
+		return nil, err
+	}
+	untracked, err := output("git", "ls-files", "--others", "--exclude-standard", "-z")
+	if err != nil {
+		return nil, err
+	}
+	compiled, err := output("go", "list", "-deps", "-f={{range .GoFiles}}{{$.ImportPath}}/{{.}} {{end}}", "./cmd/pawlsim")
+	if err != nil {
+		return nil, err
+	}
+	c, simulated := &Change{}, strings.Fields(compiled)
+	for _, name := range strings.FieldsFunc(tracked+untracked, func(r rune) bool { return r == 0 }) {
+		if !slices.Contains(simulated, module+name) || strings.HasPrefix(module+name, leverPackage) {
+			if filepath.Ext(name) == ".go" && !strings.HasSuffix(name, "_test.go") {
+				c.Unmeasured = append(c.Unmeasured, name+": not in the simulator")
+			}
+			continue
+		}
+		text, err := os.ReadFile(name)
+		if err != nil {
+			return nil, err
+		}
+		patch, err := output("git", append(diff, "--unified=0", "--inter-hunk-context=0", "--", name)...)
+		if err != nil {
+			return nil, err
+		}
+		if patch == "" { // untracked
+			patch = "@@ -0,0 +1 @@\n+" + strings.ReplaceAll(string(text), "\n", "\n+")
+		}
+		if err := c.instrument(name, string(text), changedLines(patch)); err != nil {
+			return nil, err
+		}
+	}
+	if len(c.Points) >= lever.Most {
+		return nil, fmt.Errorf("the change is too large, with %d points: choose a later commit", len(c.Points))
+	}
+	return c, nil
+}
+
+func output(name string, args ...string) (string, error) {
+	var stderr bytes.Buffer
+	cmd := exec.Command(name, args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s %s: %w: %s", name, args[0], err, bytes.TrimSpace(stderr.Bytes()))
+	}
+	return string(out), nil
+}
+
+// hunk matches a hunk without context: its first new line, and its removed and added lines.
+var hunk = regexp.MustCompile(`(?m)^@@ \S+ \+(\d+).*\n((?:[-\\].*\n)*)((?:\+.*\n?)*)`)
+
+// changedLines returns the numbers of the lines of code that a patch adds. Where it only removes code, the lines
+// before and after count instead.
+func changedLines(patch string) map[int]bool {
+	isCode := func(line string) bool {
+		line = strings.TrimSpace(line[1:])
+		return line != "" && !strings.HasPrefix(line, "//")
+	}
+	changed := map[int]bool{}
+	for _, h := range hunk.FindAllStringSubmatch(patch, -1) {
+		first, _ := strconv.Atoi(h[1])
+		removed, added := slices.Collect(strings.Lines(h[2])), slices.Collect(strings.Lines(h[3]))
+		if len(added) == 0 {
+			first++ // git names the line before an empty range
+		}
+		for i, line := range added {
+			if isCode(line) {
+				changed[first+i] = true
+			}
+		}
+		if slices.ContainsFunc(removed, isCode) && !slices.ContainsFunc(added, isCode) {
+			changed[first-1], changed[first+len(added)] = true, true
+		}
+	}
+	return changed
+}

@@ -1,0 +1,107 @@
+package change
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+)
+
+// Run is what one run has shown.
+type Run struct {
+	Features []string
+	Counts   []byte // for each point, the bit length of the number of times that it was reached
+	CPUMS    int64
+}
+
+// Features describes a run by the text of its configuration: each name=value word, and each name alone.
+func Features(config string) (features []string) {
+	for word := range strings.FieldsSeq(config) {
+		name, _, _ := strings.Cut(word, "=")
+		features = append(features, name, word)
+	}
+	return features
+}
+
+// maxFeatures limits an aim, so that seeds with all of its features are easy to find and differ in everything else.
+const maxFeatures = 3
+
+// Aim draws a point that some run has reached, preferring rare ones. It returns the features that best predict
+// reaching it, the most important first.
+func (c *Change) Aim(runs []Run, rng *rand.Rand) (features []string) {
+	target, total := -1, 0.0
+	for point, n := range c.reachingRuns(runs) {
+		if n > 0 {
+			total += 1 / float64(n)
+			if rng.Float64()*total < 1/float64(n) {
+				target = point
+			}
+		}
+	}
+	for target >= 0 && len(features) < maxFeatures {
+		best := bestFeature(runs, target, rng)
+		if best == "" {
+			break
+		}
+		features = append(features, best)
+		runs = slices.DeleteFunc(slices.Clone(runs), func(r Run) bool { return !slices.Contains(r.Features, best) })
+	}
+	return features
+}
+
+// bestFeature returns the feature that keeps many of a point's counts and most raises their rate per CPU time, or ""
+// if none raises it. It ignores a random half of the features, so that an early coincidence does not decide every aim.
+func bestFeature(runs []Run, point int, rng *rand.Rand) (best string) {
+	var allCounts, allCost, bestGain float64
+	counts, cost := map[string]float64{}, map[string]float64{}
+	for _, r := range runs {
+		allCounts += float64(r.Counts[point])
+		allCost += float64(r.CPUMS)
+		for _, f := range r.Features {
+			counts[f] += float64(r.Counts[point])
+			cost[f] += float64(r.CPUMS)
+		}
+	}
+	for _, f := range slices.Sorted(maps.Keys(counts)) {
+		rate := counts[f] / (cost[f] + allCost/float64(len(runs))) // one more run, which misses, discounts luck
+		if gain := counts[f] * math.Log(rate*allCost/allCounts); gain > bestGain && rng.IntN(2) == 0 {
+			best, bestGain = f, gain
+		}
+	}
+	return best
+}
+
+// reachingRuns returns the number of runs that reached each point.
+func (c *Change) reachingRuns(runs []Run) []int {
+	reaching := make([]int, len(c.Points))
+	for _, r := range runs {
+		for point, count := range r.Counts {
+			reaching[point] += int(min(count, 1))
+		}
+	}
+	return reaching
+}
+
+// WriteGaps lists the parts of the change that the runs have not tested, and returns how many points they reached.
+func (c *Change) WriteGaps(w io.Writer, runs []Run) (reached int) {
+	for _, text := range c.Unmeasured {
+		fmt.Fprintln(w, text)
+	}
+	unreached := "" // the position of the latest such statement, whose conditions need no mention
+	for i, n := range c.reachingRuns(runs) {
+		switch p := c.Points[i]; {
+		case n > 0:
+			reached++
+		case p.Position == unreached:
+		case p.Condition == "":
+			unreached = p.Position
+			fmt.Fprintf(w, "%s: not reached\n", p.Position)
+		default:
+			fmt.Fprintf(w, "%s: never %t: %s\n", p.Position, p.Outcome, p.Condition)
+		}
+	}
+	return reached
+}
