@@ -111,6 +111,9 @@ func (u *memberUpdate) applyClassicJoin(req classic.JoinRequest) error {
 	g := u.group
 	id := req.MemberID
 	u.member.id = id
+	if strings.EqualFold(u.shard.Config.ConsumerMigration, "disabled") && g.numClassicMembers == 0 {
+		return wire.ErrInconsistentProtocol
+	}
 	if !g.acceptsMember(u.shard.Config.ConsumerMaxSize, id, req.InstanceID) {
 		return wire.ErrGroupFull
 	}

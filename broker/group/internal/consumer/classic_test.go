@@ -52,6 +52,7 @@ func (w *consumerWorld) classicRequest(d *datadriven.TestData) kmsg.Request {
 			id, what, _ := strings.Cut(v, "/")
 			name, index, _ := strings.Cut(what, ":")
 			a := kmsg.NewConsumerMemberAssignment()
+			a.UserData = []byte(w.arg(d, "user-data", ""))
 			a.Topics = append(a.Topics, kmsg.ConsumerMemberAssignmentTopic{Topic: name})
 			for _, i := range strings.Split(index, "+") {
 				a.Topics[0].Partitions = append(a.Topics[0].Partitions, int32(i[0]-'0'))

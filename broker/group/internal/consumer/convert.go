@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -15,6 +16,11 @@ import (
 	"github.com/pawlbroker/pawl/broker/group/internal/shard"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
+
+// streamsProtocol is the assignor of Kafka Streams, all of whose assignments have user data.
+const streamsProtocol = "stream"
+
+var errCustomAssignor = errors.New("its assignor sends user data, which the consumer protocol cannot carry")
 
 // migrationAllows reports whether group.consumer.migration.policy allows "upgrade" or
 // "downgrade".
@@ -100,6 +106,9 @@ func (g *group) upgradeMembers(classics []classic.MemberInfo) ([]*member, error)
 		}
 		if err != nil {
 			return nil, err
+		}
+		if len(assignment.UserData) > 0 || c.Protocols[0].Name == streamsProtocol {
+			return nil, errCustomAssignor
 		}
 		members[i], reported[i] = upgradedMember(c, sub, g.epoch), sub.OwnedPartitions
 		for _, t := range assignment.Topics {

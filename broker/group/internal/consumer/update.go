@@ -96,6 +96,9 @@ func (u *memberUpdate) generateRecords(owned []kmsg.ConsumerGroupHeartbeatReques
 	// A new group, at epoch 0, always advances. If the topics merely may have changed (topicsStale), the
 	// epoch advances only if they have.
 	force := needsNewEpoch || g.epoch == 0
+	if needsNewEpoch && !g.hasEpochRecord {
+		u.groupEpoch = 1 // as in Kafka, epoch 1 is that of a new group's empty assignment (KIP-1263)
+	}
 	if force || g.topicsStale {
 		u.bumpGroupEpoch(force)
 	}

@@ -63,14 +63,14 @@ func (gs *Groups) deleteShareGroupOffsets(c wire.Caller, _ *wire.Request, body *
 	}, at, out)
 }
 
-// topicWithState returns the id of a topic, and an error unless the group may have state of it.
+// topicWithState returns the id of a topic, or an error unless the group may have state of it.
 func (g *group) topicWithState(name string) (metadata.TopicID, error) {
 	t, ok := g.Shard.Image.Topic(name)
 	if !ok {
 		return metadata.TopicID{}, metadata.ErrUnknownTopic
 	}
 	if _, ok := g.topics[t.ID]; !ok {
-		return t.ID, fmt.Errorf("%w: the group has no offsets of the topic", metadata.ErrUnknownTopic)
+		return metadata.TopicID{}, fmt.Errorf("%w: the group has no offsets of the topic", metadata.ErrUnknownTopic)
 	}
 	return t.ID, nil
 }

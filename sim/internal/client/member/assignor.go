@@ -89,12 +89,12 @@ func (m *Member) encodeAssignments(assignees []*assignee) []kmsg.SyncGroupReques
 		a := kmsg.NewConsumerMemberAssignment()
 		slices.Sort(member.assigned)
 		a.Topics = []kmsg.ConsumerMemberAssignmentTopic{{Topic: m.cfg.Topic, Partitions: member.assigned}}
-		// Members that change their subscription check which one the assignor saw (checkAssignedTopics).
-		if m.cfg.StartsOver {
-			a.UserData = formatTopics(member.topics)
-		}
 		entry := kmsg.NewSyncGroupRequestGroupAssignment()
 		entry.MemberID, entry.MemberAssignment = member.id, a.AppendTo(nil)
+		// Members that change their subscription check which one the assignor saw (checkAssignedTopics).
+		if m.cfg.StartsOver {
+			entry.MemberAssignment = append(entry.MemberAssignment, formatTopics(member.topics)...)
+		}
 		plan = append(plan, entry)
 	}
 	return plan

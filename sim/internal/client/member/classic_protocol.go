@@ -143,8 +143,8 @@ func (m *Member) handleSyncGroup(r *kmsg.SyncGroupResponse, sentAt clock.Instant
 			m.cluster.Violate("SyncGroup: " + err.Error())
 			return
 		}
+		m.checkAssignedTopics(r.MemberAssignment[len(assignment.AppendTo(nil)):])
 	}
-	m.checkAssignedTopics(assignment.UserData)
 	var assigned []int32
 	for _, t := range assignment.Topics {
 		assigned = append(assigned, t.Partitions...)

@@ -35,14 +35,14 @@ func (m *Member) startOver() {
 	m.scheduleTurn(0)
 }
 
-// formatTopics encodes a subscription's topics. The group leader puts the result in the user data of each member's
-// assignment, to show which subscription it has used.
+// formatTopics encodes a subscription's topics. The group leader appends the result to each member's assignment, to
+// show which subscription it has used. As user data it would prevent the group's upgrade.
 func formatTopics(topics []string) []byte { return []byte(strings.Join(topics, ",")) }
 
 // checkAssignedTopics checks that the assignor knew the member's current subscription. An assignment that the
-// coordinator made has no user data.
-func (m *Member) checkAssignedTopics(userData []byte) {
-	if want := formatTopics(m.subscription.names); len(userData) > 0 && string(userData) != string(want) {
-		m.cluster.Violate(fmt.Sprintf("SyncGroup returns an assignment for another subscription: %s, want %s", userData, want))
+// coordinator made has no trailer.
+func (m *Member) checkAssignedTopics(trailer []byte) {
+	if want := formatTopics(m.subscription.names); len(trailer) > 0 && string(trailer) != string(want) {
+		m.cluster.Violate(fmt.Sprintf("SyncGroup returns an assignment for another subscription: %s, want %s", trailer, want))
 	}
 }
