@@ -9,11 +9,11 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/sim/simdisk"
 )
 
 func TestClientsCannotMisconfigureInternalTopics(t *testing.T) {
-	h := securedHost{newCoordinatorHost(t, simdisk.New(), metadata.NewestLevel)}
+	h := newSecuredHost(t)
+	h.allow("app create topic *")
 	// alter applies NAME=VALUE, or removes NAME.
 	alter := func(topic, setting string) wire.Body {
 		name, value, set := strings.Cut(setting, "=")
@@ -28,11 +28,11 @@ func TestClientsCannotMisconfigureInternalTopics(t *testing.T) {
 	h.want(h.call(&kmsg.DeleteTopicsRequest{Version: 5, TimeoutMillis: 1000, TopicNames: []string{metadata.ConsumerOffsets}}))
 	for _, topic := range []string{metadata.ConsumerOffsets, metadata.TransactionState, metadata.ShareGroupState, metadata.Schemas} {
 		h.want(h.call(topicWith(topic, "max.message.bytes=1")), kerr.InvalidConfig)
-		h.want(h.call(newTopics(5, topic)), kerr.InvalidPartitions)
+		h.want(h.as("app", newTopics(5, topic)), kerr.InvalidPartitions)
 		assigned := newTopics(-1, topic)
 		assigned.Topics[0].ReplicationFactor = -1
 		assigned.Topics[0].ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{1}}}
-		h.want(h.call(assigned), kerr.InvalidReplicaAssignment)
+		h.want(h.as("app", assigned), kerr.InvalidReplicaAssignment)
 		h.want(h.call(newTopics(-1, topic)))
 		h.want(alter(topic, "max.message.bytes=1"), kerr.InvalidConfig)
 		h.want(alter(topic, "segment.bytes=14"), kerr.InvalidConfig)
@@ -61,5 +61,16 @@ func TestClientsCannotUnderReplicateAnInternalTopic(t *testing.T) {
 		if err := kerr.ErrorForCode(resp.Topics[0].ErrorCode); err != kerr.InvalidReplicationFactor {
 			t.Errorf("node %d: got %v", n.id, err)
 		}
+	}
+}
+
+func TestAdministratorsChooseTheLayoutOfInternalTopics(t *testing.T) {
+	h := newSecuredHost(t)
+	h.allow("admin create cluster kafka-cluster")
+	h.want(h.as("admin", topicWith(metadata.TransactionState, "unclean.leader.election.enable=true")), kerr.InvalidConfig)
+	h.want(h.as("admin", newTopics(5, metadata.Schemas)), kerr.InvalidPartitions)
+	h.as("admin", newTopics(5, metadata.TransactionState))
+	if topic, ok := h.node.Image().Topic(metadata.TransactionState); !ok || topic.Partitions != 5 {
+		t.Errorf("got %v, want 5 partitions", topic)
 	}
 }

@@ -156,6 +156,7 @@ type draft struct {
 	bytes         int
 	admitMutation func(partitions int) error // may be nil
 	fromClient    bool
+	client        wire.RequestContext
 	fence         linkwire.Fence
 	partial       partialCopies
 	unclean       *candidate.Unclean // may be nil
@@ -164,7 +165,7 @@ type draft struct {
 func (c *Controller) newDraft(image metadata.Image) *draft {
 	return &draft{
 		cfg: &c.cfg, image: image, partial: c.partial, unclean: c.unclean,
-		admitMutation: c.AdmitMutation, fromClient: c.FromClient, fence: c.fence,
+		admitMutation: c.AdmitMutation, fromClient: c.FromClient, client: c.Context, fence: c.fence,
 	}
 }
 

@@ -21,7 +21,7 @@ import (
 //   - A repeated topic has one entry in the response, with INVALID_REQUEST.
 //   - A partition count or replication factor of -1 selects the broker's default
 //     (KIP-464), in every version. Internal topics have their own defaults, also for
-//     configs, and a client cannot choose other values.
+//     configs, and other values need CREATE on the cluster.
 //   - With manual assignments both numbers must be -1. The assignments must cover
 //     partitions 0 to n-1 with the same number of replicas, all on registered brokers.
 //     Each partition needs one broker that is neither fenced nor shutting down.

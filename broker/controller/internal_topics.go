@@ -6,7 +6,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/authorizer"
 )
 
 // groupTopicMaxBatchBytes is the lowest max.message.bytes that __consumer_offsets, __share_group_state and
@@ -67,7 +70,7 @@ func (d *draft) hasCoordinator(topic string) bool {
 }
 
 // withInternalDefaults fills in what a request to create an internal topic leaves
-// unspecified. Only a node may specify other values, which are those of its own configuration.
+// unspecified. Other values may come from a node, or from a client with CREATE on the cluster.
 func (d *draft) withInternalDefaults(spec topicSpec) (topicSpec, error) {
 	if !metadata.IsInternal(spec.name) {
 		return spec, nil
@@ -84,10 +87,23 @@ func (d *draft) withInternalDefaults(spec topicSpec) (topicSpec, error) {
 			spec.configs = append(spec.configs, c)
 		}
 	}
-	if d.fromClient && d.hasCoordinator(spec.name) {
-		return spec, checkInternalSpec(spec, defaults)
+	switch {
+	case !d.fromClient || !d.hasCoordinator(spec.name):
+		return spec, nil
+	case spec.name != metadata.Schemas && d.clientMayCreateOnCluster():
+		sorted := func(configs []metadata.Config) []metadata.Config {
+			return slices.SortedStableFunc(slices.Values(configs), func(a, b metadata.Config) int {
+				return strings.Compare(a.Name, b.Name)
+			})
+		}
+		return spec, d.checkInternalChange(spec.name, sorted(defaults.configs), sorted(spec.configs))
 	}
-	return spec, nil
+	return spec, checkInternalSpec(spec, defaults)
+}
+
+func (d *draft) clientMayCreateOnCluster() bool {
+	access := authorizer.New(d.cfg.Broker).AccessFor(d.image.ACLs(), d.client)
+	return access == nil || access.AllowsCluster(kmsg.ACLOperationCreate)
 }
 
 func checkInternalSpec(spec, want topicSpec) error {
@@ -115,7 +131,7 @@ func checkInternalSpec(spec, want topicSpec) error {
 const minInternalBytes = 1 << 20
 
 // checkInternalChange rejects a change that makes an internal topic less durable than the broker has made it, or too
-// small for its coordinator's batches. Unchanged settings pass. The values have been validated.
+// small for its coordinator's batches. Unchanged settings pass.
 func (d *draft) checkInternalChange(topic string, before, after []metadata.Config) (err error) {
 	if !d.hasCoordinator(topic) {
 		return nil

@@ -74,6 +74,7 @@ type brokerLoad struct {
 	diskFull        bool        // its disk is full
 	excluded        bool        // it gets no replicas
 	leaderCount     int         // partitions whose first replica it has
+	pendingLeads    int         // those of them that have yet to be placed
 	replicaCount    int         // replicas that it has
 	followsByLeader map[int]int // by index of a leader: that leader's partitions that it follows
 	secondByLeader  map[int]int // likewise, those whose second replica it has
@@ -168,9 +169,15 @@ func (p *placer) place(partitions, replicationFactor int) ([][]metadata.NodeID, 
 			metadata.ErrInvalidReplicationFactor, replicationFactor, len(p.brokers), p.describeUnavailable())
 	}
 	p.excludeFull(replicationFactor)
+	leaders := make([]int, partitions)
+	for i := range leaders {
+		leaders[i] = p.pickLeader()
+		p.brokers[leaders[i]].leaderCount++
+		p.brokers[leaders[i]].pendingLeads++
+	}
 	placed := make([][]metadata.NodeID, partitions)
-	for i := range placed {
-		placed[i] = p.placePartition(replicationFactor)
+	for i, leader := range leaders {
+		placed[i] = p.placePartition(leader, replicationFactor)
 	}
 	return placed, nil
 }
@@ -211,10 +218,9 @@ func (p *placer) describeUnavailable() (text string) {
 }
 
 // placePartition chooses the replicas of one partition, the preferred leader first.
-func (p *placer) placePartition(replicationFactor int) []metadata.NodeID {
+func (p *placer) placePartition(leader, replicationFactor int) []metadata.NodeID {
 	clear(p.replicasByRack)
-	leader := p.pickLeader()
-	p.brokers[leader].leaderCount++
+	p.brokers[leader].pendingLeads--
 	p.countReplica(leader)
 	chosen := append(make([]int, 0, replicationFactor), leader)
 	for len(chosen) < replicationFactor {
@@ -285,9 +291,18 @@ func (p *placer) isBetterFollower(a, b, leader int) bool {
 		cmp.Compare(p.replicasByRack[x.rack], p.replicasByRack[y.rack]),
 		cmp.Compare(boolToInt(x.fenced), boolToInt(y.fenced)),
 		cmp.Compare(boolToInt(x.diskFull), boolToInt(y.diskFull)),
-		cmp.Compare(x.replicaCount, y.replicaCount),
+		cmp.Compare(p.load(x), p.load(y)),
 		cmp.Compare(x.followsByLeader[leader], y.followsByLeader[leader]),
 	) < 0
+}
+
+// load returns a broker's replicas. With racks it includes those that the broker has yet to get as a leader, since the
+// last partitions have too little choice to make up for them.
+func (p *placer) load(b *brokerLoad) int {
+	if p.rackCount > 1 {
+		return b.replicaCount + b.pendingLeads
+	}
+	return b.replicaCount
 }
 
 // boolToInt returns 1 for true and 0 for false.

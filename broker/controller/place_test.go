@@ -212,3 +212,21 @@ func TestReplicationFactorErrorNamesUnavailableBrokers(t *testing.T) {
 		}
 	}
 }
+
+func TestEqualRacksGetEqualReplicas(t *testing.T) {
+	var brokers []*metadata.Broker
+	for i := range 6 {
+		brokers = append(brokers, &metadata.Broker{Node: metadata.NodeID(i), Rack: fmt.Sprint(i % 3)})
+	}
+	placed, err := newPlacer(imageWithBrokers(t, brokers...), rand.New(rand.NewPCG(1, 0))).place(18, 3)
+	if err != nil {
+		t.Fatal(err)
+	}
+	counts := make([]int, len(brokers))
+	for _, n := range slices.Concat(placed...) {
+		counts[n]++
+	}
+	if slices.Max(counts) != 9 {
+		t.Errorf("replicas by broker: %v, want 9 each", counts)
+	}
+}

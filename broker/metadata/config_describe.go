@@ -74,6 +74,9 @@ func describeOverrides(table []*ConfigDef, overrides []Config, source ConfigSour
 		if len(v.Synonyms) > 0 && v.Synonyms[0].Source == FromDefault && v.Synonyms[0].Name != def.Inherits[0].Name {
 			v.Synonyms = nil
 		}
+		if source == FromGroup && len(def.Inherits) == 0 {
+			v.Synonyms = []SynonymValue{{Name: def.Name, Value: def.Default, Source: FromDefault}}
+		}
 		if v.Source == source {
 			v.Synonyms = slices.Insert(v.Synonyms, 0, SynonymValue{Name: def.Name, Value: v.Value, Source: source})
 		}

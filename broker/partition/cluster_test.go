@@ -350,6 +350,9 @@ func (c *cluster) command(d *datadriven.TestData) {
 	case "list":
 		req := kmsg.NewPtrListOffsetsRequest()
 		req.Version = int16(c.num(d, "version", 7))
+		if d.HasArg("debugging") {
+			req.ReplicaID = debuggingConsumer
+		}
 		rt := kmsg.NewListOffsetsRequestTopic()
 		rt.Topic = "t"
 		p := kmsg.NewListOffsetsRequestTopicPartition()

@@ -27,6 +27,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/partition/internal/repair"
+	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -163,6 +164,9 @@ func (h *listOffsetsHandler) resolvePartition(
 		return fmt.Errorf("%w: timestamp %d in version %d", wire.ErrUnsupportedVersion, requested.Timestamp, list.body.Version)
 	}
 	p, err := h.FindActiveLeader(name, requested.Partition, record.LeaderEpoch(requested.CurrentLeaderEpoch))
+	if list.body.ReplicaID == debuggingConsumer && p != nil && errors.Is(err, replica.ErrNotLeader) {
+		return resolveOnFollower(p, requested.Timestamp, entry)
+	}
 	if err != nil {
 		return err
 	}
@@ -219,6 +223,20 @@ func (h *listOffsetsHandler) resolvePartition(
 		return nil // nothing to find: offset and timestamp stay -1
 	}
 	h.startSearch(lookup, lookupJob, at, out)
+	return nil
+}
+
+// resolveOnFollower gives a debugging consumer the bounds of what it can read from a follower.
+func resolveOnFollower(p *local.Partition, timestamp int64, entry *kmsg.ListOffsetsResponseTopicPartition) error {
+	offset := max(p.Replica.LogStart(), p.LogStart())
+	switch timestamp {
+	case latestTimestamp:
+		offset = p.Replica.HighWatermark()
+	case earliestTimestamp, earliestLocalTimestamp:
+	default:
+		return replica.ErrNotLeader
+	}
+	entry.Offset, entry.LeaderEpoch = int64(offset), int32(epochAt(p, offset))
 	return nil
 }
 

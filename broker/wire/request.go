@@ -31,6 +31,9 @@ func Decode(frame []byte, maxDecompressed int) (req Request, early *Response, er
 	if !ok {
 		return req, nil, fmt.Errorf("%w: api key %d", ErrUnsupportedVersion, h.key)
 	}
+	if isTwoPhaseInit(h.key, h.version) {
+		return decodeTwoPhaseInit(&r, h.version, req)
+	}
 	// ApiVersions may list older versions (from Advertised) than the node serves (from Min). Those are decoded so that
 	// rejectEarly can respond with an error. An unknown version of ApiVersions also gets a response (KIP-511).
 	if h.version < served.Advertised || h.version > served.Max {

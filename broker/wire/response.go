@@ -61,6 +61,9 @@ func (f *Frame) Append(correlation int32, body Body) error {
 			f.Bytes = append(f.Bytes, 0) // no tags
 		}
 		f.Bytes = b.AppendTo(f.Bytes)
+		if isTwoPhaseInit(b.Key(), b.GetVersion()) {
+			f.Bytes = withoutPreparedTxn(f.Bytes)
+		}
 	default:
 		assert.That(false, "wire: unknown response type")
 	}

@@ -67,13 +67,12 @@ func sortByTopic(results []*result) []*result {
 // leaderHint returns the partition's leader if res says that it is not this broker, and adds the leader's address
 // to endpoints (KIP-951).
 func (m *Manager) leaderHint(r *request, res *result, endpoints *[]nodeEndpoint) currentLeader {
-	none := currentLeader{LeaderID: -1, LeaderEpoch: -1}
 	if !errors.Is(res.fetchErr, replica.ErrNotLeader) && !errors.Is(res.ackErr, replica.ErrNotLeader) {
-		return none
+		return currentLeader{} // as in Kafka
 	}
 	state, ok := m.image.Partition(res.log.Topic, res.log.Partition)
 	if !ok || state.Leader == metadata.NoNode || state.Leader == m.cfg.Self {
-		return none
+		return currentLeader{LeaderID: -1, LeaderEpoch: -1}
 	}
 	b, registered := m.image.Broker(state.Leader)
 	if registered && !slices.ContainsFunc(*endpoints, func(e nodeEndpoint) bool { return e.NodeID == int32(b.Node) }) {

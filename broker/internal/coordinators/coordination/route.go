@@ -3,6 +3,7 @@ package coordination
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
@@ -12,6 +13,8 @@ type Routing[Req kmsg.Request, Resp kmsg.Response] struct {
 	// Key returns the coordinator key, which is hashed to a partition as in Kafka, or
 	// the error with which to reject the request.
 	Key func(Req) (string, error)
+	// Precheck, if set, may answer a client's request for one key from the metadata, on any node.
+	Precheck func(Req, metadata.Image) (resp Resp, answered bool)
 	// Split is for an API that batches keys. It returns one request for each key, and
 	// Merge adds their responses, in order, to an empty one.
 	Split func(Req) []Req
@@ -70,6 +73,12 @@ func (ro *Routing[Req, Resp]) dispatch(rt *Runtime, caller wire.Caller, r *wire.
 
 // dispatchToOne passes a request that has a single key to the shard of that key.
 func (ro *Routing[Req, Resp]) dispatchToOne(rt *Runtime, req pendingRequest, r *wire.Request, at Moment, out *Out) {
+	if ro.Precheck != nil && r.Peer == wire.NoPeer {
+		if resp, answered := ro.Precheck(r.Body.(Req), rt.image); answered {
+			req.respond(resp, out)
+			return
+		}
+	}
 	key, err := ro.Key(r.Body.(Req))
 	if err != nil {
 		req.fail(err, out)

@@ -23,7 +23,8 @@ type (
 
 func init() {
 	register((*shard).addPartitionsToTxn, coordination.Routing[*addRequest, *addResponse]{
-		Key: func(r *addRequest) (string, error) { return validateID(transactionOf(r).TransactionalID) },
+		Key:      func(r *addRequest) (string, error) { return validateID(transactionOf(r).TransactionalID) },
+		Precheck: rejectUnknownPartitions,
 		Split: func(r *addRequest) []*addRequest {
 			if r.Version < batchedAddVersion {
 				return []*addRequest{r}
@@ -47,24 +48,36 @@ func transactionOf(req *addRequest) kmsg.AddPartitionsToTxnRequestTransaction {
 	return t
 }
 
+// rejectUnknownPartitions answers a request that has unknown partitions. The others get OPERATION_NOT_ATTEMPTED.
+func rejectUnknownPartitions(req *addRequest, image metadata.Image) (*addResponse, bool) {
+	failed := map[Partition]error{}
+	for _, topic := range transactionOf(req).Topics {
+		for _, index := range topic.Partitions {
+			p := Partition{topic.Topic, index}
+			if metadata.IsTrashName(p.Topic) || !partitionExists(image, p, &topic.UnknownTags) {
+				failed[p] = metadata.ErrUnknownTopic
+			}
+		}
+	}
+	if len(failed) == 0 {
+		return nil, false
+	}
+	return newAddResponse(req, failed, metadata.ErrNotAttempted), true
+}
+
 // addPartitionsToTxn serves AddPartitionsToTxn. It adds all partitions to the transaction or none. With
 // VerifyOnly it only reports, for each partition, whether it is in the transaction.
 func (s *shard) addPartitionsToTxn(_ *wire.Request, req *addRequest, at moment, fx *effects) (*addResponse, error) {
+	if resp, rejected := rejectUnknownPartitions(req, s.image); rejected {
+		return resp, nil
+	}
 	txn := transactionOf(req)
 	var partitions []Partition
 	failed := map[Partition]error{}
 	for _, topic := range txn.Topics {
 		for _, index := range topic.Partitions {
-			p := Partition{topic.Topic, index}
-			partitions = append(partitions, p)
-			if metadata.IsTrashName(p.Topic) || !partitionExists(s.image, p, &topic.UnknownTags) {
-				failed[p] = metadata.ErrUnknownTopic
-			}
+			partitions = append(partitions, Partition{topic.Topic, index})
 		}
-	}
-	// If any partition is unknown, none is added, and the others get OPERATION_NOT_ATTEMPTED.
-	if len(failed) > 0 {
-		return newAddResponse(req, failed, metadata.ErrNotAttempted), nil
 	}
 
 	// The sender reveals the version of the transaction protocol. In transaction version 2 (KIP-890) the partition

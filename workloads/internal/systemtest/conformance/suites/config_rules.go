@@ -32,7 +32,6 @@ func configRules() []d.Rule {
 		configEntryRules("dynamic-settings", "", "", differentReadOnlyPattern, ".ReadOnly"),
 		[]d.Rule{{Name: "dynamic-settings", Field: "IncrementalAlterConfigs.Resources.ErrorCode", Kafka: accepted, Pawl: "INVALID_REQUEST",
 			When: isReadOnlyInPawl}},
-		configEntryRules("group-synonyms", "", d.Absent, groupSynonymsPattern, ".ConfigSynonyms"),
 		configEntryRules("one-logger", "", "", `^root$`, ".Value"),
 		configEntryRules("one-logger", "", d.Absent, `^(org\.apache\.)?kafka\.[a-z.]*[A-Z]|^state\.change\.logger$`, ""),
 
@@ -86,8 +85,7 @@ const (
 		`|^(controller\.quorum\.auto\.join|transaction\.two\.phase\.commit|(group\.)?(consumer|share|streams)\.assignor\.offload)\.enable$`
 
 	// Only pawl lists these keys.
-	pawlOnlyKeysPattern = `^((leader|follower)\.replication\.throttled\.rate|replica\.alter\.log\.dirs\.io\.max\.bytes\.per\.second` +
-		`|allow\.everyone\.if\.no\.acl\.found|super\.users|producer\.id\.expiration\.check\.interval\.ms)$`
+	pawlOnlyKeysPattern = `^(allow\.everyone\.if\.no\.acl\.found|super\.users|producer\.id\.expiration\.check\.interval\.ms)$`
 
 	// The values of these keys differ.
 	differentValuePattern = `^(broker\.heartbeat\.interval\.ms|max\.connections|replica\.selector\.class|metric\.reporters` +
@@ -96,10 +94,6 @@ const (
 		`|listeners|listener\.security\.protocol\.map|log\.dirs?|controller\.quorum\.voters|node\.id|broker\.id|process\.roles` +
 		`|controller\.quorum\.append\.linger\.ms|(group|share)\.coordinator\.append\.linger\.ms` +
 		`|(group\.)?(consumer|share|streams)\.(assignment\.interval\.ms|assignor\.offload\.enable))$`
-
-	// Kafka lists synonyms of these group settings that pawl does not.
-	groupSynonymsPattern = `^(errors\.deadletterqueue\.(copy\.record\.enable|topic\.name)` +
-		`|share\.(auto\.offset\.reset|isolation\.level|renew\.acknowledge\.enable))$`
 
 	// The ReadOnly flags of these keys differ.
 	differentReadOnlyPattern = `^((ssl|sasl)\..*|listeners|listener\.security\.protocol\.map|num\.partitions|default\.replication\.factor)$`

@@ -29,7 +29,6 @@ func init() {
 
 // A situation names a state of the group that a rule cannot infer from the request. send sets it.
 const (
-	situationFirstJoin    = "the first member of a new group joins"
 	situationMissingGroup = "the group does not exist"
 	situationStaticRejoin = "a static member that has not left joins with its own member id"
 )
@@ -37,8 +36,6 @@ const (
 // consumerRules lists the known differences between Kafka's responses and pawl's. After one with Diverges, the brokers'
 // states differ, so the sequence ends.
 var consumerRules = []d.Rule{
-	{Name: "first-member-epoch", Field: "ConsumerGroupHeartbeat.MemberEpoch", Kafka: "2", Pawl: "1",
-		When: inSituation(situationFirstJoin), Diverges: true},
 	{Name: "heartbeat-without-group", Field: "ConsumerGroupHeartbeat.ErrorCode", Kafka: "GROUP_ID_NOT_FOUND", Pawl: "UNKNOWN_MEMBER_ID",
 		When: inSituation(situationMissingGroup)},
 	{Name: "previous-epoch", Field: "ConsumerGroupHeartbeat.ErrorCode", Kafka: "FENCED_MEMBER_EPOCH", Pawl: "NONE",
@@ -247,8 +244,7 @@ func (g *consumerGroup) leave(m *consumerMember) {
 	}
 }
 
-// createEmpty creates an empty group, through a member that joins without topics and leaves at once. Both
-// brokers give such a member epoch 1. A first member with topics would get different epochs from them.
+// createEmpty creates an empty group, through a member that joins without topics and leaves at once.
 func (g *consumerGroup) createEmpty() {
 	req := d.New[kmsg.ConsumerGroupHeartbeatRequest](g.Sequence)
 	req.Group = g.group
@@ -267,11 +263,10 @@ func (g *consumerGroup) createEmpty() {
 func (g *consumerGroup) send(m *consumerMember, req *kmsg.ConsumerGroupHeartbeatRequest) {
 	joins := req.MemberEpoch == joinEpoch
 	switch {
-	case !g.exists && joins && g.Chance(85):
-		// Usually avoid the difference in the first epoch, which would end the sequence.
-		g.createEmpty()
 	case !g.exists && joins:
-		g.Situation = situationFirstJoin
+		if g.Chance(20) {
+			g.createEmpty()
+		}
 	case !g.exists:
 		g.Situation = situationMissingGroup
 	case joins && m.inGroup && req.InstanceID != nil && g.Chance(60):

@@ -165,9 +165,6 @@ var transactionRules = []d.Rule{
 		}},
 	{Name: "group-without-offsets", Field: txnCommitCode, Kafka: "UNKNOWN_MEMBER_ID", Pawl: "ILLEGAL_GENERATION"},
 	{Name: "group-without-offsets", Field: txnCommitCode, Kafka: "UNKNOWN_MEMBER_ID", Pawl: "GROUP_ID_NOT_FOUND"},
-	{Name: "empty-transactional-id", Field: "AddPartitionsToTxn.Topics.Partitions.ErrorCode", Pawl: "INVALID_REQUEST", When: addsWithoutID},
-	{Name: "empty-transactional-id", Field: "AddPartitionsToTxn.Transactions.Topics.Partitions.ErrorCode", Pawl: "INVALID_REQUEST",
-		When: addsWithoutID},
 	{Name: "client-markers", Field: markerCode, Pawl: "CLUSTER_AUTHORIZATION_FAILED", Diverges: true},
 	// The suite also sends markers with the coordinator epochs 5 and -1. Kafka stores the request's epoch,
 	// while pawl keeps the partition's.
@@ -181,11 +178,4 @@ func versionInRange(first, last int16) func(d.Difference) bool {
 	return func(diff d.Difference) bool {
 		return first <= diff.Request.GetVersion() && diff.Request.GetVersion() <= last
 	}
-}
-
-// addsWithoutID matches an AddPartitionsToTxn with an empty transactional id. From version 4, the id is in
-// Transactions instead of at the top level.
-func addsWithoutID(diff d.Difference) bool {
-	req := diff.Request.(*kmsg.AddPartitionsToTxnRequest)
-	return req.TransactionalID == "" && (len(req.Transactions) == 0 || req.Transactions[0].TransactionalID == "")
 }

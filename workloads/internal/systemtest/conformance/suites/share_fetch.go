@@ -30,8 +30,6 @@ const situationLimitedRedelivery = "a fetch may get only some of the released re
 // shareFetchRules are the known differences between the brokers. docs/reference/compatibility.md explains each under its name.
 // Diverges ends the sequence, because the brokers' states now differ. A Rare difference need not occur in a full run.
 var shareFetchRules = []d.Rule{
-	{Name: "share-current-leader", Field: "ShareFetch.Topics.Partitions.CurrentLeader.*", Kafka: "0", Pawl: "-1"},
-	{Name: "share-current-leader", Field: "ShareAcknowledge.Topics.Partitions.CurrentLeader.*", Kafka: "0", Pawl: "-1"},
 	{Name: "share-empty-group", Field: "ShareFetch.ErrorCode", Kafka: "SHARE_SESSION_NOT_FOUND", Pawl: "INVALID_REQUEST",
 		When: fetchesEmptyGroup},
 	{Name: "share-redelivery-size", Field: "ShareFetch.Topics.Partitions.AcquiredRecords",

@@ -32,7 +32,6 @@ var shareGroupRules = []d.Rule{
 		When: inSituation(situationMissingTopic), Diverges: true, Rare: true},
 	{Name: "private-tags", Field: "ShareGroupDescribe.Groups.UnknownTags", Kafka: "tags[]", Pawl: "tags[20848]"},
 	{Name: "share-assignment-epoch", Field: "ShareGroupDescribe.Groups.AssignmentEpoch", When: isLowerInKafka},
-	{Name: "share-topic-id", Field: "DeleteShareGroupOffsets.Topics.TopicID", Kafka: strings.Repeat("0", 32)},
 }
 
 // isLowerInKafka matches a number that is known to both brokers, and is higher in pawl.

@@ -1,6 +1,7 @@
 package suites
 
 import (
+	"bytes"
 	"os"
 	"regexp"
 	"testing"
@@ -11,6 +12,7 @@ func TestEveryRuleIsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	page, _, _ = bytes.Cut(page, []byte("### Beyond the comparison"))
 	documented, defined := map[string]bool{}, map[string]bool{}
 	for _, row := range regexp.MustCompile("(?m)^\\| `([a-z0-9-]+)` \\|").FindAllSubmatch(page, -1) {
 		documented[string(row[1])] = true

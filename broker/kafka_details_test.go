@@ -1,0 +1,45 @@
+package broker_test
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+func TestAddPartitionsChecksTopicsBeforeTheCoordinator(t *testing.T) {
+	h := newSecuredHost(t)
+	req := &kmsg.AddPartitionsToTxnRequest{Version: 3, TransactionalID: "app", Topics: []kmsg.AddPartitionsToTxnRequestTopic{
+		{Topic: "t", Partitions: []int32{0}}, {Topic: "missing", Partitions: []int32{0}},
+	}}
+	h.want(h.call(req), kerr.OperationNotAttempted, kerr.UnknownTopicOrPartition)
+}
+
+func (h securedHost) describeConfig(kind kmsg.ConfigResourceType, resource, name string) []kmsg.DescribeConfigsResponseResourceConfig {
+	req := &kmsg.DescribeConfigsRequest{Version: 4, IncludeSynonyms: true, Resources: []kmsg.DescribeConfigsRequestResource{
+		{ResourceType: kind, ResourceName: resource, ConfigNames: []string{name}},
+	}}
+	resp := h.call(req)
+	h.want(resp)
+	return resp.(*kmsg.DescribeConfigsResponse).Resources[0].Configs
+}
+
+func TestUnsetThrottlesAreNotDescribed(t *testing.T) {
+	h := newSecuredHost(t)
+	for _, name := range []string{
+		"leader.replication.throttled.rate", "follower.replication.throttled.rate",
+		"replica.alter.log.dirs.io.max.bytes.per.second",
+	} {
+		if got := h.describeConfig(kmsg.ConfigResourceTypeBroker, "1", name); len(got) > 0 {
+			t.Errorf("%s is described", name)
+		}
+	}
+}
+
+func TestGroupSettingIsItsOwnDefaultSynonym(t *testing.T) {
+	const name = "share.auto.offset.reset"
+	got := newSecuredHost(t).describeConfig(kmsg.ConfigResourceTypeGroupConfig, "g", name)[0].ConfigSynonyms
+	if len(got) != 1 || got[0].Name != name {
+		t.Errorf("got the synonyms %v", got)
+	}
+}
