@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/sim"
+	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
@@ -41,5 +42,46 @@ func TestAimedFaultsStrikeAndReplay(t *testing.T) {
 	}
 	if len(missing) > 0 {
 		t.Errorf("never occurred: %v", missing)
+	}
+}
+
+// Seeds run until a fault and a client's change have interrupted every kind of operation.
+func TestPendingOperationsAreInterruptedAndReplay(t *testing.T) {
+	const common = "nodes=3 replication=3 min_isr=2 duration_ms=3000 session_ms=600 lag_ms=1000 net_us=3000 disk_us=3000 " +
+		"think_us=30000 scenario=none pending_percent=100 operators=1 every_ms.kill=1000000000 "
+	for settings, operations := range map[string][]string{
+		"producers=2 acks=1 commit=1 every_ms.isolate=1000000000": {"an election", "a comparison of logs", "a truncation"},
+		"nodes=4 members=2 txn_writers=1 slowdown=3":              {"a move", "a rebalance", "a transaction"},
+	} {
+		cfg, err := swarm.Parse(common + settings)
+		if err != nil {
+			t.Fatal(err)
+		}
+		missing := map[string]bool{}
+		for _, operation := range operations {
+			missing["fault during "+operation], missing["change during "+operation] = true, true
+		}
+		for seed := uint64(1); seed <= 200 && len(missing) > 0; seed++ {
+			r, before := run(t, seed, cfg), len(missing)
+			if r.Verdict != sim.OK {
+				t.Fatalf("seed %d: %s", seed, r.Explain())
+			}
+			for event := range r.Faults {
+				delete(missing, event)
+			}
+			if len(missing) == before {
+				continue
+			}
+			saved, err := plan.Read(strings.NewReader(r.Plan.String()))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if again, err := sim.Run(saved, sim.Options{}); err != nil || again.Hash != r.Hash {
+				t.Fatalf("seed %d: hash %016x, and %016x from the plan (%v)", seed, r.Hash, again.Hash, err)
+			}
+		}
+		if len(missing) > 0 {
+			t.Errorf("never occurred: %v", missing)
+		}
 	}
 }

@@ -75,7 +75,7 @@ func sweepCommand() *cobra.Command {
 	f.IntVar(&s.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
 	f.BoolVar(&s.keepGoing, "keep-going", false, "continue after a failing seed")
 	f.BoolVar(&s.asJSON, "json", false, "print one JSON object for each seed, and a summary")
-	f.BoolVar(&s.details, "details", false, "also print the count of each fault effect, coverage point and exemption")
+	f.BoolVar(&s.details, "details", false, "also print the count of each fault effect, coverage point and exemption, and the missing pairs")
 	f.BoolVar(&s.requireCoverage, "require-marks", false, fmt.Sprintf(
 		"fail if an enabled fault never took effect (from %d seeds), "+
 			"or if a coverage point in sim/marks.txt was never reached or over %d%% of runs waived liveness (from %d seeds; a full-size run counts as ten)",
@@ -296,6 +296,7 @@ func (s *sweepFlags) collect(workers []worker, r seedRange, stdout, stderr io.Wr
 	sum := newSweepSummary()
 	sum.ChecksOff = s.checks.Selection
 	enabled := map[swarm.Fault]bool{} // the faults that some run has enabled
+	var pairs swarm.Pairs
 	start := time.Now()
 	enc := json.NewEncoder(stdout)
 	progress := newProgress(stderr)
@@ -305,11 +306,12 @@ func (s *sweepFlags) collect(workers []worker, r seedRange, stdout, stderr io.Wr
 			return err
 		}
 		sum.add(&rep)
-		if s.requireCoverage {
-			if err := addEnabledFaults(enabled, rep.Config); err != nil {
-				return err
-			}
+		cfg, err := swarm.Parse(rep.Config)
+		if err != nil {
+			return err
 		}
+		addEnabledFaults(enabled, &cfg)
+		pairs.Add(cfg)
 		progress.show("%d of %d seeds, %d failed", seed-r.from+1, r.to-r.from+1, sum.Failed)
 		if s.asJSON {
 			if err := enc.Encode(rep); err != nil {
@@ -326,6 +328,11 @@ func (s *sweepFlags) collect(workers []worker, r seedRange, stdout, stderr io.Wr
 	progress.clear()
 
 	sum.WallMS = time.Since(start).Milliseconds()
+	covered, missing := pairs.Coverage()
+	sum.PairsCovered, sum.PairsLegal = covered, covered+len(missing)
+	if s.details {
+		sum.PairsMissing = missing
+	}
 	if s.requireCoverage {
 		sum.Missing = sum.coverageGaps(enabled)
 	}

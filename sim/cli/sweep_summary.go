@@ -35,6 +35,10 @@ type sweepSummary struct {
 	Unchecked         map[string]int64   `json:"unchecked"`          // runs by reason
 	ExemptionsGranted map[string]int64   `json:"exemptions_granted"` // runs by exemption
 	ExemptionsUsed    map[string]int64   `json:"exemptions_used"`    // runs that would have failed without it
+
+	PairsCovered int      `json:"pairs_covered"`
+	PairsLegal   int      `json:"pairs_legal"`
+	PairsMissing []string `json:"pairs_missing,omitempty"` // only with --details
 }
 
 func newSweepSummary() sweepSummary {
@@ -95,12 +99,10 @@ const (
 const maxWaivedPercent = 20
 
 // addEnabledFaults adds the faults that a run's configuration enables to the set.
-func addEnabledFaults(enabled map[swarm.Fault]bool, config string) error {
-	cfg, err := swarm.Parse(config)
+func addEnabledFaults(enabled map[swarm.Fault]bool, cfg *swarm.Config) {
 	for kind := range swarm.Faults() {
 		enabled[kind] = enabled[kind] || cfg.IntervalMillis(kind) > 0
 	}
-	return err
 }
 
 // coverageGaps returns the failures of --require-marks: enabled faults that never took effect,
@@ -143,6 +145,8 @@ func (s *sweepSummary) print(w io.Writer) {
 	fmt.Fprintf(w, "operations  %d ok, %d failed, %d unknown\n", s.Ops.OK, s.Ops.Failed, s.Ops.Unknown)
 	fmt.Fprintf(w, "coverage    %d points reached, %d of %d exemptions used; --details lists them\n",
 		len(s.Reached), len(s.ExemptionsUsed), len(sim.ExemptionNames()))
+	fmt.Fprintf(w, "pairs       %d of %d legal pairs of settings, workloads and faults; --details lists the rest\n",
+		s.PairsCovered, s.PairsLegal)
 	fmt.Fprintf(w, "checks      %d runs (%.1f%%) not fully checked; liveness waived in %d of %d runs\n",
 		s.PartlyChecked, 100*float64(s.PartlyChecked)/float64(max(s.Seeds, 1)), s.Waived, s.Seeds)
 	for _, line := range s.faultGaps.describe(s.Seeds) {
@@ -162,6 +166,10 @@ func (s *sweepSummary) print(w io.Writer) {
 }
 
 func (s *sweepSummary) printDetails(w io.Writer) {
+	fmt.Fprintln(w, "legal pairs that no run had:")
+	for _, pair := range s.PairsMissing {
+		fmt.Fprintln(w, " ", pair)
+	}
 	printCounts(w, "fault effects and events", s.Faults)
 	printCounts(w, "coverage points", s.Reached)
 	printCounts(w, "runs not fully checked", s.Unchecked)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
@@ -66,6 +67,8 @@ type Turn struct {
 	// At is the start time, from the start of the load phase. A client that is busy then
 	// starts as soon as it is free.
 	At time.Duration
+	// Aim, unless it is zero, is a partition with a pending operation. A client that can interfere with that does so.
+	Aim history.Partition
 	// What describes the operation for readers of the plan. It may be nil.
 	What fmt.Stringer
 }

@@ -77,6 +77,9 @@ func (f Fault) String() string {
 // String formats the turn as a line of a plan.
 func (t Turn) String() string {
 	s := fmt.Sprintf("turn %s %d at %s", t.Client, t.N, t.At)
+	if t.Aim.Topic != "" {
+		s += fmt.Sprintf(" on %s %d", t.Aim.Topic, t.Aim.Index)
+	}
 	if t.What != nil {
 		s += fmt.Sprintf(" # %s", t.What)
 	}
@@ -178,14 +181,24 @@ func parseFault(words []string) (f Fault, err error) {
 	return f, err
 }
 
+// parseTurn parses "CLIENT N at TIME", optionally followed by "on TOPIC PARTITION". CLIENT may be several words.
 func parseTurn(words []string) (t Turn, err error) {
-	if len(words) != 4 || words[2] != "at" {
+	if n := len(words); n > 4 && words[n-3] == "on" {
+		index, err := strconv.ParseUint(words[n-1], 10, 31)
+		if err != nil {
+			return t, err
+		}
+		t.Aim.Topic, t.Aim.Index = words[n-2], int32(index)
+		words = words[:n-3]
+	}
+	n := len(words)
+	if n < 4 || words[n-2] != "at" {
 		return t, fmt.Errorf("%q: want CLIENT N at TIME", words)
 	}
-	t.Client = words[0]
-	if t.N, err = strconv.ParseUint(words[1], 10, 64); err != nil {
+	t.Client = strings.Join(words[:n-3], " ")
+	if t.N, err = strconv.ParseUint(words[n-3], 10, 64); err != nil {
 		return t, err
 	}
-	t.At, err = time.ParseDuration(words[3])
+	t.At, err = time.ParseDuration(words[n-1])
 	return t, err
 }

@@ -8,6 +8,10 @@ type Cleanup struct {
 	// Topics is the number of topics of the cleanup workload, which writes records with keys. Policy selects the
 	// first topic's cleanup.policy: delete (0), compact (1) or both (2). Each further topic takes the next policy.
 	Topics, Policy int64
+	// SharedPolicy applies Policy to the keyed topics of transactions and share groups too: 0 or 1.
+	SharedPolicy int64
+	// Unsynced gives the first topic pawl.flush=os: 0 or 1.
+	Unsynced int64
 	// Unclean adds a compacted topic that allows unclean elections: 0 or 1.
 	Unclean int64
 	// Keys is the number of keys per topic, less one.
@@ -50,6 +54,8 @@ func (c *Cleanup) fields() []field {
 	return []field{
 		{"keyed_topics", &c.Topics, 0, 100},
 		{"keyed_policy", &c.Policy, 0, 2},
+		{"shared_policy", &c.SharedPolicy, 0, 1},
+		{"keyed_unsynced", &c.Unsynced, 0, 1},
 		{"keyed_unclean", &c.Unclean, 0, 1},
 		{"keys", &c.Keys, 0, 1000},
 		{"alter_ms", &c.AlterMillis, 0, 1 << 30},
@@ -73,6 +79,12 @@ func (c *Cleanup) fields() []field {
 	}
 }
 
+// hasPolicy reports whether a topic starts with a cleanup.policy, which is numbered as Cleanup.Policy is.
+func (c *Config) hasPolicy(policy int64) bool {
+	shared := c.Cleanup.SharedPolicy * max(2*min(c.Transactions.Writers, 1), min(c.Share.Consumers, 1))
+	return (policy+3-c.Cleanup.Policy)%3 < max(c.Cleanup.Topics, shared)
+}
+
 // lowSpaceReserveBytes is a disk reserve that the writes in flight never reach.
 const lowSpaceReserveBytes = 64 << 20
 
@@ -81,6 +93,8 @@ func (c *Config) drawCleanup(seed uint64) {
 	c.Cleanup = Cleanup{
 		Topics:               pick(rng, 0, 0, 1, 1, 2, 3),
 		Policy:               pick(rng, 0, 1, 1, 2),
+		SharedPolicy:         1,
+		Unsynced:             pick(kernel.Stream(seed, "swarm keyed flush"), 0, 0, 1),
 		Unclean:              pick(rng, 0, 0, 0, 1),
 		Keys:                 pick(rng, 2, 15, 60, 300),
 		AlterMillis:          pick(rng, 0, 200, 1000),

@@ -98,6 +98,10 @@ func (b *builder) constrainDataLoss() {
 	if b.CorruptsAnyNode() && b.AltersFiles() {
 		b.unsupported("a node's altered files cannot be repaired if corruption may hit every node", zero(&b.Ruin), b.without(Fault.AltersFiles))
 	}
+	if b.Cleanup.Unsynced > 0 && b.Nodes > 1 && b.Destroys() {
+		b.unsupported("with keyed_unsynced, a fault that destroys data may take the only synced copy of a record",
+			zero(&b.Cleanup.Unsynced), keepData)
+	}
 	unmodelled := func(f Fault) bool { return f.Destroys() && (f != Wipe || b.Measured()) }
 	if b.hasUnsyncedTopic() && b.Nodes > 1 && b.hasFault(unmodelled) {
 		b.unsupported("with pawl.flush=os, a fault that destroys data may take the only synced copy of a record",

@@ -19,7 +19,9 @@ func (l Loss) Unclean() bool { return l == UncleanByConfig || l == UncleanByOper
 // LossyTopic returns Lax.
 func (c *Config) LossyTopic() Loss { return Loss(c.Lax) }
 
-func (c *Config) hasUnsyncedTopic() bool { return c.LossyTopic() == Unsynced || c.Load.Unsynced > 0 }
+func (c *Config) hasUnsyncedTopic() bool {
+	return c.LossyTopic() == Unsynced || c.Load.Unsynced > 0 || c.Cleanup.Topics > 0 && c.Cleanup.Unsynced > 0
+}
 
 // GroupProtocol is the protocol of a consumer group's members.
 type GroupProtocol int64

@@ -199,7 +199,7 @@ func (b *builder) set(word string, onlySelected, verbatim bool) error {
 		return fmt.Errorf("%w: %s cannot be set; to run with an authorizer and ACLs, use --workload access,principals", ErrConfig, name)
 	}
 	if name == "broker.rack" {
-		return fmt.Errorf("%w: %s cannot be set; to choose the zones, use --scenario", ErrConfig, name)
+		return fmt.Errorf("%w: %s cannot be set; to choose the zones, use --scenario or racks=N", ErrConfig, name)
 	}
 	translated := word
 	if k := findKafkaSetting(name); k != nil {
@@ -262,7 +262,7 @@ var authorizerSettings = strings.Fields("authorizer.class.name super.users")
 
 // clusterSettings are the settings that a single node does not use.
 var clusterSettings = strings.Fields(`commit lag_ms session_ms rebalance_s expiry_ms lax_replicas condition lease_ms heartbeat_ms
-	min_session_ms confirm_ms election_ms recovery_wait_ms stage_ms`)
+	min_session_ms confirm_ms election_ms recovery_wait_ms stage_ms racks`)
 
 // groupSettings are the settings that a measured run uses only if it has consumers.
 var groupSettings = strings.Fields("member_kind member_session_ms member_rebalance_ms member_delay_ms load_cooperative")

@@ -27,10 +27,10 @@ var perturbations = []perturbation{
 
 func perturbs(f Fault) bool { return f.spec().Perturbs }
 
-// drawPerturbation returns, for two in five clusters, some of the allowed points and the workloads that suit them.
+// drawPerturbation returns, for one in four clusters, some of the allowed points and the workloads that suit them.
 func drawPerturbation(seed uint64, nodes int64, allowed []Fault) (points []Fault, workloads []string) {
 	rng := kernel.Stream(seed, "swarm points")
-	if nodes == 1 || rng.IntN(5) >= 2 {
+	if nodes == 1 || rng.IntN(4) > 0 {
 		return nil, nil
 	}
 	p := oneOf(rng, perturbations...)
@@ -41,8 +41,8 @@ func drawPerturbation(seed uint64, nodes int64, allowed []Fault) (points []Fault
 
 // favourPerturbation gives a small run the time for a few failovers in a row, and frequent changes of the metadata.
 func (c *Config) favourPerturbation() {
-	c.DurationMillis, c.OperateMillis = 4000, 200
-	c.Clients.Slowdown = 3
+	c.DurationMillis, c.OperateMillis = 3000, 200
+	c.Clients.Slowdown += 2
 	c.Search.Condition = 0
 	if c.Nodes >= 3 {
 		c.Voters, c.Replication = max(c.Voters, 3), max(c.Replication, 2)

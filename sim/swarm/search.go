@@ -12,6 +12,9 @@ type Search struct {
 	MaxFaultMillis int64
 	// AimPercent is the share of a sequence's faults that are aimed at a coverage point or a change of state.
 	AimPercent int64
+	// PendingPercent is the share of sequences that strike one partition again and again while an operation, such as
+	// an election or a transaction, is pending in it.
+	PendingPercent int64
 	// FetchWaitMillis replaces 500 ms as the longest time for which a client's fetch may
 	// wait, and so block a shared connection.
 	FetchWaitMillis int64
@@ -55,6 +58,7 @@ func (c *Config) searchFields() []field {
 		{"burst", &s.Burst, 0, 1000},
 		{"max_fault_ms", &s.MaxFaultMillis, 0, 1 << 30},
 		{"aim_percent", &s.AimPercent, 0, 100},
+		{"pending_percent", &s.PendingPercent, 0, 100},
 		{"fetch_wait_ms", &s.FetchWaitMillis, 0, 500},
 		{"skip_percent", &s.SkipPercent, 0, 100},
 		{"condition", &s.Condition, 0, maxCondition},

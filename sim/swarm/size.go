@@ -15,65 +15,50 @@ type Size string
 
 // The sizes. Small and long runs are called focused.
 const (
-	Small Size = "small" // a few seconds, with up to three features and three kinds of fault
+	Small Size = "small" // a few seconds, with about four workloads and as many kinds of fault
 	Long  Size = "long"  // half a minute of thin load, with a few ordered or repeated faults
 	Full  Size = "full"  // what Draw returns: about a dozen workloads and kinds of fault
 )
 
-// SizeOf returns the size of a seed's run. Drawn sizes share the CPU time about 70:15:15.
+// SizeOf returns the size of a seed's run. A long or full run costs as much as eight small ones.
 func (o Options) SizeOf(seed uint64) Size {
 	switch perMille := kernel.Stream(seed, "swarm size").IntN(1000); {
 	case o.Size != "":
 		return o.Size
-	case perMille < 7:
+	case perMille < 3:
 		return Full
-	case perMille < 27:
+	case perMille < 10:
 		return Long
 	}
 	return Small
 }
 
-// favouredFeatures get chances beyond the one of each workload, because they have the most states or are meant to be
-// combined.
-var favouredFeatures = strings.Fields(`transactions transactions transactions,cleanup groups groups,offsets cleanup cleanup
-	tiering tiering,cleanup backup,transactions share-groups pipelines lossy operator offsets,topic-admins access,principals`)
-
-// failoverFaults make another process take over. Most focused runs have one.
-var failoverFaults = []Fault{Kill, Kill, Power, Power, Power, Restart, Restart, Isolate, Isolate, Pause, Partition, Blackout}
+// favouredFeatures get chances beyond the one of each workload, because they have the most states or cause them.
+var favouredFeatures = strings.Fields("transactions groups cleanup operator")
 
 // drawFocused draws a small or long run with some of the allowed faults.
 func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
 	rng := kernel.Stream(seed, "swarm focus")
-	nodes := cmp.Or(int64(o.Nodes), pick(rng, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5))
-	features := strings.Split(o.Workloads, ",")
-	points, changes := drawPerturbation(seed, nodes, allowed)
-	if o.ForceFaults {
-		points = nil // they are among the allowed faults
-	} else {
-		allowed = slices.DeleteFunc(slices.Clone(allowed), perturbs)
+	nodes := cmp.Or(int64(o.Nodes), deal[int64](seed, "nodes", 1, 1, 1, 2, 3, 3, 4, 5)[0])
+	faults := faultChoice{frequent: allowed}
+	if !o.ForceFaults {
+		faults = o.chooseFaults(seed, nodes, allowed)
 	}
-	if o.Workloads == "" || o.Workloads == "all" {
-		features = drawFeatures(seed, nodes)
-		if len(points) > 0 {
-			features = append(features[:3], changes...) // appendlog, tail and one other
+	// Little can be checked once the only copy is corrupt.
+	if nodes == 1 && slices.ContainsFunc(faults.occasional, Fault.Destroys) && rng.IntN(4) > 0 {
+		if nodes = cmp.Or(int64(o.Nodes), 3); nodes == 1 {
+			faults.occasional = nil
 		}
 	}
-	faults := allowed
-	divergenceFaults := drawDivergenceFaults(seed, o.SizeOf(seed), nodes, allowed)
-	diverges := divergenceFaults != nil && !o.ForceFaults
-	if diverges {
-		faults = divergenceFaults
-	} else if !o.ForceFaults {
-		faults = drawFaults(seed, nodes, allowed, slices.Contains(features, "tiering") || slices.ContainsFunc(o.NamedFaults(), needsStore))
+	features := strings.Split(o.Workloads, ",")
+	if cmp.Or(o.Workloads, "all") == "all" {
+		features = drawFeatures(seed, nodes, faults.workloads)
 	}
-	if len(points) > 0 && !diverges && kernel.Stream(seed, "swarm points alone").IntN(2) == 0 {
-		faults = nil // a crash would repair most of what the points cause
-	}
-	needsSpareNode := slices.Contains(features, "voter-churn") && slices.ContainsFunc(faults, Fault.Destroys)
+	needsSpareNode := slices.Contains(features, "voter-churn") && slices.ContainsFunc(faults.all(), Fault.Destroys)
 	if needsSpareNode && o.Nodes == 0 {
 		nodes = max(nodes, StableVoters+1)
 	}
-	c := drawCommon(seed, int(nodes), slices.Concat(faults, points), forcedInterval)
+	c := drawCommon(seed, int(nodes), faults.all(), forcedInterval)
 	if nodes > 1 {
 		c.drawSearch(seed)
 		c.drawDegradation(seed)
@@ -83,7 +68,10 @@ func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
 	c.runOnly(features, drawnWorkloads)
 	if o.SizeOf(seed) == Small {
 		c.makeSmall(rng)
-		if len(points) > 0 {
+		if faults.diverges { // for several failovers
+			c.DurationMillis = max(c.DurationMillis, 2500)
+		}
+		if len(faults.points) > 0 {
 			c.favourPerturbation()
 		}
 	} else {
@@ -91,8 +79,11 @@ func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
 	}
 	c.DurationMillis = cmp.Or(o.Duration.Milliseconds(), c.DurationMillis)
 	c.makeFaultsDue()
+	for _, f := range faults.occasional {
+		c.SetIntervalMillis(f, 2*c.IntervalMillis(f))
+	}
 	c.drawAim(seed, o.SizeOf(seed))
-	if diverges {
+	if faults.diverges {
 		c.favourDivergence(seed)
 	}
 	c.drawScenario(seed)
@@ -105,57 +96,20 @@ func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
 // maxScript is far above the number of scripts, so that all are about equally likely.
 const maxScript = 1000
 
-// drawFeatures returns appendlog and one to three other workloads.
-func drawFeatures(seed uint64, nodes int64) []string {
+// drawFeatures returns appendlog and about three other workloads. It adds those that the faults need, or else half the
+// time a favoured one.
+func drawFeatures(seed uint64, nodes int64, needed []string) []string {
 	rng := kernel.Stream(seed, "swarm features")
-	names := namesOf(drawnWorkloads)
-	candidates := slices.DeleteFunc(slices.Concat(names, favouredFeatures), func(name string) bool { return name == "link" }) // see drawsLink
-	features := []string{"appendlog", "tail"}
-	for want := len(features) + oneOf(rng, 1, 2, 2, 3); len(features) < want; {
-		for name := range strings.SplitSeq(oneOf(rng, candidates...), ",") {
-			w := drawnWorkloads[slices.Index(names, name)]
-			// A drill of mistakes costs as much as several runs, and does not interact with the other workloads.
-			unsuited := w.needsPeers && nodes == 1 || name == "mistakes" && rng.IntN(4) > 0
-			// These cost several times as much on a cluster, and a single node has most of their states.
-			costly := nodes > 1 && (name == "transactions" || name == "share-groups") && rng.IntN(2) == 0
-			if !unsuited && !costly && len(features) < want && !slices.Contains(features, name) {
-				features = append(features, name)
-			}
-		}
+	if len(needed) == 0 && rng.IntN(2) == 0 {
+		needed = []string{oneOf(rng, favouredFeatures...)}
 	}
-	return features
-}
-
-// drawFaults returns up to three of the allowed faults that suit the cluster.
-func drawFaults(seed uint64, nodes int64, allowed []Fault, hasStore bool) (faults []Fault) {
-	rng := kernel.Stream(seed, "swarm faults")
-	destroying := slices.DeleteFunc(slices.Clone(allowed), func(f Fault) bool { return !f.Destroys() })
-	switch {
-	case nodes == 1 && len(destroying) < len(allowed) && rng.IntN(7) > 0: // little can be checked once the only copy is corrupt
-		allowed = slices.DeleteFunc(slices.Clone(allowed), Fault.Destroys)
-	case nodes > 1 && len(destroying) > 0 && rng.IntN(25) == 0: // only these runs can have a minimum ISR of 1 and lose data
-		allowed = destroying
+	features := slices.Concat([]string{"appendlog", "tail"}, needed, namesOf(deal(seed, "workloads", combinedWorkloads()...)))
+	if rng.IntN(80) == 0 { // a drill costs as much as several runs
+		features = append(features, "mistakes")
 	}
-	for i := range pick(rng, 0, 1, 1, 1, 2, 2, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3) {
-		unsuited := func(f Fault) bool {
-			return needsPeers(f) && nodes == 1 || needsStore(f) && !hasStore || slices.Contains(faults, f) || !slices.Contains(allowed, f)
-		}
-		var preferred []Fault
-		switch {
-		case i == 0 && rng.IntN(4) > 0:
-			preferred = slices.Clone(failoverFaults)
-		case i == 1 && rng.IntN(2) == 0:
-			preferred = slices.DeleteFunc(slices.Clone(allowed), func(f Fault) bool { return !needsStore(f) })
-		}
-		candidates := slices.DeleteFunc(preferred, unsuited)
-		if len(candidates) == 0 {
-			candidates = slices.DeleteFunc(slices.Clone(allowed), unsuited)
-		}
-		if len(candidates) > 0 {
-			faults = append(faults, oneOf(rng, candidates...))
-		}
-	}
-	return faults
+	return namesOf(slices.DeleteFunc(slices.Clone(drawnWorkloads), func(w workload) bool {
+		return !slices.Contains(features, w.name) || w.needsPeers && nodes == 1
+	}))
 }
 
 // drawVariants draws the variants of the workloads that drawCommon usually leaves out.
@@ -197,12 +151,13 @@ func (c *Config) makeSmall(rng *rand.Rand) {
 	c.ThinkMicros = pick(rng, 15_000, 40_000, 60_000)
 	c.Search.MaxFaultMillis = 300
 	if c.Nodes > 1 {
-		c.DurationMillis = pick(rng, 1500, 2000, 2000, 2500)
+		c.DurationMillis = pick(rng, 1200, 1500, 2000)
 		if c.FeatureLevels() == UpgradedLevel { // a rolling restart comes first
 			c.DurationMillis = 3000
 		}
-		c.Clients.Slowdown = pick(rng, 1, 1, 2)
-		c.ThinkMicros *= 2
+		// A write costs more with each replica.
+		c.Clients.Slowdown = pick(rng, 1, 2, 2) + c.Replication/2
+		c.ThinkMicros *= 2 + c.Replication/4
 		c.Search.MaxFaultMillis = pick(rng, 300, 1200, 1200, 2000)
 		c.useShortTimeouts()
 		c.Timing.ElectionMillis = 500

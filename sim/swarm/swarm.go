@@ -43,6 +43,8 @@ type Config struct {
 	Nodes, Voters int64
 	// Replication is the replication factor, and MinISR is min.insync.replicas.
 	Replication, MinISR int64
+	// Racks is the number of racks, which the nodes take in turn. With 1 they have no broker.rack, and 0 means 3.
+	Racks int64
 	// Commit says which topics have pawl.commit=quorum, and when.
 	Commit CommitMode
 	// LagMillis is replica.lag.time.max.ms.
@@ -224,6 +226,7 @@ func (c *Config) fields() []field {
 		{"voters", &c.Voters, 1, MaxNodes},
 		{"replication", &c.Replication, 1, MaxNodes},
 		{"min_isr", &c.MinISR, 1, MaxNodes},
+		{"racks", &c.Racks, 0, 3},
 		{"commit", (*int64)(&c.Commit), 0, int64(SwitchingCommit)},
 		{"lag_ms", &c.LagMillis, 1000, 1 << 30},
 		{"session_ms", &c.SessionMillis, 1, 1 << 30},
@@ -582,8 +585,9 @@ func (c *Config) drawMembers(seed uint64) {
 // drawReplication draws the replication settings. The faults must already be drawn.
 func (c *Config) drawReplication(seed uint64) {
 	rng := kernel.Stream(seed, "swarm replication")
-	c.Replication = min(c.Nodes, pick(rng, 3, 3, 3, 2, 1))
-	c.MinISR = 1 + rng.Int64N(c.Replication)
+	c.Replication = min(c.Nodes, pick(rng, 1, 2, 3, 3, 3, 4, 5, 5, 5, 5, 5, 5))
+	c.MinISR = min(c.Replication, pick(rng, 1, 1, 2, 2, 2, 3, c.Replication))
+	c.Racks = deal[int64](seed, "racks", 1, 1, 1, 2, 2, 3, 3, 3)[0]
 	c.Operators = rng.Int64N(2)
 	c.OperateMillis = pick(rng, 100, 500, 2000)
 	c.Growth = pick(kernel.Stream(seed, "swarm growth"), 0, 1, 3)

@@ -136,6 +136,13 @@ var drawnWorkloads = []workload{
 	},
 }
 
+// combinedWorkloads returns the workloads that runs combine. The others are in every run, or have separate clusters.
+func combinedWorkloads() []workload {
+	return slices.DeleteFunc(slices.Clone(drawnWorkloads), func(w workload) bool {
+		return slices.Contains([]string{"appendlog", "tail", "mistakes", "link"}, w.name)
+	})
+}
+
 // baselineWorkloads are the workloads of a measured run.
 var baselineWorkloads = []workload{
 	always("appendlog"),

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/pawlbroker/pawl/internal/scenariofile"
@@ -36,8 +37,10 @@ func (c *Cluster) leasesMayLapse() bool {
 // Zone returns the zone of a host, which for a node is its broker.rack.
 func (c *Cluster) Zone(h simnet.Host) string {
 	switch {
+	case c.Scenario == nil && c.Config.Racks == 1:
+		return ""
 	case c.Scenario == nil:
-		return kafka.Rack(int(h) % swarm.MaxNodes)
+		return kafka.Rack(int(h) % swarm.MaxNodes % int(cmp.Or(c.Config.Racks, 3)))
 	case h < c.ClientHost(0):
 		return c.Scenario.Nodes[h].Zone
 	}

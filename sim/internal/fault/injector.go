@@ -24,7 +24,9 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/coverage"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/simdisk"
@@ -46,6 +48,8 @@ type Clients interface {
 	Repair()
 	// IdleUntil makes a share of the clients begin no operation before an instant.
 	IdleUntil(end clock.Instant, percent int)
+	// Hasten makes a client interfere with an operation in a partition now, and reports whether there is one that can.
+	Hasten(rng *rand.Rand, during coverage.Operation, aim history.Partition) bool
 }
 
 // Injector schedules the faults of a run. Each occurrence has its own random stream, so

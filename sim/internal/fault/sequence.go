@@ -30,6 +30,9 @@ type sequence struct {
 	subject storage.LogID
 	oneNode bool         // every fault strikes the target of the first
 	struck  []plan.Fault // the faults so far that have a target
+
+	interrupts   bool // every step waits for a pending operation
+	keepsSubject bool // such a step has chosen the subject
 }
 
 // newSequence draws the subject, half the time from the main topic.
@@ -109,8 +112,11 @@ func (q *sequence) drawRole(concerned *cluster.Machine) *cluster.Machine {
 
 // drawKind draws one of the run's kinds of fault that may strike any node, with a preference for outages.
 func (q *sequence) drawKind() (swarm.Fault, bool) {
-	cfg := &q.cluster.Config
-	kinds := slices.DeleteFunc(slices.Concat(outages, outages, slices.Collect(swarm.Faults())), func(kind swarm.Fault) bool {
+	cfg, preferred := &q.cluster.Config, slices.Concat(outages, outages)
+	if q.interrupts { // a crash begins the next operation
+		preferred = append(preferred, slices.Repeat(crashes, 4)...)
+	}
+	kinds := slices.DeleteFunc(slices.Concat(preferred, slices.Collect(swarm.Faults())), func(kind swarm.Fault) bool {
 		return cfg.IntervalMillis(kind) == 0 || !mayBeAimed(kind, cfg)
 	})
 	if len(kinds) == 0 {

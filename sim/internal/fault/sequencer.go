@@ -23,7 +23,8 @@ const (
 
 // sequencer decides when faults strike. It injects them in sequences, and lets the clients make progress in
 // between: a cluster that is never available commits nothing that it could lose. Each step of a sequence waits
-// for one of three cues:
+// for one of four cues:
+//   - a pending operation (Search.PendingPercent), for all steps of the sequence;
 //   - a situation (Search.AimPercent), of which those that the run has seen least are preferred;
 //   - an effect of the earlier steps (Search.StageMillis);
 //   - a random delay, after which a fault that has fallen due strikes a random node (Search.Burst).
@@ -36,10 +37,11 @@ type sequencer struct {
 	rng      *rand.Rand
 	maxDelay time.Duration // between two steps that wait for no effect
 
-	due    []swarm.Fault    // the kinds of fault that wait for a step
-	seen   map[string]int64 // the occurrences of each situation
-	aiming bool             // the next step waits for a situation
-	wait   int              // numbers the waits; only the latest is live
+	due    []swarm.Fault            // the kinds of fault that wait for a step
+	seen   map[string]int64         // the occurrences of each situation
+	sights map[pendingOperation]int // the polls that have found each operation
+	aiming bool                     // the next step waits for a situation
+	wait   int                      // numbers the waits; only the latest is live
 
 	sequence  sequence
 	remaining int64         // steps of the sequence
@@ -51,12 +53,12 @@ func (s *sequencer) start(in *Injector) {
 	c, cfg := in.cluster, &in.cluster.Config
 	*s = sequencer{
 		injector: in, cluster: c, rng: c.Kernel.Stream("sequencer"), seen: map[string]int64{}, endsAt: c.Kernel.Now(),
-		maxDelay: min(400*time.Millisecond, cluster.Millis(cfg.DurationMillis)/8),
+		maxDelay: min(400*time.Millisecond, cluster.Millis(cfg.DurationMillis)/8), sights: map[pendingOperation]int{},
 	}
 	if cfg.Search.AimPercent > 0 {
 		coverage.Attach(c, s.observe)
 	}
-	if cfg.Search.Burst > 0 || cfg.Search.AimPercent > 0 || cfg.Search.StageMillis > 0 {
+	if cfg.Search.Burst > 0 || cfg.Search.AimPercent > 0 || cfg.Search.StageMillis > 0 || cfg.Search.PendingPercent > 0 {
 		s.next()
 	}
 }
@@ -77,7 +79,13 @@ func (s *sequencer) next() {
 	switch {
 	case s.remaining == 0:
 		// Progress suffices even while earlier faults last, so faults overlap as long as the cluster tolerates them.
-		s.await(s.progress(), max(s.endsAt.Sub(s.cluster.Kernel.Now()), 0)+4*s.maxDelay, s.begin)
+		patience := 4 * s.maxDelay
+		if cfg.PendingPercent > 0 { // such a sequence takes most of a small run
+			patience = s.maxDelay
+		}
+		s.await(s.progress(), max(s.endsAt.Sub(s.cluster.Kernel.Now()), 0)+patience, s.begin)
+	case s.sequence.interrupts:
+		s.awaitPending(kernel.Between(s.rng, 0, min(failoverTime, 4*s.maxDelay)))
 	case kernel.Percent(s.rng, int(cfg.AimPercent)):
 		limit := max(stage, s.maxDelay)
 		s.after(kernel.Between(s.rng, limit, 2*limit), s.strikeAnywhere)
@@ -96,9 +104,14 @@ func (s *sequencer) begin() {
 	cfg := &s.cluster.Config
 	s.sequence = newSequence(s.cluster, s.rng)
 	s.remaining = 1 + s.rng.Int64N(cmp.Or(cfg.Search.Burst, defaultSteps))
-	if cfg.Search.Burst > 0 {
+	switch {
+	case cfg.Search.PendingPercent > 0 && kernel.Percent(s.rng, int(cfg.Search.PendingPercent)):
+		s.sequence.interrupts, s.sequence.oneNode = true, len(s.cluster.Machines) == 1
+		s.remaining = 3 + s.rng.Int64N(4)
+		s.awaitPending(kernel.Between(s.rng, 0, s.maxDelay))
+	case cfg.Search.Burst > 0:
 		s.next()
-	} else {
+	default:
 		s.after(kernel.Between(s.rng, 0, cluster.Millis(cfg.DurationMillis)/6), s.next)
 	}
 }

@@ -25,6 +25,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/client"
 	"github.com/pawlbroker/pawl/sim/internal/checker/liveness"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
@@ -207,9 +208,14 @@ func (e *env) newProbe() *liveness.Prober {
 	if e.Config.Compression > 0 {
 		topic.Configs["compression.type"] = "producer" // the probe predicts the sizes of responses
 	}
+	racks := map[metadata.NodeID]string{}
+	for _, m := range e.Machines {
+		racks[m.NodeID()] = e.Zone(m.Host())
+	}
 	return &liveness.Prober{
 		Kernel: e.Kernel, Cluster: (*client.Cluster)(e.Probe), Wait: e.RunUntil, Violate: e.Check.Violate, Watch: e.Check, Limit: cluster.HealLimit,
 		Topic: client.NewTopic(topic), Nodes: e.NodeIDs(), Wall: e.Clocks.Now(), MayRoll: e.Config.Cleanup.LowSpace == 1,
+		Racks: racks,
 	}
 }
 

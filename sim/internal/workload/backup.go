@@ -67,7 +67,7 @@ func (w *backupWorkload) start() {
 func (s *Set) durableTopics() (names []string) {
 	for _, t := range s.Topics() {
 		mayBeDeleted := t.Name == deadLetterTopic && s.Config.Share.DeadLetters == flakyDeadLetters
-		if !s.LossyTopics[t.Name] && t.Name != LossyTopic && !mayBeDeleted {
+		if !s.LossyTopics[t.Name] && t.Configs["pawl.flush"] != "os" && !mayBeDeleted {
 			names = append(names, t.Name)
 		}
 	}

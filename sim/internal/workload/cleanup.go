@@ -2,7 +2,6 @@ package workload
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"time"
 
@@ -39,21 +38,21 @@ func logCleanup(s *Set) hooks {
 	cfg := s.Config.Cleanup
 	c := &cleanupWorkload{set: s}
 	c.load = c.newLoad()
-	for i := range cfg.Topics {
-		// The topics take the policies in rotation, starting at cfg.Policy.
-		policy := []string{"delete", "compact", "compact,delete"}[(cfg.Policy+i)%3]
-		c.load.Topics = append(c.load.Topics, keyed.Topic{Name: fmt.Sprint(keyedPrefix, i), Policy: policy})
+	var topics []kafka.NewTopic
+	for i := range int(cfg.Topics) {
+		t := keyed.Topic{Name: fmt.Sprint(keyedPrefix, i), Policy: s.cleanupPolicy(i)}
+		topics = append(topics, s.addKeyedTopic(&c.load, t, topicNeeds{}, s.Kernel.Stream(t.Name)))
 	}
 	if cfg.Topics > 0 && cfg.Unclean > 0 && s.Config.Replication > 1 {
 		t := keyed.Topic{Name: UncleanCompactedTopic, Policy: "compact", UncleanElections: true}
-		c.load.Topics = append(c.load.Topics, t)
+		topic := s.addKeyedTopic(&c.load, t, topicNeeds{policy: true}, s.Kernel.Stream(t.Name))
+		topic.Replication = 2
+		topics = append(topics, topic)
 		s.LossyTopics[t.Name] = true // it may lose committed records
 		s.Check.AllowUncleanElection(t.Partition())
+		s.Check.AllowSingleCopy(t.Partition())
 	}
-	for _, t := range c.load.Topics {
-		s.CleanupTopics[t.Name] = true
-	}
-	return hooks{settings: c.brokerConfigs(), topics: c.topics(), start: c.start, repair: c.repair, verify: c.verify, count: c.addCounts}
+	return hooks{settings: c.brokerConfigs(), topics: topics, start: c.start, repair: c.repair, verify: c.verify, count: c.addCounts}
 }
 
 func (c *cleanupWorkload) repair() {
@@ -103,22 +102,6 @@ func (c *cleanupWorkload) brokerConfigs() []metadata.Config {
 		add("producer.id.expiration.ms", math.MaxInt32, 1)
 	}
 	return settings
-}
-
-// topics returns the topics to create.
-func (c *cleanupWorkload) topics() (list []kafka.NewTopic) {
-	for _, t := range c.load.Topics {
-		topic := c.set.NewTopic(t.Name, 1)
-		if t.UncleanElections {
-			topic.Replication = 2
-			// Tell the checker that one replica may hold the only copy of committed records.
-			c.set.Check.AllowSingleCopy(history.Partition{Topic: t.Name})
-		}
-		maps.Copy(topic.Configs, t.DrawConfigs(c.set.Kernel.Stream(t.Name)))
-		c.load.LimitBatchSize(topic.Configs)
-		list = append(list, topic)
-	}
-	return list
 }
 
 // start starts the clients. Each has its own connections, so that no other client's

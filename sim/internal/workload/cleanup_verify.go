@@ -45,8 +45,7 @@ func (c *cleanupWorkload) verify() {
 	s.AwaitConvergence()
 	c.awaitCleanup()
 	for _, t := range c.load.Topics {
-		// Unclean elections may legitimately have lost records.
-		if !s.LivenessWaived() && !t.UncleanElections {
+		if !s.LivenessWaived() && !t.MayLoseRecords() {
 			c.verifyByConsuming(t)
 		}
 	}

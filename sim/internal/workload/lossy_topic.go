@@ -37,11 +37,8 @@ func lossyTopic(s *Set) hooks {
 		}
 		// Tell the checker which loss to allow. With swarm.UncleanByOperator, none is allowed until the client
 		// requests an election, so the client tells the checker itself at that moment.
-		switch mode {
-		case swarm.UncleanByConfig:
+		if mode == swarm.UncleanByConfig {
 			s.Check.AllowUncleanElection(p)
-		case swarm.Unsynced:
-			s.Check.AllowUnsyncedAppends(p)
 		}
 	}
 	return hooks{
@@ -79,13 +76,7 @@ func newLossyTopic(s *Set) kafka.NewTopic {
 	run := &s.Config
 	t := s.NewTopic(LossyTopic, lossyPartitions)
 	if run.LossyTopic() == swarm.Unsynced {
-		t.Configs["pawl.flush"] = "os"
-		if run.Cleanup.FlushMillis > 0 {
-			t.Configs["flush.ms"] = fmt.Sprint(run.Cleanup.FlushMillis)
-		}
-		if run.Cleanup.FlushMessages > 0 {
-			t.Configs["flush.messages"] = fmt.Sprint(run.Cleanup.FlushMessages)
-		}
+		s.makeUnsynced(t)
 		return t
 	}
 	t.Replication = int16(min(run.LaxReplicas, run.Nodes))
@@ -94,6 +85,20 @@ func newLossyTopic(s *Set) kafka.NewTopic {
 		t.Configs["unclean.leader.election.enable"] = "true"
 	}
 	return t
+}
+
+// makeUnsynced gives a topic pawl.flush=os, and lets it lose what a power cut takes.
+func (s *Set) makeUnsynced(t kafka.NewTopic) {
+	t.Configs["pawl.flush"] = "os"
+	if millis := s.Config.Cleanup.FlushMillis; millis > 0 {
+		t.Configs["flush.ms"] = fmt.Sprint(millis)
+	}
+	if messages := s.Config.Cleanup.FlushMessages; messages > 0 {
+		t.Configs["flush.messages"] = fmt.Sprint(messages)
+	}
+	for i := range t.Partitions {
+		s.Check.AllowUnsyncedAppends(history.Partition{Topic: t.Name, Index: i})
+	}
 }
 
 // startLossyClient starts the client that writes and reads the topic. With Force it also requests unclean elections,

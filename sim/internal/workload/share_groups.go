@@ -3,7 +3,6 @@ package workload
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -81,10 +80,7 @@ func (w *shareWorkload) drawTopics() []kafka.NewTopic {
 	s, load := w.set, &w.load
 	rng := s.Kernel.Stream("share topics")
 	cleaned := keyed.Topic{Name: "share-cleaned", Policy: []string{"delete", "compact", "compact,delete"}[rng.IntN(3)]}
-	load.Topics = []keyed.Topic{cleaned}
-	cleanedTopic := s.NewTopic(cleaned.Name, 1)
-	maps.Copy(cleanedTopic.Configs, cleaned.DrawConfigs(rng))
-	load.LimitBatchSize(cleanedTopic.Configs)
+	cleanedTopic := s.addKeyedTopic(&load.Workload, cleaned, topicNeeds{durable: true}, rng)
 
 	load.Subscription = []string{load.JobsTopic.Name, load.ScratchTopic.Name, cleaned.Name}
 	if s.Config.Transactions.Writers > 0 {

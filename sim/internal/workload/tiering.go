@@ -62,14 +62,10 @@ func (w *tieringWorkload) addOwnTopic() kafka.NewTopic {
 	if rng.IntN(5) == 0 && s.Config.FeatureLevels() == swarm.LatestLevel {
 		t.Policy = "compact"
 	}
-	w.own.load.Topics = []keyed.Topic{t}
-	s.CleanupTopics[t.Name] = true
-	topic := s.NewTopic(t.Name, 1)
-	maps.Copy(topic.Configs, t.DrawConfigs(rng))
+	topic := s.addKeyedTopic(&w.own.load, t, topicNeeds{policy: true, durable: true}, rng)
 	// Records stay for longer than in the other keyed topics, so that most are read from the store.
 	topic.Configs["retention.ms"] = []string{"-1", "-1", "1500", "5000", "9000000000000000"}[rng.IntN(5)]
 	topic.Configs["retention.bytes"] = []string{"-1", "3000", "12000"}[rng.IntN(3)]
-	w.own.load.LimitBatchSize(topic.Configs)
 	return topic
 }
 

@@ -3,7 +3,6 @@ package workload
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -71,17 +70,11 @@ func transactional(s *Set) hooks {
 	}
 	w.load.Timeout = max(w.load.Timeout, 200*time.Millisecond) // a request may need several commits
 
-	w.load.Topics = []keyed.Topic{{Name: "txn-expiring", Policy: "delete"}, {Name: "txn-compacted", Policy: "compact"}}
 	topics := []kafka.NewTopic{s.NewTopic(txnInput, len(w.load.Inputs))}
-	for _, t := range w.load.Topics {
-		topic := s.NewTopic(t.Name, 1)
-		maps.Copy(topic.Configs, t.DrawConfigs(s.Kernel.Stream(t.Name)))
-		w.load.LimitBatchSize(topic.Configs)
-		topics = append(topics, topic)
+	s.CleanupTopics[txnInput] = true // the checker then keeps a model of the topic's records, which the ledger reads
+	for _, t := range []keyed.Topic{{Name: "txn-expiring", Policy: "delete"}, {Name: "txn-compacted", Policy: "compact"}} {
+		topics = append(topics, s.addKeyedTopic(&w.load.Workload, t, topicNeeds{durable: true}, s.Kernel.Stream(t.Name)))
 		w.load.Outputs = append(w.load.Outputs, t.Partition())
-	}
-	for _, t := range topics {
-		s.CleanupTopics[t.Name] = true // the checker then keeps a model of the topic's records, which the ledger reads
 	}
 
 	// The ledger is shown every batch that a high watermark passes.

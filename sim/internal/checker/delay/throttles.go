@@ -26,6 +26,9 @@ const maxRate = 32 << 20
 
 // trackRates records the rates that a machine has after a metadata change.
 func (c *checker) trackRates(m *cluster.Machine, delta metadata.Delta) {
+	if delta.Image.FeatureLevel() >= metadata.LevelGuards && len(delta.BrokerConfigs) == 0 {
+		return // see waitsForThrottle
+	}
 	t, now, config := &c.throttles, c.now(), c.brokerConfig.WithDynamic(delta.Image, m.NodeID())
 	t.rates[m.NodeID()] = min(config.Int("leader.replication.throttled.rate"), config.Int("follower.replication.throttled.rate"),
 		config.Int("pawl.rebalance.rate"))

@@ -75,7 +75,7 @@ func (c *Prober) checkLeaderHint(errorCode int16, hasHint bool, leader, epoch in
 func (c *Prober) address(n metadata.NodeID) string {
 	rack := ""
 	if c.Cluster.Nodes() > 1 {
-		rack = client.Rack(int(n) - 1)
+		rack = c.rack(n)
 	}
 	return endpoint(int32(n), fmt.Sprintf("n%d", n), clientPort, &rack)
 }

@@ -44,6 +44,8 @@ type Prober struct {
 	Limit   time.Duration     // deadline of each check while a node is down
 	// MayRoll says that the nodes may roll a segment without an append, as when space is low.
 	MayRoll bool
+	// Racks has the broker.rack of each node. If it is nil, the nodes take three racks in turn.
+	Racks map[metadata.NodeID]string
 
 	failed       bool // a check has failed
 	backingOff   bool

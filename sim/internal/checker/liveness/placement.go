@@ -48,13 +48,20 @@ func (c *Prober) CheckBalancedPlacement() {
 	c.DeleteTopic()
 }
 
+func (c *Prober) rack(n metadata.NodeID) string {
+	if c.Racks == nil {
+		return client.Rack(int(n) - 1)
+	}
+	return c.Racks[n]
+}
+
 // isBalanced reports whether an assignment is balanced: each node is the preferred leader
 // of two partitions, those two have different second replicas (checked from three replicas
 // up), and each partition spans as many racks as possible.
 func (c *Prober) isBalanced(assignment [][]int32) bool {
 	var allRacks []string
 	for _, n := range c.Nodes {
-		allRacks = append(allRacks, client.Rack(int(n)-1))
+		allRacks = append(allRacks, c.rack(n))
 	}
 	countDistinct := func(list []string) int {
 		slices.Sort(list)
@@ -68,7 +75,7 @@ func (c *Prober) isBalanced(assignment [][]int32) bool {
 		for _, replicas := range assignment {
 			var replicaRacks []string
 			for _, r := range replicas {
-				replicaRacks = append(replicaRacks, client.Rack(int(r)-1))
+				replicaRacks = append(replicaRacks, c.rack(metadata.NodeID(r)))
 			}
 			if countDistinct(replicaRacks) != wantRacks {
 				return false

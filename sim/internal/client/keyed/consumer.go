@@ -55,7 +55,7 @@ func (positions consumerPositions) seek(c *Client, t Topic, target record.Timest
 		return
 	}
 	switch {
-	case t.UncleanElections || target == kafka.EarliestTimestamp: // not checked; an unclean election may shorten the log
+	case t.MayLoseRecords() || target == kafka.EarliestTimestamp: // not checked; a loss shortens the log
 	case target == kafka.LatestTimestamp:
 		c.Watcher.Ends(p, knownEnd, offset) // checks that the log end is not below knownEnd
 	default:
@@ -79,7 +79,7 @@ func (positions consumerPositions) fetch(c *Client, t Topic) {
 	}
 	got := resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
 	if got.ErrorCode == kerr.OffsetOutOfRange.Code {
-		if !t.UncleanElections {
+		if !t.MayLoseRecords() {
 			c.Watcher.OutOfRange(p, from)
 		}
 		delete(positions, t)

@@ -50,7 +50,7 @@ func (p *producer) initProducerID(c *Client) {
 	p.unacked = map[Topic]record.Batch{}
 	// To test sequences that wrap around, switch to boundary.LastEpoch, in which they start near their
 	// maximum. An empty partition would reject such a start. Known is the end offset that clients have seen.
-	isEmpty := func(t Topic) bool { return !t.UncleanElections && c.Watcher.Known(t.Partition()) == 0 }
+	isEmpty := func(t Topic) bool { return !t.MayLoseRecords() && c.Watcher.Known(t.Partition()) == 0 }
 	if c.Boundary.Enabled() && !slices.ContainsFunc(c.Topics, isEmpty) {
 		p.id.Epoch = boundary.LastEpoch
 	}
@@ -58,7 +58,7 @@ func (p *producer) initProducerID(c *Client) {
 
 // nextBatch returns the batch to send to t. An idempotent producer repeats its unacknowledged batch, if it has one.
 func (p *producer) nextBatch(c *Client, t Topic) record.Batch {
-	sequenced := p.idempotent && !t.UncleanElections // an unclean election loses sequences
+	sequenced := p.idempotent && !t.MayLoseRecords() // sequences are lost with their records
 	batch := p.unacked[t]
 	switch {
 	// Occasionally send a batch of exactly max.message.bytes, or one byte more.

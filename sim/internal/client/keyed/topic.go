@@ -19,7 +19,12 @@ type Topic struct {
 	// UncleanElections allows unclean elections, so that replicas truncate what they have
 	// compacted. The log start of such a topic never moves.
 	UncleanElections bool
+	// Unsynced says that the topic has pawl.flush=os.
+	Unsynced bool
 }
+
+// MayLoseRecords reports whether the log may lose a tail that was acknowledged.
+func (t Topic) MayLoseRecords() bool { return t.UncleanElections || t.Unsynced }
 
 // Partition is the topic's only partition.
 func (t Topic) Partition() history.Partition { return history.Partition{Topic: t.Name} }

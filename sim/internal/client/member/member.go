@@ -245,6 +245,9 @@ func (m *Member) heartbeat() {
 // over.
 func (m *Member) misbehave() bool {
 	roll := m.rng.IntN(50)
+	if _, isAimed := m.turns.Aim(); isAimed {
+		roll = (48 + roll%7) % 50 // one of the cases below
+	}
 	switch {
 	case roll == 0:
 		m.count("member stalls")

@@ -21,6 +21,7 @@ import (
 type Operator struct {
 	k      *kernel.Kernel
 	client *sequential.Client
+	turns  *schedule.Turns
 	cfg    OperatorConfig
 
 	// Done counts the accepted changes by kind.
@@ -45,7 +46,7 @@ type OperatorConfig struct {
 
 // NewOperator starts an operator.
 func NewOperator(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, cfg OperatorConfig) *Operator {
-	o := &Operator{k: k, client: sequential.New(c, turns, cfg.Every), cfg: cfg, Done: map[string]int64{}}
+	o := &Operator{k: k, client: sequential.New(c, turns, cfg.Every), turns: turns, cfg: cfg, Done: map[string]int64{}}
 	o.client.TakeTurns(o.takeTurn)
 	return o
 }
@@ -62,6 +63,9 @@ func (o *Operator) Happen(what kernel.EventType, arg uint64) { o.client.Happen(w
 // takeTurn requests one random change.
 func (o *Operator) takeTurn() {
 	roll := o.client.Rand.IntN(10)
+	if _, isAimed := o.turns.Aim(); isAimed {
+		roll %= 7 // not the voters
+	}
 	switch {
 	case (roll == 1 || roll == 5) && o.cfg.Grown() < o.cfg.Most:
 		o.addPartition()
@@ -97,6 +101,19 @@ func (o *Operator) requestChange(kind string, req kmsg.Request) {
 	}
 }
 
+// drawPartition returns the partition that the turn is aimed at if the operator may move that, or else a random one.
+func (o *Operator) drawPartition() history.Partition {
+	if aim, ok := o.turns.Aim(); ok {
+		isAim := func(t kafka.NewTopic) bool { return t.Name == aim.Topic }
+		isShared := o.cfg.OtherTopics != nil && slices.ContainsFunc(o.cfg.OtherTopics(), isAim)
+		if isShared || aim.Topic == o.cfg.Topic || aim.Topic == metadata.ConsumerOffsets {
+			return aim
+		}
+	}
+	name, partitions := o.drawTopic()
+	return history.Partition{Topic: name, Index: int32(o.client.Rand.IntN(partitions))}
+}
+
 // drawTopic returns a topic and its number of partitions.
 func (o *Operator) drawTopic() (topic string, partitions int) {
 	if o.client.Rand.IntN(10) < o.cfg.Offsets {
@@ -113,9 +130,8 @@ func (o *Operator) drawTopic() (topic string, partitions int) {
 
 // reassign starts or cancels a reassignment.
 func (o *Operator) reassign(cancel bool) {
-	name, partitions := o.drawTopic()
-	o.client.Describe("reassign a partition of " + name)
-	p := history.Partition{Topic: name, Index: int32(o.client.Rand.IntN(partitions))}
+	p := o.drawPartition()
+	o.client.Describe("reassign a partition of " + p.Topic)
 	if cancel {
 		o.requestChange("move cancelled", kafka.ReassignRequest(p, nil, 5*time.Second))
 		return
@@ -131,9 +147,9 @@ func (o *Operator) addPartition() {
 }
 
 func (o *Operator) electPreferredLeader() {
-	name, partitions := o.drawTopic()
-	o.client.Describe("elect a preferred leader in " + name)
-	topics := []kmsg.ElectLeadersRequestTopic{{Topic: name, Partitions: []int32{int32(o.client.Rand.IntN(partitions))}}}
+	p := o.drawPartition()
+	o.client.Describe("elect a preferred leader in " + p.Topic)
+	topics := []kmsg.ElectLeadersRequestTopic{{Topic: p.Topic, Partitions: []int32{p.Index}}}
 	o.requestChange("leader elected", &kmsg.ElectLeadersRequest{TimeoutMillis: 5000, Topics: topics})
 }
 

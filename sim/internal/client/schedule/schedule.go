@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/plan"
 )
@@ -23,6 +24,7 @@ type Schedule struct {
 	k                  *kernel.Kernel
 	loadStart, loadEnd clock.Instant
 	plan               *plan.Plan
+	clients            []*Turns
 	closers            []func()
 	idleUntil          clock.Instant
 	idlePercent        int
@@ -50,9 +52,27 @@ func (s *Schedule) IdleUntil(end clock.Instant, percent int) {
 	s.idleUntil, s.idlePercent = end, percent
 }
 
+// Hasten brings the next turn of a random one of the matching clients forward, and aims it at a partition. It reports
+// false if none of them is waiting for a turn. The turn gets an instant of its own, as a postponed one does.
+func (s *Schedule) Hasten(rng *rand.Rand, aim history.Partition, matches func(client string) bool) bool {
+	at := s.k.Now().Add(kernel.Between(rng, time.Nanosecond, time.Microsecond))
+	waiting := slices.DeleteFunc(slices.Clone(s.clients), func(t *Turns) bool { return t.due == nil || !matches(t.client) })
+	if len(waiting) == 0 || at >= s.loadEnd {
+		return false
+	}
+	t := waiting[rng.IntN(len(waiting))]
+	early := *t.due
+	early.aim = aim
+	t.due.cancelled = true
+	t.due = &early
+	s.k.At(at, t.due, TurnEvent, early.arg)
+	return true
+}
+
 // ForClient returns the turns of a client.
 func (s *Schedule) ForClient(client string) *Turns {
 	t := &Turns{schedule: s, client: client}
+	s.clients = append(s.clients, t)
 	for _, turn := range s.plan.Turns {
 		if turn.Client == client {
 			t.planned = append(t.planned, turn)
@@ -74,11 +94,13 @@ func (d description) String() string { return string(d) }
 type Turns struct {
 	schedule    *Schedule
 	client      string
-	planned     []plan.Turn   // planned and not taken yet
-	number      uint64        // number of the current turn, from 1; selects its random stream
-	elapsed     time.Duration // its time since the start of the load
-	lastWasIdle bool          // Record has not been called for the client's latest entry in Schedule.Taken
-	loadEnded   bool          // a turn has begun after the load, so numbering has restarted
+	planned     []plan.Turn       // planned and not taken yet
+	due         *dueTurn          // the latest timer, until it fires
+	aim         history.Partition // of the turn that is beginning
+	number      uint64            // number of the current turn, from 1; selects its random stream
+	elapsed     time.Duration     // its time since the start of the load
+	lastWasIdle bool              // Record has not been called for the client's latest entry in Schedule.Taken
+	loadEnded   bool              // a turn has begun after the load, so numbering has restarted
 }
 
 // Kernel returns the kernel of the run.
@@ -103,19 +125,26 @@ func (t *Turns) Schedule(pause time.Duration, handler kernel.Handler, arg uint64
 		}
 		at = min(at, s.loadEnd+1) // at the latest, just after the load
 	}
-	s.k.At(at, &dueTurn{t, pause, handler}, TurnEvent, arg)
+	t.due = &dueTurn{turns: t, pause: pause, handler: handler, arg: arg}
+	s.k.At(at, t.due, TurnEvent, arg)
 }
 
 // dueTurn is the timer of a turn.
 type dueTurn struct {
-	turns   *Turns
-	pause   time.Duration
-	handler kernel.Handler
+	turns     *Turns
+	pause     time.Duration
+	handler   kernel.Handler
+	arg       uint64
+	aim       history.Partition
+	cancelled bool
 }
 
 // Happen implements kernel.Handler. It begins the turn, unless the client is idle. A plan's turns already reflect that.
 // So that a replay orders it the same way, a postponed turn gets an instant of its own within the load.
 func (d *dueTurn) Happen(what kernel.EventType, arg uint64) {
+	if d.cancelled {
+		return
+	}
 	if s := d.turns.schedule; s.k.Now() < s.idleUntil && !s.plan.Decided {
 		rng := s.k.Stream("idle "+d.turns.client, uint64(s.idleUntil))
 		if at := s.idleUntil.Add(d.pause + kernel.Between(rng, 0, time.Millisecond)); at < s.loadEnd && kernel.Percent(rng, s.idlePercent) {
@@ -123,8 +152,16 @@ func (d *dueTurn) Happen(what kernel.EventType, arg uint64) {
 			return
 		}
 	}
+	if d.turns.due == d {
+		d.turns.due = nil
+	}
+	d.turns.aim = d.aim
 	d.handler.Happen(what, arg)
+	d.turns.aim = history.Partition{}
 }
+
+// Aim returns the partition that the turn is aimed at, if any. It must be called before the turn blocks.
+func (t *Turns) Aim() (history.Partition, bool) { return t.aim, t.aim.Topic != "" }
 
 // Begin starts a turn and returns its random stream. During the load it also adds the turn to
 // Schedule.Taken.
@@ -140,7 +177,7 @@ func (t *Turns) Begin() *rand.Rand {
 		t.number = 1
 	case duringLoad && len(t.planned) > 0:
 		// A planned turn keeps its recorded number, and with it its random stream.
-		t.number, t.elapsed = t.planned[0].N, t.planned[0].At
+		t.number, t.elapsed, t.aim = t.planned[0].N, t.planned[0].At, t.planned[0].Aim
 		t.planned = t.planned[1:]
 	}
 	if !t.loadEnded {
@@ -160,7 +197,7 @@ func (t *Turns) appendTaken() {
 		}
 		s.Taken = slices.Delete(s.Taken, previous, previous+1)
 	}
-	s.Taken = append(s.Taken, plan.Turn{Client: t.client, N: t.number, At: t.elapsed})
+	s.Taken = append(s.Taken, plan.Turn{Client: t.client, N: t.number, At: t.elapsed, Aim: t.aim})
 	t.lastWasIdle = true
 }
 
