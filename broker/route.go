@@ -120,7 +120,11 @@ func (n *Node) dispatch(route api.Route, r *Request) bool {
 			}
 		}
 		n.schemas.Handle(r.ref())
-	default: // the route of a coordinator
+	default: // the route of a coordinator, unless its component handles the API itself
+		if h, ok := n.shared.Handlers.Lookup(r.Body); ok {
+			h(r.ref())
+			return true
+		}
 		return n.coordinators.Handle(route, r.ref())
 	}
 	return true

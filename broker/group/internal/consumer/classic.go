@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -81,6 +82,9 @@ func (g *group) Join(req classic.JoinRequest, out *shard.Out) {
 	u := g.newMemberUpdate(req.At, out)
 	if err := u.applyClassicJoin(req); err != nil {
 		out.Records = out.Records[:recordsBefore]
+		if !errors.Is(err, wire.ErrMemberIDRequired) {
+			u.member.id = ""
+		}
 		req.Handle.RejectJoin(u.member.id, err, out)
 		return
 	}
@@ -106,11 +110,10 @@ func (g *group) Join(req classic.JoinRequest, out *shard.Out) {
 }
 
 // applyClassicJoin validates a JoinGroup and appends the records that add or update its member. After an
-// error, the caller must discard those records, and responds with the id in u.member.
+// error, the caller must discard those records. With ErrMemberIDRequired, u.member has the new id.
 func (u *memberUpdate) applyClassicJoin(req classic.JoinRequest) error {
 	g := u.group
 	id := req.MemberID
-	u.member.id = id
 	if strings.EqualFold(u.shard.Config.ConsumerMigration, "disabled") && g.numClassicMembers == 0 {
 		return wire.ErrInconsistentProtocol
 	}
@@ -119,10 +122,6 @@ func (u *memberUpdate) applyClassicJoin(req classic.JoinRequest) error {
 	}
 	if req.ProtocolType != classic.ConsumerProtocolType || len(req.Protocols) == 0 || !g.supportsClassic(req.Protocols, id) {
 		return wire.ErrInconsistentProtocol
-	}
-	sub, err := readSubscription(req.Protocols)
-	if err != nil {
-		return err
 	}
 	if id == "" {
 		id = req.NewMemberID(u.shard)
@@ -134,6 +133,10 @@ func (u *memberUpdate) applyClassicJoin(req classic.JoinRequest) error {
 		}
 	}
 
+	sub, err := readSubscription(req.Protocols)
+	if err != nil {
+		return err
+	}
 	if err := u.resolveClassicMember(req, id, sub); err != nil {
 		return err
 	}

@@ -38,6 +38,11 @@ func New(n *wiring.Node, coordinators *hosting.Set, acls *admission.ACLs, rng *r
 	groups := coordinator.New(cfg, n.ID, rng)
 	hosted := coordinators.AddRuntime(api.GroupCoordinator, groups.Runtime())
 
+	if !cfg.Group.ConsumerAllowed { // every broker says so, and not only the coordinator
+		reject := unsupported(n, protocolsSetting+" does not include consumer")
+		n.Handlers.Register(kmsg.ConsumerGroupHeartbeat, reject)
+		n.Handlers.Register(kmsg.ConsumerGroupDescribe, reject)
+	}
 	handleStreams := hosted.Handle
 	if !protocolEnabled(n, "streams") {
 		handleStreams = unsupported(n, protocolsSetting+" does not include streams")
