@@ -12,6 +12,19 @@ import (
 
 func isActiveController(s *telemetry.Sample) bool { return s.Quorum.Leader == s.Node }
 
+// brokerStates has the number of Kafka's BrokerState for each phase of a node.
+var brokerStates = map[string]int64{
+	"joining": 1, "recovering": 2, "serving": 3, "leaving": 6, "stopping": 7, "closing": 7,
+}
+
+// writeBrokerState writes no series on a dedicated controller, since dashboards count the series as brokers.
+func writeBrokerState(w *writer, s *telemetry.Sample) {
+	w.gauge("kafka_server_kafkaserver_brokerstate", "1 starting, 2 recovering, 3 running, 6 handing over, 7 stopping.")
+	if !s.Image.DedicatedController(s.Node) {
+		w.writeInt("", brokerStates[s.Phase])
+	}
+}
+
 // writeCluster writes the metrics of the whole cluster. Dashboards sum them over all nodes, so only the
 // active controller reports them. The other nodes use an empty image, which yields zeros and no labelled
 // series. topics limits the number of per-topic series.

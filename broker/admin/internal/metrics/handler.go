@@ -107,6 +107,7 @@ func (h *handler) scrape(ctx context.Context, w *writer) {
 	// The remaining metrics have series for each topic, partition or group. pawl.metrics.max.* limits their number.
 	limits := newLimits(sample.Config)
 	writeCluster(w, &sample, &limits.clusterTopics)
+	writeBrokerState(w, &sample)
 	writeTopics(w, &sample, &limits.localTopics)
 	writePartitions(w, &sample, &limits.partitions)
 	logs := newLogClient(h.broker, &sample)

@@ -115,8 +115,10 @@ func writePartitionStates(w *writer, states rows[partitionState]) {
 		func(p partitionState) int64 { return int64(p.Leader) })
 	states.write(w.gauge("kafka_topic_partition_leader_is_preferred", "1 if the first replica leads."),
 		func(p partitionState) int64 { return boolToInt(p.Leader == p.Replicas[0]) })
+	lacksReplica := func(p partitionState) int64 { return boolToInt(len(p.ISR) < len(p.Replicas)) }
 	states.write(w.gauge("kafka_topic_partition_under_replicated_partition", "1 if a replica is not in sync."),
-		func(p partitionState) int64 { return boolToInt(len(p.ISR) < len(p.Replicas)) })
+		lacksReplica)
+	states.write(w.gauge("kafka_cluster_partition_underreplicated", "1 if a replica is not in sync."), lacksReplica)
 	states.write(w.gauge("kafka_cluster_partition_atminisr", "1 if exactly min.insync.replicas are in sync."),
 		func(p partitionState) int64 { return boolToInt(len(p.ISR) == p.minISR) })
 	states.write(w.gauge("kafka_cluster_partition_underminisr", "1 if fewer than min.insync.replicas are in sync."),
