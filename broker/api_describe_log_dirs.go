@@ -5,6 +5,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/internal/clientlist"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
@@ -12,10 +13,14 @@ func init() { registerHandler(handleDescribeLogDirs) }
 
 // handleDescribeLogDirs has the partition table describe the data directories, and tells it whether the
 // broker is cordoned (closed to new replicas). A DescribeLogDirs request with pawl's health tag asks for
-// the cluster's health instead, and gets the monitor's status. Another tag addresses the link engine.
+// the cluster's health instead, and gets the monitor's status. Other tags address the link engine or list the clients.
 func handleDescribeLogDirs(n *Node, r *Request, req *kmsg.DescribeLogDirsRequest) {
 	if n.monitor != nil && health.IsRequest(r.Body) {
 		n.reply(r.Caller, n.monitor.Describe(n.monitorInput()).Response(r.Body))
+		return
+	}
+	if resp := clientlist.Grant(req); resp != nil {
+		n.reply(r.Caller, resp)
 		return
 	}
 	if call, err := linkwire.CallOf(&req.UnknownTags); err != nil {

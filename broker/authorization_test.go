@@ -16,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/clientlist"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -402,5 +403,21 @@ func TestSecurityRecordsNeedTheFeatureLevel(t *testing.T) {
 		req := key.Request()
 		h.aimAt("t", reflect.ValueOf(req).Elem())
 		h.want(h.call(req), err)
+	}
+}
+
+func TestListingClientsNeedsDescribeOnTheCluster(t *testing.T) {
+	h, req := newSecuredHost(t), clientlist.Request("")
+	req.Version = 4
+	h.allow("alice describe cluster kafka-cluster")
+	for user, want := range map[string]bool{"alice": true, "bob": false} {
+		listed := false
+		clientlist.Complete(h.as(user, req).(*kmsg.DescribeLogDirsResponse), func() []clientlist.Client {
+			listed = true
+			return nil
+		}).AppendTo(nil)
+		if listed != want {
+			t.Errorf("%s gets the list: %v", user, listed)
+		}
 	}
 }

@@ -11,7 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/simdisk"
 )
 
 type quotaEntity = []kmsg.AlterClientQuotasRequestEntryEntity
@@ -147,4 +149,25 @@ func TestAPIVersionsBeforeAuthenticationIsFree(t *testing.T) {
 	if h.as("alice", req); h.mute == 0 {
 		t.Error("an authenticated client is not throttled")
 	}
+}
+
+func TestIPQuotasAreValidatedAndStored(t *testing.T) {
+	const key = "connection_creation_rate"
+	h, ip := newSecuredHost(t), quotaEntity{{Type: "ip", Name: new("::1")}}
+	for _, value := range []float64{0, -1, 1.5, 1 << 31, math.NaN()} {
+		h.want(h.setQuota(ip, key, value), kerr.InvalidRequest)
+	}
+	for _, entity := range []quotaEntity{aliceEntity, {ip[0], aliceEntity[0]}, {{Type: "ip", Name: new("host")}}} {
+		h.want(h.setQuota(entity, key, 1), kerr.InvalidRequest)
+	}
+	h.want(h.setQuota(ip, key, 5))
+	h.want(h.setQuota(quotaEntity{{Type: "ip"}}, key, 7))
+	h.restart()
+	filter := []kmsg.DescribeClientQuotasRequestComponent{{EntityType: "ip", Match: ip[0].Name}}
+	got := h.call(&kmsg.DescribeClientQuotasRequest{Components: filter}).(*kmsg.DescribeClientQuotasResponse).Entries
+	if len(got) != 1 || got[0].Values[0].Value != 5 {
+		t.Errorf("described %v", got)
+	}
+	old := securedHost{newCoordinatorHost(t, simdisk.New(), metadata.LevelQuorumCommit)}
+	old.want(old.setQuota(ip, key, 5), kerr.InvalidRequest)
 }

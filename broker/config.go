@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/controller"
@@ -139,6 +140,10 @@ func (c Config) Validate() error {
 	if err := c.validateDirs(); err != nil {
 		return err
 	}
+	// A host may validate the other settings before it has opened the directories.
+	if err := metadata.CheckCordon(c.Broker.Text(metadata.CordonConfig), c.logDirs()); err != nil && c.DataDir != "" {
+		return err
+	}
 	for _, u := range c.BootstrapUsers {
 		if max(len(u.Salt), len(u.StoredKey), len(u.ServerKey)) > secret.MaxBytes {
 			return fmt.Errorf("bootstrap user %q has a salt or key of more than %d bytes", u.User, secret.MaxBytes)
@@ -167,7 +172,20 @@ func (c Config) membershipConfig(rng *rand.Rand) membership.Config {
 	cfg.MaxLevel = c.maxLevel()
 	cfg.Role = c.Role
 	cfg.Defaults = c.Broker.DataDefaults()
+	cfg.Dirs = c.Broker.Text(metadata.CordonConfig) + "\x00" + c.logDirs()
 	return cfg
+}
+
+// logDirs returns the paths of the directories that take replicas, separated by commas.
+func (c Config) logDirs() string {
+	var paths []string
+	if !c.MetadataOnly {
+		paths = append(paths, c.DataDir)
+	}
+	for _, d := range c.MoreDirs {
+		paths = append(paths, d.Path)
+	}
+	return strings.Join(paths, ",")
 }
 
 func (c Config) maxLevel() metadata.FeatureLevel { return cmp.Or(c.MaxLevel, metadata.NewestLevel) }

@@ -61,10 +61,6 @@ func (n *Node) callController(req kmsg.Request, done func(kmsg.Response)) {
 
 // forward sends a client's request to the active controller and relays the response.
 func (n *Node) forward(r *Request) {
-	if err := n.checkCordon(r.Body); err != nil {
-		n.shared.Fail(r.ref(), err)
-		return
-	}
 	// Log levels belong to this node. alterLoggers sets them here, and forwards the request's other
 	// resources.
 	if req, ok := r.Body.(*kmsg.IncrementalAlterConfigsRequest); ok && slices.ContainsFunc(req.Resources, isLogger) {
@@ -72,24 +68,6 @@ func (n *Node) forward(r *Request) {
 		return
 	}
 	n.forwardThen(r, func(resp kmsg.Response) { n.reply(r.Caller, resp) })
-}
-
-// checkCordon checks a request that cordons directories of this node, since the controller does not know their paths.
-func (n *Node) checkCordon(body wire.Body) error {
-	req, ok := body.(*kmsg.IncrementalAlterConfigsRequest)
-	if !ok {
-		return nil
-	}
-	for _, r := range req.Resources {
-		isSelf := r.ResourceType == kmsg.ConfigResourceTypeBroker && r.ResourceName == fmt.Sprint(n.cfg.ID)
-		for _, c := range r.Configs {
-			adds := c.Op == kmsg.IncrementalAlterConfigOpSet || c.Op == kmsg.IncrementalAlterConfigOpAppend
-			if isSelf && adds && c.Name == metadata.CordonConfig && c.Value != nil {
-				return n.dirs.CheckCordon(*c.Value)
-			}
-		}
-	}
-	return nil
 }
 
 // forwardThen sends a client's request to the active controller and passes the response to done.

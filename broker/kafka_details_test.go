@@ -5,6 +5,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 )
 
 func TestAddPartitionsChecksTopicsBeforeTheCoordinator(t *testing.T) {
@@ -41,5 +44,38 @@ func TestGroupSettingIsItsOwnDefaultSynonym(t *testing.T) {
 	got := newSecuredHost(t).describeConfig(kmsg.ConfigResourceTypeGroupConfig, "g", name)[0].ConfigSynonyms
 	if len(got) != 1 || got[0].Name != name {
 		t.Errorf("got the synonyms %v", got)
+	}
+}
+
+func TestStaticCordon(t *testing.T) {
+	w := newTestCluster(t, 1, 2, withStaticSetting(t, 2, metadata.CordonConfig, "*"))
+	w.ready()
+	expect := func(when string, want bool) {
+		if got := w.controller().node.Image().Cordoned(2); got != want {
+			t.Fatalf("%s: cordoned is %v", when, got)
+		}
+	}
+	expect("at first", true)
+	configure(w, "2", "cordoned.log.dirs=")
+	expect("with a dynamic value", false)
+	req := &kmsg.IncrementalAlterConfigsRequest{Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "2",
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			{Name: metadata.CordonConfig, Op: kmsg.IncrementalAlterConfigOpDelete},
+		},
+	}}}
+	w.controller().roundTrip(wire.Request{Body: req})
+	expect("after its deletion", true)
+	wire.SetTag(&req.Resources[0].UnknownTags, wire.TagCordoned, 0)
+	w.controller().roundTrip(wire.Request{Body: req})
+	expect("after pawl cluster uncordon", false)
+}
+
+func TestEveryBrokerRejectsADisabledGroupProtocol(t *testing.T) {
+	w := newTestCluster(t, 1, 1, withStaticSetting(t, 1, "group.coordinator.rebalance.protocols", "classic"))
+	w.ready()
+	resp := w.controller().roundTrip(wire.Request{Body: &kmsg.ConsumerGroupHeartbeatRequest{Group: "g"}}).Body
+	if err := kerr.ErrorForCode(resp.(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode); err != kerr.UnsupportedVersion {
+		t.Errorf("got %v", err)
 	}
 }

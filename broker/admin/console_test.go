@@ -67,6 +67,15 @@ func TestRecordBrowsing(t *testing.T) {
 	f.expect("transactions?open=true", 200, `"topics":[{"topic":"t","partitions":[0]}]`)
 }
 
+func TestConsoleListsClients(t *testing.T) {
+	f := newFixture(t, "PLAINTEXT", nil)
+	client, err := kgo.NewClient(kgo.SeedBrokers(f.broker.Addr()))
+	f.check(err)
+	defer client.Close()
+	f.check(client.Ping(t.Context()))
+	f.expect("clients?search=KGO", 200, `"user":"User:ANONYMOUS","clientId":"kgo","software":"kgo"`)
+}
+
 func TestLargeRecordsAreTruncated(t *testing.T) {
 	f := newFixture(t, "PLAINTEXT", nil)
 	f.createTopics(1, "t")

@@ -22,7 +22,7 @@ import (
 
 var (
 	// clusterPaths need a permission on the cluster, and resourcePaths one on a topic or a group.
-	clusterPaths  = []string{"/metrics", "/safe-to-restart", "nodes", "nodes/1/configs", "reassignments", "links", "health", "series", "events", "forecasts"}
+	clusterPaths  = []string{"/metrics", "/safe-to-restart", "nodes", "nodes/1/configs", "reassignments", "links", "clients", "health", "series", "events", "forecasts"}
 	resourcePaths = []string{"topics/hidden", "topics/hidden/partitions", "topics/hidden/configs", "topics/hidden/records", "topics/hidden/records/0/0", "group?id=hidden"}
 	filteredPaths = []string{"session", "cluster", "topics", "groups", "transactions"}
 )

@@ -92,6 +92,9 @@ func (c *Controller) IncrementalAlterConfigs(image metadata.Image, req *kmsg.Inc
 		r := configResource{entry.ResourceType, entry.ResourceName}
 		const replaceAll = false
 		err := d.alterResource(r, occurrences[r], incrementalOps(entry), replaceAll)
+		if err == nil {
+			err = d.liftStaticCordon(entry)
+		}
 		if skip, _ := wire.GetTag(&entry.UnknownTags, wire.TagTrashSkip); err == nil {
 			retention.altered(r, skip == 1)
 		}
@@ -185,6 +188,9 @@ func (d *draft) alterTopic(name string, ops []configOp, replaceAll bool) error {
 	if err := d.checkTieringDisabled(t, after); err != nil {
 		return err
 	}
+	if err := d.checkMinISRPolicy(t, d.image.MinISR(t), d.image.MinISR(&metadata.Topic{Configs: after})); err != nil {
+		return err
+	}
 	records, err := d.localSettingRecords(t, ops, requested)
 	if err != nil {
 		return err
@@ -268,6 +274,9 @@ func (d *draft) addConfigRecords(records []metadata.Record, consequences func(ne
 	}
 	next, _, err := metadata.Apply(d.image, d.image.Offset(), records)
 	if err != nil {
+		return err
+	}
+	if err := d.checkDefaultsPolicy(next); err != nil {
 		return err
 	}
 	return d.add(append(records, consequences(next)...)...)

@@ -134,7 +134,7 @@ func (b *batch) reassignmentTarget(name partitionName, replicas []int32, keepFac
 		return nil, nil, fmt.Errorf("%w: %d, but the partition has %d replicas and the request does not allow a change",
 			metadata.ErrInvalidReplicationFactor, len(target), n)
 	}
-	return p, target, nil
+	return p, target, b.checkFactorPolicy(t, len(originalReplicas(p)), len(target))
 }
 
 // reassignTo starts a reassignment. It first removes the partition's planned move, which is a reassignment

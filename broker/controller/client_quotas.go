@@ -3,6 +3,7 @@ package controller
 import (
 	"fmt"
 	"math"
+	"net/netip"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -43,6 +44,9 @@ func (c *Controller) alterClientQuotas(image metadata.Image, req *kmsg.AlterClie
 	seen := map[metadata.QuotaEntity]bool{}
 	for i, entry := range req.Entries {
 		entity, err := quotaEntity(entry.Entity)
+		if err == nil && entity.IP.Present {
+			err = checkIPEntity(image, entity)
+		}
 		if err == nil && seen[entity] {
 			err = invalidQuotaError("the entity occurs more than once in the request")
 		}
@@ -67,6 +71,8 @@ func entityComponent(e *metadata.QuotaEntity, entityType string) *metadata.Quota
 		return &e.User
 	case clientIDEntity:
 		return &e.ClientID
+	case ipEntity:
+		return &e.IP
 	}
 	return nil
 }
@@ -79,7 +85,7 @@ func quotaName(name *string) metadata.QuotaName {
 	return metadata.QuotaName{Present: true, Name: *name}
 }
 
-// quotaEntity validates and converts an entity: a user, a client id, or both.
+// quotaEntity validates and converts an entity.
 func quotaEntity(parts []kmsg.AlterClientQuotasRequestEntryEntity) (entity metadata.QuotaEntity, err error) {
 	if len(parts) == 0 {
 		return entity, invalidQuotaError("the entity is empty")
@@ -87,10 +93,8 @@ func quotaEntity(parts []kmsg.AlterClientQuotasRequestEntryEntity) (entity metad
 	for _, part := range parts {
 		name := entityComponent(&entity, part.Type)
 		switch {
-		case part.Type == ipEntity:
-			return entity, invalidQuotaError("pawl has no connection rate quotas; use max.connections.per.ip")
 		case name == nil:
-			return entity, invalidQuotaError("entity type %.100q, want user or client-id", part.Type)
+			return entity, invalidQuotaError("entity type %.100q, want user, client-id or ip", part.Type)
 		case name.Present:
 			return entity, invalidQuotaError("the entity has two components of type %s", part.Type)
 		case part.Name != nil && (*part.Name == "" || len(*part.Name) > math.MaxInt16):
@@ -100,6 +104,19 @@ func quotaEntity(parts []kmsg.AlterClientQuotasRequestEntryEntity) (entity metad
 		}
 	}
 	return entity, nil
+}
+
+func checkIPEntity(image metadata.Image, entity metadata.QuotaEntity) error {
+	switch _, err := netip.ParseAddr(entity.IP.Name); {
+	case entity.User.Present || entity.ClientID.Present:
+		return invalidQuotaError("an ip cannot be combined with a user or a client id")
+	case err != nil && !entity.IP.Default:
+		return invalidQuotaError("%.100q is not an IP address", entity.IP.Name)
+	case image.FeatureLevel() < metadata.LevelClusterDefaults:
+		return invalidQuotaError("quotas by IP address need %s %d; see pawl cluster upgrade",
+			metadata.FeatureName, metadata.LevelClusterDefaults)
+	}
+	return nil
 }
 
 // quotaChanges returns one record for each operation on an entity. A record with the value 0 removes the
@@ -186,7 +203,7 @@ func matchesQuotaFilter(entity metadata.QuotaEntity, req *kmsg.DescribeClientQuo
 }
 
 func describeEntity(entity metadata.QuotaEntity) (parts []kmsg.DescribeClientQuotasResponseEntryEntity) {
-	for _, entityType := range [...]string{userEntity, clientIDEntity} {
+	for _, entityType := range [...]string{userEntity, clientIDEntity, ipEntity} {
 		name := entityComponent(&entity, entityType)
 		switch {
 		case name.Default:

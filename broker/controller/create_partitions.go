@@ -69,6 +69,9 @@ func (d *draft) createPartitions(entry *kmsg.CreatePartitionsRequestTopic, rng *
 	case added > d.cfg.MaxRecords:
 		return fmt.Errorf("%w: %d partitions; the limit per request is %d", metadata.ErrPolicyViolation, added, d.cfg.MaxRecords)
 	}
+	if err := d.checkPartitionPolicy(t, int(entry.Count)); err != nil {
+		return err
+	}
 	placed, err := d.placeAdditional(t, entry, added, rng)
 	if err != nil {
 		return err

@@ -182,6 +182,9 @@ func (d *draft) createTopic(spec topicSpec, rng *rand.Rand) (createdTopic, error
 		return createdTopic{}, err
 	}
 	t := &metadata.Topic{ID: d.newTopicID(rng), Name: spec.name, Configs: configs}
+	if err := d.checkNewTopicPolicy(t, len(partitions), len(partitions[0])); err != nil {
+		return createdTopic{}, err
+	}
 	records := make([]metadata.Record, 0, 1+len(partitions))
 	records = append(records, &metadata.AddTopic{ID: t.ID, Name: t.Name, Configs: configs})
 	for i, replicas := range partitions {

@@ -51,6 +51,9 @@ func reassignmentEffects(image metadata.Image, p *metadata.Partition, target []m
 // checkFactor rejects lowering a replication factor below the topic's min.insync.replicas or, for an internal topic,
 // below the factor that AutoBalance would restore.
 func (d *draft) checkFactor(t *metadata.Topic, from, to int) error {
+	if err := d.checkFactorPolicy(t, from, to); err != nil {
+		return err
+	}
 	minFactor, reason := d.image.MinISR(t), "its min.insync.replicas"
 	advice := fmt.Sprintf("; first run pawl topic config %s --set min.insync.replicas=%d", t.Name, to)
 	if metadata.IsInternal(t.Name) {

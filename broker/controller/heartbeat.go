@@ -74,6 +74,7 @@ func (c *Controller) Heartbeat(image metadata.Image, req *kmsg.BrokerHeartbeatRe
 	// broker belongs to this cluster, so its address is no longer marked as stale.
 	recordListeners(s, b.Node, &req.UnknownTags)
 	recordRole(s, b.Node, &req.UnknownTags)
+	recordDirs(s, b.Node, &req.UnknownTags)
 	recordDefaults(s, b.Node, &req.UnknownTags)
 	confirmAddress(s, b.Node)
 	return s.result(resp)

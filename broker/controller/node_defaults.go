@@ -38,11 +38,13 @@ func recordDefaults(s *sequence, node metadata.NodeID, tags *kmsg.Tags) {
 	s.prepend(&metadata.ConfigureBroker{Node: metadata.ControllerStaticConfig, Name: name, Value: string(text), Unset: len(text) == 0})
 }
 
-// removeDefaults forgets the defaults of a node that leaves the cluster.
+// removeDefaults forgets the defaults and directories of a node that leaves the cluster.
 func removeDefaults(s *sequence, node metadata.NodeID) {
-	name := metadata.NodeDefaultsConfig(node)
-	if _, ok := s.image.BrokerConfig(metadata.ControllerStaticConfig, name); ok {
-		s.records = append(s.records, &metadata.ConfigureBroker{Node: metadata.ControllerStaticConfig, Name: name, Unset: true})
+	const static = metadata.ControllerStaticConfig
+	for _, name := range []string{metadata.NodeDefaultsConfig(node), metadata.NodeDirsConfig(node)} {
+		if _, ok := s.image.BrokerConfig(static, name); ok {
+			s.records = append(s.records, &metadata.ConfigureBroker{Node: static, Name: name, Unset: true})
+		}
 	}
 }
 

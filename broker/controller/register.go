@@ -78,6 +78,7 @@ func (c *Controller) RegisterBroker(image metadata.Image, req *kmsg.BrokerRegist
 		// from clients. The address in this registration is current, so its mark is removed.
 		recordListeners(s, reg.Node, &req.UnknownTags)
 		recordRole(s, reg.Node, &req.UnknownTags)
+		recordDirs(s, reg.Node, &req.UnknownTags)
 		recordDefaults(s, reg.Node, &req.UnknownTags)
 		markStaleAddresses(s, image, reg.Node)
 		confirmAddress(s, reg.Node)

@@ -85,6 +85,9 @@ func checkPlacementConfig(image metadata.Image, node metadata.NodeID, name, valu
 	case isCordon && metadata.CordonedPaths(value) != nil && image.FeatureLevel() < metadata.LevelClusterDefaults:
 		return fmt.Errorf("%w: cordoning single directories needs %s %d; see pawl cluster upgrade",
 			metadata.ErrInvalidRequest, metadata.FeatureName, metadata.LevelClusterDefaults)
+	case isCordon:
+		_, logDirs := image.Cordon(node)
+		return metadata.CheckCordon(value, logDirs)
 	case (isRebalance || isDemotion) && node != metadata.EveryBroker:
 		return fmt.Errorf("%w: %s is cluster-wide and cannot be set per broker", metadata.ErrInvalidConfig, name)
 	}

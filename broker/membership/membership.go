@@ -59,6 +59,8 @@ type Config struct {
 	Listeners string
 	// Defaults is the metadata.BrokerConfig.DataDefaults of the node's static configuration.
 	Defaults string
+	// Dirs is the value of the node's metadata.NodeDirsConfig.
+	Dirs string
 	// HeartbeatEvery is the heartbeat interval. Kafka: broker.heartbeat.interval.ms, which is
 	// 2 s there.
 	HeartbeatEvery time.Duration
@@ -526,6 +528,9 @@ func (m *Member) describeNode(tags *kmsg.Tags) {
 	}
 	if m.cfg.Role != "" {
 		wire.SetTagBytes(tags, wire.TagRole, []byte(m.cfg.Role))
+	}
+	if m.cfg.Dirs != "" {
+		wire.SetTagBytes(tags, wire.TagCordoned, []byte(m.cfg.Dirs))
 	}
 	if m.cfg.Defaults != "" {
 		wire.SetTagBytes(tags, wire.TagDefaults, []byte(m.cfg.Defaults))

@@ -41,7 +41,11 @@ func (n QuotaName) compare(other QuotaName) int {
 }
 
 // QuotaEntity identifies the clients that a quota applies to (KIP-546).
-type QuotaEntity struct{ User, ClientID QuotaName }
+type QuotaEntity struct {
+	User, ClientID QuotaName
+	// IP excludes the other components, and needs LevelClusterDefaults (KIP-612).
+	IP QuotaName
+}
 
 // ClientQuota is a record that sets one quota of an entity, or with a zero value
 // removes it. It needs the feature level LevelOperations.
@@ -51,10 +55,19 @@ type ClientQuota struct {
 	ValueBits uint64 // the IEEE 754 bits of the value
 }
 
-func (*ClientQuota) kind() recordKind { return kindClientQuota }
+func (r *ClientQuota) kind() recordKind {
+	if r.Entity.IP.Present {
+		return kindIPQuota
+	}
+	return kindClientQuota
+}
 
 func (r *ClientQuota) encode(b []byte) []byte {
-	for _, n := range [...]QuotaName{r.Entity.User, r.Entity.ClientID} {
+	names := []QuotaName{r.Entity.User, r.Entity.ClientID}
+	if ip := r.Entity.IP; ip.Present {
+		b, names = appendString(appendBool(b, ip.Default), ip.Name), nil
+	}
+	for _, n := range names {
 		b = appendBool(b, n.Present)
 		b = appendBool(b, n.Default)
 		b = appendString(b, n.Name)
@@ -73,8 +86,16 @@ func (d *decoder) clientQuota() *ClientQuota {
 	return r
 }
 
+func (d *decoder) ipQuota() *ClientQuota {
+	ip := QuotaName{Present: true, Default: d.bool(), Name: d.string()}
+	return &ClientQuota{Entity: QuotaEntity{IP: ip}, Key: d.string(), ValueBits: d.uvarint()}
+}
+
 func (r *ClientQuota) String() string {
 	value := r.Millionths()
+	if r.Entity.IP.Present {
+		return fmt.Sprintf("quota ip=%s %s=%d", r.Entity.IP, r.Key, value/1e6)
+	}
 	return fmt.Sprintf("quota user=%s client_id=%s %s=%d.%06d", r.Entity.User, r.Entity.ClientID, r.Key, value/1e6, value%1e6)
 }
 
@@ -116,7 +137,8 @@ func (s QuotaSet) Get(e QuotaEntity, key string) (*ClientQuota, bool) {
 
 func byQuota(a, b *ClientQuota) bool {
 	x, y := &a.Entity, &b.Entity
-	return cmp.Or(x.User.compare(y.User), x.ClientID.compare(y.ClientID), cmp.Compare(a.Key, b.Key)) < 0
+	return cmp.Or(x.User.compare(y.User), x.ClientID.compare(y.ClientID), x.IP.compare(y.IP),
+		cmp.Compare(a.Key, b.Key)) < 0
 }
 
 // setQuota applies a ClientQuota record, and updates the image's checksum (Image.Hash). It clones the tree, which
@@ -124,6 +146,9 @@ func byQuota(a, b *ClientQuota) bool {
 func (m *Image) setQuota(r *ClientQuota) error {
 	if m.FeatureLevel() < LevelOperations {
 		return fmt.Errorf("a client quota needs feature level %d", LevelOperations)
+	}
+	if r.Entity.IP.Present && m.FeatureLevel() < LevelClusterDefaults {
+		return fmt.Errorf("an IP quota needs feature level %d", LevelClusterDefaults)
 	}
 	m.quotas.tree = cloneTree(m.quotas.tree, byQuota)
 	if old, ok := m.quotas.tree.Delete(r); ok {

@@ -153,6 +153,8 @@ func (d *decoder) record(k recordKind) Record {
 		return d.scramCredential()
 	case kindClientQuota:
 		return d.clientQuota()
+	case kindIPQuota:
+		return d.ipQuota()
 	case kindConfigureGroup:
 		return &ConfigureGroup{Group: d.string(), Name: d.string(), Value: d.string(), Unset: d.bool()}
 	case kindRetainDefault:

@@ -2,7 +2,9 @@ package metadata
 
 import (
 	"errors"
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -43,10 +45,39 @@ func (m Image) DedicatedController(node NodeID) bool {
 	return true
 }
 
-// Cordoned reports whether a broker is cordoned.
+// NodeDirsConfig names the config of ControllerStaticConfig in which a node reports its static CordonConfig and, after
+// a NUL byte, its log.dirs.
+func NodeDirsConfig(n NodeID) string { return "pawl.node.dirs." + strconv.Itoa(int(n)) }
+
+// Cordon returns a node's value of CordonConfig, dynamic or else static, and the log.dirs that it has reported.
+func (m Image) Cordon(node NodeID) (value, logDirs string) {
+	report, _ := m.BrokerConfig(ControllerStaticConfig, NodeDirsConfig(node))
+	value, logDirs, _ = strings.Cut(report, "\x00")
+	if dynamic, ok := m.BrokerConfig(node, CordonConfig); ok {
+		value = dynamic
+	}
+	return strings.TrimSpace(value), logDirs
+}
+
+// Cordoned reports whether all directories of a broker are cordoned.
 func (m Image) Cordoned(node NodeID) bool {
-	value, _ := m.BrokerConfig(node, CordonConfig)
-	return strings.TrimSpace(value) == "*"
+	value, logDirs := m.Cordon(node)
+	cordoned := CordonedPaths(value)
+	if cordoned == nil || logDirs == "" {
+		return value == "*"
+	}
+	return !slices.ContainsFunc(splitList(logDirs), func(path string) bool { return !slices.Contains(cordoned, path) })
+}
+
+// CheckCordon rejects a value of CordonConfig that lists a path which is not among logDirs.
+func CheckCordon(value, logDirs string) error {
+	for _, path := range CordonedPaths(value) {
+		if !slices.Contains(splitList(logDirs), path) {
+			return fmt.Errorf("%w: %s: %.200s is not one of the node's log.dirs, which are %s",
+				ErrInvalidRequest, CordonConfig, path, logDirs)
+		}
+	}
+	return nil
 }
 
 // AcceptsReplicas reports whether a node is registered and may be assigned new replicas.

@@ -210,6 +210,7 @@ const (
 	kindPartitionWithQuorum     recordKind = 50
 	kindPartitionWithUnverified recordKind = 51
 	kindRetainDefault           recordKind = 60
+	kindIPQuota                 recordKind = 65 // a ClientQuota whose entity is an IP address
 )
 
 // kind returns the oldest kind that can represent the record, so that older releases can read it unless it

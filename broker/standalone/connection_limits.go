@@ -1,12 +1,14 @@
 package standalone
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"math"
 	"net"
+	"net/netip"
 	"strconv"
 	"strings"
 	"sync"
@@ -32,6 +34,8 @@ type connectionLimits struct {
 	mu            sync.Mutex
 	overridesText string         // the latest value of overridesKey
 	overrides     map[string]int // overridesText resolved to a limit for each IP address
+	quotas        metadata.QuotaSet
+	rates         map[netip.Addr]int // those of quotas that are by IP address; the zero address has the default
 }
 
 // maxConnections returns max.connections: this broker's or the cluster's dynamic value, capped by the available file
@@ -79,6 +83,26 @@ func (l *connectionLimits) forAddress(address string) (perAddress, perSecond int
 	}
 	// As in Kafka, a connection is delayed by a second at most, so a rate of 0 counts as 1.
 	return perAddress, max(int(cfg.Int("max.connection.creation.rate")), 1)
+}
+
+// addressRate returns the connection_creation_rate of an IP address, or 0 if it has none.
+func (l *connectionLimits) addressRate(address string) int {
+	canonical := func(text string) netip.Addr {
+		addr, _ := netip.ParseAddr(text) // the default entity has no name, and so gets the zero address
+		return addr.Unmap().WithZone("")
+	}
+	_, image, _ := l.node.snapshot()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.quotas != image.Quotas() {
+		l.quotas, l.rates = image.Quotas(), map[netip.Addr]int{}
+		for q := range l.quotas.All() {
+			if q.Entity.IP.Present {
+				l.rates[canonical(q.Entity.IP.Name)] = int(q.Millionths() / 1e6)
+			}
+		}
+	}
+	return cmp.Or(l.rates[canonical(address)], l.rates[netip.Addr{}])
 }
 
 // IsAddressBlocked reports whether the connection limit of an IP address is zero.

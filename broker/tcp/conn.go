@@ -39,6 +39,9 @@ type conn struct {
 	stopping   *atomic.Bool // set when its listener stops reading requests
 	isPeer     bool         // accepted on the peer listener
 
+	quotaDelay time.Duration // how long the reader waits before it starts
+	usage      clientUsage
+
 	// The reader sets these before the first request.
 	stream        net.Conn        // the socket, or TLS over it
 	tcp           *net.TCPConn    // the stream, if it is a plain TCP socket
@@ -90,6 +93,7 @@ func (c *conn) interrupt() { c.socket.SetReadDeadline(time.Unix(1, 0)) }
 // read is the reader goroutine. host is the host name to advertise to this client.
 func (c *conn) read(host string) {
 	defer c.server.workers.Done()
+	time.Sleep(c.quotaDelay)
 	err := c.setUpSecurity(host) // TLS handshake and SASL setup
 	for err == nil {
 		switch c.state.Need() {
@@ -171,6 +175,9 @@ func (c *conn) step() error {
 	var req broker.Request
 	c.server.mu.Lock()
 	hasRequest, err := c.state.Step(c.lastRead, &req)
+	if hasRequest && c.counted {
+		c.usage.observe(&req.Request)
+	}
 	c.endAuthenticationIfEstablished()
 	if blocked && err == nil && c.state.Need() == transport.NeedResume {
 		c.awaitResume()

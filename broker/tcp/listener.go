@@ -30,6 +30,8 @@ type Listener struct {
 	// the connections from its address, and new connections per second. On the peer
 	// listener only the first applies, and only to clients.
 	Limits func(address string) (perAddress, perSecond int)
+	// AddressRate, if set, returns the new connections per second that an address may open, or 0 for any number.
+	AddressRate func(address string) int
 	// MaxConnections, if set, is called for each new client and replaces Config.MaxConnections.
 	MaxConnections func() int
 	// PeerConnected, if set, is called with the hello of each node that connects. It must not block.

@@ -21,12 +21,15 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/access/audit"
 	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/clientlist"
 )
 
 // maxDecodeSlots keeps the memory for decompressing produced batches from growing with the number of processors.
@@ -58,6 +61,8 @@ type Server struct {
 	lastConnID uint64           // the latest connection id
 	audit      audit.Log        // builds the audit lines of failed logins
 	closedCond sync.Cond        // a connection or listener was closed
+
+	addressRates addressRates // guarded by mu too
 
 	// These fields belong to the event loop, and each Flush empties them.
 	released []wire.Caller // arguments of Release
@@ -96,6 +101,7 @@ func New(cfg Config, log *slog.Logger) (*Server, error) {
 		byAddress:   map[string]int{},
 		conns:       map[uint64]*conn{},
 	}
+	s.addressRates.limiters = map[string]rateLimiter{}
 	s.closedCond.L = &s.mu
 	return s, nil
 }
@@ -215,6 +221,9 @@ func (s *Server) accept(socket net.Conn, l *listener) error {
 	if err != nil {
 		return err
 	}
+	if err := s.chargeAddress(c); err != nil {
+		return err
+	}
 	var perSecond int
 	if !c.isPeer {
 		c.addressLimit, perSecond = l.limitsOf(c.address)
@@ -260,6 +269,9 @@ func (s *Server) accept(socket net.Conn, l *listener) error {
 
 // Reply queues the response to a request until Flush. Only the event loop calls either.
 func (s *Server) Reply(to wire.Caller, resp wire.Response) {
+	if dirs, ok := resp.Body.(*kmsg.DescribeLogDirsResponse); ok {
+		resp.Body = clientlist.Complete(dirs, s.clientConnections)
+	}
 	s.replies = append(s.replies, reply{to, resp})
 }
 

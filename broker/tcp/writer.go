@@ -105,6 +105,7 @@ func (w *writer) flush() error {
 		defer gatherPool.Put(buf)
 		w.gathered = buf[:0]
 	}
+	w.conn.usage.bytesOut.Add(w.frame.Size())
 	err := w.sendFrame()
 	w.frame.Reset()
 	if cap(w.frame.Bytes) > maxRetainedBufferBytes {

@@ -44,7 +44,9 @@ const (
 
 	// TagRole of a registration or a heartbeat is the node's metadata.Role, if it has one.
 	TagRole = FirstTag + 20
-	// TagCordoned of a broker in a DescribeCluster response is 1 if it is closed to new replicas.
+	// TagCordoned of a broker in a DescribeCluster response is 1 if it is closed to new replicas. That of a
+	// registration or heartbeat is the node's metadata.NodeDirsConfig. On a resource of IncrementalAlterConfigs, it asks
+	// to lift a static cordon too.
 	TagCordoned = FirstTag + 21
 	// tagBalance carries a BalanceRequest or a BalancePlan.
 	tagBalance = FirstTag + 22

@@ -54,7 +54,8 @@ func (r *restoration) steps() (steps []func(*topology) error) {
 	if r.hasAccess() {
 		steps = append(steps, r.restoreRestrictions)
 	}
-	steps = append(steps, r.createTopics, r.appendRecords, r.restoreOffsets, r.restoreGroupSettings, r.openTopics)
+	steps = append(steps, r.createTopics, r.appendRecords, r.restoreOffsets, r.restoreGroupSettings,
+		r.restorePolicies, r.openTopics)
 	if r.hasAccess() {
 		steps = append(steps, r.restoreAccess)
 	}

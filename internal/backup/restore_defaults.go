@@ -70,7 +70,13 @@ func (r *restoration) restoreBrokerSettings(*topology) error {
 	if len(r.brokerSettings.skipped) > 0 {
 		return fmt.Errorf("topic %s has been created since the plan was made", r.brokerSettings.otherTopic)
 	}
-	return r.addSettings(kmsg.ConfigResourceTypeBroker, "", r.brokerSettings.added, "the brokers")
+	_, settings := clustermeta.SplitPolicies(r.brokerSettings.added)
+	return r.addSettings(kmsg.ConfigResourceTypeBroker, "", settings, "the brokers")
+}
+
+func (r *restoration) restorePolicies(*topology) error {
+	policies, _ := clustermeta.SplitPolicies(r.brokerSettings.added)
+	return r.addSettings(kmsg.ConfigResourceTypeBroker, "", policies, "the topic policies")
 }
 
 // defaultsWarnings names the cluster-wide settings that are left out, and the topic settings that will have other values.

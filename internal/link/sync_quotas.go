@@ -68,7 +68,7 @@ func (s *syncer) sourceQuotas() (quotas []metadata.ClientQuota, err error) {
 			case "client-id":
 				entity.ClientID = name
 			default:
-				s.note(fmt.Sprintf("quota of %s %s", part.Type, name), "not copied, since pawl has quotas only for users and client ids")
+				s.note(fmt.Sprintf("quota of %s %s", part.Type, name), "not copied, since links copy only those of users and client ids")
 				entry.Values = nil
 			}
 		}

@@ -139,6 +139,7 @@ var Script = []Step{
 	{Admin, "GET /api/v1/subjects"},
 	{Admin, "GET /api/v1/topics"},
 	{Admin, "GET /api/v1/transactions"},
+	{Admin, "GET /api/v1/clients"},
 	{Admin, "GET /api/v1/links"},
 	{Admin, "GET /api/v1/users"},
 	{Admin, "GET /api/missing"},

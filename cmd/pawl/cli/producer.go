@@ -305,8 +305,13 @@ func (p *producer) explainFailure(ctx context.Context) error {
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		return fmt.Errorf("topic %s: writing is not allowed (%w): an administrator can allow it with: pawl acl create --principal NAME --operation write --topic %[1]s", topic, err)
 	}
-	// franz-go drops the broker's message. Only a pending restore gives a Produce this error.
+	// franz-go drops the broker's message. The error is that of an auto-creation, or of a read-only topic.
 	if errors.Is(err, kerr.PolicyViolation) {
+		topics, _ := p.app.Admin(p.admin).ListTopics(ctx, topic)
+		if topics[topic].Err != nil {
+			return fmt.Errorf("topic %s: the defaults for a new topic break a policy (%s): see pawl topic create",
+				topic, kerr.PolicyViolation.Message)
+		}
 		return fmt.Errorf("topic %s: it is read-only (%s): a mirror needs pawl link promote or pawl link failover; if the topic "+
 			"is being restored, wait for pawl backup restore, or repeat that command if it has stopped", topic, kerr.PolicyViolation.Message)
 	}

@@ -67,3 +67,13 @@ func TestProduceSaysWhatAFieldWants(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestProduceExplainsARejectedAutoCreation(t *testing.T) {
+	p, _ := startWithACLs(t, "pawl.topic.policy.min.replication.factor=2")
+	if _, _, errs := p.run("a", "produce", "new"); !strings.Contains(errs, "break a policy") {
+		t.Errorf("produce prints %q", errs)
+	}
+	if _, _, errs := p.run("", "topic", "create", "new"); !strings.Contains(errs, "min.replication.factor is 2") {
+		t.Errorf("the advised command prints %q", errs)
+	}
+}

@@ -20,9 +20,12 @@ import (
 
 // This file implements `pawl quota`.
 
-var quotaEntityTypes = []string{"user", "client-id"}
+var quotaEntityTypes = []string{"user", "client-id", "ip"}
 
-var quotaKeys = []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"}
+var quotaKeys = []string{
+	"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate",
+	"connection_creation_rate",
+}
 
 func quotaCommand(a *App) *cobra.Command {
 	cmd := &cobra.Command{
@@ -55,7 +58,7 @@ func (e quotaEntity) String() string {
 	return strings.Join(parts, ",")
 }
 
-// parseQuotaEntity returns the entity that --user, --client-id and their --default forms select.
+// parseQuotaEntity returns the entity that --user, --client-id, --ip and their --default forms select.
 func parseQuotaEntity(cmd *cobra.Command, required bool) (quotaEntity, error) {
 	entity := quotaEntity{}
 	for _, kind := range quotaEntityTypes {
@@ -71,7 +74,7 @@ func parseQuotaEntity(cmd *cobra.Command, required bool) (quotaEntity, error) {
 		}
 	}
 	if required && len(entity) == 0 {
-		return nil, Usage("name an entity with --user, --client-id, --default-user or --default-client-id")
+		return nil, Usage("name an entity with --user, --client-id, --ip, --default-user, --default-client-id or --default-ip")
 	}
 	return entity, nil
 }
@@ -105,13 +108,14 @@ func checkQuotaKeys(keys ...string) error {
 
 func quotaSet(a *App) *cobra.Command {
 	return &cobra.Command{
-		Use: "set QUOTA=VALUE...", Short: "Set quotas of a user, a client id or both",
-		Long: `Set quotas of a user, a client id or both. Each broker enforces them separately.
+		Use: "set QUOTA=VALUE...", Short: "Set quotas of a user, a client id, both, or an IP address",
+		Long: `Set quotas of a user, a client id, both, or an IP address. Each broker enforces them separately.
 
   producer_byte_rate        bytes produced per second
   consumer_byte_rate        bytes fetched per second
   request_percentage        request handling time, as a percentage of one core
-  controller_mutation_rate  partitions created or deleted per second`,
+  controller_mutation_rate  partitions created or deleted per second
+  connection_creation_rate  new connections per second; only for --ip and --default-ip`,
 		Example: `  pawl quota set --user alice producer_byte_rate=1048576 consumer_byte_rate=2e6
   pawl quota set --default-user request_percentage=50`,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -17,7 +17,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 	"github.com/pawlbroker/pawl/internal/impact"
@@ -209,11 +208,7 @@ func (a *App) ChangeConfig(
 	wire.AskForEffects(&resource.UnknownTags)
 	send := client.Request
 	// The client would send the change of a broker to that broker, which may be down. Any other forwards it too.
-	// But only that broker can check the paths of its directories.
-	hasPaths := slices.ContainsFunc(resource.Configs, func(c kmsg.IncrementalAlterConfigsRequestResourceConfig) bool {
-		return c.Name == metadata.CordonConfig && c.Value != nil && metadata.CordonedPaths(*c.Value) != nil
-	})
-	if resource.ResourceType == kmsg.ConfigResourceTypeBroker && !hasPaths {
+	if resource.ResourceType == kmsg.ConfigResourceTypeBroker {
 		send = client.SeedBrokers()[0].RetriableRequest
 	}
 	resources := []kmsg.IncrementalAlterConfigsRequestResource{resource}

@@ -29,7 +29,7 @@ func Command(a *cli.App) *cobra.Command {
 		infoCommand(a), healthCommand(a), alertsCommand(a), nodesCommand(a),
 		moveCommand(a), movesCommand(a), drainCommand(a), leadersCommand(a), electCommand(a),
 		votersCommand(a), unregisterCommand(a), upgradeCommand(a), scenarioCommand(a),
-		rebalance.Command(a), cordonCommand(a), uncordonCommand(a), configCommand(a), dirsCommand(a),
+		rebalance.Command(a), cordonCommand(a), uncordonCommand(a), configCommand(a), dirsCommand(a), clientsCommand(a),
 	)
 	cmd.AddCommand(clusterfile.Commands(a)...)
 	return cmd

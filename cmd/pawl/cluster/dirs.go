@@ -54,16 +54,9 @@ of log.dirs is listed only while it still has replicas, and is marked "metadata 
   pawl cluster dirs move orders 0 --node 2 --to /mnt/disk2/pawl`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				s := &clusterState{}
-				if err := s.fetchBrokers(ctx, client); err != nil {
+				ids, err := selectBrokers(ctx, client, cmd, node)
+				if err != nil {
 					return err
-				}
-				ids := s.unfencedBrokers()
-				if cmd.Flags().Changed("node") {
-					if !slices.Contains(ids, node) {
-						return fmt.Errorf("node %d is down or unknown; see pawl cluster nodes", node)
-					}
-					ids = []int32{node}
 				}
 				rows, nodesErr := describeDirs(ctx, client, ids, nil)
 				markMetadataOnly(ctx, kadm.NewClient(client), rows)
@@ -79,6 +72,20 @@ of log.dirs is listed only while it still has replicas, and is marked "metadata 
 	cmd.Flags().BoolVar(&replicas, "replicas", false, "list each replica with its directory")
 	cmd.AddCommand(dirsMoveCommand(a))
 	return cmd
+}
+
+// selectBrokers returns the unfenced brokers, or only node if the command has --node.
+func selectBrokers(ctx context.Context, client *kgo.Client, cmd *cobra.Command, node int32) ([]int32, error) {
+	s := &clusterState{}
+	switch err := s.fetchBrokers(ctx, client); {
+	case err != nil:
+		return nil, err
+	case !cmd.Flags().Changed("node"):
+		return s.unfencedBrokers(), nil
+	case !slices.Contains(s.unfencedBrokers(), node):
+		return nil, fmt.Errorf("node %d is down or unknown; see pawl cluster nodes", node)
+	}
+	return []int32{node}, nil
 }
 
 // describeDirs returns the directories of the nodes that respond, and the errors of the others. If

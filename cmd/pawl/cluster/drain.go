@@ -86,11 +86,14 @@ func newCordonCommand(a *cli.App, verb, short string, cordoned bool) *cobra.Comm
 // setCordon sets or deletes a node's cordoned.log.dirs, where "*" stands for all directories (KIP-1066).
 func setCordon(ctx context.Context, a *cli.App, node int32, cordoned bool) error {
 	change := configChange{Name: metadata.CordonConfig, Op: kmsg.IncrementalAlterConfigOpDelete}
+	resource := configScope(node).resource(change)
 	if cordoned {
-		change.Op, change.Value = kmsg.IncrementalAlterConfigOpSet, kmsg.StringPtr("*")
+		resource.Configs[0].Op, resource.Configs[0].Value = kmsg.IncrementalAlterConfigOpSet, kmsg.StringPtr("*")
+	} else {
+		wire.SetTag(&resource.UnknownTags, wire.TagCordoned, 0)
 	}
 	return a.WithController(ctx, "", func(ctx context.Context, client *kgo.Client) error {
-		return a.AlterConfig(ctx, client, configScope(node).resource(change), false)
+		return a.AlterConfig(ctx, client, resource, false)
 	})
 }
 

@@ -313,7 +313,7 @@ func (l *loader) build(memoryLimitBytes int64) (s Serve, err error) {
 
 	// All of these run, in order, and the first error is returned. rejectUnsafeSettings must come last, because
 	// the earlier steps add to l.unsafeSettings.
-	if err := cmp.Or(l.checkSecurity(), l.checkIgnoredSecurity(&s), l.readQuorum(&s), l.checkCordon(), l.rejectUnsafeSettings(&s)); err != nil {
+	if err := cmp.Or(l.checkSecurity(), l.checkIgnoredSecurity(&s), l.readQuorum(&s), l.rejectUnsafeSettings(&s)); err != nil {
 		return Serve{}, err
 	}
 	if err := cmp.Or(l.readSecurity(&s), l.checkHTTPServices(&s)); err != nil {

@@ -122,15 +122,6 @@ func (l *loader) checkZooKeeper(s *Serve) {
 	}
 }
 
-// checkCordon rejects a cordon (which keeps new replicas off a node) in the static configuration, because
-// the controller would not know of it.
-func (l *loader) checkCordon() error {
-	if s, ok := l.values[metadata.CordonConfig]; ok {
-		return fmt.Errorf("%s: %w: %s can only be set dynamically; use pawl cluster cordon", s.source, ErrUnsupported, s.key)
-	}
-	return nil
-}
-
 // isOwnAddress reports whether the configuration shows addr to be this node's.
 // It does not resolve names.
 func (l *loader) isOwnAddress(s *Serve, addr string) bool {

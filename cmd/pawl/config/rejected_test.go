@@ -41,7 +41,6 @@ func TestDangerousConfigurationsAreRejected(t *testing.T) {
 		{combined + "--controllers=1@a.example:9093" + bootstrap + "b.example:9093", "separate cluster"},
 		{"--peer-listen=127.0.0.2:9093" + bootstrap + "1", "host:port"},
 		{bootstrap + "localhost:9093", "set --peer-listen"},
-		{"cordoned.log.dirs=*", "pawl cluster cordon"},
 
 		{"listeners=SASL_SSL://:9092 --listen=127.0.0.1:9092", "--listen would replace it"},
 		{"KAFKA_ADVERTISED_LISTENERS=SSL://a:9092 --advertise=a:9092", "--advertise would replace it"},

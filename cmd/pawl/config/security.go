@@ -31,7 +31,7 @@ func missingProtection(key string) string {
 	case key == "client.quota.callback.class":
 		return "pawl loads no Java classes, so its quotas would not be enforced"
 	case key == "create.topic.policy.class.name", key == "alter.config.policy.class.name":
-		return "pawl loads no Java classes, so the policy would not be enforced"
+		return "pawl loads no Java classes, so the policy would not be enforced; see the pawl.topic.policy settings"
 	}
 	return ""
 }

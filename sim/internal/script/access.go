@@ -118,6 +118,11 @@ func overlapQuotas(e *env) {
 	byPrecedence := [][]part{{named, client}, {named, anyClient}, {named}, {anyUser, client}, {anyUser, anyClient}, {anyUser}, {client}, {anyClient}}
 	rates := make([]int64, len(byPrecedence))
 	e.bootForClients(1)
+	// The host enforces the quota of an address, which must not affect the others.
+	e.request(1, &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{{
+		Entity: []part{{Type: "ip"}},
+		Ops:    []kmsg.AlterClientQuotasRequestEntryOp{{Key: "connection_creation_rate", Value: tiny}},
+	}}})
 	for range 30 {
 		i := e.rng.IntN(len(rates))
 		rates[i] = pick[int64](e.rng, 0, 0, 0, tiny, huge)

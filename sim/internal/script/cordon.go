@@ -24,7 +24,10 @@ func cordonDirectory(e *env) {
 	}
 	path := describe(index).Dir
 	cordon(path+"-unknown", kerr.InvalidRequest)
-	cordon(path+","+describe(1-index).Dir, kerr.InvalidRequest)
+	cordon(path + "," + describe(1-index).Dir)
+	e.request(n, &kmsg.CreateTopicsRequest{TimeoutMillis: 1000, Topics: []kmsg.CreateTopicsRequestTopic{
+		{Topic: topic, NumPartitions: 1, ReplicationFactor: 2},
+	}}, kerr.InvalidReplicationFactor)
 	cordon(path)
 	if n != 1 && e.oneIn(2) {
 		e.restart(n)

@@ -55,6 +55,7 @@ var scripts = []script{
 	{"default clients make progress during a lasting fault", outlastFault},
 	{"an unclean election keeps the most records", electMostAdvanced},
 	{"a cordoned directory gets no replica", cordonDirectory},
+	{"topic policies reject exactly the violations", tightenPolicies},
 }
 
 // ended is the panic that leaves a script after a violation.

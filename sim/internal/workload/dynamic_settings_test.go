@@ -38,6 +38,10 @@ func TestEveryDynamicSettingIsChanged(t *testing.T) {
 	values[SettingKey{kmsg.ConfigResourceTypeTopic, metadata.CommitConfig}] = []string{"isr", "quorum"}
 	values[SettingKey{kmsg.ConfigResourceTypeTopic, sharegroup.DeadLetterEnable}] = []string{"true", "false"}
 	values[SettingKey{kmsg.ConfigResourceTypeBroker, metadata.TrashRetentionConfig}] = []string{"0"}
+	// The script tightenPolicies changes these.
+	for _, rule := range []string{"max.partitions", "min.insync.replicas", "min.replication.factor"} {
+		values[SettingKey{kmsg.ConfigResourceTypeBroker, "pawl.topic.policy." + rule}] = []string{"1", "3"}
+	}
 	// The backup workload changes these through pawl backup.
 	values[SettingKey{kmsg.ConfigResourceTypeBroker, metadata.LastBackupConfig}] = nil
 	values[SettingKey{kmsg.ConfigResourceTypeBroker, metadata.BackupHistoryConfig}] = nil

@@ -274,6 +274,19 @@ declare namespace API {
     resource: string;
   }
 
+  interface Client {
+    address: string;
+    user: string;
+    clientId: string;
+    software: string;
+    version: string;
+    listener: string;
+    connections: number;
+    requests: number;
+    bytesIn: number;
+    bytesOut: number;
+  }
+
   interface Transaction {
     id: string;
     state: string;

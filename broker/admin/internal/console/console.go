@@ -58,6 +58,7 @@ var endpoints = map[string]endpoint{
 	"acls":                      requireOnCluster(opDescribe, listACLs),
 	"transactions":              listTransactions,
 	"reassignments":             requireOnCluster(opDescribe, listReassignments),
+	"clients":                   requireOnCluster(opDescribe, listClients),
 	"links":                     requireOnCluster(opDescribe, listLinks),
 	"health":                    requireOnCluster(opDescribe, getHealth),
 	"series":                    requireOnCluster(opDescribe, listSeries),

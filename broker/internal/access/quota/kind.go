@@ -2,6 +2,7 @@ package quota
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
@@ -33,6 +34,9 @@ func (k Kind) nanosPerUnit() uint64 {
 	return 1e9 * 1e6
 }
 
+// connectionRate is the only quota of an IP address.
+const connectionRate = "connection_creation_rate"
+
 // Validate returns an error unless a quota may be set to its value.
 func Validate(q *metadata.ClientQuota) error {
 	// The value is a float64, but is checked by its IEEE 754 bits, because the deterministic core uses only
@@ -41,7 +45,11 @@ func Validate(q *metadata.ClientQuota) error {
 	const infinityBits, maxInt64Bits = 0x7ff << 52, (1023 + 63) << 52
 	isByteRate := q.Key == Produce.String() || q.Key == Fetch.String()
 	switch {
-	case !isByteRate && q.Key != Request.String() && q.Key != Mutation.String():
+	case q.Entity.IP.Present != (q.Key == connectionRate):
+		return fmt.Errorf("%s is the only quota of an ip, and no other entity has it", connectionRate)
+	case q.Key == connectionRate && (q.Millionths() > math.MaxInt32*1e6 || q.Millionths()%1e6 != 0):
+		return fmt.Errorf("%s must be a 32-bit integer", q.Key)
+	case !isByteRate && q.Key != connectionRate && q.Key != Request.String() && q.Key != Mutation.String():
 		return fmt.Errorf("unknown quota %.100q; want %s, %s, %s or %s", q.Key, Produce, Fetch, Request, Mutation)
 	case q.ValueBits >= infinityBits || q.Millionths() == 0:
 		return fmt.Errorf("%s must be finite and at least 0.000001", q.Key)

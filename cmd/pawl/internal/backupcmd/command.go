@@ -2,7 +2,6 @@
 package backupcmd
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -80,17 +79,6 @@ func (o *operation) check() (err error) {
 		return cli.Usage("--%s: %v", o.urlFlag, err)
 	}
 	return nil
-}
-
-func formatBytes(n int64) string {
-	if n < 1<<10 {
-		return fmt.Sprintf("%d B", n)
-	}
-	value, units := float64(n)/(1<<10), "KMGTPE"
-	for value >= 1<<10 {
-		value, units = value/(1<<10), units[1:]
-	}
-	return fmt.Sprintf("%.1f %ciB", value, units[0])
 }
 
 func formatTime(millis int64) string { return time.UnixMilli(millis).UTC().Format(time.RFC3339) }

@@ -134,7 +134,7 @@ func (c *creator) create(ctx context.Context) error {
 	return errors.Join(err, c.app.Print(created, func(w io.Writer) {
 		fmt.Fprintf(w, "backup %s as of %s: %s, %s, %s, %s, of which %s are new\n", created.ID, formatTime(created.TimeMillis),
 			plural.Count(created.Topics, "topic"), plural.Count(created.Groups, "group"), plural.Count(created.Schemas, "schema"),
-			formatBytes(created.Bytes), formatBytes(min(created.CopiedBytes, created.Bytes)))
+			plural.Bytes(created.Bytes), plural.Bytes(min(created.CopiedBytes, created.Bytes)))
 		for _, id := range created.Adopted {
 			fmt.Fprintf(w, "adopted backup %s, which --keep now counts and expires\n", id)
 		}

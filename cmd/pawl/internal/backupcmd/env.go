@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/internal/backup"
 	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/internal/objstore"
@@ -137,7 +138,7 @@ func (d *display) progress(p backup.Progress) {
 	d.shownAt = time.Now()
 	text := p.Step
 	if p.Total > 0 {
-		text += fmt.Sprintf(": %.0f%%, %s", 100*float64(p.Done)/float64(p.Total), formatBytes(p.Bytes))
+		text += fmt.Sprintf(": %.0f%%, %s", 100*float64(p.Done)/float64(p.Total), plural.Bytes(p.Bytes))
 	}
 	d.app.Progress(text)
 }

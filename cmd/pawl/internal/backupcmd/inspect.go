@@ -48,7 +48,7 @@ func printSummaries(w io.Writer, list []backup.Summary) {
 		if s.Error != "" {
 			cli.Row(w, s.ID, "unreadable", "-", "-", "-", "-", "-")
 		} else {
-			cli.Row(w, s.ID, formatTime(s.TimeMillis), s.Topics, s.Partitions, s.Groups, formatBytes(s.Bytes), s.Schemas)
+			cli.Row(w, s.ID, formatTime(s.TimeMillis), s.Topics, s.Partitions, s.Groups, plural.Bytes(s.Bytes), s.Schemas)
 		}
 	}
 }
@@ -103,7 +103,7 @@ func damageError(results []backup.Verified, all bool) error {
 func printVerified(w io.Writer, results []backup.Verified) {
 	for _, r := range results {
 		if len(r.Problems) == 0 {
-			fmt.Fprintf(w, "backup %s: intact, %s\n", r.ID, formatBytes(r.Bytes))
+			fmt.Fprintf(w, "backup %s: intact, %s\n", r.ID, plural.Bytes(r.Bytes))
 		}
 		for _, problem := range r.Problems {
 			fmt.Fprintf(w, "backup %s: %s\n", r.ID, problem)

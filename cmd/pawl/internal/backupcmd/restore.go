@@ -142,7 +142,7 @@ func describeRestore(w io.Writer, plan *backup.RestorePlan) {
 		cli.Row(w, "TOPIC", "PARTITIONS", "REPLICATION", "SIZE", "ACTION")
 	}
 	for _, t := range plan.Topics {
-		cli.Row(w, t.Name, t.Partitions, t.Replication, formatBytes(t.Bytes), actions[t.State])
+		cli.Row(w, t.Name, t.Partitions, t.Replication, plural.Bytes(t.Bytes), actions[t.State])
 	}
 	fmt.Fprintf(w, "With %s, %s, %s, %s, %s and %s.\n", plural.Count(plan.Schemas, "schema"), plural.Count(plan.Groups, "group"),
 		plural.Count(plan.Settings, "broker setting"), plural.Count(plan.Users, "credential"), plural.Count(plan.ACLs, "ACL"), plural.Count(plan.Quotas, "quota"))

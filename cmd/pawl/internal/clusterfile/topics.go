@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
@@ -22,11 +23,13 @@ import (
 // no record that both the old and the new state keep.
 func (p *plan) planSettingsAndTopics() {
 	oldDefaults := allBut(p.have.settings, metadata.TrashRetentionConfig) // see planTrash
+	oldPolicies, oldDefaults := clustermeta.SplitPolicies(oldDefaults)
 	newDefaults := oldDefaults
-	var defaults step
+	var defaults, policies step
 	if p.want.settings != nil {
 		p.checkClusterSettings()
-		want := allBut(p.want.settings, metadata.TrashRetentionConfig)
+		newPolicies, want := clustermeta.SplitPolicies(allBut(p.want.settings, metadata.TrashRetentionConfig))
+		policies, _ = p.settingsStep(kmsg.ConfigResourceTypeBroker, "", "cluster", oldPolicies, newPolicies)
 		// Kafka sets this one itself, and rejects its removal (KIP-966).
 		if name := "min.insync.replicas"; !p.have.isPawl() && has(oldDefaults, name) && !has(want, name) {
 			want[name] = oldDefaults[name]
@@ -113,6 +116,7 @@ func (p *plan) planSettingsAndTopics() {
 			}))
 		}
 	}
+	p.add(policies)
 	if len(created) > 0 && p.have.isPawl() {
 		p.warnOfTrashedTopics()
 	}
@@ -124,7 +128,8 @@ func (p *plan) afterDefaults(s step, final layers, withSettings func(settings) s
 	run := s.run
 	s.run = func(validateOnly bool) error {
 		err := run(validateOnly)
-		if !validateOnly || !errors.Is(err, kerr.InvalidConfig) || len(p.have.brokers) == 0 {
+		mayNeedDefaults := errors.Is(err, kerr.InvalidConfig) || errors.Is(err, kerr.PolicyViolation)
+		if !validateOnly || !mayNeedDefaults || len(p.have.brokers) == 0 {
 			return err
 		}
 		broker, present, pinned := p.have.brokers[0], layers{final.topic, p.have.settings}, settings{}

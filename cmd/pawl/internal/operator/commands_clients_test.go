@@ -46,6 +46,9 @@ var clientGenerators = []generator{
 	{name: "quota set", weight: 1, draw: func(w *world) command {
 		return pawl(w.shows("quota list", "5000000", true), "quota set --client-id app producer_byte_rate=5000000")
 	}},
+	{name: "quota set --ip", weight: 1, draw: func(w *world) command {
+		return pawl(w.shows("quota list", "70000", true), "quota set --ip 127.0.0.1 connection_creation_rate=70000")
+	}},
 	{name: "quota delete", needs: "quota set", weight: 1, draw: func(w *world) command {
 		return pawl(w.shows("quota list", "app", false), "quota delete --client-id app")
 	}},

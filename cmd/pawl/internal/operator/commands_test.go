@@ -283,6 +283,10 @@ var clusterGenerators = []generator{
 		w.trashIsShort = w.trashIsShort || change == trashSetting+"=8000"
 		return pawl(w.shows("cluster config", value, true), "cluster config --set %s", change)
 	}},
+	{name: "cluster config --set " + policyPrefix, weight: 1, draw: func(w *world) command {
+		rule := policyPrefix + pick(w, "max.partitions", "min.insync.replicas", "min.replication.factor")
+		return pawl(w.shows("cluster config", rule, true), "cluster config --set %s=2", rule)
+	}},
 	{name: "cluster upgrade", weight: 1, draw: func(*world) command { return pawl(nil, "cluster upgrade") }},
 	{name: "cluster alerts rules", weight: 1, draw: func(w *world) command {
 		return pawl(w.shows("cluster alerts rules", "17", true), "cluster alerts rules --set disk-low.threshold=17")

@@ -110,7 +110,7 @@ func (s statistics) count(j *job) {
 // The commands that need no generator.
 var (
 	readOnly = strings.Split("acl list,backup list,backup verify,check,cluster alerts,cluster diff,cluster dirs,cluster health,cluster info,"+
-		"cluster moves,cluster nodes,cluster scenario,cluster voters,dump,group describe,group list,link list,link status,link verify,quota list,"+
+		"cluster clients,cluster moves,cluster nodes,cluster scenario,cluster voters,dump,group describe,group list,link list,link status,link verify,quota list,"+
 		"schema check,schema describe,schema get,schema list,topic describe,topic list,txn describe,txn find-hanging,txn list,user list,version", ",")
 	// These are applications, or run clusters of their own. The nodes' faults stand for serve.
 	programs = strings.Split("bench both,bench consume,bench produce,bench table,bench txn,chaos,dev,serve,verify", ",")

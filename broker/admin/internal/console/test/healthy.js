@@ -131,6 +131,9 @@ pageTest("markup in ids stays text", "groups", async (page) => {
   await click(page, "Transactions");
   await see(page, `${markup}Ongoing`, "tr");
   await screenshot(page, "transactions");
+  await click(page, "Clients");
+  await see(page, markup, "td");
+  await screenshot(page, "clients");
   await click(page, "Events");
   await page.getByLabel("Search events").fill("<img");
   await see(page, markup, "td");

@@ -6,6 +6,7 @@ import { clip, heading, link } from "./lib/ui.js";
 import { View } from "./lib/view.js";
 import { accessPage } from "./pages/access.js";
 import { alertsPage } from "./pages/alerts.js";
+import { clientsPage } from "./pages/clients.js";
 import { eventsPage } from "./pages/events.js";
 import { forecastsPage } from "./pages/forecasts.js";
 import { groupPage, groupsPage } from "./pages/groups.js";
@@ -30,6 +31,7 @@ const sections = [
   { name: "groups", title: "Consumer groups", pages: { groups: groupsPage, group: groupPage } },
   { name: "schemas", title: "Schemas", pages: { schemas: subjectsPage, subject: subjectPage, schema: schemaPage } },
   { name: "transactions", title: "Transactions", pages: { transactions: transactionsPage } },
+  { name: "clients", title: "Clients", cluster: true, pages: { clients: clientsPage } },
   { name: "reassignments", title: "Reassignments", cluster: true, pages: { reassignments: reassignmentsPage } },
   { name: "links", title: "Cluster links", cluster: true, pages: { links: linksPage } },
   { name: "access", title: "Users and ACLs", cluster: true, pages: { access: accessPage } },

@@ -18,8 +18,6 @@ import (
 func init() {
 	// The sequences run one at a time (Serial), because they all change the quotas of the default entities.
 	register(d.Suite{Name: "quotas", Weight: 2, Serial: true, Run: administerQuotas, Rules: []d.Rule{
-		{Name: "ip-quota", Field: "AlterClientQuotas.Entries.ErrorCode", Kafka: "NONE", Pawl: "INVALID_REQUEST", Diverges: true,
-			When: func(diff d.Difference) bool { return diff.HasKey(`Type="ip"`) }},
 		{Name: "repeated-quota-entity", Field: "AlterClientQuotas.Entries*", When: repeatsQuotaEntity, Diverges: true},
 	}})
 }
@@ -88,7 +86,12 @@ func alterQuotas(s *d.Sequence) {
 	req := d.New[kmsg.AlterClientQuotasRequest](s)
 	req.ValidateOnly = s.Chance(20)
 	req.Entries = d.RandomSlice(s, d.Mostly(s, 1, 0), d.Pick(s, 1, 1, 2), func() kmsg.AlterClientQuotasRequestEntry {
-		return kmsg.AlterClientQuotasRequestEntry{Entity: randomQuotaEntity(s), Ops: d.RandomSlice(s, 0, 2, randomOp)}
+		entry := kmsg.AlterClientQuotasRequestEntry{Entity: randomQuotaEntity(s), Ops: d.RandomSlice(s, 0, 2, randomOp)}
+		if len(entry.Ops) > 0 && s.Chance(20) {
+			entry.Entity = quotaEntity{{Type: "ip", Name: d.Pick(s, nil, new("127.0.0.2"))}}
+			entry.Ops[0].Key = "connection_creation_rate"
+		}
+		return entry
 	})
 	s.Send(req)
 }
@@ -128,6 +131,7 @@ func removeQuotas(s *d.Sequence) {
 		req.Entries = append(req.Entries, entry)
 	}
 	remove([]string{"connection_creation_rate"}, quotaEntity{{Type: "ip"}})
+	remove([]string{"connection_creation_rate"}, quotaEntity{{Type: "ip", Name: new("127.0.0.2")}})
 	for _, name := range quotaNames(s) {
 		remove(quotaKeys, quotaEntity{{Type: "user", Name: name}})
 		remove(quotaKeys, quotaEntity{{Type: "client-id", Name: name}})

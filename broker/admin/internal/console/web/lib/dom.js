@@ -35,6 +35,7 @@ const iconPaths = {
   access: "M5 11h14v9H5zM8 11V8a4 4 0 018 0v3M12 15v1",
   transactions: "M4 8h16l-4-4M20 16H4l4 4",
   reassignments: "M3 7h4l8 10h6l-3 3M3 17h4l8-10h6l-3-3",
+  clients: "M4 5h16v11H4zM8 20h8M12 16v4",
   links: "M9 7H7a5 5 0 000 10h2M15 7h2a5 5 0 010 10h-2M8 12h8",
   alerts: "M4 17h16l-2-4V9A6 6 0 006 9v4zM10 21h4",
   forecasts: "M3 18l6-7 4 4 8-9M16 6h5v5",

@@ -1,0 +1,76 @@
+package controller
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// Topic policies replace Kafka's CreateTopicPolicy and AlterConfigPolicy. They reject only a change that takes a value
+// beyond its limit, or further beyond it, so a topic that predates a policy can still be changed, moved and undeleted.
+// Internal topics are exempt, since groups and transactions could not start without them.
+
+const (
+	maxPartitionsPolicy = "pawl.topic.policy.max.partitions"
+	minISRPolicy        = "pawl.topic.policy.min.insync.replicas"
+	minFactorPolicy     = "pawl.topic.policy.min.replication.factor"
+)
+
+func policyError(t *metadata.Topic, property string, value int, rule string, limit int64) error {
+	return fmt.Errorf("%w: the %s of topic %s would be %d, but %s is %d",
+		metadata.ErrPolicyViolation, property, t.Name, value, rule, limit)
+}
+
+func (d *draft) checkNewTopicPolicy(t *metadata.Topic, partitions, factor int) error {
+	return cmp.Or(
+		d.checkPartitionPolicy(t, partitions),
+		d.checkFactorPolicy(t, math.MaxInt, factor),
+		d.checkMinISRPolicy(t, math.MaxInt, d.image.MinISR(t)),
+	)
+}
+
+func (d *draft) checkPartitionPolicy(t *metadata.Topic, partitions int) error {
+	if limit := d.brokerConfig().Int(maxPartitionsPolicy); int64(partitions) > limit && !d.hasCoordinator(t.Name) {
+		return policyError(t, "partition count", partitions, maxPartitionsPolicy, limit)
+	}
+	return nil
+}
+
+// checkFactorPolicy also applies the policy for min.insync.replicas, whose effect the replication factor caps.
+func (d *draft) checkFactorPolicy(t *metadata.Topic, from, to int) error {
+	return cmp.Or(
+		d.checkMinimum(minFactorPolicy, t, "replication factor", from, to),
+		d.checkMinimum(minISRPolicy, t, "replication factor", from, to),
+	)
+}
+
+func (d *draft) checkMinISRPolicy(t *metadata.Topic, from, to int) error {
+	return d.checkMinimum(minISRPolicy, t, "min.insync.replicas", from, to)
+}
+
+func (d *draft) checkMinimum(rule string, t *metadata.Topic, property string, from, to int) error {
+	if to >= from || d.hasCoordinator(t.Name) {
+		return nil
+	}
+	if limit := d.brokerConfig().Int(rule); limit > 1 && int64(to) < limit { // 1 turns the policy off
+		return policyError(t, property, to, rule, limit)
+	}
+	return nil
+}
+
+// checkDefaultsPolicy checks what topics, also those in the trash, inherit in next. The policy is that of next too.
+func (d *draft) checkDefaultsPolicy(next metadata.Image) error {
+	if next.MinISR(&metadata.Topic{}) >= d.image.MinISR(&metadata.Topic{}) {
+		return nil
+	}
+	after := *d
+	after.image = next
+	for t := range next.AllTopics() {
+		if err := after.checkMinISRPolicy(t, d.image.MinISR(t), next.MinISR(t)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
