@@ -51,7 +51,7 @@ const endlessCheck = "the run ends"
 // endlessReport is the report of a run that exceeded its CPU limit. The simulated time of the
 // violation is unknown, and is given as "?".
 func endlessReport(p plan.Plan, o *runOptions, limit time.Duration) runReport {
-	rep := newRunReport(&sim.Result{Plan: p, Verdict: sim.Stuck}, o, limit)
+	rep := newRunReport(p, &sim.Result{Plan: p, Verdict: sim.Stuck}, o, limit)
 	rep.CPUMS = limit.Milliseconds()
 	rep.Violation = newViolation(endlessCheck, fmt.Sprintf("still running after %v of CPU time", limit), "?")
 	return rep

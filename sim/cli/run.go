@@ -71,9 +71,11 @@ type operationCounts struct {
 	Unknown int `json:"unknown"`
 }
 
-func newRunReport(r *sim.Result, o *runOptions, wall time.Duration) runReport {
+// newRunReport describes the run of p. It records the configuration of p, because r.Plan ends at a failure, and a
+// seed draws other faults for a shorter run.
+func newRunReport(p plan.Plan, r *sim.Result, o *runOptions, wall time.Duration) runReport {
 	out := runReport{
-		Seed: r.Plan.Seed, Verdict: r.Verdict, TraceHash: fmt.Sprintf("%016x", r.Hash), Config: r.Plan.Config.String(),
+		Seed: r.Plan.Seed, Verdict: r.Verdict, TraceHash: fmt.Sprintf("%016x", r.Hash), Config: p.Config.String(),
 		SimulatedMS: r.Simulated.Milliseconds(), HealedMS: r.AfterHealing.Milliseconds(), WallMS: wall.Milliseconds(), Events: r.Events,
 		Ops: operationCounts{r.OK, r.Failed, r.Unknown}, Faults: r.Faults, Reached: r.Reached, Waived: r.LivenessWaived,
 		Repro: fmt.Sprintf("%s run --seed %d%s", program(), r.Plan.Seed, o.args()),
@@ -155,7 +157,7 @@ func runCommand() *cobra.Command {
 					return err
 				}
 			}
-			rep := newRunReport(&r, &o, time.Since(start))
+			rep := newRunReport(p, &r, &o, time.Since(start))
 			if !asJSON {
 				rep.story = failureStory(p, &r)
 			}
@@ -276,7 +278,7 @@ func replayCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			rep := newRunReport(&r, &o, time.Since(start))
+			rep := newRunReport(p, &r, &o, time.Since(start))
 			if from.bundle != "" {
 				rep.Repro = program() + " replay --bundle " + shellQuote(from.bundle) + o.checks.args()
 			}

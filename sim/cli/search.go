@@ -121,7 +121,7 @@ func (s *searchFlags) search(stderr io.Writer) (sum searchSummary, err error) {
 			novel = r.Plan
 		}
 		if r.Verdict != sim.OK {
-			report := newRunReport(&r, &s.runOptions, 0)
+			report := newRunReport(p, &r, &s.runOptions, 0)
 			report.Repro, sum.saveErr = s.save(&r.Plan)
 			sum.Failure = &report
 		}

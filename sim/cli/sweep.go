@@ -101,7 +101,7 @@ func (s *sweepFlags) runSeed(seed uint64, abandon func(runReport)) (rep runRepor
 	if err != nil {
 		return runReport{}, err
 	}
-	rep = newRunReport(&r, &s.runOptions, time.Since(start))
+	rep = newRunReport(p, &r, &s.runOptions, time.Since(start))
 	// A failure ends a run. To measure the run all the same, repeat it without checks.
 	if r.Verdict != sim.OK && p.Config.Measured() {
 		unchecked := p
