@@ -90,7 +90,8 @@ type Peers interface {
 	// connections to all other nodes.
 	SetPeers([]wire.Peer)
 	// Call sends a request. Exactly one PeerReply follows, unless the request is one-way. A
-	// one-way request gets no PeerReply and may be lost.
+	// one-way request gets no PeerReply and may be lost. Only if the host sets wire.Fetched.MayStream,
+	// partial responses may precede the last one of a Fetch, here and in Network.Reply.
 	Call(to metadata.NodeID, id CallID, req kmsg.Request)
 }
 

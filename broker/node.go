@@ -32,6 +32,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -147,7 +148,9 @@ func (n *Node) Step(ev Event) {
 	case ConnClosed:
 		n.connClosed(ev.Conn)
 	case PeerReply:
-		n.meters.peers.CallDone(ev.From, uint64(ev.Call), ev.Err, now)
+		if !wire.IsPartial(ev.Response) {
+			n.meters.peers.CallDone(ev.From, uint64(ev.Call), ev.Err, now)
+		}
 		n.relay.observe(ev, now)
 		n.handlePeerReply(ev)
 	case PeerDown:

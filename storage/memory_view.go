@@ -69,7 +69,13 @@ func (v View) From(start record.Offset) View {
 	return View{after}
 }
 
-// A memoryFile is the read-only segment of a MemoryView.
+// InMemory returns the region with data, a copy of its bytes, in place of its file.
+func (r Region) InMemory(data []byte) Region {
+	r.File, r.Pos = &memoryFile{data, "a copy in memory"}, 0
+	return r
+}
+
+// A memoryFile is a read-only segment in memory.
 type memoryFile struct {
 	data []byte
 	name string

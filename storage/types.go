@@ -66,6 +66,8 @@ type Region struct {
 	// Base is the base offset of the first batch, if HasBase is set; see CheckOffsets.
 	Base    record.Offset
 	HasBase bool
+	// Next is the offset after the last batch. Only View.Find and View.Read are sure to set it.
+	Next record.Offset
 }
 
 // A RegionError reports that a region could not be read while it was being sent. A file that has

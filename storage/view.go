@@ -78,7 +78,7 @@ func (v View) Find(from, limit record.Offset, maxBytes int64) (Region, bool) {
 		if next > limit || k > i && end-start > maxBytes {
 			break
 		}
-		r.Len = end - start
+		r.Len, r.Next = end-start, next
 	}
 	if r.Len == 0 {
 		return Region{}, true
@@ -143,7 +143,7 @@ func (p segmentView) read(from, limit record.Offset, maxBytes int64) (Region, er
 		return Region{}, p.checkRuns(e)
 	}
 	region := Region{Log: p.seg.log, File: f, Pos: cursor.pos, Len: size, Base: first.BaseOffset(), HasBase: true}
-	next := first.NextOffset()
+	region.Next = first.NextOffset()
 	cursor.pos += size
 	// last is the last run that ends within both maxBytes and limit, or i-1 if not even run i does.
 	last, err := ix.lastWithin(i, region.Pos+maxBytes, limit)
@@ -157,21 +157,23 @@ func (p segmentView) read(from, limit record.Offset, maxBytes int64) (Region, er
 		region.Len = e.end() - region.Pos
 		i = last + 1
 		if i == ix.numEntries() {
+			region.Next = p.next
 			return region, nil
 		}
 		if e, err = ix.entry(i); err != nil {
 			return Region{}, err
 		}
+		region.Next = e.firstOffset
 		if e.numBatches == 1 { // this run does not fit, and has no smaller part to add
 			return region, nil
 		}
-		cursor.pos, cursor.end, next = e.pos, e.end(), e.firstOffset
+		cursor.pos, cursor.end = e.pos, e.end()
 	}
-	return p.extend(region, cursor, next, e, limit, maxBytes)
+	return p.extend(region, cursor, e, limit, maxBytes)
 }
 
-// extend grows r by the batches of the run e that fit, starting at the cursor's position, where the offset next begins.
-func (p segmentView) extend(r Region, cursor batchCursor, next record.Offset, e indexEntry, limit record.Offset, maxBytes int64) (Region, error) {
+// extend grows r by the batches of the run e that fit, starting at the cursor's position, where r ends.
+func (p segmentView) extend(r Region, cursor batchCursor, e indexEntry, limit record.Offset, maxBytes int64) (Region, error) {
 	for cursor.pos < e.end() {
 		// If not even a header fits, stop without reading or verifying the run.
 		if r.Pos+maxBytes < cursor.pos+record.HeaderSize {
@@ -180,14 +182,14 @@ func (p segmentView) extend(r Region, cursor batchCursor, next record.Offset, e 
 		if err := p.verifyOnce(e); err != nil {
 			return Region{}, err
 		}
-		h, size, err := cursor.seek(next, next)
+		h, size, err := cursor.seek(r.Next, r.Next)
 		if err != nil {
 			return Region{}, p.recordDamage(e.pos, e.end(), err)
 		}
 		if h.NextOffset() > limit || cursor.pos+size-r.Pos > maxBytes {
 			break
 		}
-		cursor.pos, next = cursor.pos+size, h.NextOffset()
+		cursor.pos, r.Next = cursor.pos+size, h.NextOffset()
 		r.Len = cursor.pos - r.Pos
 	}
 	return r, nil

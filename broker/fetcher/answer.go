@@ -30,7 +30,7 @@ func (l *leaderState) handleFailure(f *Fetcher, err error, now clock.Instant, ou
 		return
 	}
 	f.Stats.Failures++
-	l.sessionEpoch = initialEpoch // keep the id, so that the leader closes the old session
+	l.resetSession() // keep the id, so that the leader closes the old session
 	l.failures++
 	l.retryAt = now.Add(f.backoff(l.failures))
 	l.logFailure(err, out)
@@ -46,7 +46,7 @@ func (l *leaderState) logFailure(err error, out *Out) {
 		slog.Int("leader", int(l.node)), slog.Int("partitions", l.followedCount), slog.String("err", err.Error())}})
 }
 
-// handleResponse handles the response to the in-flight Fetch.
+// handleResponse handles a response to an in-flight Fetch.
 func (l *leaderState) handleResponse(f *Fetcher, seq uint64, resp *wire.Fetched, now clock.Instant, out *Out) {
 	if l.closing {
 		l.sessionClosed()
@@ -56,7 +56,13 @@ func (l *leaderState) handleResponse(f *Fetcher, seq uint64, resp *wire.Fetched,
 		l.handleSessionError(f, resp.ErrorCode, now, out)
 		return
 	}
-	if err := l.validateResponse(seq, resp); err != nil {
+	streamed := len(l.stream.calls) > 0
+	f.responses++
+	err := l.validateResponse(f.responses, resp, streamed)
+	if err == nil && streamed {
+		err = l.stream.receive(seq, resp, f.windowBytes())
+	}
+	if err != nil {
 		if resp.SessionID != 0 {
 			l.sessionID = resp.SessionID // the next Fetch closes this session
 		}
@@ -73,10 +79,12 @@ func (l *leaderState) handleResponse(f *Fetcher, seq uint64, resp *wire.Fetched,
 	l.failures = 0
 	l.retryAt = 0
 	l.failureLogged = false
+	l.mayStream = resp.MayStream
 	switch {
 	// The leader did not create a session, or has closed it.
 	case resp.SessionID == 0:
-		l.sessionID, l.sessionEpoch = 0, initialEpoch
+		l.sessionClosed()
+	case streamed: // the epoch has advanced with the request
 	// A new session begins, or the epoch wraps around.
 	case l.fullFetch || l.sessionEpoch == lastEpoch:
 		l.sessionID, l.sessionEpoch = resp.SessionID, firstEpoch
@@ -87,7 +95,11 @@ func (l *leaderState) handleResponse(f *Fetcher, seq uint64, resp *wire.Fetched,
 	out.Received = slices.Grow(out.Received, len(resp.Partitions))
 	for i := range resp.Partitions {
 		p := &resp.Partitions[i]
-		l.partitions[storage.LogID{Topic: p.Topic, Partition: p.Index}].handleResponse(f, p, now, out)
+		if ps := l.partitions[storage.LogID{Topic: p.Topic, Partition: p.Index}]; !streamed {
+			ps.handleResponse(f, p, now, out)
+		} else if ps != nil {
+			ps.handleStreamed(f, seq, p, now, out)
+		}
 	}
 }
 
@@ -98,7 +110,7 @@ func (l *leaderState) handleSessionError(f *Fetcher, code int16, now clock.Insta
 	if code == wire.Code(wire.ErrFetchSessionNotFound) {
 		l.sessionID = 0
 	}
-	l.sessionEpoch = initialEpoch
+	l.resetSession()
 	l.failures++
 	if l.fullFetch || l.failures > 1 { // one rejected incremental fetch is retried at once, in full
 		l.retryAt = now.Add(f.backoff(l.failures))
@@ -106,10 +118,9 @@ func (l *leaderState) handleSessionError(f *Fetcher, code int16, now clock.Insta
 	}
 }
 
-// validateResponse checks resp against the last Fetch, whose call number is seq. The response may
-// list only partitions of the session, each at most once. The response to a full fetch
-// must list all of them.
-func (l *leaderState) validateResponse(seq uint64, resp *wire.Fetched) error {
+// validateResponse checks resp against the last Fetch. The response may list only partitions of the session, each at
+// most once, but a streamed one may predate their removal. The response to a full fetch must list all of them.
+func (l *leaderState) validateResponse(number uint64, resp *wire.Fetched, streamed bool) error {
 	if !l.fullFetch && resp.SessionID != 0 && resp.SessionID != l.sessionID {
 		return fmt.Errorf("%w: session %d, want %d", errBadResponse, resp.SessionID, l.sessionID)
 	}
@@ -117,13 +128,16 @@ func (l *leaderState) validateResponse(seq uint64, resp *wire.Fetched) error {
 		p := &resp.Partitions[i]
 		log := storage.LogID{Topic: p.Topic, Partition: p.Index}
 		ps := l.partitions[log]
-		if ps == nil || !ps.inSession {
+		if ps == nil && streamed {
+			continue
+		}
+		if ps == nil || !ps.inSession && !streamed {
 			return fmt.Errorf("%w: partition %v was not requested", errBadResponse, log)
 		}
-		if ps.lastResponseSeq == seq {
+		if ps.lastResponse == number {
 			return fmt.Errorf("%w: duplicate partition %v", errBadResponse, log)
 		}
-		ps.lastResponseSeq = seq // detects a second occurrence in this response
+		ps.lastResponse = number // detects a second occurrence in this response
 	}
 	if l.fullFetch && len(resp.Partitions) != l.listedCount {
 		return fmt.Errorf("%w: %d partitions, requested %d", errBadResponse, len(resp.Partitions), l.listedCount)
@@ -131,16 +145,16 @@ func (l *leaderState) validateResponse(seq uint64, resp *wire.Fetched) error {
 	return nil
 }
 
-// handleResponse passes one partition of a response to the caller, in out.Received.
+// handleResponse passes one partition of a response to the caller, in out.Received, and reports whether it has.
 //
-// It discards the data instead if the partition has stopped being fetchable, or its position has changed,
+// It discards the data instead if the partition has stopped accepting it, or its position has changed,
 // since the request was sent. The leader would not send that data again on its own, so needsResend makes a
 // later request list the partition.
-func (ps *partitionState) handleResponse(f *Fetcher, data *wire.FetchedPartition, now clock.Instant, out *Out) {
-	if !ps.fetchable() || !ps.sentPosition.equivalent(ps.wantedPosition) {
+func (ps *partitionState) handleResponse(f *Fetcher, data *wire.FetchedPartition, now clock.Instant, out *Out) bool {
+	if !ps.accepting() || !ps.sentPosition.equivalent(ps.wantedPosition) {
 		ps.needsResend = true
 		ps.stateChanged(f, now)
-		return
+		return false
 	}
 	changesLog := len(data.Batches) > 0 || data.Diverging.Epoch != record.NoEpoch || data.Start != nil
 	switch {
@@ -160,4 +174,5 @@ func (ps *partitionState) handleResponse(f *Fetcher, data *wire.FetchedPartition
 	}
 	ps.stateChanged(f, now)
 	out.Received = append(out.Received, Received{ps.leader.node, ps.wantedPosition.leaderEpoch, *data})
+	return true
 }

@@ -1,12 +1,13 @@
 // Package fetcher sends a follower's Fetch requests. It keeps one fetch session
-// and at most one long-polling Fetch per leader. Its cost is proportional to
-// the partitions that change, so idle partitions are free.
+// per leader, on which the leader streams records (stream.go). Below the feature level
+// for that, and to open a session, it has one long-polling Fetch in flight. Its cost is
+// proportional to the partitions that change, so idle partitions are free.
 //
 // The caller passes a Follow whenever a partition's fetch position changes, and
 // gets fetched data as Received. After a response that changes a partition's
 // log, the partition is not fetched until the next Follow.
 //
-// A Fetch waits at the leader for up to Config.MaxWait. If another partition
+// A long poll waits at the leader for up to Config.MaxWait. If another partition
 // becomes fetchable meanwhile and no response arrives within Config.NudgeAfter,
 // the fetcher sends an empty sessionless Fetch, repeated every
 // Config.MaxBackoff. That interrupts the wait, because a leader completes a node's delayed
@@ -49,7 +50,7 @@ type Config struct {
 	// MinBytes is the number of record bytes that ends the wait. Kafka:
 	// replica.fetch.min.bytes.
 	MinBytes int32
-	// MaxBytes limits the size of a response, except for its first batch. Kafka:
+	// MaxBytes limits the size of a response, except for its first batch, and is the window of a stream. Kafka:
 	// replica.fetch.response.max.bytes.
 	MaxBytes int32
 	// PartitionMaxBytes is the same limit for each partition. Kafka:
@@ -106,6 +107,10 @@ type Follow struct {
 	// Throttled asks the leader for its offsets, but for records only if commits wait for this follower. The request
 	// says so by the bitwise complement of the partition's size limit, which needs metadata.LevelGuards.
 	Throttled bool
+	// Backlogged asks for no more records until the next Follow, but takes those that are under way.
+	Backlogged bool
+	// HasConsumers means that consumers fetch the partition from this follower, and so wait for its high watermark.
+	HasConsumers bool
 }
 
 // Out is the output of a call. The caller acts on it and resets it.
@@ -155,6 +160,8 @@ type Fetcher struct {
 	leaders     []*leaderState
 	retries     clock.Deadlines[*partitionState] // when the backoffs of failed partitions end
 	lastSeq     uint64                           // the number of the latest call
+	responses   uint64                           // the number of the latest response
+	streaming   bool                             // see SetStreaming
 
 	Stats Stats
 }
@@ -194,7 +201,10 @@ func (f *Fetcher) Follow(follow Follow, now clock.Instant) {
 		}
 	}
 	ps.wantedPosition = position
-	ps.paused = follow.Paused
+	ps.paused, ps.backlogged = follow.Paused, follow.Backlogged
+	if follow.HasConsumers {
+		ps.leader.requestEager(now)
+	}
 	ps.awaitingFollow = false
 	ps.stateChanged(f, now)
 }
@@ -212,7 +222,7 @@ func (f *Fetcher) leaderFor(node metadata.NodeID) *leaderState {
 func (f *Fetcher) HandleResponse(from metadata.NodeID, seq uint64, resp *wire.Fetched, err error, now clock.Instant, out *Out) {
 	for _, l := range f.leaders {
 		// The response to an interrupting Fetch matches no leader's call in flight, and so is ignored.
-		if l.node != from || l.inFlightSeq != seq {
+		if l.node != from || l.inFlightSeq != seq && !l.stream.awaits(seq) {
 			continue
 		}
 		l.inFlightSeq = 0

@@ -33,14 +33,19 @@ type leaderState struct {
 	dirty          []*partitionState         // partitions that may need a session update, oldest first
 	fetchableCount int
 	followedCount  int
+	staleCount     int // how many of dirty still need the update
 
 	sessionID    int32
 	sessionEpoch int32         // of the next Fetch
-	inFlightSeq  uint64        // number of the call that awaits its response, or 0
+	inFlightSeq  uint64        // number of the call that awaits its only response, or 0
 	fullFetch    bool          // that call is a full fetch
 	listedCount  int           // number of partitions that it lists
 	closing      bool          // it closes the session, because no partition is followed
 	interruptAt  clock.Instant // when to interrupt it, or 0
+
+	mayStream  bool          // the host can deliver partial responses
+	stream     streamState   // has no calls while inFlightSeq is set
+	eagerUntil clock.Instant // see requestEager
 
 	failures      int           // consecutive fetches without a usable response
 	retryAt       clock.Instant // no Fetch is sent before this time
@@ -87,6 +92,8 @@ func (l *leaderState) unused() bool {
 // nextWake returns when the next request to the leader is due.
 func (l *leaderState) nextWake() clock.Instant {
 	switch {
+	case len(l.stream.calls) > 0:
+		return l.nextRenewal()
 	case l.inFlightSeq != 0 && l.interruptAt == 0:
 		return clock.Never
 	case l.inFlightSeq != 0:
@@ -106,14 +113,14 @@ func (l *leaderState) send(f *Fetcher, now clock.Instant, out *Out) {
 	case l.inFlightSeq != 0:
 		l.interrupt(f, now, out)
 	case l.fetchableCount > 0:
-		l.fetch(f, out)
+		l.fetch(f, now, out)
 	case l.sessionID != 0:
 		l.closeSession(f, out)
 	}
 }
 
 // fetch sends a full or incremental Fetch for the fetchable partitions.
-func (l *leaderState) fetch(f *Fetcher, out *Out) {
+func (l *leaderState) fetch(f *Fetcher, now clock.Instant, out *Out) {
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxWaitMillis = int32(f.cfg.MaxWait.Milliseconds())
 	req.MinBytes, req.MaxBytes = f.cfg.MinBytes, f.cfg.MaxBytes
@@ -121,7 +128,7 @@ func (l *leaderState) fetch(f *Fetcher, out *Out) {
 	l.fullFetch = l.sessionEpoch == initialEpoch
 	l.listedCount = 0
 	l.interruptAt = 0
-	b := requestBuilder{req: req, partitionMaxBytes: f.cfg.PartitionMaxBytes}
+	b := requestBuilder{req: req, seq: f.lastSeq + 1, partitionMaxBytes: f.cfg.PartitionMaxBytes}
 	if l.fullFetch {
 		l.addAll(&b)
 		f.Stats.FullFetches++
@@ -132,7 +139,11 @@ func (l *leaderState) fetch(f *Fetcher, out *Out) {
 	f.Stats.Fetches++
 	f.Stats.Named += int64(b.listed)
 	f.Stats.Forgotten += int64(b.forgotten)
-	l.inFlightSeq = f.sendRequest(l.node, req, out)
+	if f.streaming && l.mayStream && !l.fullFetch {
+		l.sendStreaming(f, req, now, out)
+	} else {
+		l.inFlightSeq = f.sendRequest(l.node, req, out)
+	}
 }
 
 // interrupt sends an empty Fetch without a session, which makes the leader complete the delayed Fetch in
@@ -160,7 +171,13 @@ func (l *leaderState) closeSession(f *Fetcher, out *Out) {
 func (l *leaderState) sessionClosed() {
 	l.closing = false
 	l.sessionID = 0
+	l.resetSession()
+}
+
+// resetSession makes the next Fetch a full one. The responses of streams that are still under way are ignored.
+func (l *leaderState) resetSession() {
 	l.sessionEpoch = initialEpoch
+	l.stream = streamState{}
 }
 
 // addAll lists every fetchable partition, for a full fetch. That replaces the session, so every partition is
@@ -207,6 +224,9 @@ func (l *leaderState) addChanged(b *requestBuilder) {
 }
 
 func (l *leaderState) clearDirty() {
+	for _, ps := range l.dirty {
+		ps.setStale(false)
+	}
 	clear(l.dirty)
 	l.dirty = l.dirty[:0]
 }
@@ -214,6 +234,7 @@ func (l *leaderState) clearDirty() {
 // requestBuilder adds partitions to a Fetch request, grouped by topic.
 type requestBuilder struct {
 	req                        *kmsg.FetchRequest
+	seq                        uint64 // the number that the call will get
 	partitionMaxBytes          int32
 	listed, forgotten          int
 	topicIndex, forgottenIndex map[[16]byte]int // index of each topic in req.Topics and req.ForgottenTopics
@@ -242,6 +263,7 @@ func (b *requestBuilder) add(ps *partitionState) {
 		p.PartitionMaxBytes = ^b.partitionMaxBytes
 	}
 	b.req.Topics[i].Partitions = append(b.req.Topics[i].Partitions, p)
+	ps.listedSeq = b.seq
 	b.listed++
 }
 

@@ -24,6 +24,10 @@ func positionOf(p Follow) fetchPosition {
 	return fetchPosition{p.Offset, p.LogStart, p.LeaderEpoch, p.LastFetchedEpoch, p.Throttled}
 }
 
+func (p *fetchPosition) advance(last record.Batch) {
+	p.offset, p.lastFetchedEpoch = last.NextOffset(), last.LeaderEpoch()
+}
+
 // equivalent reports whether data fetched at p is valid at q. The log start offset and the throttle do not
 // matter for that.
 func (p fetchPosition) equivalent(q fetchPosition) bool {
@@ -42,6 +46,7 @@ type partitionState struct {
 	wantedPosition fetchPosition // from the last Follow: where to fetch next
 	removed        bool          // no longer followed from this leader
 	paused         bool          // set by the last Follow
+	backlogged     bool          // likewise
 	awaitingFollow bool          // the last response changed the log; wait for the new position
 
 	failures int           // consecutive errors
@@ -52,13 +57,18 @@ type partitionState struct {
 	needsResend      bool          // the leader must send its last response for the partition again
 	countedFetchable bool          // included in leaderState.fetchableCount
 	dirty            bool          // queued in leaderState.dirty, for the next Fetch to update the session
-	lastResponseSeq  uint64        // call number of the last response that listed the partition
+	countedStale     bool          // included in leaderState.staleCount
+	lastResponse     uint64        // number of the last response that listed the partition
+	listedSeq        uint64        // the first call whose streamed responses continue sentPosition, or 0 for none
 
 	orderLink list.Link[partitionState] // in leaderState.order, the order of partitions in a full Fetch
 }
 
 // fetchable reports whether the next Fetch should ask for the partition's records.
-func (ps *partitionState) fetchable() bool {
+func (ps *partitionState) fetchable() bool { return ps.accepting() && !ps.backlogged }
+
+// accepting reports whether the caller takes a response for the wanted position.
+func (ps *partitionState) accepting() bool {
 	return !ps.removed && !ps.paused && !ps.awaitingFollow && ps.retryAt == 0
 }
 
@@ -85,7 +95,8 @@ func (ps *partitionState) stateChanged(f *Fetcher, now clock.Instant) {
 			l.fetchableCount--
 		}
 	}
-	if ps.sessionUpToDate() {
+	ps.setStale(!ps.sessionUpToDate())
+	if !ps.countedStale {
 		return
 	}
 	if !ps.dirty {
@@ -97,4 +108,13 @@ func (ps *partitionState) stateChanged(f *Fetcher, now clock.Instant) {
 	if ps.fetchable() && l.inFlightSeq != 0 && l.interruptAt == 0 {
 		l.interruptAt = now.Add(f.cfg.NudgeAfter)
 	}
+}
+
+func (ps *partitionState) setStale(stale bool) {
+	if stale && !ps.countedStale {
+		ps.leader.staleCount++
+	} else if !stale && ps.countedStale {
+		ps.leader.staleCount--
+	}
+	ps.countedStale = stale
 }

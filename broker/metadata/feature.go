@@ -51,11 +51,13 @@ const (
 	LevelQuorumCommit FeatureLevel = 16
 	// LevelClusterDefaults gives all nodes one value of each default that decides retention or durability.
 	LevelClusterDefaults FeatureLevel = 17
+	// LevelStreaming lets leaders stream records to their followers.
+	LevelStreaming FeatureLevel = 18
 )
 
 // NewestLevel is the highest level that this build supports. Its value grows
 // with every release that adds a level.
-const NewestLevel = LevelClusterDefaults
+const NewestLevel = LevelStreaming
 
 // FeatureLevel returns the cluster's finalized level.
 func (m Image) FeatureLevel() FeatureLevel { return cmp.Or(m.featureLevel, LevelBase) }

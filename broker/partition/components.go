@@ -80,6 +80,7 @@ func New(cfg Config, rng *rand.Rand) *Table {
 func (t *Table) components(resolver *schemacheck.Resolver) []local.Component {
 	return []local.Component{
 		expiring(t.fetches.deadlines.Next, t.fetches.expire),
+		{NextWake: t.fetches.nextStreamResponse, Wake: t.fetches.sendStreamResponses},
 		{NextWake: t.confirmer.nextWake, Wake: t.confirmer.wake, Drain: t.confirmer.drain},
 		{NextWake: t.isolation.nextWake, Wake: t.isolation.review, Background: true},
 		{NextWake: t.isr.timers.Next, Wake: t.isr.wakeDue},

@@ -4,7 +4,7 @@ package partition
 //
 //   - A fetch is delayed until it has min bytes or a full response, a partition has
 //     an error, or max wait has passed. A follower's fetch also ends when the high
-//     watermark changes (KIP-1166) or the follower sends another.
+//     watermark changes (KIP-1166) or the follower sends another, unless it streams (fetch_stream.go).
 //   - Responses hold whole batches. The first batch may exceed the size limits, so
 //     that a fetch always makes progress (KIP-74).
 //   - Consumers read below the high watermark; an offset between it and the log end
@@ -54,6 +54,7 @@ type fetchHandler struct {
 	bySession       map[*session.Session]*pendingFetch // the pending fetch of each session
 	byPeer          map[metadata.NodeID]*pendingFetch  // the latest of each follower
 	byConn          map[uint64][]*pendingFetch         // delayed fetches only
+	streams         []*pendingFetch                    // the pending fetches that stream
 	reads           map[job.Ticket]fetchRead           // outstanding read jobs
 	sparePartitions []responsePartition                // an empty slice for the next pendingFetch.partitions
 	onRead          local.ResultFunc                   // readDone, bound once so that a read allocates no closure
@@ -101,6 +102,7 @@ type fetchParams struct {
 	peer metadata.NodeID // NoPeer for a client
 	// brokerEpoch is the broker epoch of a follower.
 	brokerEpoch metadata.BrokerEpoch
+	stream      *fetchStream // nil unless the follower has granted a stream
 	version     int16
 	rack        string // of a client
 	listener    string // of a client
@@ -135,6 +137,7 @@ type fetchRead struct {
 
 // Fetch handles a Fetch request.
 func (t *Table) Fetch(c wire.Caller, req *wire.Request, at Moment, out *Out) {
+	t.Stats.FetchRequests++
 	t.fetches.handle(c, req, at, out)
 }
 
@@ -145,11 +148,13 @@ func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *
 		body = new(*body)
 		body.SessionID = 0 // as if there were no such session
 	}
-	h.Stats.FetchRequests++
 	f := h.newFetch(c, req, body, at)
 	// A new fetch ends the delay of the same follower's previous one, and of one whose session it closes.
 	if f.peer != wire.NoPeer {
 		h.completeNow(h.byPeer[f.peer], at, out)
+		if h.queueBehindStream(c, req, body) {
+			return
+		}
 	}
 	if f.peer != wire.NoPeer && body.SessionEpoch >= 0 { // a fetch without a session only interrupts another
 		h.table.followerConns.fetched(f.peer, c.Conn)
@@ -173,7 +178,7 @@ func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *
 	f.minBytes = min(f.minBytes, s.MaxBytes())
 	s.Owner = req.Principal
 
-	if req.Throttled { // the client is far over its quota
+	if req.Throttled || !h.openStream(f, body) { // the client is far over its quota, or the window is full
 		h.respondEmpty(f, at, out)
 		return
 	}
@@ -237,6 +242,7 @@ func (h *fetchHandler) tryComplete(f *pendingFetch, at Moment, out *Out) {
 	}
 	availableBytes, readJobs, respondNow, blocked := h.collect(f, timedOut, at, out)
 	hasResponse := respondNow || readJobs > 0 || availableBytes >= f.minBytes
+	hasResponse = hasResponse || f.stream != nil && f.stream.sendAt <= at.Now
 	if !hasResponse && !timedOut && f.session.Size() > 0 {
 		h.delay(f)
 		return

@@ -49,6 +49,10 @@ func (h *fetchHandler) untrack(f *pendingFetch) {
 	if f.deadlineEntry != nil {
 		f.deadlineEntry.fetch = nil
 	}
+	if f.stream != nil {
+		h.streams = slices.DeleteFunc(h.streams, func(other *pendingFetch) bool { return other == f })
+		f.session.SetDelayed(false)
+	}
 	delete(h.bySession, f.session)
 	if h.byPeer[f.peer] == f {
 		delete(h.byPeer, f.peer)
@@ -97,7 +101,10 @@ func (h *fetchHandler) notify(p *local.Partition, followersOnly bool, at Moment,
 			h.awaitLease(f)
 		}
 		// The entry stays ready while it is blocked or loading, and in a full fetch.
-		if result.respondNow || result.needsReadJob || f.availableBytes >= f.minBytes {
+		hasResponse := result.respondNow || result.needsReadJob || f.availableBytes >= f.minBytes
+		if hasResponse && f.stream != nil {
+			f.stream.sendBy(at.Now)
+		} else if hasResponse {
 			h.tryComplete(f, at, out)
 		} else if result.blockedErr == nil && !result.awaitsRemote && !s.Full() && !result.reportable(e) {
 			s.MarkIdle(e)
@@ -107,9 +114,9 @@ func (h *fetchHandler) notify(p *local.Partition, followersOnly bool, at Moment,
 	h.woken = woken[:0]
 }
 
-// completeNow ends the delay of a fetch, which may be nil.
+// completeNow ends the delay of a fetch, which may be nil. A stream that is reading ends with that response.
 func (h *fetchHandler) completeNow(f *pendingFetch, at Moment, out *Out) {
-	if f != nil && f.state == fetchWaiting {
+	if f != nil && (f.state == fetchWaiting || f.stream != nil) {
 		f.deadline = at.Now
 		h.tryComplete(f, at, out)
 	}
@@ -169,6 +176,7 @@ func (h *fetchHandler) connClosed(conn uint64, out *Out) {
 			h.dropSession(s)
 		}
 		sendReply(f.caller, wire.Response{}, out)
+		f.rejectSuccessors(out)
 	}
 }
 

@@ -22,17 +22,23 @@ func (h *fetchHandler) respond(f *pendingFetch, at Moment, out *Out) {
 		}
 	}
 	s := f.session
-	h.finish(f)
 	resp := &wire.FetchResponse{
 		Version:   f.version,
 		SessionID: s.ID(),
 		Topics:    b.topics,
 		Nodes:     h.EndpointsOf(b.leaders, f.listener),
+		Partial:   f.streamContinues(at.Now),
 	}
+	sendReply(f.caller, wire.Response{Body: resp}, out)
+	if resp.Partial {
+		h.continueStream(f, at, out)
+		return
+	}
+	h.finish(f)
 	if s.ID() == 0 {
 		h.dropSession(s)
 	}
-	sendReply(f.caller, wire.Response{Body: resp}, out)
+	h.handleSuccessors(f, at, out)
 }
 
 // respondEmpty responds without partitions. An existing session continues, and a new one is
@@ -51,6 +57,7 @@ func (h *fetchHandler) reject(f *pendingFetch, err error, out *Out) {
 	}
 	h.finish(f)
 	sendReply(f.caller, wire.Response{Body: &wire.FetchResponse{Version: f.version, ErrorCode: wire.Code(err)}}, out)
+	f.rejectSuccessors(out)
 }
 
 func (h *fetchHandler) finish(f *pendingFetch) {
@@ -114,6 +121,9 @@ func (b *responseBuilder) add(result *responsePartition) {
 	}
 	if hasRecords {
 		part.Records, part.Compaction = result.region, result.compaction
+		if b.fetch.stream != nil && !result.needsReadJob {
+			part.Records = b.table.writer.fromMemory(part.Records)
+		}
 		b.bytesLeft -= result.region.Len
 		b.hasRecords = true
 		b.countBytes(result.partition, result.region.Len)
@@ -125,7 +135,6 @@ func (b *responseBuilder) add(result *responsePartition) {
 	if topic.Partitions == nil && len(b.topics) == 1 { // often the only topic
 		topic.Partitions = make([]wire.FetchPartition, 0, len(b.fetch.partitions))
 	}
-	topic.Partitions = append(topic.Partitions, part)
 
 	// After an error, the next response includes the partition again. Otherwise it does so only if there are records or
 	// these offsets have changed.
@@ -139,6 +148,8 @@ func (b *responseBuilder) add(result *responsePartition) {
 			b.fetch.session.MarkIdle(e)
 		}
 	}
+	part.Held = b.fetch.stream != nil && b.table.fetches.advanceOrHold(b.fetch, result, &part)
+	topic.Partitions = append(topic.Partitions, part)
 }
 
 func (b *responseBuilder) countBytes(p *local.Partition, bytes int64) {

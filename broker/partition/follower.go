@@ -3,6 +3,7 @@ package partition
 import (
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -21,7 +22,7 @@ import (
 //   - updatePosition outputs a Follow, which tells the fetcher from which leader and offset to fetch.
 //   - Table.Received takes the leader's response, and appends to the log, truncates it or discards it.
 //   - If the position has changed, resume outputs the next Follow. It slows a partition down by withholding that,
-//     or by marking it as throttled.
+//     or by marking it as throttled or backlogged.
 //
 // The next fetch does not wait for the append to reach the disk, unless more than FollowMaxBytes are pending.
 
@@ -71,7 +72,8 @@ func (f *follower) updatePosition(p *local.Partition, at Moment, out *Out) {
 	out.Follow = append(out.Follow, Follow{
 		Log: p.LogID(), Leader: r.Leader(), LeaderEpoch: r.Epoch(), Offset: pos.Offset, LastFetchedEpoch: pos.Last,
 		LogStart: pos.LogStart, HighWatermark: pos.HighWatermark, Paused: pos.Paused,
-		Throttled: p.Rare != nil && (p.Rare.Throttled || p.Rare.Abandoned) && p.OutsideISRAndELR,
+		Throttled:  p.Rare != nil && (p.Rare.Throttled || p.Rare.Abandoned) && p.OutsideISRAndELR,
+		Backlogged: p.Rare != nil && p.Rare.AwaitsDisk, HasConsumers: !p.Watch.Empty(),
 	})
 }
 
@@ -165,32 +167,46 @@ func (f *follower) resume(p *local.Partition, at Moment, out *Out) {
 	switch {
 	case isThrottled && !p.Rare.Throttled:
 	case f.table.copies.delaysFetch(p, at.Now):
-	case f.pendingBytes > f.table.cfg.FollowMaxBytes:
+	case f.exceedsBacklog(p, f.table.cfg.FollowMaxBytes):
 		f.waitForDisk(p)
+		f.updatePosition(p, at, out)
 	default:
 		f.updatePosition(p, at, out)
 	}
 }
 
+// exceedsBacklog reports whether more than maxBytes wait for the disks, and p's own has its share of them. So a slow
+// disk does not stop the others, which together add less than maxBytes.
+func (f *follower) exceedsBacklog(p *local.Partition, maxBytes int64) bool {
+	if f.pendingBytes <= maxBytes {
+		return false
+	}
+	return f.SpaceOf(p).PendingBytes() > maxBytes/int64(len(f.Dirs)) || f.table.mover.HoldsJobs(p)
+}
+
 // waitForDisk delays the partition's next fetch until the disk has caught up.
 func (f *follower) waitForDisk(p *local.Partition) {
 	assert.Reached("partition: a follower waits for its disk")
-	f.diskWaiters = append(f.diskWaiters, p)
+	if rare := p.EnsureRare(); !rare.AwaitsDisk {
+		rare.AwaitsDisk = true
+		f.diskWaiters = append(f.diskWaiters, p)
+	}
 }
 
-// resumeDiskWaiters resumes the partitions that wait for the disk, oldest first, if the disk has caught
-// up.
-func (f *follower) resumeDiskWaiters(at Moment, out *Out) {
-	if len(f.diskWaiters) == 0 || f.pendingBytes > f.table.cfg.FollowMaxBytes/2 {
+// resumeDiskWaiters resumes the partitions whose disks have caught up, oldest first. It is called after each append,
+// whose directory is dir.
+func (f *follower) resumeDiskWaiters(dir job.Dir, at Moment, out *Out) {
+	resumeBytes := f.table.cfg.FollowMaxBytes / 2
+	if f.pendingBytes > resumeBytes && f.Dirs[dir].Space.PendingBytes() > resumeBytes/int64(len(f.Dirs)) {
 		return
 	}
-	waiters := f.diskWaiters
-	f.diskWaiters = nil
-	for _, p := range waiters {
-		if p.IsOpen() {
+	f.diskWaiters = slices.DeleteFunc(f.diskWaiters, func(p *local.Partition) bool {
+		p.Rare.AwaitsDisk = p.IsOpen() && f.exceedsBacklog(p, resumeBytes)
+		if p.IsOpen() && !p.Rare.AwaitsDisk {
 			f.updatePosition(p, at, out)
 		}
-	}
+		return !p.Rare.AwaitsDisk
+	})
 }
 
 // appendFetched validates fetched batches and appends them. resp.Bad is set if corrupt bytes followed the batches.

@@ -232,6 +232,10 @@ func (pr *reader) checkFollower(
 	// Respond at once if the high watermark or log start offset has changed since the last response
 	// (KIP-1166). Only a cached session, which has an id, remembers what that response said.
 	res.respondNow = e.Session().ID() != 0 && e.OffsetsChanged(res.highWatermark, res.logStart)
+	if s := params.stream; s != nil && !s.Eager && e.OnlyHighWatermarkChanged(res.highWatermark, res.logStart) {
+		res.respondNow = false
+		s.sendBy(at.Now.Add(highWatermarkDelay))
+	}
 	return nil
 }
 

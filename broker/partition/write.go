@@ -34,6 +34,21 @@ type writer struct {
 	pins      []pinQueue
 	level     metadata.FeatureLevel // that of Image, which a method call would copy
 	spareDone []replica.Done        // an empty slice for the next append result to fill
+	// unsynced is the latest batch that has become visible to followers, until an append completes and may free it.
+	unsynced    record.Batch
+	unsyncedLog storage.LogID
+}
+
+// maxCopiedBytes is the size of the largest batch that the event loop copies for a follower.
+const maxCopiedBytes = 4 << 10
+
+// fromMemory returns a region that needs no read, if it is the latest batch and small. Otherwise it returns r.
+func (pw *writer) fromMemory(r storage.Region) storage.Region {
+	b := pw.unsynced
+	if r.Len > maxCopiedBytes || r.Len != int64(len(b)) || r.Log != pw.unsyncedLog || r.Base != b.BaseOffset() {
+		return r
+	}
+	return r.InMemory(slices.Clone(b))
 }
 
 // An appendWaiter awaits an append: a partition of a Produce request, or a coordinator's LocalAppend.
@@ -155,6 +170,7 @@ func (pw *writer) jobDone(j *job.Append, res *job.Result, at Moment, out *Out) {
 		pw.appendVisible(j, res, at, out)
 		return
 	}
+	pw.unsynced = nil
 	pw.appendDone(j, res, at, out)
 	pw.unpinRequest(res.Dir, j, out)
 }
@@ -170,6 +186,7 @@ func (pw *writer) appendVisible(j *job.Append, res *job.Result, at Moment, out *
 	p := pw.Partition(j.Log)
 	before := observeState(p)
 	p.AdvanceView(res.View)
+	pw.unsynced, pw.unsyncedLog = j.Batches[0], j.Log
 	p.Replica.MakeVisible(j.Batches[len(j.Batches)-1].NextOffset())
 	pw.table.applyReplicaOutput(p, before, &replica.Out{}, at, out)
 }
@@ -180,7 +197,7 @@ func (pw *writer) appendDone(j *job.Append, res *job.Result, at Moment, out *Out
 		pw.table.follower.pendingBytes -= local.BatchBytes(j.Batches)
 	}
 	pw.Dirs[res.Dir].Space.WriteCompleted(local.DiskCost(j.Batches), at.Now)
-	pw.table.follower.resumeDiskWaiters(at, out)
+	pw.table.follower.resumeDiskWaiters(res.Dir, at, out)
 	p := pw.PartitionForResult(res.Dir, j.Log)
 	if p == nil {
 		return // the partition was dropped, which failed its waiters

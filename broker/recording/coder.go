@@ -164,6 +164,7 @@ func (c *coder) region(r *storage.Region) {
 	c.logID(&r.Log)
 	number(c, &r.Pos)
 	number(c, &r.Len)
+	number(c, &r.Next)
 }
 
 // maxBatchBytes is the format's limit on a batch, in bytes.

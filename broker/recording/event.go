@@ -245,6 +245,9 @@ func (c *coder) fetched(f *wire.Fetched) {
 	number(c, &f.ErrorCode)
 	number(c, &f.SessionID)
 	number(c, &f.Size)
+	number(c, &f.RecordBytes)
+	c.boolean(&f.Partial)
+	c.boolean(&f.MayStream)
 	list(c, &f.Partitions, func(p *wire.FetchedPartition) {
 		c.fixed(p.Topic[:])
 		number(c, &p.Index)
@@ -258,6 +261,7 @@ func (c *coder) fetched(f *wire.Fetched) {
 		list(c, &p.Batches, c.batch)
 		c.err(&p.Bad) // set if the bytes after Batches are corrupt
 		c.compaction(&p.Compaction)
+		c.boolean(&p.Held)
 		if optional(c, &p.Start) {
 			number(c, &p.Start.Offset)
 			c.bytes(&p.Start.Producers)

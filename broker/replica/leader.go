@@ -397,6 +397,16 @@ func (r *Replica) HandleFetch(node metadata.NodeID, offset record.Offset) {
 	}
 }
 
+// MayStream reports whether the leader may advance a follower's fetch offset by itself. It must not while HandleFetch
+// takes that offset as proof that the follower has replaced a discarded log.
+func (r *Replica) MayStream(node metadata.NodeID) bool {
+	if r.leaderState == nil {
+		return false
+	}
+	f, ok := r.leaderState.follower(node)
+	return ok && f.refetchedEnd >= f.discardedEnd
+}
+
 // Wake runs the timers that are due, and acts on changes of Node.Brokers. On a follower it ends an expired
 // pause in fetching, and reports whether it did. On a leader it ends the backoff between ISR proposals, and
 // reevaluates the high watermark and the ISR.

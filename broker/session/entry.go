@@ -57,6 +57,8 @@ type Entry struct {
 	// Found is the number of bytes available for the entry while its fetch is delayed. The
 	// fetch handler maintains it.
 	Found int64
+	// HeldAtEnd is the leader's log end when a stream last held the entry after records, or 0.
+	HeldAtEnd record.Offset
 
 	session   *Session // nil after removal
 	topic     *Topic
@@ -66,6 +68,8 @@ type Entry struct {
 	sent      sentOffsets
 	index     int32 // the partition index
 	ready     bool  // the entry is in the session's ready list
+	held      bool  // it stays idle until a request lists it
+	advanced  bool  // Advance has set its position, rather than a request
 }
 
 // Topic returns the partition's topic.
@@ -83,6 +87,25 @@ func (e *Entry) Watched() bool { return e.watch != nil }
 // OffsetsChanged reports whether the offsets differ from those last sent to the fetcher.
 func (e *Entry) OffsetsChanged(highWatermark, logStart record.Offset) bool {
 	return e.sent.highWatermark != highWatermark || e.sent.logStart != logStart
+}
+
+// OnlyHighWatermarkChanged reports whether the fetcher has been sent this log start offset, but not this high watermark.
+func (e *Entry) OnlyHighWatermarkChanged(highWatermark, logStart record.Offset) bool {
+	return e.sent.highWatermark != highWatermark && e.sent.logStart == logStart
+}
+
+// Advance moves the fetch position past records that were streamed.
+func (e *Entry) Advance(next record.Offset, lastEpoch record.LeaderEpoch) {
+	e.Offset, e.LastFetchedEpoch, e.advanced = next, lastEpoch, true
+}
+
+// Advanced reports whether Advance was called since a request listed the entry.
+func (e *Entry) Advanced() bool { return e.advanced }
+
+// Hold makes a ready entry idle until a request lists it, whatever happens to its partition.
+func (e *Entry) Hold() {
+	e.session.MarkIdle(e)
+	e.held, e.Found = true, 0
 }
 
 // MarkSent records that the current response includes the partition with these offsets and no error. An entry
@@ -109,6 +132,7 @@ func (e *Entry) update(params Ask) {
 	}
 	e.session.capacity += params.capacity() - e.capacity()
 	e.Ask = params
+	e.held, e.advanced = false, false
 	e.session.markReady(e)
 }
 
@@ -147,7 +171,7 @@ func (e *Entry) unwatch() {
 func (w *Watch) Notify(followersOnly bool, woken []*Entry) []*Entry {
 	for e := w.entries.Front(); e != nil; e = e.watchLink.Next() {
 		s := e.session
-		if followersOnly && s.peer == noPeer {
+		if e.held || followersOnly && s.peer == noPeer {
 			continue
 		}
 		s.markReady(e)

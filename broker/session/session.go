@@ -42,6 +42,8 @@ const (
 type Session struct {
 	// Owner is the principal that created the session. The caller of Begin sets it.
 	Owner wire.Principal
+	// StreamedBytes is the size of the records that have been streamed to a follower. The caller counts it.
+	StreamedBytes int64
 
 	id           int32
 	epoch        int32           // expected in the next request

@@ -32,7 +32,7 @@ const (
 )
 
 // Link is an outbound connection to a peer that is reopened when it fails. It carries two kinds of request. A
-// call expects a response, and gets exactly one broker.PeerReply. A one-way request gets none.
+// call expects a response, and gets exactly one final broker.PeerReply. A one-way request gets none.
 //
 // A link starts in linkDown. When Expire tells the host to dial, it enters linkDialing. Connected moves it to
 // linkHandshake, in which it sends the hello, the request that identifies this node. The response brings it
@@ -134,11 +134,7 @@ func (l *Link) Call(id broker.CallID, body kmsg.Request, now clock.Instant) (fai
 		if !usable || tooManyCalls || queueFull {
 			return broker.PeerReply{From: l.to.ID, Call: id, Err: wire.ErrNotSent}
 		}
-		// The peer may hold a Fetch for MaxWaitMillis, so its timeout starts after that.
-		if f, ok := body.(*kmsg.FetchRequest); ok {
-			now = now.Add(time.Duration(max(f.MaxWaitMillis, 0)) * time.Millisecond)
-		}
-		l.calls = append(l.calls, pendingCall{r, id, addSaturating(now, l.cfg.CallTimeout)})
+		l.calls = append(l.calls, pendingCall{r, id, l.callDeadline(body, now)})
 	}
 	l.lastCorrelation++
 	l.queue.push(r, l.cfg.MaxQueued)
@@ -146,6 +142,15 @@ func (l *Link) Call(id broker.CallID, body kmsg.Request, now clock.Instant) (fai
 		l.queue.keepForReconnect() // bounds the one-way requests that wait while the link is down
 	}
 	return nil
+}
+
+// callDeadline returns when a call times out that begins to wait now.
+func (l *Link) callDeadline(body kmsg.Request, now clock.Instant) clock.Instant {
+	// The peer may hold a Fetch for MaxWaitMillis, so its timeout starts after that.
+	if f, ok := body.(*kmsg.FetchRequest); ok {
+		now = now.Add(time.Duration(max(f.MaxWaitMillis, 0)) * time.Millisecond)
+	}
+	return addSaturating(now, l.cfg.CallTimeout)
 }
 
 // Take returns the requests to write, reusing spare. During the handshake that is only the hello; queued

@@ -79,10 +79,18 @@ func (l *Link) Step(now clock.Instant) (reply broker.Event, err error) {
 		l.duplicateAddress = hello.Twin // set if the peer knows another process with this node's id
 		l.helloDue = false
 	}
-	i := l.findCall(l.current.correlation)
-	copy(l.calls[1:], l.calls[:i]) // mostly none, so this is cheaper than moving the later calls
-	l.calls[0] = pendingCall{}
-	l.calls = l.calls[1:]
+	if !wire.IsPartial(l.response) {
+		i := l.findCall(l.current.correlation)
+		copy(l.calls[1:], l.calls[:i]) // mostly none, so this is cheaper than moving the later calls
+		l.calls[0] = pendingCall{}
+		l.calls = l.calls[1:]
+	}
+	if fetched, ok := l.response.(*wire.Fetched); ok {
+		fetched.MayStream = true
+		if len(l.calls) > 0 { // its response had to wait for this one
+			l.calls[0].deadline = l.callDeadline(l.calls[0].Body, now)
+		}
+	}
 	l.current.Body = nil
 	l.response = nil
 	l.nextFrame()

@@ -11,6 +11,8 @@ type pendingRequest struct {
 	correlation  int32
 	complete     bool // the response is ready
 	forwarded    bool // it came in an Envelope (KIP-590), so its response needs one too
+	// partial has the responses that precede the final one and have not been taken; see wire.IsPartial.
+	partial []wire.Body
 }
 
 // pendingRequests tracks the requests of a connection until the host takes their responses to send them. A
@@ -80,6 +82,24 @@ func (p *pendingRequests) update(seq uint64, change func(*pendingRequest)) {
 	} else if r := p.ordered.Tag(seq); r != nil {
 		change(r)
 	}
+}
+
+// hasPartial reports whether the oldest request has a partial response to send.
+func (p *pendingRequests) hasPartial() bool {
+	oldest := p.ordered.OldestTag()
+	return oldest != nil && len(oldest.partial) > 0
+}
+
+// pop removes the next response to send, which must exist.
+func (p *pendingRequests) pop() Response {
+	if !p.hasPartial() {
+		r, _ := p.ordered.Pop()
+		return Response{request: r.Tag, response: r.Response}
+	}
+	oldest := p.ordered.OldestTag()
+	body := oldest.partial[0]
+	oldest.partial = oldest.partial[1:]
+	return Response{request: pendingRequest{correlation: oldest.correlation}, response: wire.Response{Body: body}}
 }
 
 // isBlocked reports whether a complete request of an ordered connection waits behind an

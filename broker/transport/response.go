@@ -55,16 +55,18 @@ func (c *Conn) InFlight() int { return c.pending.len() + c.sending }
 func (c *Conn) Idle() bool { return c.received == 0 && c.InFlight() == 0 }
 
 // Writable reports whether Take would return a response.
-func (c *Conn) Writable() bool { return !c.finalResponseTaken && c.pending.ordered.Ready() }
+func (c *Conn) Writable() bool {
+	return !c.finalResponseTaken && (c.pending.ordered.Ready() || c.pending.hasPartial())
+}
 
 // Take returns responses to send, reusing spare. The host passes them to Sent. A response that closes the
 // connection is the last that Take ever returns.
 func (c *Conn) Take(spare []Response) []Response {
 	taken := spare[:0]
 	for c.Writable() && len(taken) < maxResponsesPerTake {
-		r, _ := c.pending.ordered.Pop()
-		taken = append(taken, Response{request: r.Tag, response: r.Response})
-		c.finalResponseTaken = r.Response.Close
+		r := c.pending.pop()
+		taken = append(taken, r)
+		c.finalResponseTaken = r.response.Close
 	}
 	c.sending += len(taken)
 	return taken

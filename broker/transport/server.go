@@ -114,6 +114,10 @@ func (s *Server) Reply(caller wire.Caller, resp wire.Response) bool {
 		return false
 	}
 	wasWritable := c.Writable()
+	if wire.IsPartial(resp.Body) {
+		c.pending.update(caller.Seq, func(r *pendingRequest) { r.partial = append(r.partial, resp.Body) })
+		return !wasWritable && c.Writable()
+	}
 	c.pending.complete(caller.Seq, resp)
 	// If the response must wait behind an earlier request and nothing reads its request's frame any more,
 	// give up that frame's reservation now, so that new requests can be read.

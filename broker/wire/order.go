@@ -58,6 +58,9 @@ func (o *Order[T]) Tag(seq uint64) *T {
 	return nil
 }
 
+// OldestTag is Tag for the oldest request.
+func (o *Order[T]) OldestTag() *T { return o.Tag(o.nextSeq - uint64(o.len)) }
+
 // Pop removes and returns the response to the oldest request, if it is available.
 func (o *Order[T]) Pop() (Ready[T], bool) {
 	if !o.Ready() {

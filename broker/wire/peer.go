@@ -88,6 +88,12 @@ type Fetched struct {
 	SessionID  int32
 	Partitions []FetchedPartition
 	Size       int64 // size of the frame, which the batches alias
+	// RecordBytes is the size of all records, including corrupt ones.
+	RecordBytes int64
+	// Partial means that further responses to the request follow.
+	Partial bool
+	// MayStream is set by a host that can deliver partial responses, as package transport does.
+	MayStream bool
 }
 
 // FetchedPartition is one partition of a Fetched.
@@ -108,6 +114,8 @@ type FetchedPartition struct {
 	Compaction storage.Compaction
 	// Start is where an empty log of a tiered partition must start, or nil.
 	Start *FollowerStart
+	// Held means that the leader leaves the partition out of its streams until a request lists it again.
+	Held bool
 }
 
 // Divergence locates the point at which a follower's log diverges from the leader's

@@ -58,6 +58,7 @@ func readResponse(resp kmsg.Response, frame []byte) error {
 // newFetched splits the records of a Fetch response into batches and verifies them.
 func newFetched(resp *kmsg.FetchResponse, size int) *Fetched {
 	f := &Fetched{ErrorCode: resp.ErrorCode, SessionID: resp.SessionID, Size: int64(size)}
+	_, f.Partial = GetTagBytes(&resp.UnknownTags, tagPartial)
 	partitions := 0
 	for i := range resp.Topics {
 		partitions += len(resp.Topics[i].Partitions)
@@ -66,6 +67,7 @@ func newFetched(resp *kmsg.FetchResponse, size int) *Fetched {
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
 		for j := range t.Partitions {
+			f.RecordBytes += int64(len(t.Partitions[j].RecordBatches))
 			f.Partitions = append(f.Partitions, newFetchedPartition(t.TopicID, &t.Partitions[j]))
 		}
 	}
@@ -85,6 +87,7 @@ func newFetchedPartition(topic metadata.TopicID, p *kmsg.FetchResponseTopicParti
 		Leader:        metadata.NodeID(p.CurrentLeader.LeaderID),
 		LeaderEpoch:   record.LeaderEpoch(p.CurrentLeader.LeaderEpoch),
 	}
+	_, f.Held = GetTagBytes(&p.UnknownTags, tagHeld)
 	// A pawl leader sends the compaction state of its log in a tagged field that Kafka does not have.
 	p.UnknownTags.Each(func(tag uint32, value []byte) {
 		if tag != tagCompaction {

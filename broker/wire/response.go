@@ -138,7 +138,11 @@ func (f *Frame) appendFetch(resp *FetchResponse) (regionBytes int64) {
 		}
 	}
 	if flexible {
+		countPos := len(buf)
 		buf = appendNodes(buf, resp.Nodes, version)
+		if resp.Partial {
+			buf = appendEmptyTag(buf, countPos, tagPartial)
+		}
 	}
 	f.Bytes = buf
 	return regionBytes
@@ -221,7 +225,16 @@ func appendPartitionTags(buf []byte, part *FetchPartition) []byte {
 		buf = binary.AppendUvarint(buf, uint64(8+len(start.Producers)))
 		buf = append(binary.BigEndian.AppendUint64(buf, uint64(start.Offset)), start.Producers...)
 	}
+	if part.Held {
+		buf = appendEmptyTag(buf, countPos, tagHeld)
+	}
 	return buf
+}
+
+// appendEmptyTag adds a field without a value to the tag section whose one-byte count is at countPos.
+func appendEmptyTag(buf []byte, countPos int, tag uint32) []byte {
+	buf[countPos]++
+	return append(binary.AppendUvarint(buf, uint64(tag)), 0)
 }
 
 // appendKafkaTags starts the tag section of one partition and appends Kafka's tags. The section begins with the

@@ -97,6 +97,8 @@ type FetchResponse struct {
 	Nodes []Node
 	// ThrottleMillis is how long the client must pause to be within its quota.
 	ThrottleMillis int32
+	// Partial means that further responses to the request follow. The request must have a StreamGrant.
+	Partial bool
 }
 
 // Node is a broker and its client endpoint.
@@ -118,6 +120,7 @@ type FetchTopic struct {
 type FetchPartition struct {
 	Partition        int32
 	ErrorCode        int16
+	Held             bool // see FetchedPartition
 	HighWatermark    record.Offset
 	LastStableOffset record.Offset
 	LogStartOffset   record.Offset

@@ -87,7 +87,11 @@ func (c *Recorder) responseSent(conn *conn, m *Message, index int, frame []byte)
 	}
 	e := conn.requests[i]
 	// Responses are sent in order, so the earlier requests (such as acks=0) will get none.
-	conn.requests = conn.requests[i+1:]
+	// A follower's Fetch that streams may get further responses.
+	if !streams(e.req) {
+		i++
+	}
+	conn.requests = conn.requests[i:]
 	request := &c.film.Messages[e.message]
 	m.Kind = request.Kind
 	m.Answers = e.message + 1 // links the response to its request; 0 would mean none
@@ -106,6 +110,14 @@ func (c *Recorder) responseSent(conn *conn, m *Message, index int, frame []byte)
 		e.message = index
 		conn.responses = append(conn.responses, e)
 	}
+}
+
+func streams(req kmsg.Request) bool {
+	fetch, ok := req.(*kmsg.FetchRequest)
+	if ok {
+		_, ok = wire.StreamGrantOf(fetch)
+	}
+	return ok
 }
 
 // Arrived implements simnet.Watcher. It subtracts the bytes from the messages in transit, oldest first,

@@ -211,16 +211,25 @@ func (o *osFile) WriteAt(p []byte, off int64) (int, error) {
 // checkIntact returns an error if another program has deleted the file, or truncated it below size. Writes and syncs
 // would still succeed, but their bytes would be lost at the next start, or follow a hole.
 func (o *osFile) checkIntact(size int64) error {
-	st, err := o.f.Stat()
+	links, actual, err := linksAndSize(o.f)
 	switch {
 	case err != nil:
 		return o.withPath(err)
-	case linkCount(st) == 0:
+	case links == 0:
 		return fmt.Errorf("another program has deleted %s", o.Name())
-	case st.Size() < size:
-		return fmt.Errorf("another program has truncated %s to %d bytes", o.Name(), st.Size())
+	case actual < size:
+		return fmt.Errorf("another program has truncated %s to %d bytes", o.Name(), actual)
 	}
 	return nil
+}
+
+// statLinksAndSize is the portable form of linksAndSize.
+func statLinksAndSize(f *os.File) (links int, size int64, err error) {
+	st, err := f.Stat()
+	if err != nil {
+		return 0, 0, err
+	}
+	return linkCount(st), st.Size(), nil
 }
 
 func (o *osFile) Truncate(size int64) error {

@@ -41,6 +41,18 @@ func nameOf(f *os.File) string {
 	return name
 }
 
+// linksAndSize returns the number of a file's names, and its size. Unlike fstat it does not ask for the file's times.
+// That would make the next write update them precisely, and so dirty the inode.
+func linksAndSize(f *os.File) (links int, size int64, err error) {
+	const fields = unix.STATX_NLINK | unix.STATX_SIZE
+	var st unix.Statx_t
+	err = control(f, func(fd int) error { return unix.Statx(fd, "", unix.AT_EMPTY_PATH, fields, &st) })
+	if err != nil || st.Mask&fields != fields { // an old kernel or sandbox lacks statx
+		return statLinksAndSize(f)
+	}
+	return int(st.Nlink), int64(st.Size), nil
+}
+
 // syncData is fdatasync(2): the bytes and the size, but not the times.
 func syncData(f *os.File) error {
 	return control(f, unix.Fdatasync)

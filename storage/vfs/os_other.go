@@ -14,6 +14,8 @@ func openFile(path string, flag int, _ string) (*os.File, error) {
 
 func nameOf(f *os.File) string { return f.Name() }
 
+func linksAndSize(f *os.File) (links int, size int64, err error) { return statLinksAndSize(f) }
+
 // syncData uses the strongest sync there is: on Darwin that is F_FULLFSYNC.
 func syncData(f *os.File) error { return f.Sync() }
 

@@ -230,7 +230,9 @@ func (s *server) Reply(caller broker.Caller, resp wire.Response) {
 		m.cluster.Check.Violate("fetch respects max wait", "%s responds %v late", m.Name, now.Sub(request.due))
 	}
 
-	delete(s.pending, caller)
+	if request.fromClient || !wire.IsPartial(resp.Body) {
+		delete(s.pending, caller)
+	}
 	if request.fromClient {
 		s.clientRequests--
 	}

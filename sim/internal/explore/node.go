@@ -260,6 +260,10 @@ func (p *process) serveFetch(m *message) bool {
 		r.HandleFetch(m.from, m.offset)
 		reply.kind, reply.highWatermark = fetchedRecords, r.HighWatermark()
 		reply.records = slices.Clone(p.log[m.offset:min(m.offset+1, r.VisibleEnd())])
+		// A stream goes on as if the follower had fetched again, although the record may never arrive.
+		if r.MayStream(m.from) {
+			r.HandleFetch(m.from, r.VisibleEnd())
+		}
 	}
 	p.reply = reply
 	return true

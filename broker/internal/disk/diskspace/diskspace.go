@@ -99,6 +99,9 @@ func (m *Monitor) AllowsWrite(essential bool) bool {
 // WriteSubmitted counts a write that was submitted.
 func (m *Monitor) WriteSubmitted(bytes int64) { m.submittedBytes += bytes }
 
+// PendingBytes returns the size of the writes that have not ended.
+func (m *Monitor) PendingBytes() int64 { return m.submittedBytes - m.completedBytes }
+
 // WriteCompleted counts a write that has ended, and may ask for an early measurement. The headroom is the free
 // space above the reserve. A measurement is due once an eighth of the headroom has been written since the
 // last one, so measurements become more frequent as the disk fills. To bound their frequency, the headroom

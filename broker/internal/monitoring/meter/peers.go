@@ -16,8 +16,9 @@ import (
 // measure the bandwidth.
 const maxProbeBytes = 64 << 10
 
-// Peers measures the links to other nodes without sending anything. It times two kinds of existing traffic:
-//   - A follower fetches again as soon as it has a response, so on the leader the time from a Fetch
+// Peers measures the links to other nodes without sending anything. It times existing traffic:
+//   - A Fetch that replaces a stream makes the leader end that stream, which the follower times (CallSent and CallDone).
+//   - Without streams, a follower fetches again as soon as it has a response, so on the leader the time from a Fetch
 //     response to the next Fetch request is a round trip (Received and Replied).
 //   - This node's heartbeats to the controller are timed one at a time (CallSent and CallDone).
 type Peers struct {
@@ -37,6 +38,10 @@ type peer struct {
 
 	heartbeatID uint64        // call id of the heartbeat being timed
 	heartbeatAt clock.Instant // or clock.Never
+
+	streamID   uint64 // call id of the newest open stream from that node, or 0
+	replacedID uint64 // that of the stream whose end is being timed, or 0
+	replacedAt clock.Instant
 }
 
 // peer returns the state of a node, and creates it on first use.
@@ -57,7 +62,8 @@ func (m *Peers) Received(from wire.Caller, r *wire.Request, now clock.Instant) {
 	p := m.peer(r.Peer)
 	// Only an incremental fetch on the same connection follows the response at once. A fetch on a new
 	// connection or without an established session follows a pause or an error.
-	if p.respondedAt != clock.Never && from.Conn == p.lastFetch.Conn && fetch.SessionEpoch > 0 {
+	_, streams := wire.StreamGrantOf(fetch)
+	if !streams && p.respondedAt != clock.Never && from.Conn == p.lastFetch.Conn && fetch.SessionEpoch > 0 {
 		p.RoundTrips.Observe(now.Sub(p.respondedAt))
 	}
 	p.lastFetch = from
@@ -110,6 +116,15 @@ func (m *Peers) PartitionsChanged() {
 
 // CallSent observes a request to another node. It starts timing a heartbeat, unless one is being timed.
 func (m *Peers) CallSent(to metadata.NodeID, id uint64, req kmsg.Request, now clock.Instant) {
+	if fetch, ok := req.(*kmsg.FetchRequest); ok {
+		if _, streams := wire.StreamGrantOf(fetch); streams {
+			p := m.peer(to)
+			if p.replacedID == 0 {
+				p.replacedID, p.replacedAt = p.streamID, now
+			}
+			p.streamID = id
+		}
+	}
 	if req.Key() != kmsg.BrokerHeartbeat.Int16() {
 		return
 	}
@@ -124,6 +139,15 @@ func (m *Peers) CallDone(from metadata.NodeID, id uint64, err error, now clock.I
 	p := m.peer(from)
 	if err != nil {
 		p.Failures++
+	}
+	if id == p.streamID {
+		p.streamID = 0
+	}
+	if id == p.replacedID {
+		if err == nil {
+			p.RoundTrips.Observe(now.Sub(p.replacedAt))
+		}
+		p.replacedID = 0
 	}
 	if p.heartbeatAt != clock.Never && p.heartbeatID == id {
 		if err == nil {

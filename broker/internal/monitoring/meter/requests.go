@@ -85,8 +85,10 @@ func (m *Requests) Replied(to wire.Caller, body wire.Body, now clock.Instant) {
 	}
 	for i, p := range c.pending {
 		if p.seq == to.Seq {
-			c.pending = slices.Delete(c.pending, i, i+1)
-			p.api.Latency.Observe(now.Sub(p.start))
+			if !wire.IsPartial(body) {
+				c.pending = slices.Delete(c.pending, i, i+1)
+				p.api.Latency.Observe(now.Sub(p.start))
+			}
 			p.api.countErrors(body)
 			return
 		}

@@ -129,7 +129,9 @@ type Follow struct {
 	LogStart         record.Offset
 	HighWatermark    record.Offset
 	Paused           bool // until the next Follow
-	Throttled        bool // see fetcher.Follow
+	Throttled        bool // see fetcher.Follow, also for the following
+	Backlogged       bool
+	HasConsumers     bool
 }
 
 // ProgressTo is a follower's progress in one partition, to be sent to its leader, To. Durable is the offset

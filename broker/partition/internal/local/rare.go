@@ -17,6 +17,7 @@ import (
 type RareState struct {
 	RequiredStart     record.Offset        // the log start offset that a follower must reach before it appends more
 	FetchAfterReset   *DeferredFetch       // a fetch response to append once the log has been reset
+	AwaitsDisk        bool                 // the follower asks for no more records until its disk has caught up
 	Retained          *RetainedRange       // committed records that the leader lacks, or nil
 	confirmations     *LeaderConfirmations // confirmations by other replicas that this broker leads
 	PendingCompaction storage.Compaction   // compaction state once the appends in flight are done
