@@ -1,7 +1,7 @@
 // Package host runs a node in real time. It owns the event loop, the disk I/O
 // queues, the clock and the data directories. Sockets are in packages tcp and peer.
 //
-// One goroutine steps the node; the others post events without blocking. After
+// One goroutine at a time steps the node (loop.go); the others post events without blocking. After
 // each batch of steps, the loop submits the jobs and flushes the responses.
 //
 // The node is the broker's deterministic state machine, and a step is its handling of one event. It does no
@@ -18,8 +18,6 @@ import (
 	"runtime/debug"
 	"sync"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -113,12 +111,18 @@ type CommitGroup interface {
 
 // Host is a running node.
 type Host struct {
-	cfg      Config
-	inbox    inbox
-	io       *ioQueues
-	objects  *objectTasks
-	clock    wallClock
-	idleTime time.Duration // spent waiting for events
+	cfg     Config
+	inbox   inbox
+	io      *ioQueues
+	objects *objectTasks
+
+	// These fields belong to the goroutine that runs the event loop.
+	node      Node
+	clock     wallClock
+	timer     *time.Timer // wakes the loop's goroutine
+	timerAt   clock.Instant
+	idleSince clock.Instant // or 0
+	idleTime  time.Duration // spent waiting for events
 
 	stopped bool  // Env.Stop was called; owned by the event loop
 	stopErr error // why the node stopped; owned by the event loop until done is closed
@@ -137,11 +141,15 @@ type Host struct {
 func Start(cfg Config, newNode func(broker.Env) Node) *Host {
 	h := &Host{cfg: cfg, clock: newClock(), done: make(chan struct{}), inspecting: make(chan struct{}, 1)}
 	h.inbox.wake = make(chan struct{}, 1)
+	h.timer = time.NewTimer(0)
 	if h.cfg.Rand == nil {
 		h.cfg.Rand = rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
 	}
 	if cfg.Peers != nil {
 		cfg.Peers.Open(h.Post)
+	}
+	if peers, ok := cfg.Peers.(interface{ DeliverWith(func(...broker.Event)) }); ok {
+		peers.DeliverWith(h.Deliver)
 	}
 	h.io = startIO(h)
 	h.objects = newObjectTasks(h)
@@ -173,95 +181,6 @@ func (h *Host) Done() <-chan struct{} { return h.done }
 func (h *Host) Wait() error {
 	<-h.done
 	return h.stopErr
-}
-
-// loop is the event loop. Each round flushes the output of the previous one, waits for events or for the
-// node's next timer, and steps the node through all events that have arrived. It returns once the node has
-// stopped or a goroutine of the host has panicked. The node sees a cached time, which clock.refresh updates
-// from the system clock and returns.
-func (h *Host) loop(newNode func(broker.Env) Node) {
-	defer h.recoverCrash("loop")
-	defer h.inbox.close()
-	h.clock.refresh()
-	node := newNode(h.env())
-	publisher, _ := node.(Publisher)
-	var events []broker.Event
-	for {
-		h.flush()
-		if h.stopped || h.crashError() != nil {
-			return
-		}
-		events = h.waitForEvents(node, events)
-		h.stepAll(node, events)
-		if !h.stopped && node.NextWake() <= h.clock.refresh() {
-			node.Step(broker.Wake{})
-		}
-		if publisher != nil {
-			publisher.Publish()
-		}
-	}
-}
-
-// stepAll passes events to the node until it stops. It clears each element, so that the reused slice retains no memory.
-func (h *Host) stepAll(node Node, events []broker.Event) {
-	shared := 0 // how many more quick events may share the last reading of the clock
-	for i, ev := range events {
-		if h.stopped {
-			return
-		}
-		events[i] = nil
-		if quick := isQuick(ev); quick && shared > 0 {
-			shared--
-		} else if h.clock.refresh(); quick {
-			shared = maxSharedReadings
-		} else {
-			shared = 0
-		}
-		if inspect, ok := ev.(inspection); ok { // posted by Inspect or Pause, and not for the node
-			inspect.run()
-		} else {
-			node.Step(ev)
-		}
-	}
-}
-
-// maxSharedReadings bounds how many quick events follow one reading of the clock. That reading is still later than
-// the arrival of each.
-const maxSharedReadings = 256
-
-// isQuick reports whether an event is a job's result or a Produce request, which take about a microsecond.
-func isQuick(ev broker.Event) bool {
-	switch ev := ev.(type) {
-	case broker.Request:
-		_, isProduce := ev.Body.(*kmsg.ProduceRequest)
-		return isProduce
-	case broker.JobDone:
-		return true
-	}
-	return false
-}
-
-// waitForEvents returns the queued events, reusing the memory of spare. If there are none, it waits for one
-// until the node's next timer is due, and counts the wait as idle time.
-func (h *Host) waitForEvents(node Node, spare []broker.Event) []broker.Event {
-	idleSince := clock.Never
-	events := h.inbox.take(spare, func() (now, deadline clock.Instant) { // called only if no event is queued
-		idleSince = h.clock.refresh()
-		return idleSince, node.NextWake()
-	})
-	if idleSince != clock.Never {
-		h.idleTime += h.clock.refresh().Sub(idleSince)
-	}
-	return events
-}
-
-// flush queues the jobs and sends the responses of the steps since its last call. The jobs of
-// a stopped node are not run.
-func (h *Host) flush() {
-	if !h.stopped {
-		h.io.flush()
-	}
-	h.cfg.Network.Flush()
 }
 
 // recoverCrash stops the node if the calling goroutine is panicking. It must be deferred.

@@ -5,11 +5,11 @@ package host
 // event (postResults).
 //
 // Every job has a job.Lane, which is its class of I/O, such as log writes or background work. Reads run in
-// any order on a shared pool of workers. Every other lane has one ordered queue and one worker per data
+// any order on a shared pool of workers. Every other lane has one ordered queue per data
 // directory, so that a slow disk does not delay writes to the others.
 //
 // The lane job.Logs is pipelined. Its appends are combined into commit groups, which are writes that share
-// one sync. While one group awaits its sync, the worker writes the next.
+// one sync. While one group awaits its sync, another worker writes the next.
 //
 // Background work yields to appends: if it slows them down, the directory's job.Pacer delays the result of each
 // background job, and with it the job that would follow.
@@ -43,10 +43,14 @@ type orderedQueue struct {
 	dir       job.Dir
 	submitted []job.Job // in the current batch of steps; owned by the event loop
 
-	mu       sync.Mutex
-	runnable sync.Cond
-	queue    job.Queue
-	closed   bool
+	mu        sync.Mutex
+	runnable  sync.Cond
+	queue     job.Queue
+	taken     bool // a worker has taken jobs, and neither run nor begun them
+	available int  // workers that are not syncing a commit group; at least one
+	closed    bool
+
+	lastDone chan struct{} // closed when the newest commit group has finished; owned by the worker that set taken
 }
 
 // readQueue holds the jobs of job.Reads, which several workers take one at a time.
@@ -67,7 +71,8 @@ func startIO(h *Host) *ioQueues {
 	for dir := range s.runners {
 		// job.Reads is the last lane, so this ranges over all the ordered ones.
 		for lane := range job.Reads {
-			q := &orderedQueue{dir: job.Dir(dir)}
+			q := &orderedQueue{dir: job.Dir(dir), available: 1, lastDone: make(chan struct{})}
+			close(q.lastDone)
 			q.runnable.L = &q.mu
 			s.ordered[dir][lane] = q
 			s.workers.Go(func() { s.runOrdered(q, lane) })
@@ -141,6 +146,7 @@ func (s *ioQueues) stop() {
 	for dir := range s.ordered {
 		for _, q := range s.ordered[dir] {
 			q.update(func() { q.closed = true })
+			q.runnable.Broadcast()
 		}
 	}
 	s.reads.mu.Lock()
@@ -150,11 +156,11 @@ func (s *ioQueues) stop() {
 	s.workers.Wait()
 }
 
-// update changes the queue under its lock, and wakes the worker if it has something to do.
+// update changes the queue under its lock, and wakes a worker if it has something to do.
 func (q *orderedQueue) update(change func()) {
 	q.mu.Lock()
 	change()
-	wake := q.closed || q.queue.Runnable()
+	wake := !q.taken && q.queue.Runnable()
 	q.mu.Unlock()
 	if wake {
 		q.runnable.Signal()
@@ -166,23 +172,22 @@ func (q *orderedQueue) take() []job.Job {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for !q.closed {
-		if !q.queue.Runnable() {
+		if q.taken || !q.queue.Runnable() {
 			q.runnable.Wait()
 			continue
 		}
 		if jobs := q.queue.Take(); len(jobs) > 0 {
+			q.taken = true
 			return jobs
 		}
 	}
 	return nil
 }
 
-// runOrdered is the only worker of an ordered queue. It takes all queued jobs, and either begins a commit
+// runOrdered is a worker of an ordered queue. It takes all queued jobs, and either begins a commit
 // group with the first of them, or runs them all to completion.
 func (s *ioQueues) runOrdered(q *orderedQueue, lane job.Lane) {
 	defer s.host.recoverCrash("I/O queue")
-	lastDone := make(chan struct{}) // closed when the newest commit group has finished
-	close(lastDone)
 	for jobs := q.take(); jobs != nil; jobs = q.take() {
 		var group CommitGroup
 		var rest []job.Job // the jobs that are not part of the group
@@ -191,28 +196,36 @@ func (s *ioQueues) runOrdered(q *orderedQueue, lane job.Lane) {
 		}
 		if group == nil {
 			s.runAlone(q, jobs)
-			continue
+			q.update(func() { q.taken = false })
+		} else {
+			s.commit(q, group, rest)
 		}
-
-		// An early result tells the node that an append is readable, though not yet durable. Began counts the
-		// group against the queue's limits on groups in flight, and puts rest back in the queue.
-		s.postResults(q.dir, group.Early())
-		q.update(func() { q.queue.Began(group.Large(), rest) })
-
-		// Sync on another goroutine, so that this one can begin the next group. The syncs overlap, but each
-		// group finishes only after its predecessor.
-		previousDone := lastDone
-		done := make(chan struct{})
-		lastDone = done
-		s.workers.Go(func() {
-			defer s.host.recoverCrash("commit group")
-			defer close(done)
-			group.SyncSegments()
-			<-previousDone
-			s.postResults(q.dir, group.Finish())
-			q.update(q.queue.Finished)
-		})
 	}
+}
+
+// commit syncs a group that has begun, while another worker may begin the next. The syncs overlap, but each group
+// finishes only after its predecessor. So a queue gets at most one worker more than job.MaxInFlightCommits.
+func (s *ioQueues) commit(q *orderedQueue, group CommitGroup, rest []job.Job) {
+	// An early result tells the node that an append is readable, though not yet durable.
+	s.postResults(q.dir, group.Early())
+	previousDone, done := q.lastDone, make(chan struct{})
+	q.lastDone = done
+	defer close(done)
+	q.update(func() {
+		q.queue.Began(group.Large(), rest) // counts the group as in flight, and puts rest back in the queue
+		q.taken = false
+		if q.available--; q.available == 0 {
+			q.available++
+			s.workers.Go(func() { s.runOrdered(q, job.Logs) })
+		}
+	})
+	group.SyncSegments()
+	<-previousDone
+	s.postResults(q.dir, group.Finish())
+	q.update(func() {
+		q.queue.Finished()
+		q.available++
+	})
 }
 
 // runAlone runs jobs that must not overlap with a commit group. If one is in flight, the jobs go back into the queue
@@ -288,5 +301,5 @@ func (s *ioQueues) postResults(dir job.Dir, results []job.Result) {
 		r.Dir = dir
 		events[i] = broker.JobDone{Result: r}
 	}
-	s.host.inbox.post(events)
+	s.host.Deliver(events...)
 }

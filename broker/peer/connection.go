@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/socket"
 	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
@@ -53,10 +54,10 @@ func (l *link) connect(ctx context.Context, onUp func()) error {
 		conn.Close()
 		writeResult <- err
 	}()
-	err = l.read(bufio.NewReaderSize(conn, readBufferBytes), onUp)
+	err = l.read(bufio.NewReaderSize(socket.NewReader(conn), readBufferBytes), onUp)
 	conn.Close()
 	l.mu.Lock()
-	l.conn = nil
+	l.conn, l.idleSocket, l.unsent = nil, nil, nil
 	l.mu.Unlock()
 	l.writable.Signal() // a waiting writer sees that l.conn is nil, and ends
 	// If the read failed only because the writer closed the connection, the writer's error is the cause.
@@ -90,7 +91,7 @@ func (l *link) read(in *bufio.Reader, onUp func()) (err error) {
 		case transport.NeedDecode:
 			err = l.decode()
 		default:
-			err = l.step(onUp)
+			err = l.step(in.Buffered() > 0, onUp)
 		}
 	}
 	return err
@@ -129,15 +130,17 @@ func (l *link) decode() (err error) {
 
 // step has the state machine process what was read. If that completes a response, it posts the reply to the
 // node. If it completes the handshake, it wakes the writer and calls onUp.
-func (l *link) step(onUp func()) error {
+func (l *link) step(moreInput bool, onUp func()) error {
 	l.mu.Lock()
 	wasUp := l.state.Up()
 	reply, err := l.state.Step(l.client.now())
 	isUp := l.state.Up()
 	l.updateReadDeadline()
 	l.mu.Unlock()
-	if reply != nil {
+	if reply != nil && moreInput { // let the responses share a round of the event loop
 		l.client.post(reply)
+	} else if reply != nil {
+		l.client.deliver(reply)
 	} else if isUp && !wasUp {
 		l.writable.Signal()
 		onUp()
@@ -145,30 +148,51 @@ func (l *link) step(onUp func()) error {
 	return err
 }
 
-// takeRequests waits for requests to write, and returns them in the memory of its argument. It returns nil once the
-// reader has ended.
-func (l *link) takeRequests(requests []transport.Request) []transport.Request {
+// writeDirectly writes a small request of the control or fetch link without waking the writer, and reports whether
+// the socket has taken all of it. The requests of other links come in bursts, which the writer joins. The caller holds mu.
+func (l *link) writeDirectly() bool {
+	if l.idleSocket == nil || l.kind > wire.LinkFetch || l.state.QueuedBytes() > socket.MaxWriteBytes {
+		return false
+	}
+	buf := l.unsent
+	for _, r := range l.state.Take(nil) {
+		buf = r.AppendTo(buf)
+	}
+	l.unsent = append(buf[:0], socket.TryWrite(l.idleSocket, buf)...)
+	if len(l.unsent) > 0 {
+		l.idleSocket = nil
+	}
+	return len(l.unsent) == 0
+}
+
+// takeRequests waits for something to write: the rest of a direct write, or else requests, which it returns in the
+// memory of spare. It returns neither once the reader has ended.
+func (l *link) takeRequests(spare []transport.Request) (unsent []byte, requests []transport.Request) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for l.conn != nil {
-		requests = l.state.Take(requests)
-		if len(requests) > 0 {
-			return requests
+		if len(l.unsent) > 0 {
+			unsent, l.unsent = l.unsent, nil
+			return unsent, nil
 		}
+		if spare = l.state.Take(spare); len(spare) > 0 {
+			return nil, spare
+		}
+		l.idleSocket = socket.Raw(l.conn)
 		l.writable.Wait()
+		l.idleSocket = nil
 	}
-	return nil
+	return nil, nil
 }
 
 // write encodes and sends queued requests until the connection ends.
 func (l *link) write(conn net.Conn) error {
 	var buf []byte
-	for requests := l.takeRequests(nil); requests != nil; requests = l.takeRequests(requests) {
-		for i, r := range requests {
-			// Gather encoded requests until the buffer is large enough or this is the last one.
-			buf = r.AppendTo(buf)
-			if len(buf) < writeBatchBytes && i < len(requests)-1 {
-				continue
+	for unsent, requests := l.takeRequests(nil); len(unsent)+len(requests) > 0; unsent, requests = l.takeRequests(requests) {
+		buf = append(buf, unsent...)
+		for rest := requests; len(buf)+len(rest) > 0; {
+			for ; len(rest) > 0 && len(buf) < writeBatchBytes; rest = rest[1:] {
+				buf = rest[0].AppendTo(buf)
 			}
 			if err := conn.SetWriteDeadline(time.Now().Add(l.client.cfg.CallTimeout)); err != nil {
 				return err

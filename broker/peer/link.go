@@ -31,10 +31,12 @@ type link struct {
 
 	mu           sync.Mutex
 	state        *transport.Link
-	conn         net.Conn      // nil while disconnected
-	readDeadline clock.Instant // conn's read deadline
-	writable     sync.Cond     // wakes the writer, or run before the first dial
-	interrupt    *time.Timer   // ends the context of the latest backoff or dial; nil before the first
+	conn         net.Conn        // nil while disconnected
+	idleSocket   syscall.RawConn // that of conn while the writer waits, if it is plain TCP; otherwise nil
+	unsent       []byte          // what writeDirectly has left for the writer
+	readDeadline clock.Instant   // conn's read deadline
+	writable     sync.Cond       // wakes the writer, or run before the first dial
+	interrupt    *time.Timer     // ends the context of the latest backoff or dial; nil before the first
 	failure      linkFailure
 
 	// lastLoggedErr is the last connection error that was logged, at loggedAt. Only run uses them.
@@ -50,16 +52,17 @@ func newLink(c *Client, to wire.Peer, kind wire.Link, dialer *peerDialer) *link 
 	return l
 }
 
-// call queues a request for the writer. If the link is down or full, it posts the failure to the node
+// call writes a request, or queues it for the writer. If the link is down or full, it posts the failure to the node
 // instead.
 func (l *link) call(id broker.CallID, req kmsg.Request) {
 	l.mu.Lock()
 	failure := l.state.Call(id, req, l.client.now())
 	l.updateReadDeadline()
+	written := failure == nil && l.writeDirectly()
 	l.mu.Unlock()
 	if failure != nil {
 		l.client.post(failure)
-	} else {
+	} else if !written {
 		l.writable.Signal()
 	}
 }

@@ -30,6 +30,7 @@ type Client struct {
 	self      wire.PeerHello
 	log       *slog.Logger
 	post      func(...broker.Event)
+	deliver   func(...broker.Event)
 	start     time.Time // instant zero
 	duplicate duplicateNode
 	handshake Handshake // or nil
@@ -77,8 +78,12 @@ func (c *Client) SetDialer(dial func(ctx context.Context, network, addr string) 
 // Call. post must not block.
 func (c *Client) Open(post func(...broker.Event)) {
 	assert.That(c.post == nil, "peer: opened twice")
-	c.post = post
+	c.post, c.deliver = post, post
 }
+
+// DeliverWith sets the function that receives responses in place of Open's, and may run the node's event loop.
+// It must be called after Open and before SetPeers.
+func (c *Client) DeliverWith(deliver func(...broker.Event)) { c.deliver = deliver }
 
 // SetPeers implements broker.Peers.
 func (c *Client) SetPeers(peers []wire.Peer) {

@@ -309,7 +309,7 @@ func (b *Broker) serve(ctx context.Context, l tcp.Listener, log *slog.Logger) {
 		case <-ctx.Done():
 		}
 	}
-	if err := b.server.ServeListener(l, b.host.Post); !errors.Is(err, tcp.ErrClosed) {
+	if err := b.server.ServeListener(l, b.host.Deliver); !errors.Is(err, tcp.ErrClosed) {
 		log.Error("listener failed", slog.String("listener", l.Acceptor.Addr().String()), slog.Any("err", err))
 	}
 }

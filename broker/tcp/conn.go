@@ -55,7 +55,9 @@ type conn struct {
 	state    *transport.Conn
 	auth     authentication
 	closed   bool
-	counted  bool      // in Server.byAddress
+	counted  bool // in Server.byAddress
+	sender   sender
+	handover handover  // for the writer
 	writable sync.Cond // wakes the writer
 	resumed  sync.Cond // wakes the reader
 

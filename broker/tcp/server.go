@@ -26,6 +26,7 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/access/audit"
+	"github.com/pawlbroker/pawl/broker/internal/socket"
 	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -68,6 +69,7 @@ type Server struct {
 	released []wire.Caller // arguments of Release
 	replies  []reply       // arguments of Reply
 	writable []*conn       // connections whose writers Flush must wake
+	direct   directWriter
 }
 
 func (s *Server) now() clock.Instant { return clock.Instant(time.Since(s.start)) }
@@ -107,7 +109,7 @@ func New(cfg Config, log *slog.Logger) (*Server, error) {
 }
 
 // Serve accepts client connections on l and passes their requests to post, which must not
-// block. When the server is shut down or closed, it closes l and returns ErrClosed. It may
+// block, but may call Reply and Flush. When the server is shut down or closed, it closes l and returns ErrClosed. It may
 // be called for several listeners, all with the same post.
 func (s *Server) Serve(l *net.TCPListener, post func(...broker.Event)) error {
 	return s.ServeListener(Listener{Socket: l}, post)
@@ -182,18 +184,18 @@ func (s *Server) ServeListener(cfg Listener, post func(...broker.Event)) error {
 // acceptRetryDelay is the delay before Accept is retried, so that descriptors can be freed.
 const acceptRetryDelay = 10 * time.Millisecond
 
-// newConn returns a connection for socket, and the description of it that the state machine needs.
-func (s *Server) newConn(socket net.Conn, l *listener) (c *conn, endpoint transport.Endpoint, err error) {
+// newConn returns a connection for accepted, and the description of it that the state machine needs.
+func (s *Server) newConn(accepted net.Conn, l *listener) (c *conn, endpoint transport.Endpoint, err error) {
 	c = &conn{
-		server: s, listener: l, socket: socket, stream: socket, stopping: l.stopping, isPeer: l.Self != nil,
-		in: bufio.NewReaderSize(socket, readBufferBytes), readDeadline: clock.Never,
+		server: s, listener: l, socket: accepted, stream: accepted, stopping: l.stopping, isPeer: l.Self != nil,
+		in: bufio.NewReaderSize(socket.NewReader(accepted), readBufferBytes), readDeadline: clock.Never,
 	}
 	c.writable.L, c.resumed.L = &s.mu, &s.mu
-	if tcp, ok := socket.(*net.TCPConn); ok {
+	if tcp, ok := accepted.(*net.TCPConn); ok {
 		c.tcp = tcp
 		c.raw, err = tcp.SyscallConn()
 	}
-	if addr, ok := socket.RemoteAddr().(*net.TCPAddr); ok {
+	if addr, ok := accepted.RemoteAddr().(*net.TCPAddr); ok {
 		c.address = addr.IP.String()
 	}
 	endpoint = transport.Endpoint{
@@ -207,7 +209,7 @@ func (s *Server) newConn(socket net.Conn, l *listener) (c *conn, endpoint transp
 		PeerConnected: l.PeerConnected,
 	}
 	// Without an advertised address, use the one that the client connected to.
-	if addr, ok := socket.LocalAddr().(*net.TCPAddr); ok && l.Port == 0 {
+	if addr, ok := accepted.LocalAddr().(*net.TCPAddr); ok && l.Port == 0 {
 		endpoint.Host, endpoint.Port = addr.IP.String(), int32(addr.Port)
 	}
 	return c, endpoint, err
@@ -279,14 +281,16 @@ func (s *Server) Reply(to wire.Caller, resp wire.Response) {
 // so Flush may reuse it. Only the event loop calls it.
 func (s *Server) Release(c wire.Caller) { s.released = append(s.released, c) }
 
-// Flush hands the responses to their connections and wakes each writer once.
+// Flush hands the responses to their connections and writes them, or wakes each writer once.
 func (s *Server) Flush() {
 	if len(s.replies)+len(s.released) == 0 {
 		return
 	}
 	s.deliver()
 	for _, c := range s.writable {
-		c.writable.Signal()
+		if len(s.writable) > maxDirectWrites || !c.writeDirectly() {
+			c.writable.Signal()
+		}
 	}
 	clear(s.writable)
 	clear(s.replies)

@@ -40,14 +40,14 @@ func (c *conn) write() {
 	defer c.server.workers.Done()
 	defer c.close()
 	w := writer{conn: c}
-	for responses := c.takeResponses(nil); len(responses) > 0; responses = c.takeResponses(responses) {
-		err := w.send(responses)
-		c.server.mu.Lock()
-		mustClose := c.state.Sent(responses) // a response may ask to close the connection
-		c.server.wakeReadersAndUnlock()
-		if c.stopping.Load() {
-			c.resumed.Signal() // during a shutdown, the reader waits in drain for the responses to be sent
+	for next := c.takeResponses(nil); len(next.responses) > 0; next = c.takeResponses(next.responses) {
+		var err error
+		if next.unsent != nil {
+			err = w.writeChunks(next.unsent, false /* more */)
+		} else {
+			err = w.send(next.responses)
 		}
+		mustClose := c.sent(next.responses) // a response may ask to close the connection
 		if err != nil {
 			c.server.log.Debug("failed to send response", slog.String("address", c.socket.RemoteAddr().String()), slog.Any("err", err))
 			// The disk failed to read a region, which the node must learn.
@@ -61,15 +61,35 @@ func (c *conn) write() {
 	}
 }
 
-// takeResponses waits for responses to send, and returns them in the memory of spare. It returns none once the
+// takeResponses waits for responses to send, and may return them in the memory of spare. It returns none once the
 // connection is closed.
-func (c *conn) takeResponses(spare []transport.Response) []transport.Response {
+func (c *conn) takeResponses(spare []transport.Response) (next handover) {
 	c.server.mu.Lock()
 	defer c.server.mu.Unlock()
-	for !c.state.Writable() && !c.closed {
+	c.sender = noSender
+	for c.sender == loopSends || c.sender == noSender && !c.state.Writable() && !c.closed {
 		c.writable.Wait()
 	}
-	return c.state.Take(spare)
+	if c.sender == noSender {
+		c.sender = writerSends
+		return handover{responses: c.state.Take(spare)}
+	}
+	next, c.handover = c.handover, handover{}
+	return next
+}
+
+// sent releases responses, and reports whether they were the connection's last.
+func (c *conn) sent(responses []transport.Response) (last bool) {
+	for i := range responses {
+		c.server.pool.put(responses[i].Reusable())
+	}
+	c.server.mu.Lock()
+	last = c.state.Sent(responses)
+	c.server.wakeReadersAndUnlock()
+	if c.stopping.Load() {
+		c.resumed.Signal() // during a shutdown, the reader waits in drain for the responses to be sent
+	}
+	return last
 }
 
 // writer sends the responses of one connection.
@@ -80,8 +100,7 @@ type writer struct {
 	deadline time.Time  // the socket's write deadline
 }
 
-// send encodes responses and writes them, several at a time. It then returns the buffers of their Produce
-// requests to the pool.
+// send encodes responses and writes them, several at a time.
 func (w *writer) send(responses []transport.Response) error {
 	for i := range responses {
 		err := responses[i].AppendTo(&w.frame)
@@ -91,9 +110,6 @@ func (w *writer) send(responses []transport.Response) error {
 		if err != nil {
 			return err
 		}
-	}
-	for i := range responses {
-		w.conn.server.pool.put(responses[i].Reusable())
 	}
 	return nil
 }

@@ -97,6 +97,9 @@ func (l *Link) Up() bool { return l.state == linkUp }
 // InFlight returns the number of requests that await a response.
 func (l *Link) InFlight() int { return len(l.calls) }
 
+// QueuedBytes returns roughly the size of the requests that Take would return.
+func (l *Link) QueuedBytes() int { return l.queue.bytes }
+
 // Duplicate returns the address of another process with this node's id, if the
 // peer reported one in the last handshake.
 func (l *Link) Duplicate() string { return l.duplicateAddress }

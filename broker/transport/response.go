@@ -24,6 +24,9 @@ type Response struct {
 	response wire.Response
 }
 
+// Content returns the response as the node has given it.
+func (r *Response) Content() wire.Response { return r.response }
+
 // AppendTo encodes the response. It adds nothing for a request that gets none.
 func (r *Response) AppendTo(f *wire.Frame) error {
 	token, raw := r.response.Body.(rawToken)

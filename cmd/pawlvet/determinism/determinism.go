@@ -44,7 +44,7 @@ var Analyzer = &analysis.Analyzer{
 // they do real I/O. The schema formats are exempt because users' schemas and records have floating-point numbers,
 // and their libraries start goroutines. They never run on the event loop, and neither does their memory budget.
 var exemptPackages = []string{
-	"broker/host", "broker/tcp", "broker/peer", "broker/standalone", "broker/admin",
+	"broker/host", "broker/tcp", "broker/peer", "broker/internal/socket", "broker/standalone", "broker/admin",
 	"broker/internal/httpproxy", "broker/internal/registry/registryhttp", "broker/internal/registry/schemas", "broker/internal/web",
 	"broker/internal/monitoring/history", "broker/internal/scripttest", "broker/security",
 	"internal/descriptors", "internal/kclient/franz", "internal/longtest", "internal/memory",

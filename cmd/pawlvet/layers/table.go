@@ -40,6 +40,7 @@ var layers = []layer{
 	{"simulator", `sim/...`},
 	// Real time, sockets, files and processes.
 	{hostLayer, `broker/host/... broker/peer/... broker/security/... broker/standalone/... broker/tcp/... internal/descriptors
+		broker/internal/socket
 		internal/kclient/franz internal/longtest internal/objstore/azure internal/objstore/backend/... internal/objstore/internal/transfer
 		internal/ports internal/process internal/procstat internal/rudehttp maelstrom/... workloads/kafkaclient workloads/load/...`},
 	{"HTTP servers", `broker/admin/... broker/internal/httpproxy/... broker/internal/registry/registryhttp

@@ -1,0 +1,148 @@
+package host
+
+// The event loop works in rounds, and one goroutine at a time runs it. That is usually its own. But waking a goroutine
+// costs more than handling a small request, so a goroutine that has an event for an idle node runs that round itself.
+
+import (
+	"runtime"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+)
+
+// loop is the event loop's goroutine. It returns once the node has stopped or a goroutine of the host has panicked.
+func (h *Host) loop(newNode func(broker.Env) Node) {
+	defer h.recoverCrash("loop")
+	defer h.inbox.close()
+	defer h.timer.Stop()
+	h.clock.refresh()
+	h.node = newNode(h.env())
+	h.flush()
+	var events []broker.Event
+	for !h.ended() {
+		if h.release() {
+			h.awaitWork()
+		}
+		events = h.inbox.take(events)
+		h.round(events)
+		clear(events)
+	}
+}
+
+func (h *Host) ended() bool { return h.stopped || h.crashError() != nil }
+
+// awaitWork waits until the loop passes to its own goroutine.
+func (h *Host) awaitWork() {
+	select {
+	case <-h.inbox.wake:
+		// The scheduler runs a woken goroutine next, so the loop would take the events of one connection at a time. Letting
+		// the other runnable readers post first spreads the cost of a round, and of its cold caches, over more events.
+		runtime.Gosched()
+	case <-h.timer.C:
+		h.inbox.interrupt()
+		<-h.inbox.wake
+	}
+}
+
+// Deliver is Post for a goroutine that can spare the time of one round, and holds no lock that the node's Env needs.
+// If the node is idle, it has handled the events when Deliver returns.
+func (h *Host) Deliver(events ...broker.Event) {
+	if !h.inbox.borrow(len(events)) {
+		h.inbox.post(events)
+	} else if released := h.borrowedRound(events); !released {
+		h.inbox.wake <- struct{}{}
+	}
+}
+
+func (h *Host) borrowedRound(events []broker.Event) (released bool) {
+	defer h.recoverCrash("loop")
+	h.round(events)
+	return !h.ended() && h.release()
+}
+
+// round steps the node through events and its due timers, and flushes its output. The node sees a cached time, which
+// clock.refresh updates from the system clock and returns.
+func (h *Host) round(events []broker.Event) {
+	if h.ended() {
+		return
+	}
+	if h.idleSince != 0 {
+		h.idleTime += h.clock.refresh().Sub(h.idleSince)
+		h.idleSince = 0
+	}
+	h.stepAll(events)
+	if !h.stopped && h.node.NextWake() <= h.clock.refresh() {
+		h.node.Step(broker.Wake{})
+	}
+	if publisher, ok := h.node.(Publisher); ok {
+		publisher.Publish()
+	}
+	h.flush()
+}
+
+// release sets the node's next timer and makes the loop idle. It reports false if another round is due instead.
+func (h *Host) release() bool {
+	if h.inbox.hasWork() {
+		return false
+	}
+	now, next := h.clock.refresh(), h.node.NextWake()
+	if next <= now {
+		return false
+	}
+	// Setting a timer may wake another thread, so it is only ever moved earlier. An outdated one causes an empty round.
+	if next != clock.Never && (next < h.timerAt || h.timerAt <= now) {
+		h.timerAt = next
+		h.timer.Reset(next.Sub(now))
+	}
+	h.idleSince = now
+	return h.inbox.release()
+}
+
+// stepAll passes events to the node until it stops.
+func (h *Host) stepAll(events []broker.Event) {
+	shared := 0 // how many more quick events may share the last reading of the clock
+	for _, ev := range events {
+		if h.stopped {
+			return
+		}
+		if quick := isQuick(ev); quick && shared > 0 {
+			shared--
+		} else if h.clock.refresh(); quick {
+			shared = maxSharedReadings
+		} else {
+			shared = 0
+		}
+		if inspect, ok := ev.(inspection); ok { // posted by Inspect or Pause, and not for the node
+			inspect.run()
+		} else {
+			h.node.Step(ev)
+		}
+	}
+}
+
+// maxSharedReadings bounds how many quick events follow one reading of the clock. That reading is still later than
+// the arrival of each.
+const maxSharedReadings = 256
+
+// isQuick reports whether an event is a job's result or a Produce request, which take about a microsecond.
+func isQuick(ev broker.Event) bool {
+	switch ev := ev.(type) {
+	case broker.Request:
+		_, isProduce := ev.Body.(*kmsg.ProduceRequest)
+		return isProduce
+	case broker.JobDone:
+		return true
+	}
+	return false
+}
+
+// flush queues the jobs and sends the responses of the steps since its last call. The jobs of
+// a stopped node are not run.
+func (h *Host) flush() {
+	if !h.stopped {
+		h.io.flush()
+	}
+	h.cfg.Network.Flush()
+}
