@@ -31,6 +31,9 @@ func (n *Node) wakeMembership(now clock.Instant) {
 		c.controller.Resign(now, &c.controllerOut)
 	}
 	c.membership.Wake(now, &c.membershipOut)
+	if tick := n.Quorum().NextWake(); tick > now {
+		n.cluster.membership.AlignHeartbeat(tick, n.cfg.Quorum.Tick)
+	}
 }
 
 // flushMembership sends the membership's requests and acts on its events: a new lease, a completed registration, the

@@ -65,7 +65,8 @@ func TestEventsOfOneGoroutineStayInOrder(t *testing.T) {
 	for conn := range uint64(posters) {
 		go func() {
 			for seq := range uint64(each) {
-				h.Post(broker.Request{Caller: wire.Caller{Conn: conn, Seq: seq}})
+				post := [...]func(...broker.Event){h.Post, h.Deliver, h.Deliver}[seq%3]
+				post(broker.Request{Caller: wire.Caller{Conn: conn, Seq: seq}})
 			}
 		}()
 	}
@@ -186,16 +187,11 @@ func TestFailedAssertionEndsTheNodeWithAnError(t *testing.T) {
 	}
 }
 
-func TestNudgeBeforeTheLoopFallsAsleepIsNotLost(t *testing.T) {
+func TestInterruptBeforeTheLoopFallsAsleepIsNotLost(t *testing.T) {
 	q := inbox{wake: make(chan struct{}, 1)}
-	never := func() (now, wake clock.Instant) { return 0, clock.Never }
 	q.interrupt() // an I/O queue crashed just after the loop had checked
-	if events := q.take(nil, never); len(events) != 0 {
-		t.Errorf("%v", events)
-	}
-	falling := func() (now, wake clock.Instant) { q.interrupt(); return 0, clock.Never }
-	if events := q.take(nil, falling); len(events) != 0 {
-		t.Errorf("%v", events)
+	if q.release() {
+		t.Error("the loop became idle")
 	}
 }
 

@@ -326,6 +326,14 @@ func (m *Member) NextWake() clock.Instant {
 	return min(m.nextSendAt, m.releaseAt, m.leaseLog.checkAt, m.upgradeNoticeAt)
 }
 
+// AlignHeartbeat brings the next heartbeat forward to a time at which the node wakes anyway, if that recurs at the
+// heartbeat interval.
+func (m *Member) AlignHeartbeat(wake clock.Instant, period time.Duration) {
+	if period == m.cfg.HeartbeatEvery && m.joined && m.nextSendAt != clock.Never && m.nextSendAt.Sub(wake) < period {
+		m.nextSendAt = min(m.nextSendAt, wake)
+	}
+}
+
 // SetController sets the active controller, which may be metadata.NoNode.
 func (m *Member) SetController(node metadata.NodeID, now clock.Instant, out *Out) {
 	if node == m.controller {

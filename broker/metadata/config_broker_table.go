@@ -313,7 +313,7 @@ var effectiveBrokerConfigs = []*ConfigDef{
 	{Name: "replica.fetch.min.bytes", Type: IntConfig, Default: "1", Check: atLeast(0), ReadOnly: true,
 		Doc: "Minimum bytes that a follower's fetch waits for."},
 	{Name: "replica.fetch.response.max.bytes", Type: IntConfig, Default: "10485760", Check: atLeast(0), ReadOnly: true,
-		Doc: "Maximum size of the response to a follower's fetch, in bytes."},
+		Doc: "Maximum bytes of records on their way from one leader to this follower, except for one larger batch."},
 	{Name: "replica.fetch.wait.max.ms", Type: IntConfig, Default: "500", Check: atLeast(0), ReadOnly: true,
 		Doc: "Maximum wait of a follower's fetch, in milliseconds."},
 	{Name: "replica.lag.time.max.ms", Type: LongConfig, Default: "30000", Check: atLeast(1), ReadOnly: true,

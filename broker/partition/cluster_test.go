@@ -35,6 +35,7 @@ type cluster struct {
 	callers map[wire.Caller]call
 	seq     uint64
 	sb      strings.Builder
+	link    *streamLink // if set, it carries the fetches
 }
 
 // member is one node.
@@ -147,7 +148,9 @@ func (c *cluster) act(n *member, out *Out) {
 // reply carries an answer back.
 func (c *cluster) reply(n *member, r Reply) {
 	from := c.callers[r.Caller]
-	delete(c.callers, r.Caller)
+	if !wire.IsPartial(r.Response.Body) {
+		delete(c.callers, r.Caller)
+	}
 	if from.from == wire.NoPeer {
 		fmt.Fprintf(&c.sb, "%d: reply to %d: %s\n", n.id, r.Caller.Seq, c.describe(r.Response))
 		return
@@ -161,6 +164,10 @@ func (c *cluster) reply(n *member, r Reply) {
 		c.t.Fatal(err)
 	}
 	f := resp.(*wire.Fetched)
+	if c.link != nil {
+		c.link.responses = append(c.link.responses, streamResponse{from.seq, f})
+		return
+	}
 	fmt.Fprintf(&c.sb, "%d answers %d:%s\n", n.id, from.from, fetchedText(f))
 	to := c.nodes[from.from]
 	var fo fetcher.Out

@@ -66,6 +66,7 @@ func (q *Quorum) finishReady(ready *raft.Ready, out *Out) {
 		q.applyEntry(e, out)
 	}
 	q.reads.complete(ready.ReadStates, out)
+	q.sender.readConfirmed = q.sender.readConfirmed || len(ready.ReadStates) > 0
 	for _, m := range ready.Messages {
 		q.sender.send(m, out)
 	}

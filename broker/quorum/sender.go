@@ -2,6 +2,9 @@ package quorum
 
 import "go.etcd.io/raft/v3/raftpb"
 
+// minTicksToSkip is the lowest election timeout at which heartbeats may be two ticks apart.
+const minTicksToSkip = 8
+
 // sender turns raft's outgoing messages into Messages.
 type sender struct {
 	self      *localNode
@@ -9,9 +12,15 @@ type sender struct {
 	election  *election
 
 	heartbeatSent map[uint64]bool // the learners that were sent a heartbeat since the last tick
+	// readConfirmed is set if a read has been confirmed since the last tick, so that all members were sent a heartbeat.
+	readConfirmed bool
+	skipsTick     bool // the latest tick needs no heartbeats of its own
 }
 
-func (s *sender) tick() { clear(s.heartbeatSent) }
+func (s *sender) tick() {
+	clear(s.heartbeatSent)
+	s.skipsTick, s.readConfirmed = s.readConfirmed && s.self.cfg.ElectionTicks >= minTicksToSkip, false
+}
 
 // send adds one of raft's messages to out.
 func (s *sender) send(m *raftpb.Message, out *Out) {
@@ -24,7 +33,8 @@ func (s *sender) send(m *raftpb.Message, out *Out) {
 			s.election.voteGranted() // delays this node's own campaign
 		}
 	case raftpb.MsgHeartbeat:
-		if !s.admitHeartbeat(m.GetTo()) {
+		isForRead := len(m.GetContext()) > 0
+		if s.skipsTick && !isForRead || !s.admitHeartbeat(m.GetTo()) {
 			return
 		}
 	case raftpb.MsgSnap:

@@ -93,7 +93,7 @@ func open(t testing.TB, cfg Config, on func(broker.Env, broker.Event)) *door {
 	}
 	d.addr = l.Addr().String()
 	served := make(chan error, 1)
-	go func() { served <- s.Serve(l, d.host.Post) }()
+	go func() { served <- s.Serve(l, d.host.Deliver) }()
 	t.Cleanup(func() {
 		s.Close()
 		if err := <-served; !errors.Is(err, ErrClosed) {

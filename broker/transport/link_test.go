@@ -214,3 +214,38 @@ func FuzzLink(f *testing.F) {
 		}
 	})
 }
+
+func TestPartialResponsesKeepTheOrderAndTheirCall(t *testing.T) {
+	l, s := newLink(wire.LinkFetch), NewServer(DefaultConfig())
+	c := connectTo(t, l, s)
+	var requests []broker.Request
+	for id := range broker.CallID(2) {
+		fetch := kmsg.NewPtrFetchRequest()
+		fetch.Version, fetch.ReplicaState.ID = 17, int32(l.self.Node)
+		l.Call(id, fetch, 0)
+		requests = append(requests, feed(t, c, l.Take(nil)[0].AppendTo(nil))...)
+	}
+	for i, request := range []int{1, 0, 0, 1} {
+		resp := &wire.FetchResponse{Version: 17, SessionID: int32(i), Partial: i != 2}
+		s.Reply(requests[request].Caller, wire.Response{Body: resp})
+	}
+	var got []int32
+	var now clock.Instant
+	for _, response := range c.Take(nil) {
+		now = now.Add(l.cfg.CallTimeout - 1) // a slow link does not time out while responses arrive
+		_, err := l.Expire(now)
+		wantErr(t, err, nil)
+		var f wire.Frame
+		wantErr(t, response.AppendTo(&f), nil)
+		l.Feed(f.Bytes)
+		reply, _, err := l.Next(now)
+		wantErr(t, err, nil)
+		got = append(got, reply.(broker.PeerReply).Response.(*wire.Fetched).SessionID)
+	}
+	if want := []int32{1, 2, 0, 3}; !slices.Equal(got, want) {
+		t.Errorf("responses %v, want %v", got, want)
+	}
+	if l.InFlight() != 1 {
+		t.Errorf("%d calls are open, want the second", l.InFlight())
+	}
+}
