@@ -119,8 +119,8 @@ type Host struct {
 	// These fields belong to the goroutine that runs the event loop.
 	node      Node
 	clock     wallClock
-	timer     *time.Timer // wakes the loop's goroutine
-	timerAt   clock.Instant
+	timer     *time.Timer   // wakes the loop's goroutine
+	timerAt   clock.Instant // or clock.Never once the loop has seen it fire
 	idleSince clock.Instant // or 0
 	idleTime  time.Duration // spent waiting for events
 

@@ -43,6 +43,7 @@ func (h *Host) awaitWork() {
 	case <-h.timer.C:
 		h.inbox.interrupt()
 		<-h.inbox.wake
+		h.timerAt = clock.Never
 	}
 }
 
@@ -92,7 +93,7 @@ func (h *Host) release() bool {
 		return false
 	}
 	// Setting a timer may wake another thread, so it is only ever moved earlier. An outdated one causes an empty round.
-	if next != clock.Never && (next < h.timerAt || h.timerAt <= now) {
+	if next < h.timerAt {
 		h.timerAt = next
 		h.timer.Reset(next.Sub(now))
 	}

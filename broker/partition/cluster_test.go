@@ -124,6 +124,8 @@ func (c *cluster) act(n *member, out *Out) {
 	for _, f := range out.Follow {
 		if f.Leader == metadata.NoNode {
 			say("follows nobody")
+		} else if f.Backlogged {
+			say("asks for no records from %d", f.Offset)
 		} else {
 			say("follows %d in epoch %d from %d behind epoch %d, paused=%t", f.Leader, f.LeaderEpoch, f.Offset, f.LastFetchedEpoch, f.Paused)
 		}

@@ -41,6 +41,9 @@ func newStreamLink(t *testing.T, isr string) *streamLink {
 	l.follower.fetcher = fetcher.New(cfg)
 	l.follower.fetcher.SetBrokerEpoch(l.follower.epoch)
 	l.follower.fetcher.SetStreaming(true)
+	if isr == "1" {
+		l.do("broker id=2 fenced") // so that it stays outside
+	}
 	l.do("assign leader=1 nodes=1,2 replicas=1,2 min=1 isr=" + isr)
 	l.pass(time.Millisecond)
 	l.roundTrip()

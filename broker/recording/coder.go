@@ -163,8 +163,17 @@ func (c *coder) view(id storage.LogID, v *storage.View) {
 func (c *coder) region(r *storage.Region) {
 	c.logID(&r.Log)
 	number(c, &r.Pos)
-	number(c, &r.Len)
-	number(c, &r.Next)
+	// A negative length says that Next follows. Recordings of older releases have none.
+	length := r.Len
+	if r.Next != 0 {
+		length = ^length
+	}
+	if number(c, &length); length < 0 {
+		number(c, &r.Next)
+	}
+	if c.decoding {
+		r.Len = max(length, ^length)
+	}
 }
 
 // maxBatchBytes is the format's limit on a batch, in bytes.

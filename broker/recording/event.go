@@ -205,9 +205,10 @@ func (c *coder) response(resp *kmsg.Response) {
 
 // The kinds of response in a peer's reply.
 const (
-	responseNone    = iota
-	responseKafka   // a kmsg.Response
-	responseFetched // a *wire.Fetched: a Fetch response, of which only the batch headers are kept
+	responseNone     = iota
+	responseKafka    // a kmsg.Response
+	responseFetched  // a *wire.Fetched: a Fetch response, of which only the batch headers are kept
+	responseStreamed // the same, followed by the fields of streams
 )
 
 func (c *coder) peerReply(r *broker.PeerReply) {
@@ -221,7 +222,7 @@ func (c *coder) peerReply(r *broker.PeerReply) {
 	case isKafka:
 		responseKind = responseKafka
 	case isFetched:
-		responseKind = responseFetched
+		responseKind = responseStreamed
 	}
 	number(c, &responseKind) // when decoding, this sets it to the recorded kind
 	switch responseKind {
@@ -229,11 +230,14 @@ func (c *coder) peerReply(r *broker.PeerReply) {
 	case responseKafka:
 		c.response(&resp)
 		r.Response = resp
-	case responseFetched:
+	case responseFetched, responseStreamed:
 		if c.decoding {
 			fetched = new(wire.Fetched)
 		}
 		c.fetched(fetched)
+		if responseKind == responseStreamed {
+			c.streamed(fetched)
+		}
 		r.Response = fetched
 	default:
 		c.fail()
@@ -245,9 +249,6 @@ func (c *coder) fetched(f *wire.Fetched) {
 	number(c, &f.ErrorCode)
 	number(c, &f.SessionID)
 	number(c, &f.Size)
-	number(c, &f.RecordBytes)
-	c.boolean(&f.Partial)
-	c.boolean(&f.MayStream)
 	list(c, &f.Partitions, func(p *wire.FetchedPartition) {
 		c.fixed(p.Topic[:])
 		number(c, &p.Index)
@@ -261,10 +262,18 @@ func (c *coder) fetched(f *wire.Fetched) {
 		list(c, &p.Batches, c.batch)
 		c.err(&p.Bad) // set if the bytes after Batches are corrupt
 		c.compaction(&p.Compaction)
-		c.boolean(&p.Held)
 		if optional(c, &p.Start) {
 			number(c, &p.Start.Offset)
 			c.bytes(&p.Start.Producers)
 		}
 	})
+}
+
+func (c *coder) streamed(f *wire.Fetched) {
+	number(c, &f.RecordBytes)
+	c.boolean(&f.Partial)
+	c.boolean(&f.MayStream)
+	for i := range f.Partitions {
+		c.boolean(&f.Partitions[i].Held)
+	}
 }

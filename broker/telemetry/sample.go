@@ -214,8 +214,8 @@ type ErrorCount struct {
 // Peer has the measurements of the link to another node.
 type Peer struct {
 	Node metadata.NodeID
-	// RoundTrips has the time from a small Fetch response to that follower's next
-	// Fetch. It is empty unless the peer follows a partition that this node leads.
+	// RoundTrips has the time from a Fetch to that leader until the end of the stream that it replaces. Without
+	// streams, it has the time from a small Fetch response to that follower's next Fetch.
 	RoundTrips Histogram
 	// Heartbeats has the latency of heartbeats to the peer as the active controller.
 	Heartbeats Histogram

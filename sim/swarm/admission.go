@@ -2,7 +2,7 @@ package swarm
 
 import "github.com/pawlbroker/pawl/sim/kernel"
 
-// Admission limits the client requests of every node. Zero selects the
+// Admission limits the requests of every node. Zero selects the
 // production default.
 type Admission struct {
 	// MemoryBytes is the memory that all requests share.
@@ -11,6 +11,8 @@ type Admission struct {
 	InFlight int64
 	// FrameMillis is how long a started request may take to arrive.
 	FrameMillis int64
+	// WindowBytes is the window of a follower's streams. Four times as much may wait for its disks.
+	WindowBytes int64
 }
 
 func drawAdmission(seed uint64) Admission {
@@ -19,5 +21,6 @@ func drawAdmission(seed uint64) Admission {
 	if a.MemoryBytes > 0 {
 		a.FrameMillis = pick(rng, 500, 2000) // an abandoned request holds its memory that long
 	}
+	a.WindowBytes = pick(rng, 0, 0, 4<<10, 32<<10)
 	return a
 }

@@ -87,6 +87,9 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 	cfg.Quorum.MaxLogBytes = cmp.Or(run.Cleanup.SnapshotBytes, cfg.Quorum.MaxLogBytes)
 	cfg.Quorum.SnapshotChunkBytes = cmp.Or(int(run.Cleanup.ChunkBytes), cfg.Quorum.SnapshotChunkBytes)
 	cfg.Partition.MaxLag = Millis(run.LagMillis)
+	if window := run.Admission.WindowBytes; window > 0 {
+		cfg.Fetcher.MaxBytes, cfg.Partition.FollowMaxBytes = int32(window), max(4*window, 1024)
+	}
 	// SplitStepBytes bounds each step of the copy that frees the deleted part of a segment.
 	cfg.Partition.SplitStepBytes = 4 * run.Cleanup.BufferBytes
 	cfg.CheckpointBytes = run.CheckpointBytes

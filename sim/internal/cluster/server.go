@@ -38,11 +38,12 @@ const (
 // production state machine for framing, admission control and the order of responses. server moves its
 // bytes, runs its timer, and checks that the node replies to each request once and in time.
 type server struct {
-	machine   *Machine
-	transport *transport.Server
-	conns     map[simnet.ConnID]*serverConn
-	timerAt   clock.Instant        // of the next timerServerDeadline
-	spare     []transport.Response // reused by serve
+	machine       *Machine
+	transport     *transport.Server
+	conns         map[simnet.ConnID]*serverConn
+	timerAt       clock.Instant        // of the next timerServerDeadline
+	spare         []transport.Response // reused by serve
+	streamedBytes map[int32]int64      // by fetch session
 
 	// pending has the requests that the node must reply to, even on closed connections.
 	pending map[broker.Caller]pendingRequest
@@ -65,6 +66,7 @@ type serverConn struct {
 type pendingRequest struct {
 	fromClient bool
 	due        clock.Instant // by the node's clock
+	limitBytes int64         // of a Fetch that grants a stream
 }
 
 func newServer(m *Machine) *server {
@@ -76,6 +78,7 @@ func newServer(m *Machine) *server {
 	return &server{
 		machine: m, transport: transport.NewServer(cfg), timerAt: clock.Never,
 		conns: map[simnet.ConnID]*serverConn{}, pending: map[broker.Caller]pendingRequest{},
+		streamedBytes: map[int32]int64{},
 	}
 }
 
@@ -205,7 +208,11 @@ func (s *server) dispatch(c *serverConn, req broker.Request) {
 				due = max(due, s.machine.Now().Add(partition.DefaultConfig().ConfirmTimeout))
 			}
 		}
-		s.pending[req.Caller] = pendingRequest{fromClient: c.fromClient, due: due}
+		var grant wire.StreamGrant
+		if f, ok := req.Body.(*kmsg.FetchRequest); ok {
+			grant, _ = wire.StreamGrantOf(f)
+		}
+		s.pending[req.Caller] = pendingRequest{fromClient: c.fromClient, due: due, limitBytes: grant.LimitBytes}
 		if c.fromClient {
 			s.clientRequests++
 		}
@@ -230,7 +237,8 @@ func (s *server) Reply(caller broker.Caller, resp wire.Response) {
 		m.cluster.Check.Violate("fetch respects max wait", "%s responds %v late", m.Name, now.Sub(request.due))
 	}
 
-	if request.fromClient || !wire.IsPartial(resp.Body) {
+	s.checkWindow(request.limitBytes, resp)
+	if request.limitBytes == 0 || !wire.IsPartial(resp.Body) {
 		delete(s.pending, caller)
 	}
 	if request.fromClient {
