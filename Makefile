@@ -364,10 +364,14 @@ monitoring: console-check ## metrics, alerts and the console against Prometheus,
 availability: build ## real processes with slow links, SIGSTOP, no quorum and busy cores (AVAIL="-rtt 600ms -rounds 5 -busy 10m -burners 4")
 	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags availability ./systemtest/availability -pawl $(CURDIR)/bin/pawl $(AVAIL))
 
-.PHONY: outages test-outages
+.PHONY: outages bench-distance test-outages
 outages: $(if $(PAWL),,bin/pawl) bin/outages ## real clients under lasting faults of hosts, links and disks; Linux and root (KAFKA=1, PAWL=binary, OUTAGES="-faults silent")
 	$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags outages ./systemtest/outages -run Outage -parallel $$((6 * $$(nproc))) \
 		$(if $(PAWL),-pawl $(abspath $(PAWL))) $(if $(KAFKA),-kafka) $(OUTAGES)
+
+bench-distance: $(if $(BASELINE),bin/pawl-$(BASELINE)) ## replication with 2, 20 and 70 ms between nodes, on the hosts of make outages (KAFKA=1, BASELINE=commit)
+	@$(MAKE) --no-print-directory outages OUTAGES="-run Distance -parallel 1 \
+		$(if $(BASELINE),-baseline $(abspath bin/pawl-$(BASELINE))) $(OUTAGES)"
 
 test-outages: ## a sample of make outages and its power cuts, which checks recovery but no times
 	@$(MAKE) --no-print-directory outages OUTAGES="-run 'Outage|PowerCuts/ext4,isr' -cuts 2 \

@@ -170,6 +170,20 @@ func (c *Cluster) Usage() (u Usage, err error) {
 	return u, nil
 }
 
+// ContextSwitches returns the total of the nodes' present threads.
+func (c *Cluster) ContextSwitches() (total int64) {
+	for _, n := range c.Nodes {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", n.process.PID()))
+		for _, status := range threads {
+			for _, label := range []string{"voluntary_ctxt_switches:", "nonvoluntary_ctxt_switches:"} {
+				count, _ := procstat.Field(status, label) // 0 if the thread has just ended
+				total += count
+			}
+		}
+	}
+	return total
+}
+
 // cpuTime returns the node's CPU time. It reads the process's CPU clock, whose id it computes as
 // clock_getcpuclockid(3) does, because the 10 ms ticks of /proc are too coarse for short measurements.
 func (n *Node) cpuTime() (time.Duration, error) {

@@ -39,6 +39,7 @@ func (s *Set) Markdown() string {
 		s.costTable("Restart after kill -9, seconds", RestartSeconds),
 		s.costTable("Pause of writes after kill -9 of one node, ms", WritePause),
 		s.costTable("Broker CPU, seconds per GB", CPUSecondsPerGB),
+		s.costTable("Context switches of all nodes per record", SwitchesPerRecord),
 		s.costTable("Peak resident memory of all nodes, MiB", PeakMiB),
 		s.costTable("Bytes written to disk per payload byte and replica", WrittenPerByte),
 		s.costTable("Acknowledgement p99 under saturation, ms", AckP99),

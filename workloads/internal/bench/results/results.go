@@ -71,6 +71,7 @@ const (
 	RecordsPerSecond      Metric = "records_per_second"
 	TransactionsPerSecond Metric = "transactions_per_second"
 	CPUSecondsPerGB       Metric = "cpu_seconds_per_gb"
+	SwitchesPerRecord     Metric = "context_switches_per_record"
 	PeakMiB               Metric = "peak_mib"
 	WrittenPerByte        Metric = "written_per_byte"
 	ReadPerByte           Metric = "read_per_byte"

@@ -64,11 +64,18 @@ type testbed struct {
 
 func startTestbed(t *testing.T, s system, fileSystem string, settings ...string) *testbed {
 	startNetwork(t)
+	return startNodes(t, s, fileSystem, settings...)
+}
+
+// startNodes is startTestbed on a network that exists. Without a file system, the data is in memory.
+func startNodes(t *testing.T, s system, fileSystem string, settings ...string) *testbed {
 	b := &testbed{t: t, events: newRecorder()}
 	for _, h := range nodeHosts {
 		b.Nodes = append(b.Nodes, cluster.NewNode(h.domainName(), filepath.Join(scratch, h.String())))
 		b.addrs = append(b.addrs, b.node(h).Addr)
-		b.disk(h).create(t, fileSystem)
+		if fileSystem != "" {
+			b.disk(h).create(t, fileSystem)
+		}
 	}
 	onHost := func(ctx context.Context, nodes []*cluster.Node, i int) ([]string, error) {
 		args, err := s.launcher(settings)(ctx, nodes, i)
