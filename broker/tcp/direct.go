@@ -51,6 +51,7 @@ func (c *conn) writeDirectly() bool {
 	s.mu.Unlock()
 
 	unsent, encoded := d.encode()
+	c.usage.bytesOut.Add(int64(len(unsent)))
 	unsent = socket.TryWrite(raw, unsent)
 	done := encoded && len(unsent) == 0
 	if done {
