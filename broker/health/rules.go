@@ -43,6 +43,7 @@ const (
 	CorruptionRepaired Kind = "corruption-repaired"
 	DiskLow            Kind = "disk-low"
 	StrayLog           Kind = "stray-log"
+	RecordsSetAside    Kind = "records-set-aside"
 	DiskSlow           Kind = "disk-slow"
 	ConsumerLag        Kind = "consumer-lag"
 	DeadLettersBlocked Kind = "dead-letters-blocked"
@@ -126,6 +127,7 @@ func DefaultRules() []Rule {
 		{Kind: ReplicaTrailing, Notice: true, ForMs: 5 * minute, Doc: "under quorum commit, a replica in the ISR has lacked committed records for 500 ms"},
 		{Kind: DiskLow, Notice: true, ForMs: minute, Threshold: 15, Unit: "percent", Doc: "free disk space is below the threshold"},
 		{Kind: StrayLog, Notice: true, Doc: "a node keeps a log that the metadata does not assign to it"},
+		{Kind: RecordsSetAside, Notice: true, Doc: "a late replica has set aside records that its leader lacked"},
 		{Kind: DiskSlow, Notice: true, Threshold: 800, Unit: "percent of expected", Doc: "a disk is many times slower than usual"},
 		{Kind: ConsumerLag, Notice: true, ForMs: 5 * minute, Threshold: 100_000, Unit: "records", Doc: "a group's lag in a partition is above the threshold"},
 		{Kind: DeadLettersBlocked, Notice: true, ForMs: minute, Doc: "a share group's dead letters cannot be written"},

@@ -67,7 +67,7 @@ func (g *diskGuard) measure(now clock.Instant, out *Out) {
 	for _, d := range g.Dirs {
 		if now >= d.Space.NextMeasurement() {
 			d.Space.BeginMeasurement(now)
-			out.Jobs = append(out.Jobs, job.In(d.Index, job.Space{}))
+			out.Jobs = append(out.Jobs, job.In(d.Index, job.Space{ListSetAside: d.MayHaveSetAside()}))
 		}
 	}
 }

@@ -14,7 +14,8 @@ import (
 
 // retainCommitted reports whether a response asks the follower to discard records that it knows to be
 // committed, although no unclean election has given them up. The leader must have lost them. The follower then keeps
-// its log and stays out of the ISR until an operator chooses a history.
+// its log and stays out of the ISR until an operator chooses a history. It also keeps a doubtful tail, until that is
+// set aside.
 func (f *follower) retainCommitted(p *local.Partition, resp *wire.FetchedPartition, at Moment, out *Out) bool {
 	r := &p.Replica
 	retained := p.RetainedRange()
@@ -35,11 +36,26 @@ func (f *follower) retainCommitted(p *local.Partition, resp *wire.FetchedPartiti
 		p.EnsureRare().Retained = nil
 		return false
 	}
+	var commonEnd record.Offset
+	if retained == nil {
+		commonEnd = r.CommonEnd(replica.Divergence{Epoch: resp.Diverging.Epoch, End: resp.Diverging.End})
+		noteDoubtfulTail(p, state, commonEnd)
+	}
+	if tail := p.DoubtfulTail(); tail != nil && f.setsTailAside(p, state) {
+		if tail.Saved {
+			p.Rare.Retained = nil
+			return false
+		}
+		f.saveTail(p, tail, out)
+		if tail.Err == nil { // otherwise the replica is reported as diverged, until an attempt succeeds
+			f.backOff(p, at)
+			return true
+		}
+	}
 	// A range that was found earlier in this epoch is not computed again, because the leader's retention
 	// may have hidden the divergence since.
 	if retained == nil {
 		// The range begins where the logs differ, but excludes records that either replica has deleted.
-		commonEnd := r.CommonEnd(replica.Divergence{Epoch: resp.Diverging.Epoch, End: resp.Diverging.End})
 		from := max(commonEnd, resp.LogStart, r.LogStart())
 		if contradictsRemoteLog(p) { // the leader has not deleted these offsets, but has uploaded other records
 			from = max(commonEnd, p.RemoteLog().Start, r.LogStart())

@@ -147,6 +147,7 @@ func (f *follower) truncationDone(res job.Result, at Moment, out *Out) {
 		f.truncationFailed(p, before, res.Err, at, out)
 		return
 	}
+	p.Rare.Tail = nil
 
 	if isTruncate && truncateJob.Replay == 0 && !p.Producers.CanTruncate(res.View.End()) {
 		assert.Reached("partition: producers rebuilt from the log")

@@ -197,6 +197,9 @@ func sampleDir(d *local.Directory) telemetry.Dir {
 	}
 	if !d.Online() {
 		s.Failure = d.Err.Error()
+	} else if aside := d.SetAside; aside != nil {
+		s.SetAsideFiles = aside.Files
+		s.FirstSetAside = aside.First
 	}
 	return s
 }
@@ -254,6 +257,9 @@ func samplePartition(p *local.Partition, now clock.Instant) telemetry.Partition 
 	}
 	if leaderLacks := p.RetainedRange(); leaderLacks != nil {
 		s.Diverged = leaderLacks.String()
+		if tail := p.DoubtfulTail(); tail != nil && tail.Err != nil {
+			s.SetAsideFailure = tail.Err.Error()
+		}
 	}
 	if cfg.Delete {
 		s.RetentionMillis, s.RetentionBytes = cfg.RetentionMillis, cfg.RetentionBytes

@@ -69,6 +69,11 @@ func (c *coder) resultField(field jobfield.Set, log storage.LogID, r *job.Result
 	case jobfield.Space:
 		number(c, &r.Space.Total)
 		number(c, &r.Space.Free)
+	case jobfield.SetAside:
+		if optional(c, &r.SetAside) {
+			number(c, &r.SetAside.Files)
+			c.logID(&r.SetAside.First)
+		}
 	case jobfield.Bytes:
 		number(c, &r.Bytes)
 	case jobfield.Batch:

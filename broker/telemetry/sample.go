@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
 )
 
 // Detail selects the parts of a Sample whose cost grows with the node's data.
@@ -140,6 +141,9 @@ type Dir struct {
 	ReusableBytes  int64 // deleted data that the last checkpoint has kept for reuse
 	SizeBytes      int64 // of the open replicas' logs
 
+	SetAsideFiles int           // the files in storage.SetAsideDir
+	FirstSetAside storage.LogID // the log of the first
+
 	// The directory's shares of Disk.Commits and Disk.AppendBytes.
 	Commits     Histogram
 	AppendBytes int64
@@ -243,6 +247,8 @@ type Partition struct {
 	Corruption string
 	// Diverged names the committed records that this follower has and its leader lacks, or is empty.
 	Diverged string
+	// SetAsideFailure is why the follower could not set those records aside and go on, or empty.
+	SetAsideFailure string
 	// Repair is the state of the repair, if there is corruption.
 	Repair RepairState
 	// Waiting is set on a leader that has writes to commit.

@@ -204,6 +204,14 @@ groups:
           summary: "A node keeps records that are not served."
           description: "pawl cluster health names the log."
 
+      - alert: PawlRecordsSetAside
+        expr: sum by (job) (pawl_health_problems{kind="records-set-aside"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A late replica has set aside records that its leader lacked."
+          description: "pawl cluster health says how to read and remove them."
+
       - alert: PawlOtherHistoryInStore
         expr: sum by (job) (pawl_health_problems{kind=~"store-shared|objects-kept"}) > 0
         for: 5m

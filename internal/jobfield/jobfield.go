@@ -29,4 +29,5 @@ const (
 	Reuse
 	Listed
 	Copied // with Batch
+	SetAside
 )

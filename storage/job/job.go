@@ -82,4 +82,5 @@ type Result struct {
 	Reuse      storage.ReuseStatus        // BeginCheckpoint, FinishCheckpoint; set after an error too
 	Listed     *storage.BatchList         // ListBatches
 	Copied     *CopiedRecords             // CopyRecords
+	SetAside   *SetAsideSummary           // Space
 }

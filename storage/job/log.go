@@ -54,6 +54,23 @@ func (j Truncate) run(h *Holder, r *Result) {
 	}
 }
 
+// SetAside copies the batches of a log from an offset on to storage.SetAsideDir. Result.Bytes is their size.
+type SetAside struct {
+	Ticket        Ticket
+	Log           storage.LogID
+	From          record.Offset
+	KeepFreeBytes int64
+}
+
+func (SetAside) Lane() Lane       { return Logs }
+func (j SetAside) String() string { return fmt.Sprintf("set aside log=%s from=%d", j.Log, j.From) }
+func (j SetAside) spec() spec {
+	return spec{log: j.Log, sets: jobfield.Bytes, survives: logErrors | gone | unknownLog}
+}
+func (j SetAside) run(h *Holder, r *Result) {
+	r.Bytes, r.Err = h.store().SetAside(j.Log, j.From, j.KeepFreeBytes)
+}
+
 // Reset discards the contents of a log, even a corrupt one, and leaves it empty at Start. Snapshot, unless
 // it is empty, is the partition snapshot at Start. It is a string so that jobs stay comparable.
 type Reset struct {

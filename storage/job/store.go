@@ -100,12 +100,32 @@ func (Upgrade) spec() spec               { return spec{} }
 func (Upgrade) run(h *Holder, _ *Result) { h.store().Upgrade() }
 
 // Space measures the disk. The result is zero if its size is unknown.
-type Space struct{}
+type Space struct {
+	ListSetAside bool // also set Result.SetAside, unless that directory is unreadable
+}
+
+// SetAsideSummary describes the files in storage.SetAsideDir.
+type SetAsideSummary struct {
+	Files int
+	First storage.LogID
+}
 
 func (Space) Lane() Lane     { return Reads }
 func (Space) String() string { return "measure space" }
-func (Space) spec() spec     { return spec{sets: jobfield.Space} }
-func (Space) run(h *Holder, r *Result) {
+func (j Space) spec() spec {
+	if j.ListSetAside {
+		return spec{sets: jobfield.Space | jobfield.SetAside}
+	}
+	return spec{sets: jobfield.Space}
+}
+func (j Space) run(h *Holder, r *Result) {
+	if j.ListSetAside {
+		if files, err := storage.ListSetAside(h.fs); len(files) > 0 {
+			r.SetAside = &SetAsideSummary{len(files), files[0].Log}
+		} else if err == nil {
+			r.SetAside = &SetAsideSummary{}
+		}
+	}
 	r.Space, r.Err = vfs.SpaceOf(h.fs)
 	if errors.Is(r.Err, errors.ErrUnsupported) {
 		r.Space, r.Err = vfs.Space{}, nil

@@ -64,6 +64,8 @@ func dumpRecords(a *cli.App, path string, flags recordFlags) error {
 	e := &exporter{recordFlags: flags, out: json.NewEncoder(out), warnings: a.Err}
 	e.out.SetEscapeHTML(false)
 	switch {
+	case info.IsDir() && len(paths) == 1 && isSetAsideDir(paths[0]):
+		err = e.exportSetAside(paths[0])
 	case info.IsDir() || len(paths) > 1:
 		err = e.exportDirectories(paths)
 	case flags.topic != "" || flags.partition >= 0:

@@ -50,6 +50,7 @@ In a compacted segment, "gap" marks a range of removed offsets, "records" is how
 With --records, PATH is a segment or the data directory of a stopped node, and its records are printed as the JSON lines
 that pawl produce --json reads. Aborted transactions are left out. So is corrupt data, which makes the exit status 1.
 For a node with several directories, separate them by commas; topic names come from the one with the metadata log.
+For the records that a late replica has set aside, PATH is the subdirectory set-aside, and the node may be running.
 
 PATH may also be an object of a tiered topic, in a file that has the last part of the object's key as its name.`,
 		Example: "  pawl dump pawl-data/checkpoint\n  pawl dump pawl-data/quorum/00000000000000000001.journal\n" +

@@ -28,7 +28,7 @@ func (m *Machine) isBackground(j job.Job) bool {
 	case job.Append:
 		topic, ok := m.Node.Image().TopicByID(j.Log.Topic)
 		return !j.Fetched && (ok && metadata.IsInternal(topic.Name) || slices.ContainsFunc(j.Batches, record.Batch.Control))
-	case job.BeginCheckpoint, job.Roll, job.RaiseStart, job.Swap, job.Split, job.Load:
+	case job.BeginCheckpoint, job.Roll, job.RaiseStart, job.Swap, job.Split, job.Load, job.SetAside:
 		return true
 	}
 	return j.Lane() == job.Background

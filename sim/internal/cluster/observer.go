@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"log/slog"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -146,6 +147,19 @@ func (m *Machine) topicConfig(id metadata.TopicID) metadata.TopicConfig {
 	return config
 }
 
+// setAside implements replication.Host.SetAside.
+func (m *Machine) setAside(id storage.LogID) (batches []byte) {
+	for dir := range m.Disks {
+		for _, f := range m.DiskAt(dir).Files() {
+			if strings.HasPrefix(f.Name, storage.SetAsideDir+"/"+id.String()+".") {
+				data, _ := m.DiskAt(dir).Peek(f.Name)
+				batches = append(batches, data...)
+			}
+		}
+	}
+	return batches
+}
+
 // checkerHost returns the callbacks through which the replication checker reads the machines' state. Modelled
 // selects the topics for which it models retention and compaction.
 func checkerHost(c *Cluster) replication.Host {
@@ -168,6 +182,7 @@ func checkerHost(c *Cluster) replication.Host {
 			data, _ := c.Machines[node].DiskAt(dir).Peek(name)
 			return data
 		},
+		SetAside: func(node int, id storage.LogID) []byte { return c.Machines[node].setAside(id) },
 		AssignedDir: func(node int, image metadata.Image, id storage.LogID) (job.Dir, bool) {
 			return c.Machines[node].AssignedDir(image, id)
 		},

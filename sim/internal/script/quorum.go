@@ -2,6 +2,7 @@ package script
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -12,6 +13,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/sim/swarm"
+	"github.com/pawlbroker/pawl/storage/job"
 )
 
 // changeVoters adds or removes a voter. The change must outlast snapshots and a restart of all nodes.
@@ -53,6 +56,27 @@ func changeVoters(e *env) {
 	}
 }
 
+// killWithDoubtfulTail kills all nodes while only the leader of a topic with quorum commit has its second record.
+func killWithDoubtfulTail(e *env, leader node) {
+	e.Config.Commit = swarm.QuorumByDefault
+	e.create(topic, 1, leader, 1, 2)
+	e.configure(topic, metadata.CommitConfig, "quorum")
+	e.await("the leader declares", func() bool { return e.partition().Quorum.Active() })
+	e.produce(acksAll, message{})
+	e.settle()
+	e.kill(without(e.NodeIDs(), leader)...)
+	e.produce(1, message{})
+	e.kill(leader)
+	// The disk is full during the first attempt to set that record aside.
+	e.FailsAttempt = func(_ *cluster.Machine, work string) *rand.Rand {
+		if work != fmt.Sprintf("%T", job.SetAside{}) {
+			return nil
+		}
+		e.FailsAttempt = nil
+		return e.rng
+	}
+}
+
 // awaitAbsentNode restarts all nodes but one. A quorum of three, and then a partition, must wait for that node.
 func awaitAbsentNode(e *env) {
 	const (
@@ -74,9 +98,13 @@ func awaitAbsentNode(e *env) {
 		e.require(took >= wait && took < wait+electionTime, "%s after %v", what, took)
 	}
 	e.boot(max(voters, 3), voters)
-	e.create(topic, 1, 2, absent)
-	e.produce(acksAll, message{})
-	e.kill(e.NodeIDs()...)
+	if !unlimited && e.oneIn(2) {
+		killWithDoubtfulTail(e, absent)
+	} else {
+		e.create(topic, 1, 2, absent)
+		e.produce(acksAll, message{})
+		e.kill(e.NodeIDs()...)
+	}
 	e.start(without(e.NodeIDs(), absent)...)
 	if voters == 3 {
 		requireWait("a controller is elected", func() bool { return e.Controller() != nil })

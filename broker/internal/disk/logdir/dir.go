@@ -13,6 +13,7 @@
 package logdir
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"time"
@@ -70,6 +71,8 @@ type Dir struct {
 	Replicas int
 	// Err is why the directory is offline, or nil. It stays offline until the node restarts.
 	Err error
+	// SetAside is the last listing of the records that were set aside, or nil.
+	SetAside *job.SetAsideSummary
 
 	set *Set
 	// unopened has the logs on disk that no open replica uses. A nil value marks one that must not be
@@ -85,6 +88,7 @@ type Dir struct {
 	held        heldJobs
 	reuseAge    time.Duration // pawl.segment.reuse.ms
 	outOfSpace  bool          // a write has failed for lack of space, and no append has succeeded since
+	ranSetAside bool          // this process has run a job.SetAside
 }
 
 // New returns a directory whose store is not open yet.
@@ -174,6 +178,9 @@ func (d *Dir) JobDone(res *job.Result) {
 	case job.Space:
 		// A new measurement of free space may change whether the directory is reported as full.
 		d.set.changed = true
+		d.SetAside = cmp.Or(res.SetAside, d.SetAside)
+	case job.SetAside:
+		d.ranSetAside = true
 	case job.Append:
 		d.updateOutOfSpace(res.Err)
 		return
@@ -199,6 +206,11 @@ func (d *Dir) JobDone(res *job.Result) {
 	if id, ok := job.DropsSegments(res.Job); ok {
 		d.checkpoints.segmentsDeleted(id, now)
 	}
+}
+
+// MayHaveSetAside reports whether SetAside may be out of date, since an operator removes those files unannounced.
+func (d *Dir) MayHaveSetAside() bool {
+	return d.ranSetAside || d.SetAside == nil || d.SetAside.Files > 0
 }
 
 // updateOutOfSpace updates outOfSpace from the result of a write, and logs each change. ErrNoSpace sets it and a

@@ -7,6 +7,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/health"
 )
 
+const unverifiedCause = "a restarted node became leader after pawl.recovery.wait.ms, without a comparison with this " +
+	"log; if no node's files were damaged or restored, these records were never acknowledged with acks=all"
+
 // divergedReplicas reports the local followers that refuse to truncate, because they have committed
 // records that their leader lacks.
 func divergedReplicas(v *view) (problems []health.Problem) {
@@ -27,8 +30,10 @@ func divergedReplicas(v *view) (problems []health.Problem) {
 		}
 		cause := "a node whose files were damaged or restored became leader while no other eligible replica was available"
 		if state.UnverifiedEpoch > state.UncleanEpoch {
-			cause = "a restarted node became leader after pawl.recovery.wait.ms, without a comparison with this log; if no node's files were " +
-				"damaged or restored, these records were never acknowledged with acks=all"
+			cause = unverifiedCause
+		}
+		if replica.SetAsideFailure != "" {
+			cause += "; the replica rejoins by itself once it can set them aside: " + replica.SetAsideFailure
 		}
 		problems = append(problems, health.Problem{
 			Kind: health.ReplicaDiverged, Resource: health.Resource{Node: new(int32(v.Node)), Topic: replica.Topic, Partition: new(replica.Index)},

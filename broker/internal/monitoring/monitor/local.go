@@ -77,6 +77,7 @@ func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 	}
 
 	problems = append(problems, strayLogs(v)...)
+	problems = append(problems, recordsSetAside(v)...)
 	problems = append(problems, trailingReplicas(v)...)
 	problems = append(problems, inactiveQuorumCommit(v)...)
 	problems = append(problems, expiringCertificates(v, host.Certificates)...)

@@ -19,6 +19,7 @@ type RareState struct {
 	FetchAfterReset   *DeferredFetch       // a fetch response to append once the log has been reset
 	AwaitsDisk        bool                 // the follower asks for no more records until its disk has caught up
 	Retained          *RetainedRange       // committed records that the leader lacks, or nil
+	Tail              *DoubtfulTail        // see Partition.DoubtfulTail
 	confirmations     *LeaderConfirmations // confirmations by other replicas that this broker leads
 	PendingCompaction storage.Compaction   // compaction state once the appends in flight are done
 	UnflushedRecords  int64                // records appended since flush.messages was last reached
@@ -92,6 +93,24 @@ func (p *Partition) RetainedRange() *RetainedRange {
 
 // String names the offsets for an operator.
 func (k *RetainedRange) String() string { return fmt.Sprintf("offsets %d to %d", k.From, k.To-1) }
+
+// A DoubtfulTail is the end of a follower's log that an unverified election has passed over. Its records were never
+// committed, unless another replica's files were damaged or restored.
+type DoubtfulTail struct {
+	From          record.Offset
+	Epoch         record.LeaderEpoch // the leader epoch in which the follower found this
+	Saving, Saved bool               // the state of its job.SetAside
+	Bytes         int64              // its size, once a job has measured that
+	Err           error              // why the last job failed
+}
+
+// DoubtfulTail returns the doubtful records that this replica has and its present leader lacks, or nil.
+func (p *Partition) DoubtfulTail() *DoubtfulTail {
+	if p.Rare == nil || p.Rare.Tail == nil || p.Rare.Tail.Epoch != p.Replica.Epoch() {
+		return nil
+	}
+	return p.Rare.Tail
+}
 
 // LeaderConfirmations is what a partition's replicas have confirmed in one leader epoch.
 type LeaderConfirmations struct {

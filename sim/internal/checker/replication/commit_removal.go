@@ -1,6 +1,9 @@
 package replication
 
 import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -12,6 +15,32 @@ func (c *commitChecker) checkTruncation(replica *replicaState, from, highWaterma
 	if max(from, replica.last.logStart) < highWatermark && !c.uncleanAllowed[p] && !c.unsyncedAllowed[p] {
 		c.Violate("a follower keeps what it knows to be committed", "%s on node %d: truncates to %d, below its high watermark %d",
 			p, replica.node.id, from, highWatermark)
+	}
+}
+
+// checkSetAside checks that a follower that drops its records from an offset on has a copy of those that an unverified
+// election has passed over. They may be committed, for all it knows.
+func (c *commitChecker) checkSetAside(replica *replicaState, from record.Offset) {
+	node, entries := replica.node, replica.log.entries
+	// A job that a move has held back was decided on older metadata.
+	if c.Host.SetAside == nil || len(entries) == 0 || replica.loss.modelInvalid || replica.move.releasesJobs {
+		return
+	}
+	p, ok := c.Host.Image(node.index()).Partition(replica.id.Topic, replica.id.Partition)
+	if !ok || !p.MayHaveLost(entries[len(entries)-1].epoch) || c.uncleanAllowed[replica.name()] {
+		return
+	}
+	from = max(from, c.clients.deletableOffset(replica.name()), c.remote.uploadedEnd(replica.id))
+	missing := slices.DeleteFunc(slices.Clone(entries), func(e batchEntry) bool { return e.id.next <= from })
+	saved := c.Host.SetAside(node.index(), replica.id)
+	for b, rest, err := record.Cut(saved); err == nil; b, rest, err = record.Cut(rest) {
+		missing = slices.DeleteFunc(missing, func(e batchEntry) bool {
+			return e.epoch == b.LeaderEpoch() && b.BaseOffset() <= e.base && e.base < b.NextOffset()
+		})
+	}
+	if len(missing) > 0 && !c.Exempt.Excuses(exempt.Node(node.id), exempt.CorruptFile, exempt.AlteredFiles) {
+		c.Violate("doubtful records are set aside before a truncation", "%s on node %d: offset %d has no copy",
+			replica.name(), node.id, missing[0].base)
 	}
 }
 

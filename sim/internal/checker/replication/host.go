@@ -37,6 +37,9 @@ type Host struct {
 	// ReadFile returns a file's content without a call to the node's disk.
 	ReadFile func(node int, name string) []byte
 
+	// SetAside, if set, returns the contents of a log's files in storage.SetAsideDir, on all disks. It needs Image.
+	SetAside func(node int, id storage.LogID) []byte
+
 	// A host whose nodes have several disks must set the following.
 
 	// ReadFileIn replaces ReadFile.

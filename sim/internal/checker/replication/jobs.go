@@ -50,6 +50,7 @@ func (c *jobChecker) JobSubmitted(nodeIndex int, j job.Job) {
 		replica := node.replica(j.Log)
 		if len(replica.pending.truncations) == 0 {
 			c.commits.checkTruncation(replica, j.End, replica.last.highWatermark)
+			c.commits.checkSetAside(replica, j.End)
 		}
 		replica.pending.truncations = append(replica.pending.truncations, truncation{j, replica.last.epoch, replica.process.corrupt})
 	case job.Reset:
@@ -136,7 +137,7 @@ func (c *jobChecker) JobDone(nodeIndex int, result job.Result) {
 	// exempt.
 	switch result.Job.(type) {
 	case job.ReadBatches: // it reads for a move between directories, which may have been cancelled
-	case job.Scrub, job.FindExpired: // background scans, which may leave a corrupt log in service
+	case job.Scrub, job.FindExpired, job.SetAside: // these may leave a corrupt log in service
 		if isCorruption(result.Err) && !c.flags.dropped() && !c.Exempt.Excuses(exempt.Node(node.id), exempt.CorruptFile, exempt.AlteredFiles) {
 			c.Violate("the scrub reports only real corruption", "node %d: %v", node.id, result.Err)
 		}

@@ -30,6 +30,7 @@ var alertInputs = map[string][]input{
 	"PawlEventLoopSaturated":      {{"kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent", "", "0.5+0", "0.05+0"}},
 	"PawlConsumerLag":             {{"pawl_consumergroup_lag_seconds", "", "700+60", "700+60"}, {"pawl_consumergroup_lag_records", "", "1+0", "2000+0"}},
 	"PawlShareGroupLag":           {{"pawl_sharegroup_lag_seconds", "", "700+60", "700+60"}, {"pawl_sharegroup_lag_records", "", "1+0", "2000+0"}},
+	"PawlRecordsSetAside":         {{"pawl_health_problems", `kind="records-set-aside"`, "0+0", "1+0"}},
 	"PawlStrayLog":                {{"pawl_health_problems", `kind="stray-log"`, "0+0", "1+0"}},
 	"PawlOtherHistoryInStore":     {{"pawl_health_problems", `kind="store-shared"`, "0+0", "1+0"}},
 	"PawlLimitNear":               {{"pawl_health_problems", `kind="limit-near"`, "0+0", "1+0"}},
