@@ -29,10 +29,14 @@ func describeOutcome(m *sim.Measurements) string {
 	if ongoing > 0 {
 		stopped += fmt.Sprintf(", and %d had not resumed by the end", ongoing)
 	}
-	return fmt.Sprintf("%s; %d of %d acknowledged records were lost", stopped, m.Lost, m.Acknowledged)
+	text := fmt.Sprintf("%s; %d of %d acknowledged records were lost", stopped, m.Lost, m.Acknowledged)
+	if len(o.OperatorSteps) > 0 {
+		text += "; the recovery needed an operator"
+	}
+	return text
 }
 
-// outcomeTables lists the events, and the affected partitions if there are any.
+// outcomeTables lists the events, the operator's steps and the affected partitions, if there are any.
 func outcomeTables(o *measure.Outcome) []film.Table {
 	events := film.Table{Title: "Events", Heading: []string{"event", "start", "end"}}
 	for _, e := range o.Events {
@@ -43,6 +47,10 @@ func outcomeTables(o *measure.Outcome) []film.Table {
 			end = "still in progress"
 		}
 		events.Rows = append(events.Rows, []string{e.Description, tenths(e.Start), end})
+	}
+	steps := film.Table{Title: "Steps of the simulated operator", Heading: []string{"time", "node", "step"}}
+	for _, s := range o.OperatorSteps {
+		steps.Rows = append(steps.Rows, []string{tenths(s.At), fmt.Sprint(s.Node), s.Description})
 	}
 	partitions := film.Table{
 		Title:   "Affected partitions",
@@ -56,7 +64,7 @@ func outcomeTables(o *measure.Outcome) []film.Table {
 			})
 		}
 	}
-	return slices.DeleteFunc([]film.Table{events, partitions}, func(t film.Table) bool { return len(t.Rows) == 0 })
+	return slices.DeleteFunc([]film.Table{events, steps, partitions}, func(t film.Table) bool { return len(t.Rows) == 0 })
 }
 
 func worstFirst(partitions []measure.PartitionOutcome) []measure.PartitionOutcome {

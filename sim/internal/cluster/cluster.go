@@ -120,6 +120,8 @@ type Cluster struct {
 	Aborted bool
 	// Counts counts events by name.
 	Counts map[string]int64
+	// OperatorSteps lists the manual repairs of a run with a Scenario.
+	OperatorSteps []OperatorStep
 	// Reached counts the hits of each coverage point.
 	Reached   map[string]int64
 	PowerCuts []PowerCut

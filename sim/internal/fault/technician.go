@@ -65,11 +65,13 @@ func (op *operator) repair() {
 		case m.Stopping: // let the shutdown finish
 		case m.Corrupted && op.mayReplaceDisk(m) && !anyHeldDown:
 			c.Count(cluster.DiskReplaced)
+			m.NoteOperatorStep("replace the corrupt disks")
 			m.ReplaceAllDisks()
 		// The disk is intact, so an offline log is due to a transient read error during recovery. The next
 		// start reads the log again.
 		case m.Node != nil && !m.Corrupted && op.needsRestart(m):
 			c.Count("started again after a read error")
+			m.NoteOperatorStep("restart the node, which has an offline log")
 			m.Kill() // the machine starts a new process after a while
 		}
 	}

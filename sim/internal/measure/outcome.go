@@ -23,6 +23,8 @@ type Outcome struct {
 	LongestOutage time.Duration      `json:"longest_outage_ns"`
 	Events        []EventOutcome     `json:"events"`
 	Partitions    []PartitionOutcome `json:"partitions"`
+	// OperatorSteps is empty if the cluster recovered by itself.
+	OperatorSteps []cluster.OperatorStep `json:"operator_steps,omitempty"`
 }
 
 // PartitionOutcome describes one partition. Its counts are defined as in Measurements.
@@ -123,6 +125,7 @@ func (h *obstacleHistory) cause(partition int, o Outage) string {
 // outcome summarizes a scenario's run. copies says how often the topics hold each offered record.
 func (r *run) outcome(copies []int) *Outcome {
 	out := &Outcome{Threshold: max(AvailableWithin, r.Scenario.NetworkTime()), Events: r.events.outcomes}
+	out.OperatorSteps = r.OperatorSteps
 	for index, name := range r.partitions {
 		p := PartitionOutcome{Topic: name.Topic, Partition: name.Index}
 		for _, node := range lookUp(r.obstacles.initial, name.Partition).Replicas {

@@ -12,6 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/producer"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
@@ -175,7 +176,12 @@ func (s *Set) confirmLeaders() {
 		}
 		for _, replica := range m.Node.Sample(telemetry.WithPartitions).Partitions {
 			p, ok := image.Partition(replica.TopicID, replica.Index)
-			if ok && (replica.Diverged != "" || !slices.Contains(p.Replicas, m.NodeID())) && p.UnverifiedEpoch > p.UncleanEpoch && p.Leader != metadata.NoNode {
+			if !ok || p.UnverifiedEpoch <= p.UncleanEpoch || p.Leader == metadata.NoNode {
+				continue
+			}
+			if !slices.Contains(p.Replicas, m.NodeID()) || replica.Diverged != "" && !s.mustRejoinAlone(m, p) {
+				m.NoteOperatorStep(fmt.Sprintf("drop its diverged records of %s-%d by an unclean election of the leader",
+					replica.Topic, replica.Index))
 				s.Count("operator: confirmed an unverified leader")
 				req := producer.UncleanElection(history.Partition{Topic: replica.Topic, Index: replica.Index}, metadata.NoNode)
 				// The request names no node, since it may arrive after a change of leader.
@@ -184,6 +190,17 @@ func (s *Set) confirmLeaders() {
 			}
 		}
 	}
+}
+
+// mustRejoinAlone reports whether a diverged replica has to set its records aside, and so gets no help.
+func (s *Set) mustRejoinAlone(m *cluster.Machine, p *metadata.Partition) bool {
+	image := s.Check.Newest()
+	topic, _ := image.TopicByID(p.Topic)
+	mayLoseCommitted := s.LossyTopics[topic.Name] || topic.Name == LossyTopic
+	usesQuorum := s.Check.Host.TopicConfig(m.Index, p.Topic).QuorumCommit &&
+		len(p.Replicas)-len(p.Adding) > max(2, image.EffectiveMinISR(p))
+	return usesQuorum && image.FeatureLevel() >= metadata.LevelClusterDefaults &&
+		!mayLoseCommitted && !m.Corrupted && !slices.Contains(p.Adding, m.NodeID())
 }
 
 // LossyPartition returns a partition of LossyTopic from the newest metadata.

@@ -93,6 +93,9 @@ var metrics = []Metric{
 		Name: "longest_outage", Title: "longest outage", Unit: "ms", Description: "The longest outage of any partition.",
 		of: func(m *sim.Measurements) float64 { return millis(m.Scenario.LongestOutage) }, shown: hasScenario,
 	}, {
+		Name: "operator_steps", Title: "operator", Unit: "steps", Description: "Manual repairs that the recovery needed.",
+		of: func(m *sim.Measurements) float64 { return float64(len(m.Scenario.OperatorSteps)) }, shown: hasScenario,
+	}, {
 		Name: "lost", Title: "lost", Unit: "records", Description: "Acknowledged records that the topic lacks at the end of a run.",
 		of: func(m *sim.Measurements) float64 { return float64(m.Lost) },
 	}, {
