@@ -212,6 +212,15 @@ func (gs *Groups) ownedPartitions(sub kmsg.ConsumerMemberMetadata) (owned []kmsg
 // validateClassicMember returns the classic member with the given ids, or an error if it is
 // unknown or fenced.
 func (g *group) validateClassicMember(id string, instance *string) (*member, error) {
+	m, err := g.findMember(id, instance)
+	if err == nil && m.classic == nil {
+		return nil, wire.ErrUnknownMember
+	}
+	return m, err
+}
+
+// findMember is validateClassicMember for a member of either protocol.
+func (g *group) findMember(id string, instance *string) (*member, error) {
 	m := g.membersByID[id]
 	if instance != nil {
 		m = g.membersByID[g.staticMemberIDs[*instance]]
@@ -222,7 +231,7 @@ func (g *group) validateClassicMember(id string, instance *string) (*member, err
 			return nil, wire.ErrFencedInstance
 		}
 	}
-	if m == nil || m.classic == nil {
+	if m == nil {
 		return nil, wire.ErrUnknownMember
 	}
 	return m, nil
@@ -332,7 +341,7 @@ func (g *group) Leave(members []kmsg.LeaveGroupRequestMember, at shard.Moment, o
 		if entry.InstanceID != nil && id == "" { // an administrator gives only the instance id
 			id = g.staticMemberIDs[*entry.InstanceID]
 		}
-		m, err := g.validateClassicMember(id, entry.InstanceID)
+		m, err := g.findMember(id, entry.InstanceID) // an administrator removes members of either protocol
 		if err == nil && slices.Contains(removed, m) {
 			err = wire.ErrUnknownMember
 		}
@@ -340,7 +349,6 @@ func (g *group) Leave(members []kmsg.LeaveGroupRequestMember, at shard.Moment, o
 			results[i].ErrorCode = wire.Code(err)
 			continue
 		}
-		results[i].MemberID = m.id
 		g.Log(out, slog.LevelInfo, "member left", slog.String("member", m.id), slog.String("client_reason", classic.TruncateReason(entry.Reason)))
 		removed = append(removed, m)
 		cause := m.identity().Cause("member left")

@@ -81,7 +81,7 @@ func TestErrorResponseMirrorsRequest(t *testing.T) {
 		&kmsg.DeleteTopicsRequest{Version: 5, TopicNames: []string{"t"}}: &kmsg.DeleteTopicsResponse{Version: 5,
 			Topics: []kmsg.DeleteTopicsResponseTopic{{Topic: kmsg.StringPtr("t"), ErrorCode: 7, ErrorMessage: e.Message}}},
 		&kmsg.OffsetFetchRequest{Version: 1, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{3}}}}: &kmsg.OffsetFetchResponse{Version: 1,
-			Topics: []kmsg.OffsetFetchResponseTopic{{Topic: "t", Partitions: []kmsg.OffsetFetchResponseTopicPartition{{Partition: 3, Offset: -1, ErrorCode: 7}}}}},
+			Topics: []kmsg.OffsetFetchResponseTopic{{Topic: "t", Partitions: []kmsg.OffsetFetchResponseTopicPartition{{Partition: 3, Offset: -1, Metadata: new(""), ErrorCode: 7}}}}},
 		&kmsg.JoinGroupRequest{MemberID: "m"}: &kmsg.JoinGroupResponse{ErrorCode: 7, Generation: -1, MemberID: "m"},
 	} {
 		if got := Lookup(req.Key()).Errors(req, e); !bytes.Equal(got.AppendTo(nil), want.AppendTo(nil)) {

@@ -124,6 +124,17 @@ func trySet(field, value reflect.Value) bool {
 	return ok
 }
 
+// perFetchedOffset is the ErrorFunc of OffsetFetch 1, whose clients expect empty metadata rather than null.
+func perFetchedOffset(req kmsg.Request, e Error) kmsg.Response {
+	resp := perEntry("Topics.Partitions", "Offset")(req, e).(*kmsg.OffsetFetchResponse)
+	for _, t := range resp.Topics {
+		for i := range t.Partitions {
+			t.Partitions[i].Metadata = new("")
+		}
+	}
+	return resp
+}
+
 // perQuotaEntity is the ErrorFunc of AlterClientQuotas.
 func perQuotaEntity(req kmsg.Request, e Error) kmsg.Response {
 	resp := perEntry("Entries")(req, e).(*kmsg.AlterClientQuotasResponse)

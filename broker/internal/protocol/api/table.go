@@ -46,7 +46,7 @@ var table = []*API{
 	{Key: kmsg.Metadata, Client: versions(0, 13), Route: Node, ACL: onTopic(describe), Errors: perEntry("Topics")},
 	{Key: kmsg.OffsetCommit, Client: versions(2, 10), Route: GroupCoordinator, ACL: onGroup(read), Errors: perEntry("Topics.Partitions")},
 	{Key: kmsg.OffsetFetch, Client: versions(1, 10), Route: GroupCoordinator, ACL: onGroup(describe),
-		Errors: perEntry("Topics.Partitions", "Offset").since(2, topLevel()).since(8, perEntry("Groups"))},
+		Errors: ErrorFunc(perFetchedOffset).since(2, topLevel()).since(8, perEntry("Groups"))},
 	{Key: kmsg.FindCoordinator, Client: versions(0, 6), Route: Node, ACL: onNamedResource(describe),
 		Errors: topLevel("NodeID", "Port").since(4, perEntry("CoordinatorKeys>Coordinators", "NodeID", "Port"))},
 	{Key: kmsg.JoinGroup, Client: versions(0, 9), Route: GroupCoordinator, ACL: onGroup(read), Errors: topLevel("Generation")},
