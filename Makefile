@@ -344,6 +344,26 @@ bin/seaweedfs/bin/weed:
 conformance: ## compare responses with Apache Kafka's, with and without an authorizer (needs a JDK and Maven; REQUESTS=100000 in each, SEED=1; CONFORMANCE holds test flags)
 	@$(call again,$(GO) -C workloads/internal/systemtest/interop test -vet=off -count=1 -v -timeout 2h -tags interop -run ^TestConformance$$ -conformance.requests $(REQUESTS) -conformance.seed $(SEED) $(CONFORMANCE))
 
+.PHONY: kafka-tests kafka-tests-sample
+KAFKA_TESTS = workloads/internal/systemtest/kafkatests
+SHORT_JVM = -XX:TieredStopAtLevel=1 -XX:+UseSerialGC
+
+kafka-tests: $(if $(PAWL)$(KAFKA),,bin/pawl) bin/kafka-tests/classes ## Apache Kafka's own integration tests against pawl; needs Linux, a JDK and Maven (TESTS=classes, RESUME=1, KAFKA=1, PAWL=binary)
+	@java $(SHORT_JVM) -cp bin/kafka-tests/classes -Dsource=$(KAFKA_TESTS) -Dbuild=bin/kafka-tests \
+		-Dpawl=$(if $(KAFKA),,$(or $(PAWL),bin/pawl)) -Dout=$(or $(RESULTS),bin/kafka-tests/$(if $(KAFKA),kafka,pawl)) \
+		-Dworkers=$(WORKERS) -Dhang=$(HANG) -Dresume=$(RESUME) runner.Main $(TESTS)
+
+kafka-tests-sample: ## a sample of make kafka-tests from each harness, and the tests of its runner
+	@$(MAKE) --no-print-directory kafka-tests TESTS="$$(grep -v '^#' $(KAFKA_TESTS)/sample.txt | xargs)"
+	@$(call again,$(SYSTEM_TEST) -count=1 -tags interop ./systemtest/kafkatests)
+
+bin/kafka-tests/classes: $(wildcard $(KAFKA_TESTS)/*/*.java) bin/kafka-tests/jars
+	rm -rf $@ $@.partial
+	javac $(SHORT_JVM:%=-J%) -Xlint:all -Werror -proc:none -cp '$(@D)/jars/*' -d $@.partial $(KAFKA_TESTS)/*/*.java
+	java $(SHORT_JVM) -cp '$@.partial:$(@D)/jars/*' adapter.Patcher $@.partial/on-kafka $@.partial/on-pawl
+	java $(SHORT_JVM) -cp '$@.partial:$(@D)/jars/*' runner.Catalog $(@D)/jars/*-test.jar >$@.partial/catalog.txt
+	mv $@.partial $@
+
 kill9: ## kill -9 real brokers under load, and damage each kind of file of one; nothing acknowledged may be lost (KILLS=50 DAMAGES=-1, which is all; COMMIT="isr quorum switch")
 	@$(foreach mode,$(COMMIT),$(call again,$(SYSTEM_TEST) -count=1 -timeout 1h -v ./systemtest/kill9 -args -kills $(KILLS) -txn-kills $(KILLS) -damages $(DAMAGES) -seed $(SEED) -commit $(mode));)
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -run ^TestNodeUnderFaults$$/kill ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
@@ -438,6 +458,8 @@ bin/bench: build
 	$(GO) -C workloads/internal build -o ../../$@ ./bench
 
 bin/kafka: workloads/internal/systemtest/interop/testdata/kafka/pom.xml
+bin/kafka-tests/jars: $(KAFKA_TESTS)/pom.xml
+bin/kafka bin/kafka-tests/jars:
 	rm -rf $@ $@.partial
 	mvn --batch-mode --quiet --file $< org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory=$(CURDIR)/$@.partial
 	mv $@.partial $@

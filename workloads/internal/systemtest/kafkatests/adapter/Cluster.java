@@ -1,0 +1,89 @@
+package adapter;
+
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+import kafka.server.SharedServer;
+import org.apache.kafka.common.utils.Utils;
+import org.apache.kafka.raft.DynamicVoters;
+import org.apache.kafka.test.TestUtils;
+
+/** The nodes that share a cluster id. */
+public final class Cluster {
+    private static final Map<String, Cluster> BY_ID = new ConcurrentHashMap<>();
+
+    /** The settings that correspond to the test's arguments for kafka-storage format. */
+    final Map<String, String> formatSettings = new ConcurrentHashMap<>();
+    private final Map<SharedServer, Node> nodes = new ConcurrentHashMap<>();
+    private final Set<Path> usedDirectories = ConcurrentHashMap.newKeySet();
+
+    private Cluster(String id) {
+        formatSettings.put("cluster.id", id);
+    }
+
+    public static Cluster of(String id) {
+        return BY_ID.computeIfAbsent(id, Cluster::new);
+    }
+
+    public void format(List<String> scramUsers, Optional<DynamicVoters> initialVoters) {
+        if (!scramUsers.isEmpty()) {
+            formatSettings.put("pawl.bootstrap.scram.users", String.join(";", scramUsers));
+        }
+        initialVoters.ifPresent(set -> formatSettings.put("controller.quorum.voters", set.voters().values().stream()
+            .map(voter -> voter.nodeId() + "@localhost:" + voter.port())
+            .collect(Collectors.joining(","))));
+    }
+
+    /** Removes what Kafka's formatter has written, since pawl formats its own directories. */
+    void emptyOnFirstUse(Path directory) throws IOException {
+        if (usedDirectories.add(directory)) {
+            Utils.delete(directory.toFile());
+        }
+    }
+
+    /** A combined node's broker and controller have the same SharedServer, and so are one process. */
+    Node node(SharedServer shared) {
+        return nodes.computeIfAbsent(shared, key -> new Node(this, shared));
+    }
+
+    List<Node> runningBrokers() {
+        return nodes.values().stream().filter(node -> node.isRunning() && node.hasRole("broker")).toList();
+    }
+
+    /** Waits until every running broker has the metadata that is committed now. */
+    public void awaitMetadata() throws InterruptedException {
+        for (Node broker : runningBrokers()) {
+            var view = new ControllerView(broker);
+            long committed = view.quorum().highWatermark();
+            TestUtils.waitForCondition(() -> {
+                var quorum = view.quorum();
+                return Stream.concat(quorum.currentVoters().stream(), quorum.observers().stream())
+                    .anyMatch(member -> member.replicaId() == broker.id && member.logEndOffset() >= committed);
+            }, "broker " + broker.id + " lags behind the metadata log");
+        }
+    }
+
+    /** Ends a cluster that its test no longer needs, without the time that handing over leadership takes. */
+    public void kill() throws IOException {
+        for (Node node : nodes.values()) {
+            node.kill();
+        }
+    }
+
+    public static void killAll() throws IOException {
+        for (Cluster cluster : BY_ID.values()) {
+            cluster.kill();
+        }
+    }
+
+    public static void forgetAll() throws IOException {
+        killAll();
+        BY_ID.clear();
+    }
+}

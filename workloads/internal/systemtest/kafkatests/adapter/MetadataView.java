@@ -1,0 +1,44 @@
+package adapter;
+
+import java.util.Optional;
+import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.message.MetadataResponseData;
+import org.apache.kafka.common.requests.MetadataRequest;
+import org.apache.kafka.metadata.LeaderAndIsr;
+import org.apache.kafka.metadata.LeaderRecoveryState;
+
+/** Stands in for a broker's metadata cache. Each call sends a Metadata request to that broker. */
+record MetadataView(Node node) {
+    MetadataResponseData fetch() {
+        return (MetadataResponseData) node.send(MetadataRequest.Builder.allTopics());
+    }
+
+    Optional<MetadataResponseData.MetadataResponseTopic> topic(String name) {
+        return Optional.ofNullable(fetch().topics().find(name));
+    }
+
+    Optional<MetadataResponseData.MetadataResponsePartition> partition(String topic, int index) {
+        return topic(topic).flatMap(t -> t.partitions().stream().filter(p -> p.partitionIndex() == index).findAny());
+    }
+
+    boolean contains(Object topicOrPartition) {
+        if (topicOrPartition instanceof TopicPartition id) {
+            return partition(id.topic(), id.partition()).isPresent();
+        }
+        return topic((String) topicOrPartition).isPresent();
+    }
+
+    Optional<Integer> numPartitions(String topic) {
+        return topic(topic).map(t -> t.partitions().size());
+    }
+
+    /** The protocol lacks the partition epoch, which is -1 here. */
+    Optional<LeaderAndIsr> getLeaderAndIsr(String topic, int index) {
+        return partition(topic, index).map(p ->
+            new LeaderAndIsr(p.leaderId(), p.leaderEpoch(), p.isrNodes(), LeaderRecoveryState.RECOVERED, -1));
+    }
+
+    boolean hasAliveBroker(int id) {
+        return fetch().brokers().find(id) != null;
+    }
+}

@@ -1,0 +1,143 @@
+package adapter;
+
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.TimeUnit;
+import kafka.server.KafkaConfig;
+import kafka.server.SharedServer;
+import org.apache.kafka.common.protocol.ApiMessage;
+import org.apache.kafka.common.requests.AbstractRequest;
+import org.apache.kafka.common.utils.Utils;
+
+/** The pawl process that runs in place of one of Kafka's servers. */
+final class Node {
+    final Cluster cluster;
+    final SharedServer shared;
+    final KafkaConfig config;
+    final int id;
+    final Listeners listeners;
+
+    private volatile Process process; // null while the test wants the node stopped
+    private volatile boolean ready;
+    private Path log;
+
+    Node(Cluster cluster, SharedServer shared) {
+        this.cluster = cluster;
+        this.shared = shared;
+        config = shared.brokerConfig();
+        id = config.nodeId();
+        try {
+            listeners = new Listeners(this);
+        } catch (IOException | ReflectiveOperationException e) {
+            throw new IllegalStateException("cannot set up the listeners of node " + id, e);
+        }
+    }
+
+    boolean hasRole(String role) {
+        return config.getList("process.roles").contains(role);
+    }
+
+    boolean hasAuthorizer() {
+        return !Utils.isBlank(config.getString("authorizer.class.name"));
+    }
+
+    List<String> logDirs() {
+        return hasRole("broker") ? config.logDirs() : List.of(config.metadataLogDir());
+    }
+
+    boolean isRunning() {
+        Process current = process;
+        return ready && current != null && current.isAlive();
+    }
+
+    void start() throws IOException, InterruptedException {
+        Process started = launch();
+        while (!Files.readAllLines(log).contains("ready")) {
+            if (started.waitFor(25, TimeUnit.MILLISECONDS)) {
+                throw new IllegalStateException(exitMessage(started));
+            }
+        }
+        ready = true;
+    }
+
+    private synchronized Process launch() throws IOException {
+        if (process != null) {
+            return process;
+        }
+        for (String directory : shared.metaPropsEnsemble().logDirProps().keySet()) {
+            cluster.emptyOnFirstUse(Path.of(directory));
+        }
+        Path settings = Files.createTempFile("node-" + id + "-", ".properties");
+        try (var out = Files.newBufferedWriter(settings)) {
+            Settings.of(this).store(out, null);
+        }
+        log = Files.createTempFile("node-" + id + "-", ".log");
+        Observations.current().files.addAll(List.of(settings, log));
+
+        var command = new ProcessBuilder(System.getProperty("pawl"), "serve", "--config=" + settings, "--http=");
+        command.environment().clear();
+        command.environment().put("GOMAXPROCS", "1");
+        String jaas = System.getProperty("java.security.auth.login.config");
+        if (jaas != null && !listeners.arePlaintext()) {
+            command.environment().put("KAFKA_OPTS", "-Djava.security.auth.login.config=" + jaas);
+        }
+        listeners.openRelays();
+        // Until a child has started, it holds copies of all sockets, including those whose ports another node needs.
+        synchronized (Node.class) {
+            process = command.redirectErrorStream(true).redirectOutput(log.toFile()).start();
+        }
+        return process;
+    }
+
+    synchronized void stop(Duration timeout) throws IOException, InterruptedException {
+        if (isRunning()) {
+            ready = false;
+            process.destroy();
+            if (process.waitFor(timeout.toMillis(), TimeUnit.MILLISECONDS) && process.exitValue() == 0) {
+                process = null;
+            }
+        }
+        kill();
+    }
+
+    /** Kills the process. If it has already ended by itself, the case fails. */
+    synchronized void kill() throws IOException {
+        ready = false;
+        listeners.closeRelays();
+        if (process == null) {
+            return;
+        }
+        if (!process.isAlive()) {
+            Observations.current().faults.add(exitMessage(process));
+        }
+        process.destroyForcibly();
+        while (process.isAlive()) {
+            Utils.sleep(2);
+        }
+        process = null;
+    }
+
+    private String exitMessage(Process ended) throws IOException {
+        List<String> lines = Files.readAllLines(log);
+        String last = lines.isEmpty() ? "" : lines.get(lines.size() - 1);
+        return "node " + id + " exited with status " + ended.exitValue() + ": " + last;
+    }
+
+    /** Sends a request as a super user. Harnesses also poll stopped brokers, for which a running one responds. */
+    ApiMessage send(AbstractRequest.Builder<?> request) {
+        Node target = isRunning() ? this : cluster.runningBrokers().stream().findAny()
+            .orElseThrow(() -> new NeedsInternals("the state of a stopped broker"));
+        try (var connection = new Connection(target.listeners.adapterPort)) {
+            if (target.hasAuthorizer()) {
+                connection.logIn(Listeners.SUPER_USER);
+            }
+            return connection.send(request);
+        } catch (IOException e) {
+            throw new UncheckedIOException(e);
+        }
+    }
+}

@@ -1,0 +1,38 @@
+package adapter;
+
+import java.nio.file.Path;
+import java.util.List;
+import java.util.concurrent.CopyOnWriteArrayList;
+
+/** What the adapter saw during one case. A worker runs one case at a time. */
+public final class Observations {
+    private static volatile Observations current = new Observations();
+
+    /** Events that fail the case whatever the test concludes, such as a node's crash. */
+    public final List<String> faults = new CopyOnWriteArrayList<>();
+    /** The failed comparisons that Relaxations accepted. */
+    public final List<String> relaxed = new CopyOnWriteArrayList<>();
+    /** The settings and logs of the nodes that were started. */
+    public final List<Path> files = new CopyOnWriteArrayList<>();
+
+    private volatile boolean sentRequest;
+
+    public static Observations current() {
+        return current;
+    }
+
+    public static void reset() {
+        current = new Observations();
+    }
+
+    public void request(String clientId) {
+        if (!Connection.CLIENT_ID.equals(clientId)) {
+            sentRequest = true;
+        }
+    }
+
+    /** Whether the test itself has sent a request. */
+    public boolean sentRequest() {
+        return sentRequest;
+    }
+}

@@ -1,0 +1,123 @@
+package adapter;
+
+import java.lang.reflect.Method;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.stream.Stream;
+import javassist.ClassPool;
+import javassist.CtClass;
+import javassist.CtMethod;
+import javassist.NotFoundException;
+
+/** Writes changed copies of some of Kafka's classes, which precede the jars on a worker's class path. */
+public final class Patcher {
+    private static final String TEST_KIT = "org.apache.kafka.common.test.";
+
+    private final ClassPool pool = new ClassPool(true);
+    private final Set<CtClass> changed = new HashSet<>();
+
+    /** The arguments are the output directories for runs on Kafka and on pawl. */
+    public static void main(String[] args) throws Exception {
+        var patcher = new Patcher();
+        patcher.reduceCost();
+        patcher.removeKerberos();
+        patcher.observeRequests();
+        patcher.write(args[0]);
+        patcher.replaceServer("kafka.server.BrokerServer");
+        patcher.replaceServer("kafka.server.ControllerServer");
+        patcher.adaptHarnesses();
+        patcher.relaxAssertions();
+        patcher.write(args[1]);
+    }
+
+    private void reduceCost() throws Exception {
+        method(TEST_KIT + "api.ClusterConfig", "clusterTypes")
+            .insertAfter("if ($_.size() > 1) $_ = java.util.Collections.singleton(" + TEST_KIT + "api.Type.KRAFT);");
+        method("org.apache.kafka.test.TestSslUtils", "generateKeyPair")
+            .insertBefore("if ($1.equals(\"RSA\")) return adapter.KeyPool.nextRsa();");
+        method("org.apache.kafka.connect.runtime.WorkerConfig", "pluginDiscovery")
+            .setBody("return org.apache.kafka.connect.runtime.isolation.PluginDiscoveryMode.SERVICE_LOAD;");
+    }
+
+    /** Every SASL test loads Kafka's Kerberos server, whose libraries pom.xml leaves out. */
+    private void removeKerberos() throws Exception {
+        CtClass server = pool.get("org.apache.kafka.security.minikdc.MiniKdc");
+        changed.add(server);
+        for (CtMethod method : server.getDeclaredMethods()) {
+            if (!method.getName().equals("createConfig")) {
+                server.removeMethod(method);
+            }
+        }
+        server.getConstructors()[0].setBody("throw new UnsupportedOperationException(\"the test needs Kerberos\");");
+    }
+
+    private void observeRequests() throws Exception {
+        for (String name : List.of("toSend", "serializeWithHeader")) {
+            method("org.apache.kafka.common.requests.AbstractRequest", name)
+                .insertBefore("adapter.Observations.current().request($1.clientId());");
+        }
+    }
+
+    /** Redirects the methods that Server has. The other accessors fail, since their fields are never set. */
+    private void replaceServer(String className) throws Exception {
+        CtClass server = pool.get(className);
+        changed.add(server);
+        List<String> replaced = Stream.of(Server.class.getDeclaredMethods()).map(Method::getName).toList();
+        for (CtMethod method : server.getDeclaredMethods()) {
+            String name = method.getName();
+            boolean isAccessor = method.getSignature().startsWith("()L") && !name.equals("logIdent");
+            if (replaced.contains(name)) {
+                method.setBody("return ($r) adapter.Stub.call(adapter.Server.of($0), \"" + name + "\", $args);");
+            } else if (isAccessor) {
+                failIfNull(method);
+            }
+        }
+    }
+
+    private static void failIfNull(CtMethod accessor) throws Exception {
+        String name = accessor.getDeclaringClass().getSimpleName() + "." + accessor.getName();
+        accessor.insertAfter("if ($_ == null) throw new adapter.NeedsInternals(\"" + name + "\");");
+    }
+
+    private void adaptHarnesses() throws Exception {
+        for (String name : List.of("raftManager", "loader", "snapshotEmitter", "controllerServerMetrics")) {
+            failIfNull(method("kafka.server.SharedServer", name));
+        }
+        method("org.apache.kafka.server.ServerSocketFactory$KafkaServerSocketFactory", "openServerSocket")
+            .insertBefore("if ($2.getPort() == 0) $2 = new java.net.InetSocketAddress(adapter.Listeners.nextPort());");
+        method("org.apache.kafka.metadata.storage.Formatter", "run")
+            .insertBefore("adapter.Cluster.of(clusterId).format(scramArguments, initialControllers);");
+        method(TEST_KIT + "KafkaClusterTestKit", "close").insertBefore("adapter.Cluster.of(nodes.clusterId()).kill();");
+
+        String harness = "kafka.integration.KafkaServerTestHarness";
+        method(harness, "tearDown").insertBefore("adapter.Cluster.killAll();");
+        method(harness, "waitForUserScramCredentialToAppearOnAllBrokers")
+            .setBody("adapter.Cluster.of(controllerServer().clusterId()).awaitMetadata();");
+        method("kafka.utils.TestUtils$", "ensureConsistentKRaftMetadata")
+            .setBody("adapter.Cluster.of($2.clusterId()).awaitMetadata();");
+        CtClass instance = pool.get(TEST_KIT + "ClusterInstance");
+        changed.add(instance);
+        for (CtMethod overload : instance.getDeclaredMethods("ensureConsistentMetadata")) {
+            overload.setBody("adapter.Cluster.of(clusterId()).awaitMetadata();");
+        }
+    }
+
+    private void relaxAssertions() throws Exception {
+        method("org.junit.jupiter.api.AssertEquals", "failNotEqual")
+            .insertBefore("if (adapter.Relaxations.accept($1, $2)) return;");
+    }
+
+    private CtMethod method(String className, String name) throws NotFoundException {
+        CtClass type = pool.get(className);
+        changed.add(type);
+        return type.getDeclaredMethod(name);
+    }
+
+    private void write(String directory) throws Exception {
+        for (CtClass type : changed) {
+            type.writeFile(directory);
+            type.defrost();
+        }
+    }
+}

@@ -1,0 +1,56 @@
+package adapter;
+
+import java.util.Collection;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Properties;
+import java.util.stream.Collectors;
+import org.apache.kafka.common.config.types.Password;
+
+/** Turns the configuration that a test gave to Kafka's server into a node's server.properties. */
+final class Settings {
+    private Settings() {}
+
+    static Properties of(Node node) {
+        Map<String, String> settings = new HashMap<>();
+        node.config.originals().forEach((key, value) -> settings.put(key, text(value)));
+        if (node.listeners.arePlaintext()) {
+            settings.remove("principal.builder.class"); // replaced by LoginRelay
+        }
+        if (node.listeners.arePlaintext() && !node.hasRole("broker")) {
+            // Harnesses copy these from the brokers, and pawl rejects security settings that no listener uses.
+            settings.keySet().removeIf(key -> key.matches("(ssl|sasl|listener\\.name)\\..*"));
+        }
+        node.listeners.addTo(settings);
+        if (node.hasAuthorizer()) {
+            settings.merge("super.users", "User:" + Listeners.SUPER_USER, (others, own) -> others + ";" + own);
+        }
+        settings.put("log.dirs", String.join(",", node.logDirs()));
+        settings.remove("log.dir");
+        settings.put("controller.quorum.voters", voters(node));
+        settings.putAll(node.cluster.formatSettings);
+        // Like Kafka, wait for the whole session timeout, so that a busy machine causes no failovers.
+        settings.put("pawl.session.min.timeout.ms", text(node.config.getInt("broker.session.timeout.ms")));
+
+        var properties = new Properties();
+        properties.putAll(settings);
+        return properties;
+    }
+
+    private static String voters(Node node) {
+        return node.shared.controllerQuorumVotersFuture().join().entrySet().stream()
+            .map(voter -> voter.getKey() + "@localhost:" + voter.getValue().getPort())
+            .collect(Collectors.joining(","));
+    }
+
+    private static String text(Object value) {
+        if (value instanceof Password password) {
+            return password.value();
+        }
+        if (value instanceof Collection<?> list) {
+            return list.stream().map(Settings::text).collect(Collectors.joining(","));
+        }
+        return value instanceof Class<?> type ? type.getName() : Objects.toString(value, "");
+    }
+}

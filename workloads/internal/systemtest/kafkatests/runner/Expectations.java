@@ -1,0 +1,69 @@
+package runner;
+
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Locale;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.Set;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import java.util.stream.Stream;
+
+/** The contents of expected-failures.txt, which describes its own format. */
+record Expectations(Map<String, Kind> byTest) {
+    enum Kind { INTERNALS, MISSING, RULE, RELAXED }
+
+    private static final Pattern REASON = Pattern.compile("(internals|missing|relaxed|rule ([a-z-]+)): .+");
+
+    /** Rejects a test that is not in the catalog, and a rule that is not in the text of compatibility.md. */
+    static Expectations read(Path file, List<TestMethod> catalog, String compatibility) throws IOException {
+        Set<String> known = new HashSet<>();
+        catalog.forEach(method -> known.addAll(List.of(method.className(), method.toString())));
+        Map<String, Kind> byTest = new HashMap<>();
+        Kind kind = null;
+        for (String line : Files.readAllLines(file)) {
+            String text = line.strip();
+            Matcher reason = REASON.matcher(line);
+            if (reason.matches()) {
+                String rule = reason.group(2);
+                require(rule == null || compatibility.contains("| `" + rule + "` |"), file, "unknown rule", rule);
+                kind = rule == null ? Kind.valueOf(reason.group(1).toUpperCase(Locale.ROOT)) : Kind.RULE;
+            } else if (text.isEmpty()) {
+                kind = null;
+            } else if (!text.startsWith("#")) {
+                require(known.contains(text.replaceFirst("\\[\\d+]$", "")), file, "unknown test", text);
+                require(kind != null, file, "no reason for", text);
+                require(byTest.put(text, kind) == null, file, "second entry for", text);
+            }
+        }
+        return new Expectations(byTest);
+    }
+
+    private static void require(boolean condition, Path file, String problem, String subject) {
+        if (!condition) {
+            throw new IllegalArgumentException(file + ": " + problem + " " + subject);
+        }
+    }
+
+    Optional<Kind> reason(Result result) {
+        return Stream.of(result.name(), result.method().toString(), result.method().className())
+            .map(byTest::get)
+            .filter(Objects::nonNull)
+            .findFirst();
+    }
+
+    boolean allows(Result result) {
+        Kind listed = reason(result).orElse(null);
+        return switch (result.outcome()) {
+            case PASSED, NO_REQUEST, SKIPPED -> listed == null;
+            case RELAXED -> listed == Kind.RELAXED;
+            case FAILED -> listed != null && listed != Kind.RELAXED;
+        };
+    }
+}

@@ -1,0 +1,29 @@
+package runner;
+
+/** The result of one case. The cases of a method are numbered from 1. */
+record Result(TestMethod method, int number, Outcome outcome, long millis, String detail) {
+    enum Outcome {
+        PASSED,
+        /** Passed with a comparison that the adapter relaxed. */
+        RELAXED,
+        FAILED,
+        /** Disabled by Kafka's authors, or by an assumption of the test. */
+        SKIPPED,
+        /** Passed without sending a request, which shows nothing about the broker. */
+        NO_REQUEST
+    }
+
+    static Result parse(String line) {
+        String[] fields = line.split("\t", -1);
+        return new Result(TestMethod.parse(fields[0]), Integer.parseInt(fields[1]), Outcome.valueOf(fields[2]),
+            Long.parseLong(fields[3]), fields[4]);
+    }
+
+    String line() {
+        return method + "\t" + number + "\t" + outcome + "\t" + millis + "\t" + detail.replaceAll("\\p{Cntrl}+", " ");
+    }
+
+    String name() {
+        return method + "[" + number + "]";
+    }
+}
