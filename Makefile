@@ -360,8 +360,8 @@ kafka-tests-sample: ## a sample of make kafka-tests from each harness, and the t
 bin/kafka-tests/classes: $(wildcard $(KAFKA_TESTS)/*/*.java) bin/kafka-tests/jars
 	rm -rf $@ $@.partial
 	javac $(SHORT_JVM:%=-J%) -Xlint:all -Werror -proc:none -cp '$(@D)/jars/*' -d $@.partial $(KAFKA_TESTS)/*/*.java
-	java $(SHORT_JVM) -cp '$@.partial:$(@D)/jars/*' adapter.Patcher $@.partial/on-kafka $@.partial/on-pawl
 	java $(SHORT_JVM) -cp '$@.partial:$(@D)/jars/*' runner.Catalog $(@D)/jars/*-test.jar >$@.partial/catalog.txt
+	java $(SHORT_JVM) -cp '$@.partial:$(@D)/jars/*' adapter.Patcher $@.partial
 	mv $@.partial $@
 
 kill9: ## kill -9 real brokers under load, and damage each kind of file of one; nothing acknowledged may be lost (KILLS=50 DAMAGES=-1, which is all; COMMIT="isr quorum switch")

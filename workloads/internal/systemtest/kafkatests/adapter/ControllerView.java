@@ -3,6 +3,7 @@ package adapter;
 import java.util.Collection;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.OptionalInt;
 import java.util.concurrent.CompletableFuture;
 import java.util.stream.Collectors;
 import org.apache.kafka.common.Uuid;
@@ -10,14 +11,26 @@ import org.apache.kafka.common.internals.Topic;
 import org.apache.kafka.common.message.DescribeQuorumResponseData;
 import org.apache.kafka.common.requests.DescribeQuorumRequest;
 import org.apache.kafka.controller.ResultOrError;
+import org.apache.kafka.raft.KafkaRaftClient;
+import org.apache.kafka.raft.LeaderAndEpoch;
 import org.apache.kafka.test.TestUtils;
 
-/** Stands in for a controller, with DescribeQuorum and Metadata requests. */
+/** Stands in for a controller and its Raft client, with DescribeQuorum and Metadata requests. */
 record ControllerView(Node node) {
     DescribeQuorumResponseData.PartitionData quorum() {
         var request = DescribeQuorumRequest.singletonRequest(Topic.CLUSTER_METADATA_TOPIC_PARTITION);
         var response = (DescribeQuorumResponseData) node.send(new DescribeQuorumRequest.Builder(request));
         return response.topics().get(0).partitions().get(0);
+    }
+
+    KafkaRaftClient<?> client() {
+        return Stub.of(KafkaRaftClient.class, this);
+    }
+
+    LeaderAndEpoch leaderAndEpoch() {
+        var quorum = quorum();
+        OptionalInt leader = quorum.leaderId() < 0 ? OptionalInt.empty() : OptionalInt.of(quorum.leaderId());
+        return new LeaderAndEpoch(leader, quorum.leaderEpoch());
     }
 
     boolean isActive() {

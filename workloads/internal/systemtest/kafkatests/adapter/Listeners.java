@@ -15,6 +15,7 @@ import org.apache.kafka.common.security.auth.KafkaPrincipalBuilder;
 import org.apache.kafka.common.security.auth.PlaintextAuthenticationContext;
 import org.apache.kafka.common.security.auth.SecurityProtocol;
 import org.apache.kafka.common.utils.Utils;
+import scala.jdk.javaapi.CollectionConverters;
 
 /** A node's listeners: those of the test, with fixed ports, and two of the adapter's. */
 public final class Listeners {
@@ -37,7 +38,7 @@ public final class Listeners {
 
     Listeners(Node node) throws IOException, ReflectiveOperationException {
         this.node = node;
-        for (Endpoint endpoint : scala.jdk.javaapi.CollectionConverters.asJava(node.config.listeners())) {
+        for (Endpoint endpoint : CollectionConverters.asJava(node.config.listeners())) {
             int port = takePort(endpoint);
             String user = builtUser(endpoint);
             int nodePort = user == null ? port : nextPort();
@@ -87,7 +88,7 @@ public final class Listeners {
         List<String> advertised = new ArrayList<>();
         for (Listener listener : all) {
             bound.add(listener.name + "://localhost:" + listener.nodePort);
-            advertised.add(listener.name + "://localhost:" + listener.port);
+            advertised.add(listener.name + "://" + advertisedAddress(listener));
             protocols.put(listener.name, listener.user == null ? listener.protocol : SecurityProtocol.SASL_PLAINTEXT);
             if (listener.user != null) {
                 String prefix = new ListenerName(listener.name).configPrefix();
@@ -105,6 +106,15 @@ public final class Listeners {
         settings.put("inter.broker.listener.name", "PEERS");
         settings.remove("security.inter.broker.protocol");
         settings.remove("sasl.mechanism.inter.broker.protocol");
+    }
+
+    /** Returns the address that the test advertises for a listener, unless it leaves the port open. */
+    private String advertisedAddress(Listener listener) {
+        return CollectionConverters.asJava(node.config.effectiveAdvertisedBrokerListeners()).stream()
+            .filter(endpoint -> endpoint.listener().equals(listener.name) && endpoint.port() != 0)
+            .map(endpoint -> endpoint.host() + ":" + endpoint.port())
+            .findAny()
+            .orElse("localhost:" + listener.port);
     }
 
     void openRelays() throws IOException {

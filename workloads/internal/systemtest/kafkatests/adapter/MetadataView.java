@@ -38,6 +38,11 @@ record MetadataView(Node node) {
             new LeaderAndIsr(p.leaderId(), p.leaderEpoch(), p.isrNodes(), LeaderRecoveryState.RECOVERED, -1));
     }
 
+    /** Only the id of the result is set, since the response has the addresses of the adapter's listener. */
+    Optional<org.apache.kafka.common.Node> getPartitionLeaderEndpoint(String topic, int index, Object listener) {
+        return partition(topic, index).map(p -> new org.apache.kafka.common.Node(p.leaderId(), "", -1));
+    }
+
     boolean hasAliveBroker(int id) {
         return fetch().brokers().find(id) != null;
     }

@@ -2,6 +2,8 @@ package adapter;
 
 import java.nio.file.Path;
 import java.util.List;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
 
 /** What the adapter saw during one case. A worker runs one case at a time. */
@@ -15,6 +17,7 @@ public final class Observations {
     /** The settings and logs of the nodes that were started. */
     public final List<Path> files = new CopyOnWriteArrayList<>();
 
+    private final Set<String> brokerMessages = ConcurrentHashMap.newKeySet();
     private volatile boolean sentRequest;
 
     public static Observations current() {
@@ -29,6 +32,17 @@ public final class Observations {
         if (!Connection.CLIENT_ID.equals(clientId)) {
             sentRequest = true;
         }
+    }
+
+    /** Notes a string of a response. One of at least three words counts as a message. */
+    public void received(String text) {
+        if (text.indexOf(' ') != text.lastIndexOf(' ')) {
+            brokerMessages.add(text);
+        }
+    }
+
+    boolean quotesBroker(String text) {
+        return brokerMessages.stream().anyMatch(text::contains);
     }
 
     /** Whether the test itself has sent a request. */

@@ -1,6 +1,9 @@
 package adapter;
 
 import java.lang.reflect.Method;
+import java.lang.reflect.Modifier;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
@@ -17,21 +20,28 @@ public final class Patcher {
     private final ClassPool pool = new ClassPool(true);
     private final Set<CtClass> changed = new HashSet<>();
 
-    /** The arguments are the output directories for runs on Kafka and on pawl. */
+    /** The argument is the directory that has catalog.txt, and gets the copies for runs on Kafka and on pawl. */
     public static void main(String[] args) throws Exception {
         var patcher = new Patcher();
         patcher.reduceCost();
         patcher.removeKerberos();
         patcher.observeRequests();
-        patcher.write(args[0]);
+        patcher.write(args[0] + "/on-kafka");
         patcher.replaceServer("kafka.server.BrokerServer");
         patcher.replaceServer("kafka.server.ControllerServer");
         patcher.adaptHarnesses();
-        patcher.relaxAssertions();
-        patcher.write(args[1]);
+        patcher.relaxAssertions(Files.readAllLines(Path.of(args[0], "catalog.txt")));
+        patcher.write(args[0] + "/on-pawl");
     }
 
     private void reduceCost() throws Exception {
+        // A test that offers both layouts runs with dedicated controllers only.
+        method(TEST_KIT + "junit.ClusterTestExtensions", "processClusterTestInternal").insertAfter("""
+            if ($_.size() == 2) {
+                Object first = $_.get(0);
+                String name = ((org.junit.jupiter.api.extension.TestTemplateInvocationContext) first).getDisplayName(1);
+                $_ = java.util.Collections.singletonList($_.get(name.contains("Raft-Combined") ? 1 : 0));
+            }""");
         method(TEST_KIT + "api.ClusterConfig", "clusterTypes")
             .insertAfter("if ($_.size() > 1) $_ = java.util.Collections.singleton(" + TEST_KIT + "api.Type.KRAFT);");
         method("org.apache.kafka.test.TestSslUtils", "generateKeyPair")
@@ -81,9 +91,13 @@ public final class Patcher {
     }
 
     private void adaptHarnesses() throws Exception {
-        for (String name : List.of("raftManager", "loader", "snapshotEmitter", "controllerServerMetrics")) {
+        for (String name : List.of("loader", "snapshotEmitter", "controllerServerMetrics")) {
             failIfNull(method("kafka.server.SharedServer", name));
         }
+        CtClass raftClient = pool.get("org.apache.kafka.raft.KafkaRaftClient");
+        raftClient.setModifiers(Modifier.PUBLIC); // not final, so that it can have a stub
+        changed.add(raftClient);
+        method("kafka.server.SharedServer", "raftManager").setBody("return adapter.Server.raftManagerOf($0);");
         method("org.apache.kafka.server.ServerSocketFactory$KafkaServerSocketFactory", "openServerSocket")
             .insertBefore("if ($2.getPort() == 0) $2 = new java.net.InetSocketAddress(adapter.Listeners.nextPort());");
         method("org.apache.kafka.metadata.storage.Formatter", "run")
@@ -103,9 +117,22 @@ public final class Patcher {
         }
     }
 
-    private void relaxAssertions() throws Exception {
+    private void relaxAssertions(List<String> catalog) throws Exception {
+        method("org.apache.kafka.common.protocol.Readable", "readString")
+            .insertAfter("adapter.Observations.current().received($_);");
         method("org.junit.jupiter.api.AssertEquals", "failNotEqual")
             .insertBefore("if (adapter.Relaxations.accept($1, $2)) return;");
+        method("kafka.api.PlaintextAdminIntegrationTest", "disableEligibleLeaderReplicas")
+            .setBody("adapter.Observations.current().relaxed.add(\"eligible leader replicas stay enabled\");");
+        for (String className : catalog.stream().map(test -> test.split("#")[0]).distinct().toList()) {
+            CtClass test = pool.get(className);
+            for (CtMethod method : test.getDeclaredMethods()) {
+                Relaxations.patchTextAssertions(method);
+            }
+            if (test.isModified()) {
+                changed.add(test);
+            }
+        }
     }
 
     private CtMethod method(String className, String name) throws NotFoundException {

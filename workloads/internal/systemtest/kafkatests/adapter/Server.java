@@ -3,12 +3,14 @@ package adapter;
 import java.time.Duration;
 import java.util.Map;
 import kafka.network.SocketServer;
+import kafka.raft.KafkaRaftManager;
 import kafka.server.BrokerServer;
 import kafka.server.ControllerApis;
 import kafka.server.ControllerServer;
 import kafka.server.KafkaApis;
 import kafka.server.KafkaConfig;
 import kafka.server.ReplicaManager;
+import kafka.server.SharedServer;
 import org.apache.kafka.common.internals.Plugin;
 import org.apache.kafka.common.network.ListenerName;
 import org.apache.kafka.controller.Controller;
@@ -30,6 +32,10 @@ public record Server(Node node) {
         Node node = Cluster.of(controller.clusterId()).node(controller.sharedServer());
         controller.socketServerFirstBoundPortFuture().complete(node.listeners.peerPort);
         return new Server(node);
+    }
+
+    public static KafkaRaftManager<?> raftManagerOf(SharedServer shared) {
+        return Stub.of(KafkaRaftManager.class, new ControllerView(Cluster.of(shared.clusterId()).node(shared)));
     }
 
     void startup() throws Exception {

@@ -17,9 +17,7 @@ final class Settings {
         node.config.originals().forEach((key, value) -> settings.put(key, text(value)));
         if (node.listeners.arePlaintext()) {
             settings.remove("principal.builder.class"); // replaced by LoginRelay
-        }
-        if (node.listeners.arePlaintext() && !node.hasRole("broker")) {
-            // Harnesses copy these from the brokers, and pawl rejects security settings that no listener uses.
+            // Pawl rejects security settings that no listener uses.
             settings.keySet().removeIf(key -> key.matches("(ssl|sasl|listener\\.name)\\..*"));
         }
         node.listeners.addTo(settings);
@@ -30,6 +28,7 @@ final class Settings {
         settings.remove("log.dir");
         settings.put("controller.quorum.voters", voters(node));
         settings.putAll(node.cluster.formatSettings);
+        settings.remove("controller.quorum.bootstrap.servers"); // all nodes know the initial voters
         // Like Kafka, wait for the whole session timeout, so that a busy machine causes no failovers.
         settings.put("pawl.session.min.timeout.ms", text(node.config.getInt("broker.session.timeout.ms")));
 

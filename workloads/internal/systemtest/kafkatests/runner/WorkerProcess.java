@@ -25,6 +25,7 @@ final class WorkerProcess implements AutoCloseable {
             options.source().resolve("sandbox").toString(), scratch,
             "java", "-ea", "-Xms128m", "-Xmx1500m", "-XX:TieredStopAtLevel=1", "-XX:ReservedCodeCacheSize=160m",
             "-XX:+UseSerialGC", "-XX:-UsePerfData", "-XX:+DisplayVMOutputToStderr", "-Xlog:disable",
+            "-javaagent:" + options.build().resolve("jars/mockito-core-5.20.0.jar"), // it cannot attach in the sandbox
             "-Djava.io.tmpdir=" + scratch,
             "-Dpawl=" + options.pawl().map(Path::toString).orElse(""),
             "-cp", classPath, Worker.class.getName(), options.out().toString())
