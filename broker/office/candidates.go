@@ -34,11 +34,25 @@ func (o *Office) electByLogComparison(req *kmsg.BrokerHeartbeatRequest, now cloc
 	if len(elections) > 0 {
 		o.propose(o.controller.ElectCandidates(image, elections).Batches(), pendingResponse{}, now, out)
 	}
-	o.candidates.Retry(now, func() {
-		if batches := o.controller.ElectLeaderless(o.log.ProposedImage()).Batches(); len(batches) > 0 {
-			o.propose(batches, pendingResponse{}, now, out)
-		}
-	})
+	o.candidates.Retry(now, func() { o.electLeaderless(now, out) })
+}
+
+func (o *Office) electLeaderless(now clock.Instant, out *Out) {
+	if batches := o.controller.ElectLeaderless(o.log.ProposedImage()).Batches(); len(batches) > 0 {
+		o.propose(batches, pendingResponse{}, now, out)
+	}
+}
+
+// configuresUncleanElections reports whether r changes the setting that may let a leaderless partition have a leader.
+func configuresUncleanElections(r metadata.Record) bool {
+	const name = "unclean.leader.election.enable"
+	switch r := r.(type) {
+	case *metadata.ConfigureTopic:
+		return r.Name == name
+	case *metadata.ConfigureBroker:
+		return r.Name == name
+	}
+	return false
 }
 
 // holdElection holds an ElectLeaders request that waits for reports, and reports whether it has.

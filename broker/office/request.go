@@ -2,6 +2,7 @@ package office
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -101,6 +102,9 @@ func (o *Office) proposeResult(p pendingResponse, res controller.Result, now clo
 	}
 	p.response = res.Response
 	o.propose(batches, p, now, out)
+	if slices.ContainsFunc(res.Records, configuresUncleanElections) {
+		o.electLeaderless(now, out)
+	}
 	// A heartbeat may bring what an election (log positions) or a queued UpdateFeatures request (the node's
 	// supported level) was waiting for.
 	if req, ok := p.request.Body.(*kmsg.BrokerHeartbeatRequest); ok {
