@@ -63,8 +63,9 @@ func (s settings) jaasOptions() (Properties, error) {
 			continue
 		}
 		// Reject a repeated module, a custom one, and another mechanism's under this mechanism's prefix.
-		// Other modules of Kafka are skipped, because a shared section has one for each mechanism.
-		isRepeated := m.class == class
+		// Other modules of Kafka are skipped, because a shared section has one for each mechanism. The two SCRAM
+		// mechanisms have the same module, of which the first counts.
+		isRepeated := m.class == class && !strings.HasPrefix(s.mechanism, "SCRAM-")
 		isCustom := !strings.HasPrefix(m.class, kafkaPackage)
 		if isRepeated || isCustom || hasMechanismPrefix {
 			return nil, s.errorf(key, "%s needs exactly one %s; pawl loads no other login modules", s.mechanism, class)

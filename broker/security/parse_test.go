@@ -43,6 +43,17 @@ func TestJAASFileWithAPlaceholderIsRejected(t *testing.T) {
 	}
 }
 
+func TestJAASFileMayHaveAModuleForEachSCRAMMechanism(t *testing.T) {
+	for mechanism, accepted := range map[string]bool{"SCRAM-SHA-512": true, plainMechanism: false} {
+		module := moduleClass(mechanism) + ` required username="a" password="b" user_a="b";`
+		file := securitytest.File(t, []byte("KafkaServer {"+module+module+"};"))
+		_, err := newNode("SASL_PLAINTEXT", Properties{"sasl.enabled.mechanisms": mechanism, JAASFileKey: file})
+		if (err == nil) != accepted {
+			t.Errorf("%s: got %v", mechanism, err)
+		}
+	}
+}
+
 func FuzzJAAS(f *testing.F) {
 	f.Add(`S { a required b="c\"" d=e; /* f */ };`)
 	f.Fuzz(func(t *testing.T, text string) {
