@@ -20,11 +20,11 @@ const (
 // controllerClient is the state of a Kafka client on the peer listener (KIP-919). That is the port on which nodes connect
 // to each other, and which Kafka calls the controller listener. A node introduces itself there with a hello (PeerHello).
 //
-// A client starts with ApiVersions instead, which a node never sends. It keeps its own
+// A client starts with ApiVersions or another of its requests instead. It keeps its own
 // principal, is subject to admission control and ACLs like any client, may use only a
 // controller's client APIs, and cannot become a peer.
 type controllerClient struct {
-	detected bool // the connection has sent ApiVersions; only the reader uses this field
+	detected bool // the connection has sent a client's request; only the reader uses this field
 	// These fields are set once it is counted in Server.controllerClients. A privileged principal is a
 	// node's or a super user.
 	counted, privileged bool
@@ -68,16 +68,18 @@ func (cc *controllerClients) remove(client controllerClient) {
 }
 
 // checkPeerListenerKey checks the API key of a request on the peer listener, from a connection that has
-// not completed a peer handshake. ApiVersions marks the connection as a Kafka client's, which is then
-// limited to the controller's APIs.
+// not completed a peer handshake. ApiVersions, or one of the controller's APIs in place of the hello, marks the
+// connection as a Kafka client's, which is then limited to those APIs.
 func (c *Conn) checkPeerListenerKey() error {
 	key := c.apiKey()
+	isLogin := key == kmsg.SASLHandshake || key == kmsg.SASLAuthenticate // nodes send these too
+	replacesHello := c.phase == phaseHello && api.OnControllerListener(key) && !isLogin
 	switch {
 	case c.sasl.rawTokens: // a SASL token without a Kafka header has no API key
 	case c.controller.detected && !api.OnControllerListener(key):
 		return fmt.Errorf("%w: %s (key %d) is not served on the controller listener; use a client listener",
 			wire.ErrUnsupportedVersion, key.Name(), key)
-	case key == kmsg.ApiVersions && c.phase.isHandshake():
+	case key == kmsg.ApiVersions && c.phase.isHandshake(), replacesHello:
 		c.controller.detected = true
 		c.sasl.isClient = true
 		c.context.Listener = wire.ControllerListener

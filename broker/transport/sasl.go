@@ -100,7 +100,7 @@ func (s *saslSession) checkFrame(key kmsg.Key) error {
 	case s.rawTokens,
 		key == kmsg.SASLHandshake,
 		key == kmsg.SASLAuthenticate && s.exchange != nil,
-		key == kmsg.ApiVersions && s.exchange == nil:
+		key == kmsg.ApiVersions:
 		return nil
 	}
 	return fmt.Errorf("%w: %s request (key %d) before SASL authentication", ErrAuthentication, key.Name(), key)
@@ -211,6 +211,12 @@ func (c *Conn) decodeClient() (err error) {
 		if errors.Is(c.closeErr, gate.ErrUnavailable) {
 			return c.closeErr
 		}
+	case *kmsg.ApiVersionsRequest:
+		if c.sasl.exchange == nil {
+			return err
+		}
+		body = &kmsg.ApiVersionsResponse{Version: req.Version, ErrorCode: kerr.IllegalSaslState.Code}
+		c.closeErr = fmt.Errorf("%w: ApiVersions request after SaslHandshake", ErrAuthentication)
 	default:
 		return err
 	}

@@ -76,6 +76,8 @@ func converse(c *Conn, steps string) (results []string) {
 				results = append(results, fmt.Sprint(body.ErrorCode))
 			case *kmsg.SASLAuthenticateResponse:
 				results = append(results, fmt.Sprint(body.ErrorCode))
+			case *kmsg.ApiVersionsResponse:
+				results = append(results, fmt.Sprint(body.ErrorCode))
 			case rawToken, *wire.PeerHelloResponse:
 				results = append(results, "reply")
 			}
@@ -100,6 +102,8 @@ func TestSASLConversations(t *testing.T) {
 		{nil, testSASL, "auth:secret", "closed"},
 		{nil, testSASL, "v1:C", "33 closed"},
 		{nil, testSASL, "v1:A v1:A", "0 34 closed"},
+		{nil, testSASL, "v1:A versions", "0 34 closed"},
+		{nil, testSASL, login + "v1:A versions", "0 0 0 34 closed"},
 		{nil, testSASL, "v1:A metadata", "0 closed"},
 		{nil, testSASL, "v1:A auth:wrong", "0 58 closed"},
 		{nil, testSASL, "v1:A auth:" + strings.Repeat("x", 256), "0 closed"},
@@ -121,7 +125,10 @@ func TestSASLConversations(t *testing.T) {
 		{&node1, testSASL, "versions " + login + "internal:c", "User:ANONYMOUS 0 0 closed"},
 		{&node1, testSASL, "versions v0:A raw:secret cluster", "User:ANONYMOUS 0 reply User:a"},
 		{&node1, nil, "versions cluster hello", "User:ANONYMOUS User:ANONYMOUS closed"},
-		{&node1, nil, "cluster", "closed"},
+		{&node1, nil, "cluster hello", "User:ANONYMOUS closed"},
+		{&node1, testSASL, "cluster", "closed"},
+		{&node1, testSASL, login + "cluster hello", "0 0 User:a closed"},
+		{&node1, testSASL, "v1:A auth:stale cluster", "0 0 closed"},
 		{&node1, nil, "internal:c versions metadata", "reply Node:internal Node:internal"},
 		{&node1, testSASL, login + "metadata", "0 0 closed"},
 		{&node1, testSASL, login + "internal:other", "0 0 reply closed"},
