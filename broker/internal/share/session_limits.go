@@ -51,7 +51,7 @@ func (c *sessionCache) limits(s scope, used usage) []health.Limit {
 	owner, nextStep := "the broker", "stop some share consumers, or raise "+maxSessionsConfig+" and restart the broker"
 	switch s.kind {
 	case clientScope:
-		allowed = usage{max(allowed.sessions*3/4, 1), allowed.entries * 3 / 4}
+		allowed = usage{max(allowed.sessions-allowed.sessions/4, 1), allowed.entries * 3 / 4}
 		owner = s.client
 	case connectionScope:
 		allowed = usage{maxConnectionSessions, maxConnectionEntries}

@@ -59,6 +59,9 @@ func TestOneClientCannotTakeAllSessions(t *testing.T) {
 	setMax := func(value string) {
 		h.m.broker, _ = metadata.NewBrokerConfig([]metadata.Config{{Name: maxSessionsConfig, Value: value}})
 	}
+	setMax("2") // a client's share is rounded up
+	admitted(open("User:alice", "0", 0, 0))
+	admitted(open("User:alice", "1", 1, 1))
 	setMax("4")
 	for i := range 3 {
 		admitted(open("User:alice", fmt.Sprint(i), i, i))
