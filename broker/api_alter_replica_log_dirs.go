@@ -49,21 +49,25 @@ func handleAlterReplicaLogDirs(n *Node, r *Request, req *kmsg.AlterReplicaLogDir
 }
 
 // moveReplica validates the move of a local replica to the directory at path, and queues it in the
-// partition table.
+// partition table. If the node lacks the replica, the move fails, but the directory becomes its preferred one.
 func (n *Node) moveReplica(path, topic string, index int32) error {
 	to := slices.IndexFunc(n.dirs.All, func(d *logdir.Dir) bool { return d.Path == path && !d.MetadataOnly })
 	if to < 0 {
 		return wire.ErrLogDirNotFound
 	}
+	target := n.dirs.All[to]
 	t, ok := n.Image().AnyTopic(topic)
 	if !ok {
+		target.Prefer(topic, index)
 		return metadata.ErrUnknownTopic
 	}
 	p, ok := n.Image().Partition(t.ID, index)
-	switch target := n.dirs.All[to]; {
+	switch {
 	case !ok:
+		target.Prefer(topic, index)
 		return metadata.ErrUnknownTopic
 	case !slices.Contains(p.Replicas, n.cfg.ID):
+		target.Prefer(topic, index)
 		return metadata.ErrReplicaNotAvailable
 	case n.Image().Offline(n.cfg.ID, p):
 		return wire.ErrStorage

@@ -74,6 +74,26 @@ func TestReplicasStayInTheDescribedLogDir(t *testing.T) {
 	}
 }
 
+func TestNewReplicasGoToTheRequestedLogDir(t *testing.T) {
+	second := t.TempDir()
+	w := dial(t, serve(t, func(cfg *standalone.Config) { cfg.MoreDirs = []string{second} }))
+	topics := []string{"a", "b", "c", "d"}
+	for _, topic := range topics {
+		dir := kmsg.AlterReplicaLogDirsRequestDir{Dir: second}
+		dir.Topics = []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: topic, Partitions: []int32{0}}}
+		req := &kmsg.AlterReplicaLogDirsRequest{Version: 2, Dirs: []kmsg.AlterReplicaLogDirsRequestDir{dir}}
+		ask[*kmsg.AlterReplicaLogDirsResponse](w, req)
+		w.topic(topic)
+	}
+	var dirs []kmsg.DescribeLogDirsResponseDir
+	for opened := 0; opened < len(topics); opened = len(dirs[0].Topics) + len(dirs[1].Topics) {
+		dirs = ask[*kmsg.DescribeLogDirsResponse](w, &kmsg.DescribeLogDirsRequest{Version: 5}).Dirs
+	}
+	if got := dirs[1].Topics; len(got) != len(topics) {
+		t.Errorf("the requested directory has only %+v", got)
+	}
+}
+
 func TestDisabledFeaturesFailCleanly(t *testing.T) {
 	w := dial(t, serve(t))
 	if resp := ask[*kmsg.CreateDelegationTokenResponse](w, &kmsg.CreateDelegationTokenRequest{Version: 3}); resp.ErrorCode != kerr.DelegationTokenRequestNotAllowed.Code {

@@ -43,6 +43,8 @@ type Set struct {
 	requests     map[storage.LogID]*Dir
 	requestOrder []storage.LogID
 	changed      bool // since the last Report
+
+	preferences map[partitionName]*Dir // see Dir.Prefer
 }
 
 // NewSet returns the set of dirs, of which the first holds the metadata log.
@@ -206,7 +208,7 @@ func (s *Set) resolveDir(image metadata.Image, id storage.LogID) *Dir {
 		return assigned
 	default:
 		// The replica is new. It is in the first directory by default, so any other needs a request.
-		d := s.chooseDirForNewReplica(image)
+		d := cmp.Or(s.takePreference(image, id), s.chooseDirForNewReplica(image))
 		if d == assigned {
 			return d
 		}
