@@ -1,6 +1,7 @@
 package adapter;
 
 import java.io.IOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
@@ -18,13 +19,13 @@ import org.apache.kafka.test.TestUtils;
 public final class Cluster {
     private static final Map<String, Cluster> BY_ID = new ConcurrentHashMap<>();
 
-    /** The settings that correspond to the test's arguments for kafka-storage format. */
-    final Map<String, String> formatSettings = new ConcurrentHashMap<>();
+    /** Settings for every node, such as those that replace the arguments of kafka-storage format. */
+    final Map<String, String> commonSettings = new ConcurrentHashMap<>();
     private final Map<SharedServer, Node> nodes = new ConcurrentHashMap<>();
     private final Set<Path> usedDirectories = ConcurrentHashMap.newKeySet();
 
     private Cluster(String id) {
-        formatSettings.put("cluster.id", id);
+        commonSettings.put("cluster.id", id);
     }
 
     public static Cluster of(String id) {
@@ -33,11 +34,26 @@ public final class Cluster {
 
     public void format(List<String> scramUsers, Optional<DynamicVoters> initialVoters) {
         if (!scramUsers.isEmpty()) {
-            formatSettings.put("pawl.bootstrap.scram.users", String.join(";", scramUsers));
+            commonSettings.put("pawl.bootstrap.scram.users", String.join(";", scramUsers));
         }
-        initialVoters.ifPresent(set -> formatSettings.put("controller.quorum.voters", set.voters().values().stream()
+        initialVoters.ifPresent(set -> commonSettings.put("controller.quorum.voters", set.voters().values().stream()
             .map(voter -> voter.nodeId() + "@localhost:" + voter.port())
             .collect(Collectors.joining(","))));
+    }
+
+    /** Uses a directory in place of the test's storage plugin. Pawl's controllers need it too, so they restart. */
+    synchronized void enableTiering() throws IOException, InterruptedException {
+        if (commonSettings.containsKey("pawl.remote.url")) {
+            return;
+        }
+        commonSettings.put("remote.log.storage.system.enable", "true");
+        commonSettings.put("pawl.remote.url", "file://" + Files.createTempDirectory("objects"));
+        for (Node node : nodes.values()) {
+            if (node.isRunning()) {
+                node.stop(Node.STOP_TIMEOUT);
+                node.start();
+            }
+        }
     }
 
     /** Removes what Kafka's formatter has written, since pawl formats its own directories. */

@@ -15,6 +15,8 @@ import org.apache.kafka.common.utils.Utils;
 
 /** The pawl process that runs in place of one of Kafka's servers. */
 final class Node {
+    static final Duration STOP_TIMEOUT = Duration.ofSeconds(30);
+
     final Cluster cluster;
     final SharedServer shared;
     final KafkaConfig config;
@@ -55,6 +57,9 @@ final class Node {
     }
 
     void start() throws IOException, InterruptedException {
+        if (config.getBoolean("remote.log.storage.system.enable")) {
+            cluster.enableTiering();
+        }
         Process started = launch();
         while (!Files.readAllLines(log).contains("ready")) {
             if (started.waitFor(25, TimeUnit.MILLISECONDS)) {

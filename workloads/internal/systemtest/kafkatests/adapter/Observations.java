@@ -12,7 +12,7 @@ public final class Observations {
 
     /** Events that fail the case whatever the test concludes, such as a node's crash. */
     public final List<String> faults = new CopyOnWriteArrayList<>();
-    /** The failed comparisons that Relaxations accepted. */
+    /** What the adapter has relaxed. */
     public final List<String> relaxed = new CopyOnWriteArrayList<>();
     /** The settings and logs of the nodes that were started. */
     public final List<Path> files = new CopyOnWriteArrayList<>();

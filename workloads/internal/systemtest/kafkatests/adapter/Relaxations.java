@@ -1,7 +1,13 @@
 package adapter;
 
+import java.util.Arrays;
+import java.util.Collections;
+import java.util.HashMap;
 import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
 import java.util.Set;
+import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import javassist.CannotCompileException;
 import javassist.CtMethod;
@@ -9,27 +15,48 @@ import javassist.expr.ExprEditor;
 import javassist.expr.MethodCall;
 
 /**
- * Lets a test continue after an assertion that failed only on an error's wording or on pawl's tagged fields.
- * Such a case is counted apart, and fails the run unless it is listed as relaxed.
+ * Lets a test continue past an error's wording, pawl's tagged fields, the order of a response's entries, or a topic
+ * setting that is internal to Kafka. Such a case is counted apart, and fails the run unless it is listed as relaxed.
  */
 public final class Relaxations {
     private static final Pattern MESSAGE_FIELD = Pattern.compile("(rrorMessage|statusDetail)=(null|'.*?'(?=[,)]))");
+    private static final Pattern INNERMOST_LIST = Pattern.compile("[(\\[]([^()\\[\\]]*)[)\\]]");
 
     private Relaxations() {}
 
     public static boolean accept(Object expected, Object actual) {
         boolean accepted = actual instanceof String text
             ? expected != null && Observations.current().quotesBroker(text)
-            : withoutWording(expected).equals(withoutWording(actual));
+            : normalize(expected).equals(normalize(actual));
         if (accepted) {
             Observations.current().relaxed.add("expected <" + expected + "> but was <" + actual + ">");
         }
         return accepted;
     }
 
-    /** A response's string has all fields except unknown tagged ones. */
-    private static String withoutWording(Object response) {
-        return MESSAGE_FIELD.matcher(String.valueOf(response)).replaceAll("");
+    /** Returns a response's string, which never has unknown tagged fields, without messages and with sorted entries. */
+    private static String normalize(Object response) {
+        String text = MESSAGE_FIELD.matcher(String.valueOf(response)).replaceAll("");
+        for (Matcher list = INNERMOST_LIST.matcher(text); list.find(); list.reset(text)) {
+            List<String> items = Arrays.asList(list.group(1).split(", "));
+            boolean areStructures = items.stream().allMatch(item -> item.endsWith("}"));
+            if (areStructures) {
+                Collections.sort(items);
+            }
+            text = text.substring(0, list.start()) + "{" + String.join(";", items) + "}" + text.substring(list.end());
+        }
+        return text;
+    }
+
+    /** Replaces the topic setting by which Kafka's tests get small segments. Pawl's segment.bytes allows them. */
+    public static Map<String, String> withPublicSegmentSize(Map<String, String> settings) {
+        if (settings == null || !settings.containsKey("internal.segment.bytes")) {
+            return settings;
+        }
+        Observations.current().relaxed.add("segment.bytes replaces internal.segment.bytes");
+        Map<String, String> changed = new HashMap<>(settings);
+        changed.put("segment.bytes", changed.remove("internal.segment.bytes"));
+        return changed;
     }
 
     /** Makes assertTrue(text.contains(part)) and the like call accept before they fail. */

@@ -10,6 +10,7 @@ import org.apache.kafka.common.message.DescribeLogDirsResponseData;
 import org.apache.kafka.common.message.MetadataResponseData;
 import org.apache.kafka.common.requests.DescribeLogDirsRequest;
 import org.apache.kafka.metadata.KRaftMetadataCache;
+import org.apache.kafka.storage.internals.log.LogManager;
 import org.apache.kafka.storage.internals.log.UnifiedLog;
 import scala.Option;
 
@@ -17,6 +18,10 @@ import scala.Option;
 record ReplicaView(Node node) {
     KRaftMetadataCache metadataCache() {
         return new Server(node).metadataCache();
+    }
+
+    LogManager logManager() {
+        return new Server(node).logManager();
     }
 
     Option<Partition> onlinePartition(TopicPartition id) {

@@ -43,7 +43,7 @@ public record Server(Node node) {
     }
 
     void shutdown() throws Exception {
-        node.stop(Duration.ofSeconds(30));
+        node.stop(Node.STOP_TIMEOUT);
     }
 
     void shutdown(Duration timeout) throws Exception {

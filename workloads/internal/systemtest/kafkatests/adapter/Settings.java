@@ -27,7 +27,7 @@ final class Settings {
         settings.put("log.dirs", String.join(",", node.logDirs()));
         settings.remove("log.dir");
         settings.put("controller.quorum.voters", voters(node));
-        settings.putAll(node.cluster.formatSettings);
+        settings.putAll(node.cluster.commonSettings);
         settings.remove("controller.quorum.bootstrap.servers"); // all nodes know the initial voters
         // Like Kafka, wait for the whole session timeout, so that a busy machine causes no failovers.
         settings.put("pawl.session.min.timeout.ms", text(node.config.getInt("broker.session.timeout.ms")));

@@ -20,7 +20,8 @@ public final class Stub {
     static <T> T of(Class<T> type, Object target) {
         var stub = (Proxy) ObjenesisHelper.newInstance(SUBCLASSES.computeIfAbsent(type, Stub::subclass));
         stub.setHandler((self, method, original, args) -> {
-            if (find(target, method.getName(), args).isEmpty()) {
+            Optional<Method> own = find(target, method.getName(), args);
+            if (own.isEmpty() || !method.getReturnType().isAssignableFrom(own.get().getReturnType())) {
                 throw new NeedsInternals(type.getSimpleName() + "." + method.getName());
             }
             return call(target, method.getName(), args);

@@ -4,7 +4,7 @@ package runner;
 record Result(TestMethod method, int number, Outcome outcome, long millis, String detail) {
     enum Outcome {
         PASSED,
-        /** Passed with a comparison that the adapter relaxed. */
+        /** Passed only because the adapter relaxed a comparison or its set-up. */
         RELAXED,
         FAILED,
         /** Disabled by Kafka's authors, or by an assumption of the test. */

@@ -7,7 +7,7 @@ import java.util.Locale;
 record Summary(List<Result> cases, Expectations expectations) {
     private enum Row {
         PASSED("pass"),
-        RELAXED("pass with a relaxed comparison"),
+        RELAXED("pass with a relaxation"),
         RULE("fail on a documented difference"),
         UNEXPLAINED("fail without a listed reason"),
         MISSING("need a missing feature"),
