@@ -8,10 +8,13 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.stream.Stream;
+import javassist.CannotCompileException;
 import javassist.ClassPool;
 import javassist.CtClass;
 import javassist.CtMethod;
 import javassist.NotFoundException;
+import javassist.expr.ExprEditor;
+import javassist.expr.MethodCall;
 
 /** Writes changed copies of some of Kafka's classes, which precede the jars on a worker's class path. */
 public final class Patcher {
@@ -32,7 +35,8 @@ public final class Patcher {
         patcher.replaceServer("kafka.server.BrokerServer");
         patcher.replaceServer("kafka.server.ControllerServer");
         patcher.adaptHarnesses();
-        patcher.relaxAssertions(Files.readAllLines(Path.of(args[0], "catalog.txt")));
+        patcher.relax();
+        patcher.patchTests(Files.readAllLines(Path.of(args[0], "catalog.txt")));
         patcher.write(args[0] + "/on-pawl");
     }
 
@@ -121,7 +125,7 @@ public final class Patcher {
         }
     }
 
-    private void relaxAssertions(List<String> catalog) throws Exception {
+    private void relax() throws Exception {
         method("org.apache.kafka.common.protocol.Readable", "readString")
             .insertAfter("adapter.Observations.current().received($_);");
         method("org.junit.jupiter.api.AssertEquals", "failNotEqual")
@@ -132,15 +136,34 @@ public final class Patcher {
         }
         method("org.apache.kafka.clients.admin.NewTopic", "convertToCreatableTopic")
             .insertBefore("configs = adapter.Relaxations.withPublicSegmentSize(configs);");
+    }
+
+    private void patchTests(List<String> catalog) throws Exception {
+        // This test would check only the port that Listeners puts in the place of 0.
+        method("org.apache.kafka.server.KRaftClusterTest", "testCreateClusterWithAdvertisedPortZero")
+            .setBody("throw new adapter.NeedsInternals(\"a port that is chosen inside the test's JVM\");");
         for (String className : catalog.stream().map(test -> test.split("#")[0]).distinct().toList()) {
             CtClass test = pool.get(className);
             for (CtMethod method : test.getDeclaredMethods()) {
                 Relaxations.patchTextAssertions(method);
+                failOnMetrics(method);
             }
             if (test.isModified()) {
                 changed.add(test);
             }
         }
+    }
+
+    /** The metrics in the test's JVM are not pawl's, so a test that expects one to be absent must not pass. */
+    private static void failOnMetrics(CtMethod test) throws CannotCompileException {
+        test.instrument(new ExprEditor() {
+            @Override
+            public void edit(MethodCall call) throws CannotCompileException {
+                if (Set.of("allMetrics", "groupedMetrics").contains(call.getMethodName())) {
+                    call.replace("$_ = ($r) adapter.Server.metrics();");
+                }
+            }
+        });
     }
 
     private CtMethod method(String className, String name) throws NotFoundException {

@@ -3,7 +3,6 @@ package adapter;
 import java.util.Arrays;
 import java.util.Collections;
 import java.util.HashMap;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -61,15 +60,12 @@ public final class Relaxations {
 
     /** Makes assertTrue(text.contains(part)) and the like call accept before they fail. */
     static void patchTextAssertions(CtMethod method) throws CannotCompileException {
-        Set<Integer> assertionLines = new HashSet<>();
+        Map<Integer, String> assertionsByLine = new HashMap<>();
         method.instrument(new ExprEditor() {
             @Override
             public void edit(MethodCall call) {
-                if (call.getMethodName().equals("assertTrue")) {
-                    assertionLines.add(call.getLineNumber());
-                    if (call.getFileName().endsWith(".scala")) {
-                        assertionLines.add(call.getLineNumber() - 1); // the call has its last argument's line
-                    }
+                if (call.getMethodName().startsWith("assert")) {
+                    assertionsByLine.put(call.getLineNumber(), call.getMethodName());
                 }
             }
         });
@@ -78,7 +74,10 @@ public final class Relaxations {
             public void edit(MethodCall call) throws CannotCompileException {
                 boolean comparesText = call.getClassName().equals("java.lang.String")
                     && Set.of("contains", "startsWith", "endsWith").contains(call.getMethodName());
-                if (comparesText && assertionLines.contains(call.getLineNumber())) {
+                // An assertion that spans lines has its first line in Java, and its last in Scala.
+                int otherLine = call.getLineNumber() + (call.getFileName().endsWith(".scala") ? 1 : -1);
+                String assertion = assertionsByLine.getOrDefault(call.getLineNumber(), assertionsByLine.get(otherLine));
+                if (comparesText && "assertTrue".equals(assertion)) {
                     call.replace("$_ = $proceed($$) || adapter.Relaxations.accept($1, $0);");
                 }
             }

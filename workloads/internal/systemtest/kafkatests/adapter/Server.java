@@ -116,7 +116,7 @@ public record Server(Node node) {
         return Option.apply(Plugin.wrapInstance(authorizer, null, "authorizer.class.name"));
     }
 
-    Object metrics() {
+    public static Object metrics() {
         throw new NeedsInternals("the server's metrics");
     }
 

@@ -12,7 +12,7 @@ record Summary(List<Result> cases, Expectations expectations) {
         UNEXPLAINED("fail without a listed reason"),
         MISSING("need a missing feature"),
         INTERNALS("need Kafka's internals"),
-        NO_REQUEST("pass without sending a request"),
+        NO_REQUEST("pass without sending a valid request"),
         SKIPPED("are disabled in Kafka");
 
         final String label;

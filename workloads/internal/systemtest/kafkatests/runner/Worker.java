@@ -35,6 +35,10 @@ public final class Worker {
     /** The argument is the directory for the logs of failed cases. */
     public static void main(String[] args) throws IOException {
         System.setOut(System.err);
+        // The tests' key stores need no costly protection.
+        for (String use : List.of("keyPbe", "certPbe", "mac")) {
+            System.setProperty("keystore.pkcs12." + use + "IterationCount", "1");
+        }
         var input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         Launcher launcher = LauncherFactory.create();
         for (String line = input.readLine(); line != null; line = input.readLine()) {

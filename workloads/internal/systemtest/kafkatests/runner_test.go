@@ -1,0 +1,79 @@
+//go:build interop && linux
+
+// Package kafkatests tests the runner of Apache Kafka's tests. It needs make bin/kafka-tests/classes.
+package kafkatests
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
+)
+
+const (
+	passingTest = "kafka.server.DescribeClusterRequestTest#testDescribeClusterRequestExcludingClusterAuthorizedOperations"
+	listsTest   = "missing: an example\n  " + passingTest
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// run runs passingTest with the given list of expected failures, and checks the exit status and part of the output.
+func run(t *testing.T, list string, wantStatus int, wantText string, properties ...string) {
+	t.Helper()
+	source := t.TempDir()
+	sandbox, err := filepath.Abs("sandbox")
+	must(t, err)
+	must(t, os.Symlink(sandbox, filepath.Join(source, "sandbox")))
+	must(t, os.WriteFile(filepath.Join(source, "expected-failures.txt"), []byte(list), 0o600))
+	cmd := exec.Command("java", "-cp", "bin/kafka-tests/classes", "-Dbuild=bin/kafka-tests", "-Dsource="+source)
+	cmd.Args = append(cmd.Args, properties...)
+	cmd.Args = append(cmd.Args, "runner.Main", passingTest)
+	cmd.Dir = "../../../.."
+	out, err := cmd.CombinedOutput()
+	if cmd.ProcessState.ExitCode() != wantStatus || !strings.Contains(string(out), wantText) {
+		t.Fatalf("got %v, want status %d and %q:\n%s", err, wantStatus, wantText, out)
+	}
+}
+
+func TestResultsMustMatchTheList(t *testing.T) {
+	t.Parallel()
+	pawl, out := "-Dpawl="+testcluster.Build(t, "."), "-Dout="+t.TempDir()
+	run(t, listsTest, 1, "PASSED, but listed as MISSING", pawl, out)
+	run(t, "", 0, "Running 0 of 1", pawl, out, "-Dresume=1")
+	run(t, "rule no-such-rule: an example", 2, "unknown rule", pawl, out)
+	run(t, listsTest+"Renamed", 2, "unknown test", pawl, out)
+	run(t, passingTest, 2, "no reason", pawl, out)
+}
+
+func TestHangingTestFailsAndLeavesNoProcess(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	node, lock := filepath.Join(dir, "node"), filepath.Join(dir, "lock")
+	// This node never becomes ready, and its detached child holds a lock.
+	script := fmt.Sprintf("#!/bin/sh\nsetsid --fork flock %s sleep 1h\nsleep 1h\n", lock)
+	must(t, os.WriteFile(node, []byte(script), 0o700))
+
+	// On a slow machine, the worker may be stopped before it has started the node.
+	for seconds := 10; seconds < 300; seconds *= 2 {
+		run(t, "", 1, "FAILED, but not listed\n    stopped after", "-Dpawl="+node, "-Dout="+dir, fmt.Sprint("-Dhang=", seconds))
+		if _, err := os.Stat(lock); err == nil {
+			break
+		}
+	}
+	file, err := os.Open(lock)
+	must(t, err)
+	defer file.Close()
+	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		t.Errorf("the node's child still holds its lock: %v", err)
+	}
+}
