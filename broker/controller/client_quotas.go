@@ -3,7 +3,7 @@ package controller
 import (
 	"fmt"
 	"math"
-	"net/netip"
+	"net/netip" //pawl:allow os only to parse addresses
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"

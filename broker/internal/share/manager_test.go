@@ -425,3 +425,9 @@ func BenchmarkFetchAndAccept(b *testing.B) {
 		clear(h.replies)
 	}
 }
+
+func TestCurrentLeaderIsZeroWithoutALeaderError(t *testing.T) {
+	if got := new(Manager).leaderHint(nil, &result{}, nil); got.LeaderID != 0 || got.LeaderEpoch != 0 {
+		t.Errorf("got %+v", got)
+	}
+}

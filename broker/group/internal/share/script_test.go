@@ -317,6 +317,9 @@ func (s *shareScript) formatResponse(resp kmsg.Response) string {
 		code = resp.ErrorCode
 		for _, t := range resp.Topics {
 			add("topic %s", shareCodeName(t.ErrorCode))
+			if t.ErrorCode != 0 && t.TopicID != [16]byte{} {
+				add("with a topic id")
+			}
 		}
 	case *kmsg.DeleteGroupsResponse:
 		code = resp.Groups[0].ErrorCode
