@@ -76,8 +76,8 @@ func TestTheConfigurationsSayWhichFaultsWereWanted(t *testing.T) {
 	cfg := swarm.Base()
 	cfg.Faults[swarm.Cut] = 100
 	wanted := map[swarm.Fault]bool{}
-	if err := addEnabledFaults(wanted, cfg.String()); err != nil || !wanted[swarm.Cut] || wanted[swarm.Kill] {
-		t.Errorf("%v, %v", wanted, err)
+	if addEnabledFaults(wanted, &cfg); !wanted[swarm.Cut] || wanted[swarm.Kill] {
+		t.Error(wanted)
 	}
 }
 

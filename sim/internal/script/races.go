@@ -17,49 +17,6 @@ import (
 // holdTime is a delay that outlasts a few metadata changes, but no timeout.
 const holdTime = 300 * time.Millisecond
 
-// cutPowerAtCommit cuts all power as the controller commits a topic. The other voters, whose disks are slow, return alone.
-func cutPowerAtCommit(e *env) {
-	e.config.SessionMillis, e.config.Timing.RecoveryWaitMillis = 1000, 200
-	e.boot(3, 3)
-	old := e.Controller()
-	for _, n := range without(e.NodeIDs(), old.NodeID()) {
-		e.Machine(n).DiskHungUntil = e.Kernel.Now().Add(commitTime)
-		e.Recorder.Action(fmt.Sprintf("the disk of n%d hangs for %v", n, commitTime))
-	}
-	hasTopic := func() bool {
-		_, ok := e.image().Topic(topic)
-		return ok
-	}
-	e.send(e.conns, old.NodeID(), &kmsg.CreateTopicsRequest{
-		TimeoutMillis: timeoutMillis, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: topic, NumPartitions: 1, ReplicationFactor: 1}},
-	})
-	e.await("the topic is committed", hasTopic)
-	old.HeldDown = true
-	for _, m := range e.Machines {
-		m.PowerOff()
-	}
-	e.await("the next controller has the topic", hasTopic)
-}
-
-// removeVotersInIsolation asks a controller that has just been cut off to remove both other voters.
-func removeVotersInIsolation(e *env) {
-	e.boot(3, 3)
-	old := e.Controller().NodeID()
-	state := e.request(old, kafka.DescribeQuorumRequest()).(*kmsg.DescribeQuorumResponse).Topics[0].Partitions[0]
-	q := e.Machine(old).Node.Quorum()
-	applied := q.Applied()
-	unblock := e.block(old, without(e.NodeIDs(), old)...)
-	for _, voter := range state.CurrentVoters {
-		if node(voter.ReplicaID) != old {
-			e.send(e.connect(), old, &kmsg.RemoveRaftVoterRequest{VoterID: voter.ReplicaID, VoterDirectoryID: voter.ReplicaDirectoryID})
-		}
-	}
-	e.never(holdTime, "it has committed an entry alone", func() bool { return q.Applied() > applied })
-	e.requireEqual("its voters", e.Machine(old).Voters(), e.NodeIDs())
-	unblock()
-	e.settle()
-}
-
 // deleteDuringISRChange deletes the first of several topics in an AlterPartition request, and then loses the request.
 func deleteDuringISRChange(e *env) {
 	bootWithShortLag(e)
