@@ -89,6 +89,7 @@ type Dir struct {
 	reuseAge    time.Duration // pawl.segment.reuse.ms
 	outOfSpace  bool          // a write has failed for lack of space, and no append has succeeded since
 	ranSetAside bool          // this process has run a job.SetAside
+	closed      bool          // job.Close has been submitted
 }
 
 // New returns a directory whose store is not open yet.
@@ -133,7 +134,13 @@ func (d *Dir) Fail(err error) {
 // The running checkpoint is late (isBehind) once too many bytes have been appended during it. Further appends then wait
 // in d.held until it ends or a timeout passes, which bounds what a restart must replay. Later jobs of the same I/O
 // queue wait behind them, to keep their order.
+//
+// A job that would change the store after job.Close is dropped, as if the process had ended. The results of earlier
+// jobs can still cause one, and its failure would turn a clean shutdown into a disk error.
 func (d *Dir) Submit(j job.Job) {
+	if d.closed && j.Lane() != job.Reads {
+		return
+	}
 	mustWait := len(d.held.jobs) > 0 && j.Lane() == job.Logs
 	switch write := j.(type) {
 	case job.Append:
@@ -148,6 +155,8 @@ func (d *Dir) Submit(j job.Job) {
 		d.checkpoints.countAppend(&write.Write)
 	case job.CopyIn:
 		d.checkpoints.countAppend(&write.Write)
+	case job.Close:
+		d.closed = true
 	}
 	if mustWait {
 		assert.Reached("broker: job held for a late checkpoint")
