@@ -148,6 +148,7 @@ func (n *Node) Step(ev Event) {
 	case ConnClosed:
 		n.connClosed(ev.Conn)
 	case PeerReply:
+		n.meters.peers.Fetched(ev.From, ev.Response)
 		if !wire.IsPartial(ev.Response) {
 			n.meters.peers.CallDone(ev.From, uint64(ev.Call), ev.Err, now)
 		}

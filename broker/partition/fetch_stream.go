@@ -112,7 +112,8 @@ func (h *fetchHandler) mayStream(result *responsePartition, follower metadata.No
 	}
 	// A backlog would fill the window, ahead of the records that commits wait for. So it is streamed only if the log
 	// grows at least half as fast as single responses copy it.
-	gainsSlowly := e.HeldAtEnd > 0 && 2*(result.limit-e.HeldAtEnd) >= next-e.Offset
+	isFull := 2*result.region.Len >= int64(e.MaxBytes) // unlike one at the end of a segment
+	gainsSlowly := isFull && e.HeldAtEnd > 0 && 2*(result.limit-e.HeldAtEnd) >= next-e.Offset
 	return e.Advanced() || gainsSlowly
 }
 

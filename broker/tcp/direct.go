@@ -38,7 +38,7 @@ type directWriter struct {
 }
 
 // writeDirectly tries to send the connection's responses, and reports whether that leaves the writer nothing to do.
-func (c *conn) writeDirectly() bool {
+func (c *conn) writeDirectly() (done bool) {
 	s, d := c.server, &c.server.direct
 	raw := socket.Raw(c.stream)
 	s.mu.Lock()
@@ -50,19 +50,25 @@ func (c *conn) writeDirectly() bool {
 	d.responses = c.state.Take(d.responses)
 	s.mu.Unlock()
 
+	var rest handover
+	defer func() { done = c.endDirectWrite(rest) }() // even after a panic, or the writer would never end
+
 	unsent, encoded := d.encode()
 	c.usage.bytesOut.Add(int64(len(unsent)))
-	unsent = socket.TryWrite(raw, unsent)
-	done := encoded && len(unsent) == 0
-	if done {
+	if unsent = socket.TryWrite(raw, unsent); encoded && len(unsent) == 0 {
 		c.sent(d.responses)
+	} else {
+		rest, d.responses = handover{d.responses, slices.Clone(unsent)}, nil
 	}
+	return
+}
 
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !done {
-		c.sender, c.handover = writerSends, handover{d.responses, slices.Clone(unsent)}
-		d.responses = nil
+// endDirectWrite returns the connection to its writer, and reports whether that has nothing to do.
+func (c *conn) endDirectWrite(rest handover) bool {
+	c.server.mu.Lock()
+	defer c.server.mu.Unlock()
+	if len(rest.responses) > 0 {
+		c.sender, c.handover = writerSends, rest
 		return false
 	}
 	c.sender = noSender

@@ -45,7 +45,7 @@ func writeReplication(w *writer, s *telemetry.Sample) {
 }
 
 func writePeers(w *writer, peers []telemetry.Peer) {
-	w.histogram("pawl_peer_round_trip_seconds", "Time from a small Fetch response to the follower's next Fetch.")
+	w.histogram("pawl_peer_round_trip_seconds", "Round-trip time of small Fetch messages between a follower and its leader.")
 	var heartbeats telemetry.Histogram
 	for _, p := range peers {
 		w.writeBuckets(intLabel("peer", p.Node), p.RoundTrips)

@@ -99,6 +99,19 @@ func TestRoundTripsExcludeLongPollsAndBackoff(t *testing.T) {
 	wantHistogram(t, "round trips", m.peer(2).RoundTrips, 1, 3)
 }
 
+func TestRoundTripsOfStreamsExcludeLargeResponses(t *testing.T) {
+	var m Peers
+	fetch := new(kmsg.FetchRequest)
+	wire.StreamGrant{LimitBytes: 1}.Attach(fetch)
+	m.CallSent(2, 1, fetch, 0)
+	m.CallSent(2, 2, fetch, 500*ms)
+	m.CallDone(2, 1, nil, 503*ms)
+	m.CallSent(2, 3, fetch, 1000*ms)
+	m.Fetched(2, &wire.Fetched{Size: 1 << 20})
+	m.CallDone(2, 2, nil, 1100*ms)
+	wantHistogram(t, "round trips", m.peer(2).RoundTrips, 1, 3)
+}
+
 func TestLeaseExpirations(t *testing.T) {
 	var m Lease
 	for _, step := range []struct {

@@ -134,6 +134,13 @@ func (m *Peers) CallSent(to metadata.NodeID, id uint64, req kmsg.Request, now cl
 	}
 }
 
+// Fetched observes a response from another node. A large Fetch response delays the end of its stream.
+func (m *Peers) Fetched(from metadata.NodeID, response any) {
+	if fetched, ok := response.(*wire.Fetched); ok && fetched.Size > maxProbeBytes {
+		m.peer(from).replacedID = 0
+	}
+}
+
 // CallDone observes the outcome of a call.
 func (m *Peers) CallDone(from metadata.NodeID, id uint64, err error, now clock.Instant) {
 	p := m.peer(from)
