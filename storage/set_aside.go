@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"path"
+	"slices"
 
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/storage/vfs"
@@ -72,6 +74,9 @@ func (lw *logWriter) writeSetAside(v View, from record.Offset, name string) erro
 		return err
 	})
 	if err != nil {
+		if names, _ := lw.fs.List(SetAsideDir); !slices.Contains(names, path.Base(setAsideTempName)) {
+			return errors.Join(err, fs.ErrNotExist)
+		}
 		return err
 	}
 	if err := f.Sync(); err != nil {

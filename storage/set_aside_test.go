@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
 func (s *scenario) setAsideFiles(t *testing.T) (contents [][]byte) {
@@ -91,4 +94,29 @@ func TestSetAsideKeepsAnEarlierTailAtTheSameOffset(t *testing.T) {
 	if n := len(s.setAsideFiles(t)); n != 2 {
 		t.Errorf("%d files, want 2", n)
 	}
+}
+
+// removingFS removes a directory as soon as a file has been created.
+type removingFS struct {
+	vfs.FS
+	path string
+}
+
+func (r *removingFS) Create(name string) (vfs.File, error) {
+	f, err := r.FS.Create(name)
+	return f, errors.Join(err, os.RemoveAll(r.path))
+}
+
+func TestOperatorMayRemoveTheDirectoryDuringSetAside(t *testing.T) {
+	root, id := t.TempDir(), ids()[0]
+	fsys := &removingFS{vfs.OS(root), filepath.Join(root, storage.SetAsideDir)}
+	store, _, err := storage.Open(fsys, storage.DefaultConfig())
+	must(t, err)
+	must(t, store.Begin([]storage.Write{writeAt(id, 0, 100)}).Finish()[0].Err)
+	if _, err := store.SetAside(id, 0, 0); !errors.Is(err, storage.ErrGone) {
+		t.Errorf("got %v, want ErrGone", err)
+	}
+	fsys.path = ""
+	_, err = store.SetAside(id, 0, 0)
+	must(t, err)
 }
