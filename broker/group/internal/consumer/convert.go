@@ -107,7 +107,10 @@ func (g *group) upgradeMembers(classics []classic.MemberInfo) ([]*member, error)
 		if err != nil {
 			return nil, err
 		}
-		if len(assignment.UserData) > 0 || c.Protocols[0].Name == streamsProtocol {
+		// The sticky assignors of librdkafka and sarama use theirs only as a hint.
+		assignor := c.Protocols[0].Name
+		needsUserData := len(assignment.UserData) > 0 && assignor != "sticky" && assignor != "cooperative-sticky"
+		if needsUserData || assignor == streamsProtocol {
 			return nil, errCustomAssignor
 		}
 		members[i], reported[i] = upgradedMember(c, sub, g.epoch), sub.OwnedPartitions
