@@ -67,6 +67,8 @@ func TestClientsCannotUnderReplicateAnInternalTopic(t *testing.T) {
 func TestAdministratorsChooseTheLayoutOfInternalTopics(t *testing.T) {
 	h := newSecuredHost(t)
 	h.allow("admin create cluster kafka-cluster")
+	h.want(h.as("admin", topicWith(metadata.TransactionState, "pawl.flush=os")), kerr.InvalidConfig)
+	h.allow("admin alterconfigs cluster kafka-cluster")
 	h.want(h.as("admin", topicWith(metadata.TransactionState, "unclean.leader.election.enable=true")), kerr.InvalidConfig)
 	h.want(h.as("admin", newTopics(5, metadata.Schemas)), kerr.InvalidPartitions)
 	h.as("admin", newTopics(5, metadata.TransactionState))

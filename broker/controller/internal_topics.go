@@ -70,7 +70,7 @@ func (d *draft) hasCoordinator(topic string) bool {
 }
 
 // withInternalDefaults fills in what a request to create an internal topic leaves
-// unspecified. Other values may come from a node, or from a client with CREATE on the cluster.
+// unspecified. Other values may come from a node, or from a client with ALTER_CONFIGS on the cluster.
 func (d *draft) withInternalDefaults(spec topicSpec) (topicSpec, error) {
 	if !metadata.IsInternal(spec.name) {
 		return spec, nil
@@ -90,7 +90,7 @@ func (d *draft) withInternalDefaults(spec topicSpec) (topicSpec, error) {
 	switch {
 	case !d.fromClient || !d.hasCoordinator(spec.name):
 		return spec, nil
-	case spec.name != metadata.Schemas && d.clientMayCreateOnCluster():
+	case spec.name != metadata.Schemas && d.clientMayConfigureCluster():
 		sorted := func(configs []metadata.Config) []metadata.Config {
 			return slices.SortedStableFunc(slices.Values(configs), func(a, b metadata.Config) int {
 				return strings.Compare(a.Name, b.Name)
@@ -101,9 +101,9 @@ func (d *draft) withInternalDefaults(spec topicSpec) (topicSpec, error) {
 	return spec, checkInternalSpec(spec, defaults)
 }
 
-func (d *draft) clientMayCreateOnCluster() bool {
+func (d *draft) clientMayConfigureCluster() bool {
 	access := authorizer.New(d.cfg.Broker).AccessFor(d.image.ACLs(), d.client)
-	return access == nil || access.AllowsCluster(kmsg.ACLOperationCreate)
+	return access == nil || access.AllowsCluster(kmsg.ACLOperationAlterConfigs)
 }
 
 func checkInternalSpec(spec, want topicSpec) error {
