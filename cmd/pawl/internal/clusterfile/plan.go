@@ -1,14 +1,16 @@
 package clusterfile
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"strconv"
 	"strings"
 
-	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/impact"
 )
 
 // The actions of a change.
@@ -58,7 +60,8 @@ type plan struct {
 	want    spec
 	have    *snapshot
 
-	trash impact.Trash // the period that applies while the steps run
+	trash           impact.Trash // the period that applies while the steps run
+	relaxesPolicies bool         // so brokers validate the steps against outdated topic policies
 
 	steps    []step
 	effects  []impact.Effect // what the steps make unreadable, less durable or irreversible
@@ -210,7 +213,9 @@ func (p *plan) run(validateOnly bool, progress func(string)) (done int, err erro
 	defer progress("")
 	for i, s := range p.steps {
 		progress(fmt.Sprintf("step %d of %d", i+1, len(p.steps)))
-		if err := s.run(validateOnly); err != nil {
+		err := s.run(validateOnly)
+		mayComplyLater := validateOnly && p.relaxesPolicies && errors.Is(err, kerr.PolicyViolation)
+		if err != nil && !mayComplyLater {
 			return done, fmt.Errorf("%s: %w", s.blame(err), needs(s.permission, err))
 		}
 		done += len(s.changes)

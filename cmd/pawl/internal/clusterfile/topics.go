@@ -29,7 +29,7 @@ func (p *plan) planSettingsAndTopics() {
 	if p.want.settings != nil {
 		p.checkClusterSettings()
 		newPolicies, want := clustermeta.SplitPolicies(allBut(p.want.settings, metadata.TrashRetentionConfig))
-		policies, _ = p.settingsStep(kmsg.ConfigResourceTypeBroker, "", "cluster", oldPolicies, newPolicies)
+		policies = p.planPolicies(oldPolicies, newPolicies)
 		// Kafka sets this one itself, and rejects its removal (KIP-966).
 		if name := "min.insync.replicas"; !p.have.isPawl() && has(oldDefaults, name) && !has(want, name) {
 			want[name] = oldDefaults[name]

@@ -42,6 +42,18 @@ func TestPoliciesApplyToEveryCommand(t *testing.T) {
 	})
 }
 
+func TestApplyRelaxesAPolicyBeforeItsTopics(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "cluster.yaml")
+	regression(t, func(w *world) {
+		w.must("cluster config --set "+policyPrefix+"max.partitions=3", "topic create orders --partitions 3")
+		if err := os.WriteFile(file, []byte(w.query(w.site, "cluster export").output()), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		w.must("topic delete orders", "cluster config --set "+policyPrefix+"max.partitions=2")
+		w.must("cluster apply --yes --file "+file, "topic describe orders")
+	})
+}
+
 func TestPoliciesApplyToLinks(t *testing.T) {
 	regression(t, func(w *world) {
 		create := "link create old --from " + w.source().addr(clientPort, 1)
