@@ -9,6 +9,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/pawlbroker/pawl/broker/fetcher"
+	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -250,4 +252,17 @@ func TestStreamsInAnyInterleaving(t *testing.T) {
 			rt.Fatal("the follower has rejected a response")
 		}
 	})
+}
+
+func TestSlowDiskOfAFollowerStopsNoOther(t *testing.T) {
+	l := newStreamLink(t, "1,2")
+	table := l.follower.table
+	slow := &local.Directory{Dir: new(logdir.Dir)}
+	table.catalog.Dirs = append(table.catalog.Dirs, slow)
+	table.follower.pendingBytes = 2 * table.cfg.FollowMaxBytes
+	slow.Space.WriteSubmitted(table.follower.pendingBytes)
+	l.write(30)
+	if !l.catchUp() {
+		t.Error("the partition waits for another directory")
+	}
 }

@@ -10,7 +10,7 @@ package partition
 //   - acks=0 has no response, but holds its memory until the batch is stored. An
 //     error closes the connection, so that the client notices.
 //   - acks=1 waits for the leader's sync (its page cache with pawl.flush=os) and
-//     acks=all for every in-sync replica. Below min.insync.replicas, acks=all gets
+//     acks=all for the ISR or a write quorum. Below min.insync.replicas, acks=all gets
 //     NOT_ENOUGH_REPLICAS, or NOT_ENOUGH_REPLICAS_AFTER_APPEND if already appended.
 //   - A duplicate of one of a producer's last five batches gets the original's
 //     offset and log append time, once that is acknowledged.

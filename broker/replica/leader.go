@@ -14,7 +14,7 @@ import (
 // has synced its log, in a message of its own rather than in its Fetch. The leader keeps the latest report of
 // each follower.
 //
-// The high watermark is the lowest synced offset among the leader and these followers:
+// Without quorum commit (quorum.go), the high watermark is the lowest synced offset among the leader and these followers:
 //   - The members of the maximal ISR (KIP-497). That is the ISR in the metadata, plus the followers that a
 //     proposal adds if the controller may have accepted it. A proposal is the leader's request to change the
 //     ISR; see isr.go.
