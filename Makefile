@@ -152,12 +152,12 @@ STEPS = MAKE="$(MAKE) --old-file=build --old-file=bin/pawlsim" .ci/steps
 test-long: build ## the rest of CI, which needs the packages that .ci/run installs
 	@$(STEPS) test-slow test-processes "upgrade RELEASE=$(LATEST_RELEASE)" "maelstrom TIME=10s" \
 		"race-hosts RACE=./broker/host/..." test-examples "test-chaos EXAMPLES=lint" \
-		"conformance REQUESTS=$(CI_REQUESTS)" monitoring test-outages \
+		"conformance REQUESTS=$(CI_REQUESTS)" kafka-tests-sample monitoring test-outages \
 		--background staticcheck check-plot check-packaging "apidiff RELEASE=$(LATEST_RELEASE)" \
 		test-sim test-seeds test-harm
 
 release-check: build ## the long, rarely failing steps that CI leaves out; run both before a release
-	@$(STEPS) upgrade race-hosts test-packaging test-helm avro-oracle test-azure \
+	@$(STEPS) upgrade race-hosts test-packaging test-helm avro-oracle test-azure kafka-tests \
 		$(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) \
 		--background apidiff test-mutants test-lab demo
 

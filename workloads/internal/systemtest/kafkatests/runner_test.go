@@ -55,6 +55,14 @@ func TestResultsMustMatchTheList(t *testing.T) {
 	run(t, passingTest, 2, "no reason", pawl, out)
 }
 
+func TestListingDoesNotExcuseACrash(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	node := filepath.Join(dir, "node")
+	must(t, os.WriteFile(node, []byte("#!/bin/sh\necho panic: a bug\nexit 2\n"), 0o700))
+	run(t, listsTest, 1, "CRASHED, but listed", "-Dpawl="+node, "-Dout="+dir)
+}
+
 func TestHangingTestFailsAndLeavesNoProcess(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -65,7 +73,8 @@ func TestHangingTestFailsAndLeavesNoProcess(t *testing.T) {
 
 	// On a slow machine, the worker may be stopped before it has started the node.
 	for seconds := 10; seconds < 300; seconds *= 2 {
-		run(t, "", 1, "FAILED, but not listed\n    stopped after", "-Dpawl="+node, "-Dout="+dir, fmt.Sprint("-Dhang=", seconds))
+		hang := fmt.Sprint("-Dhang=", seconds)
+		run(t, "", 1, "FAILED, but not listed\n    stopped after", "-Dpawl="+node, "-Dout="+dir, hang)
 		if _, err := os.Stat(lock); err == nil {
 			break
 		}

@@ -98,6 +98,11 @@ public final class Cluster {
         }
     }
 
+    /** Reports the nodes that have ended unasked in clusters that outlive a case. */
+    public static void reportExits() {
+        BY_ID.values().forEach(cluster -> cluster.nodes.values().forEach(Node::reportExit));
+    }
+
     public static void forgetAll() throws IOException {
         killAll();
         BY_ID.clear();

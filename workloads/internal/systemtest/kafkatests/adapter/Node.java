@@ -2,6 +2,7 @@ package adapter;
 
 import java.io.IOException;
 import java.io.UncheckedIOException;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -15,7 +16,7 @@ import org.apache.kafka.common.utils.Utils;
 
 /** The pawl process that runs in place of one of Kafka's servers. */
 final class Node {
-    static final Duration STOP_TIMEOUT = Duration.ofSeconds(30);
+    static final Duration STOP_TIMEOUT = Duration.ofSeconds(60);
 
     final Cluster cluster;
     final SharedServer shared;
@@ -61,7 +62,7 @@ final class Node {
             cluster.enableTiering();
         }
         Process started = launch();
-        while (!Files.readAllLines(log).contains("ready")) {
+        while (!logLines().contains("ready")) {
             if (started.waitFor(25, TimeUnit.MILLISECONDS)) {
                 throw new IllegalStateException(exitMessage(started));
             }
@@ -102,22 +103,24 @@ final class Node {
         if (isRunning()) {
             ready = false;
             process.destroy();
-            if (process.waitFor(timeout.toMillis(), TimeUnit.MILLISECONDS) && process.exitValue() == 0) {
+            // A test that gives a shorter timeout wants the node killed after it.
+            boolean mustExit = timeout.compareTo(STOP_TIMEOUT) >= 0;
+            boolean exited = process.waitFor((mustExit ? STOP_TIMEOUT : timeout).toMillis(), TimeUnit.MILLISECONDS);
+            if (exited && process.exitValue() == 0) {
                 process = null;
+            } else if (!exited && mustExit) {
+                Observations.current().crashes.add("node " + id + " hangs in its shutdown");
             }
         }
         kill();
     }
 
-    /** Kills the process. If it has already ended by itself, the case fails. */
     synchronized void kill() throws IOException {
         ready = false;
         listeners.closeRelays();
+        reportExit();
         if (process == null) {
             return;
-        }
-        if (!process.isAlive()) {
-            Observations.current().faults.add(exitMessage(process));
         }
         process.destroyForcibly();
         while (process.isAlive()) {
@@ -126,8 +129,30 @@ final class Node {
         process = null;
     }
 
-    private String exitMessage(Process ended) throws IOException {
-        List<String> lines = Files.readAllLines(log);
+    /** Fails the case if the process has ended by itself. */
+    synchronized void reportExit() {
+        if (process != null && !process.isAlive()) {
+            Observations seen = Observations.current();
+            (rejectedSettings() ? seen.faults : seen.crashes).add(exitMessage(process));
+            process = null;
+        }
+    }
+
+    private List<String> logLines() {
+        try {
+            return Files.readAllLines(log, StandardCharsets.ISO_8859_1);
+        } catch (IOException e) {
+            throw new UncheckedIOException(e);
+        }
+    }
+
+    /** Whether the process ended with a usage error. A panic has the same exit status, but no such message. */
+    private boolean rejectedSettings() {
+        return process.exitValue() == 2 && logLines().stream().anyMatch(line -> line.startsWith("pawl serve: "));
+    }
+
+    private String exitMessage(Process ended) {
+        List<String> lines = logLines();
         String last = lines.isEmpty() ? "" : lines.get(lines.size() - 1);
         return "node " + id + " exited with status " + ended.exitValue() + ": " + last;
     }

@@ -10,12 +10,16 @@ import java.util.concurrent.CopyOnWriteArrayList;
 public final class Observations {
     private static volatile Observations current = new Observations();
 
-    /** Events that fail the case whatever the test concludes, such as a node's crash. */
+    /** Nodes that ended unasked, or did not shut down cleanly. */
+    public final List<String> crashes = new CopyOnWriteArrayList<>();
+    /** Other events that fail the case whatever the test concludes. */
     public final List<String> faults = new CopyOnWriteArrayList<>();
     /** What the adapter has relaxed. */
     public final List<String> relaxed = new CopyOnWriteArrayList<>();
     /** The settings and logs of the nodes that were started. */
     public final List<Path> files = new CopyOnWriteArrayList<>();
+    /** Whether comparisons must not be relaxed. */
+    public volatile boolean strict;
 
     private final Set<String> brokerMessages = ConcurrentHashMap.newKeySet();
     private volatile boolean sentRequest;

@@ -142,6 +142,16 @@ public final class Patcher {
         // This test would check only the port that Listeners puts in the place of 0.
         method("org.apache.kafka.server.KRaftClusterTest", "testCreateClusterWithAdvertisedPortZero")
             .setBody("throw new adapter.NeedsInternals(\"a port that is chosen inside the test's JVM\");");
+        // Pawl rejects these downgrades for another reason than Kafka, which only the messages show.
+        method("org.apache.kafka.tools.FeatureCommandTest", "testDowngradeMetadataVersionWithKRaft")
+            .insertBefore("adapter.Observations.current().strict = true;");
+        // These tests stop a broker and still need its controller, so the two cannot share a process.
+        CtClass invocation = pool.get(TEST_KIT + "junit.RaftClusterInvocationContext");
+        changed.add(invocation);
+        invocation.getDeclaredConstructors()[0].insertAfter("""
+            if ($1.matches("testDescribeConsumerGroupWithoutLeaders|testResetOffsetsWithPartitionNoneLeader")) {
+                this.isCombined = false;
+            }""");
         for (String className : catalog.stream().map(test -> test.split("#")[0]).distinct().toList()) {
             CtClass test = pool.get(className);
             for (CtMethod method : test.getDeclaredMethods()) {

@@ -19,18 +19,27 @@ import javassist.expr.MethodCall;
  */
 public final class Relaxations {
     private static final Pattern MESSAGE_FIELD = Pattern.compile("(rrorMessage|statusDetail)=(null|'.*?'(?=[,)]))");
+    private static final Pattern EXCEPTION_NAME = Pattern.compile("\\w+Exception");
     private static final Pattern INNERMOST_LIST = Pattern.compile("[(\\[]([^()\\[\\]]*)[)\\]]");
 
     private Relaxations() {}
 
     public static boolean accept(Object expected, Object actual) {
+        if (Observations.current().strict) {
+            return false;
+        }
         boolean accepted = actual instanceof String text
-            ? expected != null && Observations.current().quotesBroker(text)
+            ? expected != null && isRewording(expected.toString(), text)
             : normalize(expected).equals(normalize(actual));
         if (accepted) {
             Observations.current().relaxed.add("expected <" + expected + "> but was <" + actual + ">");
         }
         return accepted;
+    }
+
+    private static boolean isRewording(String expected, String actual) {
+        boolean sameErrors = EXCEPTION_NAME.matcher(expected).results().allMatch(name -> actual.contains(name.group()));
+        return sameErrors && Observations.current().quotesBroker(actual);
     }
 
     /** Returns a response's string, which never has unknown tagged fields, without messages and with sorted entries. */

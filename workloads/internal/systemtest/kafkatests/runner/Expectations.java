@@ -64,6 +64,7 @@ record Expectations(Map<String, Kind> byTest) {
             case PASSED, NO_REQUEST, SKIPPED -> listed == null;
             case RELAXED -> listed == Kind.RELAXED;
             case FAILED -> listed != null && listed != Kind.RELAXED;
+            case CRASHED -> false;
         };
     }
 }

@@ -12,7 +12,7 @@ record Options(Path source, Path build, Path out, Optional<Path> pawl, int worke
             path("build"),
             path("out"),
             isSet("pawl") ? Optional.of(path("pawl")) : Optional.empty(),
-            positive("workers", 4 * Runtime.getRuntime().availableProcessors()),
+            positive("workers", 3 * Runtime.getRuntime().availableProcessors()),
             positive("hang", 300),
             isSet("resume"));
         if (!options.pawl.map(Files::isExecutable).orElse(true)) {

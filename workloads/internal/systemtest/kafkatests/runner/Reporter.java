@@ -1,5 +1,6 @@
 package runner;
 
+import adapter.Cluster;
 import adapter.Observations;
 import java.io.IOException;
 import java.io.PrintStream;
@@ -7,6 +8,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Optional;
 import java.util.TreeSet;
+import java.util.stream.Stream;
 import org.junit.platform.engine.TestExecutionResult;
 import org.junit.platform.engine.TestSource;
 import org.junit.platform.engine.support.descriptor.MethodSource;
@@ -56,9 +58,10 @@ final class Reporter implements TestExecutionListener {
             return;
         }
         if (test.isTest() || junit.getThrowable().isPresent()) {
+            Cluster.reportExits();
             long millis = System.currentTimeMillis() - startMillis;
             var result = new Result(method, ++cases, outcome(junit), millis, detail(junit));
-            if (result.outcome() == Result.Outcome.FAILED) {
+            if (result.failed()) {
                 writeLog(result, test, junit);
             }
             Worker.emit(Worker.Event.CASE_ENDED, result.line());
@@ -71,6 +74,9 @@ final class Reporter implements TestExecutionListener {
 
     private static Result.Outcome outcome(TestExecutionResult junit) {
         Observations seen = Observations.current();
+        if (!seen.crashes.isEmpty()) {
+            return Result.Outcome.CRASHED;
+        }
         if (junit.getStatus() == TestExecutionResult.Status.FAILED || !seen.faults.isEmpty()) {
             return Result.Outcome.FAILED;
         }
@@ -85,7 +91,7 @@ final class Reporter implements TestExecutionListener {
 
     private static String detail(TestExecutionResult junit) {
         Observations seen = Observations.current();
-        return seen.faults.stream().findFirst()
+        return Stream.concat(seen.crashes.stream(), seen.faults.stream()).findFirst()
             .or(() -> junit.getThrowable().map(Reporter::describe))
             .orElse(String.join("; ", new TreeSet<>(seen.relaxed)));
     }

@@ -7,6 +7,8 @@ record Result(TestMethod method, int number, Outcome outcome, long millis, Strin
         /** Passed only because the adapter relaxed a comparison or its set-up. */
         RELAXED,
         FAILED,
+        /** A node crashed or hung in its shutdown, which no listed reason excuses. */
+        CRASHED,
         /** Disabled by Kafka's authors, or by an assumption of the test. */
         SKIPPED,
         /** Passed without sending a request, which shows nothing about the broker. */
@@ -21,6 +23,10 @@ record Result(TestMethod method, int number, Outcome outcome, long millis, Strin
 
     String line() {
         return method + "\t" + number + "\t" + outcome + "\t" + millis + "\t" + detail.replaceAll("\\p{Cntrl}+", " ");
+    }
+
+    boolean failed() {
+        return outcome == Outcome.FAILED || outcome == Outcome.CRASHED;
     }
 
     String name() {

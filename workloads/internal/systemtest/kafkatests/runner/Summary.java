@@ -56,7 +56,7 @@ record Summary(List<Result> cases, Expectations expectations) {
     }
 
     private Row rowOf(Result result) {
-        if (result.outcome() != Result.Outcome.FAILED) {
+        if (!result.failed()) {
             return Row.valueOf(result.outcome().name());
         }
         if (!expectations.allows(result)) {
