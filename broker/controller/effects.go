@@ -81,6 +81,9 @@ func (c *Controller) resourceEffects(before, after metadata.Image, r configResou
 		return c.settingsEffects(before, after, slices.Values([]*metadata.Topic{t}), now)
 	} else if r.kind == kmsg.ConfigResourceTypeBroker {
 		effects := c.defaultsEffects(before, after, now)
+		if conflict := c.policyConflict(after); conflict != "" && conflict != c.policyConflict(before) {
+			effects = append(effects, impact.Effect{Reason: "topics cannot be auto-created or use the defaults: " + conflict})
+		}
 		if takesReplicas(before) && !takesReplicas(after) {
 			effects = append(effects, impact.CordonLastNode())
 		}

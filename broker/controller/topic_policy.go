@@ -74,3 +74,22 @@ func (d *draft) checkDefaultsPolicy(next metadata.Image) error {
 	}
 	return nil
 }
+
+// policyConflict describes a default for new topics that breaks a policy, or returns "".
+func (c *Controller) policyConflict(image metadata.Image) string {
+	const format = "%s is %d, but %s is %d"
+	cfg := c.cfg.Broker.WithDynamic(image, metadata.EveryBroker)
+	if value, limit := cfg.Int("num.partitions"), cfg.Int(maxPartitionsPolicy); value > limit {
+		return fmt.Sprintf(format, "num.partitions", value, maxPartitionsPolicy, limit)
+	}
+	for _, minimum := range []struct{ setting, rule string }{
+		{"default.replication.factor", minFactorPolicy},
+		{"default.replication.factor", minISRPolicy},
+		{"min.insync.replicas", minISRPolicy},
+	} {
+		if value, limit := cfg.Int(minimum.setting), cfg.Int(minimum.rule); value < limit {
+			return fmt.Sprintf(format, minimum.setting, value, minimum.rule, limit)
+		}
+	}
+	return ""
+}

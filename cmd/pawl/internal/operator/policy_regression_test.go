@@ -54,6 +54,13 @@ func TestApplyRelaxesAPolicyBeforeItsTopics(t *testing.T) {
 	})
 }
 
+func TestPolicyThatRejectsTheDefaultsIsNoted(t *testing.T) {
+	regression(t, func(w *world) {
+		w.must("cluster config --set num.partitions=3")
+		w.says(w.site, 0, "num.partitions is 3", "cluster config --set "+policyPrefix+"max.partitions=2")
+	})
+}
+
 func TestPoliciesApplyToLinks(t *testing.T) {
 	regression(t, func(w *world) {
 		create := "link create old --from " + w.source().addr(clientPort, 1)
