@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/pawlbroker/pawl/broker/host"
 	"github.com/pawlbroker/pawl/storage"
@@ -24,6 +25,10 @@ func (e *exporter) exportSetAside(dir string) error {
 	}
 	if e.catalog = readCatalog(dataDir); e.catalog.err != nil {
 		fmt.Fprintf(e.warnings, "topics are named by their ids: %v\n", e.catalog.err)
+	}
+	isSelected := func(f storage.SetAsideFile) bool { return e.isSelected(f.Log) }
+	if len(files) > 0 && !slices.ContainsFunc(files, isSelected) {
+		return fmt.Errorf("no file is selected; the first needs --topic %s", e.catalog.topicName(files[0].Log))
 	}
 	for _, f := range files {
 		if !e.isSelected(f.Log) {

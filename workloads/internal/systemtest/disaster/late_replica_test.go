@@ -88,6 +88,11 @@ func TestLateReplicaSetsItsTailAside(t *testing.T) {
 		t.Errorf("want one record:\n%s", records)
 	}
 	requireContains(t, c.MustRun("dump", filesOf(t, late, "set-aside/*")[0]), "offsets=[12,13)")
+	dir := filepath.Dir(filesOf(t, late, "set-aside/*")[0])
+	if out, err := c.Run("dump", "--records", dir, "--topic", "other"); err == nil {
+		t.Errorf("an export of nothing has succeeded: %s", out)
+	}
+	requireContains(t, c.MustRun("dump", "--records", dir, "--topic", "orders"), `"doubtful"`)
 	runAdvice(t, advice, `rm -r '.+'`)
 	testcluster.Await(t, func() error {
 		if out, err := c.Run("cluster", "health"); err != nil || strings.Contains(out, notice) {
