@@ -152,7 +152,7 @@ func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *
 	// A new fetch ends the delay of the same follower's previous one, and of one whose session it closes.
 	if f.peer != wire.NoPeer {
 		h.completeNow(h.byPeer[f.peer], at, out)
-		if h.queueBehindStream(c, req, body) {
+		if h.queueBehindStream(c, req, body, at) {
 			return
 		}
 	}

@@ -37,6 +37,7 @@ type fetchStream struct {
 type queuedFetch struct {
 	caller wire.Caller
 	req    *wire.Request
+	since  clock.Instant
 }
 
 func (s *fetchStream) sendBy(at clock.Instant) { s.sendAt = min(s.sendAt, at) }
@@ -118,13 +119,13 @@ func (h *fetchHandler) mayStream(result *responsePartition, follower metadata.No
 }
 
 // queueBehindStream reports whether a follower's request must wait for the read jobs of its session's stream.
-func (h *fetchHandler) queueBehindStream(c wire.Caller, req *wire.Request, body *kmsg.FetchRequest) bool {
+func (h *fetchHandler) queueBehindStream(c wire.Caller, req *wire.Request, body *kmsg.FetchRequest, at Moment) bool {
 	previous := h.byPeer[req.Peer]
 	if previous == nil || previous.stream == nil || body.SessionEpoch <= 0 || body.SessionID != previous.session.ID() {
 		return false
 	}
 	assert.Reached("partition: a fetch waits for the reads of a stream")
-	previous.stream.successors = append(previous.stream.successors, queuedFetch{c, req})
+	previous.stream.successors = append(previous.stream.successors, queuedFetch{c, req, at.Now})
 	return true
 }
 
@@ -133,6 +134,11 @@ func (h *fetchHandler) handleSuccessors(f *pendingFetch, at Moment, out *Out) {
 	successors := f.successors()
 	for i, next := range successors {
 		next.req.Throttled = i < len(successors)-1 || h.Events.Draining
+		// The time in the queue counts towards the max wait.
+		body := *next.req.Body.(*kmsg.FetchRequest)
+		waitedMillis := (at.Now.Sub(next.since) + time.Millisecond - 1).Milliseconds()
+		body.MaxWaitMillis = int32(max(int64(body.MaxWaitMillis)-waitedMillis, 0))
+		next.req.Body = &body
 		h.handle(next.caller, next.req, at, out)
 	}
 }
