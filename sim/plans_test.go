@@ -47,8 +47,8 @@ fault disk-full 0 at 20ms on n3 call 1
 }
 
 // A node learns of its unclean election and of its successor's in one step. The replicas of
-// lax-0 are n4, n2 and n3. The first two pauses shrink the ISR to n4, which is killed. n2 is
-// elected during its second pause, which follows its report, and n3 once n2 is fenced.
+// lax-0 are n4, n3 and n2. The first two pauses shrink the ISR to n4, which is killed. n3 is
+// elected during its second pause, which follows its report, and n2 once n3 is fenced.
 func TestWhatAnUncleanLeaderCommittedBeforeAnybodyKnewIsNotHeldAgainstIt(t *testing.T) {
 	passesAndReaches(t, "checker: unclean leader replaced before it was seen to lead", `pawlsim plan 1
 seed 547
@@ -56,10 +56,10 @@ config duration_ms=4000 nodes=4 lax=1 lax_replicas=3 session_ms=1000 skip_percen
 decisions 6
 turn gambler 16 at 1ms # append to lax-0
 turn gambler 17 at 2ms # append to lax-0
-fault pause 0 at 10ms on n2 for 1500ms
-fault pause 1 at 11ms on n3 for 1742ms
+fault pause 0 at 10ms on n3 for 1500ms
+fault pause 1 at 11ms on n2 for 1742ms
 fault kill 0 at 1300ms on n4 for 5s
-fault pause 4 at 1890ms on n2 for 2s
+fault pause 4 at 1890ms on n3 for 2s
 `)
 }
 

@@ -2,6 +2,7 @@ package sim_test
 
 import (
 	"bytes"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -124,49 +125,20 @@ func TestTwoSeedsAreTwoRuns(t *testing.T) {
 	}
 }
 
-// These seeds reach rare states in which a run has failed.
+// These runs have failed in rare states. Their plans have the configurations, so that changes of the swarm keep them.
 func TestRareSeedsPass(t *testing.T) {
-	for seed, state := range map[uint64]string{
-		9900876:  "a failed disk has no room for the move that is to reveal it",
-		9903051:  "an old fetch waits at the final gap of a reopened log",
-		9907102:  "the search for expired records meets corruption",
-		10012018: "a salvage meets a batch whose length and records are corrupt",
-		10012931: "a producer's cached leader is unknown before and after a failover",
-		10012960: "a joining follower backs off while others commit",
-		10009927: "requests that wait for a quorum fill the request memory",
-		10003447: "a replica is removed while its move imports the copy",
-		10064403: "a move releases an append after its target was found full",
-		10063184: "a stopping controller rejects heartbeats while it waits for a majority",
-		10054507: "a final read of small chunks waits behind the tail consumer's fetches",
-		10065187: "a deposed coordinator answers heartbeats after its successor has loaded",
-		10114139: "an empty response interrupts the final scan while the cache holds one chunk",
-		10118810: "a share group writes after a commit while its node closes the store",
-		10121629: "a classic member of a consumer group is the first to reach a new coordinator",
-		10123779: "one topic is promoted before another's deleted mirror is created again",
-		10127348: "a diverged log that is offline wins an unclean election",
-		10205110: "reads fail on a leader whose declaration of quorum commit is inherited",
-		10205674: "a classic group is upgraded before a member has revoked a partition",
-		10206241: "a lower minimum ISR releases a transaction marker",
-		10300665: "a producer expires while a move holds its batch back",
-		10305286: "a repair rewrites a segment that begins below the local log start",
-		10314878: "a segment is deleted while it is sent to a trailing follower",
-		10319509: "one entry fences and elects the restarted target of a reassignment",
-		20254:    "a follower of an idle partition waits for the commit of its skip",
-		20448:    "a controller pauses for most of a short session",
-		10000049: "one step commits records and expires them",
-	} {
-		if r := run(t, seed, drawn(t, seed, swarm.Options{Faults: "all"})); r.Verdict != sim.OK {
-			t.Errorf("%s: %s", state, r.Explain())
-		} else {
-			t.Logf("seed %d: hash %016x", seed, r.Hash)
-		}
+	plans, err := os.ReadFile("testdata/rare_runs.txt")
+	if err != nil {
+		t.Fatal(err)
 	}
-}
-
-func TestFinalScanOfASlowStoreMayOutlastTheLimit(t *testing.T) {
-	const seed = 10312483
-	slowStore := swarm.Options{Faults: "all", Duration: 32 * time.Second, Set: "store_us=100000"}
-	if r := run(t, seed, drawn(t, seed, slowStore)); r.Verdict != sim.OK {
-		t.Error(r.Explain())
+	for text := range strings.SplitSeq(string(plans), "\n\n") {
+		p, err := plan.Read(strings.NewReader(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r := run(t, p.Seed, p.Config); r.Verdict != sim.OK {
+			state, _, _ := strings.Cut(text, "\n")
+			t.Errorf("%s: %s", state, r.Explain())
+		}
 	}
 }
