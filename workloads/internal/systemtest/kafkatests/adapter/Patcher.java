@@ -166,6 +166,9 @@ public final class Patcher {
 
     /** The metrics in the test's JVM are not pawl's, so a test that expects one to be absent must not pass. */
     private static void failOnMetrics(CtMethod test) throws CannotCompileException {
+        if (test.getName().startsWith("clearLeftOver")) {
+            return; // a step of a test's set-up, which checks nothing
+        }
         test.instrument(new ExprEditor() {
             @Override
             public void edit(MethodCall call) throws CannotCompileException {

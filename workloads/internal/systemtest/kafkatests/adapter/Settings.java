@@ -18,7 +18,8 @@ final class Settings {
         if (node.listeners.arePlaintext()) {
             settings.remove("principal.builder.class"); // replaced by LoginRelay
             // Pawl rejects security settings that no listener uses.
-            settings.keySet().removeIf(key -> key.matches("(ssl|sasl|listener\\.name)\\..*"));
+            settings.keySet().removeIf(key ->
+                key.matches("(ssl|sasl|listener\\.name)\\..*") && !key.endsWith(".class"));
         }
         node.listeners.addTo(settings);
         if (node.hasAuthorizer()) {
