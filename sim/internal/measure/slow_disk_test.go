@@ -13,21 +13,21 @@ import (
 )
 
 func TestASlowDiskExcusesOnlyItsLastSync(t *testing.T) {
-	s, err := scenariofile.Parse([]byte(`{zones: {a: [1, 2, 3]}, voters: [1, 2, 3], topics: {t: {partitions: 1}}, load: {duration: 6s},
-  events: [{at: 1s, action: slow-disk, nodes: [2], for: 500ms, delay: 3s}]}`))
+	s, err := scenariofile.Parse([]byte(`{zones: {a: [1, 2, 3]}, voters: [1], topics: {t: {partitions: 1}}, load: {duration: 6s},
+  events: [{at: 1s, action: slow-disk, nodes: [1], for: 500ms, delay: 3s}]}`))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, extra := range []time.Duration{0, 5 * time.Second} {
-		p := plan.Of(2, baseline(t, "num.partitions=1")) // a seed in which the slower disk holds up a node
-		p.Decided, p.Config.Nodes, p.Config.Voters = true, 3, 3
+		p := plan.Of(2, baseline(t, "num.partitions=1")) // the slow node is the only voter, so requests wait for it
+		p.Decided, p.Config.Nodes, p.Config.Voters = true, 3, 1
 		c := cluster.New(p.Seed, p.Config)
 		c.UseScenario(s)
 		delay.Attach(c)
 		// During the event, the disk is slower than the scenario says.
 		var prolong func()
 		prolong = func() {
-			if m := c.Machine(2); m.CommitDelay > 0 {
+			if m := c.Machine(1); m.CommitDelay > 0 {
 				m.CommitDelay += extra
 				after(c.Kernel, 400*time.Millisecond, func() { m.CommitDelay -= extra })
 			} else {
