@@ -11,7 +11,7 @@ import (
 )
 
 func TestShareGroupInConsoleAndMetrics(t *testing.T) {
-	f := newFixture(t, "PLAINTEXT", nil, "group.share.max.share.sessions=2")
+	f := newFixture(t, "PLAINTEXT", nil, "group.share.max.share.sessions=1")
 	f.createTopics(1, "jobs")
 	for range 10 {
 		f.check(f.client.ProduceSync(t.Context(), &kgo.Record{Topic: "jobs", Value: []byte("x")}).FirstErr())

@@ -17,9 +17,10 @@ import java.util.stream.Stream;
 
 /** The contents of expected-failures.txt, which describes its own format. */
 record Expectations(Map<String, Kind> byTest) {
-    enum Kind { INTERNALS, MISSING, RULE, RELAXED }
+    enum Kind { INTERNALS, MISSING, RULE, RACE, RELAXED }
 
-    private static final Pattern REASON = Pattern.compile("(internals|missing|relaxed|rule ([a-z-]+)): .+");
+    private static final Pattern REASON =
+        Pattern.compile("(internals|missing|relaxed|(?:rule|race) ([a-z-]+)): .+");
 
     /** Rejects a test that is not in the catalog, and a rule that is not in the text of compatibility.md. */
     static Expectations read(Path file, List<TestMethod> catalog, String compatibility) throws IOException {
@@ -33,7 +34,7 @@ record Expectations(Map<String, Kind> byTest) {
             if (reason.matches()) {
                 String rule = reason.group(2);
                 require(rule == null || compatibility.contains("| `" + rule + "` |"), file, "unknown rule", rule);
-                kind = rule == null ? Kind.valueOf(reason.group(1).toUpperCase(Locale.ROOT)) : Kind.RULE;
+                kind = Kind.valueOf(reason.group(1).split(" ")[0].toUpperCase(Locale.ROOT));
             } else if (text.isEmpty()) {
                 kind = null;
             } else if (!text.startsWith("#")) {
@@ -61,7 +62,7 @@ record Expectations(Map<String, Kind> byTest) {
     boolean allows(Result result) {
         Kind listed = reason(result).orElse(null);
         return switch (result.outcome()) {
-            case PASSED, NO_REQUEST, SKIPPED -> listed == null;
+            case PASSED, NO_REQUEST, SKIPPED -> listed == null || listed == Kind.RACE;
             case RELAXED -> listed == Kind.RELAXED;
             case FAILED -> listed != null && listed != Kind.RELAXED;
             case CRASHED -> false;

@@ -56,6 +56,9 @@ record Summary(List<Result> cases, Expectations expectations) {
     }
 
     private Row rowOf(Result result) {
+        if (expectations.allows(result) && expectations.reason(result).orElse(null) == Expectations.Kind.RACE) {
+            return Row.RULE;
+        }
         if (!result.failed()) {
             return Row.valueOf(result.outcome().name());
         }
