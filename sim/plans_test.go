@@ -93,31 +93,6 @@ decisions 0
 	}
 }
 
-// The first batch waits at n3, which is starting, while its retry is stored on n2 and deleted. n3 rebuilds its
-// replica without the producer, rejects the batch as a follower, and then becomes the leader.
-func TestDelayedBatchDoesNotBlockItsProducer(t *testing.T) {
-	passesAndReaches(t, "producer: rejected batch skipped on a later connection", `pawlsim plan 1
-seed 317417
-config duration_ms=11386 nodes=3 voters=3 replication=3 min_isr=2 rebalance_s=1 idempotent=2 readers=2 deleters=1 admins=2 committers=2 patience_ms=500 in_flight=2 net_us=20000 scenario=none
-decisions 15
-fault rollback 0 at 1ms on n3 for 10ms
-turn deleter-0 16 at 7.389062903s # deleteRecords log-0 below=-1
-fault rollback 4 at 7.390062903s on n3 for 361.998688ms
-fault power 1 at 7.500917612s on n3
-fault rollback 5 at 10.464226547s on n3 for 193.087452ms
-turn deleter-0 26 at 10.508943011s # listStart log-0
-turn committer-0 40 at 10.546957215s # fetchCommitted log-0 group=g
-turn admin-0 32 at 10.552138449s # deleteTopic admin-1
-turn deleter-0 27 at 10.656059586s # deleteRecords log-0 below=0
-turn reader-0 23 at 10.737550594s # read log-0 from=0
-turn reader-1 28 at 10.931307061s # listEnd log-0
-turn admin-0 33 at 10.946310959s # createTopic admin-1 token=0x10000000000
-turn idempotent-1 16 at 10.956961697s # append log-0 values=1 size=23 idempotent=true acks=-1
-turn deleter-0 28 at 11.249869703s # deleteRecords log-0 below=-1
-turn idempotent-1 17 at 11.384575236s # append log-0 values=1 size=42 idempotent=true acks=-1
-`)
-}
-
 // The classic member ignores a heartbeat's REBALANCE_IN_PROGRESS while it stalls, and then syncs. The consumer group
 // rightly removes it one rebalance timeout after that heartbeat.
 func TestMemberThatSyncsLateIsEvictedByItsFirstDeadline(t *testing.T) {

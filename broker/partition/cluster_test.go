@@ -34,6 +34,7 @@ type cluster struct {
 	at      Moment
 	callers map[wire.Caller]call
 	seq     uint64
+	redials uint64 // how often the client has reconnected
 	sb      strings.Builder
 	link    *streamLink // if set, it carries the fetches
 }
@@ -262,7 +263,7 @@ func (c *cluster) describe(r wire.Response) string {
 
 func (c *cluster) caller() wire.Caller {
 	c.seq++
-	k := wire.Caller{Conn: 100, Seq: c.seq}
+	k := wire.Caller{Conn: 100 + c.redials, Seq: c.seq}
 	c.callers[k] = call{from: wire.NoPeer}
 	return k
 }
@@ -406,6 +407,8 @@ func (c *cluster) life(n *member, d *datadriven.TestData, out *Out) {
 			m.table.Wake(c.at, &out)
 			c.act(m, &out)
 		}
+	case "reconnect":
+		c.redials++
 	case "restart":
 		n.disk = n.disk.Crash(rand.New(rand.NewPCG(1, 1)))
 		c.start(n)
