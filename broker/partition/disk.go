@@ -137,5 +137,5 @@ func (g *diskGuard) checkProduce(p *local.Partition, internal bool) error {
 // topic, uses part of the reserve, so that what its leader accepted can commit.
 func (g *diskGuard) hasRoomToFollow(p *local.Partition) bool {
 	mayUseReserve := p.Replica.InSync() || metadata.IsInternal(p.Topic.Name)
-	return !g.mover.HoldLimitReached(p) && g.SpaceOf(p).AllowsWrite(mayUseReserve)
+	return g.SpaceOf(p).AllowsWrite(mayUseReserve)
 }

@@ -176,10 +176,10 @@ func (f *follower) resume(p *local.Partition, at Moment, out *Out) {
 }
 
 // exceedsBacklog reports whether more than maxBytes wait for the disks, and p's own has its share of them. So a slow
-// disk does not stop the others, which together add less than maxBytes.
+// disk does not stop the others, which together add less than maxBytes. A move between disks has its own limit.
 func (f *follower) exceedsBacklog(p *local.Partition, maxBytes int64) bool {
 	if f.pendingBytes <= maxBytes {
-		return false
+		return f.table.mover.HoldLimitReached(p)
 	}
 	return f.SpaceOf(p).PendingBytes() > maxBytes/int64(len(f.Dirs)) || f.table.mover.HoldsJobs(p)
 }
@@ -214,6 +214,9 @@ func (f *follower) resumeDiskWaiters(dir job.Dir, at Moment, out *Out) {
 func (f *follower) appendFetched(p *local.Partition, resp *wire.FetchedPartition, at Moment, out *Out) {
 	corruptErr := resp.Bad
 	from := p.Replica.LogEnd()
+	if f.table.mover.HoldLimitReached(p) {
+		return // resume waits for the held appends, and then fetches these batches again
+	}
 	if len(resp.Batches) > 0 && !f.table.disk.hasRoomToFollow(p) {
 		// The follower still fetches at intervals, because a response may raise the log start offset, which frees
 		// space.
