@@ -37,6 +37,10 @@ func (c dirAssignmentChecker) ImageChanged(m *cluster.Machine) {
 		if other.Node == nil || c.Check.BeforeRecovery(other.Node.Image().Offset()) {
 			continue
 		}
+		// A fenced node has no lease. Its registration may be a late one of its previous process, which lacked a disk.
+		if b, ok := newest.Broker(other.NodeID()); ok && b.Fenced {
+			continue
+		}
 		for p := range newest.PartitionsOf(other.NodeID()) {
 			if newest.Offline(other.NodeID(), p) && other.Node.Table().IsOpen(storage.LogID{Topic: p.Topic, Partition: p.Index}) {
 				c.Check.Violate("offline replicas are closed", "%s has %v open", other.Name, p)
