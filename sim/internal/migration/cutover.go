@@ -40,6 +40,7 @@ func (o *operator) promote() {
 		o.require(err != nil || !committed, links.CheckPromotion, "a transaction was open")
 		o.retry(checkOperations, writer.init)
 	}
+	o.load.registerSchema() // too late for most periodic rounds
 	before := o.source.state(topics)
 	if withProducer {
 		o.excludeMovedGroup()

@@ -174,13 +174,22 @@ func (l *load) administer() {
 	case 5, 6:
 		l.changeACLs()
 	default:
-		if l.hasSchemas {
-			text := fmt.Sprintf(`{"type":"fixed","name":"f","size":%d}`, l.serial)
-			_, _, _ = l.admin.registry().Register(context.Background(), registry.Submission{Subject: fmt.Sprint("s", l.serial), Content: registrywire.Content{Text: text}})
-		}
+		l.registerSchema()
 	}
 	if req != nil {
 		_, _ = l.admin.send(kclient.AnyNode, req)
+	}
+}
+
+// registerSchema tries to add a subject with a new schema, if the source has schemas.
+func (l *load) registerSchema() {
+	if !l.hasSchemas {
+		return
+	}
+	content := registrywire.Content{Text: fmt.Sprintf(`{"type":"fixed","name":"f","size":%d}`, l.serial)}
+	submission := registry.Submission{Subject: fmt.Sprint("s", l.serial), Content: content}
+	if _, _, err := l.admin.registry().Register(context.Background(), submission); err == nil {
+		l.note("source schema")
 	}
 }
 
