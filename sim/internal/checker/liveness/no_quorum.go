@@ -70,6 +70,9 @@ func (c *Prober) CheckWithoutQuorum(n metadata.NodeID) {
 	c.Kernel.Stream("alone").Shuffle(len(requests), func(i, j int) { requests[i], requests[j] = requests[j], requests[i] })
 	for _, req := range requests {
 		c.requireResponse(n, req)
+		if req == findCoordinator { // a node that is cut off then closes the connection, which would lose the next request
+			c.Wait(responseSlack, func() bool { return false })
+		}
 	}
 }
 
