@@ -46,6 +46,7 @@ func (l *BatchList) add(b ListedBatch, q BatchQuery) (more bool) {
 	}
 	l.Batches = append(l.Batches, b)
 	l.Region.Len += b.Size
+	l.Region.Next = b.Next
 	return b.Next < q.Until && len(l.Batches) < maxListedBatches
 }
 
