@@ -27,16 +27,14 @@ import (
 var presets = map[string]map[string]string{
 	"short": {},
 	"headline": {
-		"rows":               "latency-256,single,bulk,raw-1m,raw-lz4,raw-small,cold-1m,catch-up,java-produce,java-consume,sustained,keyed-16k,keyed-1m,bulk-r3,single-r3,keyed-16k-r3,keyed-1m-r3",
-		"modes":              "defaults,unsynced",
-		"rounds":             "4",
-		"slow-rounds":        "3",
-		"baseline-rounds":    "3",
-		"row-time":           "3m",
-		"duration":           "3s",
-		"latency-duration":   "1s",
-		"sustained-duration": "10s",
-		"data-mib":           "1024",
+		"rows":             "latency-256,single,bulk,raw-1m,raw-small,catch-up,keyed-16k,bulk-r3,single-r3",
+		"modes":            "defaults,synced",
+		"rounds":           "4",
+		"baseline-rounds":  "3",
+		"row-time":         "80s",
+		"duration":         "2s",
+		"latency-duration": "1s",
+		"jvm-warmup":       "45s",
 	},
 	"full": {
 		"modes":              "synced,unsynced,defaults",
@@ -82,7 +80,7 @@ func (o *options) register(f *pflag.FlagSet) {
 	f.StringVar(&o.dir, "dir", "/var/tmp", "parent of the data directories, on the disk to measure")
 	f.StringVar(&o.out, "out", "bench.jsonl", "result file, which is overwritten")
 	f.StringVar(&o.profileDir, "profile-dir", "", "directory for a CPU profile of pawl's first node in each cell; profiling slows pawl")
-	f.StringVar(&o.preset, "preset", "short", "short; headline: the main rows, to within 10%; or full: all modes, with longer rounds")
+	f.StringVar(&o.preset, "preset", "short", "short; headline: the rows of the manual; or full: all modes, with longer rounds")
 	f.StringSliceVar(&o.rowNames, "rows", []string{"*"}, "rows by name or pattern; a leading - excludes, as in '*,-*-r3'")
 	f.StringSliceVar(&o.modeNames, "modes", nil, "modes of the rows that write: synced, unsynced, defaults (default each row's own)")
 	f.StringSliceVar(&o.systemNames, "systems", nil, "pawl, baseline, kafka, null (default all that are available)")
@@ -97,7 +95,7 @@ func (o *options) register(f *pflag.FlagSet) {
 	f.DurationVar(&o.sustainedDuration, "sustained-duration", 6*time.Second,
 		"length of a sustained measurement, after twice the retention size is written")
 	f.DurationVar(&o.jvmWarmup, "jvm-warmup", 20*time.Second,
-		"load on a new Kafka cluster before the first row; 0 also omits the warm-up round of each row")
+		"load on a new Kafka cluster before the first row, and the longest warm-up of each row")
 	f.DurationVar(&o.timeout, "timeout", 3*time.Minute, "limit for one cell, with its preparation")
 	f.Int64Var(&o.dataMiB, "data-mib", 512, "size of the topics that are read")
 	f.Int64Var(&o.retentionMiB, "retention-mib", 0,

@@ -111,7 +111,7 @@ func (s *suite) runRow(ctx context.Context, r row) error {
 		rounds = s.slowRounds
 	}
 	cells := map[results.Contender][]results.Cell{}
-	deadline := time.Now().Add(s.rowTime)
+	var deadline time.Time
 	for round := 0; round < rounds || time.Now().Before(deadline) && !isDecided(r, cells); round++ {
 		for _, i := range rand.Perm(len(contenders)) {
 			c := contenders[i]
@@ -149,6 +149,9 @@ func (s *suite) runRow(ctx context.Context, r row) error {
 			if err := s.resultEncoder.Encode(results.Entry{Cell: &cell}); err != nil {
 				return err
 			}
+		}
+		if round == 0 {
+			deadline = time.Now().Add(s.rowTime) // the first round includes the warm-up
 		}
 	}
 	return nil
@@ -190,8 +193,7 @@ func (s *suite) runCell(ctx context.Context, r row, c results.Contender, round i
 	needsWarmupRound := c.System == results.Kafka && s.jvmWarmup > 0 && !r.slow && d.lastRow != r.Name
 	d.lastRow = r.Name
 	if needsWarmupRound {
-		// A discarded round lets the JVM compile the code paths that this row is the first to use.
-		if _, err := s.measure(ctx, d, r, c, measureOptions{}); err != nil {
+		if err := s.warmUpRow(ctx, d, r, c); err != nil {
 			return nil, fmt.Errorf("warm-up round: %w", err)
 		}
 	}
@@ -202,6 +204,24 @@ func (s *suite) runCell(ctx context.Context, r row, c results.Contender, round i
 		opts.profilePath = filepath.Join(s.profileDir, fmt.Sprintf("%s-%s-%d.pprof", r.Name, strings.ReplaceAll(c.String(), " ", "-"), round))
 	}
 	return s.measure(ctx, d, r, c, opts)
+}
+
+// warmUpRow lets the JVMs compile the code that a row is the first to use. It discards rounds until their compilers
+// take less than a tenth of a core, or for --jvm-warmup.
+func (s *suite) warmUpRow(ctx context.Context, d *deployment, r row, c results.Contender) error {
+	c.Synced = false // more requests, so the compilers' thresholds come sooner
+	for end := time.Now().Add(s.jvmWarmup); time.Now().Before(end); {
+		start, before := time.Now(), d.CompileTime()
+		if _, err := s.measure(ctx, d, r, c, measureOptions{}); err != nil {
+			return err
+		}
+		cores := float64(d.CompileTime()-before) / float64(time.Since(start))
+		s.logf("%-18s warm-up: Kafka's compilers took %.2f cores", r.Name, cores)
+		if cores < 0.1 {
+			break
+		}
+	}
+	return nil
 }
 
 // measure prepares the row's topic, drives it once, and removes what the next cell

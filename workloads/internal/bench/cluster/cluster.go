@@ -5,6 +5,7 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -168,6 +169,22 @@ func (c *Cluster) Usage() (u Usage, err error) {
 		u.PeakMemoryBytes += peak
 	}
 	return u, nil
+}
+
+// CompileTime returns the CPU time of the present compiler threads of the nodes' JVMs.
+func (c *Cluster) CompileTime() (total time.Duration) {
+	for _, n := range c.Nodes {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", n.process.PID()))
+		for _, thread := range threads {
+			name, _ := os.ReadFile(thread + "/comm") // empty if the thread has just ended
+			stat, _ := os.ReadFile(thread + "/schedstat")
+			var used time.Duration
+			if _, err := fmt.Sscan(string(stat), &used); err == nil && bytes.Contains(name, []byte("Compiler")) {
+				total += used
+			}
+		}
+	}
+	return total
 }
 
 // ContextSwitches returns the total of the nodes' present threads.
