@@ -8,4 +8,5 @@ latency:
   - {between: [b, c], rtt: 60ms}
 topics:
   orders: {replicas: [[1, 2, 3]], min.insync.replicas: 2}
+# A new leader commits on the whole ISR until each follower has reported once, which would set the p99 of a short run.
 load: {duration: 60s, rate: 50}
