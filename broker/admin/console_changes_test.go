@@ -20,6 +20,8 @@ var changes = []struct{ route, body string }{
 	{"POST group/reset", `{"group":"g","topic":"t","offsets":{"0":0},"confirm":"g"}`},
 	{"POST silences", `{"node":1,"durationMs":60000}`},
 	{"DELETE silences?id=none", ``},
+	{"DELETE group?id=g", `{"confirm":"g"}`},
+	{"POST trash/none/undelete", `{}`},
 	{"DELETE topics/t", `{"confirm":"t"}`},
 }
 
@@ -110,13 +112,13 @@ func TestChangesNeedTheCallersACLs(t *testing.T) {
 	f.expectUnchanged(as("admin"))
 
 	f.grantAlice(kadm.NewACLs().Topics("new"), kadm.OpCreate)
-	f.grantAlice(kadm.NewACLs().Groups("g"), kadm.OpRead)
-	f.grantAlice(kadm.NewACLs().Clusters(), kadm.OpAlterConfigs)
+	f.grantAlice(kadm.NewACLs().Groups("g"), kadm.OpRead, kadm.OpDelete)
+	f.grantAlice(kadm.NewACLs().Clusters(), kadm.OpAlterConfigs, kadm.OpAlter)
 	f.grantAlice(kadm.NewACLs().Topics("t"), kadm.OpAlterConfigs, kadm.OpWrite, kadm.OpRead, kadm.OpDelete)
-	f.await("acls", `"operation":"DELETE"`, as("admin"))
+	f.await("acls", `"operation":"WRITE"`, as("admin"))
 	for _, c := range changes {
 		status := 200
-		if strings.HasSuffix(c.route, "id=none") {
+		if strings.Contains(c.route, "none") {
 			status = 404
 		}
 		f.expectChange(c.route, c.body, status, "", as("alice"), remote)
@@ -252,4 +254,56 @@ func TestSilencesFromTheConsole(t *testing.T) {
 	f.await("health", `"kind":"consumer-lag","group":"a,b\u0026c"`)
 	f.expectChange("DELETE silences?id="+created.Data.ID, "", 200, `"warnings":[]`)
 	f.await("health", `"silences":[]`)
+}
+
+func TestUndeleteFromTheConsole(t *testing.T) {
+	f, _ := newSecureFixture(t)
+	_, err := f.admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "pawl.trash.retention.ms", Value: new("3600000")}})
+	f.check(err)
+	f.createConsumedTopic()
+	f.allowChanges()
+	admin := as("admin")
+	deleteTopic := func() (undelete string) {
+		f.expectChange("DELETE topics/t", `{"confirm":"t"}`, 200, `"warnings":[]`, admin)
+		var trash struct {
+			Data struct{ Items []struct{ TrashName string } }
+		}
+		f.check(json.Unmarshal([]byte(f.expect("trash", 200, `"total":1,`, admin)), &trash))
+		return "POST trash/" + trash.Data.Items[0].TrashName + "/undelete"
+	}
+	undelete := deleteTopic()
+	f.expect("trash?search=other", 200, `"total":0,`, admin)
+	f.expect("trash", 403, "User:alice needs", as("alice"))
+	f.grantAlice(kadm.NewACLs().Clusters(), kadm.OpDescribe)
+	f.await("trash", `"total":0,`, as("alice"))
+	f.grantAlice(kadm.NewACLs().Topics("t"), kadm.OpAll)
+	f.await("trash", `"total":1,`, as("alice"))
+	f.expectChange(undelete, "", 403, "User:alice needs", as("alice"))
+	f.expectChange(undelete, "", 200, `{"name":"t"}`, admin)
+	f.await("group?id=g", `"committed":2,"endOffset":3`, admin)
+	f.expectChange(undelete, "", 404, "not in the trash", admin)
+	f.expectChange("POST trash/t/undelete", "", 404, "not in the trash", admin)
+
+	undelete = deleteTopic()
+	f.expectChange("POST topics", `{"name":"t"}`, 200, "", admin)
+	f.expectChange(undelete, "", 409, "in use", admin)
+	f.expectChange(undelete, `{"name":"old"}`, 428, "ACLs", admin)
+	f.expectChange(undelete, `{"name":"<b>","confirm":"t"}`, 400, "INVALID_TOPIC", admin)
+	f.expectChange(undelete, `{"name":"old","confirm":"t"}`, 200, `{"name":"old"}`, admin)
+	f.await("topics/old", `"records":3`, admin)
+}
+
+func TestGroupDeletion(t *testing.T) {
+	f := newFixture(t, "PLAINTEXT", nil)
+	f.createConsumedTopic()
+	f.allowChanges()
+	f.expectChange("DELETE group", `{"confirm":""}`, 400, "want a group id")
+	f.expectChange("DELETE group?id=g", "", 428, "cannot be restored")
+	f.expectChange("DELETE group?id=g", `{"confirm":"h"}`, 428, "cannot be restored")
+	f.expectUnchanged()
+	f.expectChange("DELETE group?id=g", `{"confirm":"g"}`, 200, `{"id":"g"}`)
+	f.expectChange("DELETE group?id=g", `{"confirm":"g"}`, 404, "does not exist")
+
+	f.check(f.newClient(kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t")).PollFetches(t.Context()).Err())
+	f.expectChange("DELETE group?id=g", `{"confirm":"g"}`, 409, "stop its consumers")
 }

@@ -109,6 +109,8 @@ var Script = []Step{
 	{Admin, "DELETE /api/v1/session"},
 	{Admin, `POST /api/v1/topics {"name":"$NAME-deleted"}`},
 	{Admin, "DELETE " + topic + `-deleted {"confirm":"$NAME-deleted"}`},
+	{Admin, "GET /api/v1/trash"},
+	{Admin, "POST /api/v1/trash/$NAME-deleted/undelete {}"},
 	{Admin, "PATCH " + topic + `/configs {"configs":{"retention.ms":"-1"}}`},
 	{Admin, "POST " + topic + `/records {"value":{"encoding":"schema","subject":"$NAME-value","data":"\"d\""}}`},
 	{Admin, "GET " + topic},
@@ -122,6 +124,7 @@ var Script = []Step{
 	{Admin, "GET /api/v1/group/series?id=$NAME"},
 	{Admin, "GET /api/v1/group/reset?id=$NAME&topic=$NAME"},
 	{Admin, `POST /api/v1/group/reset {"group":"$NAME","topic":"$NAME","offsets":{"0":0},"confirm":"$NAME"}`},
+	{Admin, `DELETE /api/v1/group?id=$NAME {"confirm":"$NAME"}`},
 	{Admin, `POST /api/v1/silences {"group":"$NAME","durationMs":$MILLIS}`},
 	{Admin, "DELETE /api/v1/silences?id=$SILENCE"},
 	{Admin, "GET /api/v1/acls"},
@@ -160,6 +163,6 @@ var Script = []Step{
 // expectedErrors are parts of the error responses that count as success.
 var expectedErrors = []string{
 	"TOPIC_ALREADY_EXISTS", "already has the instance", // from an earlier run
-	"no such endpoint", "login is not enabled",
+	"no such endpoint", "login is not enabled", "is not in the trash",
 	"Could not enable CPU profiling", "Could not enable tracing", // a process has one of each
 }

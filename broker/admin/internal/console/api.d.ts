@@ -67,6 +67,15 @@ declare namespace API {
     usableBytes: number | null;
   }
 
+  interface DeletedTopic {
+    name: string;
+    trashName: string;
+    partitions: number;
+    deletedAt?: number;
+    /** How long after deletedAt the topic is erased. */
+    keepMs: number;
+  }
+
   interface Topic {
     name: string;
     id: string;

@@ -43,6 +43,7 @@ func change[Body any](apply func(r *request, admin *kadm.Client, body Body) (any
 			return nil, err
 		}
 		defer release()
+		r.callerClient = client
 		return apply(r, kadm.NewClient(client), body)
 	}
 }

@@ -97,6 +97,9 @@ func emptyGroup(r *request, id string) (*group, error) {
 	return g, err
 }
 
+// busyGroup explains NON_EMPTY_GROUP.
+const busyGroup = "the group has members, or dead letters that are not written yet"
+
 type offsetReset struct {
 	Group   string          `json:"group"`
 	Topic   string          `json:"topic"`
@@ -133,7 +136,7 @@ func resetOffsets(r *request, admin *kadm.Client, body offsetReset) (any, error)
 	}
 	r.caller.AuditChange("GROUP", g.ID, describeReset(g, t, offsets), err)
 	if errors.Is(err, kerr.NonEmptyGroup) {
-		return nil, kafkaError(err, "the group has members, or dead letters that are not written yet")
+		return nil, kafkaError(err, busyGroup)
 	}
 	return cursor(body.Offsets), kafkaError(err, "")
 }

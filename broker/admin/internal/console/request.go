@@ -51,6 +51,8 @@ type request struct {
 	client      *kgo.Client
 	unreachable map[int32]error // the nodes to which a request of this call failed
 	warnings    []string
+
+	callerClient *kgo.Client // acts as the caller; nil unless the call is a change
 }
 
 // warn records why the response is incomplete.

@@ -95,6 +95,20 @@ func TestConsoleQueue(t *testing.T) {
 	c.AwaitOutput("lag 3\n", "group", "describe", "mail's")
 }
 
+func TestConsoleDeletions(t *testing.T) {
+	c := testcluster.New(t, testcluster.Build(t, "."), 1, "pawl.http.console.write=true", "pawl.trash.retention.ms=86400000")
+	c.Nodes[0].HTTP = testcluster.FreeAddress(t)
+	c.Start()
+	for _, topic := range []string{"orders", "invoices"} {
+		c.MustRun("topic", "create", topic)
+		check(t, c.Client().ProduceSync(t.Context(), &kgo.Record{Topic: topic, Value: []byte("first of " + topic)}).FirstErr())
+	}
+	c.MustRun("group", "seek", markup, "--topic", "orders", "--to", "end")
+	c.MustRun("topic", "delete", "invoices")
+	c.MustRun("topic", "create", "invoices")
+	runScript(t, "deletions", c.Nodes[0])
+}
+
 func TestConsoleLogin(t *testing.T) {
 	const listener = "listener.name.plaintext."
 	c := testcluster.New(t, testcluster.Build(t, "."), 3, "sasl.mechanism.inter.broker.protocol=PLAIN",

@@ -1,6 +1,7 @@
+import { send, withQuery } from "../lib/api.js";
 import { groupMetrics, rangePicker, usageGrid, usageRanges } from "../lib/charts.js";
 import { pager, search } from "../lib/controls.js";
-import { actionButton } from "../lib/dialog.js";
+import { actionButton, openDialog } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
 import { count, plural, sentence, time, unknown } from "../lib/format.js";
 import { badge, card, clip, empty, groupLink, heading, inline, link, meter, muted, nodeLink, partitionLinks, stats, table, topicLink } from "../lib/ui.js";
@@ -40,7 +41,8 @@ export function groupPage(view) {
   const chart = usageGrid(view, groupMetrics, "group/series", "topic");
   if (reset) reset.disabled = true;
   return [
-    heading(id, link("groups", {}, "← All consumer groups"), rangePicker(view, usageRanges), reset),
+    heading(id, link("groups", {}, "← All consumer groups"), rangePicker(view, usageRanges), reset,
+      actionButton(view, "Delete group", () => deleteGroup(view, id))),
     view.region(async (get) => {
       /** @type {API.GroupDetail} */
       const group = await get("group", view.params);
@@ -82,6 +84,21 @@ export function groupPage(view) {
       ];
     }),
   ];
+}
+
+/** @type {(view: View, id: string) => void} */
+function deleteGroup(view, id) {
+  // The first request has no confirmation, so the API responds with the consequences.
+  openDialog(view, {
+    title: "Delete this group",
+    label: "Delete",
+    fields: [],
+    name: id,
+    async submit(confirm) {
+      await send("DELETE", withQuery("group", { id }), { confirm });
+      location.hash = "#/groups";
+    },
+  }).click();
 }
 
 /**

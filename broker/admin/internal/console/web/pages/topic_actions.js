@@ -45,6 +45,21 @@ export function deleteTopic(view, name) {
   }).click();
 }
 
+/** @type {(view: View, topic: API.DeletedTopic) => void} */
+export function undeleteTopic(view, topic) {
+  const name = h("input", { required: true, autocomplete: "off", spellcheck: false, value: topic.name });
+  openDialog(view, {
+    title: "Undelete this topic",
+    label: "Undelete topic",
+    fields: [h("p", "muted", "The topic returns with its records, settings and group offsets."), field("Name", name)],
+    name: topic.name,
+    async submit(confirm) {
+      await send("POST", `trash/${encodeURIComponent(topic.trashName)}/undelete`, { name: name.value, confirm });
+      location.hash = withQuery("#/topic", { name: name.value });
+    },
+  });
+}
+
 /** @type {(view: View, name: string, config: API.Config) => void} */
 export function editConfig(view, name, config) {
   const value = h("input", { className: "mono", value: config.value ?? "", spellcheck: false });

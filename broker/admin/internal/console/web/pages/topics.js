@@ -2,20 +2,22 @@ import { rangePicker, topicMetrics, usageGrid, usageRanges } from "../lib/charts
 import { checkbox, pager, search, tabs } from "../lib/controls.js";
 import { actionButton } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
-import { bytes, count } from "../lib/format.js";
+import { bytes, count, time, unknown } from "../lib/format.js";
 import { badge, card, clip, groupLink, heading, inline, link, muted, nodeLink, replicationBadge, stats, table, topicLink } from "../lib/ui.js";
 import { configPanel } from "./configs.js";
 import { produceRecord } from "./produce.js";
 import { recordPanel } from "./records.js";
-import { createTopic, deleteTopic, editConfig, topicPath } from "./topic_actions.js";
+import { createTopic, deleteTopic, editConfig, topicPath, undeleteTopic } from "./topic_actions.js";
 /** @import { View } from "../lib/view.js" */
 
 /** @param {View} view */
 export function topicsPage(view) {
   return [
-    heading("Topics", "Select a topic to browse its records.", checkbox(view, "internal", "Show internal topics"), search(view, "Search topics"),
+    heading("Topics", "Select a topic to browse its records.", checkbox(view, "internal", "Show internal topics"),
+      view.session.describeCluster && checkbox(view, "trash", "Show the trash"), search(view, "Search topics"),
       actionButton(view, "Create topic", () => createTopic(view))),
     view.region(async (get) => {
+      if (view.params.trash === "true") return trashCard(view, await get("trash", view.params));
       /** @type {API.Page<API.Topic>} */
       const page = await get("topics", view.params);
       const ifEmpty = view.params.search ? "No topics match." : ["No topics. Create one with ", h("code", {}, "pawl topic create NAME"), "."];
@@ -31,6 +33,17 @@ export function topicsPage(view) {
     }),
   ];
 }
+
+const emptyTrash = "No deleted topics. The trash keeps them only if pawl.trash.retention.ms is set.";
+
+/** @type {(view: View, page: API.Page<API.DeletedTopic>) => HTMLElement} */
+const trashCard = (view, page) => card("", table(page.items, view.params.search ? "No topics match." : emptyTrash, [
+  ["Name", (t) => clip(t.name)],
+  ["Partitions", (t) => count(t.partitions), "number"],
+  ["Deleted", (t) => (t.deletedAt ? time(t.deletedAt) : unknown)],
+  ["Expires", (t) => (t.deletedAt ? time(t.deletedAt + t.keepMs) : unknown)],
+  ["", (t) => actionButton(view, "Undelete", () => undeleteTopic(view, t)), "number"],
+]), pager(view, page));
 
 /** @param {View} view */
 export function topicPage(view) {
