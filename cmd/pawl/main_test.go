@@ -30,6 +30,7 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
+	os.Setenv("PAWL_PROFILE", "none") // not the developer's
 	os.Exit(m.Run())
 }
 

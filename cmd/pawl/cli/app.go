@@ -44,6 +44,10 @@ type App struct {
 	config     clientConfig   // configFile with properties applied
 	dialer     *dialer.Dialer // nil unless the command has ClientFlags
 	lastSeed   atomic.Int32   // index in brokers of the one that responded last
+
+	profileFlag  string
+	profileInUse string // empty if config has nothing from a profile
+	parent       *App   // set by Fork
 }
 
 // New returns an App on these streams and environment. Control characters that it writes to a
@@ -71,7 +75,7 @@ func (a *App) Root() *cobra.Command {
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return Usage("%v", err) })
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.AddCommand(a.topicCommand(), a.produceCommand(), a.consumeCommand(), a.groupCommand(), txnCommand(a), a.benchCommand(), a.versionCommand(), a.nullBrokerCommand())
-	root.AddCommand(userCommand(a), aclCommand(a), quotaCommand(a))
+	root.AddCommand(userCommand(a), aclCommand(a), quotaCommand(a), profileCommand(a))
 	return root
 }
 
@@ -107,6 +111,9 @@ func (a *App) Execute(ctx context.Context, root *cobra.Command, args []string) i
 	if errors.As(err, &usage) {
 		code = ExitUsage
 		line += fmt.Sprintf("; see %s --help", cmd.CommandPath())
+	} else if a.profileInUse != "" {
+		// Not at the end, where many errors have a command to copy.
+		line = fmt.Sprintf("%s (profile %s): %v", cmd.CommandPath(), a.profileInUse, err)
 	}
 	fmt.Fprintln(a.Err, strings.ReplaceAll(line, "\n", "; "))
 	return code

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -36,14 +35,13 @@ func (a *App) ClientFlags(cmd *cobra.Command) {
 	flags.BoolVar(&a.json, "json", false, "print JSON")
 	flags.StringArrayVarP(&a.properties, "property", "X", nil, "security property as key=value, such as sasl.username=alice; overrides --command-config")
 	flags.StringVar(&a.configFile, "command-config", "", "Kafka client properties file with TLS and SASL settings (default PAWL_COMMAND_CONFIG)")
+	flags.StringVar(&a.profileFlag, "profile", "", "saved connection (default PAWL_PROFILE, or the current profile)")
 	cmd.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		a.timeout.explicit = cmd.Flags().Changed("timeout")
 		if a.timeout.Duration <= 0 {
 			return Usage("--timeout %v: want a positive duration such as 10s", a.timeout.Duration)
 		}
-		config, err := loadClientConfig(cmp.Or(a.configFile, a.Getenv("PAWL_COMMAND_CONFIG")), a.properties)
-		a.config = config
-		a.brokers = a.seeds()
+		err := a.resolveConnection(cmd)
 		a.dialer = dialer.New(dialer.Network(cmd.Context()), a.timeout.Duration)
 		return err
 	}

@@ -93,7 +93,7 @@ func PackClientConfig(file string) (servers []string, secret []byte, err error) 
 }
 
 func (c clientConfig) bootstrapServers() (addrs []string) {
-	for addr := range strings.FieldsSeq(strings.ReplaceAll(c["bootstrap.servers"], ",", " ")) {
+	for addr := range strings.FieldsSeq(strings.ReplaceAll(c[serversKey], ",", " ")) {
 		if _, rest, hasProtocol := strings.Cut(addr, "://"); hasProtocol {
 			addr = rest
 		}

@@ -12,7 +12,7 @@ import (
 // targetFlags are the flags that name a file, a location or what a command acts on. As with any flag the last value
 // wins, so that a script can override its own defaults, but the user may have meant a list.
 var targetFlags = []string{
-	"file", "config", "command-config", "from-config", "history", "recheck", "junit", "out", "record",
+	"file", "config", "command-config", "from-config", "history", "recheck", "junit", "out", "record", "profile",
 	"data-dir", "dir", "from", "to", "as", "prefix", "input", "output",
 	"topic", "partition", "before", "start-offset", "group", "node", "replica", "rule",
 	"id", "guid", "version", "cluster-id", "user", "client-id", "ip", "principal", "mechanism",

@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/survivor"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/profile"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
@@ -39,6 +40,8 @@ with TLS or SASL needs --command-config for that.`,
 	cmd.Flags().BoolVar(&rejoin, "rejoin", false, "join a quorum that was recovered on another node")
 	a.ClientFlags(cmd)
 	cmd.Flag("brokers").Usage = "more running nodes to ask, host:port,... (default PAWL_BROKERS)"
+	cmd.Flag("profile").Usage = "saved connection with the credentials for the running nodes"
+	cmd.Annotations = map[string]string{profile.OnlyByFlag: "true"}
 	// plan inspects the directory with the metadata log, and asks the running nodes before it allows a
 	// recovery or a rejoin.
 	plan := func(dir string, fsys vfs.FS) (recoveryPlan, error) {

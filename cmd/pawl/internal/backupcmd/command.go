@@ -58,7 +58,7 @@ func (o *operation) addRateFlag(cmd *cobra.Command) {
 
 // rejectClusterFlags is the check of the arguments of a command that contacts no cluster.
 func rejectClusterFlags(cmd *cobra.Command, args []string) error {
-	for _, name := range []string{"brokers", "timeout", "property", "command-config"} {
+	for _, name := range []string{"brokers", "timeout", "property", "command-config", "profile"} {
 		if cmd.Flags().Changed(name) {
 			return cli.Usage("--%s does not apply, since the command contacts no cluster", name)
 		}

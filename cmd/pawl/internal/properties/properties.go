@@ -1,4 +1,4 @@
-// Package properties parses Java properties files, the format of Kafka's server and
+// Package properties reads and writes Java properties files, the format of Kafka's server and
 // client configurations.
 package properties
 
@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf16"
@@ -59,6 +61,20 @@ func Parse(r io.Reader, name string) (entries []Entry, err error) {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return entries, nil
+}
+
+// Format returns a file from which Parse reads these properties. Their keys must need no escapes.
+func Format(values map[string]string) string {
+	escaper := strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`, "\t", `\t`, "\f", `\f`, "\x00", `\u0000`)
+	var file strings.Builder
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		value := escaper.Replace(values[key])
+		if strings.HasPrefix(value, " ") {
+			value = `\` + value
+		}
+		fmt.Fprintf(&file, "%s=%s\n", key, value)
+	}
+	return file.String()
 }
 
 // decodeLine reads UTF-8 if the line is valid as that, and otherwise Latin-1, which is

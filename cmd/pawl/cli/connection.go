@@ -1,0 +1,99 @@
+package cli
+
+// This file decides which cluster a command connects to, and with which credentials.
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/profile"
+)
+
+const (
+	serversKey  = "bootstrap.servers"
+	registryKey = "schema.registry.url"
+)
+
+// readOnlyVerbs are the names of the commands that need not announce their profile. Every other command does.
+var readOnlyVerbs = strings.Fields(`alerts check clients consume describe diff dirs export find-hanging get health info
+	list moves nodes scenario status voters`)
+
+// Fork returns an App for another command line, which uses the brokers, credentials and timeout of the running command.
+func (a *App) Fork(out, err io.Writer) *App {
+	return &App{In: strings.NewReader(""), Out: out, Err: err, Getenv: a.Getenv, parent: a}
+}
+
+// resolveConnection sets a.brokers and a.config from the flags, the environment and the profile, in that order.
+func (a *App) resolveConnection(cmd *cobra.Command) (err error) {
+	if p := a.parent; p != nil {
+		a.brokers, a.config, a.timeout = p.brokers, p.config, p.timeout
+		return nil
+	}
+	file := cmp.Or(a.configFile, a.Getenv("PAWL_COMMAND_CONFIG"))
+	if a.config, err = loadClientConfig(file, a.properties); err != nil {
+		return err
+	}
+	name, err := a.selectProfile(cmd)
+	if err == nil && name != profile.None {
+		err = a.applyProfile(name, file != "")
+	}
+	a.brokers = a.seeds()
+	// A consumer in a group commits offsets, and may reject records.
+	readOnly := slices.Contains(readOnlyVerbs, cmd.Name()) && !cmd.Flags().Changed("group")
+	if a.profileInUse != "" && !readOnly {
+		a.printNote(fmt.Sprintf("using profile %s (%s)", name, strings.Join(a.brokers, ",")))
+	}
+	return err
+}
+
+// selectProfile returns the name of the profile that applies, or profile.None. Brokers that are named in another way
+// may be another cluster, so they get a profile's credentials only if the command line names both.
+func (a *App) selectProfile(cmd *cobra.Command) (string, error) {
+	namedElsewhere := len(a.brokers) > 0 || a.Getenv("PAWL_BROKERS") != "" || a.config[serversKey] != ""
+	if cmd.Flags().Changed("profile") {
+		if namedElsewhere && len(a.brokers) == 0 && a.profileFlag != profile.None {
+			return "", Usage("--profile %s conflicts with %s from PAWL_BROKERS or the client properties: "+
+				"remove one of them, or choose with --brokers", a.profileFlag, strings.Join(a.seeds(), ","))
+		}
+		return a.profileFlag, nil
+	}
+	if namedElsewhere || cmd.Annotations[profile.OnlyByFlag] != "" {
+		return profile.None, nil
+	}
+	return profile.Default(a.Getenv), nil
+}
+
+func (a *App) profiles() profile.Store { return profile.Locate(a.Getenv) }
+
+// applyProfile fills in what a.config lacks. Beside a properties file it adds only the addresses, because a login has
+// several spellings, of which the profile's might win.
+func (a *App) applyProfile(name string, onlyAddresses bool) error {
+	config, err := a.loadProfile(name)
+	if err != nil {
+		return err
+	}
+	if onlyAddresses {
+		maps.DeleteFunc(config, func(key, _ string) bool { return key != serversKey && key != registryKey })
+	}
+	maps.Copy(config, a.config)
+	a.config, a.profileInUse = config, name
+	return nil
+}
+
+func (a *App) loadProfile(name string) (clientConfig, error) {
+	file, err := a.profiles().File(name)
+	if err != nil {
+		return nil, err
+	}
+	config, err := loadClientConfig(file, nil)
+	if err == nil && len(config.bootstrapServers()) == 0 {
+		err = fmt.Errorf("profile %q: %s has no %s", name, file, serversKey)
+	}
+	return config, err
+}
