@@ -17,6 +17,7 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/peerproxy"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/profile"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 	"github.com/pawlbroker/pawl/internal/ports"
 )
@@ -69,6 +70,9 @@ client.properties for pawl and Java clients, and kcat, which logs in by SASL/PLA
 				return fmt.Errorf("locate the pawl executable: %w", err)
 			}
 			c := &cluster{program: self, nodes: nodes, settings: set, log: &prefixedLog{w: a.Err}, out: a.Out, json: asJSON, quorumTimeout: quorumTimeout}
+			if name := profile.Default(a.Getenv); name != profile.None {
+				c.profile = name
+			}
 			if secure {
 				if c.security, err = secureNodes(nodes, dataDir); err != nil {
 					return fmt.Errorf("--secure: %w", err)
@@ -105,6 +109,7 @@ type cluster struct {
 	out      io.Writer
 	json     bool
 	security *securityFiles // nil without --secure
+	profile  string         // the user's default profile, or empty
 
 	quorumTimeout time.Duration
 
@@ -235,6 +240,9 @@ func (c *cluster) announceIfReady() {
 	if err := c.printAddresses(); err != nil {
 		c.stop(err)
 	}
+	if c.profile != "" {
+		c.log.printf("pawl's commands use profile %s; for this cluster: export PAWL_BROKERS=%s", c.profile, c.nodes[0].Listen)
+	}
 }
 
 func (c *cluster) allReady() bool {
@@ -247,6 +255,9 @@ func (c *cluster) allReady() bool {
 }
 
 func (c *cluster) printAddresses() error {
+	// The log may go to the same terminal, and a table takes many writes.
+	c.log.mu.Lock()
+	defer c.log.mu.Unlock()
 	summary := struct {
 		Brokers  []string       `json:"brokers"`
 		Nodes    []node         `json:"nodes"`

@@ -260,3 +260,29 @@ func TestLinesOfProcessesStayWhole(t *testing.T) {
 		t.Errorf("%.200s", out.String())
 	}
 }
+
+// contendedScreen is a terminal on which a node logs a line after each write, unless the log is locked.
+type contendedScreen struct{ log *prefixedLog }
+
+func (s contendedScreen) Write(p []byte) (int, error) {
+	n, err := s.log.w.Write(p)
+	if s.log.mu.TryLock() {
+		s.log.mu.Unlock()
+		fmt.Fprintln(s.log.nodeWriter(1), "a log line")
+	}
+	return n, err
+}
+
+func TestLogsStayOutOfTheTable(t *testing.T) {
+	nodes, err := planNodes(1, "127.0.0.1:9092", "data")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var text strings.Builder
+	log := &prefixedLog{w: &text}
+	c := &cluster{nodes: nodes, log: log, out: contendedScreen{log}, running: map[int]*process{0: {ready: true}}}
+	c.announceIfReady()
+	if table, _, _ := strings.Cut(text.String(), "a log line"); !strings.Contains(table, nodes[0].DataDir) {
+		t.Errorf("a log line interrupts the table:\n%s", &text)
+	}
+}
