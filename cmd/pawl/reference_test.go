@@ -86,3 +86,12 @@ func visibleSubcommands(cmd *cobra.Command) (visible []*cobra.Command) {
 	}
 	return visible
 }
+
+func TestHelpIsGroupedByTask(t *testing.T) {
+	for _, cmd := range visibleSubcommands(commands.Root(cli.New(nil, nil, nil, nil))) {
+		if cmd.GroupID == "" && cmd.Name() != "version" {
+			t.Errorf("add %s to helpGroups", cmd.Name())
+		}
+	}
+	newAccount(t).expect(0, "--help", "Run brokers:\n  dev ")
+}

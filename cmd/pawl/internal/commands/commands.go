@@ -2,6 +2,8 @@
 package commands
 
 import (
+	"strings"
+
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
@@ -9,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/dev"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/backupcmd"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/chaoscmd"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/debugcmd"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/linkcmd"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/rebalance"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/schemacmd"
@@ -17,13 +20,30 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/serve"
 )
 
+// helpGroups are the sections of pawl --help.
+var helpGroups = []struct{ title, commands string }{
+	{"Run brokers:", "dev serve"},
+	{"Work with topics and records:", "consume group produce schema topic txn"},
+	{"Operate a cluster:", "backup cluster link profile"},
+	{"Control access:", "acl quota user"},
+	{"Diagnose and repair:", "check debug dump recover"},
+	{"Test and measure:", "bench chaos verify"},
+}
+
 // Root returns the tree of all commands.
 func Root(app *cli.App) *cobra.Command {
 	root := app.Root()
 	root.AddCommand(serve.Command(app), dev.Command(app), cluster.Command(app), offline.Check(app), offline.Dump(app), offline.Recover(app))
-	root.AddCommand(backupcmd.Command(app), linkcmd.Command(app), schemacmd.Command(app))
+	root.AddCommand(backupcmd.Command(app), linkcmd.Command(app), schemacmd.Command(app), debugcmd.Command(app, Root))
 	root.AddCommand(chaoscmd.Command(app), chaoscmd.GuardCommand(), verifycmd.Command(app))
 	topic, _, _ := root.Find([]string{"topic"}) // Root has it
 	topic.AddCommand(rebalance.ReplicasCommand(app))
+	for _, g := range helpGroups {
+		root.AddGroup(&cobra.Group{ID: g.title, Title: g.title})
+		for name := range strings.FieldsSeq(g.commands) {
+			cmd, _, _ := root.Find([]string{name})
+			cmd.GroupID = g.title
+		}
+	}
 	return root
 }

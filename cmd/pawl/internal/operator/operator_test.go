@@ -114,10 +114,12 @@ var (
 		"schema check,schema describe,schema get,schema list,topic describe,topic list,txn describe,txn find-hanging,txn list,user list,version", ",")
 	// These are applications, or run clusters of their own. The nodes' faults stand for serve.
 	programs = strings.Split("bench both,bench consume,bench produce,bench table,bench txn,chaos,dev,serve,verify", ",")
+	// These write only the user's own files.
+	localOnly = strings.Split("debug bundle,profile create,profile delete,profile list,profile use", ",")
 )
 
 func TestEveryCommandHasAGenerator(t *testing.T) {
-	unused := slices.Concat(readOnly, programs)
+	unused := slices.Concat(readOnly, programs, localOnly)
 	var visit func(*cobra.Command)
 	visit = func(cmd *cobra.Command) {
 		for _, child := range cmd.Commands() {

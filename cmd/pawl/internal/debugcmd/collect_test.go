@@ -1,0 +1,33 @@
+package debugcmd
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+)
+
+func TestPartialAndOmittedPartsAreReported(t *testing.T) {
+	failsLate := func(a *cli.App) *cobra.Command {
+		return &cobra.Command{SilenceErrors: true, SilenceUsage: true, RunE: func(*cobra.Command, []string) error {
+			fmt.Fprint(a.Out, "[]")
+			return errors.New("a node is down")
+		}}
+	}
+	var out strings.Builder
+	app := cli.New(nil, &out, &out, nil)
+	parts := describeEach("topics", "describe", strings.Fields(strings.Repeat("t ", maxDescribed+3)))
+	collector{app, failsLate}.run(t.Context(), parts)
+	if err := report(app, "b.zip", parts); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"could not gather all of topics/001-t.json", "could not gather topics/ (3 more)"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("want %q in:\n%s", want, &out)
+		}
+	}
+}
