@@ -20,6 +20,7 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 )
 
 // Exit codes of every command.
@@ -98,6 +99,7 @@ func RequireSubcommand(cmd *cobra.Command) {
 func (a *App) Execute(ctx context.Context, root *cobra.Command, args []string) int {
 	root.SetArgs(args)
 	a.warnOfRepeatedTargets(root)
+	units.AcceptDays(root)
 	cmd, err := root.ExecuteContextC(ctx)
 	if a.dialer != nil {
 		a.dialer.Close()

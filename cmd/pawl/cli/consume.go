@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,6 +20,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordjson"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
@@ -33,6 +35,8 @@ type consumeFlags struct {
 	share      bool
 	ack        string
 	count      int64
+	last       int64
+	follow     bool
 	untilEnd   bool
 	format     string
 	isolation  string
@@ -47,6 +51,8 @@ func (a *App) consumeCommand() *cobra.Command {
 With --timeout, the command also ends when no record arrives for that long. That is a failure
 only if --count or --until-end is set.
 
+With --last N, the command prints the last N records of each partition and exits, unless --follow is given.
+
 With read_committed, the default, aborted records are skipped, and a partition ends where its
 oldest open transaction begins. read_uncommitted prints aborted and uncommitted records too.
 
@@ -60,6 +66,7 @@ unavailable, the command stops before the record that needs it.
 
 Format verbs: ` + formatHelp + `.`,
 		Example: `  pawl consume orders --until-end
+  pawl consume orders --last 10
   pawl consume orders --partition 0 --from 1200 --count 10 --format '%o %k %v\n'
   pawl consume orders --from 15m --json
   pawl consume orders --group billing
@@ -67,9 +74,10 @@ Format verbs: ` + formatHelp + `.`,
   pawl consume jobs --group workers --share
   pawl consume orders --until-end --json | pawl produce orders-copy --json`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := f.validateShare(cmd.Flags().Changed); err != nil {
+			if err := cmp.Or(f.validateShare(cmd.Flags().Changed), f.validateLast(cmd.Flags().Changed)); err != nil {
 				return err
 			}
+			f.untilEnd = f.untilEnd || f.last > 0 && !f.follow
 			return a.consumeTopic(cmd.Context(), args[0], f)
 		},
 	}
@@ -81,6 +89,8 @@ Format verbs: ` + formatHelp + `.`,
 	flags.BoolVar(&f.share, "share", false, "join --group as a share group")
 	flags.StringVar(&f.ack, "ack", "accept", "with --share, what to do with each printed record: accept, release or reject")
 	flags.Int64Var(&f.count, "count", 0, "stop after this many records (default unlimited)")
+	flags.Int64Var(&f.last, "last", 0, "print this many records from the end of each partition")
+	flags.BoolVar(&f.follow, "follow", false, "with --last, go on to print new records")
 	flags.BoolVar(&f.untilEnd, "until-end", false, "stop at the end offsets as of the start of the command")
 	flags.StringVar(&f.format, "format", `%v\n`, "output format of each record")
 	flags.StringVar(&f.isolation, "isolation", "read_committed", "read_committed or read_uncommitted")
@@ -96,8 +106,8 @@ type position struct {
 	atEnd           bool  // --from end
 }
 
-// parsePosition parses the value of --from or --to.
-func parsePosition(from string, now time.Time) (position, error) {
+// parsePosition parses the value of --from, --to or --before.
+func parsePosition(flag, from string, now time.Time) (position, error) {
 	switch from {
 	case "start", "earliest", "beginning":
 		return position{Offset: kgo.NewOffset().AtStart(), timestampMillis: -1}, nil
@@ -107,15 +117,18 @@ func parsePosition(from string, now time.Time) (position, error) {
 	if offset, err := strconv.ParseInt(from, 10, 64); err == nil && offset >= 0 {
 		return position{Offset: kgo.NewOffset().At(offset), timestampMillis: -1}, nil
 	}
-	if ago, err := time.ParseDuration(from); err == nil && ago > 0 {
+	if ago, err := units.ParseDuration(from); err == nil && ago > 0 {
 		return atTime(now.Add(-ago)), nil
+	} else if err != nil && !errors.Is(err, units.ErrSyntax) {
+		return position{}, Usage("%s %s: %v", flag, from, err)
 	}
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02 15:04:05", "2006-01-02"} {
 		if t, err := time.ParseInLocation(layout, from, now.Location()); err == nil {
 			return atTime(t), nil
 		}
 	}
-	return position{}, Usage("--from %s: want start, end, an offset, a time such as 2006-01-02T15:04:05Z, or an age, such as 15m", from)
+	return position{}, Usage("%s %s: want start, end, an offset, a time such as 2006-01-02T15:04:05Z, "+
+		"or an age, such as 15m", flag, from)
 }
 
 func atTime(t time.Time) position {
@@ -131,6 +144,8 @@ func (f consumeFlags) isolationLevel() kclient.Isolation {
 
 func (f consumeFlags) validate() error {
 	switch {
+	case strings.HasPrefix(f.from, "-") && strings.Trim(f.from, "-0") != "":
+		return Usage("--from %s: want no sign; for the last N records, give --last N", f.from)
 	case f.count < 0:
 		return Usage("--count %d: want 1 or more", f.count)
 	case f.group != "" && (len(f.partitions) > 0 || f.untilEnd):
@@ -145,7 +160,7 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 	if err := f.validate(); err != nil {
 		return err
 	}
-	from, err := parsePosition(f.from, time.Now())
+	from, err := parsePosition("--from", f.from, time.Now())
 	if err != nil {
 		return err
 	}
@@ -245,6 +260,9 @@ func (a *App) checkConsumerGroup(ctx context.Context, group string) error {
 // resolveRange returns the start offset of each partition to read. With --until-end it also returns ends, the end
 // offset of each of those that has something to read.
 func (a *App) resolveRange(ctx context.Context, topic string, f consumeFlags, from position) (ends map[int32]int64, starts map[int32]kgo.Offset, err error) {
+	if f.last > 0 {
+		return a.resolveLast(ctx, topic, f)
+	}
 	starts = map[int32]kgo.Offset{}
 	err = a.WithClient(ctx, topic, func(ctx context.Context, client *kgo.Client) error {
 		set, err := selectPartitions(ctx, client, topic, f.partitions)

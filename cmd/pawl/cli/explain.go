@@ -20,6 +20,16 @@ import (
 // errUnsupportedRequest means that a broker does not support an API, or the required version of it.
 var errUnsupportedRequest = errors.New("the request is not supported by the broker")
 
+// errNothingToDelete is an unknown topic that the user would not want to create.
+var errNothingToDelete = fmt.Errorf("%w", kerr.UnknownTopicOrPartition)
+
+func markDeletion(err error) error {
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return errNothingToDelete
+	}
+	return err
+}
+
 // explainBootstrap explains why no bootstrap broker could be used. It reports the most informative kind of
 // failure, in the order of the constants below, and names only the brokers that failed in that way.
 // waitDiagnosis waits for the nodes' health reports, which may show that there is no active controller.
@@ -107,6 +117,9 @@ func (a *App) explainAt(addrs string, err error, topic string) error {
 	case topic != "" && errors.Is(err, kerr.UnknownTopicOrPartition):
 		if advice := a.undeleteAdvice(topic); advice != "" {
 			return fmt.Errorf("topic %s: %s", topic, advice)
+		}
+		if errors.Is(err, errNothingToDelete) {
+			return fmt.Errorf("topic %s: unknown to the brokers at %s: see pawl topic list", topic, addrs)
 		}
 		return fmt.Errorf("topic %s: unknown to the brokers at %s: create it with: pawl topic create %s", topic, addrs, topic)
 	case topic != "" && errors.Is(err, kerr.TopicAlreadyExists):

@@ -34,8 +34,12 @@ func (a *App) groupCommand() *cobra.Command {
 }
 
 func (a *App) groupList() *cobra.Command {
-	return &cobra.Command{
-		Use: "list", Short: "List groups of all types", Args: Positional(), Example: "  pawl group list",
+	wide := wideFlag{app: a}
+	cmd := &cobra.Command{
+		Use: "list", Short: "List groups of all types",
+		Long: `List groups of all types. A group's lag covers the topics that you may describe.
+It is "-", or null in JSON, if the group has no partition there or the lag of one is unknown.`,
+		Args: Positional(), Example: "  pawl group list",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
 				if err := awaitBrokers(ctx, client); err != nil {
@@ -49,20 +53,26 @@ func (a *App) groupList() *cobra.Command {
 					Group string `json:"group"`
 					State string `json:"state"`
 					Type  string `json:"type"`
+					Lag   *int64 `json:"lag"`
 				}
+				var lags map[string]*int64
+				wide.measure(ctx, func(ctx context.Context) { lags = measureLags(ctx, client, groups) })
 				lines := []line{}
 				for _, g := range groups.Sorted() {
-					lines = append(lines, line{g.Group, g.State, g.GroupType})
+					lines = append(lines, line{g.Group, g.State, g.GroupType, lags[g.Group]})
 				}
 				return a.Print(lines, func(w io.Writer) {
-					Row(w, "GROUP", "STATE", "TYPE")
+					Row(w, wide.cells("GROUP", "STATE", "TYPE", "LAG")...)
 					for _, l := range lines {
-						Row(w, l.Group, l.State, l.Type)
+						lag := formatKnown(l.Lag, func(n int64) string { return fmt.Sprint(n) })
+						Row(w, wide.cells(l.Group, l.State, l.Type, lag)...)
 					}
 				})
 			})
 		},
 	}
+	wide.add(cmd, "lag")
+	return cmd
 }
 
 type seekFlags struct {
@@ -72,26 +82,34 @@ type seekFlags struct {
 
 func (a *App) groupSeek() *cobra.Command {
 	var topic, to string
+	var by int64
 	var partitions []int32
 	var flags seekFlags
 	cmd := &cobra.Command{
-		Use: "seek GROUP --topic T --to POSITION", Short: "Reset the offsets of an empty group",
+		Use: "seek GROUP --topic T --to POSITION|--shift N", Short: "Reset the offsets of an empty group",
 		Long: `Reset the committed offsets of a group without members, or the start offsets of a share group.
 A share group also forgets its acknowledgements and delivery counts in those partitions.
 A group that does not exist is created as a consumer group, or with --share as a share group.`,
 		Args: Positional("GROUP"),
 		Example: `  pawl group seek billing --topic orders --to 2026-01-31T00:00:00Z --dry-run
   pawl group seek billing --topic orders --partition 2 --to 1200
+  pawl group seek billing --topic orders --shift -100
   pawl group seek workers --share --topic jobs --to start`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if topic == "" || to == "" {
-				return Usage("--topic and --to are required")
+			if cmd.Flags().Changed("shift") {
+				if to != "" {
+					return Usage("--shift excludes --to")
+				}
+				to = fmt.Sprintf("%+d", by)
 			}
-			target, err := parsePosition(to, time.Now())
+			if topic == "" || to == "" {
+				return Usage("--topic and --to or --shift are required")
+			}
+			target, err := parsePosition("--to", to, time.Now())
 			if by, shiftErr := strconv.ParseInt(to, 10, 64); shiftErr == nil && strings.ContainsAny(to, "+-") {
 				flags.shift = &shift{by: by}
 			} else if err != nil {
-				return Usage("--to %s: want start, end, an offset, +N, -N, a time, or an age", to)
+				return err
 			}
 			return a.WithClient(cmd.Context(), topic, func(ctx context.Context, client *kgo.Client) error {
 				set, err := selectPartitions(ctx, client, topic, partitions)
@@ -105,6 +123,7 @@ A group that does not exist is created as a consumer group, or with --share as a
 	cmd.Flags().StringVar(&topic, "topic", "", "the topic")
 	cmd.Flags().Int32SliceVar(&partitions, "partition", nil, "only these partitions (default all)")
 	cmd.Flags().StringVar(&to, "to", "", "start, end, an offset, a shift (+1, -100), a time, or an age (15m)")
+	cmd.Flags().Int64Var(&by, "shift", 0, "move each committed offset by this much, at most to the start or the end")
 	cmd.Flags().BoolVar(&flags.share, "share", false, "the group is a share group, or is created as one")
 	cmd.Flags().BoolVar(&flags.dryRun, "dry-run", false, "print the new offsets without committing them")
 	return cmd

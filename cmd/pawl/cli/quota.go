@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 )
 
 // This file implements `pawl quota`.
@@ -116,7 +117,7 @@ func quotaSet(a *App) *cobra.Command {
   request_percentage        request handling time, as a percentage of one core
   controller_mutation_rate  partitions created or deleted per second
   connection_creation_rate  new connections per second; only for --ip and --default-ip`,
-		Example: `  pawl quota set --user alice producer_byte_rate=1048576 consumer_byte_rate=2e6
+		Example: `  pawl quota set --user alice producer_byte_rate=1MiB consumer_byte_rate=2e6
   pawl quota set --default-user request_percentage=50`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			const entityRequired = true
@@ -132,6 +133,9 @@ func quotaSet(a *App) *cobra.Command {
 				key, text, _ := strings.Cut(arg, "=")
 				if err := checkQuotaKeys(key); err != nil {
 					return err
+				}
+				if text, err = units.Expand(key, text); err != nil {
+					return Usage("%v", err)
 				}
 				value, err := strconv.ParseFloat(text, 64)
 				if err != nil || !(value > 0) || math.IsInf(value, 0) { // the negation also rejects NaN

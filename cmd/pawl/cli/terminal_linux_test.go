@@ -58,3 +58,18 @@ func TestNamesCannotControlTheTerminal(t *testing.T) {
 		t.Errorf("a record is printed as %q", got)
 	}
 }
+
+func TestATerminalShowsSizesLagAndUnits(t *testing.T) {
+	p := cluster(t)
+	p.line("topic create t --config retention.ms=259200000")
+	for line, want := range map[string]string{
+		"topic list": "SIZE", "topic describe t": "SIZE", "group list": "LAG", "topic config t": " 3d ",
+	} {
+		if got := p.onTerminal(strings.Fields(line)...); !strings.Contains(got, want) {
+			t.Errorf("pawl %s lacks %q on a terminal:\n%s", line, want, got)
+		}
+		if got := p.line(line); strings.Contains(got, want) {
+			t.Errorf("pawl %s has %q in a pipe:\n%s", line, want, got)
+		}
+	}
+}

@@ -22,9 +22,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
-	"github.com/pawlbroker/pawl/internal/impact"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 )
@@ -59,16 +58,46 @@ func (a *App) printChange(topic, verb, object string, o approval.Outcome) error 
 	return a.Print(result, func(w io.Writer) { fmt.Fprintln(w, result.Done, object, topic) })
 }
 
+func topicNames(cmd *cobra.Command, args []string) error {
+	return Positional("NAME")(cmd, args[:min(len(args), 1)])
+}
+
+// eachTopic is WithClient for each distinct name. It continues after an error that a broker returns for one topic,
+// but not after one that would make the others wait as well.
+func (a *App) eachTopic(ctx context.Context, names []string, f func(context.Context, *kgo.Client, string) error) error {
+	client, _, err := a.bootstrap(ctx)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	var errs []error
+	for i, name := range names {
+		if slices.Contains(names[:i], name) {
+			continue
+		}
+		topicCtx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
+		err := f(topicCtx, client, name)
+		cancel()
+		errs = append(errs, a.explain(err, name))
+		isRejection := errors.As(err, new(*kerr.Error)) && !errors.Is(err, kerr.RequestTimedOut)
+		if rest := names[i+1:]; err != nil && !isRejection && len(rest) > 0 {
+			errs = append(errs, fmt.Errorf("not attempted: %s", strings.Join(rest, ", ")))
+			break
+		}
+	}
+	return errors.Join(errs...)
+}
+
 func (a *App) topicCreate() *cobra.Command {
 	var partitions int32
 	var replication int16
 	var configs []string
 	var ifNotExists bool
 	cmd := &cobra.Command{
-		Use: "create NAME", Short: "Create a topic", Args: Positional("NAME"),
+		Use: "create NAME...", Short: "Create topics", Args: topicNames,
 		Example: "  pawl topic create orders --partitions 3 --replication 3 --config min.insync.replicas=2",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			parsed, err := parseKeyValues("--config", configs)
+			parsed, err := parseSettings("--config", configs)
 			if err != nil {
 				return err
 			}
@@ -76,28 +105,29 @@ func (a *App) topicCreate() *cobra.Command {
 			for key, value := range parsed {
 				values[key] = &value
 			}
-			return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
-				created, err := admin.CreateTopic(ctx, partitions, replication, values, args[0])
+			return a.eachTopic(cmd.Context(), args, func(ctx context.Context, client *kgo.Client, name string) error {
+				admin := a.Admin(client)
+				created, err := admin.CreateTopic(ctx, partitions, replication, values, name)
 				if ifNotExists && errors.Is(err, kerr.TopicAlreadyExists) {
-					return a.Print(topicOutcome{args[0], "exists"}, func(w io.Writer) {
-						fmt.Fprintf(w, "topic %s already exists, and is unchanged\n", args[0])
+					return a.Print(topicOutcome{name, "exists"}, func(w io.Writer) {
+						fmt.Fprintf(w, "topic %s already exists, and is unchanged\n", name)
 					})
 				}
 				if err != nil {
 					return WithMessage(err, created.ErrMessage)
 				}
 				if values["min.insync.replicas"] != nil {
-					a.printMinISRWarning(ctx, admin, args[0])
+					a.printMinISRWarning(ctx, admin, name)
 				}
 				result := struct {
 					Topic       string `json:"topic"`
 					ID          string `json:"id"`
 					Partitions  int32  `json:"partitions"`
 					Replication int16  `json:"replication"`
-				}{args[0], formatTopicID(created.ID), created.NumPartitions, created.ReplicationFactor}
+				}{name, formatTopicID(created.ID), created.NumPartitions, created.ReplicationFactor}
 				return a.Print(result, func(w io.Writer) {
 					fmt.Fprintf(w, "created topic %s: partitions %s, replication %s\n",
-						args[0], numberOrDefault(int64(created.NumPartitions)), numberOrDefault(int64(created.ReplicationFactor)))
+						name, numberOrDefault(int64(created.NumPartitions)), numberOrDefault(int64(created.ReplicationFactor)))
 				})
 			})
 		},
@@ -156,16 +186,34 @@ func parseKeyValues(flag string, list []string) (map[string]string, error) {
 	return values, nil
 }
 
+// parseSettings is parseKeyValues for values that may have units.
+func parseSettings(flag string, list []string) (map[string]string, error) {
+	values, err := parseKeyValues(flag, list)
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		if values[key], err = units.Expand(key, values[key]); err != nil {
+			return nil, Usage("%s %v", flag, err)
+		}
+	}
+	return values, err
+}
+
+const sizesHelp = "Sizes are those on the leaders' disks, without tiered data, and need Describe on the cluster."
+
 func (a *App) topicList() *cobra.Command {
+	wide := wideFlag{app: a}
 	var internal, deleted bool
 	cmd := &cobra.Command{
-		Use: "list", Short: "List topics", Args: Positional(),
+		Use: "list", Short: "List topics", Long: "List topics.\n" + sizesHelp, Args: Positional(),
 		Example: "  pawl topic list --json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if deleted && wide.given {
+				return Usage("--deleted excludes --wide")
+			}
 			if deleted {
 				return a.WithController(cmd.Context(), "", a.listTrash)
 			}
-			return a.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error {
+			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+				admin := a.Admin(client)
 				list := admin.ListTopics
 				if internal {
 					list = admin.ListTopicsWithInternal
@@ -182,15 +230,19 @@ func (a *App) topicList() *cobra.Command {
 					Topic       string `json:"topic"`
 					Partitions  int    `json:"partitions"`
 					Replication int    `json:"replication"`
+					SizeBytes   *int64 `json:"size_bytes"`
 				}
+				var sizes partitionSizes
+				wide.measure(ctx, func(ctx context.Context) { sizes = measureSizes(ctx, client, topics) })
 				lines := []line{}
 				for _, t := range topics.Sorted() {
-					lines = append(lines, line{t.Topic, len(t.Partitions), t.Partitions.NumReplicas()})
+					lines = append(lines, line{t.Topic, len(t.Partitions), t.Partitions.NumReplicas(), sizes.total(t)})
 				}
 				return a.Print(lines, func(w io.Writer) {
-					Row(w, "TOPIC", "PARTITIONS", "REPLICATION")
+					Row(w, wide.cells("TOPIC", "PARTITIONS", "REPLICATION", "SIZE")...)
 					for _, l := range lines {
-						Row(w, l.Topic, l.Partitions, l.Replication)
+						size := formatKnown(l.SizeBytes, plural.Bytes)
+						Row(w, wide.cells(l.Topic, l.Partitions, l.Replication, size)...)
 					}
 				})
 			})
@@ -198,6 +250,7 @@ func (a *App) topicList() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&internal, "internal", false, "include internal topics")
 	cmd.Flags().BoolVar(&deleted, "deleted", false, "list the topics in the trash instead")
+	wide.add(cmd, "sizes")
 	return cmd
 }
 
@@ -208,6 +261,7 @@ type describedTopic struct {
 	Partitions []describedPartition `json:"partitions"`
 	Config     map[string]string    `json:"config,omitempty"` // the topic's own overrides
 	Warning    string               `json:"warning,omitempty"`
+	SizeBytes  *int64               `json:"size_bytes"`
 }
 
 type describedPartition struct {
@@ -222,6 +276,8 @@ type describedPartition struct {
 	// after the last uploaded record.
 	LocalStart  *int64 `json:"local_start,omitempty"`  // -1: unknown
 	UploadedEnd *int64 `json:"uploaded_end,omitempty"` // -1: unknown, or nothing is uploaded
+
+	SizeBytes *int64 `json:"size_bytes"`
 }
 
 func (d *describedTopic) tiered() bool {
@@ -229,22 +285,42 @@ func (d *describedTopic) tiered() bool {
 }
 
 func (a *App) topicDescribe() *cobra.Command {
-	return &cobra.Command{
-		Use: "describe NAME", Short: "Show a topic's partitions, offsets and configuration",
-		Args: Positional("NAME"), Example: "  pawl topic describe orders",
+	wide := wideFlag{app: a}
+	const short = "Show the partitions, offsets, sizes and configuration of topics"
+	cmd := &cobra.Command{
+		Use: "describe NAME...", Short: short, Long: short + ".\n" + sizesHelp,
+		Args: topicNames, Example: "  pawl topic describe orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.WithClient(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client) error {
+			return a.eachTopic(cmd.Context(), args, func(ctx context.Context, client *kgo.Client, name string) error {
 				admin := a.Admin(client)
-				topic, err := lookupTopic(ctx, admin, args[0])
+				topic, err := lookupTopic(ctx, admin, name)
 				if err != nil {
 					return err
 				}
+				var sizes partitionSizes
+				var measuring sync.WaitGroup
+				measuring.Go(func() {
+					topics := kadm.TopicDetails{name: topic}
+					wide.measure(ctx, func(ctx context.Context) { sizes = measureSizes(ctx, client, topics) })
+				})
 				d := describeTopic(ctx, admin, topic)
 				d.addOffsets(ctx, client)
-				return a.Print(d, func(w io.Writer) { d.write(w) })
+				measuring.Wait()
+				d.SizeBytes = sizes.total(topic)
+				for i, p := range d.Partitions {
+					d.Partitions[i].SizeBytes = sizes[kclient.TopicPartition{Topic: name, Partition: p.Partition}]
+				}
+				return a.Print(d, func(w io.Writer) {
+					if name != args[0] {
+						Row(w)
+					}
+					d.write(w, wide)
+				})
 			})
 		},
 	}
+	wide.add(cmd, "sizes")
+	return cmd
 }
 
 // lookupTopic returns a topic's metadata, or an error if it does not exist.
@@ -347,10 +423,14 @@ func (a *App) printMinISRWarning(ctx context.Context, admin *kadm.Client, name s
 	}
 }
 
-func (d describedTopic) write(w io.Writer) {
+func (d describedTopic) write(w io.Writer, wide wideFlag) {
 	fmt.Fprintf(w, "topic %s, id %s, %s\n", d.Topic, d.ID, plural.Count(int64(len(d.Partitions)), "partition"))
 	for _, key := range slices.Sorted(maps.Keys(d.Config)) {
-		fmt.Fprintf(w, "config %s=%s\n", key, terminal.Quote(d.Config[key]))
+		value := d.Config[key]
+		if wide.shown() {
+			value = units.Format(key, value)
+		}
+		fmt.Fprintf(w, "config %s=%s\n", key, terminal.Quote(value))
 	}
 	if d.Warning != "" {
 		fmt.Fprintf(w, "warning: %s\n", d.Warning)
@@ -359,36 +439,36 @@ func (d describedTopic) write(w io.Writer) {
 	if d.tiered() {
 		header = append(header, "LOCAL START", "UPLOADED END")
 	}
-	Row(w, header...)
+	Row(w, wide.cells(append(header, "SIZE")...)...)
 	for _, p := range d.Partitions {
 		row := []any{p.Partition, p.Leader, p.LeaderEpoch, p.Replicas, p.ISR, p.Start, p.End}
 		if d.tiered() {
 			row = append(row, *p.LocalStart, *p.UploadedEnd)
 		}
-		Row(w, row...)
+		Row(w, wide.cells(append(row, formatKnown(p.SizeBytes, plural.Bytes))...)...)
 	}
 }
 
 func (a *App) topicDelete() *cobra.Command {
 	var force, dryRun bool
 	cmd := &cobra.Command{
-		Use: "delete NAME", Short: "Delete a topic and its records",
-		Args: Positional("NAME"), Example: "  pawl topic delete orders",
+		Use: "delete NAME...", Short: "Delete topics and their records",
+		Args: topicNames, Example: "  pawl topic delete orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if args[0] == metadata.Schemas && !force {
+			if slices.Contains(args, metadata.Schemas) && !force {
 				return fmt.Errorf("topic %s holds the schema registry: after its deletion, ids are issued again and stored records "+
-					"are decoded with the wrong schemas; add --force if no stored record or running client uses its ids", args[0])
+					"are decoded with the wrong schemas; add --force if no stored record or running client uses its ids", metadata.Schemas)
 			}
-			return a.WithClient(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client) error {
+			return a.eachTopic(cmd.Context(), args, func(ctx context.Context, client *kgo.Client, name string) error {
 				run := a.deleteTopic
 				if dryRun {
 					run = a.previewDeletion
 				}
-				effects, err := run(ctx, client, args[0])
+				effects, err := run(ctx, client, name)
 				if err != nil {
-					return err
+					return markDeletion(err)
 				}
-				return a.printChange(args[0], "delete", "topic", approval.Outcome{DryRun: dryRun, Effects: effects})
+				return a.printChange(name, "delete", "topic", approval.Outcome{DryRun: dryRun, Effects: effects})
 			})
 		},
 	}
@@ -457,7 +537,7 @@ func (a *App) topicConfig() *cobra.Command {
 		Use: "config NAME", Short: "Show or change a topic's configuration",
 		Args: Positional("NAME"),
 		Example: `  pawl topic config orders
-  pawl topic config orders --set retention.ms=86400000 --unset cleanup.policy`,
+  pawl topic config orders --set retention.ms=7d --unset cleanup.policy`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			changes, err := parseConfigChanges(set, unset)
 			if err != nil {
@@ -505,7 +585,7 @@ func (a *App) topicConfig() *cobra.Command {
 
 // parseConfigChanges turns the arguments of --set and --unset into configuration changes.
 func parseConfigChanges(set, unset []string) (changes []kadm.AlterConfig, err error) {
-	values, err := parseKeyValues("--set", set)
+	values, err := parseSettings("--set", set)
 	if err != nil {
 		return nil, err
 	}
@@ -542,90 +622,10 @@ func (a *App) showConfig(ctx context.Context, admin *kadm.Client, topic string) 
 	return a.Print(lines, func(w io.Writer) {
 		Row(w, "KEY", "VALUE", "SOURCE")
 		for _, l := range lines {
-			Row(w, l.Key, l.Value, l.Source)
-		}
-	})
-}
-
-func (a *App) topicTrim() *cobra.Command {
-	var partition int32
-	var before int64
-	var dryRun bool
-	cmd := &cobra.Command{
-		Use: "trim NAME --partition P --before OFFSET", Short: "Delete a partition's records before an offset",
-		Args: Positional("NAME"), Example: "  pawl topic trim orders --partition 0 --before 1000",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if partition < 0 || before < 0 {
-				return Usage("--partition and --before are required and must not be negative")
+			if terminal.IsTerminal(a.Out) {
+				l.Value = units.Format(l.Key, l.Value)
 			}
-			return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
-				if dryRun {
-					return a.previewTrim(ctx, admin, args[0], partition, before)
-				}
-				return a.trimPartition(ctx, admin, args[0], partition, before)
-			})
-		},
-	}
-	cmd.Flags().Int32Var(&partition, "partition", -1, "the partition")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the effects and change nothing")
-	cmd.Flags().Int64Var(&before, "before", -1, "the first offset to keep")
-	return cmd
-}
-
-var errLacksPartition = errors.New("the response lacks the partition")
-
-// deleteRecords deletes the records before an offset, and returns the log start offset.
-func deleteRecords(ctx context.Context, admin *kadm.Client, topic string, partition int32, before int64) (int64, error) {
-	offsets := kadm.Offsets{}
-	offsets.AddOffset(topic, partition, before, -1) // -1: no leader epoch
-	var responses kadm.DeleteRecordsResponses
-	err := retryFailover(ctx, func() (err error) {
-		responses, err = admin.DeleteRecords(ctx, offsets)
-		// A change of leader appears as the partition's error. Return it so that it is retried.
-		if err == nil && isFailover(responses.Error()) {
-			return responses.Error()
-		}
-		return err
-	})
-	if err != nil {
-		return 0, ExplainPartitionError(ctx, admin, topic, partition, err)
-	}
-	r, ok := responses.Lookup(topic, partition)
-	if !ok {
-		return 0, errLacksPartition
-	}
-	if errors.Is(r.Err, kerr.PolicyViolation) { // the response has no message
-		return 0, WithMessage(r.Err, "only a topic with delete in its cleanup.policy can be trimmed, "+
-			"and neither a mirror nor an unfinished restore")
-	}
-	if r.Err != nil {
-		return 0, fmt.Errorf("partition %d before offset %d: %w", partition, before, r.Err)
-	}
-	return r.LowWatermark, nil
-}
-
-type trimResult struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	Start     int64  `json:"start"`
-	*probe.Freed
-	approval.Outcome
-}
-
-// trimPartition deletes the records before an offset, and prints the new log start offset.
-func (a *App) trimPartition(ctx context.Context, admin *kadm.Client, topic string, partition int32, before int64) error {
-	// Measure the replicas first, so that sizes.Freed can report the disk space that the trim frees.
-	sizes := probe.MeasureReplicas(ctx, admin, topic, partition)
-	start, err := deleteRecords(ctx, admin, topic, partition, before)
-	if err != nil {
-		return err
-	}
-	outcome := approval.Outcome{Effects: a.printEffects(impact.Trim(topic, partition, before))}
-	result := trimResult{topic, partition, start, sizes.Freed(ctx, admin), outcome}
-	return a.Print(result, func(w io.Writer) {
-		fmt.Fprintf(w, "topic %s partition %d begins at offset %d\n", topic, partition, start)
-		if result.Freed != nil {
-			fmt.Fprintln(w, result.Freed)
+			Row(w, l.Key, l.Value, l.Source)
 		}
 	})
 }

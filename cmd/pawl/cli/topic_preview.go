@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,7 +17,6 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
 	"github.com/pawlbroker/pawl/internal/impact"
 )
 
@@ -45,24 +43,28 @@ func (a *App) previewDeletion(ctx context.Context, client *kgo.Client, name stri
 	return a.printEffects(impact.DeleteTopic(name, trash)), nil
 }
 
-func (a *App) previewTrim(ctx context.Context, admin *kadm.Client, topic string, partition int32, before int64) error {
+// previewTrim fails as deleteRecords would, or returns the current log start offsets.
+func previewTrim(
+	ctx context.Context, admin *kadm.Client, topic string, before map[int32]int64,
+) (map[int32]int64, error) {
 	// No record is before offset 0, but the leader checks the permission and the topic's policy.
-	start, err := deleteRecords(ctx, admin, topic, partition, 0)
+	zeros := map[int32]int64{}
+	for p := range before {
+		zeros[p] = 0
+	}
+	starts, err := deleteRecords(ctx, admin, topic, zeros)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	ends, err := admin.ListEndOffsets(ctx, topic)
-	end, ok := ends.Lookup(topic, partition)
-	if !ok || end.Err != nil {
-		return cmp.Or(end.Err, err, errLacksPartition)
+	for p, offset := range before {
+		end, ok := ends.Lookup(topic, p)
+		if !ok || end.Err != nil {
+			return nil, cmp.Or(end.Err, err, errLacksPartition)
+		}
+		if offset > end.Offset {
+			return nil, WithMessage(kerr.OffsetOutOfRange, fmt.Sprintf("partition %d ends at offset %d", p, end.Offset))
+		}
 	}
-	if before > end.Offset {
-		return WithMessage(kerr.OffsetOutOfRange, fmt.Sprintf("partition %d ends at offset %d", partition, end.Offset))
-	}
-	result := trimResult{Topic: topic, Partition: partition, Start: max(start, before)}
-	result.Outcome = approval.Outcome{DryRun: true, Effects: a.printEffects(impact.Trim(topic, partition, before))}
-	return a.Print(result, func(w io.Writer) {
-		fmt.Fprintf(w, "topic %s partition %d would begin at offset %d, and now begins at %d\n",
-			topic, partition, result.Start, start)
-	})
+	return starts, nil
 }

@@ -3,6 +3,8 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
 func TestTopicConfigTakesUnsetAndDelete(t *testing.T) {
@@ -31,5 +33,24 @@ func TestDryRunsOnABrokerThatReportsNoEffects(t *testing.T) {
 	}
 	if after := p.ok("", "topic", "describe", "t"); after != before {
 		t.Errorf("the topic has changed from\n%s\nto\n%s", before, after)
+	}
+}
+
+func TestSeveralTopicsInOneCommand(t *testing.T) {
+	p := cluster(t)
+	p.expect("topic create a b a c", "^created topic a: [^:]* b: [^:]* c: [^:]*$")
+	p.expect("topic describe b a --json", `^{"topic":"b"\S*} {"topic":"a"\S*}$`)
+	p.refused(ExitFailure, "--force", "topic", "delete", "a", metadata.Schemas)
+	code, out, _ := p.run("", "topic", "delete", "a", "nope", "b")
+	if code != ExitFailure || out != "deleted topic a\ndeleted topic b\n" {
+		t.Errorf("exit %d and %q", code, out)
+	}
+	pawl{t, nullBrokerOf(t)}.refused(ExitFailure, "not attempted: b, c", "topic", "delete", "a", "b", "c")
+}
+
+func TestADeletionDoesNotAdviseCreatingTheTopic(t *testing.T) {
+	p := cluster(t)
+	for _, line := range []string{"delete nope", "delete nope --dry-run", "trim nope --partition 0 --before 1"} {
+		p.refused(ExitFailure, "see pawl topic list", strings.Fields("topic "+line)...)
 	}
 }

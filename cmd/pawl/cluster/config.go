@@ -14,6 +14,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 )
 
 // configScope is the id of the node whose settings a command addresses, or wholeCluster.
@@ -57,7 +59,7 @@ overrides the cluster's, which overrides the node's configuration file. The chan
 Of the nodes' values for retention and durability, all nodes apply the safest.
 
 Without --set and --delete, the command lists what is set for the whole cluster, or with --node every setting in effect there.`,
-		Example: `  pawl cluster config --set log.retention.ms=86400000
+		Example: `  pawl cluster config --set log.retention.ms=1d
   pawl cluster config --node 2
   pawl cluster config --delete log.retention.ms`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -97,6 +99,10 @@ func parseConfigChanges(set, remove []string) (changes []configChange, err error
 		if !ok || key == "" {
 			return nil, cli.Usage("--set %s: want key=value", pair)
 		}
+		value, err := units.Expand(key, value)
+		if err != nil {
+			return nil, cli.Usage("--set %v", err)
+		}
 		changes = append(changes, configChange{Name: key, Op: kmsg.IncrementalAlterConfigOpSet, Value: &value})
 	}
 	for _, key := range remove {
@@ -130,6 +136,9 @@ func showConfig(ctx context.Context, a *cli.App, client *kgo.Client, scope confi
 				value = *row.Value
 			} else if row.secret {
 				value = "(secret)"
+			}
+			if terminal.IsTerminal(a.Out) {
+				value = units.Format(row.Key, value)
 			}
 			cli.Row(w, row.Key, value, row.Source)
 		}

@@ -27,6 +27,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/security"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 	"github.com/pawlbroker/pawl/internal/httpconfig"
 )
 
@@ -242,9 +243,15 @@ func (l *loader) apply(settings []setting) error {
 			l.ignoredKeys = append(l.ignoredKeys, s.key)
 		}
 		if def != nil {
-			// Expand a unit, as in 64MiB.
+			// Unlike the commands, a node accepts 64M for 64MiB, as its releases have.
 			if acceptsSizeUnit(def) {
 				s.value = expandSizeUnit(s.value)
+			}
+			if def.Validate(s.value) != nil {
+				var err error
+				if s.value, err = units.Expand(s.key, s.value); err != nil {
+					return fmt.Errorf("%s: %w: %w", s.source, metadata.ErrInvalidConfig, err)
+				}
 			}
 			if s.value == "" && def.Default == "" {
 				continue // an empty value stands for the missing default

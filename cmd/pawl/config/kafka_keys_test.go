@@ -49,7 +49,7 @@ func TestEveryKeyOfKafkaIsKnownAndItsDefaultAccepted(t *testing.T) {
 
 func TestInvalidValuesAndTyposAreExplained(t *testing.T) {
 	for fields, want := range map[string]string{
-		"replica.lag.time.max.ms=1M":                               "want an integer",
+		"replica.lag.time.max.ms=1M":                               `"M" is ambiguous`,
 		"group.consumer.assignors=com.example.Assignor":            "want a list of uniform, range",
 		"replica.selector.class=com.example.Selector":              "no Java classes",
 		"controller.quorum.auto.join.enable=true":                  "pawl cluster voters add",
@@ -81,7 +81,7 @@ func TestTypoUnderAnIgnoredPrefixIsPointedOut(t *testing.T) {
 
 func TestValuesHaveKafkasMeaning(t *testing.T) {
 	const assignors = "org.apache.kafka.coordinator.group.assignor."
-	s, err := load(t, "connections.max.idle.ms=-1\nlog.segment.bytes=1MiB\nreplica.selector.class=\nadvertised.listeners=PLAINTEXT://0.0.0.0:9092\n"+
+	s, err := load(t, "connections.max.idle.ms=-1\nlog.segment.bytes=1MiB\nlog.retention.hours=7d\nlog.retention.bytes=1G\nreplica.selector.class=\nadvertised.listeners=PLAINTEXT://0.0.0.0:9092\n"+
 		"group.consumer.assignors="+assignors+"RangeAssignor, "+assignors+"UniformAssignor", []string{"KAFKA_LOG4J_ROOT_LOGLEVEL=warn"})
 	if err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 	"github.com/pawlbroker/pawl/internal/backup"
 )
 
@@ -97,6 +98,10 @@ func (r *restorer) parseFlags() error {
 		name, value, ok := strings.Cut(setting, "=")
 		if !ok || name == "" || name == metadata.RestoreIDConfig || name == metadata.RestorePendingConfig {
 			return cli.Usage("--set %s: want a topic setting as key=value, other than those of the restore itself", setting)
+		}
+		value, err := units.Expand(name, value)
+		if err != nil {
+			return cli.Usage("--set %v", err)
 		}
 		r.options.Settings[name] = backup.Text(value)
 	}

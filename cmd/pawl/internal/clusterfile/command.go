@@ -21,6 +21,8 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/kclient/franz"
@@ -266,14 +268,20 @@ func (c *command) print(p *plan) error {
 		result["access"] = p.access
 	}
 	return c.app.Print(result, func(w io.Writer) {
+		row := func(kind, text string) {
+			if terminal.IsTerminal(c.app.Out) {
+				text = units.InMessage(text)
+			}
+			cli.Row(w, kind, text)
+		}
 		for _, change := range changes {
-			cli.Row(w, change.Action, change)
+			row(change.Action, change.String())
 		}
 		for _, extra := range p.extras {
-			cli.Row(w, "extra", extra)
+			row("extra", extra.String())
 		}
 		for _, effect := range impact.Summary(p.effects) {
-			cli.Row(w, "effect", effect)
+			row("effect", effect)
 		}
 		for _, effect := range p.access {
 			cli.Row(w, "access", effect)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/textfile"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
 )
 
@@ -107,8 +108,17 @@ func (p *parser) settings(section field) settings {
 		for _, n := range p.oneOrMany(f.value) {
 			items = append(items, p.text(n))
 		}
-		return setting{value: strings.Join(items, ","), line: f.key.Line}
+		return setting{value: p.expand(f, strings.Join(items, ",")), line: f.key.Line}
 	})
+}
+
+// expand replaces a unit, so that a plan compares and sends numbers.
+func (p *parser) expand(f field, value string) string {
+	value, err := units.Expand(f.name, value)
+	if err != nil {
+		p.fail(f.key, "%s: %v", f.name, errors.Unwrap(err)) // without the value
+	}
+	return value
 }
 
 var listenerPrefix = regexp.MustCompile(`^listener\.name\.[^.]+\.`)
@@ -176,7 +186,7 @@ func (p *parser) quotas(section *yaml.Node) map[entity]settings {
 		for _, f := range p.fields(n, slices.Concat(entityTypes[:], quotaKeys)...) {
 			if i := slices.Index(entityTypes[:], f.name); i >= 0 {
 				e[i] = p.name(f.value)
-			} else if rate, err := strconv.ParseFloat(p.text(f.value), 64); err == nil && rate > 0 && !math.IsInf(rate, 0) {
+			} else if rate, err := strconv.ParseFloat(p.expand(f, p.text(f.value)), 64); err == nil && rate > 0 && !math.IsInf(rate, 0) {
 				rates[f.name] = setting{value: formatRate(rate), line: f.key.Line}
 			} else {
 				p.fail(f.key, "%s: want a positive number", f.name)

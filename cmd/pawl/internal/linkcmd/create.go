@@ -17,6 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/link"
 )
@@ -77,6 +78,7 @@ func (p *proposer) attach(a *cli.App, cmd *cobra.Command) *cobra.Command {
 	p.flags.StringArrayVar(&p.settings, "set", nil, "topic setting as key=value, which replaces the source's in every mirror; may be repeated")
 	p.flags.Int16Var(&p.Spec.Replication, "replication", 0, "replication factor of new mirrors (default the source's, at most the number of brokers)")
 	p.flags.Int64Var(&p.Spec.BytesPerSecond, "rate", 0, "limit in bytes of records per second, for each broker (default none)")
+	units.AcceptSize(p.flags.Lookup("rate"))
 	p.flags.BoolVar(&p.dryRun, "dry-run", false, "show the plan and change nothing")
 	return cmd
 }
@@ -96,6 +98,10 @@ func (p *proposer) parseFlags() error {
 		name, value, ok := strings.Cut(setting, "=")
 		if !ok {
 			return cli.Usage("--set %s: want key=value", setting)
+		}
+		value, err := units.Expand(name, value)
+		if err != nil {
+			return cli.Usage("--set %v", err)
 		}
 		p.Spec.Settings[name] = value
 	}

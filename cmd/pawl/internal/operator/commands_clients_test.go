@@ -29,6 +29,18 @@ var clientGenerators = []generator{
 				committed <= o.topicByID(p.TopicID).partitions[p.Partition].start, "the offset is %d", committed)
 		}, "group seek %s --topic %s --partition %d --to %d", group, p.Topic, p.Partition, offset)
 	}},
+	{name: "group seek --shift", needs: "group seek", weight: 1, draw: func(w *world) command {
+		p, by := w.partition(), pick[int64](w, -2, 1)
+		offsets, _ := w.site.groupOffsets()
+		old, ok := offsets[p.TopicPartition]
+		require(ok && len(w.jobs) == 0)
+		return pawl(ofTopic(w.seen.topicByID(p.TopicID), func(t *topic) error {
+			offsets, err := w.site.groupOffsets()
+			committed, now := offsets[p.TopicPartition], t.partitions[p.Partition]
+			inRange := committed >= min(old+by, p.end) && committed <= max(old+by, now.start)
+			return expect(err != nil || inRange, "the offset has moved from %d to %d", old, committed)
+		}), "group seek %s --topic %s --partition %d --shift %d", group, p.Topic, p.Partition, by)
+	}},
 	{name: "group delete", needs: "group seek", weight: 1, draw: func(w *world) command {
 		if w.linkSource != nil && w.linkSource.status.State != "stopped" { // the link copies the group again
 			return pawl(nil, "group delete %s", group)

@@ -35,6 +35,15 @@ func expect(ok bool, format string, args ...any) error {
 	return fmt.Errorf(format, args...)
 }
 
+func allOf(conditions ...condition) condition {
+	return func(o *observation, output string) (err error) {
+		for _, holds := range conditions {
+			err = errors.Join(err, holds(o, output))
+		}
+		return err
+	}
+}
+
 // shows requires that the output of another command has, or lacks, a word.
 func (w *world) shows(query, word string, want bool) condition {
 	return func(*observation, string) error {
@@ -127,13 +136,36 @@ var topicGenerators = []generator{
 	{name: "topic config", weight: 6, draw: func(w *world) command {
 		t := w.topic()
 		changes := w.topicSettings(t)
-		return pawl(hasSettings(t, changes), "topic config %s --set %s%s", t.name, strings.Join(changes, " --set "), w.option(6, "--now"))
+		withUnits := strings.NewReplacer("ms=3600000", "ms=1h", "bytes=500", "bytes=500B")
+		set := withUnits.Replace(strings.Join(changes, " --set "))
+		return pawl(hasSettings(t, changes), "topic config %s --set %s%s", t.name, set, w.option(6, "--now"))
 	}},
 	{name: "topic trim", weight: 1, draw: func(w *world) command {
 		t := w.topic()
 		p := pick(w, t.partitions...)
 		before := w.rand.Int64N(p.end + 1)
 		return pawl(isTrimmed(t, p.Partition, before), "topic trim %s --partition %d --before %d", t.name, p.Partition, before)
+	}},
+	{name: "topic trim --all-partitions", weight: 1, draw: func(w *world) command {
+		t := w.topic()
+		offset := w.rand.Int64N(pick(w, t.partitions...).end + 1)
+		before := pick(w, "end", "7d", fmt.Sprint(offset))
+		var trimmed []condition
+		for _, p := range t.partitions {
+			least := map[string]int64{"end": p.end, fmt.Sprint(offset): min(offset, p.end)}[before]
+			trimmed = append(trimmed, isTrimmed(t, p.Partition, least))
+		}
+		return pawl(allOf(trimmed...), "topic trim %s --all-partitions --before %s", t.name, before)
+	}},
+	{name: "topic create several", weight: 1, draw: func(w *world) command {
+		a, b := w.name(), pick(w, topicNames...)
+		return pawl(func(o *observation, _ string) error {
+			return expect(o.topics[a] != nil && o.topics[b] != nil, "a topic does not exist")
+		}, "topic create %s %s --if-not-exists --replication 3 --config segment.ms=2s", a, b)
+	}},
+	{name: "topic delete several", needs: "topic create several", weight: 1, draw: func(w *world) command {
+		a, b := w.topic(), pick(w, w.seen.userTopics()...)
+		return pawl(allOf(isDeleted(a), isDeleted(b)), "topic delete %s %s", a.name, b.name)
 	}},
 	{name: "dry run", weight: 2, do: (*world).dryRun},
 	{name: "topic add-partitions", weight: 1, draw: func(w *world) command {
@@ -170,6 +202,7 @@ func (w *world) dryRun() {
 	line := pick(w,
 		"topic delete "+t.name,
 		fmt.Sprintf("topic trim %s --partition %d --before %d", t.name, p.Partition, p.end),
+		"topic trim "+t.name+" --all-partitions --before end",
 		"topic config "+t.name+" --set "+pick(w, "retention.ms=1", "retention.ms=1 --now", "cleanup.policy=compact"),
 		"cluster config --set "+defaultRetention+"=1"+w.option(2, "--now"))
 	w.note("pawl %s --dry-run: %s", line, w.query(w.site, "%s --dry-run --timeout 3s", line).output())

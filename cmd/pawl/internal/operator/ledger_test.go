@@ -153,6 +153,8 @@ func (a *account) announce(j *job, said *announcement) {
 		said.deleted = true
 	case j.is("topic purge") && named, hasWord(j.line, "--give-up") && named:
 		said.final = true
+	case j.is("topic trim") && named && hasWord(j.line, "--all-partitions"):
+		a.release(trimmedBy(j))
 	case j.is("topic trim") && named:
 		before, _ := strconv.ParseInt(j.flag("--before"), 10, 64)
 		a.releaseBelow(partitionOf(j.flag("--partition")), before)
@@ -198,6 +200,19 @@ func (a *account) announce(j *job, said *announcement) {
 			a.releaseAll()
 		}
 	}
+}
+
+// trimmedBy selects the records that the trim of a whole topic asks to delete.
+func trimmedBy(j *job) func(entry) bool {
+	before, ended := j.flag("--before"), time.Now()
+	if isClosed(j.done) {
+		ended = j.ended
+	}
+	if offset, err := strconv.ParseInt(before, 10, 64); err == nil {
+		return func(e entry) bool { return e.offset < offset }
+	}
+	age := map[string]time.Duration{"end": 0, "7d": 7 * 24 * time.Hour}[before]
+	return func(e entry) bool { return e.millis <= ended.Add(-age).UnixMilli() }
 }
 
 // disablesTiering also covers a command that relies on an earlier deleteOnDisable, and says what it deletes.

@@ -37,7 +37,8 @@ type job struct {
 	stdout, stderr syncBuffer
 	interrupt      context.CancelFunc
 	done           chan struct{}
-	status         int // set before done is closed
+	status         int       // set before done is closed
+	ended          time.Time // likewise
 
 	started    time.Time
 	overlapped bool // another command may have undone its result
@@ -79,6 +80,7 @@ func (w *world) spawn(s *site, c command) *job {
 	go func() {
 		defer close(j.done)
 		defer cancel()
+		defer func() { j.ended = time.Now() }()
 		if c.request == nil {
 			app := cli.New(cmp.Or[io.Reader](c.stdin, strings.NewReader(c.input)), &j.stdout, &j.stderr, func(name string) string { return env[name] })
 			j.status = app.Execute(ctx, commands.Root(app), strings.Fields(c.line))

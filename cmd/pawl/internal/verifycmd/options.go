@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 	"github.com/pawlbroker/pawl/internal/samefile"
 )
 
@@ -93,6 +94,10 @@ func (o *options) complete(f *pflag.FlagSet) (err error) {
 		}
 		if want := keepRecords[key]; want != nil && value != *want {
 			return fmt.Errorf("--config %s: want %s, since expired or compacted records would count as lost", config, *want)
+		}
+		value, err := units.Expand(key, value)
+		if err != nil {
+			return fmt.Errorf("--config %w", err)
 		}
 		o.topicConfigs[key] = &value
 	}
