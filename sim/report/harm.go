@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/sim/film"
+	"github.com/pawlbroker/pawl/sim/internal/checks"
 )
 
 // lossChecks lists the checks and anomalies that a lost record explains. When another fails, a loss may be one that
@@ -37,6 +38,8 @@ func (s *story) diagnose() diagnosis {
 	d := diagnosis{reason: "The report cannot tell which step caused the failure."}
 	if _, rest, ok := strings.Cut(readEmbedded("harms.txt"), "\n"+name+" = "); ok {
 		d.harm, _, _ = strings.Cut(rest, "\n")
+	} else if name == checks.Liveness { // its text says what did not complete
+		d.harm = "progress stopped: " + s.Verdict.Text
 	} else if s.Run.DesignCheck {
 		d.harm = "pawl broke its design rule “" + s.Verdict.Check + "”"
 	} else {

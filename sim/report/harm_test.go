@@ -33,6 +33,9 @@ func TestHarmAndMarkedStep(t *testing.T) {
 		{"anomaly", "stored twice", "responds to Fetch", func(f *film.Film) {
 			f.Verdict.Check, f.Verdict.Text = "linearizable", "duplicate log-0: at 0 and 1"
 		}},
+		{"liveness", "progress stopped: n2 did not shut down", "", func(f *film.Film) {
+			f.Verdict.Check, f.Verdict.Text, f.Verdict.At = checks.Liveness, "n2 did not shut down", 20e6
+		}},
 		{"unrelated check", "design rule “epochs ascend”", "", func(f *film.Film) {
 			f.Verdict.Check, f.Verdict.At = "epochs ascend", 20e6
 		}},
