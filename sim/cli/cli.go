@@ -74,9 +74,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 
 // isCobraUsage recognises cobra's error for an unknown command, which has no type.
 func isCobraUsage(err error) bool {
-	const unknown = "unknown command"
-	rest, ok := strings.CutPrefix(err.Error(), unknown)
-	return ok && rest != ""
+	return strings.HasPrefix(err.Error(), "unknown command ")
 }
 
 // noArgs is like cobra.NoArgs, but returns errUsage.

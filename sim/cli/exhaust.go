@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"os"
@@ -153,32 +152,27 @@ func (e *exhaustFlags) print(sum *exhaustSummary, stdout io.Writer) error {
 			return err
 		}
 	}
-	switch {
-	case e.asJSON:
-		if err := json.NewEncoder(stdout).Encode(sum); err != nil {
-			return err
-		}
-	case failure != nil:
+	return printResult(stdout, sum, e.asJSON, failure == nil)
+}
+
+func (sum *exhaustSummary) print(stdout io.Writer) {
+	if failure := sum.FirstFailure; failure != nil {
 		fmt.Fprintf(stdout, "%s: %s\n  %s", failure.Verdict, failure.Violation.Text, failure.FaultLines)
-	default:
-		fmt.Fprintf(stdout, "seed %d, %d operations: no failure in", sum.Seed, sum.Operations)
-		sep := " "
-		for kind := range swarm.FaultKinds {
-			if n := sum.Runs[kind.String()]; n > 0 {
-				fmt.Fprintf(stdout, "%s%d %s", sep, n, kind)
-				sep = ", "
-			}
-		}
-		if sum.Duplicates > 0 {
-			fmt.Fprintf(stdout, "; %d duplicate states", sum.Duplicates)
-		}
-		if sum.Pairs > 0 {
-			fmt.Fprintf(stdout, "; %d of %d %s", sum.Runs[resetPairsLabel], sum.Pairs, resetPairsLabel)
-		}
-		fmt.Fprintf(stdout, "; %.1f s, %.1f of CPU\n", float64(sum.WallMS)/1000, float64(sum.CPUMS)/1000)
+		return
 	}
-	if failure != nil {
-		return errRunFailed
+	fmt.Fprintf(stdout, "seed %d, %d operations: no failure in", sum.Seed, sum.Operations)
+	sep := " "
+	for kind := range swarm.FaultKinds {
+		if n := sum.Runs[kind.String()]; n > 0 {
+			fmt.Fprintf(stdout, "%s%d %s", sep, n, kind)
+			sep = ", "
+		}
 	}
-	return nil
+	if sum.Duplicates > 0 {
+		fmt.Fprintf(stdout, "; %d duplicate states", sum.Duplicates)
+	}
+	if sum.Pairs > 0 {
+		fmt.Fprintf(stdout, "; %d of %d %s", sum.Runs[resetPairsLabel], sum.Pairs, resetPairsLabel)
+	}
+	fmt.Fprintf(stdout, "; %.1f s, %.1f of CPU\n", float64(sum.WallMS)/1000, float64(sum.CPUMS)/1000)
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -108,15 +107,7 @@ func (e *exploreFlags) run(stdout, stderr io.Writer) error {
 	}
 
 	report := e.report(results, cpu()-start)
-	if !e.asJSON {
-		report.print(stdout)
-	} else if err := json.NewEncoder(stdout).Encode(report); err != nil {
-		return err
-	}
-	if report.Verdict != explore.OK {
-		return errRunFailed
-	}
-	return nil
+	return printResult(stdout, &report, e.asJSON, report.Verdict == explore.OK)
 }
 
 func (e *exploreFlags) report(results []explore.Result, cpuTime time.Duration) exploreReport {

@@ -161,7 +161,7 @@ func runCommand() *cobra.Command {
 			if !asJSON {
 				rep.story = failureStory(p, &r)
 			}
-			return printReport(cmd.OutOrStdout(), rep, asJSON)
+			return printResult(cmd.OutOrStdout(), &rep, asJSON, rep.Verdict == sim.OK)
 		},
 	}
 	o.addFlags(cmd)
@@ -175,16 +175,14 @@ func runCommand() *cobra.Command {
 	return cmd
 }
 
-// printReport prints a report; a run that is not ok is an error.
-func printReport(w io.Writer, rep runReport, asJSON bool) error {
-	if asJSON {
-		if err := json.NewEncoder(w).Encode(rep); err != nil {
-			return err
-		}
-	} else {
-		rep.print(w)
+// printResult prints a command's result as JSON or text, and returns errRunFailed unless it is ok.
+func printResult(w io.Writer, result interface{ print(io.Writer) }, asJSON, ok bool) error {
+	if !asJSON {
+		result.print(w)
+	} else if err := json.NewEncoder(w).Encode(result); err != nil {
+		return err
 	}
-	if rep.Verdict != sim.OK {
+	if !ok {
 		return errRunFailed
 	}
 	return nil
@@ -219,10 +217,7 @@ func (t *traceFlags) run(p plan.Plan, stdout io.Writer) (sim.Result, error) {
 		return sim.Result{}, err
 	}
 	r, err := simulate(p, sim.Options{Trace: f, Only: t.only})
-	if closeErr := f.Close(); err == nil {
-		err = closeErr
-	}
-	return r, err
+	return r, cmp.Or(err, f.Close())
 }
 
 func writeHistory(r *sim.Result, name string) error {
@@ -233,11 +228,7 @@ func writeHistory(r *sim.Result, name string) error {
 	if err != nil {
 		return err
 	}
-	if err := r.History.Write(f); err != nil {
-		f.Close()
-		return err
-	}
-	return f.Close()
+	return cmp.Or(r.History.Write(f), f.Close())
 }
 
 func replayCommand() *cobra.Command {
@@ -287,7 +278,7 @@ func replayCommand() *cobra.Command {
 			}
 			const asJSON = false
 			rep.story = failureStory(p, &r)
-			return printReport(cmd.OutOrStdout(), rep, asJSON)
+			return printResult(cmd.OutOrStdout(), &rep, asJSON, rep.Verdict == sim.OK)
 		},
 	}
 	from.addFlags(cmd, &o)

@@ -1,8 +1,7 @@
 package cli
 
 import (
-	"encoding/json"
-	"errors"
+	"cmp"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -73,16 +72,7 @@ func (s *searchFlags) run(stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if s.asJSON {
-		err = json.NewEncoder(stdout).Encode(sum)
-	} else {
-		sum.print(stdout)
-	}
-	err = errors.Join(err, sum.saveErr)
-	if err == nil && sum.Failure != nil {
-		return errRunFailed
-	}
-	return err
+	return cmp.Or(sum.saveErr, printResult(stdout, &sum, s.asJSON, sum.Failure == nil))
 }
 
 // search runs until a run fails or the number of runs is reached.

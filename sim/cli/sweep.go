@@ -275,10 +275,7 @@ func (s *sweepFlags) run(stdout, stderr io.Writer) error {
 		return fmt.Errorf("%w: --cpu-limit %v: want a positive duration", errUsage, s.cpuLimit)
 	}
 
-	numWorkers := max(1, s.jobs)
-	if numSeeds := r.to - r.from + 1; uint64(numWorkers) > numSeeds {
-		numWorkers = int(numSeeds)
-	}
+	numWorkers := int(min(uint64(max(s.jobs, 1)), r.to-r.from+1))
 	workers := make([]worker, numWorkers)
 	for i := range workers {
 		if workers[i], err = s.startWorker(uint64(i), numWorkers, r, stderr); err != nil {

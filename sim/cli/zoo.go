@@ -148,9 +148,6 @@ func (z *zooFlags) run(stdout io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if z.exploreBudget > 0 {
-		return z.runExplore(stdout, root, mutants)
-	}
 	if z.overlay != "" {
 		return z.writeOverlays(root, mutants)
 	}
@@ -160,10 +157,13 @@ func (z *zooFlags) run(stdout io.Writer) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if z.swarmBudget > 0 {
+	if z.swarmBudget > 0 || z.exploreBudget > 0 {
 		for i := range mutants {
-			mutants[i].Blind = nil // Blind lists the checkers that a mutant disables; --swarm keeps them all
+			mutants[i].Blind = nil // Blind lists the checkers that a mutant disables; these modes keep them all
 		}
+	}
+	if z.exploreBudget > 0 {
+		return z.runExplore(stdout, root, dir, mutants)
 	}
 	builder, err := newMutantBuilder(root, dir, mutants)
 	if err != nil {

@@ -56,7 +56,7 @@ func loadExploreList(root string) (map[string]string, error) {
 }
 
 // runExplore searches for a counterexample to each mutant. It fails if one survives that the list expects to be killed.
-func (z *zooFlags) runExplore(stdout io.Writer, root string, mutants []zoo.Mutant) error {
+func (z *zooFlags) runExplore(stdout io.Writer, root, dir string, mutants []zoo.Mutant) error {
 	reasons, err := loadExploreList(root)
 	if err != nil {
 		return err
@@ -65,14 +65,6 @@ func (z *zooFlags) runExplore(stdout io.Writer, root string, mutants []zoo.Mutan
 	if z.ids == "" && z.from == filepath.Join("sim", "zoo") {
 		mutants = slices.DeleteFunc(mutants, func(m zoo.Mutant) bool { return !isListed(m) })
 	}
-	for i := range mutants {
-		mutants[i].Blind = nil // those are checkers of the simulator
-	}
-	dir, err := os.MkdirTemp("", "pawlsim-zoo")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(dir)
 	builder, err := newMutantBuilder(root, dir, mutants)
 	if err != nil {
 		return err

@@ -12,7 +12,7 @@ type Tail consumer.Tail
 
 // NewTail starts a consumer.
 func NewTail(k *kernel.Kernel, c *Cluster, turns *Turns, topic string, partitions int, watcher Watcher, cfg Config) *Tail {
-	return (*Tail)(consumer.NewTail(k, (*kafka.Cluster)(c), (*schedule.Turns)(turns), topic, partitions, watcher, cfg.internal()))
+	return (*Tail)(consumer.NewTail((*kafka.Cluster)(c), (*schedule.Turns)(turns), topic, partitions, watcher, cfg.internal()))
 }
 
 // ClearHighWatermarks discards the known high watermarks, so that Done is false until a fetch returns new

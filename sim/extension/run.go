@@ -48,7 +48,7 @@ func (r *Run) Failf(format string, args ...any) {
 func (r *Run) Metadata(topics ...string) *kmsg.MetadataResponse {
 	image := r.cluster.Check.Newest()
 	resp := kmsg.NewPtrMetadataResponse()
-	resp.ControllerID = r.controller()
+	resp.ControllerID = int32(r.cluster.ControllerID())
 	for b := range image.Brokers() {
 		if !b.Fenced {
 			resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: int32(b.Node), Host: b.Host, Port: b.Port})
@@ -67,21 +67,6 @@ func (r *Run) Metadata(topics ...string) *kmsg.MetadataResponse {
 		resp.Topics = append(resp.Topics, topic)
 	}
 	return resp
-}
-
-// controller returns the running node that leads the quorum in the highest term, or -1.
-func (r *Run) controller() int32 {
-	id := int32(-1)
-	var term uint64
-	for _, m := range r.cluster.Machines {
-		if m.Node == nil {
-			continue
-		}
-		if q := m.Node.Quorum(); q != nil && q.Leading() && uint64(q.Leader().Term) >= term {
-			id, term = int32(m.NodeID()), uint64(q.Leader().Term)
-		}
-	}
-	return id
 }
 
 func nodeIDs(nodes []metadata.NodeID) (ids []int32) {

@@ -51,20 +51,16 @@ func (f *Film) CausalHistory(limit int) []Entry {
 		}
 	}
 	// Always expand the latest entry of the frontier, so that the limit cuts off the oldest history.
+	byTime := func(a, b Entry) int { return cmp.Compare(a.When(), b.When()) }
 	var found []Entry
 	for len(search.frontier) > 0 && len(found) < limit {
-		latest := 0
-		for i, entry := range search.frontier {
-			if entry.When() > search.frontier[latest].When() {
-				latest = i
-			}
-		}
-		entry := search.frontier[latest]
+		entry := slices.MaxFunc(search.frontier, byTime)
+		latest := slices.Index(search.frontier, entry)
 		search.frontier = slices.Delete(search.frontier, latest, latest+1)
 		found = append(found, entry)
 		search.addCauses(entry)
 	}
-	slices.SortStableFunc(found, func(a, b Entry) int { return cmp.Compare(a.When(), b.When()) })
+	slices.SortStableFunc(found, byTime)
 	return found
 }
 

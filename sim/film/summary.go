@@ -22,21 +22,13 @@ import (
 // peerRequest returns an empty request and its name for one of pawl's own inter-node APIs,
 // or nil for any other key.
 func peerRequest(key int16) (kmsg.Request, string) {
-	switch key {
-	case (*wire.PeerHello)(nil).Key():
-		return &wire.PeerHello{}, "PeerHello"
-	case (*wire.QuorumMessages)(nil).Key():
-		return &wire.QuorumMessages{}, "QuorumMessages"
-	case (*wire.Progress)(nil).Key():
-		return &wire.Progress{}, "Progress"
-	case (*wire.LeaderCheck)(nil).Key():
-		return &wire.LeaderCheck{}, "LeaderCheck"
-	case (*wire.HealthReport)(nil).Key():
-		return &wire.HealthReport{}, "HealthReport"
-	case (*wire.Repair)(nil).Key():
-		return &wire.Repair{}, "Repair"
-	case (*wire.AlterRemoteLog)(nil).Key():
-		return &wire.AlterRemoteLog{}, "AlterRemoteLog"
+	for _, req := range []kmsg.Request{
+		&wire.PeerHello{}, &wire.QuorumMessages{}, &wire.Progress{}, &wire.LeaderCheck{},
+		&wire.HealthReport{}, &wire.Repair{}, &wire.AlterRemoteLog{},
+	} {
+		if req.Key() == key {
+			return req, reflect.TypeOf(req).Elem().Name()
+		}
 	}
 	return nil, ""
 }
@@ -233,19 +225,14 @@ func (s *summary) setTopicByID(topic metadata.TopicID) {
 
 // addRecords describes concatenated record batches by their offset range. It stops at the first batch
 // that is incomplete or corrupt.
-func (s *summary) addRecords(rest []byte, isProduce bool) {
+func (s *summary) addRecords(batches []byte, isProduce bool) {
 	count, from, next := int32(0), record.Offset(-1), record.Offset(0)
-	for len(rest) > 0 {
-		b, after, err := record.Cut(rest)
-		if err != nil {
-			break
-		}
+	for b, rest, err := record.Cut(batches); err == nil; b, rest, err = record.Cut(rest) {
 		if from < 0 {
 			from = b.BaseOffset()
 		}
 		count += b.Count()
 		next = b.NextOffset()
-		rest = after
 	}
 	switch {
 	// Batches in a Produce request have no offsets yet, so show only the count.

@@ -153,11 +153,7 @@ func (n *inode) syncSize() {
 	n.unsyncedSizes = n.unsyncedSizes[:0]
 	end := sectorCount(n.durableSize)
 	//pawl:unordered deletes only
-	for s := range n.onDisk {
-		if s >= end {
-			delete(n.onDisk, s)
-		}
-	}
+	maps.DeleteFunc(n.onDisk, func(s int64, _ []byte) bool { return s >= end })
 	n.stale.truncate(end)
 }
 

@@ -103,12 +103,8 @@ func (c *Cluster) quorumDifference() string {
 // Quiescent reports whether no client request is in flight or being processed, including
 // those that their clients have given up.
 func (c *Cluster) Quiescent() bool {
-	for _, m := range c.Machines {
-		if !m.Serving() || m.busy() {
-			return false
-		}
-	}
-	return !c.Net.HasPacketsInFlight(simnet.ClientPort)
+	isActive := func(m *Machine) bool { return !m.Serving() || m.busy() }
+	return !slices.ContainsFunc(c.Machines, isActive) && !c.Net.HasPacketsInFlight(simnet.ClientPort)
 }
 
 // busy reports whether the node has disk work, client requests, or outstanding peer calls.

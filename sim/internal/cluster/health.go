@@ -7,21 +7,16 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 )
 
 // AllServing reports whether every node is ready, registered and unfenced, and has its disks.
 func (c *Cluster) AllServing() bool {
-	for _, m := range c.Machines {
-		if !m.Serving() || m.lacksDisk() {
-			return false
-		}
-		if b, ok := c.Check.Newest().Broker(m.NodeID()); !ok || b.Fenced {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(c.Machines, func(m *Machine) bool {
+		return !m.Serving() || m.lacksDisk() || c.IsFenced(m.NodeID())
+	})
 }
 
 // Controller returns the machine that leads the quorum in the highest term, or nil.
@@ -37,6 +32,14 @@ func (c *Cluster) Controller() (leader *Machine) {
 		}
 	}
 	return leader
+}
+
+// ControllerID returns the id of Controller, or NoNode.
+func (c *Cluster) ControllerID() metadata.NodeID {
+	if m := c.Controller(); m != nil {
+		return m.NodeID()
+	}
+	return metadata.NoNode
 }
 
 // Voters lists the voters as the machine's running node knows them.
@@ -195,4 +198,18 @@ func (c *Cluster) TraceState() {
 // needs other nodes, corruption that cannot hit them all (Config.Ruin), and the feature level for repairs.
 func (c *Cluster) HealsFiles() bool {
 	return len(c.Machines) > 1 && !c.Config.CorruptsAnyNode() && c.Check.Newest().FeatureLevel() >= metadata.LevelRecovery
+}
+
+// FindPartition returns the state of a partition in an image, by its topic's name.
+func FindPartition(image metadata.Image, p history.Partition) (*metadata.Partition, bool) {
+	if topic, ok := image.Topic(p.Topic); ok {
+		return image.Partition(topic.ID, p.Index)
+	}
+	return nil, false
+}
+
+// IsFenced reports whether the newest metadata has a node as fenced, or lacks it.
+func (c *Cluster) IsFenced(node metadata.NodeID) bool {
+	b, ok := c.Check.Newest().Broker(node)
+	return !ok || b.Fenced
 }

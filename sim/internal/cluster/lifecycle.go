@@ -315,6 +315,14 @@ func (m *Machine) Shutdown() {
 	m.step(broker.Shutdown{})
 }
 
+// HoldDown kills the machines' processes. No others start until ReleaseHold.
+func HoldDown(machines ...*Machine) {
+	for _, m := range machines {
+		m.HeldDown = true
+		m.Kill()
+	}
+}
+
 // ReleaseHold boots a machine that was held down.
 func (m *Machine) ReleaseHold() {
 	if m.HeldDown {

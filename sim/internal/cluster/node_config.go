@@ -30,6 +30,33 @@ func Setting(name string, value int64) metadata.Config {
 	return metadata.Config{Name: name, Value: fmt.Sprint(value)}
 }
 
+// Settings is a list of broker settings.
+type Settings []metadata.Config
+
+// Add appends a setting with at least the value minimum. A value of 0 keeps the broker's default instead.
+func (s *Settings) Add(name string, value, minimum int64) {
+	if value != 0 {
+		*s = append(*s, Setting(name, max(value, minimum)))
+	}
+}
+
+// GroupSettings returns the settings for a run's group members, with a default session timeout for KIP-848.
+func (c *Cluster) GroupSettings(sessionMillis int64) Settings {
+	return Settings{
+		Setting("group.min.session.timeout.ms", 1),
+		Setting("group.initial.rebalance.delay.ms", c.Config.MemberDelayMillis),
+		Setting("group.consumer.session.timeout.ms", max(sessionMillis, 1)),
+		Setting("group.consumer.heartbeat.interval.ms", HeartbeatMillis(sessionMillis)),
+		Setting("group.consumer.min.session.timeout.ms", 1),
+		Setting("group.consumer.max.session.timeout.ms", max(c.Config.MemberSessionMillis, 60_000)),
+		Setting("group.consumer.min.heartbeat.interval.ms", 1),
+		Setting("group.consumer.max.heartbeat.interval.ms", max(c.Config.MemberSessionMillis, 15_000)),
+	}
+}
+
+// HeartbeatMillis returns the heartbeat interval of group members that have a session timeout.
+func HeartbeatMillis(sessionMillis int64) int64 { return max(sessionMillis/6, 1) }
+
 // OffsetsRetention is how long committed offsets are kept: longer than a run, even by
 // wall clocks that jump.
 func (c *Cluster) OffsetsRetention() time.Duration {
@@ -103,19 +130,14 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 // timingSettings converts the non-zero fields of t to broker settings, each raised to the least value given
 // here. A LeaseMillis of -1 thus sets the lease to 0. If faults alter files, pawl.recovery.wait.ms may be
 // made unlimited (-1) but is never shortened.
-func timingSettings(t swarm.Timing, altersFiles bool) (settings []metadata.Config) {
-	add := func(name string, value, minValue int64) {
-		if value != 0 {
-			settings = append(settings, Setting(name, max(value, minValue)))
-		}
-	}
-	add("pawl.lease.ms", t.LeaseMillis, 0)
-	add("broker.heartbeat.interval.ms", t.HeartbeatMillis, 1)
-	add("pawl.session.min.timeout.ms", t.MinSessionMillis, 1)
-	add("pawl.read.confirm.timeout.ms", t.ConfirmMillis, 100)
-	add("controller.quorum.election.timeout.ms", t.ElectionMillis, 1)
+func timingSettings(t swarm.Timing, altersFiles bool) (settings Settings) {
+	settings.Add("pawl.lease.ms", t.LeaseMillis, 0)
+	settings.Add("broker.heartbeat.interval.ms", t.HeartbeatMillis, 1)
+	settings.Add("pawl.session.min.timeout.ms", t.MinSessionMillis, 1)
+	settings.Add("pawl.read.confirm.timeout.ms", t.ConfirmMillis, 100)
+	settings.Add("controller.quorum.election.timeout.ms", t.ElectionMillis, 1)
 	if t.RecoveryWaitMillis < 0 || !altersFiles {
-		add("pawl.recovery.wait.ms", t.RecoveryWaitMillis, -1)
+		settings.Add("pawl.recovery.wait.ms", t.RecoveryWaitMillis, -1)
 	}
 	return settings
 }

@@ -17,6 +17,8 @@ func (c *Cluster) AddObjectStore() *simstore.Store {
 	c.Objects = simstore.New(c.Kernel.Stream("object store"), func() time.Duration { return time.Duration(c.Kernel.Now()) })
 	c.Objects.MaxLatency = 10 * time.Millisecond
 	c.Objects.OnFault = func(name string) { c.Count("object store: " + name) }
+	c.Objects.OnPut, c.Objects.OnDelete = c.Check.ObjectWritten, c.Check.ObjectDeleted
+	c.Check.Host.ReadObject = c.Objects.Peek
 	c.Settings = append(c.Settings,
 		metadata.Config{Name: "remote.log.storage.system.enable", Value: "true"},
 		metadata.Config{Name: "follower.fetch.last.tiered.offset.enable", Value: strconv.FormatBool(c.Config.Tiering.FullCopies == 0)},

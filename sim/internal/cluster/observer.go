@@ -36,14 +36,17 @@ type Tap interface {
 	Logged(*Machine, []slog.Attr)
 }
 
-// NopObserver ignores every notification.
+// NopObserver ignores every notification of an Observer or a Tap.
 type NopObserver struct{}
 
-func (NopObserver) Starting(*Machine, *broker.Config) {}
-func (NopObserver) Stepped(*Machine, broker.Event)    {}
-func (NopObserver) ImageChanged(*Machine)             {}
-func (NopObserver) Exiting(*Machine)                  {}
-func (NopObserver) StoppedCleanly(*Machine)           {}
+func (NopObserver) Starting(*Machine, *broker.Config)              {}
+func (NopObserver) Stepped(*Machine, broker.Event)                 {}
+func (NopObserver) ImageChanged(*Machine)                          {}
+func (NopObserver) Exiting(*Machine)                               {}
+func (NopObserver) StoppedCleanly(*Machine)                        {}
+func (NopObserver) Stepping(*Machine, broker.Event)                {}
+func (NopObserver) Replied(*Machine, broker.Caller, wire.Response) {}
+func (NopObserver) Logged(*Machine, []slog.Attr)                   {}
 
 // applied shows a change of the node's metadata to the checkers.
 func (m *Machine) applied(delta metadata.Delta) {

@@ -48,6 +48,14 @@ func (c *Cluster) NewSeparate(name string, seed uint64, cfg swarm.Config) *Clust
 	return other
 }
 
+// Absorb adds a separate cluster's trace hash to this one's, and reports its violation, if any, as found in a place.
+func (c *Cluster) Absorb(other *Cluster, place string) {
+	c.Kernel.Trace.Word(uint64(other.Kernel.Trace.Sum()))
+	if v := other.Check.First(); v != nil {
+		c.Check.Violate(v.Check, "%s; in %s", v.Text, place)
+	}
+}
+
 // EndTimeline records the run's verdict. If v arose in a separate cluster, it attaches that cluster's timeline.
 func (c *Cluster) EndTimeline(verdict string, v *replication.Violation) {
 	c.Recorder.End(verdict, v.Check, v.Text, v.About...)

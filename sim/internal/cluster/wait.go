@@ -4,8 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 )
 
 // Ended reports whether the run has a violation or was aborted. Time then stands still.
@@ -55,17 +54,11 @@ func (c *Cluster) RateLimited(condition func() bool) func() bool {
 		if c.Kernel.Now() < next {
 			return false
 		}
-		next = c.Kernel.Now().Add(10 * time.Millisecond)
-		c.TickAt(next)
+		const interval = 10 * time.Millisecond
+		next = c.Kernel.Now().Add(interval)
+		// Without an event then, RunUntil would evaluate the condition at the next one, whose time differs between a
+		// run and the replay of its plan.
+		schedule.After(c.Kernel, interval, func() {})
 		return condition()
 	}
 }
-
-// TickAt makes RunUntil evaluate its condition at an instant. Otherwise it would do so
-// at the next event, whose time differs between a run and the replay of its plan.
-func (c *Cluster) TickAt(at clock.Instant) { c.Kernel.At(at, tick{}, 0, 0) }
-
-type tick struct{}
-
-// Happen implements kernel.Handler.
-func (tick) Happen(kernel.EventType, uint64) {}

@@ -14,7 +14,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/storeclaim"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/lastcopy"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -189,9 +191,7 @@ func electAny(d *drill, p health.Problem, _ []string) {
 }
 
 func uncleanElection(p health.Problem) *kmsg.ElectLeadersRequest {
-	return &kmsg.ElectLeadersRequest{
-		ElectionType: 1, TimeoutMillis: int32(retryFor.Milliseconds()), Topics: []kmsg.ElectLeadersRequestTopic{{Topic: p.Topic, Partitions: []int32{*p.Partition}}},
-	}
+	return kafka.ElectRequest(history.Partition{Topic: p.Topic, Index: *p.Partition}, kafka.Unclean, retryFor)
 }
 
 // giveUpOtherLogs releases what an unclean election gives up: the records that only the other replicas have.

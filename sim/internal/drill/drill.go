@@ -85,10 +85,7 @@ func Run(run *cluster.Cluster) {
 	d.produce()
 	followAdvice(d)
 
-	run.Kernel.Trace.Word(uint64(d.Kernel.Trace.Sum()))
-	if v := d.Check.First(); v != nil {
-		run.Check.Violate(v.Check, "%s; in a drill in which %s", v.Text, strings.Join(d.steps, ", "))
-	}
+	run.Absorb(d.Cluster, "a drill in which "+strings.Join(d.steps, ", "))
 }
 
 // note counts and traces a step of the operator.

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -72,7 +74,8 @@ func TestTransactionalIDsSurviveLostCoordinatorState(t *testing.T) {
 		for _, topic := range d.topics {
 			topic.transactional = true
 		}
-		d.reassign(metadata.TransactionState, int32(stale.NodeID()), int32(lost.NodeID()))
+		state := history.Partition{Topic: metadata.TransactionState}
+		d.command(anyNode, kafka.ReassignRequest(state, []int{stale.Index, lost.Index}, retryFor))
 		d.configure(metadata.TransactionState, map[string]string{"min.insync.replicas": "1"})
 		d.RunFor(noticeTime)
 		d.produce()

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 )
@@ -61,19 +61,11 @@ func recoverFromStaleNode(d *drill) {
 	if d.sometimes() {
 		d.note("the node misses a topic and a reassignment")
 		d.addTopic(fmt.Sprint("late-", len(d.topics)), 2, map[string]string{})
-		d.reassign(plain, int32(others[0].NodeID()), int32(others[1].NodeID()))
+		replicas := []int{others[0].Index, others[1].Index}
+		d.command(anyNode, kafka.ReassignRequest(history.Partition{Topic: plain}, replicas, retryFor))
 	}
 	d.produce()
 	d.recoverQuorum(survivor, others[:1+d.rng.IntN(2)])
-}
-
-func (s *site) reassign(topic string, replicas ...int32) {
-	s.command(anyNode, &kmsg.AlterPartitionAssignmentsRequest{
-		TimeoutMillis: int32(retryFor.Milliseconds()), AllowReplicationFactorChange: true,
-		Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{
-			Topic: topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: replicas}},
-		}},
-	})
 }
 
 // recoverQuorum follows the manual. A node that is neither the survivor nor emptied rejoins when it is told to.
@@ -132,8 +124,5 @@ func (d *drill) stopOrKill(machines ...*cluster.Machine) {
 		return
 	}
 	d.note("nodes are killed", len(machines))
-	for _, m := range machines {
-		m.HeldDown = true
-		m.Kill()
-	}
+	cluster.HoldDown(machines...)
 }

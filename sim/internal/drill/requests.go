@@ -86,18 +86,17 @@ func (s *site) consume(name string) (lastcopy.Copies, error) {
 }
 
 func (s *site) consumeBelow(name string, limit record.Offset) (lastcopy.Copies, error) {
-	const earliest = -2
 	t, served := keyed.Topic{Name: name}, lastcopy.Copies{}
 	if s.partition(name) == nil { // the metadata has lost the topic
 		return served, nil
 	}
-	resp, err := s.send(name, kafka.ListOffsetsRequest(t.Partition(), earliest, -1))
+	resp, err := s.send(name, kafka.ListOffsetsRequest(t.Partition(), kafka.EarliestTimestamp, -1))
 	if err != nil {
 		return served, err
 	}
 	next := record.Offset(resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset)
 	for end := next + 1; next < min(end, limit); {
-		req := t.FetchRequest(next, 1<<20).(*kmsg.FetchRequest)
+		req := kafka.FetchRequest(t.Partition(), next, 1<<20)
 		req.MinBytes, req.MaxWaitMillis = 1, 50
 		err := s.retry(func() error {
 			resp, err := s.client.Send(s.nodeFor(name), req)

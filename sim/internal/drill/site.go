@@ -6,10 +6,11 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/lastcopy"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/driver"
-	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
@@ -54,9 +55,7 @@ func (d *drill) newSite(nodes int64, store *simstore.Store) *site {
 		cluster.Setting("transaction.state.log.num.partitions", 1),
 		cluster.Setting("transaction.state.log.min.isr", cfg.MinISR),
 		cluster.Setting("transaction.abort.timed.out.transaction.cleanup.interval.ms", 1000))
-	for _, m := range s.Machines {
-		m.HeldDown = true
-	}
+	cluster.HoldDown(s.Machines...)
 	s.client = driver.New(s.Cluster, driver.Connect(s.Cluster, 0, cluster.ClientHost(0), requestTimeout))
 	s.client.Conns.UseNewestVersions()
 	s.client.Conns.DisableChecks()
@@ -71,21 +70,15 @@ func (d *drill) elsewhere(nodes int64, store *simstore.Store, use func(*site)) {
 	}
 	other := d.newSite(nodes, store)
 	other.Kernel.Run(d.Kernel.Now())
-	lockstep{other, d.site}.Happen(0, 0)
+	d.follow(other)
 	use(other)
-	d.Kernel.Trace.Word(uint64(other.Kernel.Trace.Sum()))
-	if v := other.Check.First(); v != nil {
-		d.Check.Violate(v.Check, "%s; in the second cluster", v.Text)
-	}
+	d.Absorb(other.Cluster, "the second cluster")
 }
 
-// lockstep is a recurring event of one site that advances another to the same time.
-type lockstep struct{ ahead, behind *site }
-
-// Happen implements kernel.Handler.
-func (l lockstep) Happen(kernel.EventType, uint64) {
-	l.behind.RunFor(l.ahead.Kernel.Now().Sub(l.behind.Kernel.Now()))
-	l.ahead.Kernel.After(5*time.Millisecond, l, 0, 0)
+// follow makes the site's simulation keep up with that of another.
+func (s *site) follow(ahead *site) {
+	s.RunFor(ahead.Kernel.Now().Sub(s.Kernel.Now()))
+	schedule.After(ahead.Kernel, 5*time.Millisecond, func() { s.follow(ahead) })
 }
 
 func (s *site) start(machines ...*cluster.Machine) {
@@ -124,8 +117,7 @@ func (s *site) partition(topic string) *metadata.Partition {
 		if !m.Serving() {
 			continue
 		}
-		if t, ok := m.Node.Image().Topic(topic); ok {
-			p, _ := m.Node.Image().Partition(t.ID, 0)
+		if p, ok := cluster.FindPartition(m.Node.Image(), history.Partition{Topic: topic}); ok {
 			return p
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/lastcopy"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
-	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -44,13 +44,9 @@ func createTopics(d *drill) {
 
 func (d *drill) addTopic(name string, replicas int16, configs map[string]string) {
 	configs["segment.bytes"] = pick(d.rng, "200", "400")
-	d.createTopic(name, replicas, configs)
+	t := kafka.NewTopic{Name: name, Partitions: 1, Replication: min(replicas, int16(len(d.Machines))), Configs: configs}
+	d.command(anyNode, t.Request())
 	d.topics = append(d.topics, &topic{name: name, transactional: d.rng.IntN(3) == 0})
-}
-
-func (s *site) createTopic(name string, replicas int16, configs map[string]string) {
-	t := kafka.NewTopic{Name: name, Partitions: 1, Replication: min(replicas, int16(len(s.Machines))), Configs: configs}
-	s.command(anyNode, t.Request())
 }
 
 // produce writes a few segments to each topic that accepts them, and leaves time for their upload.
@@ -85,7 +81,7 @@ func (d *drill) write(s *site, t *topic) (acknowledged []lastcopy.ID) {
 		}
 		id := d.checker.Add(t.name, key)
 		batch := record.NewBuilder().Append(s.Clocks.Now(), []byte(key), id.Value()).Build(options)
-		req := keyed.Topic{Name: t.name}.ProduceRequest(batch, retryFor).(*kmsg.ProduceRequest)
+		req := kafka.ProduceRequest(history.Partition{Topic: t.name}, batch, retryFor)
 		if t.transactional {
 			req.TransactionID = &t.name
 			options.Producer.BaseSequence++

@@ -97,11 +97,6 @@ func (c Client) Send(to kclient.Destination, req kmsg.Request) (kmsg.Response, e
 	if code == 0 {
 		return resp, nil
 	}
-	switch to := to.(type) {
-	case kclient.TopicPartition:
-		c.Conns.InvalidateLeader(history.Partition{Topic: to.Topic, Index: to.Partition})
-	case kclient.CoordinatorKey:
-		c.Conns.InvalidateCoordinatorOf(to)
-	}
+	c.Conns.Forget(to)
 	return nil, fmt.Errorf("%s: %w", kmsg.NameForKey(req.Key()), kerr.ErrorForCode(code))
 }

@@ -97,14 +97,8 @@ func (c *clients) produce(index int32, records int64) {
 		builder.Append(c.cluster.Clocks.Now(), nil, value)
 	}
 
-	req := kmsg.NewPtrProduceRequest()
-	req.Acks = -1
-	req.TimeoutMillis = int32(c.conns.Timeout.Milliseconds() / 2)
-	req.Topics = []kmsg.ProduceRequestTopic{{
-		Topic:      topicName,
-		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: index, Records: builder.Build(record.Options{})}},
-	}}
 	p := history.Partition{Topic: topicName, Index: index}
+	req := kafka.ProduceRequest(p, builder.Build(record.Options{}), c.conns.Timeout/2)
 	c.conns.SendToLeader(p, nil, req, func(resp kmsg.Response, err error) {
 		if err != nil || len(kafka.ErrorCodes(resp)) > 0 {
 			c.conns.InvalidateLeader(p)
@@ -116,17 +110,7 @@ func (c *clients) produce(index int32, records int64) {
 }
 
 func (c *clients) commit() {
-	topic := kmsg.OffsetCommitRequestTopic{Topic: topicName}
-	for p, offset := range c.groupOffset {
-		commit := kmsg.NewOffsetCommitRequestTopicPartition()
-		commit.Partition = int32(p)
-		commit.Offset = offset
-		topic.Partitions = append(topic.Partitions, commit)
-	}
-	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group = groupName
-	req.Generation = -1
-	req.Topics = append(req.Topics, topic)
+	req := kafka.CommitAllRequest(groupName, topicName, c.groupOffset[:])
 	c.conns.SendToCoordinator(groupName, req, func(resp kmsg.Response, err error) {
 		if err != nil || len(kafka.ErrorCodes(resp)) > 0 {
 			c.conns.InvalidateCoordinator(groupName)
@@ -135,15 +119,8 @@ func (c *clients) commit() {
 }
 
 func (c *clients) removeRetention() {
-	unlimited := kmsg.StringPtr("-1")
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topicName,
-		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
-			{Name: "retention.ms", Value: unlimited},
-			{Name: "retention.bytes", Value: unlimited},
-		},
-	}}
+	unlimited := map[string]string{"retention.ms": "-1", "retention.bytes": "-1"}
+	req := kafka.AlterConfigsRequest(kmsg.ConfigResourceTypeTopic, topicName, unlimited)
 	c.conns.Send(req, func(resp kmsg.Response, err error) {
 		c.retentionRemoved = err == nil && len(kafka.ErrorCodes(resp)) == 0
 	})

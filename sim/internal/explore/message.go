@@ -2,6 +2,7 @@ package explore
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -22,12 +23,7 @@ func formatLog(log []entry) string { return strings.Trim(fmt.Sprint(log), "[]") 
 
 // hasPrefix reports whether log begins with the records of prefix.
 func hasPrefix(log, prefix []entry) bool {
-	for i, e := range prefix {
-		if i == len(log) || log[i] != e {
-			return false
-		}
-	}
-	return true
+	return len(prefix) <= len(log) && slices.Equal(prefix, log[:len(prefix)])
 }
 
 type messageKind uint8

@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
@@ -79,7 +80,7 @@ func (g *gradualFault) step() {
 		c.MarkDisturbed(gradualStep) // tells the checkers that nodes may be slow until the next step
 		kind.apply(g, g.curve.Severity(progress, g.rng))
 	}
-	c.Kernel.After(gradualStep, callback(g.step), 0, 0)
+	schedule.After(c.Kernel, gradualStep, g.step)
 }
 
 // slowDisk adds up to 100 ms to each commit group.

@@ -25,6 +25,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/coverage"
 	"github.com/pawlbroker/pawl/sim/kernel"
@@ -93,19 +94,13 @@ func NewInjector(c *cluster.Cluster, clients Clients) *Injector {
 	return in
 }
 
-// callback makes a function a kernel.Handler.
-type callback func()
-
-// Happen implements kernel.Handler.
-func (f callback) Happen(kernel.EventType, uint64) { f() }
-
 // after calls f after a delay, if faults are active then.
 func (in *Injector) after(d time.Duration, f func()) {
-	in.cluster.Kernel.After(d, callback(func() {
+	schedule.After(in.cluster.Kernel, d, func() {
 		if in.cluster.FaultsActive {
 			f()
 		}
-	}), 0, 0)
+	})
 }
 
 // Start begins to inject the faults of a plan, or those drawn from its seed.
@@ -184,7 +179,7 @@ func (in *Injector) schedule(kind swarm.Fault) {
 	if in.cluster.Kernel.Now().Add(delay) > loadEnd(in.cluster) {
 		return
 	}
-	in.cluster.Kernel.After(delay, callback(func() {
+	schedule.After(in.cluster.Kernel, delay, func() {
 		if !in.cluster.FaultsActive {
 			in.healPeriod.skipped = append(in.healPeriod.skipped, kind)
 			return
@@ -194,7 +189,7 @@ func (in *Injector) schedule(kind swarm.Fault) {
 			in.injectNext(plan.Fault{Kind: kind})
 			in.schedule(kind)
 		}
-	}), 0, 0)
+	})
 }
 
 // injectNext injects a fault as the next occurrence of its kind.

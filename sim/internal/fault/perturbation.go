@@ -16,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/faultspec"
 	"github.com/pawlbroker/pawl/sim/kernel"
@@ -104,7 +105,7 @@ func (s *perturbations) attach(c *cluster.Cluster) {
 		s.held = slices.DeleteFunc(s.held, func(e heldEvent) bool {
 			due := e.at == m && rng.IntN(3) == 0
 			if due {
-				c.Kernel.After(kernel.Skewed(rng, time.Microsecond, 20*time.Millisecond), callback(e.release), 0, 0)
+				schedule.After(c.Kernel, kernel.Skewed(rng, time.Microsecond, 20*time.Millisecond), e.release)
 			}
 			return due
 		})
@@ -114,7 +115,7 @@ func (s *perturbations) attach(c *cluster.Cluster) {
 // heal ends the points. The late requests fail at once, and none arrives any more.
 func (s *perturbations) heal(c *cluster.Cluster) {
 	for _, e := range s.held {
-		c.Kernel.After(0, callback(e.release), 0, 0)
+		schedule.After(c.Kernel, 0, e.release)
 	}
 	s.active, s.held, c.FailsAttempt = nil, nil, nil
 }
@@ -129,7 +130,7 @@ func (f *occurrence) hold(at *cluster.Machine, delay time.Duration, then func())
 		}
 	}
 	f.perturbations.held = append(f.perturbations.held, heldEvent{at, release})
-	f.cluster.Kernel.After(delay, callback(release), 0, 0)
+	schedule.After(f.cluster.Kernel, delay, release)
 }
 
 // delayRequests selects half of the message types. It takes a node's nth request of such a type with a probability

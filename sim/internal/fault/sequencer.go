@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/coverage"
 	"github.com/pawlbroker/pawl/sim/kernel"
@@ -205,7 +206,7 @@ func (s *sequencer) after(delay time.Duration, then func()) {
 	if s.cluster.Kernel.Now().Add(delay) >= loadEnd(s.cluster) {
 		return
 	}
-	s.cluster.Kernel.After(delay, callback(func() {
+	schedule.After(s.cluster.Kernel, delay, func() {
 		switch {
 		case wait != s.wait:
 		case s.cluster.FaultsActive:
@@ -213,5 +214,5 @@ func (s *sequencer) after(delay time.Duration, then func()) {
 		default:
 			s.after(healPollInterval, then)
 		}
-	}), 0, 0)
+	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
 	"github.com/pawlbroker/pawl/sim/simnet"
@@ -55,7 +56,7 @@ func startEvents(c *cluster.Cluster, admin *kafka.Cluster) *eventRunner {
 
 // after calls f after a delay, unless the load has ended by then.
 func (r *eventRunner) after(d time.Duration, f func()) {
-	after(r.Kernel, d, func() {
+	schedule.After(r.Kernel, d, func() {
 		if r.FaultsActive {
 			f()
 		}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/checker/ownership"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/member"
@@ -30,19 +29,6 @@ type group struct {
 	owned       []bool // by partition, at sampledAt
 	interrupted []bool // by partition: it has lacked an owner since the latest change
 	sampledAt   clock.Instant
-}
-
-func groupSettings(cfg *swarm.Config) []metadata.Config {
-	return []metadata.Config{
-		cluster.Setting("group.initial.rebalance.delay.ms", cfg.MemberDelayMillis),
-		cluster.Setting("group.min.session.timeout.ms", 1),
-		cluster.Setting("group.consumer.session.timeout.ms", cfg.MemberSessionMillis),
-		cluster.Setting("group.consumer.min.session.timeout.ms", 1),
-		cluster.Setting("group.consumer.max.session.timeout.ms", max(cfg.MemberSessionMillis, 60_000)),
-		cluster.Setting("group.consumer.heartbeat.interval.ms", max(cfg.MemberSessionMillis/6, 1)),
-		cluster.Setting("group.consumer.min.heartbeat.interval.ms", 1),
-		cluster.Setting("group.consumer.max.heartbeat.interval.ms", max(cfg.MemberSessionMillis, 15_000)),
-	}
 }
 
 // newGroup creates the members. They are the simulator's ordinary group members, set up to do nothing but join
@@ -107,7 +93,7 @@ func (g *group) startRestarts(duration time.Duration) {
 	}
 	for n := 0; time.Duration(n+1)*membershipInterval <= duration; n++ {
 		m := g.members[n/2%len(g.members)]
-		after(g.Kernel, time.Duration(n)*membershipInterval, func() {
+		schedule.After(g.Kernel, time.Duration(n)*membershipInterval, func() {
 			g.stats.Changes++
 			clear(g.interrupted)
 			if n%2 == 0 {

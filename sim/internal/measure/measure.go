@@ -19,7 +19,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
-	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
@@ -121,7 +120,7 @@ func (r *run) setUp() bool {
 	}
 	r.leaders = watchLeaders(r.Cluster)
 	if load.Consumers > 0 {
-		r.Settings = append(r.Settings, groupSettings(&r.Config)...)
+		r.Settings = append(r.Settings, r.GroupSettings(r.Config.MemberSessionMillis)...)
 	}
 	r.Boot()
 	if !r.Await("the cluster did not form in time", r.AllServing) {
@@ -162,11 +161,3 @@ func (r *run) retry(failure string, attempt func() error) {
 func brokerID(cfg *swarm.Config, i int64) metadata.NodeID {
 	return metadata.NodeID(cfg.Nodes - cfg.Brokers() + i%cfg.Brokers() + 1)
 }
-
-// callback makes a function a kernel.Handler.
-type callback func()
-
-// Happen implements kernel.Handler.
-func (f callback) Happen(kernel.EventType, uint64) { f() }
-
-func after(k *kernel.Kernel, d time.Duration, f func()) { k.After(d, callback(f), 0, 0) }

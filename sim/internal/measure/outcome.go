@@ -6,7 +6,6 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
@@ -63,20 +62,11 @@ func watchObstacles(p *producer) *obstacleHistory {
 	h := &obstacleHistory{Cluster: p.Cluster, initial: p.Check.Newest(), samples: make([][]string, len(p.senders))}
 	p.repeatUntil(p.LoadStart.Add(p.Scenario.Load.Duration), sampleInterval, func() {
 		for i, s := range p.senders {
-			h.samples[i] = append(h.samples[i], h.obstacle(lookUp(h.Check.Newest(), s.partition.Partition)))
+			state, _ := cluster.FindPartition(h.Check.Newest(), s.partition.Partition)
+			h.samples[i] = append(h.samples[i], h.obstacle(state))
 		}
 	})
 	return h
-}
-
-// lookUp returns nil if the partition does not exist yet.
-func lookUp(image metadata.Image, name history.Partition) *metadata.Partition {
-	topic, ok := image.Topic(name.Topic)
-	if !ok {
-		return nil
-	}
-	p, _ := image.Partition(topic.ID, name.Index)
-	return p
 }
 
 // obstacle returns the most fundamental reason why a partition may not acknowledge records now, or "".
@@ -128,7 +118,8 @@ func (r *run) outcome(copies []int) *Outcome {
 	out.OperatorSteps = r.OperatorSteps
 	for index, name := range r.partitions {
 		p := PartitionOutcome{Topic: name.Topic, Partition: name.Index}
-		for _, node := range lookUp(r.obstacles.initial, name.Partition).Replicas {
+		initial, _ := cluster.FindPartition(r.obstacles.initial, name.Partition)
+		for _, node := range initial.Replicas {
 			p.Replicas = append(p.Replicas, r.Scenario.Nodes[node-1].ID)
 		}
 		var records []offeredRecord

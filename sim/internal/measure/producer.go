@@ -9,6 +9,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/workloads"
@@ -107,7 +108,7 @@ func (p *producer) repeatUntil(end clock.Instant, interval time.Duration, f func
 	tick = func() {
 		if p.Kernel.Now() < end {
 			f()
-			after(p.Kernel, interval, tick)
+			schedule.After(p.Kernel, interval, tick)
 		}
 	}
 	tick()
@@ -157,7 +158,7 @@ func (s *sender) attempt() {
 	case node < 0:
 		s.conns.LookUpLeader(s.partition.Partition)
 		if len(s.inFlight) > 0 {
-			after(s.Kernel, lookupPoll, s.attempt)
+			schedule.After(s.Kernel, lookupPoll, s.attempt)
 		}
 	case len(s.inFlight) > 0:
 		s.produce(node)
@@ -165,13 +166,10 @@ func (s *sender) attempt() {
 }
 
 func (s *sender) initProducerID() {
-	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionTimeoutMillis = 60_000
-	req.ProducerID, req.ProducerEpoch = -1, -1
-	s.conns.Send(req, func(resp kmsg.Response, _ error) {
+	s.conns.Send(kafka.InitProducerIDRequest(), func(resp kmsg.Response, _ error) {
 		r, ok := resp.(*kmsg.InitProducerIDResponse)
 		if !ok || r.ErrorCode != 0 {
-			after(s.Kernel, retryBackoff, s.attempt)
+			schedule.After(s.Kernel, retryBackoff, s.attempt)
 			return
 		}
 		s.identity = &record.Producer{ID: record.ProducerID(r.ProducerID), Epoch: record.ProducerEpoch(r.ProducerEpoch)}
@@ -188,19 +186,14 @@ func (s *sender) produce(node int) {
 		}
 		s.batch = b.Build(record.Options{Producer: s.identity})
 	}
-	part := kmsg.NewProduceRequestTopicPartition()
-	part.Partition, part.Records = s.partition.Index, s.batch
-	topic := kmsg.NewProduceRequestTopic()
-	topic.Topic, topic.Partitions = s.partition.Topic, []kmsg.ProduceRequestTopicPartition{part}
-	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.Topics = int16(s.Config.Acks), []kmsg.ProduceRequestTopic{topic}
-	// The broker's timeout is half the client's (PatienceMillis), so that its response normally arrives first.
-	req.TimeoutMillis = int32(s.Config.PatienceMillis / 2)
+	// The broker's timeout is half the client's, so that its response normally arrives first.
+	req := kafka.ProduceRequest(s.partition.Partition, s.batch, s.conns.Timeout/2)
+	req.Acks = int16(s.Config.Acks)
 	sentAt := s.Kernel.Now()
 	s.conns.SendToLeader(s.partition.Partition, nil, req, func(resp kmsg.Response, err error) {
 		switch {
 		case err != nil:
-			after(s.Kernel, retryBackoff, s.attempt)
+			schedule.After(s.Kernel, retryBackoff, s.attempt)
 		case resp == nil: // acks=0
 			s.acknowledge(node, sentAt)
 		default:
@@ -227,7 +220,7 @@ func (s *sender) handleProduce(got *kmsg.ProduceResponseTopicPartition, node int
 	default:
 		s.conns.InvalidateLeader(p)
 	}
-	after(s.Kernel, retryBackoff, s.attempt)
+	schedule.After(s.Kernel, retryBackoff, s.attempt)
 }
 
 func (s *sender) acknowledge(node int, sentAt clock.Instant) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim/internal/checker/delay"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
 	"github.com/pawlbroker/pawl/sim/internal/workload"
@@ -29,9 +30,9 @@ func TestASlowDiskExcusesOnlyItsLastSync(t *testing.T) {
 		prolong = func() {
 			if m := c.Machine(1); m.CommitDelay > 0 {
 				m.CommitDelay += extra
-				after(c.Kernel, 400*time.Millisecond, func() { m.CommitDelay -= extra })
+				schedule.After(c.Kernel, 400*time.Millisecond, func() { m.CommitDelay -= extra })
 			} else {
-				after(c.Kernel, 50*time.Microsecond, prolong)
+				schedule.After(c.Kernel, 50*time.Microsecond, prolong)
 			}
 		}
 		prolong()

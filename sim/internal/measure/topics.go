@@ -81,8 +81,7 @@ func (r *run) createTopic(t topic) {
 	}
 	req := created.Request()
 	for index, nodes := range t.Replicas {
-		assignment := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-		assignment.Partition = int32(index)
+		assignment := kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(index)}
 		for _, node := range nodes {
 			assignment.Replicas = append(assignment.Replicas, int32(r.Machines[node].NodeID()))
 		}

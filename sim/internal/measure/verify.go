@@ -5,6 +5,7 @@ package measure
 
 import (
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -69,11 +70,9 @@ func (r *run) countCopies(index int, next record.Offset, data []byte, copies []i
 }
 
 func (r *run) countBatch(index int, b record.Batch, copies []int) (err error) {
-	payload := b.Payload()
-	if b.Codec() != 0 {
-		if payload, err = codec.Decompress(b.Codec(), payload, 16<<20); err != nil {
-			return err
-		}
+	payload, err := codec.Decompress(b.Codec(), b.Payload(), math.MaxInt32)
+	if err != nil {
+		return err
 	}
 	return record.Walk(payload, b.Count(), func(rec record.Record) error {
 		v, err := workloads.ParsePayload(rec.Value)
@@ -143,7 +142,7 @@ func watchLeaders(c *cluster.Cluster) *leaderHistory {
 func (h *leaderHistory) ImageChanged(*cluster.Machine) {
 	image := h.cluster.Check.Newest()
 	for index, until := range h.ledUntil {
-		p := lookUp(image, h.partitions[index].Partition)
+		p, _ := cluster.FindPartition(image, h.partitions[index].Partition)
 		for node := range until {
 			until[node] = min(until[node], h.cluster.Kernel.Now()) // changes only the previous leader's entry
 			if p != nil && p.Leader == metadata.NodeID(node+1) {

@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/registry/schema/avro"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -65,8 +66,7 @@ func (c client) configure(topic string, configs map[string]string) {
 
 // partition returns a partition without a leader if there is no such partition.
 func (s *site) partition(p history.Partition) *metadata.Partition {
-	if t, ok := s.image().Topic(p.Topic); ok && p.Index < t.Partitions {
-		state, _ := s.image().Partition(t.ID, p.Index)
+	if state, ok := cluster.FindPartition(s.image(), p); ok {
 		return state
 	}
 	return &metadata.Partition{Leader: metadata.NoNode}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/link"
@@ -14,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/links"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
 // An ending takes a link under load and faults to its cutover.
@@ -57,7 +57,7 @@ func promoteUnderFaults(o *operator) {
 }
 
 func loseSource(o *operator) {
-	holdDown(o.source.Machines...)
+	cluster.HoldDown(o.source.Machines...)
 	if o.oneIn(2) {
 		o.retry(links.CheckLag, func() error {
 			all, err := link.Describe(o.dest.Client, linkName)
@@ -120,15 +120,13 @@ func (o *operator) electUncleanly(c client, beforeLoss func()) {
 	stale, complete := c.Machines[1], c.Machines[2]
 	c.command(kafka.ReassignRequest(fragile, []int{complete.Index, stale.Index}, requestTimeout))
 	o.await(checkOperations, "the topic leaves the voter", func() bool { return len(c.partition(fragile).Replicas) == 2 })
-	holdDown(stale)
+	cluster.HoldDown(stale)
 	o.mirrorOneBatch()
 	beforeLoss()
-	holdDown(complete)
+	cluster.HoldDown(complete)
 	stale.ReleaseHold()
 	o.await(checkOperations, "the stale replica leads", func() bool {
-		const unclean = 1
-		topics := []kmsg.ElectLeadersRequestTopic{{Topic: fragileTopic, Partitions: []int32{0}}}
-		c.command(&kmsg.ElectLeadersRequest{ElectionType: unclean, TimeoutMillis: 500, Topics: topics}, kerr.ElectionNotNeeded)
+		c.command(kafka.ElectRequest(fragile, kafka.Unclean, requestTimeout/2), kerr.ElectionNotNeeded)
 		return c.partition(fragile).Leader == stale.NodeID()
 	})
 	complete.ReleaseHold()

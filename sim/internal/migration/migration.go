@@ -77,10 +77,7 @@ func Run(run *cluster.Cluster, attachCheckers func(*cluster.Cluster) (finish fun
 		if s.LivenessFailure != "" {
 			s.Check.Violate(checkOperations, "%s", s.LivenessFailure)
 		}
-		run.Kernel.Trace.Word(uint64(s.Kernel.Trace.Sum()))
-		if v := s.Check.First(); v != nil {
-			run.Check.Violate(v.Check, "%s; in the %s of a link that ends with %s", v.Text, s.name, end.name)
-		}
+		run.Absorb(s.Cluster, "the "+s.name+" of a link that ends with "+end.name)
 	}
 }
 

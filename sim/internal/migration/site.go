@@ -83,9 +83,7 @@ func newSite(m *migration, name string, nodes int64, unclean bool) *site {
 }
 
 func (s *site) addObjectStore() {
-	store := s.AddObjectStore()
-	store.MaxLatency = time.Millisecond
-	store.OnPut, store.OnDelete, s.Check.Host.ReadObject = s.Check.ObjectWritten, s.Check.ObjectDeleted, store.Peek
+	s.AddObjectStore().MaxLatency = time.Millisecond
 	s.Check.Host.FollowersSkipUploaded = s.Config.Tiering.FullCopies == 0
 	s.Settings = append(s.Settings, cluster.Setting("remote.log.manager.task.interval.ms", taskMillis))
 }
@@ -120,12 +118,4 @@ func (s *site) heal() {
 		}
 		return nil
 	})
-}
-
-// holdDown kills nodes until they are released.
-func holdDown(machines ...*cluster.Machine) {
-	for _, m := range machines {
-		m.HeldDown = true
-		m.Kill()
-	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/simnet"
@@ -212,11 +213,8 @@ func fetchRequest(parts []*partitionState) kmsg.Request {
 		if i == 0 || parts[i-1].Topic != p.Topic {
 			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: p.Topic})
 		}
-		fetch := kmsg.NewFetchRequestTopicPartition()
-		fetch.Partition = p.Index
-		fetch.PartitionMaxBytes = 1 << 20
 		t := &req.Topics[len(req.Topics)-1]
-		t.Partitions = append(t.Partitions, fetch)
+		t.Partitions = append(t.Partitions, kafka.FetchEntry(p.Index, 0, 1<<20))
 	}
 	return req
 }

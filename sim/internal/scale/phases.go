@@ -119,8 +119,7 @@ func (s *scenario) produceSingly() error {
 // and all other nodes have that metadata.
 func (s *scenario) kill(m *cluster.Machine) error {
 	s.killed = m
-	m.HeldDown = true
-	m.Kill()
+	cluster.HoldDown(m)
 	return s.await(func() string {
 		image := s.Check.Newest()
 		if b, _ := image.Broker(m.NodeID()); !b.Fenced || image.LeaderlessCount() > 0 {

@@ -16,7 +16,7 @@ const checkOneAlert = "a node's outage is one alert"
 // exactly once, without an alert for each consequence, and resolve it when the node is back.
 func notifierOutage(e *env) {
 	// Run in a quarter of the runs whose cluster is healthy and keeps its quorum without one node.
-	if e.Ended() || e.Failed() || e.LivenessWaived() || e.LastCopyCorrupt() || !e.AllServing() {
+	if e.LivenessWaived() || !e.AllServing() {
 		return
 	}
 	if len(e.Machines[0].Voters()) < 3 || e.Check.Newest().FeatureLevel() < metadata.LevelOperations {

@@ -110,12 +110,7 @@ func (g groupScenario) changeSubscriptions() bool {
 // changeOneMember calls change on each member until it returns true, which means that it has changed that
 // member. It reports whether a member was changed.
 func (g groupScenario) changeOneMember(change func(*member.Member) bool) bool {
-	for _, m := range g.Members {
-		if change(m) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(g.Members, change)
 }
 
 // shrinkAndGrow has some dynamic members leave, and return after the rebalance. Usually one member leaves,

@@ -169,7 +169,7 @@ func failOver(p *latencyProbe, replicas []metadata.NodeID, detection time.Durati
 	endFault := inject(leader)
 	leader.DisturbedUntil = clock.Never // tells the checkers that the node may be unreachable
 	p.client.BeginWrite()               // a produce request is in flight during the failover
-	if !p.runCheckingFencing(limit, func() bool { return p.isFenced(leader.NodeID()) }) {
+	if !p.runCheckingFencing(limit, func() bool { return p.IsFenced(leader.NodeID()) }) {
 		p.Check.Violate("failover is timely", "with %s, %s is not fenced after %v", p.condition, leader.Name, limit)
 	}
 	p.sleep(slack)

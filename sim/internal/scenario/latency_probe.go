@@ -96,17 +96,12 @@ func (p *latencyProbe) sleep(d time.Duration) { p.runCheckingFencing(d, p.Ended)
 // on a healthy node.
 func (p *latencyProbe) runCheckingFencing(limit time.Duration, done func() bool) bool {
 	return p.RunUntil(limit, func() bool {
-		if i := slices.IndexFunc(p.healthy, p.isFenced); i >= 0 {
+		if i := slices.IndexFunc(p.healthy, p.IsFenced); i >= 0 {
 			p.Check.Violate("live brokers are not fenced", "node %d, with %s", p.healthy[i], p.condition)
 		}
 		(*kafka.Cluster)(p.client.Cluster).SetDefaultNode(p.Machine(p.healthy[0]).Index)
 		return done()
 	})
-}
-
-func (p *latencyProbe) isFenced(n metadata.NodeID) bool {
-	b, ok := p.Check.Newest().Broker(n)
-	return !ok || b.Fenced
 }
 
 // runOperations produces, fetches, lists offsets, and commits and fetches a group's offset.

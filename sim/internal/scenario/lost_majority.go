@@ -164,10 +164,7 @@ func highWatermarks(m *cluster.Machine) map[storage.LogID]record.Offset {
 func makeMetadataStale(e *env, m *cluster.Machine) bool {
 	committed := highWatermarks(m)
 	restore := takeDown(e, m, killed)
-	e.RunUntil(cluster.HealLimit, func() bool {
-		b, _ := e.Check.Newest().Broker(m.NodeID())
-		return b.Fenced
-	})
+	e.RunUntil(cluster.HealLimit, func() bool { return e.IsFenced(m.NodeID()) })
 	e.UploadRecoveryTopic() // the node also misses these uploads, after which the others delete their local copies
 	other := e.Machines[(m.Index+1)%len(e.Machines)]
 	other.Kill() // it restarts and registers with a new broker epoch

@@ -34,8 +34,7 @@ const (
 func takeDown(e *env, m *cluster.Machine, how outageKind) (restore func()) {
 	switch how {
 	case killed:
-		m.HeldDown = true
-		m.Kill()
+		cluster.HoldDown(m)
 		return m.ReleaseHold
 	case stopped:
 		m.HeldDown = true
@@ -100,10 +99,7 @@ func oneNodeDown(e *env, m *cluster.Machine, rng *rand.Rand) {
 	// After the faults, also unregister the broker once it is fenced. That requires a process that has ended, and is
 	// left out in runs with a topic that may lose acknowledged records (Lossy).
 	if e.FaultsEnded && m.Node == nil && e.Lossy == nil && !e.LivenessWaived() {
-		e.RunUntil(cluster.HealLimit, func() bool {
-			b, ok := e.Check.Newest().Broker(m.NodeID())
-			return ok && b.Fenced
-		})
+		e.RunUntil(cluster.HealLimit, func() bool { return e.IsFenced(m.NodeID()) })
 		probe.Unregister(m.NodeID())
 	}
 	restore()

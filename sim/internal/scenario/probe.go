@@ -115,14 +115,9 @@ func fillFollowerDisk(e *env, probe *liveness.Prober) {
 // actualState is what the describe APIs must report.
 func actualState(e *env) liveness.ActualState {
 	return liveness.ActualState{
-		Image:  e.Check.Newest,
-		Voters: e.Machines[0].Voters,
-		Controller: func() metadata.NodeID {
-			if m := e.Controller(); m != nil {
-				return m.NodeID()
-			}
-			return metadata.NoNode
-		},
+		Image:      e.Check.Newest,
+		Voters:     e.Machines[0].Voters,
+		Controller: e.ControllerID,
 		Logs: func(n metadata.NodeID) (logs []string) {
 			e.Machine(n).Node.Table().Glances(func(g partition.Glance) {
 				logs = append(logs, fmt.Sprintf("%s-%d %d", g.Topic, g.Log.Partition, g.View.Size()))

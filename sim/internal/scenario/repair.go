@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
@@ -59,13 +58,8 @@ func awaitsRepair(m *cluster.Machine, id storage.LogID, originals []record.Batch
 	if m.Node == nil {
 		return true
 	}
-	repairing := false
-	m.Node.Table().Glances(func(replica partition.Glance) {
-		if replica.Log == id && replica.Repairing {
-			repairing = true
-		}
-	})
-	return repairing || slices.ContainsFunc(originals, func(b record.Batch) bool {
+	replica, _ := m.Node.Table().Glance(id)
+	return replica.Repairing || slices.ContainsFunc(originals, func(b record.Batch) bool {
 		_, stored := storedBatch(m.View(id), b.BaseOffset())
 		return !bytes.Equal(stored, b)
 	})

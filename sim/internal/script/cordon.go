@@ -5,6 +5,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
 // cordonDirectory cordons one of a node's two directories, which must get no replica until it is uncordoned.
@@ -16,10 +17,9 @@ func cordonDirectory(e *env) {
 		return e.request(n, &kmsg.DescribeLogDirsRequest{}).(*kmsg.DescribeLogDirsResponse).Dirs[i]
 	}
 	cordon := func(paths string, want ...error) {
-		e.request(n, &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
-			ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: string(brokerResource(n)),
-			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: metadata.CordonConfig, Value: &paths}},
-		}}}, want...)
+		configs := map[string]string{metadata.CordonConfig: paths}
+		req := kafka.AlterConfigsRequest(kmsg.ConfigResourceTypeBroker, string(brokerResource(n)), configs)
+		e.request(n, req, want...)
 		e.settle()
 	}
 	path := describe(index).Dir

@@ -37,7 +37,7 @@ func alternateLeaders(e *env) {
 			committed := e.replica(leader).HighWatermark
 			leader, follower = follower, leader
 			e.request(1, reassignment(leader, follower))
-			e.request(1, election(preferred))
+			e.request(1, election(kafka.Preferred))
 			e.await("the replicas swap roles", func() bool { return e.replica(leader).Leads && !e.replica(follower).Leads })
 			checks = append(checks, e.startListOffsets(leader, committed))
 		}

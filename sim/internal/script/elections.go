@@ -9,16 +9,13 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-const preferred, unclean = 0, 1 // the types of election
-
 func election(kind int8) kmsg.Request {
-	return &kmsg.ElectLeadersRequest{
-		TimeoutMillis: timeoutMillis, ElectionType: kind, Topics: []kmsg.ElectLeadersRequestTopic{{Topic: topic, Partitions: []int32{0}}},
-	}
+	return kafka.ElectRequest(firstPartition, kind, cluster.Millis(timeoutMillis))
 }
 
 // electStaleReplica leaves only a replica that lacks a record. It must lead once that is allowed, and no sooner.
@@ -31,11 +28,11 @@ func electStaleReplica(e *env) {
 	e.stop(2)
 	e.settle()
 	e.produce(acksAll, message{})
-	e.request(1, election(preferred), kerr.PreferredLeaderNotAvailable)
-	e.request(1, election(unclean), kerr.ElectionNotNeeded)
+	e.request(1, election(kafka.Preferred), kerr.PreferredLeaderNotAvailable)
+	e.request(1, election(kafka.Unclean), kerr.ElectionNotNeeded)
 	e.kill(3)
 	e.settle()
-	e.request(1, election(unclean), kerr.EligibleLeadersNotAvailable)
+	e.request(1, election(kafka.Unclean), kerr.EligibleLeadersNotAvailable)
 	listed := e.request(1, &kmsg.MetadataRequest{}, kerr.LeaderNotAvailable).(*kmsg.MetadataResponse)
 	e.requireEqual("the number of listed brokers", len(listed.Brokers), 1)
 	e.requireEqual("the offline replicas", listed.Topics[0].Partitions[0].OfflineReplicas, []int32{2, 3})
@@ -45,10 +42,10 @@ func electStaleReplica(e *env) {
 	e.start(2)
 	leads := func() bool { return e.replica(2).Leads }
 	e.never(time.Second, "the stale replica was elected", leads)
-	e.request(1, election(preferred), kerr.PreferredLeaderNotAvailable)
+	e.request(1, election(kafka.Preferred), kerr.PreferredLeaderNotAvailable)
 	e.Check.AllowUncleanElection(history.Partition{Topic: topic})
 	if e.oneIn(3) {
-		e.request(1, election(unclean))
+		e.request(1, election(kafka.Unclean))
 	} else {
 		e.configure(topic, allowUnclean, pick(e.rng, "true", ""))
 	}
@@ -102,7 +99,7 @@ func electMostAdvanced(e *env) {
 		e.await("the leader is fenced", func() bool { return !isActive(2) })
 	}
 	if !automatic {
-		e.request(1, election(unclean))
+		e.request(1, election(kafka.Unclean))
 	}
 	e.await("a leader is elected", func() bool { return e.partition().Leader != metadata.NoNode })
 	e.requireEqual("the leader", e.partition().Leader, ahead)

@@ -57,8 +57,7 @@ func (e *env) boot(nodes, voters int64, settings ...metadata.Config) {
 	e.Kernel.Trace.PrintWith(&e.run.Kernel.Trace)
 	e.Settings, e.Unmodelled = settings, e.unmodelled
 	if e.hasObjectStore {
-		store := e.AddObjectStore()
-		store.OnPut, store.OnDelete, e.Check.Host.ReadObject = e.Check.ObjectWritten, e.Check.ObjectDeleted, store.Peek
+		e.AddObjectStore()
 	}
 	e.Observers = append(e.Observers, fetcherSettings{})
 	e.Observers = append(e.Observers, e.observers...)
@@ -161,9 +160,8 @@ func (e *env) image() (image metadata.Image) {
 
 // partition returns the newest state of the topic's first partition.
 func (e *env) partition() *metadata.Partition {
-	t, ok := e.Check.Newest().Topic(topic)
+	p, ok := cluster.FindPartition(e.Check.Newest(), firstPartition)
 	e.require(ok, "the topic is missing")
-	p, _ := e.Check.Newest().Partition(t.ID, 0)
 	return p
 }
 
@@ -184,8 +182,7 @@ func (e *env) anyNode() node {
 
 func (e *env) kill(nodes ...node) {
 	for _, n := range nodes {
-		e.Machine(n).HeldDown = true
-		e.Machine(n).Kill()
+		cluster.HoldDown(e.Machine(n))
 	}
 }
 

@@ -101,10 +101,7 @@ func delayISRChange(e *env) {
 	unblockFollower()
 	e.await("the leader asks to add the follower", func() bool { return e.Machine(2).Node.Table().Status()[0].Lags[0].MayLead })
 	unblockFollower = e.block(2, 3)
-	isFenced := func() bool {
-		b, _ := e.image().Broker(3)
-		return b.Fenced
-	}
+	isFenced := func() bool { return e.IsFenced(3) }
 	e.stop(3)
 	e.await("the follower is fenced", isFenced)
 	if e.oneIn(2) {
@@ -164,7 +161,7 @@ func replaceLeader(e *env) {
 	replicas := pick(e.rng, []node{3}, []node{3, 2})
 	e.request(1, reassignment(replicas...))
 	if len(replicas) > 1 || e.oneIn(2) {
-		e.request(1, election(preferred))
+		e.request(1, election(kafka.Preferred))
 	}
 	e.await("the follower leads", func() bool { return e.replica(3).Leads })
 	e.produce(1, message{})

@@ -129,7 +129,7 @@ func (e *env) elect(replicas ...node) {
 	const check = "a script can move the leadership"
 	e.under(check, func() {
 		e.request(1, reassignment(replicas...))
-		e.request(1, election(preferred))
+		e.request(1, election(kafka.Preferred))
 		e.await("the preferred replica leads", func() bool { return e.replica(replicas[0]).Leads })
 	})
 }

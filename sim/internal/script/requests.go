@@ -8,6 +8,7 @@ import (
 
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -71,12 +72,9 @@ func (e *env) create(name string, partitions int32, replicas ...node) {
 
 // reassignment returns the request that moves the first partition. Without replicas it cancels the move.
 func reassignment(replicas ...node) *kmsg.AlterPartitionAssignmentsRequest {
-	return &kmsg.AlterPartitionAssignmentsRequest{
-		TimeoutMillis: timeoutMillis, AllowReplicationFactorChange: true,
-		Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{
-			Topic: topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: ids(replicas)}},
-		}},
-	}
+	req := kafka.ReassignRequest(firstPartition, nil, cluster.Millis(timeoutMillis))
+	req.Topics[0].Partitions[0].Replicas = ids(replicas)
+	return req
 }
 
 // A resource has configs. It is the topic, a node's id or allBrokers.
@@ -98,13 +96,7 @@ type (
 
 // configure sets a config, or deletes it if the value is empty.
 func (e *env) configure(r resource, name, value string) {
-	change := configChange{Name: name, Value: &value}
-	if value == "" {
-		change = configChange{Name: name, Op: kmsg.IncrementalAlterConfigOpDelete}
-	}
-	e.request(e.anyNode(), &kmsg.IncrementalAlterConfigsRequest{
-		Resources: []resourceChange{{ResourceType: r.kind(), ResourceName: string(r), Configs: []configChange{change}}},
-	})
+	e.request(e.anyNode(), kafka.SetConfigRequest(r.kind(), string(r), name, value))
 }
 
 // message describes a batch of one record.
@@ -125,8 +117,7 @@ func (e *env) produce(acks int16, m message, want ...error) kmsg.ProduceResponse
 	}
 	b := record.NewBuilder()
 	b.Append(m.timestamp, key, make([]byte, m.valueBytes))
-	req := &kmsg.ProduceRequest{Acks: acks, TimeoutMillis: timeoutMillis, Topics: []kmsg.ProduceRequestTopic{{
-		Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: b.Build(record.Options{})}},
-	}}}
+	req := kafka.ProduceRequest(firstPartition, b.Build(record.Options{}), cluster.Millis(timeoutMillis))
+	req.Acks = acks
 	return e.request(e.partition().Leader, req, want...).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
 }

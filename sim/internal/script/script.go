@@ -78,10 +78,7 @@ func (s script) run(run *cluster.Cluster) {
 		if r := recover(); r != nil && r != (ended{}) {
 			panic(r)
 		}
-		run.Kernel.Trace.Word(uint64(e.Kernel.Trace.Sum()))
-		if v := e.Check.First(); v != nil {
-			run.Check.Violate(v.Check, "%s; in a script's cluster", v.Text)
-		}
+		run.Absorb(e.Cluster, "a script's cluster")
 	}()
 	s.play(e)
 }

@@ -5,6 +5,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
 // tightenPolicies changes the topic policies and a topic at random. Exactly the changes that take a value further beyond
@@ -17,11 +20,7 @@ func tightenPolicies(e *env) {
 	current, policy := shape{1, 2, 1}, shape{100, 1, 1}
 	minISROwner := pick(e.rng, allBrokers, topic)
 	attempt := func(req kmsg.Request, allowed bool) bool {
-		if allowed {
-			e.request(e.anyNode(), req)
-		} else {
-			e.request(e.anyNode(), req, kerr.PolicyViolation)
-		}
+		e.request(e.anyNode(), req, errorIf(!allowed, kerr.PolicyViolation))
 		return allowed
 	}
 	for range 40 {
@@ -47,16 +46,12 @@ func tightenPolicies(e *env) {
 				}},
 			}, partitionsComply && factorComplies && minISRComplies)
 		case 2:
-			req := &kmsg.CreatePartitionsRequest{TimeoutMillis: timeoutMillis}
-			req.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: topic, Count: int32(next.partitions)}}
+			req := kafka.GrowRequest(topic, int32(next.partitions), cluster.Millis(timeoutMillis))
 			if next.partitions > current.partitions && attempt(req, partitionsComply) {
 				current.partitions = next.partitions
 			}
 		case 3:
-			req := &kmsg.IncrementalAlterConfigsRequest{Resources: []resourceChange{{
-				ResourceType: minISROwner.kind(), ResourceName: string(minISROwner),
-				Configs: []configChange{{Name: "min.insync.replicas", Value: minISR}},
-			}}}
+			req := kafka.SetConfigRequest(minISROwner.kind(), string(minISROwner), "min.insync.replicas", *minISR)
 			if attempt(req, minISRComplies || next.minISR >= current.minISR) {
 				current.minISR = next.minISR
 			}

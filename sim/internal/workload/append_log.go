@@ -63,7 +63,7 @@ func tailConsumer(s *Set) hooks {
 	return hooks{
 		start: func() {
 			_, conns := s.newClient()
-			s.Tail = consumer.NewTail(s.Kernel, conns, s.schedule.ForClient("tail"), cluster.MainTopic, s.initialPartitions(), s.Check, s.clientConfig())
+			s.Tail = consumer.NewTail(conns, s.schedule.ForClient("tail"), cluster.MainTopic, s.initialPartitions(), s.Check, s.clientConfig())
 		},
 		count: func(counts map[string]int64) { counts["record sought by its time"] = s.Tail.Sought },
 	}

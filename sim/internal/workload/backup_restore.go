@@ -83,10 +83,7 @@ func (w *backupWorkload) newRestoreTarget(rng *rand.Rand) *restoreTarget {
 }
 
 func (t *restoreTarget) addObjectStore() {
-	store := t.AddObjectStore()
-	store.MaxLatency = time.Millisecond
-	store.OnPut, store.OnDelete = t.Check.ObjectWritten, t.Check.ObjectDeleted
-	t.Check.Host.ReadObject = store.Peek
+	t.AddObjectStore().MaxLatency = time.Millisecond
 	t.Check.Host.FollowersSkipUploaded = t.Config.Tiering.FullCopies == 0
 	t.Settings = append(t.Settings, cluster.Setting("remote.log.manager.task.interval.ms", tierInterval.Milliseconds()))
 }

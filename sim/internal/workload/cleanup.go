@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 	"github.com/pawlbroker/pawl/sim/internal/client/producer"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -78,28 +79,23 @@ func (c *cleanupWorkload) newLoad() keyed.Workload {
 // brokerConfigs returns the broker settings of the run.
 func (c *cleanupWorkload) brokerConfigs() []metadata.Config {
 	cfg := c.set.Config.Cleanup
-	settings := []metadata.Config{
+	settings := cluster.Settings{
 		{Name: "log.retention.ms", Value: "-1"}, // scenarios move the clocks by days
 	}
 	// add sets a value, raised to the least that the broker accepts. Zero leaves the default in place.
-	add := func(name string, value, minimum int64) {
-		if value > 0 {
-			settings = append(settings, metadata.Config{Name: name, Value: fmt.Sprint(max(value, minimum))})
-		}
-	}
-	add("log.retention.check.interval.ms", cfg.CheckMillis, 1)
-	add("log.cleaner.backoff.ms", cfg.CheckMillis, 1)
-	add("log.cleaner.delete.retention.ms", cfg.CheckMillis, 1) // for __consumer_offsets
-	add("log.cleaner.dedupe.buffer.size", cfg.DedupeBytes, 1)
-	add("log.cleaner.io.buffer.size", cfg.BufferBytes, 1)
-	add("log.cleaner.io.max.bytes.per.second", cfg.BytesPerSecond, 1)
-	add("offsets.topic.segment.bytes", cfg.OffsetsSegmentBytes, minSegmentBytes)
+	settings.Add("log.retention.check.interval.ms", cfg.CheckMillis, 1)
+	settings.Add("log.cleaner.backoff.ms", cfg.CheckMillis, 1)
+	settings.Add("log.cleaner.delete.retention.ms", cfg.CheckMillis, 1) // for __consumer_offsets
+	settings.Add("log.cleaner.dedupe.buffer.size", cfg.DedupeBytes, 1)
+	settings.Add("log.cleaner.io.buffer.size", cfg.BufferBytes, 1)
+	settings.Add("log.cleaner.io.max.bytes.per.second", cfg.BytesPerSecond, 1)
+	settings.Add("offsets.topic.segment.bytes", cfg.OffsetsSegmentBytes, minSegmentBytes)
 	if cfg.ProducerExpiryMillis > 0 {
-		add("producer.id.expiration.ms", cfg.ProducerExpiryMillis, 1000)
-		add("producer.id.expiration.check.interval.ms", cfg.CheckMillis, 1)
+		settings.Add("producer.id.expiration.ms", cfg.ProducerExpiryMillis, 1000)
+		settings.Add("producer.id.expiration.check.interval.ms", cfg.CheckMillis, 1)
 	} else {
 		// Producer state must never expire, even when the clocks are moved.
-		add("producer.id.expiration.ms", math.MaxInt32, 1)
+		settings.Add("producer.id.expiration.ms", math.MaxInt32, 1)
 	}
 	return settings
 }

@@ -145,7 +145,7 @@ func (c *cleanupWorkload) verifyByConsuming(t keyed.Topic) {
 		if s.Kernel.Now().Sub(servedAt) > cluster.HealLimit { // responses are empty while the object store is read
 			s.LivenessFailure = fmt.Sprintf("fetches of %s at offset %d return no records", p, offset)
 		}
-		resp, err := s.request(interrupted, kafka.LeaderOf(p), t.FetchRequest(offset, 1<<20))
+		resp, err := s.request(interrupted, kafka.LeaderOf(p), kafka.FetchRequest(p, offset, 1<<20))
 		if err != nil || interrupted() {
 			return
 		}

@@ -66,9 +66,7 @@ func switchCommit(s *Set, client *sequential.Client) {
 		}
 	}
 	client.Describe(fmt.Sprintf("set %s=%s on %v %q", target.Name, value, target.Resource, target.resourceName))
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	target.addTo(req, value)
-	if resp, _ := client.Send(req); kafka.ErrorCode(resp) == 0 {
+	if resp, _ := client.Send(target.request(value)); kafka.ErrorCode(resp) == 0 {
 		s.Count("commit mode changed")
 	}
 	client.ScheduleTurn(kernel.Between(rng, 0, max(300*time.Millisecond, cluster.Millis(s.Config.DurationMillis)/20)))

@@ -43,26 +43,14 @@ func consumerGroup(s *Set) hooks {
 
 // groupSettings returns the broker settings that group members need.
 func (s *Set) groupSettings() []metadata.Config {
-	run := &s.Config
-	session := run.MemberSessionMillis
+	session := s.Config.MemberSessionMillis
 	if s.usesGroupConfigs() {
 		// Make the broker default too short, so that members are expelled if the group config is
 		// ignored.
 		session /= 3
 	}
-	return []metadata.Config{
-		cluster.Setting("group.min.session.timeout.ms", 1),
-		cluster.Setting("group.initial.rebalance.delay.ms", run.MemberDelayMillis),
-		cluster.Setting("group.consumer.session.timeout.ms", max(session, 1)),
-		cluster.Setting("group.consumer.heartbeat.interval.ms", heartbeatMillis(session)),
-		cluster.Setting("group.consumer.min.session.timeout.ms", 1),
-		cluster.Setting("group.consumer.max.session.timeout.ms", max(run.MemberSessionMillis, 60_000)),
-		cluster.Setting("group.consumer.min.heartbeat.interval.ms", 1),
-		cluster.Setting("group.consumer.max.heartbeat.interval.ms", max(run.MemberSessionMillis, 15_000)),
-	}
+	return s.GroupSettings(session)
 }
-
-func heartbeatMillis(sessionMillis int64) int64 { return max(sessionMillis/6, 1) }
 
 // usesGroupConfigs reports whether KIP-848 groups get their timing from group configs rather than from the
 // brokers' defaults. Only runs that start at the newest feature level use group configs.
@@ -82,7 +70,7 @@ func (s *Set) setGroupConfigs() {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	for _, group := range []string{GroupID, txn.Group} {
 		settingTarget{sessionKey, group}.addTo(req, fmt.Sprint(session))
-		settingTarget{heartbeatKey, group}.addTo(req, fmt.Sprint(heartbeatMillis(session)))
+		settingTarget{heartbeatKey, group}.addTo(req, fmt.Sprint(cluster.HeartbeatMillis(session)))
 	}
 	if s.command(req) {
 		s.Count("group configs set")
@@ -122,7 +110,7 @@ func (g *Group) start() {
 			MixedProtocols:    run.GroupProtocol() == swarm.MixedProtocols,
 			SessionTimeout:    cluster.Millis(run.MemberSessionMillis),
 			RebalanceTimeout:  cluster.Millis(run.MemberRebalanceMillis),
-			HeartbeatInterval: cluster.Millis(heartbeatMillis(run.MemberSessionMillis)),
+			HeartbeatInterval: cluster.Millis(cluster.HeartbeatMillis(run.MemberSessionMillis)),
 		}
 		switch {
 		case lastStatic > 0 && duplicates && i < 2:

@@ -21,11 +21,6 @@ func degradation(s *Set) hooks {
 	if intervalMillis == 0 {
 		return hooks{}
 	}
-	setEnabled := func(value string) kmsg.Request {
-		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-		demotionSwitch.addTo(req, value)
-		return req
-	}
 	const check = "demotion completes and ends"
 	await := func(pending func() string) { s.await(check, cluster.HealLimit, pending) }
 	return hooks{
@@ -35,13 +30,13 @@ func degradation(s *Set) hooks {
 			cluster.Setting("pawl.predict.window.ms", 100),
 			cluster.Setting("pawl.monitor.interval.ms", 100),
 		},
-		prepare: func() { s.configure(setEnabled("true")) },
+		prepare: func() { s.configure(demotionSwitch.request("true")) },
 		verify: func() {
 			if s.Check.Newest().FeatureLevel() == metadata.LevelBase {
 				return
 			}
 			await(func() string { return pendingDemotion(s) })
-			s.command(setEnabled("false"))
+			s.command(demotionSwitch.request("false"))
 			await(func() string {
 				if node := s.Check.Newest().Demoted(); node != metadata.NoNode {
 					return fmt.Sprintf("node %d is demoted although demotion is disabled", node)

@@ -154,12 +154,15 @@ func (s *Set) idle() bool {
 }
 
 func allIdle(clients []backgroundClient) bool {
+	return !slices.ContainsFunc(clients, func(c backgroundClient) bool { return !c.Idle() })
+}
+
+// stop retires some clients, and waits until they are idle.
+func (s *Set) stop(clients []backgroundClient) {
 	for _, c := range clients {
-		if !c.Idle() {
-			return false
-		}
+		c.Retire()
 	}
-	return true
+	s.RunUntil(cluster.HealLimit, func() bool { return allIdle(clients) })
 }
 
 // CompletedSince reports whether every recorded operation begun before an instant has ended.

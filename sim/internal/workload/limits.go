@@ -3,7 +3,6 @@ package workload
 // This file derives the limits of the waits that depend on how much the load has left behind.
 
 import (
-	"log/slog"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker"
@@ -29,12 +28,10 @@ func (s *Set) pollBacklog(period, perItem time.Duration, backlog func() int64, p
 
 // throttleTap is a cluster.Tap that records when the last throttle time that a node has announced ends.
 type throttleTap struct {
+	cluster.NopObserver
 	kernel *kernel.Kernel
 	until  clock.Instant
 }
-
-func (*throttleTap) Stepping(*cluster.Machine, broker.Event) {}
-func (*throttleTap) Logged(*cluster.Machine, []slog.Attr)    {}
 
 func (t *throttleTap) Replied(_ *cluster.Machine, _ broker.Caller, resp wire.Response) {
 	t.until = max(t.until, t.kernel.Now().Add(resp.Mute))

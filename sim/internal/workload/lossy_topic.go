@@ -205,9 +205,5 @@ func (s *Set) mustRejoinAlone(m *cluster.Machine, p *metadata.Partition) bool {
 
 // LossyPartition returns a partition of LossyTopic from the newest metadata.
 func (s *Set) LossyPartition(index int32) (*metadata.Partition, bool) {
-	t, ok := s.Check.Newest().Topic(LossyTopic)
-	if !ok {
-		return nil, false
-	}
-	return s.Check.Newest().Partition(t.ID, index)
+	return cluster.FindPartition(s.Check.Newest(), history.Partition{Topic: LossyTopic, Index: index})
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/kernel"
@@ -82,8 +81,7 @@ func (r *rebalancer) takeTurn() {
 	rng := r.client.Rand
 	pause := kernel.Between(rng, 0, cluster.Millis(r.set.Config.Scaling.PlanMillis))
 	description, req := r.drawRequest(rng)
-	r.client.Describe(description)
-	if resp, _ := r.client.Send(req); kafka.ErrorCode(resp) == 0 {
+	if r.client.Attempt(description, req) {
 		r.set.Count("rebalancer: " + description)
 	}
 	r.client.ScheduleTurn(pause)

@@ -70,9 +70,7 @@ func (r *reconfigurer) takeTurn() {
 	}
 
 	r.client.Describe(fmt.Sprintf("set %s=%s on %v %q", target.Name, value, target.Resource, target.resourceName))
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	target.addTo(req, value)
-	if resp, _ := r.client.Send(req); kafka.ErrorCode(resp) == 0 {
+	if resp, _ := r.client.Send(target.request(value)); kafka.ErrorCode(resp) == 0 {
 		r.set.Count("live setting changed")
 	}
 	r.client.ScheduleTurn(kernel.Between(rng, 0, cluster.Millis(r.set.Config.Search.ReconfigureMillis)))
@@ -124,14 +122,16 @@ func (r *reconfigurer) differingRetention() string {
 // addTo adds a change to a request. An empty value deletes the setting. Resources are matched by name alone,
 // so those of different types in one request must have different names.
 func (t settingTarget) addTo(req *kmsg.IncrementalAlterConfigsRequest, value string) {
-	i := slices.IndexFunc(req.Resources, func(r kmsg.IncrementalAlterConfigsRequestResource) bool { return r.ResourceName == t.resourceName })
-	if i < 0 {
-		i = len(req.Resources)
-		req.Resources = append(req.Resources, kmsg.IncrementalAlterConfigsRequestResource{ResourceType: t.Resource, ResourceName: t.resourceName})
+	change := t.request(value).Resources[0]
+	for i := range req.Resources {
+		if r := &req.Resources[i]; r.ResourceName == t.resourceName {
+			r.Configs = append(r.Configs, change.Configs...)
+			return
+		}
 	}
-	change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: t.Name, Value: &value}
-	if value == "" {
-		change.Op, change.Value = kmsg.IncrementalAlterConfigOpDelete, nil
-	}
-	req.Resources[i].Configs = append(req.Resources[i].Configs, change)
+	req.Resources = append(req.Resources, change)
+}
+
+func (t settingTarget) request(value string) *kmsg.IncrementalAlterConfigsRequest {
+	return kafka.SetConfigRequest(t.Resource, t.resourceName, t.Name, value)
 }

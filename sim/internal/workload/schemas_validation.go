@@ -48,7 +48,7 @@ func (w *schemaWorkload) newProducer(client *schemaclient.Client) *schemaclient.
 func (w *schemaWorkload) scanValidated() {
 	s, p := w.set, schemaclient.Validated.Partition()
 	for offset := record.Offset(0); w.mustServe(); {
-		resp, err := s.request(s.LivenessWaived, kafka.LeaderOf(p), schemaclient.Validated.FetchRequest(offset, 1<<20))
+		resp, err := s.request(s.LivenessWaived, kafka.LeaderOf(p), kafka.FetchRequest(p, offset, 1<<20))
 		if err != nil {
 			return
 		}
@@ -64,21 +64,17 @@ func (w *schemaWorkload) scanValidated() {
 // is corrupt, or that the replication checker rejects.
 func (w *schemaWorkload) checkStoredBatches(offset record.Offset, data []byte) record.Offset {
 	p := schemaclient.Validated.Partition()
-	for {
-		b, rest, err := record.Cut(data)
-		if err != nil {
-			return offset
-		}
+	for b, rest, err := record.Cut(data); err == nil; b, rest, err = record.Cut(rest) {
 		if accepted := w.set.Check.Served(p, b); !accepted {
 			return offset
 		}
-		data = rest
 		if err := checkValidKeys(b); err != nil {
 			w.violate(schemas.CheckInvalidRejected, "%s offset %d: %v", p, b.BaseOffset(), err)
 		}
 		w.load.Count("stored batch checked")
 		offset = b.NextOffset()
 	}
+	return offset
 }
 
 func checkValidKeys(b record.Batch) error {

@@ -124,7 +124,7 @@ func (w *shareWorkload) drawGroups() {
 
 func (w *shareWorkload) settings() []metadata.Config {
 	run := &w.set.Config
-	settings := []metadata.Config{
+	settings := cluster.Settings{
 		cluster.Setting("share.coordinator.state.topic.num.partitions", sharegroup.TopicPartitions),
 		cluster.Setting("share.coordinator.state.topic.replication.factor", run.Replication),
 		cluster.Setting("share.coordinator.state.topic.min.isr", run.MinISR),
@@ -136,15 +136,10 @@ func (w *shareWorkload) settings() []metadata.Config {
 		cluster.Setting("group.share.min.record.lock.duration.ms", 1),
 		cluster.Setting("group.share.min.partition.max.record.locks", 1),
 	}
-	add := func(name string, value, minimum int64) {
-		if value > 0 {
-			settings = append(settings, cluster.Setting(name, max(value, minimum)))
-		}
-	}
-	add("group.share.record.lock.duration.ms", run.Share.LockMillis, 1)
-	add("group.share.delivery.count.limit", run.Share.DeliveryLimit, 2)
-	add("group.share.partition.max.record.locks", run.Share.MaxLocks, 1)
-	add("share.coordinator.append.linger.ms", run.Share.LingerMillis, 1)
+	settings.Add("group.share.record.lock.duration.ms", run.Share.LockMillis, 1)
+	settings.Add("group.share.delivery.count.limit", run.Share.DeliveryLimit, 2)
+	settings.Add("group.share.partition.max.record.locks", run.Share.MaxLocks, 1)
+	settings.Add("share.coordinator.append.linger.ms", run.Share.LingerMillis, 1)
 	return settings
 }
 
@@ -217,7 +212,7 @@ func (w *shareWorkload) verify() {
 	// Many runs are unavailable for most of the load, so new clients continue for a moment.
 	clients := w.startClients()
 	s.RunFor(min(time.Second, cluster.Millis(s.Config.DurationMillis)/3))
-	w.stop(clients)
+	s.stop(clients)
 
 	if s.Config.Share.DeadLetters != noDeadLetters {
 		w.await(w.repairDeadLetters)
@@ -227,7 +222,7 @@ func (w *shareWorkload) verify() {
 		clients = append(clients, w.load.StartDrainer(fmt.Sprint("share-drainer-", i), g))
 	}
 	w.await(w.describeUnfinished)
-	w.stop(clients)
+	s.stop(clients)
 	s.AwaitConvergence()
 	for _, m := range s.Machines {
 		if m.Node != nil {
@@ -245,13 +240,6 @@ func (w *shareWorkload) repairDeadLetters() string {
 	}
 	_, _ = w.set.send(driver.AnyNode, repair) // the metadata shows the result
 	return "the dead-letter topic cannot be repaired"
-}
-
-func (w *shareWorkload) stop(clients []backgroundClient) {
-	for _, c := range clients {
-		c.Retire()
-	}
-	w.set.RunUntil(cluster.HealLimit, func() bool { return allIdle(clients) })
 }
 
 // await waits until pending returns "". Abandoned locks must expire first, and records on their last attempt are

@@ -41,7 +41,7 @@ func streamsGroup(s *Set) hooks {
 	return hooks{
 		settings: []metadata.Config{
 			cluster.Setting("group.streams.session.timeout.ms", run.MemberSessionMillis),
-			cluster.Setting("group.streams.heartbeat.interval.ms", heartbeatMillis(run.MemberSessionMillis)),
+			cluster.Setting("group.streams.heartbeat.interval.ms", cluster.HeartbeatMillis(run.MemberSessionMillis)),
 			cluster.Setting("group.streams.initial.rebalance.delay.ms", run.MemberDelayMillis),
 			cluster.Setting("group.streams.num.standby.replicas", run.Streams.Standbys),
 		},

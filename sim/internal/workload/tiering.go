@@ -39,8 +39,6 @@ func tiering(s *Set) hooks {
 	store := s.AddObjectStore()
 	store.MaxLatency = time.Duration(cfg.StoreMicros) * time.Microsecond
 	store.PageObjects = int(cfg.PageObjects)
-	store.OnPut, store.OnDelete = s.Check.ObjectWritten, s.Check.ObjectDeleted
-	s.Check.Host.ReadObject = store.Peek
 	s.Check.Host.StoreDisturbed = func() bool { return store.DisturbedUntil() > 0 }
 	// With FullCopies, a new replica copies its leader's whole local log, including the uploaded records.
 	s.Check.Host.FollowersSkipUploaded = cfg.FullCopies == 0
@@ -71,23 +69,18 @@ func (w *tieringWorkload) addOwnTopic() kafka.NewTopic {
 
 func (w *tieringWorkload) settings() []metadata.Config {
 	cfg := w.set.Config.Tiering
-	settings := []metadata.Config{
+	settings := cluster.Settings{
 		cluster.Setting("remote.log.manager.task.interval.ms", cmp.Or(w.set.Config.Cleanup.CheckMillis, 200)),
 		cluster.Setting("pawl.remote.sweep.interval.ms", 4000),
 		cluster.Setting("remote.list.offsets.request.timeout.ms", 1000),
 	}
-	add := func(name string, value, minimum int64) {
-		if value > 0 {
-			settings = append(settings, cluster.Setting(name, max(value, minimum)))
-		}
-	}
-	add("pawl.remote.object.bytes", cfg.ObjectBytes, 1)
-	add("pawl.remote.chunk.bytes", cfg.ChunkBytes, 1)
-	add("pawl.remote.cache.bytes", cfg.CacheBytes, 1)
-	add("remote.log.index.file.cache.total.size.bytes", cfg.CacheBytes, 1)
-	add("pawl.remote.manifest.objects", cfg.ManifestObjects, 2)
-	add("remote.log.manager.copy.max.bytes.per.second", cfg.BytesPerSecond, 1)
-	add("remote.log.manager.fetch.max.bytes.per.second", cfg.BytesPerSecond, 1)
+	settings.Add("pawl.remote.object.bytes", cfg.ObjectBytes, 1)
+	settings.Add("pawl.remote.chunk.bytes", cfg.ChunkBytes, 1)
+	settings.Add("pawl.remote.cache.bytes", cfg.CacheBytes, 1)
+	settings.Add("remote.log.index.file.cache.total.size.bytes", cfg.CacheBytes, 1)
+	settings.Add("pawl.remote.manifest.objects", cfg.ManifestObjects, 2)
+	settings.Add("remote.log.manager.copy.max.bytes.per.second", cfg.BytesPerSecond, 1)
+	settings.Add("remote.log.manager.fetch.max.bytes.per.second", cfg.BytesPerSecond, 1)
 	return settings
 }
 

@@ -282,6 +282,6 @@ func (w *tieringWorkload) produce(t keyed.Topic) {
 	s, p := w.set, t.Partition()
 	for i := range 4 {
 		batch := record.NewBuilder().Append(s.Clocks.Now(), []byte("final"), slices.Repeat([]byte{byte(i)}, 100)).Build(record.Options{})
-		_, _ = s.request(s.LivenessWaived, kafka.LeaderOf(p), t.ProduceRequest(batch, time.Second))
+		_, _ = s.request(s.LivenessWaived, kafka.LeaderOf(p), kafka.ProduceRequest(p, batch, time.Second))
 	}
 }

@@ -136,11 +136,7 @@ func (w *txnWorkload) buildBatch(b *record.Builder, options record.Options, rng 
 
 // hasLeader reports whether the newest metadata has a leader for a partition.
 func (s *Set) hasLeader(p history.Partition) bool {
-	topic, ok := s.Check.Newest().Topic(p.Topic)
-	if !ok {
-		return false
-	}
-	partition, ok := s.Check.Newest().Partition(topic.ID, p.Index)
+	partition, ok := cluster.FindPartition(s.Check.Newest(), p)
 	return ok && partition.Leader != metadata.NoNode
 }
 

@@ -58,10 +58,7 @@ func (w *txnWorkload) verify() {
 func (w *txnWorkload) runWithoutFaults() {
 	clients := w.startClients()
 	w.set.RunFor(min(time.Second, cluster.Millis(w.set.Config.DurationMillis)/3))
-	for _, c := range clients {
-		c.Retire()
-	}
-	w.set.RunUntil(cluster.HealLimit, func() bool { return allIdle(clients) })
+	w.set.stop(clients)
 }
 
 // await runs the simulation until pending, which describes what is still outstanding, returns "". If that takes too

@@ -16,7 +16,6 @@ import (
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
-	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
@@ -183,8 +182,10 @@ func (w *trashWorkload) delete(id metadata.TopicID) bool {
 }
 
 func (w *trashWorkload) produce(name string, value []byte) (offset int64, ok bool) {
-	t, batch := keyed.Topic{Name: name}, record.NewBuilder().Append(w.set.Clocks.Now(), nil, value).Build(record.Options{})
-	resp, ok := w.request(kafka.LeaderOf(t.Partition()), name, t.ProduceRequest(batch, w.client.Conns.Timeout/2)).(*kmsg.ProduceResponse)
+	p := history.Partition{Topic: name}
+	batch := record.NewBuilder().Append(w.set.Clocks.Now(), nil, value).Build(record.Options{})
+	req := kafka.ProduceRequest(p, batch, w.client.Conns.Timeout/2)
+	resp, ok := w.request(kafka.LeaderOf(p), name, req).(*kmsg.ProduceResponse)
 	if !ok {
 		return 0, false
 	}
@@ -248,9 +249,7 @@ func (w *trashWorkload) verify() {
 	s.RunUntil(cluster.HealLimit, w.Idle)
 	w.client.Conns.Disconnect()
 
-	off := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	settingTarget{SettingKey: SettingKey{kmsg.ConfigResourceTypeBroker, metadata.TrashRetentionConfig}}.addTo(off, "0")
-	s.command(off)
+	s.command(kafka.SetConfigRequest(kmsg.ConfigResourceTypeBroker, "", metadata.TrashRetentionConfig, "0"))
 	s.await(checkTrashEmpties, cluster.HealLimit+cluster.Millis(s.Config.Trash.RetentionMillis), func() string {
 		for t := range s.Check.Newest().Trash() {
 			return t.TrashRecord(t.Trash).String()

@@ -119,9 +119,7 @@ func (u *upgrader) Happen(kernel.EventType, uint64) {
 // updateFeaturesRequest returns an UpdateFeatures request for a level, and records that the level may now change.
 func (u *upgrader) updateFeaturesRequest(level metadata.FeatureLevel) kmsg.Request {
 	u.requested = true
-	update := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
-	update.Feature = metadata.FeatureName
-	update.MaxVersionLevel = int16(level)
+	update := kmsg.UpdateFeaturesRequestFeatureUpdate{Feature: metadata.FeatureName, MaxVersionLevel: int16(level)}
 	update.UpgradeType = 1 // upgrade
 	if level < metadata.NewestLevel {
 		update.AllowDowngrade = true
@@ -199,30 +197,24 @@ func (s *Set) configure(req kmsg.Request) {
 		s.command(req)
 		return
 	}
-	(&deferredRequest{s, req}).retry()
+	s.sendOnceUpgraded(req)
 }
 
-// deferredRequest is a request that waits for the upgrade.
-type deferredRequest struct {
-	set *Set
-	req kmsg.Request
-}
-
-func (d *deferredRequest) retry() { d.set.Kernel.After(50*time.Millisecond, d, 0, 0) }
-
-// Happen implements kernel.Handler.
-func (d *deferredRequest) Happen(kernel.EventType, uint64) {
-	switch s := d.set; {
-	case s.FaultsEnded:
-	case s.Check.Newest().FeatureLevel() == metadata.LevelBase:
-		d.retry()
-	default:
-		s.Probe.Send(d.req, func(resp kmsg.Response, err error) {
-			if err != nil || len(kafka.ErrorCodes(resp)) > 0 {
-				d.retry()
-				return
-			}
-			s.Count("upgrade: " + kmsg.NameForKey(d.req.Key()) + " accepted")
-		})
-	}
+// sendOnceUpgraded waits for the feature level to rise, and repeats a request until it succeeds or the faults end.
+func (s *Set) sendOnceUpgraded(req kmsg.Request) {
+	schedule.After(s.Kernel, 50*time.Millisecond, func() {
+		switch {
+		case s.FaultsEnded:
+		case s.Check.Newest().FeatureLevel() == metadata.LevelBase:
+			s.sendOnceUpgraded(req)
+		default:
+			s.Probe.Send(req, func(resp kmsg.Response, err error) {
+				if err != nil || len(kafka.ErrorCodes(resp)) > 0 {
+					s.sendOnceUpgraded(req)
+					return
+				}
+				s.Count("upgrade: " + kmsg.NameForKey(req.Key()) + " accepted")
+			})
+		}
+	})
 }

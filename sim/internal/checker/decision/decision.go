@@ -93,13 +93,8 @@ func isAvailable(image metadata.Image, p *metadata.Partition, node metadata.Node
 }
 
 // minus returns the members of a that b lacks, in order.
-func minus(a, b nodes) (rest nodes) {
-	for _, node := range a {
-		if !slices.Contains(b, node) {
-			rest = append(rest, node)
-		}
-	}
-	return rest
+func minus(a, b nodes) nodes {
+	return slices.DeleteFunc(slices.Clone(a), func(node metadata.NodeID) bool { return slices.Contains(b, node) })
 }
 
 func isSubset(a, b nodes) bool { return len(minus(a, b)) == 0 }

@@ -1,7 +1,6 @@
 package decision
 
 import (
-	"log/slog"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -127,9 +126,6 @@ func (o *observer) Replied(m *cluster.Machine, caller broker.Caller, resp wire.R
 		p.leasedAt[from] = m.Now()
 	}
 }
-
-// Logged implements cluster.Tap.
-func (*observer) Logged(*cluster.Machine, []slog.Attr) {}
 
 // applied checks an entry if it follows the newest one. That leaves out snapshots, and the first state of a recovered quorum.
 func (o *observer) applied(m *cluster.Machine, delta metadata.Delta) {

@@ -44,15 +44,11 @@ func (r *requests) record(body kmsg.Request) {
 			}
 		}
 	case *kmsg.ElectLeadersRequest:
-		r.recordElection(req)
-	}
-}
-
-func (r *requests) recordElection(req *kmsg.ElectLeadersRequest) {
-	isPreferred := req.Version == 0 || req.ElectionType == 0
-	if _, namesReplica := wire.GetTag(&req.UnknownTags, wire.TagReplica); namesReplica && !isPreferred {
-		for _, t := range req.Topics {
-			r.unclean[strings.Clone(t.Topic)] = true // the request's buffer is reused
+		isPreferred := req.Version == 0 || req.ElectionType == 0
+		if _, namesReplica := wire.GetTag(&req.UnknownTags, wire.TagReplica); namesReplica && !isPreferred {
+			for _, t := range req.Topics {
+				r.unclean[strings.Clone(t.Topic)] = true // the request's buffer is reused
+			}
 		}
 	}
 }

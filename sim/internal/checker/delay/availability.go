@@ -114,8 +114,17 @@ func (c *checker) checkAvailability(m *cluster.Machine, leader *partition.Glance
 		l.armedAt = min(l.armedAt, now)
 	}
 	l.inspectedAt = now
+	if leader.HighWatermark >= leader.LogEnd {
+		return
+	}
 	key := waitKey{check: checkAvailable, what: "records are not committed", node: m.NodeID(), log: leader.Log}
-	c.advancing(key, int64(leader.HighWatermark), commitGoal(leader), c.roundTrip(), func() clock.Instant { return l.armedAt })
+	w := c.waits[key]
+	if w == nil || leader.HighWatermark >= w.target {
+		w = &wait{since: now, target: commitGoal(leader)}
+		c.waits[key] = w
+	}
+	w.sample = c.samples
+	c.bound(key, w.since, c.roundTrip(), func() clock.Instant { return l.armedAt })
 }
 
 // backoffsEnd returns when the followers of a partition that has just become healthy have stopped backing off.

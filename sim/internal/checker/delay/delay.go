@@ -7,18 +7,15 @@
 // disk delays. Faults elsewhere excuse nothing. In most runs the bound is far below the broker's timers, so a wait
 // that only a timer ends is a violation. Commits have a stricter rule, in availability.go.
 //
-// The checker inspects the cluster at intervals (sample), and passes each wait that it finds to one of two methods:
-//   - advancing, for an offset that must reach a goal;
-//   - bound, for a wait whose start is known.
-//
-// Each takes a time limit and a function, quietSince, that gives the instant from which all that the wait involves is
-// quiet. That function may also call allow, for a longer wait that pawl's design needs. Such an allowance is a named
-// exemption, so sweeps count its uses.
+// The checker inspects the cluster at intervals (sample), and passes each wait that it finds to bound. That takes a
+// time limit and a function, quietSince, that gives the instant from which all that the wait involves is quiet. That
+// function may also call allow, for a longer wait that pawl's design needs. Such an allowance is a named exemption, so
+// sweeps count its uses.
 package delay
 
 import (
 	"fmt"
-	"log/slog"
+	"maps"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker"
@@ -27,6 +24,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 const (
@@ -62,11 +60,11 @@ type waitKey struct {
 	log         storage.LogID
 }
 
-// wait is a condition that has held at every sample since an instant.
+// wait is a leader's wait for its high watermark to reach a target. A new one then starts, for the records since.
 type wait struct {
 	since  clock.Instant
-	target int64 // the offset that must be reached
-	sample int64 // the number of the latest sample at which the condition held
+	target record.Offset
+	sample int64 // the number of the latest sample that found it
 }
 
 // Attach adds the checker to a cluster that has not booted.
@@ -90,9 +88,6 @@ func (c *checker) Starting(m *cluster.Machine, cfg *broker.Config) {
 	c.disturb(m)
 }
 
-// Logged implements cluster.Tap.
-func (*checker) Logged(*cluster.Machine, []slog.Attr) {}
-
 // Stepping implements cluster.Tap. The cluster is inspected before an event, because that may be the timer which
 // ends a needless wait.
 func (c *checker) Stepping(m *cluster.Machine, ev broker.Event) {
@@ -114,7 +109,6 @@ func (c *checker) Stepping(m *cluster.Machine, ev broker.Event) {
 // sample inspects the cluster, and forgets the waits that it no longer finds.
 func (c *checker) sample() {
 	c.samples++
-	c.allowances = c.allowances[:0]
 	c.sampleDisturbances()
 	if c.samples%2 != 0 {
 		return
@@ -125,11 +119,7 @@ func (c *checker) sample() {
 		c.inspectedAt = c.now()
 	}
 	c.checkPendingRequests()
-	for key, w := range c.waits { //pawl:unordered each by itself
-		if w.sample != c.samples {
-			delete(c.waits, key)
-		}
-	}
+	maps.DeleteFunc(c.waits, func(_ waitKey, w *wait) bool { return w.sample != c.samples })
 }
 
 // roundTrip is the bound for one replicated write, including its time in queues.
@@ -139,21 +129,6 @@ func (c *checker) roundTrip() time.Duration {
 
 // withDrift returns the longest simulated time in which a node's clock advances by d.
 func withDrift(d time.Duration) time.Duration { return d * 9 / 8 }
-
-// advancing checks that an offset keeps up with a moving goal, as a high watermark does with the log end. The offset
-// must reach the goal's value from the start of the wait within the limit. A new wait then starts for the present goal.
-func (c *checker) advancing(key waitKey, offset, goal int64, limit time.Duration, quietSince func() clock.Instant) {
-	if offset >= goal {
-		return
-	}
-	w := c.waits[key]
-	if w == nil || offset >= w.target {
-		w = &wait{since: c.Kernel.Now(), target: goal}
-		c.waits[key] = w
-	}
-	w.sample = c.samples
-	c.bound(key, w.since, limit, quietSince)
-}
 
 // bound reports a violation if a wait has exceeded the limit, counted from its start or from quietSince, whichever is
 // later. It reports none once clocks have drifted further than the broker tolerates.

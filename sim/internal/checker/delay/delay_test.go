@@ -152,7 +152,7 @@ func TestFencingOutsideTheISRExcusesAWaitOnlyBriefly(t *testing.T) {
 		b, _ := f.Check.Newest().Broker(f.follower.NodeID())
 		return b.Fenced
 	})
-	quiet := func() clock.Instant { return f.partitionQuiet(f.partition()) }
+	quiet := func() clock.Instant { return f.reachQuiet(f.partition(), f.partition().Leader) }
 	// The wait is checked as the controller applies the fencing, after the leader has, and after the recovery time.
 	for _, elapsed := range []time.Duration{0, changeRecovery / 2, faultRecovery} {
 		f.RunFor(elapsed)
@@ -198,7 +198,7 @@ func TestAFailedResponseExcusesNoLastingCommitDelay(t *testing.T) {
 }
 
 func (f *fixture) checkExcusedOnlyBriefly(t *testing.T) {
-	quiet := func() clock.Instant { return f.partitionQuiet(f.partition()) }
+	quiet := func() clock.Instant { return f.reachQuiet(f.partition(), f.partition().Leader) }
 	for _, elapsed := range []time.Duration{0, 2 * changeRecovery} {
 		f.RunFor(elapsed)
 		f.bound(waitKey{check: "a check", node: 1}, 0, time.Millisecond, quiet)
@@ -219,7 +219,7 @@ func TestRequestFollowsATopicThatLosesItsName(t *testing.T) {
 	pending := f.requests.pending[leader.Index]
 	r := pending[len(pending)-1]
 	r.partitions[0].topic = "gone"
-	if got, want := f.requestQuiet(leader.NodeID(), &r), f.partitionQuiet(f.partition()); got != want {
+	if got, want := f.requestQuiet(leader.NodeID(), &r), f.reachQuiet(f.partition(), f.partition().Leader); got != want {
 		t.Errorf("the request is quiet from %v, but its partition from %v", got, want)
 	}
 	// No node has the request, so it stays pending. The isolated follower excuses that only for a while.

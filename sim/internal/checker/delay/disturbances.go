@@ -229,49 +229,44 @@ func (d *disturbances) quorumQuiet(nodes ...metadata.NodeID) clock.Instant {
 	return quiet
 }
 
-// partitionQuiet returns the time from which a partition and the replicas that a commit waits for are quiet. A partition that cannot
-// commit is not quiet.
-func (d *disturbances) partitionQuiet(p *metadata.Partition) clock.Instant {
-	image := d.cluster.Check.Newest()
-	if p.Leader == metadata.NoNode || len(p.ISR) < image.EffectiveMinISR(p) {
+// reachQuiet returns the time from which a partition, its unfenced replicas and the link from a sender to its leader
+// are quiet. That includes the quorum if the controller may have to add a replica to the ISR or to record its
+// directory. A partition that cannot commit is not quiet.
+func (d *disturbances) reachQuiet(p *metadata.Partition, sender metadata.NodeID) clock.Instant {
+	if p.Leader == metadata.NoNode {
 		return d.notQuiet()
 	}
-	return d.replicasQuiet(p)
-}
-
-// replicasQuiet returns the time from which a partition and its unfenced replicas are quiet. That includes the quorum if the
-// controller may have to add a replica to the ISR or to record its directory.
-func (d *disturbances) replicasQuiet(p *metadata.Partition) clock.Instant {
-	image := d.cluster.Check.Newest()
+	quiet := d.nodesQuiet(sender, p.Leader)
+	if len(p.ISR) < d.cluster.Check.Newest().EffectiveMinISR(p) {
+		return max(quiet, d.notQuiet())
+	}
 	var replicas []metadata.NodeID
 	for _, node := range p.Replicas {
-		if b, ok := image.Broker(node); !ok || b.Fenced {
+		if d.cluster.IsFenced(node) {
 			continue
 		}
 		replicas = append(replicas, node)
 		m := d.cluster.Machine(node)
 		if m.Node == nil {
-			return d.notQuiet()
+			return max(quiet, d.notQuiet())
 		}
 		// The partition is not quiet until every unfenced replica has learned of its latest change.
 		if known, ok := m.Node.Image().Partition(p.Topic, p.Index); !ok || known.Epoch != p.Epoch {
-			return d.notQuiet()
+			return max(quiet, d.notQuiet())
 		}
 	}
 	if until := d.corruptFetches[logOf(p)].pausedUntil; until > 0 {
 		d.allow(exempt.DelayCorruptFetch, until)
 	}
-	quiet := max(d.partitions[logOf(p)], d.nodesQuiet(replicas...))
-	if p.Leader != metadata.NoNode { // a follower may have to reconnect
-		quiet = max(quiet, d.cluster.Machine(p.Leader).SendFailedAt.Add(changeRecovery))
-	}
+	quiet = max(quiet, d.partitions[logOf(p)], d.nodesQuiet(replicas...))
+	quiet = max(quiet, d.cluster.Machine(p.Leader).SendFailedAt.Add(changeRecovery)) // a follower may have to reconnect
 	if len(p.ISR) < len(p.Replicas) || d.cluster.Machines[0].DiskCount() > 1 {
 		quiet = max(quiet, d.quorumQuiet(replicas...))
 	}
 	return quiet
 }
 
-// topicQuiet is partitionQuiet for all partitions of a topic, and covers the links from their leaders to a node.
+// topicQuiet is reachQuiet for all partitions of a topic.
 func (d *disturbances) topicQuiet(name string, node metadata.NodeID) (quiet clock.Instant) {
 	image := d.cluster.Check.Newest()
 	topic, ok := image.Topic(name)
@@ -282,12 +277,4 @@ func (d *disturbances) topicQuiet(name string, node metadata.NodeID) (quiet cloc
 		quiet = max(quiet, d.reachQuiet(p, node))
 	}
 	return quiet
-}
-
-// reachQuiet is partitionQuiet for a node that sends requests to the partition's leader.
-func (d *disturbances) reachQuiet(p *metadata.Partition, node metadata.NodeID) clock.Instant {
-	if p.Leader == metadata.NoNode {
-		return d.notQuiet()
-	}
-	return max(d.partitionQuiet(p), d.nodesQuiet(node, p.Leader))
 }

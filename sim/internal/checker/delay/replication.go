@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // checkCommits bounds the time in which each partition commits.
@@ -88,7 +89,7 @@ func (c *checker) checkPartition(p *metadata.Partition) {
 
 // commitGoal returns the offset that a leader must commit within one round. A fetch ends with its segment, so a burst
 // that fills many small segments takes more rounds.
-func commitGoal(leader *partition.Glance) int64 {
+func commitGoal(leader *partition.Glance) record.Offset {
 	const segmentsPerRound = 4
 	if leader.LogEnd-leader.HighWatermark > segmentsPerRound {
 		count := 0
@@ -97,9 +98,9 @@ func commitGoal(leader *partition.Glance) int64 {
 				continue
 			}
 			if count++; count == segmentsPerRound {
-				return int64(s.Next)
+				return s.Next
 			}
 		}
 	}
-	return int64(leader.LogEnd)
+	return leader.LogEnd
 }

@@ -9,11 +9,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
 // configureTopic sets and deletes a topic config, and checks it on every node.
 func (c *Prober) configureTopic() {
-	c.setAndDeleteConfig(kmsg.ConfigResourceTypeTopic, c.Topic.Name, "delete.retention.ms", func(value string) {
+	c.setAndDeleteConfig(kmsg.ConfigResourceTypeTopic, c.Topic.Name, "delete.retention.ms", "77", func(value string) {
 		for _, n := range c.Nodes {
 			c.awaitConfig(n, kmsg.ConfigResourceTypeTopic, c.Topic.Name, "delete.retention.ms", value, kmsg.ConfigSourceDynamicTopicConfig)
 		}
@@ -23,8 +24,8 @@ func (c *Prober) configureTopic() {
 // configureBroker sets and deletes a config of one broker, and checks that the others do
 // not get it.
 func (c *Prober) configureBroker() {
-	firstNode := c.Nodes[0]
-	c.setAndDeleteConfig(kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(firstNode)), "background.threads", func(value string) {
+	firstNode := strconv.Itoa(int(c.Nodes[0]))
+	c.setAndDeleteConfig(kmsg.ConfigResourceTypeBroker, firstNode, "background.threads", "77", func(value string) {
 		for _, n := range c.Nodes {
 			c.awaitConfig(n, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(n)), "background.threads", value, kmsg.ConfigSourceDynamicBrokerConfig)
 			value = "" // only the first node has the config
@@ -35,7 +36,7 @@ func (c *Prober) configureBroker() {
 // configureBrokerDefault sets and deletes a cluster-wide broker default. Every node must
 // report it both as the default and for itself.
 func (c *Prober) configureBrokerDefault() {
-	c.setAndDeleteConfig(kmsg.ConfigResourceTypeBroker, "", "log.cleaner.threads", func(value string) {
+	c.setAndDeleteConfig(kmsg.ConfigResourceTypeBroker, "", "log.cleaner.threads", "77", func(value string) {
 		for _, n := range c.Nodes {
 			for _, name := range []string{"", strconv.Itoa(int(n))} {
 				c.awaitConfig(n, kmsg.ConfigResourceTypeBroker, name, "log.cleaner.threads", value, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
@@ -44,28 +45,12 @@ func (c *Prober) configureBrokerDefault() {
 	})
 }
 
-// setAndDeleteConfig calls setAndDeleteConfigValue with an arbitrary number as the value.
-func (c *Prober) setAndDeleteConfig(kind kmsg.ConfigResourceType, name, key string, verify func(value string)) {
-	c.setAndDeleteConfigValue(kind, name, key, "77", verify)
-}
-
-// setAndDeleteConfigValue sets a config with IncrementalAlterConfigs and then deletes it. It calls
+// setAndDeleteConfig sets a config with IncrementalAlterConfigs and then deletes it. It calls
 // verify after each change, the second time with "".
-func (c *Prober) setAndDeleteConfigValue(kind kmsg.ConfigResourceType, name, key, newValue string, verify func(value string)) {
+func (c *Prober) setAndDeleteConfig(kind kmsg.ConfigResourceType, name, key, newValue string, verify func(string)) {
 	for _, value := range []string{newValue, ""} {
-		config := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-		config.Name, config.Value = key, &value
-		if value == "" {
-			config.Op, config.Value = kmsg.IncrementalAlterConfigOpDelete, nil
-		}
-		resource := kmsg.NewIncrementalAlterConfigsRequestResource()
-		resource.ResourceType, resource.ResourceName = kind, name
-		resource.Configs = append(resource.Configs, config)
-		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-		req.Resources = append(req.Resources, resource)
-		eventually(c, "set "+key+" to "+value, c.anyBroker, req, func(r *kmsg.IncrementalAlterConfigsResponse) error {
-			return errorFor(r.Resources[0].ErrorCode)
-		})
+		req := kafka.SetConfigRequest(kind, name, key, value)
+		c.expectSuccess("set "+key+" to "+value, c.anyBroker, req)
 		verify(value)
 	}
 }
@@ -84,9 +69,7 @@ func (c *Prober) replaceTopicConfig() {
 		}
 		req := kmsg.NewPtrAlterConfigsRequest()
 		req.Resources = append(req.Resources, resource)
-		eventually(c, "set "+fmt.Sprint(keysToSet)+" and nothing else", c.anyBroker, req, func(r *kmsg.AlterConfigsResponse) error {
-			return errorFor(r.Resources[0].ErrorCode)
-		})
+		c.expectSuccess("set "+fmt.Sprint(keysToSet)+" and nothing else", c.anyBroker, req)
 		for _, key := range keys {
 			value := configs[key]
 			if keysToSet == nil {
@@ -105,11 +88,8 @@ func (c *Prober) replaceTopicConfig() {
 // value if value is empty. It also checks the synonyms, which are the config's values from all sources in
 // order of precedence: none may be listed twice, and the first must be the effective value.
 func (c *Prober) awaitConfig(n metadata.NodeID, kind kmsg.ConfigResourceType, name, key, value string, source kmsg.ConfigSource) {
-	resource := kmsg.NewDescribeConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = kind, name
-	resource.ConfigNames = []string{key}
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.IncludeSynonyms = true
+	resource := kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name, ConfigNames: []string{key}}
+	req := &kmsg.DescribeConfigsRequest{IncludeSynonyms: true}
 	req.Resources = append(req.Resources, resource)
 	want := ""
 	if value != "" {

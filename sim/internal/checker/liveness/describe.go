@@ -194,11 +194,8 @@ func expectEqual(errorCode int16, got, want any) error {
 // Unregister unregisters a stopped broker and checks that no node lists it afterwards.
 func (c *Prober) Unregister(stopped metadata.NodeID) {
 	c.awaitFencedListed(stopped, true)
-	req := kmsg.NewPtrUnregisterBrokerRequest()
-	req.BrokerID = int32(stopped)
-	eventually(c, "unregister a stopped broker", c.anyBroker, req, func(r *kmsg.UnregisterBrokerResponse) error {
-		return errorFor(r.ErrorCode, kerr.BrokerIDNotRegistered)
-	})
+	req := &kmsg.UnregisterBrokerRequest{BrokerID: int32(stopped)}
+	c.expectSuccess("unregister a stopped broker", c.anyBroker, req, kerr.BrokerIDNotRegistered)
 	c.expectRejection("unregistering a broker twice", c.anyBroker, req, kerr.BrokerIDNotRegistered)
 	c.awaitFencedListed(stopped, false)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -11,6 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/client"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
 // offsetsPartition is a partition of an internal topic, which clients must not write to.
@@ -51,13 +53,13 @@ func (c *Prober) checkInvalidRequests() {
 	}{
 		{"creating an existing topic", c.anyBroker, c.Topic.Request(), kerr.TopicAlreadyExists},
 		{"creating a topic with a colliding name", c.anyBroker, colliding.Request(), kerr.InvalidTopicException},
-		{"adding zero partitions", c.anyBroker, &kmsg.CreatePartitionsRequest{TimeoutMillis: 1000,
-			Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: topic, Count: unknown.Index}}}, kerr.InvalidPartitions},
+		{"adding zero partitions", c.anyBroker,
+			kafka.GrowRequest(topic, unknown.Index, time.Second), kerr.InvalidPartitions},
 		{"producing to an unknown partition", c.leader(first), c.produceRequest(unknown, 0), kerr.UnknownTopicOrPartition},
 		{"fetching from an unknown partition", c.leader(first), c.fetchRequest(unknown, 0), kerr.UnknownTopicOrPartition},
 		{"listing offsets of an unknown partition", c.leader(first), client.ListOffset(unknown, client.Latest, -1), kerr.UnknownTopicOrPartition},
-		{"electing a leader of an unknown partition", c.anyBroker, &kmsg.ElectLeadersRequest{TimeoutMillis: 1000,
-			Topics: []kmsg.ElectLeadersRequestTopic{{Topic: topic, Partitions: []int32{unknown.Index}}}}, kerr.UnknownTopicOrPartition},
+		{"electing a leader of an unknown partition", c.anyBroker,
+			kafka.ElectRequest(unknown, kafka.Preferred, time.Second), kerr.UnknownTopicOrPartition},
 		{"fetching beyond the log end", c.leader(first), c.fetchRequest(first, c.endOffsets[0]+1), kerr.OffsetOutOfRange},
 		{"deleting beyond the log end", c.leader(first), deleteRecordsRequest(first, c.endOffsets[0]+1), kerr.OffsetOutOfRange},
 		{"cancelling a nonexistent reassignment", c.anyBroker, &kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: 1000,
@@ -67,8 +69,8 @@ func (c *Prober) checkInvalidRequests() {
 			Members: []kmsg.LeaveGroupRequestMember{{MemberID: "nobody"}}}, kerr.UnknownMemberID},
 		{"producing to an internal topic", c.leader(offsetsPartition), c.produceRequest(offsetsPartition, 0), kerr.InvalidTopicException},
 		{"deleting records of an internal topic", c.leader(offsetsPartition), deleteRecordsRequest(offsetsPartition, 0), kerr.InvalidTopicException},
-		{"adding partitions to the offsets topic", c.anyBroker, &kmsg.CreatePartitionsRequest{TimeoutMillis: 1000,
-			Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: metadata.ConsumerOffsets, Count: 100}}}, kerr.InvalidPartitions},
+		{"adding partitions to the offsets topic", c.anyBroker,
+			kafka.GrowRequest(metadata.ConsumerOffsets, 100, time.Second), kerr.InvalidPartitions},
 	} {
 		c.expectRejection(invalid.what, invalid.to, invalid.req, invalid.wantErr)
 	}

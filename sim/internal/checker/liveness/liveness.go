@@ -22,6 +22,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/client"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -178,3 +179,8 @@ func errorFor(got int16, tolerated ...*kerr.Error) error {
 
 // notYet wraps errNotYet with the actual and the expected value.
 func notYet(got, want any) error { return fmt.Errorf("%w: %v, want %v", errNotYet, got, want) }
+
+// expectSuccess repeats a request until its response has no error code, or a tolerated one.
+func (c *Prober) expectSuccess(what string, to route, req kmsg.Request, tolerated ...*kerr.Error) {
+	eventually(c, what, to, req, func(r kmsg.Response) error { return errorFor(kafka.ErrorCode(r), tolerated...) })
+}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/client"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
 const (
@@ -32,27 +33,21 @@ func (c *Prober) CheckWithoutQuorum(n metadata.NodeID) {
 	topic := c.Topic.Name
 	first := c.partition(0)
 
-	autoCreate := kmsg.NewPtrMetadataRequest()
-	autoCreate.AllowAutoTopicCreation = true
-	autoCreate.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr(topic + ".made")}}
+	autoCreate := kafka.AutoCreateRequest(topic + ".made")
 
-	findCoordinator := kmsg.NewPtrFindCoordinatorRequest()
-	findCoordinator.CoordinatorKey, findCoordinator.CoordinatorKeys = topic, []string{topic}
+	findCoordinator := &kmsg.FindCoordinatorRequest{CoordinatorKey: topic, CoordinatorKeys: []string{topic}}
 
 	createTopic := c.Topic.Request()
 	createTopic.TimeoutMillis = timeoutMillis
 	createTopic.Topics[0].Topic = topic + ".alone"
 
-	deleteTopic := kmsg.NewPtrDeleteTopicsRequest()
+	deleteTopic := kafka.DeleteTopicRequest("nothing")
 	deleteTopic.TimeoutMillis = timeoutMillis
-	deleteTopic.TopicNames = []string{"nothing"}
-	deleteTopic.Topics = []kmsg.DeleteTopicsRequestTopic{{Topic: kmsg.StringPtr("nothing")}}
 
 	produce := c.produceRequest(first, c.endOffsets[0])
 	produce.TimeoutMillis = timeoutMillis
 
-	deleteRecords := deleteRecordsRequest(first, c.endOffsets[0])
-	deleteRecords.TimeoutMillis = timeoutMillis
+	deleteRecords := kafka.DeleteRecordsRequest(first, c.endOffsets[0], requestTimeout)
 	// The DeleteRecords request may take effect, so the replication checker must allow the deletion.
 	c.Watch.Deleting(first, c.endOffsets[0])
 
@@ -60,7 +55,7 @@ func (c *Prober) CheckWithoutQuorum(n metadata.NodeID) {
 		kmsg.NewPtrMetadataRequest(), autoCreate, findCoordinator, client.DescribeQuorum(),
 		kmsg.NewPtrDescribeClusterRequest(), kmsg.NewPtrListGroupsRequest(),
 		createTopic, deleteTopic, deleteRecords, produce,
-		&kmsg.CreatePartitionsRequest{TimeoutMillis: timeoutMillis, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: topic, Count: 100}}},
+		kafka.GrowRequest(topic, 100, requestTimeout),
 		&kmsg.ElectLeadersRequest{TimeoutMillis: timeoutMillis},
 		&kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: timeoutMillis,
 			Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{}}}}},

@@ -3,12 +3,14 @@ package liveness
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/client"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
 // CheckBalancedPlacement checks automatic replica placement. It creates a topic with one partition per node
@@ -19,18 +21,10 @@ func (c *Prober) CheckBalancedPlacement() {
 	req := c.Topic.Request()
 	req.TimeoutMillis = 1000
 	req.Topics[0].NumPartitions = nodes
-	eventually(c, "create a topic with automatic assignment", c.anyBroker, req, func(r *kmsg.CreateTopicsResponse) error {
-		return errorFor(r.Topics[0].ErrorCode, kerr.TopicAlreadyExists)
-	})
-	grow := kmsg.NewPtrCreatePartitionsRequest()
-	grow.TimeoutMillis = 1000
-	grow.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: c.Topic.Name, Count: 2 * nodes}}
-	eventually(c, "add partitions with automatic assignment", c.anyBroker, grow, func(r *kmsg.CreatePartitionsResponse) error {
-		return errorFor(r.Topics[0].ErrorCode, kerr.InvalidPartitions)
-	})
-	describe := kmsg.NewPtrDescribeTopicPartitionsRequest()
-	describe.ResponsePartitionLimit = 100
-	describe.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: c.Topic.Name}}
+	c.expectSuccess("create a topic with automatic assignment", c.anyBroker, req, kerr.TopicAlreadyExists)
+	grow := kafka.GrowRequest(c.Topic.Name, 2*nodes, time.Second)
+	c.expectSuccess("add partitions with automatic assignment", c.anyBroker, grow, kerr.InvalidPartitions)
+	describe := c.describeRequest(100)
 	eventually(c, "replicas are spread", c.anyBroker, describe, func(r *kmsg.DescribeTopicPartitionsResponse) error {
 		got := r.Topics[0].Partitions
 		if r.Topics[0].ErrorCode != 0 || len(got) < int(2*nodes) {
@@ -111,9 +105,7 @@ func (c *Prober) CheckSmallTopicPlacement() {
 		remove.TopicNames = append(remove.TopicNames, t.Name)
 		describe.Topics = append(describe.Topics, kmsg.DescribeTopicPartitionsRequestTopic{Topic: t.Name})
 	}
-	eventually(c, "create small topics", c.anyBroker, create, func(r *kmsg.CreateTopicsResponse) error {
-		return errorFor(r.Topics[0].ErrorCode, kerr.TopicAlreadyExists)
-	})
+	c.expectSuccess("create small topics", c.anyBroker, create, kerr.TopicAlreadyExists)
 	eventually(c, "small topics are spread", c.anyBroker, describe, func(r *kmsg.DescribeTopicPartitionsResponse) error {
 		var brokers []int32
 		for _, t := range r.Topics {
@@ -127,7 +119,5 @@ func (c *Prober) CheckSmallTopicPlacement() {
 		}
 		return nil
 	})
-	eventually(c, "delete small topics", c.anyBroker, remove, func(r *kmsg.DeleteTopicsResponse) error {
-		return errorFor(r.Topics[0].ErrorCode, kerr.UnknownTopicOrPartition)
-	})
+	c.expectSuccess("delete small topics", c.anyBroker, remove, kerr.UnknownTopicOrPartition)
 }

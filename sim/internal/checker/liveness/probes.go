@@ -3,6 +3,7 @@ package liveness
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -10,7 +11,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/client"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/workloads"
 )
 
 // RunRandomProbes adds a partition to the topic, writes to every partition, and then runs a random
@@ -59,15 +62,10 @@ func (c *Prober) CheckGroupOffsets() {
 
 // addPartition adds a partition with a manual replica assignment, and waits until every node reports it.
 func (c *Prober) addPartition() {
-	topic := kmsg.NewCreatePartitionsRequestTopic()
 	replicas := c.assignNextPartition()
-	topic.Assignment = []kmsg.CreatePartitionsRequestTopicAssignment{{Replicas: replicas}}
-	topic.Topic, topic.Count = c.Topic.Name, int32(len(c.assignment))
-	req := kmsg.NewPtrCreatePartitionsRequest()
-	req.TimeoutMillis, req.Topics = 1000, append(req.Topics, topic)
-	eventually(c, "add a partition", c.anyBroker, req, func(r *kmsg.CreatePartitionsResponse) error {
-		return errorFor(r.Topics[0].ErrorCode, kerr.InvalidPartitions)
-	})
+	req := kafka.GrowRequest(c.Topic.Name, int32(len(c.assignment)), time.Second)
+	req.Topics[0].Assignment = []kmsg.CreatePartitionsRequestTopicAssignment{{Replicas: replicas}}
+	c.expectSuccess("add a partition", c.anyBroker, req, kerr.InvalidPartitions)
 	c.AwaitAssignment()
 }
 
@@ -100,22 +98,13 @@ func (c *Prober) DeleteRecords() {
 	c.Watch.Deleting(c.partition(0), start)
 	eventually(c, "delete records", c.leader(c.partition(0)), deleteRecordsRequest(c.partition(0), start), func(r *kmsg.DeleteRecordsResponse) error {
 		got := &r.Topics[0].Partitions[0]
-		if got.ErrorCode == 0 && got.LowWatermark != int64(start) {
-			return notYet(got.LowWatermark, start)
-		}
-		return errorFor(got.ErrorCode)
+		return expectEqual(got.ErrorCode, got.LowWatermark, int64(start))
 	})
 	c.AwaitOffset(c.partition(0), client.Earliest, start)
 }
 
 func deleteRecordsRequest(p history.Partition, below record.Offset) *kmsg.DeleteRecordsRequest {
-	part := kmsg.NewDeleteRecordsRequestTopicPartition()
-	part.Partition, part.Offset = p.Index, int64(below)
-	topic := kmsg.NewDeleteRecordsRequestTopic()
-	topic.Topic, topic.Partitions = p.Topic, append(topic.Partitions, part)
-	req := kmsg.NewPtrDeleteRecordsRequest()
-	req.TimeoutMillis, req.Topics = 1000, append(req.Topics, topic)
-	return req
+	return kafka.DeleteRecordsRequest(p, below, time.Second)
 }
 
 // reassignLastPartition gives the last partition other replicas, or the same ones in
@@ -148,22 +137,13 @@ func (c *Prober) CheckCancelledReassignment(down metadata.NodeID) {
 
 // reassign sets the target replicas of partition i. Nil cancels its reassignment.
 func (c *Prober) reassign(i int, target []int32) {
-	part := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
-	part.Partition, part.Replicas = int32(i), target
-	topic := kmsg.NewAlterPartitionAssignmentsRequestTopic()
-	topic.Topic, topic.Partitions = c.Topic.Name, append(topic.Partitions, part)
-	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-	req.TimeoutMillis, req.Topics = 1000, append(req.Topics, topic)
+	req := kafka.ReassignRequest(c.partition(i), nil, time.Second)
+	req.Topics[0].Partitions[0].Replicas = target
 	var tolerated []*kerr.Error
 	if target == nil {
 		tolerated = append(tolerated, kerr.NoReassignmentInProgress)
 	}
-	eventually(c, fmt.Sprintf("reassign a partition to %v", target), c.anyBroker, req, func(r *kmsg.AlterPartitionAssignmentsResponse) error {
-		if r.ErrorCode != 0 {
-			return errorFor(r.ErrorCode)
-		}
-		return errorFor(r.Topics[0].Partitions[0].ErrorCode, tolerated...)
-	})
+	c.expectSuccess(fmt.Sprintf("reassign a partition to %v", target), c.anyBroker, req, tolerated...)
 }
 
 // awaitReassignment waits until every node lists the expected reassignment of partition i,
@@ -188,16 +168,8 @@ func (c *Prober) awaitReassignment(i int, expected string) {
 // electPreferredLeader elects the first replica of the last partition, and checks that a
 // second election is rejected.
 func (c *Prober) electPreferredLeader() {
-	topic := kmsg.NewElectLeadersRequestTopic()
-	topic.Topic, topic.Partitions = c.Topic.Name, []int32{int32(len(c.assignment) - 1)}
-	req := kmsg.NewPtrElectLeadersRequest()
-	req.TimeoutMillis, req.Topics = 1000, append(req.Topics, topic)
-	eventually(c, "elect a leader", c.anyBroker, req, func(r *kmsg.ElectLeadersResponse) error {
-		if r.ErrorCode != 0 {
-			return errorFor(r.ErrorCode)
-		}
-		return errorFor(r.Topics[0].Partitions[0].ErrorCode, kerr.ElectionNotNeeded)
-	})
+	req := kafka.ElectRequest(c.partition(len(c.assignment)-1), kafka.Preferred, time.Second)
+	c.expectSuccess("elect a leader", c.anyBroker, req, kerr.ElectionNotNeeded)
 	c.AwaitAssignment()
 	c.expectRejection("electing the current leader", c.anyBroker, req, kerr.ElectionNotNeeded)
 }
@@ -205,25 +177,7 @@ func (c *Prober) electPreferredLeader() {
 // Commit commits the end offset of each partition for the probe's group, and fetches that
 // of partition 0.
 func (c *Prober) Commit() {
-	topic := kmsg.NewOffsetCommitRequestTopic()
-	topic.Topic = c.Topic.Name
-	for i, end := range c.endOffsets {
-		part := kmsg.NewOffsetCommitRequestTopicPartition()
-		part.Partition, part.Offset = int32(i), int64(end)
-		topic.Partitions = append(topic.Partitions, part)
-	}
-	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group = c.group()
-	req.Generation = -1
-	req.Topics = append(req.Topics, topic)
-	eventually(c, "commit offsets", c.coordinator, req, func(r *kmsg.OffsetCommitResponse) error {
-		for _, p := range r.Topics[0].Partitions {
-			if p.ErrorCode != 0 {
-				return errorFor(p.ErrorCode)
-			}
-		}
-		return nil
-	})
+	c.expectSuccess("commit offsets", c.coordinator, kafka.CommitAllRequest(c.group(), c.Topic.Name, c.endOffsets))
 	c.awaitCommitted(0, int64(c.endOffsets[0]))
 }
 
@@ -242,11 +196,8 @@ func (c *Prober) awaitCommitted(i int32, offset int64) {
 
 // awaitAllCommitted waits until an OffsetFetch for all topics returns the end offsets.
 func (c *Prober) awaitAllCommitted() {
-	req := kmsg.NewPtrOffsetFetchRequest()
-	req.Group = c.group()
-	group := kmsg.NewOffsetFetchRequestGroup()
-	group.Group, group.MemberEpoch = c.group(), -1
-	req.Groups = append(req.Groups, group)
+	req := kafka.OffsetFetchRequest(c.group(), c.partition(0))
+	req.Topics, req.Groups[0].Topics = nil, nil // all topics
 	eventually(c, "fetch all committed offsets", c.coordinator, req, func(r *kmsg.OffsetFetchResponse) error {
 		// Older versions list the topics directly, and newer ones by group.
 		errorCode := r.ErrorCode
@@ -273,22 +224,12 @@ func (c *Prober) awaitAllCommitted() {
 
 // deleteGroup deletes one committed offset of the group, and then the group.
 func (c *Prober) deleteGroup() {
-	req := kmsg.NewPtrOffsetDeleteRequest()
-	req.Group = c.group()
-	req.Topics = []kmsg.OffsetDeleteRequestTopic{{Topic: c.Topic.Name, Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{Partition: 0}}}}
-	eventually(c, "delete an offset", c.coordinator, req, func(r *kmsg.OffsetDeleteResponse) error {
-		if r.ErrorCode != 0 {
-			return errorFor(r.ErrorCode)
-		}
-		return errorFor(r.Topics[0].Partitions[0].ErrorCode)
-	})
+	req := kafka.DeleteCommittedRequest(workloads.DeleteCommitted{Group: c.group(), Partition: c.partition(0)})
+	c.expectSuccess("delete an offset", c.coordinator, req)
 	c.awaitCommitted(0, -1)
 	c.awaitGroupListed(true)
-	deleteGroups := kmsg.NewPtrDeleteGroupsRequest()
-	deleteGroups.Groups = []string{c.group()}
-	eventually(c, "delete a group", c.coordinator, deleteGroups, func(r *kmsg.DeleteGroupsResponse) error {
-		return errorFor(r.Groups[0].ErrorCode, kerr.GroupIDNotFound)
-	})
+	deleteGroups := kafka.DeleteCommittedRequest(workloads.DeleteCommitted{Group: c.group(), Whole: true})
+	c.expectSuccess("delete a group", c.coordinator, deleteGroups, kerr.GroupIDNotFound)
 	c.expectRejection("deleting a deleted group", c.coordinator, deleteGroups, kerr.GroupIDNotFound)
 	c.awaitGroupListed(false)
 }
@@ -297,9 +238,6 @@ func (c *Prober) deleteGroup() {
 func (c *Prober) awaitGroupListed(listed bool) {
 	eventually(c, "groups are listed", c.coordinator, kmsg.NewPtrListGroupsRequest(), func(r *kmsg.ListGroupsResponse) error {
 		got := slices.ContainsFunc(r.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return g.Group == c.group() })
-		if r.ErrorCode == 0 && got != listed {
-			return notYet(got, listed)
-		}
-		return errorFor(r.ErrorCode)
+		return expectEqual(r.ErrorCode, got, listed)
 	})
 }

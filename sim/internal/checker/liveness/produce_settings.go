@@ -16,7 +16,7 @@ func (c *Prober) WriteWithConfig(kind kmsg.ConfigResourceType, key, value string
 		name, source = c.Topic.Name, kmsg.ConfigSourceDynamicTopicConfig
 	}
 	// The callback runs twice: with the value after it is set, and with "" after it is deleted.
-	c.setAndDeleteConfigValue(kind, name, key, value, func(value string) {
+	c.setAndDeleteConfig(kind, name, key, value, func(value string) {
 		for _, n := range c.Nodes {
 			c.awaitConfig(n, kind, name, key, value, source)
 		}

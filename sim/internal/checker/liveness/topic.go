@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/client"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -34,14 +36,10 @@ func (c *Prober) CreateTopic() {
 	req.TimeoutMillis = 1000
 	topic.NumPartitions, topic.ReplicationFactor = -1, -1
 	for i := range c.Topic.Partitions {
-		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-		a.Partition = i
-		a.Replicas = c.assignNextPartition()
+		a := kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: i, Replicas: c.assignNextPartition()}
 		topic.ReplicaAssignment = append(topic.ReplicaAssignment, a)
 	}
-	eventually(c, "create a topic with a manual assignment", c.anyBroker, req, func(r *kmsg.CreateTopicsResponse) error {
-		return errorFor(r.Topics[0].ErrorCode, kerr.TopicAlreadyExists)
-	})
+	c.expectSuccess("create a topic with a manual assignment", c.anyBroker, req, kerr.TopicAlreadyExists)
 	c.AwaitAssignment()
 	initProducerID := kmsg.NewPtrInitProducerIDRequest()
 	eventually(c, "a producer id", c.anyBroker, initProducerID, func(r *kmsg.InitProducerIDResponse) error {
@@ -53,10 +51,7 @@ func (c *Prober) CreateTopic() {
 // CheckAutoCreate auto-creates the topic with a Metadata request, waits until its partitions have
 // leaders, and deletes it.
 func (c *Prober) CheckAutoCreate() {
-	topic := kmsg.NewMetadataRequestTopic()
-	topic.Topic = kmsg.StringPtr(c.Topic.Name)
-	req := kmsg.NewPtrMetadataRequest()
-	req.AllowAutoTopicCreation, req.Topics = true, append(req.Topics, topic)
+	req := kafka.AutoCreateRequest(c.Topic.Name)
 	eventually(c, "auto-create a topic", c.anyBroker, req, func(r *kmsg.MetadataResponse) error {
 		t := &r.Topics[0]
 		for i := range t.Partitions {
@@ -72,9 +67,7 @@ func (c *Prober) CheckAutoCreate() {
 // AwaitAssignment waits until every node reports the expected replicas for each partition, all of them in sync
 // and the first as the leader. It stores the reported leader epochs in c.leaderEpochs.
 func (c *Prober) AwaitAssignment() {
-	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
-	req.ResponsePartitionLimit = 100
-	req.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: c.Topic.Name}}
+	req := c.describeRequest(100)
 	for _, n := range c.Nodes {
 		eventually(c, "replicas match the assignment", c.node(n), req, func(r *kmsg.DescribeTopicPartitionsResponse) error {
 			got := r.Topics[0].Partitions
@@ -95,26 +88,17 @@ func (c *Prober) AwaitAssignment() {
 // DeleteTopic deletes the topic and waits until no node knows it. It first leaves a fetch waiting on the topic,
 // which the deletion must complete.
 func (c *Prober) DeleteTopic() {
-	name := c.Topic.Name
 	if len(c.endOffsets) > 0 {
 		c.startWaitingFetch(c.partition(0), c.endOffsets[0])
 	}
-	req := kmsg.NewPtrDeleteTopicsRequest()
-	req.TimeoutMillis, req.TopicNames = 1000, []string{name}
-	req.Topics = []kmsg.DeleteTopicsRequestTopic{{Topic: &name}}
-	eventually(c, "delete a topic", c.anyBroker, req, func(r *kmsg.DeleteTopicsResponse) error {
-		return errorFor(r.Topics[0].ErrorCode, kerr.UnknownTopicOrPartition)
-	})
+	req := kafka.DeleteTopicRequest(c.Topic.Name)
+	req.TimeoutMillis = 1000
+	c.expectSuccess("delete a topic", c.anyBroker, req, kerr.UnknownTopicOrPartition)
 	c.expectRejection("deleting a deleted topic", c.anyBroker, req, kerr.UnknownTopicOrPartition)
-	describe := kmsg.NewPtrDescribeTopicPartitionsRequest()
-	describe.ResponsePartitionLimit = 1
-	describe.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: name}}
+	describe := c.describeRequest(1)
 	for _, n := range c.Nodes {
 		eventually(c, "a deleted topic is unknown", c.node(n), describe, func(r *kmsg.DescribeTopicPartitionsResponse) error {
-			if got := r.Topics[0].ErrorCode; got != kerr.UnknownTopicOrPartition.Code {
-				return notYet(got, kerr.UnknownTopicOrPartition.Code)
-			}
-			return nil
+			return expectEqual(0, r.Topics[0].ErrorCode, kerr.UnknownTopicOrPartition.Code)
 		})
 	}
 }
@@ -143,9 +127,7 @@ func (c *Prober) renewProducer() {
 // appendTo appends the next batch to partition i. The caller must advance c.endOffsets[i].
 func (c *Prober) appendTo(i int) {
 	p := c.partition(i)
-	eventually(c, "append to "+p.String(), c.leader(p), c.produceRequest(p, c.endOffsets[i]), func(r *kmsg.ProduceResponse) error {
-		return errorFor(r.Topics[0].Partitions[0].ErrorCode)
-	})
+	c.expectSuccess("append to "+p.String(), c.leader(p), c.produceRequest(p, c.endOffsets[i]))
 }
 
 // produceRequest builds the batch that belongs at an offset. The probe is the only
@@ -157,33 +139,14 @@ func (c *Prober) produceRequest(p history.Partition, offset record.Offset) *kmsg
 	}
 	producer := c.producer
 	producer.BaseSequence = record.Sequence(offset)
-	part := kmsg.NewProduceRequestTopicPartition()
-	part.Partition, part.Records = p.Index, b.Build(record.Options{Producer: &producer})
-	topic := kmsg.NewProduceRequestTopic()
-	topic.Topic, topic.Partitions = p.Topic, append(topic.Partitions, part)
-	req := kmsg.NewPtrProduceRequest()
-	req.Acks = -1
-	req.TimeoutMillis = 1000
-	req.Topics = append(req.Topics, topic)
-	return req
+	return kafka.ProduceRequest(p, b.Build(record.Options{Producer: &producer}), time.Second)
 }
 
 // fetchRequest builds a consumer's fetch of one partition, without a session or a leader epoch. It waits
 // up to 100 ms for data.
 func (c *Prober) fetchRequest(p history.Partition, from record.Offset) *kmsg.FetchRequest {
-	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition = p.Index
-	part.FetchOffset = int64(from)
-	part.PartitionMaxBytes = 1 << 20
-	part.CurrentLeaderEpoch = -1
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.Partitions = p.Topic, append(topic.Partitions, part)
-	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID = -1
-	req.MaxWaitMillis = 100
-	req.MinBytes, req.MaxBytes = 1, 1<<20
-	req.SessionEpoch = -1
-	req.Topics = append(req.Topics, topic)
+	req := kafka.FetchRequest(p, from, 1<<20)
+	req.MinBytes, req.MaxWaitMillis = 1, 100
 	return req
 }
 
@@ -217,9 +180,11 @@ func (c *Prober) AwaitOffset(p history.Partition, timestamp record.Timestamp, of
 	description := "the offset of " + strconv.Itoa(int(timestamp)) + " in " + p.String()
 	eventually(c, description, c.leader(p), client.ListOffset(p, timestamp, -1), func(r *kmsg.ListOffsetsResponse) error {
 		got := &r.Topics[0].Partitions[0]
-		if got.ErrorCode == 0 && got.Offset != int64(offset) {
-			return notYet(got.Offset, offset)
-		}
-		return errorFor(got.ErrorCode)
+		return expectEqual(got.ErrorCode, got.Offset, int64(offset))
 	})
+}
+
+func (c *Prober) describeRequest(maxPartitions int32) kmsg.Request {
+	topics := []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: c.Topic.Name}}
+	return &kmsg.DescribeTopicPartitionsRequest{Topics: topics, ResponsePartitionLimit: maxPartitions}
 }

@@ -25,22 +25,17 @@ func (c *Prober) RemoveAndAddVoter() {
 	}
 	i := c.Kernel.Stream("revote").IntN(len(voters))
 	v := voters[i]
-	remove := kmsg.NewPtrRemoveRaftVoterRequest()
-	remove.VoterID, remove.VoterDirectoryID = v.node, v.directory
+	remove := &kmsg.RemoveRaftVoterRequest{VoterID: v.node, VoterDirectoryID: v.directory}
 	wrongCluster := *remove
 	wrongCluster.ClusterID = kmsg.StringPtr("another")
 	c.expectRejection("removing a voter of another cluster", c.anyBroker, &wrongCluster, kerr.InconsistentClusterID)
-	eventually(c, "remove a voter", c.anyBroker, remove, func(r *kmsg.RemoveRaftVoterResponse) error {
-		return errorFor(r.ErrorCode, kerr.VoterNotFound)
-	})
+	c.expectSuccess("remove a voter", c.anyBroker, remove, kerr.VoterNotFound)
 	c.requireVoters(slices.Delete(slices.Clone(voters), i, i+1))
 	c.expectRejection("removing a non-voter", c.anyBroker, remove, kerr.VoterNotFound)
 	add := kmsg.NewPtrAddRaftVoterRequest()
 	add.TimeoutMillis = 1000
 	add.VoterID, add.VoterDirectoryID = v.node, v.directory
-	eventually(c, "add a voter", c.anyBroker, add, func(r *kmsg.AddRaftVoterResponse) error {
-		return errorFor(r.ErrorCode, kerr.DuplicateVoter)
-	})
+	c.expectSuccess("add a voter", c.anyBroker, add, kerr.DuplicateVoter)
 	c.requireVoters(voters)
 	c.expectRejection("adding a duplicate voter", c.anyBroker, add, kerr.DuplicateVoter)
 }

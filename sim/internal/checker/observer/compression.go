@@ -1,12 +1,10 @@
 package observer
 
 import (
-	"log/slog"
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -19,8 +17,6 @@ func newCompressionChecker(b base) compressionChecker {
 	b.Taps = append(b.Taps, compressionChecker{b})
 	return compressionChecker{b}
 }
-
-func (compressionChecker) Replied(*cluster.Machine, broker.Caller, wire.Response) {}
 
 // Stepping checks the batches of a completed append against the cluster's compression.type. It runs
 // before the node handles the result, because the node then releases their memory. It skips a follower's
@@ -51,6 +47,3 @@ func (c compressionChecker) Stepping(m *cluster.Machine, ev broker.Event) {
 		}
 	}
 }
-
-// Logged implements cluster.Tap.
-func (compressionChecker) Logged(*cluster.Machine, []slog.Attr) {}

@@ -2,6 +2,7 @@ package schemas
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -58,10 +59,7 @@ func compatible(level string, added Schema, live []Schema) bool {
 		live = live[max(len(live)-1, 0):]
 	}
 	backward, forward := direction == "BACKWARD" || direction == "FULL", direction == "FORWARD" || direction == "FULL"
-	for _, old := range live {
-		if backward && !added.reads(old) || forward && !old.reads(added) {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(live, func(old Schema) bool {
+		return backward && !added.reads(old) || forward && !old.reads(added)
+	})
 }

@@ -2,7 +2,6 @@ package share
 
 import (
 	"fmt"
-	"log/slog"
 	"strconv"
 	"time"
 
@@ -242,9 +241,6 @@ func (o *Observer) Replied(m *cluster.Machine, caller broker.Caller, resp wire.R
 	}
 	o.responses = append(o.responses, r)
 }
-
-// Logged implements cluster.Tap.
-func (*Observer) Logged(*cluster.Machine, []slog.Attr) {}
 
 // CheckCoordinator checks those of a node's shards of __share_group_state whose logs are wholly committed.
 func (o *Observer) CheckCoordinator(m *cluster.Machine) {

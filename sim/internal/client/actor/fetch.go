@@ -3,6 +3,7 @@ package actor
 import (
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -97,25 +98,19 @@ func (a *Actor) appendRecords(op workloads.Read, b record.Batch, result *workloa
 		result.Records = append(result.Records, history.Record{Offset: history.Offset(b.BaseOffset()), Value: MarkerValue(b)})
 		return nil
 	}
-	payload := b.Payload()
-	if b.Codec() != 0 {
-		const maxPayloadBytes = 16 << 20
-		var err error
-		if payload, err = codec.Decompress(b.Codec(), payload, maxPayloadBytes); err != nil {
+	for rec, err := range codec.Records(b, math.MaxInt32) {
+		if err != nil {
 			return err
 		}
-	}
-	return record.Walk(payload, b.Count(), func(rec record.Record) error {
-		offset := history.Offset(b.BaseOffset()) + history.Offset(rec.OffsetDelta)
 		v, err := workloads.ParsePayload(rec.Value)
 		if err != nil {
-			return fmt.Errorf("offset %d: %w", offset, err)
+			return fmt.Errorf("offset %d: %w", rec.Offset, err)
 		}
-		if offset >= op.From {
+		if offset := history.Offset(rec.Offset); offset >= op.From {
 			result.Records = append(result.Records, history.Record{Offset: offset, Value: v})
 		}
-		return nil
-	})
+	}
+	return nil
 }
 
 // MarkerValue returns the value that stands for a transaction marker in a history. It encodes the offset and the outcome.

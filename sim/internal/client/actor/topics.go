@@ -28,25 +28,6 @@ func (a *Actor) setConfig(op workloads.SetConfig) workloads.Result {
 	return a.changeTopic(kafka.AlterConfigsRequest(topicResource, op.Topic, configs), kafka.CodeUnknownTopic)
 }
 
-// topicErrorCode returns the error code of a topic change, or false if the response is not about exactly one topic.
-func topicErrorCode(resp kmsg.Response) (code int16, ok bool) {
-	switch r := resp.(type) {
-	case *kmsg.CreateTopicsResponse:
-		if len(r.Topics) == 1 {
-			return r.Topics[0].ErrorCode, true
-		}
-	case *kmsg.DeleteTopicsResponse:
-		if len(r.Topics) == 1 {
-			return r.Topics[0].ErrorCode, true
-		}
-	case *kmsg.IncrementalAlterConfigsResponse:
-		if len(r.Resources) == 1 {
-			return r.Resources[0].ErrorCode, true
-		}
-	}
-	return 0, false
-}
-
 // changeTopic sends a topic change to a random node, which the history records.
 //
 // The history records whether the topic existed before the operation (Result.There). noEffectCode is the error that
@@ -59,8 +40,8 @@ func (a *Actor) changeTopic(req kmsg.Request, noEffectCode int16) workloads.Resu
 	if err != nil {
 		return unanswered(err)
 	}
-	errorCode, ok := topicErrorCode(resp)
-	if !ok {
+	errorCode := kafka.ErrorCode(resp)
+	if r, ok := resp.(*kmsg.DeleteTopicsResponse); ok && len(r.Topics) != 1 { // the session checks the other APIs
 		a.client.Conns.Violate("response does not match the requested topics")
 	}
 	switch {
@@ -88,8 +69,7 @@ func (a *Actor) responseSource(node int) int32 {
 // getConfig reads a topic's token from a random node. The token is 0 if the topic does not exist. op.Now
 // demands that the response is not stale.
 func (a *Actor) getConfig(op workloads.GetConfig) workloads.Result {
-	resource := kmsg.NewDescribeConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = topicResource, op.Topic
+	resource := kmsg.DescribeConfigsRequestResource{ResourceType: topicResource, ResourceName: op.Topic}
 	resource.ConfigNames = []string{workloads.TokenConfig}
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Resources = append(req.Resources, resource)

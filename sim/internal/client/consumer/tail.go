@@ -23,7 +23,6 @@ var errDeleted = errors.New("deleted before the fetch was sent")
 // time at which the run's schedule lets it act. What it reads is checked by the Watcher, and is not part of
 // the history that is checked for linearizability.
 type Tail struct {
-	k              *kernel.Kernel
 	cluster        *kafka.Cluster
 	watcher        kafka.Watcher
 	cfg            kafka.Config
@@ -49,10 +48,10 @@ type Tail struct {
 }
 
 // NewTail starts a consumer.
-func NewTail(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, topic string, partitions int,
+func NewTail(c *kafka.Cluster, turns *schedule.Turns, topic string, partitions int,
 	watcher kafka.Watcher, cfg kafka.Config) *Tail {
 	t := &Tail{
-		k: k, cluster: c, watcher: watcher, cfg: cfg, turns: turns, rng: turns.Random(), topic: topic,
+		cluster: c, watcher: watcher, cfg: cfg, turns: turns, rng: turns.Random(), topic: topic,
 		positions:      make([]record.Offset, partitions),
 		highWatermarks: make([]record.Offset, partitions),
 		knownStarts:    make([]record.Offset, partitions),
@@ -185,10 +184,7 @@ func (t *Tail) fetch() {
 // fetchWithoutSession is kafka.Fetcher.Fetch for a full fetch that opens no session.
 func (t *Tail) fetchWithoutSession(node int, req *kmsg.FetchRequest, want []kmsg.FetchRequestTopicPartition,
 	handleResponse func([]kmsg.FetchResponseTopicPartition, error)) {
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.Partitions = t.topic, want
-	req.SessionEpoch = -1
-	req.Topics = append(req.Topics, topic)
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: t.topic, Partitions: want}}
 	t.cluster.SendToNode(node, req, func(resp kmsg.Response, err error) {
 		if err != nil || len(resp.(*kmsg.FetchResponse).Topics) == 0 {
 			handleResponse(nil, err)
@@ -201,7 +197,6 @@ func (t *Tail) fetchWithoutSession(node int, req *kmsg.FetchRequest, want []kmsg
 // drawFetchRequest returns a Fetch request with random wait and size limits, and no partitions yet.
 func (t *Tail) drawFetchRequest() *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID = -1
 	req.MaxWaitMillis = int32(t.rng.IntN(100))
 	if !t.catchingUp && t.rng.IntN(8) == 0 {
 		req.MaxWaitMillis = 500 // Kafka's default
@@ -247,7 +242,6 @@ func (t *Tail) fetchPartitions(first, node int, useSession, toLeader bool) (want
 		if t.catchingUp {
 			part.PartitionMaxBytes = 1 << 20
 		}
-		part.CurrentLeaderEpoch = -1
 		if useSession {
 			t.reuseSessionParameters(node, &part)
 		}
@@ -374,11 +368,7 @@ func (t *Tail) partition(i int) history.Partition {
 // requestMetadata requests and checks the topic's metadata. It then validates the position of a random partition
 // with OffsetForLeaderEpoch.
 func (t *Tail) requestMetadata() {
-	req := kmsg.NewPtrMetadataRequest()
-	req.AllowAutoTopicCreation = true // the topic exists
-	topic := kmsg.NewMetadataRequestTopic()
-	topic.Topic = kmsg.StringPtr(t.topic)
-	req.Topics = append(req.Topics, topic)
+	req := kafka.AutoCreateRequest(t.topic) // the topic exists
 	t.cluster.Send(req, func(resp kmsg.Response, err error) {
 		t.scheduleTurn()
 		if err != nil {

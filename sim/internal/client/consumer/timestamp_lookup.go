@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -19,13 +20,9 @@ func (index *timestampIndex) add(b record.Batch) error {
 	if b.BaseOffset() != record.Offset(len(*index)) {
 		return nil
 	}
-	payload := b.Payload()
-	if b.Codec() != 0 {
-		const maxPayloadBytes = 16 << 20
-		var err error
-		if payload, err = codec.Decompress(b.Codec(), payload, maxPayloadBytes); err != nil {
-			return err
-		}
+	payload, err := codec.Decompress(b.Codec(), b.Payload(), math.MaxInt32)
+	if err != nil {
+		return err
 	}
 	return record.Walk(payload, b.Count(), func(r record.Record) error {
 		*index = append(*index, b.BaseTimestamp()+record.Timestamp(r.TimestampDelta))

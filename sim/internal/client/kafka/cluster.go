@@ -273,9 +273,7 @@ func (c *Cluster) Happen(kernel.EventType, uint64) {
 	for _, w := range c.awaitingLeader {
 		if !slices.Contains(names, w.partition.Topic) {
 			names = append(names, w.partition.Topic)
-			topic := kmsg.NewMetadataRequestTopic()
-			topic.Topic = kmsg.StringPtr(w.partition.Topic)
-			req.Topics = append(req.Topics, topic)
+			req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: new(w.partition.Topic)})
 		}
 	}
 	c.Send(req, func(resp kmsg.Response, err error) {
@@ -382,12 +380,8 @@ func isInternalTopic(name string) bool {
 
 // validReplicas reports whether the leader and the ISR are among the replicas.
 func validReplicas(p kmsg.MetadataResponseTopicPartition) bool {
-	for _, node := range p.ISR {
-		if !slices.Contains(p.Replicas, node) {
-			return false
-		}
-	}
-	return len(p.Replicas) > 0 && (p.Leader < 0 || slices.Contains(p.Replicas, p.Leader))
+	notReplica := func(node int32) bool { return !slices.Contains(p.Replicas, node) }
+	return len(p.Replicas) > 0 && !slices.ContainsFunc(p.ISR, notReplica) && (p.Leader < 0 || !notReplica(p.Leader))
 }
 
 // CacheTopicIDs caches the topic ids in a response.

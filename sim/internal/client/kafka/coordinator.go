@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/workloads"
 )
 
@@ -21,7 +22,7 @@ func (c *Cluster) SendToCoordinator(group string, req kmsg.Request, callback Cal
 	if node, ok := c.coordinators[key]; ok {
 		c.SendToNode(node, req, func(resp kmsg.Response, err error) {
 			if err != nil {
-				c.InvalidateCoordinatorOf(key)
+				c.Forget(key)
 			}
 			callback(resp, err)
 		})
@@ -44,11 +45,18 @@ func (c *Cluster) SendToCoordinator(group string, req kmsg.Request, callback Cal
 
 // InvalidateCoordinator invalidates the cached coordinator of a group.
 func (c *Cluster) InvalidateCoordinator(group string) {
-	c.InvalidateCoordinatorOf(CoordinatorOf(group))
+	c.Forget(CoordinatorOf(group))
 }
 
-// InvalidateCoordinatorOf invalidates a cached coordinator.
-func (c *Cluster) InvalidateCoordinatorOf(key kclient.CoordinatorKey) { delete(c.coordinators, key) }
+// Forget drops the cached leader or coordinator of a destination.
+func (c *Cluster) Forget(to kclient.Destination) {
+	switch to := to.(type) {
+	case kclient.TopicPartition:
+		c.InvalidateLeader(history.Partition{Topic: to.Topic, Index: to.Partition})
+	case kclient.CoordinatorKey:
+		delete(c.coordinators, to)
+	}
+}
 
 // firstBatchedLookup is the first version of FindCoordinator with a list of keys.
 const firstBatchedLookup = 4

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
@@ -20,16 +21,10 @@ type NewTopic struct {
 
 // Request returns the request that creates the topic.
 func (t *NewTopic) Request() *kmsg.CreateTopicsRequest {
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic = t.Name
-	topic.NumPartitions = t.Partitions
+	topic := kmsg.CreateTopicsRequestTopic{Topic: t.Name, NumPartitions: t.Partitions}
 	topic.ReplicationFactor = t.Replication
 	for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
-		config := kmsg.NewCreateTopicsRequestTopicConfig()
-		config.Name = key
-		value := t.Configs[key]
-		config.Value = &value
-		topic.Configs = append(topic.Configs, config)
+		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(t.Configs[key])})
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.TimeoutMillis = 5000
@@ -39,32 +34,17 @@ func (t *NewTopic) Request() *kmsg.CreateTopicsRequest {
 
 // CreateTopic retries until the topic exists, and then calls done.
 func CreateTopic(k *kernel.Kernel, cluster *Cluster, topic NewTopic, done func()) {
-	c := &topicCreator{k: k, cluster: cluster, topic: topic, done: done}
-	c.sendRequest()
-}
-
-type topicCreator struct {
-	k       *kernel.Kernel
-	cluster *Cluster
-	topic   NewTopic
-	done    func()
-}
-
-// Happen retries after the backoff. It implements kernel.Handler.
-func (c *topicCreator) Happen(kernel.EventType, uint64) { c.sendRequest() }
-
-func (c *topicCreator) sendRequest() {
-	c.cluster.Send(c.topic.Request(), func(resp kmsg.Response, err error) {
+	cluster.Send(topic.Request(), func(resp kmsg.Response, err error) {
 		if err == nil {
 			r := resp.(*kmsg.CreateTopicsResponse)
 			if len(r.Topics) == 1 && (r.Topics[0].ErrorCode == 0 || r.Topics[0].ErrorCode == CodeTopicExists) {
-				c.done()
+				done()
 				return
 			}
-			if len(r.Topics) == 1 && c.k.Trace.Printing() {
-				c.k.Trace.Line("admin", CodeName(r.Topics[0].ErrorCode))
+			if len(r.Topics) == 1 && k.Trace.Printing() {
+				k.Trace.Line("admin", CodeName(r.Topics[0].ErrorCode))
 			}
 		}
-		c.k.After(20*time.Millisecond, c, 0, 0)
+		schedule.After(k, 20*time.Millisecond, func() { CreateTopic(k, cluster, topic, done) })
 	})
 }

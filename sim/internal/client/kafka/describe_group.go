@@ -71,11 +71,8 @@ func (c *Cluster) DescribeGroup(group, topic string, partitions int, numbering *
 // request and returns 0, or returns an error code. An error ends the sequence as failed.
 func (d *groupDescriber) send(req kmsg.Request, next func(resp kmsg.Response) (code int16)) {
 	d.cluster.SendToCoordinator(d.group, req, func(resp kmsg.Response, err error) {
-		if err == nil {
-			code := next(resp)
-			if code == 0 {
-				return
-			}
+		if err == nil && next(resp) == 0 {
+			return
 		}
 		d.cluster.InvalidateCoordinator(d.group)
 		d.done(d.description, false)
@@ -83,8 +80,7 @@ func (d *groupDescriber) send(req kmsg.Request, next func(resp kmsg.Response) (c
 }
 
 func (d *groupDescriber) describeConsumerGroup() {
-	req := kmsg.NewPtrConsumerGroupDescribeRequest()
-	req.Groups = []string{d.group}
+	req := &kmsg.ConsumerGroupDescribeRequest{Groups: []string{d.group}}
 	d.send(req, func(resp kmsg.Response) int16 {
 		g := &resp.(*kmsg.ConsumerGroupDescribeResponse).Groups[0]
 		if g.ErrorCode == CodeGroupNotFound {
@@ -116,8 +112,7 @@ func (d *groupDescriber) describeConsumerGroup() {
 }
 
 func (d *groupDescriber) describeClassicGroup() {
-	req := kmsg.NewPtrDescribeGroupsRequest()
-	req.Groups = []string{d.group}
+	req := &kmsg.DescribeGroupsRequest{Groups: []string{d.group}}
 	d.send(req, func(resp kmsg.Response) int16 {
 		g := &resp.(*kmsg.DescribeGroupsResponse).Groups[0]
 		if g.ErrorCode != 0 && g.ErrorCode != CodeGroupNotFound {

@@ -58,7 +58,6 @@ const (
 	CodeFetchSessionNotFound         = 70
 	CodeFencedLeaderEpoch            = 74
 	CodeUnknownLeaderEpoch           = 75
-	CodeOffsetNotAvailable           = 78
 	CodeUnknownTopicID               = 100
 )
 

@@ -163,8 +163,7 @@ func unknownPartitionState(partition int32) kmsg.FetchResponseTopicPartition {
 // prepareRequest makes want the session's partitions, and fills in req: the session id and epoch, the partitions that
 // are new or whose parameters have changed, and those to remove from the session.
 func (s *fetchSession) prepareRequest(topic string, req *kmsg.FetchRequest, want []kmsg.FetchRequestTopicPartition) {
-	changed := kmsg.NewFetchRequestTopic()
-	changed.Topic = topic
+	changed := kmsg.FetchRequestTopic{Topic: topic}
 	if s.epoch == 0 {
 		s.partitions = nil
 	}
@@ -187,8 +186,7 @@ func (s *fetchSession) prepareRequest(topic string, req *kmsg.FetchRequest, want
 		parts = append(parts, part)
 	}
 
-	forgotten := kmsg.NewFetchRequestForgottenTopic()
-	forgotten.Topic = topic
+	forgotten := kmsg.FetchRequestForgottenTopic{Topic: topic}
 	previous := s.partitions
 	s.partitions = parts
 	for i := range previous {

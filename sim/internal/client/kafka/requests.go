@@ -33,7 +33,6 @@ func OffsetFetchRequest(groupID string, p history.Partition) *kmsg.OffsetFetchRe
 	req.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: p.Topic, Partitions: partitions}}
 	group := kmsg.NewOffsetFetchRequestGroup()
 	group.Group = groupID
-	group.MemberEpoch = -1
 	group.Topics = []kmsg.OffsetFetchRequestGroupTopic{{Topic: p.Topic, Partitions: partitions}}
 	req.Groups = append(req.Groups, group)
 	return req
@@ -70,19 +69,11 @@ func DecodeOffsetFetch(r *kmsg.OffsetFetchResponse) (offset int64, metadata stri
 // DeleteCommittedRequest returns the request that deletes an offset or a group.
 func DeleteCommittedRequest(op workloads.DeleteCommitted) kmsg.Request {
 	if op.Whole {
-		req := kmsg.NewPtrDeleteGroupsRequest()
-		req.Groups = []string{op.Group}
-		return req
+		return &kmsg.DeleteGroupsRequest{Groups: []string{op.Group}}
 	}
-	req := kmsg.NewPtrOffsetDeleteRequest()
-	req.Group = op.Group
-	part := kmsg.NewOffsetDeleteRequestTopicPartition()
-	part.Partition = op.Partition.Index
-	topic := kmsg.NewOffsetDeleteRequestTopic()
-	topic.Topic = op.Partition.Topic
-	topic.Partitions = append(topic.Partitions, part)
-	req.Topics = append(req.Topics, topic)
-	return req
+	partitions := []kmsg.OffsetDeleteRequestTopicPartition{{Partition: op.Partition.Index}}
+	topics := []kmsg.OffsetDeleteRequestTopic{{Topic: op.Partition.Topic, Partitions: partitions}}
+	return &kmsg.OffsetDeleteRequest{Group: op.Group, Topics: topics}
 }
 
 // The special timestamps of ListOffsets: the log end, the log start, and the first record with
@@ -116,13 +107,9 @@ func ListOffsetsRequest(p history.Partition, timestamp record.Timestamp, epoch i
 
 // DescribeQuorumRequest returns the request that describes the metadata quorum.
 func DescribeQuorumRequest() kmsg.Request {
-	part := kmsg.NewDescribeQuorumRequestTopicPartition()
-	topic := kmsg.NewDescribeQuorumRequestTopic()
-	topic.Topic = "__cluster_metadata"
-	topic.Partitions = append(topic.Partitions, part)
-	req := kmsg.NewPtrDescribeQuorumRequest()
-	req.Topics = append(req.Topics, topic)
-	return req
+	partitions := []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}}
+	topics := []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: partitions}}
+	return &kmsg.DescribeQuorumRequest{Topics: topics}
 }
 
 // ProduceRequest returns a request that appends a batch with acks=all.
@@ -226,4 +213,45 @@ func FetchedPartition(resp kmsg.Response) *kmsg.FetchResponseTopicPartition {
 		return &r.Topics[0].Partitions[0]
 	}
 	return nil
+}
+
+// CommitAllRequest returns the request that commits an offset for each partition of a topic, without membership.
+func CommitAllRequest[T ~int64](group, topic string, offsets []T) *kmsg.OffsetCommitRequest {
+	req := kmsg.NewPtrOffsetCommitRequest()
+	req.Group, req.Topics = group, []kmsg.OffsetCommitRequestTopic{{Topic: topic}}
+	for i, offset := range offsets {
+		part := kmsg.NewOffsetCommitRequestTopicPartition()
+		part.Partition, part.Offset = int32(i), int64(offset)
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, part)
+	}
+	return req
+}
+
+// The types of election.
+const Preferred, Unclean = 0, 1
+
+// ElectRequest returns the ElectLeaders request for one partition.
+func ElectRequest(p history.Partition, kind int8, timeout time.Duration) *kmsg.ElectLeadersRequest {
+	topics := []kmsg.ElectLeadersRequestTopic{{Topic: p.Topic, Partitions: []int32{p.Index}}}
+	return &kmsg.ElectLeadersRequest{ElectionType: kind, TimeoutMillis: int32(timeout.Milliseconds()), Topics: topics}
+}
+
+// GrowRequest returns the CreatePartitions request that raises a topic's number of partitions to count.
+func GrowRequest(topic string, count int32, timeout time.Duration) *kmsg.CreatePartitionsRequest {
+	topics := []kmsg.CreatePartitionsRequestTopic{{Topic: topic, Count: count}}
+	return &kmsg.CreatePartitionsRequest{TimeoutMillis: int32(timeout.Milliseconds()), Topics: topics}
+}
+
+// AutoCreateRequest returns the Metadata request for one topic, which creates it if necessary.
+func AutoCreateRequest(topic string) *kmsg.MetadataRequest {
+	return &kmsg.MetadataRequest{AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
+}
+
+// SetConfigRequest returns the request that sets one config, or deletes it if the value is empty.
+func SetConfigRequest(kind kmsg.ConfigResourceType, resource, name, value string) *kmsg.IncrementalAlterConfigsRequest {
+	req := AlterConfigsRequest(kind, resource, map[string]string{name: value}).(*kmsg.IncrementalAlterConfigsRequest)
+	if change := &req.Resources[0].Configs[0]; value == "" {
+		change.Op, change.Value = kmsg.IncrementalAlterConfigOpDelete, nil
+	}
+	return req
 }

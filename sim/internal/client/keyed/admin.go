@@ -24,7 +24,7 @@ func (w *Workload) StartAdmin(cluster *kafka.Cluster, turns *schedule.Turns, max
 		switch {
 		case roll < 2 && w.MayReassign:
 			description, req := w.DrawReassignment(target.Partition(), c.Conns.Nodes(), c.Rand)
-			c.send(description, req)
+			c.Attempt(description, req)
 		case roll == 2 && !target.UncleanElections:
 			c.deleteRecords(target)
 		case roll == 9 && w.MayRecompress:
@@ -47,7 +47,7 @@ func (c *Client) alterSetting(target Topic, setting int) {
 
 func (c *Client) setTopicConfig(target Topic, name, value string) {
 	req := target.AlterConfigsRequest(map[string]string{name: value})
-	c.send(fmt.Sprintf("set %s=%s on %s", name, value, target.Name), req)
+	c.Attempt(fmt.Sprintf("set %s=%s on %s", name, value, target.Name), req)
 }
 
 // DrawReassignment describes and returns a request that moves a partition to random nodes.

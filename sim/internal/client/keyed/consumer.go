@@ -73,7 +73,7 @@ func (positions consumerPositions) fetch(c *Client, t Topic) {
 	p := t.Partition()
 	from := positions[t]
 	maxBytes := c.Boundary.ByteLimit(c.Rand, int32(1)<<c.Rand.IntN(16), 0)
-	resp := c.sendToLeader("fetch", p, t.FetchRequest(from, maxBytes))
+	resp := c.sendToLeader("fetch", p, kafka.FetchRequest(p, from, maxBytes))
 	if resp == nil {
 		return
 	}
@@ -87,11 +87,6 @@ func (positions consumerPositions) fetch(c *Client, t Topic) {
 	for _, b := range c.Consume(p, from, got.RecordBatches) {
 		positions[t] = b.NextOffset()
 	}
-}
-
-// FetchRequest returns a request that does not wait for records.
-func (t Topic) FetchRequest(from record.Offset, maxBytes int32) kmsg.Request {
-	return kafka.FetchRequest(t.Partition(), from, maxBytes)
 }
 
 // Consume passes the batches of a fetch response to the checker (Watcher.Served). It stops at the first corrupt or

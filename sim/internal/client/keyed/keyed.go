@@ -55,12 +55,6 @@ func (w *Workload) startClient(cluster *kafka.Cluster, turns *schedule.Turns, ma
 	return c
 }
 
-// send makes the turn's request to any node. Its effect is observed on the nodes.
-func (c *Client) send(description string, req kmsg.Request) {
-	c.Describe(description)
-	_, _ = c.Send(req)
-}
-
 // sendToLeader makes the turn's request to a partition's leader. It returns nil if there is no response.
 func (c *Client) sendToLeader(description string, p history.Partition, req kmsg.Request) kmsg.Response {
 	c.Describe(description + " " + p.String())

@@ -80,7 +80,7 @@ func (p *producer) nextBatch(c *Client, t Topic) record.Batch {
 // produce sends one batch to t, and checks the response.
 func (p *producer) produce(c *Client, t Topic) {
 	batch := p.nextBatch(c, t)
-	resp := c.sendToLeader("produce to", t.Partition(), t.ProduceRequest(batch, c.Timeout))
+	resp := c.sendToLeader("produce to", t.Partition(), kafka.ProduceRequest(t.Partition(), batch, c.Timeout))
 	if resp == nil {
 		return
 	}
@@ -101,11 +101,6 @@ func (p *producer) produce(c *Client, t Topic) {
 		c.Watcher.Refused(t.Partition(), kerr.TypedErrorForCode(got.ErrorCode).Message)
 		p.id = nil
 	}
-}
-
-// ProduceRequest returns a request that appends a batch with acks=all.
-func (t Topic) ProduceRequest(batch record.Batch, timeout time.Duration) kmsg.Request {
-	return kafka.ProduceRequest(t.Partition(), batch, timeout)
 }
 
 // codecs is the list from which a batch's codec is drawn. The cheap ones are repeated to favour them.

@@ -117,13 +117,13 @@ func (w *Workload) StartTieringAdmin(cluster *kafka.Cluster, turns *schedule.Tur
 			target := topics[c.Rand.IntN(len(topics))]
 			configs := DrawTieringChange(c.Rand, target.MayExpire)
 			req := kafka.AlterConfigsRequest(kmsg.ConfigResourceTypeTopic, target.Name, configs)
-			c.send(fmt.Sprintf("set %v on %s", configs, target.Name), req)
+			c.Attempt(fmt.Sprintf("set %v on %s", configs, target.Name), req)
 			return
 		}
 		s := TieringBrokerSettings[c.Rand.IntN(len(TieringBrokerSettings))]
 		configs := map[string]string{s.Name: s.Values[c.Rand.IntN(len(s.Values))]}
 		onBrokerSetting(s.Name)
-		c.send(fmt.Sprintf("set %v on all brokers", configs), kafka.AlterConfigsRequest(kmsg.ConfigResourceTypeBroker, "", configs))
+		c.Attempt(fmt.Sprintf("set %v on all brokers", configs), kafka.AlterConfigsRequest(kmsg.ConfigResourceTypeBroker, "", configs))
 	})
 }
 

@@ -73,13 +73,8 @@ func assignFree(assignees []*assignee, partitions int, taken map[int32]bool) {
 		if taken[p] {
 			continue
 		}
-		fewest := 0
-		for i, member := range assignees {
-			if len(member.assigned) < len(assignees[fewest].assigned) {
-				fewest = i
-			}
-		}
-		assignees[fewest].assigned = append(assignees[fewest].assigned, p)
+		fewest := slices.MinFunc(assignees, func(a, b *assignee) int { return len(a.assigned) - len(b.assigned) })
+		fewest.assigned = append(fewest.assigned, p)
 	}
 }
 
@@ -89,8 +84,7 @@ func (m *Member) encodeAssignments(assignees []*assignee) []kmsg.SyncGroupReques
 		a := kmsg.NewConsumerMemberAssignment()
 		slices.Sort(member.assigned)
 		a.Topics = []kmsg.ConsumerMemberAssignmentTopic{{Topic: m.cfg.Topic, Partitions: member.assigned}}
-		entry := kmsg.NewSyncGroupRequestGroupAssignment()
-		entry.MemberID, entry.MemberAssignment = member.id, a.AppendTo(nil)
+		entry := kmsg.SyncGroupRequestGroupAssignment{MemberID: member.id, MemberAssignment: a.AppendTo(nil)}
 		// Members that change their subscription check which one the assignor saw (checkAssignedTopics).
 		if m.cfg.StartsOver {
 			entry.MemberAssignment = append(entry.MemberAssignment, formatTopics(member.topics)...)

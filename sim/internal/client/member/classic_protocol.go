@@ -44,8 +44,7 @@ func (m *Member) joinClassic() {
 	req.ProtocolType = "consumer"
 	req.SessionTimeoutMillis = int32(m.cfg.SessionTimeout / time.Millisecond)
 	req.RebalanceTimeoutMillis = int32(m.cfg.RebalanceTimeout / time.Millisecond)
-	proto := kmsg.NewJoinGroupRequestProtocol()
-	proto.Name, proto.Metadata = m.protocolName(), meta.AppendTo(nil)
+	proto := kmsg.JoinGroupRequestProtocol{Name: m.protocolName(), Metadata: meta.AppendTo(nil)}
 	req.Protocols = append(req.Protocols, proto)
 	m.sendToCoordinator(m.rebalanceCluster, req, func(resp kmsg.Response, err error) {
 		if err != nil {
@@ -224,10 +223,8 @@ func (m *Member) leave() {
 		m.leaveConsumer(epoch)
 		return
 	}
-	req := kmsg.NewPtrLeaveGroupRequest()
-	req.Group, req.MemberID = m.cfg.Group, m.identity.ID
-	entry := kmsg.NewLeaveGroupRequestMember()
-	entry.MemberID, entry.InstanceID = m.identity.ID, m.instanceID()
+	req := &kmsg.LeaveGroupRequest{Group: m.cfg.Group, MemberID: m.identity.ID}
+	entry := kmsg.LeaveGroupRequestMember{MemberID: m.identity.ID, InstanceID: m.instanceID()}
 	req.Members = append(req.Members, entry)
 	identity := m.identity
 	confirmed := m.confirmed

@@ -142,12 +142,7 @@ func (m *Member) applyAssignment(a *kmsg.ConsumerGroupHeartbeatResponseAssignmen
 		}
 	}
 	slices.Sort(assigned)
-	var toRevoke []int32
-	for _, p := range m.owned {
-		if !slices.Contains(assigned, p) {
-			toRevoke = append(toRevoke, p)
-		}
-	}
+	toRevoke := slices.DeleteFunc(slices.Clone(m.owned), func(p int32) bool { return slices.Contains(assigned, p) })
 	if len(toRevoke) > 0 && len(m.revoking) == 0 {
 		m.revokeAt = m.k.Now()
 		if m.rng.IntN(2) == 0 {

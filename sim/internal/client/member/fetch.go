@@ -27,11 +27,9 @@ func (m *Member) fetch() {
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: m.cfg.Topic, Partitions: []kmsg.FetchRequestTopicPartition{m.fetchEntry(p)}}}
 	incarnation := m.incarnation
 	m.cluster.SendToLeader(m.partition(p), nil, req, func(resp kmsg.Response, err error) {
-		r, ok := resp.(*kmsg.FetchResponse)
-		if !ok || err != nil || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 || incarnation != m.incarnation {
-			return
+		if got := kafka.FetchedPartition(resp); got != nil && err == nil && incarnation == m.incarnation {
+			m.consume(got)
 		}
-		m.consume(&r.Topics[0].Partitions[0])
 	})
 }
 

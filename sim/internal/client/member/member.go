@@ -413,8 +413,7 @@ func (m *Member) commit() {
 	if len(owned) == 0 {
 		return
 	}
-	topic := kmsg.NewOffsetCommitRequestTopic()
-	topic.Topic = m.cfg.Topic
+	topic := kmsg.OffsetCommitRequestTopic{Topic: m.cfg.Topic}
 	for _, p := range owned {
 		part := kmsg.NewOffsetCommitRequestTopicPartition()
 		part.Partition, part.Offset = p, m.positions[p]

@@ -142,15 +142,13 @@ func (o *Operator) reassign(cancel bool) {
 
 func (o *Operator) addPartition() {
 	o.client.Describe("add a partition to " + o.cfg.Topic)
-	topics := []kmsg.CreatePartitionsRequestTopic{{Topic: o.cfg.Topic, Count: int32(o.cfg.Grown() + 1)}}
-	o.requestChange("partition added", &kmsg.CreatePartitionsRequest{TimeoutMillis: 5000, Topics: topics})
+	o.requestChange("partition added", kafka.GrowRequest(o.cfg.Topic, int32(o.cfg.Grown()+1), 5*time.Second))
 }
 
 func (o *Operator) electPreferredLeader() {
 	p := o.drawPartition()
 	o.client.Describe("elect a preferred leader in " + p.Topic)
-	topics := []kmsg.ElectLeadersRequestTopic{{Topic: p.Topic, Partitions: []int32{p.Index}}}
-	o.requestChange("leader elected", &kmsg.ElectLeadersRequest{TimeoutMillis: 5000, Topics: topics})
+	o.requestChange("leader elected", kafka.ElectRequest(p, kafka.Preferred, 5*time.Second))
 }
 
 // decodeQuorum decodes a DescribeQuorum response, if it has directory ids.
@@ -182,8 +180,7 @@ func (o *Operator) changeVoters() {
 	switch {
 	case len(isVoter) > o.cfg.Voters:
 		v := voters[o.client.Rand.IntN(len(voters))]
-		req := kmsg.NewPtrRemoveRaftVoterRequest()
-		req.VoterID, req.VoterDirectoryID = v.ReplicaID, v.ReplicaDirectoryID
+		req := &kmsg.RemoveRaftVoterRequest{VoterID: v.ReplicaID, VoterDirectoryID: v.ReplicaDirectoryID}
 		o.requestChange("voter removed", req)
 	case len(observers) > 0:
 		v := observers[o.client.Rand.IntN(len(observers))]

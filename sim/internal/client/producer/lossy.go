@@ -52,9 +52,6 @@ type LossyTopic struct {
 // failuresBeforeElection is the number of consecutive failed writes that trigger an election.
 const failuresBeforeElection = 6
 
-// uncleanElection is an election type of ElectLeaders.
-const uncleanElection = 1
-
 // NewLossy starts a client.
 func NewLossy(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, id history.Client, topic LossyTopic,
 	watcher kafka.Watcher, cfg kafka.Config) *Lossy {
@@ -186,8 +183,7 @@ func (l *Lossy) ElectReplica(index int32, node metadata.NodeID) {
 
 // UncleanElection returns the request that elects a replica, or any for NoNode.
 func UncleanElection(p history.Partition, node metadata.NodeID) kmsg.Request {
-	topics := []kmsg.ElectLeadersRequestTopic{{Topic: p.Topic, Partitions: []int32{p.Index}}}
-	req := &kmsg.ElectLeadersRequest{ElectionType: uncleanElection, TimeoutMillis: 5000, Topics: topics}
+	req := kafka.ElectRequest(p, kafka.Unclean, 5*time.Second)
 	if node != metadata.NoNode { // a pawl extension names the replica in a tagged field
 		wire.SetTag(&req.UnknownTags, wire.TagReplica, int64(node))
 	}

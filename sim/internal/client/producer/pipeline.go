@@ -180,13 +180,12 @@ func (p *Pipeline) handleProduce(entry *unackedBatch, round uint64, resp kmsg.Re
 		p.scheduleResend()
 		return
 	}
-	r := resp.(*kmsg.ProduceResponse)
-	if len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
+	got := kafka.ProducedPartition(resp)
+	if got == nil {
 		p.cluster.Violate("Produce response does not match the requested partitions")
 		p.scheduleResend()
 		return
 	}
-	got := r.Topics[0].Partitions[0]
 	if p.k.Trace.Printing() && got.ErrorCode != 0 {
 		p.k.Trace.Line(p.cluster.Name, kafka.CodeName(got.ErrorCode))
 	}

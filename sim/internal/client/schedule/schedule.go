@@ -233,3 +233,11 @@ func (t *Turns) Record(what fmt.Stringer) {
 
 // Describe is Record for a string.
 func (t *Turns) Describe(what string) { t.Record(description(what)) }
+
+// After calls f after a time, outside the turns of any client.
+func After(k *kernel.Kernel, d time.Duration, f func()) { k.After(d, callback(f), 0, 0) }
+
+type callback func()
+
+// Happen implements kernel.Handler.
+func (f callback) Happen(kernel.EventType, uint64) { f() }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/sim/internal/checker/schemas"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -102,7 +103,7 @@ func (p *Producer) produce(key string, values ...[]byte) {
 		builder.Append(w.WallClock(), []byte(key), value)
 	}
 	batch := builder.Build(record.Options{})
-	resp, err := p.SendToLeader(partition, Validated.ProduceRequest(batch, p.Conns.Timeout/2))
+	resp, err := p.SendToLeader(partition, kafka.ProduceRequest(Validated.Partition(), batch, p.Conns.Timeout/2))
 	if err != nil {
 		return
 	}

@@ -55,14 +55,7 @@ func (r routes) SetCoordinator(key kclient.CoordinatorKey, node int32) error {
 	return r.Conns.CacheCoordinator(key, node)
 }
 
-func (r routes) Forget(to kclient.Destination) {
-	switch to := to.(type) {
-	case kclient.TopicPartition:
-		r.Conns.InvalidateLeader(history.Partition{Topic: to.Topic, Index: to.Partition})
-	case kclient.CoordinatorKey:
-		r.Conns.InvalidateCoordinatorOf(to)
-	}
-}
+func (r routes) Forget(to kclient.Destination) { r.Conns.Forget(to) }
 
 // jittered is a kclient.Runtime with one worker. It shortens each backoff at random, so that retries meet more states.
 type jittered struct {

@@ -45,6 +45,12 @@ func (c *Client) Send(req kmsg.Request) (kmsg.Response, error) {
 	return kclient.Send[kmsg.Response](&c.API, kclient.AnyNode, req)
 }
 
+// Attempt describes the turn, sends a request once to any node, and reports whether it succeeded.
+func (c *Client) Attempt(description string, req kmsg.Request) bool {
+	c.Describe(description)
+	return Failure(c.Send(req)) == nil
+}
+
 // SendToNode is SendTo for one node, numbered from 0.
 func (c *Client) SendToNode(node int, req kmsg.Request) (kmsg.Response, error) {
 	return kclient.Send[kmsg.Response](&c.API, int32(node)+1, req)

@@ -83,7 +83,7 @@ func (c *consumer) takeTurn() {
 	needsConfigs := image.FeatureLevel() >= metadata.LevelQueues && len(image.GroupConfigs(c.group.ID)) == 0
 	switch {
 	case needsConfigs:
-		c.send("configure the share group", c.group.ConfigureRequest())
+		c.Attempt("configure the share group", c.group.ConfigureRequest())
 	case c.Kernel.Now() >= c.closeOldAt:
 		c.Describe("close the connections of the replaced sessions")
 		c.oldConns.Disconnect()

@@ -2,6 +2,7 @@ package sharegroup
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -66,15 +67,13 @@ func (o *operator) takeTurn() {
 		o.alterSetting(kmsg.ConfigResourceTypeBroker, "", pick(o.Rand, BrokerSettings...))
 	case roll < 9 && o.MayReassign:
 		topic := pick(o.Rand, metadata.ShareGroupState, metadata.ShareGroupState, o.JobsTopic.Name, o.DeadLetterTopic.Name)
-		o.send(o.DrawReassignment(history.Partition{Topic: topic, Index: o.Rand.Int32N(TopicPartitions)}, o.Conns.Nodes(), o.Rand))
+		o.Attempt(o.DrawReassignment(history.Partition{Topic: topic, Index: o.Rand.Int32N(TopicPartitions)}, o.Conns.Nodes(), o.Rand))
 	case roll == 9:
 		o.sendToCoordinator("describe a share group", g, &kmsg.ShareGroupDescribeRequest{GroupIDs: []string{g.ID}})
 	case roll >= 12 && !hasScratch:
 		o.toggleTopic(o.ScratchTopic)
 	case roll >= 12 && scratch.Partitions < 2*TopicPartitions:
-		o.send("add a partition to "+scratch.Name, &kmsg.CreatePartitionsRequest{
-			Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: scratch.Name, Count: scratch.Partitions + 1}}, TimeoutMillis: 1000,
-		})
+		o.Attempt("add a partition to "+scratch.Name, kafka.GrowRequest(scratch.Name, scratch.Partitions+1, time.Second))
 	default:
 		o.describeOffsets(g)
 	}
@@ -102,7 +101,7 @@ var groupSettings = []Setting{
 
 func (o *operator) alterSetting(resource kmsg.ConfigResourceType, name string, s Setting) {
 	value := pick(o.Rand, s.Values...)
-	o.send(fmt.Sprintf("set %s=%s", s.Name, value), kafka.AlterConfigsRequest(resource, name, map[string]string{s.Name: value}))
+	o.Attempt(fmt.Sprintf("set %s=%s", s.Name, value), kafka.AlterConfigsRequest(resource, name, map[string]string{s.Name: value}))
 }
 
 // reset alters or deletes the offsets of the vacated group, or deletes the group.
@@ -160,25 +159,23 @@ func (o *operator) describeOffsets(g *Group) {
 // toggleTopic deletes a topic if it exists, and otherwise creates it.
 func (o *operator) toggleTopic(t kafka.NewTopic) {
 	if _, exists := o.Image().Topic(t.Name); !exists {
-		o.send("create "+t.Name, t.Request())
+		o.Attempt("create "+t.Name, t.Request())
 		return
 	}
-	o.send("delete "+t.Name, &kmsg.DeleteTopicsRequest{
-		TopicNames:    []string{t.Name},
-		Topics:        []kmsg.DeleteTopicsRequestTopic{{Topic: &t.Name}},
-		TimeoutMillis: 1000,
-	})
+	req := kafka.DeleteTopicRequest(t.Name)
+	req.TimeoutMillis = 1000
+	o.Attempt("delete "+t.Name, req)
 }
 
 // toggleDeadLetters repairs a dead-letter topic that is missing or not enabled, and breaks one that works.
 func (o *operator) toggleDeadLetters() {
 	switch repair := o.RepairDeadLettersRequest(); {
 	case repair != nil:
-		o.send("repair the dead-letter topic", repair)
+		o.Attempt("repair the dead-letter topic", repair)
 	case o.Rand.IntN(2) == 0:
 		o.toggleTopic(o.DeadLetterTopic)
 	default:
-		o.send("disable the dead-letter topic", o.enableDeadLettersRequest("false"))
+		o.Attempt("disable the dead-letter topic", o.enableDeadLettersRequest("false"))
 	}
 }
 
@@ -188,10 +185,8 @@ func (w *Workload) RepairDeadLettersRequest() kmsg.Request {
 	if !exists {
 		return w.DeadLetterTopic.Request()
 	}
-	for _, c := range topic.Configs {
-		if c.Name == DeadLetterEnable && c.Value == "true" {
-			return nil
-		}
+	if slices.Contains(topic.Configs, metadata.Config{Name: DeadLetterEnable, Value: "true"}) {
+		return nil
 	}
 	return w.enableDeadLettersRequest("true")
 }

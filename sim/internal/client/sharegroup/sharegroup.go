@@ -100,12 +100,6 @@ func (w *Workload) newClient(name string, maxPause time.Duration) *Client {
 	return &Client{w, sequential.New(w.Connect(), w.Turns(name), maxPause)}
 }
 
-// send makes the turn's request to any node, and ignores the result.
-func (c *Client) send(description string, req kmsg.Request) {
-	c.Describe(description)
-	_, _ = c.Send(req)
-}
-
 // sendToCoordinator makes the turn's request to a group's coordinator. It returns nil if there is no response.
 func (c *Client) sendToCoordinator(description string, g *Group, req kmsg.Request) kmsg.Response {
 	c.Describe(description)

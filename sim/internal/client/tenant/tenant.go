@@ -225,8 +225,7 @@ func (s *fetchSession) request() kmsg.Request {
 	req.MaxWaitMillis = 150
 	req.SessionID, req.SessionEpoch = s.id, s.epoch
 	if s.offsetChanged {
-		p := kmsg.NewFetchRequestTopicPartition()
-		p.FetchOffset, p.PartitionMaxBytes = s.offset, 1000
+		p := kafka.FetchEntry(0, record.Offset(s.offset), 1000)
 		req.Topics = []kmsg.FetchRequestTopic{{Topic: s.topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	}
 	return req

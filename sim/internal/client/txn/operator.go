@@ -3,8 +3,6 @@ package txn
 import (
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
@@ -21,24 +19,20 @@ func (w *Workload) StartOperator(maxPause time.Duration) *Client {
 	for i := range int32(StatePartitions) {
 		partitions = append(partitions, history.Partition{Topic: metadata.TransactionState, Index: i})
 	}
-	send := func(description string, req kmsg.Request) {
-		c.Describe(description)
-		_, _ = c.Send(req)
-	}
 	scratchExists := false
 	c.act = func() {
 		name := w.ScratchTopic.Name
 		// Turns that do not reassign alternate between creating and deleting, whether or not the previous
 		// request succeeded.
 		if w.MayReassign && c.Rand.IntN(3) > 0 {
-			send(w.DrawReassignment(pick(c.Rand, partitions), c.Conns.Nodes(), c.Rand))
+			c.Attempt(w.DrawReassignment(pick(c.Rand, partitions), c.Conns.Nodes(), c.Rand))
 			return
 		}
 		scratchExists = !scratchExists
 		if scratchExists {
-			send("create "+name, w.ScratchTopic.Request())
+			c.Attempt("create "+name, w.ScratchTopic.Request())
 		} else {
-			send("delete "+name, kafka.DeleteTopicRequest(name))
+			c.Attempt("delete "+name, kafka.DeleteTopicRequest(name))
 		}
 	}
 	return c
