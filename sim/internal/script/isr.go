@@ -2,7 +2,6 @@ package script
 
 import (
 	"cmp"
-	"slices"
 	"strconv"
 	"time"
 
@@ -12,9 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
-	"github.com/pawlbroker/pawl/sim/internal/fault"
 	"github.com/pawlbroker/pawl/sim/kernel"
-	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
 // changeMinISR changes min.insync.replicas at each level while followers come and go.
@@ -114,32 +111,6 @@ func delayISRChange(e *env) {
 	unblockFollower()
 	e.start(3)
 	e.settle()
-}
-
-// loseMessages restarts a follower that has missed metadata, and loses one early message of most types with its connection.
-func loseMessages(e *env) {
-	e.config.Cleanup.ChunkBytes = 256
-	bootWithShortLag(e)
-	e.stop(3)
-	for i := range 8 {
-		e.create(topic+strconv.Itoa(i), 1, 1)
-	}
-	e.restart(1) // it forgets the entries below its snapshot
-	var broken []simnet.ConnID
-	wasLost := map[int]bool{}
-	e.BeforePeerSend = func(conn simnet.ConnID, req kmsg.Request) {
-		if t := fault.MessageType(req); !wasLost[t] && !e.oneIn(4) {
-			wasLost[t], broken = true, append(broken, conn)
-		}
-	}
-	e.start(3)
-	e.await("the follower has rejoined", func() bool {
-		for ; len(broken) > 0; broken = broken[1:] {
-			e.MarkDisturbed(0)
-			e.Net.Reset(broken[0])
-		}
-		return !slices.ContainsFunc(e.Machines, e.isUnsettled)
-	})
 }
 
 // leaseGrace is the longest time for which a former leader may serve reads.

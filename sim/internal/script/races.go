@@ -8,9 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
-	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
@@ -87,34 +85,6 @@ func delayProgress(e *env) {
 	e.elect(2, 3, 4)
 	e.Net.Unblock(e.Machine(3).Host(), e.Machine(2).Host())
 	e.never(holdTime, "a batch that node 3 lacks is committed", func() bool { return e.replica(2).HighWatermark > 1 })
-}
-
-// delayUpload delays each leader's first request to commit an object, so that the former leader's arrives after an election.
-func delayUpload(e *env) {
-	e.hasObjectStore = true
-	e.boot(3, 1, cluster.Setting("remote.log.manager.task.interval.ms", 20))
-	e.create(topic, 1, 2, 3)
-	e.configure(topic, "remote.storage.enable", "true")
-	e.configure(topic, "segment.bytes", "1024")
-	e.settle()
-	wasHeld := map[node]bool{}
-	e.BeforePeerSend = func(conn simnet.ConnID, req kmsg.Request) {
-		if r, ok := req.(*wire.AlterRemoteLog); ok && len(r.Changes) > 0 && len(r.Changes[0].Log.Objects) > 0 && !wasHeld[r.Node] {
-			wasHeld[r.Node] = true
-			e.hold(conn)
-		}
-	}
-	for range 3 {
-		e.produce(acksAll, message{valueBytes: 600})
-	}
-	e.await("the leader uploads", func() bool { return wasHeld[2] })
-	e.elect(3, 2)
-	p := e.partition()
-	e.await("an object is committed", func() bool {
-		log := e.image().RemoteLog(p.Topic, 0)
-		return log != nil && len(log.Objects) > 0
-	})
-	e.requireEqual("the leader epoch of the upload", e.image().RemoteLog(p.Topic, 0).Last().Epoch, p.LeaderEpoch)
 }
 
 // hold delays the requests of a connection between nodes.

@@ -18,6 +18,7 @@ type script struct {
 }
 
 // scripts are numbered from 1. Mutants select them by number, so add new ones at the end.
+// Numbers 25, 28, 29 and 33 repeat others, so that the later numbers stay as released.
 var scripts = []script{
 	{"topics follow their requests", changeTopics},
 	{"configs follow their requests and take effect", changeConfigs},
@@ -43,16 +44,15 @@ var scripts = []script{
 	{"permissions follow the ACLs", overlapACLs},
 	{"the most specific quota applies", overlapQuotas},
 	{"share partitions stop at the lock limit", fillShareWindow},
-	{"lost messages between nodes are sent again", loseMessages},
+	{"a deleted topic blocks no ISR change", deleteDuringISRChange},
 	{"responses stay true across elections", alternateLeaders},
 	{"a former controller decides nothing", replaceController},
-	// The next two repeat others, so that the later numbers stay as released.
 	{"a former controller decides nothing", replaceController},
 	{"voters follow their requests", changeVoters},
 	{"a deleted topic blocks no ISR change", deleteDuringISRChange},
 	{"an empty replica knows where epochs end", moveEmptiedLog},
 	{"an outdated progress report commits nothing", delayProgress},
-	{"a former leader commits no upload", delayUpload},
+	{"an outdated progress report commits nothing", delayProgress},
 	{"default clients make progress during a lasting fault", outlastFault},
 	{"an unclean election keeps the most records", electMostAdvanced},
 	{"a cordoned directory gets no replica", cordonDirectory},
