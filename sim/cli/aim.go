@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -82,14 +84,14 @@ func (s *aimedSweep) work() error {
 	defer s.mu.Unlock()
 	for s.failed == nil && s.plain.spent+s.aimed.spent < s.budget {
 		start, source := cpu(), &s.plain
-		var aim []string
+		var features, workloads []string
 		if s.aimed.spent < s.plain.spent {
-			source, aim = &s.aimed, s.change.Aim(s.runs, kernel.Stream(s.aimed.next, "aim"))
+			source = &s.aimed
+			features, workloads = s.change.Aim(s.runs, kernel.Stream(s.aimed.next, "aim"))
 		}
-		seed, features := source.take(aim)
+		p, run := source.take(features, cmp.Or(strings.Join(workloads, ","), "all"))
 		source.spent += cpu() - start
 
-		p := probe{Seed: seed, LimitMS: defaultCPULimit.Milliseconds()}
 		s.mu.Unlock()
 		err := worker.run(&p)
 		s.mu.Lock()
@@ -102,29 +104,31 @@ func (s *aimedSweep) work() error {
 			s.failed = &p
 			break
 		}
-		counts := slices.Clone(p.ReachCounts[1 : 1+len(s.change.Points)])
+		run.Counts, run.CPUMS = slices.Clone(p.ReachCounts[1:1+len(s.change.Points)]), p.CPUMS
 		source.reaching += int(min(slices.Max(p.ReachCounts), 1))
-		s.runs = append(s.runs, change.Run{Features: features, Counts: counts, CPUMS: p.CPUMS})
+		s.runs = append(s.runs, run)
 		s.progress.show("%v of %v", (s.plain.spent + s.aimed.spent).Round(time.Second), s.budget)
 	}
 	return nil
 }
 
 // take returns the next seed that has all features of an aim, or else the candidate with the longest prefix of them.
-func (s *seedSource) take(aim []string) (seed uint64, features []string) {
+func (s *seedSource) take(aim []string, workloads string) (p probe, run change.Run) {
+	p = probe{Seed: s.next, Workloads: "all", LimitMS: defaultCPULimit.Milliseconds()} // if no candidate is legal
 	best := -1
 	for i := 0; i < maxCandidates && best < len(aim); i++ {
-		cfg, _, _ := swarm.Options{Faults: "all"}.Config(s.next) // the run reports an error
+		cfg, _, err := swarm.Options{Faults: "all", Workloads: workloads}.Config(s.next)
 		candidate, matched := change.Features(cfg.String()), 0
 		for matched < len(aim) && slices.Contains(candidate, aim[matched]) {
 			matched++
 		}
-		if matched > best {
-			seed, features, best = s.next, candidate, matched
+		if err == nil && matched > best {
+			p.Seed, p.Workloads, best = s.next, workloads, matched
+			run = change.Run{Features: candidate, Workloads: cfg.Workloads()}
 		}
 		s.next++
 	}
-	return seed, features
+	return p, run
 }
 
 func (s seedSource) String() string {
@@ -134,7 +138,7 @@ func (s seedSource) String() string {
 func (s *aimedSweep) print(w io.Writer) error {
 	if p := s.failed; p != nil {
 		fmt.Fprintf(w, "FAIL: seed %d, after %.1f CPU seconds\n", p.Seed, (s.plain.spent + s.aimed.spent).Seconds())
-		fmt.Fprintf(w, "  check: %s\n  reproduce: %s run --seed %d\n", p.Check, program(), p.Seed)
+		fmt.Fprintf(w, "  check: %s\n  reproduce: %s run --seed %d --workload %s\n", p.Check, program(), p.Seed, p.Workloads)
 		return errRunFailed
 	}
 	fmt.Fprintf(w, "default: %v\naimed:   %v\n", s.plain, s.aimed)

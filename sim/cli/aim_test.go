@@ -26,7 +26,11 @@ func TestChangeThatNoRunReachesIsUntested(t *testing.T) {
 func TestAimedSeedsAreFreshAndHaveTheirFeatures(t *testing.T) {
 	source, previous := seedSource{next: 1}, uint64(0)
 	for range 5 {
-		seed, features := source.take([]string{"nodes=3", "no such setting"})
+		p, run := source.take([]string{"nodes=3", "no such setting"}, "groups")
+		seed, features := p.Seed, run.Features
+		if !slices.Equal(run.Workloads, []string{"tail", "groups"}) {
+			t.Errorf("seed %d runs %v", seed, run.Workloads)
+		}
 		if seed <= previous {
 			t.Errorf("seed %d follows %d", seed, previous)
 		}

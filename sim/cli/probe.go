@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -26,12 +27,13 @@ import (
 // A mutant may loop or allocate forever, and a goroutine cannot be stopped. So a worker that exceeds a limit
 // exits, and the parent records that as the result and starts another.
 
-// probe is the run of one seed with one mutant. The parent sets Mutant, Seed and LimitMS, and the
+// probe is the run of one seed with one mutant. The parent sets the fields up to LimitMS, and the
 // worker process returns it with the other fields set. Failed assertions are recorded and do not
 // stop the run.
 type probe struct {
 	Mutant    int    `json:"mutant"` // mutant number, or 0 for none
 	Seed      uint64 `json:"seed"`
+	Workloads string `json:"workloads,omitempty"` // as for --workload
 	LimitMS   int64  `json:"limit_ms"`            // CPU time limit
 	Check     string `json:"check,omitempty"`     // the check that failed
 	Assertion string `json:"assertion,omitempty"` // the first assertion that failed
@@ -44,7 +46,7 @@ type probe struct {
 }
 
 func (p *probe) run() error {
-	o := runOptions{workload: "all", faults: "all"}
+	o := runOptions{workload: cmp.Or(p.Workloads, "all"), faults: "all"}
 	cfg, err := o.config(p.Seed)
 	if err != nil {
 		return err

@@ -166,6 +166,13 @@ func (c *Config) workloads() []workload {
 // WorkloadNames lists the names that Options.Workloads accepts without Options.Baseline.
 func WorkloadNames() []string { return namesOf((&Config{}).workloads()) }
 
+// Workloads returns the names of the workloads that run.
+func (c *Config) Workloads() []string {
+	return namesOf(slices.DeleteFunc(slices.Clone(c.workloads()), func(w workload) bool {
+		return !w.runs(c) || w.needsPeers && c.Nodes == 1
+	}))
+}
+
 func namesOf(workloads []workload) (names []string) {
 	for _, w := range workloads {
 		names = append(names, w.name)

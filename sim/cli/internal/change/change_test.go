@@ -143,18 +143,26 @@ func TestAimLearnsTheSettingsThatReachARarePoint(t *testing.T) {
 		nodes, writers := rng.IntN(4), rng.IntN(4)
 		config := fmt.Sprintf("nodes=%d noise=%d", nodes, rng.IntN(20))
 		counts := []byte{1, 0, 0} // always, rarely and never reached
+		workloads := []string{fmt.Sprint("other-", rng.IntN(20))}
 		if writers == 0 {
+			workloads = append(workloads, "transactions")
 			config += " writers=1"
 			counts[1] = byte(nodes / 3)
 		}
-		runs = append(runs, Run{Features(config), counts, 100})
+		runs = append(runs, Run{Features(config), workloads, counts, 100})
 	}
-	c, exact := Change{Points: make([]Point, 3)}, 0
+	c, exact, lean := Change{Points: make([]Point, 3)}, 0, 0
 	for range 100 {
-		aim := c.Aim(runs, rng)
+		aim, workloads := c.Aim(runs, rng)
+		if slices.Equal(workloads, []string{"transactions"}) {
+			lean++
+		}
 		if slices.Contains(aim, "nodes=3") && strings.Contains(fmt.Sprint(aim), "writers") {
 			exact++
 		}
+	}
+	if lean < 60 {
+		t.Errorf("%d of 100 aims have only the workload that reaches the point", lean)
 	}
 	if exact < 40 {
 		t.Errorf("%d of 100 aims have both settings", exact)

@@ -12,9 +12,10 @@ import (
 
 // Run is what one run has shown.
 type Run struct {
-	Features []string
-	Counts   []byte // for each point, the bit length of the number of times that it was reached
-	CPUMS    int64
+	Features  []string
+	Workloads []string
+	Counts    []byte // for each point, the bit length of the number of times that it was reached
+	CPUMS     int64
 }
 
 // Features describes a run by the text of its configuration: each name=value word, and each name alone.
@@ -30,8 +31,9 @@ func Features(config string) (features []string) {
 const maxFeatures = 3
 
 // Aim draws a point that some run has reached, preferring rare ones. It returns the features that best predict
-// reaching it, the most important first.
-func (c *Change) Aim(runs []Run, rng *rand.Rand) (features []string) {
+// reaching it, the most important first, and the workloads that it seems to need. Leaving out the others makes a run
+// several times cheaper.
+func (c *Change) Aim(runs []Run, rng *rand.Rand) (features, workloads []string) {
 	target, total := -1, 0.0
 	for point, n := range c.reachingRuns(runs) {
 		if n > 0 {
@@ -41,7 +43,11 @@ func (c *Change) Aim(runs []Run, rng *rand.Rand) (features []string) {
 			}
 		}
 	}
-	for target >= 0 && len(features) < maxFeatures {
+	if target < 0 {
+		return nil, nil
+	}
+	workloads = neededWorkloads(runs, target, rng)
+	for len(features) < maxFeatures {
 		best := bestFeature(runs, target, rng)
 		if best == "" {
 			break
@@ -49,7 +55,18 @@ func (c *Change) Aim(runs []Run, rng *rand.Rand) (features []string) {
 		features = append(features, best)
 		runs = slices.DeleteFunc(slices.Clone(runs), func(r Run) bool { return !slices.Contains(r.Features, best) })
 	}
-	return features
+	return features, workloads
+}
+
+// neededWorkloads draws from the workloads of a run that reached a point. The chance of each is its share of all such
+// runs. One more run without it is assumed, so that even a workload that they all had is sometimes left out.
+func neededWorkloads(runs []Run, point int, rng *rand.Rand) []string {
+	runs = slices.DeleteFunc(slices.Clone(runs), func(r Run) bool { return r.Counts[point] == 0 })
+	return slices.DeleteFunc(slices.Clone(runs[rng.IntN(len(runs))].Workloads), func(name string) bool {
+		i := rng.IntN(len(runs) + 1)
+		isMain := name == "appendlog" || name == "tail"
+		return !isMain && (i == len(runs) || !slices.Contains(runs[i].Workloads, name))
+	})
 }
 
 // bestFeature returns the feature that keeps many of a point's counts and most raises their rate per CPU time, or ""
