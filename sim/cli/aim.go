@@ -104,7 +104,7 @@ func (s *aimedSweep) work() error {
 			s.failed = &p
 			break
 		}
-		run.Counts, run.CPUMS = slices.Clone(p.ReachCounts[1:1+len(s.change.Points)]), p.CPUMS
+		run.Counts = slices.Clone(p.ReachCounts[1 : 1+len(s.change.Points)])
 		source.reaching += int(min(slices.Max(p.ReachCounts), 1))
 		s.runs = append(s.runs, run)
 		s.progress.show("%v of %v", (s.plain.spent + s.aimed.spent).Round(time.Second), s.budget)

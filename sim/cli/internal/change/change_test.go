@@ -149,7 +149,7 @@ func TestAimLearnsTheSettingsThatReachARarePoint(t *testing.T) {
 			config += " writers=1"
 			counts[1] = byte(nodes / 3)
 		}
-		runs = append(runs, Run{Features(config), workloads, counts, 100})
+		runs = append(runs, Run{Features(config), workloads, counts})
 	}
 	c, exact, lean := Change{Points: make([]Point, 3)}, 0, 0
 	for range 100 {

@@ -15,7 +15,6 @@ type Run struct {
 	Features  []string
 	Workloads []string
 	Counts    []byte // for each point, the bit length of the number of times that it was reached
-	CPUMS     int64
 }
 
 // Features describes a run by the text of its configuration: each name=value word, and each name alone.
@@ -69,22 +68,22 @@ func neededWorkloads(runs []Run, point int, rng *rand.Rand) []string {
 	})
 }
 
-// bestFeature returns the feature that keeps many of a point's counts and most raises their rate per CPU time, or ""
-// if none raises it. It ignores a random half of the features, so that an early coincidence does not decide every aim.
+// bestFeature returns the feature that keeps many of a point's counts and most raises their mean per run, or "" if none
+// raises it. A rate per CPU time would prefer runs without peers or faults, which execute a bug without harm. It ignores
+// a random half of the features, so that an early coincidence does not decide every aim.
 func bestFeature(runs []Run, point int, rng *rand.Rand) (best string) {
-	var allCounts, allCost, bestGain float64
-	counts, cost := map[string]float64{}, map[string]float64{}
+	var overallMean, bestGain float64
+	counts, runsWith := map[string]float64{}, map[string]float64{}
 	for _, r := range runs {
-		allCounts += float64(r.Counts[point])
-		allCost += float64(r.CPUMS)
+		overallMean += float64(r.Counts[point]) / float64(len(runs))
 		for _, f := range r.Features {
 			counts[f] += float64(r.Counts[point])
-			cost[f] += float64(r.CPUMS)
+			runsWith[f]++
 		}
 	}
 	for _, f := range slices.Sorted(maps.Keys(counts)) {
-		rate := counts[f] / (cost[f] + allCost/float64(len(runs))) // one more run, which misses, discounts luck
-		if gain := counts[f] * math.Log(rate*allCost/allCounts); gain > bestGain && rng.IntN(2) == 0 {
+		mean := counts[f] / (runsWith[f] + 1) // one more run, which misses, discounts luck
+		if gain := counts[f] * math.Log(mean/overallMean); gain > bestGain && rng.IntN(2) == 0 {
 			best, bestGain = f, gain
 		}
 	}
