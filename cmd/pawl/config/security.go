@@ -53,6 +53,11 @@ func (l *loader) checkSecurity() error {
 	for _, s := range l.listenerSettings {
 		effective := l.values[s.key]
 		for _, e := range parseEndpoints(s.value) {
+			// The container image's default listener is named PLAINTEXT. Its users may map that name to a secure
+			// protocol, and list it again beside other listeners.
+			if e.name == string(security.Plaintext) && hasEndpoint(parseEndpoints(effective.value), e.name) {
+				continue
+			}
 			protocol := l.protocol(e.name)
 			if isSecure(protocol) && s != effective && l.downgrades(s, effective) {
 				return fmt.Errorf("%s: %w: %s: listener %s uses %s, and %s would replace it with PLAINTEXT; remove the listener to accept that",

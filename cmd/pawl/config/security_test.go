@@ -83,3 +83,19 @@ func TestContainerConfigurationWithSecurity(t *testing.T) {
 		t.Error("a secret is in the core's configuration")
 	}
 }
+
+// Users of Testcontainers enable SASL by mapping the listener named PLAINTEXT, which the image's defaults also have.
+func TestImageDefaultsAllowSASLOnTheListenerNamedPlaintext(t *testing.T) {
+	const sasl = `--config=../../../deploy/container.properties KAFKA_SASL_ENABLED_MECHANISMS=SCRAM-SHA-256
+		KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:SASL_PLAINTEXT,BROKER:PLAINTEXT,CONTROLLER:PLAINTEXT
+		KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER KAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:9094 KAFKA_LISTENERS=`
+	for listeners, want := range map[string]error{
+		"PLAINTEXT://:9092,CONTROLLER://:9094":                nil,
+		"PLAINTEXT://:9092,BROKER://:9093,CONTROLLER://:9094": nil,
+		"BROKER://:9092,CONTROLLER://:9094":                   ErrUnsupported,
+	} {
+		if err := loadFields(t, sasl+listeners); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", listeners, err, want)
+		}
+	}
+}
