@@ -72,7 +72,7 @@ func quorumLost(t *testing.T, nodes int) {
 	left := nodes / 2
 	var dead []string
 	for n := left + 1; n <= nodes; n++ {
-		if err := syscall.Kill(d.Nodes[n-1].PID, syscall.SIGKILL); err != nil {
+		if err := signalProcess(d.Nodes[n-1].PID, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
 		d.died(n)
@@ -395,7 +395,7 @@ func TestMoreInSyncThanReplicasIsAllowedAndWarnedOf(t *testing.T) {
 func TestMoreReplicasThanBrokersAreRefused(t *testing.T) {
 	d := develop(t, 3)
 	says(t, "create", d.fails("topic", "create", "more", "--replication", "4"), "INVALID_REPLICATION_FACTOR", "4, but there are 3 brokers")
-	if err := syscall.Kill(d.Nodes[2].PID, syscall.SIGKILL); err != nil {
+	if err := signalProcess(d.Nodes[2].PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	d.died(3)

@@ -42,10 +42,10 @@ func TestCommandsWhileABrokerHangs(t *testing.T) {
 	consumed := bufio.NewScanner(pipe)
 	consumed.Scan()
 
-	if err := syscall.Kill(d.Nodes[hung].PID, syscall.SIGSTOP); err != nil {
+	if err := signalProcess(d.Nodes[hung].PID, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	defer syscall.Kill(d.Nodes[hung].PID, syscall.SIGCONT)
+	defer signalProcess(d.Nodes[hung].PID, syscall.SIGCONT)
 	wants := map[string]string{
 		"topic list":                                    "orders",
 		"topic describe orders":                         "PARTITION",

@@ -71,7 +71,7 @@ func TestDrainWaitsForAManualMove(t *testing.T) {
 func TestNodeWithOtherDefaultsDeletesNothing(t *testing.T) {
 	kept := []string{"log.retention.ms=-1", "pawl.trash.retention.ms=3600000"}
 	d := develop(t, 3, "--set", kept[0], "--set", kept[1])
-	if err := syscall.Kill(d.Nodes[2].PID, syscall.SIGKILL); err != nil {
+	if err := signalProcess(d.Nodes[2].PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	d.died(3)

@@ -245,7 +245,7 @@ func TestClusterOutlivesItsController(t *testing.T) {
 	}
 	d.change("cluster", "move", "orders", "0", "--to", strings.Join(from(leader), ","))
 	d.change("cluster", "leaders", "--rebalance")
-	if err := syscall.Kill(d.Nodes[leader-1].PID, syscall.SIGKILL); err != nil {
+	if err := signalProcess(d.Nodes[leader-1].PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	d.died(leader) // before that its kernel would still take connections
@@ -272,7 +272,7 @@ func TestClusterOutlivesItsController(t *testing.T) {
 		t.Errorf("pawl dev: %v", err)
 	}
 	for _, n := range d.Nodes {
-		if err := syscall.Kill(n.PID, 0); err == nil {
+		if err := signalProcess(n.PID, 0); err == nil {
 			t.Errorf("node %d runs on", n.Node)
 		}
 	}
@@ -315,7 +315,7 @@ func TestNodeIsEmptiedAndLeaves(t *testing.T) {
 	if n := nodes[2]; n.Leads != 0 || n.Replicas != 0 || n.Role != "follower" {
 		t.Errorf("the emptied node: %+v", n)
 	}
-	if err := syscall.Kill(d.Nodes[2].PID, syscall.SIGKILL); err != nil {
+	if err := signalProcess(d.Nodes[2].PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	d.died(3)
@@ -336,7 +336,7 @@ func TestNodeWithANewDiskIsFilledFromTheOthers(t *testing.T) {
 	d.change("topic", "create", "orders", "--partitions", "2", "--replication", "3")
 	d.ok(numbered(0, 1000), "produce", "orders", "--key", "k")
 	const lost = 2
-	if err := syscall.Kill(d.Nodes[lost-1].PID, syscall.SIGKILL); err != nil {
+	if err := signalProcess(d.Nodes[lost-1].PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	d.died(lost)
@@ -373,7 +373,7 @@ func TestNodeThatMovesIsFoundAgain(t *testing.T) {
 		if err := json.Unmarshal([]byte(d.ok("", "cluster", "info", "--json")), &info); err != nil {
 			t.Fatal(err)
 		}
-		if err := syscall.Kill(d.Nodes[moves-1].PID, syscall.SIGKILL); err != nil {
+		if err := signalProcess(d.Nodes[moves-1].PID, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
 		d.died(moves)

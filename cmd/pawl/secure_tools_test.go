@@ -29,7 +29,7 @@ func TestKcatOnSecureCluster(t *testing.T) {
 func TestRecoverQuorumNeedsTheCredentialsOfRunningNodes(t *testing.T) {
 	d := develop(t, 3, "--secure")
 	d.until(`"voters":[1,2,3]`, "cluster", "info", "--json")
-	if err := syscall.Kill(d.Nodes[0].PID, syscall.SIGKILL); err != nil {
+	if err := signalProcess(d.Nodes[0].PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	d.died(1)

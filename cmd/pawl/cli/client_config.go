@@ -174,5 +174,7 @@ func securityAdvice(err error) string {
 
 // isDisconnect recognizes how a listener reacts to a client with the wrong security.protocol.
 func isDisconnect(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
+	const windowsReset = syscall.Errno(10054) // WSAECONNRESET
+	isReset := errors.Is(err, syscall.ECONNRESET) || errors.Is(err, windowsReset)
+	return isReset || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }

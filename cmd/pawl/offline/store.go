@@ -19,6 +19,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/hidden"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/wsl"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/internal/objstore"
@@ -66,6 +67,9 @@ func storeCommand(a *cli.App, cmd *cobra.Command, newPlan func(context.Context, 
 }
 
 func openStore(ctx context.Context, url objstore.URL) (objstore.Store, error) {
+	if err := wsl.Require("a file URL"); err != nil && url.Dir != "" {
+		return nil, err
+	}
 	client, err := backend.Open(url)
 	if err != nil {
 		return nil, err

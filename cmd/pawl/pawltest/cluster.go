@@ -30,6 +30,7 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/wsl"
 )
 
 // applicationTimeout turns a hang into a test failure where the application must act, which may take a session or
@@ -83,6 +84,7 @@ func Start(t TB, opts ...Option) *Cluster {
 	case o.seed != nil:
 		t.Fatalf("pawltest: a seed needs a cluster in memory; use pawltest.Simulate or the option pawltest.InMemory")
 	default:
+		c.must(wsl.Require("a cluster without the option InMemory"))
 		platform = localcluster.Loopback(t.TempDir())
 	}
 	c.local, err = localcluster.New(context.Background(), o.Config, platform)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/wsl"
 	"github.com/pawlbroker/pawl/internal/objstore"
 )
 
@@ -79,6 +80,9 @@ func (o *operation) check() (err error) {
 	}
 	if o.url, err = objstore.ParseURL(o.urlText); err != nil {
 		return cli.Usage("--%s: %v", o.urlFlag, err)
+	}
+	if o.url.Dir != "" {
+		return wsl.Require("a file URL")
 	}
 	return nil
 }

@@ -183,7 +183,7 @@ func TestNoProcessIsLeft(t *testing.T) {
 	stopWith := func(sig syscall.Signal) func(*testing.T, string) {
 		return func(t *testing.T, dir string) {
 			// Every descendant holds the pipe open, so it ends only with the last of them.
-			if err := syscall.Mkfifo(dir+"/pipe", 0o600); err != nil {
+			if err := exec.Command("mkfifo", dir+"/pipe").Run(); err != nil {
 				t.Fatal(err)
 			}
 			detach := ""

@@ -33,7 +33,7 @@ func GuardCommand() *cobra.Command {
 func guard(ctx context.Context, args []string) (exitCode int) {
 	adoptOrphans()
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = os.Stdout, os.Stderr, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = os.Stdout, os.Stderr, newProcessGroup()
 	if err := cmd.Start(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return exitCannotRun
@@ -42,7 +42,7 @@ func guard(ctx context.Context, args []string) (exitCode int) {
 	killed, markKilled := context.WithCancel(context.Background())
 	kill := func() {
 		defer markKilled()
-		syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
+		signalGroup(cmd.Process.Pid, syscall.SIGKILL)
 		cmd.Process.Kill() // in case it has left its group
 	}
 	context.AfterFunc(ctx, kill)
@@ -77,7 +77,7 @@ func runGuarded(ctx, terminate context.Context, args, env []string, output func(
 	}
 	cmd := exec.Command(self, append([]string{guardName}, args...)...)
 	cmd.Env = append(os.Environ(), env...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // so that Ctrl-C reaches only pawl chaos
+	cmd.SysProcAttr = newProcessGroup() // so that Ctrl-C reaches only pawl chaos
 	reader, writer := io.Pipe()
 	cmd.Stdout, cmd.Stderr = writer, writer
 	cmd.WaitDelay = 5 * time.Second // outside Linux, a daemon may survive and keep the output open

@@ -10,6 +10,6 @@ func adoptOrphans() {}
 
 func killOrphans() {}
 
-func terminate(group int) { syscall.Kill(-group, syscall.SIGTERM) }
+func terminate(group int) { signalGroup(group, syscall.SIGTERM) }
 
-func hasDescendants(group int) bool { return syscall.Kill(-group, 0) == nil }
+func hasDescendants(group int) bool { return signalGroup(group, 0) == nil }

@@ -45,5 +45,6 @@ func Root(app *cli.App) *cobra.Command {
 			cmd.GroupID = g.title
 		}
 	}
+	rejectUnsupported(root)
 	return root
 }

@@ -1,0 +1,6 @@
+package dev
+
+import "syscall"
+
+// attributes is never called, because pawl dev does not run on Windows.
+func attributes() *syscall.SysProcAttr { return nil }
