@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
@@ -21,11 +22,17 @@ import (
 // a PKCS12 key its own password. They hold a self-signed certificate for CN=localhost.
 const storePassword, keyPassword = "store-secret", "key-secret"
 
+// toolProbes succeed if a tool is installed. On macOS, openssl may be LibreSSL, and keytool exists without a JDK.
+var toolProbes = map[string]func() error{
+	"openssl": sync.OnceValue(exec.Command("sh", "-c", "openssl version | grep ^OpenSSL").Run),
+	"keytool": sync.OnceValue(exec.Command("keytool", "-help").Run),
+}
+
 // shell runs a command of openssl or keytool in dir, and returns its output.
 func shell(t *testing.T, dir, command string) []byte {
 	t.Helper()
-	if _, err := exec.LookPath(strings.Fields(command)[0]); err != nil {
-		t.Skipf("this test needs openssl and a JDK's keytool, which .ci/run installs: %v", err)
+	if err := toolProbes[strings.Fields(command)[0]](); err != nil {
+		t.Skipf("this test needs OpenSSL and a JDK's keytool, which .ci/run installs: %v", err)
 	}
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", command)

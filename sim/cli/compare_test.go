@@ -115,8 +115,8 @@ func TestCompareRejectsBadInput(t *testing.T) {
 	for flags, want := range map[string]string{
 		"--build a":                                "want NAME=PATH",
 		"--build a=no/such/file":                   "a=no/such/file",
-		"--build a=/bin/true":                      "a=/bin/true cannot be paired",
-		"--build a=/bin/true --build a=/bin/false": "a name of its own",
+		"--build a=/usr/bin/true":                  "a=/usr/bin/true cannot be paired",
+		"--build a=/bin/echo --build a=/bin/sleep": "a name of its own",
 		"--skip-check logs":                        `unknown check "logs"`,
 		"--checks some":                            "want all or promises",
 		"--vary acks=1":                            "two or more",
