@@ -1,8 +1,8 @@
 # Everything that a person or CI runs. Each target says how to repeat what
 # failed.
 
-SHELL       := /bin/bash
-.SHELLFLAGS := -euo pipefail -c
+# Make 3.81, which macOS has, ignores .SHELLFLAGS.
+SHELL := /bin/bash -euo pipefail
 .DEFAULT_GOAL := help
 
 GO       ?= go
@@ -37,7 +37,7 @@ BENCH_TXN ?= --warmup 3s --duration 3s
 
 PREFIX     ?= /usr/local
 DIST       ?= dist
-PLATFORMS  ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
+PLATFORMS  ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 REQUESTS   ?= 100000
 SIZES      ?= 50x10000,50x100000
 MEMORY_MIB ?= 12000
@@ -141,7 +141,7 @@ playground: build ## build the browser playground, a static site, into docs/play
 	@$(call again,.ci/playground docs/playground)
 
 ##@ Checks before a commit, and in CI
-.PHONY: test test-long release-check test-harm test-lab test-short test-smoke test-slow test-unit test-processes test-sim test-seeds test-mutants check vet staticcheck check-plot check-packaging test-examples console-check apidiff api-additions
+.PHONY: test test-long release-check test-harm test-lab test-short test-smoke test-slow test-unit test-processes test-sim test-seeds test-mutants check vet vet-platforms staticcheck check-plot check-packaging test-examples console-check apidiff api-additions
 
 test: ## short tests of nearly every package, a cluster of real brokers and 20 simulation seeds
 	@MAKE="$(MAKE)" .ci/steps test-short test-smoke "test-seeds CI_SEEDS=1-20 SECOND_SIM=bin/pawlsim"
@@ -157,9 +157,9 @@ test-long: build ## the rest of CI, which needs the packages that .ci/run instal
 		test-sim test-seeds test-harm
 
 release-check: build ## the long, rarely failing steps that CI leaves out; run both before a release
-	@$(STEPS) upgrade race-hosts test-packaging test-helm avro-oracle test-azure kafka-tests \
+	@$(STEPS) upgrade race-hosts test-packaging test-image test-helm avro-oracle test-azure kafka-tests \
 		$(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) \
-		--background apidiff test-mutants test-lab demo
+		--background vet-platforms apidiff test-mutants test-lab demo
 
 test-short: LONG_TESTS =
 test-short: ## test-unit with fewer generated cases, and without the long tests
@@ -205,6 +205,10 @@ vet: ## gofmt, go vet and pawlvet
 	@$(call again,$(IN_WORKSPACE) $(GO) vet -tags $(TAGS) work)
 	@$(call again,$(IN_WORKSPACE) $(GO) run ./cmd/pawlvet work)
 
+vet-platforms: ## go vet for macOS, and of pawl, pawltest and pawlsim for Windows
+	@$(call again,GOOS=darwin GOARCH=arm64 $(GO) vet ./...)
+	@$(call again,GOOS=windows GOARCH=amd64 $(GO) vet ./cmd/pawl/... ./cmd/pawlsim)
+
 staticcheck: ## Staticcheck, which takes minutes the first time
 	@$(call again,GOGC=300 $(IN_WORKSPACE) $(GO) tool staticcheck -tags $(TAGS) work)
 
@@ -212,7 +216,7 @@ check-plot: ## vet and staticcheck for the benchmark plot, which is a module of 
 	@$(call check-module,workloads/internal/bench/plot)
 
 check-packaging: ## the same for the module of the packaging tests
-	@$(call check-module,workloads/internal/systemtest/packaging,-tags "deb helm qemu")
+	@$(call check-module,workloads/internal/systemtest/packaging,-tags "deb helm image qemu")
 
 # Without the workspace, Go would compile pawl again. test-packaging builds an application without one.
 test-examples: ## vet and run the examples of pawltest, which are a module of their own, from a copy outside the checkout
@@ -309,7 +313,7 @@ rapid: ## all property tests with a random seed, and more cases than the default
 	done
 
 ##@ Tests with real processes
-.PHONY: interop test-chaos avro-oracle test-s3 test-s3-short test-azure conformance kill9 upgrade fixtures monitoring availability soak soak-clients test-packaging test-deb test-helm test-kubernetes manifest test-arm64
+.PHONY: interop test-chaos avro-oracle test-s3 test-s3-short test-azure conformance kill9 upgrade fixtures monitoring availability soak soak-clients test-packaging test-image test-deb test-helm test-kubernetes manifest test-arm64
 
 interop: ## test third-party Kafka clients against a real broker (over an hour on two slow cores)
 	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 3h -tags interop ./systemtest/interop)
@@ -411,8 +415,24 @@ soak: ## three nodes on small disks under load, topic churn and kill -9; Linux o
 soak-clients: ## three nodes beside rude and memory-hungry clients, with their peak memory; Linux only (SOAK="-duration 10m")
 	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags soak -run TestRudeClients ./systemtest/soak $(SOAK))
 
-test-packaging: ## test the archive, make install, and the container files as plain processes (Linux)
+test-packaging: ## test the archives, make install, and the Compose file and the StatefulSet as plain processes (Linux; needs zip and unzip)
 	@$(call again,$(GO) -C workloads/internal/systemtest/packaging test -count=1 -v -timeout 30m)
+
+test-image: bin/debian.tar ## build the Dockerfile on local bases, and run its images as Testcontainers does (Linux; needs root, buildah and debootstrap)
+	$(GO) mod download
+	@$(call again,$(GO) -C workloads/internal/systemtest/packaging test -vet=off -count=1 -v -timeout 30m -tags image \
+		-exec "unshare --net" -run ^TestImages -debian $(abspath $<))
+
+# The suite and the mirror for debootstrap, by default those of this machine's apt.
+DEBIAN_SOURCE ?= $(shell apt-get indextargets --format '$$(RELEASE) $$(REPO_URI)' 'Label: Debian' | sed -n 1p)
+
+bin/debian.tar:
+	$(if $(DEBIAN_SOURCE),,$(error apt lists no Debian mirror: run apt-get update, or set DEBIAN_SOURCE="SUITE URL"))
+	rm -rf $@.root && mkdir -p $(@D)
+	@unshare --mount debootstrap --variant=minbase $(word 1,$(DEBIAN_SOURCE)) $@.root $(word 2,$(DEBIAN_SOURCE))
+	tar -C $@.root -cf $@.partial --exclude=./{dev/*,var/cache/apt,var/lib/apt/lists,usr/share/{doc,info,locale,man}} .
+	rm -rf $@.root
+	mv $@.partial $@
 
 test-deb: ## install the Debian package on this machine, test it and remove it (needs root and systemd-analyze)
 	@$(call again,$(GO) -C workloads/internal/systemtest/packaging test -count=1 -v -timeout 30m -tags deb -run TestDebianPackage)

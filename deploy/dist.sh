@@ -4,11 +4,13 @@
 set -euo pipefail
 
 [ $# -ge 2 ] || { echo "usage: $0 DIR OS/ARCH..." >&2; exit 2; }
+[[ ${*:2} != *windows/* ]] || command -v zip >/dev/null || { echo "install zip, for the Windows archive" >&2; exit 1; }
 mkdir -p "$1"
 out=$(cd "$1" && pwd)
 shift
 cd "$(dirname "$0")/.."
 go=${GO:-go}
+programs=(./cmd/pawl ./cmd/pawlsim)
 nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 
 # Prints the tag of this commit, or a version that sorts after the last release by commit time.
@@ -35,11 +37,11 @@ done
 
 deploy/copy-manual.sh "$work/manual"
 
-# Prints the licences of Go and of the modules that are linked into pawl.
+# Prints the licences of Go and of the modules that are linked into the programs.
 licenses() {
 	{
 		echo "Go $("$go" env GOROOT)"
-		"$go" list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Dir}}{{end}}{{end}}' ./cmd/pawl | sort -u
+		"$go" list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Dir}}{{end}}{{end}}' "${programs[@]}" | sort -u
 	} | while read -r module dir; do
 		printf '\n===== %s =====\n\n' "$module"
 		find "$dir/" -maxdepth 1 -type f \( -iname 'licen[cs]e*' -o -iname 'notice*' -o -iname 'copying*' \) -exec cat {} +
@@ -52,11 +54,16 @@ for platform; do
 	export GOOS=${platform%/*} GOARCH=${platform#*/}
 	name=pawl_${VERSION}_${GOOS}_$GOARCH
 	stage=$work/$name
-	"$go" build -trimpath -ldflags "-s -w -X github.com/pawlbroker/pawl/cmd/pawl/cli.packagedVersion=v$VERSION" -o "$stage/pawl" ./cmd/pawl
+	"$go" build -trimpath -ldflags "-s -w -X github.com/pawlbroker/pawl/cmd/pawl/cli.packagedVersion=v$VERSION" -o "$stage/" "${programs[@]}"
 	cp -R "$work/manual/." deploy "$work/completions" "$stage"
 	licenses >"$stage/THIRD_PARTY_LICENSES"
-	tar -C "$work" "${owner[@]}" --numeric-owner -czf "$out/$name.tar.gz" "$name"
-	files+=("$name.tar.gz")
+	if [ "$GOOS" = windows ]; then
+		(cd "$work" && zip -qrX "$name.zip" "$name" && mv "$name.zip" "$out")
+		files+=("$name.zip")
+	else
+		tar -C "$work" "${owner[@]}" --numeric-owner -czf "$out/$name.tar.gz" "$name"
+		files+=("$name.tar.gz")
+	fi
 	if [ "$GOOS" = linux ]; then
 		deb=pawl_${VERSION}_$GOARCH.deb
 		(cd "$stage" && "$work/nfpm" package --config deploy/debian/nfpm.yaml --target "$out/$deb" >/dev/null)

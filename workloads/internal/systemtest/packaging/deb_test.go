@@ -18,7 +18,7 @@ func TestDebianPackage(t *testing.T) {
 	if _, err := user.Lookup("pawl"); err == nil || os.Geteuid() != 0 || exists(pawl) || exists("/etc/pawl") || exists("/var/lib/pawl") {
 		t.Fatal("this test needs root, on a machine without pawl's package, user or data")
 	}
-	deb := buildRelease(t) + "/pawl_1.2.3_" + runtime.GOARCH + ".deb"
+	deb := buildRelease(t, "linux") + "/pawl_1.2.3_" + runtime.GOARCH + ".deb"
 	t.Cleanup(func() {
 		run(t, "/", "dpkg", "--purge", "pawl")
 		check(t, os.RemoveAll("/var/lib/pawl"))

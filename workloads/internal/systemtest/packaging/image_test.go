@@ -12,16 +12,7 @@ import (
 )
 
 func TestContainers(t *testing.T) {
-	stages := buildStages(t)
-	img := stages[""]
-	t.Run("testcontainers", func(t *testing.T) { testTestcontainers(t, stages["testcontainers"]) })
-	t.Run("single", func(t *testing.T) {
-		c := newContainer(t, img, img.volume)
-		c.start(t, nil)
-		awaitOK(t, c.ip+":9644/ready")
-		produce(t, img.pawl(), c.ip+":9092")
-		consume(t, img.pawl(), c.ip+":9092")
-	})
+	img := buildImage(t)
 	t.Run("compose", func(t *testing.T) { testCompose(t, img) })
 	t.Run("statefulset", func(t *testing.T) { testStatefulSet(t, img) })
 }
@@ -36,19 +27,13 @@ type image struct {
 
 func (img image) pawl() string { return img.files[img.entrypoint[0]] }
 
-// buildImage returns the last stage.
-func buildImage(t *testing.T) image { return buildStages(t)[""] }
-
-// buildStages runs the Dockerfile's commands in the repository, and returns its stages by name.
-func buildStages(t *testing.T) map[string]image {
-	stages := map[string]image{}
-	var name string
+// buildImage runs the Dockerfile's commands in the repository, and returns its last stage.
+func buildImage(t *testing.T) image {
 	var img image
 	dockerfile := strings.ReplaceAll(read(t, repository+"/Dockerfile"), "/out/", t.TempDir()+"/")
 	for line := range strings.Lines(dockerfile) {
 		switch instruction, rest, _ := strings.Cut(strings.TrimSpace(line), " "); instruction {
 		case "FROM":
-			_, name, _ = strings.Cut(rest, " AS ")
 			img = image{files: map[string]string{}}
 		case "RUN":
 			run(t, repository, "env", "TARGETARCH="+runtime.GOARCH, "sh", "-c", rest)
@@ -73,9 +58,8 @@ func buildStages(t *testing.T) map[string]image {
 		default:
 			t.Fatalf("this test cannot interpret %s", line)
 		}
-		stages[name] = img
 	}
-	return stages
+	return img
 }
 
 // container is a process in place of a container. Only its volume outlasts a restart.

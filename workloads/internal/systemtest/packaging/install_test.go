@@ -8,10 +8,10 @@ import (
 	"testing"
 )
 
-// buildRelease runs make dist for this machine and returns the output directory.
-func buildRelease(t *testing.T) string {
+// buildRelease runs make dist for one operating system and returns the output directory.
+func buildRelease(t *testing.T, goos string) string {
 	dir := t.TempDir()
-	run(t, repository, "make", "dist", "DIST="+dir, "VERSION=1.2.3", "PLATFORMS=linux/"+runtime.GOARCH)
+	run(t, repository, "make", "dist", "DIST="+dir, "VERSION=1.2.3", "PLATFORMS="+goos+"/"+runtime.GOARCH)
 	run(t, dir, "sha256sum", "--check", "SHA256SUMS")
 	return dir
 }
@@ -34,12 +34,23 @@ func testBinary(t *testing.T, pawl string) {
 }
 
 func TestArchive(t *testing.T) {
-	dir := buildRelease(t)
+	dir := buildRelease(t, "linux")
 	run(t, dir, "tar", "--strip-components=1", "-xzf", "pawl_1.2.3_linux_"+runtime.GOARCH+".tar.gz")
 	testBinary(t, dir+"/pawl")
 	run(t, dir, "sh", "-c", "./pawl version | grep -F 'pawl v1.2.3 '")
+	run(t, dir, "./pawlsim", "run", "--seed", "1")
 	run(t, repository, "go", "-C", "workloads/internal", "test", "-count=1", "./systemtest/links", "-root", dir)
 	run(t, dir, "ls", "LICENSE", "CHANGELOG.md", "docs/monitoring/rules.yml", "docs/monitoring/dashboard.json")
+}
+
+func TestWindowsArchive(t *testing.T) {
+	dir, name := buildRelease(t, "windows"), "pawl_1.2.3_windows_"+runtime.GOARCH
+	run(t, dir, "unzip", "-q", name+".zip")
+	for _, program := range []string{"pawl.exe", "pawlsim.exe"} {
+		if info := run(t, dir, "go", "version", "-m", name+"/"+program); !strings.Contains(info, "GOOS=windows") {
+			t.Errorf("%s is not for Windows:\n%s", program, info)
+		}
+	}
 }
 
 // TestGitURL uses the last commit, not the working tree.

@@ -1,138 +1,194 @@
+//go:build image
+
 package packaging
 
 import (
-	"bufio"
+	"cmp"
 	"fmt"
-	"io/fs"
-	"maps"
 	"net"
 	"os"
-	"os/exec"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 )
 
-// moduleStart is what a Testcontainers module needs of an image. The listeners are on the ports 9092 to 9094.
+// moduleStart is what a Testcontainers module does to start a container. In its commands, $ADVERTISED has the listeners
+// with the published port, which a module knows only once the container runs.
 type moduleStart struct {
-	shell    string
-	env      string   // besides moduleEnv
-	commands []string // of its start script
-	log      string   // the pattern that it waits for, if any
-	ports    []string // that it waits for
+	name       string
+	shell      string   // by default bash
+	clientPort string   // 9092, or by default 9093; the listener BROKER has the other
+	zooKeeper  string   // its address, or empty for KRaft
+	env        []string // besides moduleEnv
+	commands   []string // of its start script
+	log        string   // the pattern that it waits for, if any
+	ports      []string // that it waits for
+	exec       string   // a command that it then runs in the container, if any
+	execLog    string   // the pattern that it waits for after that
+	mechanism  string   // of SASL, if any
+	hasACLs    bool
 }
 
 const (
+	apacheRun    = "/etc/kafka/docker/run"
 	confluentDir = "/etc/confluent/docker/"
 	moduleEnv    = `KAFKA_BROKER_ID=1 KAFKA_INTER_BROKER_LISTENER_NAME=BROKER KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1
-		KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS=1 KAFKA_TRANSACTION_STATE_LOG_MIN_ISR=1 KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0
-		KAFKA_LOG_FLUSH_INTERVAL_MESSAGES=9223372036854775807 KAFKA_LISTENERS=PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092
-		KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
-		KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9093,BROKER://localhost:9092 `
+		KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS=1 KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0
+		KAFKA_TRANSACTION_STATE_LOG_MIN_ISR=1 KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR=1
+		KAFKA_LOG_FLUSH_INTERVAL_MESSAGES=9223372036854775807 CLUSTER_ID=cGF3bC10ZXN0LWNsdXN0ZQ`
 	kraftEnv = `KAFKA_NODE_ID=1 KAFKA_PROCESS_ROLES=broker,controller KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER
-		KAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:9094 CLUSTER_ID=cGF3bC10ZXN0LWNsdXN0ZQ
-		KAFKA_LISTENERS=PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092,CONTROLLER://0.0.0.0:9094 `
-	zooKeeperEnv = "KAFKA_ZOOKEEPER_CONNECT=localhost:2181"
+		KAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:9094`
+
+	jaasPath  = "/etc/kafka/secrets/jaas.conf"
+	jaasLogin = `required username="ops" password="secret"`
+	scramJAAS = "KafkaServer { org.apache.kafka.common.security.scram.ScramLoginModule " + jaasLogin + "; };"
+	plainJAAS = "org.apache.kafka.common.security.plain.PlainLoginModule " + jaasLogin +
+		` user_ops="secret" user_guest="secret";`
 )
 
-func moduleStarts() map[string]moduleStart {
+// saslEnv has the variables of each mechanism, as the Java module's own tests set them.
+var saslEnv = map[string][]string{
+	"PLAIN": {
+		"KAFKA_SASL_MECHANISM_INTER_BROKER_PROTOCOL=PLAIN",
+		"KAFKA_LISTENER_NAME_PLAINTEXT_SASL_ENABLED_MECHANISMS=PLAIN",
+		"KAFKA_LISTENER_NAME_PLAINTEXT_PLAIN_SASL_JAAS_CONFIG=" + plainJAAS,
+		"KAFKA_LISTENER_NAME_BROKER_SASL_ENABLED_MECHANISMS=PLAIN",
+		"KAFKA_LISTENER_NAME_BROKER_PLAIN_SASL_JAAS_CONFIG=" + plainJAAS,
+	},
+	"SCRAM-SHA-256": {
+		"KAFKA_SASL_MECHANISM_INTER_BROKER_PROTOCOL=SCRAM-SHA-256",
+		"KAFKA_SASL_ENABLED_MECHANISMS=SCRAM-SHA-256",
+		"KAFKA_LISTENER_NAME_PLAINTEXT_SASL_ENABLED_MECHANISMS=SCRAM-SHA-256",
+		"KAFKA_OPTS=-Djava.security.auth.login.config=" + jaasPath,
+	},
+}
+
+func moduleStarts() []moduleStart {
 	const (
-		running    = "Transitioning from RECOVERY to RUNNING"
-		source     = ". " + confluentDir + "bash-config"
-		edit       = "sed -i /ZOOKEEPER/d " + confluentDir + "configure"
-		format     = `echo 'kafka-storage format -t "$(kafka-storage random-uuid)" -c absent' >>` + confluentDir + "configure"
-		skipChecks = "echo >" + confluentDir + "ensure"
-		zooKeeper  = "touch zk.properties; zookeeper-server-start zk.properties"
+		running       = "Transitioning from RECOVERY to RUNNING"
+		started       = `\[KafkaServer id=\d+\] started`
+		serverStarted = "Kafka Server started"
+		embedded      = "localhost:2181"
+
 		configure  = confluentDir + "configure"
 		launch     = confluentDir + "launch"
 		run        = confluentDir + "run"
+		source     = ". " + confluentDir + "bash-config"
+		edit       = "sed -i /ZOOKEEPER/d " + configure
+		format     = `echo 'kafka-storage format -t "$(kafka-storage random-uuid)" -c absent' >>` + configure
+		addUser    = "echo 'kafka-storage format --add-scram SCRAM-SHA-256=[name=ops,password=secret] -c a' >>" + configure
+		skipChecks = "echo >" + confluentDir + "ensure"
+		zooKeeper  = "touch zk.properties; zookeeper-server-start zk.properties"
+		rustScript = "/opt/kafka/start.sh"
 	)
-	return map[string]moduleStart{
-		"java apache":    {"bash", kraftEnv, []string{"/etc/kafka/docker/run"}, running, nil},
-		"java confluent": {"bash", kraftEnv, []string{run}, running, nil},
-		"go":             {"bash", kraftEnv + "KAFKA_REST_BOOTSTRAP_SERVERS=a:1", []string{source, edit, format, skipChecks, configure, launch}, running, nil},
-		"python":         {"sh", zooKeeperEnv, []string{zooKeeper, source, configure, launch}, `\[KafkaServer id=\d+\] started`, nil},
-		"python kraft":   {"sh", kraftEnv, []string{edit, format, source, configure, launch}, "Kafka Server started", nil},
-		"node":           {"bash", kraftEnv + "KAFKA_CONFLUENT_SUPPORT_METRICS_ENABLE=false", []string{run}, "", []string{":9093"}},
-		"node zookeeper": {"bash", zooKeeperEnv, []string{skipChecks, zooKeeper, run}, "", []string{":9093", ":2181"}},
+	script := func(commands ...string) []string {
+		return append([]string{"export KAFKA_ADVERTISED_LISTENERS=$ADVERTISED"}, commands...)
+	}
+	withZooKeeper := script(skipChecks, zooKeeper, run)
+	return []moduleStart{
+		{name: "java apache", clientPort: "9092", commands: script(apacheRun), log: running},
+		{name: "java confluent", clientPort: "9092", commands: script(run), log: running},
+		{name: "java confluent PLAIN", clientPort: "9092", commands: script(run), log: running, mechanism: "PLAIN"},
+		{name: "java confluent SCRAM", clientPort: "9092", commands: script(addUser, run), log: running,
+			mechanism: "SCRAM-SHA-256"},
+		{name: "java deprecated", zooKeeper: "zookeeper:2181", commands: script(skipChecks, run), log: started},
+		{name: "java deprecated PLAIN", zooKeeper: embedded, commands: withZooKeeper, log: started, mechanism: "PLAIN"},
+		{name: "java deprecated SCRAM", commands: script(edit, addUser, run), log: running, mechanism: "SCRAM-SHA-256"},
+		{name: "java deprecated ACLs", zooKeeper: embedded, commands: withZooKeeper, log: started, mechanism: "PLAIN",
+			hasACLs: true},
+		{name: "go", commands: script(source, edit, format, skipChecks, configure, launch), log: running,
+			env: []string{"KAFKA_REST_BOOTSTRAP_SERVERS=a:1"}},
+		{name: "python", shell: "sh", zooKeeper: embedded, commands: script(zooKeeper, source, configure, launch),
+			log: started},
+		{name: "python kraft", shell: "sh", commands: script(edit, format, source, configure, launch), log: serverStarted},
+		{name: "node", commands: script(run), ports: []string{"9093"},
+			env: []string{"KAFKA_CONFLUENT_SUPPORT_METRICS_ENABLE=false"}},
+		{name: "node zookeeper", zooKeeper: embedded, commands: withZooKeeper, ports: []string{"9093", "2181"}},
+		{name: "rust apache", clientPort: "9092", log: serverStarted,
+			commands: script("unset KAFKA_NODE_ID", "echo "+apacheRun+" >"+rustScript, "chmod 755 "+rustScript, rustScript)},
+		{name: "rust confluent", zooKeeper: embedded, commands: []string{zooKeeper, source, configure, launch},
+			env: []string{"KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9093,BROKER://localhost:9092"},
+			log: "Creating new log file",
+			exec: "kafka-configs --alter --bootstrap-server 0.0.0.0:9092 --entity-type brokers --entity-name 1 " +
+				`--add-config "advertised.listeners=[$ADVERTISED]"`,
+			execLog: "Checking need to trigger auto leader balancing"},
 	}
 }
 
-func testTestcontainers(t *testing.T, img image) {
-	if img.entrypoint != nil {
-		t.Fatal("an entry point would get the command of Java's and Python's modules as its arguments")
+// environment returns the variables of the container, given the published address of its client port.
+func (m moduleStart) environment(published string) []string {
+	env := slices.Concat(strings.Fields(moduleEnv), saslEnv[m.mechanism], m.env)
+	brokerPort := map[string]string{"9092": "9093", "9093": "9092"}[m.clientPort]
+	listeners := "PLAINTEXT://0.0.0.0:" + m.clientPort + ",BROKER://0.0.0.0:" + brokerPort
+	protocols := "PLAINTEXT:PLAINTEXT,BROKER:PLAINTEXT"
+	if m.mechanism != "" {
+		protocols = "PLAINTEXT:SASL_PLAINTEXT,BROKER:SASL_PLAINTEXT"
 	}
-	for name, module := range moduleStarts() {
-		t.Run(name, func(t *testing.T) {
-			root := t.TempDir()
-			translator := unpack(t, img, root)
-			cmd := exec.Command(module.shell, "-ec", translator.Replace(strings.Join(module.commands, "\n")))
-			cmd.Dir, cmd.SysProcAttr = root, &syscall.SysProcAttr{Setpgid: true}
-			cmd.Env = append(strings.Fields(translator.Replace(moduleEnv+module.env)), "PATH="+root+"/usr/local/bin:/usr/bin:/bin")
-			output, err := cmd.StdoutPipe()
-			check(t, err)
-			cmd.Stderr = cmd.Stdout
-			start := time.Now()
-			check(t, cmd.Start())
-			kill := func() { syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-			defer time.AfterFunc(3*time.Minute, kill).Stop()
-			defer cmd.Wait()
-			defer kill()
+	if m.hasACLs {
+		env = append(env, "KAFKA_AUTHORIZER_CLASS_NAME=kafka.security.authorizer.AclAuthorizer")
+		env = append(env, "KAFKA_SUPER_USERS=User:ops")
+	}
+	if m.zooKeeper != "" {
+		env = append(env, "KAFKA_ZOOKEEPER_CONNECT="+m.zooKeeper)
+	} else {
+		env = append(env, strings.Fields(kraftEnv)...)
+		listeners += ",CONTROLLER://0.0.0.0:9094"
+		protocols += ",CONTROLLER:PLAINTEXT"
+	}
+	return append(env, "KAFKA_LISTENERS="+listeners, "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP="+protocols,
+		"ADVERTISED=PLAINTEXT://"+published+",BROKER://localhost:"+brokerPort)
+}
 
-			var log string
-			for lines, awaited := bufio.NewScanner(output), regexp.MustCompile(module.log); !awaited.MatchString(log); log += lines.Text() + "\n" {
-				if !lines.Scan() {
-					t.Fatalf("no %s in:\n%s", module.log, log)
-				}
-			}
-			for _, port := range module.ports {
-				await(t, func() error {
-					conn, err := net.Dial("tcp", "127.0.0.1"+translator.Replace(port))
-					if err != nil {
-						return err
-					}
-					return conn.Close()
-				})
-			}
-			t.Logf("started in %v", time.Since(start))
-			produce(t, root+"/usr/bin/pawl", translator.Replace("localhost:9093"))
-			consume(t, root+"/usr/bin/pawl", translator.Replace("localhost:9093"))
-		})
+func testModule(t *testing.T, pawl string, m moduleStart) {
+	m.clientPort = cmp.Or(m.clientPort, "9093")
+	addr := publish(t, m.clientPort)
+	c := createContainer(t, variantImage, m.environment(addr)...)
+	c.copyIn(t, jaasPath, scramJAAS)
+	entrypoint, _ := defaultCommand(t, variantImage) // Java's and Python's modules keep it
+	c.start(t, append(entrypoint, cmp.Or(m.shell, "bash"), "-ec", strings.Join(m.commands, "\n"))...)
+	c.awaitLog(t, m.log)
+	for _, port := range m.ports {
+		awaitPort(t, port)
+	}
+	if m.exec != "" {
+		if strings.Contains(read(t, c.logs+"/stdout"), m.execLog) {
+			t.Error("the module would not wait for its command")
+		}
+		run(t, "/", c.exec("sh", "-c", m.exec)...)
+		c.awaitLog(t, m.execLog)
+	}
+	if m.mechanism != "" {
+		logIn(t, m.mechanism)
+	}
+
+	produce(t, pawl, addr)
+	consume(t, pawl, addr)
+	if nodes := run(t, "/", pawl, "cluster", "nodes", "--brokers", addr); !strings.Contains(nodes, addr) {
+		t.Errorf("clients are not sent to %s:\n%s", addr, nodes)
+	}
+	createTopic := []string{pawl, "topic", "create", "other", "--brokers", addr}
+	if m.mechanism != "" {
+		wantRejected(t, "SASL_AUTHENTICATION_FAILED", append(createTopic, "-X", "sasl.password=wrong")...)
+	}
+	if m.hasACLs {
+		wantRejected(t, "TOPIC_AUTHORIZATION_FAILED", append(createTopic, "-X", "sasl.username=guest")...)
 	}
 }
 
-// unpack copies an image's files below root. It returns the translation of their paths, and of the container's ports
-// to free ones on loopback, which it has applied to the scripts and settings.
-func unpack(t *testing.T, img image, root string) *strings.Replacer {
-	pairs := []string{"0.0.0.0", "127.0.0.1"}
-	for _, path := range slices.Sorted(maps.Keys(img.files)) {
-		pairs = append(pairs, path, root+path)
-	}
-	for _, port := range []string{":2181", ":9092", ":9093", ":9094", ":9644"} {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		check(t, err)
-		defer listener.Close()
-		pairs = append(pairs, port, fmt.Sprint(":", listener.Addr().(*net.TCPAddr).Port))
-	}
-	translator := strings.NewReplacer(pairs...)
-	for path, source := range img.files {
-		check(t, os.MkdirAll(filepath.Dir(root+path), 0o755))
-		check(t, filepath.Walk(source, func(file string, info fs.FileInfo, err error) error {
-			switch target := root + path + strings.TrimPrefix(file, source); {
-			case err != nil:
-				return err
-			case info.IsDir():
-				return os.MkdirAll(target, 0o755)
-			case !strings.HasPrefix(file, repository+"/deploy/"):
-				return os.Symlink(file, target)
-			default:
-				return os.WriteFile(target, []byte(translator.Replace(read(t, file))), info.Mode())
-			}
-		}))
-	}
-	return translator
+func awaitPort(t *testing.T, port string) {
+	await(t, func() error {
+		conn, err := net.Dial("tcp", "127.0.0.2:"+port)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
+}
+
+// logIn makes the test's commands authenticate as ops.
+func logIn(t *testing.T, mechanism string) {
+	const properties = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=%s\nsasl.username=ops\nsasl.password=secret\n"
+	path := t.TempDir() + "/client.properties"
+	check(t, os.WriteFile(path, fmt.Appendf(nil, properties, mechanism), 0o600))
+	t.Setenv("PAWL_COMMAND_CONFIG", path)
 }
