@@ -40,7 +40,13 @@ var lastingFaults = []lastingFault{
 	{"is cut from the controller", false, func(e *env, m *cluster.Machine, _ []node) {
 		e.block(m.NodeID(), e.Controller().NodeID())
 	}},
-	{"is cut from the other replicas", false, func(e *env, m *cluster.Machine, others []node) { e.block(m.NodeID(), others...) }},
+	{"is cut from the other replicas", false, func(e *env, m *cluster.Machine, others []node) {
+		// A controller that kept its majority would fence them and stay. The manual states that limit.
+		if m == e.Controller() {
+			others = without(e.NodeIDs(), m.NodeID())
+		}
+		e.block(m.NodeID(), others...)
+	}},
 	{"has a broken link", false, func(e *env, m *cluster.Machine, others []node) { e.block(m.NodeID(), pick(e.rng, others...)) }},
 	{"sends its peers no large packets", false, func(e *env, m *cluster.Machine, _ []node) {
 		for _, n := range without(e.NodeIDs(), m.NodeID()) {

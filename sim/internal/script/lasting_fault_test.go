@@ -1,6 +1,8 @@
 package script
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -21,6 +23,27 @@ func TestDefaultClientsOutlastEachFault(t *testing.T) {
 			}
 		})
 	}
+}
+
+// This is the limit that docs/operations/cluster.md states, and that lastingFaults leaves out.
+func TestControllerThatIsCutFromItsFollowersStallsItsPartition(t *testing.T) {
+	reached := false
+	cut := lastingFault{"is cut from its followers", false, func(e *env, m *cluster.Machine, others []node) {
+		reached = m == e.Controller() && slices.Contains(others, 4) // the only node that does not vote
+		e.require(reached, "another layout")
+		e.block(m.NodeID(), others...)
+	}}
+	for seed := range uint64(200) {
+		v := play(script{"a check", cut.play}, seed).Check.First()
+		if !reached {
+			continue
+		}
+		if v == nil || !strings.Contains(v.Text, "has not succeeded") {
+			t.Errorf("seed %d: got %v, want a stall; if pawl now recovers, add the case to lastingFaults", seed, v)
+		}
+		return
+	}
+	t.Fatal("no seed has the layout")
 }
 
 func mustPlay(t *testing.T, f func(*env)) {
