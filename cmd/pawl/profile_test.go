@@ -60,7 +60,7 @@ func (u account) expect(code int, line string, texts ...string) string {
 }
 
 // connection returns the principal and the brokers of a command, and what it prints before it runs.
-func (u account) connection(line string) (target, notes string) {
+func (u account) connection(line string, flags ...string) (target, notes string) {
 	u.t.Helper()
 	var stdout, stderr bytes.Buffer
 	app := u.app(&stdout, &stderr)
@@ -74,7 +74,7 @@ func (u account) connection(line string) (target, notes string) {
 		target, notes = app.Principal(u.ctx)+"@"+strings.Join(seeds, ","), stderr.String()
 		return err
 	}
-	if app.Execute(u.ctx, cmd.Root(), strings.Fields(line)) != cli.ExitOK {
+	if app.Execute(u.ctx, cmd.Root(), append(strings.Fields(line), flags...)) != cli.ExitOK {
 		u.t.Fatalf("%s %s: %s", cmd.CommandPath(), args, &stderr)
 	}
 	return strings.TrimPrefix(target, "User:"), notes
@@ -96,6 +96,11 @@ func TestProfilePrecedence(t *testing.T) {
 	u.expect(0, "profile create prod --brokers prod:1 -X security.protocol=SASL_PLAINTEXT -X sasl.username=alice -X sasl.password=a")
 	u.expect(0, "profile use prod")
 	u.with("PAWL_COMMAND_CONFIG", "bob").expect(0, "profile create test --brokers test:1")
+	u.expect(0, "profile create eve --brokers a:1 --command-config bob -X sasl.username=eve -X sasl.password=e")
+	saved, err := os.ReadFile(filepath.Join(u.env["HOME"], ".config/pawl/profiles/eve.properties"))
+	if err != nil || bytes.Contains(saved, []byte("bob")) {
+		t.Errorf("the profile keeps the login that it overrides: %s, %v", saved, err)
+	}
 	const none = "ANONYMOUS@127.0.0.1:9092"
 	for _, c := range []struct{ variable, line, want string }{
 		{"", "topic list", "alice@prod:1"},
@@ -112,6 +117,8 @@ func TestProfilePrecedence(t *testing.T) {
 		{"PAWL_COMMAND_CONFIG=other", "topic list", "ANONYMOUS@other:1"},
 		{"PAWL_PROFILE=prod", "topic list --brokers other:1", "ANONYMOUS@other:1"},
 		{"PAWL_BROKERS=other:1", "topic list --profile prod --brokers prod:2", "alice@prod:2"},
+		{"PAWL_BROKERS=other:1", "topic list --profile prod", "ANONYMOUS@other:1"},
+		{"PAWL_PROFILE=deleted", "backup verify", none},
 		{"", "recover quorum", none},
 		{"", "recover quorum --profile prod", "alice@prod:1"},
 		{"HOME=", "topic list", none},
@@ -124,7 +131,16 @@ func TestProfilePrecedence(t *testing.T) {
 		}
 	}
 	u.with("PAWL_BROKERS", "other:1").expect(2, "topic delete t --profile test", "--profile test conflicts with other:1")
-	u.with("PAWL_BROKERS", "other:1").expect(0, "profile use test", "PAWL_BROKERS is set")
+	u.with("PAWL_REGISTRY", "other:2").expect(2, "schema delete s --yes --profile test", "conflicts with other:2")
+	overridden := u.with("PAWL_BROKERS", "other:1")
+	overridden.with("PAWL_PROFILE", "test").expect(1, "topic delete t", "using other:1, which overrides profile test")
+	overridden.expect(1, "topic list --profile tset", `unknown profile "tset"`)
+	const asDave = `-Xsasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required ` +
+		`username="dave" password="d";`
+	if got, _ := u.connection("topic list", asDave); got != "dave@prod:1" {
+		t.Errorf("a JAAS flag connects as %s", got)
+	}
+	overridden.expect(0, "profile use test", "PAWL_BROKERS is set")
 }
 
 func TestDestructiveCommandsNameTheProfile(t *testing.T) {
@@ -132,7 +148,7 @@ func TestDestructiveCommandsNameTheProfile(t *testing.T) {
 	u.expect(0, "profile create prod --brokers prod:1")
 	for line := range strings.SplitSeq("topic delete,topic trim,topic purge,topic config,group delete,group seek,"+
 		"consume --group g,produce,txn abort,acl delete,user delete,quota delete,schema delete,link failover,verify,"+
-		"backup restore,recover skip,recover store,cluster apply,cluster elect,cluster voters remove,bench produce", ",") {
+		"backup restore,recover skip,recover store,cluster apply,cluster elect,cluster voters remove,bench consume", ",") {
 		if _, notes := u.connection(line); notes != "note: using profile prod (prod:1)\n" {
 			t.Errorf("pawl %s prints %q", line, notes)
 		}

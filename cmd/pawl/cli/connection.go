@@ -24,6 +24,12 @@ const (
 var readOnlyVerbs = strings.Fields(`alerts check clients consume describe diff dirs export find-hanging get health info
 	list moves nodes scenario status voters`)
 
+func isReadOnly(cmd *cobra.Command) bool {
+	commits := cmd.Flags().Changed("group")
+	createsTopic := cmd.HasParent() && cmd.Parent().Name() == "bench"
+	return slices.Contains(readOnlyVerbs, cmd.Name()) && !commits && !createsTopic
+}
+
 // Fork returns an App for another command line, which uses the brokers, credentials and timeout of the running command.
 func (a *App) Fork(out, err io.Writer) *App {
 	return &App{In: strings.NewReader(""), Out: out, Err: err, Getenv: a.Getenv, parent: a}
@@ -44,9 +50,7 @@ func (a *App) resolveConnection(cmd *cobra.Command) (err error) {
 		err = a.applyProfile(name, file != "")
 	}
 	a.brokers = a.seeds()
-	// A consumer in a group commits offsets, and may reject records.
-	readOnly := slices.Contains(readOnlyVerbs, cmd.Name()) && !cmd.Flags().Changed("group")
-	if a.profileInUse != "" && !readOnly {
+	if a.profileInUse != "" && !isReadOnly(cmd) {
 		a.printNote(fmt.Sprintf("using profile %s (%s)", name, strings.Join(a.brokers, ",")))
 	}
 	return err
@@ -55,18 +59,37 @@ func (a *App) resolveConnection(cmd *cobra.Command) (err error) {
 // selectProfile returns the name of the profile that applies, or profile.None. Brokers that are named in another way
 // may be another cluster, so they get a profile's credentials only if the command line names both.
 func (a *App) selectProfile(cmd *cobra.Command) (string, error) {
-	namedElsewhere := len(a.brokers) > 0 || a.Getenv("PAWL_BROKERS") != "" || a.config[serversKey] != ""
-	if cmd.Flags().Changed("profile") {
-		if namedElsewhere && len(a.brokers) == 0 && a.profileFlag != profile.None {
-			return "", Usage("--profile %s conflicts with %s from PAWL_BROKERS or the client properties: "+
-				"remove one of them, or choose with --brokers", a.profileFlag, strings.Join(a.seeds(), ","))
-		}
-		return a.profileFlag, nil
-	}
-	if namedElsewhere || cmd.Annotations[profile.OnlyByFlag] != "" {
+	byFlag := cmd.Flags().Changed("profile")
+	name := a.profileFlag
+	switch {
+	case byFlag && len(a.brokers) > 0:
+		return name, nil
+	case byFlag:
+	case len(a.brokers) > 0 || cmd.Annotations[profile.OnlyByFlag] != "":
 		return profile.None, nil
+	default:
+		name = profile.Default(a.Getenv)
 	}
-	return profile.Default(a.Getenv), nil
+	override := cmp.Or(a.Getenv("PAWL_BROKERS"), a.config[serversKey])
+	if cmd.HasParent() && cmd.Parent().Name() == "schema" && !cmd.Flags().Changed("registry") {
+		override = cmp.Or(a.Getenv("PAWL_REGISTRY"), override)
+	}
+	if override == "" || name == profile.None {
+		return name, nil
+	}
+	if byFlag {
+		if _, err := a.profiles().File(name); err != nil {
+			return "", err
+		}
+		if !isReadOnly(cmd) { // either choice might change the wrong cluster
+			return "", Usage("--profile %s conflicts with %s from the environment or the client properties: "+
+				"remove one of them", name, override)
+		}
+	}
+	if byFlag || a.Getenv(profile.Variable) != "" {
+		a.printNote(fmt.Sprintf("using %s, which overrides profile %s", override, name))
+	}
+	return profile.None, nil
 }
 
 func (a *App) profiles() profile.Store { return profile.Locate(a.Getenv) }
@@ -80,6 +103,10 @@ func (a *App) applyProfile(name string, onlyAddresses bool) error {
 	}
 	if onlyAddresses {
 		maps.DeleteFunc(config, func(key, _ string) bool { return key != serversKey && key != registryKey })
+	}
+	if a.config["sasl.jaas.config"] != "" {
+		delete(config, "sasl.username")
+		delete(config, "sasl.password")
 	}
 	maps.Copy(config, a.config)
 	a.config, a.profileInUse = config, name

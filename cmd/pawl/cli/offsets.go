@@ -148,10 +148,14 @@ func (s *shift) resolve(ctx context.Context, set partitionSet, g *kclient.Group)
 	offsets := map[int32]int64{}
 	for _, p := range set.partitions {
 		old, _ := s.from.Offsets.Lookup(set.topic.Name, p)
-		if old < 0 {
-			return nil, fmt.Errorf("partition %d has no committed offset to shift: select others with --partition", p)
+		if old >= 0 {
+			offsets[p] = max(starts[p], old+min(s.by, ends[p]-old))
+		} else if set.explicit {
+			return nil, fmt.Errorf("partition %d has no committed offset to shift", p)
 		}
-		offsets[p] = max(starts[p], old+min(s.by, ends[p]-old))
+	}
+	if len(offsets) == 0 {
+		return nil, fmt.Errorf("the group has no committed offset in topic %s to shift: check its name", set.topic.Name)
 	}
 	return offsets, cmp.Or(startErr, endErr)
 }

@@ -10,8 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 )
 
 // warnOfRetention warns if a topic's retention has already passed for a record's explicit timestamp. The records are
@@ -26,9 +24,9 @@ func (a *App) warnOfRetention(ctx context.Context, client *kgo.Client, topic str
 	millis, err := strconv.ParseInt(settings["retention.ms"], 10, 64)
 	expires := strings.Contains(settings["cleanup.policy"], "delete") && settings["message.timestamp.type"] != "LogAppendTime"
 	if err == nil && expires && millis >= 0 && time.Since(oldest).Milliseconds() > millis {
-		fmt.Fprintf(a.Err, "warning: retention.ms=%s may delete records as old as %s at once; to keep them, produce them again after you run: "+
+		fmt.Fprintf(a.Err, "warning: %s may delete records as old as %s at once; to keep them, produce them again after you run: "+
 			"pawl topic config %s --set retention.ms=-1\n",
-			units.Format("retention.ms", settings["retention.ms"]), oldest.UTC().Format(time.RFC3339), topic)
+			a.withUnits("retention.ms="+settings["retention.ms"]), oldest.UTC().Format(time.RFC3339), topic)
 	}
 }
 

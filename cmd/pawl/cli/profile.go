@@ -23,8 +23,9 @@ which defaults to ~/.config, or to %APPDATA% on Windows.
 
 A command uses --profile, PAWL_PROFILE or the current profile, in that order; the name none selects no profile.
 -X overrides single properties, and a file from --command-config or PAWL_COMMAND_CONFIG replaces all but the addresses.
-If --brokers, PAWL_BROKERS or bootstrap.servers names the brokers, no profile applies. To send a profile's credentials
-to other addresses, give both --profile and --brokers.`,
+If --brokers, PAWL_BROKERS or bootstrap.servers names the brokers, no profile applies; PAWL_REGISTRY does the same for
+pawl schema. A command that changes the cluster then rejects --profile. To send a profile's credentials to other
+addresses, give both --profile and --brokers.`,
 		Example: "  pawl profile create prod --brokers kafka-1:9092\n  pawl profile use prod",
 	}
 	RequireSubcommand(cmd)
@@ -65,6 +66,9 @@ func profileCreate(a *App) *cobra.Command {
 				return err
 			}
 			maps.DeleteFunc(config, func(key, _ string) bool { return !isClientProperty(key) })
+			if config["sasl.username"] != "" && config["sasl.password"] != "" {
+				delete(config, "sasl.jaas.config") // it is overridden, and may have another user's password
+			}
 			if len(a.brokers) > 0 {
 				config[serversKey] = strings.Join(a.brokers, ",")
 			}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"unicode"
@@ -62,6 +63,13 @@ func TestNamesCannotControlTheTerminal(t *testing.T) {
 func TestATerminalShowsSizesLagAndUnits(t *testing.T) {
 	p := cluster(t)
 	p.line("topic create t --config retention.ms=259200000")
+	old := filepath.Join(t.TempDir(), "old.json")
+	if err := os.WriteFile(old, []byte(`{"value":"v","timestamp":1}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got := p.onTerminal("produce", "t", "--records", "--file", old); !strings.Contains(got, "retention.ms=3d") {
+		t.Errorf("a warning lacks its unit:\n%s", got)
+	}
 	for line, want := range map[string]string{
 		"topic list": "SIZE", "topic describe t": "SIZE", "group list": "LAG", "topic config t": " 3d ",
 	} {

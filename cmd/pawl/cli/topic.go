@@ -58,7 +58,13 @@ func (a *App) printChange(topic, verb, object string, o approval.Outcome) error 
 	return a.Print(result, func(w io.Writer) { fmt.Fprintln(w, result.Done, object, topic) })
 }
 
+// topicNames rejects a number after the first name, which is more likely meant as a partition or a count.
 func topicNames(cmd *cobra.Command, args []string) error {
+	for i, name := range args {
+		if _, err := strconv.ParseInt(name, 10, 32); err == nil && i > 0 {
+			return Usage("unexpected argument %q: if it is a topic, name it first", name)
+		}
+	}
 	return Positional("NAME")(cmd, args[:min(len(args), 1)])
 }
 

@@ -19,7 +19,6 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 	"github.com/pawlbroker/pawl/internal/impact"
 )
 
@@ -254,6 +253,6 @@ func (a *App) printNotes(tags *kmsg.Tags) (sentences []string) {
 
 func (a *App) printNote(text string) {
 	if text != "" {
-		fmt.Fprintln(a.Err, "note: "+terminal.Quote(units.InMessage(text)))
+		fmt.Fprintln(a.Err, "note: "+terminal.Quote(a.withUnits(text)))
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -34,13 +35,19 @@ func (a *App) topicTrim() *cobra.Command {
 			if all && cmd.Flags().Changed("partition") {
 				return Usage("--all-partitions excludes --partition")
 			}
-			if partition < 0 && !all || before == "" {
+			if partition < 0 && !all {
 				return Usage("--partition and --before are required and must not be negative; " +
 					"for the whole topic, replace --partition with --all-partitions")
+			}
+			if before == "" {
+				return Usage("--before is required")
 			}
 			target, err := parseTrimPosition(before, time.Now())
 			if err != nil {
 				return err
+			}
+			if _, isOffset := target.absolute(); isOffset && all { // more likely an age without its unit
+				return Usage("--before %s is an offset, which needs --partition: give an age such as 7d, a time or end", before)
 			}
 			return a.WithClient(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client) error {
 				offsets, err := resolveTrim(ctx, client, args[0], partition, target)
@@ -61,6 +68,9 @@ func (a *App) topicTrim() *cobra.Command {
 func parseTrimPosition(text string, now time.Time) (position, error) {
 	if offset, err := strconv.ParseInt(text, 0, 64); err == nil { // as an integer flag reads 1_000 or 0x10
 		text = strconv.FormatInt(offset, 10)
+	}
+	if _, err := strconv.ParseFloat(strings.TrimSuffix(text, "m"), 64); err == nil && strings.HasSuffix(text, "m") {
+		return position{}, Usage("--before %s could mean minutes or months: use the unit min or d", text)
 	}
 	target, err := parsePosition("--before", text, now)
 	if err == nil && target.timestampMillis > now.UnixMilli() {
@@ -150,6 +160,9 @@ func (a *App) trim(ctx context.Context, admin *kadm.Client, topic string, before
 	var results []trimResult
 	for _, p := range slices.Sorted(maps.Keys(starts)) {
 		own := impact.Trim(topic, p, before[p])
+		if dryRun && before[p] <= starts[p] {
+			own = nil
+		}
 		effects = append(effects, own...)
 		outcome := approval.Outcome{DryRun: dryRun, Effects: append([]string{}, impact.Sentences(own)...)}
 		results = append(results, trimResult{topic, p, starts[p], sizes.Freed(ctx, admin), outcome})

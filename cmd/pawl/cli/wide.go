@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
@@ -140,4 +141,12 @@ func measureLags(ctx context.Context, client *kgo.Client, listed kadm.ListedGrou
 		}
 	}
 	return lags
+}
+
+// withUnits gives the settings in a message their units, unless a script may be reading standard error.
+func (a *App) withUnits(message string) string {
+	if terminal.IsTerminal(a.Err) {
+		return units.InMessage(message)
+	}
+	return message
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/profile"
 	"github.com/pawlbroker/pawl/internal/backup"
 	"github.com/pawlbroker/pawl/internal/objstore"
 )
@@ -22,6 +23,7 @@ func listCommand(a *cli.App) *cobra.Command {
 	}
 	o := newOperation(a, cmd, "from")
 	cmd.Args = rejectClusterFlags
+	cmd.Annotations = map[string]string{profile.OnlyByFlag: "true"}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		var list []backup.Summary
 		err := o.withStore(cmd.Context(), func(env *backup.Env) (err error) {
@@ -64,6 +66,7 @@ Exits with 1 if an object is missing, truncated or changed.`,
 	}
 	o := newOperation(a, cmd, "from")
 	cmd.Args = rejectClusterFlags
+	cmd.Annotations = map[string]string{profile.OnlyByFlag: "true"}
 	o.addRateFlag(cmd)
 	cmd.Flags().StringVar(&id, "id", "", "the backup to verify (default all)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

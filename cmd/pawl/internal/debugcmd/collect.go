@@ -81,19 +81,27 @@ func (c collector) run(ctx context.Context, parts []*part) {
 			var out, messages bytes.Buffer
 			app := c.app.Fork(&out, &messages)
 			code := app.Execute(ctx, c.newRoot(app), p.Command)
-			p.content, p.Gathered, p.Messages = out.Bytes(), out.Len() > 0, strings.TrimSpace(messages.String())
+			p.content, p.Gathered = redactURLs(out.Bytes()), out.Len() > 0
+			p.Messages = strings.TrimSpace(string(redactURLs(messages.Bytes())))
 			p.Partial = p.Gathered && code != cli.ExitOK && p.File != "health.json" // its exit code is the verdict
 		})
 	}
 	running.Wait()
 }
 
+// httpURL matches a URL in JSON or text. It captures the scheme, and the host with the path.
+var httpURL = regexp.MustCompile(`(https?://)(?:[^/\s"]*@)?([^?\s"\\]*)(?:\?(?:[^\s"\\]|\\u)*)?`)
+
+// redactURLs removes passwords and queries. Brokers hide sensitive settings, but not the URL of an identity provider.
+func redactURLs(text []byte) []byte { return httpURL.ReplaceAll(text, []byte("$1$2")) }
+
 // statuses returns each node's own view of the cluster, with measurements. A node has one even without a quorum.
 func (c collector) statuses(ctx context.Context, addresses []string) (parts []*part) {
 	slices.Sort(addresses)
 	for i, r := range c.app.FetchHealthReports(ctx, slices.Compact(addresses)) {
 		p := &part{File: fileName("status", i, r.Address), Gathered: r.Status != nil}
-		p.content, _ = json.Marshal(r.Status) // it arrived as JSON
+		status, _ := json.Marshal(r.Status) // it arrived as JSON
+		p.content = redactURLs(status)
 		if r.Err != nil {
 			p.Messages = r.Err.Error()
 		} else if r.Status == nil {

@@ -31,3 +31,16 @@ func TestPartialAndOmittedPartsAreReported(t *testing.T) {
 		}
 	}
 }
+
+func TestURLsLoseTheirCredentials(t *testing.T) {
+	printsURLs := func(a *cli.App) *cobra.Command {
+		return &cobra.Command{Run: func(*cobra.Command, []string) {
+			fmt.Fprint(a.Out, `["https://u:s@cret@idp/keys?a=1\u0026key=secret","Get \"http://h?secret\"","a@b?"]`)
+		}}
+	}
+	p := newPart("a.json", "config")
+	collector{cli.New(nil, nil, nil, nil), printsURLs}.run(t.Context(), []*part{p})
+	if want := `["https://idp/keys","Get \"http://h\"","a@b?"]`; string(p.content) != want {
+		t.Errorf("got %s, want %s", p.content, want)
+	}
+}

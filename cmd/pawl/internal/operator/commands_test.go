@@ -148,11 +148,10 @@ var topicGenerators = []generator{
 	}},
 	{name: "topic trim --all-partitions", weight: 1, draw: func(w *world) command {
 		t := w.topic()
-		offset := w.rand.Int64N(pick(w, t.partitions...).end + 1)
-		before := pick(w, "end", "7d", fmt.Sprint(offset))
+		before := pick(w, "end", "7d")
 		var trimmed []condition
 		for _, p := range t.partitions {
-			least := map[string]int64{"end": p.end, fmt.Sprint(offset): min(offset, p.end)}[before]
+			least := map[string]int64{"end": p.end}[before]
 			trimmed = append(trimmed, isTrimmed(t, p.Partition, least))
 		}
 		return pawl(allOf(trimmed...), "topic trim %s --all-partitions --before %s", t.name, before)

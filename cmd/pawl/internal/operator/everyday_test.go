@@ -85,6 +85,11 @@ func TestSizesAndLagAreAdditions(t *testing.T) {
 		w.says(s, 0, "", "group seek billing --topic orders --partition 1 --shift -1")
 		w.says(s, 0, `"lag":1`, "group list --json")
 
+		w.says(s, 0, "", "group seek partial --topic orders --partition 1 --to end")
+		w.prints("PARTITION  OLD OFFSET  NEW OFFSET\n1          1           0\n", "group seek partial --topic orders --shift -1")
+		w.says(s, 1, "no committed offset", "group seek partial --topic orders --partition 0,1 --shift -1")
+		w.says(s, 0, "", "group delete partial")
+
 		login := w.loginWith("--operation describe --group billing")
 		w.says(s, 0, `"lag":null`, "group list --json"+login)
 		login = w.loginWith("--operation describe --topic orders")
@@ -110,7 +115,7 @@ func TestSizesAndLagAreAdditions(t *testing.T) {
 func TestUnitsReachTheBrokersAsNumbers(t *testing.T) {
 	onSecuredSite(t, func(w *world, s *site) {
 		w.says(s, 0, "", "topic create orders --config retention.bytes=10GiB --timeout 1d")
-		w.says(s, 0, `from "7d" to "2d"`, "cluster config --set log.retention.ms=2d")
+		w.says(s, 0, `from "604800000" to "172800000"`, "cluster config --set log.retention.ms=2d")
 		w.says(s, 0, `from \"172800000\" to \"86400000\"`, "topic config orders --set retention.ms=1d --json")
 		w.says(s, 0, "retention.bytes=10737418240\n", "topic describe orders")
 		w.says(s, 0, "retention.bytes=10GiB\n", "topic describe orders --wide")
@@ -145,10 +150,11 @@ func TestTrimmingAWholeTopic(t *testing.T) {
 		const starts = "topic orders partition 0 begins at offset %d\ntopic orders partition 1 begins at offset 1\n" +
 			"topic orders partition 2 begins at offset 0\n"
 		w.says(s, 0, "would begin at offset 4, and now begins at 0", trim+"end --dry-run")
-		w.says(s, 1, "out of range", trim+"5")
+		w.says(s, 2, "needs --partition", trim+"3")
 		w.says(s, 0, "partition 0 begins at offset 0", trim+"99999d")
 		w.prints(fmt.Sprintf(starts, 2), trim+"7d")
-		w.prints(fmt.Sprintf(starts, 3), trim+"0x3")
+		w.says(s, 0, `"effects":[]`, "topic trim orders --partition 0 --before 7d --dry-run --json")
+		w.says(s, 0, "begins at offset 3", "topic trim orders --partition 0 --before 0x3")
 		w.prints(fmt.Sprintf(starts, 4), trim+"end")
 	})
 }

@@ -32,9 +32,9 @@ const (
 
 var (
 	durations = &dimension{
-		units:     []unit{{"d", 24 * hour}, {"h", hour}, {"min", minute}, {"m", minute}, {"s", second}, {"ms", 1}},
-		ambiguous: regexp.MustCompile(`^(?i:m|mo|months?|y|years?)$`),
-		want:      "ms, s, m (minutes), h or d",
+		units:     []unit{{"d", 24 * hour}, {"h", hour}, {"min", minute}, {"s", second}, {"ms", 1}},
+		ambiguous: regexp.MustCompile(`^(?i:m|mo|months?|y|years?)$`), // m is minutes or months
+		want:      "ms, s, min, h or d",
 	}
 	sizes = &dimension{
 		units:     []unit{{"TiB", 1 << 40}, {"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"B", 1}},

@@ -12,7 +12,7 @@ import (
 var expansions = map[string]string{
 	"retention.ms=7d":                          "604800000",
 	"retention.ms=1d12h":                       "129600000",
-	"retention.ms=010m":                        "600000",
+	"retention.ms=010min":                      "600000",
 	"retention.ms=-1":                          "-1",
 	"retention.ms=-1ms":                        "-1ms",
 	"retention.ms=1h30":                        "1h30",
@@ -41,7 +41,7 @@ func TestExpand(t *testing.T) {
 		"retention.bytes=10m":        `"m" is ambiguous`,
 		"retention.bytes=7d":         `"d" is not valid here`,
 		"retention.ms=1GiB":          `"GiB" is not valid here`,
-		"log.retention.hours=30m":    "whole number of hours",
+		"log.retention.hours=30min":  "whole number of hours",
 		"retention.bytes=8388608TiB": "too large",
 	} {
 		key, value, _ := strings.Cut(setting, "=")
