@@ -14,6 +14,7 @@ func TestIdlePartitionIsSmall(t *testing.T) {
 	const (
 		partitions = 4000 // enough for buffers and one-time allocations not to count
 		limit      = 1700 // bytes of live heap
+		pathBytes  = 192  // outside Linux, an open file also keeps its path
 	)
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		t.Skip("the race detector pads small allocations; the ordinary build checks this limit")
@@ -43,7 +44,11 @@ func TestIdlePartitionIsSmall(t *testing.T) {
 	}
 	written := live()
 	t.Logf("%d bytes for each partition, %d once it was written", (created-before)/partitions, (written-before)/partitions)
-	if got := (written - before) / partitions; got > limit {
+	got := (written - before) / partitions
+	if runtime.GOOS != "linux" {
+		got -= pathBytes
+	}
+	if got > limit {
 		t.Errorf("%d bytes for each partition, want at most %d", got, limit)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -53,7 +54,11 @@ func TestReplicasStayInTheDescribedLogDir(t *testing.T) {
 	t.Chdir(t.TempDir())
 	w := dial(t, serve(t, func(cfg *standalone.Config) { cfg.DataDir = "data" }))
 	w.topic("t")
-	dir := ask[*kmsg.DescribeLogDirsResponse](w, &kmsg.DescribeLogDirsRequest{Version: 5}).Dirs[0]
+	// The sizes are -1 until the node has measured the disk.
+	var dir kmsg.DescribeLogDirsResponseDir
+	for deadline := time.Now().Add(time.Minute); dir.TotalBytes <= 0 && time.Now().Before(deadline); {
+		dir = ask[*kmsg.DescribeLogDirsResponse](w, &kmsg.DescribeLogDirsRequest{Version: 5}).Dirs[0]
+	}
 	if !filepath.IsAbs(dir.Dir) || dir.TotalBytes <= 0 || dir.UsableBytes > dir.TotalBytes || dir.IsCordoned {
 		t.Errorf("got %+v", dir)
 	}
