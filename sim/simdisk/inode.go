@@ -152,7 +152,6 @@ func (n *inode) syncSize() {
 	n.durableSize = int64(len(n.data))
 	n.unsyncedSizes = n.unsyncedSizes[:0]
 	end := sectorCount(n.durableSize)
-	//pawl:unordered deletes only
 	maps.DeleteFunc(n.onDisk, func(s int64, _ []byte) bool { return s >= end })
 	n.stale.truncate(end)
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/client"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/storage/record"
-	"github.com/pawlbroker/pawl/workloads"
 )
 
 // RunRandomProbes adds a partition to the topic, writes to every partition, and then runs a random
@@ -224,11 +223,13 @@ func (c *Prober) awaitAllCommitted() {
 
 // deleteGroup deletes one committed offset of the group, and then the group.
 func (c *Prober) deleteGroup() {
-	req := kafka.DeleteCommittedRequest(workloads.DeleteCommitted{Group: c.group(), Partition: c.partition(0)})
+	topic := kmsg.OffsetDeleteRequestTopic{Topic: c.Topic.Name}
+	topic.Partitions = []kmsg.OffsetDeleteRequestTopicPartition{{Partition: 0}}
+	req := &kmsg.OffsetDeleteRequest{Group: c.group(), Topics: []kmsg.OffsetDeleteRequestTopic{topic}}
 	c.expectSuccess("delete an offset", c.coordinator, req)
 	c.awaitCommitted(0, -1)
 	c.awaitGroupListed(true)
-	deleteGroups := kafka.DeleteCommittedRequest(workloads.DeleteCommitted{Group: c.group(), Whole: true})
+	deleteGroups := &kmsg.DeleteGroupsRequest{Groups: []string{c.group()}}
 	c.expectSuccess("delete a group", c.coordinator, deleteGroups, kerr.GroupIDNotFound)
 	c.expectRejection("deleting a deleted group", c.coordinator, deleteGroups, kerr.GroupIDNotFound)
 	c.awaitGroupListed(false)
