@@ -85,6 +85,16 @@ public final class Cluster {
         }
     }
 
+    /** Waits until the leaders of a new offsets topic have loaded it. Some tests send their next request only once. */
+    public static void awaitGroupCoordinators() throws InterruptedException {
+        for (Cluster cluster : BY_ID.values()) {
+            for (Node broker : cluster.runningBrokers()) {
+                TestUtils.waitForCondition(new MetadataView(broker)::coordinatesItsGroups,
+                    "broker " + broker.id + " has not loaded its groups");
+            }
+        }
+    }
+
     /** Ends a cluster that its test no longer needs, without the time that handing over leadership takes. */
     public void kill() throws IOException {
         for (Node node : nodes.values()) {

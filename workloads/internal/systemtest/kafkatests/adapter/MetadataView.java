@@ -2,7 +2,12 @@ package adapter;
 
 import java.util.Optional;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.internals.Topic;
+import org.apache.kafka.common.message.DescribeGroupsRequestData;
+import org.apache.kafka.common.message.DescribeGroupsResponseData;
 import org.apache.kafka.common.message.MetadataResponseData;
+import org.apache.kafka.common.protocol.Errors;
+import org.apache.kafka.common.requests.DescribeGroupsRequest;
 import org.apache.kafka.common.requests.MetadataRequest;
 import org.apache.kafka.metadata.LeaderAndIsr;
 import org.apache.kafka.metadata.LeaderRecoveryState;
@@ -41,6 +46,17 @@ record MetadataView(Node node) {
     /** Only the id of the result is set, since the response has the addresses of the adapter's listener. */
     Optional<org.apache.kafka.common.Node> getPartitionLeaderEndpoint(String topic, int index, Object listener) {
         return partition(topic, index).map(p -> new org.apache.kafka.common.Node(p.leaderId(), "", -1));
+    }
+
+    /** Whether the broker responds for a group in each partition of the offsets topic that it leads. */
+    boolean coordinatesItsGroups() {
+        var request = new DescribeGroupsRequestData();
+        topic(Topic.GROUP_METADATA_TOPIC_NAME).stream().flatMap(t -> t.partitions().stream())
+            .filter(p -> p.leaderId() == node.id)
+            .forEach(p -> request.groups().add(Character.toString(p.partitionIndex()))); // its hash is the index
+        var response = (DescribeGroupsResponseData) node.send(new DescribeGroupsRequest.Builder(request));
+        return response.groups().stream().map(group -> Errors.forCode(group.errorCode()))
+            .noneMatch(error -> error == Errors.NOT_COORDINATOR || error == Errors.COORDINATOR_LOAD_IN_PROGRESS);
     }
 
     boolean hasAliveBroker(int id) {

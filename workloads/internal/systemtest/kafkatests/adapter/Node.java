@@ -27,6 +27,7 @@ final class Node {
     private volatile Process process; // null while the test wants the node stopped
     private volatile boolean ready;
     private Path log;
+    private Observations launchingCase;
 
     Node(Cluster cluster, SharedServer shared) {
         this.cluster = cluster;
@@ -82,7 +83,8 @@ final class Node {
             Settings.of(this).store(out, null);
         }
         log = Files.createTempFile("node-" + id + "-", ".log");
-        Observations.current().files.addAll(List.of(settings, log));
+        launchingCase = Observations.current();
+        launchingCase.files.addAll(List.of(settings, log));
 
         var command = new ProcessBuilder(System.getProperty("pawl"), "serve", "--config=" + settings, "--http=");
         command.environment().clear();
@@ -132,8 +134,8 @@ final class Node {
     /** Fails the case if the process has ended by itself. */
     synchronized void reportExit() {
         if (process != null && !process.isAlive()) {
-            Observations seen = Observations.current();
-            (rejectedSettings() ? seen.faults : seen.crashes).add(exitMessage(process));
+            // A case ends when its first node rejects the settings, so another may do that during the next case.
+            (rejectedSettings() ? launchingCase.faults : Observations.current().crashes).add(exitMessage(process));
             process = null;
         }
     }

@@ -116,6 +116,8 @@ public final class Patcher {
             .setBody("adapter.Cluster.of(controllerServer().clusterId()).awaitMetadata();");
         method("kafka.utils.TestUtils$", "ensureConsistentKRaftMetadata")
             .setBody("adapter.Cluster.of($2.clusterId()).awaitMetadata();");
+        method("kafka.utils.TestUtils$", "createOffsetsTopicWithAdmin")
+            .insertAfter("adapter.Cluster.awaitGroupCoordinators();");
         // A listed failure may leak clients. The runner then replaces the JVM instead of failing the whole class.
         method("kafka.server.QuorumTestHarness$", "verifyNoUnexpectedThreads").setBody("{}");
         CtClass instance = pool.get(TEST_KIT + "ClusterInstance");
