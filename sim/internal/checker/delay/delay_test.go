@@ -233,10 +233,18 @@ func TestRequestFollowsATopicThatLosesItsName(t *testing.T) {
 }
 
 func TestAHandoverDelaysAnElectionOnlyBriefly(t *testing.T) {
+	requireBoundedElection(t, kafka.Preferred)
+}
+
+func TestReportsDelayAnUncleanElectionOnlyBriefly(t *testing.T) {
+	requireBoundedElection(t, kafka.Unclean)
+}
+
+func requireBoundedElection(t *testing.T, electionType int8) {
 	f := newFixture(t)
 	f.Config.Commit = swarm.QuorumByDefault
 	var req broker.Request
-	req.Body = &kmsg.ElectLeadersRequest{}
+	req.Body = &kmsg.ElectLeadersRequest{ElectionType: electionType}
 	f.beginRequest(f.Machine(f.partition().Leader), &req) // no node has it, so it stays pending
 	f.follower.Heal()
 	f.Net.Heal()

@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schemaclient"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/swarm"
@@ -161,6 +162,9 @@ func (c *checker) addAPIWaits(r *request, req *broker.Request) {
 	case *kmsg.ElectLeadersRequest:
 		if c.Config.Commit != swarm.ISRCommit { // a handover waits for the ISR, and takes a second metadata change
 			r.scope, r.limit = needsEverything, 3*r.limit
+		}
+		if body.ElectionType == kafka.Unclean { // the controller holds it until the replicas have reported their logs
+			r.limit += withDrift(6500 * time.Millisecond)
 		}
 	case *kmsg.UpdateFeaturesRequest: // it waits for a new heartbeat from every node
 		r.scope, r.limit = needsEverything, r.limit+2*c.heartbeatInterval
