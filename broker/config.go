@@ -92,6 +92,9 @@ type Config struct {
 	// PlanSliceSteps is about how many replicas the rebalance planner examines in one event.
 	// Zero means the default. Tests lower it.
 	PlanSliceSteps int
+	// SliceItems is how many items, such as groups or partitions, long tasks visit in one event.
+	// Zero means the default. Tests lower it.
+	SliceItems int
 	// Monitor is set by a host that wants health checks and alerts; see Env.Monitored.
 	Monitor health.Options
 }
@@ -127,6 +130,8 @@ func (c Config) Validate() error {
 		return fmt.Errorf("checkpoint bytes %d, want at least 1", c.CheckpointBytes)
 	case c.SnapshotEntries < 1:
 		return fmt.Errorf("snapshot entries %d, want at least 1", c.SnapshotEntries)
+	case c.SliceItems < 0:
+		return fmt.Errorf("slices of %d items, want at least 0", c.SliceItems)
 	case c.MaxLevel < 0 || c.MaxLevel > metadata.NewestLevel:
 		return fmt.Errorf("highest feature level %d, want 0 to %d", c.MaxLevel, metadata.NewestLevel)
 	case c.BootstrapLevel < 0 || c.BootstrapLevel > metadata.NewestLevel:

@@ -14,6 +14,7 @@
 package broker
 
 import (
+	"cmp"
 	"log/slog"
 	"slices"
 
@@ -21,6 +22,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/access/admission"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/groupnode"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/hosting"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/transaction/txnnode"
@@ -61,6 +63,8 @@ type Node struct {
 	cfg   Config
 	env   Env
 	phase phase
+	// budget limits the work of long tasks in the current Step.
+	budget component.Budget
 
 	// out collects the output of the partition table, and the responses and log lines of
 	// the other components. flush drains it, and every Step reuses its slices.
@@ -125,6 +129,7 @@ func (n *Node) Step(ev Event) {
 	// onlyPartitions means that the event reaches the components only through the output of the partition table.
 	onlyPartitions := false
 	now := n.env.Clock.Now()
+	n.budget.Reset(cmp.Or(n.cfg.SliceItems, component.DefaultSliceItems))
 	switch ev := ev.(type) {
 	case Request:
 		n.meters.requests.Received(ev.Caller, &ev.Request, now)
@@ -235,7 +240,7 @@ func (n *Node) wake() {
 // time that retention and other expiry use. WallUnverified is set instead while the node cannot trust its wall clock,
 // which suspends expiry.
 func (n *Node) moment() partition.Moment {
-	at := partition.Moment{Now: n.env.Clock.Now(), Wall: n.env.Clock.Wall()}
+	at := partition.Moment{Now: n.env.Clock.Now(), Wall: n.env.Clock.Wall(), Budget: &n.budget}
 	if now, ok := n.ClusterTime(); ok {
 		at.Cluster, at.Peak = now, n.timePeak.observe(now, at.Now)
 	} else {

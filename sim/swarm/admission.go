@@ -13,6 +13,8 @@ type Admission struct {
 	FrameMillis int64
 	// WindowBytes is the window of a follower's streams. Four times as much may wait for its disks.
 	WindowBytes int64
+	// SliceItems is how many items a node's long tasks visit in one event.
+	SliceItems int64
 }
 
 func drawAdmission(seed uint64) Admission {
@@ -22,5 +24,6 @@ func drawAdmission(seed uint64) Admission {
 		a.FrameMillis = pick(rng, 500, 2000) // an abandoned request holds its memory that long
 	}
 	a.WindowBytes = pick(rng, 0, 0, 4<<10, 32<<10)
+	a.SliceItems = pick(rng, 0, 1, 3, 20)
 	return a
 }

@@ -276,6 +276,7 @@ func (c *Config) fields() []field {
 		{"request_memory_bytes", &c.Admission.MemoryBytes, 0, 1 << 40},
 		{"in_flight", &c.Admission.InFlight, 0, 1 << 20},
 		{"replica_window_bytes", &c.Admission.WindowBytes, 0, 1 << 30},
+		{"slice_items", &c.Admission.SliceItems, 0, 1 << 30},
 		{"frame_ms", &c.Admission.FrameMillis, 0, 1 << 30},
 		{"scrub_rate", &c.Scrub.BytesPerSecond, 0, 1 << 40},
 		{"scrub_ms", &c.Scrub.IntervalMillis, 0, 60_000},

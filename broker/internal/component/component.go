@@ -38,6 +38,8 @@ type Moment struct {
 	// WallUnverified means that the cluster has not confirmed the result of Time, so no data may expire
 	// by it.
 	WallUnverified bool
+	// Budget limits the work of long tasks in this event.
+	Budget *Budget
 }
 
 // Time returns the cluster time if it is known, and otherwise Wall.

@@ -119,6 +119,7 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 	}
 	// SplitStepBytes bounds each step of the copy that frees the deleted part of a segment.
 	cfg.Partition.SplitStepBytes = 4 * run.Cleanup.BufferBytes
+	cfg.SliceItems = int(run.Admission.SliceItems)
 	cfg.CheckpointBytes = run.CheckpointBytes
 	cfg.SnapshotEntries = uint64(run.SnapshotEntries)
 	for _, o := range c.Observers {
