@@ -38,6 +38,14 @@ const (
 	numComponents
 )
 
+// timerKinds names the work of each component's Wake hook, for Env.Working.
+var timerKinds = [numComponents]string{
+	replicationID: "replication timers", controllerID: "controller timers", membershipID: "membership timers",
+	forwarderID: "forwarder timers", fetcherID: "fetcher timers", coordinatorsID: "coordinator timers",
+	transactionsID: "transaction timers", sharesID: "share partition timers", tieringID: "tiering timers",
+	schemaRouterID: "registry timers", schemaLookupsID: "registry timers", relayID: "relay timers",
+}
+
 // initComponents creates the components. Their order here fixes the random numbers that they draw, and the ids of the
 // coordinators' jobs and calls, so changing it changes every trace.
 func (n *Node) initComponents() {
@@ -96,9 +104,9 @@ func (n *Node) viewFor(id componentID) *wiring.Node {
 
 // runningComponents yields the components, or none during recovery, when the controller runtime does
 // not exist yet.
-func (n *Node) runningComponents(yield func(*wiring.Hooks) bool) {
+func (n *Node) runningComponents(yield func(componentID, *wiring.Hooks) bool) {
 	for i := range n.components {
-		if n.cluster.controller == nil || !yield(&n.components[i]) {
+		if n.cluster.controller == nil || !yield(componentID(i), &n.components[i]) {
 			return
 		}
 	}
@@ -106,7 +114,7 @@ func (n *Node) runningComponents(yield func(*wiring.Hooks) bool) {
 
 // flushComponents flushes each component once, and reports whether any had output.
 func (n *Node) flushComponents() (busy bool) {
-	for c := range n.runningComponents {
+	for _, c := range n.runningComponents {
 		if c.Flush != nil && c.Flush() {
 			busy = true
 		}

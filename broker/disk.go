@@ -147,7 +147,9 @@ func (n *Node) failDir(d *logdir.Dir, err error) {
 func (n *Node) beginCheckpoints() {
 	for _, d := range n.dirs.All {
 		if d.CheckpointDue() {
+			n.working("checkpoint")
 			d.BeginCheckpoint(n.Image().FeatureLevel(), n.moment())
+			n.working("")
 		}
 	}
 }

@@ -43,6 +43,9 @@ type Env struct {
 	// SetLogLevel, unless it is nil, is called when a client changes the level of the
 	// broker logger. The level is a Log4j name, such as DEBUG.
 	SetLogLevel func(level string)
+	// Working, unless it is nil, is told the kind of work that the current step does next, so that the host can name the
+	// cause of a slow step. The empty kind is the handling of the event itself.
+	Working func(kind string)
 	// Stop is called when the node has stopped. The host must not call Step afterwards. The
 	// reason is nil after a requested shutdown.
 	Stop func(reason error)

@@ -42,6 +42,7 @@ func (n *Node) flushController() bool {
 	}
 	n.sendQuorumMessages(out.Messages)
 	for _, d := range out.Deltas {
+		n.working("applying metadata")
 		if n.env.Applied != nil {
 			n.env.Applied(d)
 		}
@@ -49,6 +50,7 @@ func (n *Node) flushController() bool {
 	}
 	if len(out.Deltas) > 0 || out.Leader != nil {
 		n.monitorApplied(out.Deltas)
+		n.working("")
 	}
 	n.out.Lines = append(n.out.Lines, out.Lines...)
 

@@ -61,3 +61,20 @@ func TestHungDiskOfASoleNodeIsAProblem(t *testing.T) {
 		}
 	}
 }
+
+func TestStallOfTheLoopIsNotBlamedOnTheDisk(t *testing.T) {
+	cfg := broker.DefaultConfig(1, "test")
+	cfg.Monitor.Enabled = true
+	b := startSingleNode(t, simdisk.New(), cfg)
+	b.createTopic(t, "t", 1)
+	b.run()
+	b.request(1, produceRequest("t", 0, batchOf(1)))
+	b.now = b.now.Add(20 * time.Second)
+	if got := b.problemsAfter(t, 100*time.Millisecond); slices.Contains(got, health.DiskStalled) {
+		t.Errorf("after a stall of 20 s: %v", got)
+	}
+	b.run()
+	if got := b.node.Sample(0).Disk.Commits.Mean(); got > time.Second {
+		t.Errorf("the write took %v", got)
+	}
+}

@@ -34,6 +34,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -60,9 +61,10 @@ func (p phase) String() string {
 // Node is the state machine of one broker, controller or both. Step is the only method that
 // changes it. No two methods may be called concurrently.
 type Node struct {
-	cfg   Config
-	env   Env
-	phase phase
+	cfg       Config
+	env       Env
+	phase     phase
+	steppedAt clock.Instant // the time of the last event
 	// budget limits the work of long tasks in the current Step.
 	budget component.Budget
 
@@ -130,6 +132,10 @@ func (n *Node) Step(ev Event) {
 	onlyPartitions := false
 	now := n.env.Clock.Now()
 	n.budget.Reset(cmp.Or(n.cfg.SliceItems, component.DefaultSliceItems))
+	if now.Sub(n.steppedAt) > telemetry.SlowStep {
+		n.discountStall(now)
+	}
+	n.steppedAt = now
 	switch ev := ev.(type) {
 	case Request:
 		n.meters.requests.Received(ev.Caller, &ev.Request, now)
@@ -210,7 +216,7 @@ func (n *Node) NextWake() clock.Instant {
 	for _, d := range n.dirs.All {
 		next = min(next, d.NextWake())
 	}
-	for c := range n.runningComponents {
+	for _, c := range n.runningComponents {
 		if c.NextWake != nil {
 			next = min(next, c.NextWake())
 		}
@@ -222,18 +228,23 @@ func (n *Node) wake() {
 	if n.phase == closing {
 		return
 	}
+	n.working("partition timers")
 	n.partitionTable.Wake(n.moment(), &n.out)
 	now := n.env.Clock.Now()
-	for c := range n.runningComponents {
+	for id, c := range n.runningComponents {
 		if c.Wake != nil {
+			n.working(timerKinds[id])
 			c.Wake(now)
 		}
 	}
 	for _, d := range n.dirs.All {
 		d.Wake(now)
 	}
+	n.working(timerKinds[tieringID])
 	n.tiering.Poll()
+	n.working("monitor")
 	n.wakeMonitor()
+	n.working("")
 }
 
 // moment returns the current monotonic, wall and cluster time, and updates n.timePeak. The cluster time is the wall

@@ -89,6 +89,7 @@ func (s *site) register(mux console.Mux) {
 		for name, handler := range pprofRoutes {
 			mux.Handle("GET /debug/pprof/"+name, guard.RequireSuperUserOrLocal(slots.PerAddress(handler)))
 		}
+		mux.Handle("GET /debug/pprof/steps", guard.RequireSuperUserOrLocal(slots.PerAddress(traceSteps(b))))
 	}
 
 	// A dedicated controller serves the console only with login. Its console can read the brokers' data,

@@ -2,6 +2,9 @@ package admin
 
 import (
 	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
 	"io"
 	"net/http"
 	"net/http/pprof"
@@ -10,6 +13,9 @@ import (
 	runtimepprof "runtime/pprof"
 	"strconv"
 	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/standalone"
 )
 
 // pprofRoutes are those of net/http/pprof, but redact the two outputs that can hold a secret: the command line
@@ -54,4 +60,34 @@ func serveGoroutines(w http.ResponseWriter, r *http.Request) {
 	runtimepprof.Lookup("goroutine").WriteTo(&dump, 2) // a Buffer does not fail
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Write(frameArguments.ReplaceAllLiteral(dump.Bytes(), []byte("(...)")))
+}
+
+// traceSteps writes a line of JSON for each of the event loop's longer steps, for as many seconds as the request asks.
+func traceSteps(b *standalone.Broker) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		seconds, err := strconv.Atoi(cmp.Or(r.FormValue("seconds"), "30"))
+		if err != nil || seconds < 1 || seconds > 3600 {
+			http.Error(w, "seconds must be an integer from 1 to 3600", http.StatusBadRequest)
+			return
+		}
+		ctx, cancel := context.WithTimeout(r.Context(), time.Duration(seconds)*time.Second)
+		defer cancel()
+		steps, err := b.TraceSteps(ctx)
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusConflict)
+			return
+		}
+		w.Header().Set("Content-Type", "application/x-ndjson")
+		response := http.NewResponseController(w)
+		response.SetReadDeadline(time.Time{}) // the server's timeouts would end the trace
+		response.SetWriteDeadline(time.Time{})
+		for response.Flush() == nil {
+			select {
+			case step := <-steps:
+				json.NewEncoder(w).Encode(step) // Flush reports a failed write
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
 }

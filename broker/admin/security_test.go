@@ -183,6 +183,9 @@ func TestProfilesAndSwitches(t *testing.T) {
 	f.expect(cmdline, 401, "", remote)
 	f.expect(cmdline, 403, "super users", remote, as("alice"))
 	f.expect(cmdline, 200, "", remote, as("admin"))
+	f.expect("/debug/pprof/steps?seconds=1", 403, "super users", remote, as("alice"))
+	f.expect("/debug/pprof/steps?seconds=0", 400, "from 1 to 3600", as("admin"))
+	f.expect("/debug/pprof/steps?seconds=1", 200, "", as("admin"))
 	f.expect("/debug/pprof/goroutine?debug=1", 200, "goroutine profile", as("admin"))
 	if dump := f.expect("/debug/pprof/goroutine?debug=2", 200, "testing.tRunner(...)", as("admin")); strings.Contains(dump, "(0x") {
 		t.Error("the stack dump has arguments")

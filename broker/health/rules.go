@@ -45,6 +45,7 @@ const (
 	StrayLog           Kind = "stray-log"
 	RecordsSetAside    Kind = "records-set-aside"
 	DiskSlow           Kind = "disk-slow"
+	LoopStalling       Kind = "loop-stalling"
 	ConsumerLag        Kind = "consumer-lag"
 	DeadLettersBlocked Kind = "dead-letters-blocked"
 	LimitNear          Kind = "limit-near"
@@ -129,6 +130,7 @@ func DefaultRules() []Rule {
 		{Kind: StrayLog, Notice: true, Doc: "a node keeps a log that the metadata does not assign to it"},
 		{Kind: RecordsSetAside, Notice: true, Doc: "a late replica has set aside records that its leader lacked"},
 		{Kind: DiskSlow, Notice: true, Threshold: 800, Unit: "percent of expected", Doc: "a disk is many times slower than usual"},
+		{Kind: LoopStalling, Notice: true, ForMs: minute, Doc: "steps of a node's event loop keep taking over 100 ms"},
 		{Kind: ConsumerLag, Notice: true, ForMs: 5 * minute, Threshold: 100_000, Unit: "records", Doc: "a group's lag in a partition is above the threshold"},
 		{Kind: DeadLettersBlocked, Notice: true, ForMs: minute, Doc: "a share group's dead letters cannot be written"},
 		{Kind: LimitNear, Notice: true, ForMs: minute, Threshold: 80, Unit: "percent", Doc: "the use of a limited resource has reached the threshold"},

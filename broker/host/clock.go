@@ -26,5 +26,8 @@ func (c *wallClock) refresh() clock.Instant {
 	return c.now
 }
 
+// read returns the monotonic time, and leaves the node's time unchanged.
+func (c *wallClock) read() clock.Instant { return max(clock.Instant(time.Since(c.start)), 1) }
+
 func (c *wallClock) Now() clock.Instant     { return c.now }
 func (c *wallClock) Wall() record.Timestamp { return c.wall }

@@ -123,6 +123,7 @@ type Host struct {
 	timerAt   clock.Instant // or clock.Never once the loop has seen it fire
 	idleSince clock.Instant // or 0
 	idleTime  time.Duration // spent waiting for events
+	steps     stepMeter
 
 	stopped bool  // Env.Stop was called; owned by the event loop
 	stopErr error // why the node stopped; owned by the event loop until done is closed
@@ -141,6 +142,7 @@ type Host struct {
 func Start(cfg Config, newNode func(broker.Env) Node) *Host {
 	h := &Host{cfg: cfg, clock: newClock(), done: make(chan struct{}), inspecting: make(chan struct{}, 1)}
 	h.inbox.wake = make(chan struct{}, 1)
+	h.steps.log, h.steps.clock = cfg.Logger, &h.clock
 	h.timer = time.NewTimer(0)
 	if h.cfg.Rand == nil {
 		h.cfg.Rand = rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
@@ -222,6 +224,7 @@ func (h *Host) env() broker.Env {
 		Objects: objects,
 		Rand:    h.cfg.Rand,
 		Log:     logger{h.cfg.Logger},
+		Working: h.steps.working,
 		Stop: func(reason error) {
 			if !h.stopped {
 				h.stopped = true

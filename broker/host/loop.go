@@ -10,6 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/storage/job"
 )
 
 // loop is the event loop's goroutine. It returns once the node has stopped or a goroutine of the host has panicked.
@@ -73,14 +74,23 @@ func (h *Host) round(events []broker.Event) {
 		h.idleTime += h.clock.refresh().Sub(h.idleSince)
 		h.idleSince = 0
 	}
-	h.stepAll(events)
-	if !h.stopped && h.node.NextWake() <= h.clock.refresh() {
-		h.node.Step(broker.Wake{})
+	if h.steps.trace = h.steps.tracer.Load(); h.steps.trace != nil {
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
 	}
+	h.stepAll(events)
+	now := h.clock.refresh()
+	if !h.stopped && h.node.NextWake() <= now {
+		h.steps.begin(broker.Wake{}, now)
+		h.node.Step(broker.Wake{})
+		now = h.clock.read()
+	}
+	h.steps.begin(nil, now)
 	if publisher, ok := h.node.(Publisher); ok {
 		publisher.Publish()
 	}
 	h.flush()
+	h.steps.end(h.clock.read())
 }
 
 // release sets the node's next timer and makes the loop idle. It reports false if another round is due instead.
@@ -110,7 +120,7 @@ func (h *Host) stepAll(events []broker.Event) {
 		}
 		if quick := isQuick(ev); quick && shared > 0 {
 			shared--
-		} else if h.clock.refresh(); quick {
+		} else if h.steps.begin(ev, h.clock.refresh()); quick {
 			shared = maxSharedReadings
 		} else {
 			shared = 0
@@ -127,14 +137,17 @@ func (h *Host) stepAll(events []broker.Event) {
 // the arrival of each.
 const maxSharedReadings = 256
 
-// isQuick reports whether an event is a job's result or a Produce request, which take about a microsecond.
+// isQuick reports whether an event is a Produce request or the result of an append or a read, which take about a microsecond.
 func isQuick(ev broker.Event) bool {
 	switch ev := ev.(type) {
 	case broker.Request:
 		_, isProduce := ev.Body.(*kmsg.ProduceRequest)
 		return isProduce
 	case broker.JobDone:
-		return true
+		switch ev.Job.(type) {
+		case job.Append, job.Read:
+			return true
+		}
 	}
 	return false
 }

@@ -9,6 +9,7 @@ func (h *Host) Pause() (release func(kill bool)) {
 	paused := make(chan struct{})
 	released := make(chan bool, 1) // carries kill
 	h.Post(inspection{run: func() {
+		h.steps.discard()
 		close(paused)
 		h.stopped = <-released
 	}})

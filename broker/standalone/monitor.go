@@ -219,10 +219,11 @@ func (m *monitorHost) updateReport(post func(...broker.Event), change func(*heal
 	m.report.Delivered = nil // each delivery is reported once
 }
 
-// hostReport returns the state of the links and connections, and the expiry and reload errors of the certificates.
+// hostReport returns the state of the links, connections and event loop, and the expiry and reload errors of the certificates.
 func (b *Broker) hostReport() (r health.HostReport) {
 	r.Links = b.links.report()
 	b.reportConnections(&r)
+	r.Problems = append(r.Problems, stallingLoop(b.host.SlowSteps(), time.Now())...)
 	if b.peers.client != nil {
 		r.PeerFailures = b.peers.client.Failures()
 	}

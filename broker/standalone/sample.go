@@ -15,7 +15,7 @@ func (b *Broker) Sample(ctx context.Context, detail telemetry.Detail) (telemetry
 	var s telemetry.Sample
 	err := b.host.Inspect(ctx, func() {
 		s = b.node.Sample(detail)
-		s.Host.LoopIdle = b.host.IdleTime()
+		s.Host.LoopIdle, s.Host.Steps = b.host.IdleTime(), b.host.StepDurations()
 	})
 	if err != nil {
 		return telemetry.Sample{}, fmt.Errorf("sample node %d: %w", b.node.self, err)

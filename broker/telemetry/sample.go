@@ -317,6 +317,7 @@ type Host struct {
 	Syncs        Histogram // fsync and fdatasync calls
 	WrittenBytes int64
 	LoopIdle     time.Duration // time that the event loop waited for events
+	Steps        Histogram     // of the event loop
 }
 
 // RepairState says how the repair of a corrupt replica is going.

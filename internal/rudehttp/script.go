@@ -156,6 +156,7 @@ var Script = []Step{
 	{Admin, "GET /debug/pprof/goroutine?debug=2"},
 	{Admin, "GET /debug/pprof/heap"},
 	{Admin, "GET /debug/pprof/profile?seconds=1"},
+	{Admin, "GET /debug/pprof/steps?seconds=1"},
 	{Admin, "GET /debug/pprof/symbol"},
 	{Admin, "GET /debug/pprof/trace?seconds=0.01"},
 }

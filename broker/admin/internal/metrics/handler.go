@@ -91,6 +91,8 @@ func (h *handler) scrape(ctx context.Context, w *writer) {
 		return
 	}
 
+	w.histogram("pawl_event_loop_step_duration_seconds", "Duration of the event loop's steps, for which all other requests wait.").
+		writeBuckets("", sample.Host.Steps)
 	writeRequests(w, sample.Requests)
 	writeAccess(w, sample.Access)
 	writeDisk(w, &sample)

@@ -125,7 +125,8 @@ func TestTrafficAndErrors(t *testing.T) {
 		`pawl_request_errors_total{api="Produce",source="client",error="INVALID_RECORD"}`:            1,
 		`pawl_request_errors_total{api="CreateTopics",source="client",error="TOPIC_ALREADY_EXISTS"}`: 1,
 	})
-	for _, name := range []string{"pawl_storage_sync_duration_seconds_count", "kafka_server_raftmetrics_commit_latency_avg", "go_goroutines"} {
+	for _, name := range []string{"pawl_storage_sync_duration_seconds_count", "kafka_server_raftmetrics_commit_latency_avg", "go_goroutines",
+		"pawl_event_loop_step_duration_seconds_count"} {
 		if got[name] <= 0 {
 			t.Errorf("%s is %v", name, got[name])
 		}

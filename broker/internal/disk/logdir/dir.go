@@ -266,6 +266,11 @@ func (d *Dir) Wake(now clock.Instant) {
 // Stalled reports whether writes have stopped completing.
 func (d *Dir) Stalled() bool { return d.Online() && d.watchdog.stalled(d.env.Now()) }
 
+// DiscountStall takes a time for which the event loop has handled no results, which says nothing about the disk.
+func (d *Dir) DiscountStall(stall time.Duration) {
+	d.watchdog.lastActivity = min(d.watchdog.lastActivity.Add(stall), d.env.Now())
+}
+
 // StalledFor returns how long no write has completed, or 0 unless the directory is stalled.
 func (d *Dir) StalledFor() time.Duration {
 	if !d.Stalled() {

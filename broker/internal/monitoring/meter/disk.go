@@ -112,6 +112,14 @@ func (m *Disk) MetadataWait(now clock.Instant) time.Duration {
 	return now.Sub(m.saves.times[m.saves.head])
 }
 
+// DiscountStall takes a time for which the event loop has handled no results out of the outstanding jobs' durations.
+func (m *Disk) DiscountStall(stall time.Duration, now clock.Instant) {
+	m.saves.postpone(stall, now)
+	for i := range m.dirs {
+		m.dirs[i].appends.postpone(stall, now)
+	}
+}
+
 // Sample sets s.Disk to the counters.
 func (m *Disk) Sample(s *telemetry.Sample) { s.Disk = m.counters }
 
@@ -145,4 +153,10 @@ func (q *startTimes) pop() (clock.Instant, bool) {
 	}
 	q.head++
 	return q.times[q.head-1], true
+}
+
+func (q *startTimes) postpone(d time.Duration, now clock.Instant) {
+	for i := q.head; i < len(q.times); i++ {
+		q.times[i] = min(q.times[i].Add(d), now)
+	}
 }

@@ -211,6 +211,8 @@ func explainAbsence(v *view, node metadata.NodeID) (cause, nextStep string) {
 		return fmt.Sprintf("node %d is not running", node), "start it; " + replacementAdvice(v, node)
 	case nodeReport != nil && nodeReport.Abstention != nil:
 		return nodeReport.Abstention.Cause, nodeReport.Abstention.NextStep
+	case nodeReport.stallingLoop() != nil:
+		return explainStallingLoop(v, node)
 	case node == v.Node || runningWithoutController:
 		return fmt.Sprintf("node %d is running, but is still starting or cannot reach the controller", node), "check its log and its network"
 	}

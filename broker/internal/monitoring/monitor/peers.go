@@ -112,7 +112,7 @@ func (s *peerSet) receive(msg *wire.HealthReport, now clock.Instant, wall int64)
 	// Only the first reply to the latest ping counts.
 	if msg.Reply && !p.pingAnswered && msg.SentAt == int64(p.pingedAt) {
 		p.pingAnswered = true
-		if p.pingTimed && !p.down {
+		if p.pingTimed && !p.down && p.report.stallingLoop() == nil {
 			p.roundTrips++
 			p.roundTripMicros += now.Sub(p.pingedAt).Microseconds()
 		}

@@ -54,3 +54,30 @@ func (m *Monitor) Stall() string {
 	}
 	return ""
 }
+
+// DiscountStall keeps the outstanding pings from measuring a stall of this node's event loop as a round trip.
+func (m *Monitor) DiscountStall() {
+	for _, p := range m.peers.list {
+		p.pingTimed = false
+	}
+}
+
+// stallingLoop returns the problem of a report whose sender's event loop keeps stalling, or nil. r may be nil.
+func (r *report) stallingLoop() *health.Problem {
+	for i := 0; r != nil && i < len(r.Problems); i++ {
+		if r.Problems[i].Kind == health.LoopStalling {
+			return &r.Problems[i]
+		}
+	}
+	return nil
+}
+
+// explainStallingLoop describes the first of the nodes whose event loop keeps stalling. cause is empty if there is none.
+func explainStallingLoop(v *view, nodes ...metadata.NodeID) (cause, nextStep string) {
+	for _, node := range nodes {
+		if p := v.recentReport(node).stallingLoop(); p != nil {
+			return fmt.Sprintf("the event loop of node %d keeps stalling; %s", node, p.Cause), p.NextStep
+		}
+	}
+	return "", ""
+}

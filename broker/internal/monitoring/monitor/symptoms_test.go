@@ -117,3 +117,15 @@ func TestReplacedLeaderBlamesNoFollower(t *testing.T) {
 		t.Errorf("%+v", c.problem(health.ReplicaTrailing))
 	}
 }
+
+func TestStallingLoopExplainsWaitingWritesAndFencing(t *testing.T) {
+	c := newCluster(t, 1)
+	c.awaitFollower()
+	c.tell(c.nodes[1], health.HostReport{Problems: []health.Problem{{Kind: health.LoopStalling, Cause: "a checkpoint"}}})
+	c.expect(10 * time.Second)
+	const want = "the event loop of node 1 keeps stalling; a checkpoint"
+	c.expectCause(health.RequestsFailing, want)
+	c.setISR(2, 3)
+	c.fence(1, true)
+	c.expectCause(health.NodeFenced, want)
+}
