@@ -43,6 +43,9 @@ func TestWriteFixtures(t *testing.T) {
 	if level >= metadata.LevelQuorumCommit {
 		t.Run("quorum", func(t *testing.T) { writeQuorumFixture(t, release, *fixtures) })
 	}
+	if level >= metadata.LevelClusterDefaults {
+		t.Run("defaults", func(t *testing.T) { writeDefaultsFixture(t, release, *fixtures) })
+	}
 	// The features fixture has a stopped node of a cluster, and the standby fixture a killed single node.
 	for _, f := range []struct {
 		nodes  int
