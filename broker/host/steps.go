@@ -18,6 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/telemetry"
+	"github.com/pawlbroker/pawl/broker/wire"
 )
 
 const (
@@ -140,7 +141,7 @@ func describeEvent(ev broker.Event) (kind, subject string) {
 		if kind = kmsg.NameForKey(ev.Body.Key()); kind == "Unknown" {
 			kind = typeName(ev.Body)
 		}
-		if ev.ClientID == "" && ev.ClientHost == "" {
+		if ev.Peer != wire.NoPeer && !ev.Forwarded {
 			return kind, fmt.Sprintf("from node %d", ev.Peer)
 		}
 		return kind, fmt.Sprintf("from client %.100q at %s", ev.ClientID, ev.ClientHost)

@@ -46,7 +46,7 @@ func stepDurations(h *Host) (d telemetry.Histogram) {
 	return d
 }
 
-var slowRequest = broker.Request{Request: wire.Request{ClientID: "app", ClientHost: "10.0.0.7", Body: kmsg.NewPtrMetadataRequest()}}
+var slowRequest = broker.Request{Request: wire.Request{Peer: wire.NoPeer, ClientID: "app", ClientHost: "10.0.0.7", Body: kmsg.NewPtrMetadataRequest()}}
 
 func TestSlowStepsAreMeasuredAndLoggedAtALimitedRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
