@@ -34,7 +34,8 @@ func (b *Broker) ClientOptionsFor(principal, clientHost string) []kgo.Opt {
 
 func (b *Broker) clientOptions(hello wire.PeerHello) []kgo.Opt {
 	dial := func(ctx context.Context, _, addr string) (net.Conn, error) { return b.dialInternal(ctx, addr, hello) }
-	return []kgo.Opt{kgo.SeedBrokers(joinAddress(localHost, localPort)), kgo.Dialer(dial)}
+	// A node that closes a new connection is stopping. By default franz-go takes that for missing SASL, and gives up.
+	return []kgo.Opt{kgo.SeedBrokers(joinAddress(localHost, localPort)), kgo.Dialer(dial), kgo.AlwaysRetryEOF()}
 }
 
 // dialInternal connects an internal client to the node at addr. It sends hello, the first message on a peer listener,

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/transport"
@@ -56,6 +58,7 @@ type conn struct {
 	auth     authentication
 	closed   bool
 	counted  bool // in Server.byAddress
+	used     bool // it has carried a request other than ApiVersions
 	sender   sender
 	handover handover  // for the writer
 	writable sync.Cond // wakes the writer
@@ -75,6 +78,7 @@ func (c *conn) close() {
 	c.server.mu.Lock()
 	wasOpen := c.state.Close()
 	c.closed = true
+	isNew := !c.used
 	if wasOpen {
 		c.endAuthentication()
 		c.server.releaseConnCounts(c) // release its share of the connection limits
@@ -82,10 +86,21 @@ func (c *conn) close() {
 	delete(c.server.conns, c.id)
 	c.server.wakeReadersAndUnlock() // also wakes the readers that waited for this connection's memory
 	if wasOpen {
+		if isNew && c.stopping.Load() {
+			resetOnClose(c.socket)
+		}
 		c.socket.Close()
 		c.writable.Signal()
 		c.resumed.Signal()
 		c.server.closedCond.Broadcast()
+	}
+}
+
+// resetOnClose is for a new connection that a shutdown ends. A client may take an orderly close before its first
+// response for a wrong security protocol, and give up, as franz-go does. After a reset it tries another broker.
+func resetOnClose(socket net.Conn) {
+	if tcp, ok := socket.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0) // it fails only if the connection has ended
 	}
 }
 
@@ -177,6 +192,10 @@ func (c *conn) step() error {
 	var req broker.Request
 	c.server.mu.Lock()
 	hasRequest, err := c.state.Step(c.lastRead, &req)
+	if hasRequest && !c.used {
+		_, isApiVersions := req.Body.(*kmsg.ApiVersionsRequest)
+		c.used = !isApiVersions
+	}
 	if hasRequest && c.counted {
 		c.usage.observe(&req.Request)
 	}

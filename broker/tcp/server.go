@@ -164,6 +164,7 @@ func (s *Server) ServeListener(cfg Listener, post func(...broker.Event)) error {
 		switch {
 		case l.stopping.Load():
 			if err == nil {
+				resetOnClose(c)
 				c.Close()
 			}
 			return ErrClosed
@@ -174,6 +175,9 @@ func (s *Server) ServeListener(cfg Listener, post func(...broker.Event)) error {
 			time.Sleep(acceptRetryDelay)
 		default:
 			if err := s.accept(c, l); err != nil {
+				if l.stopping.Load() {
+					resetOnClose(c)
+				}
 				c.Close()
 				s.limitedLog.warn("rejected connection", slog.Any("address", c.RemoteAddr()), slog.Any("err", err))
 			}

@@ -40,6 +40,7 @@ func newProducer(c Config, options ...kgo.Opt) (*kgo.Client, error) {
 		kgo.SeedBrokers(c.Seeds...),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.MetadataMinAge(100 * time.Millisecond), // find a new leader soon
+		kgo.AlwaysRetryEOF(),                       // a broker that closes a new connection is stopping
 		kgo.ManualFlushing(),                       // so that an append's records make one batch
 		kgo.ProducerBatchCompression(kgo.NoCompression()),
 	}
