@@ -36,6 +36,7 @@ type testCluster struct {
 	nodes  map[metadata.NodeID]*testNode
 	voters int
 	store  *simstore.Store
+	lines  []string // that the nodes have logged
 
 	options []func(*broker.Config)                                 // applied at every start
 	onCall  func(to metadata.NodeID, req kmsg.Request) (lost bool) // may be nil
@@ -59,6 +60,7 @@ type testNode struct {
 	unreachable bool // calls to the node time out instead of being refused
 	conns       map[broker.Caller]func(wire.Response)
 	seq         uint64
+	wallSkew    record.Timestamp
 }
 
 const latency = clock.Instant(time.Millisecond)
@@ -218,8 +220,9 @@ func (n *testNode) powerOff() {
 }
 
 func (n *testNode) Now() clock.Instant     { return n.now }
-func (n *testNode) Wall() record.Timestamp { return 1_700_000_000_000 }
+func (n *testNode) Wall() record.Timestamp { return 1_700_000_000_000 + n.wallSkew }
 func (n *testNode) Log(l slog.Level, text string, attrs ...slog.Attr) {
+	n.lines = append(n.lines, fmt.Sprint(text, " ", attrs))
 	n.t.Logf("%8.3f node %d %v %s %v", float64(n.now)/1e9, n.id, l, text, attrs)
 }
 

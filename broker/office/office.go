@@ -129,6 +129,7 @@ type Office struct {
 	demoter        demoter       // moves leadership off a broker that predicts its own failure
 	trash          trash.Sweeper // expires deleted topics and held retentions
 	evictions      Evictions
+	failovers      failoverLog
 	leaderless     leaderlessWarning // warns while there is no active controller
 	// outsiders tracks nodes that are not in this quorum, such as voters that have lost their data.
 	outsiders       *quorum.Outsiders
@@ -334,6 +335,7 @@ func (o *Office) Received(body *wire.QuorumMessages, now clock.Instant, out *Out
 func (o *Office) Down(node metadata.NodeID, now clock.Instant, out *Out) {
 	o.reportedDownAt[node] = now
 	o.sessions.Suspect(node, now)
+	o.failovers.connectionsClosed(node)
 	o.log.Suspect(node, now, &o.logOut)
 	o.drainLogOutput(now, out)
 }
@@ -405,6 +407,7 @@ func (o *Office) propose(batches [][]metadata.Record, p pendingResponse, now clo
 	o.nextExpiryAt = min(o.nextExpiryAt, p.deadline)
 	o.lastOperationID++
 	o.pending[o.lastOperationID] = p
+	o.failovers.proposed(batches, now)
 	o.log.Propose(batches, o.lastOperationID, &o.logOut)
 	o.drainLogOutput(now, out)
 }
@@ -420,6 +423,9 @@ func (o *Office) drainLogOutput(now clock.Instant, out *Out) {
 		out.Messages = append(out.Messages, output.Messages...)
 		out.Deltas = append(out.Deltas, output.Deltas...)
 		o.queueUnregistered(output.Deltas)
+		for _, d := range output.Deltas {
+			o.failovers.apply(d, now, out)
+		}
 		out.Joining = append(out.Joining, output.Joining...)
 		for _, warning := range output.Warnings {
 			attrs := []slog.Attr{slog.Int("node", int(warning.Node))}
@@ -488,11 +494,13 @@ func (o *Office) leaderChanged(node metadata.NodeID, now clock.Instant, out *Out
 	o.demoter.reset()
 	if node != o.cfg.Node {
 		o.sessions.Deactivate()
+		o.failovers.endTerm()
 		o.shortenDeadlines(now)
 		return
 	}
 
 	o.sessions.Activate(o.log.Image(), now)
+	o.failovers.startTerm(o.log.Image(), o.reportedDownAt, now)
 	// If the previous controller has been silent since before the election, its broker session need not
 	// start afresh.
 	if prev := o.previousLeader; prev.lastMessageAt > 0 && prev.lastMessageAt < prev.electionStartedAt {

@@ -39,6 +39,7 @@ func (o *Office) decide(h heldRequest, now clock.Instant, out *Out) {
 	// than a broker's heartbeats and registrations.
 	o.sessions.ObserveRequest(r.Body, now)
 	o.demoter.observeHeartbeat(r.Body, now)
+	o.failovers.observeRequest(r.Body, now)
 	p := pendingResponse{caller: caller, request: r, deadline: clock.Never}
 	if t, ok := r.Body.(kmsg.TimeoutRequest); ok {
 		p.deadline = now.Add(max(time.Duration(t.Timeout())*time.Millisecond, minRequestTimeout))
