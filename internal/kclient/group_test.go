@@ -29,10 +29,23 @@ func TestLag(t *testing.T) {
 	} {
 		test.offset.Topic = "t"
 		g := &Group{Type: test.groupType, Offsets: GroupOffsets{Offsets: []GroupOffset{test.offset}}}
-		new(fakeCluster).client().MeasureLag(everyPartition, g)
+		new(fakeCluster).client().MeasureLag(func(tp TopicPartition) bool { return tp == test.offset.TopicPartition }, g)
 		sum, complete := g.Lag()
 		if p := g.Positions[0]; p.Lag != test.lag || p.Lost != test.lost || sum != max(test.lag, 0) || complete != (test.lag >= 0) {
 			t.Errorf("%s: %+v with the total %d, %t", name, p, sum, complete)
+		}
+	}
+}
+
+func TestLagCountsThePartitionsWithoutACommit(t *testing.T) {
+	for groupType, want := range map[string]int{Classic: 5, Share: 1} {
+		g := &Group{Type: groupType, Offsets: GroupOffsets{Offsets: []GroupOffset{{TopicPartition: TopicPartition{"t", 4}}}}}
+		new(fakeCluster).client().MeasureLag(everyPartition, g)
+		if len(g.Positions) != want {
+			t.Fatalf("a %s group has %d positions, want %d", groupType, len(g.Positions), want)
+		}
+		if sum, _ := g.Lag(); groupType == Classic && sum != 90 {
+			t.Errorf("the lag is %d, want the 90 records of partition 0", sum)
 		}
 	}
 }

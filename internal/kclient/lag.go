@@ -60,12 +60,18 @@ func (c *Client) nameTopics(offsets []GroupOffset) error {
 	return err
 }
 
-// MeasureLag sets the Positions of groups, after Describe and LoadOffsets. A group has one in each partition that
-// include selects, and in which it has an offset or an assigned member.
+// MeasureLag sets the Positions of groups, after Describe and LoadOffsets. Of the partitions that include selects, a
+// group has one in those with an offset or an assigned member. Unless it is a share group, whose start offsets are not
+// known in advance, it also has one in every other partition of a topic in which it has committed.
 func (c *Client) MeasureLag(include func(TopicPartition) bool, groups ...*Group) {
+	var names []string
+	for _, g := range groups {
+		names = append(names, g.committedTopics()...)
+	}
+	topics, _ := c.Topics(names...) // after an error, a topic has no partitions
 	var partitions []TopicPartition
 	for _, g := range groups {
-		g.Positions = slices.DeleteFunc(g.newPositions(), func(p *Position) bool { return !include(p.Route.TopicPartition) })
+		g.Positions = slices.DeleteFunc(g.newPositions(topics), func(p *Position) bool { return !include(p.Route.TopicPartition) })
 		for _, p := range g.Positions {
 			partitions = append(partitions, p.Route.TopicPartition)
 		}
@@ -85,8 +91,18 @@ func (c *Client) MeasureLag(include func(TopicPartition) bool, groups ...*Group)
 	}
 }
 
-// newPositions returns what the coordinator knows of the group's positions.
-func (g *Group) newPositions() (positions []*Position) {
+// committedTopics returns the topics in which a consumer has committed an offset.
+func (g *Group) committedTopics() (names []string) {
+	for _, o := range g.Offsets.Offsets {
+		if g.Type != Share && o.Err == nil && o.Offset >= 0 {
+			names = append(names, o.Topic)
+		}
+	}
+	return slices.Compact(names)
+}
+
+// newPositions returns what the coordinator knows of the group's positions. topics includes its committedTopics.
+func (g *Group) newPositions(topics map[string]*Topic) (positions []*Position) {
 	byPartition := map[TopicPartition]*Position{}
 	at := func(tp TopicPartition) *Position {
 		if byPartition[tp] == nil {
@@ -94,6 +110,11 @@ func (g *Group) newPositions() (positions []*Position) {
 			positions = append(positions, byPartition[tp])
 		}
 		return byPartition[tp]
+	}
+	for _, name := range g.committedTopics() {
+		for partition := range topics[name].Leaders {
+			at(TopicPartition{name, int32(partition)})
+		}
 	}
 	for _, m := range g.Members {
 		for _, tp := range m.Assignment {
