@@ -3,6 +3,7 @@ package metadata
 import (
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -103,7 +104,13 @@ func CordonedPaths(value string) []string {
 	if value = strings.TrimSpace(value); value == "" || value == "*" {
 		return nil
 	}
-	return splitList(value)
+	paths := splitList(value)
+	for i := range paths {
+		if strings.HasPrefix(paths[i], "/") { // as a node reports its log.dirs on Unix
+			paths[i] = path.Clean(paths[i])
+		}
+	}
+	return paths
 }
 
 // checkCordonedDirs checks a value of cordoned.log.dirs.

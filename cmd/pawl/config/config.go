@@ -289,6 +289,7 @@ func (l *loader) build(memoryLimitBytes int64) (s Serve, err error) {
 	if err := cmp.Or(l.checkProviders(), l.readDataDirs(&s)); err != nil {
 		return Serve{}, err
 	}
+	l.resolveCordon()
 	// The broker core gets the keys that it defines, except for passwords, private keys and certificates.
 	var brokerKeys []metadata.Config
 	for _, key := range slices.Sorted(maps.Keys(l.values)) {

@@ -199,3 +199,21 @@ func FuzzProperties(f *testing.F) {
 		}
 	})
 }
+
+func TestCordonMayBeSpelledLikeLogDirs(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	want := filepath.Join(dir, "b")
+	for _, path := range []string{want + "/", "b", "./b/"} {
+		got, err := load(t, "log.dirs=a/,"+path+"\ncordoned.log.dirs="+path, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := metadata.CheckCordon(got.Broker.Text(metadata.CordonConfig), want); err != nil {
+			t.Error(err)
+		}
+	}
+	if err := metadata.CheckCordon(want+"/", want); err != nil {
+		t.Errorf("as a dynamic value: %v", err)
+	}
+}

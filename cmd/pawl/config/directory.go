@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker/host"
+	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
 // This file chooses the node's data directories. Kafka has three keys for them: log.dirs lists the
@@ -107,4 +108,19 @@ func (l *loader) rejectUnsafeSettings(s *Serve) error {
 	}
 	l.warnings = append(l.warnings, l.unsafeSettings...)
 	return nil
+}
+
+// resolveCordon makes the paths of a static cordon absolute, as the node makes those of log.dirs.
+func (l *loader) resolveCordon() {
+	s := l.values[metadata.CordonConfig]
+	paths := metadata.CordonedPaths(s.value)
+	for i, path := range paths {
+		if abs, err := filepath.Abs(path); err == nil { // otherwise the node rejects it
+			paths[i] = abs
+		}
+	}
+	if len(paths) > 0 {
+		s.value = strings.Join(paths, ",")
+		l.values[s.key] = s
+	}
 }
