@@ -120,7 +120,7 @@ func (b *responseBuilder) add(result *responsePartition) {
 		part.Aborted = new(result.aborted)
 	}
 	if hasRecords {
-		part.Records, part.Compaction = result.region, result.compaction
+		part.Records, part.Compaction, part.ExpiredBelow = result.region, result.compaction, result.expiredBelow
 		if b.fetch.stream != nil && !result.needsReadJob {
 			part.Records = b.table.writer.fromMemory(part.Records)
 		}

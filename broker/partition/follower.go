@@ -235,7 +235,7 @@ func (f *follower) appendFetched(p *local.Partition, resp *wire.FetchedPartition
 		if err := p.Replica.AppendFetched(resp.Batches); err != nil {
 			corruptErr = err
 		} else {
-			f.submitAppend(p, resp.Batches, resp.Compaction, at, out)
+			f.submitAppend(p, resp, at, out)
 		}
 	}
 	if corruptErr != nil {
@@ -248,15 +248,15 @@ func (f *follower) appendFetched(p *local.Partition, resp *wire.FetchedPartition
 	}
 }
 
-// submitAppend submits batches that the replica has accepted, and adds them to the producer state. source says how
-// far the leader's log was compacted.
-func (f *follower) submitAppend(p *local.Partition, batches []record.Batch, source storage.Compaction, at Moment, out *Out) {
-	write := f.table.writer.newWrite(p, batches, source, at)
+// submitAppend submits the batches of a response, which the replica has accepted, and adds them to the producer state.
+func (f *follower) submitAppend(p *local.Partition, resp *wire.FetchedPartition, at Moment, out *Out) {
+	batches := resp.Batches
+	write := f.table.writer.newWrite(p, batches, resp.Compaction, at)
 	// Compaction may have removed the markers of old transactions, which would otherwise stay open.
 	p.Producers.Compacted(expectedCompaction(p).Clean)
 	bytes := local.BatchBytes(batches)
 	for _, b := range batches {
-		p.Producers.Add(producer.BatchOf(b), at.Now)
+		p.Producers.AddCopied(producer.BatchOf(b), resp.ExpiredBelow, at.Now)
 	}
 	f.pendingBytes += bytes
 	f.Stats.ReplicatedBatches += int64(len(batches))

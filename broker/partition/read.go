@@ -45,6 +45,7 @@ type readResult struct {
 	logStart      record.Offset
 	aborted       []storage.AbortedTxn // in region
 	compaction    storage.Compaction   // of the view that the records come from; zero for ordinary clients
+	expiredBelow  record.Offset        // see producer.State.ExpiredBelow; set only for a follower that reads below it
 }
 
 // availableBytes is what the result counts towards the fetch's min bytes. If the next batch exists but exceeds the
@@ -158,6 +159,9 @@ func (pr *reader) read(e *session.Entry, params *fetchParams, maxBytes int64, at
 	// A follower or a backup needs to know how far the log that it copies has been compacted.
 	if !params.isConsumer() || params.forBackup {
 		res.compaction = p.View.Compaction()
+	}
+	if below := min(p.Producers.ExpiredBelow(), res.highWatermark); params.peer != wire.NoPeer && e.Offset < below {
+		res.expiredBelow = below
 	}
 	if params.forBackup {
 		res.compaction.Reach = reachWithoutGaps(p)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 func TestExpirySpansRestarts(t *testing.T) {
@@ -22,5 +23,37 @@ func TestExpirySpansRestarts(t *testing.T) {
 	}
 	if s.ExpireRestored(14_001, 10*time.Second); s.Len() != 1 || s.Active()[0].ID != 2 {
 		t.Errorf("%v remain, want producer 2", s.Active())
+	}
+}
+
+func TestCopyOfOldBatchesKeepsOnlyWhatTheLeaderNeeds(t *testing.T) {
+	const expired, open, committed, recent = 1, 2, 3, 4
+	log := []Batch{
+		{ID: open, Transactional: true},
+		{ID: committed, Transactional: true},
+		{ID: committed, Transactional: true, IsMarker: true},
+		{ID: expired},
+		{ID: recent},
+	}
+	var leader, follower State
+	for i := range log {
+		log[i].Base, log[i].Next = record.Offset(i), record.Offset(i+1)
+		leader.Add(log[i], clock.Instant(i))
+	}
+	leader.Expire(4)
+	for _, b := range log {
+		follower.AddCopied(b, leader.ExpiredBelow(), 100)
+	}
+	if got, want := follower.Hash(5), leader.Hash(5); got != want {
+		t.Errorf("the follower has %v, and the leader %v", follower.Active(), leader.Active())
+	}
+	if !follower.Status(open).Open {
+		t.Error("the follower has forgotten an open transaction")
+	}
+	if got := follower.ExpiredBelow(); got != 4 {
+		t.Errorf("as the next leader, it would report %d", got)
+	}
+	if follower.Truncate(2); follower.ExpiredBelow() != 2 {
+		t.Errorf("after a truncation, new batches below %d would count as old", follower.ExpiredBelow())
 	}
 }

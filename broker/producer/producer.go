@@ -121,6 +121,7 @@ type State struct {
 	rejected      map[record.ProducerID]rejectedBatch // not in snapshots, because no request outlives the process
 	txns          *transactions                       // nil until the first transactional batch
 	highWatermark record.Offset                       // the high watermark, as last passed to SetHighWatermark
+	expiredBelow  record.Offset                       // see ExpiredBelow
 }
 
 // Len is how many producers are known.
@@ -224,6 +225,7 @@ func (s *State) CanTruncate(end record.Offset) bool {
 // Truncate undoes every batch that reaches past end, after a truncation.
 func (s *State) Truncate(end record.Offset) {
 	s.highWatermark = min(s.highWatermark, end)
+	s.expiredBelow = min(s.expiredBelow, end)
 	for id, e := range s.producers { //pawl:unordered each by itself
 		e.batches, e.markers = e.below(end)
 		if len(e.batches)+len(e.markers) == 0 {

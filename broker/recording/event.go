@@ -262,6 +262,7 @@ func (c *coder) fetched(f *wire.Fetched) {
 		list(c, &p.Batches, c.batch)
 		c.err(&p.Bad) // set if the bytes after Batches are corrupt
 		c.compaction(&p.Compaction)
+		number(c, &p.ExpiredBelow)
 		if optional(c, &p.Start) {
 			number(c, &p.Start.Offset)
 			c.bytes(&p.Start.Producers)

@@ -112,6 +112,8 @@ type FetchedPartition struct {
 	Bad         error // set if the bytes after Batches are corrupt
 	// Compaction is the state of the leader's log that Batches belong to.
 	Compaction storage.Compaction
+	// ExpiredBelow is the offset below which the leader knows batches to be older than the expiry of producers, or 0.
+	ExpiredBelow record.Offset
 	// Start is where an empty log of a tiered partition must start, or nil.
 	Start *FollowerStart
 	// Held means that the leader leaves the partition out of its streams until a request lists it again.

@@ -88,6 +88,8 @@ func newFetchedPartition(topic metadata.TopicID, p *kmsg.FetchResponseTopicParti
 		LeaderEpoch:   record.LeaderEpoch(p.CurrentLeader.LeaderEpoch),
 	}
 	_, f.Held = GetTagBytes(&p.UnknownTags, tagHeld)
+	expiredBelow, _ := GetTag(&p.UnknownTags, tagExpiredBelow)
+	f.ExpiredBelow = record.Offset(expiredBelow)
 	// A pawl leader sends the compaction state of its log in a tagged field that Kafka does not have.
 	p.UnknownTags.Each(func(tag uint32, value []byte) {
 		if tag != tagCompaction {

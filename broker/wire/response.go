@@ -204,6 +204,8 @@ const (
 	// tagFollowerStart is pawl's own too. It tells a follower where its empty log must start, because the earlier
 	// records are in the object store: an int64 offset, and the producer state at that offset.
 	tagFollowerStart = 10011
+	// tagExpiredBelow is FetchedPartition.ExpiredBelow, as an int64. A follower that ignores it only keeps producers longer.
+	tagExpiredBelow = 10012
 )
 
 // appendPartitionTags appends the tag section of one partition: Kafka's tags, then pawl's.
@@ -224,6 +226,11 @@ func appendPartitionTags(buf []byte, part *FetchPartition) []byte {
 		buf = binary.AppendUvarint(buf, tagFollowerStart)
 		buf = binary.AppendUvarint(buf, uint64(8+len(start.Producers)))
 		buf = append(binary.BigEndian.AppendUint64(buf, uint64(start.Offset)), start.Producers...)
+	}
+	if part.ExpiredBelow > 0 {
+		buf[countPos]++
+		buf = append(binary.AppendUvarint(buf, tagExpiredBelow), 8)
+		buf = binary.BigEndian.AppendUint64(buf, uint64(part.ExpiredBelow))
 	}
 	if part.Held {
 		buf = appendEmptyTag(buf, countPos, tagHeld)

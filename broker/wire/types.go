@@ -128,6 +128,8 @@ type FetchPartition struct {
 	More             *FetchMore     // rarely used fields; usually nil
 	// Compaction says how far the partition's log has been compacted. The only client that receives it is a backup.
 	Compaction storage.Compaction
+	// ExpiredBelow is only for followers; see FetchedPartition.
+	ExpiredBelow record.Offset
 	// Aborted lists the aborted transactions in Records. It is nil unless the fetch is read_committed.
 	Aborted *[]storage.AbortedTxn
 }
