@@ -8,6 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/straylogs"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 )
@@ -18,6 +19,10 @@ func init() { registerHandler(handleAlterReplicaLogDirs) }
 // (KIP-113), and responds without waiting for them. DescribeLogDirs shows their progress.
 // If a partition occurs more than once, the last occurrence counts.
 func handleAlterReplicaLogDirs(n *Node, r *Request, req *kmsg.AlterReplicaLogDirsRequest) {
+	if straylogs.IsRequest(req) {
+		n.reply(r.Caller, n.purgeStrayLogs(req))
+		return
+	}
 	type partition struct {
 		topic string
 		index int32

@@ -39,6 +39,7 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // phase is the stage of a node's life cycle. It only advances, and may skip stages.
@@ -95,6 +96,7 @@ type Node struct {
 	meters     *meters
 	monitor    *monitor.Monitor // nil while the node recovers, or if it is off
 	timePeak   timePeak
+	clockSkew  record.Timestamp // see Moment.Skew
 	linkCalls  linkCalls
 	relay      relay
 
@@ -254,9 +256,11 @@ func (n *Node) moment() partition.Moment {
 	at := partition.Moment{Now: n.env.Clock.Now(), Wall: n.env.Clock.Wall(), Budget: &n.budget}
 	if now, ok := n.ClusterTime(); ok {
 		at.Cluster, at.Peak = now, n.timePeak.observe(now, at.Now)
+		n.clockSkew = at.Wall - now
 	} else {
 		at.WallUnverified = true
 	}
+	at.Skew = n.clockSkew
 	return at
 }
 

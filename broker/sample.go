@@ -74,6 +74,9 @@ func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
 		Lease:  telemetry.Lease{Held: n.Leased(), Connected: n.Connected(), Expirations: m.lease.Expirations(now)},
 		Config: n.cluster.brokerConfig,
 	}
+	if clusterTime, ok := n.ClusterTime(); ok {
+		s.ClockSkewMillis = s.WallMillis - int64(clusterTime)
+	}
 	s.Access.Denied, s.Access.Throttled = n.admission.Stats()
 	m.requests.Sample(&s)
 	m.peers.Sample(&s)

@@ -49,9 +49,11 @@ const (
 	ConsumerLag        Kind = "consumer-lag"
 	DeadLettersBlocked Kind = "dead-letters-blocked"
 	LimitNear          Kind = "limit-near"
+	ManyProducerIDs    Kind = "many-producer-ids"
 	LongTransaction    Kind = "long-transaction"
 	CompactionFailing  Kind = "compaction-failing"
 	CertificateExpiry  Kind = "certificate-expiry"
+	ClockSkew          Kind = "clock-skew"
 	BackupOld          Kind = "backup-old"
 	RetentionHeld      Kind = "retention-held"
 	DefaultsDiffer     Kind = "defaults-differ"
@@ -134,9 +136,11 @@ func DefaultRules() []Rule {
 		{Kind: ConsumerLag, Notice: true, ForMs: 5 * minute, Threshold: 100_000, Unit: "records", Doc: "a group's lag in a partition is above the threshold"},
 		{Kind: DeadLettersBlocked, Notice: true, ForMs: minute, Doc: "a share group's dead letters cannot be written"},
 		{Kind: LimitNear, Notice: true, ForMs: minute, Threshold: 80, Unit: "percent", Doc: "the use of a limited resource has reached the threshold"},
+		{Kind: ManyProducerIDs, Notice: true, ForMs: 5 * minute, Threshold: 500_000, Unit: "ids", Doc: "a node's replicas remember more producer ids than the threshold"},
 		{Kind: LongTransaction, Notice: true, ForMs: minute, Threshold: 1200, Unit: "seconds", Doc: "a transaction has been open for longer than the threshold"},
 		{Kind: CompactionFailing, Notice: true, ForMs: 15 * minute, Doc: "no compaction pass has succeeded since one failed in the last hour"},
 		{Kind: CertificateExpiry, Notice: true, Threshold: 30, Unit: "days", Doc: "a TLS certificate expires within the threshold"},
+		{Kind: ClockSkew, Notice: true, ForMs: 5 * minute, Threshold: 60, Unit: "seconds", Doc: "a node's clock differs from the cluster time by more than the threshold"},
 		{Kind: BackupOld, Notice: true, Threshold: 26 * 60, Unit: "minutes", Doc: "the last backup has reached the age of the threshold"},
 		{Kind: RestoreUnfinished, Notice: true, ForMs: 60 * minute, Doc: "the restore of a topic has not finished"},
 		{Kind: MirrorErrors, Notice: true, ForMs: minute, Doc: "the requests of a cluster link are failing"},

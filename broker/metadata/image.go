@@ -9,7 +9,7 @@ import (
 )
 
 // MaxDeleted is how many deleted topic ids an image remembers. A broker that misses an
-// older deletion keeps that topic's logs, which wastes space but loses no data.
+// older deletion keeps that topic's logs, until pawl cluster dirs purge.
 const MaxDeleted = 10_000
 
 // Topic is one topic of an image.

@@ -44,7 +44,7 @@ func (h *produceHandler) validate(p *local.Partition, r *pendingProduce, data wi
 	if p.Topic.Config.Restoring {
 		return errRestoring
 	}
-	if err := checkTopicLimits(&p.Topic.Config, data, at.Wall); err != nil && !r.internal {
+	if err := checkTopicLimits(&p.Topic.Config, data, at); err != nil && !r.internal {
 		return err
 	}
 	switch {
@@ -72,7 +72,7 @@ func (h *produceHandler) checkSequence(p *local.Partition, r *pendingProduce, b 
 }
 
 // checkTopicLimits checks a batch against its topic's configuration.
-func checkTopicLimits(cfg *metadata.TopicConfig, data wire.ProduceEntry, wall record.Timestamp) error {
+func checkTopicLimits(cfg *metadata.TopicConfig, data wire.ProduceEntry, at Moment) error {
 	if n := int64(len(data.Batch)); n > int64(cfg.MaxMessageBytes) {
 		return fmt.Errorf("%w: batch of %d bytes, max.message.bytes is %d", wire.ErrMessageTooLarge, n, cfg.MaxMessageBytes)
 	}
@@ -80,5 +80,5 @@ func checkTopicLimits(cfg *metadata.TopicConfig, data wire.ProduceEntry, wall re
 		return fmt.Errorf("%w: record of %d bytes after decompression, max.decompressed.message.bytes is %d",
 			wire.ErrInvalidRecord, data.Sizes.MaxRecordBytes, limit)
 	}
-	return checkRecords(recordRules(cfg, wall), data.Facts)
+	return checkRecords(recordRules(cfg, at), data.Facts)
 }

@@ -31,13 +31,17 @@ type invalidRecordsError struct {
 func (e *invalidRecordsError) Error() string { return e.first.Error() }
 func (e *invalidRecordsError) Unwrap() error { return e.first }
 
-// recordRules returns a topic's rules at the given time.
-func recordRules(c *metadata.TopicConfig, wall record.Timestamp) job.RecordRules {
+// recordRules returns a topic's rules at the given time. They allow a timestamp that either the node's clock or the
+// cluster time allows. The former may be wrong, and the latter is behind while it ignores a clock's correction, or
+// if one of two clocks is slow.
+func recordRules(c *metadata.TopicConfig, at Moment) job.RecordRules {
+	clusterTime := at.Wall - at.Skew
+	earlier, later := min(at.Wall, clusterTime), max(at.Wall, clusterTime)
 	rules := job.RecordRules{RequireKey: c.Compact, MinTimestamp: math.MinInt64, MaxTimestamp: math.MaxInt64}
 	if c.TimestampType == metadata.CreateTime {
 		// Neither overflows, because the limits and the broker's time are not negative.
-		rules.MinTimestamp = wall - record.Timestamp(c.TimestampBeforeMax)
-		rules.MaxTimestamp = wall + min(record.Timestamp(c.TimestampAfterMax), math.MaxInt64-max(wall, 0))
+		rules.MinTimestamp = earlier - record.Timestamp(c.TimestampBeforeMax)
+		rules.MaxTimestamp = later + min(record.Timestamp(c.TimestampAfterMax), math.MaxInt64-max(later, 0))
 	}
 	return rules
 }

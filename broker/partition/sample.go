@@ -183,6 +183,7 @@ func (t *Table) samplePartitions(s *telemetry.Sample, isWaiting func(*local.Part
 					part.Corruption, part.Repair = t.repairer.Describe(p)
 				}
 				topicSample.SizeBytes += part.SizeBytes
+				topicSample.ProducerIDs += int64(p.Producers.Len())
 				s.Partitions = append(s.Partitions, part)
 			}
 		}
@@ -209,6 +210,7 @@ func summarize(p *local.Partition, now clock.Instant, sum *telemetry.Replicas) {
 	r := &p.Replica
 	sum.Count++
 	sum.SizeBytes += p.View.Size()
+	sum.ProducerIDs += int64(p.Producers.Len())
 	countIf(&sum.Offline, p.OfflineErr != nil)
 	countIf(&sum.Corrupt, p.IsRepairing())
 	countIf(&sum.Diverged, p.RetainedRange() != nil)

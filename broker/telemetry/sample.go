@@ -35,6 +35,9 @@ type Sample struct {
 	Image      metadata.Image
 	Config     metadata.BrokerConfig // including dynamic settings
 
+	// ClockSkewMillis is WallMillis minus the cluster time, or 0 while that is unknown.
+	ClockSkewMillis int64
+
 	Lease        Lease
 	Quorum       Quorum
 	Traffic      Traffic // of all topics, including deleted ones
@@ -113,6 +116,7 @@ type Replicas struct {
 	Diverged       int // see Partition.Diverged
 	SizeBytes      int64
 	MaxFollowerLag int64 // records
+	ProducerIDs    int64 // a producer counts once in each replica that remembers it
 
 	// Counters.
 	ReplicatedBytesIn, ReplicatedBytesOut int64
@@ -230,9 +234,10 @@ type Peer struct {
 // Topic describes the local replicas of a topic. Its counters restart when the node
 // loses the last one.
 type Topic struct {
-	Name      string
-	Traffic   Traffic
-	SizeBytes int64
+	Name        string
+	Traffic     Traffic
+	SizeBytes   int64
+	ProducerIDs int64 // see Replicas.ProducerIDs
 }
 
 // Partition describes a local replica.

@@ -228,6 +228,22 @@ groups:
           summary: "Clients are close to a limit."
           description: "pawl cluster health names it."
 
+      - alert: PawlManyProducerIDs
+        expr: sum by (job) (pawl_health_problems{kind="many-producer-ids"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "An application creates very many producers."
+          description: "pawl cluster health names its topic."
+
+      - alert: PawlClockSkew
+        expr: sum by (job) (pawl_health_problems{kind="clock-skew"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A node's clock is far from the cluster time."
+          description: "pawl cluster health names the node."
+
       - alert: PawlBackupOld
         expr: sum by (job) (pawl_health_problems{kind="backup-old"}) > 0
         for: 5m

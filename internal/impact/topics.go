@@ -62,6 +62,12 @@ func Purge(topic string) []Effect {
 	return []Effect{{Kind: Irreversible, Subject: topic, Reason: "the deleted topic is erased with all its records"}}
 }
 
+// PurgeStrayLogs returns the effects of deleting a node's logs of topics that the metadata does not know.
+func PurgeStrayLogs(node int32) []Effect {
+	reason := "its stray logs are erased; unless their topics were deleted, they may be the only copy of their records"
+	return []Effect{{Kind: Irreversible, Subject: fmt.Sprint("node ", node), Reason: reason}}
+}
+
 // UndeleteOffline returns the effect of bringing back a partition that has no leader.
 func UndeleteOffline(topic string, index int32) Effect {
 	return Partition{Topic: topic, Index: index}.effect(Unreadable, true, "it is back, but has no leader; see pawl cluster health")

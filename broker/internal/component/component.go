@@ -35,6 +35,8 @@ type Moment struct {
 	Cluster record.Timestamp
 	// Peak is the highest recent value of Cluster. It is the later of the two after the clocks have stepped back.
 	Peak record.Timestamp
+	// Skew is Wall minus Cluster, as of the last time that Cluster was known.
+	Skew record.Timestamp
 	// WallUnverified means that the cluster has not confirmed the result of Time, so no data may expire
 	// by it.
 	WallUnverified bool

@@ -70,7 +70,7 @@ of log.dirs is listed only while it still has replicas, and is marked "metadata 
 	}
 	cmd.Flags().Int32Var(&node, "node", 0, "only this node")
 	cmd.Flags().BoolVar(&replicas, "replicas", false, "list each replica with its directory")
-	cmd.AddCommand(dirsMoveCommand(a))
+	cmd.AddCommand(dirsMoveCommand(a), dirsPurgeCommand(a))
 	return cmd
 }
 

@@ -24,7 +24,7 @@ var layers = []layer{
 	// The state of one partition, which knows no requests.
 	{"replica", `broker/producer/... broker/replica/...`},
 	// Requests, and the rules that the core shares with the commands.
-	{"protocol", `broker/wire/... broker/internal/protocol/... internal/authorizer internal/clientlist
+	{"protocol", `broker/wire/... broker/internal/protocol/... internal/authorizer internal/clientlist internal/straylogs
 		internal/impact`},
 	// The controller, the coordinators and the other parts of a node.
 	{"state machines", `broker/...`},

@@ -37,6 +37,8 @@ func writeCluster(w *writer, s *telemetry.Sample, topics *seriesLimit) {
 		writeInt("", boolToInt(isActiveController(s)))
 	w.gauge("kafka_controller_kafkacontroller_offlinepartitionscount", "Partitions without a leader.").
 		writeInt("", int64(image.LeaderlessCount()))
+	w.gauge("kafka_controller_kafkacontroller_preferredreplicaimbalancecount", "Partitions that their first replica does not lead.").
+		writeInt("", countImbalanced(image))
 	w.gauge("kafka_broker_info", "1 for each broker that is not fenced.")
 	var live, fenced int64
 	for b := range image.Brokers() {
@@ -59,6 +61,15 @@ func writeCluster(w *writer, s *telemetry.Sample, topics *seriesLimit) {
 			w.writeInt(label("topic", t.Name), int64(t.Partitions))
 		}
 	}
+}
+
+func countImbalanced(image metadata.Image) (count int64) {
+	for t := range image.Topics() {
+		for p := range image.Partitions(t.ID) {
+			count += boolToInt(p.Leader != p.Replicas[0])
+		}
+	}
+	return count
 }
 
 func writeQuorum(w *writer, s *telemetry.Sample) {

@@ -108,6 +108,9 @@ func TestTrafficAndErrors(t *testing.T) {
 		t.Fatalf("want two errors, got %v and %v", exists, noKey)
 	}
 	bytes := float64(f.broker.Status().Stats.BytesIn)
+	f.expect(map[string]float64{
+		`pawl_producer_ids`: 1, `pawl_topic_producer_ids{topic="a"}`: 1, `pawl_topic_producer_ids{topic="b"}`: 0,
+	})
 	got := f.expect(map[string]float64{
 		`kafka_server_brokertopicmetrics_messagesin_total{topic="a"}`:            3,
 		`kafka_server_brokertopicmetrics_bytesin_total{topic="a"}`:               bytes,

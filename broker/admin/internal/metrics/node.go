@@ -31,6 +31,7 @@ func writeReplication(w *writer, s *telemetry.Sample) {
 	w.gauge(prefix+"atminisrpartitioncount", "Led partitions with exactly min.insync.replicas in sync.").writeInt("", int64(r.AtMinISR))
 	w.gauge(prefix+"underminisrpartitioncount", "Led partitions with fewer than min.insync.replicas in sync.").
 		writeInt("", int64(r.UnderMinISR))
+	w.gauge("pawl_producer_ids", "Producer ids, counted once in each replica on this node that remembers them.").writeInt("", r.ProducerIDs)
 	w.gauge("pawl_quorum_commit_partitions", "Replicas on this node whose partitions commit without some members of the ISR.").
 		writeInt("", int64(r.QuorumCommit))
 	w.gauge("pawl_trailing_partitions", "Led partitions with a follower in the ISR that trails by 500 ms or more.").writeInt("", int64(r.Trailing))

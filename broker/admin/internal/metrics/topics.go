@@ -34,6 +34,7 @@ func writeTopics(w *writer, s *telemetry.Sample, limit *seriesLimit) {
 	all.write(w.counter(prefix+"failedfetchrequests_total", "Failed partitions in fetch responses."),
 		func(t topic) int64 { return t.Traffic.FailedFetches })
 	all[1:].write(w.gauge("pawl_topic_size_bytes", "Size of a topic's replicas on this node."), func(t topic) int64 { return t.SizeBytes })
+	all[1:].write(w.gauge("pawl_topic_producer_ids", "Producer ids of a topic's replicas on this node."), func(t topic) int64 { return t.ProducerIDs })
 }
 
 // partitionState is a partition's metadata with its effective min.insync.replicas.

@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
+	"github.com/pawlbroker/pawl/internal/straylogs"
 )
 
 // Change is what an administrative request did, or tried to do, to one resource.
@@ -85,10 +86,14 @@ func init() {
 			add(groupResource, g.Group, g.ErrorCode, "")
 		}
 	})
-	registerDescriber(func(_ *kmsg.AlterReplicaLogDirsRequest, resp *kmsg.AlterReplicaLogDirsResponse, add addChangeFunc) {
+	registerDescriber(func(req *kmsg.AlterReplicaLogDirsRequest, resp *kmsg.AlterReplicaLogDirsResponse, add addChangeFunc) {
+		detail := "partition="
+		if straylogs.IsRequest(req) {
+			detail = "purge of the stray log of partition="
+		}
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				add(topicResource, t.Topic, p.ErrorCode, fmt.Sprint("partition=", p.Partition))
+				add(topicResource, t.Topic, p.ErrorCode, fmt.Sprint(detail, p.Partition))
 			}
 		}
 	})

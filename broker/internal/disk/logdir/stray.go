@@ -2,10 +2,11 @@ package logdir
 
 // A stray log belongs to no replica of the node, although nothing shows that it was deleted or reassigned. The metadata
 // may have been rolled back, so the log may be the last copy of its records. It is kept in Dir.strays and reported, until
-// its topic is deleted or the partition is assigned to the node again.
+// its topic is deleted, the partition is assigned to the node again, or an operator purges it.
 
 import (
 	"log/slog"
+	"slices"
 
 	"github.com/pawlbroker/pawl/broker/internal/control/epochgap"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -71,6 +72,32 @@ func (s *Set) DeleteStraysOf(deleted []*metadata.Topic) {
 			}
 		}
 	}
+}
+
+// StraysOfUnknownTopics returns the directory's stray logs that PurgeStray would delete.
+func (d *Dir) StraysOfUnknownTopics(image metadata.Image) (logs []*storage.RecoveredLog) {
+	for _, id := range sortedIDs(d.strays) {
+		if d.isPurgeable(image, id) {
+			logs = append(logs, d.strays[id])
+		}
+	}
+	return logs
+}
+
+// isPurgeable excludes the topics that exist, whose stray logs may have records that the other replicas have lost.
+func (d *Dir) isPurgeable(image metadata.Image, id storage.LogID) bool {
+	_, known := image.TopicByID(id.Topic)
+	return !known && d.strays[id] != nil && d.Online()
+}
+
+// PurgeStray deletes a stray log of an unknown topic, at an operator's request. It reports whether there was one.
+func (s *Set) PurgeStray(image metadata.Image, id storage.LogID) bool {
+	found := slices.ContainsFunc(s.All, func(d *Dir) bool { return d.isPurgeable(image, id) })
+	if found {
+		s.reclaimStrays(id)
+		s.RemoveReplica(id)
+	}
+	return found
 }
 
 // StrayLogs lists the stray logs of all directories.

@@ -76,6 +76,8 @@ func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 			"find the error in the node's log; a pass needs free space for its output")
 	}
 
+	problems = append(problems, skewedClock(v)...)
+	problems = append(problems, manyProducerIDs(v)...)
 	problems = append(problems, strayLogs(v)...)
 	problems = append(problems, recordsSetAside(v)...)
 	problems = append(problems, trailingReplicas(v)...)

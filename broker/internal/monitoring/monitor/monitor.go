@@ -250,7 +250,7 @@ func (m *Monitor) buildLocalReport(v *view, in Input, commits []groupCommits) {
 	// replicas, symptoms and failing remote logs, or when the failure predictor needs its next input.
 	failing := v.Replicas.Corrupt + v.Replicas.Diverged + v.Replicas.Trailing + v.Tiering.FailingLogs + v.Tiering.KeptObjects
 	failing += v.Replicas.Waiting + v.Replicas.Failing
-	if len(commits) > 0 || m.traffic.changed(&v.Sample) || failing > 0 || m.predictions.windowEnded(v.Uptime) {
+	if len(commits) > 0 || m.traffic.changed(&v.Sample) || failing > 0 || hasManyProducerIDs(v) || m.predictions.windowEnded(v.Uptime) {
 		detailed := in.Sample(telemetry.WithPartitions)
 		v.Topics, v.Partitions = detailed.Topics, detailed.Partitions
 	}

@@ -304,6 +304,16 @@ var clusterGenerators = []generator{
 			return nil
 		}, "cluster dirs move %s %d --node %d --to %s", p.Topic, p.Partition, id, to)
 	}},
+	{name: "cluster dirs purge", weight: 1, draw: func(w *world) command {
+		id := pick(w, w.partition().replicas...)
+		return pawl(func(*observation, string) error {
+			var left struct{ Logs []any }
+			if w.queryJSON(&left, fmt.Sprint("cluster dirs purge --dry-run --node ", id)); len(left.Logs) > 0 {
+				return fmt.Errorf("the node keeps %v", left.Logs)
+			}
+			return nil
+		}, "cluster dirs purge --node %d --yes", id)
+	}},
 	{name: "cluster config", weight: 4, draw: func(w *world) command {
 		change := pick(w, trashSetting+"=86400000", trashSetting+"=86400000", trashSetting+"=8000", trashSetting+"=0",
 			defaultRetention+"=-1", defaultRetention+"=6000", "min.insync.replicas=1", "pawl.rebalance.rate=100", "pawl.rebalance.continuous=true")

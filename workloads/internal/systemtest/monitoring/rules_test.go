@@ -39,6 +39,8 @@ var alertInputs = map[string][]input{
 	"PawlRequestsFailing":         {{"pawl_health_problems", `kind="requests-failing"`, "0+0", "1+0"}},
 	"PawlRemoteLogFailing":        {{"pawl_health_problems", `kind="remote-log-failing"`, "0+0", "1+0"}},
 	"PawlMirrorBehind":            {{"pawl_health_problems", `kind="mirror-lag"`, "0+0", "1+0"}},
+	"PawlManyProducerIDs":         {{"pawl_health_problems", `kind="many-producer-ids"`, "0+0", "1+0"}},
+	"PawlClockSkew":               {{"pawl_health_problems", `kind="clock-skew"`, "0+0", "1+0"}},
 	"PawlBackupOld":               {{"pawl_health_problems", `kind="backup-old"`, "0+0", "1+0"}},
 	"PawlOffsetsExpiring":         {{"pawl_consumergroup_expiry_timestamp_seconds", "", "600000+0", "80000+0"}},
 	"PawlHangingTransaction":      {{"pawl_oldest_open_transaction_seconds", "", "30+0", "0+60"}},
